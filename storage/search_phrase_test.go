@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/text"
 	"github.com/snipdb/snipdb/storage/textindex"
 )
 
@@ -33,7 +32,7 @@ func TestPhrasesAreFoundWithSketches(t *testing.T) {
 		}
 		must(t, b.PutCollection(c))
 	})
-	sketches := func() bool { return db.words.Stats().WordCacheBytes > 2*4*text.SketchSize }
+	sketches := func() bool { return db.words.Stats().WordCacheBytes > 2*4*textindex.SketchSize }
 	eventually(t, "two sketches", sketches)
 	phrase := snippet.Search{Text: `+"one two"`, Limit: 1000}
 	before := find(t, db, phrase)
@@ -65,7 +64,7 @@ func TestPhrasesAreFoundWithSketches(t *testing.T) {
 func TestSketchesOfLongTextsStayBelowTheirLimit(t *testing.T) {
 	db := openDB(t, t.TempDir(), small())
 	const documents, limit = 600, 50_000
-	reopenWords(t, db, wordsDB{db}, textindex.Options{CacheBytes: 4 * limit})
+	reopenWords(t, db, wordsDB{db}, textindex.Options{CacheBytes: 4 * limit, SegmentSnippets: documents})
 	others := strings.Repeat(" three", 400)
 	contents := []string{"one two" + others, "two one" + others}
 	commit(t, db, func(b *Batch) {
@@ -78,7 +77,7 @@ func TestSketchesOfLongTextsStayBelowTheirLimit(t *testing.T) {
 				ContentHash: snippet.HashContent(content)}, true))
 			must(t, b.PutDocument(c.ID, d, nil))
 		}
-		c.NextSnippet = text.SketchSize
+		c.NextSnippet = textindex.SketchSize
 		must(t, b.PutCollection(c))
 	})
 	held := uint64(0)

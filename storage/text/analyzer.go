@@ -183,15 +183,7 @@ func (a *Analyzer) Each(s string, fn func(Word)) {
 	}
 	p := splitter{Analyzer: a, s: s, fn: fn}
 	for i := 0; i < len(s); {
-		if s[i] < utf8.RuneSelf && ascii[s[i]] == 0 {
-			i++
-			continue
-		}
-		if end := p.simple(i); end > 0 {
-			i = end + 1
-			continue
-		}
-		i = p.next(i)
+		i = p.step(i)
 	}
 	p.endName()
 }
@@ -217,6 +209,17 @@ type splitter struct {
 	// begins and the last ends.
 	joined      int
 	first, last int
+}
+
+// step splits off the word that begins at i, if one does, and returns where to go on.
+func (p *splitter) step(i int) int {
+	if c := p.s[i]; c < utf8.RuneSelf && ascii[c] == 0 {
+		return i + 1
+	}
+	if end := p.simple(i); end > 0 {
+		return end + 1
+	}
+	return p.next(i)
 }
 
 // simple splits off a word of small letters between two spaces, as most are, and returns its end, or 0.

@@ -5,68 +5,12 @@ import (
 	"cmp"
 	"encoding/binary"
 	"hash/maphash"
+	"math/bits"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
 )
-
-// Words are the words of a snippet, encoded for Delta. Nobody changes them later.
-type Words struct {
-	b, title []byte // the words of the text and of the title: for each, its length and the word
-	times    uint32 // how often those of the title count
-	// Count is the number of plain words of the text, without the title.
-	Count int
-}
-
-// titleTimes is how often the words of a title count in each snippet of the document.
-const titleTimes = 2
-
-// beginsWith reports whether a text begins with its title, perhaps as a heading. Then the title counts once less.
-func beginsWith(s, title string) bool {
-	rest, found := strings.CutPrefix(strings.TrimLeft(s, "#* \n"), title)
-	return found && (rest == "" || ascii[rest[0]] == 0)
-}
-
-// AppendWords appends the words of s to b, and returns b and the words of s and of its document's title.
-func (a *Analyzer) AppendWords(b []byte, title, s string) ([]byte, Words) {
-	if title != a.title { // most texts have that of the one before
-		a.title = strings.Clone(title)
-		a.titleWords, _ = a.appendWords(nil, title)
-	}
-	words := Words{title: a.titleWords, times: titleTimes}
-	if title != "" && beginsWith(s, title) {
-		words.times--
-	}
-	from := len(b)
-	b, words.Count = a.appendWords(b, s)
-	words.b = b[from:]
-	return b, words
-}
-
-func (a *Analyzer) appendWords(b []byte, s string) (_ []byte, count int) {
-	a.Each(s, func(word Word) {
-		b = binary.AppendUvarint(b, uint64(len(word.Text)))
-		b = append(b, word.Text...)
-		if word.Kind == Plain {
-			count++
-		}
-	})
-	return b, count
-}
-
-// Each calls fn for each word, with how often it counts. fn must not keep it.
-func (w Words) Each(fn func(word []byte, times uint32)) {
-	eachWord(w.b, func(word []byte) { fn(word, 1) })
-	eachWord(w.title, func(word []byte) { fn(word, w.times) })
-}
-
-func eachWord(b []byte, fn func(word []byte)) {
-	for len(b) > 0 {
-		size, n := uvarint(b)
-		fn(b[n : n+int(size)])
-		b = b[n+int(size):]
-	}
-}
 
 // Delta is the index of snippets that are in no segment yet. One goroutine adds snippets while
 // others read. A reader must only ask for snippets below a number that it knows to be complete.
@@ -85,17 +29,60 @@ type Delta struct {
 	// words.
 	snippets []snippet
 	entries  int
+	sketch   Sketch
 
-	// title has the words of the last snippet's title, as in Words, and titleWords their indexes in words. Only Add
-	// uses them.
+	// Only Add uses what follows. title has the words of the last snippet's title, as in Words, and titleWords their
+	// indexes in words. seen are those of the snippet that is added, each once.
 	title      []byte
 	titleWords []uint32
+	seen       []uint32
 }
 
+// word fills one line of the processor's cache.
 type word struct {
+	key
 	text    string
-	hash    uint32
 	entries []entry // ascending
+	// count is how often it is in the snippet that is added.
+	count    uint32
+	sketched byte
+}
+
+// key has the bytes of a word and, in the last one, their number. Of a word that doesn't fit, it has a hash and longWord.
+type key struct{ low, high uint64 }
+
+const longWord = 1 << 63
+
+// The seeds are random, so that no texts can be made whose words all have the same place.
+var (
+	seed  = maphash.MakeSeed()
+	seeds = key{rand.Uint64(), rand.Uint64()}
+)
+
+// masks keep the bytes of a short word, by its length.
+var masks = func() (all [padding]key) {
+	for n := range all {
+		all[n] = key{1<<(8*n) - 1, 1<<(8*max(n-8, 0)) - 1}
+	}
+	return all
+}()
+
+// keyOf returns the key of a word with a capacity of padding or more.
+func keyOf(text []byte) key {
+	n := len(text)
+	if n >= padding {
+		return key{maphash.Bytes(seed, text), longWord}
+	}
+	text = text[:padding]
+	return key{
+		binary.LittleEndian.Uint64(text) & masks[n].low,
+		binary.LittleEndian.Uint64(text[8:])&masks[n].high | uint64(n)<<56,
+	}
+}
+
+func (k key) hash() uint32 {
+	high, low := bits.Mul64(k.low^seeds.low, k.high^seeds.high)
+	return uint32((high ^ low) * 0x9e3779b97f4a7c15 >> 32)
 }
 
 // entry is a posting: an index into snippets, and how often the word is in that snippet.
@@ -105,32 +92,28 @@ type snippet struct{ owner, length uint32 }
 
 // NewDelta returns an empty index of the snippets from first on.
 func NewDelta(first uint64) *Delta {
-	return &Delta{First: first, places: make([]uint32, 64)}
+	return &Delta{First: first, places: make([]uint32, 64), sketch: Sketch{First: first}}
 }
 
-var seed = maphash.MakeSeed()
-
-func hash(text []byte) uint32 { return uint32(maphash.Bytes(seed, text)) }
-
 // find returns the place of a word, or the free one where it belongs.
-func (d *Delta) find(text []byte, hash uint32) *uint32 {
-	for at := hash; ; at++ {
+func (d *Delta) find(text []byte, k key) *uint32 {
+	for at := k.hash(); ; at++ {
 		place := &d.places[at&uint32(len(d.places)-1)]
 		if *place == 0 {
 			return place
 		}
-		if w := &d.words[*place-1]; w.hash == hash && w.text == string(text) {
+		if w := &d.words[*place-1]; w.key == k && (k.high != longWord || w.text == string(text)) {
 			return place
 		}
 	}
 }
 
-// word returns the index of a word, and adds it if it is new.
+// word returns the index of a word from cutWord, and adds it if it is new.
 func (d *Delta) word(text []byte) uint32 {
-	h := hash(text)
-	place := d.find(text, h)
+	k := keyOf(text)
+	place := d.find(text, k)
 	if *place == 0 {
-		d.words = append(d.words, word{text: string(text), hash: h})
+		d.words = append(d.words, word{key: k, text: string(text), sketched: sketched(text)})
 		*place = uint32(len(d.words))
 		if 2*len(d.words) > len(d.places) {
 			d.grow()
@@ -144,7 +127,7 @@ func (d *Delta) word(text []byte) uint32 {
 func (d *Delta) grow() {
 	d.places = make([]uint32, 2*len(d.places))
 	for i := range d.words {
-		*d.find([]byte(d.words[i].text), d.words[i].hash) = uint32(i + 1)
+		*d.find([]byte(d.words[i].text), d.words[i].key) = uint32(i + 1)
 	}
 }
 
@@ -157,26 +140,60 @@ func (d *Delta) Add(number uint64, owner uint32, words Words) {
 		d.snippets = append(d.snippets, snippet{})
 	}
 	d.snippets = append(d.snippets, snippet{owner: owner, length: uint32(words.Count)})
-	eachWord(words.b, func(text []byte) { d.count(d.word(text), at, 1) })
 	if !bytes.Equal(words.title, d.title) {
 		d.title, d.titleWords = append(d.title[:0], words.title...), d.titleWords[:0]
-		eachWord(words.title, func(text []byte) { d.titleWords = append(d.titleWords, d.word(text)) })
+		for b := words.title; len(b) > padding; {
+			var text []byte
+			text, _, b = cutWord(b)
+			d.titleWords = append(d.titleWords, d.word(text))
+		}
 	}
-	for _, word := range d.titleWords {
-		d.count(word, at, words.times)
+	seen := d.seen[:0]
+	d.sketch.skipTo(number)
+	d.sketch.words = room(d.sketch.words, words.Count)
+	for b := words.b; len(b) > padding; {
+		text, plain, rest := cutWord(b)
+		i := d.word(text)
+		seen, b = d.words[i].see(seen, i, 1), rest
+		if plain {
+			d.sketch.words = append(d.sketch.words, d.words[i].sketched)
+		}
 	}
+	d.sketch.skipTo(number + 1)
+	for _, i := range d.titleWords {
+		seen = d.words[i].see(seen, i, words.times)
+	}
+	for _, i := range seen {
+		w := &d.words[i]
+		w.entries, w.count = append(room(w.entries, 1), entry{at: at, count: w.count}), 0
+	}
+	d.seen, d.entries = seen, d.entries+len(seen)
 }
 
-// count adds a word to a snippet, so many times.
-func (d *Delta) count(word, at, times uint32) {
-	w := &d.words[word]
-	// The last entry may be of this snippet, which no reader looks at yet.
-	if last := len(w.entries) - 1; last >= 0 && w.entries[last].at == at {
-		w.entries[last].count += times
-		return
+// room returns a list with room for n more. It doubles the capacity: append would copy a long list five times in all.
+func room[T any](list []T, n int) []T {
+	if len(list)+n <= cap(list) {
+		return list
 	}
-	w.entries = append(w.entries, entry{at: at, count: times})
-	d.entries++
+	return slices.Grow(list, max(len(list), n))
+}
+
+// see counts a word so many times, and appends its index the first time. It is written so that it needs no branch.
+func (w *word) see(seen []uint32, index, times uint32) []uint32 {
+	n := len(seen)
+	seen = append(seen, index)
+	if w.count == 0 {
+		n++
+	}
+	w.count += times
+	return seen[:n]
+}
+
+// Sketch returns the sketch of the texts so far.
+func (d *Delta) Sketch() *Sketch {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return new(d.sketch)
 }
 
 // Snippets returns how many numbers the delta covers.
@@ -191,14 +208,15 @@ func (d *Delta) Bytes() int {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	const perWord = 100 // its places in the hash table, the word, the slice
-	return len(d.snippets)*8 + d.entries*12 + len(d.words)*perWord
+	return len(d.snippets)*8 + d.entries*12 + len(d.words)*perWord + d.sketch.Bytes()
 }
 
 // Postings returns the postings of a word for the owners' snippets below a number.
 func (d *Delta) Postings(word string, owners *Owners, below uint64, memory *Memory) List {
+	text := append(make([]byte, 0, padding), word...)
 	d.mu.RLock()
 	var entries []entry
-	if place := *d.find([]byte(word), hash([]byte(word))); place > 0 {
+	if place := *d.find(text, keyOf(text)); place > 0 {
 		entries = d.words[place-1].entries
 	}
 	snippets := d.snippets
@@ -234,27 +252,39 @@ func (d *Delta) WordsWith(prefix string) []string {
 // Each calls fn for each word, in order, with its postings grouped by owner. Nothing may be added
 // afterwards. fn must not keep the groups.
 func (d *Delta) Each(fn func(word string, groups []Group) error) error {
-	all := slices.Clone(d.words)
-	slices.SortFunc(all, func(a, b word) int { return strings.Compare(a.text, b.text) })
+	all := make([]*word, len(d.words))
+	for i := range all {
+		all[i] = &d.words[i]
+	}
+	slices.SortFunc(all, func(a, b *word) int { return strings.Compare(a.text, b.text) })
+	// The snippets are sorted by owner once. Then the postings of each word only need to follow that order.
+	byOwner, turns := make([]uint32, len(d.snippets)), make([]uint32, len(d.snippets))
+	for at := range byOwner {
+		byOwner[at] = uint32(at)
+	}
+	slices.SortFunc(byOwner, func(a, b uint32) int {
+		return cmp.Or(cmp.Compare(d.snippets[a].owner, d.snippets[b].owner), cmp.Compare(a, b))
+	})
+	for turn, at := range byOwner {
+		turns[at] = uint32(turn)
+	}
 	var flat []Posting
 	var groups []Group
-	var order []entry
-	for i := range all {
-		order = append(order[:0], all[i].entries...)
-		slices.SortStableFunc(order, func(a, b entry) int {
-			return cmp.Compare(d.snippets[a.at].owner, d.snippets[b.at].owner)
-		})
-		flat, groups = slices.Grow(flat[:0], len(order)), groups[:0]
-		for _, e := range order {
-			s := d.snippets[e.at]
-			if n := len(groups); n == 0 || groups[n-1].Owner != s.owner {
-				groups = append(groups, Group{Owner: s.owner, Postings: flat[len(flat):]})
-			}
-			flat = append(flat, Posting{Number: d.First + uint64(e.at), Count: e.count, Length: s.length})
-			g := &groups[len(groups)-1]
-			g.Postings = g.Postings[:len(g.Postings)+1]
+	for _, w := range all {
+		flat, groups = flat[:0], groups[:0]
+		for _, e := range w.entries {
+			flat = append(flat, Posting{Number: uint64(turns[e.at]), Count: e.count})
 		}
-		if err := fn(all[i].text, groups); err != nil {
+		sorted, first := Sorted(flat, 0, uint64(len(turns))), 0
+		for i := range sorted {
+			at := byOwner[sorted[i].Number]
+			s := d.snippets[at]
+			sorted[i].Number, sorted[i].Length = d.First+uint64(at), s.length
+			if i+1 == len(sorted) || d.snippets[byOwner[sorted[i+1].Number]].owner != s.owner {
+				groups, first = append(groups, Group{Owner: s.owner, Postings: sorted[first : i+1]}), i+1
+			}
+		}
+		if err := fn(w.text, groups); err != nil {
 			return err
 		}
 	}

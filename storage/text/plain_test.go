@@ -183,7 +183,8 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 		ix := &Index{Analyzer: a, Removed: NewRemoved(), Position: 10}
 		contents := map[uint64]string{}
 		number := r.Uint64N(3 * pageSize)
-		sketches := map[uint64]*Sketch{number/SketchSize + 1: {}} // some texts have none
+		sketches := map[uint64]*Sketch{} // some texts have none
+		made := &Sketch{First: number}
 		spread := 1 + r.Uint64N(200)
 		words := 0
 		for range 1 + r.IntN(4) {
@@ -194,8 +195,12 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 				_, list := a.AppendWords(nil, "", text.content)
 				d.Add(number, r.Uint32N(3), list)
 				contents[number] = text.content
-				if sketch := sketches[number/SketchSize]; sketch != nil && r.IntN(10) > 0 {
-					sketch.Add(a, number, text.content)
+				switch r.IntN(3) {
+				case 0:
+					made.Add(number, list)
+					sketches[number] = made
+				case 1:
+					sketches[number] = d.Sketch()
 				}
 				if r.IntN(5) == 0 {
 					ix.Removed.Mark(number, 5+r.Uint64N(10))
@@ -212,7 +217,7 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 			ix.Parts = append(ix.Parts, deltaPart{Delta: d, below: math.MaxUint64})
 		}
 		ix.Text = func(number uint64) (string, error) { return contents[number], nil }
-		ix.Sketch = func(number uint64) *Sketch { return sketches[number/SketchSize] }
+		ix.Sketch = func(number uint64) *Sketch { return sketches[number] }
 		ix.Snippets, ix.Words = uint64(len(p.texts)), uint64(words)
 		p.average = 1
 		if words > 0 {

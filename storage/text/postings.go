@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/bits"
 	"slices"
+	"sync"
 )
 
 // Posting says that a word is in a snippet.
@@ -48,7 +49,9 @@ type Chunk struct {
 // EncodeChunks calls fn for the chunks of a word, in order. The groups must be sorted by owner. fn
 // must not keep the value.
 func EncodeChunks(groups []Group, fn func(Chunk)) {
-	var value, body []byte
+	buffers := chunkBuffers.Get().(*[2][chunkBytes + 64]byte)
+	defer chunkBuffers.Put(buffers)
+	value, body := buffers[0][:0], buffers[1][:0]
 	var last Chunk
 	for _, g := range groups {
 		for rest := g.Postings; len(rest) > 0; {
@@ -79,6 +82,9 @@ func EncodeChunks(groups []Group, fn func(Chunk)) {
 		fn(last)
 	}
 }
+
+// chunkBuffers have room for a chunk with the posting that ends it. A segment may have a million words.
+var chunkBuffers = sync.Pool{New: func() any { return new([2][chunkBytes + 64]byte) }}
 
 func appendPosting(b []byte, p Posting, before uint64) []byte {
 	if p.Count == 1 {
@@ -186,7 +192,10 @@ func decodePostings(b []byte, list []Posting) ([]Posting, error) {
 
 // Sorted sorts the postings of snippets with numbers in [from, to). The result may be list, or a copy.
 func Sorted(list []Posting, from, to uint64) []Posting {
-	if uint64(len(list)) < (to-from)/64 || slices.IsSortedFunc(list, compare) {
+	if ascending(list) {
+		return list
+	}
+	if uint64(len(list)) < (to-from)/64 {
 		slices.SortFunc(list, compare)
 		return list
 	}
@@ -206,6 +215,15 @@ func Sorted(list []Posting, from, to uint64) []Posting {
 		sorted[lower[at/64]+bits.OnesCount64(set[at/64]&(1<<(at%64)-1))] = list[i]
 	}
 	return sorted
+}
+
+func ascending(list []Posting) bool {
+	for i := 1; i < len(list); i++ {
+		if list[i].Number < list[i-1].Number {
+			return false
+		}
+	}
+	return true
 }
 
 func compare(a, b Posting) int { return cmp.Compare(a.Number, b.Number) }

@@ -5,27 +5,47 @@ import (
 	"slices"
 )
 
-// SketchSize is how many successive numbers a Sketch has the texts of.
-const SketchSize = 1 << 14
-
-// Sketch has a byte for each plain word of texts, in their order. It says of nearly all texts without a phrase that
-// they don't have it, so they needn't be read. The number of its first text is divisible by SketchSize.
+// Sketch has a byte for each plain word of texts with successive numbers, in their order. It says of nearly all texts
+// without a phrase that they don't have it, so they needn't be read.
 type Sketch struct {
+	// First is the number of the first text.
+	First uint64
 	words []byte
 	ends  []uint32 // of each text, in words
 }
 
 // Add adds a text. The numbers must ascend.
-func (s *Sketch) Add(a *Analyzer, number uint64, content string) {
-	for len(s.ends) < int(number%SketchSize) { // numbers without a text
+func (s *Sketch) Add(number uint64, words Words) {
+	s.skipTo(number)
+	for b := words.b; len(b) > padding; {
+		word, plain, rest := cutWord(b)
+		if b = rest; plain {
+			s.words = append(s.words, sketched(word))
+		}
+	}
+	s.skipTo(number + 1)
+}
+
+// skipTo ends the texts before a number. Some of these numbers may have none.
+func (s *Sketch) skipTo(number uint64) {
+	for s.End() < number {
 		s.ends = append(s.ends, uint32(len(s.words)))
 	}
-	a.Each(content, func(w Word) {
-		if w.Kind == Plain {
-			s.words = append(s.words, sketched(w.Text))
-		}
-	})
-	s.ends = append(s.ends, uint32(len(s.words)))
+}
+
+// With returns a copy that goes on with the texts of another sketch, up to a number. The other one must have them all.
+func (s *Sketch) With(other *Sketch, end uint64) *Sketch {
+	first, last := s.End()-other.First, end-other.First
+	from := other.begin(first)
+	joined := &Sketch{
+		First: s.First,
+		words: slices.Concat(s.words, other.words[from:other.begin(last)]),
+		ends:  slices.Concat(s.ends, other.ends[first:last]),
+	}
+	for i := len(s.ends); i < len(joined.ends); i++ {
+		joined.ends[i] += uint32(len(s.words)) - from
+	}
+	return joined
 }
 
 // Trim frees unused capacity.
@@ -34,19 +54,27 @@ func (s *Sketch) Trim() { s.words, s.ends = slices.Clone(s.words), slices.Clone(
 // Bytes returns the memory of the sketch.
 func (s *Sketch) Bytes() int { return len(s.words) + 4*len(s.ends) }
 
-// Has reports whether the text with a number, or one behind it, was added.
-func (s *Sketch) Has(number uint64) bool { return int(number%SketchSize) < len(s.ends) }
+// End returns the number behind the last text.
+func (s *Sketch) End() uint64 { return s.First + uint64(len(s.ends)) }
+
+// Has reports whether a number is among those of the sketch.
+func (s *Sketch) Has(number uint64) bool { return number >= s.First && number < s.End() }
+
+// begin returns where a text begins in words, by its place in ends.
+func (s *Sketch) begin(at uint64) uint32 {
+	if at == 0 {
+		return 0
+	}
+	return s.ends[at-1]
+}
 
 // lacks reports whether a text is there and doesn't have a phrase.
 func (s *Sketch) lacks(number uint64, phrase []byte) bool {
 	if !s.Has(number) {
 		return false
 	}
-	at, from := number%SketchSize, uint32(0)
-	if at > 0 {
-		from = s.ends[at-1]
-	}
-	return s.ends[at] > from && !bytes.Contains(s.words[from:s.ends[at]], phrase)
+	words := s.words[s.begin(number-s.First):s.ends[number-s.First]]
+	return len(words) > 0 && !bytes.Contains(words, phrase)
 }
 
 func sketched[T string | []byte](word T) byte {

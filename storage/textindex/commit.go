@@ -172,11 +172,10 @@ func (c *commit) addTexts() error {
 
 func (c *commit) split(texts []Text) []splitText {
 	list := make([]splitText, 0, len(texts))
-	var buf []byte
 	for i := range texts {
 		for _, x := range c.of(texts[i].Collection) {
 			s := splitText{Text: &texts[i], index: x}
-			buf, s.words = x.analyzer.AppendWords(buf, s.Title, s.Content)
+			_, s.words = x.analyzer.AppendWords(nil, s.Title, s.Content)
 			list = append(list, s)
 		}
 	}

@@ -30,9 +30,8 @@ type Search struct {
 	coll    *snippet.Collection
 	x       *Index
 	owners  *text.Owners // their numbers
-	// sketched is the last result of sketch, for texts with the number sketchedAt.
-	sketched   *text.Sketch
-	sketchedAt uint64
+	// sketched is the last result of sketch.
+	sketched *text.Sketch
 }
 
 // Search begins a search in a view, among some owners or, if there are none, among all. Errors include ErrStale and
@@ -98,7 +97,7 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 		Position: at,
 		Snippets: uint64(s.Snippets),
 		Words:    uint64(max(s.words, 0)), // see Indexes.outdated
-		Sketch:   s.sketch,
+		Sketch:   func(number uint64) *text.Sketch { return s.sketch(state.deltas, number) },
 	}
 	for _, segment := range state.segments {
 		index.Parts = append(index.Parts, &segmentPart{Search: s, ctx: ctx, segment: segment})

@@ -385,6 +385,7 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 	if err != nil {
 		return err
 	}
+	w.keepSketch(x, delta.Sketch())
 	return w.install(x, out, at, func(s *content) {
 		s.deltas = s.deltas[1:]
 		if segment.Bytes > 0 { // otherwise all its snippets were removed

@@ -2,27 +2,31 @@ package textindex
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// sketches are those of an index. They stay valid, because a number stands for one text forever.
+// SketchSize is how many successive numbers a sketch of texts in segments has. The first one is divisible by it.
+const SketchSize = 1 << 14
+
+// sketches are those of the texts in an index's segments. They stay valid, because a number stands for one text forever.
 //
-// The goroutine of Indexes makes them of all texts in segments, as long as there is room. When searches for phrases
-// have read sketchReads texts that would be in another one, it is made as well, and those that no search has used for
-// sketchIdle give way.
+// They come from the deltas. Of texts that were there at the start, the goroutine of Indexes makes them. Both go on as
+// long as there is room. When searches for phrases have read sketchReads texts that would be in another one, it is made
+// as well, and those that no search has used for sketchIdle give way.
 type sketches struct {
 	mu   sync.Mutex
-	made map[uint64]*madeSketch // by the number of the first text, divided by text.SketchSize
+	made map[uint64]*madeSketch // by the number of the first text, divided by SketchSize
 	// reads is how many texts were read.
 	reads map[uint64]int
 }
 
 type madeSketch struct {
 	*text.Sketch
-	whole bool      // there was room for all texts
+	whole bool      // it has all its texts
 	used  time.Time // by a search; guarded by sketches.mu
 }
 
@@ -44,24 +48,29 @@ type sketchOf struct {
 }
 
 // sketch returns the sketch that a text is in, or nil. Searches ask for ascending numbers.
-func (s *Search) sketch(number uint64) *text.Sketch {
-	at := number / text.SketchSize
-	if s.sketched != nil && s.sketchedAt == at && s.sketched.Has(number) {
+func (s *Search) sketch(deltas []*text.Delta, number uint64) *text.Sketch {
+	if s.sketched != nil && s.sketched.Has(number) {
 		return s.sketched
 	}
-	own := &s.x.sketches
+	for _, delta := range slices.Backward(deltas) {
+		if number >= delta.First {
+			s.sketched = delta.Sketch()
+			return s.sketched
+		}
+	}
+	own, at := &s.x.sketches, number/SketchSize
 	own.mu.Lock()
 	defer own.mu.Unlock()
 	if made := own.made[at]; made != nil && made.Has(number) {
 		made.used = time.Now()
-		s.sketched, s.sketchedAt = made.Sketch, at
+		s.sketched = made.Sketch
 		return made.Sketch
 	}
 	if own.reads == nil {
 		own.reads = map[uint64]int{}
 	}
 	own.reads[at]++
-	if own.reads[at] >= sketchReads && (at+1)*text.SketchSize <= s.coll.NextSnippet &&
+	if own.reads[at] >= sketchReads && (at+1)*SketchSize <= s.coll.NextSnippet &&
 		s.indexes.want(sketchOf{s.x, at, true}) {
 		own.reads[at] = 0
 	}
@@ -80,7 +89,7 @@ func (w *Indexes) want(one sketchOf) bool {
 
 // wantAll asks for the sketches that end in a segment.
 func (w *Indexes) wantAll(x *Index, s *SegmentRecord) {
-	for at := s.From / text.SketchSize; at < s.To/text.SketchSize; at++ {
+	for at := s.From / SketchSize; at < s.To/SketchSize; at++ {
 		w.want(sketchOf{x, at, false})
 	}
 }
@@ -96,6 +105,37 @@ func (w *Indexes) Sketch() {
 			}
 		}
 	}
+}
+
+// keepSketch adds the sketch of a delta that becomes a segment to those of the index, as far as there is room.
+func (w *Indexes) keepSketch(x *Index, delta *text.Sketch) {
+	room := w.sketchLimit - w.sketchBytes(false)
+	own := &x.sketches
+	own.mu.Lock()
+	defer own.mu.Unlock()
+	for at := delta.First / SketchSize; at*SketchSize < delta.End(); at++ {
+		had := own.made[at]
+		if had == nil {
+			had = &madeSketch{Sketch: &text.Sketch{First: at * SketchSize}}
+		}
+		end := min((at+1)*SketchSize, delta.End())
+		if !delta.Has(had.End()) || had.End() >= end {
+			continue // texts before those of the delta are missing, or none is
+		}
+		longer := had.With(delta, end)
+		if room -= int64(longer.Bytes() - had.Bytes()); room < 0 {
+			return
+		}
+		own.put(at, &madeSketch{Sketch: longer, whole: end%SketchSize == 0, used: had.used})
+	}
+}
+
+// put adds or replaces a sketch. The caller holds mu.
+func (s *sketches) put(at uint64, made *madeSketch) {
+	if s.made == nil {
+		s.made = map[uint64]*madeSketch{}
+	}
+	s.made[at] = made
 }
 
 // makeSketch makes a sketch, of as many texts as there is room for.
@@ -123,9 +163,13 @@ func (w *Indexes) makeSketch(ctx context.Context, wanted sketchOf) error {
 		return err
 	}
 	defer v.Close()
-	made, first := &madeSketch{Sketch: new(text.Sketch), whole: true}, wanted.at*text.SketchSize
-	for number, content := range v.Contents(ctx, wanted.x.coll, first, first+text.SketchSize, &err) {
-		if made.Add(analyzer, number, content); int64(made.Bytes()) > room {
+	first := wanted.at * SketchSize
+	made := &madeSketch{Sketch: &text.Sketch{First: first}, whole: true}
+	var buf []byte
+	for number, content := range v.Contents(ctx, wanted.x.coll, first, first+SketchSize, &err) {
+		var words text.Words
+		buf, words = analyzer.AppendWords(buf[:0], "", content)
+		if made.Add(number, words); int64(made.Bytes()) > room {
 			made.whole = false
 			break
 		}
@@ -139,10 +183,7 @@ func (w *Indexes) makeSketch(ctx context.Context, wanted sketchOf) error {
 	}
 	own.mu.Lock()
 	defer own.mu.Unlock()
-	if own.made == nil {
-		own.made = map[uint64]*madeSketch{}
-	}
-	own.made[wanted.at] = made
+	own.put(wanted.at, made)
 	return nil
 }
 
