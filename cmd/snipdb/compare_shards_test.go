@@ -20,6 +20,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/snipdb/snipdb/cmd/proctest"
 	"github.com/snipdb/snipdb/cmd/snipctl/bench"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -27,21 +29,22 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// What another shard gives: clusters of one and more shards, of three nodes each, run at the same time and get the same
-// calls in turn. Control groups limit each node to the same share of a core, so that the nodes are what ends first, and
-// not this machine. That needs root. The clients are spread over all nodes. Of a search of a whole collection, what
-// counts is how long it takes, so one client searches without these limits.
+// What another shard gives: clusters of one and more shards, of three nodes each, get the same calls at the same time, so
+// that all else on the machine slows them down alike. Control groups limit each node to the same share of a core, so that
+// the nodes are what ends first, and not this machine. That needs root. The clients are spread over all nodes. Of a search
+// of a whole collection, what counts is how long it takes, so one client searches the clusters in turn, without limits.
 
 const (
-	// shardCores is what the nodes of the largest cluster may use together, on a machine with two cores. Those of the
-	// others get no more each. With less, they would be busy with what even an idle node does.
+	// shardCores is what all nodes may use together, on a machine with two cores. With less, they would be busy with
+	// what even an idle node does.
 	shardCores = 1.2
 	// These are at each node. A node that has used its share waits for the next tenth of a second. So many clients
 	// write that their writes wait for the nodes, and not the nodes for them.
 	writingClients   = 128
 	searchingClients = 32
 	shardRounds      = 3
-	shardTime        = 3 * time.Second
+	// shardTime has some of the work that nodes do only now and then, such as flushes.
+	shardTime = 8 * time.Second
 
 	// writingOwners are so many that the shards get nearly equal parts of them.
 	writingOwners = 10_000
@@ -92,10 +95,10 @@ func TestCompareShards(t *testing.T) {
 		t.Skip("make bench-shards runs it")
 	}
 	var clusters []*sharded
-	most := 0 // nodes in a cluster
+	nodes := 0
 	for _, what := range all {
 		clusters = append(clusters, startShards(t, what))
-		most = max(most, len(clusters[len(clusters)-1].nodes))
+		nodes += len(clusters[len(clusters)-1].nodes)
 	}
 	for _, l := range shardLoads() {
 		t.Run(l.name, func(t *testing.T) {
@@ -105,27 +108,7 @@ func TestCompareShards(t *testing.T) {
 					c.fill(t)
 				}
 			}
-			costs := make([][]cost, len(clusters))
-			for round := range shardRounds + 1 {
-				for i, c := range clusters {
-					clients, share := writingClients*len(c.nodes), shardCores/float64(most)
-					switch {
-					case l.whole:
-						clients, share = 1, 0
-					case l.searches:
-						clients = searchingClients * len(c.nodes)
-					}
-					if round == 0 {
-						c.limit(t, share)
-					}
-					one := measureCalls(t, c.name, c.pids, clients, shardTime, func(client int, _ int64) error {
-						return l.call(c, client)
-					})
-					if round > 0 { // the first only warms up
-						costs[i] = append(costs[i], one)
-					}
-				}
-			}
+			costs := l.measure(t, clusters, shardCores/float64(nodes))
 			out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 			for i, c := range clusters {
 				fmt.Fprintf(out, "%s\t%s\t%s\n", l.name, c.name, compareCosts(costs[i], costs[0]))
@@ -133,6 +116,41 @@ func TestCompareShards(t *testing.T) {
 			_ = out.Flush()
 		})
 	}
+}
+
+// measure returns the costs of some rounds in each cluster, whose nodes get a share of a core each.
+func (l shardLoad) measure(t *testing.T, clusters []*sharded, share float64) [][]cost {
+	t.Helper()
+	costs := make([][]cost, len(clusters))
+	for range shardRounds + 1 {
+		var all errgroup.Group
+		if l.whole {
+			share = 0
+			all.SetLimit(1)
+		}
+		for i, c := range clusters {
+			clients, d := writingClients*len(c.nodes), shardTime
+			switch {
+			case l.whole:
+				clients, d = 1, shardTime/4
+			case l.searches:
+				clients = searchingClients * len(c.nodes)
+			}
+			c.limit(t, share)
+			all.Go(func() error {
+				call := func(client int, _ int64) error { return l.call(c, client) }
+				costs[i] = append(costs[i], measureCalls(t, c.name, c.pids, clients, d, call))
+				return nil
+			})
+		}
+		if _ = all.Wait(); t.Failed() {
+			t.FailNow()
+		}
+	}
+	for i := range costs {
+		costs[i] = costs[i][1:] // the first round only warms up
+	}
+	return costs
 }
 
 // compareCosts returns the medians of some runs. In brackets is how many times those of the first cluster they are.
@@ -261,8 +279,7 @@ func (c *sharded) fill(t *testing.T) {
 	t.Logf("%s: filled after %v", c.name, time.Since(begun))
 }
 
-// startShards starts a cluster of so many shards, or one without --shard if the number is 0. Below 0 it starts so many
-// clusters that know nothing of each other: the most that shards could give on this machine. Behind the number may be
+// startShards starts a cluster of so many shards, or one without --shard if the number is 0. Behind the number may be
 // the path of another build, such as "0:/tmp/old/snipdb".
 func startShards(t *testing.T, what string) *sharded {
 	t.Helper()
@@ -277,21 +294,16 @@ func startShards(t *testing.T, what string) *sharded {
 		t.Fatal(err)
 	}
 	c := &sharded{name: what + " shards"}
-	if shards < 0 {
-		c.name = what[1:] + " clusters"
-	}
 	args := strings.Fields(os.Getenv("SNIPDB_COMPARE_FLAGS"))
 	if shards > 0 {
 		args = append(args, "--shard", "default")
 	}
-	for range max(1, -shards) {
-		first := proctest.Start(t, proctest.Options{Args: args})
-		addShards(t, first, shards)
-		for _, name := range []string{"bench", "searched"} {
-			first.Nodes[0].Must(http.StatusCreated, http.MethodPut, "/v1/collections/"+name, struct{}{}, nil)
-		}
-		c.nodes = append(c.nodes, first.Nodes...)
+	first := proctest.Start(t, proctest.Options{Args: args})
+	addShards(t, first, shards)
+	for _, name := range []string{"bench", "searched"} {
+		first.Nodes[0].Must(http.StatusCreated, http.MethodPut, "/v1/collections/"+name, struct{}{}, nil)
 	}
+	c.nodes = first.Nodes
 	for _, n := range c.nodes {
 		c.pids = append(c.pids, n.Pid())
 		transport := &http.Transport{MaxIdleConnsPerHost: writingClients}

@@ -211,7 +211,7 @@ func measureCalls(
 	}
 	client = processorTime(t, os.Getpid()) - client
 	if err := failure.Load(); err != nil {
-		t.Fatalf("%s: %v", name, *err)
+		t.Errorf("%s: %v", name, *err)
 	}
 	each := func(d time.Duration) float64 { return float64(d.Microseconds()) / float64(s.Count) }
 	return cost{nodes: each(nodes), most: each(most), client: each(client), rate: s.PerSecond, p50: s.P50, p99: s.P99}
