@@ -9,14 +9,19 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// raiseLevel raises the format level to Parts.Level once all members know that.
+// raiseLevel raises the format level to Parts.Level once all members know that. If RaiseLevel has put it above that,
+// it goes on to the highest one that they know.
 func (l *leadership) raiseLevel(ctx context.Context) {
 	now, highest := l.state.Level()
-	if now >= cmp.Or(l.level, highest) || l.membership.ready() != nil {
+	wanted := l.level
+	if now > wanted {
+		wanted = 0
+	}
+	if now >= cmp.Or(wanted, highest) || l.membership.ready() != nil {
 		return
 	}
 	known, _ := l.roster.knownLevel(ctx, l.replica.servers())
-	level := cmp.Or(l.level, known)
+	level := cmp.Or(wanted, known)
 	if level <= now || level > known {
 		return
 	}

@@ -179,6 +179,7 @@ func (c *change) deleteCollection() (*command.Result, error) {
 		return nil, err
 	}
 	r := &command.Result{Outcome: command.Outcome_DELETED, Collection: collectionResult(c.coll)}
+	c.dropped = c.handsOver()
 	return r, c.b.DeleteCollection(c.coll)
 }
 
@@ -190,7 +191,11 @@ func (c *change) deleteOwner(owner snippet.Owner) (*command.Result, error) {
 	if owner.IsZero() || c.condition != nil {
 		return nil, refuse(command.Outcome_INVALID, "a deletion by owner needs an owner and takes no condition")
 	}
-	if err := cmp.Or(c.checkScope(owner), c.requireCollection(), c.elsewhereFor(owner)); err != nil {
+	first, second := c.requireCollection, func() error { return c.elsewhereFor(owner) }
+	if c.handsOver() { // the shard to which the owner moves may have answered the request
+		first, second = second, first
+	}
+	if err := cmp.Or(c.checkScope(owner), first(), second()); err != nil {
 		return nil, err
 	}
 	ids, more, err := c.b.OwnerDocuments(c.coll.ID, owner, c.f.rules.maxOwnerDocs-c.work.ownerDocs)
@@ -214,6 +219,9 @@ func (c *change) deleteOwner(owner snippet.Owner) (*command.Result, error) {
 			return nil, err
 		}
 		deleted++
+	}
+	if c.part {
+		c.byOwner = append(c.byOwner, ids[:deleted])
 	}
 	return c.documentsDeleted(deleted, more)
 }

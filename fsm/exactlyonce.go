@@ -39,10 +39,14 @@ func (e *entry) once(c *command.Command, seq uint32) (*command.Result, error) {
 	}
 	r.RequestId = idem.GetRequestId()
 	kept := slim(r, c)
-	if leads(r) {
+	switch {
+	case leads(r):
 		kept = proto.CloneOf(r)
 		kept.Signposts = r.GetSignposts()[:1]
-	} else if !r.GetOutcome().Kept() {
+	case e.handsOver() && passesOn(r) && e.idLeaves(c):
+		kept = proto.CloneOf(r)
+		kept.Signposts = nil
+	case !r.GetOutcome().Kept():
 		return r, nil
 	}
 	stored, err := encodeRow(idem.GetRequestHash(), kept)
@@ -59,20 +63,39 @@ func leads(r *command.Result) bool {
 	return r.GetOutcome() == command.Outcome_SIGNPOSTED && r.GetFailedOperation() == 0 && len(r.GetSignposts()) > 0
 }
 
-// leadsOn is leads for a row, which an answer replaces.
-func leadsOn(row []byte) bool {
-	_, r, err := decodeRow(row)
-	return err == nil && leads(r)
+// passesOn reports whether a result leads to the shard that gets a slot, because this one has nothing of the first
+// operation's id any more. That is kept too: a document of an owner here may have the id when the request is repeated.
+func passesOn(r *command.Result) bool {
+	return r.GetOutcome() == command.Outcome_WRONG_SHARD && r.GetFailedOperation() == 0 && r.GetMove() != 0
 }
 
-// followed reports whether a command comes from where such a result has led.
-func followed(r *command.Result, c *command.Command) bool {
-	first := c.GetMutation()
+// idLeaves reports whether the first operation looks for a document in the slot of its id, and that leaves the shard.
+func (e *entry) idLeaves(c *command.Command) bool {
+	first := firstMutation(c)
+	own, where := command.Slot(first.GetCollection(), first.DocumentID()), first.GetPlace()
+	return first.DocumentID() != "" && (where == nil || byte(where.GetSlot()) == own) && e.sys.shard.leaving(own)
+}
+
+// rowIs asks something about the result in a row.
+func rowIs(row []byte, what func(*command.Result) bool) bool {
+	_, r, err := decodeRow(row)
+	return err == nil && what(r)
+}
+
+// firstMutation returns that of the client's first operation, or nil.
+func firstMutation(c *command.Command) *command.Mutation {
 	if batch := c.GetBatch().GetMutations(); len(batch) > 0 {
-		first = batch[0]
-	} else if operations := c.GetDecide().GetOperations(); len(operations) > 0 {
-		first = operations[0].GetMutation()
+		return batch[0]
 	}
+	if operations := c.GetDecide().GetOperations(); len(operations) > 0 {
+		return operations[0].GetMutation()
+	}
+	return c.GetMutation()
+}
+
+// followed reports whether a command comes from where a signpost has led.
+func followed(r *command.Result, c *command.Command) bool {
+	first := firstMutation(c)
 	to, where := r.GetSignposts()[0], first.GetPlace()
 	home := command.Slot(first.GetCollection(), command.Home(ownerOf(to.GetOwner())))
 	return where != nil && (where.GetBarred() >= to.GetNumber() || byte(where.GetSlot()) == home)
@@ -89,7 +112,7 @@ func (e *entry) replay(row []byte, c *command.Command) (*command.Result, error) 
 		reused.RequestId = r.GetRequestId()
 		return reused, nil
 	}
-	if leads(r) && followed(r, c) {
+	if leads(r) && followed(r, c) || passesOn(r) && (!e.idLeaves(c) || r.GetMove() != e.sys.shard.move()) {
 		return nil, nil
 	}
 	e.f.metrics.idemReplayed.Inc()

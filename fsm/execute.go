@@ -45,12 +45,15 @@ type execution struct {
 	workBefore work          // of earlier commands of the entry
 	touching   []target
 
-	removed   map[target]snippet.Owner  // documents that the command has deleted while slots leave
+	removed   map[target]snippet.Owner  // documents that the command has deleted in a shard
+	byOwner   [][]string                // in a part: the documents of each deletion by owner
+	dropped   bool                      // it has deleted the collection
 	part      bool                      // it is a part of a joint write that another shard decides
 	finishing bool                      // it is such a part, and can't be refused any more
 	needed    *command.ResultCollection // what other shards need before it can be applied; nil: nothing
 	neededBy  uint32                    // the operation of a batch that needs it
 	operation int                       // the operation of a batch that runs
+	settings  bool                      // it changes those of its collection, which may be reserved for that
 	waits     string                    // the collection that can't change, because others write to it; "": none
 }
 
@@ -236,10 +239,14 @@ func (x *execution) command(c *command.Command) (*command.Result, error) {
 
 // batch runs the mutations of an atomic batch. Each sees the effects of those before.
 func (x *execution) batch(op *command.Batch) (*command.Result, error) {
-	if n := len(op.GetMutations()); n == 0 || n > snippet.MaxBatch {
-		return nil, refuse(command.Outcome_INVALID, "a batch has 1 to %d operations, this one has %d",
-			snippet.MaxBatch, n)
+	most := snippet.MaxBatch
+	if x.part && x.handsOver() {
+		most *= stepsOfAnOperation
 	}
+	if n := len(op.GetMutations()); n == 0 || n > most {
+		return nil, refuse(command.Outcome_INVALID, "a batch has 1 to %d operations, this one has %d", most, n)
+	}
+	x.noteSettings(op.GetMutations())
 	items := make([]*command.Result, len(op.GetMutations()))
 	for i, m := range op.GetMutations() {
 		x.operation = i

@@ -78,7 +78,7 @@ func FuzzShardEntry(f *testing.F) {
 		m.open()
 		f.Cleanup(m.close)
 		m.one(initCluster("cluster-1"))
-		m.one(setLevel(storage.ShardsLevel))
+		m.one(setLevel(storage.HandOverLevel))
 		m.must(ownedDoc("d", "o", embedded("a", 2), text("b")))
 		if i > 0 {
 			m.one(setSlots("s0", half))

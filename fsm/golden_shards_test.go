@@ -16,25 +16,30 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
 )
 
-// What came with format level 4: the logs of two shards, with the results of each entry and the rows in the end. The
-// logs are in the golden files, so that a node that asks for other things changes nothing here.
+// What came with format levels 4 and 5: the logs of two shards, with the results of each entry and the rows in the
+// end. The logs are in the golden files, so that a node that asks for other things changes nothing here.
 func TestShardsHaveTheStateOfTheGoldenFiles(t *testing.T) {
-	path := func(i int) string { return filepath.Join("testdata", "golden-v4-"+shardName(i)+".txt") }
-	if _, err := os.Stat(path(0)); *update && errors.Is(err, fs.ErrNotExist) {
+	path := func(level, i int) string {
+		return filepath.Join("testdata", fmt.Sprintf("golden-v%d-%s.txt", level, shardName(i)))
+	}
+	if _, err := os.Stat(path(storage.HandOverLevel, 0)); *update && errors.Is(err, fs.ErrNotExist) {
 		for i, m := range logsOfShards(t) {
 			var b strings.Builder
 			for _, l := range m.log {
 				fmt.Fprintf(&b, "entry %d %x\n", l.Index, l.Data)
 			}
-			must(t, os.WriteFile(path(i), []byte(replay(t, b.String())), 0o644))
+			must(t, os.WriteFile(path(storage.HandOverLevel, i), []byte(replay(t, b.String())), 0o644))
 		}
 	}
-	for i := range 2 {
-		golden, err := os.ReadFile(path(i))
-		must(t, err)
-		sameLines(t, string(golden), replay(t, string(golden)))
+	for _, level := range []int{storage.ShardsLevel, storage.HandOverLevel} {
+		for i := range 2 {
+			golden, err := os.ReadFile(path(level, i))
+			must(t, err)
+			sameLines(t, string(golden), replay(t, string(golden)))
+		}
 	}
 }
 
@@ -109,6 +114,10 @@ func logsOfShards(t *testing.T) []*machine {
 	} {
 		s.client(c)
 	}
+	s.handOver("e2", "q", "o")
+	for _, m := range s.machines { // a change that the old signpost has sent on its way
+		m.one(mutation(placed(patchDoc("e2", "late", ""), &command.Place{Slot: uint32(agentsHome("q"))})))
+	}
 	s.moveAll(1)
 	s.client(keyed("batch", "r", batchOf(all()...)))
 	s.client(mutation(patchDoc("large", "moved", "")))
@@ -124,6 +133,9 @@ func logsOfShards(t *testing.T) []*machine {
 		{Snippet: text("a"), Revision: 4, ByEmbedder: true},
 	}}
 	s.machines[0].one(proposed(&command.Command{Op: &command.Command_StageSnippets{StageSnippets: staged}}))
+	for i := range 4 {
+		s.client(keyed(fmt.Sprint("moving ", i), "r", mutation(deleteDoc(fmt.Sprint("none", i)))))
+	}
 	for range 2 {
 		s.recover()
 		for steps := 3; len(s.machines[0].f.JointParts())+len(s.machines[1].f.JointParts()) == 0; steps++ {

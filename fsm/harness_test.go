@@ -138,7 +138,7 @@ func (m *machine) restart() {
 func entryOf(tb testing.TB, commands ...*command.Command) (data []byte) {
 	tb.Helper()
 	for _, c := range commands {
-		b, err := command.Encode(c, storage.ShardsLevel)
+		b, err := command.Encode(c, storage.NewestLevel)
 		must(tb, err)
 		data = command.AppendCommand(data, b)
 	}

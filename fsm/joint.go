@@ -58,12 +58,20 @@ func newPart(in *command.Part) *part {
 			p.locks[target{collection: name, id: command.Home(owner)}] = struct{}{}
 		}
 	}
+	for _, m := range in.GetByOwner() {
+		p.locks[emptied(m.GetCollection(), ownerOf(m.GetDeleteOwner().GetOwner()))] = struct{}{}
+	}
 	return p
+}
+
+// emptied is what a part locks that deletes an owner's documents, so that the owner gets no new ones meanwhile.
+func emptied(collection string, owner snippet.Owner) target {
+	return target{collection: collection, id: command.Home(owner), all: true}
 }
 
 // documentsOf returns the ids that a mutation names.
 func documentsOf(m *command.Mutation) []string {
-	if id := m.DocumentID(); id != "" {
+	if id := cmp.Or(m.DocumentID(), m.GetReleaseId().GetId(), m.GetGiveId().GetId()); id != "" {
 		return []string{id}
 	}
 	ids := slices.Clone(m.GetDeleteDocuments().GetIds())
@@ -127,7 +135,8 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 	}
 	for _, m := range in.GetMutations() {
 		ids := documentsOf(m)
-		if len(ids) == 0 && m.GetPutCollection() == nil && m.GetDeleteCollection() == nil {
+		byOwner := m.GetDeleteOwner() != nil && x.handsOver()
+		if len(ids) == 0 && m.GetPutCollection() == nil && m.GetDeleteCollection() == nil && !byOwner {
 			return nil, refuse(command.Outcome_INVALID, "a joint write must name what it changes")
 		}
 		for _, id := range ids { // also those that don't exist, and so aren't claimed
@@ -155,9 +164,29 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 		Command: &command.Command{ProposedMs: c.GetProposedMs(), Scope: c.GetScope(), Op: c.GetOp()},
 		Index:   x.revision,
 	}
+	x.nameDeleted(p)
 	failpoint.Hit(failpoint.PartPrepare)
 	x.sys.shard = x.sys.shard.with(append(slices.Clone(parts), newPart(p)))
 	return r, x.put(partPrefix+in.GetId(), p)
+}
+
+// nameDeleted replaces the deletions by owner in a part by those of the documents that they have found, so that these
+// are locked, and Finish deletes the same.
+func (x *execution) nameDeleted(p *command.Part) {
+	if len(x.byOwner) == 0 {
+		return
+	}
+	p.Command = proto.CloneOf(p.GetCommand())
+	mutations := p.GetCommand().GetPrepare().GetMutations()
+	for i, m := range mutations {
+		if m.GetDeleteOwner() != nil {
+			named := &command.DeleteDocuments{Ids: x.byOwner[len(p.GetByOwner())]}
+			mutations[i] = &command.Mutation{
+				Collection: m.GetCollection(), Op: &command.Mutation_DeleteDocuments{DeleteDocuments: named},
+			}
+			p.ByOwner = append(p.ByOwner, m)
+		}
+	}
 }
 
 // alone runs mutations as if their entry had no others. Otherwise, its limits could let Finish do less or more than
@@ -227,6 +256,7 @@ func (x *execution) decide(in *command.Decide) (*command.Result, error) {
 	}
 	var items []*command.Result // of the client's operations
 	answered := true
+	x.noteSettings(ownMutations(in.GetOperations()))
 	for i, o := range in.GetOperations() {
 		x.operation = i
 		err := x.everywhere(o.GetMutation(), decision.GetShards())

@@ -19,7 +19,7 @@ func newShard(t *testing.T) *machine {
 	m := machineIn(t, t.TempDir(), sharedFor(t))
 	m.open()
 	t.Cleanup(m.close)
-	m.one(setLevel(storage.ShardsLevel))
+	m.one(setLevel(storage.HandOverLevel))
 	m.one(setSlots("s0", slices.Repeat([]byte{0xff}, 32)))
 	m.must(putColl(&command.PutCollection{Dimension: proto.Uint32(2)}))
 	return m
@@ -202,7 +202,7 @@ func TestAJointWriteIsDecidedOnce(t *testing.T) {
 		{settle("late"), deleted},
 		{decide("late", before, put("late"), there), writeConflict},
 		{decide("another", before, put("e"), there), doneOutcome},
-		{prepare("x", deleteOwner("o")), invalidOutcome},
+		{prepare("x", deleteIDs()), invalidOutcome},
 		{proposed(&command.Command{Op: prepare("x", putDoc("late")).GetOp()}), invalidOutcome},
 	} {
 		if r := m.one(step.do); r.GetOutcome() != step.want {

@@ -84,7 +84,7 @@ func changed(id string) error {
 
 // moves reports whether a document moves as the mover says.
 func (s *shard) moves(collection string, d *snippet.Document, m *command.MovedID) bool {
-	own, home := command.Slot(collection, d.ID), homeOf(collection, d.Owner, d.ID)
+	own, home := command.Slot(collection, d.ID), command.HomeSlot(collection, d.ID, d.Owner)
 	if m.GetStays() {
 		return s.leaving(own)
 	}
@@ -141,7 +141,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 	if err := c.wrongShard(c.home(owner, in.GetId()), c.sys.shard.move()); err != nil {
 		return false, err
 	}
-	if err := c.claimDocument(c.name, in.GetId()); err != nil {
+	if err := cmp.Or(c.claimDocument(c.name, in.GetId()), c.locked(emptied(c.name, owner))); err != nil {
 		return false, err
 	}
 	there, err := c.b.Document(c.coll.ID, in.GetId())
@@ -260,7 +260,7 @@ func (x *execution) moveKeys(in *command.MoveKeys) (*command.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if here != nil && !leadsOn(here) || k.GetExpiresMs() <= x.sys.clockMs {
+		if here != nil && !rowIs(here, leads) && !rowIs(here, passesOn) || k.GetExpiresMs() <= x.sys.clockMs {
 			continue
 		}
 		// The client reads on from this shard's log.

@@ -136,7 +136,9 @@ func (p *pass) keys(after []byte) (steps []MoveStep, next []byte, err error) {
 			next = append(after[:9:9], list[i-1].place...)
 			break
 		}
-		in.Keys = append(in.Keys, &command.MovedKey{Hash: f.hash[:], ExpiresMs: f.ms, Row: row})
+		if !rowIs(row, passesOn) { // that is only true of this shard
+			in.Keys = append(in.Keys, &command.MovedKey{Hash: f.hash[:], ExpiresMs: f.ms, Row: row})
+		}
 	}
 	for slot := range 256 {
 		shard := p.to(byte(slot))
@@ -241,7 +243,7 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 		}
 		p.read++
 		last = d.ID
-		if p.shard.leaving(command.Slot(c.Name, d.ID)) || p.shard.leaving(homeOf(c.Name, d.Owner, d.ID)) {
+		if p.shard.leaving(command.Slot(c.Name, d.ID)) || p.shard.leaving(command.HomeSlot(c.Name, d.ID, d.Owner)) {
 			found = append(found, d)
 		}
 		return true
@@ -251,7 +253,7 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 	}
 	size := 0
 	for _, d := range found {
-		own, home := command.Slot(c.Name, d.ID), homeOf(c.Name, d.Owner, d.ID)
+		own, home := command.Slot(c.Name, d.ID), command.HomeSlot(c.Name, d.ID, d.Owner)
 		large := false
 		if p.shard.leaving(home) {
 			var in *command.MovedDocument

@@ -76,6 +76,10 @@ func (x *execution) mutate(m *command.Mutation) (*command.Result, error) {
 		return c.moveAway(op.MoveAway)
 	case *command.Mutation_MoveHere:
 		return c.moveHere(op.MoveHere)
+	case *command.Mutation_ReleaseId:
+		return c.releaseID(op.ReleaseId)
+	case *command.Mutation_GiveId:
+		return c.giveID(op.GiveId)
 	default:
 		return nil, fmt.Errorf("mutation %T: %w", op, command.ErrUnknown)
 	}
@@ -97,7 +101,7 @@ func (x *execution) checkScope(owner snippet.Owner) error {
 
 // requireCollection refuses if the collection doesn't exist.
 func (c *change) requireCollection() error {
-	if c.coll == nil && c.part && !c.finishing { // another shard knows whether it exists
+	if c.coll == nil && c.part && !c.finishing && !c.dropped { // another shard knows whether it exists
 		c.needs(0)
 		return c.collectionNeeded()
 	}

@@ -14,15 +14,9 @@ import (
 // What a shard answers if a document isn't here, or its id may be taken elsewhere. A state of a cluster without shards
 // refuses nothing here.
 
-// homeOf returns the slot with an owner's documents, or that of the id if there is no owner.
-func homeOf(collection string, owner snippet.Owner, id string) byte {
-	if owner.IsZero() {
-		return command.Slot(collection, id)
-	}
-	return command.Slot(collection, command.Home(owner))
+func (c *change) home(owner snippet.Owner, id string) byte {
+	return command.HomeSlot(c.name, id, owner)
 }
-
-func (c *change) home(owner snippet.Owner, id string) byte { return homeOf(c.name, owner, id) }
 
 // elsewhereFor refuses to change an owner's documents together if some may be in another shard, or a joint write makes
 // one.
@@ -30,7 +24,12 @@ func (c *change) elsewhereFor(owner snippet.Owner) error {
 	if c.sys.shard == nil {
 		return nil
 	}
-	if err := c.wrongShard(c.home(owner, ""), 0); err != nil {
+	home, move := c.home(owner, ""), uint64(0)
+	if c.handsOver() { // while the home moves, a joint write may have a part in both shards
+		move = c.where.GetMove()
+	}
+	both := move != 0 && move == c.sys.shard.move() && c.sys.shard.leaving(home)
+	if err := c.wrongShard(home, move); err != nil && !both {
 		return err
 	}
 	return c.locked(target{collection: c.name, id: command.Home(owner)})
@@ -46,11 +45,14 @@ func (c *change) asked(id string) byte {
 
 // elsewhere refuses to change a document that isn't here, if it may be in another shard.
 func (c *change) elsewhere(id string) error {
-	if c.sys.shard == nil || c.wasHere(id, nil) {
+	if c.sys.shard == nil || c.wasHere(id, nil) || c.where.GetFresh() { // misplaced has looked at the slot of a fresh one
 		return nil
 	}
 	own, asked := command.Slot(c.name, id), c.asked(id)
 	wrong := c.wrongShard(asked, c.where.GetMove())
+	if asked != own && wrong == nil && !c.finishing {
+		return c.outdated(id)
+	}
 	if asked != own || wrong != nil && !c.sys.shard.leaving(own) {
 		return wrong
 	}
@@ -67,7 +69,7 @@ func (c *change) elsewhere(id string) error {
 // noteRemoved remembers that a document was here when the command began. So this shard goes on answering for its id,
 // also if that leaves: if the command is refused, the document is still there.
 func (c *change) noteRemoved(d *snippet.Document) {
-	if c.sys.shard == nil || empty(c.sys.shard.row.GetLeaving()) {
+	if c.sys.shard == nil {
 		return
 	}
 	if c.removed == nil {
@@ -79,7 +81,7 @@ func (c *change) noteRemoved(d *snippet.Document) {
 // wasHere reports whether the command has deleted a document while slots leave, of an owner unless that is nil.
 func (c *change) wasHere(id string, owner *snippet.Owner) bool {
 	of, removed := c.removed[target{collection: c.name, id: id}]
-	return removed && (owner == nil || of == *owner)
+	return removed && (owner == nil || of == *owner) && !empty(c.sys.shard.row.GetLeaving())
 }
 
 // misplaced refuses a command about a document if this shard doesn't have the slot in which the node looks for it, or
@@ -87,12 +89,12 @@ func (c *change) wasHere(id string, owner *snippet.Owner) bool {
 // for later.
 func (c *change) misplaced(m *command.Mutation) error {
 	id := m.DocumentID()
-	if id == "" || c.finishing || c.wasHere(id, nil) {
+	if id == "" || c.finishing || c.wasHere(id, nil) && !c.where.GetFresh() {
 		return nil
 	}
 	asked := c.asked(id)
 	wrong := c.wrongShard(asked, c.where.GetMove())
-	if wrong == nil || !c.sys.shard.leaving(asked) || c.coll == nil {
+	if wrong == nil || c.where.GetFresh() || !c.sys.shard.leaving(asked) || c.coll == nil {
 		return wrong
 	}
 	// A joint write may be making the document. The new shard would make another one.
@@ -152,7 +154,16 @@ func (c *change) signpost(id string) (*storage.Signpost, error) {
 // mayCreate refuses to create a document whose place is in another shard, or whose id may be taken there.
 func (c *change) mayCreate(id string, owner snippet.Owner) error {
 	s := c.sys.shard
-	if s == nil || c.wasHere(id, &owner) {
+	if s == nil {
+		return nil
+	}
+	if err := c.locked(emptied(c.name, owner)); err != nil {
+		return err
+	}
+	if c.where.GetFresh() {
+		return c.riseAbove(c.where.GetRevision())
+	}
+	if c.wasHere(id, &owner) {
 		return nil
 	}
 	own, home, asked := command.Slot(c.name, id), c.home(owner, id), c.asked(id)
@@ -260,7 +271,7 @@ func (x *execution) otherSignposts(refused error, rest []*command.Mutation) erro
 		}
 		id := m.DocumentID()
 		named := slices.ContainsFunc(r.signposts, func(s *command.Signpost) bool { return s.GetId() == id })
-		if id == "" || c.coll == nil || named {
+		if id == "" || c.coll == nil || named || c.where.GetFresh() {
 			continue
 		}
 		d, err := c.b.Document(c.coll.ID, id)
@@ -373,9 +384,13 @@ func (x *execution) barSignpost(
 	if err := x.wrongShard(c.home(ownerOf(want.GetOwner()), want.GetId()), c.where.GetMove()); err != nil {
 		return nil, err
 	}
-	// In the shard with the id's slot, a creation looks at the signpost itself.
-	if here.Number < want.GetNumber() && !x.sys.shard.has(command.Slot(c.name, want.GetId())) {
-		c.b.PutSignpost(c.coll.ID, want.GetId(), storage.Signpost{Number: want.GetNumber()})
+	c.bar(want.GetId(), here, want.GetNumber())
+	return done(), nil
+}
+
+// bar writes that. In the shard with the id's slot, a creation looks at the signpost itself.
+func (c *change) bar(id string, here *storage.Signpost, number uint64) {
+	if here.Number < number && !c.sys.shard.has(command.Slot(c.name, id)) {
+		c.b.PutSignpost(c.coll.ID, id, storage.Signpost{Number: number})
 	}
-	return &command.Result{Outcome: command.Outcome_DONE}, nil
 }

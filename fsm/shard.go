@@ -322,6 +322,13 @@ func (x *execution) free(collection string) {
 	x.b.DeleteSystem(reservedPrefix + collection)
 }
 
+// noteSettings lets a batch that changes the settings do the rest of its operations, too.
+func (x *execution) noteSettings(batch []*command.Mutation) {
+	x.settings = x.handsOver() && slices.ContainsFunc(batch, func(m *command.Mutation) bool {
+		return m.GetPutCollection() != nil || m.GetDeleteCollection() != nil
+	})
+}
+
 // isFree refuses a mutation of a collection that is reserved for others, or of a shard that is closed.
 func (x *execution) isFree(m *command.Mutation) error {
 	if x.sys.shard == nil || x.finishing ||
@@ -333,7 +340,7 @@ func (x *execution) isFree(m *command.Mutation) error {
 			"shard %q was recovered, and compares its documents with those of others: retry", x.sys.shard.row.GetShard())
 	}
 	for _, r := range x.sys.shard.reserved {
-		if r.GetCollection() == m.GetCollection() && r.GetUntilMs() > x.proposedMs {
+		if r.GetCollection() == m.GetCollection() && r.GetUntilMs() > x.proposedMs && !x.settings {
 			return refuse(command.Outcome_WRITE_CONFLICT,
 				"the settings of collection %q are to change: retry", m.GetCollection())
 		}

@@ -47,8 +47,6 @@ type shards struct {
 	answered func(r *command.Result)
 	// keeps is set if a refusal is the client's only when another shard has kept it.
 	keeps bool
-	// moved are the idempotency keys of requests that were answered while the slots of their ids were moving.
-	moved map[string]bool
 	// waitedMs is how long the client's write has waited for the settings of its collection.
 	waitedMs int64
 }
@@ -58,7 +56,7 @@ type cut struct{}
 
 // newShards opens n shards. random says who has a slot.
 func newShards(t testing.TB, dir string, shared *storage.Shared, n int, random func() int) *shards {
-	s := &shards{t: t, attempt: 10, seen: map[string]int{}, moved: map[string]bool{}, catalog: &catalog{version: 1}}
+	s := &shards{t: t, attempt: 10, seen: map[string]int{}, catalog: &catalog{version: 1}}
 	for slot := range s.catalog.owner {
 		s.catalog.owner[slot] = random()
 	}
@@ -67,7 +65,7 @@ func newShards(t testing.TB, dir string, shared *storage.Shared, n int, random f
 		m := machineIn(t, filepath.Join(dir, shardName(i)), shared)
 		m.open()
 		s.machines = append(s.machines, m)
-		m.one(setLevel(storage.ShardsLevel))
+		m.one(setLevel(storage.HandOverLevel))
 		m.one(s.catalog.slotsOf(i))
 	}
 	return s
@@ -136,7 +134,7 @@ func (p *place) follow(to *command.Signpost, collection string) {
 
 // settle looks for the document at the home of the owner that a mutation names.
 func (p *place) settle(c *command.Command, m *command.Mutation) {
-	p.home = homeOf(m.GetCollection(), ownerIn(c, m), m.DocumentID())
+	p.home = command.HomeSlot(m.GetCollection(), m.DocumentID(), ownerIn(c, m))
 	p.begin()
 }
 
@@ -144,32 +142,17 @@ func ownerIn(c *command.Command, m *command.Mutation) snippet.Owner {
 	return cmp.Or(ownerOf(m.GetPutDocument().GetOwner()), ownerOf(c.GetScope()))
 }
 
-// replaces returns the operation that has deleted a document whose id the refused one gives to another owner, or nil.
-func replaces(
-	r *command.Result, mutations []*command.Mutation, byID map[string]*place, c *command.Command,
-) *command.DeleteDocument {
+// handsOver reports whether a refused operation gives the id of a document that the batch has deleted to another
+// owner.
+func handsOver(r *command.Result, mutations []*command.Mutation, byID map[string]*place, c *command.Command) bool {
 	put := mutations[r.GetFailedOperation()]
 	to := byID[put.DocumentID()].followed
 	if put.GetPutDocument() == nil || r.GetOutcome() != wrongShard &&
 		(r.GetOutcome() != signpostNeeded || to == nil || ownerOf(to.GetOwner()) == ownerIn(c, put)) {
-		return nil
+		return false
 	}
-	for _, m := range slices.Backward(mutations[:r.GetFailedOperation()]) {
-		if in := m.GetDeleteDocument(); in != nil && in.GetId() == put.DocumentID() {
-			return in
-		}
-	}
-	return nil
-}
-
-// replace goes on after that if there may have been no such document.
-func (s *shards) replace(c *command.Command, put *command.Mutation, byID map[string]*place) {
-	p, to := byID[put.DocumentID()], &command.Signpost{Id: put.DocumentID(), Owner: messageOf(ownerIn(c, put))}
-	if p.followed != nil {
-		s.takeOver(p, put.GetCollection())
-	}
-	p.settle(c, put)
-	s.see(p, put.GetCollection(), to)
+	return slices.ContainsFunc(mutations[:r.GetFailedOperation()],
+		func(m *command.Mutation) bool { return m.GetDeleteDocument().GetId() == put.DocumentID() })
 }
 
 // write does what a node does with a client's write: it sends each mutation where its document is, and sees to what
@@ -189,7 +172,7 @@ func (s *shards) write(c *command.Command) {
 		p.settle(c, m)
 		byID[m.DocumentID()] = p
 	}
-	now, tries := s.anyCatalog(), 0
+	now := s.anyCatalog()
 	for range 60 {
 		s.attempt++
 		shardsOf := make([]int, len(mutations))
@@ -208,15 +191,14 @@ func (s *shards) write(c *command.Command) {
 			shardsOf[i] = now.shardOf(p)
 		}
 		first := byID[mutations[0].DocumentID()]
-		home := now.owner[first.home]
-		s.keeps = c.GetIdempotency() != nil && home != shardsOf[0] && home != now.owner[first.own]
+		homes := slices.Compact([]int{now.owner[first.home], now.next[first.home]})
+		keepers := slices.DeleteFunc(homes, func(shard int) bool {
+			return shard == shardsOf[0] || shard == now.owner[first.own] && shard == now.next[first.own]
+		})
+		s.keeps = c.GetIdempotency() != nil && len(keepers) > 0
 		r := s.all(c, mutations, shardsOf)
-		if deletion := replaces(r, mutations, byID, c); deletion != nil {
-			if tries++; tries > 3 || !deletion.GetMissingOk() {
-				return // the node refuses it
-			}
-			s.replace(c, mutations[r.GetFailedOperation()], byID)
-			continue
+		if handsOver(r, mutations, byID, c) {
+			return // that is tested with the real node, in package cluster/shards
 		}
 		switch r.GetOutcome() {
 		case writeConflict:
@@ -247,7 +229,7 @@ func (s *shards) write(c *command.Command) {
 			s.create(r, mutations, byID)
 		default:
 			if s.keeps && !r.GetOutcome().Applied() {
-				s.keep(c, r, now.owner[first.home])
+				s.keep(c, r, keepers)
 			}
 			return
 		}
@@ -255,29 +237,27 @@ func (s *shards) write(c *command.Command) {
 	panic(fmt.Sprintf("no end: %s\n%s", c, s.last()))
 }
 
-// keep tells a refusal to the shard that a repeated request asks first.
-func (s *shards) keep(c *command.Command, r *command.Result, shard int) {
+// keep tells a refusal to the shards that a repeated request asks first.
+func (s *shards) keep(c *command.Command, r *command.Result, keepers []int) {
 	s.keeps = false
-	s.attempt++
-	s.joints++
-	in := &command.Decide{Id: fmt.Sprintf("j%d", s.joints), Began: s.machines[shard].index}
-	for range r.GetFailedOperation() {
-		in.Operations = append(in.Operations, &command.JointOperation{})
+	for _, shard := range keepers {
+		s.attempt++
+		s.joints++
+		in := &command.Decide{Id: fmt.Sprintf("j%d", s.joints), Began: s.machines[shard].index}
+		for range r.GetFailedOperation() {
+			in.Operations = append(in.Operations, &command.JointOperation{})
+		}
+		in.Operations = append(in.Operations, &command.JointOperation{Result: r})
+		kept := s.send(shard, &command.Command{
+			ProposedMs: c.GetProposedMs(), Scope: c.GetScope(), Idempotency: c.GetIdempotency(),
+			Op: &command.Command_Decide{Decide: in},
+		}, false)
+		if kept.GetOutcome().Kept() { // else something leads from there already
+			kept.Replayed = kept.Replayed || r.GetReplayed()
+			r = kept
+		}
 	}
-	in.Operations = append(in.Operations, &command.JointOperation{Result: r})
-	answered := s.answered
-	defer func() { s.answered = answered }()
-	s.answered = func(kept *command.Result) {
-		kept.Replayed = kept.Replayed || r.GetReplayed()
-		answered(kept)
-	}
-	kept := s.send(shard, &command.Command{
-		ProposedMs: c.GetProposedMs(), Scope: c.GetScope(), Idempotency: c.GetIdempotency(),
-		Op: &command.Command_Decide{Decide: in},
-	}, true)
-	if !kept.GetOutcome().Kept() { // something leads from there already
-		answered(r)
-	}
+	s.answered(r)
 }
 
 // TestShardsAnswerAsOne sends random writes to several shards and to one state machine without shards. Every answer and
@@ -323,10 +303,6 @@ func TestShardsAnswerAsOne(t *testing.T) {
 				}
 			})
 			late = s.end(rt, late)
-			if slices.Contains(answered, c) && s.forgets(c) {
-				repeatable = false
-				continue
-			}
 			c := c
 			s.answered = func(r *command.Result) {
 				one.index = max(one.index, r.GetIndex()-1)
@@ -336,12 +312,7 @@ func TestShardsAnswerAsOne(t *testing.T) {
 				if !slices.Contains(answered, c) && !r.GetOutcome().Applied() {
 					first.Replayed = r.GetReplayed() // a node may have died before it has told the refusal
 				}
-				if m := c.GetMutation(); m.GetDeleteOwner() != nil && r.GetOutcome() == collectionNotFound {
-					repeatable = false // a shard also says this when its keys have moved
-				} else if c.GetIdempotency() != nil {
-					if !slices.Contains(answered, c) {
-						s.moved[c.GetIdempotency().GetKey()] = s.moves(c)
-					}
+				if c.GetIdempotency() != nil {
 					answered = append(answered, c)
 				}
 				got, want := comparable(c, r), comparable(c, first)
@@ -391,31 +362,6 @@ func TestShardsAnswerAsOne(t *testing.T) {
 		}
 	})
 	t.Logf("%d runs, %d documents moved, %v", run, moved, seen)
-}
-
-// forgets reports whether a repeated request runs again, because it was answered while the slot of its id was moving,
-// and since then another document has got that. The answer may be in the other shard.
-func (s *shards) forgets(c *command.Command) bool {
-	m := firstOf(c)
-	if m.GetDeleteOwner() != nil { // the shard that the owner leaves looks for the collection first
-		return s.machines[0].collection(m.GetCollection()) == nil
-	}
-	asked := s.machines[s.catalog.owner[command.Slot(m.GetCollection(), m.DocumentID())]]
-	key := c.GetIdempotency().GetKey()
-	return s.moved[key] && asked.has(m.GetCollection(), m.DocumentID()) && asked.idempotencyRow(key) == nil
-}
-
-// moves reports whether the slot of the id is moving that a command names first.
-func (s *shards) moves(c *command.Command) bool {
-	slot := command.Slot(firstOf(c).GetCollection(), firstOf(c).DocumentID())
-	return s.catalog.next[slot] != s.catalog.owner[slot]
-}
-
-func firstOf(c *command.Command) *command.Mutation {
-	if list := c.GetBatch().GetMutations(); len(list) > 0 {
-		return list[0]
-	}
-	return c.GetMutation()
 }
 
 // end goes on after a node may have died. Its last command is lost, or arrives now or later.

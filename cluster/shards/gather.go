@@ -37,6 +37,13 @@ func (v *view) Gather(ctx context.Context, ids []string) error {
 	}
 }
 
+// lookAgain reads a document that wasn't where its signpost has led. A batch may have given its id to another owner
+// just then, so the states of the shards must fit together.
+func (v *view) lookAgain(ctx context.Context, id string) (*snippet.Document, error) {
+	err := v.Gather(ctx, []string{id})
+	return v.gathered[id], err
+}
+
 // gather asks each shard once about all documents that may be there, and returns the shards, also with ErrMoved.
 func (v *view) gather(ctx context.Context, ids []string) (names []string, err error) {
 	c := v.s.catalog()

@@ -2,26 +2,38 @@ package shards
 
 import (
 	"context"
-	"strings"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A batch deletes a document and makes another one with its id. It is refused at once if that one is another owner's in
-// another shard, and done otherwise, also if the old one may be missing and is.
+func remove(id string, missingOK bool) *command.Mutation {
+	in := &command.DeleteDocument{Id: id, MissingOk: missingOK}
+	return &command.Mutation{Collection: "c", Op: &command.Mutation_DeleteDocument{DeleteDocument: in}}
+}
+
+// batch sends mutations as a client of the node would.
+func (n *node) batch(mutations ...*command.Mutation) *command.Result {
+	n.tb.Helper()
+	ctx, cancel := context.WithTimeout(n.tb.Context(), time.Minute)
+	defer cancel()
+	r, err := n.shards.ProposeFor(ctx, contract.Write{Operations: 1},
+		&command.Command{Op: &command.Command_Batch{Batch: &command.Batch{Mutations: mutations}}})
+	must(n.tb, err)
+	return r
+}
+
+// A batch deletes a document and makes another one with its id, wherever these are, also if the old one may be
+// missing.
 func TestABatchMakesADocumentAnew(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	n := all[0]
 	b := n.ownersIn("b", 2)
 	owners := []string{"", n.ownersIn(Default, 1)[0], b[0], b[1], n.ownersIn("c", 1)[0]}
-	remove := func(id string, missingOK bool) *command.Mutation {
-		in := &command.DeleteDocument{Id: id, MissingOk: missingOK}
-		return &command.Mutation{Collection: "c", Op: &command.Mutation_DeleteDocument{DeleteDocument: in}}
-	}
-	refused := 0
 	for i := range 3 * 25 * 3 {
 		id := n.idLike("x", all[i%3].name)
 		old, next := owners[i/3%5], owners[i/15%5]
@@ -30,28 +42,97 @@ func TestABatchMakesADocumentAnew(t *testing.T) {
 		if missing {
 			n.propose(remove(id, false))
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-		r, err := n.shards.ProposeFor(ctx, contract.Write{Operations: 1}, &command.Command{
-			Op: &command.Command_Batch{Batch: &command.Batch{Mutations: []*command.Mutation{
-				remove(id, missingOK), put(id, "new", next),
-			}}},
-		})
-		cancel()
-		must(t, err)
-		want := "new"
-		if !r.GetOutcome().Applied() {
-			want = "old"
-			refused++
-			if old == next || missing || !strings.Contains(r.GetDetail(), "delete it before") {
-				t.Errorf("%s from %q to %q, missing: %v: %v", id, old, next, missing, r)
-			}
-		}
-		if got := all[1].read(contract.Linearizable, id); got != want {
+		r := n.batch(remove(id, missingOK), put(id, "new", next))
+		if got := all[1].read(contract.Linearizable, id); got != "new" || len(r.GetItems()) != 2 {
 			t.Errorf("%s from %q to %q, missing: %v, is %q after %v", id, old, next, missing, got, r)
 		}
-		n.propose(remove(id, true))
+		n.propose(remove(id, false))
+		for _, n := range all {
+			if n.has(id) {
+				t.Errorf("%s from %q to %q, missing: %v, is still in %s", id, old, next, missing, n.name)
+			}
+		}
 	}
-	if refused != 2*50 {
-		t.Errorf("%d batches are refused", refused)
+}
+
+// entries returns how many entries the logs of all shards have.
+func entries(all []*node) (sum uint64) {
+	for _, n := range all {
+		index, _ := n.state.Applied()
+		sum += index
+	}
+	return sum
+}
+
+// The largest batches give all documents of an owner to another one, there and back, and then make the collection
+// anew.
+func TestTheLargestBatchesHandIDsOver(t *testing.T) {
+	all := startNodes(t, Default, "b")
+	n := all[0]
+	from, to := n.ownersIn(Default, 1)[0], n.ownersIn("b", 1)[0]
+	const documents = snippet.MaxBatch / 2
+	check := func(mutations []*command.Mutation, owner string, in *node) {
+		t.Helper()
+		before := entries(all)
+		r := n.batch(mutations...)
+		if used := entries(all) - before; used > documents/2 {
+			t.Errorf("that took %d entries: the documents are seen to one by one", used)
+		}
+		if !r.GetOutcome().Applied() || in.documents() != documents || all[0].documents()+all[1].documents() != documents {
+			t.Fatalf("%v: %s; %s has %d documents", r.GetOutcome(), r.GetDetail(), in.name, in.documents())
+		}
+		for i := range documents {
+			if got := all[i%2].read(contract.Linearizable, fmt.Sprint("d", i)); got != owner {
+				t.Fatalf("document %d is %q, want %q", i, got, owner)
+			}
+		}
+	}
+	puts := func(owner string, first ...*command.Mutation) []*command.Mutation {
+		for i := range documents {
+			first = append(first, put(fmt.Sprint("d", i), owner, owner))
+		}
+		return first
+	}
+	check(puts(from), from, all[0])
+
+	var removals []*command.Mutation
+	for i := range documents {
+		removals = append(removals, remove(fmt.Sprint("d", i), false))
+	}
+	check(puts(to, removals...), to, all[1])
+
+	byOwner := &command.DeleteOwner{Owner: &command.Owner{Type: "agent", Id: to}}
+	check(puts(from, &command.Mutation{
+		Collection: "c", Op: &command.Mutation_DeleteOwner{DeleteOwner: byOwner},
+	}), from, all[0])
+
+	anew := puts(to, &command.Mutation{
+		Collection: "c", Op: &command.Mutation_DeleteCollection{DeleteCollection: &command.DeleteCollection{}},
+	})
+	last := anew[documents].GetPutDocument()
+	last.Snippets[0].Vector, last.Metric = snippet.VectorOf([]float32{1, 0, 0}), string(snippet.Cosine)
+	check(anew, to, all[1])
+	for _, n := range all {
+		v, coll := n.collection()
+		if v.Close(); coll.Dimension != 3 {
+			t.Errorf("the dimension in %s is %d", n.name, coll.Dimension)
+		}
+	}
+}
+
+// A reader has the old signpost when the id is handed over. There is a document all the time, so it finds one.
+func TestAReaderFollowsAHandOver(t *testing.T) {
+	all := startNodes(t, Default, "b", "c")
+	n := all[0]
+	id := n.idIn(Default)
+	n.propose(put(id, "old", n.ownersIn("b", 1)[0]))
+	v := n.view(contract.Linearizable)
+	defer v.Close()
+	coll, err := v.Collection("c")
+	must(t, err)
+	to := n.ownersIn("c", 1)[0]
+	all[1].batch(remove(id, false), put(id, "new", to))
+	if d, err := v.Document(coll.ID, id); err != nil || d == nil || d.Owner.ID != to {
+		t.Errorf("got %+v, %v", d, err)
 	}
 }

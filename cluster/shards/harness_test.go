@@ -118,7 +118,7 @@ func (n *node) found() {
 	})
 	must(n.tb, err)
 	_, err = n.apply(&command.Command{
-		Op: &command.Command_SetLevel{SetLevel: &command.SetLevel{Level: storage.ShardsLevel, Release: "test"}},
+		Op: &command.Command_SetLevel{SetLevel: &command.SetLevel{Level: storage.HandOverLevel, Release: "test"}},
 	})
 	must(n.tb, err)
 }

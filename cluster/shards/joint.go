@@ -50,7 +50,8 @@ func (s *Shards) attempt(ctx context.Context, w contract.Write, p *plan) (*comma
 		mutations[i], in[i] = p.placed(catalog, i)
 		of[i] = p.operations[i].of
 	}
-	if slices.ContainsFunc(in, func(shard string) bool { return shard != in[0] }) {
+	// Only a joint write gives several mutations the result of one.
+	if len(in) > len(p.mutations()) || slices.ContainsFunc(in, func(shard string) bool { return shard != in[0] }) {
 		return s.joint(ctx, w, p.c, mutations, in, of)
 	}
 	return s.to(ctx, in[0], w, p.command(mutations))

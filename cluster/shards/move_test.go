@@ -123,7 +123,7 @@ func TestDocumentsMoveWhileClientsGoOn(t *testing.T) {
 						i, n.id, until, c, got, want)
 				}
 			}
-			if c.GetMutation().GetDeleteCollection() != nil {
+			if dropsCollection(c) {
 				makeCollection(one, nodes[0])
 			}
 			if now := all[0].shards.catalog(); done(now) {

@@ -166,6 +166,9 @@ func (v *view) Document(_ uint32, id string) (*snippet.Document, error) {
 	f, err := v.look(ctx, command.Slot(v.collection, id), id)
 	if err == nil && !f.Signpost.IsZero() {
 		f, err = v.look(ctx, command.Slot(v.collection, command.Home(f.Signpost)), id)
+		if err == nil && f.Document == nil && v.want.Level != contract.Local {
+			return v.lookAgain(ctx, id)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -207,7 +210,7 @@ func (v *view) Snippets(
 ) ([]snippet.Snippet, error) {
 	in, ok := v.where[d.ID]
 	if !ok {
-		in.source = v.source(shardOf(v.s.catalog(), slotOf(v.collection, d)))
+		in.source = v.source(shardOf(v.s.catalog(), command.HomeSlot(v.collection, d.ID, d.Owner)))
 	}
 	return in.snippets(ctx, v.collection, d, from, limit, withVectors)
 }

@@ -27,6 +27,7 @@ type call struct {
 	node, id   string
 	write      bool
 	want       seen // what is written; the zero value: it is deleted
+	replaces   bool // whatever is there is deleted first, in the same batch
 	outcome    command.Outcome
 	unknown    bool // whether the write was or will be applied
 	got        seen // of a read
@@ -37,7 +38,7 @@ type call struct {
 func (c call) String() string {
 	what := fmt.Sprintf("reads %v", c.got)
 	if c.write {
-		what = fmt.Sprintf("writes %v: %v, unknown %v", c.want, c.outcome, c.unknown)
+		what = fmt.Sprintf("writes %v: %v, unknown %v, replaces %v", c.want, c.outcome, c.unknown, c.replaces)
 	}
 	return fmt.Sprintf("%8.3f–%8.3f ms client %d at %s: %s %s %s",
 		c.begin.Seconds()*1000, c.end.Seconds()*1000, c.client, c.node, c.id, what, c.note)
@@ -49,6 +50,9 @@ var document = porcupine.Model{
 	Step: func(state, input, _ any) (bool, any) {
 		now, c := state.(seen), input.(call)
 		next, taken := c.want, false // by a document of another owner
+		if c.replaces {
+			now = seen{}
+		}
 		if now != (seen{}) && next != (seen{}) {
 			taken = next.owner != "" && next.owner != now.owner
 			next.owner = now.owner // it never changes
@@ -136,6 +140,7 @@ func (r *registers) client(ctx context.Context, number int, random *rand.Rand) {
 		if random.IntN(4) > 0 {
 			c.want = seen{fmt.Sprint(number, "-", i), []string{"", "a3", "a7", "a9"}[random.IntN(4)]}
 		}
+		c.replaces = c.want != seen{} && random.IntN(3) == 0
 		both := []call{c}
 		if other, _ := r.some(random); random.IntN(2) == 0 && other != id {
 			c.id, c.want = other, seen{fmt.Sprint(number, "-", i, "b"), []string{"", "a3", "a7", "a9"}[random.IntN(4)]}
@@ -233,10 +238,15 @@ func patience(random *rand.Rand) time.Duration {
 func (r *registers) write(ctx context.Context, n at, calls []call, random *rand.Rand) {
 	c := &command.Command{}
 	var mutations []*command.Mutation
-	for _, one := range calls {
+	operation := make([]int, len(calls)) // of each
+	for i, one := range calls {
+		if one.replaces {
+			mutations = append(mutations, remove(one.id, true))
+		}
+		operation[i] = len(mutations)
 		m := titled(put(one.id, "x", one.want.owner), one.want.text)
 		if one.want == (seen{}) {
-			m.Op = &command.Mutation_DeleteDocument{DeleteDocument: &command.DeleteDocument{Id: one.id}}
+			m = remove(one.id, false)
 		}
 		mutations = append(mutations, m)
 	}
@@ -274,11 +284,11 @@ func (r *registers) write(ctx context.Context, n at, calls []call, random *rand.
 			return
 		case result == nil:
 			o.unknown, o.end = true, math.MaxInt64
-		case len(calls) == 1:
+		case len(mutations) == 1:
 			o.outcome = result.GetOutcome()
 		case result.GetOutcome().Applied():
-			o.outcome = result.GetItems()[i].GetOutcome()
-		case int(result.GetFailedOperation()) == i:
+			o.outcome = result.GetItems()[operation[i]].GetOutcome()
+		case int(result.GetFailedOperation()) == operation[i]:
 			o.outcome = result.GetOutcome()
 			r.add(*o)
 			return
@@ -287,7 +297,7 @@ func (r *registers) write(ctx context.Context, n at, calls []call, random *rand.
 			o.note = "replayed"
 		}
 	}
-	if result == nil || result.GetOutcome().Applied() || len(calls) == 1 {
+	if result == nil || result.GetOutcome().Applied() || len(mutations) == 1 {
 		r.add(calls...)
 	}
 }

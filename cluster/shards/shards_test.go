@@ -56,7 +56,7 @@ func TestShardsAnswerAsOne(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	random := rand.New(rand.NewPCG(seed(t), 4))
 	makeCollection(one, all[0])
-	for i := range 300 {
+	for i := range 1000 {
 		c := randomCommand(random)
 		if random.IntN(3) == 0 {
 			c.Idempotency = &command.Idempotency{Key: fmt.Sprint("k", i), RequestHash: []byte{1}, RequestId: "r"}
@@ -69,7 +69,7 @@ func TestShardsAnswerAsOne(t *testing.T) {
 			}
 			n = all[random.IntN(len(all))]
 		}
-		if c.GetMutation().GetDeleteCollection() != nil {
+		if dropsCollection(c) {
 			makeCollection(one, n)
 		}
 		for j := range 6 {
@@ -92,36 +92,36 @@ func makeCollection(nodes ...*node) {
 }
 
 func randomCommand(random *rand.Rand) *command.Command {
-	if random.IntN(4) > 0 {
-		return &command.Command{Op: &command.Command_Mutation{Mutation: randomMutation(random, true)}}
+	if random.IntN(2) > 0 {
+		return &command.Command{Op: &command.Command_Mutation{Mutation: randomMutation(random, 0, 6, true)}}
 	}
-	batch := &command.Batch{}
-	deleted := map[string]bool{} // they don't get another owner in the same batch
-	for range 1 + random.IntN(3) {
-		if m := randomMutation(random, false); !deleted[m.DocumentID()] {
-			batch.Mutations = append(batch.Mutations, m)
-			deleted[m.DocumentID()] = m.GetDeleteDocument() != nil
-		}
+	batch, ids := &command.Batch{}, 1+random.IntN(4)
+	first := random.IntN(7 - ids)
+	for range 1 + random.IntN(6) {
+		batch.Mutations = append(batch.Mutations, randomMutation(random, first, ids, false))
 	}
 	return &command.Command{Op: &command.Command_Batch{Batch: batch}}
 }
 
-func randomMutation(random *rand.Rand, alone bool) *command.Mutation {
-	id := fmt.Sprint("d", random.IntN(6))
-	owner := []string{"", "a3", "a7", "a9"}[random.IntN(4)] // their homes move in TestDocumentsMoveWhileClientsGoOn
+// randomMutation returns one about some of six ids. Those of a batch are refused less often, or few batches would be
+// applied.
+func randomMutation(random *rand.Rand, first, ids int, alone bool) *command.Mutation {
+	id := fmt.Sprint("d", first+random.IntN(ids))
+	owners := []string{"", "a3", "a7", "a9"} // their homes move in TestDocumentsMoveWhileClientsGoOn
+	owner, strict := owners[random.IntN(4)], alone || random.IntN(4) == 0
 	m := &command.Mutation{Collection: "c"}
-	switch n := random.IntN(20); {
+	switch n := random.IntN(21); {
 	case n < 9:
 		m = put(id, fmt.Sprint("text ", random.IntN(1000)), owner)
-		if random.IntN(4) == 0 {
+		if strict && random.IntN(4) == 0 {
 			m.Condition = &command.Condition{IfAbsent: true}
 		}
-	case n < 12:
+	case n < 12 && strict:
 		m.Op = &command.Mutation_PatchDocument{PatchDocument: &command.PatchDocument{Id: id, Title: &owner}}
-	case n < 17 || !alone:
-		m.Op = &command.Mutation_DeleteDocument{DeleteDocument: &command.DeleteDocument{Id: id}}
-	case n == 17:
-		owner := &command.Owner{Type: "agent", Id: "a9"}
+	case n < 16:
+		m.Op = &command.Mutation_DeleteDocument{DeleteDocument: &command.DeleteDocument{Id: id, MissingOk: !strict}}
+	case n < 18 || n == 18 && !alone:
+		owner := &command.Owner{Type: "agent", Id: owners[1+random.IntN(3)]}
 		m.Op = &command.Mutation_DeleteOwner{DeleteOwner: &command.DeleteOwner{Owner: owner}}
 	case n == 18:
 		m.Op = &command.Mutation_DeleteDocuments{DeleteDocuments: &command.DeleteDocuments{Ids: []string{"d1", "d3", "d5"}}}
@@ -131,6 +131,12 @@ func randomMutation(random *rand.Rand, alone bool) *command.Mutation {
 		m.Op = &command.Mutation_PutCollection{PutCollection: &command.PutCollection{}}
 	}
 	return m
+}
+
+// dropsCollection reports whether a command may have left no collection.
+func dropsCollection(c *command.Command) bool {
+	return slices.ContainsFunc(append(c.GetBatch().GetMutations(), c.GetMutation()),
+		func(m *command.Mutation) bool { return m.GetDeleteCollection() != nil })
 }
 
 // result sends a command, and returns what a client sees but for revisions and times.
@@ -176,7 +182,7 @@ func TestListsAreMerged(t *testing.T) {
 				must(t, err)
 				v.Close()
 				for _, d := range got.Documents {
-					found = append(found, mark{d, shardOf(all[0].shards.catalog(), slotOf("c", &d))})
+					found = append(found, mark{d, shardOf(all[0].shards.catalog(), command.HomeSlot("c", d.ID, d.Owner))})
 				}
 				q.Cursor = got.NextCursor
 			}

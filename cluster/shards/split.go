@@ -143,11 +143,3 @@ func (s *Shards) byName(ctx context.Context, m *command.Mutation) (*command.Muta
 		Op: &command.Mutation_DeleteDocuments{DeleteDocuments: in},
 	}, nil
 }
-
-// slotOf returns the slot of a document.
-func slotOf(collection string, d *snippet.Document) byte {
-	if d.Owner.IsZero() {
-		return command.Slot(collection, d.ID)
-	}
-	return command.Slot(collection, command.Home(d.Owner))
-}

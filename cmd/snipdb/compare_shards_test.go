@@ -29,10 +29,11 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// What another shard gives: clusters of one and more shards, of three nodes each, get the same calls at the same time, so
-// that all else on the machine slows them down alike. Control groups limit each node to the same share of a core, so that
-// the nodes are what ends first, and not this machine. That needs root. The clients are spread over all nodes. Of a search
-// of a whole collection, what counts is how long it takes, so one client searches the clusters in turn, without limits.
+// What another shard gives: clusters of one and more shards, of three nodes each, get the same calls at the same time,
+// so that all else on the machine slows them down alike. Control groups limit each node to the same share of a core,
+// so that the nodes are what ends first, and not this machine. That needs root. The clients are spread over all nodes.
+// Of a search of a whole collection, what counts is how long it takes, so one client searches the clusters in turn,
+// without limits.
 
 const (
 	// shardCores is what all nodes may use together, on a machine with two cores. With less, they would be busy with

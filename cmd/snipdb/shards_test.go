@@ -19,6 +19,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage"
 )
 
 // shardRequest is one that a test sends to different clusters.
@@ -41,6 +42,16 @@ func TestTwoShardsAnswerAsOne(t *testing.T) {
 		}
 		return nil
 	})
+	for _, base := range two {
+		proctest.Eventually(t, "the newest format level", func() error {
+			var status wire.Status
+			answer, err := sendTo(t, base, "", shardRequest{http.MethodGet, "/v1/cluster/status", nil})
+			if err == nil && (answer.JSON(&status) != nil || status.FormatLevel != storage.NewestLevel) {
+				return errNotYet
+			}
+			return err
+		})
+	}
 	random := rand.New(rand.NewPCG(1, 2))
 	for i, wrong := 0, 0; i < 500 && wrong < 5; i++ {
 		r, node := randomRequest(random), random.IntN(2)
@@ -132,7 +143,7 @@ func randomRequest(random *rand.Rand) shardRequest {
 		doc["owner"] = wire.Owner{Type: "agent", ID: fmt.Sprint("a", owner)}
 	}
 	const collection = "/v1/collections/e2e"
-	switch random.IntN(16) {
+	switch random.IntN(17) {
 	default:
 		return shardRequest{http.MethodPut, path, doc}
 	case 0:
@@ -161,6 +172,12 @@ func randomRequest(random *rand.Rand) shardRequest {
 		return shardRequest{http.MethodPost, collection + "/batch", map[string]any{"operations": []any{
 			map[string]any{"op": "put_doc", "id": fmt.Sprint("d", id), "doc": doc},
 			map[string]any{"op": "delete_doc", "id": fmt.Sprint("d", (id+1)%30), "missing_ok": true},
+		}}}
+	case 13:
+		return shardRequest{http.MethodPost, collection + "/batch", map[string]any{"operations": []any{
+			map[string]any{"op": "delete_doc", "id": fmt.Sprint("d", id), "missing_ok": true},
+			map[string]any{"op": "put_doc", "id": fmt.Sprint("d", id), "doc": doc},
+			map[string]any{"op": "delete_owner", "owner": wire.Owner{Type: "agent", ID: fmt.Sprint("a", random.IntN(12))}},
 		}}}
 	case 12:
 		return shardRequest{http.MethodGet, collection, nil}

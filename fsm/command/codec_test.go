@@ -33,7 +33,7 @@ func must(tb testing.TB, err error) {
 func encode(tb testing.TB, commands ...*Command) (entry []byte) {
 	tb.Helper()
 	for _, c := range commands {
-		b, err := Encode(c, shardsLevel)
+		b, err := Encode(c, handOverLevel)
 		must(tb, err)
 		entry = AppendCommand(entry, b)
 	}
@@ -132,6 +132,7 @@ func TestEntriesHaveTheBytesOfTheGoldenFiles(t *testing.T) {
 	checkGolden(t, "entry-v2.bin", newCommands())
 	checkGolden(t, "entry-v3.bin", settingCommands())
 	checkGolden(t, "entry-v4.bin", shardCommands())
+	checkGolden(t, "entry-v5.bin", handOverCommands())
 }
 
 func checkGolden(t *testing.T, name string, commands []*Command) {
@@ -156,7 +157,9 @@ func checkGolden(t *testing.T, name string, commands []*Command) {
 
 // Nodes of an older release stop at a field that they don't know.
 func TestNewFieldsHaveAFormatLevel(t *testing.T) {
-	e := &Entry{Commands: slices.Concat(goldenCommands(), newCommands(), settingCommands(), shardCommands())}
+	e := &Entry{Commands: slices.Concat(
+		goldenCommands(), newCommands(), settingCommands(), shardCommands(), handOverCommands(),
+	)}
 	seen := map[protoreflect.FullName]bool{}
 	collectFields(e.ProtoReflect(), seen)
 	var check func(d protoreflect.MessageDescriptor)

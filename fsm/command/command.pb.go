@@ -750,6 +750,8 @@ type Mutation struct {
 	//	*Mutation_PatchDocuments
 	//	*Mutation_MoveAway
 	//	*Mutation_MoveHere
+	//	*Mutation_ReleaseId
+	//	*Mutation_GiveId
 	Op            isMutation_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -966,6 +968,24 @@ func (x *Mutation) GetMoveHere() *MoveHere {
 	return nil
 }
 
+func (x *Mutation) GetReleaseId() *ReleaseID {
+	if x != nil {
+		if x, ok := x.Op.(*Mutation_ReleaseId); ok {
+			return x.ReleaseId
+		}
+	}
+	return nil
+}
+
+func (x *Mutation) GetGiveId() *Signpost {
+	if x != nil {
+		if x, ok := x.Op.(*Mutation_GiveId); ok {
+			return x.GiveId
+		}
+	}
+	return nil
+}
+
 type isMutation_Op interface {
 	isMutation_Op()
 }
@@ -1039,6 +1059,15 @@ type Mutation_MoveHere struct {
 	MoveHere *MoveHere `protobuf:"bytes,26,opt,name=move_here,json=moveHere,proto3,oneof"`
 }
 
+type Mutation_ReleaseId struct {
+	// Only in joint writes: the batch gives the id of a document that it deletes to another one.
+	ReleaseId *ReleaseID `protobuf:"bytes,27,opt,name=release_id,json=releaseId,proto3,oneof"`
+}
+
+type Mutation_GiveId struct {
+	GiveId *Signpost `protobuf:"bytes,28,opt,name=give_id,json=giveId,proto3,oneof"` // in the slot of the id: the signpost leads to this owner from now on
+}
+
 func (*Mutation_PutCollection) isMutation_Op() {}
 
 func (*Mutation_DeleteCollection) isMutation_Op() {}
@@ -1072,6 +1101,10 @@ func (*Mutation_PatchDocuments) isMutation_Op() {}
 func (*Mutation_MoveAway) isMutation_Op() {}
 
 func (*Mutation_MoveHere) isMutation_Op() {}
+
+func (*Mutation_ReleaseId) isMutation_Op() {}
+
+func (*Mutation_GiveId) isMutation_Op() {}
 
 // Condition is checked in the state machine, on the document the mutation
 // names (on the collection, for collection mutations).
@@ -3759,6 +3792,7 @@ type Place struct {
 	// While the slot arrives here, the shard that it leaves is asked first. These are from its answer WRONG_SHARD:
 	Move          uint64 `protobuf:"varint,3,opt,name=move,proto3" json:"move,omitempty"`         // Result.move
 	Revision      uint64 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"` // Result.current_revision: a new document gets a higher one
+	Fresh         bool   `protobuf:"varint,6,opt,name=fresh,proto3" json:"fresh,omitempty"`       // the joint write has released the id, or deleted the collection: no signpost is needed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3828,6 +3862,75 @@ func (x *Place) GetRevision() uint64 {
 	return 0
 }
 
+func (x *Place) GetFresh() bool {
+	if x != nil {
+		return x.Fresh
+	}
+	return false
+}
+
+// ReleaseID is refused if the slot of its place still has a document with the id. At an owner's home, it bars the
+// signpost that has led there. In the slot of the id, it is refused if the signpost is another one than that.
+type ReleaseID struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Signpost      uint64                 `protobuf:"varint,2,opt,name=signpost,proto3" json:"signpost,omitempty"` // its number; 0: there was none
+	Home          uint32                 `protobuf:"varint,3,opt,name=home,proto3" json:"home,omitempty"`         // the slot to which it has led
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseID) Reset() {
+	*x = ReleaseID{}
+	mi := &file_fsm_command_command_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseID) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseID) ProtoMessage() {}
+
+func (x *ReleaseID) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseID.ProtoReflect.Descriptor instead.
+func (*ReleaseID) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *ReleaseID) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ReleaseID) GetSignpost() uint64 {
+	if x != nil {
+		return x.Signpost
+	}
+	return 0
+}
+
+func (x *ReleaseID) GetHome() uint32 {
+	if x != nil {
+		return x.Home
+	}
+	return 0
+}
+
 // Signposts are set in the shards that have the slots of the ids, and barred in those that have the homes
 // of the owners. Each gets a result of its own in Result.items: the others are set or barred in any case.
 type Signposts struct {
@@ -3841,7 +3944,7 @@ type Signposts struct {
 
 func (x *Signposts) Reset() {
 	*x = Signposts{}
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3853,7 +3956,7 @@ func (x *Signposts) String() string {
 func (*Signposts) ProtoMessage() {}
 
 func (x *Signposts) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3866,7 +3969,7 @@ func (x *Signposts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signposts.ProtoReflect.Descriptor instead.
 func (*Signposts) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Signposts) GetCollection() string {
@@ -3905,7 +4008,7 @@ type Signpost struct {
 
 func (x *Signpost) Reset() {
 	*x = Signpost{}
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3917,7 +4020,7 @@ func (x *Signpost) String() string {
 func (*Signpost) ProtoMessage() {}
 
 func (x *Signpost) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3930,7 +4033,7 @@ func (x *Signpost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signpost.ProtoReflect.Descriptor instead.
 func (*Signpost) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Signpost) GetId() string {
@@ -3976,7 +4079,7 @@ type Prepare struct {
 
 func (x *Prepare) Reset() {
 	*x = Prepare{}
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3988,7 +4091,7 @@ func (x *Prepare) String() string {
 func (*Prepare) ProtoMessage() {}
 
 func (x *Prepare) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4001,7 +4104,7 @@ func (x *Prepare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepare.ProtoReflect.Descriptor instead.
 func (*Prepare) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Prepare) GetId() string {
@@ -4049,7 +4152,7 @@ type Decide struct {
 
 func (x *Decide) Reset() {
 	*x = Decide{}
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4061,7 +4164,7 @@ func (x *Decide) String() string {
 func (*Decide) ProtoMessage() {}
 
 func (x *Decide) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4074,7 +4177,7 @@ func (x *Decide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decide.ProtoReflect.Descriptor instead.
 func (*Decide) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Decide) GetId() string {
@@ -4123,7 +4226,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4135,7 +4238,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4148,7 +4251,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Position) GetShard() string {
@@ -4178,7 +4281,7 @@ type JointOperation struct {
 
 func (x *JointOperation) Reset() {
 	*x = JointOperation{}
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4190,7 +4293,7 @@ func (x *JointOperation) String() string {
 func (*JointOperation) ProtoMessage() {}
 
 func (x *JointOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4203,7 +4306,7 @@ func (x *JointOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointOperation.ProtoReflect.Descriptor instead.
 func (*JointOperation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *JointOperation) GetMutation() *Mutation {
@@ -4238,7 +4341,7 @@ type Settle struct {
 
 func (x *Settle) Reset() {
 	*x = Settle{}
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4353,7 @@ func (x *Settle) String() string {
 func (*Settle) ProtoMessage() {}
 
 func (x *Settle) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4366,7 @@ func (x *Settle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settle.ProtoReflect.Descriptor instead.
 func (*Settle) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Settle) GetId() string {
@@ -4285,7 +4388,7 @@ type Finish struct {
 
 func (x *Finish) Reset() {
 	*x = Finish{}
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4297,7 +4400,7 @@ func (x *Finish) String() string {
 func (*Finish) ProtoMessage() {}
 
 func (x *Finish) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4310,7 +4413,7 @@ func (x *Finish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finish.ProtoReflect.Descriptor instead.
 func (*Finish) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Finish) GetId() string {
@@ -4346,7 +4449,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4358,7 +4461,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4371,7 +4474,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Forget) GetIds() []string {
@@ -4403,7 +4506,7 @@ type Joints struct {
 
 func (x *Joints) Reset() {
 	*x = Joints{}
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4415,7 +4518,7 @@ func (x *Joints) String() string {
 func (*Joints) ProtoMessage() {}
 
 func (x *Joints) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4428,7 +4531,7 @@ func (x *Joints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Joints.ProtoReflect.Descriptor instead.
 func (*Joints) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Joints) GetSettled() uint64 {
@@ -4477,7 +4580,7 @@ type Reserved struct {
 
 func (x *Reserved) Reset() {
 	*x = Reserved{}
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4489,7 +4592,7 @@ func (x *Reserved) String() string {
 func (*Reserved) ProtoMessage() {}
 
 func (x *Reserved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4502,7 +4605,7 @@ func (x *Reserved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reserved.ProtoReflect.Descriptor instead.
 func (*Reserved) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Reserved) GetCollection() string {
@@ -4530,7 +4633,7 @@ type MoveAway struct {
 
 func (x *MoveAway) Reset() {
 	*x = MoveAway{}
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4542,7 +4645,7 @@ func (x *MoveAway) String() string {
 func (*MoveAway) ProtoMessage() {}
 
 func (x *MoveAway) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4555,7 +4658,7 @@ func (x *MoveAway) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAway.ProtoReflect.Descriptor instead.
 func (*MoveAway) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *MoveAway) GetIds() []*MovedID {
@@ -4580,7 +4683,7 @@ type MovedID struct {
 
 func (x *MovedID) Reset() {
 	*x = MovedID{}
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4592,7 +4695,7 @@ func (x *MovedID) String() string {
 func (*MovedID) ProtoMessage() {}
 
 func (x *MovedID) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4605,7 +4708,7 @@ func (x *MovedID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedID.ProtoReflect.Descriptor instead.
 func (*MovedID) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *MovedID) GetId() string {
@@ -4661,7 +4764,7 @@ type MoveHere struct {
 
 func (x *MoveHere) Reset() {
 	*x = MoveHere{}
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4673,7 +4776,7 @@ func (x *MoveHere) String() string {
 func (*MoveHere) ProtoMessage() {}
 
 func (x *MoveHere) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4686,7 +4789,7 @@ func (x *MoveHere) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveHere.ProtoReflect.Descriptor instead.
 func (*MoveHere) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *MoveHere) GetDocuments() []*MovedDocument {
@@ -4718,7 +4821,7 @@ type MovedDocument struct {
 
 func (x *MovedDocument) Reset() {
 	*x = MovedDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4730,7 +4833,7 @@ func (x *MovedDocument) String() string {
 func (*MovedDocument) ProtoMessage() {}
 
 func (x *MovedDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4743,7 +4846,7 @@ func (x *MovedDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedDocument.ProtoReflect.Descriptor instead.
 func (*MovedDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *MovedDocument) GetDocument() *PutDocument {
@@ -4799,7 +4902,7 @@ type MovedSnippet struct {
 
 func (x *MovedSnippet) Reset() {
 	*x = MovedSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4811,7 +4914,7 @@ func (x *MovedSnippet) String() string {
 func (*MovedSnippet) ProtoMessage() {}
 
 func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4824,7 +4927,7 @@ func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedSnippet.ProtoReflect.Descriptor instead.
 func (*MovedSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MovedSnippet) GetSnippet() *SnippetInput {
@@ -4862,7 +4965,7 @@ type StageSnippets struct {
 
 func (x *StageSnippets) Reset() {
 	*x = StageSnippets{}
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4874,7 +4977,7 @@ func (x *StageSnippets) String() string {
 func (*StageSnippets) ProtoMessage() {}
 
 func (x *StageSnippets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4887,7 +4990,7 @@ func (x *StageSnippets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageSnippets.ProtoReflect.Descriptor instead.
 func (*StageSnippets) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *StageSnippets) GetCollection() string {
@@ -4935,7 +5038,7 @@ type MoveKeys struct {
 
 func (x *MoveKeys) Reset() {
 	*x = MoveKeys{}
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4947,7 +5050,7 @@ func (x *MoveKeys) String() string {
 func (*MoveKeys) ProtoMessage() {}
 
 func (x *MoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4960,7 +5063,7 @@ func (x *MoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveKeys.ProtoReflect.Descriptor instead.
 func (*MoveKeys) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MoveKeys) GetKeys() []*MovedKey {
@@ -4981,7 +5084,7 @@ type MovedKey struct {
 
 func (x *MovedKey) Reset() {
 	*x = MovedKey{}
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4993,7 +5096,7 @@ func (x *MovedKey) String() string {
 func (*MovedKey) ProtoMessage() {}
 
 func (x *MovedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5006,7 +5109,7 @@ func (x *MovedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedKey.ProtoReflect.Descriptor instead.
 func (*MovedKey) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MovedKey) GetHash() []byte {
@@ -5040,7 +5143,7 @@ type SetCatalog struct {
 
 func (x *SetCatalog) Reset() {
 	*x = SetCatalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5052,7 +5155,7 @@ func (x *SetCatalog) String() string {
 func (*SetCatalog) ProtoMessage() {}
 
 func (x *SetCatalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5065,7 +5168,7 @@ func (x *SetCatalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCatalog.ProtoReflect.Descriptor instead.
 func (*SetCatalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SetCatalog) GetCatalog() *Catalog {
@@ -5093,7 +5196,7 @@ type Catalog struct {
 
 func (x *Catalog) Reset() {
 	*x = Catalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5105,7 +5208,7 @@ func (x *Catalog) String() string {
 func (*Catalog) ProtoMessage() {}
 
 func (x *Catalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5118,7 +5221,7 @@ func (x *Catalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Catalog.ProtoReflect.Descriptor instead.
 func (*Catalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Catalog) GetVersion() uint64 {
@@ -5194,7 +5297,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5206,7 +5309,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5219,7 +5322,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Shard) GetName() string {
@@ -5266,16 +5369,18 @@ func (x *Shard) GetEnded() uint64 {
 
 // Part is a prepared part as it is stored.
 type Part struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Command       *Command               `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"` // with Prepare
-	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`    // of its entry: the revision of what it changes
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Command *Command               `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"` // with Prepare
+	Index   uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`    // of its entry: the revision of what it changes
+	// The deletions of owners' documents. In the command, each is replaced by one that names the documents.
+	ByOwner       []*Mutation `protobuf:"bytes,3,rep,name=by_owner,json=byOwner,proto3" json:"by_owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5287,7 +5392,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5300,7 +5405,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Part) GetCommand() *Command {
@@ -5317,6 +5422,13 @@ func (x *Part) GetIndex() uint64 {
 	return 0
 }
 
+func (x *Part) GetByOwner() []*Mutation {
+	if x != nil {
+		return x.ByOwner
+	}
+	return nil
+}
+
 // Decision is what the deciding shard stores about a joint write.
 type Decision struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5331,7 +5443,7 @@ type Decision struct {
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5343,7 +5455,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5356,7 +5468,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Decision) GetMs() int64 {
@@ -5436,8 +5548,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12!\n" +
 	"\frequest_hash\x18\x02 \x01(\fR\vrequestHash\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x03 \x01(\tR\trequestId\"\xea\n" +
-	"\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\"\xe1\v\n" +
 	"\bMutation\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -5463,7 +5574,10 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x0fappend_snippets\x18\x17 \x01(\v2!.snipdb.command.v1.AppendSnippetsH\x00R\x0eappendSnippets\x12L\n" +
 	"\x0fpatch_documents\x18\x18 \x01(\v2!.snipdb.command.v1.PatchDocumentsH\x00R\x0epatchDocuments\x12:\n" +
 	"\tmove_away\x18\x19 \x01(\v2\x1b.snipdb.command.v1.MoveAwayH\x00R\bmoveAway\x12:\n" +
-	"\tmove_here\x18\x1a \x01(\v2\x1b.snipdb.command.v1.MoveHereH\x00R\bmoveHereB\x04\n" +
+	"\tmove_here\x18\x1a \x01(\v2\x1b.snipdb.command.v1.MoveHereH\x00R\bmoveHere\x12=\n" +
+	"\n" +
+	"release_id\x18\x1b \x01(\v2\x1c.snipdb.command.v1.ReleaseIDH\x00R\treleaseId\x126\n" +
+	"\agive_id\x18\x1c \x01(\v2\x1b.snipdb.command.v1.SignpostH\x00R\x06giveIdB\x04\n" +
 	"\x02op\"h\n" +
 	"\tCondition\x12\x1b\n" +
 	"\tif_absent\x18\x01 \x01(\bR\bifAbsent\x12\x1d\n" +
@@ -5701,13 +5815,18 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04base\x18\n" +
 	" \x01(\x04R\x04base\x12\x14\n" +
 	"\x05since\x18\v \x01(\x04R\x05since\x12\x16\n" +
-	"\x06closed\x18\f \x01(\bR\x06closed\"\x7f\n" +
+	"\x06closed\x18\f \x01(\bR\x06closed\"\x95\x01\n" +
 	"\x05Place\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x1a\n" +
 	"\bsignpost\x18\x02 \x01(\x04R\bsignpost\x12\x16\n" +
 	"\x06barred\x18\x05 \x01(\x04R\x06barred\x12\x12\n" +
 	"\x04move\x18\x03 \x01(\x04R\x04move\x12\x1a\n" +
-	"\brevision\x18\x04 \x01(\x04R\brevision\"z\n" +
+	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x14\n" +
+	"\x05fresh\x18\x06 \x01(\bR\x05fresh\"K\n" +
+	"\tReleaseID\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
+	"\bsignpost\x18\x02 \x01(\x04R\bsignpost\x12\x12\n" +
+	"\x04home\x18\x03 \x01(\rR\x04home\"z\n" +
 	"\tSignposts\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -5824,10 +5943,11 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"awaited_ms\x18\t \x01(\x03R\tawaitedMs\x12\x14\n" +
 	"\x05ended\x18\n" +
-	" \x01(\x04R\x05ended\"R\n" +
+	" \x01(\x04R\x05ended\"\x8a\x01\n" +
 	"\x04Part\x124\n" +
 	"\acommand\x18\x01 \x01(\v2\x1a.snipdb.command.v1.CommandR\acommand\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"p\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x126\n" +
+	"\bby_owner\x18\x03 \x03(\v2\x1b.snipdb.command.v1.MutationR\abyOwner\"p\n" +
 	"\bDecision\x12\x0e\n" +
 	"\x02ms\x18\x01 \x01(\x03R\x02ms\x12\x16\n" +
 	"\x06shards\x18\x02 \x03(\tR\x06shards\x12\x0e\n" +
@@ -5884,7 +6004,7 @@ func file_fsm_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_fsm_command_command_proto_goTypes = []any{
 	(Outcome)(0),             // 0: snipdb.command.v1.Outcome
 	(ShardState)(0),          // 1: snipdb.command.v1.ShardState
@@ -5931,30 +6051,31 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*ResultSnippet)(nil),    // 42: snipdb.command.v1.ResultSnippet
 	(*SetSlots)(nil),         // 43: snipdb.command.v1.SetSlots
 	(*Place)(nil),            // 44: snipdb.command.v1.Place
-	(*Signposts)(nil),        // 45: snipdb.command.v1.Signposts
-	(*Signpost)(nil),         // 46: snipdb.command.v1.Signpost
-	(*Prepare)(nil),          // 47: snipdb.command.v1.Prepare
-	(*Decide)(nil),           // 48: snipdb.command.v1.Decide
-	(*Position)(nil),         // 49: snipdb.command.v1.Position
-	(*JointOperation)(nil),   // 50: snipdb.command.v1.JointOperation
-	(*Settle)(nil),           // 51: snipdb.command.v1.Settle
-	(*Finish)(nil),           // 52: snipdb.command.v1.Finish
-	(*Forget)(nil),           // 53: snipdb.command.v1.Forget
-	(*Joints)(nil),           // 54: snipdb.command.v1.Joints
-	(*Reserved)(nil),         // 55: snipdb.command.v1.Reserved
-	(*MoveAway)(nil),         // 56: snipdb.command.v1.MoveAway
-	(*MovedID)(nil),          // 57: snipdb.command.v1.MovedID
-	(*MoveHere)(nil),         // 58: snipdb.command.v1.MoveHere
-	(*MovedDocument)(nil),    // 59: snipdb.command.v1.MovedDocument
-	(*MovedSnippet)(nil),     // 60: snipdb.command.v1.MovedSnippet
-	(*StageSnippets)(nil),    // 61: snipdb.command.v1.StageSnippets
-	(*MoveKeys)(nil),         // 62: snipdb.command.v1.MoveKeys
-	(*MovedKey)(nil),         // 63: snipdb.command.v1.MovedKey
-	(*SetCatalog)(nil),       // 64: snipdb.command.v1.SetCatalog
-	(*Catalog)(nil),          // 65: snipdb.command.v1.Catalog
-	(*Shard)(nil),            // 66: snipdb.command.v1.Shard
-	(*Part)(nil),             // 67: snipdb.command.v1.Part
-	(*Decision)(nil),         // 68: snipdb.command.v1.Decision
+	(*ReleaseID)(nil),        // 45: snipdb.command.v1.ReleaseID
+	(*Signposts)(nil),        // 46: snipdb.command.v1.Signposts
+	(*Signpost)(nil),         // 47: snipdb.command.v1.Signpost
+	(*Prepare)(nil),          // 48: snipdb.command.v1.Prepare
+	(*Decide)(nil),           // 49: snipdb.command.v1.Decide
+	(*Position)(nil),         // 50: snipdb.command.v1.Position
+	(*JointOperation)(nil),   // 51: snipdb.command.v1.JointOperation
+	(*Settle)(nil),           // 52: snipdb.command.v1.Settle
+	(*Finish)(nil),           // 53: snipdb.command.v1.Finish
+	(*Forget)(nil),           // 54: snipdb.command.v1.Forget
+	(*Joints)(nil),           // 55: snipdb.command.v1.Joints
+	(*Reserved)(nil),         // 56: snipdb.command.v1.Reserved
+	(*MoveAway)(nil),         // 57: snipdb.command.v1.MoveAway
+	(*MovedID)(nil),          // 58: snipdb.command.v1.MovedID
+	(*MoveHere)(nil),         // 59: snipdb.command.v1.MoveHere
+	(*MovedDocument)(nil),    // 60: snipdb.command.v1.MovedDocument
+	(*MovedSnippet)(nil),     // 61: snipdb.command.v1.MovedSnippet
+	(*StageSnippets)(nil),    // 62: snipdb.command.v1.StageSnippets
+	(*MoveKeys)(nil),         // 63: snipdb.command.v1.MoveKeys
+	(*MovedKey)(nil),         // 64: snipdb.command.v1.MovedKey
+	(*SetCatalog)(nil),       // 65: snipdb.command.v1.SetCatalog
+	(*Catalog)(nil),          // 66: snipdb.command.v1.Catalog
+	(*Shard)(nil),            // 67: snipdb.command.v1.Shard
+	(*Part)(nil),             // 68: snipdb.command.v1.Part
+	(*Decision)(nil),         // 69: snipdb.command.v1.Decision
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
 	3,  // 0: snipdb.command.v1.Entry.commands:type_name -> snipdb.command.v1.Command
@@ -5971,16 +6092,16 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	36, // 11: snipdb.command.v1.Command.revoke_token:type_name -> snipdb.command.v1.RevokeToken
 	37, // 12: snipdb.command.v1.Command.set_level:type_name -> snipdb.command.v1.SetLevel
 	43, // 13: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
-	45, // 14: snipdb.command.v1.Command.set_signposts:type_name -> snipdb.command.v1.Signposts
-	45, // 15: snipdb.command.v1.Command.bar_signposts:type_name -> snipdb.command.v1.Signposts
-	47, // 16: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
-	48, // 17: snipdb.command.v1.Command.decide:type_name -> snipdb.command.v1.Decide
-	51, // 18: snipdb.command.v1.Command.settle:type_name -> snipdb.command.v1.Settle
-	52, // 19: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
-	53, // 20: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
-	64, // 21: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
-	61, // 22: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
-	62, // 23: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
+	46, // 14: snipdb.command.v1.Command.set_signposts:type_name -> snipdb.command.v1.Signposts
+	46, // 15: snipdb.command.v1.Command.bar_signposts:type_name -> snipdb.command.v1.Signposts
+	48, // 16: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
+	49, // 17: snipdb.command.v1.Command.decide:type_name -> snipdb.command.v1.Decide
+	52, // 18: snipdb.command.v1.Command.settle:type_name -> snipdb.command.v1.Settle
+	53, // 19: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
+	54, // 20: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
+	65, // 21: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
+	62, // 22: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
+	63, // 23: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
 	6,  // 24: snipdb.command.v1.Mutation.condition:type_name -> snipdb.command.v1.Condition
 	44, // 25: snipdb.command.v1.Mutation.place:type_name -> snipdb.command.v1.Place
 	8,  // 26: snipdb.command.v1.Mutation.put_collection:type_name -> snipdb.command.v1.PutCollection
@@ -5998,58 +6119,61 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	26, // 38: snipdb.command.v1.Mutation.drop_vectors:type_name -> snipdb.command.v1.DropVectors
 	15, // 39: snipdb.command.v1.Mutation.append_snippets:type_name -> snipdb.command.v1.AppendSnippets
 	24, // 40: snipdb.command.v1.Mutation.patch_documents:type_name -> snipdb.command.v1.PatchDocuments
-	56, // 41: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
-	58, // 42: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
-	5,  // 43: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
-	10, // 44: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
-	11, // 45: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
-	11, // 46: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
-	11, // 47: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	19, // 48: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
-	10, // 49: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
-	23, // 50: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	23, // 51: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	27, // 52: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
-	32, // 53: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
-	34, // 54: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	38, // 55: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
-	10, // 56: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
-	0,  // 57: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
-	40, // 58: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
-	41, // 59: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
-	42, // 60: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
-	39, // 61: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
-	46, // 62: snipdb.command.v1.Result.signposts:type_name -> snipdb.command.v1.Signpost
-	10, // 63: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
-	46, // 64: snipdb.command.v1.Signposts.signposts:type_name -> snipdb.command.v1.Signpost
-	10, // 65: snipdb.command.v1.Signpost.owner:type_name -> snipdb.command.v1.Owner
-	5,  // 66: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
-	50, // 67: snipdb.command.v1.Decide.operations:type_name -> snipdb.command.v1.JointOperation
-	49, // 68: snipdb.command.v1.Decide.parts:type_name -> snipdb.command.v1.Position
-	5,  // 69: snipdb.command.v1.JointOperation.mutation:type_name -> snipdb.command.v1.Mutation
-	39, // 70: snipdb.command.v1.JointOperation.result:type_name -> snipdb.command.v1.Result
-	49, // 71: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
-	49, // 72: snipdb.command.v1.Joints.after:type_name -> snipdb.command.v1.Position
-	57, // 73: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
-	59, // 74: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
-	46, // 75: snipdb.command.v1.MoveHere.signposts:type_name -> snipdb.command.v1.Signpost
-	12, // 76: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
-	60, // 77: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	11, // 78: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	60, // 79: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	63, // 80: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
-	65, // 81: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
-	66, // 82: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
-	38, // 83: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
-	34, // 84: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	32, // 85: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
-	1,  // 86: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
-	3,  // 87: snipdb.command.v1.Part.command:type_name -> snipdb.command.v1.Command
-	88, // [88:88] is the sub-list for method output_type
-	88, // [88:88] is the sub-list for method input_type
-	88, // [88:88] is the sub-list for extension type_name
-	88, // [88:88] is the sub-list for extension extendee
-	0,  // [0:88] is the sub-list for field type_name
+	57, // 41: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
+	59, // 42: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
+	45, // 43: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
+	47, // 44: snipdb.command.v1.Mutation.give_id:type_name -> snipdb.command.v1.Signpost
+	5,  // 45: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
+	10, // 46: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
+	11, // 47: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
+	11, // 48: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
+	11, // 49: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	19, // 50: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
+	10, // 51: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
+	23, // 52: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	23, // 53: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	27, // 54: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
+	32, // 55: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
+	34, // 56: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	38, // 57: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
+	10, // 58: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
+	0,  // 59: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
+	40, // 60: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
+	41, // 61: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
+	42, // 62: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
+	39, // 63: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
+	47, // 64: snipdb.command.v1.Result.signposts:type_name -> snipdb.command.v1.Signpost
+	10, // 65: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
+	47, // 66: snipdb.command.v1.Signposts.signposts:type_name -> snipdb.command.v1.Signpost
+	10, // 67: snipdb.command.v1.Signpost.owner:type_name -> snipdb.command.v1.Owner
+	5,  // 68: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
+	51, // 69: snipdb.command.v1.Decide.operations:type_name -> snipdb.command.v1.JointOperation
+	50, // 70: snipdb.command.v1.Decide.parts:type_name -> snipdb.command.v1.Position
+	5,  // 71: snipdb.command.v1.JointOperation.mutation:type_name -> snipdb.command.v1.Mutation
+	39, // 72: snipdb.command.v1.JointOperation.result:type_name -> snipdb.command.v1.Result
+	50, // 73: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
+	50, // 74: snipdb.command.v1.Joints.after:type_name -> snipdb.command.v1.Position
+	58, // 75: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
+	60, // 76: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
+	47, // 77: snipdb.command.v1.MoveHere.signposts:type_name -> snipdb.command.v1.Signpost
+	12, // 78: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
+	61, // 79: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	11, // 80: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	61, // 81: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	64, // 82: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
+	66, // 83: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
+	67, // 84: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
+	38, // 85: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
+	34, // 86: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	32, // 87: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
+	1,  // 88: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
+	3,  // 89: snipdb.command.v1.Part.command:type_name -> snipdb.command.v1.Command
+	5,  // 90: snipdb.command.v1.Part.by_owner:type_name -> snipdb.command.v1.Mutation
+	91, // [91:91] is the sub-list for method output_type
+	91, // [91:91] is the sub-list for method input_type
+	91, // [91:91] is the sub-list for extension type_name
+	91, // [91:91] is the sub-list for extension extendee
+	0,  // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -6098,6 +6222,8 @@ func file_fsm_command_command_proto_init() {
 		(*Mutation_PatchDocuments)(nil),
 		(*Mutation_MoveAway)(nil),
 		(*Mutation_MoveHere)(nil),
+		(*Mutation_ReleaseId)(nil),
+		(*Mutation_GiveId)(nil),
 	}
 	file_fsm_command_command_proto_msgTypes[6].OneofWrappers = []any{}
 	file_fsm_command_command_proto_msgTypes[10].OneofWrappers = []any{}
@@ -6109,7 +6235,7 @@ func file_fsm_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_command_command_proto_rawDesc), len(file_fsm_command_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   67,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -39,16 +39,23 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.Mutation.move_here":       shardsLevel,
 	"snipdb.command.v1.InitCluster.restored_ms":  shardsLevel,
 	"snipdb.command.v1.InitCluster.ended":        shardsLevel,
+
+	"snipdb.command.v1.Mutation.release_id": handOverLevel,
+	"snipdb.command.v1.Mutation.give_id":    handOverLevel,
+	"snipdb.command.v1.Place.fresh":         handOverLevel,
 }
 
-// shardsLevel is storage.ShardsLevel. Without a second shard, no cluster is at that level.
-const shardsLevel = 4
+// These are storage.ShardsLevel and storage.HandOverLevel. Without a second shard, no cluster is at one of them.
+const (
+	shardsLevel   = 4
+	handOverLevel = 5
+)
 
 // releasedLevel is the level at which all fields may be used, except those for shards.
 var releasedLevel = func() uint32 {
 	newest := uint32(1)
 	for _, level := range newFields {
-		if level != shardsLevel {
+		if level != shardsLevel && level != handOverLevel {
 			newest = max(newest, level)
 		}
 	}
@@ -61,7 +68,7 @@ func needsCheck(c *Command, level uint32) bool {
 	switch {
 	case level < releasedLevel:
 		return true
-	case level >= shardsLevel:
+	case level >= handOverLevel:
 		return false
 	}
 	switch op := c.GetOp().(type) {
@@ -76,7 +83,7 @@ func needsCheck(c *Command, level uint32) bool {
 // forShards reports whether a mutation has fields that only shards know.
 func forShards(m *Mutation) bool {
 	switch m.GetOp().(type) {
-	case *Mutation_MoveAway, *Mutation_MoveHere:
+	case *Mutation_MoveAway, *Mutation_MoveHere, *Mutation_ReleaseId, *Mutation_GiveId:
 		return true
 	}
 	return m.GetPlace() != nil

@@ -162,3 +162,24 @@ func TestMutationsOfJointWritesNeedAnOperation(t *testing.T) {
 		}
 	}
 }
+
+// handOverCommands has what came with format level 5.
+func handOverCommands() []*Command {
+	return []*Command{{Op: &Command_Prepare{Prepare: &Prepare{Id: "j", Mutations: []*Mutation{
+		{Op: &Mutation_ReleaseId{ReleaseId: &ReleaseID{Id: "d", Signpost: 7, Home: 200}}},
+		{Place: &Place{Fresh: true}, Op: &Mutation_PutDocument{PutDocument: &PutDocument{Id: "d"}}},
+		{Op: &Mutation_GiveId{GiveId: &Signpost{Id: "d", Owner: &Owner{Type: "agent", Id: "a1"}, Above: 7}}},
+	}}}}}
+}
+
+// A shard takes no step of a hand-over while one of its nodes may not know them.
+func TestHandOversWaitForTheirLevel(t *testing.T) {
+	for _, m := range handOverCommands()[0].GetPrepare().GetMutations() {
+		c := &Command{Op: &Command_Mutation{Mutation: m}}
+		for level := uint32(1); level <= handOverLevel; level++ {
+			if _, err := Encode(c, level); errors.Is(err, ErrLevel) != (level < handOverLevel) {
+				t.Errorf("%v at level %d: %v", m, level, err)
+			}
+		}
+	}
+}

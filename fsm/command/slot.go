@@ -17,3 +17,11 @@ func SlotOf(place []byte) byte { return byte(xxhash.Sum64(place) >> 56) }
 
 // Home is what takes the place of the id for documents that have an owner. So they are together.
 func Home(o snippet.Owner) string { return "\x01" + o.Type + "\x01" + o.ID }
+
+// HomeSlot returns the slot with an owner's documents, or that of the id if there is no owner.
+func HomeSlot(collection, id string, owner snippet.Owner) byte {
+	if owner.IsZero() {
+		return Slot(collection, id)
+	}
+	return Slot(collection, Home(owner))
+}

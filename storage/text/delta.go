@@ -48,7 +48,8 @@ type word struct {
 	sketched byte
 }
 
-// key has the bytes of a word and, in the last one, their number. Of a word that doesn't fit, it has a hash and longWord.
+// key has the bytes of a word and, in the last one, their number. Of a word that doesn't fit, it has a hash and
+// longWord.
 type key struct{ low, high uint64 }
 
 const longWord = 1 << 63

@@ -71,9 +71,9 @@ func (a *Analyzer) appendWords(b []byte, s string) (_ []byte, count int) {
 	return append(b, make([]byte, padding)...), count
 }
 
-// appendSimple appends the short words at the beginning of s that splitter.simple would split off, and returns how many
-// there are. Each takes as many bytes in b as it does in s with its space, and something of s is left. No branch depends
-// on the length of a word: guessing that wrong would take most of the time.
+// appendSimple appends the short words at the beginning of s that splitter.simple would split off, and returns how
+// many there are. Each takes as many bytes in b as it does in s with its space, and something of s is left. No branch
+// depends on the length of a word: guessing that wrong would take most of the time.
 func appendSimple(b []byte, s string) (_ []byte, count int) {
 	at := len(b)
 	b = slices.Grow(b, len(s))[:at+len(s)]

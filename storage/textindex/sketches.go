@@ -12,11 +12,12 @@ import (
 // SketchSize is how many successive numbers a sketch of texts in segments has. The first one is divisible by it.
 const SketchSize = 1 << 14
 
-// sketches are those of the texts in an index's segments. They stay valid, because a number stands for one text forever.
+// sketches are those of the texts in an index's segments. They stay valid, because a number stands for one text
+// forever.
 //
 // They come from the deltas. Of texts that were there at the start, the goroutine of Indexes makes them. Both go on as
-// long as there is room. When searches for phrases have read sketchReads texts that would be in another one, it is made
-// as well, and those that no search has used for sketchIdle give way.
+// long as there is room. When searches for phrases have read sketchReads texts that would be in another one, it is
+// made as well, and those that no search has used for sketchIdle give way.
 type sketches struct {
 	mu   sync.Mutex
 	made map[uint64]*madeSketch // by the number of the first text, divided by SketchSize
