@@ -133,14 +133,17 @@ func (r *growthRun) measure(ctx context.Context) error {
 	for _, call := range r.calls() {
 		r.repeatCall(ctx, call.what, func() error { return call.do(ctx, rand.IntN(r.size)) })
 	}
+	r.settle(ctx)
 	r.once(ctx, "take a snapshot", func() error {
 		_, _, err := r.cl.Snapshot(ctx, r.node().Endpoint)
 		return err
 	})
-	if err := r.sweep(ctx); err != nil || r.plan.Restart == "" {
-		return err
+	if r.plan.Restart != "" {
+		if err := r.restart(ctx); err != nil {
+			return err
+		}
 	}
-	return r.restart(ctx)
+	return r.sweep(ctx)
 }
 
 // growthCall is a kind of call. It gets a random document.
@@ -270,7 +273,6 @@ func (r *growthRun) repeatCall(ctx context.Context, what string, do func() error
 
 // once measures a single call.
 func (r *growthRun) once(ctx context.Context, what string, do func() error) {
-	r.settle(ctx)
 	start, begin := r.usage(ctx), time.Now()
 	if err := do(); err != nil {
 		r.failures.add(what, err)
@@ -278,7 +280,7 @@ func (r *growthRun) once(ctx context.Context, what string, do func() error) {
 	r.add(what, GrowthCost{time.Since(begin).Seconds() * 1000, r.cpuEach(ctx, start, 1)})
 }
 
-// restart measures until all nodes are ready, and the first search then.
+// restart measures until all nodes are ready, and the first search at once: it may wait for the vectors.
 func (r *growthRun) restart(ctx context.Context) error {
 	begin := time.Now()
 	if out, err := exec.CommandContext(ctx, "sh", "-c", r.plan.Restart).CombinedOutput(); err != nil {
