@@ -295,7 +295,8 @@ func startShards(t *testing.T, what string) *sharded {
 		t.Fatal(err)
 	}
 	c := &sharded{name: what + " shards"}
-	args := strings.Fields(os.Getenv("SNIPDB_COMPARE_FLAGS"))
+	// A node with so small a part of a core answers late, and the others would elect another leader.
+	args := strings.Fields("--heartbeat-timeout 3s --election-timeout 4s " + os.Getenv("SNIPDB_COMPARE_FLAGS"))
 	if shards > 0 {
 		args = append(args, "--shard", "default")
 	}
