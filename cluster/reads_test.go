@@ -58,6 +58,8 @@ func TestAPollFollowsEachRoundAfterItsInterval(t *testing.T) {
 		began := func(want uint64) {
 			t.Helper()
 			synctest.Wait()
+			g.mu.Lock()
+			defer g.mu.Unlock()
 			if g.rounds != want {
 				t.Errorf("%d rounds have begun, want %d", g.rounds, want)
 			}

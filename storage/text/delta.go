@@ -259,9 +259,14 @@ func (d *Delta) Each(fn func(word string, groups []Group) error) error {
 	}
 	slices.SortFunc(all, func(a, b *word) int { return strings.Compare(a.text, b.text) })
 	// The snippets are sorted by owner once. Then the postings of each word only need to follow that order.
-	byOwner, turns := make([]uint32, len(d.snippets)), make([]uint32, len(d.snippets))
-	for at := range byOwner {
-		byOwner[at] = uint32(at)
+	var byOwner []uint32 // not the numbers without a snippet, which may be millions
+	turns := make([]uint32, len(d.snippets))
+	for _, w := range all {
+		for _, e := range w.entries {
+			if turns[e.at] == 0 {
+				byOwner, turns[e.at] = append(byOwner, e.at), 1
+			}
+		}
 	}
 	slices.SortFunc(byOwner, func(a, b uint32) int {
 		return cmp.Or(cmp.Compare(d.snippets[a].owner, d.snippets[b].owner), cmp.Compare(a, b))
@@ -276,7 +281,7 @@ func (d *Delta) Each(fn func(word string, groups []Group) error) error {
 		for _, e := range w.entries {
 			flat = append(flat, Posting{Number: uint64(turns[e.at]), Count: e.count})
 		}
-		sorted, first := Sorted(flat, 0, uint64(len(turns))), 0
+		sorted, first := Sorted(flat, 0, uint64(len(byOwner))), 0
 		for i := range sorted {
 			at := byOwner[sorted[i].Number]
 			s := d.snippets[at]
