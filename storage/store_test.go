@@ -368,9 +368,8 @@ func TestCloseLeavesLittleToReplay(t *testing.T) {
 	dir, o := t.TempDir(), Options{Profile: Default}
 	st := openStore(t, dir, o)
 	db, done := st.DB()
-	for i := range 3 {
-		putSystem(t, db, fmt.Sprint("large", i), strings.Repeat("x", manyUnflushed/2))
-	}
+	// One write, because RocksDB may begin a flush of its own at the next one.
+	putSystem(t, db, "large", strings.Repeat("x", manyUnflushed*3/2))
 	before := db.Unflushed()
 	done()
 	must(t, st.Close())
