@@ -137,13 +137,12 @@ func write(w http.ResponseWriter, status int, body []byte) {
 
 func newServer(routes http.Handler, log *slog.Logger) *http.Server {
 	return &http.Server{
-		Handler:           recovering(routes, log),
-		ReadHeaderTimeout: 5 * time.Second,
-		ReadTimeout:       30 * time.Second,
-		WriteTimeout:      maxTimeout + 10*time.Second,
-		IdleTimeout:       idleServer,
-		MaxHeaderBytes:    16 << 10,
-		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		Handler:        recovering(routes, log),
+		ReadTimeout:    idleServer, // of the first request, it begins with the connection, which may be a spare one
+		WriteTimeout:   maxTimeout + 10*time.Second,
+		IdleTimeout:    idleServer,
+		MaxHeaderBytes: 16 << 10,
+		ErrorLog:       slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return WithCaller(ctx, c.(*conn).node)
 		},

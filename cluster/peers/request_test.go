@@ -1,15 +1,19 @@
 package peers
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -283,4 +287,30 @@ func TestErrorsKeepTheirMeaningBetweenNodes(t *testing.T) {
 	if contract.Outcome(got) != contract.OutcomeUnknown {
 		t.Errorf("unknown became %v", got)
 	}
+}
+
+// http.Transport keeps a connection that it has opened for a request that then got another one. If the server closed
+// that first, a write that is sent just then would have an unknown outcome.
+func TestAConnectionThatWasNeverUsedStaysOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		routes := http.NewServeMux()
+		echoRoute(routes)
+		server, listener := newServer(routes, slog.New(slog.DiscardHandler)), newAcceptor("n2")
+		server.ConnContext = nil // a pipe has had no handshake
+		go func() { _ = server.Serve(listener) }()
+		defer server.Close()
+		near, far := net.Pipe()
+		defer near.Close()
+		listener.deliver(far, time.Second)
+
+		time.Sleep(idleClient) // of synctest's clock
+		request, _ := http.NewRequest(http.MethodPost, "http://snipdb"+routePrefix+"echo", strings.NewReader("{}"))
+		if err := request.Write(near); err != nil {
+			t.Fatal(err)
+		}
+		answer, err := http.ReadResponse(bufio.NewReader(near), request)
+		if err != nil || answer.StatusCode != http.StatusOK {
+			t.Fatalf("%v, %v", answer, err)
+		}
+	})
 }
