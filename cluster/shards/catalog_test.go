@@ -140,3 +140,21 @@ func TestADamagedCopyIsAsNone(t *testing.T) {
 		}
 	}
 }
+
+// While a new shard isn't in the catalog yet, that may change. Once it is, one without it is too old.
+func TestWhichCatalogANewShardKeeps(t *testing.T) {
+	s := &Shards{o: Options{Name: "c", File: filepath.Join(t.TempDir(), "catalog")}}
+	without := catalogOf(t, "b")
+	with, err := enter(without, nil, &command.Shard{Name: "c"})
+	must(t, err)
+	for i, step := range []struct {
+		c    *command.Catalog
+		kept bool
+	}{{without, true}, {without, true}, {with, true}, {without, false}} {
+		raw, err := encode(step.c)
+		must(t, err)
+		if err := s.keep(raw); (err == nil) != step.kept {
+			t.Errorf("catalog %d: %v", i, err)
+		}
+	}
+}

@@ -74,7 +74,7 @@ func (s *Shards) keep(raw []byte) error {
 	if err := proto.Unmarshal(raw, c); err != nil {
 		return fmt.Errorf("decode the catalog: %w", err)
 	}
-	if !whole(c) || find(c, s.o.Name) == nil && s.copied.Load() != nil {
+	if !whole(c) || find(c, s.o.Name) == nil && find(s.copied.Load(), s.o.Name) != nil {
 		return fmt.Errorf("the catalog of version %d doesn't fit", c.GetVersion())
 	}
 	if c.GetMove() < s.copied.Load().GetMove() {

@@ -130,8 +130,8 @@ type Shards struct {
 	far     map[string]*far // by name
 }
 
-// Open returns the Shards of a node. On one that has no copy of the catalog yet, it waits until a node of
-// the default shard has sent it: without it, the node would know no tokens.
+// Open returns the Shards of a node. On one that has no data or no copy of the catalog yet, it waits until a
+// node of the default shard has sent it: without it, the node would know no tokens.
 func Open(ctx context.Context, o Options) (*Shards, error) {
 	o.leftAfter, o.lockPatience = cmp.Or(o.leftAfter, leftAfter), cmp.Or(o.lockPatience, lockPatience)
 	s := &Shards{o: o, log: o.Logger.With("component", "shards"), far: map[string]*far{}}
@@ -145,7 +145,10 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 	if o.Name == Default {
 		return s, nil
 	}
-	err := s.loadCopy()
+	var err error
+	if o.State.ClusterID() != "" { // else the copy may be from a start with a wrong --shard or --join
+		err = s.loadCopy()
+	}
 	if err == nil && s.copied.Load() == nil {
 		if err = s.firstCopy(ctx); err == nil {
 			err = s.knowsShard()

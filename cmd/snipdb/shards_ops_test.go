@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -103,7 +104,9 @@ func TestWrongShard(t *testing.T) {
 	}
 	first := startShard(t, io.Discard, "n1")
 	fails("start the node with --shard default", "--data-dir", dir, "--shard", "b", "--join", first)
-	fails("there is no shard bb, only default", "--data-dir", t.TempDir(), "--shard", "bb", "--join", first)
+	for _, dir := range slices.Repeat([]string{t.TempDir()}, 2) { // systemd starts it again
+		fails("there is no shard bb, only default", "--data-dir", dir, "--shard", "bb", "--join", first)
+	}
 	fails("--shard b needs --join", "--data-dir", t.TempDir(), "--shard", "b")
 	fails("--shard may only have letters", "--data-dir", t.TempDir(), "--shard", "b c", "--join", first)
 }
