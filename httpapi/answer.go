@@ -52,6 +52,9 @@ func (x *exchange) fail(err error) {
 		panic(http.ErrAbortHandler)
 	}
 	e, outcome := x.translate(err)
+	if e.code == wire.CodeOutcomeUnknown { // the answer doesn't say why; a lost leader causes many at once
+		x.s.log.Debug("the outcome of a write is unknown", "request_id", x.requestID, "err", err)
+	}
 	h := x.g.Writer.Header()
 	h.Del("ETag")
 	seconds := e.retryAfterSeconds()
