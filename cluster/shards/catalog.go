@@ -40,16 +40,17 @@ func find(c *command.Catalog, name string) *command.Shard {
 	return nil
 }
 
-// member returns a node of any shard; nil: there is none with that id.
-func member(c *command.Catalog, id string) *command.Member {
-	for _, s := range c.GetShards() {
+// member returns a node of any shard, and that shard; nil: there is none with that id. The ids of a drained shard may
+// be used again, so the newest shard counts.
+func member(c *command.Catalog, id string) (*command.Member, *command.Shard) {
+	for _, s := range slices.Backward(c.GetShards()) {
 		for _, n := range s.GetNodes() {
 			if n.GetNodeId() == id {
-				return n
+				return n, s
 			}
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // nextOf returns the shard that a slot goes to. If the slot isn't moving, it is there already.

@@ -1,6 +1,7 @@
 package shards
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -120,11 +121,16 @@ func (s *Shards) firstCopy(ctx context.Context) error {
 	}
 }
 
-// knowsShard returns an error if this node's shard isn't there and the node can't found it, or if it was drained.
+// knowsShard returns an error if this node's shard isn't there and the node can't found it, if it was drained, or if
+// the node is new and another shard has one with its id.
 func (s *Shards) knowsShard() error {
 	c := s.copied.Load()
 	if find(c, s.o.Name).GetState() == command.ShardState_DRAINED {
 		return drainedBefore(s.o.Name)
+	}
+	if _, other := member(c, s.o.NodeID); other != nil && other.GetName() != s.o.Name &&
+		other.GetState() != command.ShardState_DRAINED && s.o.State.ClusterID() == "" {
+		return s.idTaken(other.GetName())
 	}
 	if s.o.Founds || find(c, s.o.Name) != nil {
 		return nil
@@ -137,12 +143,21 @@ func (s *Shards) knowsShard() error {
 		"of its first three nodes", s.o.Name, strings.Join(names, ", "))
 }
 
+// idTaken refuses a node with the id of one in another shard. Operators and their commands name nodes by id alone.
+func (s *Shards) idTaken(shard string) error {
+	return &contract.MembershipError{Detail: fmt.Sprintf(
+		"shard %s has a node %s already: choose a --node-id that no shard has", shard, s.o.NodeID)}
+}
+
 // askJoin asks the nodes at the join addresses for the catalog.
 func (s *Shards) askJoin(ctx context.Context) error {
 	var errs []error
 	for _, url := range s.o.Join {
 		id, err := s.o.Identify(ctx, url)
 		if err == nil && id.NodeID == s.o.NodeID {
+			if shard := cmp.Or(id.Shard, Default); shard != s.o.Name {
+				errs = append(errs, s.idTaken(shard))
+			}
 			continue
 		}
 		if err == nil {

@@ -299,7 +299,7 @@ func (s *Shards) doing(ctx context.Context, node string) func(id string) bool {
 	out := &doingResponse{}
 	if node == s.o.NodeID {
 		out, _ = s.onDoing(ctx, nil)
-	} else if n := member(s.catalog(), node); n != nil {
+	} else if n, _ := member(s.catalog(), node); n != nil {
 		ctx, cancel := context.WithTimeout(ctx, maxSilence)
 		defer cancel()
 		err := s.lines.CallJSON(ctx, n.GetRaftAddr(), node, routeDoing, &empty{}, out)

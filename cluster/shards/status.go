@@ -212,14 +212,11 @@ func (s *Shards) MayAdd(ctx context.Context, m contract.Member) error {
 
 // Elsewhere returns an error that says in which other shard a node is; nil: in none.
 func (s *Shards) Elsewhere(node string) error {
-	for _, shard := range s.catalog().GetShards() {
-		for _, n := range shard.GetNodes() {
-			if n.GetNodeId() == node && shard.GetName() != s.o.Name {
-				return &contract.MembershipError{Detail: fmt.Sprintf(
-					"node %s is a member of shard %s, and this is one of shard %s: send the request to a node of "+
-						"shard %s, for example %s", node, shard.GetName(), s.o.Name, shard.GetName(), n.GetHttpAddr())}
-			}
-		}
+	n, shard := member(s.catalog(), node)
+	if n == nil || shard.GetName() == s.o.Name {
+		return nil
 	}
-	return nil
+	return &contract.MembershipError{Detail: fmt.Sprintf(
+		"node %s is a member of shard %s, and this is one of shard %s: send the request to a node of "+
+			"shard %s, for example %s", node, shard.GetName(), s.o.Name, shard.GetName(), n.GetHttpAddr())}
 }

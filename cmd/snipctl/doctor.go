@@ -93,6 +93,7 @@ func (a *app) examine(ctx context.Context) []doctor.Check {
 	for _, part := range parts(status) {
 		checks = append(checks, doctor.Nodes(part)...)
 	}
+	checks = append(checks, doctor.IDs(status)...)
 	checks = append(checks, doctor.Versions(status, version))
 	var members []string
 	for _, n := range status.Nodes {

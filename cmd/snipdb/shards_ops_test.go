@@ -102,10 +102,14 @@ func TestWrongShard(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
-	first := startShard(t, io.Discard, "n1")
+	first := startTwoShards(t)[0]
 	fails("start the node with --shard default", "--data-dir", dir, "--shard", "b", "--join", first)
 	for _, dir := range slices.Repeat([]string{t.TempDir()}, 2) { // systemd starts it again
-		fails("there is no shard bb, only default", "--data-dir", dir, "--shard", "bb", "--join", first)
+		fails("there is no shard bb, only default, b", "--data-dir", dir, "--shard", "bb", "--join", first)
+	}
+	for id, shard := range map[string]string{"n1": "default", "n2": "b"} {
+		fails("shard "+shard+" has a node "+id+" already", "--data-dir", t.TempDir(), "--node-id", id,
+			"--shard", "c", "--bootstrap-expect", "1", "--join", first)
 	}
 	fails("--shard b needs --join", "--data-dir", t.TempDir(), "--shard", "b")
 	fails("--shard may only have letters", "--data-dir", t.TempDir(), "--shard", "b c", "--join", first)

@@ -250,6 +250,22 @@ func refusals(n wire.NodeStatus) []Check {
 	return checks
 }
 
+// IDs finds nodes of different shards with the same id. Commands that name one of them may reach the other.
+func IDs(s *wire.Status) (checks []Check) {
+	shardOf := map[string]string{}
+	for _, shard := range s.Shards {
+		for _, n := range shard.Nodes {
+			if other, ok := shardOf[n.ID]; ok {
+				checks = append(checks, newCheck("node id", n.ID, Fail, "in shards "+other+" and "+shard.Name,
+					"Add a node with a new id to one of these shards. Then remove the old one, with only nodes of "+
+						"that shard in --endpoints."))
+			}
+			shardOf[n.ID] = shard.Name
+		}
+	}
+	return checks
+}
+
 // Versions checks that all nodes and snipctl have the same version.
 func Versions(s *wire.Status, own string) Check {
 	byVersion := map[string][]string{}

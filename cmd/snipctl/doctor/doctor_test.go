@@ -142,6 +142,18 @@ func TestRefusingNodes(t *testing.T) {
 	}
 }
 
+func TestIDs(t *testing.T) {
+	s := &wire.Status{Shards: []wire.ShardStatus{
+		{Name: "default", Nodes: []wire.NodeStatus{{ID: "n1"}, {ID: "n2"}}},
+		{Name: "b", Nodes: []wire.NodeStatus{{ID: "n2"}, {ID: "n3"}}},
+	}}
+	checks := IDs(s)
+	if c := find(t, checks, "node id", "n2"); len(checks) != 1 || c.Verdict != Fail ||
+		c.Found != "in shards default and b" {
+		t.Errorf("%+v", checks)
+	}
+}
+
 func TestVersions(t *testing.T) {
 	node := func(id, version string) wire.NodeStatus {
 		return wire.NodeStatus{ID: id, Version: version, Reachable: true}
