@@ -223,8 +223,17 @@ func shardLoads() []shardLoad {
 	}
 }
 
-// send sends a request to the node of a client.
+// send sends a request to the node of a client, and again while that is overloaded.
 func (c *sharded) send(client int, method, path string, in any) error {
+	for begun := time.Now(); ; time.Sleep(time.Second) { // as Retry-After says
+		err := c.sendOnce(client, method, path, in)
+		if err == nil || !strings.Contains(err.Error(), "503 Service") || time.Since(begun) > 2*time.Minute {
+			return err
+		}
+	}
+}
+
+func (c *sharded) sendOnce(client int, method, path string, in any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return err
@@ -269,12 +278,7 @@ func (c *sharded) fill(t *testing.T) {
 				VectorBase64: base64.StdEncoding.EncodeToString(bench.Vector(text, searchedDimension)),
 			})
 		}
-		err := c.send(i, http.MethodPut, fmt.Sprint("/v1/collections/searched/docs/d", i), in)
-		for err != nil && strings.Contains(err.Error(), "503") && time.Since(begun) < 10*time.Minute {
-			time.Sleep(time.Second) // as Retry-After says
-			err = c.send(i, http.MethodPut, fmt.Sprint("/v1/collections/searched/docs/d", i), in)
-		}
-		return err
+		return c.send(i, http.MethodPut, fmt.Sprint("/v1/collections/searched/docs/d", i), in)
 	})
 	c.filled = true
 	t.Logf("%s: filled after %v", c.name, time.Since(begun))

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -164,13 +163,14 @@ func TestKillsInJointWrites(t *testing.T) {
 	maker.Must(http.StatusOK, http.MethodPost, batch, batchOfAll("before"), nil)
 	for _, point := range points {
 		before := titleOfAll(t, maker)
-		armed := c.Nodes // whichever has a part first
-		if strings.HasPrefix(string(point), "joint.") {
-			armed = []*proctest.Node{maker}
+		armed := maker // its shard has the first document, so it decides
+		switch point {
+		case failpoint.PartPrepare:
+			armed = shards["default"][0]
+		case failpoint.PartFinish:
+			armed = shards["b"][0]
 		}
-		for _, n := range armed {
-			n.Arm(string(point) + "=kill")
-		}
+		armed.Arm(string(point) + "=kill")
 		key := []string{wire.HeaderIdempotencyKey, string(point)}
 		answered := make(chan struct{})
 		go func() {
@@ -178,19 +178,13 @@ func TestKillsInJointWrites(t *testing.T) {
 			_, _ = maker.Do(context.Background(), http.MethodPost, batch, batchOfAll(string(point)), key...)
 		}()
 		proctest.Eventually(t, "a node dies at "+string(point), func() error {
-			if !slices.ContainsFunc(armed, func(n *proctest.Node) bool { return !n.Running() }) {
+			if armed.Running() {
 				return errNotYet
 			}
 			return nil
 		})
-		for _, n := range armed {
-			n.Arm("")
-		}
-		for _, n := range armed {
-			if !n.Running() {
-				n.Start()
-			}
-		}
+		armed.Arm("")
+		armed.Start()
 		c.WaitReady()
 		<-answered
 		if now := titleOfAll(t, c.Nodes[0]); now != before && now != string(point) {
