@@ -173,9 +173,7 @@ func enter(now *command.Catalog, first, in *command.Shard) (*command.Catalog, er
 	case known.GetState() == command.ShardState_DRAINED:
 		return nil, drainedBefore(in.GetName())
 	default:
-		return nil, &contract.MembershipError{
-			Detail: "there is another shard " + in.GetName() + " already: choose another --shard",
-		}
+		return nil, anotherShard(in.GetName())
 	}
 	if proto.Equal(known, in) {
 		return nil, nil

@@ -143,6 +143,22 @@ func (s *Shards) knowsShard() error {
 		"of its first three nodes", s.o.Name, strings.Join(names, ", "))
 }
 
+// Founded reports whether this node's shard was founded before the node, which has no data. Then the node may only join
+// it, whatever its flags say.
+func (s *Shards) Founded() bool {
+	shard := find(s.copied.Load(), s.o.Name)
+	if shard == nil || s.o.State.ClusterID() != "" {
+		return false
+	}
+	var urls []string
+	for _, n := range shard.GetNodes() {
+		urls = append(urls, n.GetHttpAddr())
+	}
+	s.log.Info("the shard is there already: this node joins it, if --join names one of its nodes. If all of them have "+
+		"lost their data, restore the shard from a backup", "shard", s.o.Name, "nodes", urls)
+	return true
+}
+
 // idTaken refuses a node with the id of one in another shard. Operators and their commands name nodes by id alone.
 func (s *Shards) idTaken(shard string) error {
 	return &contract.MembershipError{Detail: fmt.Sprintf(
@@ -158,6 +174,9 @@ func (s *Shards) askJoin(ctx context.Context) error {
 			if shard := cmp.Or(id.Shard, Default); shard != s.o.Name {
 				errs = append(errs, s.idTaken(shard))
 			}
+			continue
+		}
+		if err == nil && id.Shard != "" { // not of the default shard
 			continue
 		}
 		if err == nil {
@@ -194,7 +213,7 @@ func (s *Shards) askFor(ctx context.Context, n *command.Member, renewed bool) er
 			in.Known = raw
 		}
 	}
-	if g, err := s.own(); err == nil && g.Leader().Self && s.slots.Load() != nil {
+	if g, err := s.started(); err == nil && g.Leader().Self && s.slots.Load() != nil {
 		if in.Shard, err = encode(s.describe(g)); err != nil {
 			return err
 		}
@@ -202,6 +221,11 @@ func (s *Shards) askFor(ctx context.Context, n *command.Member, renewed bool) er
 	}
 	var out catalogResponse
 	err := s.lines.CallJSON(ctx, n.GetRaftAddr(), n.GetNodeId(), routeCatalog, &in, &out)
+	if why := refused(err); why != nil {
+		s.refusal.Store(&why)
+	} else if err == nil {
+		s.refusal.Store(nil)
+	}
 	if err != nil || len(out.Catalog) == 0 {
 		return err
 	}
@@ -225,8 +249,8 @@ func (s *Shards) look(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	g, err := s.own()
-	if err != nil {
-		return nil // not yet
+	if err != nil { // it may be let in again
+		return cmp.Or(s.Refresh(ctx), s.excluded())
 	}
 	if leads := g.Leader().Self && s.o.State.ClusterID() != ""; leads && s.catalog() != nil {
 		if err := s.setSlots(ctx, s.catalog()); err != nil {

@@ -25,7 +25,7 @@ type useRequest struct {
 // nodes may lead, now or soon. One that can't be reached doesn't learn it.
 func (s *Shards) shareUse(ctx context.Context) {
 	for contract.Pause(ctx, shareEvery) {
-		g, err := s.own()
+		g, err := s.started()
 		if err != nil {
 			return
 		}

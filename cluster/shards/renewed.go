@@ -105,6 +105,24 @@ func refused(err error) error {
 	return nil
 }
 
+// excluded returns an error if this node's Raft group isn't the shard whose name it has, or has a state that doesn't fit
+// the others. It must serve nothing then: the cluster would never have its writes (S5).
+func (s *Shards) excluded() error {
+	if why := s.refusal.Load(); why != nil {
+		return fmt.Errorf("%w: %v", contract.ErrNotReady, *why)
+	}
+	known, id := find(s.copied.Load(), s.o.Name).GetClusterId(), s.o.State.ClusterID()
+	if known != "" && id != "" && known != id && !slices.Contains(s.o.State.Replaces(), known) {
+		return fmt.Errorf("%w: %v", contract.ErrNotReady, anotherShard(s.o.Name))
+	}
+	return nil
+}
+
+func anotherShard(name string) error {
+	return &contract.MembershipError{Detail: "there is another shard " + name + " already, or this one was replaced: " +
+		"to join it, start this node with an empty data directory; for a new shard, choose another --shard"}
+}
+
 // renew lets a shard take part that a recovery or restore has made anew, with its new id. It refuses one whose state
 // doesn't fit the catalog. Only the leader of a shard changes the catalog.
 func (s *Shards) renew(ctx context.Context, in *self, leads bool) error {
@@ -175,8 +193,7 @@ func fits(c *command.Catalog, in *self) error {
 	case awaited != 0 || !renewed || known.GetState() == command.ShardState_DRAINED:
 		return nil
 	case !replaces:
-		return refuse("there is another shard %s already, or this one was replaced: to join it, start this node with "+
-			"an empty data directory; for a new shard, choose another --shard", in.Name)
+		return anotherShard(in.Name)
 	}
 	// A recovery has lost little, and there may be no backup.
 	if in.RestoredMs != 0 && !bytes.Equal(in.Slots, slotsIn(c, in.Name).GetSlots()) {

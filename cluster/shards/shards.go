@@ -101,6 +101,8 @@ type Shards struct {
 	// copied is the copy of the catalog; nil on nodes of the default shard.
 	copied atomic.Pointer[command.Catalog]
 	group  atomic.Pointer[Group]
+	// refusal is why the default shard doesn't let this one take part; nil: it does.
+	refusal atomic.Pointer[error]
 	// written is the highest index of a write of this node's clients to its own shard.
 	written atomic.Uint64
 	// newestMs is the latest time of a command that this node knows of. None that follows from it may be dated earlier
@@ -213,8 +215,16 @@ func (s *Shards) Identify(ctx context.Context, url string) (wire.Identity, error
 	return id, err
 }
 
-// own returns this node's part in its shard.
+// own returns this node's part in its shard, if that may serve.
 func (s *Shards) own() (Group, error) {
+	if err := s.excluded(); err != nil {
+		return nil, err
+	}
+	return s.started()
+}
+
+// started is own also for a shard that is excluded.
+func (s *Shards) started() (Group, error) {
 	if g := s.group.Load(); g != nil {
 		return *g, nil
 	}

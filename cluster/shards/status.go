@@ -32,7 +32,7 @@ type statusResponse struct {
 
 // Status returns what all nodes say about all shards. It asks them at the same time.
 func (s *Shards) Status(ctx context.Context) ([]wire.ShardStatus, error) {
-	g, err := s.own()
+	g, err := s.started()
 	if err != nil {
 		return nil, err
 	}
@@ -131,13 +131,16 @@ func (s *Shards) askStatus(ctx context.Context, n *command.Member) statusRespons
 }
 
 func (s *Shards) onStatus(ctx context.Context, _ *empty) (*statusResponse, error) {
-	g, err := s.own()
+	g, err := s.started()
 	if err != nil {
 		return nil, err
 	}
 	out := &statusResponse{Node: g.LocalStatus(), Members: g.Members()}
 	out.Node.Storage.Options = nil
 	out.Node.Errors = append([]string{}, out.Node.Errors...) // programs expect a list
+	if err := s.excluded(); err != nil {
+		out.Node.Errors = append(out.Node.Errors, err.Error())
+	}
 	if out.leads() {
 		out.Moved, out.ToMove, out.MovedBytes = s.progress()
 	}

@@ -52,7 +52,9 @@ func (s *server) groupOptions() cluster.Options {
 	o := cluster.DefaultOptions()
 	o.Name = s.config.Shard
 	o.DataDir = s.dir.node()
-	o.BootstrapExpect = s.config.BootstrapExpect
+	if !s.shards.Founded() {
+		o.BootstrapExpect = s.config.BootstrapExpect
+	}
 	o.Join = s.config.Join
 	o.Learner = s.config.Learner
 	o.HeartbeatTimeout = s.config.HeartbeatTimeout

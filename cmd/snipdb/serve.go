@@ -251,7 +251,7 @@ func (s *server) openStateMachine() (err error) {
 		certs:       s.certs,
 		clock:       s.clock.now,
 	})
-	registerer := cluster.GroupRegisterer(s.registry, s.groupOptions().Name)
+	registerer := cluster.GroupRegisterer(s.registry, s.config.Shard)
 	registerer.MustRegister(&groupMetrics{store: s.store, snapshots: s.snapshots})
 	s.fsm, err = fsm.New(s.store, s.snapshots, fsm.Options{Logger: s.log, Registerer: registerer, Fatal: s.fatal})
 	return err

@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/proctest"
@@ -205,4 +207,39 @@ func TestNoShards(t *testing.T) {
 	if err != nil || answer.Status != http.StatusNotFound {
 		t.Errorf("draining a shard: %v, %+v", err, answer)
 	}
+}
+
+// A node that is started with the flags of a founder, when its shard is there already, must not found it again: it
+// would acknowledge writes that the cluster never has.
+func TestAShardIsFoundedOnce(t *testing.T) {
+	both := startTwoShards(t)
+	config, _, err := loadConfig(t, "", nil, "--node-id", "n3", "--data-dir", t.TempDir(), "--http-addr", "127.0.0.1:0",
+		"--raft-addr", "127.0.0.1:0", "--profile", "small", "--shard", "b", "--bootstrap-expect", "1", "--join", both[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), proctest.Patience)
+	defer cancel()
+	log := &cancelAt{text: "waiting for a member of a cluster", cancel: cancel}
+	if err := run(ctx, config, log, nil); err != nil || !errors.Is(ctx.Err(), context.Canceled) {
+		t.Errorf("%v, %v:\n%s", err, ctx.Err(), &log.all)
+	}
+	wantText(t, log.all.String(), "the shard is there already")
+}
+
+// cancelAt is a log that ends its node at a text.
+type cancelAt struct {
+	mu     sync.Mutex
+	all    strings.Builder
+	text   string
+	cancel func()
+}
+
+func (c *cancelAt) Write(p []byte) (int, error) {
+	if strings.Contains(string(p), c.text) {
+		c.cancel()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.all.Write(p)
 }
