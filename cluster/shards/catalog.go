@@ -40,10 +40,9 @@ func find(c *command.Catalog, name string) *command.Shard {
 	return nil
 }
 
-// member returns a node of any shard, and that shard; nil: there is none with that id. The ids of a drained shard may
-// be used again, so the newest shard counts.
+// member returns a node of any shard, and that shard; nil: there is none with that id.
 func member(c *command.Catalog, id string) (*command.Member, *command.Shard) {
-	for _, s := range slices.Backward(c.GetShards()) {
+	for _, s := range c.GetShards() {
 		for _, n := range s.GetNodes() {
 			if n.GetNodeId() == id {
 				return n, s
@@ -160,6 +159,15 @@ func enter(now *command.Catalog, first, in *command.Shard) (*command.Catalog, er
 		next = &command.Catalog{Shards: []*command.Shard{first}, Slots: make([]byte, slots), Next: make([]byte, slots)}
 	}
 	next.Version++
+	for _, s := range next.GetShards() {
+		if s.GetState() == command.ShardState_DRAINED { // its ids may be used again
+			s.Nodes = slices.DeleteFunc(s.Nodes, func(old *command.Member) bool {
+				return slices.ContainsFunc(in.GetNodes(), func(n *command.Member) bool {
+					return n.GetNodeId() == old.GetNodeId()
+				})
+			})
+		}
+	}
 	at := slices.IndexFunc(next.GetShards(), func(s *command.Shard) bool { return s.GetName() == in.GetName() })
 	if at < 0 {
 		in.State = command.ShardState_JOINING
@@ -175,7 +183,7 @@ func enter(now *command.Catalog, first, in *command.Shard) (*command.Catalog, er
 	default:
 		return nil, anotherShard(in.GetName())
 	}
-	if proto.Equal(known, in) {
+	if proto.Equal(known, in) || known.GetState() == command.ShardState_DRAINED {
 		return nil, nil
 	}
 	next.Shards[at] = in

@@ -250,7 +250,7 @@ func (s *Shards) look(ctx context.Context) error {
 	defer cancel()
 	g, err := s.own()
 	if err != nil { // it may be let in again
-		return cmp.Or(s.Refresh(ctx), s.excluded())
+		return cmp.Or(s.Refresh(ctx), s.Excluded())
 	}
 	if leads := g.Leader().Self && s.o.State.ClusterID() != ""; leads && s.catalog() != nil {
 		if err := s.setSlots(ctx, s.catalog()); err != nil {

@@ -26,3 +26,18 @@ func TestANewShardHasANewName(t *testing.T) {
 		t.Errorf("a node that would found it: %v", err)
 	}
 }
+
+// Otherwise the new node would be in the status twice, and be told twice what rate limits were used.
+func TestADrainedShardGivesUpItsNodeIDs(t *testing.T) {
+	c := catalogOf(t, "b")
+	old := find(c, "b")
+	old.State, old.Nodes = command.ShardState_DRAINED, []*command.Member{{NodeId: "n4"}, {NodeId: "n5"}}
+	c, err := enter(c, nil, &command.Shard{Name: "c", Nodes: []*command.Member{{NodeId: "n4"}}})
+	must(t, err)
+	if left := find(c, "b").GetNodes(); len(left) != 1 || left[0].GetNodeId() != "n5" {
+		t.Errorf("the drained shard has %v", left)
+	}
+	if next, err := enter(c, nil, old); next != nil || err != nil {
+		t.Errorf("if its leader still runs: %v, %v", next, err)
+	}
+}

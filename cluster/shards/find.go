@@ -53,7 +53,7 @@ func look(v View, collection string, slot byte, id string) (*found, error) {
 // Serves returns an error if this node can't serve clients, because its shard hasn't got the collections, given a state
 // of that: the shard is new, or was drained. It gets them before its first slot.
 func (s *Shards) Serves(own View) error {
-	if err := s.excluded(); err != nil {
+	if err := s.Excluded(); err != nil {
 		return err
 	}
 	state := find(s.catalog(), s.o.Name).GetState()

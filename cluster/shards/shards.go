@@ -155,6 +155,10 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 		if err = s.firstCopy(ctx); err == nil {
 			err = s.knowsShard()
 		}
+	} else if err == nil {
+		ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+		defer cancel()
+		_ = s.Refresh(ctx) // the shard may be excluded by now. Without an answer, the copy must do
 	}
 	if err != nil {
 		return nil, fmt.Errorf("shards: %w", err)
@@ -217,7 +221,7 @@ func (s *Shards) Identify(ctx context.Context, url string) (wire.Identity, error
 
 // own returns this node's part in its shard, if that may serve.
 func (s *Shards) own() (Group, error) {
-	if err := s.excluded(); err != nil {
+	if err := s.Excluded(); err != nil {
 		return nil, err
 	}
 	return s.started()

@@ -138,7 +138,7 @@ func (s *Shards) onStatus(ctx context.Context, _ *empty) (*statusResponse, error
 	out := &statusResponse{Node: g.LocalStatus(), Members: g.Members()}
 	out.Node.Storage.Options = nil
 	out.Node.Errors = append([]string{}, out.Node.Errors...) // programs expect a list
-	if err := s.excluded(); err != nil {
+	if err := s.Excluded(); err != nil {
 		out.Node.Errors = append(out.Node.Errors, err.Error())
 	}
 	if out.leads() {

@@ -52,4 +52,10 @@ func TestAReplacedShardServesNothing(t *testing.T) {
 	heir := &self{Name: "b", Cluster: "heir", Replaces: []string{all[1].state.ClusterID()}}
 	must(t, all[0].shards.renew(t.Context(), heir, true))
 	refusesAll(t, all[1])
+
+	must(t, all[1].close(t.Context()))
+	all[1].open()
+	if all[1].serves() {
+		t.Error("it serves right after a start")
+	}
 }

@@ -136,6 +136,9 @@ func (b *shardedBackend) ProposeFor(
 	return b.all.ProposeFor(ctx, w, c)
 }
 
+// Ready implements httpapi.Backend.
+func (b *shardedBackend) Ready() error { return cmp.Or(b.all.Excluded(), b.backend.Ready()) }
+
 // AdmitWrite admits everything in a cluster of several shards: which leader decides is known when the body has been
 // read.
 func (b *shardedBackend) AdmitWrite(w contract.Write, bytes int64, deletes bool) error {

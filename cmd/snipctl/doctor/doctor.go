@@ -254,6 +254,9 @@ func refusals(n wire.NodeStatus) []Check {
 func IDs(s *wire.Status) (checks []Check) {
 	shardOf := map[string]string{}
 	for _, shard := range s.Shards {
+		if shard.State == wire.ShardDrained {
+			continue // its ids may be used again
+		}
 		for _, n := range shard.Nodes {
 			if other, ok := shardOf[n.ID]; ok {
 				checks = append(checks, newCheck("node id", n.ID, Fail, "in shards "+other+" and "+shard.Name,

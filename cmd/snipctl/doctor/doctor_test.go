@@ -146,6 +146,7 @@ func TestIDs(t *testing.T) {
 	s := &wire.Status{Shards: []wire.ShardStatus{
 		{Name: "default", Nodes: []wire.NodeStatus{{ID: "n1"}, {ID: "n2"}}},
 		{Name: "b", Nodes: []wire.NodeStatus{{ID: "n2"}, {ID: "n3"}}},
+		{Name: "c", State: wire.ShardDrained, Nodes: []wire.NodeStatus{{ID: "n3"}}},
 	}}
 	checks := IDs(s)
 	if c := find(t, checks, "node id", "n2"); len(checks) != 1 || c.Verdict != Fail ||
