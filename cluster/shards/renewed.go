@@ -105,8 +105,8 @@ func refused(err error) error {
 	return nil
 }
 
-// Excluded returns an error if this node's Raft group isn't the shard whose name it has, or has a state that doesn't fit
-// the others. It must serve nothing then: the cluster would never have its writes (S5).
+// Excluded returns an error if this node's Raft group isn't the shard whose name it has, or has a state that doesn't
+// fit the others. It must serve nothing then: the cluster would never have its writes (S5).
 func (s *Shards) Excluded() error {
 	if why := s.refusal.Load(); why != nil {
 		return fmt.Errorf("%w: %v", contract.ErrNotReady, *why)
