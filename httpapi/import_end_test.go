@@ -11,6 +11,7 @@ import (
 	"os"
 	"runtime/pprof"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -117,31 +118,30 @@ func TestImportThatEndsEarlyAnswersAllLines(t *testing.T) {
 }
 
 // The first line is being written, and the second waits for it. Shutdown finishes the first and refuses the
-// second.
+// second. The third is being written too, which shows that the second has been read.
 func TestShutdownDuringAnImport(t *testing.T) {
 	for name, at := range map[string]int{"leader": 0, "follower": 1} {
 		t.Run(name, func(t *testing.T) {
 			leader, follower := startPair(t, nil)
 			n := []*node{leader, follower}[at]
-			proposed := make(chan struct{}, 2)
-			leader.proposeInOrder(map[string]func() (bool, error){"a": func() (bool, error) {
-				select {
-				case proposed <- struct{}{}:
-				default:
-				}
-				return n.lines("refused") > 0, nil
-			}})
+			var proposed sync.WaitGroup
+			held := func() func() (bool, error) {
+				proposed.Add(1)
+				done := sync.OnceFunc(proposed.Done)
+				return func() (bool, error) { done(); return n.lines("refused") > 0, nil }
+			}
+			leader.proposeInOrder(map[string]func() (bool, error){"a": held(), "b": held()})
 			w, resp := n.openImport(t)
-			if _, err := io.WriteString(w, "{\"id\":\"a\"}\n{\"id\":\"a\"}\n"); err != nil {
+			if _, err := io.WriteString(w, "{\"id\":\"a\"}\n{\"id\":\"a\"}\n{\"id\":\"b\"}\n"); err != nil {
 				t.Fatal(err)
 			}
-			<-proposed
+			proposed.Wait()
 			ctx, cancel := contextFor(20 * time.Second)
 			defer cancel()
 			shut := make(chan error, 1)
 			go func() { shut <- n.server.Shutdown(ctx) }()
-			last := wantAnswers(t, answersOf(t, resp.Body), "1:201 2:503")
-			if last.Code != string(wire.CodeNotReady) || last.LastLine != 1 || last.Applied != 1 || last.Failed != 1 {
+			last := wantAnswers(t, answersOf(t, resp.Body), "1:201 2:503 3:201")
+			if last.Code != string(wire.CodeNotReady) || last.LastLine != 1 || last.Applied != 2 || last.Failed != 1 {
 				t.Errorf("%+v", last)
 			}
 			if err := <-shut; err != nil {

@@ -40,7 +40,7 @@ func TestAListOfOneShardHasWhatIsDone(t *testing.T) {
 		}
 		return page.Documents[0].Title, nil
 	}
-	began := all[0].index
+	began := all[0].newest()
 	title := "after"
 	r := all[1].leave("j", Default, &command.Mutation{Collection: "c", Op: &command.Mutation_PatchDocument{
 		PatchDocument: &command.PatchDocument{Id: id, Title: &title},
@@ -59,7 +59,7 @@ func TestAListOfOneShardHasWhatIsDone(t *testing.T) {
 			t.Errorf("after the decision, at %s: %q", n.id, got)
 		}
 	}
-	all[1].step(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: "j", Decided: all[0].index}}})
+	all[1].step(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: "j", Decided: all[0].newest()}}})
 	for _, n := range all {
 		if got, err := list(n, time.Minute); got != "after" {
 			t.Errorf("at the end, at %s: %q, %v", n.id, got, err)

@@ -286,6 +286,20 @@ func (n *node) apply(c *command.Command) (*command.Result, error) {
 	return results[0], nil
 }
 
+// newest returns the index of the last entry.
+func (n *node) newest() uint64 {
+	n.log.Lock()
+	defer n.log.Unlock()
+	return n.index
+}
+
+// logged returns the commands in the log so far.
+func (n *node) logged() []*command.Command {
+	n.log.Lock()
+	defer n.log.Unlock()
+	return n.commands
+}
+
 // cut lets some commands pass, and no answers after that. late: what was sent still arrives.
 type cut struct {
 	passes atomic.Int32

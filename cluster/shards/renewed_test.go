@@ -323,7 +323,7 @@ func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 			} else {
 				allKnown(t, []*node{first, second})
 			}
-			victim.recover(len(victim.commands) - c.lost)
+			victim.recover(len(victim.logged()) - c.lost)
 			all := []*node{first, second}
 			ids := func() (found map[string]int) {
 				t.Helper()
@@ -395,7 +395,7 @@ func testLostCatalog(t *testing.T, before []string) {
 	all = append(all, startNode(t, "c", all...))
 	allKnown(t, all)
 	end := 0
-	for i, c := range all[0].commands {
+	for i, c := range all[0].logged() {
 		next := c.GetSetCatalog().GetCatalog()
 		if len(before) == 1 && c.GetSetSlots() != nil || next != nil && len(holders(next)) == len(all) {
 			end = i // before documents began to move to the last one, or the first one knew of another

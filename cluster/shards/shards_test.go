@@ -213,7 +213,7 @@ func TestJointWritesAreFinishedWithoutTheirNode(t *testing.T) {
 	for i, want := range []string{"before", "after"} {
 		decided := i > 0
 		for try := 0; ; try++ {
-			name, began := fmt.Sprint("j", i, "-", try), all[0].index
+			name, began := fmt.Sprint("j", i, "-", try), all[0].newest()
 			r := step(all[1], &command.Command{
 				Idempotency: &command.Idempotency{Key: name},
 				Op: &command.Command_Prepare{Prepare: &command.Prepare{
