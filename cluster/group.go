@@ -179,6 +179,7 @@ func (g *Group) build() {
 		o: g.o, log: g.log, state: g.state, tasks: g.tasks, replica: g.replica, roster: g.roster,
 		standing:  g.standing,
 		proposals: g.proposals,
+		admit:     g.parts.AdmitMember,
 	}
 	g.leadership = &leadership{
 		o: g.o, host: g.host, log: g.log, state: g.state, metrics: g.metrics, identity: g.identity,

@@ -33,6 +33,7 @@ type membership struct {
 	roster    *roster
 	standing  *standing
 	proposals *proposals
+	admit     func(id string) error // Parts.AdmitMember
 }
 
 // change lets the leader make the change. It tries again while there is no leader.
@@ -188,6 +189,11 @@ func (m *membership) takeIn(ctx context.Context, req *announceRequest) (*announc
 	if !known && !req.Fresh {
 		resp.Removed = true
 		return resp, nil
+	}
+	if !known && m.admit != nil {
+		if err := m.admit(node.ID); err != nil {
+			return nil, err
+		}
 	}
 	if known && (req.Fresh || m.roster.addressOf(s) != node.RaftAddr) {
 		// The next steps take the address or the vote from the node that has the id.

@@ -135,6 +135,8 @@ type Parts struct {
 	// Admit decides on the leader whether it takes a client's write: by its token and the rate limits.
 	// Without propose it is only asked, and charges nothing.
 	Admit func(w contract.Write, propose bool) error
+	// AdmitMember decides on the leader whether a node with this id may be added.
+	AdmitMember func(id string) error
 	// Storage returns the storage's part of the status.
 	Storage func() (status wire.StorageStatus, dbBytes uint64, err error)
 	// BeforeSnapshot is called before each snapshot. It may flush data, because entries are still

@@ -38,7 +38,8 @@ type Node interface {
 	// its cluster was replaced.
 	Settled() bool
 	// Identify asks the node at a join address who it is. If it has the same id as this node,
-	// the error is a *contract.MembershipError.
+	// the error is a *contract.MembershipError. Shard is set if it is of another shard, which was
+	// founded after this node's.
 	Identify(ctx context.Context, url string) (wire.Identity, error)
 	// Join asks a member to add this node to the cluster, and starts Raft.
 	Join(ctx context.Context, member wire.Identity) error
@@ -135,6 +136,7 @@ type surroundings struct {
 	clusters []string        // their clusters
 	founders []Server        // new nodes that may found a cluster, this one included
 	newer    string          // a cluster that replaced the one of some nodes
+	shard    string          // another shard of the cluster, which so is there already
 	silent   error           // why some addresses did not answer
 }
 
@@ -157,6 +159,11 @@ func (s *Search) step(ctx context.Context) (stage string, err error) {
 		return "waiting for a member of cluster " + found.newer, found.silent
 	case own != "":
 		return "waiting for a member of cluster " + own, found.silent
+	case found.shard != "":
+		return "waiting for a member of the default shard", errors.Join(&contract.MembershipError{Detail: fmt.Sprintf(
+			"the join addresses have a node of shard %s, so the cluster is there already: start this node with "+
+				"--shard %[1]s, or name a running node of the default shard in --join. If all of those have lost "+
+				"their data, restore that shard from a backup", found.shard)}, found.silent)
 	case s.o.Expect == 0 || s.o.Learner:
 		return "waiting for a member of a cluster at the join addresses", found.silent
 	case agreed != "" && valid:
@@ -263,6 +270,8 @@ func (s *Search) classify(nodes []wire.Identity) surroundings {
 			if !slices.Contains(found.clusters, n.ClusterID) {
 				found.clusters = append(found.clusters, n.ClusterID)
 			}
+		case n.Shard != "":
+			found.shard = max(found.shard, n.Shard) // the same one every time
 		case !n.Learner:
 			found.founders = append(found.founders, Server{ID: n.NodeID, Addr: n.RaftAddr})
 		}

@@ -151,6 +151,21 @@ func drainedBefore(name string) error {
 	}
 }
 
+// idFree returns an error if another shard than this one has a node with an id.
+func idFree(c *command.Catalog, shard, id string) error {
+	_, other := member(c, id)
+	if other == nil || other.GetName() == shard || other.GetState() == command.ShardState_DRAINED {
+		return nil
+	}
+	return idTaken(other.GetName(), id)
+}
+
+// idTaken refuses a node with the id of one in another shard. Operators and their commands name nodes by id alone.
+func idTaken(shard, id string) error {
+	return &contract.MembershipError{Detail: fmt.Sprintf(
+		"shard %s has a node %s already: choose a --node-id that no shard has", shard, id)}
+}
+
 // enter returns the next catalog, in which a shard is as described; nil: nothing changes. A new shard gets slots once
 // it has the collections.
 func enter(now *command.Catalog, first, in *command.Shard) (*command.Catalog, error) {
@@ -170,6 +185,11 @@ func enter(now *command.Catalog, first, in *command.Shard) (*command.Catalog, er
 	}
 	at := slices.IndexFunc(next.GetShards(), func(s *command.Shard) bool { return s.GetName() == in.GetName() })
 	if at < 0 {
+		for _, n := range in.GetNodes() {
+			if err := idFree(next, in.GetName(), n.GetNodeId()); err != nil {
+				return nil, err
+			}
+		}
 		in.State = command.ShardState_JOINING
 		next.Shards = append(next.Shards, in)
 		return next, nil

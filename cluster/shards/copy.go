@@ -128,9 +128,8 @@ func (s *Shards) knowsShard() error {
 	if find(c, s.o.Name).GetState() == command.ShardState_DRAINED {
 		return drainedBefore(s.o.Name)
 	}
-	if _, other := member(c, s.o.NodeID); other != nil && other.GetName() != s.o.Name &&
-		other.GetState() != command.ShardState_DRAINED && s.o.State.ClusterID() == "" {
-		return s.idTaken(other.GetName())
+	if err := s.AdmitMember(s.o.NodeID); err != nil && s.o.State.ClusterID() == "" {
+		return err
 	}
 	if s.o.Founds || find(c, s.o.Name) != nil {
 		return nil
@@ -159,11 +158,8 @@ func (s *Shards) Founded() bool {
 	return true
 }
 
-// idTaken refuses a node with the id of one in another shard. Operators and their commands name nodes by id alone.
-func (s *Shards) idTaken(shard string) error {
-	return &contract.MembershipError{Detail: fmt.Sprintf(
-		"shard %s has a node %s already: choose a --node-id that no shard has", shard, s.o.NodeID)}
-}
+// AdmitMember returns an error if a node can't be added to this shard, because another one has a node with its id.
+func (s *Shards) AdmitMember(id string) error { return idFree(s.catalog(), s.o.Name, id) }
 
 // askJoin asks the nodes at the join addresses for the catalog.
 func (s *Shards) askJoin(ctx context.Context) error {
@@ -172,7 +168,7 @@ func (s *Shards) askJoin(ctx context.Context) error {
 		id, err := s.o.Identify(ctx, url)
 		if err == nil && id.NodeID == s.o.NodeID {
 			if shard := cmp.Or(id.Shard, Default); shard != s.o.Name {
-				errs = append(errs, s.idTaken(shard))
+				errs = append(errs, idTaken(shard, s.o.NodeID))
 			}
 			continue
 		}

@@ -2,6 +2,7 @@ package shards
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -39,5 +40,15 @@ func TestADrainedShardGivesUpItsNodeIDs(t *testing.T) {
 	}
 	if next, err := enter(c, nil, old); next != nil || err != nil {
 		t.Errorf("if its leader still runs: %v, %v", next, err)
+	}
+}
+
+// Two shards that begin at the same time don't find each other in the catalog.
+func TestANewShardHasNewNodeIDs(t *testing.T) {
+	c := catalogOf(t, "b")
+	find(c, "b").Nodes = []*command.Member{{NodeId: "n4"}}
+	_, err := enter(c, nil, &command.Shard{Name: "c", Nodes: []*command.Member{{NodeId: "n7"}, {NodeId: "n4"}}})
+	if !strings.Contains(fmt.Sprint(refused(err)), "shard b has a node n4 already") {
+		t.Error(err)
 	}
 }

@@ -111,11 +111,16 @@ func (s *Shards) Excluded() error {
 	if why := s.refusal.Load(); why != nil {
 		return fmt.Errorf("%w: %v", contract.ErrNotReady, *why)
 	}
-	known, id := find(s.copied.Load(), s.o.Name).GetClusterId(), s.o.State.ClusterID()
-	if known != "" && id != "" && known != id && !slices.Contains(s.o.State.Replaces(), known) {
+	known, id := find(s.copied.Load(), s.o.Name), s.o.State.ClusterID()
+	if known != nil && id != "" && !continues(known, id, s.o.State.Replaces()) {
 		return fmt.Errorf("%w: %v", contract.ErrNotReady, anotherShard(s.o.Name))
 	}
 	return nil
+}
+
+// continues reports whether a Raft group is that of a shard in the catalog, or was made from it.
+func continues(known *command.Shard, cluster string, replaces []string) bool {
+	return known.GetClusterId() == cluster || slices.Contains(replaces, known.GetClusterId())
 }
 
 func anotherShard(name string) error {
@@ -181,7 +186,7 @@ func (s *Shards) regain(ctx context.Context, raw []byte) error {
 func fits(c *command.Catalog, in *self) error {
 	known := find(c, in.Name)
 	awaited, renewed := known.GetAwaitedMs(), known.GetClusterId() != in.Cluster
-	replaces := contract.Lineage(append([]string{in.Cluster}, in.Replaces...)).Replaces(known.GetClusterId())
+	replaces := renewed && continues(known, in.Cluster, in.Replaces)
 	refuse := func(format string, a ...any) error {
 		return &contract.MembershipError{Detail: fmt.Sprintf(format, a...)}
 	}

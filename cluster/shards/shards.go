@@ -208,15 +208,21 @@ func (s *Shards) run(f func(context.Context)) {
 }
 
 // Identify asks the node at a base URL who it is, for the search of this node's shard for its members. Nodes of other
-// shards are no members of it, and will never found it.
+// shards are no members of it, and will never found it. Shard is only set for one that shows that this node's shard
+// was founded before: no other shard gets data without the default one.
 func (s *Shards) Identify(ctx context.Context, url string) (wire.Identity, error) {
 	id, err := s.o.Identify(ctx, url)
-	if err == nil && cmp.Or(id.Shard, Default) != s.o.Name {
-		id = wire.Identity{
-			NodeID: id.NodeID, RaftAddr: id.RaftAddr, HTTPAddr: id.HTTPAddr, Version: id.Version, Learner: true,
-		}
+	if err != nil || cmp.Or(id.Shard, Default) == s.o.Name {
+		id.Shard = ""
+		return id, err
 	}
-	return id, err
+	other := wire.Identity{
+		NodeID: id.NodeID, RaftAddr: id.RaftAddr, HTTPAddr: id.HTTPAddr, Version: id.Version, Learner: true,
+	}
+	if s.o.Name == Default && id.ClusterID != "" {
+		other.Shard = id.Shard
+	}
+	return other, nil
 }
 
 // own returns this node's part in its shard, if that may serve.

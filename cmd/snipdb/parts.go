@@ -74,6 +74,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		Snapshots:    s.snapshots,
 		Log:          log,
 		Discover:     s.shards.Identify,
+		AdmitMember:  s.shards.AdmitMember,
 		StateHash:    s.stateHash,
 		VerifyState:  s.verifyState,
 		Pressure:     s.writePressure,

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -136,8 +137,19 @@ func (b *shardedBackend) ProposeFor(
 	return b.all.ProposeFor(ctx, w, c)
 }
 
-// Ready implements httpapi.Backend.
-func (b *shardedBackend) Ready() error { return cmp.Or(b.all.Excluded(), b.backend.Ready()) }
+// Ready implements httpapi.Backend. A node that refuses reads because of its shard isn't.
+func (b *shardedBackend) Ready() error {
+	if err := cmp.Or(b.all.Excluded(), b.backend.Ready()); err != nil || b.name == shards.Default {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	own, err := b.ownView(ctx, contract.Consistency{Level: contract.Local})
+	if err == nil {
+		own.Close()
+	}
+	return err
+}
 
 // AdmitWrite admits everything in a cluster of several shards: which leader decides is known when the body has been
 // read.

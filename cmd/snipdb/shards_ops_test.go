@@ -191,6 +191,13 @@ func TestDrainAShard(t *testing.T) {
 		}
 		return nil
 	})
+	proctest.Eventually(t, "load balancers send nothing to its node", func() error {
+		answer, err := sendTo(t, both[1], "", shardRequest{http.MethodGet, "/readyz", nil})
+		if err == nil && !strings.Contains(string(answer.Body), "was drained") {
+			err = fmt.Errorf("%d %s", answer.Status, answer.Body)
+		}
+		return err
+	})
 }
 
 // A cluster without other shards answers as one did before there were any.
@@ -210,21 +217,29 @@ func TestNoShards(t *testing.T) {
 }
 
 // A node that is started with the flags of a founder, when its shard is there already, must not found it again: it
-// would acknowledge writes that the cluster never has.
-func TestAShardIsFoundedOnce(t *testing.T) {
+// would acknowledge writes that the cluster never has. Nor may it join with the id of a node in another shard.
+func TestNodesThatMayNotTakePart(t *testing.T) {
 	both := startTwoShards(t)
-	config, _, err := loadConfig(t, "", nil, "--node-id", "n3", "--data-dir", t.TempDir(), "--http-addr", "127.0.0.1:0",
-		"--raft-addr", "127.0.0.1:0", "--profile", "small", "--shard", "b", "--bootstrap-expect", "1", "--join", both[0])
-	if err != nil {
-		t.Fatal(err)
+	waits := func(why string, args ...string) string {
+		t.Helper()
+		config, _, err := loadConfig(t, "", nil, append(args, "--data-dir", t.TempDir(), "--http-addr", "127.0.0.1:0",
+			"--raft-addr", "127.0.0.1:0", "--profile", "small")...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), proctest.Patience)
+		defer cancel()
+		log := &cancelAt{text: why, cancel: cancel}
+		if err := run(ctx, config, log, nil); err != nil || !errors.Is(ctx.Err(), context.Canceled) {
+			t.Errorf("%v: %v, %v:\n%s", args, err, ctx.Err(), &log.all)
+		}
+		return log.all.String()
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), proctest.Patience)
-	defer cancel()
-	log := &cancelAt{text: "waiting for a member of a cluster", cancel: cancel}
-	if err := run(ctx, config, log, nil); err != nil || !errors.Is(ctx.Err(), context.Canceled) {
-		t.Errorf("%v, %v:\n%s", err, ctx.Err(), &log.all)
-	}
-	wantText(t, log.all.String(), "the shard is there already")
+	log := waits("waiting for a member of a cluster",
+		"--node-id", "n3", "--shard", "b", "--bootstrap-expect", "1", "--join", both[0])
+	wantText(t, log, "the shard is there already")
+	waits("start this node with --shard b", "--node-id", "n3", "--bootstrap-expect", "1", "--join", both[1])
+	waits("shard b has a node n2 already", "--node-id", "n2", "--join", both[0])
 }
 
 // cancelAt is a log that ends its node at a text.
