@@ -56,6 +56,7 @@ test: setup ## run all tests
 
 # Servers of their own: package proctest builds them with the detector, and a
 # node that had a race fails its test. RocksDB is C++, and is not looked at.
+race: export GORACE = suppressions=$(CURDIR)/cluster/testdata/races.txt
 race: setup ## run the tests with the race detector
 	go test $(GOFLAGS_ALL) -race -short -timeout 30m ./...
 	PROCTEST_RACE=1 go test $(GOFLAGS_ALL) -race -count 1 -p 1 -timeout 30m ./cmd/proctest ./cmd/snipdb

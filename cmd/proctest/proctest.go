@@ -381,7 +381,7 @@ func (n *Node) Start(more ...string) {
 	cmd := exec.Command(binary, append(n.Args(), more...)...)
 	cmd.Stdout = n
 	cmd.Stderr = n
-	cmd.Env = slices.Concat(environment(), []string{"GORACE=exitcode=0"}, n.Env) // cleanup looks for races in the log
+	cmd.Env = append(environment(), n.Env...)
 	if slices.Contains(n.cluster.tags, "failpoints") {
 		cmd.Env = append(cmd.Env, "SNIPDB_FAILPOINTS_FILE="+n.pointsFile())
 	}
@@ -493,16 +493,9 @@ func (n *Node) cleanup() {
 // raceReport matches a report of the race detector in stderr.
 var raceReport = regexp.MustCompile(`(?s)WARNING: DATA RACE\n.*?(?:\n={18}|$)`)
 
-// isRaftsRace reports whether a report is of a harmless race in hashicorp/raft 1.8.0: the leader reads a follower's id
-// without the lock, while it stores the same id with a new address.
-func isRaftsRace(report string) bool {
-	return strings.Contains(report, ":\n  github.com/hashicorp/raft.updateLastAppended()") &&
-		strings.Contains(report, ":\n  github.com/hashicorp/raft.(*Raft).startStopReplication()")
-}
-
 // dataRaces returns how many a log has, and the first.
 func dataRaces(log string) (count int, first string) {
-	found := slices.DeleteFunc(raceReport.FindAllString(log, -1), isRaftsRace)
+	found := raceReport.FindAllString(log, -1)
 	if len(found) == 0 {
 		return 0, ""
 	}

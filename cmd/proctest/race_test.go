@@ -31,9 +31,6 @@ func TestDataRacesFailTheTest(t *testing.T) {
 	}{
 		{"level=info msg=started\n", nil},
 		{"level=info\n" + fmt.Sprintf(oneRace, 1) + "level=info\n" + fmt.Sprintf(oneRace, 2), []string{"n1 had 2 data races", "f.go:1"}},
-		{strings.ReplaceAll(oneRace, "main.f", "github.com/hashicorp/raft.updateLastAppended"), []string{"1 data races"}},
-		{"WARNING: DATA RACE\nRead at 0x1 by goroutine 3:\n  github.com/hashicorp/raft.updateLastAppended()\n\n" +
-			"Previous write at 0x1 by goroutine 4:\n  github.com/hashicorp/raft.(*Raft).startStopReplication()\n", nil},
 		{"WARNING: DATA RACE\nRead at 0x1 by goroutine 3:\n  cut", []string{"n1 had 1 data races", "goroutine 3"}},
 	}
 	for _, r := range rows {
