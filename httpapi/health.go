@@ -44,7 +44,7 @@ func getReady(c *call) (*reply, error) {
 
 // role returns what this node is, as far as it knows.
 func (s *service) role() contract.Role {
-	if s.backend.Leader().Self {
+	if s.admin.Leader().Self {
 		return contract.Leader
 	}
 	for _, m := range s.admin.Members() {

@@ -68,6 +68,8 @@ func TestStatusOfShards(t *testing.T) {
 	if a, b := statusAt(t, both[0]), statusAt(t, both[1]); a.ClusterID != b.ClusterID {
 		t.Errorf("the nodes say that they belong to clusters %s and %s", a.ClusterID, b.ClusterID)
 	}
+	learner := startShard(t, io.Discard, "n3", "--learner", "--join", both[0])
+	wantText(t, string(request(t, http.MethodGet, learner+"/readyz", "")), `"role":"learner"`)
 	for path, want := range map[string]string{
 		"/v1/cluster/members/n2":   "node n2 is a member of shard b",
 		"/v1/cluster/members/none": "not a member",
