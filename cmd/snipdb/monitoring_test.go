@@ -245,7 +245,7 @@ func dashboardExpressions(t *testing.T) map[string][]string {
 			take("annotations", of)
 		}
 	}
-	if rows != 8 {
+	if rows != 9 {
 		t.Errorf("the dashboard has %d rows", rows)
 	}
 	return all
