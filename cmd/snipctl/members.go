@@ -130,6 +130,8 @@ func (a *app) transferCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "transfer-leader [NODE]",
 		Short: "Transfer leadership to another node",
+		Long: `Makes NODE the leader, or else the voter that is most up to date.
+With several shards, name a node: it then leads its own shard.`,
 	}
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		to := strings.Join(args, "")
