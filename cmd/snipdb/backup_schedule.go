@@ -74,6 +74,8 @@ type schedule struct {
 	ahead  map[uint64]int64
 	newest string    // id of the newest backup
 	tried  time.Time // when this node last started one
+	// backedUp are the shards that the newest backup names, and wanted those that the next one is for.
+	backedUp, wanted []backup.Shard
 }
 
 func (s *server) startBackups() {
@@ -153,7 +155,8 @@ func (s *schedule) round() error {
 	s.tasks.newestLog.Set(float64(until.Unix()))
 	// After a gap in the log, only a new backup makes later moments restorable. A backup from the future was
 	// made by a wrong clock.
-	if age := s.tasks.now().Sub(newest.Taken); age >= s.Every || age < -time.Hour || resumes != 0 {
+	age := s.tasks.now().Sub(newest.Taken)
+	if s.shardsChanged(ctx, cluster) || age >= s.Every || age < -time.Hour || resumes != 0 {
 		s.backUp()
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -14,18 +15,42 @@ import (
 // This file is about backups in a cluster of several shards. Each shard backs up by itself, as a cluster does. The
 // times in their logs fit together (S4 in cluster/shards), so all can be restored to one moment.
 
-// describeShard says in the manifest which shard it is.
-func (b *backups) describeShard(m *backup.Manifest) {
+// allShards returns the shards as a manifest has them; nil: there is only this one.
+func (b *backups) allShards() (list []backup.Shard) {
 	if !b.shards.Several() {
-		return
+		return nil
 	}
 	all := b.shards.Clusters()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		m.Shards = append(m.Shards, backup.Shard{Name: name, Cluster: all[name]})
+		list = append(list, backup.Shard{Name: name, Cluster: all[name]})
+	}
+	return list
+}
+
+// describeShard says in the manifest which shard it is.
+func (b *backups) describeShard(m *backup.Manifest) {
+	if m.Shards = b.allShards(); m.Shards == nil {
+		return
 	}
 	m.Shard = b.shards.Name()
 	// Another node may have dated the newest entries, by a clock that is ahead. Restores count in whole milliseconds.
 	m.Taken = time.UnixMilli(max(m.Taken.UnixMilli()+1, b.fsm.NewestMs())).UTC()
+}
+
+// shardsChanged reports whether a shard has joined, left or got a new id since the newest backup of the default one.
+// A restore reads in that backup which shards must reach its moment.
+func (s *schedule) shardsChanged(ctx context.Context, cluster string) bool {
+	now := s.tasks.allShards()
+	if s.tasks.shards.Name() != shards.Default || slices.Equal(now, s.backedUp) {
+		return false
+	}
+	if newest, err := s.store.Find(ctx, backup.Target{Cluster: cluster, ID: s.newest}); err == nil {
+		s.backedUp = newest.Shards
+	}
+	if !slices.Equal(now, s.wanted) { // no backup with these has failed
+		s.wanted, s.tried = now, time.Time{}
+	}
+	return !slices.Equal(now, s.backedUp)
 }
 
 // reachedTogether returns a moment by the times in the log: no entry at or before it is missing here.

@@ -182,6 +182,46 @@ func waitReach(t *testing.T, nodes []*proctest.Node, store string, moment time.T
 	})
 }
 
+// The first backup of a cluster that has grown says nothing of shards.
+func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
+	skipIfShort(t)
+	store, config := scheduled(t)
+	n := startNodeOf(t, "n1", "default", "", "--config", config)
+	n.WaitReady()
+	for i := range 10 {
+		n.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i), ownedBy(i, "x"), nil)
+	}
+	var old wire.Backup
+	proctest.Eventually(t, "there is a backup", func() error {
+		for _, old = range backupTask(t, []*proctest.Node{n}, store, "list").Backups {
+			return nil
+		}
+		return errNotYet
+	})
+	m := startNodeOf(t, "m1", "b", "", "--config", config, "--bootstrap-expect", "1", "--join", n.URL)
+	nodes := []*proctest.Node{n, m}
+	waitSlots(t, nodes)
+	want := allDocuments(t, n)
+	moment := time.Now()
+	waitReach(t, nodes, store, moment) // default makes another backup, long before its time
+	n.Kill()
+	m.Kill()
+	sameDocuments(t, allDocuments(t, restoreShards(t, store)[0]), want)
+
+	// The same from the old backup and the log after it.
+	at := moment.UTC().Format(time.RFC3339Nano)
+	for want, args := range map[string][]string{
+		"Then restore shard b": {"--to-time", at},
+		"It is shard default":  {"--to-time", at, "--alone"},
+	} {
+		out, err := runSnipdb(t, append([]string{"restore", "--from", "file://" + store, "--node-id", "r1",
+			"--data-dir", filepath.Join(t.TempDir(), "default"), "--backup", old.ID}, args...)...)
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("%v: %v, want %q in:\n%s", args, err, want, out)
+		}
+	}
+}
+
 // While clients write pairs of documents in both shards, a moment is noted. At that moment, no pair is cut in half.
 func TestRestoreShardsToAMoment(t *testing.T) {
 	skipIfShort(t)

@@ -126,7 +126,7 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 	if err == nil {
 		fmt.Fprintf(output, "done: the state is that of index %d, with hash %s. This node is the new cluster %s: start it, "+
 			"and let the others join it with empty data directories\n", last, state.Sum, node.fsm.ClusterID())
-		f.sayShards(output, found, others)
+		f.sayShards(output, node.fsm, others)
 		if len(node.fsm.Tokens()) > 0 {
 			fmt.Fprintln(output, "Tokens that were revoked after this state work again: look at `snipctl token list`, and "+
 				"revoke them again")

@@ -25,13 +25,8 @@ const farApart = 10 * time.Minute
 func (f *restoreFlags) together(
 	ctx context.Context, store *backup.Store, found *backup.Backup,
 ) (*backup.Backup, error) {
-	if found.Shard == "" {
-		if f.alone {
-			return nil, errors.New("--alone is for a cluster of several shards, and this backup is of another one")
-		}
-		return found, nil
-	}
-	if f.alone || f.target.Time.IsZero() && (found.Shard != shards.Default || len(found.Shards) < 2) {
+	if found.Shard == "" || f.alone ||
+		f.target.Time.IsZero() && (found.Shard != shards.Default || len(found.Shards) < 2) {
 		return found, nil
 	}
 	if f.target.ID != "" || f.target.Index != 0 {
@@ -60,7 +55,11 @@ func (f *restoreFlags) renew(
 	ctx context.Context, store *backup.Store, state *fsm.FSM, o *cluster.RecoverOptions,
 ) (others map[string]string, err error) {
 	name, _ := state.Shard()
-	if name == "" {
+	switch {
+	case name == "" && f.alone:
+		return nil, errors.New("--alone is for a cluster of several shards, and this state is of one without: " +
+			"leave it out, and restore into an empty directory")
+	case name == "":
 		return nil, nil
 	}
 	restored := max(1, f.target.Time.UnixMilli()) // without a time, it is no moment that others could have
@@ -94,12 +93,13 @@ func recoveredShard(state *fsm.FSM, restoredMs, awaitedMs int64) *cluster.Recove
 	}
 }
 
-// sayShards says how to go on if there are several shards.
-func (f *restoreFlags) sayShards(output io.Writer, found *backup.Backup, others map[string]string) {
-	if found.Shard == "" {
+// sayShards says how to go on if there are several shards. They may have joined in the log after the backup.
+func (f *restoreFlags) sayShards(output io.Writer, state *fsm.FSM, others map[string]string) {
+	shard, _ := state.Shard()
+	if shard == "" {
 		return
 	}
-	fmt.Fprintf(output, "It is shard %s: start its nodes with --shard %[1]s\n", found.Shard)
+	fmt.Fprintf(output, "It is shard %s: start its nodes with --shard %[1]s\n", shard)
 	for name, id := range others {
 		fmt.Fprintf(output, "Then restore shard %s to the same moment, "+
 			"into an empty directory of its own, and start it with "+

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,16 +29,18 @@ func (m *Manifest) Set() string {
 	return ""
 }
 
-// first returns the cluster with the first shard, if all clusters are shards of one set; else "".
+// first returns the cluster with the first shard, if all clusters are shards of one set; else "". That one may have
+// backups from before there were others.
 func first(clusters []string, all []Backup) string {
 	set := ""
 	for _, b := range all {
-		if b.Set() == "" || set != "" && b.Set() != set {
+		of := cmp.Or(b.Set(), b.ClusterID)
+		if set != "" && of != set {
 			return ""
 		}
-		set = b.Set()
+		set = of
 	}
-	if slices.Contains(clusters, set) {
+	if len(clusters) > 1 && slices.Contains(clusters, set) {
 		return set
 	}
 	return ""
