@@ -138,7 +138,7 @@ func (p *proposals) prepareFor(w contract.Write, c *command.Command, encoded []b
 	if err != nil || endsOverload(c) {
 		return pr, err
 	}
-	if err := p.gate.Acquire(int64(len(encoded)), onlyDeletes(c)); err != nil {
+	if err := p.gate.Acquire(int64(len(encoded)), makesRoom(c)); err != nil {
 		return nil, err
 	}
 	pr.size = int64(len(encoded))
@@ -235,37 +235,6 @@ func (p *proposals) system(ctx context.Context, what string, c *command.Command)
 func (p *proposals) tick(ctx context.Context, term uint64) (*command.Result, error) {
 	tick := &command.Tick{NodeId: p.replica.id, Term: term}
 	return p.system(ctx, "tick", &command.Command{Op: &command.Command_Tick{Tick: tick}})
-}
-
-// endsOverload says whether a command is one by which an operator ends an
-// overload: it must not have to wait for what it is to end.
-func endsOverload(c *command.Command) bool {
-	return c.GetSetLimits() != nil || c.GetRevokeToken() != nil
-}
-
-// onlyDeletes says whether a command can only free space.
-func onlyDeletes(c *command.Command) bool {
-	switch op := c.GetOp().(type) {
-	case *command.Command_Mutation:
-		return deletes(op.Mutation)
-	case *command.Command_Batch:
-		for _, m := range op.Batch.GetMutations() {
-			if !deletes(m) {
-				return false
-			}
-		}
-		return true
-	}
-	return false
-}
-
-func deletes(m *command.Mutation) bool {
-	switch m.GetOp().(type) {
-	case *command.Mutation_DeleteCollection, *command.Mutation_DeleteDocument,
-		*command.Mutation_DeleteSnippet, *command.Mutation_DeleteOwner:
-		return true
-	}
-	return false
 }
 
 // enqueue puts proposals into the queue for the log, all at once, so that they can share an entry.

@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/snipdb/snipdb/cmd/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -229,4 +232,40 @@ func (g *growClients) check(t *testing.T, nodes []*proctest.Node) {
 			t.Errorf("%s counts %d documents, %d were written", n.ID, coll.Documents, all)
 		}
 	}
+}
+
+// A cluster whose disk is low refuses new data, and does all that makes room: it deletes, and gives to a new shard.
+func TestALowDiskIsRelieved(t *testing.T) {
+	skipIfShort(t)
+	n := startNodeOf(t, "n1", "default", "")
+	n.WaitReady()
+	const each = 10
+	for i := range 4 * each {
+		doc := ownedBy(i, "x")
+		doc["metadata"] = map[string]int{"part": i / each}
+		n.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i), doc, nil)
+	}
+	var disk unix.Statfs_t
+	if err := unix.Statfs(n.Dir, &disk); err != nil {
+		t.Fatal(err)
+	}
+	n.Stop()
+	n.Start("--disk-low-bytes", fmt.Sprint(3*disk.Bavail*uint64(disk.Bsize)/2))
+	n.WaitReady()
+	n.Must(http.StatusServiceUnavailable, http.MethodPut, docs+"/new", ownedBy(0, "x"), nil)
+	deletePart := func(part int) {
+		t.Helper()
+		n.Must(http.StatusOK, http.MethodDelete, docs+"?filter="+url.QueryEscape(fmt.Sprintf(`{"part":%d}`, part)), nil, nil)
+		if got := len(allDocuments(t, n)); got != (3-part)*each {
+			t.Fatalf("%d documents are left after part %d", got, part)
+		}
+	}
+	deletePart(0)
+	m := startNodeOf(t, "m1", "b", "", "--bootstrap-expect", "1", "--join", n.URL)
+	waitSlots(t, []*proctest.Node{n, m})
+	deletePart(1)
+	for i := 2 * each; i < 3*each; i++ {
+		m.Must(http.StatusNoContent, http.MethodDelete, fmt.Sprintf("%s/d%d", docs, i), nil, nil)
+	}
+	m.Must(http.StatusNoContent, http.MethodDelete, "/v1/collections/e2e", nil, nil)
 }
