@@ -86,6 +86,14 @@ typedef struct snip_levels {
 int snip_add_levels(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
                     snip_levels* sum);
 
+// snip_compact compacts a column family down to its last level. blobs is the
+// share of its blob files, the oldest, whose values are copied to new ones.
+void snip_compact(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
+                  double blobs, char** err);
+// snip_compact_allow(db, 0) makes snip_compact fail, also while it runs, until
+// snip_compact_allow(db, 1).
+void snip_compact_allow(rocksdb_t* db, int on);
+
 // Handling of a full disk; see native_space.cc. After snip_space_wait(1),
 // writes to files that are opened from then on wait for space instead of
 // failing. Any other error is reported by snip_space_state, and its thread

@@ -22,6 +22,9 @@ struct rocksdb_options_t {
 struct rocksdb_t {
   ROCKSDB_NAMESPACE::DB* rep;
 };
+struct rocksdb_column_family_handle_t {  // only its first field
+  ROCKSDB_NAMESPACE::ColumnFamilyHandle* rep;
+};
 struct rocksdb_block_based_table_options_t {
   ROCKSDB_NAMESPACE::BlockBasedTableOptions rep;
 };

@@ -10,11 +10,6 @@
 #include "native.h"
 #include "native_shared.h"
 
-// This repeats the first field of db/c.cc, like those of native_shared.h.
-struct rocksdb_column_family_handle_t {
-  ROCKSDB_NAMESPACE::ColumnFamilyHandle* rep;
-};
-
 namespace {
 
 // kTickers is in the order of the fields of Counters in counters.go.

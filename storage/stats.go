@@ -65,15 +65,17 @@ type FamilyStats struct {
 // DataBytes returns the size of the data, in files and in memtables.
 func (s Stats) DataBytes() uint64 { return s.LiveSSTBytes + s.BlobBytes + s.MemtableBytes }
 
-// limits are the options that Pressure compares with, by column family.
+// limits are the options that Pressure compares with, by column family, and what Reclaim does.
 type limits struct {
 	l0Slowdown   [familyCount]float64
 	pendingSoft  [familyCount]float64
 	maxMemtables [familyCount]float64
+	leastWaste   uint64 // as much as level 0 has when RocksDB compacts it anyway
 }
 
 func (r *resolved) limits() limits {
-	var l limits
+	l := limits{leastWaste: uint64(
+		r.value("write_buffer_size", cfText).num * r.value("level0_file_num_compaction_trigger", cfText).num)}
 	for cf := range familyCount {
 		l.l0Slowdown[cf] = r.value("level0_slowdown_writes_trigger", cf).num
 		l.pendingSoft[cf] = r.value("soft_pending_compaction_bytes_limit", cf).num

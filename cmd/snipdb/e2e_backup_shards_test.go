@@ -184,6 +184,9 @@ func waitReach(t *testing.T, nodes []*proctest.Node, store string, moment time.T
 
 // The first backup of a cluster that has grown says nothing of shards.
 func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
+	if !allOfShards() {
+		t.Skip("one of the longer tests of shards: make test-shards")
+	}
 	skipIfShort(t)
 	store, config := scheduled(t)
 	n := startNodeOf(t, "n1", "default", "", "--config", config)

@@ -2,8 +2,11 @@ package main
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/proctest"
+	"github.com/snipdb/snipdb/cmd/snipctl/bench"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // lowMark is --disk-low-bytes of the nodes on the small disk. With less free space the leader refuses
@@ -217,6 +222,63 @@ func TestAllDisksFull(t *testing.T) {
 	}
 	checkNoRestarts()
 	verifyAccepted(t, c, f.accepted)
+}
+
+// A node has filled its disk with its own data. Deleting half of that is all that it takes to write again.
+func TestDeletionsMakeRoomOnAFullDisk(t *testing.T) {
+	skipIfShort(t)
+	disk := proctest.NewMemoryDisk(t, 256<<20)
+	n := proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
+		n.Dir = filepath.Join(disk.Dir, n.ID)
+		return []string{"--disk-low-bytes", fmt.Sprint(lowMark)}
+	}}).Nodes[0]
+	write := func(i int) (*proctest.Answer, error) {
+		in := &wire.DocumentInput{Metadata: json.RawMessage(fmt.Sprintf(`{"half":%d}`, i%2))}
+		for k := range 16 {
+			vector := base64.StdEncoding.EncodeToString(bench.Vector(fmt.Sprint(i, k), 1024))
+			in.Snippets = append(in.Snippets, wire.SnippetInput{Content: "x", VectorBase64: vector})
+		}
+		return n.Do(t.Context(), http.MethodPut, fmt.Sprint(docs, "/d", i), in)
+	}
+	written := 0
+	proctest.Eventually(t, "the disk is low", func() error {
+		for {
+			answer, err := write(written)
+			if err != nil || answer.Status != http.StatusCreated {
+				if disk.Free() < 3*lowMark && err == nil && answer.Problem().Reason == "disk_low" {
+					return nil
+				}
+				return fmt.Errorf("%d bytes are free: %v, %+v", disk.Free(), err, answer)
+			}
+			written++
+		}
+	})
+	n.Must(http.StatusOK, http.MethodPost, "/v1/cluster/snapshot", nil, nil)
+	before := disk.Free()
+	for more := true; more; {
+		var out struct{ More bool }
+		n.Must(http.StatusOK, http.MethodDelete, docs+"?filter="+url.QueryEscape(`{"half":1}`), nil, &out)
+		more = out.More
+	}
+	proctest.Eventually(t, "the space is free", func() error {
+		if freed, deleted := disk.Free()-before, int64(written/2)*16*4096; freed < 3*deleted/4 {
+			return fmt.Errorf("%d bytes are, of %d", freed, deleted)
+		}
+		return nil
+	})
+	proctest.Eventually(t, "a write is accepted", func() error {
+		answer, err := write(written)
+		if err == nil && answer.Status != http.StatusCreated {
+			err = fmt.Errorf("status %d: %.300s", answer.Status, answer.Body)
+		}
+		return err
+	})
+	for i := 0; i < written; i += 2 {
+		n.Must(http.StatusOK, http.MethodGet, fmt.Sprint(docs, "/d", i, "?with_embeddings=base64"), nil, nil)
+	}
+	if waits := n.Metric("snipdb_storage_space_waits_total"); waits != 0 {
+		t.Errorf("%v writes waited for space", waits)
+	}
 }
 
 // Another program takes all space of the leader's disk at once; --disk-low-bytes is too small to help.

@@ -43,6 +43,7 @@ type server struct {
 	dir           *dataDir
 	listener      net.Listener
 	stopSpace     func()
+	stopReclaim   func()
 	shared        *storage.Shared
 	resetGoMemory func()
 	store         *storage.Store
@@ -121,6 +122,7 @@ func (s *server) start(ctx context.Context) (err error) {
 	}
 	s.startEmbedders()
 	s.startBackups()
+	s.stopReclaim = s.startReclaiming()
 	// Answer requests when everything they need is there.
 	return s.serveAPI()
 }
@@ -166,6 +168,9 @@ func (s *server) stop() error {
 	}
 	if s.backups != nil {
 		s.backups.close()
+	}
+	if s.stopReclaim != nil {
+		s.stopReclaim()
 	}
 	if s.shards != nil {
 		errs = append(errs, s.shards.Close(ctx))

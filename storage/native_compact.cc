@@ -1,0 +1,37 @@
+// Compactions on request. The C API neither reports their errors, nor cancels
+// them, nor says which blob files they clean up.
+
+#include <cstring>
+
+#include "native.h"
+#include "native_shared.h"
+
+using namespace ROCKSDB_NAMESPACE;
+
+extern "C" {
+
+void snip_compact(rocksdb_t* db, rocksdb_column_family_handle_t* cf,
+                  double blobs, char** err) {
+  CompactRangeOptions o;
+  o.max_subcompactions = 1;  // clients need the other cores
+  o.blob_garbage_collection_policy = BlobGarbageCollectionPolicy::kDisable;
+  if (blobs > 0) {
+    o.blob_garbage_collection_policy = BlobGarbageCollectionPolicy::kForce;
+    o.blob_garbage_collection_age_cutoff = blobs;
+    o.bottommost_level_compaction = BottommostLevelCompaction::kForceOptimized;
+  }
+  Status s = db->rep->CompactRange(o, cf->rep, nullptr, nullptr);
+  if (!s.ok()) {
+    *err = strdup(s.ToString().c_str());
+  }
+}
+
+void snip_compact_allow(rocksdb_t* db, int on) {
+  if (on) {
+    db->rep->EnableManualCompaction();
+  } else {
+    db->rep->DisableManualCompaction();
+  }
+}
+
+}  // extern "C"

@@ -1,0 +1,174 @@
+package storage
+
+// #include "native.h"
+import "C"
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strconv"
+	"time"
+)
+
+// This file gives the space of deleted data back. RocksDB does that only when new writes make it compact, and a node
+// that has given data away, or whose disk is low, may get none.
+
+const (
+	// wasteShare is how much of the files may be of deleted data: one part in five. Levels that RocksDB keeps in shape
+	// have half of that.
+	wasteShare = 5
+	// urgency is how many times less waste is worth a compaction when the disk is nearly low.
+	urgency = 10
+	// countedAtOnce is how many collections are read at a time.
+	countedAtOnce = 1000
+)
+
+// Reclaim compacts the live database if much of its files is of deleted data, which may take long. snapshot is the size
+// of the newest one. again says that the next one should be taken, also after an error: it has links to files that the
+// database needs no more.
+func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err error) {
+	db, release := st.DB()
+	defer release()
+	if err := db.enter("compact"); err != nil {
+		return false, err
+	}
+	defer db.pins.release()
+	waste, of, err := db.waste()
+	if err != nil {
+		return false, err
+	}
+	if !db.worth(waste, of) {
+		files := uint64(0)
+		for cf := range familyCount {
+			files += db.fileBytes(cf)
+		}
+		return db.worth(snapshot-min(snapshot, files), snapshot), nil
+	}
+	db.log.Info("compacting, to give the space of deleted data back", "component", "storage", "bytes", waste)
+	stop := db.watchCompaction(func() bool {
+		g := st.current.Load()
+		return ctx.Err() == nil && g != nil && g.db == db && db.room() > 0
+	})
+	defer stop()
+	if err := db.compactAll(); err != nil {
+		return true, fmt.Errorf("storage: compact %s: %w", db.dir, err)
+	}
+	return true, nil
+}
+
+// worth reports whether so much waste in files of a size is worth removing.
+func (db *DB) worth(waste, of uint64) bool {
+	if spare, err := db.opts.spareBytes(db.dir); err == nil && spare < 0 {
+		waste *= urgency
+	}
+	least := db.limits.leastWaste
+	if mark := db.opts.DiskLowBytes; mark > 0 { // on a small disk, less counts
+		least = min(least, uint64(mark)/2)
+	}
+	return waste >= of/wasteShare && waste >= least
+}
+
+// room returns how much a compaction may write without bringing the node near to refusing log entries.
+func (db *DB) room() int64 {
+	free, _ := freeBytes(db.dir) // 0 if it isn't known
+	return free - db.opts.DiskLowBytes/2
+}
+
+func (db *DB) fileBytes(cf int) uint64 {
+	return db.familyProperty(cf, "live-sst-files-size") + db.familyProperty(cf, "live-blob-file-size")
+}
+
+// waste estimates how many bytes in the files of documents, texts and vectors are of deleted ones, from how many more
+// rows the files have than the collections. The other families grow with these.
+func (db *DB) waste() (waste, of uint64, err error) {
+	alive := map[int]uint64{cfDocs: 0, cfText: 0, cfVectors: 0}
+	v, err := db.View()
+	if err != nil {
+		return 0, 0, err
+	}
+	defer v.Close()
+	for after := ""; ; {
+		list, err := v.Collections(after, countedAtOnce)
+		if err != nil {
+			return 0, 0, err
+		}
+		if len(list) == 0 {
+			break
+		}
+		for _, c := range list {
+			alive[cfDocs] += c.Documents
+			alive[cfText] += c.Snippets
+			alive[cfVectors] += c.Embedded
+			after = c.Name
+		}
+	}
+	for cf, alive := range alive {
+		bytes := db.fileBytes(cf)
+		known := min(bytes, db.familyProperty(cf, "live-blob-file-garbage-size"))
+		waste, of = waste+known, of+bytes
+		if rows := db.fileRows(cf); rows > alive {
+			waste += uint64(float64(bytes-known) * float64(rows-alive) / float64(rows))
+		}
+	}
+	return waste, of, nil
+}
+
+var tableCounts = regexp.MustCompile(`# entries=(\d+); # deletions=(\d+);`)
+
+// fileRows returns how many rows the files of a family have, also those that were replaced or deleted.
+func (db *DB) fileRows(cf int) uint64 {
+	m := tableCounts.FindStringSubmatch(db.n.db.GetPropertyCF("rocksdb.aggregated-table-properties", db.n.families[cf].h))
+	if m == nil {
+		return 0
+	}
+	entries, _ := strconv.ParseUint(m[1], 10, 64)
+	deletions, _ := strconv.ParseUint(m[2], 10, 64)
+	return entries - min(entries, deletions)
+}
+
+// compactAll compacts each family, and then copies the vectors out of blob files with much waste. RocksDB leaves those
+// out when it looks for room, so only the oldest files are taken for which there is enough.
+func (db *DB) compactAll() (first error) {
+	compact := func(cf int, blobs float64) {
+		var text *C.char
+		C.snip_compact(db.n.rocks(), db.n.cf(cf), C.double(blobs), &text)
+		if err := cError(text); first == nil { // if one is too large for the room, the others may make some
+			first = err
+		}
+	}
+	for cf := range familyCount {
+		compact(cf, 0)
+	}
+	blobs := db.familyProperty(cfVectors, "live-blob-file-size")
+	waste := db.familyProperty(cfVectors, "live-blob-file-garbage-size")
+	if room := db.room(); room > 0 && db.worth(2*waste, blobs) { // or the next few deletions would start it all again
+		compact(cfVectors, min(1, float64(room)/2/float64(blobs)))
+	}
+	return first
+}
+
+// watchCompaction cancels compactions on request once they may not go on, until stop is called.
+func (db *DB) watchCompaction(goOn func() bool) (stop func()) {
+	done, cancelled := make(chan struct{}), make(chan bool)
+	go func() {
+		ticker := time.NewTicker(100 * time.Millisecond)
+		defer ticker.Stop()
+		for goOn() {
+			select {
+			case <-done:
+				cancelled <- false
+				return
+			case <-ticker.C:
+			}
+		}
+		C.snip_compact_allow(db.n.rocks(), 0)
+		cancelled <- true
+	}()
+	return func() {
+		close(done)
+		if <-cancelled {
+			C.snip_compact_allow(db.n.rocks(), 1)
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package storage
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// filled is a store whose files have 400 documents with vectors, 6 MiB in all.
+type filled struct {
+	*Store
+	t    *testing.T
+	coll *snippet.Collection
+	docs []*snippet.Document
+	full uint64 // bytes in files at first
+}
+
+func newFilled(t *testing.T) *filled {
+	o := small()
+	o.Overrides = map[string]string{"snippet_text.write_buffer_size": "64KiB", "blob_file_size": "1MiB"}
+	w := &filled{Store: openStore(t, t.TempDir(), o), t: t}
+	w.change(func(b *Batch) {
+		w.coll = newCollection(t, b, "c")
+		for i := range 400 {
+			w.docs = append(w.docs, newDocument(t, b, w.coll, fmt.Sprint("d", i), snippet.Owner{}, 4, 1024))
+		}
+		w.count(b, len(w.docs))
+	})
+	must(t, w.Flush())
+	w.full = w.files()
+	return w
+}
+
+func (w *filled) change(fn func(b *Batch)) {
+	db, release := w.DB()
+	defer release()
+	commit(w.t, db, fn)
+}
+
+func (w *filled) count(b *Batch, documents int) {
+	w.coll.Documents, w.coll.Snippets, w.coll.Embedded = uint64(documents), uint64(4*documents), uint64(4*documents)
+	must(w.t, b.PutCollection(w.coll))
+}
+
+// deleteEvery deletes every nth document, so that each file keeps some.
+func (w *filled) deleteEvery(n int) {
+	w.change(func(b *Batch) {
+		for i := 0; i < len(w.docs); i += n {
+			must(w.t, b.DeleteDocument(w.coll.ID, w.docs[i]))
+		}
+		w.count(b, len(w.docs)-len(w.docs)/n)
+	})
+}
+
+func (w *filled) files() uint64 {
+	s, err := w.Stats()
+	must(w.t, err)
+	return s.LiveSSTBytes + s.BlobBytes
+}
+
+// leaveRoom sets the low-water mark so that compactions may write about so much.
+func (w *filled) leaveRoom(bytes int64) {
+	db, release := w.DB()
+	defer release()
+	free, err := freeBytes(db.dir)
+	must(w.t, err)
+	db.opts.DiskLowBytes = 2 * (free - bytes)
+}
+
+func (w *filled) reclaims(snapshot uint64, want bool, percent uint64) {
+	w.t.Helper()
+	again, err := w.Reclaim(w.t.Context(), snapshot)
+	if got := 100 * w.files() / w.full; err != nil || again != want || got > percent || got+10 < percent {
+		w.t.Fatalf("%v, %v, and %d %% of the bytes are left; want %v and %d %%", again, err, got, want, percent)
+	}
+}
+
+func TestTheSpaceOfDeletedDocumentsIsGivenBack(t *testing.T) {
+	w := newFilled(t)
+	w.reclaims(w.full, false, 105)
+	w.deleteEvery(2)
+	w.reclaims(w.full, true, 55)
+	w.reclaims(w.full, true, 55) // the snapshot still has them
+	w.reclaims(w.files(), false, 55)
+	v, err := w.View()
+	must(t, err)
+	defer v.Close()
+	for i := 1; i < len(w.docs); i += 2 {
+		if s, err := v.Snippets(t.Context(), w.coll.ID, w.docs[i], 0, 4, true); err != nil || len(s[3].Vector) != 4*1024 {
+			t.Fatalf("document %d: %v", i, err)
+		}
+	}
+}
+
+func TestTheSpaceOfADeletedCollectionIsGivenBack(t *testing.T) {
+	w := newFilled(t)
+	w.change(func(b *Batch) { must(t, b.DeleteCollection(w.coll)) })
+	w.reclaims(0, true, 1)
+}
+
+func TestFewDeletionsAreWorthACompactionOnlyOnALowDisk(t *testing.T) {
+	w := newFilled(t)
+	w.deleteEvery(8)
+	w.reclaims(0, false, 105)
+	free, err := freeBytes(t.TempDir())
+	must(t, err)
+	w.leaveRoom(free / 2)
+	w.reclaims(0, true, 90)
+}
+
+// What ends a compaction early does no harm, and the next one does the rest.
+func TestACompactionEndsWithoutRoomOrTime(t *testing.T) {
+	t.Parallel() // RocksDB waits for a second after each refusal
+	w := newFilled(t)
+	w.deleteEvery(2)
+	w.shared.SetRoom(1)
+	if again, err := w.Reclaim(t.Context(), 0); !again || err == nil {
+		t.Errorf("without room: %v, %v", again, err)
+	}
+	w.shared.SetRoom(1 << 40)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, _ = w.Reclaim(ctx, 0) // it may be done before it notices
+	w.change(func(b *Batch) { b.PutSystem("k", []byte("v")) })
+	w.reclaims(w.full, true, 55)
+}
