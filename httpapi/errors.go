@@ -126,6 +126,9 @@ func translate(err error) *requestError {
 		detail := fmt.Sprintf("this node is not the leader; the leader is %q", e.Leader.ID)
 		return &requestError{code: wire.CodeNotLeader, leader: e.Leader.HTTPAddr, detail: detail}
 	}
+	if e, ok := errors.AsType[*contract.ShardError](err); ok {
+		return &requestError{code: wire.CodeNoLeader, reason: string(wire.CodeNoLeader), detail: e.Error()}
+	}
 	if e, ok := errors.AsType[*contract.OverloadError](err); ok {
 		code := wire.CodeOverloaded
 		switch e.Reason {

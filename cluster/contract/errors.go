@@ -42,6 +42,16 @@ var (
 
 func notApplied(text string) error { return &NotAppliedError{Cause: errors.New(text)} }
 
+// ShardError says that a request needs a shard that can't serve it. It is an ErrNoLeader.
+type ShardError struct {
+	Shard string
+	Why   string // a relative clause, for clients: it names no addresses
+}
+
+func (e *ShardError) Error() string { return "the request needs shard " + e.Shard + ", " + e.Why }
+
+func (e *ShardError) Unwrap() error { return ErrNoLeader }
+
 // NotLeaderError says that this node can't propose, and which one can.
 type NotLeaderError struct {
 	Leader LeaderInfo

@@ -142,17 +142,20 @@ func (f *far) silence(n *command.Member) int {
 func (f *far) ask(ctx context.Context, route string, body []byte, changesNothing bool) (
 	answer []byte, by *command.Member, err error,
 ) {
-	err = fmt.Errorf("%w: no node of shard %s is known", contract.ErrNoLeader, f.name)
-	if awaited := find(f.s.catalog(), f.name).GetAwaitedMs(); awaited != 0 {
-		err = fmt.Errorf("%w: shard %s must be restored to %s first", contract.ErrNoLeader, f.name, moment(awaited))
-	}
 	for _, by = range f.nodes(route) {
 		answer, err = f.askNode(ctx, by, route, body)
 		if took, silent := f.took(ctx, by, err); took && !(silent && changesNothing) {
 			return answer, by, err
 		}
 	}
-	return nil, nil, fmt.Errorf("%w: no node of shard %s answers: %w", contract.ErrNoLeader, f.name, err)
+	down := &contract.ShardError{Shard: f.name, Why: "of which no node answers"}
+	if awaited := find(f.s.catalog(), f.name).GetAwaitedMs(); awaited != 0 {
+		down.Why = "which must be restored to " + moment(awaited) + " first"
+	}
+	if err == nil { // no node is known
+		return nil, nil, down
+	}
+	return nil, nil, fmt.Errorf("%w: %w", down, err)
 }
 
 // took reports whether a node has taken a request, given its error, and whether it then was silent. One that hasn't

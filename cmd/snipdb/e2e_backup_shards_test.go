@@ -394,6 +394,8 @@ func TestWrongOrdersOfRestoringShards(t *testing.T) {
 		}
 	}
 	n.Stop()
+	wantText(t, string(m.Must(http.StatusServiceUnavailable, http.MethodGet, docs, nil, nil).Body),
+		"needs shard default, of which no node answers")
 	serve := func(dir, id string, args ...string) string {
 		t.Helper()
 		out, err := runSnipdb(t, append([]string{"serve", "--data-dir", dir, "--node-id", id, "--http-addr", "127.0.0.1:0",
@@ -412,6 +414,8 @@ func TestWrongOrdersOfRestoringShards(t *testing.T) {
 	}
 	restored := startNodeOf(t, "r1", "default", first)
 	restored.WaitReady()
+	wantText(t, string(restored.Must(http.StatusServiceUnavailable, http.MethodGet, docs, nil, nil).Body),
+		"needs shard b, which must be restored to")
 	// The old node of the other shard, which nobody has stopped.
 	m.Stop()
 	m.Start("--join", restored.URL)
