@@ -34,15 +34,16 @@ func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err 
 		return false, err
 	}
 	defer db.pins.release()
-	waste, of, err := db.waste()
+	share, err := db.waste()
 	if err != nil {
 		return false, err
 	}
-	if !db.worth(waste, of) {
-		files := uint64(0)
-		for cf := range familyCount {
-			files += db.fileBytes(cf)
-		}
+	files := uint64(0)
+	for cf := range familyCount {
+		files += db.fileBytes(cf)
+	}
+	waste := uint64(share * float64(files))
+	if !db.worth(waste, files) {
 		return db.worth(snapshot-min(snapshot, files), snapshot), nil
 	}
 	db.log.Info("compacting, to give the space of deleted data back", "component", "storage", "bytes", waste)
@@ -79,19 +80,19 @@ func (db *DB) fileBytes(cf int) uint64 {
 	return db.familyProperty(cf, "live-sst-files-size") + db.familyProperty(cf, "live-blob-file-size")
 }
 
-// waste estimates how many bytes in the files of documents, texts and vectors are of deleted ones, from how many more
-// rows the files have than the collections. The other families grow with these.
-func (db *DB) waste() (waste, of uint64, err error) {
+// waste estimates which share of the files of documents, texts and vectors is of deleted ones, from how many more rows
+// RocksDB has than the collections. The other families grow with these.
+func (db *DB) waste() (share float64, err error) {
 	alive := map[int]uint64{cfDocs: 0, cfText: 0, cfVectors: 0}
 	v, err := db.View()
 	if err != nil {
-		return 0, 0, err
+		return 0, err
 	}
 	defer v.Close()
 	for after := ""; ; {
 		list, err := v.Collections(after, countedAtOnce)
 		if err != nil {
-			return 0, 0, err
+			return 0, err
 		}
 		if len(list) == 0 {
 			break
@@ -103,27 +104,32 @@ func (db *DB) waste() (waste, of uint64, err error) {
 			after = c.Name
 		}
 	}
+	var waste, of uint64
 	for cf, alive := range alive {
 		bytes := db.fileBytes(cf)
 		known := min(bytes, db.familyProperty(cf, "live-blob-file-garbage-size"))
 		waste, of = waste+known, of+bytes
-		if rows := db.fileRows(cf); rows > alive {
+		if rows := db.rows(cf); rows > alive {
 			waste += uint64(float64(bytes-known) * float64(rows-alive) / float64(rows))
 		}
 	}
-	return waste, of, nil
+	return float64(waste) / float64(max(of, 1)), nil
 }
 
 var tableCounts = regexp.MustCompile(`# entries=(\d+); # deletions=(\d+);`)
 
-// fileRows returns how many rows the files of a family have, also those that were replaced or deleted.
-func (db *DB) fileRows(cf int) uint64 {
-	m := tableCounts.FindStringSubmatch(db.n.db.GetPropertyCF("rocksdb.aggregated-table-properties", db.n.families[cf].h))
-	if m == nil {
-		return 0
+// rows returns how many rows a family has in files and memtables, also those that were replaced or deleted.
+func (db *DB) rows(cf int) uint64 {
+	var entries, deletions uint64
+	tables := db.n.db.GetPropertyCF("rocksdb.aggregated-table-properties", db.n.families[cf].h)
+	if m := tableCounts.FindStringSubmatch(tables); m != nil {
+		entries, _ = strconv.ParseUint(m[1], 10, 64)
+		deletions, _ = strconv.ParseUint(m[2], 10, 64)
 	}
-	entries, _ := strconv.ParseUint(m[1], 10, 64)
-	deletions, _ := strconv.ParseUint(m[2], 10, 64)
+	for _, memtables := range []string{"active-mem-table", "imm-mem-tables"} {
+		entries += db.familyProperty(cf, "num-entries-"+memtables)
+		deletions += db.familyProperty(cf, "num-deletes-"+memtables)
+	}
 	return entries - min(entries, deletions)
 }
 

@@ -126,3 +126,15 @@ func TestACompactionEndsWithoutRoomOrTime(t *testing.T) {
 	w.change(func(b *Batch) { b.PutSystem("k", []byte("v")) })
 	w.reclaims(w.full, true, 55)
 }
+
+func TestNewRowsHideNoWaste(t *testing.T) {
+	w := newFilled(t)
+	w.deleteEvery(2)
+	w.change(func(b *Batch) { // they stay in the memtable
+		for i := range 200 {
+			newDocument(t, b, w.coll, fmt.Sprint("new", i), snippet.Owner{}, 4, 4)
+		}
+		w.count(b, 400)
+	})
+	w.reclaims(0, true, 55)
+}
