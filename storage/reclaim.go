@@ -5,10 +5,13 @@ import "C"
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // This file gives the space of deleted data back. RocksDB does that only when new writes make it compact, and a node
@@ -52,7 +55,7 @@ func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err 
 		return ctx.Err() == nil && g != nil && g.db == db && db.room() > 0
 	})
 	defer stop()
-	if err := db.compactAll(); err != nil {
+	if err := errors.Join(db.removeDeadFiles(ctx), db.compactAll()); err != nil {
 		return true, fmt.Errorf("storage: compact %s: %w", db.dir, err)
 	}
 	return true, nil
@@ -84,25 +87,13 @@ func (db *DB) fileBytes(cf int) uint64 {
 // RocksDB has than the collections. The other families grow with these.
 func (db *DB) waste() (share float64, err error) {
 	alive := map[int]uint64{cfDocs: 0, cfText: 0, cfVectors: 0}
-	v, err := db.View()
+	err = db.eachCollection(func(c *snippet.Collection) {
+		alive[cfDocs] += c.Documents
+		alive[cfText] += c.Snippets
+		alive[cfVectors] += c.Embedded
+	})
 	if err != nil {
 		return 0, err
-	}
-	defer v.Close()
-	for after := ""; ; {
-		list, err := v.Collections(after, countedAtOnce)
-		if err != nil {
-			return 0, err
-		}
-		if len(list) == 0 {
-			break
-		}
-		for _, c := range list {
-			alive[cfDocs] += c.Documents
-			alive[cfText] += c.Snippets
-			alive[cfVectors] += c.Embedded
-			after = c.Name
-		}
 	}
 	var waste, of uint64
 	for cf, alive := range alive {
@@ -114,6 +105,25 @@ func (db *DB) waste() (share float64, err error) {
 		}
 	}
 	return float64(waste) / float64(max(of, 1)), nil
+}
+
+// eachCollection calls a function with all collections of the present state.
+func (db *DB) eachCollection(f func(*snippet.Collection)) error {
+	v, err := db.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	for after := ""; ; {
+		list, err := v.Collections(after, countedAtOnce)
+		if err != nil || len(list) == 0 {
+			return err
+		}
+		for i := range list {
+			f(&list[i])
+			after = list[i].Name
+		}
+	}
 }
 
 var tableCounts = regexp.MustCompile(`# entries=(\d+); # deletions=(\d+);`)

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"fmt"
+	"maps"
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -137,4 +138,56 @@ func TestNewRowsHideNoWaste(t *testing.T) {
 		w.count(b, 400)
 	})
 	w.reclaims(0, true, 55)
+}
+
+// The files of a deleted collection go without a compaction, but not while a view shows it, and no others do.
+func TestTheFilesOfADeletedCollectionNeedNoRoomToGo(t *testing.T) {
+	o := small()
+	// RocksDB may rewrite files, which must not change their size.
+	o.Overrides = map[string]string{"compression": "none", "bottommost_compression": "none"}
+	db := openDB(t, t.TempDir(), o)
+	var colls []*snippet.Collection
+	for _, name := range []string{"before", "deleted", "after"} {
+		commit(t, db, func(b *Batch) {
+			c := newCollection(t, b, name)
+			for i := range 40 {
+				newDocument(t, b, c, fmt.Sprintf("%0200d", i), snippet.Owner{}, 256, 0)
+			}
+			c.Documents, c.Snippets = 40, 40*256
+			must(t, b.PutCollection(c))
+			colls = append(colls, c)
+		})
+		must(t, db.Flush())
+	}
+	must(t, db.compactAll())
+	full := db.fileBytes(cfText)
+	rows := func() map[string]string {
+		v, err := db.View()
+		must(t, err)
+		defer v.Close()
+		return dump(t, v)
+	}
+	old, err := db.View()
+	must(t, err)
+	all := dump(t, old)
+	commit(t, db, func(b *Batch) { must(t, b.DeleteCollection(colls[1])) })
+	want := rows()
+
+	eventually(t, "RocksDB rests", func() bool {
+		return db.property("num-running-compactions")+db.familyProperty(cfText, "compaction-pending") == 0
+	})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	must(t, db.removeDeadFiles(ctx))
+	if !maps.Equal(dump(t, old), all) {
+		t.Error("an open view has lost rows")
+	}
+	old.Close()
+	eventually(t, "a third of the texts is gone", func() bool {
+		must(t, db.removeDeadFiles(t.Context()))
+		return db.fileBytes(cfText) < full*7/10
+	})
+	if !maps.Equal(rows(), want) {
+		t.Error("the state has changed")
+	}
 }
