@@ -89,7 +89,8 @@ func TestTheSpaceOfDeletedDocumentsIsGivenBack(t *testing.T) {
 	must(t, err)
 	defer v.Close()
 	for i := 1; i < len(w.docs); i += 2 {
-		if s, err := v.Snippets(t.Context(), w.coll.ID, w.docs[i], 0, 4, true); err != nil || len(s[3].Vector) != 4*1024 {
+		s, err := v.Snippets(t.Context(), w.coll.ID, w.docs[i], 0, 4, true)
+		if err != nil || len(s[3].Vector) != 4*1024 {
 			t.Fatalf("document %d: %v", i, err)
 		}
 	}

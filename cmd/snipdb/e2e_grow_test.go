@@ -255,7 +255,8 @@ func TestALowDiskIsRelieved(t *testing.T) {
 	n.Must(http.StatusServiceUnavailable, http.MethodPut, docs+"/new", ownedBy(0, "x"), nil)
 	deletePart := func(part int) {
 		t.Helper()
-		n.Must(http.StatusOK, http.MethodDelete, docs+"?filter="+url.QueryEscape(fmt.Sprintf(`{"part":%d}`, part)), nil, nil)
+		filter := url.QueryEscape(fmt.Sprintf(`{"part":%d}`, part))
+		n.Must(http.StatusOK, http.MethodDelete, docs+"?filter="+filter, nil, nil)
 		if got := len(allDocuments(t, n)); got != (3-part)*each {
 			t.Fatalf("%d documents are left after part %d", got, part)
 		}
