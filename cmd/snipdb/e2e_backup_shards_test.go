@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cmd/proctest"
+	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -167,13 +168,25 @@ func scheduled(t *testing.T) (store, config string) {
 	return store, config
 }
 
+// stored reads a store without the nodes: a scheduled backup may replace their task before its result is read.
+func stored(t *testing.T, dir string) []backup.Backup {
+	t.Helper()
+	store, err := backup.Open(t.Context(), "file://"+dir, 0, time.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, _ := store.List(t.Context()) // the callers wait for what isn't there yet
+	return all
+}
+
 // waitReach waits until the backups of both shards reach a moment.
-func waitReach(t *testing.T, nodes []*proctest.Node, store string, moment time.Time) {
+func waitReach(t *testing.T, store string, moment time.Time) {
 	t.Helper()
 	proctest.Eventually(t, "both shards can be restored to the moment", func() error {
 		found := map[string]bool{}
-		for _, b := range backupTask(t, nodes, store, "list").Backups {
-			found[b.Shard] = found[b.Shard] || b.Until.After(moment)
+		for _, b := range stored(t, store) {
+			until, _ := b.Until()
+			found[b.Shard] = found[b.Shard] || until.After(moment)
 		}
 		if !found["default"] || !found["b"] {
 			return errNotYet
@@ -194,9 +207,9 @@ func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 	for i := range 10 {
 		n.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i), ownedBy(i, "x"), nil)
 	}
-	var old wire.Backup
+	var old backup.Backup
 	proctest.Eventually(t, "there is a backup", func() error {
-		for _, old = range backupTask(t, []*proctest.Node{n}, store, "list").Backups {
+		for _, old = range stored(t, store) {
 			return nil
 		}
 		return errNotYet
@@ -206,7 +219,7 @@ func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 	waitSlots(t, nodes)
 	want := allDocuments(t, n)
 	moment := time.Now()
-	waitReach(t, nodes, store, moment) // default makes another backup, long before its time
+	waitReach(t, store, moment) // default makes another backup, long before its time
 	n.Kill()
 	m.Kill()
 	sameDocuments(t, allDocuments(t, restoreShards(t, store)[0]), want)
@@ -267,9 +280,9 @@ func TestRestoreShardsToAMoment(t *testing.T) {
 		}
 		return nil
 	})
-	waitReach(t, nodes, store, time.Now()) // with a backup before the moment
+	waitReach(t, store, time.Now()) // with a backup before the moment
 	moment := time.Now()
-	waitReach(t, nodes, store, moment)
+	waitReach(t, store, moment)
 	close(stop)
 	writers.Wait()
 	for _, n := range nodes {
