@@ -23,8 +23,6 @@ const (
 	wasteShare = 5
 	// urgency is how many times less waste is worth a compaction when the disk is nearly low.
 	urgency = 10
-	// countedAtOnce is how many collections are read at a time.
-	countedAtOnce = 1000
 )
 
 // Reclaim compacts the live database if much of its files is of deleted data, which may take long. snapshot is the size
@@ -86,14 +84,15 @@ func (db *DB) fileBytes(cf int) uint64 {
 // waste estimates which share of the files of documents, texts and vectors is of deleted ones, from how many more rows
 // RocksDB has than the collections. The other families grow with these.
 func (db *DB) waste() (share float64, err error) {
+	colls, err := db.collections()
+	if err != nil {
+		return 0, err
+	}
 	alive := map[int]uint64{cfDocs: 0, cfText: 0, cfVectors: 0}
-	err = db.eachCollection(func(c *snippet.Collection) {
+	for _, c := range colls {
 		alive[cfDocs] += c.Documents
 		alive[cfText] += c.Snippets
 		alive[cfVectors] += c.Embedded
-	})
-	if err != nil {
-		return 0, err
 	}
 	var waste, of uint64
 	for cf, alive := range alive {
@@ -107,23 +106,14 @@ func (db *DB) waste() (share float64, err error) {
 	return float64(waste) / float64(max(of, 1)), nil
 }
 
-// eachCollection calls a function with all collections of the present state.
-func (db *DB) eachCollection(f func(*snippet.Collection)) error {
+// collections returns all collections of the present state.
+func (db *DB) collections() ([]snippet.Collection, error) {
 	v, err := db.View()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer v.Close()
-	for after := ""; ; {
-		list, err := v.Collections(after, countedAtOnce)
-		if err != nil || len(list) == 0 {
-			return err
-		}
-		for i := range list {
-			f(&list[i])
-			after = list[i].Name
-		}
-	}
+	return v.Collections("", 0)
 }
 
 var tableCounts = regexp.MustCompile(`# entries=(\d+); # deletions=(\d+);`)

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/linxGnu/grocksdb"
-
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // This file removes the files of deleted collections without a compaction, for which RocksDB wants as much room as they
@@ -16,7 +14,7 @@ import (
 
 const (
 	// lastLevel has nine tenths of the data. No older row can show again when one of its files goes.
-	lastLevel = 6
+	lastLevel = Levels - 1
 	// viewPatience is how long views from before the deletion may take to end.
 	viewPatience = 3 * time.Second
 )
@@ -25,9 +23,13 @@ const (
 func (db *DB) removeDeadFiles(ctx context.Context) error {
 	// The files come first. A collection with rows in one was created before the view, and ids are never used again.
 	files := db.n.db.GetLiveFilesMetaData()
-	alive := map[uint32]bool{}
-	if err := db.eachCollection(func(c *snippet.Collection) { alive[c.ID] = true }); err != nil {
+	colls, err := db.collections()
+	if err != nil {
 		return err
+	}
+	alive := map[uint32]bool{}
+	for _, c := range colls {
+		alive[c.ID] = true
 	}
 	files = slices.DeleteFunc(files, func(f grocksdb.LiveFileMetadata) bool {
 		id, ok := onlyCollection(&f)
