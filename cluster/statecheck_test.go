@@ -333,10 +333,10 @@ func TestAStateAheadOfTheLeadersLogStopsServing(t *testing.T) {
 	}
 	n3 := c.nodes["n3"]
 	eventually(t, "n3 has all", func() error { return n3.readAt(t.Context(), contract.Linearizable) })
-	term := n3.replica.term()
 	for _, id := range []string{"n1", "n2", "n3"} {
 		c.stop(id)
 	}
+	term := n3.replica.term() // only now, because a leader that stops has another one elected
 	for _, putBack := range older {
 		putBack()
 	}
