@@ -18,7 +18,8 @@ import (
 
 const (
 	// maxRequests is how many are on the way at a time. With more, each has fewer commands, which costs both nodes
-	// processor time; with one, a command waits for two log entries.
+	// processor time; with one, a command waits for two log entries. So a second one goes only with at least as many
+	// commands as the first has.
 	maxRequests = 2
 	// maxRequestBytes bounds the commands of one request, unless there is only one.
 	maxRequestBytes = 1 << 20
@@ -42,6 +43,7 @@ type Outbox struct {
 	mu       sync.Mutex // guards what follows
 	queue    []*letter
 	requests int // goroutines that send what is in the queue
+	underWay int // commands in their requests
 }
 
 // letter is a command on its way. It leaves "waiting" once, so its client learns for certain
@@ -105,7 +107,7 @@ func (o *Outbox) enqueue(l *letter) error {
 		}
 	}
 	o.queue = append(o.queue, l)
-	if o.requests < maxRequests {
+	if o.requests < maxRequests && len(o.queue) >= o.underWay {
 		o.requests++
 		o.Run(o.send)
 	}
@@ -114,10 +116,11 @@ func (o *Outbox) enqueue(l *letter) error {
 
 // send sends what waits, one request after the other, until nothing does.
 func (o *Outbox) send(ctx context.Context) {
+	var batch []*letter
 	for {
 		// Clients that can run now may have more for this request. On an idle node, this takes no time.
 		runtime.Gosched()
-		batch := o.take()
+		batch = o.take(len(batch))
 		if len(batch) == 0 {
 			return
 		}
@@ -132,10 +135,16 @@ func (o *Outbox) send(ctx context.Context) {
 	}
 }
 
-// take removes from the queue what goes into the next request. If that is nothing, the caller ends.
-func (o *Outbox) take() (batch []*letter) {
+// take removes from the queue what goes into the next request. If that is nothing, the caller ends. answered is how
+// many commands its last request had.
+func (o *Outbox) take(answered int) (batch []*letter) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.underWay -= answered
+	if len(o.queue) < o.underWay { // they go when the other request is answered, if no more come
+		o.requests--
+		return nil
+	}
 	taken, size := 0, 0
 	for _, l := range o.queue {
 		size += len(l.entry)
@@ -149,6 +158,7 @@ func (o *Outbox) take() (batch []*letter) {
 	}
 	clear(o.queue[:taken]) // so that the array doesn't keep them alive
 	o.queue = o.queue[taken:]
+	o.underWay += len(batch)
 	if len(batch) == 0 {
 		o.requests--
 	}

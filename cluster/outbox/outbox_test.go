@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -54,4 +55,60 @@ func TestWritesOfClientsThatRunTogetherShareARequest(t *testing.T) {
 	if requests.Load() > 2 || commands.Load() != clients {
 		t.Errorf("%d commands in %d requests", commands.Load(), requests.Load())
 	}
+}
+
+func TestASecondRequestHasAtLeastAsManyCommandsAsTheFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		type request struct {
+			commands int
+			answer   chan struct{}
+		}
+		requests := make(chan request, 10)
+		o := &Outbox{
+			Ctx: t.Context(),
+			Run: func(f func(context.Context)) { go f(t.Context()) },
+			Deliver: func(_ context.Context, body []byte) ([]byte, error) {
+				list, err := Open(body)
+				r := request{len(list), make(chan struct{})}
+				requests <- r
+				<-r.answer
+				return Answer(list), err
+			},
+		}
+		write := func(n int) {
+			for range n {
+				go func() {
+					if _, err := o.Send(t.Context(), contract.Write{}, nil); err != nil {
+						t.Error(err)
+					}
+				}()
+				synctest.Wait()
+			}
+		}
+		sent := func(commands int) (r request) {
+			t.Helper()
+			if synctest.Wait(); len(requests) > 0 {
+				r = <-requests
+			}
+			if r.commands != commands {
+				t.Fatalf("%d commands were sent, want %d", r.commands, commands)
+			}
+			return r
+		}
+		write(5)
+		first, second := sent(1), sent(1)
+		close(first.answer)
+		three := sent(3)
+		write(2)
+		close(second.answer)
+		sent(0)
+		write(1)
+		next := sent(3)
+		write(1)
+		close(three.answer)
+		sent(0)
+		close(next.answer)
+		close(sent(1).answer) // nothing is left behind
+		synctest.Wait()
+	})
 }
