@@ -39,6 +39,8 @@ type Lines struct {
 	cancel   context.CancelFunc
 	idle     context.Context // ends when closing and working == 0
 	setIdle  context.CancelFunc
+	jobs     chan func()  // for the spare goroutines
+	spare    atomic.Int32 // goroutines that wait for a job
 
 	mu      sync.Mutex // guards what follows
 	closing bool
@@ -59,13 +61,15 @@ const (
 	// maxFrameBytes bounds a request or an answer.
 	maxFrameBytes = 64 << 20
 	lineBuffer    = 64 << 10
+	// maxSpare bounds the goroutines that wait for a job.
+	maxSpare = 32
 	// linesRoute is the HTTP request that begins a line.
 	linesRoute = routePrefix + "lines"
 )
 
 // NewLines returns lines between nodes of an endpoint. This node answers the requests to these routes.
 func (e *Endpoint) NewLines(answers map[string]func(context.Context, []byte) ([]byte, error)) *Lines {
-	l := &Lines{endpoint: e, answers: answers, lines: map[string]*line{}}
+	l := &Lines{endpoint: e, answers: answers, jobs: make(chan func()), lines: map[string]*line{}}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.idle, l.setIdle = context.WithCancel(l.ctx)
 	return l
@@ -115,14 +119,39 @@ func (l *Lines) work(f func()) bool {
 			l.setIdle()
 		}
 	}
-	started := l.run(func() {
+	job := func() {
 		defer end()
 		f()
+	}
+	select {
+	case l.jobs <- job:
+		return true
+	default:
+	}
+	started := l.run(func() {
+		for ; job != nil; job = l.nextJob() {
+			job()
+		}
 	})
 	if !started {
 		end()
 	}
 	return started
+}
+
+// nextJob lets a goroutine wait for more work, because a new one would have to grow its stack first. nil: it is not
+// needed.
+func (l *Lines) nextJob() func() {
+	defer l.spare.Add(-1)
+	if l.spare.Add(1) > maxSpare {
+		return nil
+	}
+	select {
+	case job := <-l.jobs:
+		return job
+	case <-l.ctx.Done():
+		return nil
+	}
 }
 
 func (l *Lines) isClosing() bool {

@@ -12,7 +12,7 @@ import (
 // found", and one that is missing is asked for.
 func (s *Shards) foresee(ctx context.Context, w contract.Write, p *plan) error {
 	put := p.c.GetMutation().GetPutDocument()
-	if !p.away(s.catalog()) {
+	if p.away = p.createsAway(s.catalog()); !p.away {
 		return nil
 	}
 	if isNew, err := s.likelyNew(ctx, p); err != nil || !isNew {
@@ -26,9 +26,9 @@ func (s *Shards) foresee(ctx context.Context, w contract.Write, p *plan) error {
 	return s.see(ctx, w, p, &command.Signpost{Id: put.GetId(), Owner: owner})
 }
 
-// away reports whether a command creates a document, if that isn't there, whose home is in another shard than the slot
-// of its id.
-func (p *plan) away(c *command.Catalog) bool {
+// createsAway reports whether a command creates a document, if that isn't there, whose home is in another shard than
+// the slot of its id.
+func (p *plan) createsAway(c *command.Catalog) bool {
 	m := p.c.GetMutation()
 	if condition := m.GetCondition(); m.GetPutDocument() == nil || condition.GetIfPresent() ||
 		condition.GetIfRevision() != 0 {
@@ -65,7 +65,7 @@ func (s *Shards) likelyNew(ctx context.Context, p *plan) (bool, error) {
 
 // learn notes whether a document that clients have put was new.
 func (s *Shards) learn(p *plan, r *command.Result) {
-	if r.GetOutcome().Applied() && p.away(s.catalog()) {
+	if p.away && r.GetOutcome().Applied() {
 		s.creates.Store(r.GetOutcome() == command.Outcome_CREATED)
 	}
 }

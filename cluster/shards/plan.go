@@ -17,6 +17,7 @@ type plan struct {
 	places     map[string]*place // of the documents that the ids have before the command
 	// named: the documents of an owner are moving, and are deleted by their names or, in a batch, in both shards.
 	named bool
+	away  bool // see createsAway
 	handOver
 }
 
