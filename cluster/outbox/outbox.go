@@ -50,7 +50,7 @@ type Outbox struct {
 // whether it may still be applied.
 type letter struct {
 	write    contract.Write
-	entry    []byte // with the command alone; nil: there is none
+	encoded  []byte // nil: there is no command
 	deadline time.Time
 	state    atomic.Int32
 	done     chan struct{} // closed once result and err are set
@@ -69,10 +69,7 @@ const (
 // would take a command now.
 func (o *Outbox) Send(ctx context.Context, w contract.Write, encoded []byte) (*command.Result, error) {
 	deadline, _ := ctx.Deadline()
-	l := &letter{write: w, deadline: deadline, done: make(chan struct{})}
-	if encoded != nil {
-		l.entry = command.AppendCommand(nil, encoded)
-	}
+	l := &letter{write: w, encoded: encoded, deadline: deadline, done: make(chan struct{})}
 	if err := o.enqueue(l); err != nil {
 		return nil, err
 	}
@@ -147,7 +144,7 @@ func (o *Outbox) take(answered int) (batch []*letter) {
 	}
 	taken, size := 0, 0
 	for _, l := range o.queue {
-		size += len(l.entry)
+		size += len(l.encoded)
 		if len(batch) > 0 && (size > maxRequestBytes || len(batch) == maxRequestCommands) {
 			break
 		}
@@ -168,14 +165,17 @@ func (o *Outbox) take(answered int) (batch []*letter) {
 // exchange sends commands and sets their results. An error is that of all.
 func (o *Outbox) exchange(ctx context.Context, batch []*letter) error {
 	heads := make([]head, len(batch))
-	entries := make([][]byte, len(batch))
+	entries := make([][]byte, 0, 2*len(batch)) // each has one command, and is in two pieces to save a copy
 	var deadline time.Time
 	for i, l := range batch {
 		// The other node gives up a little earlier, so that the client gets its answer and not this node's guess.
 		left := time.Until(l.deadline)
 		left -= min(left/10, 100*time.Millisecond)
-		heads[i] = head{Write: l.write, LeftMs: left.Milliseconds(), Bytes: len(l.entry)}
-		entries[i] = l.entry
+		heads[i] = head{Write: l.write, LeftMs: left.Milliseconds()}
+		if l.encoded != nil {
+			begin := command.BeginCommand(nil, len(l.encoded))
+			entries, heads[i].Bytes = append(entries, begin, l.encoded), len(begin)+len(l.encoded)
+		}
 		if l.deadline.After(deadline) {
 			deadline = l.deadline
 		}

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -41,11 +40,12 @@ const (
 	shardCores = 1.2
 	// These are at each node. A node that has used its share waits for the next tenth of a second. So many clients
 	// write that their writes wait for the nodes, and not the nodes for them.
-	writingClients   = 128
+	writingClients   = 256
 	searchingClients = 32
-	shardRounds      = 3
-	// shardTime has some of the work that nodes do only now and then, such as flushes.
-	shardTime = 8 * time.Second
+	// All rounds together have the work that nodes do only now and then, such as flushes, several times. A single one
+	// may be a quarter faster or slower.
+	shardRounds = 6
+	shardTime   = 20 * time.Second
 
 	// writingOwners are so many that the shards get nearly equal parts of them.
 	writingOwners = 10_000
@@ -133,7 +133,7 @@ func (l shardLoad) measure(t *testing.T, clusters []*sharded, share float64) [][
 			clients, d := writingClients*len(c.nodes), shardTime
 			switch {
 			case l.whole:
-				clients, d = 1, shardTime/4
+				clients, d = 1, shardTime/20
 			case l.searches:
 				clients = searchingClients * len(c.nodes)
 			}
@@ -154,15 +154,13 @@ func (l shardLoad) measure(t *testing.T, clusters []*sharded, share float64) [][
 	return costs
 }
 
-// compareCosts returns the medians of some runs. In brackets is how many times those of the first cluster they are.
+// compareCosts returns the means of some runs. In brackets is how many times those of the first cluster they are.
 func compareCosts(runs, first []cost) string {
-	median := func(value func(i int) float64) float64 {
-		var all []float64
-		for i := range runs {
-			all = append(all, value(i))
+	mean := func(runs []cost, value func(cost) float64) (sum float64) {
+		for _, c := range runs {
+			sum += value(c)
 		}
-		slices.Sort(all)
-		return all[len(all)/2]
+		return sum / float64(len(runs))
 	}
 	var out []string
 	for _, column := range []struct {
@@ -175,9 +173,8 @@ func compareCosts(runs, first []cost) string {
 		{"p50 %.1f ms", func(c cost) float64 { return c.p50 }},
 		{"p99 %.1f ms", func(c cost) float64 { return c.p99 }},
 	} {
-		out = append(out, fmt.Sprintf(column.form+" (%.2f)",
-			median(func(i int) float64 { return column.value(runs[i]) }),
-			median(func(i int) float64 { return column.value(runs[i]) / column.value(first[i]) })))
+		value := mean(runs, column.value)
+		out = append(out, fmt.Sprintf(column.form+" (%.2f)", value, value/mean(first, column.value)))
 	}
 	return strings.Join(out, "\t")
 }

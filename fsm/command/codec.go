@@ -51,8 +51,12 @@ func Check(c *Command, encoded []byte, level uint32) error {
 // AppendCommand appends an encoded command to an entry, which may be nil. In protobuf, concatenated fields
 // form a message, so commands needn't be encoded again.
 func AppendCommand(entry, encoded []byte) []byte {
-	entry = protowire.AppendTag(entry, entryCommandsField, protowire.BytesType)
-	return protowire.AppendBytes(entry, encoded)
+	return append(BeginCommand(entry, len(encoded)), encoded...)
+}
+
+// BeginCommand appends to an entry what comes before an encoded command of a size.
+func BeginCommand(entry []byte, size int) []byte {
+	return protowire.AppendVarint(protowire.AppendTag(entry, entryCommandsField, protowire.BytesType), uint64(size))
 }
 
 // AppendDated is AppendCommand for a command that gets a time. If it has one, the new one counts: in protobuf, that
@@ -60,8 +64,7 @@ func AppendCommand(entry, encoded []byte) []byte {
 func AppendDated(entry, encoded []byte, proposedMs int64) []byte {
 	var field [maxDateBytes]byte
 	date := protowire.AppendVarint(protowire.AppendTag(field[:0], 1, protowire.VarintType), uint64(proposedMs))
-	entry = protowire.AppendTag(entry, entryCommandsField, protowire.BytesType)
-	entry = protowire.AppendVarint(entry, uint64(len(encoded)+len(date)))
+	entry = BeginCommand(entry, len(encoded)+len(date))
 	return append(append(entry, encoded...), date...)
 }
 
