@@ -87,7 +87,6 @@ var familyDefaults = map[string][3]string{
 	"embeddings.write_buffer_size":   {"16MiB", "64MiB", "256MiB"},
 	"snippet_text.write_buffer_size": {"16MiB", "64MiB", "256MiB"},
 	"meta.write_buffer_size":         {"4MiB", "8MiB", "16MiB"},
-	"listing.bloom_bits_per_key":     same("0"), // only ranges are read
 }
 
 // specByName finds an option of the table.
