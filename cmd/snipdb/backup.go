@@ -28,6 +28,8 @@ import (
 const (
 	// taskLimit is how long a task on a backup store may take.
 	taskLimit = 24 * time.Hour
+	// resultKept is how long a scheduled backup waits for somebody to read the result of the task before it.
+	resultKept = 5 * time.Second
 	// catchUpLimit is how long a backup waits for the newest writes.
 	catchUpLimit = 10 * time.Second
 )
@@ -57,8 +59,9 @@ type backups struct {
 	cancel context.CancelFunc
 	wait   sync.WaitGroup
 
-	mu     sync.Mutex // guards both
+	mu     sync.Mutex // guards what follows
 	newest wire.BackupTask
+	unread bool // somebody has asked for that task, and hasn't seen its end
 	closed bool
 }
 
@@ -118,23 +121,28 @@ func (b *backups) close() {
 func (b *backups) Backup() wire.BackupTask {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.unread = b.unread && b.newest.Status == wire.BackupRunning
 	return b.newest
 }
 
 // StartBackup starts a task, unless one is running.
 func (b *backups) StartBackup(in wire.BackupInput) (now wire.BackupTask, started bool) {
-	return b.start(in, func(ctx context.Context) ([]backup.Backup, error) { return b.do(ctx, in) })
+	return b.start(in, true, func(ctx context.Context) ([]backup.Backup, error) { return b.do(ctx, in) })
 }
 
-// start runs do in the background, which returns the backups that it is about.
+// start runs do in the background, which returns the backups that it is about. asked: it isn't scheduled.
 func (b *backups) start(
-	in wire.BackupInput, do func(context.Context) ([]backup.Backup, error),
+	in wire.BackupInput, asked bool, do func(context.Context) ([]backup.Backup, error),
 ) (now wire.BackupTask, started bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.newest.Status == wire.BackupRunning || b.closed {
 		return b.newest, false
 	}
+	if !asked && b.unread && b.now().Sub(b.newest.Ended.Time).Abs() < resultKept {
+		return b.newest, false
+	}
+	b.unread = asked
 	b.newest = wire.BackupTask{
 		Node:    b.node,
 		Status:  wire.BackupRunning,

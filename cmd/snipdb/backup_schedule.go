@@ -226,7 +226,7 @@ func (s *schedule) backUp() {
 		return
 	}
 	in := wire.BackupInput{Action: wire.BackupCreate, To: s.To}
-	_, started := s.tasks.start(in, func(ctx context.Context) ([]backup.Backup, error) {
+	_, started := s.tasks.start(in, false, func(ctx context.Context) ([]backup.Backup, error) {
 		made, err := s.tasks.create(ctx, s.store)
 		if err != nil {
 			return nil, err

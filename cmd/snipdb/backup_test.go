@@ -1,9 +1,11 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 	"os/exec"
@@ -12,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -311,6 +314,36 @@ func TestUnreachableStoreIsCounted(t *testing.T) {
 	})
 	if err := stop(); err != nil {
 		t.Error(err)
+	}
+}
+
+// Who has started a task asks for its result a moment after its end. A scheduled backup must not have taken its place.
+func TestAScheduledBackupWaitsUntilAResultIsRead(t *testing.T) {
+	for _, read := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			b := &backups{clock: time.Now, log: slog.New(slog.DiscardHandler), ctx: t.Context()}
+			start := func(asked bool) bool {
+				defer b.wait.Wait()
+				_, started := b.start(wire.BackupInput{}, asked, func(context.Context) ([]backup.Backup, error) {
+					return nil, nil
+				})
+				return started
+			}
+			if !start(true) || !start(true) {
+				t.Fatal("a task that somebody asks for didn't start")
+			}
+			if start(false) {
+				t.Fatal("the result is gone")
+			}
+			if read {
+				b.Backup()
+			} else {
+				time.Sleep(resultKept)
+			}
+			if !start(false) || !start(false) {
+				t.Errorf("read %v: the scheduled backups don't go on", read)
+			}
+		})
 	}
 }
 
