@@ -126,7 +126,6 @@ func showGroup(g *Group, registerer prometheus.Registerer) {
 	}
 	flag("is_leader", "1 if this node leads.", func() bool { return g.Leader().Self })
 	flag("leader_known", "1 if this node knows of a leader.", func() bool { return g.Leader().ID != "" })
-	flag("ready", "1 if this node is ready.", func() bool { return g.Ready() == nil })
 	registerer.MustRegister(clusterInfo(g.ClusterID))
 	gauge("stray_members", "Members at whose address a node of another cluster answers.",
 		func() float64 { return float64(g.joinWatch.strays.Load()) })

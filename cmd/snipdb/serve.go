@@ -303,7 +303,9 @@ func (s *server) serveAPI() error {
 	backend := s.backend()
 	node := shardNode{backend, s.guard, s.shards}
 	s.shards.Start(node)
-	s.api, err = httpapi.New(&shardedBackend{node, s.config.Shard}, &shardedAdmin{backend, s.shards}, options)
+	sharded := &shardedBackend{node, s.config.Shard}
+	sharded.showReady(cluster.GroupRegisterer(s.registry, s.config.Shard))
+	s.api, err = httpapi.New(sharded, &shardedAdmin{backend, s.shards}, options)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,9 @@ import (
 	"os"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/shards"
@@ -149,6 +152,17 @@ func (b *shardedBackend) Ready() error {
 		own.Close()
 	}
 	return err
+}
+
+// showReady adds the metric that says what Ready does.
+func (b *shardedBackend) showReady(registerer prometheus.Registerer) {
+	o := prometheus.GaugeOpts{Name: "snipdb_cluster_ready", Help: "1 if this node is ready."}
+	promauto.With(registerer).NewGaugeFunc(o, func() float64 {
+		if b.Ready() != nil {
+			return 0
+		}
+		return 1
+	})
 }
 
 // AdmitWrite admits everything in a cluster of several shards: which leader decides is known when the body has been

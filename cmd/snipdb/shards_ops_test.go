@@ -200,6 +200,8 @@ func TestDrainAShard(t *testing.T) {
 		}
 		return err
 	})
+	wantText(t, string(request(t, http.MethodGet, both[0]+"/metrics", "")), `snipdb_cluster_ready{group="default"} 1`)
+	wantText(t, string(request(t, http.MethodGet, both[1]+"/metrics", "")), `snipdb_cluster_ready{group="b"} 0`)
 }
 
 // A cluster without other shards answers as one did before there were any.
