@@ -3,6 +3,7 @@ package shards
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -161,7 +162,9 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 		_ = s.Refresh(ctx) // the shard may be excluded by now. Without an answer, the copy must do
 	}
 	if err != nil {
-		return nil, fmt.Errorf("shards: %w", err)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookTimeout)
+		defer cancel()
+		return nil, errors.Join(fmt.Errorf("shards: %w", err), s.Close(ctx))
 	}
 	return s, nil
 }

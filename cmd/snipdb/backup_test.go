@@ -329,8 +329,10 @@ func TestAScheduledBackupWaitsUntilAResultIsRead(t *testing.T) {
 				})
 				return started
 			}
-			if !start(true) || !start(true) {
-				t.Fatal("a task that somebody asks for didn't start")
+			for i := range 2 {
+				if !start(true) {
+					t.Fatalf("task %d, which somebody asks for, didn't start", i)
+				}
 			}
 			if start(false) {
 				t.Fatal("the result is gone")
@@ -340,8 +342,10 @@ func TestAScheduledBackupWaitsUntilAResultIsRead(t *testing.T) {
 			} else {
 				time.Sleep(resultKept)
 			}
-			if !start(false) || !start(false) {
-				t.Errorf("read %v: the scheduled backups don't go on", read)
+			for i := range 2 {
+				if !start(false) {
+					t.Errorf("read %v: scheduled backup %d didn't start", read, i)
+				}
 			}
 		})
 	}
