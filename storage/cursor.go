@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"strconv"
+	"strings"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -18,6 +19,9 @@ import (
 //	8 bytes  binding: hash of collection, owner, filter and order
 //	n bytes  place: the last document's id, or its time and ordinal (16 bytes, as in the key)
 //	4 bytes  CRC-32C of all before, big-endian
+//
+// A list over several shards has the collection 0, because each has another id for it, and its cursors end with a dot
+// and the name of a shard. Either kind of list takes those of the other, because shards join while clients read.
 const (
 	cursorVersion = 1
 	cursorBinding = 8
@@ -71,10 +75,15 @@ func decodeCursor(coll uint32, q *snippet.ListQuery) ([]byte, error) {
 	bad := func(reason string) ([]byte, error) {
 		return nil, &snippet.FieldError{Field: "cursor", Reason: reason}
 	}
-	if len(q.Cursor) > maxCursorText {
+	text, _, ofShards := strings.Cut(q.Cursor, ".")
+	checked := ofShards || coll != 0 // else the id that it was made with isn't known
+	if ofShards {
+		coll = 0
+	}
+	if len(text) > maxCursorText {
 		return bad("is not a cursor of this server: it is too long")
 	}
-	b, err := base64.RawURLEncoding.Strict().DecodeString(q.Cursor)
+	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil || len(b) < 1+cursorBinding+cursorCRC {
 		return bad("is not a cursor of this server")
 	}
@@ -85,7 +94,7 @@ func decodeCursor(coll uint32, q *snippet.ListQuery) ([]byte, error) {
 	if crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(b[len(body):]) {
 		return bad("is damaged")
 	}
-	if !bytes.Equal(body[1:1+cursorBinding], binding(coll, q)) {
+	if checked && !bytes.Equal(body[1:1+cursorBinding], binding(coll, q)) {
 		return bad("belongs to another listing: collection, owner, filter and order must stay the same")
 	}
 	place := body[1+cursorBinding:]

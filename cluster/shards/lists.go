@@ -196,11 +196,10 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 
 // markOf returns the place of a merged list's cursor.
 func (v *view) markOf(q snippet.ListQuery) (*mark, error) {
-	cursor, shard, _ := strings.Cut(q.Cursor, ".")
-	q.Cursor = cursor
+	_, shard, _ := strings.Cut(q.Cursor, ".") // none: it is from the time when there was only one
 	d, err := v.CursorPlace(0, q)
 	if err != nil {
 		return nil, err
 	}
-	return &mark{*d, shard}, nil
+	return &mark{*d, cmp.Or(shard, Default)}, nil
 }

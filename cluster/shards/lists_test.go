@@ -2,6 +2,7 @@ package shards
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -44,4 +45,37 @@ func TestAListHasEachIDOnce(t *testing.T) {
 // homeOf returns the slot with an agent's documents.
 func homeOf(collection, owner string) byte {
 	return command.Slot(collection, command.Home(snippet.Owner{Type: "agent", ID: owner}))
+}
+
+// Shards join while a client reads a list, and its next request may come to a node that doesn't know of them yet.
+func TestCursorsOutlastANewShard(t *testing.T) {
+	first := startNodes(t, Default)[0]
+	first.propose(&command.Mutation{Collection: "earlier", Op: put("d", "x", "").GetOp()}) // so that c has another id
+	const count = 20
+	for i := range count {
+		first.propose(put(fmt.Sprintf("d%02d", i), "x", ""))
+	}
+	alone, err := first.ReadView(t.Context(), contract.Consistency{Level: contract.Local})
+	must(t, err)
+	defer alone.Close()
+	all := []*node{first, startNode(t, "b", first)}
+	allKnown(t, all)
+	views := []View{alone, all[0].view(contract.Linearizable), all[1].view(contract.Linearizable)}
+	defer views[1].Close()
+	defer views[2].Close()
+	var ids []string
+	q := snippet.ListQuery{Limit: count / 5}
+	for _, at := range []int{0, 1, 0, 2, 0} {
+		coll, err := views[at].Collection("c")
+		must(t, err)
+		page, err := views[at].Documents(t.Context(), coll.ID, q)
+		must(t, err)
+		for _, d := range page.Documents {
+			ids = append(ids, d.ID)
+		}
+		q.Cursor = page.NextCursor
+	}
+	if len(slices.Compact(ids)) != count || !slices.IsSorted(ids) {
+		t.Errorf("the list is %v", ids)
+	}
 }
