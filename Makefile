@@ -2,13 +2,14 @@
 # everything that builds them uses these. With the tags, the programs look up hosts and
 # users without the C library, so that they can be linked statically; and a build without
 # cgo, as that of snipctl, uses the same compiled packages as the others.
+# With -trimpath, binaries are reproducible and all checkouts share the build cache.
 
 SHELL       := /bin/bash
 TAGS        := netgo,osusergo
 VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS     := -X main.version=$(VERSION)
 STATIC      := -linkmode external -extldflags "-static"
-GOFLAGS_ALL := -tags=$(TAGS) -buildvcs=false
+GOFLAGS_ALL := -trimpath -tags=$(TAGS) -buildvcs=false
 TEST_TIME   := 18m
 FUZZ_TIME   ?= 10s
 
@@ -59,9 +60,9 @@ test: setup ## run all tests
 race: export GORACE = suppressions=$(CURDIR)/cluster/testdata/races.txt
 race: setup ## run the tests with the race detector
 	go test $(GOFLAGS_ALL) -race -short -timeout 30m ./...
-	PROCTEST_RACE=1 go test $(GOFLAGS_ALL) -race -count 1 -p 1 -timeout 30m ./cmd/proctest ./cmd/snipdb
+	PROCTEST_RACE=1 go test $(GOFLAGS_ALL) -race -count 1 -p 1 -timeout 30m ./cmd/internal/test/proctest ./cmd/snipdb
 	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(SEED) SNIPDB_CHAOS_DURATION=60s \
-		go test $(GOFLAGS_ALL) -race -count 1 -timeout 30m -v -run '^TestChaos$$' ./cmd/chaos
+		go test $(GOFLAGS_ALL) -race -count 1 -timeout 30m -v -run '^TestChaos$$' ./cmd/internal/test/chaos
 
 lint: setup lint-format lint-vet lint-static lint-vuln lint-python lint-typescript ## check Go, Python and TypeScript
 
@@ -131,26 +132,26 @@ fuzz: setup ## run each fuzz test for FUZZ_TIME (10s)
 
 chaos: setup ## inject random faults into a cluster; SEED, DURATION, RUNS, FAULTS=kill_all,ring
 	SNIPDB_CHAOS_SEED=$(SEED) SNIPDB_CHAOS_DURATION=$(DURATION) SNIPDB_CHAOS_FAULTS=$(FAULTS) SNIPDB_CHAOS_SHARDS=$(SHARDS) \
-		go test $(GOFLAGS_ALL) -count $(or $(RUNS),1) -timeout 24h -v -run '^TestChaos$$' ./cmd/chaos
+		go test $(GOFLAGS_ALL) -count $(or $(RUNS),1) -timeout 24h -v -run '^TestChaos$$' ./cmd/internal/test/chaos
 
 soak: setup ## chaos for 30 minutes (DURATION) that also looks for leaks
 	SNIPDB_CHAOS_SOAK=1 SNIPDB_CHAOS_SEED=$(SEED) SNIPDB_CHAOS_DURATION=$(DURATION) SNIPDB_CHAOS_FAULTS=$(FAULTS) \
-		go test $(GOFLAGS_ALL) -count 1 -timeout 72h -v -run '^TestChaos$$' ./cmd/chaos
+		go test $(GOFLAGS_ALL) -count 1 -timeout 72h -v -run '^TestChaos$$' ./cmd/internal/test/chaos
 
 disk: setup ## fill up disks; RUNS; needs root
 	go test $(GOFLAGS_ALL) -count=$(or $(RUNS),1) -timeout 60m -run 'FullDisk|DisksFull|DiskIsTakenAway' ./storage ./cmd/snipdb
 
 crash-matrix: setup ## kill a node at each failpoint; POINT=regexp, PART=2/5, SEED
 	SNIPDB_CRASH_MATRIX=1 SNIPDB_CRASH_SEED=$(SEED) SNIPDB_CRASH_PART=$(PART) \
-		go test $(GOFLAGS_ALL) -count 1 -v -timeout 90m -run '^TestCrashMatrix$$/$(POINT)' ./cmd/crashmatrix
+		go test $(GOFLAGS_ALL) -count 1 -v -timeout 90m -run '^TestCrashMatrix$$/$(POINT)' ./cmd/internal/test/crashmatrix
 
 power-cut: setup ## the same with a power failure, which loses unsynced data; needs root
 	SNIPDB_POWER_CUT=1 SNIPDB_CRASH_SEED=$(SEED) SNIPDB_CRASH_PART=$(PART) \
-		go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m -run '^TestPowerCut$$/$(POINT)' ./cmd/crashmatrix
+		go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m -run '^TestPowerCut$$/$(POINT)' ./cmd/internal/test/crashmatrix
 
 mutants: setup ## check that the tests find deliberate bugs; MUTANT=name, SEED; needs root
 	SNIPDB_MUTANTS=1 SNIPDB_MUTANTS_SEED=$(SEED) \
-		go test $(GOFLAGS_ALL) -count 1 -v -timeout 90m -run '^TestMutants$$/$(if $(MUTANT),^$(MUTANT)$$)' ./cmd/mutants
+		go test $(GOFLAGS_ALL) -count 1 -v -timeout 90m -run '^TestMutants$$/$(if $(MUTANT),^$(MUTANT)$$)' ./cmd/internal/test/mutants
 
 upgrade: setup ## upgrade a cluster from release FROM=v0.1.0 to these sources, under load
 	@dir=$$(mktemp -d); trap 'git worktree remove --force $$dir/old; rm -rf $$dir' EXIT; set -ex; \

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/outbox"
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/outbox"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 )
 
 // FuzzIdentityFile reads any identity file. It is the node's own, or is refused and not changed.

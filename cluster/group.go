@@ -14,11 +14,11 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/founding"
-	"github.com/snipdb/snipdb/cluster/outbox"
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
+	"github.com/snipdb/snipdb/cluster/internal/outbox"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
+	"github.com/snipdb/snipdb/cluster/internal/statecheck"
 	"github.com/snipdb/snipdb/cluster/raftlog"
-	"github.com/snipdb/snipdb/cluster/statecheck"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -47,7 +47,7 @@ type Group struct {
 	votes      *raftlog.Votes
 	endpoint   *peers.Endpoint
 	gate       *admission.Gate
-	search     *founding.Search
+	search     *bootstrap.Search
 	check      *statecheck.Check
 	scan       *statecheck.Scan
 	proposals  *proposals
@@ -141,8 +141,8 @@ func (g *Group) build() {
 		moved:    map[string]move{},
 		silent:   map[string]silence{},
 	}
-	g.search = founding.New(newcomer{g}, founding.Options{
-		Self:    founding.Server{ID: id, Addr: g.host.RaftAddr()},
+	g.search = bootstrap.New(newcomer{g}, bootstrap.Options{
+		Self:    bootstrap.Server{ID: id, Addr: g.host.RaftAddr()},
 		Learner: g.o.Learner,
 		Expect:  g.o.BootstrapExpect,
 		Join:    g.o.Join,

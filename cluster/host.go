@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/snipdb/snipdb/cluster/admission"
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 )
 
 // HostOptions configure a Host. The caller has checked what comes from an operator.

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/snipdb/snipdb/cluster/founding"
-	"github.com/snipdb/snipdb/cluster/statecheck"
+	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
+	"github.com/snipdb/snipdb/cluster/internal/statecheck"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
@@ -33,7 +33,7 @@ type identityRecord struct {
 	Founder bool `json:"founder,omitempty"`
 	// Pending are the voters with which this node bootstraps Raft, if it founds the cluster. It is
 	// set and cleared with Founder.
-	Pending []founding.Server `json:"pending,omitempty"`
+	Pending []bootstrap.Server `json:"pending,omitempty"`
 	// LogLost means that this node lost its log and hasn't joined again since. It has no vote.
 	LogLost bool `json:"log_lost,omitempty"`
 	// Diverged means that this node's state differs from the majority's. Only Recover clears it.

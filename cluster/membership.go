@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )

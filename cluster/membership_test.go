@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/founding"
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/cluster/raftlog"
 )
 
@@ -380,11 +380,11 @@ func TestFoundingSurvivesACrash(t *testing.T) {
 func finishFounding(t *testing.T, term uint64) {
 	c := newTestCluster(t)
 	n1 := c.start("n1", 3, "n1", "n2", "n3")
-	servers := []founding.Server{{ID: "n1", Addr: n1.endpoint.Addr()}}
+	servers := []bootstrap.Server{{ID: "n1", Addr: n1.endpoint.Addr()}}
 	c.start("n2", 3, "n2", "n3") // they don't know n1 yet
 	c.start("n3", 3, "n2", "n3")
 	for _, id := range []string{"n2", "n3"} {
-		servers = append(servers, founding.Server{ID: id, Addr: c.nodes[id].endpoint.Addr()})
+		servers = append(servers, bootstrap.Server{ID: id, Addr: c.nodes[id].endpoint.Addr()})
 	}
 	c.stop("n1")
 	id, err := openIdentity(n1.dir, "n1")

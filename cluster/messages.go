@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 )
 
 // The requests between the nodes of a group, in addition to Raft's own.

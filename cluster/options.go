@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/statecheck"
 	"github.com/snipdb/snipdb/cluster/raftlog"
-	"github.com/snipdb/snipdb/cluster/statecheck"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/founding"
+	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
@@ -37,7 +37,7 @@ type presence struct {
 	replica  *replica
 	roster   *roster
 	standing *standing
-	search   *founding.Search
+	search   *bootstrap.Search
 	// kicked makes the node announce itself now.
 	kicked chan struct{}
 }

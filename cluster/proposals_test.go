@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/outbox"
+	"github.com/snipdb/snipdb/cluster/internal/outbox"
 	"github.com/snipdb/snipdb/fsm/command"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/founding"
+	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
 	"github.com/snipdb/snipdb/cluster/raftlog"
 	"github.com/snipdb/snipdb/fsm/command"
 )
@@ -169,7 +169,7 @@ func refound(o RecoverOptions, p Parts, term uint64, cluster string, s *successo
 	for _, m := range p.StateMachine.Members() {
 		address = m.GetRaftAddr()
 	}
-	if err := takeSnapshot(p, firstConfiguration([]founding.Server{{ID: o.NodeID, Addr: address}})); err != nil {
+	if err := takeSnapshot(p, firstConfiguration([]bootstrap.Server{{ID: o.NodeID, Addr: address}})); err != nil {
 		return err
 	}
 	first, errFirst := p.Log.FirstIndex()

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/founding"
-	"github.com/snipdb/snipdb/cluster/statecheck"
+	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
+	"github.com/snipdb/snipdb/cluster/internal/statecheck"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -17,7 +17,7 @@ import (
 type standing struct {
 	identity *identity
 	state    StateMachine
-	search   *founding.Search
+	search   *bootstrap.Search
 	check    *statecheck.Check
 	log      *slog.Logger
 	tenure   tenure
@@ -116,17 +116,17 @@ func (s *standing) met(other wire.Identity) (next *successor, tell bool) {
 	found := successor{Lineage: theirs, Node: other.NodeID, HTTPAddr: other.HTTPAddr}
 	switch {
 	case s.successor.Load() != nil:
-	case founding.Replaces(other, self) && other.RecoveredMs != 0 && self.LedMs < 0:
+	case bootstrap.Replaces(other, self) && other.RecoveredMs != 0 && self.LedMs < 0:
 		// The others may know of a leader that was there all the time.
 		made := time.Now().Add(-time.Duration(other.RecoveredMs) * time.Millisecond)
 		s.claim.Store(&claim{successor: found, made: made})
-	case founding.Replaces(other, self):
+	case bootstrap.Replaces(other, self):
 		return &found, false
 	case theirs.Replaces(self.ClusterID):
 		lineage := theirs.WithNewest(self.ClusterID)
 		s.copied.Store(&lineage)
 	case !own.Replaces(other.ClusterID), theirs.Replaces(other.ClusterID):
-	case !founding.Replaces(self, other):
+	case !bootstrap.Replaces(self, other):
 		found.Lineage = own.WithNewest(other.ClusterID)
 		return &found, false
 	case other.LedMs >= 0:

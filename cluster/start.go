@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/founding"
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/cluster/raftlog"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/failpoint"
@@ -123,8 +123,8 @@ func (g *Group) begin(ctx context.Context, hasState bool) error {
 				"its log: start it with --join and the addresses of the members, so that it joins again; "+
 				"if there are no other members, run `snipdb recover` or restore a backup", rec.ClusterID)
 		}
-		self := founding.Server{ID: g.roster.self.ID, Addr: g.roster.self.RaftAddr}
-		return newcomer{g}.Found(ctx, uuid.NewString(), []founding.Server{self})
+		self := bootstrap.Server{ID: g.roster.self.ID, Addr: g.roster.self.RaftAddr}
+		return newcomer{g}.Found(ctx, uuid.NewString(), []bootstrap.Server{self})
 	}
 	g.tasks.run(g.search.Run)
 	return nil
@@ -239,7 +239,7 @@ func (g *Group) raftConfig() *raft.Config {
 
 // bootstrap founds the cluster with these voters, whose claim is on disk. It may be repeated after
 // a crash: if Raft has a configuration, it refuses another one.
-func (g *Group) bootstrap(ctx context.Context, founders []founding.Server) error {
+func (g *Group) bootstrap(ctx context.Context, founders []bootstrap.Server) error {
 	configuration := firstConfiguration(founders)
 	if !g.replica.running() { // and won't meanwhile: this node agrees to no other claim
 		if err := finishBootstrap(g.entries, g.votes, g.parts.Snapshots, configuration, g.log); err != nil {
@@ -258,7 +258,7 @@ func (g *Group) bootstrap(ctx context.Context, founders []founding.Server) error
 	return nil
 }
 
-func firstConfiguration(founders []founding.Server) raft.Configuration {
+func firstConfiguration(founders []bootstrap.Server) raft.Configuration {
 	var c raft.Configuration
 	for _, f := range founders {
 		c.Servers = append(c.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(f.ID),
@@ -362,7 +362,7 @@ func (c connections) AddressOf(node, known string) string {
 	return c.g.roster.currentAddress(node, known)
 }
 
-// newcomer implements founding.Node.
+// newcomer implements bootstrap.Node.
 type newcomer struct{ g *Group }
 
 func (n newcomer) ClusterID() string { return n.g.identity.clusterID() }
@@ -415,13 +415,13 @@ func (n newcomer) Join(ctx context.Context, member wire.Identity) error {
 	return n.g.startRaft()
 }
 
-func (n newcomer) SendClaim(ctx context.Context, to founding.Server, c *founding.Claim) error {
+func (n newcomer) SendClaim(ctx context.Context, to bootstrap.Server, c *bootstrap.Claim) error {
 	return n.g.endpoint.Call(ctx, to.Addr, to.ID, routeClaim, c, &empty{})
 }
 
 // Found writes the claim to disk first. After a crash, the node continues with it until the
 // cluster's first entry is applied.
-func (n newcomer) Found(ctx context.Context, cluster string, founders []founding.Server) error {
+func (n newcomer) Found(ctx context.Context, cluster string, founders []bootstrap.Server) error {
 	failpoint.Hit(failpoint.ClaimBefore)
 	err := n.g.identity.update(func(r *identityRecord) {
 		r.ClusterID = cluster
@@ -435,6 +435,6 @@ func (n newcomer) Found(ctx context.Context, cluster string, founders []founding
 	return n.g.bootstrap(ctx, founders)
 }
 
-func (n newcomer) onClaim(ctx context.Context, c *founding.Claim) (*empty, error) {
+func (n newcomer) onClaim(ctx context.Context, c *bootstrap.Claim) (*empty, error) {
 	return &empty{}, n.g.search.OnClaim(peers.Caller(ctx), c)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/statecheck"
+	"github.com/snipdb/snipdb/cluster/internal/statecheck"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

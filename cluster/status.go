@@ -9,7 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/statecheck"
+	"github.com/snipdb/snipdb/cluster/internal/statecheck"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

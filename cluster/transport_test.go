@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 )
 
 // fixedMember is a peers.Membership that never changes.

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/vector"
 )
 
 // manyMade has the vectors of BenchmarkApproximate, which are the same at each call.

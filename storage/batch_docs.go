@@ -3,8 +3,8 @@ package storage
 import (
 	"fmt"
 
+	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/textindex"
 )
 
 // Document returns a document, or nil.

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/snipdb/snipdb/storage/failpoint"
+	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/textindex"
 )
 
 // SystemClusterID is the key of the system row with the cluster's id, as

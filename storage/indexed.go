@@ -1,8 +1,8 @@
 package storage
 
 import (
+	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/textindex"
 )
 
 // indexed collects a batch's changes for the search indexes. They are applied by the commit, so a

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/snipdb/snipdb/storage/internal/textindex"
+	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
-	"github.com/snipdb/snipdb/storage/textindex"
-	"github.com/snipdb/snipdb/storage/vector"
 )
 
 // searchTries is how often a search starts again with a newer view, because what is

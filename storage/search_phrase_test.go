@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/textindex"
 )
 
 // Soon after texts are stored, most of those without a phrase are no longer read for it. Nothing else changes, also for

@@ -15,9 +15,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
-	"github.com/snipdb/snipdb/storage/textindex"
 )
 
 // searched opens a database whose text index has segments of ten snippets.

@@ -6,10 +6,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
-	"github.com/snipdb/snipdb/storage/textindex"
 )
 
 // prepareText parses the query and takes the state of the text index.

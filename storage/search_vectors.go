@@ -7,10 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/snipdb/snipdb/storage/internal/textindex"
+	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/textindex"
-	"github.com/snipdb/snipdb/storage/vector"
 )
 
 // manyVectors is the number of vectors from which a search uses all processors, and manySigns that from which it does

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"strconv"
 
-	"github.com/snipdb/snipdb/storage/textindex"
+	"github.com/snipdb/snipdb/storage/internal/textindex"
 )
 
 // Stats are RocksDB's statistics. Numbers are sums over the column families unless a

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"iter"
 
+	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/textindex"
 )
 
 // What the text index gets of the database: the rows of its own family, to read and write, and the texts that it is

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/snipdb/snipdb/storage/internal/textindex"
+	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/textindex"
-	"github.com/snipdb/snipdb/storage/vector"
 )
 
 // vectors caches vectors for searches, with one byte per value (package vector). A search uses them to

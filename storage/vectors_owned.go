@@ -3,8 +3,8 @@ package storage
 import (
 	"maps"
 
+	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/vector"
 )
 
 // ownedVectors is a set with the vectors of several owners. One goroutine at a time adds vectors. Searches get

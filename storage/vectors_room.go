@@ -4,8 +4,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/vector"
 )
 
 // Which vectors are in memory. What is also in a file gives way first, because searches still find it there.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/vector"
 )
 
 // checkCached compares the cached vectors of a collection with the stored ones: invariant V1.

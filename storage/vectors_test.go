@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/vector"
 )
 
 // embed makes a collection with one vector for each document, of a number of owners.

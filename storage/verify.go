@@ -10,8 +10,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/textindex"
 )
 
 // VerifyOptions are for View.Verify.

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
 )
 

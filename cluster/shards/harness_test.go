@@ -19,8 +19,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/outbox"
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/outbox"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/fsm/snapshot"

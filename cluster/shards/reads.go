@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/peers"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/snipdb/snipdb/cmd/settings"
-	"github.com/snipdb/snipdb/cmd/snipctl/bench"
+	"github.com/snipdb/snipdb/cmd/internal/bench"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 )
 
 // parse applies a command line, environment and file without running the command.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/snipdb/snipdb/cmd/settings"
-	"github.com/snipdb/snipdb/cmd/snipctl/doctor"
+	"github.com/snipdb/snipdb/cmd/internal/doctor"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )

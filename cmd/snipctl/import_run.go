@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/snipctl/importer"
 	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/snipctl/importer"
+	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/snipdb/snipdb/cmd/settings"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 )
 
 // version is set by the linker (see Makefile).

@@ -13,8 +13,8 @@ import (
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/spf13/cobra"
 
-	"github.com/snipdb/snipdb/cmd/snipctl/importer"
 	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/snipctl/doctor"
+	"github.com/snipdb/snipdb/cmd/internal/doctor"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/shards"
-	"github.com/snipdb/snipdb/cmd/settings"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )

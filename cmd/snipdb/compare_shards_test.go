@@ -21,8 +21,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
-	"github.com/snipdb/snipdb/cmd/snipctl/bench"
+	"github.com/snipdb/snipdb/cmd/internal/bench"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"

@@ -20,8 +20,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
-	"github.com/snipdb/snipdb/cmd/snipctl/bench"
+	"github.com/snipdb/snipdb/cmd/internal/bench"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )

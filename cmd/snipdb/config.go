@@ -18,7 +18,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/shards"
-	"github.com/snipdb/snipdb/cmd/settings"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/httpapi"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"

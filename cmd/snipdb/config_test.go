@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/snipdb/snipdb/cmd/settings"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/storage"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/apitest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )

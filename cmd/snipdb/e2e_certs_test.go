@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/certs"
-	"github.com/snipdb/snipdb/cmd/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
 // All connections use TLS. Certificates are renewed while clients write, without a failed write.

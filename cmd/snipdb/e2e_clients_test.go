@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
 var exampleAddress = regexp.MustCompile(`"http://127\.0\.0\.1:800\d"`)

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
-	"github.com/snipdb/snipdb/cmd/snipctl/bench"
+	"github.com/snipdb/snipdb/cmd/internal/bench"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
 // All nodes get new addresses. Then a copy of one node is started by mistake. Then that node is removed.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
 // runSnipdb runs a snipdb command that ends by itself.

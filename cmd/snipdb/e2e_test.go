@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
-	"github.com/snipdb/snipdb/cmd/workload"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/workload"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

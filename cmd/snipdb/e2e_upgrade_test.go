@@ -18,8 +18,8 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/pluginpb"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
-	"github.com/snipdb/snipdb/cmd/workload"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/workload"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/embedder"
-	"github.com/snipdb/snipdb/cmd/settings"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

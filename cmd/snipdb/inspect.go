@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/snipdb/snipdb/cluster"
-	"github.com/snipdb/snipdb/cmd/settings"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/snapshot"
 	"github.com/snipdb/snipdb/storage"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/snipdb/snipdb/cmd/settings"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/storage"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/snipdb/snipdb/cmd/cgroup"
+	"github.com/snipdb/snipdb/cmd/internal/cgroup"
 )
 
 const (

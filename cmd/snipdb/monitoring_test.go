@@ -19,7 +19,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
 const (

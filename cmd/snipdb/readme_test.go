@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/snipdb/snipdb/cmd/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/storage"
 )
 
@@ -100,7 +100,7 @@ func TestReadmeCommandsExist(t *testing.T) {
 	}
 	inText := regexp.MustCompile("`[^`\n]+`")
 	seen := map[string]bool{}
-	for _, page := range append(pages, "../../README.md", "../../httpapi/README.md", "../snipctl/bench/README.md") {
+	for _, page := range append(pages, "../../README.md", "../../httpapi/README.md", "../internal/bench/README.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -1,0 +1,116 @@
+package chaos
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+)
+
+// environment has the settings of a run; the Makefile explains them.
+var environment = struct{ seed, duration, faults, soak, shards string }{
+	seed:     os.Getenv("SNIPDB_CHAOS_SEED"),
+	duration: os.Getenv("SNIPDB_CHAOS_DURATION"),
+	faults:   os.Getenv("SNIPDB_CHAOS_FAULTS"),
+	soak:     os.Getenv("SNIPDB_CHAOS_SOAK"),
+	shards:   os.Getenv("SNIPDB_CHAOS_SHARDS"),
+}
+
+func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
+
+const shortRun, soakRun = 25 * time.Second, 30 * time.Minute
+
+// runs counts the runs of this process (go test -count). Each has another seed.
+var runs uint64
+
+func settings(t *testing.T) Options {
+	t.Helper()
+	o := Options{Seed: uint64(time.Now().UnixNano()) % 1e9, Duration: shortRun}
+	if text := environment.seed; text != "" {
+		seed, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			t.Fatalf("SNIPDB_CHAOS_SEED: %v", err)
+		}
+		o.Seed = seed + runs
+		runs++
+	}
+	if environment.soak != "" {
+		o.Soak = true
+		o.Duration = soakRun
+	}
+	if text := environment.duration; text != "" {
+		d, err := time.ParseDuration(text)
+		if err != nil {
+			t.Fatalf("SNIPDB_CHAOS_DURATION: %v", err)
+		}
+		o.Duration = d
+	}
+	if text := environment.faults; text != "" {
+		o.Faults = strings.Split(text, ",")
+	}
+	// Short runs mount nothing, unless their faults need it.
+	o.Disks = o.Duration >= time.Minute || strings.Contains(environment.faults, "disk_")
+	keep, err := keepIn(proctest.Keep(), o.Seed, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.Keep = keep
+	return o
+}
+
+// keepIn makes a new folder for the data of a failed run, in dir or the temporary directory.
+func keepIn(dir string, seed uint64, start time.Time) (string, error) {
+	if dir == "" {
+		dir = os.TempDir()
+	} else if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", fmt.Errorf("PROCTEST_KEEP: %w", err)
+	}
+	return os.MkdirTemp(dir, fmt.Sprintf("snipdb-chaos-%d-%s-", seed, start.Format("20060102-150405")))
+}
+
+func TestRunsKeepTheirDataApart(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "kept")
+	start := time.Now()
+	a, err := keepIn(dir, 7, start)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := keepIn(dir, 7, start)
+	if err != nil || a == b || filepath.Dir(a) != dir || !strings.Contains(a, "snipdb-chaos-7-"+start.Format("2006")) {
+		t.Errorf("two runs keep their data in %s and %s: %v", a, b, err)
+	}
+}
+
+func TestChaos(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts processes, and takes a minute")
+	}
+	start := time.Now()
+	o := settings(t)
+	t.Logf("seed %d", o.Seed)
+	t.Cleanup(func() { _ = os.Remove(o.Keep) }) // only if it is empty
+	if text := environment.shards; text != "" {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < 2 {
+			t.Fatalf("SNIPDB_CHAOS_SHARDS is %q; it must be a number above 1", text)
+		}
+		runShards(t, o, n)
+		return
+	}
+	r := Start(t, o)
+	defer func() {
+		var table strings.Builder
+		r.Report(&table, time.Since(start))
+		t.Logf("\n%s", table.String())
+		if err := r.Result(); err != nil {
+			t.Errorf("seed %d: %v", o.Seed, err)
+		}
+	}()
+	r.Faults()
+	r.Verify()
+}

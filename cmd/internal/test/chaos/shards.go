@@ -1,0 +1,283 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/cmd/internal/test/workload"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/failpoint"
+)
+
+// shardRun is a cluster of several shards under load, with faults of its own.
+type shardRun struct {
+	tb      testing.TB
+	cluster *proctest.Cluster
+	network *wires
+	shards  [][]*proctest.Node // also one that is being drained
+	nodes   []*proctest.Node   // of the shards that stay
+	load    *workload.Workload
+	random  *rand.Rand
+	grown   int // shards that came and went
+}
+
+// shardFault is a kind of fault.
+type shardFault struct {
+	name string
+	run  func(*shardRun)
+}
+
+// growAndDrain is the name of the kind that lasts long. The others go on meanwhile.
+const growAndDrain = "grow_and_drain"
+
+// shardFaults are all kinds, in random order in each round.
+func shardFaults() []shardFault {
+	return []shardFault{
+		{"kill_one", func(r *shardRun) { r.crash(r.one(r.shard())) }},
+		{"kill_leaders", (*shardRun).killLeaders},
+		{"kill_shard", (*shardRun).killShard},
+		{"pause_leader", (*shardRun).pauseLeader},
+		{"cut_off", (*shardRun).cutOff},
+		{"cut_shard", (*shardRun).cutShard},
+		{"kill_in_write", (*shardRun).killInWrite},
+		{growAndDrain, (*shardRun).growAndDrain},
+	}
+}
+
+// runShards runs faults against n shards for the duration, and checks everything.
+func runShards(t *testing.T, o Options, n int) {
+	faults := slices.DeleteFunc(shardFaults(), func(f shardFault) bool {
+		return len(o.Faults) > 0 && !slices.Contains(o.Faults, f.name)
+	})
+	if len(faults) < max(1, len(o.Faults)) {
+		t.Fatalf("not all of these faults are there for shards: %v", o.Faults)
+	}
+	r := &shardRun{tb: t, network: newWires(t), random: rand.New(rand.NewPCG(o.Seed, 2))}
+	r.cluster = proctest.Start(t, proctest.Options{
+		Args:     smallLimits(o.Seed, o.Duration),
+		NodeArgs: func(n *proctest.Node) []string { return append(r.network.advertise(n), "--shard", "default") },
+		Tags:     []string{"failpoints"},
+	})
+	r.shards = [][]*proctest.Node{slices.Clone(r.cluster.Nodes)}
+	for i := 1; i < n; i++ {
+		r.shards = append(r.shards, r.cluster.AddShard(fmt.Sprint("s", i), 3))
+	}
+	r.nodes = slices.Concat(r.shards...)
+	r.load = workload.New(t, r.nodes, workload.Options{
+		Seed: o.Seed, Clients: clients, Rate: rate / 4, Pictures: o.Keep, Shards: true,
+	})
+	t.Cleanup(func() {
+		if t.Failed() {
+			r.cluster.Keep(o.Keep)
+			t.Logf("logs, data and history are in %s: %v", o.Keep, r.load.History.Save(filepath.Join(o.Keep, "history.jsonl")))
+		}
+	})
+	r.load.Start()
+	r.load.WaitWrites(5 * phaseOps) // collections can't be made while a shard is cut off
+	for start := time.Now(); time.Since(start) < o.Duration && !t.Failed(); {
+		r.random.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
+		for _, f := range faults {
+			if time.Since(start) >= o.Duration {
+				break
+			}
+			t.Logf("%v: %s", time.Since(start).Round(time.Millisecond), f.name)
+			f.run(r)
+			r.cluster.WaitReady()
+			r.load.WaitWrites(phaseOps)
+		}
+	}
+	r.load.Finish(settleWait)
+	r.nothingLeft()
+	verdict := r.load.Verify(r.nodes...)
+	for _, c := range verdict.Checks {
+		t.Logf("%6d %s", c.Looked, c.What)
+	}
+	for i, v := range append(verdict.Violations, CheckProved(verdict.Checks, o.Duration)...) {
+		if i < enough {
+			t.Errorf("seed %d: %s", o.Seed, v)
+		}
+	}
+	for _, n := range r.nodes {
+		n.Stop()
+	}
+}
+
+func (r *shardRun) shard() []*proctest.Node { return r.shards[r.random.IntN(len(r.shards))] }
+
+func (r *shardRun) one(among []*proctest.Node) *proctest.Node {
+	return among[r.random.IntN(len(among))]
+}
+
+// hold lets a fault last up to three seconds.
+func (r *shardRun) hold() { time.Sleep(time.Duration(r.random.IntN(3000)) * time.Millisecond) }
+
+func (r *shardRun) crash(nodes ...*proctest.Node) {
+	for _, n := range nodes {
+		n.Signal(syscall.SIGKILL)
+	}
+	for _, n := range nodes {
+		_ = n.Wait()
+	}
+	r.hold()
+	for _, n := range nodes {
+		n.Start()
+	}
+}
+
+func (r *shardRun) killLeaders() {
+	var leaders []*proctest.Node
+	for _, nodes := range r.shards {
+		leaders = append(leaders, r.cluster.LeaderOf(nodes))
+	}
+	r.crash(leaders...)
+}
+
+// killShard leaves one shard without a quorum, or with no node at all. The others go on.
+func (r *shardRun) killShard() {
+	nodes := slices.Clone(r.shard())
+	if len(nodes) > 2 && r.random.IntN(2) == 0 {
+		nodes = slices.Delete(nodes, 0, 1)
+	}
+	for _, n := range nodes {
+		n.Signal(syscall.SIGKILL)
+	}
+	for _, n := range nodes {
+		_ = n.Wait()
+	}
+	r.load.WaitWrites(phaseOps)
+	r.hold()
+	for _, n := range nodes {
+		n.Start()
+	}
+}
+
+func (r *shardRun) pauseLeader() {
+	n := r.cluster.LeaderOf(r.shard())
+	n.Signal(syscall.SIGSTOP)
+	r.load.WaitWrites(phaseOps)
+	r.hold()
+	n.Signal(syscall.SIGCONT)
+}
+
+// cutOff lets a node, often a leader, talk to no other one.
+func (r *shardRun) cutOff() {
+	nodes := r.shard()
+	n := r.one(nodes)
+	if r.random.IntN(2) == 0 {
+		n = r.cluster.LeaderOf(nodes)
+	}
+	r.network.isolate(n)
+	r.load.WaitWrites(phaseOps)
+	r.hold()
+	r.network.Heal()
+}
+
+// cutShard lets the nodes of a shard talk only to each other.
+func (r *shardRun) cutShard() {
+	r.network.isolate(r.shard()...)
+	r.load.WaitWrites(phaseOps)
+	r.hold()
+	r.network.Heal()
+}
+
+// killInWrite kills a node at one of the steps of a write in several shards.
+func (r *shardRun) killInWrite() {
+	points := slices.DeleteFunc(failpoint.Names(), func(name failpoint.Name) bool {
+		return !strings.HasPrefix(string(name), "joint.") && !strings.HasPrefix(string(name), "part.")
+	})
+	slices.Sort(points)
+	point, n := points[r.random.IntN(len(points))], r.one(r.nodes)
+	n.Arm(fmt.Sprintf("%s=kill@%d", point, 1+r.random.IntN(5)))
+	proctest.Eventually(r.tb, fmt.Sprintf("%s dies at %s", n.ID, point), func() error {
+		if n.Running() {
+			return errors.New("it is running")
+		}
+		return nil
+	})
+	n.Arm("")
+	r.hold()
+	n.Start()
+}
+
+// growAndDrain adds a shard, and takes it away again. Meanwhile there are other faults, also of its node.
+func (r *shardRun) growAndDrain() {
+	r.grown++
+	name := fmt.Sprint("g", r.grown)
+	var added []*proctest.Node
+	r.during(func() { added = r.cluster.AddShard(name, 1) })
+	r.cluster.WaitReady()
+	r.load.WaitWrites(phaseOps)
+	added[0].Must(http.StatusNoContent, http.MethodPost, "/v1/cluster/shards/"+name+"/drain", nil, nil)
+	r.shards = append(r.shards, added)
+	r.during(func() {
+		proctest.Eventually(r.tb, name+" is drained", func() error {
+			status, err := r.shards[0][0].Status()
+			if err != nil {
+				return err
+			}
+			for _, s := range status.Shards {
+				if s.Name == name && s.State != wire.ShardDrained {
+					return fmt.Errorf("%+v", s)
+				}
+			}
+			return nil
+		})
+	})
+	r.shards = r.shards[:len(r.shards)-1]
+	added[0].Kill()
+}
+
+// during has other faults while something is done, but not for ever: documents can't move while their node dies again
+// and again.
+func (r *shardRun) during(do func()) {
+	stop, ended := make(chan struct{}), make(chan struct{})
+	defer func() {
+		close(stop)
+		<-ended
+	}()
+	go func() {
+		defer close(ended)
+		for range 8 {
+			select {
+			case <-stop:
+				return
+			case <-time.After(1500 * time.Millisecond):
+			}
+			others := slices.DeleteFunc(shardFaults(), func(f shardFault) bool { return f.name == growAndDrain })
+			f := others[r.random.IntN(len(others))]
+			r.tb.Logf("  meanwhile: %s", f.name)
+			f.run(r)
+		}
+	}()
+	do()
+}
+
+// nothingLeft waits until no shard has a part or a decision of a write in several shards.
+func (r *shardRun) nothingLeft() {
+	proctest.Eventually(r.tb, "nothing is left of writes in several shards", func() error {
+		for _, n := range r.nodes {
+			status, err := n.Status()
+			if err != nil {
+				return err
+			}
+			answer, err := n.Do(context.Background(), http.MethodGet, "/metrics", nil)
+			if err != nil {
+				return err
+			}
+			if wait := answer.Metric(fmt.Sprintf("snipdb_shards_joint_wait_seconds{group=%q}", status.Shard)); wait != 0 {
+				return fmt.Errorf("one waits at %s for %v s", n.ID, wait)
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,71 @@
+package chaos
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+)
+
+// wires are the Network of a cluster's processes.
+type wires struct {
+	*Network
+	tb testing.TB
+
+	mu    sync.Mutex       // guards what follows
+	nodes []*proctest.Node // every node that has a proxy
+}
+
+// newWires returns wires that are removed with the test.
+func newWires(tb testing.TB) *wires {
+	w := &wires{tb: tb}
+	w.Network = NewNetwork((&dialers{processes: w.processes}).dialer)
+	tb.Cleanup(w.Close)
+	return w
+}
+
+// advertise starts the proxies of a node, and returns the flags that make it advertise them.
+func (w *wires) advertise(n *proctest.Node) []string {
+	raft, err := w.Proxy(n.ID, n.RaftAddr)
+	if err != nil {
+		w.tb.Fatal(err)
+	}
+	api, err := w.Proxy(n.ID, n.HTTPAddr)
+	if err != nil {
+		w.tb.Fatal(err)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.nodes = append(w.nodes, n)
+	return []string{"--raft-advertise", raft, "--http-advertise", strings.Replace(n.URL, n.HTTPAddr, api, 1)}
+}
+
+// processes returns the running nodes, by pid.
+func (w *wires) processes() map[int]string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	running := map[int]string{}
+	for _, n := range w.nodes {
+		if n.Running() {
+			running[n.Pid()] = n.ID
+		}
+	}
+	return running
+}
+
+// isolate lets nothing pass between some nodes and all others, until Heal.
+func (w *wires) isolate(some ...*proctest.Node) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, other := range w.nodes {
+		if slices.Contains(some, other) {
+			continue
+		}
+		for _, n := range some {
+			w.Set(n.ID, other.ID, blackhole)
+			w.Set(other.ID, n.ID, blackhole)
+		}
+	}
+}

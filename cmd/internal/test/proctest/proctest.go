@@ -1,0 +1,523 @@
+// Package proctest runs snipdb as its users do, for tests: the built binary,
+// as separate processes on free ports, with data directories of their own. A
+// test can kill, stop, pause, wipe and restart each node, and talks to them
+// over HTTP. Nothing in a process is faked.
+//
+// A package that uses it calls Main from its TestMain, which builds the
+// binaries once and removes them at the end.
+package proctest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// The timers of the tests, instead of the defaults: a leader is found in a few
+// seconds, and a leader that waits half a second for the CPU or the disk stays
+// the leader. Most tests write without retries. A voter rejects candidates for
+// one to two heartbeat timeouts after it last heard the leader, and a rejected
+// candidate waits one to two election timeouts. Together that is at most three
+// election timeouts.
+const (
+	Heartbeat = 800 * time.Millisecond
+	Election  = 2 * Heartbeat
+)
+
+// Patience ends a test that would wait for ever. It is no limit for the speed of anything: other programs may need
+// the processor and the disk.
+const Patience = 90 * time.Second
+
+const pollEvery = 20 * time.Millisecond
+
+// commands are the programs that can be built, and the environment for that.
+var commands = map[string]string{"snipdb": "CGO_ENABLED=1", "snipctl": "CGO_ENABLED=0"}
+
+// built are the binaries of this test process.
+var built struct {
+	mu    sync.Mutex // guards what follows, and is held while one is built
+	dir   string
+	paths map[string]string
+}
+
+// Main runs the tests of a package and removes the binaries afterwards. Use it
+// as `func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }`.
+func Main(m *testing.M) int {
+	code := m.Run()
+	if code == 0 {
+		code = leaked()
+	}
+	if built.dir != "" {
+		_ = os.RemoveAll(built.dir)
+	}
+	return code
+}
+
+// Variables that change what is tested.
+const (
+	serverVariable = "PROCTEST_SNIPDB" // the path of a server to test in place of a fresh build: see cmd/internal/test/mutants
+	raceVariable   = "PROCTEST_RACE"   // 1: the server is built with the race detector
+	keepVariable   = "PROCTEST_KEEP"   // a folder: see Keep
+)
+
+// Keep is a folder for what the tests leave, even if they pass. If it is "", only
+// failed tests leave something, in a folder of their own.
+func Keep() string { return os.Getenv(keepVariable) }
+
+// Binary builds a command, once for each test process, and returns its path:
+// "snipdb" or "snipctl", with the build tags given.
+func Binary(tb testing.TB, name string, tags ...string) string {
+	tb.Helper()
+	if path := os.Getenv(serverVariable); path != "" && name == "snipdb" {
+		return path
+	}
+	built.mu.Lock()
+	defer built.mu.Unlock()
+	race := os.Getenv(raceVariable) == "1" && commands[name] == "CGO_ENABLED=1" // it needs cgo
+	key := strings.Join(append([]string{name}, tags...), "-")
+	if path := built.paths[key]; path != "" {
+		return path
+	}
+	path, err := build(key, name, tags, race)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	built.paths[key] = path
+	return path
+}
+
+func build(file, name string, tags []string, race bool) (string, error) {
+	if built.dir == "" {
+		dir, err := os.MkdirTemp("", "snipdb-bin-")
+		if err != nil {
+			return "", fmt.Errorf("proctest: %w", err)
+		}
+		built.dir = dir
+		built.paths = map[string]string{}
+	}
+	path := filepath.Join(built.dir, file)
+	tags = append([]string{"netgo", "osusergo"}, tags...) // as in the Makefile, whose builds have compiled most of it
+	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", fmt.Sprintf("-race=%v", race),
+		"-tags", strings.Join(tags, ","), "-o", path, "github.com/snipdb/snipdb/cmd/"+name)
+	cmd.Env = append(os.Environ(), commands[name])
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("proctest: build %s: %w\n%s", name, err, out)
+	}
+	return path, nil
+}
+
+// Options configure a cluster. The zero value is three voters with short timeouts and small limits.
+type Options struct {
+	// Nodes is the number of nodes that form the cluster; 0 means 3.
+	Nodes int
+	// Args are flags for every node. They override the default ones.
+	Args []string
+	// NodeArgs, if set, returns more flags for a node. It is called once,
+	// before the node starts, and may change its directory.
+	NodeArgs func(n *Node) []string
+	// NodeEnv, if set, returns the Env of a node. It is called once.
+	NodeEnv func(n *Node) []string
+	// Tags are the build tags of the nodes' binary.
+	Tags []string
+	// TLS gives every node a certificate and the root token, and makes clients speak HTTP/2.
+	TLS bool
+	// NoWait lets Start return before the nodes are ready.
+	NoWait bool
+}
+
+// Cluster is a set of processes. It is stopped and removed with the test.
+type Cluster struct {
+	Nodes []*Node
+	tb    testing.TB
+	dir   string
+	args  []string
+	each  func(n *Node) []string
+	env   func(n *Node) []string
+	tags  []string
+	join  string
+	// client sends the requests of Node.Do.
+	client *http.Client
+}
+
+// Start starts a cluster and waits until all its nodes are ready.
+func Start(tb testing.TB, o Options) *Cluster {
+	tb.Helper()
+	if o.Nodes == 0 {
+		o.Nodes = 3
+	}
+	c := &Cluster{tb: tb, dir: tb.TempDir(), args: o.Args, each: o.NodeArgs, env: o.NodeEnv, tags: o.Tags, client: http1}
+	if o.TLS {
+		c.createCA()
+	}
+	var join []string
+	for i := range o.Nodes {
+		n := c.newNode(fmt.Sprintf("n%d", i+1))
+		join = append(join, n.URL)
+	}
+	c.join = strings.Join(join, ",")
+	for _, n := range c.Nodes {
+		if o.Nodes > 1 {
+			n.extra = []string{"--bootstrap-expect", fmt.Sprint(o.Nodes), "--join", c.join}
+		}
+		n.Start()
+	}
+	if !o.NoWait {
+		c.WaitReady()
+	}
+	return c
+}
+
+// AddNode makes one more node that joins the running cluster; it is not started.
+func (c *Cluster) AddNode(id string, args ...string) *Node {
+	c.tb.Helper()
+	n := c.newNode(id)
+	n.extra = append([]string{"--join", c.join}, args...)
+	return n
+}
+
+// AddShard starts one more shard of a cluster whose nodes have the flag --shard, and waits until it has its part of the
+// slots. Its nodes are named after it.
+func (c *Cluster) AddShard(name string, nodes int) (shard []*Node) {
+	c.tb.Helper()
+	join := c.join
+	for i := range nodes {
+		n := c.newNode(fmt.Sprintf("%s%d", name, i+1))
+		shard = append(shard, n)
+		join += "," + n.URL
+	}
+	for _, n := range shard {
+		n.extra = []string{"--shard", name, "--bootstrap-expect", fmt.Sprint(nodes), "--join", join}
+		n.Start()
+	}
+	for _, n := range shard {
+		n.WaitReady()
+	}
+	for _, n := range c.Nodes {
+		Eventually(c.tb, n.ID+" knows the slots of shard "+name, func() error {
+			if !n.Running() {
+				return nil
+			}
+			status, err := n.Status()
+			if err != nil {
+				return err
+			}
+			for _, s := range status.Shards {
+				if s.Arriving+s.Leaving > 0 || s.Name == name && s.Slots == 0 {
+					return fmt.Errorf("%+v", s)
+				}
+			}
+			if !slices.ContainsFunc(status.Shards, func(s wire.ShardStatus) bool { return s.Name == name }) {
+				return errors.New("it doesn't know the shard")
+			}
+			return nil
+		})
+	}
+	return shard
+}
+
+// LoneNode makes a node that forms a cluster of its own; it is not started.
+func (c *Cluster) LoneNode(id string) *Node {
+	c.tb.Helper()
+	return c.newNode(id)
+}
+
+// Move gives all nodes new addresses, as a cloud does with restarted machines.
+// None may run.
+func (c *Cluster) Move() {
+	c.tb.Helper()
+	var join []string
+	for _, n := range c.Nodes {
+		n.HTTPAddr = freeAddr(c.tb)
+		n.RaftAddr = freeAddr(c.tb)
+		n.URL = c.scheme() + n.HTTPAddr
+		join = append(join, n.URL)
+	}
+	before := c.join
+	c.join = strings.Join(join, ",")
+	for _, n := range c.Nodes {
+		for i, arg := range n.extra {
+			if arg == before {
+				n.extra[i] = c.join
+			}
+		}
+	}
+}
+
+func (c *Cluster) newNode(id string) *Node {
+	c.tb.Helper()
+	n := &Node{
+		ID:       id,
+		Dir:      filepath.Join(c.dir, id),
+		HTTPAddr: freeAddr(c.tb),
+		RaftAddr: freeAddr(c.tb),
+		cluster:  c,
+		tb:       c.tb,
+	}
+	n.URL = c.scheme() + n.HTTPAddr
+	if c.client != http1 {
+		n.CreateCert()
+	}
+	if c.each != nil {
+		n.own = c.each(n)
+	}
+	if c.env != nil {
+		n.Env = c.env(n)
+	}
+	c.Nodes = append(c.Nodes, n)
+	c.tb.Cleanup(n.cleanup)
+	return n
+}
+
+// taken has the addresses that freeAddr returned. Each belongs to one node, also
+// while that is down.
+var taken struct {
+	mu    sync.Mutex
+	addrs map[string]bool
+}
+
+// freeAddr returns an address with a free port. Nobody else may take the port
+// before the node starts, or while it is down. On 127.0.0.1 any outgoing
+// connection could, so each test process uses a loopback address of its own,
+// derived from its pid.
+func freeAddr(tb testing.TB) string {
+	tb.Helper()
+	taken.mu.Lock()
+	defer taken.mu.Unlock()
+	if taken.addrs == nil {
+		taken.addrs = map[string]bool{}
+	}
+	pid := os.Getpid()
+	host := net.IPv4(127, 1+byte(pid>>16)&0x7f, byte(pid>>8), byte(pid)).String()
+	for {
+		l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
+		if err != nil {
+			tb.Fatal(err)
+		}
+		addr := l.Addr().String()
+		_ = l.Close()
+		if !taken.addrs[addr] {
+			taken.addrs[addr] = true
+			return addr
+		}
+	}
+}
+
+// Node is one process, running or not.
+type Node struct {
+	ID, Dir, URL       string
+	HTTPAddr, RaftAddr string
+	// Env is added to the environment of the process at its next start.
+	Env []string
+	// Binary is the program that the next start runs; "" is the one of Options.Tags.
+	Binary string
+
+	tb      testing.TB
+	cluster *Cluster
+	extra   []string
+	own     []string // from Options.NodeArgs
+
+	mu   sync.Mutex // guards what follows
+	cmd  *exec.Cmd
+	done chan struct{} // closed when the process has ended
+	exit error
+	log  bytes.Buffer
+}
+
+// Write receives what the process logs.
+func (n *Node) Write(p []byte) (int, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.log.Write(p)
+}
+
+// Log returns everything that the node has logged, over all its starts.
+func (n *Node) Log() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.log.String()
+}
+
+// Args is the command line of the node.
+func (n *Node) Args() []string {
+	args := []string{
+		"serve", "--node-id", n.ID, "--data-dir", n.Dir,
+		"--http-addr", n.HTTPAddr, "--raft-addr", n.RaftAddr,
+		"--heartbeat-timeout", Heartbeat.String(),
+		"--election-timeout", Election.String(),
+		"--profile", "small", "--disk-low-bytes", "1MiB", "--promote-after", "500ms",
+	}
+	if n.cluster.client != http1 {
+		args = append(args, "--certs-dir", n.CertsDir(), "--root-token-file", n.cluster.rootTokenFile())
+	}
+	args = append(args, n.cluster.args...)
+	args = append(args, n.own...)
+	return append(args, n.extra...)
+}
+
+// Start starts the process and does not wait for it to be ready.
+func (n *Node) Start(more ...string) {
+	n.tb.Helper()
+	binary := n.Binary
+	if binary == "" {
+		binary = Binary(n.tb, "snipdb", n.cluster.tags...)
+	}
+	cmd := exec.Command(binary, append(n.Args(), more...)...)
+	cmd.Stdout = n
+	cmd.Stderr = n
+	cmd.Env = append(environment(), n.Env...)
+	if slices.Contains(n.cluster.tags, "failpoints") {
+		cmd.Env = append(cmd.Env, "SNIPDB_FAILPOINTS_FILE="+n.pointsFile())
+	}
+	// No process outlives the test, not even one that is killed.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.WaitDelay = time.Second
+	if err := cmd.Start(); err != nil {
+		n.tb.Fatalf("proctest: start %s: %v", n.ID, err)
+	}
+	done := make(chan struct{})
+	n.mu.Lock()
+	n.cmd = cmd
+	n.done = done
+	n.mu.Unlock()
+	go func() {
+		err := cmd.Wait()
+		n.mu.Lock()
+		n.exit = err
+		n.mu.Unlock()
+		close(done)
+	}()
+}
+
+// environment returns the environment of this process without settings of snipdb.
+func environment() []string {
+	return slices.DeleteFunc(os.Environ(), func(entry string) bool { return strings.HasPrefix(entry, "SNIPDB_") })
+}
+
+// Running reports whether the process runs.
+func (n *Node) Running() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.cmd == nil {
+		return false
+	}
+	select {
+	case <-n.done:
+		return false
+	default:
+		return true
+	}
+}
+
+// Pid is the process's id.
+func (n *Node) Pid() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.cmd.Process.Pid
+}
+
+// Signal sends the process a signal.
+func (n *Node) Signal(s os.Signal) {
+	n.tb.Helper()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if err := n.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		n.tb.Errorf("proctest: signal %s: %v", n.ID, err)
+	}
+}
+
+// Kill ends the process with SIGKILL, as a crash would.
+func (n *Node) Kill() {
+	n.tb.Helper()
+	n.Signal(syscall.SIGKILL)
+	_ = n.Wait()
+}
+
+// Stop ends the process with SIGTERM and fails the test if it does not end
+// cleanly.
+func (n *Node) Stop() {
+	n.tb.Helper()
+	n.Signal(syscall.SIGTERM)
+	if err := n.Wait(); err != nil {
+		n.tb.Errorf("proctest: %s did not stop cleanly: %v", n.ID, err)
+	}
+}
+
+// Wait waits until the process has ended, and returns its exit error.
+func (n *Node) Wait() error {
+	n.tb.Helper()
+	n.mu.Lock()
+	done := n.done
+	n.mu.Unlock()
+	select {
+	case <-done:
+	case <-time.After(Patience):
+		n.tb.Fatalf("proctest: %s has not ended after %v", n.ID, Patience)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.exit
+}
+
+// cleanup kills the process if it still runs, and shows the log if the test
+// failed. A data race in the node fails the test.
+func (n *Node) cleanup() {
+	if n.Running() {
+		n.Signal(syscall.SIGCONT)
+		n.Kill()
+	}
+	if races, first := dataRaces(n.Log()); races > 0 {
+		n.tb.Errorf("proctest: %s had %d data races, the first of them:\n%s", n.ID, races, first)
+	}
+	if n.tb.Failed() {
+		n.tb.Logf("the end of the log of %s:\n%s", n.ID, tail(n.Log(), 80))
+	}
+}
+
+// raceReport matches a report of the race detector in stderr.
+var raceReport = regexp.MustCompile(`(?s)WARNING: DATA RACE\n.*?(?:\n={18}|$)`)
+
+// dataRaces returns how many a log has, and the first.
+func dataRaces(log string) (count int, first string) {
+	found := raceReport.FindAllString(log, -1)
+	if len(found) == 0 {
+		return 0, ""
+	}
+	const longest = 8 << 10 // bytes; two stacks, and where the goroutines began
+	return len(found), found[0][:min(longest, len(found[0]))]
+}
+
+func tail(text string, lines int) string {
+	all := strings.Split(text, "\n")
+	return strings.Join(all[max(0, len(all)-lines):], "\n")
+}
+
+// Until calls check until it returns nil. If that takes longer than wait, it returns the last error.
+func Until(wait time.Duration, check func() error) error {
+	for deadline := time.Now().Add(wait); ; time.Sleep(pollEvery) { // between two looks; the deadline decides
+		if err := check(); err == nil || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+// Eventually calls check until it returns nil. A test that waits for that in vain fails with the error.
+func Eventually(tb testing.TB, what string, check func() error) {
+	tb.Helper()
+	if err := Until(Patience, check); err != nil {
+		tb.Fatalf("%s: not after %v: %v", what, Patience, err)
+	}
+}

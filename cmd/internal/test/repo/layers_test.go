@@ -1,0 +1,298 @@
+// Package repo_test checks the source and the documentation of the whole repository.
+package repo_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+)
+
+const module = "github.com/snipdb/snipdb/"
+
+// mayImport lists, for each package of this module, the others that it may import. Imports point downwards
+// only:
+//
+//	L4  cmd/snipdb, cmd/snipctl
+//	L3  httpapi/client
+//	L2  httpapi   cluster   fsm -> fsm/snapshot
+//	L1  storage
+//	L0  storage/snippet  storage/failpoint  fsm/command  cluster/contract  cluster/certs  httpapi/wire
+var mayImport = map[string][]string{
+	"storage/snippet":  {},
+	"fsm/command":      {"storage/snippet"},
+	"cluster/contract": {},
+	"cluster/certs":    {},
+	"httpapi/wire":     {},
+
+	// The points at which crash tests kill the process.
+	"storage/failpoint": {},
+
+	// Search.
+	"storage/text":            {},
+	"storage/internal/vector": {"storage/snippet"},
+	"storage/rank":            {"storage/snippet", "storage/text"},
+
+	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text"},
+
+	"storage": {
+		"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/textindex", "storage/internal/vector", "storage/rank",
+		"storage/requires-gcc-and-rocksdb-7.8",
+	},
+	"storage/requires-gcc-and-rocksdb-7.8": {},
+
+	"fsm/snapshot": {"storage/failpoint"},
+	"fsm/backup":   {},
+	"fsm":          {"storage", "storage/snippet", "storage/failpoint", "fsm/command", "fsm/snapshot"},
+
+	// cluster/DESIGN.md explains these packages.
+	"cluster/raftlog":             {"storage/failpoint"},
+	"cluster/internal/peers":      {"cluster/contract", "cluster/certs"},
+	"cluster/admission":           {"cluster/contract"},
+	"cluster/internal/statecheck": {"cluster/contract", "httpapi/wire"},
+	"cluster/internal/bootstrap":  {"cluster/contract", "httpapi/wire"},
+	"cluster/internal/outbox":     {"cluster/contract", "cluster/internal/peers", "fsm/command"},
+	"cluster/shards": {
+		"cluster/contract", "cluster/internal/peers", "cluster/internal/outbox",
+		"fsm/command", "httpapi/wire", "storage/failpoint", "storage/snippet",
+	},
+	"cluster": {
+		"cluster/contract", "cluster/raftlog", "cluster/internal/peers", "cluster/admission", "cluster/internal/statecheck", "cluster/internal/bootstrap",
+		"cluster/internal/outbox",
+		"fsm/command", "storage/failpoint", "httpapi/wire",
+	},
+	"cluster/embedder": {"cluster/contract", "fsm/command", "httpapi/wire", "storage/snippet"},
+	"httpapi/console":  {},
+	"httpapi":          {"httpapi/wire", "httpapi/console", "cluster/contract", "fsm/command", "storage/snippet"},
+
+	"httpapi/client": {"httpapi/wire", "cluster/certs"},
+
+	// Only for tests.
+	"httpapi/apitest":            {},
+	"cmd/internal/test/proctest": {"cluster/certs", "httpapi/wire"},
+	"cmd/internal/test/workload": {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},
+	"cmd/internal/test/chaos":    {"cmd/internal/test/proctest", "cmd/internal/test/workload", "httpapi/client", "httpapi/wire", "storage/failpoint"},
+
+	"cmd/internal/cgroup":   {},
+	"cmd/internal/settings": {},
+	"cmd/internal/bench":    {"httpapi/client", "httpapi/wire", "storage/snippet"},
+	"cmd/internal/doctor":   {"cmd/internal/cgroup", "httpapi/wire"},
+	"httpapi/importer":      {"httpapi/wire", "storage/snippet"},
+	"cmd/snipctl": {
+		"cmd/internal/settings", "cmd/internal/bench", "cmd/internal/doctor", "httpapi/importer", "httpapi/client", "httpapi/wire",
+		"storage/snippet",
+	},
+	"cmd/snipdb": {
+		"storage", "storage/rank", "storage/text", "storage/failpoint", "storage/snippet",
+		"fsm", "fsm/backup", "fsm/snapshot", "fsm/command",
+		"cluster", "cluster/shards", "cluster/certs", "cluster/contract", "cluster/embedder", "cluster/raftlog",
+		"cluster/admission", "httpapi", "httpapi/wire", "cmd/internal/cgroup", "cmd/internal/settings",
+	},
+}
+
+// leaves may import only the standard library, other leaves, protobuf, and a hash.
+var leaves = []string{"storage/snippet", "storage/failpoint", "fsm/command", "cluster/contract", "httpapi/wire"}
+
+// never lists what a package must not depend on, not even indirectly. So the client, the command line and the
+// API can be built and tested without RocksDB and Raft.
+var never = map[string][]string{
+	"httpapi":        {"github.com/hashicorp/raft", "github.com/linxGnu/grocksdb", module + "storage", module + "cluster", module + "fsm"},
+	"httpapi/client": {"github.com/hashicorp/raft", "github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin", module + "storage", module + "cluster", module + "fsm"},
+	"httpapi/wire":   {"github.com/gin-gonic/gin"},
+	"cmd/snipctl":    {"github.com/hashicorp/raft", "github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin", module + "storage", module + "cluster", module + "fsm", module + "httpapi"},
+	"cluster":        {"github.com/linxGnu/grocksdb", "github.com/gin-gonic/gin", module + "storage", module + "fsm", module + "httpapi"},
+	"fsm":            {"github.com/gin-gonic/gin", module + "cluster", module + "httpapi"},
+	"storage":        {"github.com/hashicorp/raft", "github.com/gin-gonic/gin", module + "cluster", module + "fsm", module + "httpapi"},
+}
+
+// withoutCgo are the packages that must build with CGO_ENABLED=0.
+var withoutCgo = []string{
+	"storage/snippet", "storage/failpoint", "fsm/command", "cluster/contract", "httpapi/wire", "httpapi", "httpapi/client", "cmd/snipctl", "cluster",
+}
+
+// listed is the output of `go list` for a package.
+type listed struct {
+	ImportPath, Dir                    string
+	Standard                           bool
+	Imports, TestImports, XTestImports []string
+	Deps, CgoFiles, GoFiles            []string
+}
+
+var (
+	listOnce sync.Once
+	listAll  map[string]*listed
+	errList  error
+)
+
+// packages returns every package that this module needs, by import path.
+func packages(t *testing.T) map[string]*listed {
+	t.Helper()
+	listOnce.Do(func() { listAll, errList = list() })
+	if errList != nil {
+		t.Fatal(errList)
+	}
+	return listAll
+}
+
+func list() (map[string]*listed, error) {
+	cmd := exec.Command("go", "list", "-deps",
+		"-json=ImportPath,Dir,Standard,Imports,TestImports,XTestImports,Deps,CgoFiles,GoFiles", "./...")
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list: %w", err)
+	}
+	all := map[string]*listed{}
+	dec := json.NewDecoder(strings.NewReader(string(out)))
+	for {
+		p := new(listed)
+		if err := dec.Decode(p); errors.Is(err, io.EOF) {
+			return all, nil
+		} else if err != nil {
+			return nil, fmt.Errorf("go list: decode: %w", err)
+		}
+		all[p.ImportPath] = p
+	}
+}
+
+// ours returns this module's packages with their names inside the module.
+func ours(t *testing.T) map[string]*listed {
+	t.Helper()
+	own := map[string]*listed{}
+	for name, p := range packages(t) {
+		// A package of tests only has no layer.
+		if rest, ok := strings.CutPrefix(name, module); ok && len(p.GoFiles)+len(p.CgoFiles) > 0 {
+			own[rest] = p
+		}
+	}
+	if len(own) < 5 {
+		t.Fatalf("go list found only %d packages of this module", len(own))
+	}
+	return own
+}
+
+func TestImportsFollowTheLayers(t *testing.T) {
+	for name, p := range ours(t) {
+		allowed, known := mayImport[name]
+		if !known {
+			t.Errorf("%s is new: add it to mayImport", name)
+			continue
+		}
+		for _, imported := range p.Imports {
+			rest, own := strings.CutPrefix(imported, module)
+			if own && !slices.Contains(allowed, rest) {
+				t.Errorf("%s may not import %s; see mayImport", name, rest)
+			}
+		}
+	}
+}
+
+func TestLeavesNeedOnlyTheStandardLibrary(t *testing.T) {
+	all := packages(t)
+	for name, p := range ours(t) {
+		for _, imported := range p.Imports {
+			if slices.Contains(leaves, name) && !all[imported].Standard && !strings.HasPrefix(imported, module) &&
+				!strings.HasPrefix(imported, "google.golang.org/protobuf/") &&
+				imported != "github.com/cespare/xxhash/v2" {
+				t.Errorf("%s is a leaf, and may not import %s", name, imported)
+			}
+		}
+	}
+}
+
+func TestForbiddenDependencies(t *testing.T) {
+	own := ours(t)
+	for name, forbidden := range never {
+		p := own[name]
+		if p == nil {
+			continue
+		}
+		for _, dep := range p.Deps {
+			if slices.Contains(forbidden, dep) {
+				t.Errorf("%s may not depend on %s", name, dep)
+			}
+		}
+	}
+}
+
+func TestPackagesWithoutCgo(t *testing.T) {
+	all, own := packages(t), ours(t)
+	for _, name := range withoutCgo {
+		p := own[name]
+		if p == nil {
+			continue
+		}
+		for _, dep := range append(slices.Clone(p.Deps), p.ImportPath) {
+			if d := all[dep]; d != nil && !d.Standard && len(d.CgoFiles) > 0 {
+				t.Errorf("%s depends on %s, which uses cgo", name, dep)
+			}
+		}
+	}
+}
+
+func TestNoAssertionLibraries(t *testing.T) {
+	for name, p := range ours(t) {
+		for _, imported := range append(slices.Clone(p.TestImports), p.XTestImports...) {
+			for _, library := range []string{"testify", "gomega", "ginkgo", "go-cmp", "gotest.tools"} {
+				if strings.Contains(imported, library) {
+					t.Errorf("the tests of %s import %s; the standard library is enough", name, imported)
+				}
+			}
+		}
+	}
+}
+
+// topLevel lists the files and folders at the top of the repository. Names with a dot are not checked.
+var topLevel = []string{
+	"cmd", "fsm", "cluster", "httpapi", "storage", "deploy", "Makefile", "README.md", "LICENSE", "go.mod", "go.sum", "bin", "data",
+}
+
+func TestTopLevelFolders(t *testing.T) {
+	entries, err := os.ReadDir(".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, entry := range entries {
+		if !strings.HasPrefix(entry.Name(), ".") && !slices.Contains(topLevel, entry.Name()) {
+			t.Errorf("%s may not be at the top level", entry.Name())
+		}
+	}
+}
+
+func TestNoVaguePackageNames(t *testing.T) {
+	for name := range ours(t) {
+		for _, part := range strings.Split(name, "/") {
+			if slices.Contains([]string{"util", "utils", "common", "pkg", "types", "helpers"}, part) {
+				t.Errorf("%s: the name %s does not tell what the package does", name, part)
+			}
+		}
+	}
+}
+
+// filesThat returns the source files of the repository for which wanted is true.
+func filesThat(t *testing.T, wanted func(name string) bool) []string {
+	t.Helper()
+	var files []string
+	err := filepath.WalkDir(".", func(name string, d os.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && name != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "bin" || d.Name() == "data" || d.Name() == "testdata"):
+			return filepath.SkipDir
+		case !d.IsDir() && wanted(name):
+			files = append(files, name)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}

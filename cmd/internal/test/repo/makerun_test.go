@@ -1,0 +1,153 @@
+package repo_test
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// makeRun runs deploy/run.sh with a snipdb that only notes how it was called, and a snipctl that never finds a node.
+func makeRun(t *testing.T, dir string, env ...string) (out, started string) {
+	t.Helper()
+	bin := t.TempDir()
+	calls := filepath.Join(bin, "calls")
+	for name, script := range map[string]string{
+		"snipdb":  fmt.Sprintf("echo \"$@\" >>'%s'\nexec sleep 60", calls),
+		"snipctl": fmt.Sprintf("until [ -e '%s' ] && [ \"$(wc -l <'%[1]s')\" = 3 ]; do sleep 0.01; done\nexit 1", calls),
+	} {
+		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cmd := exec.Command("deploy/run.sh", dir)
+	cmd.Env = append(os.Environ(), append(env, "EMBEDDER=none", "BIN="+bin)...)
+	text, err := cmd.CombinedOutput()
+	if err == nil {
+		t.Errorf("it succeeded without nodes: %s", text)
+	}
+	list, err := os.ReadFile(calls)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		t.Fatal(err)
+	}
+	return string(text), string(list)
+}
+
+func listen(t *testing.T, addr string) (port int) {
+	t.Helper()
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	return l.Addr().(*net.TCPAddr).Port
+}
+
+// The nodes of make run would join any node at their addresses, and take its majority with them when they end.
+func TestMakeRunMeetsNoOtherNode(t *testing.T) {
+	port := listen(t, "127.0.0.1:0")
+	for name, base := range map[string]int{"API": port - 1, "Raft": port + 998} {
+		out, started := makeRun(t, t.TempDir(), fmt.Sprintf("BASE_PORT=%d", base))
+		if started != "" || !strings.Contains(out, "Stop it, or set another BASE_PORT") {
+			t.Errorf("another program has a port for the %s: started %q: %s", name, started, out)
+		}
+	}
+}
+
+// It finds free ports by itself. This runs in a network of its own, because it is about fixed ports.
+func TestMakeRunFindsFreePorts(t *testing.T) {
+	const inside = "SNIPDB_TEST_NETWORK"
+	if os.Getenv(inside) == "" {
+		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
+		cmd.Env = append(os.Environ(), inside+"=own")
+		cmd.SysProcAttr = &syscall.SysProcAttr{
+			Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNET,
+			UidMappings: []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}},
+			GidMappings: []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: 1}},
+		}
+		out, err := cmd.CombinedOutput()
+		if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.ENOSPC) {
+			t.Skipf("this machine allows no network namespace: %v", err)
+		}
+		if err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+		return
+	}
+	for _, row := range []struct{ taken, want string }{{"", ":8001"}, {":8003", ":8011"}, {":7011", ":8021"}} {
+		if row.taken != "" {
+			listen(t, row.taken)
+		}
+		out, started := makeRun(t, "")
+		if !strings.Contains(started, "--node-id n1") || !strings.Contains(started, "--http-addr 127.0.0.1"+row.want) {
+			t.Errorf("with %s in use it started %q: %s", row.taken, started, out)
+		}
+	}
+}
+
+// A folder may have been used for something else, or still be in use.
+func TestMakeRunTakesOnlyItsOwnData(t *testing.T) {
+	const env = "BASE_PORT=1010" // nothing listens down there
+	node := t.TempDir()
+	if err := os.WriteFile(filepath.Join(node, "LOCK"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	nodes := t.TempDir()
+	if err := os.Mkdir(filepath.Join(nodes, "n1"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{node, nodes} {
+		if out, started := makeRun(t, dir, env); started != "" || !strings.Contains(out, "make run didn't create") {
+			t.Errorf("%s: started %q: %s", dir, started, out)
+		}
+	}
+	own := t.TempDir()
+	for range 2 {
+		if out, started := makeRun(t, own, env); strings.Count(started, own) != 3 {
+			t.Errorf("started %q: %s", started, out)
+		}
+	}
+	lock, err := os.Open(filepath.Join(own, "run.lock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		t.Fatal(err)
+	}
+	if out, started := makeRun(t, own, env); started != "" || !strings.Contains(out, "is in use by another make run") {
+		t.Errorf("started %q: %s", started, out)
+	}
+}
+
+// The progress of the embedder ends when nothing waits for it: also if texts were refused, or the collection is gone.
+func TestMakeRunEndsTheProgress(t *testing.T) {
+	const script = `set -euo pipefail
+collection=c
+eval "$(sed -n '/^embedded() {/,/^}/p; /^show_progress() {/,/^}/p' deploy/run.sh)"
+snipctl() { printf '%b' "$SHOWN"; return "$STATUS"; }
+show_progress`
+	for _, test := range []struct {
+		name, shown string
+		status      int
+		ends        bool
+	}{
+		{"some wait", `snippets 10\nembedded 4\npending 6\n`, 0, false},
+		{"all have a vector", `snippets 10\nembedded 10\npending 0\n`, 0, true},
+		{"the model refuses the others", `snippets 10\nembedded 8\npending 2\nrefused 2 texts, which get no vector\n`, 0, true},
+		{"no embedder anymore", `snippets 10\nembedded 4\n`, 0, true},
+		{"the collection was deleted", "", 3, true},
+		{"no node answers", "", 5, false},
+	} {
+		cmd := exec.Command("bash", "-c", script)
+		cmd.Env = append(os.Environ(), "SHOWN="+test.shown, fmt.Sprintf("STATUS=%d", test.status))
+		if out, err := cmd.CombinedOutput(); (err == nil) != test.ends {
+			t.Errorf("%s: %v, %s", test.name, err, out)
+		}
+	}
+}

@@ -1,0 +1,216 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/client"
+)
+
+const (
+	// Clients share liveKeys documents, and after each generation they start with new ones. So a document
+	// has only a few hundred calls, and few of unknown outcome, which makes the history easy to check.
+	generation = 4 * time.Second
+	liveKeys   = 12
+
+	// The time limits of calls; see also Options.Patience.
+	readWait    = 3 * time.Second
+	plainWait   = 4 * time.Second
+	attemptWait = 2500 * time.Millisecond
+
+	boundMs = 600 // max_staleness of bounded reads
+)
+
+// Options configure the clients. The zero value suits most tests.
+type Options struct {
+	Seed    uint64
+	Clients int // 0 means 16
+	// Rate is the number of calls per second of all clients together; 0 means 800. Each client makes one
+	// call at a time, so a slow cluster gets fewer.
+	Rate float64
+	// Patience is how long a client retries a write with an idempotency key. 0 means 12 s, which is longer
+	// than most faults.
+	Patience time.Duration
+	Mix      Mix // nil means Everything
+	// Shards means that the nodes are of several shards; see shards.go.
+	Shards bool
+	// Pictures is a folder for pictures of histories that are not linearizable.
+	Pictures string
+}
+
+// Workload is a set of clients.
+type Workload struct {
+	History *History       // of all calls
+	Admin   *client.Client // for calls that are not part of the history
+
+	tb       testing.TB
+	o        Options
+	nodes    []*proctest.Node
+	workers  []*worker
+	stop     chan struct{}
+	stopOnce sync.Once
+	wg       sync.WaitGroup
+	gate     sync.RWMutex  // read-locked during a call, locked during a pause
+	values   atomic.Int64  // the last value that was written where values are numbers
+	expiring atomic.Int64  // documents that were created to expire
+	answers  atomic.Uint64 // of writes, with several shards
+
+	mu         sync.Mutex // guards what follows
+	others     []other    // the newest documents that were created or imported
+	remembered int
+}
+
+// New makes clients for the nodes. They are stopped with the test.
+func New(tb testing.TB, nodes []*proctest.Node, o Options) *Workload {
+	tb.Helper()
+	if o.Clients == 0 {
+		o.Clients = 16
+	}
+	if o.Rate == 0 {
+		o.Rate = 800
+	}
+	if o.Patience == 0 {
+		o.Patience = 12 * time.Second
+	}
+	if o.Mix == nil {
+		o.Mix = Everything
+	}
+	w := &Workload{History: NewHistory(), tb: tb, o: o, nodes: slices.Clone(nodes), stop: make(chan struct{})}
+	w.Admin = w.newClient()
+	for id := range o.Clients {
+		c := w.newClient()
+		w.workers = append(w.workers, &worker{
+			load:      w,
+			id:        id,
+			client:    c,
+			session:   c.NewSession(),
+			rng:       rand.New(rand.NewPCG(o.Seed, uint64(id)+1)),
+			revisions: map[string]uint64{},
+			pair:      fmt.Sprintf("p%d", id),
+		})
+		if o.Shards {
+			w.workers[id].pair = fmt.Sprintf("%s%d", twinPrefix, id)
+		}
+		w.workers[id].beginQueue()
+	}
+	tb.Cleanup(w.Stop)
+	return w
+}
+
+// newClient makes a client that retries until its deadline, without a limit by the retry budget.
+func (w *Workload) newClient() *client.Client {
+	w.tb.Helper()
+	roots, token := w.nodes[0].Credentials()
+	c, err := client.New(proctest.URLs(w.nodes), client.Options{
+		TLS:            roots,
+		Token:          token,
+		Timeout:        30 * time.Second,
+		AttemptTimeout: attemptWait,
+		MaxAttempts:    1000,
+		BaseBackoff:    20 * time.Millisecond,
+		MaxBackoff:     500 * time.Millisecond,
+		Budget:         client.RetryBudget{Ratio: 1, Burst: 1e6, PerSecond: 1000},
+		NoDiscovery:    true,
+	})
+	if err != nil {
+		w.tb.Fatal(err)
+	}
+	w.tb.Cleanup(c.Close)
+	return c
+}
+
+// Start starts the clients.
+func (w *Workload) Start() {
+	for _, one := range w.workers {
+		w.wg.Go(one.run)
+	}
+}
+
+// Stop stops the clients after their current calls.
+func (w *Workload) Stop() {
+	w.stopOnce.Do(func() { close(w.stop) })
+	w.wg.Wait()
+}
+
+// Finish stops the clients. Then it repeats the unfinished writes that the checks need to know the outcome
+// of, for at most wait. The cluster must be healthy again.
+func (w *Workload) Finish(wait time.Duration) {
+	w.Stop()
+	ctx, cancel := context.WithTimeout(context.Background(), wait)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, one := range w.workers {
+		wg.Go(func() {
+			one.settle(ctx)
+			one.client.Close()
+		})
+	}
+	wg.Wait()
+}
+
+// Pause waits for all current calls and blocks new ones until resume.
+func (w *Workload) Pause() (resume func()) {
+	w.gate.Lock()
+	resume = sync.OnceFunc(w.gate.Unlock)
+	w.tb.Cleanup(resume) // otherwise the clients would never end
+	return resume
+}
+
+// WaitWrites waits for this number of additional successful writes.
+func (w *Workload) WaitWrites(more int) {
+	w.tb.Helper()
+	_, before, _ := w.History.Progress()
+	proctest.Eventually(w.tb, fmt.Sprintf("%d more writes are acknowledged", more), func() error {
+		if _, now, _ := w.History.Progress(); now-before < more {
+			return fmt.Errorf("%d are", now-before)
+		}
+		return nil
+	})
+}
+
+// liveKey returns the id of one of the documents that are in use now.
+func (w *Workload) liveKey(i int) string {
+	return fmt.Sprintf("r%d-%d", w.History.Now()/int64(generation), i)
+}
+
+// ReadFrom sends linearizable and bounded reads to one node, and returns a function that waits for the
+// answers. Faults use it on a node that hangs, so that it must answer these reads as soon as it continues.
+func (w *Workload) ReadFrom(n *proctest.Node) (wait func()) {
+	const reads = 8
+	var wg sync.WaitGroup
+	for i := range reads {
+		level := client.Linearizable()
+		if i%4 == 3 {
+			level = client.Bounded(boundMs * time.Millisecond)
+		}
+		wg.Go(func() { w.readOnce(n.URL, w.liveKey(i%liveKeys), level) })
+	}
+	return wg.Wait
+}
+
+func (w *Workload) readOnce(url, key string, level client.Consistency) {
+	o := &Op{
+		Client:  -1,
+		Kind:    KindRead,
+		Key:     key,
+		Level:   level.Level,
+		BoundMs: level.MaxStaleness.Milliseconds(),
+		Call:    w.History.Now(),
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), readWait)
+	defer cancel()
+	doc, meta, err := w.Admin.GetDocument(ctx, Registers, key, client.OnEndpoint(url), client.WithConsistency(level))
+	if err == nil {
+		o.Seen = see(doc, Registers, key)
+	}
+	o.Return = w.History.Now()
+	o.answered(meta, err)
+	w.History.Add(o)
+}
