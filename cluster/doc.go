@@ -1,7 +1,7 @@
 // Package cluster runs this node's part in a Raft group: who leads, who is a member, how
 // a write becomes a log entry, and when a read may be answered.
 //
-// A process has one Host. On it, a caller opens a Group over its parts (the state
+// A process has one Host. On it, a caller opens the one Group over its parts (the state
 // machine, the snapshot store, the entry log), and then calls:
 //
 //   - ProposeFor puts a client's command into the log, together with those that wait at the

@@ -105,7 +105,7 @@ func (f *forwarder) deliver(ctx context.Context, body []byte) ([]byte, error) {
 	defer cancel()
 	defer f.whileLeads(ctx, cancel, leader)()
 	id, addr := splitAddress(to)
-	return f.endpoint.CallBytes(ctx, addr, id, routePropose, body, outbox.MaxAnswerBytes)
+	return f.endpoint.CallBytes(ctx, addr, id, routePropose, body, outbox.MaxResponseBytes)
 }
 
 // whileLeads cancels a request leaderGrace after this node has learned of another leader, until the
@@ -134,14 +134,14 @@ func (f *forwarder) onPropose(ctx context.Context, body []byte) ([]byte, error) 
 	if err := f.standing.represents(); err != nil {
 		return nil, err
 	}
-	list, err := outbox.Open(body)
+	list, err := outbox.DecodeRequest(body)
 	if err == nil {
 		err = f.proposeAll(ctx, list)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return outbox.Answer(list), nil
+	return outbox.EncodeResponse(list), nil
 }
 
 // proposeAll proposes the commands of other nodes' clients here, and sets their results.

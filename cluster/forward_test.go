@@ -159,7 +159,7 @@ func TestTheLeaderAdmits(t *testing.T) {
 		if _, err := follower.ProposeFor(t.Context(), row.w, put("d", "x")); !errors.Is(err, row.want) {
 			t.Errorf("%+v: %v, want %v", row.w, err, row.want)
 		}
-		if err := follower.AskLeader(t.Context(), row.w); !errors.Is(err, row.want) {
+		if err := follower.CheckAdmission(t.Context(), row.w); !errors.Is(err, row.want) {
 			t.Errorf("%+v, only asked: %v, want %v", row.w, err, row.want)
 		}
 	}

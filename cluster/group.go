@@ -85,6 +85,7 @@ func (h *Host) OpenGroup(ctx context.Context, o Options, p Parts) (*Group, error
 	err := g.openFiles()
 	if err == nil {
 		g.build()
+		g.tasks.run(g.gate.Run)
 		err = g.start(ctx)
 	}
 	if err != nil {
@@ -118,7 +119,7 @@ func (g *Group) build() {
 	g.metrics = newMetrics(registerer)
 	g.replica = &replica{id: id, entries: g.entries}
 	g.endpoint = g.host.port.NewEndpoint(g.o.Name)
-	g.gate = g.host.budget.NewGate(admission.GateOptions{
+	g.gate = admission.NewGate(host.Admission, admission.GroupOptions{
 		ApplyGap:   g.applyGap,
 		Pressure:   g.parts.Pressure,
 		Unflushed:  g.parts.Unflushed,
@@ -252,13 +253,13 @@ func (g *Group) ProposeHere(ctx context.Context, list []outbox.Received) error {
 	return g.forwarder.proposeAll(ctx, list)
 }
 
-// AskLeader returns the error with which the leader would refuse a client's write now, or nil.
-func (g *Group) AskLeader(ctx context.Context, w contract.Write) error {
+// CheckAdmission returns the error with which the leader would refuse a client's write now, or nil.
+func (g *Group) CheckAdmission(ctx context.Context, w contract.Write) error {
 	_, err := g.propose(ctx, w, nil)
 	return err
 }
 
-// AdmitWrite is AskLeader without a question to another node: on a follower it returns nil. With it, a
+// AdmitWrite is CheckAdmission without a question to another node: on a follower it returns nil. With it, a
 // request can be refused before its body, of about that many bytes, is read. deletes means that the write
 // can only free space.
 func (g *Group) AdmitWrite(w contract.Write, bytes int64, deletes bool) error {
@@ -465,7 +466,6 @@ func (g *Group) release(ctx context.Context) error {
 	g.tasks.wait()
 	if g.standing != nil {
 		g.endpoint.Close()
-		g.gate.Close()
 	}
 	if g.votes != nil {
 		errs = append(errs, g.votes.Close())

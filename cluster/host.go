@@ -64,18 +64,16 @@ func checkAddress(addr string) error {
 	return nil
 }
 
-// Host is what all Raft groups of a process share: the port for other nodes, and the budget for
-// writes, disk and memory.
+// Host owns the port on which other nodes reach this process. The node's one Raft group (OpenGroup) shares the port
+// with the requests between shards (NewEndpoint).
 type Host struct {
-	o      HostOptions
-	port   *peers.Port
-	budget *admission.Budget
+	o    HostOptions
+	port *peers.Port
 	// process tells this process from another one with the same id and address.
 	process string
-	tasks   *tasks
 }
 
-// NewHost opens the port. Close it after the groups.
+// NewHost opens the port. Close it after the group.
 func NewHost(o HostOptions) (*Host, error) {
 	log := o.Logger.With("component", "cluster")
 	o.Admission.Logger, o.Admission.Registerer = log, o.Registerer
@@ -90,24 +88,12 @@ func NewHost(o HostOptions) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Host{
-		o:       o,
-		port:    port,
-		budget:  admission.NewBudget(o.Admission),
-		process: uuid.NewString(),
-		tasks:   newTasks(),
-	}
 	registerRaftMetrics(o.Registerer)
-	h.tasks.run(h.budget.Run)
-	return h, nil
+	return &Host{o: o, port: port, process: uuid.NewString()}, nil
 }
 
 // Close closes the port. It may be called twice.
-func (h *Host) Close() error {
-	err := h.port.Close()
-	h.tasks.wait()
-	return err
-}
+func (h *Host) Close() error { return h.port.Close() }
 
 // NewEndpoint returns a part of the port for requests that belong to no Raft group.
 func (h *Host) NewEndpoint(name string) *peers.Endpoint { return h.port.NewEndpoint(name) }

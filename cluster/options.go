@@ -15,7 +15,8 @@ import (
 
 // Options configure a group. Start from DefaultOptions. The caller has checked what comes from an operator.
 type Options struct {
-	// Name distinguishes the groups of a process. It is the same on all nodes.
+	// Name is the name of the group (its shard), in handshakes and in the metrics' label group. It is the same on all
+	// members.
 	Name string
 	// DataDir holds identity.json and the votes. It must exist, and the caller must have locked it for
 	// this process.

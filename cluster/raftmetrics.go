@@ -9,7 +9,7 @@ import (
 )
 
 // hashicorp/raft reports to a global instance of go-metrics, so its metrics are those of the whole
-// process: of all groups, and in a test of all nodes.
+// process: in a test, of all nodes.
 //
 // The tables map raft's names to ours, which begin with snipdb_cluster_raft_. Other metrics are
 // ignored, because some names contain the name of a node.

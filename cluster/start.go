@@ -124,7 +124,7 @@ func (g *Group) begin(ctx context.Context, hasState bool) error {
 				"if there are no other members, run `snipdb recover` or restore a backup", rec.ClusterID)
 		}
 		self := bootstrap.Server{ID: g.roster.self.ID, Addr: g.roster.self.RaftAddr}
-		return newcomer{g}.Found(ctx, uuid.NewString(), []bootstrap.Server{self})
+		return newcomer{g}.Bootstrap(ctx, uuid.NewString(), []bootstrap.Server{self})
 	}
 	g.tasks.run(g.search.Run)
 	return nil
@@ -419,9 +419,9 @@ func (n newcomer) SendClaim(ctx context.Context, to bootstrap.Server, c *bootstr
 	return n.g.endpoint.Call(ctx, to.Addr, to.ID, routeClaim, c, &empty{})
 }
 
-// Found writes the claim to disk first. After a crash, the node continues with it until the
+// Bootstrap writes the claim to disk first. After a crash, the node continues with it until the
 // cluster's first entry is applied.
-func (n newcomer) Found(ctx context.Context, cluster string, founders []bootstrap.Server) error {
+func (n newcomer) Bootstrap(ctx context.Context, cluster string, founders []bootstrap.Server) error {
 	failpoint.Hit(failpoint.ClaimBefore)
 	err := n.g.identity.update(func(r *identityRecord) {
 		r.ClusterID = cluster

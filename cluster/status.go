@@ -198,7 +198,7 @@ func (g *Group) Status(ctx context.Context) (*wire.Status, error) {
 }
 
 func (g *Group) askStatus(ctx context.Context, m contract.Member) wire.NodeStatus {
-	var s nodeStatus
+	var s wire.NodeStatus
 	if err := g.endpoint.Call(ctx, m.RaftAddr, m.ID, routeStatus, &empty{}, &s); err != nil {
 		return wire.NodeStatus{
 			ID:       m.ID,
@@ -209,7 +209,7 @@ func (g *Group) askStatus(ctx context.Context, m contract.Member) wire.NodeStatu
 		}
 	}
 	s.Reachable = true
-	return s.NodeStatus
+	return s
 }
 
 // setLags compares each node with the leader's commit index, or with the highest one if there is no
@@ -245,8 +245,8 @@ func backupNode(nodes []wire.NodeStatus) string {
 	return id
 }
 
-func (g *Group) onStatus(context.Context, *empty) (*nodeStatus, error) {
-	return &nodeStatus{g.LocalStatus()}, nil
+func (g *Group) onStatus(context.Context, *empty) (*statusResponse, error) {
+	return newStatusResponse(g.LocalStatus()), nil
 }
 
 func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressResponse, error) {
@@ -282,7 +282,7 @@ func (c stateCheck) Members() []contract.Member {
 	return c.g.roster.members()
 }
 
-func (c stateCheck) AskState(ctx context.Context, m contract.Member) (*statecheck.Marks, error) {
+func (c stateCheck) FetchMarks(ctx context.Context, m contract.Member) (*statecheck.Marks, error) {
 	marks := new(statecheck.Marks)
 	return marks, c.g.endpoint.Call(ctx, m.RaftAddr, m.ID, routeState, &empty{}, marks)
 }

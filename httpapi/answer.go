@@ -91,9 +91,6 @@ func (x *exchange) translate(err error) (e *requestError, outcome string) {
 	case e.code == wire.CodeOutcomeUnknown:
 		outcome = contract.OutcomeUnknown
 	}
-	if x.maybe && !e.final {
-		outcome = contract.OutcomeUnknown
-	}
 	return e, outcome
 }
 

@@ -19,8 +19,8 @@ type Backend interface {
 	// now. deletes: the write may be one that only frees space. It is called before the body is read;
 	// ProposeFor decides.
 	AdmitWrite(w contract.Write, bytes int64, deletes bool) error
-	// AskLeader returns the error with which the leader would refuse a write now.
-	AskLeader(ctx context.Context, w contract.Write) error
+	// CheckAdmission returns the error with which the leader would refuse a write now.
+	CheckAdmission(ctx context.Context, w contract.Write) error
 	// View waits until this node may answer a read of that consistency, and pins its
 	// state. The caller closes the view.
 	View(ctx context.Context, c contract.Consistency) (View, contract.ReadStamp, error)

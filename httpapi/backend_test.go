@@ -28,8 +28,6 @@ type backend struct {
 	guard *Guard
 	// leads is the node that this one reads and proposes at; nil: itself.
 	leads *backend
-	// old means that leads takes no commands.
-	old bool
 
 	// onPropose runs before a proposal; its error becomes the proposal's.
 	onPropose func(ctx context.Context, c *command.Command) error
@@ -92,7 +90,7 @@ func newBackend(tb testing.TB) *backend {
 
 func (b *backend) ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
 	if b.leads != nil {
-		if err := b.AskLeader(ctx, w); err != nil {
+		if err := b.CheckAdmission(ctx, w); err != nil {
 			return nil, err
 		}
 		return b.leads.ProposeFor(ctx, w, c)
@@ -146,17 +144,15 @@ func (b *backend) AdmitWrite(w contract.Write, bytes int64, deletes bool) error 
 	return b.onAdmit(bytes, deletes)
 }
 
-func (b *backend) AskLeader(ctx context.Context, w contract.Write) error {
+func (b *backend) CheckAdmission(ctx context.Context, w contract.Write) error {
 	switch {
 	case b.ready != nil:
 		return b.ready
 	case b.leads == nil:
 	case b.Leader().ID == "":
 		return contract.ErrNoLeader
-	case b.old:
-		return contract.ErrOldRelease
 	default:
-		return b.leads.AskLeader(ctx, w)
+		return b.leads.CheckAdmission(ctx, w)
 	}
 	return b.AdmitWrite(w, 0, false)
 }

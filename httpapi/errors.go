@@ -29,9 +29,6 @@ type requestError struct {
 	retryAfter      time.Duration
 	// firstRequest is the request id of the first attempt, for a replayed refusal.
 	firstRequest string
-	// final: the state machine refused the write under its idempotency key. No earlier
-	// attempt was applied, and a later one gets the same refusal.
-	final bool
 }
 
 func (e *requestError) Error() string {
@@ -92,6 +89,8 @@ var sentinels = []struct {
 	{contract.ErrToken, wire.CodeUnauthorized, "the token was revoked or has expired, or the cluster now needs one"},
 	{command.ErrLevel, wire.CodeNotReady, command.ErrLevel.Error()},
 	{contract.ErrNotReady, wire.CodeNotReady, "this node is starting, restoring, or not a member yet; ask another node"},
+	{contract.ErrOldRelease, wire.CodeNotReady,
+		"another node runs an older release, which doesn't support this request; finish the upgrade"},
 	{contract.ErrShutdown, wire.CodeNotReady, "this node is stopping; ask another node"},
 	{contract.ErrTooStale, wire.CodeTooStale, "this node's state is older than max_staleness, and did not catch up in time"},
 	{contract.ErrBehind, wire.CodeBehind,
@@ -220,7 +219,6 @@ func refusal(r *command.Result, batch bool) error {
 		detail:          cmp.Or(r.GetDetail(), code.Info().Title),
 		currentRevision: r.GetCurrentRevision(),
 		firstRequest:    r.GetRequestId(),
-		final:           code != wire.CodeWriteConflict, // a conflict leaves nothing under the key
 	}
 	if !batch {
 		return e

@@ -26,9 +26,6 @@ type exchange struct {
 	freeBody func()
 	received int64
 	bodyRead bool // nothing of the body is left on the connection
-
-	// maybe is set if an earlier attempt of this write may have been applied.
-	maybe bool
 }
 
 // setDeadlines bounds the time on the connection. The read deadline is later

@@ -1,16 +1,12 @@
 package httpapi
 
 import (
-	"bufio"
 	"context"
-	"io"
-	"net"
-	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -104,88 +100,12 @@ func TestWritesWithoutALeader(t *testing.T) {
 	}
 }
 
-// startOldPair is startPair with a leader that takes no commands, only whole requests.
-func startOldPair(tb testing.TB) (leader, follower *node) {
-	tb.Helper()
-	leader, follower = startPair(tb, nil)
-	follower.old = true
-	return leader, follower
-}
-
-func TestAnOldLeaderGetsWholeRequests(t *testing.T) {
-	leader, follower := startOldPair(t)
-	const path = "/v1/collections/c/docs/a%2Fb+c"
-	a := follower.want(t, 201, nil, "PUT", path, `{"content":"x"}`, wire.HeaderIdempotencyKey, "k", "X-Request-Id", "mine")
-	if a.header.Get(wire.HeaderForwardedBy) != "n1" || a.header.Get(wire.HeaderLeader) != leader.url ||
-		a.header.Get("ETag") != `"2"` || a.header.Get("X-Request-Id") != "mine" {
-		t.Errorf("%v", a.header)
-	}
-	a = follower.want(t, 201, nil, "PUT", path, `{"content":"x"}`, wire.HeaderIdempotencyKey, "k")
-	if a.header.Get(wire.HeaderReplayed) != "true" {
-		t.Error("the idempotency key did not reach the leader")
-	}
-	follower.want(t, 412, nil, "PUT", path, `{"content":"x"}`, "If-Match", `"99"`)
-	results := follower.imported(t, "", importBody(500))
-	if last := results[len(results)-1]; len(results) != 501 || !last.Done || last.Applied != 500 {
-		t.Errorf("%d lines, the last is %+v", len(results), last)
-	}
-	if index, _ := leader.AppliedPosition(); follower.server.written.Load() != index {
-		t.Errorf("reads on the follower wait for index %d, the last write has %d", follower.server.written.Load(), index)
-	}
-	// What such a leader would pass on again could go in circles.
-	follower.want(t, 503, nil, "PUT", path, `{}`, wire.HeaderHop, "n2")
-}
-
-// brokenLeader reads and counts requests, and calls react instead of answering them.
-func brokenLeader(tb testing.TB, react func(conn net.Conn, in *bufio.Reader)) (url string, requests *atomic.Int64) {
-	tb.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
-	}
-	requests = new(atomic.Int64)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			in := bufio.NewReader(conn)
-			req, err := http.ReadRequest(in)
-			if err == nil {
-				if req.Header.Get("Content-Type") != wire.TypeNDJSON {
-					_, _ = io.Copy(io.Discard, req.Body)
-				}
-				requests.Add(1)
-				react(conn, in)
-			}
-			_ = conn.Close()
-		}
-	}()
-	tb.Cleanup(func() { _ = l.Close(); <-done })
-	return "http://" + l.Addr().String(), requests
-}
-
-// After a connection was made, an old leader may have the request.
-func TestAnOldLeaderIsLost(t *testing.T) {
-	_, follower := startOldPair(t)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = l.Close()
-	follower.setLeader(contract.LeaderInfo{ID: "leader", HTTPAddr: "http://" + l.Addr().String()})
-	a := follower.want(t, 503, nil, "PUT", "/v1/collections/c/docs/d", `{}`)
-	if p := a.problem(t); p.Code != wire.CodeNoLeader || p.Outcome != "not_applied" ||
-		strings.Contains(p.Detail, l.Addr().String()) {
+// A leader that doesn't know the request has not applied it, so the client may retry elsewhere.
+func TestALeaderOfAnOlderReleaseRefusesWrites(t *testing.T) {
+	leader, follower := startPair(t, nil)
+	leader.onPropose = func(context.Context, *command.Command) error { return contract.ErrOldRelease }
+	p := follower.want(t, 503, nil, "PUT", "/v1/collections/c/docs/d", `{}`).problem(t)
+	if p.Code != wire.CodeNotReady || p.Outcome != "not_applied" || !strings.Contains(p.Detail, "older release") {
 		t.Errorf("%+v", p)
-	}
-	url, requests := brokenLeader(t, func(net.Conn, *bufio.Reader) {})
-	follower.setLeader(contract.LeaderInfo{ID: "leader", HTTPAddr: url})
-	p := follower.want(t, 504, nil, "PUT", "/v1/collections/c/docs/d", `{}`).problem(t)
-	if p.Outcome != "unknown" || requests.Load() != 1 {
-		t.Errorf("%d requests, %+v", requests.Load(), p)
 	}
 }

@@ -92,11 +92,7 @@ func importDocuments(x *exchange) (*reply, error) {
 	if rep, err := x.redirect(); rep != nil || err != nil {
 		return rep, err
 	}
-	err := x.admitStream()
-	if errors.Is(err, contract.ErrOldRelease) {
-		return x.throughOldLeader()
-	}
-	if err != nil {
+	if err := x.admitStream(); err != nil {
 		x.endConnection() // the body is not read to its end
 		return nil, err
 	}
@@ -116,7 +112,7 @@ func importDocuments(x *exchange) (*reply, error) {
 func (x *exchange) admitStream() error {
 	ctx, cancel := context.WithTimeout(x.ctx(), x.timeout)
 	defer cancel()
-	err := x.s.backend.AskLeader(ctx, x.origin(1))
+	err := x.s.backend.CheckAdmission(ctx, x.origin(1))
 	if wait := overRate(err); wait > 0 && wait <= minRetryAfter {
 		// Imports of one collection share its allowance by waiting for it a line at
 		// a time, so a short wait says only that there is another one.
@@ -158,11 +154,7 @@ func (im *importer) run() error {
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
-		err := im.read(ctx, waits, lines)
-		if errors.Is(err, contract.ErrShutdown) {
-			giveUp(err) // the node that passes the import on waits for its end
-		}
-		im.end(err)
+		im.end(im.read(ctx, waits, lines))
 		im.body.discard()
 	}()
 	writeErr := im.write(ctx)

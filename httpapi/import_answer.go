@@ -143,7 +143,7 @@ func (im *importer) explainEnd(last *wire.ImportResult) {
 	e := &requestError{code: wire.CodeTimeout}
 	switch {
 	case errors.As(readErr, &e): // it can't be decompressed
-	case errors.Is(readErr, context.Canceled) || errors.Is(readErr, contract.ErrShutdown):
+	case errors.Is(readErr, context.Canceled):
 		e = translate(contract.ErrShutdown) // a line that ends the import has explained itself
 	case errors.Is(readErr, errStalled):
 		e.detail = fmt.Sprintf("the answers were not read for %v, so no more lines were taken; "+

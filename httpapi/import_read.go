@@ -120,9 +120,6 @@ func (d *deadlineReader) Read(p []byte) (int, error) {
 		_ = d.control.SetReadDeadline(time.Time{})
 		context.AfterFunc(d.request.Context(), d.gone)
 	}
-	if cause := trailerErrors[d.request.Trailer.Get(trailerEnd)]; cause != nil {
-		err = cause
-	}
 	return n, err
 }
 

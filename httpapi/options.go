@@ -56,7 +56,7 @@ type Options struct {
 	Gatherer prometheus.Gatherer
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
-	// TLS returns the configuration for a new connection, to a client or to the leader;
+	// TLS returns the configuration for a new connection from a client;
 	// nil: the API speaks plain HTTP.
 	TLS func() *tls.Config
 	// RootToken is an administrator's token that is not in the state; empty: none.

@@ -80,7 +80,7 @@ func (c *call) submit(ctx context.Context, p *proposal) (*command.Result, error)
 		}
 		result, err := s.backend.ProposeFor(ctx, c.origin(len(mutationsOf(p.command))), p.command)
 		s.noteWritten(result.GetIndex())
-		if !s.backend.Leader().Self && !errors.Is(err, contract.ErrOldRelease) {
+		if !s.backend.Leader().Self {
 			s.metrics.forward(err)
 		}
 		if err != nil || result.GetOutcome() != command.Outcome_METRIC_CONFLICT || attempt > 0 {

@@ -127,7 +127,6 @@ func (x *exchange) checkState() error {
 
 // write serves a request that changes something. It runs on the node that got it.
 func (x *exchange) write() (*reply, error) {
-	x.maybe = x.g.GetHeader(wire.HeaderRepeated) != ""
 	if rep, err := x.redirect(); rep != nil || err != nil {
 		return rep, err
 	}
@@ -140,12 +139,7 @@ func (x *exchange) write() (*reply, error) {
 	x.begun = x.route.Kind == bySteps
 	x.build = newBuilder(x.collection)
 	x.build.embedders = x.s.opts.Embedders
-	rep, err := x.route.Serve(&x.call)
-	if errors.Is(err, contract.ErrOldRelease) {
-		x.maybe = x.maybe || contract.Outcome(err) == contract.OutcomeUnknown
-		return x.throughOldLeader()
-	}
-	return rep, err
+	return x.route.Serve(&x.call)
 }
 
 // redirect sends the client to the leader if it asked for that and this node doesn't lead.

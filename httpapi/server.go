@@ -40,18 +40,17 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		return nil, fmt.Errorf("httpapi: allowed origins: %w", err)
 	}
 	s := &Server{service: service{
-		backend:   b,
-		admin:     a,
-		opts:      o,
-		log:       o.Logger.With("component", "httpapi"),
-		auditLog:  o.Logger.With("component", "audit"),
-		metrics:   m,
-		sites:     sites,
-		gates:     newGates(o, m),
-		bodies:    semaphore.NewWeighted(o.BodyMemory),
-		imported:  semaphore.NewWeighted(int64(o.ImportWindow)),
-		tries:     newRateLimits(o.Now),
-		transport: newTransport(o.TLS),
+		backend:  b,
+		admin:    a,
+		opts:     o,
+		log:      o.Logger.With("component", "httpapi"),
+		auditLog: o.Logger.With("component", "audit"),
+		metrics:  m,
+		sites:    sites,
+		gates:    newGates(o, m),
+		bodies:   semaphore.NewWeighted(o.BodyMemory),
+		imported: semaphore.NewWeighted(int64(o.ImportWindow)),
+		tries:    newRateLimits(o.Now),
 	}}
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.router = s.newRouter()
@@ -143,7 +142,6 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	if err != nil {
 		err = errors.Join(fmt.Errorf("httpapi: requests are cut off: %w", err), s.http.Close())
 	}
-	s.transport.CloseIdleConnections()
 	return err
 }
 

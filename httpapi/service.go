@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"log/slog"
-	"net/http"
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
@@ -27,8 +26,6 @@ type service struct {
 	// imported bounds the lines of all imports that are proposed at the same time.
 	imported *semaphore.Weighted
 
-	// transport is for oldleader.go.
-	transport *http.Transport
 	// written is the highest index of a write that was answered through this node.
 	written atomic.Uint64
 	// running ends when Shutdown begins.

@@ -44,18 +44,18 @@ func (o Options) Mark(total uint64) uint64 {
 	return max(mark, min(o.DiskLowFloor, total/4))
 }
 
-func (b *Budget) lookAtDisk(unflushed uint64) {
-	if b.o.DiskFree == nil {
+func (g *Gate) pollDisk(unflushed uint64) {
+	if g.o.DiskFree == nil {
 		return
 	}
-	free, total, err := b.o.DiskFree()
+	free, total, err := g.o.DiskFree()
 	if err != nil {
 		return // the last answer still counts
 	}
-	mark := b.o.Mark(total)
+	mark := g.o.Mark(total)
 	left := free - min(free, unflushed)
-	b.mu.Lock()
-	d := &b.disk
+	g.mu.Lock()
+	d := &g.disk
 	d.free, d.Left, d.Mark = free, left, mark
 	d.taken, d.appended = 0, 0
 	switch {
@@ -70,38 +70,38 @@ func (b *Budget) lookAtDisk(unflushed uint64) {
 	case left >= 2*mark/fullShare:
 		d.Full = false
 	}
-	b.mu.Unlock()
-	if b.o.DiskRoom != nil {
-		b.o.DiskRoom(left - min(left, 2*mark/fullShare))
+	g.mu.Unlock()
+	if g.o.DiskRoom != nil {
+		g.o.DiskRoom(left - min(left, 2*mark/fullShare))
 	}
 }
 
 // logDisk logs when the disk becomes low and when it has space again.
-func (b *Budget) logDisk(wasLow bool) (low bool) {
-	d := b.Disk()
+func (g *Gate) logDisk(wasLow bool) (low bool) {
+	d := g.Disk()
 	switch {
 	case d.Low && !wasLow:
-		b.log.Warn("the data disk is low: writes other than deletions are refused while this node leads",
+		g.log.Warn("the data disk is low: writes other than deletions are refused while this node leads",
 			"free_bytes", d.free, "left_bytes", d.Left, "low_bytes", d.Mark)
 	case wasLow && !d.Low:
-		b.log.Info("the data disk has space again", "free_bytes", d.free)
+		g.log.Info("the data disk has space again", "free_bytes", d.free)
 	}
 	return d.Low
 }
 
 // lowFor says whether a write of this size could bring the disk below the mark.
-func (b *Budget) lowFor(size int64) bool {
-	d := &b.disk
-	return d.Low || d.Mark > 0 && d.Left < d.Mark+writeFactor*uint64(b.bytes+d.taken+size)
+func (g *Gate) lowFor(size int64) bool {
+	d := &g.disk
+	return d.Low || d.Mark > 0 && d.Left < d.Mark+writeFactor*uint64(g.bytes+d.taken+size)
 }
 
 // TakeEntries says whether entries from a leader may be appended, and counts them. With the
 // whole mark left, one request of any size is accepted: Raft repeats a refused request
 // unchanged, so a healthy node could never catch up.
-func (b *Budget) TakeEntries(bytes int64) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	d := &b.disk
+func (g *Gate) TakeEntries(bytes int64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	d := &g.disk
 	if d.Mark == 0 {
 		return true
 	}
@@ -117,8 +117,8 @@ func (b *Budget) TakeEntries(bytes int64) bool {
 }
 
 // Disk returns the state of the data disk. It is empty if the disk isn't checked.
-func (b *Budget) Disk() Disk {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.disk
+func (g *Gate) Disk() Disk {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.disk
 }

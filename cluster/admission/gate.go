@@ -2,7 +2,9 @@ package admission
 
 import (
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -12,6 +14,8 @@ import (
 )
 
 const (
+	// maxBytes bounds the writes in flight.
+	maxBytes = 64 << 20
 	// maxApplyGap is how many committed entries may wait to be applied, as in etcd.
 	maxApplyGap = 5000
 	// Above pressureKnee, the storage's pressure makes the gate refuse some writes, at 1 all
@@ -32,26 +36,61 @@ var Reasons = []contract.OverloadReason{
 	contract.QueueFull, contract.ApplyLag, contract.DiskLow, contract.MemoryLow, contract.StorageStalled,
 }
 
-// GateOptions describe one group.
-type GateOptions struct {
+// Options configure a Gate: the limits of the process.
+type Options struct {
+	// MaxCommands bounds the writes in flight: those that were accepted and have no
+	// outcome yet.
+	MaxCommands int
+	// DiskLowBytes is the low-water mark of the data disk; see disk.go. 0: a
+	// twentieth of the disk, between 64 MiB and 2 GiB, and at least DiskLowFloor.
+	DiskLowBytes uint64
+	// DiskLowFloor is the smallest default of DiskLowBytes, unless that is more
+	// than a quarter of the disk.
+	DiskLowFloor uint64
+	// DiskFree returns the free and the total bytes of the data disk. nil: the
+	// disk is not checked.
+	DiskFree func() (free, total uint64, err error)
+	// DiskRoom is told how much of the disk compactions may use. nil: they are
+	// not bounded.
+	DiskRoom func(bytes uint64)
+	// MemoryLow says whether the memory budget is used up. nil: never.
+	MemoryLow func() (low bool, detail string)
+	Logger    *slog.Logger
+	// Registerer; nil registers nothing.
+	Registerer prometheus.Registerer
+}
+
+// GroupOptions connect a Gate to the Raft group whose writes it admits.
+type GroupOptions struct {
 	// ApplyGap is how many committed entries wait to be applied.
 	ApplyGap func() uint64
 	// Pressure is how close the storage is to slowing writes down: at 1 it does. nil: never.
 	Pressure func() (pressure float64, detail string)
 	// Unflushed is how many bytes the group has in memory and must still write to the disk. nil: none.
 	Unflushed func() uint64
-	// Registerer; nil registers nothing.
+	// Registerer is for the metrics that have the label group; nil registers nothing.
 	Registerer prometheus.Registerer
 }
 
-// Gate decides for one group.
+// Gate decides whether the node accepts a write.
 type Gate struct {
-	*Budget
-	o        GateOptions
+	o        Options
+	group    GroupOptions
+	log      *slog.Logger
 	random   func() float64 // in [0, 1); replaced in tests
 	refusals *prometheus.CounterVec
 
-	// Budget.mu guards what follows.
+	mu sync.Mutex // guards the fields below
+	// The writes in flight.
+	commands int
+	bytes    int64
+	// rate is how many writes end per second, a moving average.
+	rate           float64
+	ended          int // since polledAt
+	polledAt       time.Time
+	memoryLow      bool
+	memoryDetail   string // for people
+	disk           Disk
 	pressure       float64
 	pressureDetail string
 	diskRefusedAt  time.Time // when a write was last refused because of this node's disk
@@ -60,10 +99,11 @@ type Gate struct {
 	otherLeader bool // another voter has space and can lead
 }
 
-// NewGate adds a group.
-func (b *Budget) NewGate(o GateOptions) *Gate {
-	g := &Gate{Budget: b, o: o, random: rand.Float64}
-	factory := promauto.With(o.Registerer)
+// NewGate returns a Gate. It checks disk, memory and storage only while Run runs.
+func NewGate(o Options, group GroupOptions) *Gate {
+	g := &Gate{o: o, group: group, log: o.Logger, random: rand.Float64, polledAt: time.Now()}
+	g.register()
+	factory := promauto.With(group.Registerer)
 	g.refusals = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "snipdb_cluster_refusals_total",
 		Help: "Writes that a gate refused, by reason.",
@@ -76,44 +116,13 @@ func (b *Budget) NewGate(o GateOptions) *Gate {
 			ConstLabels: prometheus.Labels{"reason": string(reason)},
 		}, func() float64 { return g.Refusing(reason) })
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.gates = append(b.gates[:len(b.gates):len(b.gates)], g)
 	return g
-}
-
-// Close removes the group from the budget.
-func (g *Gate) Close() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	var rest []*Gate
-	for _, other := range g.gates {
-		if other != g {
-			rest = append(rest, other)
-		}
-	}
-	g.gates = rest
-}
-
-// look checks the group's storage, and returns how many bytes it has not flushed.
-func (g *Gate) look() (unflushed uint64) {
-	pressure, detail := 0.0, ""
-	if g.o.Pressure != nil {
-		pressure, detail = g.o.Pressure()
-	}
-	if g.o.Unflushed != nil {
-		unflushed = g.o.Unflushed()
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.pressure, g.pressureDetail = pressure, detail
-	return unflushed
 }
 
 // Acquire takes what one write needs from the budget, or returns *contract.OverloadError.
 // deletes says that the write only frees space. Release must follow.
 func (g *Gate) Acquire(size int64, deletes bool) error {
-	gap := g.o.ApplyGap()
+	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err := g.check(size, deletes, gap, g.random()); err != nil {
@@ -138,7 +147,7 @@ func (g *Gate) Release(size int64) {
 // Pressure counts only if it refuses every write: if both methods chose by chance, too many
 // writes would be refused.
 func (g *Gate) Check(size int64, deletes bool) error {
-	gap := g.o.ApplyGap()
+	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err := g.check(size, deletes, gap, 1); err != nil {
@@ -167,7 +176,7 @@ func (g *Gate) check(size int64, deletes bool, gap uint64, random float64) *cont
 // refuses returns which share of writes like this one the reason refuses now, and why.
 func (g *Gate) refuses(reason contract.OverloadReason, size int64, deletes bool, gap uint64) (float64, string) {
 	all := func(format string, args ...any) (float64, string) { return 1, fmt.Sprintf(format, args...) }
-	o, d := &g.Budget.o, &g.disk
+	o, d := &g.o, &g.disk
 	switch reason {
 	case contract.QueueFull:
 		if g.commands+1 > o.MaxCommands {
@@ -225,7 +234,7 @@ func (g *Gate) retryAfter(reason contract.OverloadReason) time.Duration {
 
 // Refusing returns which share of writes would be refused now for this reason.
 func (g *Gate) Refusing(reason contract.OverloadReason) float64 {
-	gap := g.o.ApplyGap()
+	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	share, _ := g.refuses(reason, 1, false, gap)

@@ -32,13 +32,13 @@ func newTestGate(o Options) (*Gate, *surroundings) {
 	s := &surroundings{free: 1 << 40, total: 2 << 40, dice: 0.999}
 	o.MemoryLow = func() (bool, string) { return s.low, "the budget is used up" }
 	o.DiskFree = func() (uint64, uint64, error) { return s.free, s.total, nil }
-	g := NewBudget(o).NewGate(GateOptions{
+	g := NewGate(o, GroupOptions{
 		Pressure:  func() (float64, string) { return s.pressure, "L0 has many files" },
 		Unflushed: func() uint64 { return s.pending },
 		ApplyGap:  func() uint64 { return s.gap },
 	})
 	g.random = func() float64 { return s.dice }
-	g.Budget.look(time.Now())
+	g.poll(time.Now())
 	return g, s
 }
 
@@ -104,7 +104,7 @@ func TestWhyWritesAreRefused(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			g, s := newTestGate(defaults())
 			row.change(s)
-			g.Budget.look(time.Now())
+			g.poll(time.Now())
 			// A write isn't refused by chance before its body is read.
 			early := row.want
 			if s.pressure < 1 && early == contract.StorageStalled {
@@ -129,7 +129,7 @@ func TestWritesAreAdmittedAgainWithSomeMoreSpace(t *testing.T) {
 		open bool
 	}{{1100, true}, {999, false}, {1100, false}, {1200, true}, {1010, true}} {
 		s.free = step.free
-		g.Budget.look(time.Now())
+		g.poll(time.Now())
 		if open := g.Check(1, false) == nil; open != step.open {
 			t.Errorf("free %d: open %v", step.free, open)
 		}
@@ -181,18 +181,18 @@ func TestEntriesAreRefusedBeforeTheDiskIsFull(t *testing.T) {
 		{2500, 100, true, 500},
 	} {
 		s.free = step.free
-		g.Budget.look(time.Now())
+		g.poll(time.Now())
 		if takes := g.TakeEntries(step.bytes); takes != step.takes || room != step.compact {
 			t.Errorf("free %d, %d bytes: taken %v, %d for compactions", step.free, step.bytes, takes, room)
 		}
 	}
 	s.free = 4000 // enough for one request of any size
-	g.Budget.look(time.Now())
+	g.poll(time.Now())
 	if !g.TakeEntries(9000) || g.TakeEntries(1) {
 		t.Error("want one large request to be accepted, and no other")
 	}
 	s.free = 2000 // 1000 bytes to use, and an entry needs three times its size
-	g.Budget.look(time.Now())
+	g.poll(time.Now())
 	taken := 0
 	for g.TakeEntries(10) {
 		taken += 10
@@ -209,7 +209,7 @@ func TestWritesInFlightCountAsUsedSpace(t *testing.T) {
 	o.DiskLowBytes = 1 << 20
 	g, s := newTestGate(o)
 	s.free = 2 << 20 // 1 MiB above the mark
-	g.Budget.look(time.Now())
+	g.poll(time.Now())
 	const weight = 10 << 10
 	for _, row := range []struct {
 		what  string
@@ -237,7 +237,7 @@ func TestWritesInFlightCountAsUsedSpace(t *testing.T) {
 			g.Release(weight)
 		}
 	}
-	g.Budget.look(time.Now())
+	g.poll(time.Now())
 	if err := g.Check(weight, false); err != nil {
 		t.Errorf("after reading the free space again: %v", err)
 	}
@@ -247,14 +247,14 @@ func TestRetryAfterIsTheTimeUntilHalfOfTheWritesAreDone(t *testing.T) {
 	o := defaults()
 	o.MaxCommands = 100
 	g, _ := newTestGate(o)
-	now := g.lookedAt
+	now := g.polledAt
 	for range 10 { // 100 a second
 		for range 100 {
 			must(t, g.Acquire(1, false))
 			g.Release(1)
 		}
 		now = now.Add(time.Second)
-		g.Budget.look(now)
+		g.poll(now)
 	}
 	for range 100 {
 		must(t, g.Acquire(1, false))
@@ -280,37 +280,18 @@ func TestRefusingNeedsNoTraffic(t *testing.T) {
 	}
 	want("idle", nil)
 	s.pressure, s.low, s.free, s.gap = 0.75, true, 0, maxApplyGap+1
-	g.Budget.look(time.Now())
+	g.poll(time.Now())
 	want("everything at once", map[contract.OverloadReason]float64{
 		contract.StorageStalled: 0.5, contract.MemoryLow: 1, contract.DiskLow: 1, contract.ApplyLag: 1,
 	})
 	s.pressure, s.low, s.free, s.gap = 3, false, s.total, 0
-	g.Budget.look(time.Now())
+	g.poll(time.Now())
 	if err := g.Acquire(1, false); err == nil {
 		t.Error("a write was admitted in a stall")
 	}
 	want("a stall", map[contract.OverloadReason]float64{contract.StorageStalled: 1})
 	s.pressure = 0
-	g.Budget.look(time.Now())
+	g.poll(time.Now())
 	must(t, g.Acquire(1, false))
 	want("full", map[contract.OverloadReason]float64{contract.QueueFull: 1})
-}
-
-func TestGroupsShareTheBudget(t *testing.T) {
-	o := defaults()
-	o.MaxCommands = 2
-	a, _ := newTestGate(o)
-	behind := a.NewGate(GateOptions{ApplyGap: func() uint64 { return maxApplyGap + 1 }})
-	b := a.NewGate(GateOptions{ApplyGap: func() uint64 { return 0 }})
-	must(t, errors.Join(a.Acquire(1, false), b.Acquire(1, false)))
-	if got := reasonOf(a.Acquire(1, false)); got != contract.QueueFull {
-		t.Errorf("a third write of two groups: %q", got)
-	}
-	b.Release(1)
-	if err := a.Check(1, false); err != nil {
-		t.Errorf("after the other group's write: %v", err)
-	}
-	if got := reasonOf(behind.Check(1, false)); got != contract.ApplyLag {
-		t.Errorf("a write of a group that is behind: %q", got)
-	}
 }

@@ -331,7 +331,7 @@ func (n *node) ProposeHere(ctx context.Context, list []outbox.Received) error {
 }
 
 func (n *node) Answer(_ context.Context, question []byte) ([]byte, error) { return question, nil }
-func (n *node) AskLeader(context.Context, contract.Write) error           { return nil }
+func (n *node) CheckAdmission(context.Context, contract.Write) error      { return nil }
 
 func (n *node) RaiseLevel(context.Context) error { return nil } // it has that level
 

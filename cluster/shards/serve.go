@@ -21,7 +21,7 @@ const (
 	routeStatus = "status" // of the node and its shard
 	routeUse    = "use"    // what clients' writes have taken from their rate limits in the caller's shard
 
-	// These go over peers.Lines, because there are many.
+	// These go over peers.Multiplexer, because there are many.
 	routeCatalog = "catalog" // to a node of the default shard
 	routePropose = "propose" // commands of clients for the shard of the node, as in package outbox
 	routeRead    = "read"    // something in a state of the node's shard
@@ -101,7 +101,7 @@ func (s *Shards) onPropose(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, err := outbox.Open(body)
+	list, err := outbox.DecodeRequest(body)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (s *Shards) onPropose(ctx context.Context, body []byte) ([]byte, error) {
 			ctx, cancel := context.WithTimeout(ctx, r.Left)
 			defer cancel()
 			if r.Command == nil {
-				r.Err = g.AskLeader(ctx, r.Write)
+				r.Err = g.CheckAdmission(ctx, r.Write)
 				return
 			}
 			r.Result, r.Err = g.ProposeFor(ctx, r.Write, r.Command)
@@ -130,5 +130,5 @@ func (s *Shards) onPropose(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	wait.Wait()
 	leader := g.Leader().ID
-	return append(append([]byte{byte(len(leader))}, leader...), outbox.Answer(list)...), nil
+	return append(append([]byte{byte(len(leader))}, leader...), outbox.EncodeResponse(list)...), nil
 }

@@ -74,8 +74,8 @@ type Group interface {
 	ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error)
 	// ProposeHere proposes commands of other nodes' clients if this node leads, and sets their results.
 	ProposeHere(ctx context.Context, list []outbox.Received) error
-	// AskLeader returns the error with which the leader would refuse a write now.
-	AskLeader(ctx context.Context, w contract.Write) error
+	// CheckAdmission returns the error with which the leader would refuse a write now.
+	CheckAdmission(ctx context.Context, w contract.Write) error
 	Leader() contract.LeaderInfo
 	Members() []contract.Member
 	// LocalStatus returns the node's status without asking others.
@@ -98,7 +98,7 @@ type Group interface {
 type Shards struct {
 	o     Options
 	log   *slog.Logger
-	lines *peers.Lines
+	lines *peers.Multiplexer
 	// copied is the copy of the catalog; nil on nodes of the default shard.
 	copied atomic.Pointer[command.Catalog]
 	group  atomic.Pointer[Group]
@@ -143,7 +143,7 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 	if err := o.Endpoint.Open(membership{s}); err != nil {
 		return nil, err
 	}
-	s.lines = o.Endpoint.NewLines(s.answers())
+	s.lines = o.Endpoint.NewMultiplexer(s.answers())
 	o.Endpoint.Serve(s.routes())
 	if o.Name == Default {
 		return s, nil

@@ -19,9 +19,9 @@ const (
 	HeaderTimeout        = "X-Snipdb-Timeout" // the client's deadline for the request, a Go duration
 	HeaderIdempotencyKey = "Idempotency-Key"
 	HeaderReplayed       = "Idempotency-Replayed"
-	// HeaderHop marks a request that a follower forwarded: it is not forwarded again.
-	HeaderHop = "X-Snipdb-Hop"
-	// HeaderRepeated marks a forwarded write that another leader may have applied already.
+	// HeaderHop and HeaderRepeated marked HTTP requests that a follower proxied to the leader. Followers forward
+	// commands instead, so the server ignores both headers. The constants remain for programs that name them.
+	HeaderHop      = "X-Snipdb-Hop"
 	HeaderRepeated = "X-Snipdb-Repeated"
 )
 

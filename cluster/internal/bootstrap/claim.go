@@ -83,7 +83,7 @@ func (s *Search) claim(ctx context.Context, founders []Server) error {
 		return err
 	}
 	s.log.Info("forming the cluster", "cluster", cluster, "voters", len(founders))
-	return s.node.Found(ctx, cluster, founders)
+	return s.node.Bootstrap(ctx, cluster, founders)
 }
 
 // SendClaims asks all other founders at once, and returns nil if every one agreed.

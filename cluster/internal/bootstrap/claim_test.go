@@ -32,7 +32,7 @@ func (n *fakeNode) Join(context.Context, wire.Identity) error { return errors.Ne
 func (n *fakeNode) SendClaim(_ context.Context, to Server, c *Claim) error {
 	return n.all[to.ID].OnClaim(n.id, c)
 }
-func (n *fakeNode) Found(_ context.Context, cluster string, _ []Server) error {
+func (n *fakeNode) Bootstrap(_ context.Context, cluster string, _ []Server) error {
 	n.cluster, n.runs = cluster, true
 	return nil
 }

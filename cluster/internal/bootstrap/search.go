@@ -49,8 +49,8 @@ type Node interface {
 	StartRaft() error
 	// Pin makes the node a member of the cluster that it agreed to found.
 	Pin(cluster string) error
-	// Found stores the claim and founds the cluster.
-	Found(ctx context.Context, cluster string, founders []Server) error
+	// Bootstrap stores the claim and founds the cluster.
+	Bootstrap(ctx context.Context, cluster string, founders []Server) error
 }
 
 // Options configure a Search.

@@ -40,7 +40,7 @@ type Received struct {
 }
 
 // Open reads a request.
-func Open(body []byte) ([]Received, error) {
+func DecodeRequest(body []byte) ([]Received, error) {
 	var heads []head
 	entries, err := peers.Unpack(body, &heads, func(h head) int { return h.Bytes })
 	if err != nil {
@@ -57,7 +57,7 @@ func Open(body []byte) ([]Received, error) {
 }
 
 // Answer returns the answer to a request.
-func Answer(list []Received) []byte {
+func EncodeResponse(list []Received) []byte {
 	heads := make([]resultHead, len(list))
 	parts := make([][]byte, len(list))
 	for i, r := range list {

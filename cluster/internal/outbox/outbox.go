@@ -27,9 +27,9 @@ const (
 	maxRequestCommands = 512
 	// maxQueue bounds the commands that wait for a request.
 	maxQueue = 16 << 10
-	// MaxAnswerBytes bounds the results of one request. A small change of a document with much
+	// MaxResponseBytes bounds the results of one request. A small change of a document with much
 	// metadata has a large result.
-	MaxAnswerBytes = 64 << 20
+	MaxResponseBytes = 64 << 20
 )
 
 // Outbox sends the commands of this node's clients to another node. Those that wait go together.

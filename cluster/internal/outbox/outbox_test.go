@@ -29,7 +29,7 @@ func TestWritesOfClientsThatRunTogetherShareARequest(t *testing.T) {
 		Ctx: t.Context(),
 		Run: func(f func(context.Context)) { running.Go(func() { f(t.Context()) }) },
 		Deliver: func(_ context.Context, body []byte) ([]byte, error) {
-			list, err := Open(body)
+			list, err := DecodeRequest(body)
 			if err != nil {
 				return nil, err
 			}
@@ -38,7 +38,7 @@ func TestWritesOfClientsThatRunTogetherShareARequest(t *testing.T) {
 			for i := range list {
 				list[i].Result = &command.Result{Outcome: command.Outcome_CREATED}
 			}
-			return Answer(list), nil
+			return EncodeResponse(list), nil
 		},
 	}
 	for i := range clients {
@@ -68,11 +68,11 @@ func TestASecondRequestHasAtLeastAsManyCommandsAsTheFirst(t *testing.T) {
 			Ctx: t.Context(),
 			Run: func(f func(context.Context)) { go f(t.Context()) },
 			Deliver: func(_ context.Context, body []byte) ([]byte, error) {
-				list, err := Open(body)
+				list, err := DecodeRequest(body)
 				r := request{len(list), make(chan struct{})}
 				requests <- r
 				<-r.answer
-				return Answer(list), err
+				return EncodeResponse(list), err
 			},
 		}
 		write := func(n int) {

@@ -1,9 +1,9 @@
 // Package peers carries everything that nodes say to each other over one TCP
 // port of a process: Raft's streams, and small requests with JSON bodies.
 //
-// A process opens one Port. Each Raft group that runs in it takes an Endpoint,
-// which dials, accepts and answers for that group only: the handshake at the
-// start of every connection names the group, the cluster and the node.
+// A process opens one Port. Its Raft group takes an Endpoint, and so do the requests
+// between shards. An endpoint dials, accepts and serves under its own group name only:
+// the handshake at the start of every connection names the group, the cluster and the node.
 //
 //	accept -> admit (bounds) -> own goroutine: TLS, hello, judge, answer -> the endpoint's streams or requests
 //

@@ -32,8 +32,8 @@ type limits struct {
 	// idle closes an accepted Raft stream from which nothing was read for that
 	// long. A leader's heartbeats come several times a second.
 	idle time.Duration
-	// conns bounds the accepted connections of all groups. A member opens
-	// about 20 to another one for each group.
+	// conns bounds the accepted connections of all endpoints. A member opens
+	// about 20 to another one.
 	conns int
 }
 

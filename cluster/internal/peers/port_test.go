@@ -522,7 +522,7 @@ func TestHandshakeInsideMutualTLS(t *testing.T) {
 	}
 }
 
-func TestGroupsShareThePort(t *testing.T) {
+func TestEndpointsShareThePort(t *testing.T) {
 	a, b := start(t, "n1", "c1"), start(t, "n2", "c1")
 	other := &member{}
 	other.cluster.Store("c2")

@@ -34,8 +34,8 @@ const (
 type Group interface {
 	// Members are all members, this node included; nil while Raft doesn't run.
 	Members() []contract.Member
-	// AskState asks another member for its Marks.
-	AskState(ctx context.Context, m contract.Member) (*Marks, error)
+	// FetchMarks asks another member for its Marks.
+	FetchMarks(ctx context.Context, m contract.Member) (*Marks, error)
 	// MarkState makes all nodes store a mark, and returns its index.
 	MarkState(ctx context.Context) (index uint64, err error)
 	// Diverged stores the divergence on disk.
@@ -347,7 +347,7 @@ func (c *Check) ask(ctx context.Context) []answer {
 	for i := range answers[1:] {
 		a := &answers[i+1]
 		wg.Go(func() {
-			a.marks, a.err = c.group.AskState(ctx, a.member)
+			a.marks, a.err = c.group.FetchMarks(ctx, a.member)
 			if a.err == nil && a.marks.Scheme != own.Scheme {
 				a.err = errScheme
 			}

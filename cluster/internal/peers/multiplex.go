@@ -32,7 +32,7 @@ import (
 //	12  1  kind: 0 answer, 1 answer that is an error as JSON, 2 request, 3 request that nobody waits for any more
 //	13     answer, error, or of a request: 4 bytes with the milliseconds that its caller waits, a byte with the length
 //	       of the route, the route, the body
-type Lines struct {
+type Multiplexer struct {
 	endpoint *Endpoint
 	answers  map[string]func(context.Context, []byte) ([]byte, error) // by route
 	ctx      context.Context                                          // ends with Close
@@ -67,19 +67,19 @@ const (
 	linesRoute = routePrefix + "lines"
 )
 
-// NewLines returns lines between nodes of an endpoint. This node answers the requests to these routes.
-func (e *Endpoint) NewLines(answers map[string]func(context.Context, []byte) ([]byte, error)) *Lines {
-	l := &Lines{endpoint: e, answers: answers, jobs: make(chan func()), lines: map[string]*line{}}
+// NewMultiplexer returns lines between nodes of an endpoint. This node answers the requests to these routes.
+func (e *Endpoint) NewMultiplexer(answers map[string]func(context.Context, []byte) ([]byte, error)) *Multiplexer {
+	l := &Multiplexer{endpoint: e, answers: answers, jobs: make(chan func()), lines: map[string]*line{}}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.idle, l.setIdle = context.WithCancel(l.ctx)
 	return l
 }
 
 // Register lets other nodes begin lines.
-func (l *Lines) Register(routes *http.ServeMux) { routes.HandleFunc("POST "+linesRoute, l.serve) }
+func (l *Multiplexer) Register(routes *http.ServeMux) { routes.HandleFunc("POST "+linesRoute, l.serve) }
 
 // Close lets the requests in progress end until the context does, and refuses new ones. Then it closes all lines.
-func (l *Lines) Close(ctx context.Context) {
+func (l *Multiplexer) Close(ctx context.Context) {
 	l.mu.Lock()
 	l.closing = true
 	if l.working == 0 {
@@ -97,7 +97,7 @@ func (l *Lines) Close(ctx context.Context) {
 }
 
 // run starts a goroutine, unless the lines are closed.
-func (l *Lines) run(f func()) bool {
+func (l *Multiplexer) run(f func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ctx.Err() != nil {
@@ -108,7 +108,7 @@ func (l *Lines) run(f func()) bool {
 }
 
 // work is run for what Close waits for.
-func (l *Lines) work(f func()) bool {
+func (l *Multiplexer) work(f func()) bool {
 	l.mu.Lock()
 	l.working++
 	l.mu.Unlock()
@@ -141,7 +141,7 @@ func (l *Lines) work(f func()) bool {
 
 // nextJob lets a goroutine wait for more work, because a new one would have to grow its stack first. nil: it is not
 // needed.
-func (l *Lines) nextJob() func() {
+func (l *Multiplexer) nextJob() func() {
 	defer l.spare.Add(-1)
 	if l.spare.Add(1) > maxSpare {
 		return nil
@@ -154,14 +154,14 @@ func (l *Lines) nextJob() func() {
 	}
 }
 
-func (l *Lines) isClosing() bool {
+func (l *Multiplexer) isClosing() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.closing
 }
 
 // Call sends a request to a node and returns its answer.
-func (l *Lines) Call(ctx context.Context, addr, node, route string, body []byte) ([]byte, error) {
+func (l *Multiplexer) Call(ctx context.Context, addr, node, route string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxTimeout)
 	defer cancel()
 	answer, err := l.call(ctx, addr, node, route, body)
@@ -172,7 +172,7 @@ func (l *Lines) Call(ctx context.Context, addr, node, route string, body []byte)
 }
 
 // CallJSON is Call for bodies that are JSON.
-func (l *Lines) CallJSON(ctx context.Context, addr, node, route string, request, response any) error {
+func (l *Multiplexer) CallJSON(ctx context.Context, addr, node, route string, request, response any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
@@ -184,7 +184,7 @@ func (l *Lines) CallJSON(ctx context.Context, addr, node, route string, request,
 	return json.Unmarshal(answer, response)
 }
 
-func (l *Lines) call(ctx context.Context, addr, node, route string, body []byte) ([]byte, error) {
+func (l *Multiplexer) call(ctx context.Context, addr, node, route string, body []byte) ([]byte, error) {
 	if len(body) > maxFrameBytes {
 		return nil, fmt.Errorf("%w: %d bytes are too many", ErrNotSent, len(body))
 	}
@@ -215,7 +215,7 @@ func (l *Lines) call(ctx context.Context, addr, node, route string, body []byte)
 
 // line is the way to a node. It is connected when it is needed.
 type line struct {
-	lines      *Lines
+	lines      *Multiplexer
 	addr, node string
 	turn       chan struct{} // has room for whoever looks at link
 	link       *link
@@ -223,11 +223,11 @@ type line struct {
 }
 
 // Heard returns when something last came from a node: it answers other requests, though one may take long.
-func (l *Lines) Heard(addr, node string) time.Time {
+func (l *Multiplexer) Heard(addr, node string) time.Time {
 	return time.Unix(0, l.to(addr, node).heard.Load())
 }
 
-func (l *Lines) to(addr, node string) *line {
+func (l *Multiplexer) to(addr, node string) *line {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	key := encodeHost(addr, node)
@@ -345,7 +345,7 @@ func (k *link) read(ctx context.Context) {
 }
 
 // serve answers the requests of a line that another node has begun.
-func (l *Lines) serve(w http.ResponseWriter, r *http.Request) {
+func (l *Multiplexer) serve(w http.ResponseWriter, r *http.Request) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		writeError(w, err)
@@ -360,7 +360,7 @@ func (l *Lines) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (l *Lines) answer(conn net.Conn, buffered io.Reader, node string) {
+func (l *Multiplexer) answer(conn net.Conn, buffered io.Reader, node string) {
 	ctx, cancel := context.WithCancel(WithCaller(l.ctx, node))
 	defer cancel() // nobody waits for the answers any more
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
@@ -406,7 +406,7 @@ func (l *Lines) answer(conn net.Conn, buffered io.Reader, node string) {
 }
 
 // handle answers a request. A panic becomes an error for the caller.
-func (l *Lines) handle(ctx context.Context, route string, body []byte) (answer []byte, err error) {
+func (l *Multiplexer) handle(ctx context.Context, route string, body []byte) (answer []byte, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			l.endpoint.log.Error("requests between nodes: a handler panicked",
@@ -423,7 +423,7 @@ func (l *Lines) handle(ctx context.Context, route string, body []byte) (answer [
 
 // frames sends frames. Those that come while others are being sent go together.
 type frames struct {
-	lines *Lines
+	lines *Multiplexer
 	conn  net.Conn
 
 	mu      sync.Mutex // guards what follows

@@ -17,14 +17,14 @@ import (
 type lineAnswers = map[string]func(context.Context, []byte) ([]byte, error)
 
 // startLines starts a node that answers, and lines of another node to it.
-func startLines(t *testing.T, answers lineAnswers) (to *Endpoint, serving, calling *Lines) {
+func startLines(t *testing.T, answers lineAnswers) (to *Endpoint, serving, calling *Multiplexer) {
 	t.Helper()
 	issue := certificates(t)
 	secure := func(node string) func(*Options, *member) {
 		return func(o *Options, _ *member) { o.TLS = issue(node) }
 	}
 	b, a := start(t, "n2", "c1", secure("n2")), start(t, "n1", "c1", secure("n1"))
-	serving, calling = b.NewLines(answers), a.NewLines(nil)
+	serving, calling = b.NewMultiplexer(answers), a.NewMultiplexer(nil)
 	routes := http.NewServeMux()
 	serving.Register(routes)
 	b.Serve(routes)
