@@ -52,7 +52,7 @@ test: setup ## run all tests
 	@status=0; set -x; \
 	go test $(GOFLAGS_ALL) -p 2 -timeout $(TEST_TIME) -skip '$(PRINTING)' ./fsm/... ./httpapi/... ./storage/... || status=1; \
 	go test $(GOFLAGS_ALL) -p 1 -timeout $(TEST_TIME) -skip '$(PRINTING)' ./cluster/... ./cmd/... || status=1; \
-	go test $(GOFLAGS_ALL) -p 1 -timeout $(TEST_TIME) -v -run '$(PRINTING)' ./httpapi ./cmd/snipdb || status=1; \
+	go test $(GOFLAGS_ALL) -p 1 -timeout $(TEST_TIME) -v -run '$(PRINTING)' ./httpapi ./cmd/internal/test/{e2e,compare} || status=1; \
 	exit $$status
 
 # Servers of their own: package proctest builds them with the detector, and a
@@ -60,7 +60,7 @@ test: setup ## run all tests
 race: export GORACE = suppressions=$(CURDIR)/cluster/testdata/races.txt
 race: setup ## run the tests with the race detector
 	go test $(GOFLAGS_ALL) -race -short -timeout 30m ./...
-	PROCTEST_RACE=1 go test $(GOFLAGS_ALL) -race -count 1 -p 1 -timeout 30m ./cmd/internal/test/proctest ./cmd/snipdb
+	PROCTEST_RACE=1 go test $(GOFLAGS_ALL) -race -count 1 -p 1 -timeout 30m ./cmd/internal/test/proctest ./cmd/internal/test/e2e
 	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(SEED) SNIPDB_CHAOS_DURATION=60s \
 		go test $(GOFLAGS_ALL) -race -count 1 -timeout 30m -v -run '^TestChaos$$' ./cmd/internal/test/chaos
 
@@ -139,7 +139,7 @@ soak: setup ## chaos for 30 minutes (DURATION) that also looks for leaks
 		go test $(GOFLAGS_ALL) -count 1 -timeout 72h -v -run '^TestChaos$$' ./cmd/internal/test/chaos
 
 disk: setup ## fill up disks; RUNS; needs root
-	go test $(GOFLAGS_ALL) -count=$(or $(RUNS),1) -timeout 60m -run 'FullDisk|DisksFull|DiskIsTakenAway' ./storage ./cmd/snipdb
+	go test $(GOFLAGS_ALL) -count=$(or $(RUNS),1) -timeout 60m -run 'FullDisk|DisksFull|DiskIsTakenAway' ./storage ./cmd/internal/test/e2e
 
 crash-matrix: setup ## kill a node at each failpoint; POINT=regexp, PART=2/5, SEED
 	SNIPDB_CRASH_MATRIX=1 SNIPDB_CRASH_SEED=$(SEED) SNIPDB_CRASH_PART=$(PART) \
@@ -159,7 +159,7 @@ upgrade: setup ## upgrade a cluster from release FROM=v0.1.0 to these sources, u
 	go -C $$dir/old build $(GOFLAGS_ALL) -ldflags '-X main.version=$(FROM)' -o $$dir/from ./cmd/snipdb; \
 	go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o $$dir/to ./cmd/snipdb; \
 	PROCTEST_SNIPDB=$$dir/from SNIPDB_UPGRADE_TO=$$dir/to \
-		go test $(GOFLAGS_ALL) -count 1 -v -run '^TestUpgrade$$' ./cmd/snipdb
+		go test $(GOFLAGS_ALL) -count 1 -v -run '^TestUpgrade$$' ./cmd/internal/test/e2e
 
 # The golden files say what released versions read and write. No later release may change them.
 GOLDEN = fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata
@@ -176,27 +176,23 @@ release: ## test and tag a release: VERSION=v0.1.0
 	@echo "now: git push origin $(VERSION)"
 
 embed-workflows: setup ## embed from 1,000 clients, with a failing model and a killed leader
-	SNIPDB_EMBED_WORKFLOWS=1 go test $(GOFLAGS_ALL) -count 1 -v -timeout 20m -run '^TestEmbedWorkflows$$' ./cmd/snipdb
+	SNIPDB_EMBED_WORKFLOWS=1 go test $(GOFLAGS_ALL) -count 1 -v -timeout 20m -run '^TestEmbedWorkflows$$' ./cmd/internal/test/e2e
 
 bench: setup ## run each Go benchmark once
 	go test $(GOFLAGS_ALL) -run '^$$' -bench . -benchtime 1x -timeout 30m ./...
 
 bench-compare: setup ## compare writes and reads with etcd from the PATH, or WITH="other builds of snipdb"
-	SNIPDB_COMPARE='$(or $(WITH),etcd)' go test $(GOFLAGS_ALL) -count 1 -v -timeout 20m -run '^TestCompareWrites$$' ./cmd/snipdb
-
-bench-compare-vectors: setup ## compare searches with pgvector: POSTGRES="host=/run/postgresql user=postgres", VECTORS=file
-	SNIPDB_COMPARE_POSTGRES='$(POSTGRES)' SNIPDB_COMPARE_VECTORS='$(abspath $(VECTORS))' \
-		go test $(GOFLAGS_ALL) -count 1 -v -timeout 4h -run '^TestCompareVectors$$' ./cmd/snipdb
+	SNIPDB_COMPARE='$(or $(WITH),etcd)' go test $(GOFLAGS_ALL) -count 1 -v -timeout 20m -run '^TestCompareWrites$$' ./cmd/internal/test/compare
 
 test-shards: setup ## run the longer tests of shards
-	SNIPDB_ALL_OF_SHARDS=1 go test $(GOFLAGS_ALL) -count 1 -timeout 30m -run 'Shard|JointWrites' ./cmd/snipdb
+	SNIPDB_ALL_OF_SHARDS=1 go test $(GOFLAGS_ALL) -count 1 -timeout 30m -run 'Shard|JointWrites' ./cmd/internal/test/e2e
 
 bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2000
 	SNIPDB_COMPARE_SHARDS='$(or $(SHARDS),1 2)' SNIPDB_COMPARE_FLAGS='$(FLAGS)' \
 		SNIPDB_COMPARE_DOCUMENTS='$(or $(DOCUMENTS),2000)' \
-		go test $(GOFLAGS_ALL) -count 1 -v -timeout 60m -run '^TestCompareShards$$/$(LOAD)' ./cmd/snipdb
+		go test $(GOFLAGS_ALL) -count 1 -v -timeout 60m -run '^TestCompareShards$$/$(LOAD)' ./cmd/internal/test/compare
 
 clean: ## delete bin
 	rm -rf bin
 
-.PHONY: golden package upgrade release embed-workflows chaos disk soak power-cut mutants help setup build run test race lint lint-format lint-vet lint-static lint-vuln lint-python lint-typescript proto fuzz crash-matrix bench bench-compare bench-compare-vectors test-shards bench-shards clean
+.PHONY: golden package upgrade release embed-workflows chaos disk soak power-cut mutants help setup build run test race lint lint-format lint-vet lint-static lint-vuln lint-python lint-typescript proto fuzz crash-matrix bench bench-compare test-shards bench-shards clean

@@ -46,7 +46,7 @@ const (
 )
 
 // Options are the settings of a Server. In integers and durations, 0 means the
-// default. cmd/snipdb checks what an operator sets.
+// default. cmd/internal/node checks what an operator sets.
 type Options struct {
 	// Logger gets the few lines that the server logs; nil discards them.
 	Logger *slog.Logger

@@ -2,16 +2,13 @@ package main
 
 import (
 	"fmt"
-	"net"
-	"net/url"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/snipdb/snipdb/cluster/certs"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 )
 
 func certCommand() *cobra.Command {
@@ -34,7 +31,7 @@ Whoever has ca.key can become any node or client. Keep it away from the nodes.`,
 		certSubcommand("create-node ID HOST...", "Make or renew a node's certificate; hosts are all its names and addresses",
 			cobra.MinimumNArgs(2), certs.LeafLifetime,
 			func(o certOptions, args []string) (file string, until time.Time, err error) {
-				if err := checkNodeID(args[0]); err != nil {
+				if err := settings.CheckNodeID(args[0]); err != nil {
 					return "", until, err
 				}
 				until, err = certs.CreateNode(o.dir, o.caKey, args[0], args[1:], o.expires)
@@ -81,34 +78,4 @@ func certSubcommand(
 	cmd.Flags().DurationVar(&o.expires, "expires", lifetime, "how long the certificate is valid")
 	_ = cmd.MarkFlagRequired("ca-key")
 	return cmd
-}
-
-// openCerts loads the node's certificates, if there are any.
-func (s *server) openCerts() (err error) {
-	if s.config.CertsDir != "" {
-		s.certs, err = certs.OpenNode(s.config.CertsDir, s.config.NodeID, s.config.advertisedHosts(), s.log)
-	}
-	return err
-}
-
-// advertisedHosts are the names and addresses at which other nodes reach this one.
-func (c *Config) advertisedHosts() []string {
-	var hosts []string
-	if u, err := url.Parse(c.HTTPAdvertise); err == nil && u.Hostname() != "" {
-		hosts = append(hosts, u.Hostname())
-	}
-	if host, _, err := net.SplitHostPort(c.RaftAdvertise); err == nil && !slices.Contains(hosts, host) {
-		hosts = append(hosts, host)
-	}
-	return hosts
-}
-
-// howToSecure names the commands that make certificates for this node.
-func (c *Config) howToSecure() string {
-	hosts := slices.DeleteFunc(c.advertisedHosts(), isUnspecified)
-	if len(hosts) == 0 {
-		hosts = []string{"HOST"}
-	}
-	return fmt.Sprintf(`  snipdb cert create-ca --certs-dir certs --ca-key ca.key
-  snipdb cert create-node %s %s --certs-dir certs --ca-key ca.key`, c.NodeID, strings.Join(hosts, " "))
 }

@@ -14,6 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/node"
+	"github.com/snipdb/snipdb/cmd/internal/offline"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/storage"
 )
@@ -24,18 +26,18 @@ var version = "unknown"
 func init() { version = settings.Version(version) }
 
 func main() {
-	var config Config // of serve
+	var config node.Config // of serve
 	ctx, cancel := untilSignal(&config)
 	defer cancel()
 	if err := rootCommand(&config).ExecuteContext(ctx); err != nil {
-		config.complain(err)
+		complain(&config, err)
 		os.Exit(1)
 	}
 }
 
 // untilSignal returns a context that ends with the first SIGTERM or SIGINT, for an orderly
 // shutdown. A second signal ends the process at once.
-func untilSignal(config *Config) (context.Context, context.CancelFunc) {
+func untilSignal(config *node.Config) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
@@ -43,7 +45,7 @@ func untilSignal(config *Config) (context.Context, context.CancelFunc) {
 		<-signals
 		cancel()
 		<-signals
-		config.complain(errors.New("second signal received, exiting at once"))
+		complain(config, errors.New("second signal received, exiting at once"))
 		os.Exit(130)
 	}()
 	return ctx, cancel
@@ -51,15 +53,15 @@ func untilSignal(config *Config) (context.Context, context.CancelFunc) {
 
 // complain prints why the process ends. It follows the log format, because a log collector may
 // expect nothing but JSON.
-func (c *Config) complain(err error) {
+func complain(c *node.Config, err error) {
 	if c.LogFormat == "json" {
-		newLogger(c, os.Stderr).Error("exiting", "node", c.NodeID, "error", err)
+		node.NewLogger(c, os.Stderr).Error("exiting", "node", c.NodeID, "error", err)
 		return
 	}
 	fmt.Fprintln(os.Stderr, "snipdb:", err)
 }
 
-func rootCommand(config *Config) *cobra.Command {
+func rootCommand(config *node.Config) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "snipdb",
 		Short:         "A replicated database for text snippets and their embeddings",
@@ -69,16 +71,16 @@ func rootCommand(config *Config) *cobra.Command {
 	root.AddCommand(
 		serveCommand(config),
 		certCommand(),
-		recoverCommand(),
-		restoreCommand(),
-		inspectCommand(),
-		inspectLogCommand(),
+		offline.RecoverCommand(),
+		offline.RestoreCommand(),
+		offline.InspectCommand(),
+		offline.InspectLogCommand(),
 		versionCommand(),
 	)
 	return root
 }
 
-func serveCommand(config *Config) *cobra.Command {
+func serveCommand(config *node.Config) *cobra.Command {
 	var (
 		file        string
 		printConfig bool
@@ -96,16 +98,17 @@ Each flag can also be set in the file given with --config (node-id: n1) or in th
 environment (SNIPDB_NODE_ID=n1). Flags win over the environment, which wins over the file.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := config.load(cmd.Flags(), file, os.Environ()); err != nil {
+			if err := config.Load(cmd.Flags(), file, os.Environ()); err != nil {
 				return err
 			}
 			if printConfig {
-				return config.print(cmd.OutOrStdout(), cmd.Flags())
+				return config.Print(cmd.OutOrStdout(), cmd.Flags())
 			}
-			return run(cmd.Context(), config, cmd.ErrOrStderr(), nil)
+			var clock wallClock
+			return node.Run(cmd.Context(), config, node.Options{Version: version, Now: clock.now, Log: cmd.ErrOrStderr()})
 		},
 	}
-	config.register(cmd.Flags())
+	config.Register(cmd.Flags())
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
 		// The environment isn't read yet, but the error should have the right format.
 		format, set := os.LookupEnv(settings.Variable("SNIPDB", "log-format"))
@@ -121,7 +124,7 @@ environment (SNIPDB_NODE_ID=n1). Flags win over the environment, which wins over
 }
 
 func versionCommand() *cobra.Command {
-	var output outputFormat
+	var output settings.Output
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the versions of snipdb, its data format and RocksDB",
@@ -133,11 +136,11 @@ func versionCommand() *cobra.Command {
 				"rocksdb":      storage.LinkedVersion(),
 				"go":           runtime.Version(),
 			}
-			return output.print(cmd.OutOrStdout(), versions, func(w io.Writer) {
+			return output.Print(cmd.OutOrStdout(), versions, func(w io.Writer) {
 				fmt.Fprintf(w, "snipdb %s\nformat level %d\nRocksDB %s\n", version, storage.FormatLevel, versions["rocksdb"])
 			})
 		},
 	}
-	output.add(cmd)
+	output.Register(cmd.Flags())
 	return cmd
 }

@@ -6,12 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/cmd/internal/node"
 	"github.com/snipdb/snipdb/storage"
 )
 
 func runVersion(args ...string) (string, error) {
 	var out bytes.Buffer
-	root := rootCommand(new(Config))
+	root := rootCommand(new(node.Config))
 	root.SetArgs(append([]string{"version"}, args...))
 	root.SetOut(&out)
 	root.SetErr(&out)

@@ -1,4 +1,4 @@
-# Alerts for snipdb. deploy/ALERTS.md says what to do about each. Tests in cmd/snipdb check
+# Alerts for snipdb. deploy/ALERTS.md says what to do about each. Tests in cmd/internal/test/e2e check
 # that all metrics exist. increase() extrapolates, so that one event may count as 1.01: hence round().
 groups:
   - name: snipdb-cluster

@@ -182,7 +182,7 @@ const (
 	SweepBefore Name = "sweep.before"
 )
 
-// Shutdown (packages cluster and cmd/snipdb).
+// Shutdown (packages cluster and cmd/internal/node).
 const (
 	// Writes are drained, and Raft is running.
 	CloseRaftBefore Name = "close.raft.before"

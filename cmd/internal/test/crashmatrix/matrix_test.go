@@ -202,7 +202,7 @@ func TestEveryFailpointHasARow(t *testing.T) {
 	}
 	for _, name := range failpoint.Names() {
 		if strings.HasPrefix(string(name), "joint.") || strings.HasPrefix(string(name), "part.") {
-			continue // TestKillsInJointWrites of cmd/snipdb kills there
+			continue // TestKillsInJointWrites of cmd/internal/test/e2e kills there
 		}
 		if !slices.ContainsFunc(matrix, func(r row) bool { return r.point == name }) {
 			t.Errorf("no row kills at %s", name)

@@ -77,6 +77,7 @@ var mayImport = map[string][]string{
 	// Only for tests.
 	"httpapi/apitest":            {},
 	"cmd/internal/test/proctest": {"cluster/certs", "httpapi/wire"},
+	"cmd/internal/test/nodetest": {"cmd/internal/node", "cmd/internal/test/proctest"},
 	"cmd/internal/test/workload": {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},
 	"cmd/internal/test/chaos":    {"cmd/internal/test/proctest", "cmd/internal/test/workload", "httpapi/client", "httpapi/wire", "storage/failpoint"},
 
@@ -89,11 +90,24 @@ var mayImport = map[string][]string{
 		"cmd/internal/settings", "cmd/internal/bench", "cmd/internal/doctor", "httpapi/importer", "httpapi/client", "httpapi/wire",
 		"storage/snippet",
 	},
-	"cmd/snipdb": {
+	"cmd/internal/datadir": {"cluster/raftlog"},
+	"cmd/internal/backups": {
+		"storage", "fsm", "fsm/backup", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract", "httpapi/wire",
+	},
+	"cmd/internal/offline": {
+		"storage", "storage/failpoint", "fsm", "fsm/backup", "fsm/snapshot", "fsm/command",
+		"cluster", "cluster/shards", "cluster/raftlog", "httpapi/wire",
+		"cmd/internal/backups", "cmd/internal/datadir", "cmd/internal/settings",
+	},
+	"cmd/internal/node": {
 		"storage", "storage/rank", "storage/text", "storage/failpoint", "storage/snippet",
-		"fsm", "fsm/backup", "fsm/snapshot", "fsm/command",
+		"fsm", "fsm/snapshot", "fsm/command",
 		"cluster", "cluster/shards", "cluster/certs", "cluster/contract", "cluster/embedder", "cluster/raftlog",
-		"cluster/admission", "httpapi", "httpapi/wire", "cmd/internal/cgroup", "cmd/internal/settings",
+		"cluster/admission", "httpapi", "httpapi/wire",
+		"cmd/internal/backups", "cmd/internal/cgroup", "cmd/internal/datadir", "cmd/internal/settings",
+	},
+	"cmd/snipdb": {
+		"storage", "storage/failpoint", "cluster/certs", "cmd/internal/node", "cmd/internal/offline", "cmd/internal/settings",
 	},
 }
 

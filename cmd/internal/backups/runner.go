@@ -1,0 +1,419 @@
+// Package backups runs a node's backup tasks and its backup schedule. Package fsm/backup has the format of a backup
+// store, and package offline restores from one.
+package backups
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/snipdb/snipdb/cluster"
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/fsm"
+	"github.com/snipdb/snipdb/fsm/backup"
+	"github.com/snipdb/snipdb/fsm/snapshot"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage"
+)
+
+const (
+	// taskLimit is how long a task on a backup store may take.
+	taskLimit = 24 * time.Hour
+	// resultKept is how long a scheduled backup waits for somebody to read the result of the task before it.
+	resultKept = 5 * time.Second
+	// catchUpLimit is how long a backup waits for the newest writes.
+	catchUpLimit = 10 * time.Second
+)
+
+// Options are the parts of the node that a Runner works with. All but Schedule are required.
+type Options struct {
+	NodeID    string
+	Store     *storage.Store
+	FSM       *fsm.FSM
+	Snapshots *snapshot.Store
+	Group     *cluster.Group
+	Shards    *shards.Shards
+	// Schedule says when to back up and to archive the log; nil: only on request.
+	Schedule *Schedule
+	// DiskFree returns the free and total bytes of the data directory's disk. Verifying a backup leaves at least
+	// DiskReserveBytes of them free.
+	DiskFree         func() (free, total uint64, err error)
+	DiskReserveBytes uint64
+	// Now is this node's wall clock.
+	Now        func() time.Time
+	Logger     *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+// Runner runs this node's tasks on backup stores, one at a time, in the background.
+type Runner struct {
+	node      string
+	store     *storage.Store
+	fsm       *fsm.FSM
+	snapshots *snapshot.Store
+	group     *cluster.Group
+	shards    *shards.Shards
+	clock     func() time.Time // this node's
+	log       *slog.Logger
+	// behind is how far this node's clock is behind the cluster's: see clocks.
+	behind atomic.Int64
+	// free returns the free bytes of the data directory's disk, of which reserve must stay.
+	free    func() (free, total uint64, err error)
+	reserve uint64
+
+	newestBackup prometheus.Gauge
+	newestLog    prometheus.Gauge
+	failures     prometheus.Counter
+	idle         prometheus.Gauge
+
+	ctx    context.Context // ends with Close
+	cancel context.CancelFunc
+	wait   sync.WaitGroup
+
+	mu     sync.Mutex // guards what follows
+	newest wire.BackupTask
+	unread bool // somebody has asked for that task, and hasn't seen its end
+	closed bool
+}
+
+// Start returns a Runner, and starts the schedule if there is one. Close stops both.
+func Start(o Options) *Runner {
+	metrics := promauto.With(o.Registerer)
+	b := &Runner{
+		node:      o.NodeID,
+		store:     o.Store,
+		fsm:       o.FSM,
+		snapshots: o.Snapshots,
+		group:     o.Group,
+		shards:    o.Shards,
+		clock:     o.Now,
+		log:       o.Logger.With("component", "backup"),
+		free:      o.DiskFree,
+		reserve:   o.DiskReserveBytes,
+		newestBackup: metrics.NewGauge(prometheus.GaugeOpts{
+			Name: "snipdb_backup_newest_timestamp_seconds",
+			Help: "When the newest backup was taken that this node made, or knows of because it makes the scheduled ones.",
+		}),
+		newestLog: metrics.NewGauge(prometheus.GaugeOpts{
+			Name: "snipdb_backup_log_timestamp_seconds",
+			Help: "Up to when any moment since the newest backup can be restored; 0 if this node doesn't archive the log.",
+		}),
+		failures: metrics.NewCounter(prometheus.CounterOpts{
+			Name: "snipdb_backup_failures_total",
+			Help: "Failed backup tasks, and failed tries to reach the store before the first scheduled backup.",
+		}),
+		idle: metrics.NewGauge(prometheus.GaugeOpts{
+			Name: "snipdb_backup_idle_clusters",
+			Help: "Other clusters in the store without a new backup for 30 days. Nothing prunes theirs.",
+		}),
+		newest: wire.BackupTask{Node: o.NodeID, Status: wire.BackupNone},
+	}
+	metrics.NewGauge(prometheus.GaugeOpts{
+		Name: "snipdb_backup_scheduled",
+		Help: "1 if this node has a schedule for backups in its configuration.",
+	}).Set(map[bool]float64{true: 1}[o.Schedule != nil])
+	b.ctx, b.cancel = context.WithCancel(context.Background())
+	if o.Schedule != nil {
+		s := &scheduler{Schedule: *o.Schedule, tasks: b, ahead: map[uint64]int64{}}
+		b.wait.Go(s.run)
+	}
+	return b
+}
+
+// Close interrupts a running task and waits for its end.
+func (b *Runner) Close() {
+	b.cancel()
+	b.mu.Lock()
+	b.closed = true
+	b.mu.Unlock()
+	b.wait.Wait()
+}
+
+// Backup returns the running task, or the last one.
+func (b *Runner) Backup() wire.BackupTask {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.unread = b.unread && b.newest.Status == wire.BackupRunning
+	return b.newest
+}
+
+// StartBackup starts a task, unless one is running.
+func (b *Runner) StartBackup(in wire.BackupInput) (now wire.BackupTask, started bool) {
+	return b.start(in, true, func(ctx context.Context) ([]backup.Backup, error) { return b.do(ctx, in) })
+}
+
+// start runs do in the background, which returns the backups that it is about. asked: it isn't scheduled.
+func (b *Runner) start(
+	in wire.BackupInput, asked bool, do func(context.Context) ([]backup.Backup, error),
+) (now wire.BackupTask, started bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.newest.Status == wire.BackupRunning || b.closed {
+		return b.newest, false
+	}
+	if !asked && b.unread && b.now().Sub(b.newest.Ended.Time).Abs() < resultKept {
+		return b.newest, false
+	}
+	b.unread = asked
+	b.newest = wire.BackupTask{
+		Node:    b.node,
+		Status:  wire.BackupRunning,
+		Action:  in.Action,
+		To:      in.To,
+		Started: &wire.Time{Time: b.now()},
+	}
+	b.wait.Go(func() {
+		ctx, cancel := context.WithTimeout(b.ctx, taskLimit)
+		defer cancel()
+		found, err := do(ctx)
+		b.end(found, err)
+	})
+	return b.newest, true
+}
+
+// end keeps the result of a task.
+func (b *Runner) end(found []backup.Backup, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	task := &b.newest
+	task.Ended = &wire.Time{Time: b.now()}
+	for i := range found {
+		task.Backups = append(task.Backups, renderBackup(&found[i]))
+	}
+	if err != nil {
+		task.Status = wire.BackupFailed
+		task.Error = err.Error()
+		b.failures.Inc()
+		b.log.Error("backup task failed", "action", task.Action, "to", task.To, "error", err)
+		return
+	}
+	task.Status = wire.BackupOK
+	b.log.Info("backup task done", "action", task.Action, "to", task.To, "copied_bytes", task.CopiedBytes)
+}
+
+func (b *Runner) progress(done, copied int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.newest.DoneBytes = done
+	b.newest.CopiedBytes = copied
+}
+
+// now is the time by the cluster's clock. The age of what is in a store decides what is pruned and restored, so
+// it must not come from one node whose clock is wrong.
+func (b *Runner) now() time.Time { return b.clock().Add(time.Duration(b.behind.Load())) }
+
+// compareClocks looks at the clocks of all members, and returns how far the leader's is ahead of the cluster's.
+func (b *Runner) compareClocks(status *wire.Status) (leaderAhead time.Duration) {
+	behind, leaderAhead := clocks(status, b.node)
+	b.behind.Store(int64(behind))
+	return leaderAhead
+}
+
+// clockNoise is how far two clocks seem to be apart although they agree, because nodes take up to a second to
+// answer.
+const clockNoise = 2 * time.Second
+
+// clocks returns how far a node's clock is behind the cluster's, which is the median of all, and how far the
+// leader's is ahead of it. Of two clocks, the earlier one counts.
+func clocks(status *wire.Status, node string) (behind, leaderAhead time.Duration) {
+	var all []int64
+	at := map[string]int64{}
+	for _, n := range status.Nodes {
+		if n.ClockMs != 0 {
+			all = append(all, n.ClockMs)
+			at[n.ID] = n.ClockMs
+		}
+	}
+	if len(all) == 0 {
+		return 0, 0
+	}
+	slices.Sort(all)
+	median := all[(len(all)-1)/2]
+	apart := func(id string) time.Duration {
+		d := time.Duration(at[id]-median) * time.Millisecond
+		if at[id] == 0 || d.Abs() < clockNoise {
+			return 0
+		}
+		return d
+	}
+	return -apart(node), apart(status.Leader)
+}
+
+// do runs a task that somebody asked for.
+func (b *Runner) do(ctx context.Context, in wire.BackupInput) (found []backup.Backup, err error) {
+	status, err := b.group.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b.compareClocks(status)
+	store, err := backup.Open(ctx, in.To, int64(in.MiBPerSecond)<<20, b.now)
+	if err != nil {
+		return nil, err
+	}
+	switch in.Action {
+	case wire.BackupCreate:
+		return b.create(ctx, store)
+	case wire.BackupVerify:
+		return b.verify(ctx, store, in.Backup)
+	case wire.BackupPrune:
+		return b.prune(ctx, store, in)
+	case wire.BackupLog:
+		return b.archiveNow(ctx, store, status)
+	}
+	return store.List(ctx)
+}
+
+// prune deletes old backups of this cluster, or of another one that is named, and returns what that has left.
+func (b *Runner) prune(ctx context.Context, store *backup.Store, in wire.BackupInput) ([]backup.Backup, error) {
+	own := b.fsm.ClusterID()
+	cluster := cmp.Or(in.Cluster, own)
+	if in.Keep == 0 && cluster == own {
+		return nil, errors.New("this would delete all backups of the cluster that runs here: keep at least 1")
+	}
+	if _, err := store.Prune(ctx, cluster, backup.Keep{Last: in.Keep, None: in.Keep == 0}); err != nil {
+		return nil, err
+	}
+	left, err := store.List(ctx)
+	return slices.DeleteFunc(left, func(b backup.Backup) bool { return b.ClusterID != cluster }), err
+}
+
+func renderBackup(b *backup.Backup) wire.Backup {
+	until, last := b.Until()
+	return wire.Backup{
+		ID:         b.ID,
+		Taken:      wire.Time{Time: b.Taken},
+		ClusterID:  b.ClusterID,
+		Index:      b.Index,
+		Term:       b.Term,
+		StateHash:  b.StateHash,
+		Bytes:      b.Bytes(),
+		UntilIndex: last,
+		Until:      wire.Time{Time: until},
+		Shard:      b.Shard,
+		Set:        b.Set(),
+	}
+}
+
+// create makes a backup with all writes that were acknowledged before. Entries are applied meanwhile.
+func (b *Runner) create(ctx context.Context, store *backup.Store) (made []backup.Backup, err error) {
+	if err := b.group.Diverged(); err != nil {
+		return nil, err
+	}
+	if err := b.catchUp(ctx); err != nil { // without a leader, an older backup is better than none
+		b.log.Warn("the backup may lack the newest writes", "error", err)
+	}
+	// Nothing is applied during a checkpoint, which flushes. Flushing before keeps it short.
+	if err := b.store.Flush(); err != nil {
+		return nil, err
+	}
+	dir, cluster, at, err := b.fsm.Backup()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	m := backup.Manifest{
+		Taken:     b.now(), // everything in the checkpoint is older
+		Node:      b.node,
+		ClusterID: cluster,
+		Index:     at.Index,
+		Term:      at.Term,
+		StateHash: at.Sum.String(),
+	}
+	b.describeShard(&m)
+	if err := store.Create(ctx, dir, &m, b.progress); err != nil {
+		return nil, err
+	}
+	b.newestBackup.Set(float64(m.Taken.Unix()))
+	return []backup.Backup{{Manifest: m}}, nil
+}
+
+// catchUp waits until this node has applied everything that was acknowledged before.
+func (b *Runner) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
+	defer cancel()
+	_, err := b.group.ReadIndex(ctx, contract.Consistency{Level: contract.Linearizable})
+	return err
+}
+
+// verify reads the whole store, restores the newest backup of this cluster into a temporary folder, and compares
+// the state there. If there is none, it takes another cluster's. With an id it looks at that backup only.
+func (b *Runner) verify(ctx context.Context, store *backup.Store, id string) (found []backup.Backup, err error) {
+	all, err := store.List(ctx)
+	if err != nil && (id == "" || !errors.Is(err, backup.ErrDamaged)) {
+		return nil, err
+	}
+	if id != "" {
+		all = slices.DeleteFunc(all, func(b backup.Backup) bool { return b.ID != id })
+	}
+	if len(all) == 0 {
+		return nil, errors.Join(errors.New("there is no such backup in the store"), err)
+	}
+	m := &all[max(0, slices.IndexFunc(all, func(m backup.Backup) bool { return m.ClusterID == b.fsm.ClusterID() }))]
+	found = []backup.Backup{*m}
+	var read int64
+	if id == "" {
+		if err := store.Verify(ctx, func(done int64) { read = done; b.progress(done, 0) }); err != nil {
+			return found, err
+		}
+	}
+	free, _, err := b.free()
+	if err != nil {
+		return found, err
+	}
+	if need := uint64(m.Bytes()) + b.reserve; free < need {
+		return found, fmt.Errorf("this node has %d bytes of disk space left, and the check needs %d", free, need)
+	}
+	dir := b.snapshots.Scratch()
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if err := store.Fetch(ctx, &m.Manifest, dir, func(done int64) { b.progress(read+done, 0) }); err != nil {
+		return found, err
+	}
+	return found, b.compareFiles(ctx, dir, &m.Manifest)
+}
+
+// compareFiles opens restored files and compares the state in them.
+func (b *Runner) compareFiles(ctx context.Context, dir string, m *backup.Manifest) (err error) {
+	// A cache of its own leaves the node's alone.
+	options := storage.Options{Profile: storage.Small, ReadOnly: true, Logger: b.log}
+	shared, err := storage.NewShared(storage.Options{Profile: storage.Small})
+	if err != nil {
+		return err
+	}
+	defer shared.Close()
+	db, err := storage.Open(dir, options, shared)
+	if err != nil {
+		return fmt.Errorf("%w: %w", backup.ErrDamaged, err)
+	}
+	defer func() { err = errors.Join(err, db.Close()) }()
+	view, err := db.View()
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	return CompareState(ctx, view, m)
+}
+
+// CompareState reads a whole restored state and compares it with the backup's manifest.
+func CompareState(ctx context.Context, view *storage.View, m *backup.Manifest) error {
+	found, err := view.Verify(ctx, storage.VerifyOptions{})
+	if err != nil {
+		return fmt.Errorf("verify the restored state: %w", err)
+	}
+	want := storage.Position{Index: m.Index, Term: m.Term}
+	if found.OK() && found.Computed.String() == m.StateHash && found.Position == want {
+		return nil
+	}
+	return fmt.Errorf("%w: the restored state is at %v with hash %s, the original was at %v with %s %v",
+		backup.ErrDamaged, found.Position, found.Computed, want, m.StateHash, found.Problems)
+}

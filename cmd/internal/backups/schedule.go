@@ -1,0 +1,237 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/fsm/backup"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// ConfigKey is the key of the schedule in the configuration file. It has no flag, because it is nested.
+const ConfigKey = "backup"
+
+// Schedule is the backup schedule in the configuration file.
+type Schedule struct {
+	To           string        `yaml:"to"`
+	Every        time.Duration `yaml:"every"`
+	LogEvery     time.Duration `yaml:"log_every"`
+	Keep         backup.Keep   `yaml:"keep"`
+	MiBPerSecond int           `yaml:"mib_per_second"`
+}
+
+// DefaultSchedule returns the defaults of a schedule. To has none.
+func DefaultSchedule() *Schedule {
+	return &Schedule{
+		Every:        time.Hour,
+		LogEvery:     10 * time.Second,
+		Keep:         backup.Keep{Hourly: 24, Daily: 7, Weekly: 4},
+		MiBPerSecond: 50,
+	}
+}
+
+// Validate returns all problems at once. Each names its key in the configuration file.
+func (s *Schedule) Validate() error {
+	var errs []error
+	fail := func(format string, a ...any) { errs = append(errs, fmt.Errorf(ConfigKey+": "+format, a...)) }
+	if err := backup.CheckURL(s.To); err != nil {
+		fail("to: %w", err)
+	}
+	if s.Every < time.Second || s.LogEvery < time.Second {
+		fail("every is %v and log_every %v; they must be at least 1s", s.Every, s.LogEvery)
+	}
+	if k := s.Keep; min(k.Hourly, k.Daily, k.Weekly) < 0 || max(k.Hourly, k.Daily, k.Weekly) == 0 {
+		fail("keep: hourly, daily and weekly must not be negative, and one must be at least 1")
+	}
+	if s.MiBPerSecond < 0 {
+		fail("mib_per_second is %d; it must be 0 (no limit) or more", s.MiBPerSecond)
+	}
+	return errors.Join(errs...)
+}
+
+const (
+	// roundLimit is how long one look at the schedule may take.
+	roundLimit = 5 * time.Minute
+	// backupRetry is how long a scheduled backup that failed isn't tried again.
+	backupRetry = 5 * time.Minute
+	// segmentBytes is how much of the log is stored at once.
+	segmentBytes = 4 << 20
+)
+
+// scheduler makes backups and archives the log while this node is the one that does it. What is due
+// follows from the store, so a restart or two nodes at once do no harm.
+type scheduler struct {
+	Schedule
+	tasks *Runner
+	store *backup.Store // nil: not open yet
+	// archived has the log since the newest backup, and maybe more. nil: ask the store.
+	archived []backup.Part
+	// ahead is how many milliseconds the clocks of the leaders were ahead, by term, of the log that isn't archived yet.
+	ahead  map[uint64]int64
+	newest string    // id of the newest backup
+	tried  time.Time // when this node last started one
+	// backedUp are the shards that the newest backup names, and wanted those that the next one is for.
+	backedUp, wanted []backup.Shard
+}
+
+// run ends when the tasks are closed.
+func (s *scheduler) run() {
+	ticker := time.NewTicker(s.LogEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-s.tasks.ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		if err := s.round(); err != nil && s.tasks.ctx.Err() == nil {
+			s.archived = nil
+			if s.newest == "" { // no backup can get old, so its age alerts nobody
+				s.tasks.failures.Inc()
+			}
+			s.tasks.log.Warn("archiving the log failed; it is tried again", "to", s.To, "error", err)
+		}
+	}
+}
+
+// round archives the log and starts a backup if one is due.
+func (s *scheduler) round() error {
+	ctx, cancel := context.WithTimeout(s.tasks.ctx, roundLimit)
+	defer cancel()
+	status, err := s.tasks.group.Status(ctx)
+	if err != nil {
+		return err
+	}
+	cluster := s.tasks.fsm.ClusterID()
+	if status.BackupNode != s.tasks.node || cluster == "" {
+		s.archived = nil // another node goes on
+		s.tasks.idle.Set(0)
+		return nil
+	}
+	s.noteClocks(status)
+	if s.store == nil {
+		if s.store, err = backup.Open(ctx, s.To, int64(s.MiBPerSecond)<<20, s.tasks.now); err != nil {
+			return err
+		}
+	}
+	backups, err := s.store.Names(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	if len(backups) > 0 && backups[0].ID != s.newest {
+		s.archived = nil // read it again, so that it doesn't grow for ever
+		s.newest = backups[0].ID
+	}
+	if s.archived == nil {
+		if s.archived, err = s.store.Log(ctx, cluster); err != nil {
+			return err
+		}
+	}
+	if err := s.archive(ctx, cluster); err != nil {
+		return err
+	}
+	maps.DeleteFunc(s.ahead, func(term uint64, _ int64) bool { return term < status.Term })
+	if len(backups) == 0 {
+		s.backUp()
+		return nil
+	}
+	newest := backup.Backup{Manifest: backup.Manifest{Taken: backups[0].Taken, Index: backups[0].Index}}
+	var resumes uint64
+	newest.Log, resumes = backup.After(s.archived, newest.Index)
+	until, _ := newest.Until()
+	s.tasks.newestBackup.Set(float64(newest.Taken.Unix()))
+	s.tasks.newestLog.Set(float64(until.Unix()))
+	// After a gap in the log, only a new backup makes later moments restorable. A backup from the future was
+	// made by a wrong clock.
+	age := s.tasks.now().Sub(newest.Taken)
+	if s.shardsChanged(ctx, cluster) || age >= s.Every || age < -time.Hour || resumes != 0 {
+		s.backUp()
+	}
+	return nil
+}
+
+// noteClocks notes how far the clock of the leader, which dates the entries, is ahead.
+func (s *scheduler) noteClocks(status *wire.Status) {
+	ahead := s.tasks.compareClocks(status)
+	if s.tasks.shards.Several() && ahead.Abs() < shards.ClockSkew {
+		ahead = 0 // the times in the logs of all shards fit together
+	}
+	s.ahead[status.Term] = ahead.Milliseconds()
+}
+
+// reached returns a moment before which nothing was acknowledged that this node hasn't applied.
+func (s *scheduler) reached(ctx context.Context) (time.Time, error) {
+	if s.tasks.shards.Several() {
+		return s.tasks.reachedTogether(ctx, s.ahead)
+	}
+	clock := s.tasks.now()
+	return clock, s.tasks.catchUp(ctx)
+}
+
+// archive stores what was applied since the last archived entry.
+func (s *scheduler) archive(ctx context.Context, cluster string) error {
+	last := backup.Part{Clock: time.UnixMilli(0)}
+	for _, p := range s.archived {
+		if p.Last > last.Last {
+			last = p
+		}
+	}
+	clock, err := s.reached(ctx)
+	if err != nil { // without a leader, nothing is acknowledged
+		clock = last.Clock
+	}
+	for applied, _ := s.tasks.fsm.Applied(); last.Last < applied; {
+		first, records, err := s.tasks.group.LogRecords(last.Last, segmentBytes)
+		if err != nil || len(records) == 0 {
+			return err
+		}
+		segment := &backup.Segment{First: first, Records: records, Clock: clock, Ahead: s.ahead}
+		if segment.Last() < applied {
+			segment.Clock = last.Clock // the rest follows
+		}
+		if segment.Skipped = first - last.Last - 1; segment.Skipped > 0 && last.Last > 0 {
+			s.tasks.log.Warn("the archive of the log has a gap: entries were dropped before they were archived; "+
+				"moments in it can't be restored, those after the next backup can", "after", last.Last, "before", first)
+		}
+		_, points := s.tasks.fsm.StateHash()
+		for _, p := range points {
+			if p.Index >= first && p.Index <= segment.Last() {
+				segment.HashIndex = p.Index
+				segment.StateHash = p.Sum.String()
+			}
+		}
+		if last, err = s.store.AppendLog(ctx, cluster, segment); err != nil {
+			return err
+		}
+		s.archived = append(s.archived, last)
+	}
+	return nil
+}
+
+// backUp starts a backup, and prunes the store after it.
+func (s *scheduler) backUp() {
+	if s.tasks.now().Sub(s.tried) < min(backupRetry, s.Every) {
+		return
+	}
+	in := wire.BackupInput{Action: wire.BackupCreate, To: s.To}
+	_, started := s.tasks.start(in, false, func(ctx context.Context) ([]backup.Backup, error) {
+		made, err := s.tasks.create(ctx, s.store)
+		if err != nil {
+			return nil, err
+		}
+		idle, err := s.store.Prune(ctx, made[0].ClusterID, s.Keep)
+		s.tasks.idle.Set(float64(len(idle)))
+		if len(idle) > 0 {
+			s.tasks.log.Info("the store has backups of other clusters that have made none for 30 days; nothing prunes them",
+				"to", s.To, "clusters", idle)
+		}
+		return made, err
+	})
+	if started {
+		s.tried = s.tasks.now()
+	}
+}

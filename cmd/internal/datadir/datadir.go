@@ -1,0 +1,142 @@
+// Package datadir has the layout and the lock of a node's data directory. The server and the offline commands share it.
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/snipdb/snipdb/cluster/raftlog"
+)
+
+// Dir is the data directory of one node. Only the process that holds its lock may use it;
+// the offline commands lock it too.
+//
+//	LOCK        locked by the process that uses the directory
+//	node/       the node's identity and votes (package cluster)
+//	log/        the Raft log (package cluster/raftlog)
+//	state/      the documents (package storage)
+//	RESTORING   there while a backup is restored; the node doesn't start
+//	snapshots/  checkpoints of the state (package fsm/snapshot)
+//	catalog     only with several shards: a copy of the catalog (package cluster/shards)
+//
+// state and snapshots must be on the same file system, because snapshots are hard links.
+type Dir struct {
+	path string
+	lock *os.File
+}
+
+// At returns the data directory at a path without creating or locking it.
+func At(path string) *Dir { return &Dir{path: path} }
+
+// Path returns the path of the data directory itself.
+func (d *Dir) Path() string { return d.path }
+
+// Node returns the directory of the node's identity and votes.
+func (d *Dir) Node() string { return filepath.Join(d.path, "node") }
+
+// Log returns the directory of the Raft log.
+func (d *Dir) Log() string { return filepath.Join(d.path, "log") }
+
+// State returns the directory of the state machine's database.
+func (d *Dir) State() string { return filepath.Join(d.path, "state") }
+
+// Snapshots returns the directory of the Raft snapshots.
+func (d *Dir) Snapshots() string { return filepath.Join(d.path, "snapshots") }
+
+// Catalog returns the file with the node's copy of the catalog.
+func (d *Dir) Catalog() string { return filepath.Join(d.path, "catalog") }
+
+// Open locks the data directory. It creates what is missing, accessible only for this
+// user.
+func Open(path string) (*Dir, error) {
+	d := &Dir{path: path}
+	for _, dir := range []string{d.path, d.Node(), d.Log(), d.State(), d.Snapshots()} {
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return nil, fmt.Errorf("make the data directory: %w", err)
+		}
+	}
+	if err := d.takeLock(); err != nil {
+		return d, err
+	}
+	return d, d.checkRestored()
+}
+
+// OpenExisting locks an existing data directory, for the offline commands.
+func OpenExisting(path string) (*Dir, error) {
+	d := &Dir{path: path}
+	if _, err := os.Stat(d.Node()); err != nil {
+		return nil, fmt.Errorf("%s is not a data directory of snipdb: %w", path, err)
+	}
+	if err := d.takeLock(); err != nil {
+		return d, err
+	}
+	return d, d.checkRestored()
+}
+
+// Restoring is a file that exists while a backup is restored.
+func (d *Dir) Restoring() string { return filepath.Join(d.path, "RESTORING") }
+
+// checkRestored returns an error if a restore into the directory didn't finish.
+func (d *Dir) checkRestored() error {
+	if _, err := os.Stat(d.Restoring()); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return errors.Join(fmt.Errorf("the restore of a backup into %s did not finish: "+
+		"empty the directory and run `snipdb restore` again", d.path), d.Close())
+}
+
+// takeLock locks the directory. The kernel removes the lock when the process ends, however it
+// ends.
+func (d *Dir) takeLock() error {
+	file, err := os.OpenFile(filepath.Join(d.path, "LOCK"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return fmt.Errorf("lock the data directory: %w", err)
+	}
+	if err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		_ = file.Close()
+		if errors.Is(err, unix.EWOULDBLOCK) {
+			return fmt.Errorf("another snipdb process uses the data directory %s: stop it first", d.path)
+		}
+		return fmt.Errorf("lock the data directory %s: %w", d.path, err)
+	}
+	d.lock = file
+	return nil
+}
+
+// Close releases the lock, if it is held.
+func (d *Dir) Close() error {
+	if d.lock == nil {
+		return nil
+	}
+	lock := d.lock
+	d.lock = nil
+	return lock.Close()
+}
+
+// Free returns the free and the total bytes of the file system for unprivileged users.
+func (d *Dir) Free() (free, total uint64, err error) {
+	var stat unix.Statfs_t
+	if err := unix.Statfs(d.path, &stat); err != nil {
+		return 0, 0, fmt.Errorf("get the free space of %s: %w", d.path, err)
+	}
+	size := uint64(stat.Bsize)
+	return stat.Bavail * size, stat.Blocks * size, nil
+}
+
+var errNoLog = errors.New("there is no Raft log: the node has never run, or its log is lost")
+
+// OpenLog opens the Raft log for the offline commands. It doesn't create one.
+func (d *Dir) OpenLog() (raftlog.Store, error) {
+	found, err := raftlog.HasFiles(d.Log())
+	if err != nil {
+		return nil, err
+	}
+	if !found {
+		return nil, fmt.Errorf("%s: %w", d.Log(), errNoLog)
+	}
+	return raftlog.OpenFiles(d.Log(), raftlog.FilesOptions{})
+}

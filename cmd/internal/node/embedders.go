@@ -1,0 +1,153 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/embedder"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// embeddersKey is a setting without a flag, because it is nested.
+const embeddersKey = "embedders"
+
+// EmbedderConfig is an embedder in the configuration file. It says where the API key is, but
+// doesn't have it.
+type EmbedderConfig struct {
+	URL            string         `yaml:"url"`
+	Model          string         `yaml:"model"`
+	Dimensions     int            `yaml:"dimensions"`
+	SendDimensions bool           `yaml:"send_dimensions,omitempty"`
+	DocumentPrefix string         `yaml:"document_prefix,omitempty"`
+	QueryPrefix    string         `yaml:"query_prefix,omitempty"`
+	APIKeyEnv      string         `yaml:"api_key_env,omitempty"`
+	APIKeyFile     string         `yaml:"api_key_file,omitempty"`
+	Batch          int            `yaml:"batch"`
+	Concurrency    int            `yaml:"concurrency"`
+	Timeout        string         `yaml:"timeout"`
+	MaxBytes       settings.Bytes `yaml:"max_bytes"`
+
+	options embedder.Options
+}
+
+// loadEmbedders decodes the nested setting and reads the API keys.
+func (c *Config) loadEmbedders(values *settings.Values, environ []string) error {
+	if _, err := values.Nested(embeddersKey, &c.Embedders); err != nil {
+		return err
+	}
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(c.Embedders)) {
+		if c.Embedders[name] == nil {
+			c.Embedders[name] = &EmbedderConfig{}
+		}
+		err := errors.Join(snippet.ValidateName("its name", name), c.Embedders[name].complete(environ))
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %s: %w", embeddersKey, name, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// complete sets the options with their defaults, and validates them.
+func (c *EmbedderConfig) complete(environ []string) error {
+	o := embedder.Options{
+		URL:            c.URL,
+		Model:          c.Model,
+		Dimensions:     c.Dimensions,
+		SendDimensions: c.SendDimensions,
+		DocumentPrefix: c.DocumentPrefix,
+		QueryPrefix:    c.QueryPrefix,
+		Batch:          c.Batch,
+		Concurrency:    c.Concurrency,
+		MaxBytes:       int(c.MaxBytes),
+	}
+	var errs []error
+	if c.Timeout != "" {
+		var err error
+		if o.Timeout, err = time.ParseDuration(c.Timeout); err != nil || o.Timeout <= 0 {
+			errs = append(errs, fmt.Errorf("timeout is %q; write 30s or 500ms", c.Timeout))
+		}
+	}
+	key, err := c.key(environ)
+	if err != nil {
+		errs = append(errs, err)
+	}
+	o.Key = key
+	o = o.WithDefaults()
+	c.Batch = o.Batch
+	c.Concurrency = o.Concurrency
+	c.Timeout = o.Timeout.String()
+	c.MaxBytes = settings.Bytes(o.MaxBytes)
+	c.options = o
+	return errors.Join(append(errs, o.Validate())...)
+}
+
+// key reads the API key from the environment or a file.
+func (c *EmbedderConfig) key(environ []string) (string, error) {
+	key := ""
+	switch {
+	case c.APIKeyEnv != "" && c.APIKeyFile != "":
+		return "", errors.New("api_key_env and api_key_file can't be combined")
+	case c.APIKeyFile != "":
+		text, err := os.ReadFile(c.APIKeyFile)
+		if err != nil {
+			return "", fmt.Errorf("api_key_file: %w", err)
+		}
+		key = strings.TrimSpace(string(text))
+	case c.APIKeyEnv != "":
+		for _, entry := range environ {
+			if value, ok := strings.CutPrefix(entry, c.APIKeyEnv+"="); ok {
+				key = strings.TrimSpace(value)
+			}
+		}
+	default:
+		return "", nil
+	}
+	if key == "" || strings.ContainsAny(key, "\r\n") {
+		return "", fmt.Errorf("there is no key in %s%s; it is one line of text", c.APIKeyEnv, c.APIKeyFile)
+	}
+	return key, nil
+}
+
+// sendsKeyInClear reports whether the API key would cross a network unencrypted.
+func (c *EmbedderConfig) sendsKeyInClear() bool {
+	u, err := url.Parse(c.URL)
+	return err == nil && c.options.Key != "" && u.Scheme == "http" && !isLoopback(u.Hostname())
+}
+
+// startEmbedders starts the workers that embed snippets, if any are configured.
+func (s *server) startEmbedders() {
+	if len(s.config.Embedders) == 0 {
+		return
+	}
+	options := map[string]embedder.Options{}
+	for name, c := range s.config.Embedders {
+		options[name] = c.options
+	}
+	s.embedders = embedder.Start(embedderNode{s.backend()}, options, s.log, s.registry)
+}
+
+// embedderNode is the node's interface for the embedders.
+type embedderNode struct{ *backend }
+
+// State pins a state with all acknowledged writes, so that a new leader doesn't embed texts again.
+func (n embedderNode) State(ctx context.Context) (embedder.State, error) {
+	stamp, err := n.Group.ReadIndex(ctx, contract.Consistency{Level: contract.Linearizable})
+	if err != nil {
+		return nil, err
+	}
+	view, err := n.fsm.View(ctx, stamp.Index)
+	if err != nil {
+		return nil, err // not a nil *storage.View in the interface
+	}
+	return view, nil
+}

@@ -1,0 +1,245 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/spf13/cobra"
+
+	"github.com/snipdb/snipdb/cluster"
+	"github.com/snipdb/snipdb/cluster/raftlog"
+	"github.com/snipdb/snipdb/cmd/internal/backups"
+	"github.com/snipdb/snipdb/cmd/internal/datadir"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
+	"github.com/snipdb/snipdb/fsm"
+	"github.com/snipdb/snipdb/fsm/backup"
+	"github.com/snipdb/snipdb/storage"
+)
+
+type restoreFlags struct {
+	from, dataDir, nodeID string
+	target                backup.Target
+	alone                 bool // only with several shards: restore only this one
+}
+
+// RestoreCommand returns the command `snipdb restore`.
+func RestoreCommand() *cobra.Command {
+	var f restoreFlags
+	cmd := &cobra.Command{
+		Use:   "restore --from URL --data-dir DIR --node-id ID",
+		Short: "Make the first node of a new cluster from a backup",
+		Long: `Restores a backup into an empty data directory, applies the log that was archived after it,
+and verifies the result. It is a new cluster of one node, without the members of the old one.
+
+  snipdb restore --from file:///mnt/backups --data-dir /var/lib/snipdb --node-id n1
+  snipdb restore … --to-time 2026-12-18T10:15:00Z       # as it was then
+
+Then start the node, and start the others with empty data directories and --join: they copy
+the data. Members of the old cluster that meet the new one stop serving. If the old cluster is
+still in use, the restored node stops instead.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return restoreNode(cmd.Context(), f, cmd.OutOrStdout(), cmd.ErrOrStderr())
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.from, "from", "", "URL of the backup store, such as file:///mnt/backups or s3://bucket/folder")
+	flags.StringVar(&f.target.Cluster, "cluster", "", "id of the cluster, if the store has backups of several")
+	flags.StringVar(&f.target.ID, "backup", "",
+		"restore this backup, without the log after it unless --to-time or --to-index says how far")
+	flags.TimeVar(&f.target.Time, "to-time", time.Time{}, []string{time.RFC3339Nano},
+		"leave out what was written after this time, such as 2026-12-18T10:15:00Z")
+	flags.Uint64Var(&f.target.Index, "to-index", 0, "leave out the log entries after this one")
+	flags.StringVar(&f.dataDir, "data-dir", "data", "empty or missing directory")
+	flags.StringVar(&f.nodeID, "node-id", "", "id of the node")
+	flags.BoolVar(&f.alone, "alone", false, "of a cluster of several shards, restore only this one: the others go on")
+	for _, name := range []string{"from", "node-id"} {
+		_ = cmd.MarkFlagRequired(name)
+	}
+	cmd.MarkFlagsMutuallyExclusive("to-time", "to-index")
+	return cmd
+}
+
+func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer) (err error) {
+	if err := settings.CheckNodeID(f.nodeID); err != nil {
+		return err
+	}
+	store, err := backup.Open(ctx, f.from, 0, time.Now)
+	if err != nil {
+		return err
+	}
+	found, err := store.Find(ctx, f.target)
+	if err == nil {
+		found, err = f.together(ctx, store, found)
+	}
+	if err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(f.dataDir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read the data directory: %w", err)
+	}
+	if len(entries) > 0 {
+		return fmt.Errorf("the data directory %s is not empty: a backup is restored into an empty one", f.dataDir)
+	}
+	dir, err := datadir.Open(f.dataDir)
+	if err != nil {
+		return err
+	}
+	if err := markRestoring(dir); err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	fmt.Fprintf(output, "restoring backup %s of cluster %s, %d bytes\n", found.ID, found.ClusterID, found.Bytes())
+	hashes, err := fetchLog(ctx, dir, store, found, f.target)
+	if err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	logger := quiet(warnings)
+	node, err := openParts(dir, storage.DefaultOptions(), logger)
+	if err != nil {
+		return err
+	}
+	if err := node.restore(ctx, store, &found.Manifest); err != nil {
+		if errors.Is(err, backup.ErrDamaged) {
+			err = fmt.Errorf("%w\n%s, into an empty directory", err, found.Instead(f.target))
+		}
+		return errors.Join(err, node.close())
+	}
+	last, err := node.replayArchive(hashes)
+	if err != nil {
+		return errors.Join(err, node.close())
+	}
+	options := cluster.RecoverOptions{NodeID: f.nodeID, DataDir: dir.Node(), Logger: logger}
+	others, err := f.renew(ctx, store, node.fsm, &options)
+	if err != nil {
+		return errors.Join(err, node.close())
+	}
+	state, _ := node.fsm.StateHash()
+	parts := node.parts()
+	node.log = nil // Recover closes it
+	err = cluster.Recover(options, parts)
+	if err == nil {
+		err = errors.Join(os.Remove(dir.Restoring()), backup.SyncDir(dir.Path()))
+	}
+	if err == nil {
+		fmt.Fprintf(output, "done: the state is that of index %d, with hash %s. This node is the new cluster %s: start it, "+
+			"and let the others join it with empty data directories\n", last, state.Sum, node.fsm.ClusterID())
+		f.sayShards(output, node.fsm, others)
+		if len(node.fsm.Tokens()) > 0 {
+			fmt.Fprintln(output, "Tokens that were revoked after this state work again: look at `snipctl token list`, and "+
+				"revoke them again")
+		}
+		fmt.Fprintf(output, "The new cluster doesn't prune the backups of %s. If that one is gone for good, delete them when "+
+			"you need them no more: snipctl backup prune --to '%s' --cluster %s --keep 0\n", found.ClusterID, f.from, found.ClusterID)
+	}
+	return errors.Join(err, node.close())
+}
+
+// markRestoring keeps the node from starting until the restore has finished.
+func markRestoring(dir *datadir.Dir) error {
+	if err := os.WriteFile(dir.Restoring(), nil, 0o600); err != nil {
+		return fmt.Errorf("mark the data directory: %w", err)
+	}
+	return backup.SyncDir(dir.Path())
+}
+
+// fetchLog writes the archived log behind a backup into the node's log, up to the target. It returns the state
+// hashes that the archive knows, by index.
+func fetchLog(
+	ctx context.Context, dir *datadir.Dir, store *backup.Store, found *backup.Backup, to backup.Target,
+) (hashes map[uint64]string, err error) {
+	log, err := raftlog.OpenFiles(dir.Log(), raftlog.FilesOptions{})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, log.Close()) }()
+	hashes = map[uint64]string{}
+	last := found.Index
+	inTime := last // the last entry that was proposed in time
+	for _, part := range found.Log {
+		segment, err := store.ReadSegment(ctx, part)
+		if errors.Is(err, backup.ErrDamaged) {
+			return nil, fmt.Errorf("%w\nThe log before it is good: restore it with --to-index %d, into an empty directory",
+				err, last)
+		}
+		if err != nil {
+			return nil, err
+		}
+		hashes[segment.HashIndex] = segment.StateHash
+		var records [][]byte
+		first := max(last+1, segment.First)
+		for i, record := range segment.Records {
+			index := segment.First + uint64(i)
+			if index > last && (to.Index == 0 || index <= to.Index) {
+				records = append(records, record)
+				last = index
+			}
+		}
+		if err := log.StoreRecords(first, records); err != nil {
+			return nil, err
+		}
+		for index := first; index <= last && !to.Time.IsZero(); index++ {
+			entry := new(raft.Log)
+			if err := log.GetLog(index, entry); err != nil {
+				return nil, err
+			}
+			proposed, err := fsm.ProposedAt(entry)
+			if err != nil {
+				return nil, err
+			}
+			if found.Dated(proposed, time.Duration(segment.Ahead[entry.Term])*time.Millisecond, to.Time) {
+				inTime = index
+			}
+		}
+	}
+	if !to.Time.IsZero() {
+		if err := log.DeleteRange(inTime+1, last); err != nil {
+			return nil, err
+		}
+	}
+	return hashes, log.Sync()
+}
+
+// replayArchive applies the archived log, and compares the state with the hashes that were recorded on the way.
+// It returns the last index.
+func (n *stopped) replayArchive(hashes map[uint64]string) (last uint64, err error) {
+	if last, err = n.fsm.Replay(n.log); err != nil {
+		return last, err
+	}
+	_, points := n.fsm.StateHash()
+	for _, p := range points {
+		if want, known := hashes[p.Index]; known && want != p.Sum.String() {
+			return last, fmt.Errorf("%w: after entry %d the state has the hash %s, the original had %s",
+				backup.ErrDamaged, p.Index, p.Sum, want)
+		}
+	}
+	return last, nil
+}
+
+// restore makes a backup the node's only snapshot, installs it, and compares the state with
+// the original.
+func (n *stopped) restore(ctx context.Context, store *backup.Store, m *backup.Manifest) error {
+	scratch := n.snapshots.Scratch()
+	if err := store.Fetch(ctx, m, scratch, func(int64) {}); err != nil {
+		return err
+	}
+	source, err := n.snapshots.Import(scratch, m.ClusterID, m.Index, m.Term)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(n.fsm.Restore(source), source.Close()); err != nil {
+		return err
+	}
+	view, err := n.store.View()
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	return backups.CompareState(ctx, view, m)
+}

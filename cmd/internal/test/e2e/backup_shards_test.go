@@ -1,0 +1,444 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/fsm/backup"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// startNodeOf starts a shard of one node. The data may be there already.
+func startNodeOf(t *testing.T, id, shard, dir string, args ...string) *proctest.Node {
+	t.Helper()
+	options := proctest.Options{Nodes: 1, NoWait: true, NodeArgs: func(n *proctest.Node) []string {
+		n.ID = id
+		if dir != "" {
+			n.Dir = dir
+		}
+		return append([]string{"--shard", shard, "--tick-interval", "300ms"}, args...)
+	}}
+	return proctest.Start(t, options).Nodes[0]
+}
+
+// startBothShards starts a node of the shard "default" and one of "b", and waits until both have documents.
+func startBothShards(t *testing.T, args ...string) []*proctest.Node {
+	t.Helper()
+	n := startNodeOf(t, "n1", "default", "", args...)
+	n.WaitReady()
+	m := startNodeOf(t, "m1", "b", "", append(args, "--bootstrap-expect", "1", "--join", n.URL)...)
+	m.WaitReady()
+	n.WaitLog("the catalog has changed")
+	nodes := []*proctest.Node{n, m}
+	waitSlots(t, nodes)
+	return nodes
+}
+
+// waitSlots waits until both shards have slots and nothing moves.
+func waitSlots(t *testing.T, nodes []*proctest.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		proctest.Eventually(t, n.ID+" says that both shards have slots", func() error {
+			status, err := n.Status()
+			if err != nil {
+				return err
+			}
+			for _, s := range status.Shards {
+				if s.Slots == 0 || s.Leaving+s.Arriving != 0 || s.Error != "" {
+					return fmt.Errorf("%+v", status.Shards)
+				}
+			}
+			if len(status.Shards) != 2 {
+				return errNotYet
+			}
+			return nil
+		})
+	}
+}
+
+// allDocuments returns all documents with everything that clients see, by id.
+func allDocuments(t *testing.T, n *proctest.Node) map[string]string {
+	t.Helper()
+	var list struct {
+		Items []json.RawMessage `json:"items"`
+	}
+	n.Must(http.StatusOK, http.MethodGet, docs+"?limit=1000&with_snippets=true&consistency=linearizable", nil, &list)
+	all := map[string]string{}
+	for _, raw := range list.Items {
+		var d struct{ ID string }
+		if err := json.Unmarshal(raw, &d); err != nil || all[d.ID] != "" {
+			t.Fatalf("%v, or there twice: %s", err, raw)
+		}
+		all[d.ID] = string(raw)
+	}
+	return all
+}
+
+func sameDocuments(t *testing.T, got, want map[string]string) {
+	t.Helper()
+	for id := range maps.Keys(want) {
+		if got[id] != want[id] {
+			t.Errorf("document %s is\n%s\nand was\n%s", id, got[id], want[id])
+		}
+	}
+	if len(got) != len(want) || len(want) == 0 {
+		t.Errorf("there are %d documents, and were %d", len(got), len(want))
+	}
+}
+
+// ownedBy is a document of one of many owners, whose homes are in both shards.
+func ownedBy(i int, content string) map[string]any {
+	return map[string]any{"content": content, "owner": wire.Owner{Type: "agent", ID: fmt.Sprint("a", i)}}
+}
+
+var nextCommand = regexp.MustCompile(`(?m)^  snipdb (restore .*)$`)
+
+// restoreShards restores all shards into new nodes, as the output of the first restore says.
+func restoreShards(t *testing.T, store string, args ...string) []*proctest.Node {
+	t.Helper()
+	dirs := []string{filepath.Join(t.TempDir(), "default"), filepath.Join(t.TempDir(), "b")}
+	command := append([]string{"restore", "--from", "file://" + store, "--node-id", "r1", "--data-dir", dirs[0]}, args...)
+	out, err := runSnipdb(t, command...)
+	next := nextCommand.FindStringSubmatch(out)
+	if err != nil || next == nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	line := strings.NewReplacer("DIR", dirs[1], "--node-id ID", "--node-id s1", "'", "").Replace(next[1])
+	if out, err := runSnipdb(t, strings.Fields(line)...); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	n := startNodeOf(t, "r1", "default", dirs[0])
+	n.WaitReady()
+	m := startNodeOf(t, "s1", "b", dirs[1], "--join", n.URL)
+	m.WaitReady()
+	nodes := []*proctest.Node{n, m}
+	waitSlots(t, nodes)
+	return nodes
+}
+
+// Both shards are backed up by one command, and restored into new nodes.
+func TestBackupOfTwoShards(t *testing.T) {
+	if !allOfShards() {
+		t.Skip("one of the longer tests of shards: make test-shards")
+	}
+	skipIfShort(t)
+	nodes := startBothShards(t)
+	for i := range 60 {
+		nodes[i%2].Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i),
+			ownedBy(i, fmt.Sprint("text ", i)), nil)
+	}
+	want := allDocuments(t, nodes[0])
+	store := filepath.Join(t.TempDir(), "store")
+	made := backupTask(t, nodes, store, "create").Backups
+	if len(made) != 2 || made[0].Shard == made[1].Shard || made[0].Set != made[1].Set || made[0].Set == "" {
+		t.Fatalf("the backups are %+v", made)
+	}
+	backupTask(t, nodes, store, "verify")
+	nodes[0].Must(http.StatusCreated, http.MethodPut, docs+"/late", ownedBy(0, "after the backup"), nil)
+	for _, n := range nodes {
+		n.Kill()
+	}
+	restored := restoreShards(t, store)
+	for _, n := range restored {
+		sameDocuments(t, allDocuments(t, n), want)
+	}
+	for i := range 10 {
+		restored[i%2].Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/new%d", docs, i), ownedBy(i, "x"), nil)
+	}
+}
+
+// scheduled returns a store and a configuration with which nodes archive their logs all the time.
+func scheduled(t *testing.T) (store, config string) {
+	t.Helper()
+	store, config = filepath.Join(t.TempDir(), "store"), filepath.Join(t.TempDir(), "config.yaml")
+	text := fmt.Sprintf("backup: {to: 'file://%s', every: 1h, log_every: 1s}\n", store)
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return store, config
+}
+
+// stored reads a store without the nodes: a scheduled backup may replace their task before its result is read.
+func stored(t *testing.T, dir string) []backup.Backup {
+	t.Helper()
+	store, err := backup.Open(t.Context(), "file://"+dir, 0, time.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, _ := store.List(t.Context()) // the callers wait for what isn't there yet
+	return all
+}
+
+// waitReach waits until the backups of both shards reach a moment.
+func waitReach(t *testing.T, store string, moment time.Time) {
+	t.Helper()
+	proctest.Eventually(t, "both shards can be restored to the moment", func() error {
+		found := map[string]bool{}
+		for _, b := range stored(t, store) {
+			until, _ := b.Until()
+			found[b.Shard] = found[b.Shard] || until.After(moment)
+		}
+		if !found["default"] || !found["b"] {
+			return errNotYet
+		}
+		return nil
+	})
+}
+
+// The first backup of a cluster that has grown says nothing of shards.
+func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
+	if !allOfShards() {
+		t.Skip("one of the longer tests of shards: make test-shards")
+	}
+	skipIfShort(t)
+	store, config := scheduled(t)
+	n := startNodeOf(t, "n1", "default", "", "--config", config)
+	n.WaitReady()
+	for i := range 10 {
+		n.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i), ownedBy(i, "x"), nil)
+	}
+	var old backup.Backup
+	proctest.Eventually(t, "there is a backup", func() error {
+		for _, old = range stored(t, store) {
+			return nil
+		}
+		return errNotYet
+	})
+	m := startNodeOf(t, "m1", "b", "", "--config", config, "--bootstrap-expect", "1", "--join", n.URL)
+	nodes := []*proctest.Node{n, m}
+	waitSlots(t, nodes)
+	want := allDocuments(t, n)
+	moment := time.Now()
+	waitReach(t, store, moment) // default makes another backup, long before its time
+	n.Kill()
+	m.Kill()
+	sameDocuments(t, allDocuments(t, restoreShards(t, store)[0]), want)
+
+	// The same from the old backup and the log after it.
+	at := moment.UTC().Format(time.RFC3339Nano)
+	for want, args := range map[string][]string{
+		"Then restore shard b": {"--to-time", at},
+		"It is shard default":  {"--to-time", at, "--alone"},
+	} {
+		out, err := runSnipdb(t, append([]string{"restore", "--from", "file://" + store, "--node-id", "r1",
+			"--data-dir", filepath.Join(t.TempDir(), "default"), "--backup", old.ID}, args...)...)
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("%v: %v, want %q in:\n%s", args, err, want, out)
+		}
+	}
+}
+
+// While clients write pairs of documents in both shards, a moment is noted. At that moment, no pair is cut in half.
+func TestRestoreShardsToAMoment(t *testing.T) {
+	skipIfShort(t)
+	store, config := scheduled(t)
+	nodes := startBothShards(t, "--config", config)
+	nodes[0].Must(http.StatusCreated, http.MethodPut, "/v1/collections/e2e", map[string]any{}, nil)
+	const pairs = 8
+	type write struct{ begun, ended time.Time } // value i was written by the write i
+	written := make([][]write, pairs)
+	stop := make(chan struct{})
+	var writers sync.WaitGroup
+	for p := range pairs {
+		writers.Go(func() {
+			for i := 0; ; i++ {
+				select {
+				case <-stop:
+					return
+				default:
+				}
+				w := write{begun: time.Now()}
+				operations := []any{}
+				for side := range 2 {
+					operations = append(operations, map[string]any{"op": "put_doc", "id": fmt.Sprintf("p%d-%d", p, side),
+						"doc": ownedBy(2*p+side, fmt.Sprint(i))})
+				}
+				answer, err := nodes[i%2].Do(t.Context(), http.MethodPost, "/v1/collections/e2e/batch",
+					map[string]any{"operations": operations})
+				if err != nil || answer.Status != http.StatusOK {
+					t.Errorf("%v, %+v", err, answer)
+					return
+				}
+				w.ended = time.Now()
+				written[p] = append(written[p], w)
+			}
+		})
+	}
+	proctest.Eventually(t, "all pairs are there", func() error {
+		if len(allDocuments(t, nodes[0])) < 2*pairs {
+			return errNotYet
+		}
+		return nil
+	})
+	waitReach(t, store, time.Now()) // with a backup before the moment
+	moment := time.Now()
+	waitReach(t, store, moment)
+	close(stop)
+	writers.Wait()
+	for _, n := range nodes {
+		n.Kill()
+	}
+	restored := restoreShards(t, store, "--to-time", moment.UTC().Format(time.RFC3339Nano))
+	all := allDocuments(t, restored[1])
+	for p := range pairs {
+		var values [2]int
+		for side := range values {
+			var d struct{ Snippets []struct{ Content string } }
+			id := fmt.Sprintf("p%d-%d", p, side)
+			if err := json.Unmarshal([]byte(all[id]), &d); err != nil {
+				for _, n := range restored {
+					answer, err := n.Do(t.Context(), http.MethodGet, docs+"/"+id, nil)
+					t.Logf("%s at %s: %v %+v, of %d", id, n.ID, err, answer, len(allDocuments(t, n)))
+				}
+				t.Fatalf("%s: %v; there are %d documents", id, err, len(all))
+			}
+			if _, err := fmt.Sscan(d.Snippets[0].Content, &values[side]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		i := values[0]
+		const ms = time.Millisecond // the log counts in them
+		early := i+1 < len(written[p]) && written[p][i+1].ended.Before(moment.Add(-ms))
+		if values[0] != values[1] || early || written[p][i].begun.After(moment.Add(ms)) {
+			near := written[p][max(0, i-1):min(len(written[p]), i+2)]
+			t.Errorf("pair %d has the values %v at %v: %+v", p, values, moment, near)
+		}
+	}
+}
+
+// restart starts a node again, and waits until both shards serve.
+func restart(t *testing.T, n *proctest.Node, nodes []*proctest.Node) {
+	t.Helper()
+	n.Start()
+	n.WaitReady()
+	waitSlots(t, nodes)
+}
+
+// Each shard is made anew, first by a recovery and then from a backup, while the other one goes on. The other one
+// follows its new id.
+func TestRecoverAndRestoreOneShard(t *testing.T) {
+	if !allOfShards() {
+		t.Skip("one of the longer tests of shards: make test-shards")
+	}
+	skipIfShort(t)
+	nodes := startBothShards(t)
+	put := func(from, to int) {
+		t.Helper()
+		for i := from; i < to; i++ {
+			nodes[i%2].Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i), ownedBy(i, "x"), nil)
+		}
+	}
+	put(0, 40)
+	for i, n := range []*proctest.Node{nodes[1], nodes[0]} {
+		want := allDocuments(t, nodes[0])
+		n.Stop()
+		runRecover(t, n)
+		restart(t, n, nodes)
+		for _, n := range nodes {
+			sameDocuments(t, allDocuments(t, n), want)
+		}
+		put(40+10*i, 50+10*i)
+	}
+	store := filepath.Join(t.TempDir(), "store")
+	made := backupTask(t, nodes, store, "create").Backups
+	want := allDocuments(t, nodes[0])
+	for _, n := range []*proctest.Node{nodes[1], nodes[0]} {
+		args := []string{"restore", "--from", "file://" + store, "--node-id", n.ID, "--data-dir", n.Dir, "--alone"}
+		for _, b := range made {
+			if (b.Shard == "b") == (n == nodes[1]) {
+				args = append(args, "--cluster", b.ClusterID)
+			}
+		}
+		n.Kill()
+		n.Wipe()
+		if out, err := runSnipdb(t, args...); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		restart(t, n, nodes)
+		for _, n := range nodes {
+			sameDocuments(t, allDocuments(t, n), want)
+		}
+	}
+	put(60, 70)
+}
+
+// What doesn't belong together is refused, and each refusal says what to do.
+func TestWrongOrdersOfRestoringShards(t *testing.T) {
+	skipIfShort(t)
+	lone := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
+	put(lone, "old", "from a cluster without shards")
+	store := filepath.Join(t.TempDir(), "store")
+	backupTask(t, []*proctest.Node{lone}, store, "create")
+	dir := filepath.Join(t.TempDir(), "first")
+	from := []string{"restore", "--from", "file://" + store, "--node-id"}
+	if out, err := runSnipdb(t, append(from, "n1", "--data-dir", dir)...); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	n := startNodeOf(t, "n1", "default", dir)
+	n.WaitReady()
+	if got := allDocuments(t, n); len(got) != 1 || !strings.Contains(got["old"], "from a cluster without shards") {
+		t.Errorf("a node of the shard default has restored %v", got)
+	}
+	n.Must(http.StatusNoContent, http.MethodDelete, "/v1/collections/e2e", nil, nil)
+
+	m := startNodeOf(t, "m1", "b", "", "--bootstrap-expect", "1", "--join", n.URL)
+	m.WaitReady()
+	nodes := []*proctest.Node{n, m}
+	waitSlots(t, nodes)
+	for i := range 20 {
+		n.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i), ownedBy(i, "x"), nil)
+	}
+	store = filepath.Join(t.TempDir(), "shards")
+	from[2] = "file://" + store
+	b := ""
+	for _, made := range backupTask(t, nodes, store, "create").Backups {
+		if made.Shard == "b" {
+			b = made.ClusterID
+		}
+	}
+	n.Stop()
+	wantText(t, string(m.Must(http.StatusServiceUnavailable, http.MethodGet, docs, nil, nil).Body),
+		"needs shard default, of which no node answers")
+	serve := func(dir, id string, args ...string) string {
+		t.Helper()
+		out, err := runSnipdb(t, append([]string{"serve", "--data-dir", dir, "--node-id", id, "--http-addr", "127.0.0.1:0",
+			"--raft-addr", "127.0.0.1:0", "--profile", "small"}, args...)...)
+		if err == nil {
+			t.Errorf("node %s has served:\n%s", id, out)
+		}
+		return out
+	}
+	wantText(t, serve(n.Dir, "n1", "--shard", "c", "--join", m.URL), "start the node with --shard default")
+
+	first := filepath.Join(t.TempDir(), "default")
+	out, err := runSnipdb(t, append(from, "r1", "--data-dir", first)...)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	restored := startNodeOf(t, "r1", "default", first)
+	restored.WaitReady()
+	wantText(t, string(restored.Must(http.StatusServiceUnavailable, http.MethodGet, docs, nil, nil).Body),
+		"needs shard b, which must be restored to")
+	// The old node of the other shard, which nobody has stopped.
+	m.Stop()
+	m.Start("--join", restored.URL)
+	m.WaitLog("stop the nodes of shard b, and restore it")
+	m.Stop()
+	wantText(t, serve(m.Dir, "m1"), "start the node with --shard b")
+	// The other shard, restored to another moment.
+	other := filepath.Join(t.TempDir(), "b")
+	if out, err := runSnipdb(t, append(from, "s1", "--data-dir", other, "--cluster", b)...); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	wantText(t, serve(other, "s1", "--shard", "b", "--join", restored.URL), "snipdb restore --cluster "+b+" --to-time ")
+}

@@ -1,0 +1,96 @@
+package e2e
+
+import (
+	"bufio"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+)
+
+var exampleAddress = regexp.MustCompile(`"http://127\.0\.0\.1:800\d"`)
+
+// examplesOf returns the examples of a page that are in a language, as one program that uses the cluster. The page ends
+// at the heading given, if there is one.
+func examplesOf(t *testing.T, page, language, end string, c *proctest.Cluster) string {
+	t.Helper()
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wanted := string(text)
+	if end != "" {
+		wanted, _, _ = strings.Cut(wanted, "\n"+end+"\n")
+	}
+	var program strings.Builder
+	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(wanted, -1) {
+		program.WriteString(block[1])
+	}
+	urls := proctest.URLs(c.Nodes)
+	return exampleAddress.ReplaceAllStringFunc(program.String(), func(string) string {
+		url := urls[0]
+		urls = append(urls[1:], url)
+		return strconv.Quote(url)
+	})
+}
+
+// lastCommit returns the URL of this repository. Its last commit may not have what the examples show now. It returns ""
+// if there is none that can be cloned: git serves no repository of another user.
+func lastCommit(t *testing.T) string {
+	t.Helper()
+	// pip clones without the files at first, and from a shallow repository git then fetches them for ever.
+	shallow, _ := exec.Command("git", "rev-parse", "--is-shallow-repository").Output()
+	if strings.TrimSpace(string(shallow)) == "true" {
+		t.Log("NOT CHECKED: the installation from a repository: this one is shallow")
+		return ""
+	}
+	top, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
+	url := "file://" + strings.TrimSpace(string(top))
+	if err == nil {
+		err = exec.Command("git", "ls-remote", "--exit-code", url, "HEAD").Run()
+	}
+	if err != nil {
+		t.Logf("NOT CHECKED: the installation from a repository: %v", err)
+		return ""
+	}
+	return url
+}
+
+// killLeaderOfWriters runs a program whose writers put notes until its input ends, and kills the leader meanwhile. The
+// program prints a line for every hundred notes. At the end it fails unless each note is there once.
+func killLeaderOfWriters(t *testing.T, c *proctest.Cluster, writers *exec.Cmd) {
+	t.Helper()
+	writers.Stderr = os.Stderr
+	stdin, err := writers.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	stdout, err := writers.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := writers.Start(); err != nil {
+		t.Fatal(err)
+	}
+	lines := bufio.NewScanner(stdout)
+	leader := c.Leader()
+	hundreds := 0
+	for ; lines.Scan(); hundreds++ {
+		switch hundreds {
+		case 2:
+			leader.Kill()
+		case 4:
+			leader.Start()
+		case 6:
+			_ = stdin.Close()
+		}
+		t.Log(lines.Text())
+	}
+	if err := writers.Wait(); err != nil || hundreds < 6 {
+		t.Errorf("the writers ended after %d notes: %v", 100*hundreds, err)
+	}
+}

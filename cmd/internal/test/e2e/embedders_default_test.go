@@ -1,0 +1,59 @@
+package e2e
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// TestDefaultEmbedder makes new collections in every way. They get the default embedder, unless the client makes a
+// choice or brings vectors. Collections that are there keep what they have.
+func TestDefaultEmbedder(t *testing.T) {
+	t.Parallel()
+	m := newModelServer(t)
+	base, stop := runningWith(t, m.config("words")+"\ndefault-embedder: words\n", t.TempDir(), io.Discard)
+	defer stop()
+	for _, test := range []struct{ name, method, path, body, embedder string }{
+		{"by its first document", "PUT", "/docs/a", `{"content":"alpha"}`, "words"},
+		{"by itself", "PUT", "", `{}`, "words"},
+		{"by a batch", "POST", "/batch", `{"operations":[{"op":"put_collection"},{"op":"put_doc","id":"a","doc":{"content":"a"}}]}`, "words"},
+		{"with a metric", "PUT", "", `{"metric":"dot"}`, "words"},
+		{"without an embedder", "PUT", "", `{"embedder":""}`, ""},
+		{"with a dimension", "PUT", "", `{"dimension":3}`, ""},
+		{"with a vector", "PUT", "/docs/a", `{"snippets":[{"content":"alpha","vector":[1,2,3]}]}`, ""},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			coll := base + "/v1/collections/" + strings.ReplaceAll(test.name, " ", "-")
+			nodetest.Request(t, test.method, coll+test.path, test.body)
+			for range 2 {
+				c := decode[wire.Collection](t, nodetest.Request(t, "GET", coll, ""))
+				if c.Embedder != test.embedder {
+					t.Errorf("its embedder is %q, want %q", c.Embedder, test.embedder)
+				}
+				nodetest.Request(t, "PUT", coll, `{}`) // changes nothing
+			}
+		})
+	}
+	imported := base + "/v1/collections/imported"
+	answer, err := http.Post(imported+"/import", "application/x-ndjson", strings.NewReader(`{"id":"a","content":"alpha"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.Copy(io.Discard, answer.Body); err != nil {
+		t.Error(err)
+	}
+	answer.Body.Close()
+	if c := decode[wire.Collection](t, nodetest.Request(t, "GET", imported, "")); c.Embedder != "words" || c.Documents != 1 {
+		t.Errorf("an import made the collection %+v", c)
+	}
+	if status, text := nodetest.Send(t, "PUT", base+"/v1/collections/absent/docs/a", `{"content":""}`); status != 422 {
+		t.Errorf("an empty document: %d %s", status, text)
+	}
+	if status, text := nodetest.Send(t, "GET", base+"/v1/collections/absent", ""); status != 404 {
+		t.Errorf("the collection of a refused document: %d %s", status, text)
+	}
+}

@@ -1,0 +1,190 @@
+package e2e
+
+import (
+	"bufio"
+	"context"
+	"net/http"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// agent is a client of snipctl mcp.
+type agent struct {
+	t       *testing.T
+	session *mcp.ClientSession
+}
+
+func newAgent(t *testing.T, transport mcp.Transport) *agent {
+	t.Helper()
+	session, err := mcp.NewClient(&mcp.Implementation{Name: "test", Version: "1"}, nil).Connect(t.Context(), transport, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = session.Close() })
+	return &agent{t, session}
+}
+
+// call calls a tool and returns its answer, JSON or the text of an error.
+func (a *agent) call(tool string, arguments map[string]any) (answer string, failed bool) {
+	a.t.Helper()
+	ctx, cancel := context.WithTimeout(a.t.Context(), proctest.Patience)
+	defer cancel()
+	result, err := a.session.CallTool(ctx, &mcp.CallToolParams{Name: tool, Arguments: arguments})
+	if err != nil {
+		a.t.Fatalf("%s: %v", tool, err)
+	}
+	return result.Content[0].(*mcp.TextContent).Text, result.IsError
+}
+
+// must calls a tool, whose answer must contain the texts; those that begin with ! must not be in it.
+func (a *agent) must(tool string, arguments map[string]any, texts ...string) string {
+	a.t.Helper()
+	answer, failed := a.call(tool, arguments)
+	for _, text := range texts {
+		absent, not := strings.CutPrefix(text, "!")
+		if strings.Contains(answer, absent) == not {
+			a.t.Errorf("%s %v answers %s, expected %q", tool, arguments, answer, text)
+		}
+	}
+	if failed {
+		a.t.Errorf("%s %v: %s", tool, arguments, answer)
+	}
+	return answer
+}
+
+// remember returns the id of the new memory.
+func (a *agent) remember(text string, tags ...string) string {
+	a.t.Helper()
+	arguments := map[string]any{"text": text}
+	if tags != nil {
+		arguments["tags"] = tags
+	}
+	return strings.Split(a.must("remember", arguments, `"id"`), `"`)[3]
+}
+
+// bearer sends a token with each request.
+type bearer string
+
+func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	if b != "" {
+		r.Header.Set("Authorization", "Bearer "+string(b))
+	}
+	return http.DefaultTransport.RoundTrip(r)
+}
+
+func newToken(n *proctest.Node, in wire.TokenInput) string {
+	var token wire.Token
+	n.Must(http.StatusCreated, http.MethodPost, "/v1/tokens", in, &token)
+	return token.Token
+}
+
+// Agents remember, search and forget through snipctl mcp, over standard input and HTTP. Each sees what its token allows.
+func TestAgentsHaveAMemory(t *testing.T) {
+	skipIfShort(t)
+	c := proctest.Start(t, proctest.Options{Nodes: 1, TLS: true})
+	n := c.Nodes[0]
+	first := newToken(n, wire.TokenInput{Role: "write", Owner: &wire.Owner{Type: "agent", ID: "a1"}})
+	second := newToken(n, wire.TokenInput{Role: "write", Owner: &wire.Owner{Type: "agent", ID: "a2"}})
+	reader := newToken(n, wire.TokenInput{Role: "read"})
+	command := func(more ...string) *exec.Cmd {
+		args := append([]string{"--endpoints", n.URL, "--certs-dir", c.CertsDir(), "mcp"}, more...)
+		return exec.CommandContext(context.WithoutCancel(t.Context()), proctest.Binary(t, "snipctl"), args...)
+	}
+
+	stdio := command("--owner", "agent/a1")
+	stdio.Env = append(os.Environ(), "SNIPCTL_TOKEN="+first)
+	a1 := newAgent(t, &mcp.CommandTransport{Command: stdio})
+	a1.must("search", map[string]any{"query": "anything"}, `"memories":[]`)
+	tea := a1.remember("Ada prefers tea to coffee.", "ada", "drinks")
+	a1.remember("The compiler is written in Zig.")
+	a1.must("search", map[string]any{"query": "What does Ada drink, tea?"}, tea, "Ada prefers tea", "!compiler")
+	a1.must("search", map[string]any{"tags": []string{"drinks"}}, tea, "!compiler")
+	a1.must("search", nil, tea, "compiler")
+	a1.must("remember", map[string]any{"id": tea, "text": "Ada prefers coffee now."}, tea)
+	a1.must("search", map[string]any{"query": "Ada"}, "coffee now", "!tea to")
+
+	long := strings.Repeat("Some words that fill a paragraph. ", 30)
+	id := a1.remember(strings.Repeat(long+"\n\n", 25) + "The end.")
+	a1.must("search", map[string]any{"query": "paragraph"}, `"partial":true`)
+	begin := a1.must("read", map[string]any{"id": id}, `"next"`, "!The end.")
+	next := strings.Split(begin[strings.LastIndex(begin, `"next"`):], `"`)[3]
+	a1.must("read", map[string]any{"id": id, "next": next}, "The end.", `!"next"`)
+
+	url := serveHTTP(t, command("--listen", "127.0.0.1:0"))
+	overHTTP := func(token string) *agent {
+		return newAgent(t, &mcp.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearer(token)}})
+	}
+	a2 := overHTTP(second)
+	a2.must("search", map[string]any{"query": "Ada"}, `"memories":[]`)
+	a2.must("forget", map[string]any{"ids": []string{tea}}, `"forgotten":[]`)
+	mine := a2.remember("Ada is a colleague.")
+	a2.must("search", map[string]any{"query": "Ada"}, mine, "!coffee")
+	overHTTP(first).must("search", map[string]any{"query": "Ada"}, "coffee", "!colleague")
+	all := overHTTP(reader)
+	all.must("search", map[string]any{"query": "Ada"}, "coffee", "colleague")
+	if answer, failed := all.call("forget", map[string]any{"ids": []string{mine}}); !failed || !strings.Contains(answer, "role") {
+		t.Errorf("with a token that only reads, forget answers %s", answer)
+	}
+	a1.must("forget", map[string]any{"ids": []string{tea, mine}}, tea, "!"+mine)
+	a1.must("search", map[string]any{"query": "Ada"}, `"memories":[]`)
+
+	for name, header := range map[string]http.Header{
+		"no token":    {},
+		"wrong token": {"Authorization": {"Bearer t.wrong"}},
+		"web page":    {"Authorization": {"Bearer " + first}, "Origin": {"http://example.com"}},
+		"wrong host":  {"Authorization": {"Bearer " + first}, "Host": {"example.com"}},
+	} {
+		want := http.StatusForbidden
+		if strings.HasSuffix(name, "token") {
+			want = http.StatusUnauthorized
+		}
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url,
+			strings.NewReader(`{"jsonrpc":"2.0","id":1,"method":"tools/list"}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header, r.Host = header, header.Get("Host")
+		r.Header.Set("Content-Type", "application/json")
+		r.Header.Set("Accept", "application/json, text/event-stream")
+		answer, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer.Body.Close()
+		if answer.StatusCode != want {
+			t.Errorf("%s: status %d, expected was %d", name, answer.StatusCode, want)
+		}
+	}
+}
+
+// serveHTTP starts snipctl mcp as an HTTP server until the test ends, and returns its URL.
+func serveHTTP(t *testing.T, command *exec.Cmd) string {
+	t.Helper()
+	output, err := command.StderrPipe()
+	if err == nil {
+		err = command.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = command.Process.Signal(os.Interrupt)
+		if err := command.Wait(); err != nil {
+			t.Errorf("snipctl mcp ended with %v", err)
+		}
+	})
+	line, err := bufio.NewReader(output).ReadString('\n')
+	_, url, ok := strings.Cut(strings.TrimSpace(line), "serving ")
+	if err != nil || !ok {
+		t.Fatalf("snipctl mcp prints %q, %v", line, err)
+	}
+	return url
+}

@@ -1,0 +1,114 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/storage"
+)
+
+// OPTIONS.md has all RocksDB options with their defaults.
+func TestReadmeOptions(t *testing.T) {
+	text, err := os.ReadFile("../../../../storage/OPTIONS.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var documented []storage.OptionDefault
+	optionRow := regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (.*?) \\| (.*?) \\| (.*?) \\|")
+	for _, row := range optionRow.FindAllStringSubmatch(string(text), -1) {
+		documented = append(documented, storage.OptionDefault{Name: row[1], Small: row[2], Default: row[3], Large: row[4]})
+	}
+	if want := storage.OptionDefaults(); !slices.Equal(documented, want) {
+		t.Errorf("OPTIONS.md has\n%v\nthe options are\n%v", documented, want)
+	}
+}
+
+// commandLine is a command of ours in a page's text, or at the start of a line of a shell block.
+var commandLine = regexp.MustCompile("(?m)(?:^ *|`)(?:bin/)?(snipdb|snipctl) ([a-z][^`#\n]*)")
+
+// The commands in the documentation exist, with all their flags.
+func TestReadmeCommandsExist(t *testing.T) {
+	pages, err := filepath.Glob("../../../../deploy/*.md")
+	if err != nil || len(pages) == 0 {
+		t.Fatal(pages, err)
+	}
+	inText := regexp.MustCompile("`[^`\n]+`")
+	seen := map[string]bool{}
+	for _, page := range append(pages, "../../../../README.md", "../../../../httpapi/README.md", "../../bench/README.md") {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		code := strings.ReplaceAll(shellBlocks(t, page), "\\\n", " ") + strings.Join(inText.FindAllString(string(text), -1), "\n")
+		for _, m := range commandLine.FindAllStringSubmatch(code, -1) {
+			if seen[m[0]] {
+				continue
+			}
+			seen[m[0]] = true
+			args := strings.Fields(m[2])
+			// With --help, a command only checks its flags. The help of a group of commands means that
+			// the group doesn't have this one.
+			out, err := exec.CommandContext(t.Context(), proctest.Binary(t, m[1]), append(args, "--help")...).CombinedOutput()
+			words, _, _ := strings.Cut(strings.Join(args, " "), " -")
+			named := m[1] + " " + words + " [command]"
+			if err != nil || strings.Contains(string(out), "[command]\n") && !strings.Contains(string(out), named) {
+				t.Errorf("%s mentions `%s %s`, which doesn't exist: %v\n%.200s", page, m[1], m[2], err, out)
+			}
+		}
+	}
+	if len(seen) < 20 {
+		t.Errorf("found only %d commands", len(seen))
+	}
+}
+
+// testReadmeExamples runs the shell commands of README.md and httpapi/README.md against a cluster of three
+// nodes. Those of README.md kill the leader.
+func testReadmeExamples(t *testing.T, c *proctest.Cluster) {
+	if _, err := exec.LookPath("curl"); err != nil {
+		t.Skip("curl is not installed")
+	}
+	_, tour, _ := strings.Cut(shellBlocks(t, "../../../../README.md"), "export SNIPCTL_ENDPOINTS")
+	before, after, found := strings.Cut("export SNIPCTL_ENDPOINTS"+tour, "kill -9 PID\n")
+	if !found {
+		t.Fatal("README.md has no `kill -9 PID`")
+	}
+	runExamples(t, c, shellBlocks(t, "../../../../httpapi/README.md"))
+	runExamples(t, c, before)
+	c.Leader().Kill()
+	runExamples(t, c, before[:strings.Index(before, "\n")+1]+after)
+}
+
+// shellBlocks returns the shell commands of a page.
+func shellBlocks(t *testing.T, page string) string {
+	t.Helper()
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var b strings.Builder
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
+		b.WriteString(block[1])
+	}
+	return b.String()
+}
+
+func runExamples(t *testing.T, c *proctest.Cluster, script string) {
+	t.Helper()
+	for i, n := range c.Nodes {
+		script = strings.ReplaceAll(script, fmt.Sprintf("http://127.0.0.1:%d", 8001+i), n.URL)
+	}
+	script = strings.ReplaceAll(script, "bin/snipctl", proctest.Binary(t, "snipctl"))
+	const strict = "set -eo pipefail\ncurl() { command curl --silent --show-error --fail-with-body --max-time " +
+		"20 \"$@\"; }\n"
+	output, err := exec.CommandContext(t.Context(), "bash", "-c", strict+script).CombinedOutput()
+	if err != nil {
+		t.Errorf("%v\n%s", err, output)
+	}
+}

@@ -1,0 +1,101 @@
+package e2e
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+)
+
+// firstRelease is the oldest commit whose programs must go on working.
+const firstRelease = "bb483d4"
+
+// A cluster gets a second shard while a program writes, reads and searches with the Go client of the first release. It
+// gets the answers that a cluster of one node gives.
+func TestAnOldProgramNoticesNoShards(t *testing.T) {
+	if !allOfShards() {
+		t.Skip("make test-shards runs it")
+	}
+	program := buildOldClient(t)
+	one := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
+	c := proctest.Start(t, proctest.Options{})
+
+	cmd := exec.Command(program, one.URL, strings.Join(proctest.URLs(c.Nodes), ","))
+	var out bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &out
+	stdin, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	t.Cleanup(func() { _ = cmd.Process.Kill() })
+	goesOn := func() {
+		t.Helper()
+		from := uint64(0)
+		proctest.Eventually(t, "the program goes on", func() error {
+			status, err := one.Status()
+			if err != nil {
+				return err
+			}
+			now := status.Nodes[0].AppliedIndex
+			if from == 0 {
+				from = now
+			}
+			if now < from+100 {
+				return errors.New("it has written little")
+			}
+			return nil
+		})
+	}
+
+	goesOn()
+	second := c.AddShard("b", 3)
+	goesOn()
+	for _, s := range shardsOf(t, second[0]) {
+		if s.Slots != 128 || s.Documents == 0 {
+			t.Errorf("shard %s has %d slots and %d documents", s.Name, s.Slots, s.Documents)
+		}
+	}
+	if err := stdin.Close(); err != nil {
+		t.Error(err)
+	}
+	if err := <-ended; err != nil {
+		t.Errorf("%v: %s", err, out.String())
+	}
+	t.Logf("%s", out.String())
+}
+
+// buildOldClient builds testdata/oldclient with the Go client of the first release.
+func buildOldClient(t *testing.T) (program string) {
+	t.Helper()
+	dir := t.TempDir()
+	archive := filepath.Join(dir, "source.tar")
+	cmd := exec.Command("git", "-C", "../../../..", "archive", "-o", archive, firstRelease)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Skipf("the repository lacks commit %s: %v %s", firstRelease, err, out)
+	}
+	source, err := os.ReadFile("testdata/oldclient/main.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	output(t, nil, "tar", "-xf", archive, "-C", dir)
+	if err := os.Mkdir(filepath.Join(dir, "cmd/oldclient"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "cmd/oldclient/main.go"), source, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	program = filepath.Join(dir, "oldclient")
+	const tags = "-tags=netgo,osusergo" // as in the Makefile
+	output(t, nil, "go", "-C", dir, "build", tags, "-buildvcs=false", "-o", program, "./cmd/oldclient")
+	return program
+}

@@ -1,0 +1,95 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// search returns the ids of the documents that match a text. The node must have applied the index.
+func search(n *proctest.Node, text string, index uint64) ([]string, error) {
+	path := fmt.Sprintf("/v1/collections/e2e/search?consistency=session&min_index=%d", index)
+	answer, err := n.Do(context.Background(), http.MethodPost, path,
+		wire.SearchInput{Text: text})
+	if err != nil {
+		return nil, err
+	}
+	var out wire.SearchResult
+	if answer.Status != http.StatusOK {
+		return nil, fmt.Errorf("a search for %q at %s: status %d: %.300s", text, n.ID, answer.Status, answer.Body)
+	}
+	if err := answer.JSON(&out); err != nil {
+		return nil, err
+	}
+	ids := []string{}
+	for _, hit := range out.Hits {
+		ids = append(ids, hit.ID)
+	}
+	return ids, nil
+}
+
+// reindexUnderLoad changes the analyzer of a collection while clients write to it and search it on every
+// node.
+func reindexUnderLoad(t *testing.T, c *proctest.Cluster) {
+	runner := put(c.Nodes[0], "runner", "she was running home")
+	want := func(text string, ids ...string) error {
+		for _, n := range c.Nodes {
+			got, err := search(n, text, runner.index)
+			if err == nil && fmt.Sprint(got) != fmt.Sprint(ids) {
+				err = fmt.Errorf("%s finds %v for %q, want %v", n.ID, got, text, ids)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if err := want("run"); err != nil {
+		t.Fatal(err)
+	}
+	c.Nodes[1].Must(http.StatusConflict, http.MethodPut, "/v1/collections/e2e",
+		map[string]any{"analyzer": "english"}, nil)
+
+	writes := newFlood(c.Nodes[0])
+	done := make(chan struct{})
+	searches := 0
+	var load sync.WaitGroup
+	stop := writes.start("meanwhile", 4)
+	load.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			default:
+			}
+			if err := want("running", "runner"); err != nil {
+				t.Error(err)
+				return
+			}
+			searches++
+		}
+	})
+	if code, out := snipctl(t, c.Nodes, "collection", "reindex", "e2e", "--analyzer", "english", "--wait"); code != 0 {
+		t.Errorf("snipctl: code %d: %s", code, out)
+	}
+	if err := want("run", "runner"); err != nil { // --wait waits for every node
+		t.Error(err)
+	}
+	close(done)
+	load.Wait()
+	stop()
+	writes.report(t, "during the reindex")
+	if searches == 0 || len(writes.accepted) == 0 {
+		t.Errorf("during the reindex %d searches and %d writes succeeded", searches, len(writes.accepted))
+	}
+	late := put(c.Nodes[2], "late", "others run too")
+	runner.index = late.index
+	if err := want("runs", "late", "runner"); err != nil {
+		t.Error(err)
+	}
+}

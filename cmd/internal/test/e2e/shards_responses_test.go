@@ -1,0 +1,308 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage"
+)
+
+// shardRequest is one that a test sends to different clusters.
+type shardRequest struct {
+	method, path string
+	body         any
+}
+
+// The same requests get the same answers from two shards, at any node, as from a cluster without shards.
+func TestTwoShardsAnswerAsOne(t *testing.T) {
+	one := startShard(t, io.Discard, "n1")
+	log := &lockedBuffer{}
+	first := startShard(t, log, "n1")
+	two := []string{first, startShard(t, io.Discard, "n2", "--shard", "b", "--bootstrap-expect", "1", "--join", first)}
+	proctest.Eventually(t, "both shards have their part", func() error {
+		log.mu.Lock()
+		defer log.mu.Unlock()
+		if !strings.Contains(log.String(), "all documents have moved") {
+			return errNotYet
+		}
+		return nil
+	})
+	for _, base := range two {
+		proctest.Eventually(t, "the newest format level", func() error {
+			var status wire.Status
+			answer, err := sendTo(t, base, "", shardRequest{http.MethodGet, "/v1/cluster/status", nil})
+			if err == nil && (answer.JSON(&status) != nil || status.FormatLevel != storage.NewestLevel) {
+				return errNotYet
+			}
+			return err
+		})
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for i, wrong := 0, 0; i < 500 && wrong < 5; i++ {
+		r, node := randomRequest(random), random.IntN(2)
+		want, err := sendTo(t, one, "", r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := sendTo(t, two[node], "", r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.Status != want.Status || !reflect.DeepEqual(comparableAnswer(got), comparableAnswer(want)) {
+			wrong++
+			t.Errorf("request %d at shard %d: %s %s %v\ntwo shards: %d %.2000s\none shard:  %d %.2000s",
+				i, node, r.method, r.path, r.body, got.Status, got.Body, want.Status, want.Body)
+		}
+	}
+
+	// A token that was made at one node is good, and needed, at all others at once.
+	answer, err := sendTo(t, two[1], "", shardRequest{http.MethodPost, "/v1/tokens", map[string]any{"role": "write"}})
+	if err != nil || answer.Status != http.StatusCreated {
+		t.Fatalf("%v, %+v", err, answer)
+	}
+	var made wire.Token
+	if err := answer.JSON(&made); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 20 {
+		r := shardRequest{http.MethodPut, fmt.Sprintf("%s/t%d", docs, i), map[string]any{"content": "x"}}
+		for token, want := range map[string]int{made.Token: http.StatusCreated, "": http.StatusUnauthorized} {
+			if answer, err := sendTo(t, two[i%2], token, r); err != nil || answer.Status != want {
+				t.Fatalf("%v, %+v, want status %d", err, answer, want)
+			}
+		}
+	}
+}
+
+// startShard starts a node in this process, and returns its address.
+func startShard(t *testing.T, log io.Writer, id string, args ...string) (base string) {
+	t.Helper()
+	config, _, err := nodetest.LoadConfig(t, "", nil, append([]string{"--node-id", id, "--data-dir", t.TempDir(),
+		"--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--profile", "small", "--log-level", "info"}, args...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	base, stop := nodetest.Start(t, config, log)
+	t.Cleanup(func() {
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	return base
+}
+
+func sendTo(t *testing.T, base, token string, r shardRequest) (*proctest.Answer, error) {
+	t.Helper()
+	body, err := json.Marshal(r.body)
+	if err != nil {
+		return nil, err
+	}
+	if r.body == nil {
+		body = nil
+	}
+	request, err := http.NewRequestWithContext(t.Context(), r.method, base+r.path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	request.Header.Set("Content-Type", wire.TypeJSON)
+	request.Header.Set(wire.HeaderTimeout, "30s")
+	if token != "" {
+		request.Header.Set("Authorization", "Bearer "+token)
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	content, err := io.ReadAll(response.Body)
+	return &proctest.Answer{Status: response.StatusCode, Header: response.Header, Body: content}, err
+}
+
+func randomRequest(random *rand.Rand) shardRequest {
+	id, owner := random.IntN(30), random.IntN(4)
+	path := fmt.Sprintf("%s/d%d", docs, id)
+	text := fmt.Sprintf("text number%d of word%d", random.IntN(50), random.IntN(5))
+	mine := fmt.Sprintf("owner_type=agent&owner_id=a%d", owner)
+	doc := map[string]any{"content": text, "metadata": map[string]any{"n": random.IntN(3)}}
+	if owner > 0 {
+		doc["owner"] = wire.Owner{Type: "agent", ID: fmt.Sprint("a", owner)}
+	}
+	const collection = "/v1/collections/e2e"
+	switch random.IntN(17) {
+	default:
+		return shardRequest{http.MethodPut, path, doc}
+	case 0:
+		return shardRequest{http.MethodPatch, path, map[string]any{"title": text}}
+	case 1:
+		return shardRequest{http.MethodDelete, path, nil}
+	case 2, 3:
+		return shardRequest{http.MethodGet, path, nil}
+	case 4:
+		return shardRequest{http.MethodGet, docs + "?limit=1000&with_snippets=true", nil}
+	case 5:
+		return shardRequest{http.MethodGet, docs + "?limit=1000&" + mine, nil}
+	case 6:
+		return shardRequest{http.MethodGet, docs + "?id=d1&id=d2&id=d3&id=d4", nil}
+	case 7:
+		return shardRequest{http.MethodGet, collection + "/count?group_by=n", nil}
+	case 8:
+		return shardRequest{http.MethodPost, collection + "/search", map[string]any{"text": text, "limit": 20}}
+	case 9:
+		return shardRequest{http.MethodPost, collection + "/search", map[string]any{
+			"text": text, "owners": []wire.Owner{{Type: "agent", ID: "a1"}},
+		}}
+	case 10:
+		return shardRequest{http.MethodDelete, docs + "?metadata.n=2&" + mine, nil}
+	case 11:
+		return shardRequest{http.MethodPost, collection + "/batch", map[string]any{"operations": []any{
+			map[string]any{"op": "put_doc", "id": fmt.Sprint("d", id), "doc": doc},
+			map[string]any{"op": "delete_doc", "id": fmt.Sprint("d", (id+1)%30), "missing_ok": true},
+		}}}
+	case 13:
+		return shardRequest{http.MethodPost, collection + "/batch", map[string]any{"operations": []any{
+			map[string]any{"op": "delete_doc", "id": fmt.Sprint("d", id), "missing_ok": true},
+			map[string]any{"op": "put_doc", "id": fmt.Sprint("d", id), "doc": doc},
+			map[string]any{"op": "delete_owner", "owner": wire.Owner{Type: "agent", ID: fmt.Sprint("a", random.IntN(12))}},
+		}}}
+	case 12:
+		return shardRequest{http.MethodGet, collection, nil}
+	}
+}
+
+// comparableAnswer returns an answer without what differs between clusters.
+func comparableAnswer(a *proctest.Answer) any {
+	var body any
+	_ = json.Unmarshal(a.Body, &body)
+	return without(body, "revision", "created_at", "updated_at", "request_id", "current_revision", "took_ms",
+		"next_cursor", "index")
+}
+
+func without(v any, names ...string) any {
+	switch v := v.(type) {
+	case map[string]any:
+		for _, name := range names {
+			delete(v, name)
+		}
+		for key := range v {
+			v[key] = without(v[key], names...)
+		}
+	case []any:
+		for i := range v {
+			v[i] = without(v[i], names...)
+		}
+	}
+	return v
+}
+
+// The leaders of both shards stop while clients write at the other nodes. No acknowledged write is lost.
+func TestALeaderOfAShardStops(t *testing.T) {
+	skipIfShort(t)
+	var urls []string
+	for range 6 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		urls = append(urls, "http://"+l.Addr().String())
+		_ = l.Close()
+	}
+	log := &lockedBuffer{}
+	stops := map[string]func(){}
+	for i, url := range urls {
+		shard, join := "default", urls[:3]
+		if i >= 3 {
+			shard, join = "b", urls
+		}
+		config, _, err := nodetest.LoadConfig(t, "", nil, "--node-id", fmt.Sprint("n", i), "--data-dir", t.TempDir(),
+			"--shard", shard, "--http-addr", strings.TrimPrefix(url, "http://"), "--raft-addr", "127.0.0.1:0",
+			"--profile", "small", "--bootstrap-expect", "3", "--join", strings.Join(join, ","),
+			"--heartbeat-timeout", proctest.Heartbeat.String(), "--election-timeout", proctest.Election.String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		ended := make(chan error, 1)
+		go func() { ended <- nodetest.Run(ctx, config, log) }()
+		stops[url] = sync.OnceFunc(func() {
+			cancel()
+			if err := <-ended; err != nil {
+				t.Errorf("%s: %v", url, err)
+			}
+		})
+		t.Cleanup(stops[url])
+	}
+	leaders := make([]string, 2)
+	proctest.Eventually(t, "both shards are there", func() error {
+		log.mu.Lock()
+		entered := strings.Contains(log.String(), "all documents have moved")
+		log.mu.Unlock()
+		for i, url := range urls {
+			answer, err := sendTo(t, url, "", shardRequest{http.MethodGet, "/readyz", nil})
+			if err != nil || answer.Status != http.StatusOK || !entered {
+				return errors.Join(errNotYet, err)
+			}
+			var ready wire.Ready
+			if err := answer.JSON(&ready); err == nil && ready.Role == "leader" {
+				leaders[i/3] = url
+			}
+		}
+		if slices.Contains(leaders, "") {
+			return errNotYet
+		}
+		return nil
+	})
+	left := slices.DeleteFunc(slices.Clone(urls), func(url string) bool { return slices.Contains(leaders, url) })
+	const count = 300
+	var written atomic.Int64
+	path := func(i int) string { return fmt.Sprintf("%s/k%d", docs, i) }
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		_ = proctest.Until(proctest.Patience, func() error {
+			if written.Load() < count/10 {
+				return errNotYet
+			}
+			return nil
+		})
+		stops[leaders[0]]()
+		stops[leaders[1]]()
+	}()
+	proctest.InParallel(t, 8, count, func(i int) error {
+		body := map[string]any{"content": "x", "owner": wire.Owner{Type: "agent", ID: fmt.Sprint("a", i%20)}}
+		return proctest.Until(proctest.Patience, func() error {
+			answer, err := sendTo(t, left[i%len(left)], "", shardRequest{http.MethodPut, path(i), body})
+			if err == nil && answer.Status/100 != 2 {
+				err = fmt.Errorf("%s: status %d: %.300s", path(i), answer.Status, answer.Body)
+			}
+			if err == nil {
+				written.Add(1)
+			}
+			return err
+		})
+	})
+	<-stopped
+	proctest.InParallel(t, 8, count, func(i int) error {
+		r := shardRequest{http.MethodGet, path(i) + "?consistency=linearizable", nil}
+		answer, err := sendTo(t, left[(i+1)%len(left)], "", r)
+		if err == nil && answer.Status != http.StatusOK {
+			err = fmt.Errorf("%s: status %d: %.300s", path(i), answer.Status, answer.Body)
+		}
+		return err
+	})
+}

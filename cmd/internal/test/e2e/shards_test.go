@@ -1,0 +1,241 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/failpoint"
+)
+
+// Searches of several shards show each joint write whole, also while it is between two steps.
+func TestSearchesShowWholeJointWrites(t *testing.T) {
+	nodes := startTwoShards(t)
+	const ids = 8 // in both shards
+	write := func(node, text string) error {
+		var operations []any
+		for i := range ids {
+			operations = append(operations, map[string]any{
+				"op": "put_doc", "id": fmt.Sprint("d", i), "doc": map[string]any{"content": "everywhere", "title": text},
+			})
+		}
+		answer, err := sendTo(t, node, "", shardRequest{
+			http.MethodPost, "/v1/collections/e2e/batch", map[string]any{"operations": operations},
+		})
+		if err == nil && answer.Status != http.StatusOK {
+			err = fmt.Errorf("status %d: %.300s", answer.Status, answer.Body)
+		}
+		return err
+	}
+	if err := write(nodes[0], "first"); err != nil {
+		t.Fatal(err)
+	}
+	var writers sync.WaitGroup
+	for i, node := range nodes {
+		writers.Go(func() {
+			for n := range 60 {
+				if err := write(node, fmt.Sprint(i, "-", n)); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	done := make(chan struct{})
+	go func() {
+		writers.Wait()
+		close(done)
+	}()
+	for searches := 0; ; searches++ {
+		select {
+		case <-done:
+			t.Logf("%d searches", searches)
+			return
+		default:
+		}
+		answer, err := sendTo(t, nodes[searches%2], "", shardRequest{
+			http.MethodPost, "/v1/collections/e2e/search", map[string]any{"text": "everywhere", "limit": 100},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var found wire.SearchResult
+		titles := map[string]int{}
+		if err := answer.JSON(&found); err != nil {
+			t.Fatal(err)
+		}
+		for _, hit := range found.Hits {
+			titles[hit.Title]++
+		}
+		if len(found.Hits) != ids || len(titles) != 1 {
+			t.Errorf("search %d: status %d, %d hits, of the writes %v", searches, answer.Status, len(found.Hits), titles)
+		}
+	}
+}
+
+// startShardedCluster starts a cluster of shards with some nodes each: default, b, and so on.
+func startShardedCluster(t *testing.T, nodes int, names ...string) (*proctest.Cluster, map[string][]*proctest.Node) {
+	t.Helper()
+	c := proctest.Start(t, proctest.Options{
+		Nodes: nodes, Args: []string{"--tick-interval", "400ms"}, Tags: []string{"failpoints"},
+	})
+	shards := map[string][]*proctest.Node{"default": slices.Clone(c.Nodes)}
+	for _, name := range names {
+		shards[name] = c.AddShard(name, nodes)
+	}
+	return c, shards
+}
+
+// nothingLeft waits until no shard has anything left of a write in several shards, and all have so many documents
+// together.
+func nothingLeft(t *testing.T, c *proctest.Cluster, documents uint64) {
+	t.Helper()
+	proctest.Eventually(t, "nothing is left of joint writes", func() error {
+		var status *wire.Status
+		for _, n := range c.Nodes {
+			var err error
+			if status, err = n.Status(); err != nil {
+				return err
+			}
+			if wait := n.Metric(fmt.Sprintf("snipdb_shards_joint_wait_seconds{group=%q}", status.Shard)); wait != 0 {
+				return fmt.Errorf("at %s one waits for %v s", n.ID, wait)
+			}
+		}
+		sum := uint64(0)
+		for _, s := range status.Shards {
+			sum += s.Documents
+		}
+		if sum != documents {
+			return fmt.Errorf("the shards have %d documents together, want %d: %+v", sum, documents, status.Shards)
+		}
+		return nil
+	})
+}
+
+// batchOfAll puts documents that are in all shards, with the same title.
+func batchOfAll(title string) map[string]any {
+	var operations []any
+	for i := range documentsOfAll {
+		operations = append(operations, map[string]any{
+			"op": "put_doc", "id": fmt.Sprint("d", i), "doc": map[string]any{"content": "x", "title": title},
+		})
+	}
+	return map[string]any{"operations": operations}
+}
+
+const documentsOfAll = 16
+
+// titleOfAll returns the title that all documents have. It fails if they don't have the same.
+func titleOfAll(t *testing.T, n *proctest.Node) string {
+	t.Helper()
+	var list wire.DocumentList
+	n.Must(http.StatusOK, http.MethodGet, docs+"?consistency=linearizable", nil, &list)
+	titles := map[string]int{}
+	for _, d := range list.Items {
+		titles[d.Title]++
+	}
+	if len(list.Items) != documentsOfAll || len(titles) != 1 {
+		t.Fatalf("%s shows %d documents, of the writes %v", n.ID, len(list.Items), titles)
+	}
+	return list.Items[0].Title
+}
+
+// allOfShards reports whether the longer tests of shards run as well, as with `make test-shards`.
+func allOfShards() bool { return os.Getenv("SNIPDB_ALL_OF_SHARDS") != "" }
+
+// A node is killed at each step of a write in three shards. The write is done everywhere or nowhere, and done once when
+// it is repeated.
+func TestKillsInJointWrites(t *testing.T) {
+	skipIfShort(t)
+	points := []failpoint.Name{failpoint.JointDecided, failpoint.PartPrepare}
+	if allOfShards() {
+		points = append(points,
+			failpoint.JointPrepared, failpoint.JointFinished, failpoint.PartDecide, failpoint.PartFinish)
+	}
+	c, shards := startShardedCluster(t, 1, "b", "c")
+	const batch = "/v1/collections/e2e/batch"
+	maker := shards["c"][0]
+	maker.Must(http.StatusOK, http.MethodPost, batch, batchOfAll("before"), nil)
+	for _, point := range points {
+		before := titleOfAll(t, maker)
+		armed := maker // its shard has the first document, so it decides
+		switch point {
+		case failpoint.PartPrepare:
+			armed = shards["default"][0]
+		case failpoint.PartFinish:
+			armed = shards["b"][0]
+		}
+		armed.Arm(string(point) + "=kill")
+		key := []string{wire.HeaderIdempotencyKey, string(point)}
+		answered := make(chan struct{})
+		go func() {
+			defer close(answered)
+			_, _ = maker.Do(context.Background(), http.MethodPost, batch, batchOfAll(string(point)), key...)
+		}()
+		proctest.Eventually(t, "a node dies at "+string(point), func() error {
+			if armed.Running() {
+				return errNotYet
+			}
+			return nil
+		})
+		armed.Arm("")
+		armed.Start()
+		c.WaitReady()
+		<-answered
+		if now := titleOfAll(t, c.Nodes[0]); now != before && now != string(point) {
+			t.Errorf("%s: the title is %q", point, now)
+		}
+		for i := range 2 {
+			c.Nodes[i].Must(http.StatusOK, http.MethodPost, batch, batchOfAll(string(point)), nil, key...)
+		}
+		for _, n := range c.Nodes {
+			if now := titleOfAll(t, n); now != string(point) {
+				t.Errorf("%s: after a repeated write, %s shows %q", point, n.ID, now)
+			}
+		}
+		nothingLeft(t, c, documentsOfAll)
+	}
+	withoutAShard(t, c, shards["b"][0])
+}
+
+// withoutAShard stops the only node of a shard. What needs it is refused, and nothing of it is done.
+func withoutAShard(t *testing.T, c *proctest.Cluster, gone *proctest.Node) {
+	t.Helper()
+	before := titleOfAll(t, gone)
+	gone.Kill()
+	ask := func(method, path string, body any) int {
+		t.Helper()
+		answer, err := c.Nodes[0].Do(context.Background(), method, path, body, wire.HeaderTimeout, "1s")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return answer.Status
+	}
+	for path, body := range map[string]any{
+		"/v1/collections/e2e/batch":  batchOfAll("half"),
+		"/v1/collections/e2e/search": map[string]any{"text": "x"},
+		"/v1/collections/new/docs":   map[string]any{"content": "x"},
+	} {
+		if status := ask(http.MethodPost, path, body); status != http.StatusServiceUnavailable {
+			t.Errorf("POST %s without a shard: status %d", path, status)
+		}
+	}
+	answers := map[int]int{}
+	for i := range documentsOfAll {
+		answers[ask(http.MethodPatch, fmt.Sprintf("%s/d%d", docs, i), map[string]any{"title": before})]++
+	}
+	if answers[http.StatusOK] == 0 || answers[http.StatusServiceUnavailable] == 0 || len(answers) != 2 {
+		t.Errorf("changes of single documents without a shard: %v", answers)
+	}
+	gone.Start()
+	gone.WaitReady()
+	if now := titleOfAll(t, c.Nodes[0]); now != before {
+		t.Errorf("a batch that was refused has changed %q to %q", before, now)
+	}
+	nothingLeft(t, c, documentsOfAll)
+}
