@@ -230,7 +230,7 @@ func refoundingEntry(
 	init := &command.InitCluster{ClusterId: cluster, Replaces: replacedClusters(state, cluster, s)}
 	commands := []*command.Command{{Op: &command.Command_InitCluster{InitCluster: init}}}
 	if o.Shard != nil {
-		init.RestoredMs, init.Ended = o.Shard.RestoredMs, end
+		init.RestoredMs, init.EndIndex = o.Shard.RestoredMs, end
 		commands = append(commands, o.Shard.More(cluster)...)
 	}
 	for _, m := range state.Members() {

@@ -24,11 +24,11 @@ func makesRoom(c *command.Command) bool {
 		return !slices.ContainsFunc(op.Batch.GetMutations(), adds)
 	case *command.Command_Prepare:
 		return !slices.ContainsFunc(op.Prepare.GetMutations(), adds)
-	case *command.Command_Decide:
-		return !slices.ContainsFunc(op.Decide.GetOperations(), func(o *command.JointOperation) bool {
+	case *command.Command_Commit:
+		return !slices.ContainsFunc(op.Commit.GetOperations(), func(o *command.TxnOperation) bool {
 			return o.GetMutation() != nil && adds(o.GetMutation())
 		})
-	case *command.Command_Settle, *command.Command_Finish, *command.Command_Forget,
+	case *command.Command_Resolve, *command.Command_Finish, *command.Command_Forget,
 		*command.Command_SetLevel, *command.Command_SetCatalog, *command.Command_SetSlots:
 		return true
 	}

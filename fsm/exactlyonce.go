@@ -42,10 +42,10 @@ func (e *entry) once(c *command.Command, seq uint32) (*command.Result, error) {
 	switch {
 	case leads(r):
 		kept = proto.CloneOf(r)
-		kept.Signposts = r.GetSignposts()[:1]
+		kept.IdEntries = r.GetIdEntries()[:1]
 	case e.handsOver() && passesOn(r) && e.idLeaves(c):
 		kept = proto.CloneOf(r)
-		kept.Signposts = nil
+		kept.IdEntries = nil
 	case !r.GetOutcome().Kept():
 		return r, nil
 	}
@@ -60,7 +60,7 @@ func (e *entry) once(c *command.Command, seq uint32) (*command.Result, error) {
 // leads reports whether a result leads to the shard that has the answer, because the document of the first operation is
 // there. That is kept too: another document may have the id when the request is repeated.
 func leads(r *command.Result) bool {
-	return r.GetOutcome() == command.Outcome_SIGNPOSTED && r.GetFailedOperation() == 0 && len(r.GetSignposts()) > 0
+	return r.GetOutcome() == command.Outcome_REDIRECTED && r.GetFailedOperation() == 0 && len(r.GetIdEntries()) > 0
 }
 
 // passesOn reports whether a result leads to the shard that gets a slot, because this one has nothing of the first
@@ -87,7 +87,7 @@ func firstMutation(c *command.Command) *command.Mutation {
 	if batch := c.GetBatch().GetMutations(); len(batch) > 0 {
 		return batch[0]
 	}
-	if operations := c.GetDecide().GetOperations(); len(operations) > 0 {
+	if operations := c.GetCommit().GetOperations(); len(operations) > 0 {
 		return operations[0].GetMutation()
 	}
 	return c.GetMutation()
@@ -96,9 +96,9 @@ func firstMutation(c *command.Command) *command.Mutation {
 // followed reports whether a command comes from where a signpost has led.
 func followed(r *command.Result, c *command.Command) bool {
 	first := firstMutation(c)
-	to, where := r.GetSignposts()[0], first.GetPlace()
-	home := command.Slot(first.GetCollection(), command.Home(ownerOf(to.GetOwner())))
-	return where != nil && (where.GetBarred() >= to.GetNumber() || byte(where.GetSlot()) == home)
+	to, where := r.GetIdEntries()[0], first.GetPlace()
+	home := command.Slot(first.GetCollection(), command.OwnerKey(ownerOf(to.GetOwner())))
+	return where != nil && (where.GetFencedVersion() >= to.GetVersion() || byte(where.GetSlot()) == home)
 }
 
 // replay answers a command with the stored result of its key; nil: it must run.

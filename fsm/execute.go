@@ -65,7 +65,7 @@ type refusal struct {
 	current uint64 // the current revision, for REVISION_MISMATCH and ALREADY_EXISTS
 
 	// What the node needs to know if there are several shards.
-	signposts  []*command.Signpost
+	signposts  []*command.IDEntry
 	collection *command.ResultCollection
 	move       uint64
 	locked     int64 // for how long, in milliseconds
@@ -172,7 +172,7 @@ func (e *entry) execute(c *command.Command) (*command.Result, error) {
 		r.Outcome = refused.outcome
 		r.Detail = refused.detail
 		r.CurrentRevision = refused.current
-		r.Signposts = refused.signposts
+		r.IdEntries = refused.signposts
 		r.Collection = refused.collection
 		r.Move = refused.move
 		r.LockedMs = refused.locked
@@ -218,16 +218,16 @@ func (x *execution) command(c *command.Command) (*command.Result, error) {
 		return x.stageSnippets(op.StageSnippets)
 	case *command.Command_MoveKeys:
 		return x.moveKeys(op.MoveKeys)
-	case *command.Command_SetSignposts:
-		return x.signposts(op.SetSignposts, x.setSignpost)
-	case *command.Command_BarSignposts:
-		return x.signposts(op.BarSignposts, x.barSignpost)
+	case *command.Command_SetIdEntries:
+		return x.signposts(op.SetIdEntries, x.setSignpost)
+	case *command.Command_FenceIdEntries:
+		return x.signposts(op.FenceIdEntries, x.barSignpost)
 	case *command.Command_Prepare:
 		return x.prepare(c)
-	case *command.Command_Decide:
-		return x.decide(op.Decide)
-	case *command.Command_Settle:
-		return x.settle(op.Settle.GetId())
+	case *command.Command_Commit:
+		return x.decide(op.Commit)
+	case *command.Command_Resolve:
+		return x.settle(op.Resolve.GetId())
 	case *command.Command_Finish:
 		return x.finish(op.Finish)
 	case *command.Command_Forget:

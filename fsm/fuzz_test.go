@@ -78,7 +78,7 @@ func FuzzShardEntry(f *testing.F) {
 		m.open()
 		f.Cleanup(m.close)
 		m.one(initCluster("cluster-1"))
-		m.one(setLevel(storage.HandOverLevel))
+		m.one(setLevel(storage.IDReassignmentLevel))
 		m.must(ownedDoc("d", "o", embedded("a", 2), text("b")))
 		if i > 0 {
 			m.one(setSlots("s0", half))
@@ -104,8 +104,8 @@ func FuzzShardEntry(f *testing.F) {
 // shardCommands returns commands that only shards get.
 func shardCommands() (all []*command.Command) {
 	owner := &command.Owner{Type: "agent", Id: "o"}
-	post := &command.Signpost{Id: "d", Owner: owner, Number: 7}
-	posts := &command.Signposts{Collection: "c", Signposts: []*command.Signpost{post}, Move: 2}
+	post := &command.IDEntry{Id: "d", Owner: owner, Version: 7}
+	posts := &command.IDEntries{Collection: "c", IdEntries: []*command.IDEntry{post}, Move: 2}
 	moved := &command.MovedDocument{
 		Document: &command.PutDocument{Id: "m", Owner: owner, CreatedMs: new(int64(t0))},
 		Revision: 1 << 40, UpdatedMs: t0,
@@ -115,37 +115,37 @@ func shardCommands() (all []*command.Command) {
 	staged.Staged = 1
 	for _, m := range []*command.Mutation{
 		{Op: &command.Mutation_MoveAway{MoveAway: &command.MoveAway{Ids: []*command.MovedID{{Id: "d", Revision: 3}}}}},
-		{Op: &command.Mutation_MoveAway{MoveAway: &command.MoveAway{Ids: []*command.MovedID{{Id: "d", Signpost: 3}}}}},
+		{Op: &command.Mutation_MoveAway{MoveAway: &command.MoveAway{Ids: []*command.MovedID{{Id: "d", IdEntryVersion: 3}}}}},
 		{Op: &command.Mutation_MoveHere{MoveHere: &command.MoveHere{
-			Documents: []*command.MovedDocument{moved, staged}, Signposts: posts.GetSignposts(),
+			Documents: []*command.MovedDocument{moved, staged}, IdEntries: posts.GetIdEntries(),
 		}}},
 		putDoc("new"), patchDoc("gone", "T", ""), deleteOwner("o"), deleteIDs("d"), deleteColl(),
 		putColl(&command.PutCollection{CreatedMs: 7}),
 	} {
 		m.Collection = "c"
-		for _, place := range []*command.Place{nil, {Slot: 77, Signpost: 7, Barred: 7, Move: 2, Revision: 1 << 40}} {
+		for _, place := range []*command.Place{nil, {Slot: 77, IdEntryVersion: 7, FencedVersion: 7, Move: 2, Revision: 1 << 40}} {
 			m = proto.CloneOf(m)
 			m.Place = place
-			decide := &command.Decide{
+			decide := &command.Commit{
 				Id:         "k",
-				Operations: []*command.JointOperation{{Mutation: m}, {Result: &command.Result{Outcome: updated}}},
+				Operations: []*command.TxnOperation{{Mutation: m}, {Result: &command.Result{Outcome: updated}}},
 				Parts:      []*command.Position{{Shard: "b", Index: 3}},
 			}
-			joint := &command.Command{Op: &command.Command_Decide{Decide: decide}}
+			joint := &command.Command{Op: &command.Command_Commit{Commit: decide}}
 			all = append(all, mutation(m), prepare("k", m), joint)
 		}
 	}
 	parts := []*command.MovedSnippet{{Snippet: text("x")}}
 	return append(all, setSlots("s0", nil), setSlots("s0", make([]byte, 32)), finish("j", false), finish("j", true),
-		&command.Command{Op: &command.Command_SetSignposts{SetSignposts: posts}},
-		&command.Command{Op: &command.Command_BarSignposts{BarSignposts: posts}},
+		&command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: posts}},
+		&command.Command{Op: &command.Command_FenceIdEntries{FenceIdEntries: posts}},
 		&command.Command{Op: &command.Command_StageSnippets{
 			StageSnippets: &command.StageSnippets{Collection: "c", Id: "m", Snippets: parts},
 		}},
 		&command.Command{Op: &command.Command_MoveKeys{MoveKeys: &command.MoveKeys{
 			Keys: []*command.MovedKey{{Hash: make([]byte, 32), ExpiresMs: t0 * 2, Row: []byte{rowVersion, 0}}},
 		}}},
-		&command.Command{Op: &command.Command_Settle{Settle: &command.Settle{Id: "j"}}},
+		&command.Command{Op: &command.Command_Resolve{Resolve: &command.Resolve{Id: "j"}}},
 		&command.Command{Op: &command.Command_Forget{Forget: &command.Forget{Ids: []string{"j"}}}},
 		&command.Command{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{
 			Catalog: &command.Catalog{Version: 1, Shards: []*command.Shard{{Name: "default"}}},

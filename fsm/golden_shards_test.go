@@ -25,16 +25,16 @@ func TestShardsHaveTheStateOfTheGoldenFiles(t *testing.T) {
 	path := func(level, i int) string {
 		return filepath.Join("testdata", fmt.Sprintf("golden-v%d-%s.txt", level, shardName(i)))
 	}
-	if _, err := os.Stat(path(storage.HandOverLevel, 0)); *update && errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(path(storage.IDReassignmentLevel, 0)); *update && errors.Is(err, fs.ErrNotExist) {
 		for i, m := range logsOfShards(t) {
 			var b strings.Builder
 			for _, l := range m.log {
 				fmt.Fprintf(&b, "entry %d %x\n", l.Index, l.Data)
 			}
-			must(t, os.WriteFile(path(storage.HandOverLevel, i), []byte(replay(t, b.String())), 0o644))
+			must(t, os.WriteFile(path(storage.IDReassignmentLevel, i), []byte(replay(t, b.String())), 0o644))
 		}
 	}
-	for _, level := range []int{storage.ShardsLevel, storage.HandOverLevel} {
+	for _, level := range []int{storage.ShardsLevel, storage.IDReassignmentLevel} {
 		for i := range 2 {
 			golden, err := os.ReadFile(path(level, i))
 			must(t, err)
@@ -42,6 +42,15 @@ func TestShardsHaveTheStateOfTheGoldenFiles(t *testing.T) {
 		}
 	}
 }
+
+// goldenNames translates protobuf names to the ones that the golden files use. Names are neither stored nor sent, so
+// they can change, but a released golden file cannot.
+var goldenNames = strings.NewReplacer(
+	"outcome:REDIRECTED", "outcome:SIGNPOSTED",
+	"outcome:ID_ENTRY_NEEDED", "outcome:SIGNPOST_NEEDED",
+	" id_entries:{", " signposts:{",
+	" version:", " number:",
+)
 
 // replay applies the entries of a golden file to a new state machine, and returns what the file should have.
 func replay(t *testing.T, golden string) string {
@@ -61,7 +70,7 @@ func replay(t *testing.T, golden string) string {
 			t.Fatalf("entry %d: %v", index, m.fatal)
 		}
 		for _, r := range results {
-			fmt.Fprintln(&b, show(r))
+			fmt.Fprintln(&b, goldenNames.Replace(show(r)))
 		}
 	}
 	now, _ := m.verified()
@@ -138,7 +147,7 @@ func logsOfShards(t *testing.T) []*machine {
 	}
 	for range 2 {
 		s.recover()
-		for steps := 3; len(s.machines[0].f.JointParts())+len(s.machines[1].f.JointParts()) == 0; steps++ {
+		for steps := 3; len(s.machines[0].f.PreparedParts())+len(s.machines[1].f.PreparedParts()) == 0; steps++ {
 			s.steps = steps // the node dies in the middle of a joint write
 			s.until(func() { s.client(batchOf(all()...)) })
 			s.steps = 0
@@ -148,10 +157,10 @@ func logsOfShards(t *testing.T) []*machine {
 		}
 	}
 	s.machines[1].one(proposed(&command.Command{Op: &command.Command_InitCluster{InitCluster: &command.InitCluster{
-		ClusterId: "restored", Replaces: []string{"cluster of s1"}, RestoredMs: t0, Ended: 7,
+		ClusterId: "restored", Replaces: []string{"cluster of s1"}, RestoredMs: t0, EndIndex: 7,
 	}}}))
 	for _, kind := range []string{
-		"SetSignposts", "BarSignposts", "Prepare", "Decide", "Settle", "Finish", "Forget", "MoveKeys",
+		"SetIdEntries", "FenceIdEntries", "Prepare", "Commit", "Resolve", "Finish", "Forget", "MoveKeys",
 	} {
 		there := func(seen string) bool { return strings.HasPrefix(seen, kind+" ") }
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(s.seen)), there) {

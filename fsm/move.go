@@ -46,11 +46,11 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if n := m.GetSignpost(); n != 0 {
-			if here.Owner.IsZero() || here.Number != n {
+		if n := m.GetIdEntryVersion(); n != 0 {
+			if here.Owner.IsZero() || here.Version != n {
 				return nil, changed(m.GetId())
 			}
-			c.b.PutSignpost(c.coll.ID, m.GetId(), storage.Signpost{Number: n}) // an old one creates nothing here
+			c.b.PutIDEntry(c.coll.ID, m.GetId(), storage.IDEntry{Version: n}) // an old one creates nothing here
 			continue
 		}
 		d, err := c.b.Document(c.coll.ID, m.GetId())
@@ -64,13 +64,13 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 		if !c.finishing && (d.ExpiredAt(c.proposedMs) || !c.sys.shard.moves(c.name, d, m)) {
 			return nil, changed(m.GetId())
 		}
-		if m.GetStays() {
+		if m.GetDocumentStays() {
 			continue
 		}
 		if err := c.remove(d); err != nil {
 			return nil, err
 		}
-		if m.GetSignposted() {
+		if m.GetLeaveIdEntry() {
 			c.putSignpost(d.ID, d.Owner, here, 0)
 		}
 		r.Updated++
@@ -84,11 +84,11 @@ func changed(id string) error {
 
 // moves reports whether a document moves as the mover says.
 func (s *shard) moves(collection string, d *snippet.Document, m *command.MovedID) bool {
-	own, home := command.Slot(collection, d.ID), command.HomeSlot(collection, d.ID, d.Owner)
-	if m.GetStays() {
+	own, home := command.Slot(collection, d.ID), command.DocumentSlot(collection, d.ID, d.Owner)
+	if m.GetDocumentStays() {
 		return s.leaving(own)
 	}
-	return s.leaving(home) && m.GetSignposted() == (own != home && s.has(own))
+	return s.leaving(home) && m.GetLeaveIdEntry() == (own != home && s.has(own))
 }
 
 // moveHere puts documents and signposts into the shard, as they were in the old one. The result says how many weren't
@@ -111,7 +111,7 @@ func (c *change) moveHere(in *command.MoveHere) (*command.Result, error) {
 			r.Updated++
 		}
 	}
-	for _, m := range in.GetSignposts() {
+	for _, m := range in.GetIdEntries() {
 		if err := c.wrongShard(command.Slot(c.name, m.GetId()), c.sys.shard.move()); err != nil {
 			return nil, err
 		}
@@ -123,7 +123,7 @@ func (c *change) moveHere(in *command.MoveHere) (*command.Result, error) {
 			return nil, err
 		}
 		if here.Owner.IsZero() { // else a recovery has brought the old one back
-			c.putSignpost(m.GetId(), ownerOf(m.GetOwner()), here, m.GetNumber())
+			c.putSignpost(m.GetId(), ownerOf(m.GetOwner()), here, m.GetVersion())
 			r.Updated++
 		}
 	}

@@ -209,14 +209,14 @@ func (s *MoveStep) add(m *command.MovedID) {
 	away.Ids = append(away.Ids, m)
 }
 
-func (s *MoveStep) addSignpost(id string, post *storage.Signpost) {
+func (s *MoveStep) addSignpost(id string, post *storage.IDEntry) {
 	here := s.Here.GetMoveHere()
-	here.Signposts = append(here.Signposts, signpostOf(id, post))
+	here.IdEntries = append(here.IdEntries, signpostOf(id, post))
 }
 
 func (p *pass) signposts(c *snippet.Collection) (more bool, err error) {
 	found := 0
-	err = p.EachSignpost(p.ctx, c.ID, p.after, func(id string, s *storage.Signpost) bool {
+	err = p.EachIDEntry(p.ctx, c.ID, p.after, func(id string, s *storage.IDEntry) bool {
 		if more = found == pageFound || p.read == pageRead; more {
 			return false
 		}
@@ -226,7 +226,7 @@ func (p *pass) signposts(c *snippet.Collection) (more bool, err error) {
 			found++
 			step := stepTo(&p.posts, c, p.to(slot))
 			step.addSignpost(id, s)
-			step.add(&command.MovedID{Id: id, Signpost: s.Number})
+			step.add(&command.MovedID{Id: id, IdEntryVersion: s.Version})
 		}
 		return true
 	})
@@ -243,7 +243,7 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 		}
 		p.read++
 		last = d.ID
-		if p.shard.leaving(command.Slot(c.Name, d.ID)) || p.shard.leaving(command.HomeSlot(c.Name, d.ID, d.Owner)) {
+		if p.shard.leaving(command.Slot(c.Name, d.ID)) || p.shard.leaving(command.DocumentSlot(c.Name, d.ID, d.Owner)) {
 			found = append(found, d)
 		}
 		return true
@@ -253,7 +253,7 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 	}
 	size := 0
 	for _, d := range found {
-		own, home := command.Slot(c.Name, d.ID), command.HomeSlot(c.Name, d.ID, d.Owner)
+		own, home := command.Slot(c.Name, d.ID), command.DocumentSlot(c.Name, d.ID, d.Owner)
 		large := false
 		if p.shard.leaving(home) {
 			var in *command.MovedDocument
@@ -277,7 +277,7 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 		}
 		if p.shard.leaving(own) && !(p.shard.leaving(home) && p.to(home) == p.to(own)) {
 			step := stepTo(&p.posts, c, p.to(own))
-			step.addSignpost(d.ID, &storage.Signpost{Owner: d.Owner})
+			step.addSignpost(d.ID, &storage.IDEntry{Owner: d.Owner})
 			step.add(movedID(d, true, false))
 		}
 		if p.after = d.ID; large {
@@ -290,7 +290,7 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 
 func movedID(d *snippet.Document, stays, signposted bool) *command.MovedID {
 	return &command.MovedID{
-		Id: d.ID, Revision: d.Revision, Snippets: d.SnippetsSum.Append(nil), Stays: stays, Signposted: signposted,
+		Id: d.ID, Revision: d.Revision, Snippets: d.SnippetsSum.Append(nil), DocumentStays: stays, LeaveIdEntry: signposted,
 	}
 }
 

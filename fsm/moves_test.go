@@ -418,7 +418,7 @@ func TestExpiredDocumentsDoNotMove(t *testing.T) {
 func TestABatchNeedsASignpostOnce(t *testing.T) {
 	m := newShard(t)
 	id, owner := "d", "o"
-	home := command.Slot("c", command.Home(snippet.Owner{Type: "agent", ID: owner}))
+	home := command.Slot("c", command.OwnerKey(snippet.Owner{Type: "agent", ID: owner}))
 	slots := make([]byte, 32)
 	slots[home/8] = 1 << (home % 8)
 	m.one(setSlots("s0", slots))
@@ -427,7 +427,7 @@ func TestABatchNeedsASignpostOnce(t *testing.T) {
 		put.Place = &command.Place{Slot: uint32(home)}
 		return put
 	}
-	if r := m.one(batchOf(put(), put())); r.GetOutcome() != signpostNeeded || len(r.GetSignposts()) != 1 {
+	if r := m.one(batchOf(put(), put())); r.GetOutcome() != signpostNeeded || len(r.GetIdEntries()) != 1 {
 		t.Error(show(r))
 	}
 }

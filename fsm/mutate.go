@@ -78,8 +78,8 @@ func (x *execution) mutate(m *command.Mutation) (*command.Result, error) {
 		return c.moveHere(op.MoveHere)
 	case *command.Mutation_ReleaseId:
 		return c.releaseID(op.ReleaseId)
-	case *command.Mutation_GiveId:
-		return c.giveID(op.GiveId)
+	case *command.Mutation_AssignId:
+		return c.giveID(op.AssignId)
 	default:
 		return nil, fmt.Errorf("mutation %T: %w", op, command.ErrUnknown)
 	}

@@ -15,7 +15,7 @@ import (
 // refuses nothing here.
 
 func (c *change) home(owner snippet.Owner, id string) byte {
-	return command.HomeSlot(c.name, id, owner)
+	return command.DocumentSlot(c.name, id, owner)
 }
 
 // elsewhereFor refuses to change an owner's documents together if some may be in another shard, or a joint write makes
@@ -32,7 +32,7 @@ func (c *change) elsewhereFor(owner snippet.Owner) error {
 	if err := c.wrongShard(home, move); err != nil && !both {
 		return err
 	}
-	return c.locked(target{collection: c.name, id: command.Home(owner)})
+	return c.locked(target{collection: c.name, id: command.OwnerKey(owner)})
 }
 
 // asked returns the slot in which the node looks for a document.
@@ -45,7 +45,7 @@ func (c *change) asked(id string) byte {
 
 // elsewhere refuses to change a document that isn't here, if it may be in another shard.
 func (c *change) elsewhere(id string) error {
-	if c.sys.shard == nil || c.wasHere(id, nil) || c.where.GetFresh() { // misplaced has looked at the slot of a fresh one
+	if c.sys.shard == nil || c.wasHere(id, nil) || c.where.GetIdReleased() { // misplaced has looked at the slot of a fresh one
 		return nil
 	}
 	own, asked := command.Slot(c.name, id), c.asked(id)
@@ -89,12 +89,12 @@ func (c *change) wasHere(id string, owner *snippet.Owner) bool {
 // for later.
 func (c *change) misplaced(m *command.Mutation) error {
 	id := m.DocumentID()
-	if id == "" || c.finishing || c.wasHere(id, nil) && !c.where.GetFresh() {
+	if id == "" || c.finishing || c.wasHere(id, nil) && !c.where.GetIdReleased() {
 		return nil
 	}
 	asked := c.asked(id)
 	wrong := c.wrongShard(asked, c.where.GetMove())
-	if wrong == nil || c.where.GetFresh() || !c.sys.shard.leaving(asked) || c.coll == nil {
+	if wrong == nil || c.where.GetIdReleased() || !c.sys.shard.leaving(asked) || c.coll == nil {
 		return wrong
 	}
 	// A joint write may be making the document. The new shard would make another one.
@@ -131,7 +131,7 @@ func (c *change) arriving(d *snippet.Document, owner snippet.Owner) error {
 	case d.Owner.IsZero(): // the slot of the id leads to it
 		return c.signpostNeeded(d.ID, owner, s)
 	}
-	return signposted(d.ID, &storage.Signpost{Number: s.Number, Owner: d.Owner})
+	return signposted(d.ID, &storage.IDEntry{Version: s.Version, Owner: d.Owner})
 }
 
 // notMine refuses a command that looked in another slot than that of the document's owner, unless this shard has both.
@@ -143,10 +143,10 @@ func (c *change) notMine(home byte) error {
 }
 
 // signpost returns the signpost of an id, with the number 0 if there is none.
-func (c *change) signpost(id string) (*storage.Signpost, error) {
-	s, err := c.b.Signpost(c.coll.ID, id)
+func (c *change) signpost(id string) (*storage.IDEntry, error) {
+	s, err := c.b.IDEntry(c.coll.ID, id)
 	if s == nil {
-		s = &storage.Signpost{}
+		s = &storage.IDEntry{}
 	}
 	return s, err
 }
@@ -160,14 +160,14 @@ func (c *change) mayCreate(id string, owner snippet.Owner) error {
 	if err := c.locked(emptied(c.name, owner)); err != nil {
 		return err
 	}
-	if c.where.GetFresh() {
+	if c.where.GetIdReleased() {
 		return c.riseAbove(c.where.GetRevision())
 	}
 	if c.wasHere(id, &owner) {
 		return nil
 	}
 	own, home, asked := command.Slot(c.name, id), c.home(owner, id), c.asked(id)
-	here, err := &storage.Signpost{}, error(nil)
+	here, err := &storage.IDEntry{}, error(nil)
 	if c.coll != nil {
 		if here, err = c.signpost(id); err != nil {
 			return err
@@ -177,10 +177,10 @@ func (c *change) mayCreate(id string, owner snippet.Owner) error {
 	case wrong == nil:
 	case asked != own || here.Owner.IsZero() || !s.leaving(own):
 		return wrong
-	case here.Number > c.where.GetBarred():
+	case here.Version > c.where.GetFencedVersion():
 		return signposted(id, here)
 	default: // the signpost must go before the new shard may create the document
-		return c.signpostNeeded(id, snippet.Owner{}, &storage.Signpost{Number: here.Number})
+		return c.signpostNeeded(id, snippet.Owner{}, &storage.IDEntry{Version: here.Version})
 	}
 	if asked != home {
 		err = c.notMine(home)
@@ -191,15 +191,15 @@ func (c *change) mayCreate(id string, owner snippet.Owner) error {
 	if err := c.riseAbove(c.where.GetRevision()); err != nil {
 		return err
 	}
-	number := c.where.GetSignpost()
+	number := c.where.GetIdEntryVersion()
 	there := c.home(here.Owner, id)
 	switch knows := s.has(own) || own == home; {
 	case knows && here.Owner.IsZero():
-	case knows && here.Number > c.where.GetBarred() && there != asked && !s.has(there) && !c.finishing:
+	case knows && here.Version > c.where.GetFencedVersion() && there != asked && !s.has(there) && !c.finishing:
 		return signposted(id, here)
 	case knows:
-		c.b.PutSignpost(c.coll.ID, id, storage.Signpost{Number: here.Number})
-	case c.finishing || number > s.barred() && (number > here.Number || number == here.Number && here.Owner == owner):
+		c.b.PutIDEntry(c.coll.ID, id, storage.IDEntry{Version: here.Version})
+	case c.finishing || number > s.barred() && (number > here.Version || number == here.Version && here.Owner == owner):
 	default:
 		return c.signpostNeeded(id, owner, here)
 	}
@@ -207,15 +207,15 @@ func (c *change) mayCreate(id string, owner snippet.Owner) error {
 }
 
 // signpostNeeded refuses to create a document until the shard with the id's slot knows of it.
-func (c *change) signpostNeeded(id string, owner snippet.Owner, here *storage.Signpost) error {
-	needed := &command.Signpost{Id: id, Owner: messageOf(owner), Above: max(here.Number, c.sys.shard.barred())}
+func (c *change) signpostNeeded(id string, owner snippet.Owner, here *storage.IDEntry) error {
+	needed := &command.IDEntry{Id: id, Owner: messageOf(owner), Above: max(here.Version, c.sys.shard.barred())}
 	if here.Owner.IsZero() {
-		needed.Number = here.Number
+		needed.Version = here.Version
 	}
 	return &refusal{
-		outcome:   command.Outcome_SIGNPOST_NEEDED,
+		outcome:   command.Outcome_ID_ENTRY_NEEDED,
 		detail:    fmt.Sprintf("the shard with the id %q must know of the document first", id),
-		signposts: []*command.Signpost{needed},
+		signposts: []*command.IDEntry{needed},
 	}
 }
 
@@ -240,16 +240,16 @@ func (x *execution) collectionNeeded() error {
 }
 
 // signposted refuses a command about a document that is, or was, at the home of its owner.
-func signposted(id string, s *storage.Signpost) error {
+func signposted(id string, s *storage.IDEntry) error {
 	return &refusal{
-		outcome:   command.Outcome_SIGNPOSTED,
+		outcome:   command.Outcome_REDIRECTED,
 		detail:    fmt.Sprintf("document %q is in another shard", id),
-		signposts: []*command.Signpost{signpostOf(id, s)},
+		signposts: []*command.IDEntry{signpostOf(id, s)},
 	}
 }
 
-func signpostOf(id string, s *storage.Signpost) *command.Signpost {
-	return &command.Signpost{Id: id, Owner: messageOf(s.Owner), Number: s.Number}
+func signpostOf(id string, s *storage.IDEntry) *command.IDEntry {
+	return &command.IDEntry{Id: id, Owner: messageOf(s.Owner), Version: s.Version}
 }
 
 func messageOf(o snippet.Owner) *command.Owner { return &command.Owner{Type: o.Type, Id: o.ID} }
@@ -270,8 +270,8 @@ func (x *execution) otherSignposts(refused error, rest []*command.Mutation) erro
 			return err
 		}
 		id := m.DocumentID()
-		named := slices.ContainsFunc(r.signposts, func(s *command.Signpost) bool { return s.GetId() == id })
-		if id == "" || c.coll == nil || named || c.where.GetFresh() {
+		named := slices.ContainsFunc(r.signposts, func(s *command.IDEntry) bool { return s.GetId() == id })
+		if id == "" || c.coll == nil || named || c.where.GetIdReleased() {
 			continue
 		}
 		d, err := c.b.Document(c.coll.ID, id)
@@ -292,7 +292,7 @@ func (x *execution) otherSignposts(refused error, rest []*command.Mutation) erro
 		case !errors.As(err, &also):
 			return err
 		case also.outcome == r.outcome && also.move != 0:
-			r.signposts = append(r.signposts, &command.Signpost{Id: id})
+			r.signposts = append(r.signposts, &command.IDEntry{Id: id})
 		case also.outcome == r.outcome:
 			r.signposts = append(r.signposts, also.signposts...)
 		}
@@ -303,10 +303,10 @@ func (x *execution) otherSignposts(refused error, rest []*command.Mutation) erro
 // signposts checks a command about signposts and calls each for those whose id has no document here. Each signpost
 // has a result of its own.
 func (x *execution) signposts(
-	in *command.Signposts,
-	each func(c *change, want *command.Signpost, here *storage.Signpost) (*command.Result, error),
+	in *command.IDEntries,
+	each func(c *change, want *command.IDEntry, here *storage.IDEntry) (*command.Result, error),
 ) (*command.Result, error) {
-	if n := len(in.GetSignposts()); x.sys.shard == nil || n == 0 || n > snippet.MaxBatch {
+	if n := len(in.GetIdEntries()); x.sys.shard == nil || n == 0 || n > snippet.MaxBatch {
 		return nil, refuse(command.Outcome_INVALID, "a shard takes 1 to %d signposts at once, these are %d",
 			snippet.MaxBatch, n)
 	}
@@ -320,7 +320,7 @@ func (x *execution) signposts(
 		return nil, err
 	}
 	r := &command.Result{Outcome: command.Outcome_DONE}
-	for _, want := range in.GetSignposts() {
+	for _, want := range in.GetIdEntries() {
 		id, owner := want.GetId(), ownerOf(want.GetOwner())
 		if err := cmp.Or(snippet.ValidateID("id", id), snippet.ValidateOwner("owner", owner)); err != nil {
 			return nil, invalid(err)
@@ -352,7 +352,7 @@ func (x *execution) signposts(
 // setSignpost sets a signpost in the shard with the id's slot. It replaces one that leads to another owner only up to
 // the number that the sender has barred there. Without an owner, nothing is left but the number.
 func (x *execution) setSignpost(
-	c *change, want *command.Signpost, here *storage.Signpost,
+	c *change, want *command.IDEntry, here *storage.IDEntry,
 ) (*command.Result, error) {
 	own, owner := command.Slot(c.name, want.GetId()), ownerOf(want.GetOwner())
 	wrong := x.wrongShard(own, c.where.GetMove())
@@ -361,36 +361,36 @@ func (x *execution) setSignpost(
 	}
 	r := &command.Result{Outcome: command.Outcome_DONE}
 	switch {
-	case here.Owner.IsZero() || here.Number <= want.GetNumber(), here.Owner == owner && here.Number <= want.GetAbove():
-		here = c.putSignpost(want.GetId(), owner, here, max(want.GetNumber(), want.GetAbove()))
+	case here.Owner.IsZero() || here.Version <= want.GetVersion(), here.Owner == owner && here.Version <= want.GetAbove():
+		here = c.putSignpost(want.GetId(), owner, here, max(want.GetVersion(), want.GetAbove()))
 	case here.Owner != owner:
-		r.Outcome = command.Outcome_SIGNPOSTED
+		r.Outcome = command.Outcome_REDIRECTED
 	}
-	r.Signposts = []*command.Signpost{signpostOf(want.GetId(), here)}
+	r.IdEntries = []*command.IDEntry{signpostOf(want.GetId(), here)}
 	return r, nil
 }
 
 // putSignpost writes a signpost with a higher number than the id ever had.
-func (c *change) putSignpost(id string, owner snippet.Owner, here *storage.Signpost, above uint64) *storage.Signpost {
-	next := &storage.Signpost{Number: 1 + max(here.Number, above, c.sys.shard.barred()), Owner: owner}
-	c.b.PutSignpost(c.coll.ID, id, *next)
+func (c *change) putSignpost(id string, owner snippet.Owner, here *storage.IDEntry, above uint64) *storage.IDEntry {
+	next := &storage.IDEntry{Version: 1 + max(here.Version, above, c.sys.shard.barred()), Owner: owner}
+	c.b.PutIDEntry(c.coll.ID, id, *next)
 	return next
 }
 
 // barSignpost makes sure that no signpost up to a number creates a document here any more.
 func (x *execution) barSignpost(
-	c *change, want *command.Signpost, here *storage.Signpost,
+	c *change, want *command.IDEntry, here *storage.IDEntry,
 ) (*command.Result, error) {
 	if err := x.wrongShard(c.home(ownerOf(want.GetOwner()), want.GetId()), c.where.GetMove()); err != nil {
 		return nil, err
 	}
-	c.bar(want.GetId(), here, want.GetNumber())
+	c.bar(want.GetId(), here, want.GetVersion())
 	return done(), nil
 }
 
 // bar writes that. In the shard with the id's slot, a creation looks at the signpost itself.
-func (c *change) bar(id string, here *storage.Signpost, number uint64) {
-	if here.Number < number && !c.sys.shard.has(command.Slot(c.name, id)) {
-		c.b.PutSignpost(c.coll.ID, id, storage.Signpost{Number: number})
+func (c *change) bar(id string, here *storage.IDEntry, number uint64) {
+	if here.Version < number && !c.sys.shard.has(command.Slot(c.name, id)) {
+		c.b.PutIDEntry(c.coll.ID, id, storage.IDEntry{Version: number})
 	}
 }

@@ -19,15 +19,15 @@ type shard struct {
 	row   *command.SetSlots // as it is stored
 	parts []*part           // of joint writes, the oldest first
 	// decisions are about joint writes that other shards may not have finished yet, the oldest first.
-	decisions []*command.Decision
-	joints    *command.Joints
+	decisions []*command.CommitRecord
+	joints    *command.TxnState
 	// reserved are the collections whose settings are to change.
-	reserved []*command.Reserved
+	reserved []*command.Reservation
 }
 
 const (
 	slotsKey       = "slots"     // command.SetSlots
-	reservedPrefix = "reserved/" // + collection: command.Reserved
+	reservedPrefix = "reserved/" // + collection: command.Reservation
 )
 
 const (
@@ -73,7 +73,7 @@ func (s *shard) with(parts []*part) *shard {
 
 // told returns the shard with other slots.
 func (s *shard) told(row *command.SetSlots) *shard {
-	next := shard{joints: &command.Joints{}}
+	next := shard{joints: &command.TxnState{}}
 	if s != nil {
 		next = *s
 	}
@@ -82,15 +82,15 @@ func (s *shard) told(row *command.SetSlots) *shard {
 }
 
 // decide returns the shard with other decisions.
-func (s *shard) decide(decisions []*command.Decision) *shard {
+func (s *shard) decide(decisions []*command.CommitRecord) *shard {
 	next := *s
 	next.decisions = decisions
 	return &next
 }
 
 // decision returns the decision about a joint write; nil: there is none.
-func (s *shard) decision(id string) *command.Decision {
-	if i := slices.IndexFunc(s.decisions, func(d *command.Decision) bool { return d.GetId() == id }); i >= 0 {
+func (s *shard) decision(id string) *command.CommitRecord {
+	if i := slices.IndexFunc(s.decisions, func(d *command.CommitRecord) bool { return d.GetId() == id }); i >= 0 {
 		return s.decisions[i]
 	}
 	return nil
@@ -109,25 +109,25 @@ func loadShard(v *storage.View) (*shard, error) {
 	if err != nil || row == nil {
 		return nil, err
 	}
-	s := &shard{row: &command.SetSlots{}, joints: &command.Joints{}}
+	s := &shard{row: &command.SetSlots{}, joints: &command.TxnState{}}
 	if err := proto.Unmarshal(row, s.row); err != nil || len(s.row.GetSlots()) != slotsBytes {
 		return nil, fmt.Errorf("fsm: decode row %q: %w: %v", slotsKey, storage.ErrCorrupt, err)
 	}
-	rows, err := loadRows[command.Part](v, partPrefix)
+	rows, err := loadRows[command.PreparedPart](v, partPrefix)
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(rows, func(a, b *command.Part) int { return cmp.Compare(a.GetIndex(), b.GetIndex()) })
+	slices.SortFunc(rows, func(a, b *command.PreparedPart) int { return cmp.Compare(a.GetIndex(), b.GetIndex()) })
 	for _, row := range rows {
 		s.parts = append(s.parts, newPart(row))
 	}
-	if s.decisions, err = loadRows[command.Decision](v, decisionPrefix); err != nil {
+	if s.decisions, err = loadRows[command.CommitRecord](v, decisionPrefix); err != nil {
 		return nil, err
 	}
-	slices.SortFunc(s.decisions, func(a, b *command.Decision) int {
+	slices.SortFunc(s.decisions, func(a, b *command.CommitRecord) int {
 		return cmp.Or(cmp.Compare(a.GetMs(), b.GetMs()), cmp.Compare(a.GetId(), b.GetId()))
 	})
-	if s.reserved, err = loadRows[command.Reserved](v, reservedPrefix); err != nil {
+	if s.reserved, err = loadRows[command.Reservation](v, reservedPrefix); err != nil {
 		return nil, err
 	}
 	if row, err = v.System(jointsKey); err == nil {
@@ -304,7 +304,7 @@ func (x *execution) reserve(collection string) error {
 			x.b.DeleteSystem(reservedPrefix + r.GetCollection())
 		}
 	}
-	r := &command.Reserved{Collection: collection, UntilMs: x.proposedMs + reservedMs}
+	r := &command.Reservation{Collection: collection, UntilMs: x.proposedMs + reservedMs}
 	next.reserved = append(next.reserved, r)
 	x.sys.shard = &next
 	return x.put(reservedPrefix+collection, r)
@@ -312,7 +312,7 @@ func (x *execution) reserve(collection string) error {
 
 // free ends that. A part of a joint write does it when it is finished.
 func (x *execution) free(collection string) {
-	of := func(r *command.Reserved) bool { return r.GetCollection() == collection }
+	of := func(r *command.Reservation) bool { return r.GetCollection() == collection }
 	if x.sys.shard == nil || x.part && !x.finishing || !slices.ContainsFunc(x.sys.shard.reserved, of) {
 		return
 	}

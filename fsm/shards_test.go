@@ -23,8 +23,8 @@ import (
 
 const (
 	wrongShard       = command.Outcome_WRONG_SHARD
-	signpostedTo     = command.Outcome_SIGNPOSTED
-	signpostNeeded   = command.Outcome_SIGNPOST_NEEDED
+	signpostedTo     = command.Outcome_REDIRECTED
+	signpostNeeded   = command.Outcome_ID_ENTRY_NEEDED
 	collectionNeeded = command.Outcome_COLLECTION_NEEDED
 )
 
@@ -65,7 +65,7 @@ func newShards(t testing.TB, dir string, shared *storage.Shared, n int, random f
 		m := machineIn(t, filepath.Join(dir, shardName(i)), shared)
 		m.open()
 		s.machines = append(s.machines, m)
-		m.one(setLevel(storage.HandOverLevel))
+		m.one(setLevel(storage.IDReassignmentLevel))
 		m.one(s.catalog.slotsOf(i))
 	}
 	return s
@@ -121,20 +121,20 @@ type place struct {
 	slot      byte            // where it looks now
 	refused   *command.Result // by the shard that the slot leaves; nil: that is asked first
 	signpost  uint64
-	followed  *command.Signpost // that led to slot
-	barred    uint64            // the number of a signpost whose document is gone
+	followed  *command.IDEntry // that led to slot
+	barred    uint64           // the number of a signpost whose document is gone
 }
 
 func (p *place) begin() { p.slot, p.refused, p.signpost, p.followed = p.home, nil, 0, nil }
 
-func (p *place) follow(to *command.Signpost, collection string) {
+func (p *place) follow(to *command.IDEntry, collection string) {
 	p.followed, p.refused = to, nil
-	p.slot = command.Slot(collection, command.Home(ownerOf(to.GetOwner())))
+	p.slot = command.Slot(collection, command.OwnerKey(ownerOf(to.GetOwner())))
 }
 
 // settle looks for the document at the home of the owner that a mutation names.
 func (p *place) settle(c *command.Command, m *command.Mutation) {
-	p.home = command.HomeSlot(m.GetCollection(), m.DocumentID(), ownerIn(c, m))
+	p.home = command.DocumentSlot(m.GetCollection(), m.DocumentID(), ownerIn(c, m))
 	p.begin()
 }
 
@@ -181,11 +181,11 @@ func (s *shards) write(c *command.Command) {
 			m.Place = nil
 			if p.slot != p.own || p.barred != 0 || p.refused != nil {
 				m.Place = &command.Place{
-					Slot:     uint32(p.slot),
-					Signpost: p.signpost,
-					Barred:   p.barred,
-					Move:     p.refused.GetMove(),
-					Revision: p.refused.GetCurrentRevision(),
+					Slot:           uint32(p.slot),
+					IdEntryVersion: p.signpost,
+					FencedVersion:  p.barred,
+					Move:           p.refused.GetMove(),
+					Revision:       p.refused.GetCurrentRevision(),
 				}
 			}
 			shardsOf[i] = now.shardOf(p)
@@ -206,7 +206,7 @@ func (s *shards) write(c *command.Command) {
 		case collectionNeeded:
 			s.putCollection(r.GetCollection(), c.GetProposedMs())
 		case signpostedTo:
-			for _, to := range r.GetSignposts() {
+			for _, to := range r.GetIdEntries() {
 				byID[to.GetId()].follow(to, mutations[0].GetCollection())
 			}
 		case wrongShard, signpostNeeded:
@@ -214,7 +214,7 @@ func (s *shards) write(c *command.Command) {
 			if r.GetOutcome() == wrongShard {
 				if r.GetMove() != 0 && p.refused == nil && now.next[p.slot] != now.owner[p.slot] {
 					p.refused = r
-					for _, also := range r.GetSignposts() {
+					for _, also := range r.GetIdEntries() {
 						byID[also.GetId()].refused = r
 					}
 					continue
@@ -243,14 +243,14 @@ func (s *shards) keep(c *command.Command, r *command.Result, keepers []int) {
 	for _, shard := range keepers {
 		s.attempt++
 		s.joints++
-		in := &command.Decide{Id: fmt.Sprintf("j%d", s.joints), Began: s.machines[shard].index}
+		in := &command.Commit{Id: fmt.Sprintf("j%d", s.joints), StartIndex: s.machines[shard].index}
 		for range r.GetFailedOperation() {
-			in.Operations = append(in.Operations, &command.JointOperation{})
+			in.Operations = append(in.Operations, &command.TxnOperation{})
 		}
-		in.Operations = append(in.Operations, &command.JointOperation{Result: r})
+		in.Operations = append(in.Operations, &command.TxnOperation{Result: r})
 		kept := s.send(shard, &command.Command{
 			ProposedMs: c.GetProposedMs(), Scope: c.GetScope(), Idempotency: c.GetIdempotency(),
-			Op: &command.Command_Decide{Decide: in},
+			Op: &command.Command_Commit{Commit: in},
 		}, false)
 		if kept.GetOutcome().Kept() { // else something leads from there already
 			kept.Replayed = kept.Replayed || r.GetReplayed()
@@ -515,7 +515,7 @@ func (s *shards) sameCollections(one *machine) {
 func (s *shards) compare(one *machine, fatal func(format string, args ...any)) {
 	s.t.Helper()
 	for i, m := range s.machines {
-		if parts := m.f.JointParts(); len(parts) > 0 {
+		if parts := m.f.PreparedParts(); len(parts) > 0 {
 			fatal("shard %d has parts %v", i, parts)
 		}
 		m.verified()
@@ -572,9 +572,9 @@ func (s *shards) create(r *command.Result, mutations []*command.Mutation, byID m
 	collection := mutations[0].GetCollection()
 	if r.GetOutcome() == wrongShard {
 		id := mutations[r.GetFailedOperation()].DocumentID()
-		r.Signposts = []*command.Signpost{{Id: id}}
+		r.IdEntries = []*command.IDEntry{{Id: id}}
 	}
-	for _, want := range r.GetSignposts() {
+	for _, want := range r.GetIdEntries() {
 		p := byID[want.GetId()]
 		same := r.GetOutcome() == signpostNeeded && ownerOf(p.followed.GetOwner()) == ownerOf(want.GetOwner())
 		switch {
@@ -591,34 +591,34 @@ func (s *shards) create(r *command.Result, mutations []*command.Mutation, byID m
 // takeOver bars the signpost to a document that is gone.
 func (s *shards) takeOver(p *place, collection string) {
 	if item := s.signposts(p.slot, true, collection, p.followed); item.GetOutcome() == doneOutcome {
-		p.barred = p.followed.GetNumber()
+		p.barred = p.followed.GetVersion()
 	}
 	p.begin()
 }
 
 // see sets the signpost to a new document, unless another one has the id.
-func (s *shards) see(p *place, collection string, want *command.Signpost) {
-	want.Number = p.barred
+func (s *shards) see(p *place, collection string, want *command.IDEntry) {
+	want.Version = p.barred
 	switch item := s.signposts(p.own, false, collection, want); item.GetOutcome() {
 	case doneOutcome:
-		p.signpost = item.GetSignposts()[0].GetNumber()
+		p.signpost = item.GetIdEntries()[0].GetVersion()
 	case alreadyExists:
 		p.slot, p.refused = p.own, nil
 	case collectionNotFound:
 		p.begin()
 	case signpostedTo:
-		p.follow(item.GetSignposts()[0], collection)
+		p.follow(item.GetIdEntries()[0], collection)
 	default:
 		s.t.Fatalf("set a signpost: %s", show(item))
 	}
 }
 
 // signposts sets or bars a signpost.
-func (s *shards) signposts(slot byte, bar bool, collection string, one *command.Signpost) *command.Result {
-	in := &command.Signposts{Collection: collection, Signposts: []*command.Signpost{one}}
-	c := proposed(&command.Command{Op: &command.Command_SetSignposts{SetSignposts: in}})
+func (s *shards) signposts(slot byte, bar bool, collection string, one *command.IDEntry) *command.Result {
+	in := &command.IDEntries{Collection: collection, IdEntries: []*command.IDEntry{one}}
+	c := proposed(&command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: in}})
 	if bar {
-		c.Op = &command.Command_BarSignposts{BarSignposts: in}
+		c.Op = &command.Command_FenceIdEntries{FenceIdEntries: in}
 	}
 	p := &place{slot: slot}
 	for range 60 {
@@ -660,22 +660,22 @@ func (s *shards) all(c *command.Command, mutations []*command.Mutation, shardsOf
 	others := slices.Sorted(maps.Keys(parts))
 	s.joints++
 	id := fmt.Sprintf("j%d", s.joints)
-	decide := &command.Decide{Id: id, Began: s.machines[decider].index}
+	decide := &command.Commit{Id: id, StartIndex: s.machines[decider].index}
 	end := func(drop bool) {
 		s.attempt++
 		for _, shard := range others {
 			s.send(shard, finish(id, drop), false)
 		}
 	}
-	operations := make([]*command.JointOperation, len(mutations))
+	operations := make([]*command.TxnOperation, len(mutations))
 	for i, m := range mutations {
-		operations[i] = &command.JointOperation{}
+		operations[i] = &command.TxnOperation{}
 		if shardsOf[i] == decider {
 			operations[i].Mutation = m
 		}
 	}
 	for _, shard := range others {
-		prepare := &command.Prepare{Id: id, Decider: shardName(decider)}
+		prepare := &command.Prepare{Id: id, CommitShard: shardName(decider)}
 		for _, i := range parts[shard] {
 			prepare.Mutations = append(prepare.Mutations, mutations[i])
 		}
@@ -702,7 +702,7 @@ func (s *shards) all(c *command.Command, mutations []*command.Mutation, shardsOf
 		ProposedMs:  c.GetProposedMs(),
 		Scope:       c.GetScope(),
 		Idempotency: c.GetIdempotency(),
-		Op:          &command.Command_Decide{Decide: decide},
+		Op:          &command.Command_Commit{Commit: decide},
 	}, true)
 	end(!r.GetOutcome().Applied() || r.GetReplayed())
 	s.attempt++
@@ -755,7 +755,7 @@ func (s *shards) split(m *command.Mutation, named bool) (mutations []*command.Mu
 	}
 	first := 0 // decides in any case, so that it has the idempotency key
 	if owner := ownerOf(m.GetDeleteOwner().GetOwner()); !owner.IsZero() {
-		home := command.Slot(m.GetCollection(), command.Home(owner))
+		home := command.Slot(m.GetCollection(), command.OwnerKey(owner))
 		first = s.catalog.next[home] // which is asked later, too
 		if !named {
 			first = s.catalog.owner[home]
@@ -818,8 +818,8 @@ func (s *shards) wait(c *command.Command, r *command.Result) {
 // recover ends the joint writes of nodes that died.
 func (s *shards) recover() {
 	for i, m := range s.machines {
-		for _, p := range m.f.JointParts() {
-			decides := func(m *machine) bool { return m.f.now.Load().sys.shard.row.GetShard() == p.Decider }
+		for _, p := range m.f.PreparedParts() {
+			decides := func(m *machine) bool { return m.f.now.Load().sys.shard.row.GetShard() == p.CommitShard }
 			s.attempt++
 			r := s.send(slices.IndexFunc(s.machines, decides), settle(p.ID), false)
 			s.attempt++

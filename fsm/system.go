@@ -27,7 +27,7 @@ type system struct {
 	level     uint32               // the format level
 	catalog   *command.Catalog     // nil: there is none
 	shard     *shard               // nil: there is only one
-	renewed   *command.InitCluster // see FSM.Renewed
+	renewed   *command.InitCluster // see FSM.LastRecovery
 }
 
 func loadSystem(v *storage.View) (system, error) {
@@ -140,7 +140,7 @@ func (x *execution) initCluster(in *command.InitCluster) (*command.Result, error
 	if len(replaces) > 0 {
 		x.b.PutSystem(replacesKey, []byte(strings.Join(replaces, "\n")))
 	}
-	if in.GetEnded() != 0 {
+	if in.GetEndIndex() != 0 {
 		x.sys.renewed = in
 		if err := x.close(); err != nil {
 			return nil, err

@@ -133,7 +133,7 @@ func translate(err error) *requestError {
 		switch e.Reason {
 		case contract.RateLimited:
 			code = wire.CodeRateLimited
-		case contract.JointWrite:
+		case contract.TxnLocked:
 			code = wire.CodeNoLeader
 		}
 		return &requestError{code: code, reason: string(e.Reason), detail: e.Detail, retryAfter: e.RetryAfter}
@@ -199,8 +199,8 @@ var refusedCode = map[command.Outcome]wire.Code{
 	command.Outcome_TOKEN_NOT_FOUND:      wire.CodeNotFound,
 	// A node answers these itself, unless the shards change faster than it can follow.
 	command.Outcome_WRONG_SHARD:       wire.CodeWriteConflict,
-	command.Outcome_SIGNPOSTED:        wire.CodeWriteConflict,
-	command.Outcome_SIGNPOST_NEEDED:   wire.CodeWriteConflict,
+	command.Outcome_REDIRECTED:        wire.CodeWriteConflict,
+	command.Outcome_ID_ENTRY_NEEDED:   wire.CodeWriteConflict,
 	command.Outcome_COLLECTION_NEEDED: wire.CodeWriteConflict,
 }
 

@@ -18,7 +18,7 @@ func (c *call) newID(owner *wire.Owner) (string, error) {
 	near := ""
 	switch key := c.idempotency(); {
 	case owner != nil:
-		near = command.Home(snippet.Owner{Type: owner.Type, ID: owner.ID})
+		near = command.OwnerKey(snippet.Owner{Type: owner.Type, ID: owner.ID})
 	case key != nil:
 		near = key.GetKey()
 	}

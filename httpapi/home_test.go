@@ -14,7 +14,7 @@ import (
 func TestNewIDsAreAtHome(t *testing.T) {
 	seen := map[string]bool{}
 	for i := range 100 {
-		home := command.Home(snippet.Owner{Type: "agent", ID: fmt.Sprint(i % 10)})
+		home := command.OwnerKey(snippet.Owner{Type: "agent", ID: fmt.Sprint(i % 10)})
 		id, err := newIDNear("notes", home)
 		if err != nil {
 			t.Fatal(err)

@@ -131,11 +131,11 @@ func TestSignpostsHaveTheBytesOfTheGoldenFile(t *testing.T) {
 	db := openDB(t, t.TempDir(), small())
 	b := db.NewBatch()
 	defer b.Destroy()
-	b.PutSignpost(5, "d1", Signpost{Number: 42, Owner: snippet.Owner{Type: "agent", ID: "a1"}})
-	b.PutSignpost(5, "d2", Signpost{Number: 43})
+	b.PutIDEntry(5, "d1", IDEntry{Version: 42, Owner: snippet.Owner{Type: "agent", ID: "a1"}})
+	b.PutIDEntry(5, "d2", IDEntry{Version: 43})
 	var out strings.Builder
 	for _, id := range []string{"d1", "d2"} {
-		key := appendSignpostKey(nil, 5, id)
+		key := appendIDEntryKey(nil, 5, id)
 		words, err := DescribeKey("listing", key)
 		must(t, err)
 		row, err := b.get(cfListing, key)

@@ -19,12 +19,12 @@ const TitlesLevel = 2
 // ShardsLevel is the format level of clusters of several shards. A cluster is raised to it when its second shard joins.
 const ShardsLevel = 4
 
-// HandOverLevel follows ShardsLevel. From it on, batches in several shards can give the id of a deleted document to
+// IDReassignmentLevel follows ShardsLevel. From it on, batches in several shards can give the id of a deleted document to
 // another owner, delete any owner's documents, and write to a collection that they have deleted.
-const HandOverLevel = 5
+const IDReassignmentLevel = 5
 
 // NewestLevel is the newest format level that this release knows. It also reads and writes all older ones.
-const NewestLevel = max(FormatLevel, HandOverLevel)
+const NewestLevel = max(FormatLevel, IDReassignmentLevel)
 
 // CheckLevel returns ErrLevel if this release doesn't know a level. release is the one that raised the state to it.
 func CheckLevel(level uint32, release string) error {

@@ -33,19 +33,19 @@ func (v *View) EachDocument(
 	return err
 }
 
-// EachSignpost is EachDocument for the signposts of a collection.
-func (v *View) EachSignpost(
-	ctx context.Context, coll uint32, after string, fn func(id string, s *Signpost) bool,
+// EachIDEntry is EachDocument for the signposts of a collection.
+func (v *View) EachIDEntry(
+	ctx context.Context, coll uint32, after string, fn func(id string, s *IDEntry) bool,
 ) error {
 	s, err := v.begin()
 	if err != nil {
 		return err
 	}
 	defer s.end()
-	prefix := appendListingPrefix(nil, coll, listSignpost)
+	prefix := appendListingPrefix(nil, coll, listIDEntry)
 	for key, row := range s.rows(ctx, cfListing, behind(prefix, after), prefixEnd(prefix), scanPast, &err) {
 		id := string(key[len(prefix):])
-		post, err := decodeSignpost(id, row)
+		post, err := decodeIDEntry(id, row)
 		if err != nil {
 			return err
 		}

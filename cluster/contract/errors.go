@@ -106,7 +106,7 @@ const (
 	MemoryLow      OverloadReason = "memory_low"      // the memory budget is used up
 	Concurrency    OverloadReason = "concurrency"     // too many requests of this class at once
 	RateLimited    OverloadReason = "rate_limited"    // the client is over its own limit: 429
-	JointWrite     OverloadReason = "joint_write"     // another write has the document, and waits for a shard
+	TxnLocked      OverloadReason = "joint_write"     // another write has the document, and waits for a shard
 )
 
 // OverloadError says that the node accepts no more of this work now.

@@ -61,7 +61,7 @@ func (s *Shards) With(collection string, owners []snippet.Owner) []string {
 		if !s.settled(collection, o) {
 			return all
 		}
-		name := shardOf(s.catalog(), command.Slot(collection, command.Home(o)))
+		name := shardOf(s.catalog(), command.Slot(collection, command.OwnerKey(o)))
 		if !slices.Contains(names, name) {
 			names = append(names, name)
 		}

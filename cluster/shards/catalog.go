@@ -134,7 +134,7 @@ func sameSlots(known, in *command.SetSlots) bool {
 
 // describe returns this node's shard for the catalog.
 func (s *Shards) describe(g Group) *command.Shard {
-	out := &command.Shard{Name: s.o.Name, ClusterId: s.o.State.ClusterID(), Ended: s.o.State.Renewed().GetEnded()}
+	out := &command.Shard{Name: s.o.Name, ClusterId: s.o.State.ClusterID(), EndIndex: s.o.State.LastRecovery().GetEndIndex()}
 	for _, m := range g.Members() {
 		out.Nodes = append(out.Nodes, &command.Member{
 			NodeId: m.ID, RaftAddr: m.RaftAddr, HttpAddr: m.HTTPAddr, Learner: m.Learner,

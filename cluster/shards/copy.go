@@ -131,7 +131,7 @@ func (s *Shards) knowsShard() error {
 	if err := s.AdmitMember(s.o.NodeID); err != nil && s.o.State.ClusterID() == "" {
 		return err
 	}
-	if s.o.Founds || find(c, s.o.Name) != nil {
+	if s.o.MayBootstrap || find(c, s.o.Name) != nil {
 		return nil
 	}
 	var names []string
@@ -142,9 +142,9 @@ func (s *Shards) knowsShard() error {
 		"of its first three nodes", s.o.Name, strings.Join(names, ", "))
 }
 
-// Founded reports whether this node's shard was founded before the node, which has no data. Then the node may only join
+// Bootstrapped reports whether this node's shard was founded before the node, which has no data. Then the node may only join
 // it, whatever its flags say.
-func (s *Shards) Founded() bool {
+func (s *Shards) Bootstrapped() bool {
 	shard := find(s.copied.Load(), s.o.Name)
 	if shard == nil || s.o.State.ClusterID() != "" {
 		return false

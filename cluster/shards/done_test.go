@@ -22,7 +22,7 @@ func TestAListOfOneShardHasWhatIsDone(t *testing.T) {
 	}
 	allKnown(t, all)
 	owner := snippet.Owner{Type: "agent", ID: "a1"}
-	for shardOf(all[0].shards.catalog(), command.Slot("c", command.Home(owner))) != "b" {
+	for shardOf(all[0].shards.catalog(), command.Slot("c", command.OwnerKey(owner))) != "b" {
 		owner.ID += "1"
 	}
 	id := all[0].idIn("b")
@@ -50,8 +50,8 @@ func TestAListOfOneShardHasWhatIsDone(t *testing.T) {
 			t.Errorf("before the decision, at %s: %q, %v", n.id, got, err)
 		}
 	}
-	all[0].step(&command.Command{Op: &command.Command_Decide{Decide: &command.Decide{
-		Id: "j", Began: began, Operations: []*command.JointOperation{{Result: r.GetItems()[0]}},
+	all[0].step(&command.Command{Op: &command.Command_Commit{Commit: &command.Commit{
+		Id: "j", StartIndex: began, Operations: []*command.TxnOperation{{Result: r.GetItems()[0]}},
 		Parts: []*command.Position{{Shard: "b", Index: r.GetIndex()}},
 	}}})
 	for _, n := range all {
@@ -59,7 +59,7 @@ func TestAListOfOneShardHasWhatIsDone(t *testing.T) {
 			t.Errorf("after the decision, at %s: %q", n.id, got)
 		}
 	}
-	all[1].step(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: "j", Decided: all[0].newest()}}})
+	all[1].step(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: "j", CommitRecordIndex: all[0].newest()}}})
 	for _, n := range all {
 		if got, err := list(n, time.Minute); got != "after" {
 			t.Errorf("at the end, at %s: %q, %v", n.id, got, err)

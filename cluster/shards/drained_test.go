@@ -21,7 +21,7 @@ func TestANewShardHasANewName(t *testing.T) {
 	if !errors.As(err, &refused) || !strings.Contains(refused.Detail, "choose another --shard") {
 		t.Errorf("another shard with its name: %v", err)
 	}
-	s := &Shards{o: Options{Name: "b", Founds: true}}
+	s := &Shards{o: Options{Name: "b", MayBootstrap: true}}
 	s.copied.Store(c)
 	if err := s.knowsShard(); !errors.As(err, &refused) {
 		t.Errorf("a node that would found it: %v", err)

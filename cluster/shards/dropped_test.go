@@ -34,7 +34,7 @@ func (n *node) leave(name, decider string, mutations ...*command.Mutation) *comm
 	return n.step(&command.Command{
 		Idempotency: &command.Idempotency{Key: name},
 		Op: &command.Command_Prepare{Prepare: &command.Prepare{
-			Id: name, Decider: decider, Mutations: mutations, Node: "gone",
+			Id: name, CommitShard: decider, Mutations: mutations, Coordinator: "gone",
 		}},
 	})
 }
@@ -64,7 +64,7 @@ func TestASlowJointWriteIsNotDropped(t *testing.T) {
 	for _, name := range []string{"left 1", "left 2", "left 3"} {
 		all[1].leave(name, Default, put(all[0].idLike("left", "b"), "text", ""))
 		eventually(t, "it is dropped", func() error {
-			if parts := all[1].state.JointParts(); len(parts) != 1 {
+			if parts := all[1].state.PreparedParts(); len(parts) != 1 {
 				return errors.New("it isn't")
 			}
 			return nil

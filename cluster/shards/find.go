@@ -27,12 +27,12 @@ func (s Slot) final(left uint64) bool {
 // found is what a shard has of a document.
 type found struct {
 	Document *snippet.Document `json:"document,omitempty"`
-	Signpost snippet.Owner     `json:"signpost,omitzero"` // the owner at whose home it may be
+	IDEntry  snippet.Owner     `json:"signpost,omitzero"` // the owner at whose home it may be
 	Slot     Slot              `json:"slot,omitzero"`     // if there is neither
 }
 
 // nothing reports whether there is neither the document nor a signpost.
-func (f *found) nothing() bool { return f.Document == nil && f.Signpost.IsZero() }
+func (f *found) nothing() bool { return f.Document == nil && f.IDEntry.IsZero() }
 
 // look looks for a document that has its place, or a signpost, in a slot.
 func look(v View, collection string, slot byte, id string) (*found, error) {
@@ -41,7 +41,7 @@ func look(v View, collection string, slot byte, id string) (*found, error) {
 	if coll != nil && err == nil {
 		f.Document, err = v.Document(coll.ID, id)
 		if f.Document == nil && err == nil && slot == command.Slot(collection, id) { // not at the owner's home
-			f.Signpost, err = v.Signpost(coll.ID, id)
+			f.IDEntry, err = v.IDEntry(coll.ID, id)
 		}
 	}
 	if f.nothing() {

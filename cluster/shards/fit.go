@@ -13,11 +13,11 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Moment is what tells a reader of several shards whether their states fit together: each joint write is in all of them
+// ReadPosition is what tells a reader of several shards whether their states fit together: each joint write is in all of them
 // or in none, and each document in one.
-type Moment struct {
-	Index  uint64          `json:"index"`
-	Joints *command.Joints `json:"joints,omitempty"`
+type ReadPosition struct {
+	Index uint64            `json:"index"`
+	Txns  *command.TxnState `json:"joints,omitempty"`
 	// Slots are the sets of slots that the shard has for itself, that leave it, and that arrive.
 	Slots    slotSet `json:"slots,omitempty"`
 	Leaving  slotSet `json:"leaving,omitempty"`
@@ -42,9 +42,9 @@ func (s slotSet) at(i int) byte {
 	return s[i]
 }
 
-// MomentOf returns the moment of a state, for a collection.
-func MomentOf(v View, collection string) Moment {
-	m := Moment{Joints: v.Joints(collection)}
+// ReadPositionOf returns the moment of a state, for a collection.
+func ReadPositionOf(v View, collection string) ReadPosition {
+	m := ReadPosition{Txns: v.TxnState(collection)}
 	m.Index, _ = v.AppliedPosition()
 	for i := range slots {
 		slot := byte(i)
@@ -62,7 +62,7 @@ func MomentOf(v View, collection string) Moment {
 
 // complete reports whether states have all documents of some owners or, if there are none, of a collection. Otherwise
 // some are in a shard that wasn't read, because the node doesn't know yet that they have moved.
-func complete(states map[string]Moment, collection string, owners []snippet.Owner) bool {
+func complete(states map[string]ReadPosition, collection string, owners []snippet.Owner) bool {
 	all := bytes.Repeat([]byte{0xFF}, slots/8)
 	var here, leaving, arriving [slots / 8]byte
 	for name, s := range states {
@@ -82,27 +82,27 @@ func complete(states map[string]Moment, collection string, owners []snippet.Owne
 		return bytes.Equal(here[:], all)
 	}
 	return !slices.ContainsFunc(owners, func(o snippet.Owner) bool {
-		home := command.Slot(collection, command.Home(o))
+		home := command.Slot(collection, command.OwnerKey(o))
 		return here[home/8]>>(home%8)&1 == 0
 	})
 }
 
 // behindOf returns the shards whose states lack a joint write that another one has, with an index that newer ones need
 // at least.
-func behindOf(states map[string]Moment) map[string]uint64 {
+func behindOf(states map[string]ReadPosition) map[string]uint64 {
 	behind, decided := map[string]uint64{}, map[string]bool{}
 	for _, s := range states {
-		for _, e := range s.Joints.GetAfter() {
+		for _, e := range s.Txns.GetAfter() {
 			if of, read := states[e.GetShard()]; read && of.Index < e.GetIndex() {
 				behind[e.GetShard()] = max(behind[e.GetShard()], e.GetIndex())
 			}
 		}
-		for _, id := range s.Joints.GetDecided() {
+		for _, id := range s.Txns.GetDecided() {
 			decided[id] = true
 		}
 	}
 	for name, s := range states {
-		for _, id := range s.Joints.GetWaiting() {
+		for _, id := range s.Txns.GetWaiting() {
 			if decided[id] {
 				behind[name] = max(behind[name], s.Index)
 			}
@@ -115,7 +115,7 @@ func behindOf(states map[string]Moment) map[string]uint64 {
 // returns those that must be taken anew, with an index that newer ones need at least, and waits a moment then. The
 // error is ErrMoved if another shard must be read, too.
 func (s *Shards) CatchUp(
-	ctx context.Context, level contract.Level, collection string, owners []snippet.Owner, states map[string]Moment,
+	ctx context.Context, level contract.Level, collection string, owners []snippet.Owner, states map[string]ReadPosition,
 ) (behind map[string]uint64, err error) {
 	if !complete(states, collection, owners) {
 		return nil, ErrMoved
@@ -126,14 +126,14 @@ func (s *Shards) CatchUp(
 // catchUp is CatchUp for states that have all documents which were looked for. It also asks the shards that decide
 // about joint writes which wait in those: they may be done, and the client may know it.
 func (s *Shards) catchUp(
-	ctx context.Context, level contract.Level, collection string, states map[string]Moment,
+	ctx context.Context, level contract.Level, collection string, states map[string]ReadPosition,
 ) (behind map[string]uint64, err error) {
 	if level == contract.Local {
 		return nil, nil
 	}
 	all := maps.Clone(states)
 	for _, state := range states {
-		for _, decider := range state.Joints.GetDeciders() {
+		for _, decider := range state.Txns.GetDeciders() {
 			if _, known := all[decider]; known {
 				continue
 			}
@@ -155,7 +155,7 @@ func (s *Shards) catchUp(
 }
 
 // moment returns what a shard knows now of the joint writes that change a collection.
-func (s *Shards) moment(ctx context.Context, shard, collection string, level contract.Level) (Moment, error) {
+func (s *Shards) moment(ctx context.Context, shard, collection string, level contract.Level) (ReadPosition, error) {
 	if level != contract.Linearizable {
 		level = contract.Session
 	}
@@ -168,14 +168,14 @@ func (s *Shards) moment(ctx context.Context, shard, collection string, level con
 	}
 	g, err := s.own()
 	if err != nil {
-		return Moment{}, err
+		return ReadPosition{}, err
 	}
 	v, err := g.ReadView(ctx, want)
 	if err != nil {
-		return Moment{}, err
+		return ReadPosition{}, err
 	}
 	defer v.Close()
-	return MomentOf(v, collection), nil
+	return ReadPositionOf(v, collection), nil
 }
 
 // ErrMoved means that some documents are in another shard than this node knows. Begin again after Newer.
@@ -203,7 +203,7 @@ func (v *view) fits(ctx context.Context, names []string, owners []snippet.Owner)
 }
 
 // moved is Newer for a view. All its states must be taken anew then: they may be from before the move.
-func (v *view) moved(ctx context.Context, states map[string]Moment) (behind map[string]uint64, err error) {
+func (v *view) moved(ctx context.Context, states map[string]ReadPosition) (behind map[string]uint64, err error) {
 	behind = map[string]uint64{}
 	for name, s := range states {
 		behind[name] = s.Index
@@ -212,13 +212,13 @@ func (v *view) moved(ctx context.Context, states map[string]Moment) (behind map[
 }
 
 // moments returns those of the view's states of some shards.
-func (v *view) moments(names []string) map[string]Moment {
-	states := map[string]Moment{}
+func (v *view) moments(names []string) map[string]ReadPosition {
+	states := map[string]ReadPosition{}
 	for _, name := range names {
 		if f := v.in(name); f != nil {
 			states[name] = f.state
 		} else {
-			states[name] = MomentOf(v.View, v.collection)
+			states[name] = ReadPositionOf(v.View, v.collection)
 		}
 	}
 	return states

@@ -23,7 +23,7 @@ func (s *Shards) foresee(ctx context.Context, w contract.Write, p *plan) error {
 		owner = p.c.GetScope()
 	}
 	w.Operations = 0 // as in follow
-	return s.see(ctx, w, p, &command.Signpost{Id: put.GetId(), Owner: owner})
+	return s.see(ctx, w, p, &command.IDEntry{Id: put.GetId(), Owner: owner})
 }
 
 // createsAway reports whether a command creates a document, if that isn't there, whose home is in another shard than

@@ -74,8 +74,8 @@ func (v *view) gather(ctx context.Context, ids []string) (names []string, err er
 				case f.Document != nil:
 					v.gathered[id] = f.Document
 					v.foundIn(id, shard, v.source(shard))
-				case !f.Signpost.IsZero():
-					home := command.Slot(v.collection, command.Home(f.Signpost))
+				case !f.IDEntry.IsZero():
+					home := command.Slot(v.collection, command.OwnerKey(f.IDEntry))
 					next[id] = sought{shard: shardOf(c, home), slot: home}
 				case f.Slot.final(at.left):
 				case to != shard:

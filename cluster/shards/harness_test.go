@@ -118,7 +118,7 @@ func (n *node) found() {
 	})
 	must(n.tb, err)
 	_, err = n.apply(&command.Command{
-		Op: &command.Command_SetLevel{SetLevel: &command.SetLevel{Level: storage.HandOverLevel, Release: "test"}},
+		Op: &command.Command_SetLevel{SetLevel: &command.SetLevel{Level: storage.IDReassignmentLevel, Release: "test"}},
 	})
 	must(n.tb, err)
 }
@@ -179,16 +179,16 @@ func (n *node) open() {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", n.id)
 	}
 	n.shards, err = Open(tb.Context(), Options{
-		Name:      n.name,
-		Founds:    true,
-		NodeID:    n.id,
-		File:      n.file,
-		Join:      urls,
-		Identify:  func(_ context.Context, url string) (wire.Identity, error) { return known[url].identity() },
-		State:     testState{n.state},
-		Endpoint:  n.port.NewEndpoint("shards"),
-		Logger:    log,
-		leftAfter: n.leftAfter, lockPatience: n.lockPatience,
+		Name:         n.name,
+		MayBootstrap: true,
+		NodeID:       n.id,
+		File:         n.file,
+		Join:         urls,
+		Identify:     func(_ context.Context, url string) (wire.Identity, error) { return known[url].identity() },
+		State:        testState{n.state},
+		Endpoint:     n.port.NewEndpoint("shards"),
+		Logger:       log,
+		leftAfter:    n.leftAfter, lockPatience: n.lockPatience,
 	})
 	must(tb, err)
 	n.shards.Start(n)
@@ -315,7 +315,7 @@ func (n *node) ProposeFor(_ context.Context, _ contract.Write, c *command.Comman
 		return nil, &contract.OutcomeUnknownError{Cause: errors.New("there is no answer")}
 	}
 	r, err := n.apply(c)
-	if c.GetDecide() != nil && n.silent.CompareAndSwap(true, false) {
+	if c.GetCommit() != nil && n.silent.CompareAndSwap(true, false) {
 		return nil, &contract.OutcomeUnknownError{Cause: errors.New("the answer is lost")}
 	}
 	return r, err
@@ -364,9 +364,9 @@ func (n *node) LocalStatus() wire.NodeStatus {
 // testState adapts the state machine.
 type testState struct{ *fsm.FSM }
 
-func (s testState) JointParts() (parts []Part) {
-	for _, p := range s.FSM.JointParts() {
-		parts = append(parts, Part(p))
+func (s testState) PreparedParts() (parts []PreparedPart) {
+	for _, p := range s.FSM.PreparedParts() {
+		parts = append(parts, PreparedPart(p))
 	}
 	return parts
 }
@@ -381,8 +381,8 @@ func (v testView) AppliedPosition() (index, term uint64) {
 	return v.Position().Index, v.Position().Term
 }
 
-func (v testView) Signpost(coll uint32, id string) (snippet.Owner, error) {
-	s, err := v.View.Signpost(coll, id)
+func (v testView) IDEntry(coll uint32, id string) (snippet.Owner, error) {
+	s, err := v.View.IDEntry(coll, id)
 	if s == nil {
 		return snippet.Owner{}, err
 	}
@@ -391,7 +391,9 @@ func (v testView) Signpost(coll uint32, id string) (snippet.Owner, error) {
 
 func (testView) Gather(context.Context, []string) error { return nil }
 
-func (v testView) Locked(collection, id string) *Part { return (*Part)(v.View.Locked(collection, id)) }
+func (v testView) Locked(collection, id string) *PreparedPart {
+	return (*PreparedPart)(v.View.Locked(collection, id))
+}
 
 func (v testView) Slot(slot byte) Slot { return Slot(v.View.Slot(slot)) }
 

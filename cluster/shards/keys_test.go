@@ -38,7 +38,7 @@ func TestPartsKeepTheirOwnKeys(t *testing.T) {
 		done <- err
 	}()
 	eventually(t, "b has its part", func() error {
-		if len(b.state.JointParts()) == 0 {
+		if len(b.state.PreparedParts()) == 0 {
 			return context.DeadlineExceeded
 		}
 		return nil

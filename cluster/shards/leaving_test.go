@@ -33,7 +33,7 @@ func TestALeavingShardAnswersForJointWrites(t *testing.T) {
 	prepared := step(&command.Command{
 		Idempotency: &command.Idempotency{Key: "j"},
 		Op: &command.Command_Prepare{Prepare: &command.Prepare{
-			Id: "j", Decider: "b", Mutations: []*command.Mutation{put("d", "first", "")},
+			Id: "j", CommitShard: "b", Mutations: []*command.Mutation{put("d", "first", "")},
 		}},
 	})
 	setSlots(&command.SetSlots{Version: 2, Move: 2, Leaving: every})

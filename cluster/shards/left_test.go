@@ -35,7 +35,7 @@ func TestAClientLeavesDuringAJointWrite(t *testing.T) {
 		done <- err
 	}()
 	eventually(t, "the other part is there", func() error {
-		if len(all[0].state.JointParts()) == 0 {
+		if len(all[0].state.PreparedParts()) == 0 {
 			return errors.New("it isn't")
 		}
 		return nil

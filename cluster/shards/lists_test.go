@@ -44,7 +44,7 @@ func TestAListHasEachIDOnce(t *testing.T) {
 
 // homeOf returns the slot with an agent's documents.
 func homeOf(collection, owner string) byte {
-	return command.Slot(collection, command.Home(snippet.Owner{Type: "agent", ID: owner}))
+	return command.Slot(collection, command.OwnerKey(snippet.Owner{Type: "agent", ID: owner}))
 }
 
 // Shards join while a client reads a list, and its next request may come to a node that doesn't know of them yet.

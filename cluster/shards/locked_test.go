@@ -29,7 +29,7 @@ func TestAStuckJointWriteLocksOnlyItsDocuments(t *testing.T) {
 		refused := func(what string, err error) {
 			t.Helper()
 			e, ok := errors.AsType[*contract.OverloadError](err)
-			if !ok || e.Reason != contract.JointWrite || e.Detail == "" {
+			if !ok || e.Reason != contract.TxnLocked || e.Detail == "" {
 				t.Errorf("%s at %s: %v", what, n.id, err)
 			}
 		}

@@ -36,8 +36,8 @@ func (s *Shards) watchLosses(ctx context.Context) {
 func ends(c *command.Catalog) map[string]uint64 {
 	all := map[string]uint64{}
 	for _, one := range c.GetShards() {
-		if one.GetEnded() != 0 {
-			all[one.GetName()] = one.GetEnded()
+		if one.GetEndIndex() != 0 {
+			all[one.GetName()] = one.GetEndIndex()
 		}
 	}
 	return all
@@ -52,22 +52,22 @@ func (s *Shards) nameLosses(g Group, shard string, end uint64) {
 	late := func(p *command.Position) bool { return p.GetShard() == shard && gone(p.GetIndex()) }
 	err := g.Commands(func(c *command.Command) {
 		switch {
-		case c.GetPrepare().GetDecider() == shard:
+		case c.GetPrepare().GetCommitShard() == shard:
 			documents[c.GetPrepare().GetId()] = named(c.GetPrepare().GetMutations())
 			moved[c.GetPrepare().GetId()] = c.GetPrepare().GetMutations()[0].GetMoveAway() != nil
-		case gone(c.GetFinish().GetDecided()) && documents[c.GetFinish().GetId()] != nil:
+		case gone(c.GetFinish().GetCommitRecordIndex()) && documents[c.GetFinish().GetId()] != nil:
 			lost[c.GetFinish().GetId()] = true
-		case c.GetDecide() != nil:
+		case c.GetCommit() != nil:
 			var own []*command.Mutation
-			for _, o := range c.GetDecide().GetOperations() {
+			for _, o := range c.GetCommit().GetOperations() {
 				own = append(own, o.GetMutation())
 			}
 			if own[0].GetMoveHere() != nil {
 				break // the recovered shard finds them here
 			}
-			documents[c.GetDecide().GetId()] = named(own)
-			if slices.ContainsFunc(c.GetDecide().GetParts(), late) {
-				lost[c.GetDecide().GetId()] = true
+			documents[c.GetCommit().GetId()] = named(own)
+			if slices.ContainsFunc(c.GetCommit().GetParts(), late) {
+				lost[c.GetCommit().GetId()] = true
 			}
 		case slices.ContainsFunc(c.GetForget().GetAfter(), late):
 			for _, id := range c.GetForget().GetIds() {

@@ -238,7 +238,7 @@ func (s *Shards) moveTo(ctx context.Context, step *Step) (there int, done bool, 
 	}
 	if len(r.GetItems()) > 0 {
 		here := step.Here.GetMoveHere()
-		there = len(here.GetDocuments()) + len(here.GetSignposts()) - int(r.GetItems()[0].GetUpdated())
+		there = len(here.GetDocuments()) + len(here.GetIdEntries()) - int(r.GetItems()[0].GetUpdated())
 	}
 	return there, true, nil
 }

@@ -34,18 +34,18 @@ type place struct {
 	own, home byte // the slots of the id, and of what would be created
 	slot      byte // where it looks now
 	signpost  uint64
-	followed  *command.Signpost // that led to slot
-	barred    uint64            // the number of a signpost whose document is gone
-	step      bool              // it is of a step of a hand-over, and stays in its slot
-	fresh     bool              // the step is about the new document
-	gone      *command.Result   // with which the shard that the slot leaves has refused; nil: it hasn't
+	followed  *command.IDEntry // that led to slot
+	barred    uint64           // the number of a signpost whose document is gone
+	step      bool             // it is of a step of a hand-over, and stays in its slot
+	fresh     bool             // the step is about the new document
+	gone      *command.Result  // with which the shard that the slot leaves has refused; nil: it hasn't
 }
 
 func (p *place) begin() { p.slot, p.signpost, p.followed, p.gone = p.home, 0, nil, nil }
 
-func (p *place) follow(to *command.Signpost, collection string) {
+func (p *place) follow(to *command.IDEntry, collection string) {
 	p.followed, p.gone = to, nil
-	p.slot = command.Slot(collection, command.Home(ownerOf(to.GetOwner())))
+	p.slot = command.Slot(collection, command.OwnerKey(ownerOf(to.GetOwner())))
 }
 
 func ownerOf(o *command.Owner) snippet.Owner { return snippet.Owner{Type: o.GetType(), ID: o.GetId()} }
@@ -75,12 +75,12 @@ func (p *plan) placed(c *command.Catalog, i int) (*command.Mutation, string) {
 	}
 	if at.slot != at.own || at.barred != 0 || at.gone != nil || at.fresh {
 		m.Place = &command.Place{
-			Slot:     uint32(at.slot),
-			Signpost: at.signpost,
-			Barred:   at.barred,
-			Move:     at.gone.GetMove(),
-			Revision: at.gone.GetCurrentRevision(),
-			Fresh:    at.fresh,
+			Slot:           uint32(at.slot),
+			IdEntryVersion: at.signpost,
+			FencedVersion:  at.barred,
+			Move:           at.gone.GetMove(),
+			Revision:       at.gone.GetCurrentRevision(),
+			IdReleased:     at.fresh,
 		}
 	}
 	return m, at.shard(c)
@@ -167,7 +167,7 @@ func (s *Shards) planMany(ctx context.Context, p *plan, i int, m *command.Mutati
 		p.operations = append(p.operations, operation{mutation: m, of: i, shard: shard})
 	}
 	c, owner := s.catalog(), ownerOf(m.GetDeleteOwner().GetOwner())
-	home := command.Slot(p.collection, command.Home(owner))
+	home := command.Slot(p.collection, command.OwnerKey(owner))
 	switch {
 	case m.GetDeleteOwner() != nil && p.named && p.c.GetBatch() != nil && shardOf(c, home) != nextOf(c, home):
 		// Names wouldn't do, because earlier operations may create and delete documents.

@@ -90,13 +90,13 @@ func (s *Shards) remember(ctx context.Context, w contract.Write, p *plan, r *com
 		if shard == at.shard(c) || shard == shardOf(c, at.own) && shard == nextOf(c, at.own) {
 			continue
 		}
-		decide := &command.Decide{Id: uuid.NewString(), Began: s.newest(shard)}
+		decide := &command.Commit{Id: uuid.NewString(), StartIndex: s.newest(shard)}
 		for range r.GetFailedOperation() {
-			decide.Operations = append(decide.Operations, &command.JointOperation{})
+			decide.Operations = append(decide.Operations, &command.TxnOperation{})
 		}
-		decide.Operations = append(decide.Operations, &command.JointOperation{Result: r})
+		decide.Operations = append(decide.Operations, &command.TxnOperation{Result: r})
 		kept, err := s.to(ctx, shard, w, &command.Command{
-			Idempotency: p.c.GetIdempotency(), Scope: p.c.GetScope(), Op: &command.Command_Decide{Decide: decide},
+			Idempotency: p.c.GetIdempotency(), Scope: p.c.GetScope(), Op: &command.Command_Commit{Commit: decide},
 		})
 		if err != nil {
 			return nil, err
@@ -156,16 +156,16 @@ func (s *Shards) follow(ctx context.Context, w contract.Write, p *plan, r *comma
 		return contract.Pause(ctx, rand.N(retryPause)), s.stuck(r) // else the client learns of the conflict
 	case command.Outcome_COLLECTION_NEEDED:
 		return true, s.putCollection(ctx, w, r.GetCollection())
-	case command.Outcome_SIGNPOSTED:
-		for _, to := range r.GetSignposts() {
+	case command.Outcome_REDIRECTED:
+		for _, to := range r.GetIdEntries() {
 			if at := p.places[to.GetId()]; at != nil {
 				at.follow(to, p.collection)
 			}
 		}
 		return true, nil
-	case command.Outcome_SIGNPOST_NEEDED:
+	case command.Outcome_ID_ENTRY_NEEDED:
 		var all errgroup.Group // at once, so that they share commands
-		for _, want := range r.GetSignposts() {
+		for _, want := range r.GetIdEntries() {
 			all.Go(func() error { return s.see(ctx, w, p, want) })
 		}
 		return true, all.Wait()
@@ -195,7 +195,7 @@ func (s *Shards) elsewhere(ctx context.Context, w contract.Write, p *plan, r *co
 		return true, s.locate(ctx, p)
 	case r.GetMove() != 0 && at.shard(s.catalog()) != at.next(s.catalog()):
 		at.gone = r
-		for _, also := range r.GetSignposts() {
+		for _, also := range r.GetIdEntries() {
 			if other := p.places[also.GetId()]; other != nil {
 				other.gone = r
 			}
@@ -223,7 +223,7 @@ func (s *Shards) newer(ctx context.Context) error {
 }
 
 // see sets a signpost to a new document, unless another document may have its id.
-func (s *Shards) see(ctx context.Context, w contract.Write, p *plan, want *command.Signpost) error {
+func (s *Shards) see(ctx context.Context, w contract.Write, p *plan, want *command.IDEntry) error {
 	at := p.places[want.GetId()]
 	if at == nil {
 		return fmt.Errorf("shards: a signpost for %q, which nobody has asked for", want.GetId())
@@ -231,19 +231,19 @@ func (s *Shards) see(ctx context.Context, w contract.Write, p *plan, want *comma
 	if at.followed != nil && ownerOf(at.followed.GetOwner()) != ownerOf(want.GetOwner()) {
 		return s.takeOver(ctx, w, p, at)
 	}
-	item, err := s.signpost(ctx, w, p.collection, at.own, false, &command.Signpost{
-		Id: want.GetId(), Owner: want.GetOwner(), Number: at.barred, Above: want.GetAbove(),
+	item, err := s.signpost(ctx, w, p.collection, at.own, false, &command.IDEntry{
+		Id: want.GetId(), Owner: want.GetOwner(), Version: at.barred, Above: want.GetAbove(),
 	})
 	if err != nil {
 		return err
 	}
 	switch item.GetOutcome() {
 	case command.Outcome_DONE:
-		at.signpost = item.GetSignposts()[0].GetNumber()
+		at.signpost = item.GetIdEntries()[0].GetVersion()
 	case command.Outcome_ALREADY_EXISTS: // in the shard of the id, which knows the answer
 		at.slot, at.gone = at.own, nil
-	case command.Outcome_SIGNPOSTED:
-		at.follow(item.GetSignposts()[0], p.collection)
+	case command.Outcome_REDIRECTED:
+		at.follow(item.GetIdEntries()[0], p.collection)
 	}
 	return nil
 }
@@ -256,7 +256,7 @@ func (s *Shards) takeOver(ctx context.Context, w contract.Write, p *plan, at *pl
 		return err
 	}
 	if item.GetOutcome() == command.Outcome_DONE {
-		at.barred = at.followed.GetNumber()
+		at.barred = at.followed.GetVersion()
 	}
 	at.begin()
 	return nil
@@ -264,22 +264,22 @@ func (s *Shards) takeOver(ctx context.Context, w contract.Write, p *plan, at *pl
 
 // signpost sets or bars a signpost in the shard that has a slot. Both may be repeated.
 func (s *Shards) signpost(
-	ctx context.Context, w contract.Write, collection string, slot byte, bar bool, one *command.Signpost,
+	ctx context.Context, w contract.Write, collection string, slot byte, bar bool, one *command.IDEntry,
 ) (*command.Result, error) {
 	if !bar {
 		if r, err := s.setSignpost(ctx, shardOf(s.catalog(), slot), collection, one); r != nil || err != nil {
 			return r, err
 		}
 	}
-	in := &command.Signposts{Collection: collection, Signposts: []*command.Signpost{one}}
+	in := &command.IDEntries{Collection: collection, IdEntries: []*command.IDEntry{one}}
 	for {
 		shard := shardOf(s.catalog(), slot)
 		if in.GetMove() != 0 {
 			shard = nextOf(s.catalog(), slot)
 		}
-		c := &command.Command{Op: &command.Command_SetSignposts{SetSignposts: in}}
+		c := &command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: in}}
 		if bar {
-			c.Op = &command.Command_BarSignposts{BarSignposts: in}
+			c.Op = &command.Command_FenceIdEntries{FenceIdEntries: in}
 		}
 		r, err := s.to(ctx, shard, w, c)
 		if err != nil {

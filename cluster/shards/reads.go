@@ -25,13 +25,13 @@ type View interface {
 	Snippets(ctx context.Context, coll uint32, d *snippet.Document, from, limit int, withVectors bool) (
 		[]snippet.Snippet, error)
 	Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error)
-	// Signpost returns the owner at whose home a document is, or was; zero: there is no signpost.
-	Signpost(coll uint32, id string) (snippet.Owner, error)
+	// IDEntry returns the owner at whose home a document is, or was; zero: there is no signpost.
+	IDEntry(coll uint32, id string) (snippet.Owner, error)
 	// Locked returns the part of a joint write that changes a document and isn't finished here; nil: there is none. It
 	// may be done already.
-	Locked(collection, id string) *Part
-	// Joints returns what the state knows of joint writes that change a collection.
-	Joints(collection string) *command.Joints
+	Locked(collection, id string) *PreparedPart
+	// TxnState returns what the state knows of joint writes that change a collection.
+	TxnState(collection string) *command.TxnState
 	// CursorAt returns the cursor of a page that ends with a document, and CursorPlace the document of a query's cursor,
 	// with no more than its place.
 	CursorAt(coll uint32, q snippet.ListQuery, d *snippet.Document) string
@@ -66,7 +66,7 @@ type readRequest struct {
 
 type readResponse struct {
 	View uint64 `json:"view,omitempty"`
-	Moment
+	ReadPosition
 	Collection *snippet.Collection `json:"collection,omitempty"`
 	Found      *found              `json:"found,omitempty"`
 	Snippets   []snippet.Snippet   `json:"snippets,omitempty"`
@@ -164,8 +164,8 @@ func (v *view) Document(_ uint32, id string) (*snippet.Document, error) {
 	ctx, cancel := context.WithDeadline(v.s.ctx, v.deadline)
 	defer cancel()
 	f, err := v.look(ctx, command.Slot(v.collection, id), id)
-	if err == nil && !f.Signpost.IsZero() {
-		f, err = v.look(ctx, command.Slot(v.collection, command.Home(f.Signpost)), id)
+	if err == nil && !f.IDEntry.IsZero() {
+		f, err = v.look(ctx, command.Slot(v.collection, command.OwnerKey(f.IDEntry)), id)
 		if err == nil && f.Document == nil && v.want.Level != contract.Local {
 			return v.lookAgain(ctx, id)
 		}
@@ -186,7 +186,7 @@ func (s *Shards) unlocked(ctx context.Context, v View, c contract.Consistency, c
 		}
 		if age := time.Since(time.UnixMilli(p.Ms)); age >= s.o.lockPatience && time.Since(begun) >= clockPatience {
 			return v, waitsFor(fmt.Sprintf(
-				"a write in several shards changes document %q, and waits for shard %q", id, p.Decider))
+				"a write in several shards changes document %q, and waits for shard %q", id, p.CommitShard))
 		}
 		g, err := s.own()
 		if err == nil && !contract.Pause(ctx, lockedPause) {
@@ -210,7 +210,7 @@ func (v *view) Snippets(
 ) ([]snippet.Snippet, error) {
 	in, ok := v.where[d.ID]
 	if !ok {
-		in.source = v.source(shardOf(v.s.catalog(), command.HomeSlot(v.collection, d.ID, d.Owner)))
+		in.source = v.source(shardOf(v.s.catalog(), command.DocumentSlot(v.collection, d.ID, d.Owner)))
 	}
 	return in.snippets(ctx, v.collection, d, from, limit, withVectors)
 }
@@ -291,7 +291,7 @@ type farView struct {
 	mu    sync.Mutex      // held during a question, so that there is one state
 	node  *command.Member // that keeps it; nil: none yet
 	id    uint64
-	state Moment // after a question about the collection
+	state ReadPosition // after a question about the collection
 	// first has the first snippets of the last document that was read.
 	first struct {
 		document string
@@ -322,7 +322,7 @@ func (f *farView) ask(ctx context.Context, in *readRequest) (*readResponse, erro
 	if err := json.Unmarshal(answer, out); err != nil {
 		return nil, fmt.Errorf("shards: a node's answer: %w", err)
 	}
-	f.node, f.id, f.state = by, out.View, out.Moment
+	f.node, f.id, f.state = by, out.View, out.ReadPosition
 	f.shard.see(out.Index)
 	return out, nil
 }

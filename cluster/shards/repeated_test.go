@@ -99,7 +99,7 @@ func TestARepeatedDeletionWhileItsOwnerMoves(t *testing.T) {
 	r, err := n.apply(&command.Command{ // nothing moves until it ends
 		Idempotency: &command.Idempotency{Key: "j"},
 		Op: &command.Command_Prepare{Prepare: &command.Prepare{
-			Id: "j", Decider: "b", Mutations: []*command.Mutation{other},
+			Id: "j", CommitShard: "b", Mutations: []*command.Mutation{other},
 		}},
 	})
 	if must(t, err); !r.GetOutcome().Applied() {
@@ -133,7 +133,7 @@ func TestARepeatedDeletionWhileItsOwnerMoves(t *testing.T) {
 	if moved == 0 {
 		t.Error("no owner moves")
 	}
-	_, err = n.apply(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: "j", Drop: true}}})
+	_, err = n.apply(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: "j", Abort: true}}})
 	must(t, err)
 	allKnown(t, all)
 }

@@ -32,8 +32,8 @@ type Options struct {
 	File string
 	// Join are base URLs of nodes of any shard, of which one is of the default one.
 	Join []string
-	// Founds is true if the node may found its shard with others. Else the shard must be there.
-	Founds bool
+	// MayBootstrap is true if the node may found its shard with others. Else the shard must be there.
+	MayBootstrap bool
 	// Identify asks the node at a base URL who it is.
 	Identify func(ctx context.Context, url string) (wire.Identity, error)
 	// State is this node's part of the replicated state.
@@ -56,16 +56,16 @@ type State interface {
 	Applied() (index, term uint64)
 	// Replaces returns the groups that this one was made from by recoveries and restores, newest first.
 	Replaces() []string
-	// Renewed returns how the last recovery or restore made this shard anew; nil: none did.
-	Renewed() *command.InitCluster
+	// LastRecovery returns how the last recovery or restore made this shard anew; nil: none did.
+	LastRecovery() *command.InitCluster
 	// Shard returns the name and the slots that the state has; "": none yet.
 	Shard() (name string, slots []byte)
 	// Closed reports whether the shard was recovered, and may have documents that are in another one.
 	Closed() bool
-	// JointParts returns the parts of joint writes that wait for their end, the oldest first.
-	JointParts() []Part
-	// Decisions returns those about joint writes that other shards may not have finished.
-	Decisions() []*command.Decision
+	// PreparedParts returns the parts of joint writes that wait for their end, the oldest first.
+	PreparedParts() []PreparedPart
+	// CommitRecords returns those about joint writes that other shards may not have finished.
+	CommitRecords() []*command.CommitRecord
 }
 
 // Group is this node's part in its shard.

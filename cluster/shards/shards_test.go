@@ -182,7 +182,7 @@ func TestListsAreMerged(t *testing.T) {
 				must(t, err)
 				v.Close()
 				for _, d := range got.Documents {
-					found = append(found, mark{d, shardOf(all[0].shards.catalog(), command.HomeSlot("c", d.ID, d.Owner))})
+					found = append(found, mark{d, shardOf(all[0].shards.catalog(), command.DocumentSlot("c", d.ID, d.Owner))})
 				}
 				q.Cursor = got.NextCursor
 			}
@@ -217,16 +217,16 @@ func TestJointWritesAreFinishedWithoutTheirNode(t *testing.T) {
 			r := step(all[1], &command.Command{
 				Idempotency: &command.Idempotency{Key: name},
 				Op: &command.Command_Prepare{Prepare: &command.Prepare{
-					Id: name, Decider: Default, Mutations: []*command.Mutation{put(id, "after", "")},
+					Id: name, CommitShard: Default, Mutations: []*command.Mutation{put(id, "after", "")},
 				}},
 			})
 			if !decided {
 				break
 			}
-			r = step(all[0], &command.Command{Op: &command.Command_Decide{Decide: &command.Decide{
+			r = step(all[0], &command.Command{Op: &command.Command_Commit{Commit: &command.Commit{
 				Id:         name,
-				Began:      began,
-				Operations: []*command.JointOperation{{Result: r.GetItems()[0]}},
+				StartIndex: began,
+				Operations: []*command.TxnOperation{{Result: r.GetItems()[0]}},
 				Parts:      []*command.Position{{Shard: "b", Index: r.GetIndex()}},
 			}}})
 			if r.GetOutcome().Applied() {
@@ -249,7 +249,7 @@ func noneLeft(t *testing.T, all []*node) {
 	t.Helper()
 	eventually(t, "the joint writes end", func() error {
 		for _, n := range all {
-			if parts, decisions := n.state.JointParts(), n.state.Decisions(); len(parts)+len(decisions) > 0 {
+			if parts, decisions := n.state.PreparedParts(), n.state.CommitRecords(); len(parts)+len(decisions) > 0 {
 				return fmt.Errorf("%s: %+v, %v", n.id, parts, decisions)
 			}
 		}

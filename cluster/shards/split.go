@@ -108,7 +108,7 @@ func (s *Shards) newestView(ctx context.Context) (*view, error) {
 
 // settled reports whether all documents of an owner are in one shard.
 func (s *Shards) settled(collection string, owner snippet.Owner) bool {
-	home := command.Slot(collection, command.Home(owner))
+	home := command.Slot(collection, command.OwnerKey(owner))
 	return shardOf(s.catalog(), home) == nextOf(s.catalog(), home)
 }
 

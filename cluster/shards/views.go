@@ -116,7 +116,7 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	out := &readResponse{}
 	if in.Document == "" {
-		out.Moment = MomentOf(v, in.Collection)
+		out.ReadPosition = ReadPositionOf(v, in.Collection)
 	} else {
 		out.Index, _ = v.AppliedPosition()
 	}

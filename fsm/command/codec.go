@@ -105,8 +105,8 @@ func hasOperation(c *Command) bool {
 		return haveOperations(op.Batch.GetMutations())
 	case *Command_Prepare:
 		return haveOperations(op.Prepare.GetMutations())
-	case *Command_Decide:
-		for _, o := range op.Decide.GetOperations() {
+	case *Command_Commit:
+		for _, o := range op.Commit.GetOperations() {
 			if o.GetMutation() != nil && o.GetMutation().GetOp() == nil {
 				return false
 			}
@@ -146,7 +146,7 @@ func (o Outcome) Kept() bool {
 // OfShards reports whether the result tells a node what to do first in other shards. Nothing was applied.
 func (o Outcome) OfShards() bool {
 	switch o {
-	case Outcome_WRONG_SHARD, Outcome_SIGNPOSTED, Outcome_SIGNPOST_NEEDED, Outcome_COLLECTION_NEEDED:
+	case Outcome_WRONG_SHARD, Outcome_REDIRECTED, Outcome_ID_ENTRY_NEEDED, Outcome_COLLECTION_NEEDED:
 		return true
 	}
 	return false

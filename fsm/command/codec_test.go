@@ -33,7 +33,7 @@ func must(tb testing.TB, err error) {
 func encode(tb testing.TB, commands ...*Command) (entry []byte) {
 	tb.Helper()
 	for _, c := range commands {
-		b, err := Encode(c, handOverLevel)
+		b, err := Encode(c, idReassignmentLevel)
 		must(tb, err)
 		entry = AppendCommand(entry, b)
 	}

@@ -58,8 +58,8 @@ const (
 	Outcome_TOKEN_NOT_FOUND      Outcome = 36
 	// Only with several shards. They tell a node what to do next, and no client sees them.
 	Outcome_WRONG_SHARD       Outcome = 37 // the document's place is in another shard
-	Outcome_SIGNPOSTED        Outcome = 38 // the document isn't here: it is, or was, at the home of another owner; see signposts
-	Outcome_SIGNPOST_NEEDED   Outcome = 39 // the document can be created once the signposts are set
+	Outcome_REDIRECTED        Outcome = 38 // the document isn't here: it is, or was, at the home of another owner; see signposts
+	Outcome_ID_ENTRY_NEEDED   Outcome = 39 // the document can be created once the signposts are set
 	Outcome_COLLECTION_NEEDED Outcome = 40 // the collection needs to be created in all shards, or to get a dimension there
 )
 
@@ -89,8 +89,8 @@ var (
 		35: "OUT_OF_SCOPE",
 		36: "TOKEN_NOT_FOUND",
 		37: "WRONG_SHARD",
-		38: "SIGNPOSTED",
-		39: "SIGNPOST_NEEDED",
+		38: "REDIRECTED",
+		39: "ID_ENTRY_NEEDED",
 		40: "COLLECTION_NEEDED",
 	}
 	Outcome_value = map[string]int32{
@@ -117,8 +117,8 @@ var (
 		"OUT_OF_SCOPE":         35,
 		"TOKEN_NOT_FOUND":      36,
 		"WRONG_SHARD":          37,
-		"SIGNPOSTED":           38,
-		"SIGNPOST_NEEDED":      39,
+		"REDIRECTED":           38,
+		"ID_ENTRY_NEEDED":      39,
 		"COLLECTION_NEEDED":    40,
 	}
 )
@@ -271,11 +271,11 @@ type Command struct {
 	//	*Command_RevokeToken
 	//	*Command_SetLevel
 	//	*Command_SetSlots
-	//	*Command_SetSignposts
-	//	*Command_BarSignposts
+	//	*Command_SetIdEntries
+	//	*Command_FenceIdEntries
 	//	*Command_Prepare
-	//	*Command_Decide
-	//	*Command_Settle
+	//	*Command_Commit
+	//	*Command_Resolve
 	//	*Command_Finish
 	//	*Command_Forget
 	//	*Command_SetCatalog
@@ -443,19 +443,19 @@ func (x *Command) GetSetSlots() *SetSlots {
 	return nil
 }
 
-func (x *Command) GetSetSignposts() *Signposts {
+func (x *Command) GetSetIdEntries() *IDEntries {
 	if x != nil {
-		if x, ok := x.Op.(*Command_SetSignposts); ok {
-			return x.SetSignposts
+		if x, ok := x.Op.(*Command_SetIdEntries); ok {
+			return x.SetIdEntries
 		}
 	}
 	return nil
 }
 
-func (x *Command) GetBarSignposts() *Signposts {
+func (x *Command) GetFenceIdEntries() *IDEntries {
 	if x != nil {
-		if x, ok := x.Op.(*Command_BarSignposts); ok {
-			return x.BarSignposts
+		if x, ok := x.Op.(*Command_FenceIdEntries); ok {
+			return x.FenceIdEntries
 		}
 	}
 	return nil
@@ -470,19 +470,19 @@ func (x *Command) GetPrepare() *Prepare {
 	return nil
 }
 
-func (x *Command) GetDecide() *Decide {
+func (x *Command) GetCommit() *Commit {
 	if x != nil {
-		if x, ok := x.Op.(*Command_Decide); ok {
-			return x.Decide
+		if x, ok := x.Op.(*Command_Commit); ok {
+			return x.Commit
 		}
 	}
 	return nil
 }
 
-func (x *Command) GetSettle() *Settle {
+func (x *Command) GetResolve() *Resolve {
 	if x != nil {
-		if x, ok := x.Op.(*Command_Settle); ok {
-			return x.Settle
+		if x, ok := x.Op.(*Command_Resolve); ok {
+			return x.Resolve
 		}
 	}
 	return nil
@@ -582,24 +582,24 @@ type Command_SetSlots struct {
 	SetSlots *SetSlots `protobuf:"bytes,20,opt,name=set_slots,json=setSlots,proto3,oneof"`
 }
 
-type Command_SetSignposts struct {
-	SetSignposts *Signposts `protobuf:"bytes,21,opt,name=set_signposts,json=setSignposts,proto3,oneof"`
+type Command_SetIdEntries struct {
+	SetIdEntries *IDEntries `protobuf:"bytes,21,opt,name=set_id_entries,json=setIdEntries,proto3,oneof"`
 }
 
-type Command_BarSignposts struct {
-	BarSignposts *Signposts `protobuf:"bytes,22,opt,name=bar_signposts,json=barSignposts,proto3,oneof"`
+type Command_FenceIdEntries struct {
+	FenceIdEntries *IDEntries `protobuf:"bytes,22,opt,name=fence_id_entries,json=fenceIdEntries,proto3,oneof"`
 }
 
 type Command_Prepare struct {
 	Prepare *Prepare `protobuf:"bytes,23,opt,name=prepare,proto3,oneof"`
 }
 
-type Command_Decide struct {
-	Decide *Decide `protobuf:"bytes,24,opt,name=decide,proto3,oneof"`
+type Command_Commit struct {
+	Commit *Commit `protobuf:"bytes,24,opt,name=commit,proto3,oneof"`
 }
 
-type Command_Settle struct {
-	Settle *Settle `protobuf:"bytes,25,opt,name=settle,proto3,oneof"`
+type Command_Resolve struct {
+	Resolve *Resolve `protobuf:"bytes,25,opt,name=resolve,proto3,oneof"`
 }
 
 type Command_Finish struct {
@@ -644,15 +644,15 @@ func (*Command_SetLevel) isCommand_Op() {}
 
 func (*Command_SetSlots) isCommand_Op() {}
 
-func (*Command_SetSignposts) isCommand_Op() {}
+func (*Command_SetIdEntries) isCommand_Op() {}
 
-func (*Command_BarSignposts) isCommand_Op() {}
+func (*Command_FenceIdEntries) isCommand_Op() {}
 
 func (*Command_Prepare) isCommand_Op() {}
 
-func (*Command_Decide) isCommand_Op() {}
+func (*Command_Commit) isCommand_Op() {}
 
-func (*Command_Settle) isCommand_Op() {}
+func (*Command_Resolve) isCommand_Op() {}
 
 func (*Command_Finish) isCommand_Op() {}
 
@@ -751,7 +751,7 @@ type Mutation struct {
 	//	*Mutation_MoveAway
 	//	*Mutation_MoveHere
 	//	*Mutation_ReleaseId
-	//	*Mutation_GiveId
+	//	*Mutation_AssignId
 	Op            isMutation_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -977,10 +977,10 @@ func (x *Mutation) GetReleaseId() *ReleaseID {
 	return nil
 }
 
-func (x *Mutation) GetGiveId() *Signpost {
+func (x *Mutation) GetAssignId() *IDEntry {
 	if x != nil {
-		if x, ok := x.Op.(*Mutation_GiveId); ok {
-			return x.GiveId
+		if x, ok := x.Op.(*Mutation_AssignId); ok {
+			return x.AssignId
 		}
 	}
 	return nil
@@ -1064,8 +1064,8 @@ type Mutation_ReleaseId struct {
 	ReleaseId *ReleaseID `protobuf:"bytes,27,opt,name=release_id,json=releaseId,proto3,oneof"`
 }
 
-type Mutation_GiveId struct {
-	GiveId *Signpost `protobuf:"bytes,28,opt,name=give_id,json=giveId,proto3,oneof"` // in the slot of the id: the signpost leads to this owner from now on
+type Mutation_AssignId struct {
+	AssignId *IDEntry `protobuf:"bytes,28,opt,name=assign_id,json=assignId,proto3,oneof"` // in the slot of the id: the signpost leads to this owner from now on
 }
 
 func (*Mutation_PutCollection) isMutation_Op() {}
@@ -1104,7 +1104,7 @@ func (*Mutation_MoveHere) isMutation_Op() {}
 
 func (*Mutation_ReleaseId) isMutation_Op() {}
 
-func (*Mutation_GiveId) isMutation_Op() {}
+func (*Mutation_AssignId) isMutation_Op() {}
 
 // Condition is checked in the state machine, on the document the mutation
 // names (on the collection, for collection mutations).
@@ -2570,7 +2570,7 @@ type InitCluster struct {
 	// Only with several shards: to which moment they are restored, in Unix milliseconds, and the last entry that this one
 	// had before.
 	RestoredMs    int64  `protobuf:"varint,3,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"`
-	Ended         uint64 `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
+	EndIndex      uint64 `protobuf:"varint,4,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2626,9 +2626,9 @@ func (x *InitCluster) GetRestoredMs() int64 {
 	return 0
 }
 
-func (x *InitCluster) GetEnded() uint64 {
+func (x *InitCluster) GetEndIndex() uint64 {
 	if x != nil {
-		return x.Ended
+		return x.EndIndex
 	}
 	return 0
 }
@@ -3167,7 +3167,7 @@ type Result struct {
 	Items           []*Result              `protobuf:"bytes,12,rep,name=items,proto3" json:"items,omitempty"`                                             // batch: one a mutation
 	FailedOperation uint32                 `protobuf:"varint,13,opt,name=failed_operation,json=failedOperation,proto3" json:"failed_operation,omitempty"` // batch: which mutation failed, when outcome says not applied
 	CurrentRevision uint64                 `protobuf:"varint,14,opt,name=current_revision,json=currentRevision,proto3" json:"current_revision,omitempty"` // REVISION_MISMATCH: what it is; 0 = absent
-	Signposts       []*Signpost            `protobuf:"bytes,15,rep,name=signposts,proto3" json:"signposts,omitempty"`                                     // SIGNPOSTED, SIGNPOST_NEEDED, set or bar signposts
+	IdEntries       []*IDEntry             `protobuf:"bytes,15,rep,name=id_entries,json=idEntries,proto3" json:"id_entries,omitempty"`                    // REDIRECTED, ID_ENTRY_NEEDED, set or bar signposts
 	Ms              int64                  `protobuf:"varint,16,opt,name=ms,proto3" json:"ms,omitempty"`                                                  // only with several shards: the latest proposed_ms of its entry
 	Move            uint64                 `protobuf:"varint,17,opt,name=move,proto3" json:"move,omitempty"`                                              // WRONG_SHARD: what was asked for isn't here and never will be in this move: see Place
 	LockedMs        int64                  `protobuf:"varint,18,opt,name=locked_ms,json=lockedMs,proto3" json:"locked_ms,omitempty"`                      // WRITE_CONFLICT: for how long a joint write has locked it
@@ -3303,9 +3303,9 @@ func (x *Result) GetCurrentRevision() uint64 {
 	return 0
 }
 
-func (x *Result) GetSignposts() []*Signpost {
+func (x *Result) GetIdEntries() []*IDEntry {
 	if x != nil {
-		return x.Signposts
+		return x.IdEntries
 	}
 	return nil
 }
@@ -3785,14 +3785,14 @@ func (x *SetSlots) GetClosed() bool {
 // Place says where the document of a mutation is, if not in the slot of its id. Creations find the slot
 // themselves. A PutCollection with a place is made for a document, and changes no revision.
 type Place struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Slot     uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`         // the home of the document's owner
-	Signpost uint64                 `protobuf:"varint,2,opt,name=signpost,proto3" json:"signpost,omitempty"` // creation: the number of the signpost that leads here
-	Barred   uint64                 `protobuf:"varint,5,opt,name=barred,proto3" json:"barred,omitempty"`     // creation in the shard with the id's slot: it replaces a signpost up to this number
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Slot           uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`                                             // the home of the document's owner
+	IdEntryVersion uint64                 `protobuf:"varint,2,opt,name=id_entry_version,json=idEntryVersion,proto3" json:"id_entry_version,omitempty"` // creation: the number of the signpost that leads here
+	FencedVersion  uint64                 `protobuf:"varint,5,opt,name=fenced_version,json=fencedVersion,proto3" json:"fenced_version,omitempty"`      // creation in the shard with the id's slot: it replaces a signpost up to this number
 	// While the slot arrives here, the shard that it leaves is asked first. These are from its answer WRONG_SHARD:
-	Move          uint64 `protobuf:"varint,3,opt,name=move,proto3" json:"move,omitempty"`         // Result.move
-	Revision      uint64 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"` // Result.current_revision: a new document gets a higher one
-	Fresh         bool   `protobuf:"varint,6,opt,name=fresh,proto3" json:"fresh,omitempty"`       // the joint write has released the id, or deleted the collection: no signpost is needed
+	Move          uint64 `protobuf:"varint,3,opt,name=move,proto3" json:"move,omitempty"`                               // Result.move
+	Revision      uint64 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`                       // Result.current_revision: a new document gets a higher one
+	IdReleased    bool   `protobuf:"varint,6,opt,name=id_released,json=idReleased,proto3" json:"id_released,omitempty"` // the joint write has released the id, or deleted the collection: no signpost is needed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3834,16 +3834,16 @@ func (x *Place) GetSlot() uint32 {
 	return 0
 }
 
-func (x *Place) GetSignpost() uint64 {
+func (x *Place) GetIdEntryVersion() uint64 {
 	if x != nil {
-		return x.Signpost
+		return x.IdEntryVersion
 	}
 	return 0
 }
 
-func (x *Place) GetBarred() uint64 {
+func (x *Place) GetFencedVersion() uint64 {
 	if x != nil {
-		return x.Barred
+		return x.FencedVersion
 	}
 	return 0
 }
@@ -3862,9 +3862,9 @@ func (x *Place) GetRevision() uint64 {
 	return 0
 }
 
-func (x *Place) GetFresh() bool {
+func (x *Place) GetIdReleased() bool {
 	if x != nil {
-		return x.Fresh
+		return x.IdReleased
 	}
 	return false
 }
@@ -3872,12 +3872,12 @@ func (x *Place) GetFresh() bool {
 // ReleaseID is refused if the slot of its place still has a document with the id. At an owner's home, it bars the
 // signpost that has led there. In the slot of the id, it is refused if the signpost is another one than that.
 type ReleaseID struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Signpost      uint64                 `protobuf:"varint,2,opt,name=signpost,proto3" json:"signpost,omitempty"` // its number; 0: there was none
-	Home          uint32                 `protobuf:"varint,3,opt,name=home,proto3" json:"home,omitempty"`         // the slot to which it has led
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	IdEntryVersion uint64                 `protobuf:"varint,2,opt,name=id_entry_version,json=idEntryVersion,proto3" json:"id_entry_version,omitempty"` // its number; 0: there was none
+	OwnerSlot      uint32                 `protobuf:"varint,3,opt,name=owner_slot,json=ownerSlot,proto3" json:"owner_slot,omitempty"`                  // the slot to which it has led
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReleaseID) Reset() {
@@ -3917,45 +3917,45 @@ func (x *ReleaseID) GetId() string {
 	return ""
 }
 
-func (x *ReleaseID) GetSignpost() uint64 {
+func (x *ReleaseID) GetIdEntryVersion() uint64 {
 	if x != nil {
-		return x.Signpost
+		return x.IdEntryVersion
 	}
 	return 0
 }
 
-func (x *ReleaseID) GetHome() uint32 {
+func (x *ReleaseID) GetOwnerSlot() uint32 {
 	if x != nil {
-		return x.Home
+		return x.OwnerSlot
 	}
 	return 0
 }
 
 // Signposts are set in the shards that have the slots of the ids, and barred in those that have the homes
 // of the owners. Each gets a result of its own in Result.items: the others are set or barred in any case.
-type Signposts struct {
+type IDEntries struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Collection    string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	Signposts     []*Signpost            `protobuf:"bytes,2,rep,name=signposts,proto3" json:"signposts,omitempty"`
+	IdEntries     []*IDEntry             `protobuf:"bytes,2,rep,name=id_entries,json=idEntries,proto3" json:"id_entries,omitempty"`
 	Move          uint64                 `protobuf:"varint,3,opt,name=move,proto3" json:"move,omitempty"` // as in Place
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Signposts) Reset() {
-	*x = Signposts{}
+func (x *IDEntries) Reset() {
+	*x = IDEntries{}
 	mi := &file_fsm_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Signposts) String() string {
+func (x *IDEntries) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Signposts) ProtoMessage() {}
+func (*IDEntries) ProtoMessage() {}
 
-func (x *Signposts) ProtoReflect() protoreflect.Message {
+func (x *IDEntries) ProtoReflect() protoreflect.Message {
 	mi := &file_fsm_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3967,26 +3967,26 @@ func (x *Signposts) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Signposts.ProtoReflect.Descriptor instead.
-func (*Signposts) Descriptor() ([]byte, []int) {
+// Deprecated: Use IDEntries.ProtoReflect.Descriptor instead.
+func (*IDEntries) Descriptor() ([]byte, []int) {
 	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
 }
 
-func (x *Signposts) GetCollection() string {
+func (x *IDEntries) GetCollection() string {
 	if x != nil {
 		return x.Collection
 	}
 	return ""
 }
 
-func (x *Signposts) GetSignposts() []*Signpost {
+func (x *IDEntries) GetIdEntries() []*IDEntry {
 	if x != nil {
-		return x.Signposts
+		return x.IdEntries
 	}
 	return nil
 }
 
-func (x *Signposts) GetMove() uint64 {
+func (x *IDEntries) GetMove() uint64 {
 	if x != nil {
 		return x.Move
 	}
@@ -3994,32 +3994,32 @@ func (x *Signposts) GetMove() uint64 {
 }
 
 // Signpost leads from the slot of an id to the home of the owner whose document has it.
-type Signpost struct {
+type IDEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Owner *Owner                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	// In a result: the signpost's number. To set one: up to which number another may be replaced, because
 	// it is barred. To bar: up to which number no signpost may create a document any more.
-	Number        uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
-	Above         uint64 `protobuf:"varint,4,opt,name=above,proto3" json:"above,omitempty"` // SIGNPOST_NEEDED, and to set one: its number must be higher
+	Version       uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	Above         uint64 `protobuf:"varint,4,opt,name=above,proto3" json:"above,omitempty"` // ID_ENTRY_NEEDED, and to set one: its number must be higher
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Signpost) Reset() {
-	*x = Signpost{}
+func (x *IDEntry) Reset() {
+	*x = IDEntry{}
 	mi := &file_fsm_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Signpost) String() string {
+func (x *IDEntry) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Signpost) ProtoMessage() {}
+func (*IDEntry) ProtoMessage() {}
 
-func (x *Signpost) ProtoReflect() protoreflect.Message {
+func (x *IDEntry) ProtoReflect() protoreflect.Message {
 	mi := &file_fsm_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4031,33 +4031,33 @@ func (x *Signpost) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Signpost.ProtoReflect.Descriptor instead.
-func (*Signpost) Descriptor() ([]byte, []int) {
+// Deprecated: Use IDEntry.ProtoReflect.Descriptor instead.
+func (*IDEntry) Descriptor() ([]byte, []int) {
 	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
 }
 
-func (x *Signpost) GetId() string {
+func (x *IDEntry) GetId() string {
 	if x != nil {
 		return x.Id
 	}
 	return ""
 }
 
-func (x *Signpost) GetOwner() *Owner {
+func (x *IDEntry) GetOwner() *Owner {
 	if x != nil {
 		return x.Owner
 	}
 	return nil
 }
 
-func (x *Signpost) GetNumber() uint64 {
+func (x *IDEntry) GetVersion() uint64 {
 	if x != nil {
-		return x.Number
+		return x.Version
 	}
 	return 0
 }
 
-func (x *Signpost) GetAbove() uint64 {
+func (x *IDEntry) GetAbove() uint64 {
 	if x != nil {
 		return x.Above
 	}
@@ -4069,10 +4069,10 @@ func (x *Signpost) GetAbove() uint64 {
 // Finish will make it. The command needs an idempotency key, or a late copy would prepare the part again.
 type Prepare struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`           // of the joint write: random
-	Decider       string                 `protobuf:"bytes,2,opt,name=decider,proto3" json:"decider,omitempty"` // the shard that decides
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                      // of the joint write: random
+	CommitShard   string                 `protobuf:"bytes,2,opt,name=commit_shard,json=commitShard,proto3" json:"commit_shard,omitempty"` // the shard that decides
 	Mutations     []*Mutation            `protobuf:"bytes,3,rep,name=mutations,proto3" json:"mutations,omitempty"`
-	Node          string                 `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"` // that does the steps. As long as it does, the shards leave them to it
+	Coordinator   string                 `protobuf:"bytes,4,opt,name=coordinator,proto3" json:"coordinator,omitempty"` // that does the steps. As long as it does, the shards leave them to it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4114,9 +4114,9 @@ func (x *Prepare) GetId() string {
 	return ""
 }
 
-func (x *Prepare) GetDecider() string {
+func (x *Prepare) GetCommitShard() string {
 	if x != nil {
-		return x.Decider
+		return x.CommitShard
 	}
 	return ""
 }
@@ -4128,42 +4128,42 @@ func (x *Prepare) GetMutations() []*Mutation {
 	return nil
 }
 
-func (x *Prepare) GetNode() string {
+func (x *Prepare) GetCoordinator() string {
 	if x != nil {
-		return x.Node
+		return x.Coordinator
 	}
 	return ""
 }
 
 // Decide runs the part of the deciding shard, and with that decides that the others are finished. Its result
 // is that of the whole batch, also if it is refused.
-type Decide struct {
+type Commit struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Operations []*JointOperation      `protobuf:"bytes,2,rep,name=operations,proto3" json:"operations,omitempty"` // all of the batch, in order
+	Operations []*TxnOperation        `protobuf:"bytes,2,rep,name=operations,proto3" json:"operations,omitempty"` // all of the batch, in order
 	Parts      []*Position            `protobuf:"bytes,3,rep,name=parts,proto3" json:"parts,omitempty"`           // the entries that have prepared the other parts
 	// An entry of this shard that is older than all of them. It tells whether the joint write may have been dropped so long
 	// ago that nothing is left of that.
-	Began         uint64 `protobuf:"varint,4,opt,name=began,proto3" json:"began,omitempty"`
-	Node          string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"` // as in Prepare
+	StartIndex    uint64 `protobuf:"varint,4,opt,name=start_index,json=startIndex,proto3" json:"start_index,omitempty"`
+	Coordinator   string `protobuf:"bytes,5,opt,name=coordinator,proto3" json:"coordinator,omitempty"` // as in Prepare
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Decide) Reset() {
-	*x = Decide{}
+func (x *Commit) Reset() {
+	*x = Commit{}
 	mi := &file_fsm_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Decide) String() string {
+func (x *Commit) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Decide) ProtoMessage() {}
+func (*Commit) ProtoMessage() {}
 
-func (x *Decide) ProtoReflect() protoreflect.Message {
+func (x *Commit) ProtoReflect() protoreflect.Message {
 	mi := &file_fsm_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4175,42 +4175,42 @@ func (x *Decide) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Decide.ProtoReflect.Descriptor instead.
-func (*Decide) Descriptor() ([]byte, []int) {
+// Deprecated: Use Commit.ProtoReflect.Descriptor instead.
+func (*Commit) Descriptor() ([]byte, []int) {
 	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
 }
 
-func (x *Decide) GetId() string {
+func (x *Commit) GetId() string {
 	if x != nil {
 		return x.Id
 	}
 	return ""
 }
 
-func (x *Decide) GetOperations() []*JointOperation {
+func (x *Commit) GetOperations() []*TxnOperation {
 	if x != nil {
 		return x.Operations
 	}
 	return nil
 }
 
-func (x *Decide) GetParts() []*Position {
+func (x *Commit) GetParts() []*Position {
 	if x != nil {
 		return x.Parts
 	}
 	return nil
 }
 
-func (x *Decide) GetBegan() uint64 {
+func (x *Commit) GetStartIndex() uint64 {
 	if x != nil {
-		return x.Began
+		return x.StartIndex
 	}
 	return 0
 }
 
-func (x *Decide) GetNode() string {
+func (x *Commit) GetCoordinator() string {
 	if x != nil {
-		return x.Node
+		return x.Coordinator
 	}
 	return ""
 }
@@ -4270,29 +4270,29 @@ func (x *Position) GetIndex() uint64 {
 
 // JointOperation is an operation of the deciding shard, or what another shard has answered to one. It is empty
 // if there is no answer, because that shard has refused another operation.
-type JointOperation struct {
+type TxnOperation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Mutation      *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
 	Result        *Result                `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
-	Same          bool                   `protobuf:"varint,3,opt,name=same,proto3" json:"same,omitempty"` // it is a part of the client's operation before, and so is its result
+	SameOperation bool                   `protobuf:"varint,3,opt,name=same_operation,json=sameOperation,proto3" json:"same_operation,omitempty"` // it is a part of the client's operation before, and so is its result
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *JointOperation) Reset() {
-	*x = JointOperation{}
+func (x *TxnOperation) Reset() {
+	*x = TxnOperation{}
 	mi := &file_fsm_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *JointOperation) String() string {
+func (x *TxnOperation) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*JointOperation) ProtoMessage() {}
+func (*TxnOperation) ProtoMessage() {}
 
-func (x *JointOperation) ProtoReflect() protoreflect.Message {
+func (x *TxnOperation) ProtoReflect() protoreflect.Message {
 	mi := &file_fsm_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4304,55 +4304,55 @@ func (x *JointOperation) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use JointOperation.ProtoReflect.Descriptor instead.
-func (*JointOperation) Descriptor() ([]byte, []int) {
+// Deprecated: Use TxnOperation.ProtoReflect.Descriptor instead.
+func (*TxnOperation) Descriptor() ([]byte, []int) {
 	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
 }
 
-func (x *JointOperation) GetMutation() *Mutation {
+func (x *TxnOperation) GetMutation() *Mutation {
 	if x != nil {
 		return x.Mutation
 	}
 	return nil
 }
 
-func (x *JointOperation) GetResult() *Result {
+func (x *TxnOperation) GetResult() *Result {
 	if x != nil {
 		return x.Result
 	}
 	return nil
 }
 
-func (x *JointOperation) GetSame() bool {
+func (x *TxnOperation) GetSameOperation() bool {
 	if x != nil {
-		return x.Same
+		return x.SameOperation
 	}
 	return false
 }
 
 // Settle asks the deciding shard what became of a joint write. The outcome is UPDATED if it was decided, and
 // DELETED if not: then it is dropped, and never will be.
-type Settle struct {
+type Resolve struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Settle) Reset() {
-	*x = Settle{}
+func (x *Resolve) Reset() {
+	*x = Resolve{}
 	mi := &file_fsm_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Settle) String() string {
+func (x *Resolve) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Settle) ProtoMessage() {}
+func (*Resolve) ProtoMessage() {}
 
-func (x *Settle) ProtoReflect() protoreflect.Message {
+func (x *Resolve) ProtoReflect() protoreflect.Message {
 	mi := &file_fsm_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4364,12 +4364,12 @@ func (x *Settle) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Settle.ProtoReflect.Descriptor instead.
-func (*Settle) Descriptor() ([]byte, []int) {
+// Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
+func (*Resolve) Descriptor() ([]byte, []int) {
 	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
 }
 
-func (x *Settle) GetId() string {
+func (x *Resolve) GetId() string {
 	if x != nil {
 		return x.Id
 	}
@@ -4378,12 +4378,12 @@ func (x *Settle) GetId() string {
 
 // Finish applies a prepared part, or drops it. Without such a part it does nothing.
 type Finish struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Drop          bool                   `protobuf:"varint,2,opt,name=drop,proto3" json:"drop,omitempty"`
-	Decided       uint64                 `protobuf:"varint,3,opt,name=decided,proto3" json:"decided,omitempty"` // an entry of the deciding shard that knows of the decision
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Id                string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Abort             bool                   `protobuf:"varint,2,opt,name=abort,proto3" json:"abort,omitempty"`
+	CommitRecordIndex uint64                 `protobuf:"varint,3,opt,name=commit_record_index,json=commitRecordIndex,proto3" json:"commit_record_index,omitempty"` // an entry of the deciding shard that knows of the decision
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Finish) Reset() {
@@ -4423,16 +4423,16 @@ func (x *Finish) GetId() string {
 	return ""
 }
 
-func (x *Finish) GetDrop() bool {
+func (x *Finish) GetAbort() bool {
 	if x != nil {
-		return x.Drop
+		return x.Abort
 	}
 	return false
 }
 
-func (x *Finish) GetDecided() uint64 {
+func (x *Finish) GetCommitRecordIndex() uint64 {
 	if x != nil {
-		return x.Decided
+		return x.CommitRecordIndex
 	}
 	return 0
 }
@@ -4492,7 +4492,7 @@ func (x *Forget) GetAfter() []*Position {
 }
 
 // Joints is what a shard's state knows of joint writes.
-type Joints struct {
+type TxnState struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Settled uint64                 `protobuf:"varint,1,opt,name=settled,proto3" json:"settled,omitempty"` // the newest entry of a dropped joint write that is forgotten
 	After   []*Position            `protobuf:"bytes,2,rep,name=after,proto3" json:"after,omitempty"`      // the newest entries of other shards that this state follows from
@@ -4504,20 +4504,20 @@ type Joints struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Joints) Reset() {
-	*x = Joints{}
+func (x *TxnState) Reset() {
+	*x = TxnState{}
 	mi := &file_fsm_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Joints) String() string {
+func (x *TxnState) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Joints) ProtoMessage() {}
+func (*TxnState) ProtoMessage() {}
 
-func (x *Joints) ProtoReflect() protoreflect.Message {
+func (x *TxnState) ProtoReflect() protoreflect.Message {
 	mi := &file_fsm_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4529,40 +4529,40 @@ func (x *Joints) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Joints.ProtoReflect.Descriptor instead.
-func (*Joints) Descriptor() ([]byte, []int) {
+// Deprecated: Use TxnState.ProtoReflect.Descriptor instead.
+func (*TxnState) Descriptor() ([]byte, []int) {
 	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
 }
 
-func (x *Joints) GetSettled() uint64 {
+func (x *TxnState) GetSettled() uint64 {
 	if x != nil {
 		return x.Settled
 	}
 	return 0
 }
 
-func (x *Joints) GetAfter() []*Position {
+func (x *TxnState) GetAfter() []*Position {
 	if x != nil {
 		return x.After
 	}
 	return nil
 }
 
-func (x *Joints) GetWaiting() []string {
+func (x *TxnState) GetWaiting() []string {
 	if x != nil {
 		return x.Waiting
 	}
 	return nil
 }
 
-func (x *Joints) GetDecided() []string {
+func (x *TxnState) GetDecided() []string {
 	if x != nil {
 		return x.Decided
 	}
 	return nil
 }
 
-func (x *Joints) GetDeciders() []string {
+func (x *TxnState) GetDeciders() []string {
 	if x != nil {
 		return x.Deciders
 	}
@@ -4570,7 +4570,7 @@ func (x *Joints) GetDeciders() []string {
 }
 
 // Reserved keeps other writes away from a collection, because a change of its settings has met them and comes again.
-type Reserved struct {
+type Reservation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Collection    string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	UntilMs       int64                  `protobuf:"varint,2,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
@@ -4578,20 +4578,20 @@ type Reserved struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Reserved) Reset() {
-	*x = Reserved{}
+func (x *Reservation) Reset() {
+	*x = Reservation{}
 	mi := &file_fsm_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Reserved) String() string {
+func (x *Reservation) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Reserved) ProtoMessage() {}
+func (*Reservation) ProtoMessage() {}
 
-func (x *Reserved) ProtoReflect() protoreflect.Message {
+func (x *Reservation) ProtoReflect() protoreflect.Message {
 	mi := &file_fsm_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4603,19 +4603,19 @@ func (x *Reserved) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Reserved.ProtoReflect.Descriptor instead.
-func (*Reserved) Descriptor() ([]byte, []int) {
+// Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
+func (*Reservation) Descriptor() ([]byte, []int) {
 	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
 }
 
-func (x *Reserved) GetCollection() string {
+func (x *Reservation) GetCollection() string {
 	if x != nil {
 		return x.Collection
 	}
 	return ""
 }
 
-func (x *Reserved) GetUntilMs() int64 {
+func (x *Reservation) GetUntilMs() int64 {
 	if x != nil {
 		return x.UntilMs
 	}
@@ -4670,15 +4670,15 @@ func (x *MoveAway) GetIds() []*MovedID {
 
 // MovedID is an id with what the old shard has of it.
 type MovedID struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Signpost      uint64                 `protobuf:"varint,2,opt,name=signpost,proto3" json:"signpost,omitempty"` // the number of the signpost that moves; 0: none. What follows is for documents
-	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
-	Snippets      []byte                 `protobuf:"bytes,4,opt,name=snippets,proto3" json:"snippets,omitempty"`      // the sum of its snippets: an embedder's vectors don't change the revision
-	Stays         bool                   `protobuf:"varint,5,opt,name=stays,proto3" json:"stays,omitempty"`           // the slot of its id leaves, and not the document: the new shard gets a signpost
-	Signposted    bool                   `protobuf:"varint,6,opt,name=signposted,proto3" json:"signposted,omitempty"` // the slot of its id stays, and not the document: so a signpost stays
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	IdEntryVersion uint64                 `protobuf:"varint,2,opt,name=id_entry_version,json=idEntryVersion,proto3" json:"id_entry_version,omitempty"` // the number of the signpost that moves; 0: none. What follows is for documents
+	Revision       uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	Snippets       []byte                 `protobuf:"bytes,4,opt,name=snippets,proto3" json:"snippets,omitempty"`                                 // the sum of its snippets: an embedder's vectors don't change the revision
+	DocumentStays  bool                   `protobuf:"varint,5,opt,name=document_stays,json=documentStays,proto3" json:"document_stays,omitempty"` // the slot of its id leaves, and not the document: the new shard gets a signpost
+	LeaveIdEntry   bool                   `protobuf:"varint,6,opt,name=leave_id_entry,json=leaveIdEntry,proto3" json:"leave_id_entry,omitempty"`  // the slot of its id stays, and not the document: so a signpost stays
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *MovedID) Reset() {
@@ -4718,9 +4718,9 @@ func (x *MovedID) GetId() string {
 	return ""
 }
 
-func (x *MovedID) GetSignpost() uint64 {
+func (x *MovedID) GetIdEntryVersion() uint64 {
 	if x != nil {
-		return x.Signpost
+		return x.IdEntryVersion
 	}
 	return 0
 }
@@ -4739,16 +4739,16 @@ func (x *MovedID) GetSnippets() []byte {
 	return nil
 }
 
-func (x *MovedID) GetStays() bool {
+func (x *MovedID) GetDocumentStays() bool {
 	if x != nil {
-		return x.Stays
+		return x.DocumentStays
 	}
 	return false
 }
 
-func (x *MovedID) GetSignposted() bool {
+func (x *MovedID) GetLeaveIdEntry() bool {
 	if x != nil {
-		return x.Signposted
+		return x.LeaveIdEntry
 	}
 	return false
 }
@@ -4757,7 +4757,7 @@ func (x *MovedID) GetSignposted() bool {
 type MoveHere struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Documents     []*MovedDocument       `protobuf:"bytes,1,rep,name=documents,proto3" json:"documents,omitempty"`
-	Signposts     []*Signpost            `protobuf:"bytes,2,rep,name=signposts,proto3" json:"signposts,omitempty"`
+	IdEntries     []*IDEntry             `protobuf:"bytes,2,rep,name=id_entries,json=idEntries,proto3" json:"id_entries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4799,9 +4799,9 @@ func (x *MoveHere) GetDocuments() []*MovedDocument {
 	return nil
 }
 
-func (x *MoveHere) GetSignposts() []*Signpost {
+func (x *MoveHere) GetIdEntries() []*IDEntry {
 	if x != nil {
-		return x.Signposts
+		return x.IdEntries
 	}
 	return nil
 }
@@ -5290,7 +5290,7 @@ type Shard struct {
 	// The default shard was restored to this moment, in Unix milliseconds, and waits for this one to be restored to the
 	// same; 0: it takes part.
 	AwaitedMs     int64  `protobuf:"varint,9,opt,name=awaited_ms,json=awaitedMs,proto3" json:"awaited_ms,omitempty"`
-	Ended         uint64 `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"` // InitCluster.ended
+	EndIndex      uint64 `protobuf:"varint,10,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"` // InitCluster.ended
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5360,15 +5360,15 @@ func (x *Shard) GetAwaitedMs() int64 {
 	return 0
 }
 
-func (x *Shard) GetEnded() uint64 {
+func (x *Shard) GetEndIndex() uint64 {
 	if x != nil {
-		return x.Ended
+		return x.EndIndex
 	}
 	return 0
 }
 
 // Part is a prepared part as it is stored.
-type Part struct {
+type PreparedPart struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Command *Command               `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"` // with Prepare
 	Index   uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`    // of its entry: the revision of what it changes
@@ -5378,20 +5378,20 @@ type Part struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Part) Reset() {
-	*x = Part{}
+func (x *PreparedPart) Reset() {
+	*x = PreparedPart{}
 	mi := &file_fsm_command_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Part) String() string {
+func (x *PreparedPart) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Part) ProtoMessage() {}
+func (*PreparedPart) ProtoMessage() {}
 
-func (x *Part) ProtoReflect() protoreflect.Message {
+func (x *PreparedPart) ProtoReflect() protoreflect.Message {
 	mi := &file_fsm_command_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -5403,26 +5403,26 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Part.ProtoReflect.Descriptor instead.
-func (*Part) Descriptor() ([]byte, []int) {
+// Deprecated: Use PreparedPart.ProtoReflect.Descriptor instead.
+func (*PreparedPart) Descriptor() ([]byte, []int) {
 	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
 }
 
-func (x *Part) GetCommand() *Command {
+func (x *PreparedPart) GetCommand() *Command {
 	if x != nil {
 		return x.Command
 	}
 	return nil
 }
 
-func (x *Part) GetIndex() uint64 {
+func (x *PreparedPart) GetIndex() uint64 {
 	if x != nil {
 		return x.Index
 	}
 	return 0
 }
 
-func (x *Part) GetByOwner() []*Mutation {
+func (x *PreparedPart) GetByOwner() []*Mutation {
 	if x != nil {
 		return x.ByOwner
 	}
@@ -5430,31 +5430,31 @@ func (x *Part) GetByOwner() []*Mutation {
 }
 
 // Decision is what the deciding shard stores about a joint write.
-type Decision struct {
+type CommitRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ms            int64                  `protobuf:"varint,1,opt,name=ms,proto3" json:"ms,omitempty"`           // when it was made, in Unix milliseconds
-	Shards        []string               `protobuf:"bytes,2,rep,name=shards,proto3" json:"shards,omitempty"`    // that have a part
-	Id            string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`            // of the joint write
-	Node          string                 `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`        // as in Prepare
-	Dropped       uint64                 `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"` // the entry that has dropped the joint write; 0: it is done
+	Ms            int64                  `protobuf:"varint,1,opt,name=ms,proto3" json:"ms,omitempty"`                                   // when it was made, in Unix milliseconds
+	Participants  []string               `protobuf:"bytes,2,rep,name=participants,proto3" json:"participants,omitempty"`                // that have a part
+	Id            string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`                                    // of the joint write
+	Coordinator   string                 `protobuf:"bytes,4,opt,name=coordinator,proto3" json:"coordinator,omitempty"`                  // as in Prepare
+	AbortIndex    uint64                 `protobuf:"varint,5,opt,name=abort_index,json=abortIndex,proto3" json:"abort_index,omitempty"` // the entry that has dropped the joint write; 0: it is done
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Decision) Reset() {
-	*x = Decision{}
+func (x *CommitRecord) Reset() {
+	*x = CommitRecord{}
 	mi := &file_fsm_command_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Decision) String() string {
+func (x *CommitRecord) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Decision) ProtoMessage() {}
+func (*CommitRecord) ProtoMessage() {}
 
-func (x *Decision) ProtoReflect() protoreflect.Message {
+func (x *CommitRecord) ProtoReflect() protoreflect.Message {
 	mi := &file_fsm_command_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -5466,42 +5466,42 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Decision.ProtoReflect.Descriptor instead.
-func (*Decision) Descriptor() ([]byte, []int) {
+// Deprecated: Use CommitRecord.ProtoReflect.Descriptor instead.
+func (*CommitRecord) Descriptor() ([]byte, []int) {
 	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
 }
 
-func (x *Decision) GetMs() int64 {
+func (x *CommitRecord) GetMs() int64 {
 	if x != nil {
 		return x.Ms
 	}
 	return 0
 }
 
-func (x *Decision) GetShards() []string {
+func (x *CommitRecord) GetParticipants() []string {
 	if x != nil {
-		return x.Shards
+		return x.Participants
 	}
 	return nil
 }
 
-func (x *Decision) GetId() string {
+func (x *CommitRecord) GetId() string {
 	if x != nil {
 		return x.Id
 	}
 	return ""
 }
 
-func (x *Decision) GetNode() string {
+func (x *CommitRecord) GetCoordinator() string {
 	if x != nil {
-		return x.Node
+		return x.Coordinator
 	}
 	return ""
 }
 
-func (x *Decision) GetDropped() uint64 {
+func (x *CommitRecord) GetAbortIndex() uint64 {
 	if x != nil {
-		return x.Dropped
+		return x.AbortIndex
 	}
 	return 0
 }
@@ -5512,7 +5512,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"\x19fsm/command/command.proto\x12\x11snipdb.command.v1\"?\n" +
 	"\x05Entry\x126\n" +
-	"\bcommands\x18\x01 \x03(\v2\x1a.snipdb.command.v1.CommandR\bcommands\"\xaa\v\n" +
+	"\bcommands\x18\x01 \x03(\v2\x1a.snipdb.command.v1.CommandR\bcommands\"\xb3\v\n" +
 	"\aCommand\x12\x1f\n" +
 	"\vproposed_ms\x18\x01 \x01(\x03R\n" +
 	"proposedMs\x12@\n" +
@@ -5531,12 +5531,12 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\fcreate_token\x18\x11 \x01(\v2\x1e.snipdb.command.v1.CreateTokenH\x00R\vcreateToken\x12C\n" +
 	"\frevoke_token\x18\x12 \x01(\v2\x1e.snipdb.command.v1.RevokeTokenH\x00R\vrevokeToken\x12:\n" +
 	"\tset_level\x18\x13 \x01(\v2\x1b.snipdb.command.v1.SetLevelH\x00R\bsetLevel\x12:\n" +
-	"\tset_slots\x18\x14 \x01(\v2\x1b.snipdb.command.v1.SetSlotsH\x00R\bsetSlots\x12C\n" +
-	"\rset_signposts\x18\x15 \x01(\v2\x1c.snipdb.command.v1.SignpostsH\x00R\fsetSignposts\x12C\n" +
-	"\rbar_signposts\x18\x16 \x01(\v2\x1c.snipdb.command.v1.SignpostsH\x00R\fbarSignposts\x126\n" +
+	"\tset_slots\x18\x14 \x01(\v2\x1b.snipdb.command.v1.SetSlotsH\x00R\bsetSlots\x12D\n" +
+	"\x0eset_id_entries\x18\x15 \x01(\v2\x1c.snipdb.command.v1.IDEntriesH\x00R\fsetIdEntries\x12H\n" +
+	"\x10fence_id_entries\x18\x16 \x01(\v2\x1c.snipdb.command.v1.IDEntriesH\x00R\x0efenceIdEntries\x126\n" +
 	"\aprepare\x18\x17 \x01(\v2\x1a.snipdb.command.v1.PrepareH\x00R\aprepare\x123\n" +
-	"\x06decide\x18\x18 \x01(\v2\x19.snipdb.command.v1.DecideH\x00R\x06decide\x123\n" +
-	"\x06settle\x18\x19 \x01(\v2\x19.snipdb.command.v1.SettleH\x00R\x06settle\x123\n" +
+	"\x06commit\x18\x18 \x01(\v2\x19.snipdb.command.v1.CommitH\x00R\x06commit\x126\n" +
+	"\aresolve\x18\x19 \x01(\v2\x1a.snipdb.command.v1.ResolveH\x00R\aresolve\x123\n" +
 	"\x06finish\x18\x1a \x01(\v2\x19.snipdb.command.v1.FinishH\x00R\x06finish\x123\n" +
 	"\x06forget\x18\x1b \x01(\v2\x19.snipdb.command.v1.ForgetH\x00R\x06forget\x12@\n" +
 	"\vset_catalog\x18\x1c \x01(\v2\x1d.snipdb.command.v1.SetCatalogH\x00R\n" +
@@ -5548,7 +5548,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12!\n" +
 	"\frequest_hash\x18\x02 \x01(\fR\vrequestHash\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x03 \x01(\tR\trequestId\"\xe1\v\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\"\xe4\v\n" +
 	"\bMutation\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -5576,8 +5576,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\tmove_away\x18\x19 \x01(\v2\x1b.snipdb.command.v1.MoveAwayH\x00R\bmoveAway\x12:\n" +
 	"\tmove_here\x18\x1a \x01(\v2\x1b.snipdb.command.v1.MoveHereH\x00R\bmoveHere\x12=\n" +
 	"\n" +
-	"release_id\x18\x1b \x01(\v2\x1c.snipdb.command.v1.ReleaseIDH\x00R\treleaseId\x126\n" +
-	"\agive_id\x18\x1c \x01(\v2\x1b.snipdb.command.v1.SignpostH\x00R\x06giveIdB\x04\n" +
+	"release_id\x18\x1b \x01(\v2\x1c.snipdb.command.v1.ReleaseIDH\x00R\treleaseId\x129\n" +
+	"\tassign_id\x18\x1c \x01(\v2\x1a.snipdb.command.v1.IDEntryH\x00R\bassignIdB\x04\n" +
 	"\x02op\"h\n" +
 	"\tCondition\x12\x1b\n" +
 	"\tif_absent\x18\x01 \x01(\bR\bifAbsent\x12\x1d\n" +
@@ -5698,14 +5698,14 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x06vector\x18\x02 \x01(\fR\x06vector\"3\n" +
 	"\x04Tick\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"\x7f\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\x86\x01\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\breplaces\x18\x02 \x03(\tR\breplaces\x12\x1f\n" +
 	"\vrestored_ms\x18\x03 \x01(\x03R\n" +
-	"restoredMs\x12\x14\n" +
-	"\x05ended\x18\x04 \x01(\x04R\x05ended\">\n" +
+	"restoredMs\x12\x1b\n" +
+	"\tend_index\x18\x04 \x01(\x04R\bendIndex\">\n" +
 	"\tSetMember\x121\n" +
 	"\x06member\x18\x01 \x01(\v2\x19.snipdb.command.v1.MemberR\x06member\"'\n" +
 	"\fRemoveMember\x12\x17\n" +
@@ -5760,7 +5760,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x05items\x18\f \x03(\v2\x19.snipdb.command.v1.ResultR\x05items\x12)\n" +
 	"\x10failed_operation\x18\r \x01(\rR\x0ffailedOperation\x12)\n" +
 	"\x10current_revision\x18\x0e \x01(\x04R\x0fcurrentRevision\x129\n" +
-	"\tsignposts\x18\x0f \x03(\v2\x1b.snipdb.command.v1.SignpostR\tsignposts\x12\x0e\n" +
+	"\n" +
+	"id_entries\x18\x0f \x03(\v2\x1a.snipdb.command.v1.IDEntryR\tidEntries\x12\x0e\n" +
 	"\x02ms\x18\x10 \x01(\x03R\x02ms\x12\x12\n" +
 	"\x04move\x18\x11 \x01(\x04R\x04move\x12\x1b\n" +
 	"\tlocked_ms\x18\x12 \x01(\x03R\blockedMs\"\xc0\x02\n" +
@@ -5815,83 +5816,86 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04base\x18\n" +
 	" \x01(\x04R\x04base\x12\x14\n" +
 	"\x05since\x18\v \x01(\x04R\x05since\x12\x16\n" +
-	"\x06closed\x18\f \x01(\bR\x06closed\"\x95\x01\n" +
+	"\x06closed\x18\f \x01(\bR\x06closed\"\xbd\x01\n" +
 	"\x05Place\x12\x12\n" +
-	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x1a\n" +
-	"\bsignpost\x18\x02 \x01(\x04R\bsignpost\x12\x16\n" +
-	"\x06barred\x18\x05 \x01(\x04R\x06barred\x12\x12\n" +
+	"\x04slot\x18\x01 \x01(\rR\x04slot\x12(\n" +
+	"\x10id_entry_version\x18\x02 \x01(\x04R\x0eidEntryVersion\x12%\n" +
+	"\x0efenced_version\x18\x05 \x01(\x04R\rfencedVersion\x12\x12\n" +
 	"\x04move\x18\x03 \x01(\x04R\x04move\x12\x1a\n" +
-	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x14\n" +
-	"\x05fresh\x18\x06 \x01(\bR\x05fresh\"K\n" +
+	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x1f\n" +
+	"\vid_released\x18\x06 \x01(\bR\n" +
+	"idReleased\"d\n" +
 	"\tReleaseID\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
-	"\bsignpost\x18\x02 \x01(\x04R\bsignpost\x12\x12\n" +
-	"\x04home\x18\x03 \x01(\rR\x04home\"z\n" +
-	"\tSignposts\x12\x1e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
+	"\x10id_entry_version\x18\x02 \x01(\x04R\x0eidEntryVersion\x12\x1d\n" +
+	"\n" +
+	"owner_slot\x18\x03 \x01(\rR\townerSlot\"z\n" +
+	"\tIDEntries\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x129\n" +
-	"\tsignposts\x18\x02 \x03(\v2\x1b.snipdb.command.v1.SignpostR\tsignposts\x12\x12\n" +
-	"\x04move\x18\x03 \x01(\x04R\x04move\"x\n" +
-	"\bSignpost\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
-	"\x05owner\x18\x02 \x01(\v2\x18.snipdb.command.v1.OwnerR\x05owner\x12\x16\n" +
-	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x14\n" +
-	"\x05above\x18\x04 \x01(\x04R\x05above\"\x82\x01\n" +
-	"\aPrepare\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
-	"\adecider\x18\x02 \x01(\tR\adecider\x129\n" +
-	"\tmutations\x18\x03 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\x12\x12\n" +
-	"\x04node\x18\x04 \x01(\tR\x04node\"\xb8\x01\n" +
-	"\x06Decide\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12A\n" +
 	"\n" +
-	"operations\x18\x02 \x03(\v2!.snipdb.command.v1.JointOperationR\n" +
+	"id_entries\x18\x02 \x03(\v2\x1a.snipdb.command.v1.IDEntryR\tidEntries\x12\x12\n" +
+	"\x04move\x18\x03 \x01(\x04R\x04move\"y\n" +
+	"\aIDEntry\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
+	"\x05owner\x18\x02 \x01(\v2\x18.snipdb.command.v1.OwnerR\x05owner\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x14\n" +
+	"\x05above\x18\x04 \x01(\x04R\x05above\"\x99\x01\n" +
+	"\aPrepare\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
+	"\fcommit_shard\x18\x02 \x01(\tR\vcommitShard\x129\n" +
+	"\tmutations\x18\x03 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\x12 \n" +
+	"\vcoordinator\x18\x04 \x01(\tR\vcoordinator\"\xcf\x01\n" +
+	"\x06Commit\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12?\n" +
+	"\n" +
+	"operations\x18\x02 \x03(\v2\x1f.snipdb.command.v1.TxnOperationR\n" +
 	"operations\x121\n" +
-	"\x05parts\x18\x03 \x03(\v2\x1b.snipdb.command.v1.PositionR\x05parts\x12\x14\n" +
-	"\x05began\x18\x04 \x01(\x04R\x05began\x12\x12\n" +
-	"\x04node\x18\x05 \x01(\tR\x04node\"6\n" +
+	"\x05parts\x18\x03 \x03(\v2\x1b.snipdb.command.v1.PositionR\x05parts\x12\x1f\n" +
+	"\vstart_index\x18\x04 \x01(\x04R\n" +
+	"startIndex\x12 \n" +
+	"\vcoordinator\x18\x05 \x01(\tR\vcoordinator\"6\n" +
 	"\bPosition\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\tR\x05shard\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x90\x01\n" +
-	"\x0eJointOperation\x127\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xa1\x01\n" +
+	"\fTxnOperation\x127\n" +
 	"\bmutation\x18\x01 \x01(\v2\x1b.snipdb.command.v1.MutationR\bmutation\x121\n" +
-	"\x06result\x18\x02 \x01(\v2\x19.snipdb.command.v1.ResultR\x06result\x12\x12\n" +
-	"\x04same\x18\x03 \x01(\bR\x04same\"\x18\n" +
-	"\x06Settle\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"F\n" +
+	"\x06result\x18\x02 \x01(\v2\x19.snipdb.command.v1.ResultR\x06result\x12%\n" +
+	"\x0esame_operation\x18\x03 \x01(\bR\rsameOperation\"\x19\n" +
+	"\aResolve\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"^\n" +
 	"\x06Finish\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04drop\x18\x02 \x01(\bR\x04drop\x12\x18\n" +
-	"\adecided\x18\x03 \x01(\x04R\adecided\"M\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05abort\x18\x02 \x01(\bR\x05abort\x12.\n" +
+	"\x13commit_record_index\x18\x03 \x01(\x04R\x11commitRecordIndex\"M\n" +
 	"\x06Forget\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\x121\n" +
-	"\x05after\x18\x02 \x03(\v2\x1b.snipdb.command.v1.PositionR\x05after\"\xa5\x01\n" +
-	"\x06Joints\x12\x18\n" +
+	"\x05after\x18\x02 \x03(\v2\x1b.snipdb.command.v1.PositionR\x05after\"\xa7\x01\n" +
+	"\bTxnState\x12\x18\n" +
 	"\asettled\x18\x01 \x01(\x04R\asettled\x121\n" +
 	"\x05after\x18\x02 \x03(\v2\x1b.snipdb.command.v1.PositionR\x05after\x12\x18\n" +
 	"\awaiting\x18\x03 \x03(\tR\awaiting\x12\x18\n" +
 	"\adecided\x18\x04 \x03(\tR\adecided\x12\x1a\n" +
-	"\bdeciders\x18\x05 \x03(\tR\bdeciders\"E\n" +
-	"\bReserved\x12\x1e\n" +
+	"\bdeciders\x18\x05 \x03(\tR\bdeciders\"H\n" +
+	"\vReservation\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12\x19\n" +
 	"\buntil_ms\x18\x02 \x01(\x03R\auntilMs\"8\n" +
 	"\bMoveAway\x12,\n" +
-	"\x03ids\x18\x01 \x03(\v2\x1a.snipdb.command.v1.MovedIDR\x03ids\"\xa3\x01\n" +
+	"\x03ids\x18\x01 \x03(\v2\x1a.snipdb.command.v1.MovedIDR\x03ids\"\xc8\x01\n" +
 	"\aMovedID\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
-	"\bsignpost\x18\x02 \x01(\x04R\bsignpost\x12\x1a\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
+	"\x10id_entry_version\x18\x02 \x01(\x04R\x0eidEntryVersion\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x1a\n" +
-	"\bsnippets\x18\x04 \x01(\fR\bsnippets\x12\x14\n" +
-	"\x05stays\x18\x05 \x01(\bR\x05stays\x12\x1e\n" +
-	"\n" +
-	"signposted\x18\x06 \x01(\bR\n" +
-	"signposted\"\x85\x01\n" +
+	"\bsnippets\x18\x04 \x01(\fR\bsnippets\x12%\n" +
+	"\x0edocument_stays\x18\x05 \x01(\bR\rdocumentStays\x12$\n" +
+	"\x0eleave_id_entry\x18\x06 \x01(\bR\fleaveIdEntry\"\x85\x01\n" +
 	"\bMoveHere\x12>\n" +
 	"\tdocuments\x18\x01 \x03(\v2 .snipdb.command.v1.MovedDocumentR\tdocuments\x129\n" +
-	"\tsignposts\x18\x02 \x03(\v2\x1b.snipdb.command.v1.SignpostR\tsignposts\"\xef\x01\n" +
+	"\n" +
+	"id_entries\x18\x02 \x03(\v2\x1a.snipdb.command.v1.IDEntryR\tidEntries\"\xef\x01\n" +
 	"\rMovedDocument\x12:\n" +
 	"\bdocument\x18\x01 \x01(\v2\x1e.snipdb.command.v1.PutDocumentR\bdocument\x12\x1d\n" +
 	"\n" +
@@ -5933,7 +5937,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"cluster_id\x18\x04 \x01(\tR\tclusterId\x120\n" +
 	"\x06tokens\x18\x05 \x03(\v2\x18.snipdb.command.v1.TokenR\x06tokens\x12=\n" +
 	"\vrate_limits\x18\x06 \x03(\v2\x1c.snipdb.command.v1.RateLimitR\n" +
-	"rateLimits\"\xd5\x01\n" +
+	"rateLimits\"\xdc\x01\n" +
 	"\x05Shard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -5941,19 +5945,20 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x05nodes\x18\x03 \x03(\v2\x19.snipdb.command.v1.MemberR\x05nodes\x123\n" +
 	"\x05state\x18\x04 \x01(\x0e2\x1d.snipdb.command.v1.ShardStateR\x05state\x12\x1d\n" +
 	"\n" +
-	"awaited_ms\x18\t \x01(\x03R\tawaitedMs\x12\x14\n" +
-	"\x05ended\x18\n" +
-	" \x01(\x04R\x05ended\"\x8a\x01\n" +
-	"\x04Part\x124\n" +
+	"awaited_ms\x18\t \x01(\x03R\tawaitedMs\x12\x1b\n" +
+	"\tend_index\x18\n" +
+	" \x01(\x04R\bendIndex\"\x92\x01\n" +
+	"\fPreparedPart\x124\n" +
 	"\acommand\x18\x01 \x01(\v2\x1a.snipdb.command.v1.CommandR\acommand\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x126\n" +
-	"\bby_owner\x18\x03 \x03(\v2\x1b.snipdb.command.v1.MutationR\abyOwner\"p\n" +
-	"\bDecision\x12\x0e\n" +
-	"\x02ms\x18\x01 \x01(\x03R\x02ms\x12\x16\n" +
-	"\x06shards\x18\x02 \x03(\tR\x06shards\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\x12\x12\n" +
-	"\x04node\x18\x04 \x01(\tR\x04node\x12\x18\n" +
-	"\adropped\x18\x05 \x01(\x04R\adropped*\x80\x04\n" +
+	"\bby_owner\x18\x03 \x03(\v2\x1b.snipdb.command.v1.MutationR\abyOwner\"\x95\x01\n" +
+	"\fCommitRecord\x12\x0e\n" +
+	"\x02ms\x18\x01 \x01(\x03R\x02ms\x12\"\n" +
+	"\fparticipants\x18\x02 \x03(\tR\fparticipants\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12 \n" +
+	"\vcoordinator\x18\x04 \x01(\tR\vcoordinator\x12\x1f\n" +
+	"\vabort_index\x18\x05 \x01(\x04R\n" +
+	"abortIndex*\x80\x04\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aCREATED\x10\x01\x12\v\n" +
@@ -5980,8 +5985,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x0fTOKEN_NOT_FOUND\x10$\x12\x0f\n" +
 	"\vWRONG_SHARD\x10%\x12\x0e\n" +
 	"\n" +
-	"SIGNPOSTED\x10&\x12\x13\n" +
-	"\x0fSIGNPOST_NEEDED\x10'\x12\x15\n" +
+	"REDIRECTED\x10&\x12\x13\n" +
+	"\x0fID_ENTRY_NEEDED\x10'\x12\x15\n" +
 	"\x11COLLECTION_NEEDED\x10(*@\n" +
 	"\n" +
 	"ShardState\x12\n" +
@@ -6052,17 +6057,17 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*SetSlots)(nil),         // 43: snipdb.command.v1.SetSlots
 	(*Place)(nil),            // 44: snipdb.command.v1.Place
 	(*ReleaseID)(nil),        // 45: snipdb.command.v1.ReleaseID
-	(*Signposts)(nil),        // 46: snipdb.command.v1.Signposts
-	(*Signpost)(nil),         // 47: snipdb.command.v1.Signpost
+	(*IDEntries)(nil),        // 46: snipdb.command.v1.IDEntries
+	(*IDEntry)(nil),          // 47: snipdb.command.v1.IDEntry
 	(*Prepare)(nil),          // 48: snipdb.command.v1.Prepare
-	(*Decide)(nil),           // 49: snipdb.command.v1.Decide
+	(*Commit)(nil),           // 49: snipdb.command.v1.Commit
 	(*Position)(nil),         // 50: snipdb.command.v1.Position
-	(*JointOperation)(nil),   // 51: snipdb.command.v1.JointOperation
-	(*Settle)(nil),           // 52: snipdb.command.v1.Settle
+	(*TxnOperation)(nil),     // 51: snipdb.command.v1.TxnOperation
+	(*Resolve)(nil),          // 52: snipdb.command.v1.Resolve
 	(*Finish)(nil),           // 53: snipdb.command.v1.Finish
 	(*Forget)(nil),           // 54: snipdb.command.v1.Forget
-	(*Joints)(nil),           // 55: snipdb.command.v1.Joints
-	(*Reserved)(nil),         // 56: snipdb.command.v1.Reserved
+	(*TxnState)(nil),         // 55: snipdb.command.v1.TxnState
+	(*Reservation)(nil),      // 56: snipdb.command.v1.Reservation
 	(*MoveAway)(nil),         // 57: snipdb.command.v1.MoveAway
 	(*MovedID)(nil),          // 58: snipdb.command.v1.MovedID
 	(*MoveHere)(nil),         // 59: snipdb.command.v1.MoveHere
@@ -6074,8 +6079,8 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*SetCatalog)(nil),       // 65: snipdb.command.v1.SetCatalog
 	(*Catalog)(nil),          // 66: snipdb.command.v1.Catalog
 	(*Shard)(nil),            // 67: snipdb.command.v1.Shard
-	(*Part)(nil),             // 68: snipdb.command.v1.Part
-	(*Decision)(nil),         // 69: snipdb.command.v1.Decision
+	(*PreparedPart)(nil),     // 68: snipdb.command.v1.PreparedPart
+	(*CommitRecord)(nil),     // 69: snipdb.command.v1.CommitRecord
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
 	3,  // 0: snipdb.command.v1.Entry.commands:type_name -> snipdb.command.v1.Command
@@ -6092,11 +6097,11 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	36, // 11: snipdb.command.v1.Command.revoke_token:type_name -> snipdb.command.v1.RevokeToken
 	37, // 12: snipdb.command.v1.Command.set_level:type_name -> snipdb.command.v1.SetLevel
 	43, // 13: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
-	46, // 14: snipdb.command.v1.Command.set_signposts:type_name -> snipdb.command.v1.Signposts
-	46, // 15: snipdb.command.v1.Command.bar_signposts:type_name -> snipdb.command.v1.Signposts
+	46, // 14: snipdb.command.v1.Command.set_id_entries:type_name -> snipdb.command.v1.IDEntries
+	46, // 15: snipdb.command.v1.Command.fence_id_entries:type_name -> snipdb.command.v1.IDEntries
 	48, // 16: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
-	49, // 17: snipdb.command.v1.Command.decide:type_name -> snipdb.command.v1.Decide
-	52, // 18: snipdb.command.v1.Command.settle:type_name -> snipdb.command.v1.Settle
+	49, // 17: snipdb.command.v1.Command.commit:type_name -> snipdb.command.v1.Commit
+	52, // 18: snipdb.command.v1.Command.resolve:type_name -> snipdb.command.v1.Resolve
 	53, // 19: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
 	54, // 20: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
 	65, // 21: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
@@ -6122,7 +6127,7 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	57, // 41: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
 	59, // 42: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
 	45, // 43: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
-	47, // 44: snipdb.command.v1.Mutation.give_id:type_name -> snipdb.command.v1.Signpost
+	47, // 44: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
 	5,  // 45: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
 	10, // 46: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
 	11, // 47: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
@@ -6142,20 +6147,20 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	41, // 61: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
 	42, // 62: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
 	39, // 63: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
-	47, // 64: snipdb.command.v1.Result.signposts:type_name -> snipdb.command.v1.Signpost
+	47, // 64: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
 	10, // 65: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
-	47, // 66: snipdb.command.v1.Signposts.signposts:type_name -> snipdb.command.v1.Signpost
-	10, // 67: snipdb.command.v1.Signpost.owner:type_name -> snipdb.command.v1.Owner
+	47, // 66: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
+	10, // 67: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
 	5,  // 68: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
-	51, // 69: snipdb.command.v1.Decide.operations:type_name -> snipdb.command.v1.JointOperation
-	50, // 70: snipdb.command.v1.Decide.parts:type_name -> snipdb.command.v1.Position
-	5,  // 71: snipdb.command.v1.JointOperation.mutation:type_name -> snipdb.command.v1.Mutation
-	39, // 72: snipdb.command.v1.JointOperation.result:type_name -> snipdb.command.v1.Result
+	51, // 69: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
+	50, // 70: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
+	5,  // 71: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
+	39, // 72: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
 	50, // 73: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
-	50, // 74: snipdb.command.v1.Joints.after:type_name -> snipdb.command.v1.Position
+	50, // 74: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
 	58, // 75: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
 	60, // 76: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
-	47, // 77: snipdb.command.v1.MoveHere.signposts:type_name -> snipdb.command.v1.Signpost
+	47, // 77: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
 	12, // 78: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
 	61, // 79: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
 	11, // 80: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
@@ -6167,8 +6172,8 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	34, // 86: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
 	32, // 87: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
 	1,  // 88: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
-	3,  // 89: snipdb.command.v1.Part.command:type_name -> snipdb.command.v1.Command
-	5,  // 90: snipdb.command.v1.Part.by_owner:type_name -> snipdb.command.v1.Mutation
+	3,  // 89: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
+	5,  // 90: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
 	91, // [91:91] is the sub-list for method output_type
 	91, // [91:91] is the sub-list for method input_type
 	91, // [91:91] is the sub-list for extension type_name
@@ -6193,11 +6198,11 @@ func file_fsm_command_command_proto_init() {
 		(*Command_RevokeToken)(nil),
 		(*Command_SetLevel)(nil),
 		(*Command_SetSlots)(nil),
-		(*Command_SetSignposts)(nil),
-		(*Command_BarSignposts)(nil),
+		(*Command_SetIdEntries)(nil),
+		(*Command_FenceIdEntries)(nil),
 		(*Command_Prepare)(nil),
-		(*Command_Decide)(nil),
-		(*Command_Settle)(nil),
+		(*Command_Commit)(nil),
+		(*Command_Resolve)(nil),
 		(*Command_Finish)(nil),
 		(*Command_Forget)(nil),
 		(*Command_SetCatalog)(nil),
@@ -6223,7 +6228,7 @@ func file_fsm_command_command_proto_init() {
 		(*Mutation_MoveAway)(nil),
 		(*Mutation_MoveHere)(nil),
 		(*Mutation_ReleaseId)(nil),
-		(*Mutation_GiveId)(nil),
+		(*Mutation_AssignId)(nil),
 	}
 	file_fsm_command_command_proto_msgTypes[6].OneofWrappers = []any{}
 	file_fsm_command_command_proto_msgTypes[10].OneofWrappers = []any{}

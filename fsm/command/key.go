@@ -20,7 +20,7 @@ var keySeed = maphash.MakeSeed()
 // ConflictKey returns the command's key. Keys differ between processes.
 func (c *Command) ConflictKey() ConflictKey {
 	switch op := c.GetOp().(type) {
-	case *Command_Tick, *Command_SetSignposts, *Command_BarSignposts, *Command_Settle, *Command_Forget:
+	case *Command_Tick, *Command_SetIdEntries, *Command_FenceIdEntries, *Command_Resolve, *Command_Forget:
 		return 0
 	case *Command_Mutation:
 		if op.Mutation.GetSetVectors() != nil || op.Mutation.GetDropVectors() != nil {

@@ -24,11 +24,11 @@ var newFields = map[protoreflect.FullName]uint32{
 
 	"snipdb.command.v1.Mutation.place":           shardsLevel,
 	"snipdb.command.v1.Command.set_slots":        shardsLevel,
-	"snipdb.command.v1.Command.set_signposts":    shardsLevel,
-	"snipdb.command.v1.Command.bar_signposts":    shardsLevel,
+	"snipdb.command.v1.Command.set_id_entries":   shardsLevel,
+	"snipdb.command.v1.Command.fence_id_entries": shardsLevel,
 	"snipdb.command.v1.Command.prepare":          shardsLevel,
-	"snipdb.command.v1.Command.decide":           shardsLevel,
-	"snipdb.command.v1.Command.settle":           shardsLevel,
+	"snipdb.command.v1.Command.commit":           shardsLevel,
+	"snipdb.command.v1.Command.resolve":          shardsLevel,
 	"snipdb.command.v1.Command.finish":           shardsLevel,
 	"snipdb.command.v1.Command.forget":           shardsLevel,
 	"snipdb.command.v1.Command.set_catalog":      shardsLevel,
@@ -38,24 +38,24 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.Mutation.move_away":       shardsLevel,
 	"snipdb.command.v1.Mutation.move_here":       shardsLevel,
 	"snipdb.command.v1.InitCluster.restored_ms":  shardsLevel,
-	"snipdb.command.v1.InitCluster.ended":        shardsLevel,
+	"snipdb.command.v1.InitCluster.end_index":    shardsLevel,
 
-	"snipdb.command.v1.Mutation.release_id": handOverLevel,
-	"snipdb.command.v1.Mutation.give_id":    handOverLevel,
-	"snipdb.command.v1.Place.fresh":         handOverLevel,
+	"snipdb.command.v1.Mutation.release_id": idReassignmentLevel,
+	"snipdb.command.v1.Mutation.assign_id":  idReassignmentLevel,
+	"snipdb.command.v1.Place.id_released":   idReassignmentLevel,
 }
 
-// These are storage.ShardsLevel and storage.HandOverLevel. Without a second shard, no cluster is at one of them.
+// These are storage.ShardsLevel and storage.IDReassignmentLevel. Without a second shard, no cluster is at one of them.
 const (
-	shardsLevel   = 4
-	handOverLevel = 5
+	shardsLevel         = 4
+	idReassignmentLevel = 5
 )
 
 // releasedLevel is the level at which all fields may be used, except those for shards.
 var releasedLevel = func() uint32 {
 	newest := uint32(1)
 	for _, level := range newFields {
-		if level != shardsLevel && level != handOverLevel {
+		if level != shardsLevel && level != idReassignmentLevel {
 			newest = max(newest, level)
 		}
 	}
@@ -68,7 +68,7 @@ func needsCheck(c *Command, level uint32) bool {
 	switch {
 	case level < releasedLevel:
 		return true
-	case level >= handOverLevel:
+	case level >= idReassignmentLevel:
 		return false
 	}
 	switch op := c.GetOp().(type) {
@@ -83,7 +83,7 @@ func needsCheck(c *Command, level uint32) bool {
 // forShards reports whether a mutation has fields that only shards know.
 func forShards(m *Mutation) bool {
 	switch m.GetOp().(type) {
-	case *Mutation_MoveAway, *Mutation_MoveHere, *Mutation_ReleaseId, *Mutation_GiveId:
+	case *Mutation_MoveAway, *Mutation_MoveHere, *Mutation_ReleaseId, *Mutation_AssignId:
 		return true
 	}
 	return m.GetPlace() != nil

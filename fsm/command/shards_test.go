@@ -10,11 +10,11 @@ import (
 // shardCommands returns the commands for clusters of several shards, with all fields set.
 func shardCommands() []*Command {
 	owner := &Owner{Type: "agent", Id: "a1"}
-	signpost := &Signpost{Id: "d", Owner: owner, Number: 7, Above: 6}
-	signposts := &Signposts{Collection: "c", Signposts: []*Signpost{signpost}, Move: 3}
+	signpost := &IDEntry{Id: "d", Owner: owner, Version: 7, Above: 6}
+	signposts := &IDEntries{Collection: "c", IdEntries: []*IDEntry{signpost}, Move: 3}
 	m := &Mutation{
 		Collection: "c",
-		Place:      &Place{Slot: 200, Signpost: 7, Barred: 7, Move: 3, Revision: 9},
+		Place:      &Place{Slot: 200, IdEntryVersion: 7, FencedVersion: 7, Move: 3, Revision: 9},
 		Op:         &Mutation_DeleteDocument{DeleteDocument: &DeleteDocument{Id: "d"}},
 	}
 	item := &Result{
@@ -58,7 +58,7 @@ func shardCommands() []*Command {
 		Items:           []*Result{{Outcome: Outcome_DONE}},
 		FailedOperation: 1,
 		CurrentRevision: 4,
-		Signposts:       []*Signpost{signpost},
+		IdEntries:       []*IDEntry{signpost},
 		Move:            3,
 		Ms:              5,
 		LockedMs:        6,
@@ -69,14 +69,14 @@ func shardCommands() []*Command {
 		ByEmbedder: true,
 	}}
 	away := &MoveAway{Ids: []*MovedID{{
-		Id: "d", Signpost: 7, Revision: 4, Snippets: []byte{1}, Stays: true, Signposted: true,
+		Id: "d", IdEntryVersion: 7, Revision: 4, Snippets: []byte{1}, DocumentStays: true, LeaveIdEntry: true,
 	}}}
 	here := &MoveHere{
 		Documents: []*MovedDocument{{
 			Document: &PutDocument{Id: "d", Owner: owner}, UpdatedMs: 2, Revision: 4,
 			Snippets: moved, Staged: 2, Copy: 3,
 		}},
-		Signposts: []*Signpost{signpost},
+		IdEntries: []*IDEntry{signpost},
 	}
 	return []*Command{
 		{Op: &Command_SetSlots{SetSlots: &SetSlots{
@@ -102,26 +102,26 @@ func shardCommands() []*Command {
 		}}},
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_MoveAway{MoveAway: away}}}},
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_MoveHere{MoveHere: here}}}},
-		{Op: &Command_InitCluster{InitCluster: &InitCluster{ClusterId: "id", RestoredMs: 5, Ended: 6}}},
-		{Op: &Command_SetSignposts{SetSignposts: signposts}},
-		{Op: &Command_BarSignposts{BarSignposts: signposts}},
+		{Op: &Command_InitCluster{InitCluster: &InitCluster{ClusterId: "id", RestoredMs: 5, EndIndex: 6}}},
+		{Op: &Command_SetIdEntries{SetIdEntries: signposts}},
+		{Op: &Command_FenceIdEntries{FenceIdEntries: signposts}},
 		{Op: &Command_Prepare{Prepare: &Prepare{
-			Id: "j", Decider: "default", Mutations: []*Mutation{m}, Node: "n1",
+			Id: "j", CommitShard: "default", Mutations: []*Mutation{m}, Coordinator: "n1",
 		}}},
-		{Op: &Command_Decide{Decide: &Decide{
-			Id:         "j",
-			Operations: []*JointOperation{{Mutation: m}, {Result: item, Same: true}},
-			Parts:      []*Position{{Shard: "b", Index: 3}},
-			Began:      2,
-			Node:       "n1",
+		{Op: &Command_Commit{Commit: &Commit{
+			Id:          "j",
+			Operations:  []*TxnOperation{{Mutation: m}, {Result: item, SameOperation: true}},
+			Parts:       []*Position{{Shard: "b", Index: 3}},
+			StartIndex:  2,
+			Coordinator: "n1",
 		}}},
-		{Op: &Command_Settle{Settle: &Settle{Id: "j"}}},
-		{Op: &Command_Finish{Finish: &Finish{Id: "j", Drop: true, Decided: 4}}},
+		{Op: &Command_Resolve{Resolve: &Resolve{Id: "j"}}},
+		{Op: &Command_Finish{Finish: &Finish{Id: "j", Abort: true, CommitRecordIndex: 4}}},
 		{Op: &Command_Forget{Forget: &Forget{Ids: []string{"j"}, After: []*Position{{Shard: "b", Index: 3}}}}},
 		{Op: &Command_SetCatalog{SetCatalog: &SetCatalog{Catalog: &Catalog{
 			Version: 3,
 			Shards: []*Shard{{Name: "b", ClusterId: "id", Nodes: []*Member{{NodeId: "n4"}}, State: 1, AwaitedMs: 8,
-				Ended: 9}},
+				EndIndex: 9}},
 			Slots:      make([]byte, 256),
 			Next:       make([]byte, 256),
 			Move:       3,
@@ -155,7 +155,7 @@ func TestMutationsOfJointWritesNeedAnOperation(t *testing.T) {
 	none := &Mutation{Collection: "c"}
 	for _, c := range []*Command{
 		{Op: &Command_Prepare{Prepare: &Prepare{Mutations: []*Mutation{none}}}},
-		{Op: &Command_Decide{Decide: &Decide{Operations: []*JointOperation{{Mutation: none}}}}},
+		{Op: &Command_Commit{Commit: &Commit{Operations: []*TxnOperation{{Mutation: none}}}}},
 	} {
 		if _, err := Decode(encode(t, c)); !errors.Is(err, ErrUnknown) {
 			t.Errorf("%T: %v", c.GetOp(), err)
@@ -166,9 +166,9 @@ func TestMutationsOfJointWritesNeedAnOperation(t *testing.T) {
 // handOverCommands has what came with format level 5.
 func handOverCommands() []*Command {
 	return []*Command{{Op: &Command_Prepare{Prepare: &Prepare{Id: "j", Mutations: []*Mutation{
-		{Op: &Mutation_ReleaseId{ReleaseId: &ReleaseID{Id: "d", Signpost: 7, Home: 200}}},
-		{Place: &Place{Fresh: true}, Op: &Mutation_PutDocument{PutDocument: &PutDocument{Id: "d"}}},
-		{Op: &Mutation_GiveId{GiveId: &Signpost{Id: "d", Owner: &Owner{Type: "agent", Id: "a1"}, Above: 7}}},
+		{Op: &Mutation_ReleaseId{ReleaseId: &ReleaseID{Id: "d", IdEntryVersion: 7, OwnerSlot: 200}}},
+		{Place: &Place{IdReleased: true}, Op: &Mutation_PutDocument{PutDocument: &PutDocument{Id: "d"}}},
+		{Op: &Mutation_AssignId{AssignId: &IDEntry{Id: "d", Owner: &Owner{Type: "agent", Id: "a1"}, Above: 7}}},
 	}}}}}
 }
 
@@ -176,8 +176,8 @@ func handOverCommands() []*Command {
 func TestHandOversWaitForTheirLevel(t *testing.T) {
 	for _, m := range handOverCommands()[0].GetPrepare().GetMutations() {
 		c := &Command{Op: &Command_Mutation{Mutation: m}}
-		for level := uint32(1); level <= handOverLevel; level++ {
-			if _, err := Encode(c, level); errors.Is(err, ErrLevel) != (level < handOverLevel) {
+		for level := uint32(1); level <= idReassignmentLevel; level++ {
+			if _, err := Encode(c, level); errors.Is(err, ErrLevel) != (level < idReassignmentLevel) {
 				t.Errorf("%v at level %d: %v", m, level, err)
 			}
 		}

@@ -15,13 +15,13 @@ func Slot(collection, id string) byte {
 // SlotOf is Slot of the bytes that it hashes.
 func SlotOf(place []byte) byte { return byte(xxhash.Sum64(place) >> 56) }
 
-// Home is what takes the place of the id for documents that have an owner. So they are together.
-func Home(o snippet.Owner) string { return "\x01" + o.Type + "\x01" + o.ID }
+// OwnerKey is what takes the place of the id for documents that have an owner. So they are together.
+func OwnerKey(o snippet.Owner) string { return "\x01" + o.Type + "\x01" + o.ID }
 
-// HomeSlot returns the slot with an owner's documents, or that of the id if there is no owner.
-func HomeSlot(collection, id string, owner snippet.Owner) byte {
+// DocumentSlot returns the slot with an owner's documents, or that of the id if there is no owner.
+func DocumentSlot(collection, id string, owner snippet.Owner) byte {
 	if owner.IsZero() {
 		return Slot(collection, id)
 	}
-	return Slot(collection, Home(owner))
+	return Slot(collection, OwnerKey(owner))
 }

@@ -75,11 +75,11 @@ const (
 // Joint writes of several shards (package cluster/shards). These kill the node that makes one.
 const (
 	// All other shards have prepared their parts, and nothing is decided. They drop them.
-	JointPrepared Name = "joint.prepared"
+	TxnPrepared Name = "txn.prepared"
 	// It is decided, and the client has no answer. The other shards ask the deciding one.
-	JointDecided Name = "joint.decided"
+	TxnCommitted Name = "txn.committed"
 	// All parts are finished. The leader of the deciding shard forgets the decision.
-	JointFinished Name = "joint.finished"
+	TxnFinished Name = "txn.finished"
 )
 
 // The check at startup (package cluster).
@@ -119,7 +119,7 @@ const (
 	// A part is about to be stored.
 	PartPrepare Name = "part.prepare"
 	// The deciding shard has run its part.
-	PartDecide Name = "part.decide"
+	PartCommit Name = "part.commit"
 	// The part is in the batch, and gone from the parts that wait.
 	PartFinish Name = "part.finish"
 )
@@ -229,8 +229,8 @@ var points = map[Name]kind{
 	ProposeBefore: plain, ProposeAnswer: plain, TickBefore: plain, TickAfter: plain,
 	MemberChange: plain, HandOverBefore: plain, HandOverAfter: plain,
 	StartupRestored: plain, StartupDropped: plain,
-	JointPrepared: plain, JointDecided: plain, JointFinished: plain,
-	PartPrepare: plain, PartDecide: plain, PartFinish: plain,
+	TxnPrepared: plain, TxnCommitted: plain, TxnFinished: plain,
+	PartPrepare: plain, PartCommit: plain, PartFinish: plain,
 	CommitBefore: fallible, CommitAfter: plain, ApplyTick: plain, ExpireRows: plain,
 	CheckpointBefore: fallible, CheckpointAfter: plain,
 	RestoreBefore: plain, RestoreCopied: plain, RestoreInstalled: plain, RestoreAfter: plain,

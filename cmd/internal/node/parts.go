@@ -55,7 +55,7 @@ func (s *server) groupOptions() cluster.Options {
 	o := cluster.DefaultOptions()
 	o.Name = s.config.Shard
 	o.DataDir = s.dir.Node()
-	if !s.shards.Founded() {
+	if !s.shards.Bootstrapped() {
 		o.BootstrapExpect = s.config.BootstrapExpect
 	}
 	o.Join = s.config.Join

@@ -247,18 +247,18 @@ func (c *coder) words(n *text.Counts) {
 	n.Having = having
 }
 
-func (c *coder) moment(m *shards.Moment) {
+func (c *coder) moment(m *shards.ReadPosition) {
 	m.Index = c.number(m.Index)
 	m.Slots = c.bytes(m.Slots)
 	m.Leaving = c.bytes(m.Leaving)
 	m.Arriving = c.bytes(m.Arriving)
 	var joints []byte
 	if !c.reading {
-		joints, c.err = proto.Marshal(m.Joints)
+		joints, c.err = proto.Marshal(m.Txns)
 	}
 	if joints = c.bytes(joints); c.reading && len(joints) > 0 {
-		m.Joints = new(command.Joints)
-		if err := proto.Unmarshal(joints, m.Joints); err != nil {
+		m.Txns = new(command.TxnState)
+		if err := proto.Unmarshal(joints, m.Txns); err != nil {
 			c.fail(err)
 		}
 	}

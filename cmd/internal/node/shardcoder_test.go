@@ -76,7 +76,7 @@ func TestSearchesBetweenShards(t *testing.T) {
 	answer.Result.Hits[1].Similarity = new(float64) // is there, though it is 0
 	answer.Lists = new(rank.Lists)
 	setAll(t, reflect.ValueOf(answer.Lists).Elem(), new(int))
-	answer.Moment = &shards.Moment{Index: 1, Slots: []byte{2}, Leaving: []byte{3}, Arriving: []byte{4}}
+	answer.Moment = &shards.ReadPosition{Index: 1, Slots: []byte{2}, Leaving: []byte{3}, Arriving: []byte{4}}
 	for _, want := range []searchAnswer{{}, answer} {
 		var got searchAnswer
 		testCoder(t, want, &got, (*coder).answer)
@@ -86,12 +86,12 @@ func TestSearchesBetweenShards(t *testing.T) {
 // The joint writes that a state knows are on the way, too.
 func TestMomentsBetweenShards(t *testing.T) {
 	after := []*command.Position{{Shard: "b", Index: 7}}
-	want := &command.Joints{After: after, Waiting: []string{"w"}, Decided: []string{"d"}}
-	writer, got := &coder{}, shards.Moment{}
-	writer.moment(&shards.Moment{Joints: want})
+	want := &command.TxnState{After: after, Waiting: []string{"w"}, Decided: []string{"d"}}
+	writer, got := &coder{}, shards.ReadPosition{}
+	writer.moment(&shards.ReadPosition{Txns: want})
 	reader := &coder{b: writer.b, reading: true}
-	if reader.moment(&got); reader.end() != nil || !proto.Equal(got.Joints, want) {
-		t.Errorf("%v, want %v", got.Joints, want)
+	if reader.moment(&got); reader.end() != nil || !proto.Equal(got.Txns, want) {
+		t.Errorf("%v, want %v", got.Txns, want)
 	}
 }
 

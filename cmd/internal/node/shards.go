@@ -29,13 +29,13 @@ func (s *server) openShards(ctx context.Context) (err error) {
 		return err
 	}
 	s.shards, err = shards.Open(ctx, shards.Options{
-		Name:     s.config.Shard,
-		NodeID:   s.config.NodeID,
-		File:     s.dir.Catalog(),
-		Join:     s.config.Join,
-		Founds:   s.config.BootstrapExpect > 0,
-		Identify: discoverer(s.certs),
-		State:    shardState{s.fsm},
+		Name:         s.config.Shard,
+		NodeID:       s.config.NodeID,
+		File:         s.dir.Catalog(),
+		Join:         s.config.Join,
+		MayBootstrap: s.config.BootstrapExpect > 0,
+		Identify:     discoverer(s.certs),
+		State:        shardState{s.fsm},
 		// No shard can have this name, and each shard's Raft group has its name.
 		Endpoint:   s.host.NewEndpoint("/shards"),
 		Logger:     s.log,
@@ -66,10 +66,10 @@ func (s *server) checkShard() error {
 // shardState is the replicated state of this node's shard.
 type shardState struct{ *fsm.FSM }
 
-// JointParts implements shards.State.
-func (s shardState) JointParts() (parts []shards.Part) {
-	for _, p := range s.FSM.JointParts() {
-		parts = append(parts, shards.Part(p))
+// PreparedParts implements shards.State.
+func (s shardState) PreparedParts() (parts []shards.PreparedPart) {
+	for _, p := range s.FSM.PreparedParts() {
+		parts = append(parts, shards.PreparedPart(p))
 	}
 	return parts
 }
@@ -77,9 +77,9 @@ func (s shardState) JointParts() (parts []shards.Part) {
 // shardView is a view of this node's shard.
 type shardView struct{ view }
 
-// Signpost implements shards.View.
-func (v shardView) Signpost(coll uint32, id string) (snippet.Owner, error) {
-	s, err := v.View.View.Signpost(coll, id)
+// IDEntry implements shards.View.
+func (v shardView) IDEntry(coll uint32, id string) (snippet.Owner, error) {
+	s, err := v.View.View.IDEntry(coll, id)
 	if s == nil {
 		return snippet.Owner{}, err
 	}
@@ -87,8 +87,8 @@ func (v shardView) Signpost(coll uint32, id string) (snippet.Owner, error) {
 }
 
 // Locked implements shards.View.
-func (v shardView) Locked(collection, id string) *shards.Part {
-	return (*shards.Part)(v.View.Locked(collection, id))
+func (v shardView) Locked(collection, id string) *shards.PreparedPart {
+	return (*shards.PreparedPart)(v.View.Locked(collection, id))
 }
 
 // Slot implements shards.View.

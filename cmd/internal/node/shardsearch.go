@@ -31,7 +31,7 @@ type searchStep struct {
 // searchAnswer is the answer. Found is false if there is no result. The hits of "show" are in a result.
 type searchAnswer struct {
 	ID     uint64
-	Moment *shards.Moment // of a search that begins
+	Moment *shards.ReadPosition // of a search that begins
 	Found  bool
 	Result snippet.SearchResult
 	Counts *rank.Counts
@@ -99,7 +99,7 @@ func (n shardNode) begin(ctx context.Context, in *searchStep) (*shardSearch, err
 func (s *shardSearch) step(ctx context.Context, in *searchStep) (out *searchAnswer, err error) {
 	out = &searchAnswer{}
 	if in.ID == 0 {
-		moment := shards.MomentOf(shardView{view{s.State}}, s.collection)
+		moment := shards.ReadPositionOf(shardView{view{s.State}}, s.collection)
 		out.Moment = &moment
 	}
 	switch in.Call {
@@ -168,7 +168,7 @@ type shardPart struct {
 	shard string
 	first searchStep // what the search is
 	// moment is that of the state that is searched; nil: none yet.
-	moment *shards.Moment
+	moment *shards.ReadPosition
 	own    *shardSearch // in this node's shard
 	// node is the one of another shard that keeps the search, and id the number that it has there.
 	node *command.Member
@@ -316,7 +316,7 @@ func (b *shardedBackend) search(
 	}
 	// fit has those begin again whose states don't fit together.
 	fit := func() (again bool, err error) {
-		moments := map[string]shards.Moment{}
+		moments := map[string]shards.ReadPosition{}
 		for _, p := range parts {
 			moments[p.shard] = *p.moment
 		}

@@ -89,7 +89,7 @@ func recoveredShard(state *fsm.FSM, restoredMs, awaitedMs int64) *cluster.Recove
 	}
 	return &cluster.RecoveredShard{
 		RestoredMs: restoredMs,
-		More:       func(id string) []*command.Command { return shards.Renew(state.Catalog(), id, awaitedMs) },
+		More:       func(id string) []*command.Command { return shards.RecoveryCommands(state.Catalog(), id, awaitedMs) },
 	}
 }
 

@@ -193,7 +193,7 @@ func (r *shardRun) cutShard() {
 // killInWrite kills a node at one of the steps of a write in several shards.
 func (r *shardRun) killInWrite() {
 	points := slices.DeleteFunc(failpoint.Names(), func(name failpoint.Name) bool {
-		return !strings.HasPrefix(string(name), "joint.") && !strings.HasPrefix(string(name), "part.")
+		return !strings.HasPrefix(string(name), "txn.") && !strings.HasPrefix(string(name), "part.")
 	})
 	slices.Sort(points)
 	point, n := points[r.random.IntN(len(points))], r.one(r.nodes)

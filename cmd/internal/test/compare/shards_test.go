@@ -60,7 +60,7 @@ const (
 var searchedOwner = func() (all [searchedOwners]wire.Owner) {
 	for i, next := 0, 0; next < searchedOwners; i++ {
 		id := fmt.Sprint("a", i)
-		slot := command.Slot("searched", command.Home(snippet.Owner{Type: "agent", ID: id}))
+		slot := command.Slot("searched", command.OwnerKey(snippet.Owner{Type: "agent", ID: id}))
 		if int(slot)*searchedOwners/256 == next {
 			all[next] = wire.Owner{Type: "agent", ID: id}
 			next++

@@ -201,7 +201,7 @@ func TestEveryFailpointHasARow(t *testing.T) {
 		names[r.name()] = true
 	}
 	for _, name := range failpoint.Names() {
-		if strings.HasPrefix(string(name), "joint.") || strings.HasPrefix(string(name), "part.") {
+		if strings.HasPrefix(string(name), "txn.") || strings.HasPrefix(string(name), "part.") {
 			continue // TestKillsInJointWrites of cmd/internal/test/e2e kills there
 		}
 		if !slices.ContainsFunc(matrix, func(r row) bool { return r.point == name }) {

@@ -134,7 +134,7 @@ func TestRateLimitOverShards(t *testing.T) {
 	ownerIn := func(parity byte) wire.Owner { // two new shards divide the slots so
 		for i := 0; ; i++ {
 			owner := snippet.Owner{Type: "agent", ID: fmt.Sprint("a", i)}
-			if command.Slot("e2e", command.Home(owner))%2 == parity {
+			if command.Slot("e2e", command.OwnerKey(owner))%2 == parity {
 				return wire.Owner(owner)
 			}
 		}

@@ -152,10 +152,10 @@ func allOfShards() bool { return os.Getenv("SNIPDB_ALL_OF_SHARDS") != "" }
 // it is repeated.
 func TestKillsInJointWrites(t *testing.T) {
 	skipIfShort(t)
-	points := []failpoint.Name{failpoint.JointDecided, failpoint.PartPrepare}
+	points := []failpoint.Name{failpoint.TxnCommitted, failpoint.PartPrepare}
 	if allOfShards() {
 		points = append(points,
-			failpoint.JointPrepared, failpoint.JointFinished, failpoint.PartDecide, failpoint.PartFinish)
+			failpoint.TxnPrepared, failpoint.TxnFinished, failpoint.PartCommit, failpoint.PartFinish)
 	}
 	c, shards := startShardedCluster(t, 1, "b", "c")
 	const batch = "/v1/collections/e2e/batch"

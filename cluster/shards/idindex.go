@@ -19,13 +19,13 @@ type signposts struct {
 }
 
 type signpost struct {
-	want *command.Signpost
+	want *command.IDEntry
 	done chan *command.Result // gets the result; nil: it must be set alone
 }
 
 // setSignpost sets a signpost in a shard, together with others. It returns nil if the shard has refused some of them.
 func (s *Shards) setSignpost(
-	ctx context.Context, shard, collection string, want *command.Signpost,
+	ctx context.Context, shard, collection string, want *command.IDEntry,
 ) (*command.Result, error) {
 	one := &signpost{want, make(chan *command.Result, 1)}
 	s.shard(shard).signposts.add(s, shard, collection, one)
@@ -60,13 +60,13 @@ func (p *signposts) set(ctx context.Context, s *Shards, shard string) {
 		if len(batch) == 0 {
 			return
 		}
-		in := &command.Signposts{Collection: collection}
+		in := &command.IDEntries{Collection: collection}
 		for _, one := range batch {
-			in.Signposts = append(in.Signposts, one.want)
+			in.IdEntries = append(in.IdEntries, one.want)
 		}
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		r, err := s.to(ctx, shard, contract.Write{Authenticated: true},
-			&command.Command{Op: &command.Command_SetSignposts{SetSignposts: in}})
+			&command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: in}})
 		cancel()
 		for i, one := range batch {
 			if err == nil && len(r.GetItems()) == len(batch) {

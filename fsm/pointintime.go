@@ -9,12 +9,12 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// renewedKey is the row of Renewed.
+// renewedKey is the row of LastRecovery.
 const renewedKey = "renewed"
 
-// Renewed returns the command by which a recovery or restore made this shard anew last; nil: none did. Only with
+// LastRecovery returns the command by which a recovery or restore made this shard anew last; nil: none did. Only with
 // several shards. The caller must not change it.
-func (f *FSM) Renewed() *command.InitCluster { return f.now.Load().sys.renewed }
+func (f *FSM) LastRecovery() *command.InitCluster { return f.now.Load().sys.renewed }
 
 func loadRenewed(v *storage.View) (*command.InitCluster, error) {
 	row, err := v.System(renewedKey)

@@ -16,30 +16,30 @@ import (
 )
 
 const (
-	partPrefix     = "joint/"   // + id of the joint write: command.Part
-	decisionPrefix = "decided/" // + id of the joint write: command.Decision
-	jointsKey      = "joints"   // command.Joints
+	partPrefix     = "joint/"   // + id of the joint write: command.PreparedPart
+	decisionPrefix = "decided/" // + id of the joint write: command.CommitRecord
+	jointsKey      = "joints"   // command.TxnState
 )
 
 // part is a prepared part of a joint write, without its mutations. Nobody else changes what it locks until it is
 // finished.
 type part struct {
-	JointPart
+	PreparedPart
 	revision uint64 // of what it changes
 	// locks has the documents and the collections that the part changes. It also has the collections of the documents,
-	// with "all", and for new ones what command.Home gives for their owners.
+	// with "all", and for new ones what command.OwnerKey gives for their owners.
 	locks map[target]struct{}
 }
 
 // newPart returns a part with its locks. They follow from what the mutations name, whether it exists or not.
-func newPart(in *command.Part) *part {
+func newPart(in *command.PreparedPart) *part {
 	prepare := in.GetCommand().GetPrepare()
 	p := &part{
-		JointPart: JointPart{
-			ID:      prepare.GetId(),
-			Decider: prepare.GetDecider(),
-			Node:    prepare.GetNode(),
-			Ms:      in.GetCommand().GetProposedMs(),
+		PreparedPart: PreparedPart{
+			ID:          prepare.GetId(),
+			CommitShard: prepare.GetCommitShard(),
+			Coordinator: prepare.GetCoordinator(),
+			Ms:          in.GetCommand().GetProposedMs(),
 		},
 		revision: in.GetIndex(),
 		locks:    map[target]struct{}{},
@@ -55,7 +55,7 @@ func newPart(in *command.Part) *part {
 		}
 		if put := m.GetPutDocument(); put != nil {
 			owner := cmp.Or(ownerOf(put.GetOwner()), ownerOf(in.GetCommand().GetScope()))
-			p.locks[target{collection: name, id: command.Home(owner)}] = struct{}{}
+			p.locks[target{collection: name, id: command.OwnerKey(owner)}] = struct{}{}
 		}
 	}
 	for _, m := range in.GetByOwner() {
@@ -66,12 +66,12 @@ func newPart(in *command.Part) *part {
 
 // emptied is what a part locks that deletes an owner's documents, so that the owner gets no new ones meanwhile.
 func emptied(collection string, owner snippet.Owner) target {
-	return target{collection: collection, id: command.Home(owner), all: true}
+	return target{collection: collection, id: command.OwnerKey(owner), all: true}
 }
 
 // documentsOf returns the ids that a mutation names.
 func documentsOf(m *command.Mutation) []string {
-	if id := cmp.Or(m.DocumentID(), m.GetReleaseId().GetId(), m.GetGiveId().GetId()); id != "" {
+	if id := cmp.Or(m.DocumentID(), m.GetReleaseId().GetId(), m.GetAssignId().GetId()); id != "" {
 		return []string{id}
 	}
 	ids := slices.Clone(m.GetDeleteDocuments().GetIds())
@@ -92,7 +92,7 @@ func (x *execution) locked(t target) error {
 	}
 	return &refusal{
 		outcome: command.Outcome_WRITE_CONFLICT,
-		detail:  fmt.Sprintf("a write in several shards changes %s, and waits for shard %q: retry", t, p.Decider),
+		detail:  fmt.Sprintf("a write in several shards changes %s, and waits for shard %q: retry", t, p.CommitShard),
 		locked:  max(1, x.proposedMs-p.Ms),
 	}
 }
@@ -160,7 +160,7 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 			return nil, err
 		}
 	}
-	p := &command.Part{
+	p := &command.PreparedPart{
 		Command: &command.Command{ProposedMs: c.GetProposedMs(), Scope: c.GetScope(), Op: c.GetOp()},
 		Index:   x.revision,
 	}
@@ -172,7 +172,7 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 
 // nameDeleted replaces the deletions by owner in a part by those of the documents that they have found, so that these
 // are locked, and Finish deletes the same.
-func (x *execution) nameDeleted(p *command.Part) {
+func (x *execution) nameDeleted(p *command.PreparedPart) {
 	if len(x.byOwner) == 0 {
 		return
 	}
@@ -210,7 +210,7 @@ func (x *execution) finish(in *command.Finish) (*command.Result, error) {
 	if i < 0 {
 		return done(), nil
 	}
-	var p command.Part
+	var p command.PreparedPart
 	row, err := x.b.System(partPrefix + in.GetId())
 	if err == nil {
 		err = proto.Unmarshal(row, &p)
@@ -218,13 +218,13 @@ func (x *execution) finish(in *command.Finish) (*command.Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fsm: read the part of joint write %q: %w", in.GetId(), err)
 	}
-	decider := parts[i].Decider
+	decider := parts[i].CommitShard
 	x.sys.shard = x.sys.shard.with(slices.Delete(slices.Clone(parts), i, i+1))
 	x.b.DeleteSystem(partPrefix + in.GetId())
-	if in.GetDrop() {
+	if in.GetAbort() {
 		return done(), nil
 	}
-	if err := x.follow(&command.Position{Shard: decider, Index: in.GetDecided()}); err != nil {
+	if err := x.follow(&command.Position{Shard: decider, Index: in.GetCommitRecordIndex()}); err != nil {
 		return nil, err
 	}
 	x.part, x.finishing = true, true
@@ -240,33 +240,33 @@ func (x *execution) finish(in *command.Finish) (*command.Result, error) {
 }
 
 // decide runs the part of the deciding shard, and stores that the joint write is done.
-func (x *execution) decide(in *command.Decide) (*command.Result, error) {
+func (x *execution) decide(in *command.Commit) (*command.Result, error) {
 	if err := x.checkJoint(in.GetId()); err != nil {
 		return nil, err
 	}
 	switch now := x.sys.shard.decision(in.GetId()); {
-	case now.GetDropped() != 0 || in.GetBegan() < x.sys.shard.joints.GetSettled():
+	case now.GetAbortIndex() != 0 || in.GetStartIndex() < x.sys.shard.joints.GetSettled():
 		return nil, refuse(command.Outcome_WRITE_CONFLICT, "joint write %q was dropped: retry", in.GetId())
 	case now != nil:
 		return nil, refuse(command.Outcome_INVALID, "joint write %q was decided already", in.GetId())
 	}
-	decision := &command.Decision{Id: in.GetId(), Ms: x.proposedMs, Node: in.GetNode()}
+	decision := &command.CommitRecord{Id: in.GetId(), Ms: x.proposedMs, Coordinator: in.GetCoordinator()}
 	for _, part := range in.GetParts() {
-		decision.Shards = append(decision.Shards, part.GetShard())
+		decision.Participants = append(decision.Participants, part.GetShard())
 	}
 	var items []*command.Result // of the client's operations
 	answered := true
 	x.noteSettings(ownMutations(in.GetOperations()))
 	for i, o := range in.GetOperations() {
 		x.operation = i
-		err := x.everywhere(o.GetMutation(), decision.GetShards())
+		err := x.everywhere(o.GetMutation(), decision.GetParticipants())
 		var item *command.Result
 		if err == nil {
 			item, err = x.jointOperation(o)
 		}
 		if err != nil {
 			if refused := (*refusal)(nil); errors.As(err, &refused) && refused.outcome.Kept() { // it is for the client
-				if i = len(items); o.GetSame() && i > 0 {
+				if i = len(items); o.GetSameOperation() && i > 0 {
 					i--
 				}
 				return &command.Result{FailedOperation: uint32(i)}, err
@@ -274,13 +274,13 @@ func (x *execution) decide(in *command.Decide) (*command.Result, error) {
 			return &command.Result{FailedOperation: uint32(i)}, x.otherSignposts(err, ownMutations(in.GetOperations()[i+1:]))
 		}
 		answered = answered && item != nil
-		if o.GetSame() && len(items) > 0 {
+		if o.GetSameOperation() && len(items) > 0 {
 			add(items[len(items)-1], item)
 		} else {
 			items = append(items, item)
 		}
 	}
-	failpoint.Hit(failpoint.PartDecide)
+	failpoint.Hit(failpoint.PartCommit)
 	if n := len(items); n == 0 || n > snippet.MaxBatch || !answered {
 		return nil, refuse(command.Outcome_INVALID,
 			"joint write %q has %d operations, or one without a result", in.GetId(), n)
@@ -306,12 +306,12 @@ func add(all, part *command.Result) {
 }
 
 // record stores a decision.
-func (x *execution) record(d *command.Decision) error {
+func (x *execution) record(d *command.CommitRecord) error {
 	x.sys.shard = x.sys.shard.decide(append(slices.Clone(x.sys.shard.decisions), d))
 	return x.put(decisionPrefix+d.GetId(), d)
 }
 
-func ownMutations(operations []*command.JointOperation) (own []*command.Mutation) {
+func ownMutations(operations []*command.TxnOperation) (own []*command.Mutation) {
 	for _, o := range operations {
 		if o.GetMutation() != nil {
 			own = append(own, o.GetMutation())
@@ -321,7 +321,7 @@ func ownMutations(operations []*command.JointOperation) (own []*command.Mutation
 }
 
 // jointOperation runs an operation of the deciding shard, or takes what another shard has answered; nil if it didn't.
-func (x *execution) jointOperation(o *command.JointOperation) (*command.Result, error) {
+func (x *execution) jointOperation(o *command.TxnOperation) (*command.Result, error) {
 	if o.GetMutation() != nil {
 		item, err := x.mutate(o.GetMutation())
 		if err == nil {
@@ -341,7 +341,7 @@ func (x *execution) jointOperation(o *command.JointOperation) (*command.Result, 
 		outcome:    r.GetOutcome(),
 		detail:     r.GetDetail(),
 		current:    r.GetCurrentRevision(),
-		signposts:  r.GetSignposts(),
+		signposts:  r.GetIdEntries(),
 		collection: r.GetCollection(),
 		move:       r.GetMove(),
 	}
@@ -358,15 +358,15 @@ func (x *execution) settle(id string) (*command.Result, error) {
 	}
 	switch d := x.sys.shard.decision(id); {
 	case d == nil:
-		dropped := &command.Decision{Id: id, Ms: x.proposedMs, Dropped: x.at.Index}
+		dropped := &command.CommitRecord{Id: id, Ms: x.proposedMs, AbortIndex: x.at.Index}
 		return &command.Result{Outcome: command.Outcome_DELETED}, x.record(dropped)
-	case d.GetDropped() != 0:
+	case d.GetAbortIndex() != 0:
 		return &command.Result{Outcome: command.Outcome_DELETED}, nil
 	}
 	return &command.Result{Outcome: command.Outcome_UPDATED}, nil
 }
 
-// forget removes decisions. A late Decide of a joint write that was dropped is still refused, because it began before.
+// forget removes decisions. A late Commit of a joint write that was dropped is still refused, because it began before.
 func (x *execution) forget(in *command.Forget) (*command.Result, error) {
 	if len(in.GetIds()) == 0 {
 		return done(), nil
@@ -378,11 +378,11 @@ func (x *execution) forget(in *command.Forget) (*command.Result, error) {
 	}
 	joints := proto.CloneOf(x.sys.shard.joints)
 	for _, id := range in.GetIds() {
-		joints.Settled = max(joints.GetSettled(), x.sys.shard.decision(id).GetDropped())
+		joints.Settled = max(joints.GetSettled(), x.sys.shard.decision(id).GetAbortIndex())
 		x.b.DeleteSystem(decisionPrefix + id)
 	}
 	x.sys.shard = x.sys.shard.decide(slices.DeleteFunc(slices.Clone(x.sys.shard.decisions),
-		func(d *command.Decision) bool { return slices.Contains(in.GetIds(), d.GetId()) }))
+		func(d *command.CommitRecord) bool { return slices.Contains(in.GetIds(), d.GetId()) }))
 	x.sys.shard.joints = joints // decide has made a copy of the shard
 	return done(), x.follow(in.GetAfter()...)
 }
@@ -390,7 +390,7 @@ func (x *execution) forget(in *command.Forget) (*command.Result, error) {
 // follow notes that this state comes after entries of other shards.
 func (x *execution) follow(entries ...*command.Position) error {
 	now := x.sys.shard.joints
-	joints := &command.Joints{Settled: now.GetSettled(), After: slices.Clone(now.GetAfter())}
+	joints := &command.TxnState{Settled: now.GetSettled(), After: slices.Clone(now.GetAfter())}
 	for _, e := range entries {
 		at, found := slices.BinarySearchFunc(joints.After, e,
 			func(a, b *command.Position) int { return cmp.Compare(a.GetShard(), b.GetShard()) })
@@ -404,7 +404,7 @@ func (x *execution) follow(entries ...*command.Position) error {
 	return x.putJoints(joints)
 }
 
-func (x *execution) putJoints(joints *command.Joints) error {
+func (x *execution) putJoints(joints *command.TxnState) error {
 	next := *x.sys.shard
 	next.joints, x.sys.shard = joints, &next
 	return x.put(jointsKey, joints)
@@ -421,9 +421,9 @@ func shardAt(view *storage.View, now *published) (*shard, error) {
 // Locked returns the part of a joint write that changes a document, or its collection, and isn't finished here; nil:
 // there is none. It may be done already, so a reader that needs the newest state waits for its end.
 // In a closed shard, everything is locked, by nothing.
-func (v *View) Locked(collection, id string) *JointPart {
+func (v *View) Locked(collection, id string) *PreparedPart {
 	if v.shard.closed() {
-		return &JointPart{Ms: math.MaxInt64}
+		return &PreparedPart{Ms: math.MaxInt64}
 	}
 	p := v.shard.locked(target{collection: collection})
 	if p == nil {
@@ -432,56 +432,56 @@ func (v *View) Locked(collection, id string) *JointPart {
 	if p == nil {
 		return nil
 	}
-	return &p.JointPart
+	return &p.PreparedPart
 }
 
-// Joints returns what this state knows of joint writes that change a collection, so that a reader of several shards can
+// TxnState returns what this state knows of joint writes that change a collection, so that a reader of several shards can
 // tell whether their states fit together.
-func (v *View) Joints(collection string) *command.Joints {
+func (v *View) TxnState(collection string) *command.TxnState {
 	if v.shard == nil {
-		return &command.Joints{}
+		return &command.TxnState{}
 	}
-	out := &command.Joints{After: v.shard.joints.GetAfter()}
+	out := &command.TxnState{After: v.shard.joints.GetAfter()}
 	for _, p := range v.shard.parts {
 		if _, changes := p.locks[target{collection: collection, all: true}]; changes {
 			out.Waiting = append(out.Waiting, p.ID)
-			if !slices.Contains(out.Deciders, p.Decider) {
-				out.Deciders = append(out.Deciders, p.Decider)
+			if !slices.Contains(out.Deciders, p.CommitShard) {
+				out.Deciders = append(out.Deciders, p.CommitShard)
 			}
 		}
 	}
 	for _, d := range v.shard.decisions {
-		if d.GetDropped() == 0 {
+		if d.GetAbortIndex() == 0 {
 			out.Decided = append(out.Decided, d.GetId())
 		}
 	}
 	return out
 }
 
-// JointPart is a part of a joint write that waits here for its end.
-type JointPart struct {
-	ID      string
-	Decider string // the shard that knows what became of the joint write
-	Node    string // that does its steps
-	Ms      int64  // when it was proposed, in Unix milliseconds
+// PreparedPart is a part of a joint write that waits here for its end.
+type PreparedPart struct {
+	ID          string
+	CommitShard string // the shard that knows what became of the joint write
+	Coordinator string // that does its steps
+	Ms          int64  // when it was proposed, in Unix milliseconds
 }
 
-// JointParts returns the parts that wait for their end, the oldest first. The leader asks about old ones.
-func (f *FSM) JointParts() []JointPart {
+// PreparedParts returns the parts that wait for their end, the oldest first. The leader asks about old ones.
+func (f *FSM) PreparedParts() []PreparedPart {
 	s := f.now.Load().sys.shard
 	if s == nil {
 		return nil
 	}
-	parts := make([]JointPart, len(s.parts))
+	parts := make([]PreparedPart, len(s.parts))
 	for i, p := range s.parts {
-		parts[i] = p.JointPart
+		parts[i] = p.PreparedPart
 	}
 	return parts
 }
 
-// Decisions returns those that this shard has made and not forgotten, the oldest first, also about joint writes that
+// CommitRecords returns those that this shard has made and not forgotten, the oldest first, also about joint writes that
 // were dropped. The caller must not change them.
-func (f *FSM) Decisions() []*command.Decision {
+func (f *FSM) CommitRecords() []*command.CommitRecord {
 	if s := f.now.Load().sys.shard; s != nil {
 		return s.decisions
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 func agentsHome(id string) byte {
-	return command.HomeSlot("c", "", snippet.Owner{Type: "agent", ID: id})
+	return command.DocumentSlot("c", "", snippet.Owner{Type: "agent", ID: id})
 }
 
 // placed returns a mutation of collection c with a place.
@@ -25,19 +25,19 @@ func (s *shards) handOver(id, from, to string) uint64 {
 	s.t.Helper()
 	own, old, next := command.Slot("c", id), agentsHome(from), agentsHome(to)
 	r := s.machines[s.catalog.owner[own]].one(mutation(patchDoc(id, "", "")))
-	release := &command.ReleaseID{Id: id, Home: uint32(old)}
-	for _, signpost := range r.GetSignposts() {
-		release.Signpost = signpost.GetNumber()
+	release := &command.ReleaseID{Id: id, OwnerSlot: uint32(old)}
+	for _, signpost := range r.GetIdEntries() {
+		release.IdEntryVersion = signpost.GetVersion()
 	}
-	give := &command.Signpost{Id: id, Owner: &command.Owner{Type: "agent", Id: to}, Above: release.GetSignpost()}
+	give := &command.IDEntry{Id: id, Owner: &command.Owner{Type: "agent", Id: to}, Above: release.GetIdEntryVersion()}
 	releases := &command.Mutation_ReleaseId{ReleaseId: release}
 	mutations := []*command.Mutation{
 		placed(deleteOwner(to), nil),
 		placed(deleteOwner(from), nil),
 		placed(&command.Mutation{Op: releases}, &command.Place{Slot: uint32(old)}),
 		placed(&command.Mutation{Op: releases}, nil),
-		placed(ownedDoc(id, to), &command.Place{Slot: uint32(next), Fresh: true}),
-		placed(&command.Mutation{Op: &command.Mutation_GiveId{GiveId: give}}, nil),
+		placed(ownedDoc(id, to), &command.Place{Slot: uint32(next), IdReleased: true}),
+		placed(&command.Mutation{Op: &command.Mutation_AssignId{AssignId: give}}, nil),
 	}
 	var in []int
 	for _, slot := range []byte{next, old, old, own, next, own} {
@@ -47,7 +47,7 @@ func (s *shards) handOver(id, from, to string) uint64 {
 	if r := s.all(batchOf(mutations...), mutations, in); r.GetOutcome() != doneOutcome {
 		s.t.Fatalf("%s\n%s", show(r), s.last())
 	}
-	return release.GetSignpost()
+	return release.GetIdEntryVersion()
 }
 
 // Commands that the old signpost has sent on their way arrive after a hand-over. None makes a second document, or says
@@ -75,11 +75,11 @@ func TestLateCommandsAfterAHandOver(t *testing.T) {
 		m    *command.Mutation
 		want command.Outcome
 	}{
-		{"a creation", placed(ownedDoc("d", from), &command.Place{Slot: home, Signpost: number}), signpostNeeded},
+		{"a creation", placed(ownedDoc("d", from), &command.Place{Slot: home, IdEntryVersion: number}), signpostNeeded},
 		{"a change", placed(patchDoc("d", "T", ""), &command.Place{Slot: home}), wrongShard},
 		{
 			"a change whose node has read the signpost again",
-			placed(patchDoc("d", "T", ""), &command.Place{Slot: home, Barred: number}), command.Outcome_DOCUMENT_NOT_FOUND,
+			placed(patchDoc("d", "T", ""), &command.Place{Slot: home, FencedVersion: number}), command.Outcome_DOCUMENT_NOT_FOUND,
 		},
 	} {
 		if r := old.one(mutation(test.m)); r.GetOutcome() != test.want {
@@ -135,8 +135,8 @@ func TestAReservationLetsItsOwnBatchPass(t *testing.T) {
 // Slots begin to move between Prepare and Finish, which still does what Prepare has told.
 func TestAReleaseIsFinishedAfterAMoveHasBegun(t *testing.T) {
 	m := newShard(t)
-	post := &command.Signpost{Id: "d", Owner: &command.Owner{Type: "agent", Id: "o"}}
-	give := placed(&command.Mutation{Op: &command.Mutation_GiveId{GiveId: post}}, nil)
+	post := &command.IDEntry{Id: "d", Owner: &command.Owner{Type: "agent", Id: "o"}}
+	give := placed(&command.Mutation{Op: &command.Mutation_AssignId{AssignId: post}}, nil)
 	release := placed(&command.Mutation{Op: &command.Mutation_ReleaseId{ReleaseId: &command.ReleaseID{Id: "d"}}}, nil)
 	m.must(give)
 	if r := m.one(prepare("j", release, putDoc("d"))); r.GetOutcome() != doneOutcome {

@@ -17,7 +17,7 @@ func TestLookingForAMissingSignpostReadsNoRows(t *testing.T) {
 	const signposts = 1000
 	commit(t, db, func(b *Batch) {
 		for i := range signposts {
-			b.PutSignpost(1, fmt.Sprint(2*i), Signpost{Number: 1, Owner: snippet.Owner{Type: "user", ID: "u"}})
+			b.PutIDEntry(1, fmt.Sprint(2*i), IDEntry{Version: 1, Owner: snippet.Owner{Type: "user", ID: "u"}})
 		}
 	})
 	must(t, db.Flush())
@@ -26,7 +26,7 @@ func TestLookingForAMissingSignpostReadsNoRows(t *testing.T) {
 	defer v.Close()
 	before := shared.Stats().Counters
 	for i := range signposts {
-		if s, err := v.Signpost(1, fmt.Sprint(2*i+1)); s != nil || err != nil {
+		if s, err := v.IDEntry(1, fmt.Sprint(2*i+1)); s != nil || err != nil {
 			t.Fatal(s, err)
 		}
 	}

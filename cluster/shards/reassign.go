@@ -95,13 +95,13 @@ func (p *plan) planDocument(before *story, i int, m *command.Mutation) {
 		return
 	}
 	old, own := l.at, l.at.own
-	number := max(old.signpost, old.followed.GetNumber())
+	number := max(old.signpost, old.followed.GetVersion())
 	add := func(of int, at *place, step *command.Mutation) {
 		step.Collection = p.collection
 		p.operations = append(p.operations, operation{mutation: step, of: of, at: at})
 	}
 	release := &command.Mutation_ReleaseId{
-		ReleaseId: &command.ReleaseID{Id: id, Signpost: number, Home: uint32(old.slot)},
+		ReleaseId: &command.ReleaseID{Id: id, IdEntryVersion: number, OwnerSlot: uint32(old.slot)},
 	}
 	// These are parts of the operation before: the first result of an operation is the client's.
 	if l.put || !old.fresh {
@@ -111,10 +111,10 @@ func (p *plan) planDocument(before *story, i int, m *command.Mutation) {
 		add(i-1, p.step(step{i, releasing, own}, own), &command.Mutation{Op: release})
 	}
 	*l = life{owner: p.owner(m), put: true}
-	l.at = p.step(step{i, writing, command.HomeSlot(p.collection, id, l.owner)}, own)
+	l.at = p.step(step{i, writing, command.DocumentSlot(p.collection, id, l.owner)}, own)
 	p.operations = append(p.operations, operation{mutation: m, of: i, at: l.at})
-	give := &command.Signpost{Id: id, Owner: m.GetPutDocument().GetOwner(), Above: number}
-	add(i, p.step(step{i, giving, own}, own), &command.Mutation{Op: &command.Mutation_GiveId{GiveId: give}})
+	give := &command.IDEntry{Id: id, Owner: m.GetPutDocument().GetOwner(), Above: number}
+	add(i, p.step(step{i, giving, own}, own), &command.Mutation{Op: &command.Mutation_AssignId{AssignId: give}})
 }
 
 // life returns the document that a mutation finds.
@@ -128,7 +128,7 @@ func (p *plan) life(before *story, i int, m *command.Mutation) *life {
 		l.at, l.ended = p.step(step{i, writing, own}, own), true
 	} else {
 		if l.at = p.places[id]; l.at == nil {
-			l.at = &place{own: own, home: command.HomeSlot(p.collection, id, p.owner(m))}
+			l.at = &place{own: own, home: command.DocumentSlot(p.collection, id, p.owner(m))}
 			l.at.begin()
 			p.places[id] = l.at
 		}
@@ -202,7 +202,7 @@ func (p *plan) guess(of int) {
 
 // displaced reports whether a shard has refused a new document because it looked for it at another place than its own.
 func (p *plan) displaced(o operation, r *command.Result) bool {
-	if r.GetOutcome() == command.Outcome_SIGNPOST_NEEDED {
+	if r.GetOutcome() == command.Outcome_ID_ENTRY_NEEDED {
 		return o.at.followed != nil && ownerOf(o.at.followed.GetOwner()) != p.owner(o.mutation)
 	}
 	return r.GetOutcome() == command.Outcome_WRONG_SHARD
@@ -220,7 +220,7 @@ func (p *plan) forgetSteps(o operation, r *command.Result) bool {
 		p.guessed[o.of+1] = false
 	}
 	at.begin()
-	if to := r.GetSignposts(); r.GetMove() == 0 && len(to) > 0 {
+	if to := r.GetIdEntries(); r.GetMove() == 0 && len(to) > 0 {
 		at.follow(to[0], p.collection)
 		return true
 	}

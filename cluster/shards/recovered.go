@@ -38,9 +38,9 @@ func (s *Shards) Mark(ctx context.Context) (*command.Result, error) {
 		&command.Command{Op: &command.Command_Forget{Forget: &command.Forget{}}})
 }
 
-// Renew returns the commands that put the new id of a default shard into its catalog, which is nil without other
+// RecoveryCommands returns the commands that put the new id of a default shard into its catalog, which is nil without other
 // shards. If all shards are restored to a moment, it also waits for the others.
-func Renew(now *command.Catalog, cluster string, restoredMs int64) []*command.Command {
+func RecoveryCommands(now *command.Catalog, cluster string, restoredMs int64) []*command.Command {
 	if now == nil {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (s *Shards) self() *self {
 	if name == "" || state.ClusterID() == "" {
 		return nil
 	}
-	return &self{name, state.ClusterID(), state.Replaces(), state.Renewed().GetRestoredMs(), has}
+	return &self{name, state.ClusterID(), state.Replaces(), state.LastRecovery().GetRestoredMs(), has}
 }
 
 // refused returns the reason if a shard may not take part, else nil.
@@ -162,7 +162,7 @@ func (s *Shards) regain(ctx context.Context, raw []byte) error {
 	if err := proto.Unmarshal(raw, known); err != nil {
 		return fmt.Errorf("decode a copy of the catalog: %w", err)
 	}
-	if known.GetMove() <= now.GetMove() || !whole(known) || s.o.State.Renewed().GetRestoredMs() != 0 {
+	if known.GetMove() <= now.GetMove() || !whole(known) || s.o.State.LastRecovery().GetRestoredMs() != 0 {
 		return nil
 	}
 	next := &command.Catalog{
@@ -171,7 +171,7 @@ func (s *Shards) regain(ctx context.Context, raw []byte) error {
 	}
 	for _, one := range slices.Concat(now.GetShards(), []*command.Shard{s.describe(g)}) { // they may have changed since
 		if in := find(next, one.GetName()); in != nil {
-			in.ClusterId, in.Nodes, in.Ended = one.GetClusterId(), one.GetNodes(), one.GetEnded()
+			in.ClusterId, in.Nodes, in.EndIndex = one.GetClusterId(), one.GetNodes(), one.GetEndIndex()
 		} else {
 			next.Shards = append(next.Shards, proto.CloneOf(one))
 		}

@@ -19,35 +19,35 @@ func newShard(t *testing.T) *machine {
 	m := machineIn(t, t.TempDir(), sharedFor(t))
 	m.open()
 	t.Cleanup(m.close)
-	m.one(setLevel(storage.HandOverLevel))
+	m.one(setLevel(storage.IDReassignmentLevel))
 	m.one(setSlots("s0", slices.Repeat([]byte{0xff}, 32)))
 	m.must(putColl(&command.PutCollection{Dimension: proto.Uint32(2)}))
 	return m
 }
 
 func prepare(id string, mutations ...*command.Mutation) *command.Command {
-	in := &command.Prepare{Id: id, Decider: "s1", Mutations: batchOf(mutations...).GetBatch().GetMutations()}
+	in := &command.Prepare{Id: id, CommitShard: "s1", Mutations: batchOf(mutations...).GetBatch().GetMutations()}
 	return keyed("prepare "+id, "", proposed(&command.Command{Op: &command.Command_Prepare{Prepare: in}}))
 }
 
 func finish(id string, drop bool) *command.Command {
-	return proposed(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: id, Drop: drop}}})
+	return proposed(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: id, Abort: drop}}})
 }
 
 // decide is the decision about a joint write that has a part in shard s1, and began at an entry of this one.
-func decide(id string, began uint64, operations ...*command.JointOperation) *command.Command {
-	in := &command.Decide{
-		Id: id, Operations: operations, Parts: []*command.Position{{Shard: "s1", Index: 3}}, Began: began,
+func decide(id string, began uint64, operations ...*command.TxnOperation) *command.Command {
+	in := &command.Commit{
+		Id: id, Operations: operations, Parts: []*command.Position{{Shard: "s1", Index: 3}}, StartIndex: began,
 	}
-	return proposed(&command.Command{Op: &command.Command_Decide{Decide: in}})
+	return proposed(&command.Command{Op: &command.Command_Commit{Commit: in}})
 }
 
 func settle(id string) *command.Command {
-	return proposed(&command.Command{Op: &command.Command_Settle{Settle: &command.Settle{Id: id}}})
+	return proposed(&command.Command{Op: &command.Command_Resolve{Resolve: &command.Resolve{Id: id}}})
 }
 
 // locked reports what readers are told about a document.
-func (m *machine) locked(id string) *JointPart {
+func (m *machine) locked(id string) *PreparedPart {
 	m.tb.Helper()
 	v, err := m.f.View(context.Background(), 0)
 	must(m.tb, err)
@@ -113,7 +113,7 @@ func TestPreparedPartsAreLocked(t *testing.T) {
 		if d.Revision != told.GetItems()[1].GetDocument().GetRevision() || d.Title != "T" || d.SnippetCount != 3 {
 			t.Errorf("after Finish: %+v, told was %s", d, show(told))
 		}
-		if node.one(finish("j", false)); node.locked("d") != nil || len(node.f.JointParts()) > 0 {
+		if node.one(finish("j", false)); node.locked("d") != nil || len(node.f.PreparedParts()) > 0 {
 			t.Error("it is still locked")
 		}
 		node.must(putColl(&command.PutCollection{Embedder: proto.String("e")}),
@@ -145,15 +145,15 @@ func TestPuttingTheSameCollectionWaitsForNoPart(t *testing.T) {
 }
 
 func signpost(id string, bar bool) *command.Command {
-	in := &command.Signposts{Collection: "c", Signposts: []*command.Signpost{{
-		Id:     id,
-		Owner:  &command.Owner{Type: "agent", Id: "o"},
-		Number: 1,
+	in := &command.IDEntries{Collection: "c", IdEntries: []*command.IDEntry{{
+		Id:      id,
+		Owner:   &command.Owner{Type: "agent", Id: "o"},
+		Version: 1,
 	}}}
 	if bar {
-		return proposed(&command.Command{Op: &command.Command_BarSignposts{BarSignposts: in}})
+		return proposed(&command.Command{Op: &command.Command_FenceIdEntries{FenceIdEntries: in}})
 	}
-	return proposed(&command.Command{Op: &command.Command_SetSignposts{SetSignposts: in}})
+	return proposed(&command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: in}})
 }
 
 // The limits of an entry are for its other commands.
@@ -181,11 +181,11 @@ func TestFinishIsNeverRefused(t *testing.T) {
 
 func TestAJointWriteIsDecidedOnce(t *testing.T) {
 	m := newShard(t)
-	put := func(id string) *command.JointOperation {
-		return &command.JointOperation{Mutation: in("c", putDoc(id))}
+	put := func(id string) *command.TxnOperation {
+		return &command.TxnOperation{Mutation: in("c", putDoc(id))}
 	}
-	there := &command.JointOperation{Result: &command.Result{Outcome: updated, Index: 3}}
-	refused := &command.JointOperation{
+	there := &command.TxnOperation{Result: &command.Result{Outcome: updated, Index: 3}}
+	refused := &command.TxnOperation{
 		Result: &command.Result{Outcome: alreadyExists, Detail: "why", Index: 3, CurrentRevision: 2},
 	}
 	before := m.index
@@ -193,8 +193,8 @@ func TestAJointWriteIsDecidedOnce(t *testing.T) {
 		do   *command.Command
 		want command.Outcome
 	}{
-		{decide("refused", before, put("late"), refused, &command.JointOperation{}), alreadyExists},
-		{decide("unanswered", before, put("late"), &command.JointOperation{}), invalidOutcome},
+		{decide("refused", before, put("late"), refused, &command.TxnOperation{}), alreadyExists},
+		{decide("unanswered", before, put("late"), &command.TxnOperation{}), invalidOutcome},
 		{decide("done", before, put("d"), there), doneOutcome},
 		{decide("done", before, put("late"), there), invalidOutcome},
 		{settle("done"), updated},
@@ -212,13 +212,13 @@ func TestAJointWriteIsDecidedOnce(t *testing.T) {
 	if m.has("c", "late") || !m.has("c", "d") || !m.has("c", "e") {
 		t.Error("only d and e were decided")
 	}
-	if decisions := m.f.Decisions(); len(decisions) != 3 || decisions[0].GetShards()[0] != "s1" {
+	if decisions := m.f.CommitRecords(); len(decisions) != 3 || decisions[0].GetParticipants()[0] != "s1" {
 		t.Errorf("%v", decisions)
 	}
 	m.restart()
 	forget := &command.Forget{Ids: []string{"done", "late", "another"}}
 	m.one(proposed(&command.Command{Op: &command.Command_Forget{Forget: forget}}))
-	if decisions := m.f.Decisions(); len(decisions) > 0 {
+	if decisions := m.f.CommitRecords(); len(decisions) > 0 {
 		t.Errorf("%v are left", decisions)
 	}
 	if r := m.one(decide("late", before, put("late"), there)); r.GetOutcome() != writeConflict {
@@ -237,7 +237,7 @@ func TestAStateSaysWhatItFollowsFrom(t *testing.T) {
 		for range 2 {
 			v, err := m.f.View(context.Background(), 0)
 			must(t, err)
-			got := strings.Join(strings.Fields(v.Joints("c").String()), " ")
+			got := strings.Join(strings.Fields(v.TxnState("c").String()), " ")
 			v.Close()
 			if got != want {
 				t.Errorf("%s, want %s", got, want)
@@ -249,10 +249,10 @@ func TestAStateSaysWhatItFollowsFrom(t *testing.T) {
 	m.one(prepare("k", in("other", putDoc("d"))))
 	check(`waiting:"j" deciders:"s1"`)
 	end := finish("j", false)
-	end.GetFinish().Decided = 7
+	end.GetFinish().CommitRecordIndex = 7
 	m.one(end)
 	check(`after:{shard:"s1" index:7}`)
-	there := &command.JointOperation{Result: &command.Result{Outcome: updated, Index: 3}}
+	there := &command.TxnOperation{Result: &command.Result{Outcome: updated, Index: 3}}
 	m.one(decide("l", m.index, there))
 	check(`after:{shard:"s1" index:7} decided:"l"`)
 	after := []*command.Position{{Shard: "s1", Index: 9}, {Shard: "a", Index: 1}}

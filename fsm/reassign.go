@@ -17,22 +17,22 @@ import (
 const stepsOfAnOperation = 5
 
 // handsOver reports whether the format level has that.
-func (e *entry) handsOver() bool { return e.sys.level >= storage.HandOverLevel }
+func (e *entry) handsOver() bool { return e.sys.level >= storage.IDReassignmentLevel }
 
 // signpostFor claims an id for a step of a hand-over, and returns its signpost.
-func (c *change) signpostFor(id string) (*storage.Signpost, error) {
+func (c *change) signpostFor(id string) (*storage.IDEntry, error) {
 	if err := cmp.Or(c.betweenShards(), invalid(snippet.ValidateID("id", id))); err != nil {
 		return nil, err
 	}
 	if err := c.claimDocument(c.name, id); err != nil || c.coll == nil {
-		return &storage.Signpost{}, err
+		return &storage.IDEntry{}, err
 	}
 	return c.signpost(id)
 }
 
 // notForSignpost refuses a step of a hand-over in a slot that another shard answers for. A signpost that is still to
 // move is changed where it is.
-func (c *change) notForSignpost(id string, here *storage.Signpost) error {
+func (c *change) notForSignpost(id string, here *storage.IDEntry) error {
 	asked := c.asked(id)
 	if asked == command.Slot(c.name, id) && !here.Owner.IsZero() && c.sys.shard.leaving(asked) {
 		return nil
@@ -63,22 +63,22 @@ func (c *change) releaseID(in *command.ReleaseID) (*command.Result, error) {
 	switch {
 	case c.asked(id) != own:
 		if here.Owner.IsZero() { // else this shard has the slot of the id, too, and the signpost is replaced
-			c.bar(id, here, in.GetSignpost())
+			c.bar(id, here, in.GetIdEntryVersion())
 		}
 	case c.finishing: // slots may have begun to move since Prepare
 	case here.Owner.IsZero() || c.sys.shard.has(c.home(here.Owner, id)): // it leads to no other shard
-	case here.Number != in.GetSignpost() || uint32(c.home(here.Owner, id)) != in.GetHome():
+	case here.Version != in.GetIdEntryVersion() || uint32(c.home(here.Owner, id)) != in.GetOwnerSlot():
 		return nil, &refusal{
 			outcome:   command.Outcome_WRONG_SHARD,
 			detail:    "the signpost is another one",
-			signposts: []*command.Signpost{signpostOf(id, here)},
+			signposts: []*command.IDEntry{signpostOf(id, here)},
 		}
 	}
 	return done(), nil
 }
 
 // giveID lets the signpost of a released id lead to its new document.
-func (c *change) giveID(in *command.Signpost) (*command.Result, error) {
+func (c *change) giveID(in *command.IDEntry) (*command.Result, error) {
 	id, owner := in.GetId(), ownerOf(in.GetOwner())
 	here, err := c.signpostFor(id)
 	if err == nil {
@@ -103,7 +103,7 @@ func (c *change) outdated(id string) error {
 		return nil
 	}
 	here, err := c.signpost(id)
-	if err != nil || here.Number <= c.where.GetBarred() || !here.Owner.IsZero() && c.home(here.Owner, id) == c.asked(id) {
+	if err != nil || here.Version <= c.where.GetFencedVersion() || !here.Owner.IsZero() && c.home(here.Owner, id) == c.asked(id) {
 		return err
 	}
 	return refuse(command.Outcome_WRONG_SHARD, "another document may have got the id %q", id)

@@ -45,7 +45,7 @@ func TestSignpostsAreSetTogether(t *testing.T) {
 	clients.Wait()
 	set := 0
 	must(t, first.Commands(func(c *command.Command) {
-		if c.GetSetSignposts() != nil {
+		if c.GetSetIdEntries() != nil {
 			set++
 		}
 	}))
@@ -61,7 +61,7 @@ func TestSignpostsAreSetTogether(t *testing.T) {
 	w := contract.Write{Authenticated: true}
 	post := func(id string) (*command.Result, error) {
 		return first.shards.signpost(t.Context(), w, "c", command.Slot("c", ids[0]), false,
-			&command.Signpost{Id: id, Owner: &command.Owner{Type: "agent", Id: owner}})
+			&command.IDEntry{Id: id, Owner: &command.Owner{Type: "agent", Id: owner}})
 	}
 	first.log.Lock()
 	clients.Go(func() { _, _ = post(ids[0]) })
@@ -102,8 +102,8 @@ func TestASignpostStaysWhileItsDocumentIsThere(t *testing.T) {
 		Op: &command.Command_Mutation{Mutation: put(id, "text", owners[1])},
 	})
 	must(t, err)
-	must(t, n.shards.see(t.Context(), contract.Write{Authenticated: true}, p, &command.Signpost{
-		Id: id, Owner: &command.Owner{Type: "agent", Id: owners[1]}, Number: 1 << 60,
+	must(t, n.shards.see(t.Context(), contract.Write{Authenticated: true}, p, &command.IDEntry{
+		Id: id, Owner: &command.Owner{Type: "agent", Id: owners[1]}, Version: 1 << 60,
 	}))
 	if to := p.places[id].followed.GetOwner().GetId(); to != owners[0] {
 		t.Errorf("the signpost leads to %q, want %q", to, owners[0])

@@ -23,9 +23,9 @@ func (n *node) renewAs(cluster string, ended uint64) {
 func (n *node) restoreAs(cluster string, ended uint64, ms int64) {
 	n.tb.Helper()
 	init := &command.InitCluster{
-		ClusterId: cluster, Replaces: []string{n.state.ClusterID()}, Ended: ended, RestoredMs: ms,
+		ClusterId: cluster, Replaces: []string{n.state.ClusterID()}, EndIndex: ended, RestoredMs: ms,
 	}
-	for _, c := range append(Renew(n.state.Catalog(), cluster, ms),
+	for _, c := range append(RecoveryCommands(n.state.Catalog(), cluster, ms),
 		&command.Command{Op: &command.Command_InitCluster{InitCluster: init}}) {
 		r, err := n.apply(c)
 		if err == nil && !r.GetOutcome().Applied() {
@@ -189,7 +189,7 @@ func TestRestoredShardsFinishAMove(t *testing.T) {
 	})
 	var steps []int64 // their times
 	must(t, all[1].Commands(func(c *command.Command) {
-		if c.GetDecide() != nil {
+		if c.GetCommit() != nil {
 			steps = append(steps, c.GetProposedMs())
 		}
 	}))

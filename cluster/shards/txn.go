@@ -98,14 +98,14 @@ func (s *Shards) steps(
 ) (*command.Result, error) {
 	j := &jointWrite{id: uuid.NewString(), decider: in[0]}
 	s.underWay.Store(j.id, true)
-	decide := &command.Decide{
-		Id:         j.id,
-		Operations: make([]*command.JointOperation, len(mutations)),
-		Began:      s.newest(j.decider),
-		Node:       s.o.NodeID,
+	decide := &command.Commit{
+		Id:          j.id,
+		Operations:  make([]*command.TxnOperation, len(mutations)),
+		StartIndex:  s.newest(j.decider),
+		Coordinator: s.o.NodeID,
 	}
 	for i, m := range mutations {
-		decide.Operations[i] = &command.JointOperation{Same: i > 0 && of != nil && of[i] == of[i-1]}
+		decide.Operations[i] = &command.TxnOperation{SameOperation: i > 0 && of != nil && of[i] == of[i-1]}
 		if in[i] == j.decider {
 			decide.Operations[i].Mutation = m
 		} else if !slices.Contains(j.others, in[i]) {
@@ -117,7 +117,7 @@ func (s *Shards) steps(
 		s.end(ctx, j, 0)
 		return conflict, err
 	}
-	failpoint.Hit(failpoint.JointPrepared)
+	failpoint.Hit(failpoint.TxnPrepared)
 	if !mayDecide() {
 		s.end(ctx, j, 0)
 		return nil, contract.ErrExpired
@@ -125,7 +125,7 @@ func (s *Shards) steps(
 	r, err := s.to(ctx, j.decider, w, &command.Command{
 		Idempotency: c.GetIdempotency(),
 		Scope:       c.GetScope(),
-		Op:          &command.Command_Decide{Decide: decide},
+		Op:          &command.Command_Commit{Commit: decide},
 	})
 	decided := uint64(0)
 	switch unknown := err != nil && contract.Outcome(err) == contract.OutcomeUnknown; {
@@ -140,7 +140,7 @@ func (s *Shards) steps(
 			err = notApplied(errors.New(err.Error())) // it never will be
 		}
 	case err == nil && r.GetOutcome().Applied():
-		failpoint.Hit(failpoint.JointDecided)
+		failpoint.Hit(failpoint.TxnCommitted)
 		decided = r.GetIndex()
 	}
 	s.end(ctx, j, decided)
@@ -158,7 +158,7 @@ func (s *Shards) newest(shard string) uint64 {
 // prepare has the other shards run their parts, and puts their results into decide. conflict is not nil if a part has
 // to wait for another write. After an error, nothing was applied.
 func (s *Shards) prepare(
-	ctx context.Context, c *command.Command, j *jointWrite, decide *command.Decide, mutations []*command.Mutation,
+	ctx context.Context, c *command.Command, j *jointWrite, decide *command.Commit, mutations []*command.Mutation,
 	in []string,
 ) (conflict *command.Result, err error) {
 	results := make([]*command.Result, len(j.others))
@@ -166,7 +166,7 @@ func (s *Shards) prepare(
 	parts := make([][]int, len(results))
 	var wait sync.WaitGroup
 	for n, shard := range j.others {
-		part := &command.Prepare{Id: j.id, Decider: j.decider, Node: s.o.NodeID}
+		part := &command.Prepare{Id: j.id, CommitShard: j.decider, Coordinator: s.o.NodeID}
 		for i, m := range mutations {
 			if in[i] == shard {
 				parts[n] = append(parts[n], i)
@@ -210,7 +210,7 @@ func (s *Shards) end(ctx context.Context, j *jointWrite, decided uint64) {
 		after, err := s.finish(stopping, j, decided)
 		cancel()
 		if err == nil && decided > 0 {
-			failpoint.Hit(failpoint.JointFinished)
+			failpoint.Hit(failpoint.TxnFinished)
 			_ = s.forget(stopping, j, after)
 		}
 	}) // endJoints does what is left
@@ -249,7 +249,7 @@ func (s *Shards) forget(ctx context.Context, j *jointWrite, after []*command.Pos
 // finishIn ends a part, and returns the entry that did. It may be repeated.
 func (s *Shards) finishIn(ctx context.Context, shard, id string, decided uint64) (uint64, error) {
 	r, err := s.to(ctx, shard, contract.Write{Authenticated: true}, &command.Command{
-		Op: &command.Command_Finish{Finish: &command.Finish{Id: id, Drop: decided == 0, Decided: decided}},
+		Op: &command.Command_Finish{Finish: &command.Finish{Id: id, Abort: decided == 0, CommitRecordIndex: decided}},
 	})
 	return r.GetIndex(), err
 }
@@ -261,7 +261,7 @@ func (s *Shards) settle(ctx context.Context, decider, id string) (decided uint64
 		return 0, nil // it has forgotten all decisions, which the others have followed
 	}
 	r, err := s.to(ctx, decider, contract.Write{Authenticated: true},
-		&command.Command{Op: &command.Command_Settle{Settle: &command.Settle{Id: id}}})
+		&command.Command{Op: &command.Command_Resolve{Resolve: &command.Resolve{Id: id}}})
 	if err != nil || r.GetOutcome() != command.Outcome_UPDATED {
 		return 0, err
 	}
@@ -270,15 +270,15 @@ func (s *Shards) settle(ctx context.Context, decider, id string) (decided uint64
 
 // waitsFor returns the error of a request for a document that a joint write has locked for long.
 func waitsFor(why string) error {
-	return &contract.OverloadError{Reason: contract.JointWrite, RetryAfter: time.Second, Detail: why}
+	return &contract.OverloadError{Reason: contract.TxnLocked, RetryAfter: time.Second, Detail: why}
 }
 
-// Part is a part of a joint write that waits for its end.
-type Part struct {
-	ID      string
-	Decider string // the shard that decides
-	Node    string // that does the steps
-	Ms      int64  // when it was proposed, in Unix milliseconds
+// PreparedPart is a part of a joint write that waits for its end.
+type PreparedPart struct {
+	ID          string
+	CommitShard string // the shard that decides
+	Coordinator string // that does the steps
+	Ms          int64  // when it was proposed, in Unix milliseconds
 }
 
 // doingResponse has the joint writes that a node is doing.
@@ -341,22 +341,22 @@ func (s *Shards) endJoints(ctx context.Context) {
 			return !nodes[node](id)
 		}
 		silent := map[string]bool{} // shards that haven't answered this time
-		for _, p := range s.o.State.JointParts() {
-			if left(p.Node, p.ID) && !silent[p.Decider] {
-				silent[p.Decider] = s.endPart(ctx, p) != nil
+		for _, p := range s.o.State.PreparedParts() {
+			if left(p.Coordinator, p.ID) && !silent[p.CommitShard] {
+				silent[p.CommitShard] = s.endPart(ctx, p) != nil
 			}
 		}
 		waiting := maps.Clone(seen)
-		for _, d := range s.o.State.Decisions() {
-			if d.GetDropped() != 0 {
+		for _, d := range s.o.State.CommitRecords() {
+			if d.GetAbortIndex() != 0 {
 				if age(d.GetId()) >= droppedKept*s.o.leftAfter {
 					_ = s.forget(ctx, &jointWrite{id: d.GetId(), decider: s.o.Name}, nil)
 				}
 				continue
 			}
-			ask := !slices.ContainsFunc(d.GetShards(), func(shard string) bool { return silent[shard] })
-			if left(d.GetNode(), d.GetId()) && ask && s.endDecision(ctx, d) != nil {
-				for _, shard := range d.GetShards() {
+			ask := !slices.ContainsFunc(d.GetParticipants(), func(shard string) bool { return silent[shard] })
+			if left(d.GetCoordinator(), d.GetId()) && ask && s.endDecision(ctx, d) != nil {
+				for _, shard := range d.GetParticipants() {
 					silent[shard] = true
 				}
 			}
@@ -370,9 +370,9 @@ func (s *Shards) endJoints(ctx context.Context) {
 // quiet waits until this shard has decided no joint write for so long that others have asked it about theirs. After
 // that, nobody needs it to end one, and its nodes can be stopped.
 func (s *Shards) quiet(ctx context.Context) bool {
-	done := func(d *command.Decision) bool { return d.GetDropped() == 0 }
+	done := func(d *command.CommitRecord) bool { return d.GetAbortIndex() == 0 }
 	for since := time.Now(); time.Since(since) < 2*s.o.leftAfter; {
-		if slices.ContainsFunc(s.o.State.Decisions(), done) {
+		if slices.ContainsFunc(s.o.State.CommitRecords(), done) {
 			since = time.Now()
 		}
 		if !contract.Pause(ctx, s.o.leftAfter/4) {
@@ -382,10 +382,10 @@ func (s *Shards) quiet(ctx context.Context) bool {
 	return true
 }
 
-func (s *Shards) endPart(ctx context.Context, p Part) error {
+func (s *Shards) endPart(ctx context.Context, p PreparedPart) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	decided, err := s.settle(ctx, p.Decider, p.ID)
+	decided, err := s.settle(ctx, p.CommitShard, p.ID)
 	if err != nil {
 		return err
 	}
@@ -394,9 +394,9 @@ func (s *Shards) endPart(ctx context.Context, p Part) error {
 	return err
 }
 
-func (s *Shards) endDecision(ctx context.Context, d *command.Decision) error {
+func (s *Shards) endDecision(ctx context.Context, d *command.CommitRecord) error {
 	index, _ := s.o.State.Applied()
-	j := &jointWrite{id: d.GetId(), decider: s.o.Name, others: d.GetShards()}
+	j := &jointWrite{id: d.GetId(), decider: s.o.Name, others: d.GetParticipants()}
 	after, err := s.finish(ctx, j, index)
 	if err != nil {
 		return err
