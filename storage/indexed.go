@@ -41,7 +41,7 @@ func (i *indexed) reset() {
 	clear(i.Embedded)
 	clear(i.vectors)
 	i.cut(indexedLen{})
-	i.Renewed = false
+	i.ReindexesTitles = false
 }
 
 // sees records a collection and its analyzer.

@@ -65,7 +65,7 @@ func parseLevel(row []byte) (level uint32, release string, err error) {
 // SetLevel raises the format level. release is the one that a node needs from then on, or a newer one.
 func (b *Batch) SetLevel(level uint32, release string) {
 	b.put(cfMeta, keyFormat, appendLevel(nil, level, release))
-	b.indexed.Renewed = level >= TitlesLevel
+	b.indexed.ReindexesTitles = level >= TitlesLevel
 }
 
 // Level returns the format level.

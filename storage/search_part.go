@@ -110,7 +110,7 @@ func (x *searcher) lists(lists *rank.Lists, all *rank.Counts, match, near int) e
 		}
 	}
 	if match > 0 {
-		x.index.All = all.Text
+		x.index.Global = all.Text
 		if matching, _, err = x.matching(match, nearest); err != nil {
 			return err
 		}

@@ -32,7 +32,7 @@ func TestPhrasesAreFoundWithSketches(t *testing.T) {
 		}
 		must(t, b.PutCollection(c))
 	})
-	sketches := func() bool { return db.words.Stats().WordCacheBytes > 2*4*textindex.SketchSize }
+	sketches := func() bool { return db.words.Stats().WordCacheBytes > 2*4*textindex.SignatureBlockSize }
 	eventually(t, "two sketches", sketches)
 	phrase := snippet.Search{Text: `+"one two"`, Limit: 1000}
 	before := find(t, db, phrase)
@@ -55,7 +55,7 @@ func TestPhrasesAreFoundWithSketches(t *testing.T) {
 	}
 	check()
 	reopenWords(t, db, wordsDB{db}, textindex.Options{CacheBytes: 1 << 20})
-	db.words.Sketch()
+	db.words.BuildSignatures()
 	eventually(t, "two sketches after a start", sketches)
 	check()
 }
@@ -77,7 +77,7 @@ func TestSketchesOfLongTextsStayBelowTheirLimit(t *testing.T) {
 				ContentHash: snippet.HashContent(content)}, true))
 			must(t, b.PutDocument(c.ID, d, nil))
 		}
-		c.NextSnippet = textindex.SketchSize
+		c.NextSnippet = textindex.SignatureBlockSize
 		must(t, b.PutCollection(c))
 	})
 	held := uint64(0)

@@ -91,7 +91,7 @@ func (x *searcher) rankTexts(top *rank.Top) error {
 	if x.selected != nil && x.index.Only == nil {
 		x.index.Only = slices.Sorted(maps.Keys(x.selected))
 	}
-	x.index.Also = slices.Sorted(maps.Keys(x.textScores))
+	x.index.AlwaysScored = slices.Sorted(maps.Keys(x.textScores))
 	err := x.index.Search(x.ctx, x.textQuery, func(hits []text.Hit) (floor float64) {
 		for _, hit := range hits {
 			top.Add(rank.Scored{Number: hit.Number, Score: hit.Score})

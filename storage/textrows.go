@@ -27,7 +27,7 @@ func (db *DB) openWords() (*textindex.Indexes, error) {
 		Log:             db.log.With("component", "storage"),
 		SegmentSnippets: db.opts.SegmentSnippets,
 		CacheBytes:      max(db.opts.vectorBytes()/postingsShare, minPostingsBytes),
-		Renewed:         level >= TitlesLevel,
+		ReindexesTitles: level >= TitlesLevel,
 	})
 }
 

@@ -449,7 +449,7 @@ func (db *DB) warm() {
 		for i := range colls {
 			c.warmOne(&colls[i])
 		}
-		db.words.Sketch()
+		db.words.BuildSignatures()
 	})
 	c.wait.Go(c.save)
 }

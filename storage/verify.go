@@ -299,7 +299,7 @@ func (r *verifier) words() error {
 		}
 		next := "the next deep check of the running node will rebuild it"
 		if w := r.v.db.words; w != nil {
-			w.Distrust(c.ID)
+			w.MarkDamaged(c.ID)
 			next = "it is being rebuilt"
 		}
 		r.problem("collection %q: the text index is damaged, %s: %v", c.Name, next, err)

@@ -26,6 +26,8 @@ import (
 	"github.com/blevesearch/snowballstem/swedish"
 	"github.com/blevesearch/snowballstem/tamil"
 	"github.com/blevesearch/snowballstem/turkish"
+	"golang.org/x/text/cases"
+	"golang.org/x/text/language"
 )
 
 // Version is the version of all analyzers. An index of another version is rebuilt. It must grow
@@ -76,10 +78,10 @@ func Analyzers() []string {
 
 // maxWordBytes is the maximum length of a word. Longer ones (base64, a hash) are cut into pieces,
 // in texts and in queries, so that they are still found.
-const maxWordBytes = 128
+const maxTokenBytes = 128
 
 // maxStems limits the memory of an analyzer. After that many words it clears its caches.
-const maxStems = 1 << 16
+const maxCachedWords = 1 << 16
 
 // Analyzer splits texts into words. It belongs to one goroutine.
 //
@@ -91,21 +93,23 @@ type Analyzer struct {
 	name string
 	stem func(*snowballstem.Env) bool
 	env  *snowballstem.Env
+	// lowerTurkish is nil for other languages. A Caser has state, like env, so analyzers must not share one.
+	lowerTurkish *cases.Caser
 	// table has the ASCII characters that need no more than their lower case.
 	table *[256]uint16
 	// stems caches the results of the stemmer, and folded those of fold.
 	stems  map[string][]byte
 	folded map[string]string
 	// bare caches the results of withoutAccents.
-	bare map[string][]string
+	unaccented map[string][]string
 
 	// title is the last one of AppendWords, with its words.
-	title      string
-	titleWords []byte
+	title       string
+	titleTokens []byte
 }
 
 // Word is a word of a text, with its place there.
-type Word struct {
+type Token struct {
 	Text     []byte // valid during the call
 	From, To int
 	Kind     Kind
@@ -120,17 +124,17 @@ const (
 	// Also is another way to write what plain words say: "file" for "readFile", "readfile" for
 	// "read_file", "3.10" for the words 3 and 10, 東京 for 東 and 京. Emojis are also such words, because people
 	// leave them out.
-	Also
+	Variant
 	// Single is a character that is also in a pair. Only texts need it: a question has the pairs,
 	// or a character alone, which is a plain word.
-	Single
+	Unigram
 	// Bare is the plain word before it without its accents, for people who don't type them. There may be several.
-	Bare
+	Unaccented
 )
 
 // New returns the analyzer with this name.
 func New(name string) (*Analyzer, error) {
-	a := &Analyzer{name: name, table: &ascii, folded: make(map[string]string), bare: make(map[string][]string)}
+	a := &Analyzer{name: name, table: &ascii, folded: make(map[string]string), unaccented: make(map[string][]string)}
 	if name == Standard || name == CJK || name == None {
 		return a, nil
 	}
@@ -139,7 +143,7 @@ func New(name string) (*Analyzer, error) {
 		return nil, fmt.Errorf("text: there is no analyzer %q; there are %v", name, Analyzers())
 	}
 	if name == turkishName {
-		a.table = &asciiTurkish
+		a.table, a.lowerTurkish = &asciiTurkish, new(cases.Lower(language.Turkish))
 	}
 	a.stem = stem
 	a.env = snowballstem.NewEnv("")
@@ -149,9 +153,9 @@ func New(name string) (*Analyzer, error) {
 
 // The kinds of ASCII characters in words.
 const (
-	small   = 1 << 8
-	capital = 2 << 8
-	digit   = 4 << 8
+	lowercase = 1 << 8
+	uppercase = 2 << 8
+	digit     = 4 << 8
 )
 
 // ascii has the lower case of each ASCII letter and digit, with its kind. All other bytes are 0.
@@ -161,9 +165,9 @@ var ascii = func() (table [256]uint16) {
 		case c >= '0' && c <= '9':
 			table[c] = uint16(c) | digit
 		case c >= 'a' && c <= 'z':
-			table[c] = uint16(c) | small
+			table[c] = uint16(c) | lowercase
 		case c >= 'A' && c <= 'Z':
-			table[c] = uint16(c+'a'-'A') | capital
+			table[c] = uint16(c+'a'-'A') | uppercase
 		}
 	}
 	return table
@@ -177,11 +181,11 @@ var asciiTurkish = func() [256]uint16 {
 }()
 
 // Each calls fn for every word of s with its place there, plain words in order.
-func (a *Analyzer) Each(s string, fn func(Word)) {
+func (a *Analyzer) Each(s string, fn func(Token)) {
 	if a.name == None {
 		return
 	}
-	p := splitter{Analyzer: a, s: s, fn: fn}
+	p := tokenizer{Analyzer: a, s: s, fn: fn}
 	for i := 0; i < len(s); {
 		i = p.step(i)
 	}
@@ -190,7 +194,7 @@ func (a *Analyzer) Each(s string, fn func(Word)) {
 
 // Count returns the length of a text: the number of its plain words.
 func (a *Analyzer) Count(s string) (n int) {
-	a.Each(s, func(w Word) {
+	a.Each(s, func(w Token) {
 		if w.Kind == Plain {
 			n++
 		}
@@ -199,11 +203,11 @@ func (a *Analyzer) Count(s string) (n int) {
 }
 
 // splitter is one call of Each.
-type splitter struct {
+type tokenizer struct {
 	*Analyzer
 	s    string
-	fn   func(Word)
-	word [maxWordBytes]byte
+	fn   func(Token)
+	word [maxTokenBytes]byte
 
 	// The latest plain words that are written in one piece: how many there are, where the first
 	// begins and the last ends.
@@ -212,7 +216,7 @@ type splitter struct {
 }
 
 // step splits off the word that begins at i, if one does, and returns where to go on.
-func (p *splitter) step(i int) int {
+func (p *tokenizer) step(i int) int {
 	if c := p.s[i]; c < utf8.RuneSelf && ascii[c] == 0 {
 		return i + 1
 	}
@@ -223,24 +227,24 @@ func (p *splitter) step(i int) int {
 }
 
 // simple splits off a word of small letters between two spaces, as most are, and returns its end, or 0.
-func (p *splitter) simple(from int) int {
+func (p *tokenizer) simple(from int) int {
 	s, i := p.s, from
-	for i < len(s) && s[i] >= 'a' && s[i] <= 'z' && i-from < maxWordBytes {
+	for i < len(s) && s[i] >= 'a' && s[i] <= 'z' && i-from < maxTokenBytes {
 		i++
 	}
 	if i == from || i == len(s) || s[i] != ' ' || from > 0 && s[from-1] != ' ' || p.joined > 1 {
 		return 0
 	}
 	p.joined = 0
-	p.end(p.word[:copy(p.word[:], s[from:i])], Plain, from, i)
+	p.emit(p.word[:copy(p.word[:], s[from:i])], Plain, from, i)
 	return i
 }
 
 // next splits off the word or the run of characters that begins at i, and returns its end.
-func (p *splitter) next(i int) int {
+func (p *tokenizer) next(i int) int {
 	s, from, n := p.s, i, 0
 	var head, tail uint16 // the kinds of the first character and of the others
-	for i < len(s) && n < maxWordBytes {
+	for i < len(s) && n < maxTokenBytes {
 		c := p.table[s[i]]
 		if c == 0 {
 			break
@@ -254,7 +258,7 @@ func (p *splitter) next(i int) int {
 		n++
 		i++
 	}
-	if i < len(s) && n < maxWordBytes && (s[i] >= utf8.RuneSelf || ascii[s[i]] != 0) {
+	if i < len(s) && n < maxTokenBytes && (s[i] >= utf8.RuneSelf || ascii[s[i]] != 0) {
 		r, size := utf8.DecodeRuneInString(s[i:])
 		switch class := classOf(r); {
 		case class == letter || class == joiner:
@@ -263,32 +267,32 @@ func (p *splitter) next(i int) int {
 		case class == none:
 			return i + size
 		case class == emoji:
-			end := cluster(s, i)
-			p.characters(i, end, Also)
+			end := clusterEnd(s, i)
+			p.characters(i, end, Variant)
 			return end
 		default:
 			return p.run(i, class)
 		}
 	}
 	p.connect(from, i)
-	p.end(p.word[:n], Plain, from, i)
-	if s[from] == '0' && n > 2 && tail&(small|capital) == 0 { // 000123
-		p.fn(Word{Text: []byte(trimZeros(s[from:i])), From: from, To: i, Kind: Also})
+	p.emit(p.word[:n], Plain, from, i)
+	if s[from] == '0' && n > 2 && tail&(lowercase|uppercase) == 0 { // 000123
+		p.fn(Token{Text: []byte(trimZeros(s[from:i])), From: from, To: i, Kind: Variant})
 	}
-	if tail&capital != 0 && (head|tail)&small != 0 || (head|tail)&digit != 0 && (head|tail)&(small|capital) != 0 {
+	if tail&uppercase != 0 && (head|tail)&lowercase != 0 || (head|tail)&digit != 0 && (head|tail)&(lowercase|uppercase) != 0 {
 		p.parts(from, i)
 	}
 	if from > 0 && (s[from-1] == '-' || s[from-1] == '.') || i < len(s) && (s[i] == '+' || s[i] == '#') {
-		p.signs(from, i)
+		p.withSymbols(from, i)
 	}
 	return i
 }
 
 // beyondASCII splits off the word that begins at from and has other characters than ASCII, the first
 // at i.
-func (p *splitter) beyondASCII(from, i int) int {
+func (p *tokenizer) beyondASCII(from, i int) int {
 	s := p.s
-	for i < len(s) && i-from < maxWordBytes {
+	for i < len(s) && i-from < maxTokenBytes {
 		if ascii[s[i]] != 0 {
 			i++
 			continue
@@ -307,21 +311,21 @@ func (p *splitter) beyondASCII(from, i int) int {
 		return i
 	}
 	p.connect(from, i)
-	p.endFolded(folded, Plain, from, i)
+	p.emitFolded(folded, Plain, from, i)
 	if p.name == turkishName && strings.Contains(s[from:i], "I") { // API isn't Turkish
-		p.end([]byte(strings.ToLower(s[from:i])), Also, from, i)
+		p.emit([]byte(strings.ToLower(s[from:i])), Variant, from, i)
 	}
 	p.parts(from, i)
 	return i
 }
 
 // endFolded calls fn with the words of a folded text. It usually is one: "½" becomes two.
-func (p *splitter) endFolded(folded string, kind Kind, from, to int) {
+func (p *tokenizer) emitFolded(folded string, kind Kind, from, to int) {
 	start := -1
 	for i, r := range folded {
 		if classOf(r) == none {
 			if start >= 0 {
-				p.endFoldedWord(folded[start:i], kind, from, to)
+				p.emitFoldedWord(folded[start:i], kind, from, to)
 			}
 			start = -1
 		} else if start < 0 {
@@ -329,37 +333,37 @@ func (p *splitter) endFolded(folded string, kind Kind, from, to int) {
 		}
 	}
 	if start >= 0 {
-		p.endFoldedWord(folded[start:], kind, from, to)
+		p.emitFoldedWord(folded[start:], kind, from, to)
 	}
 }
 
 // endFoldedWord calls fn with a complete word, and if that is plain, also without its accents.
-func (p *splitter) endFoldedWord(word string, kind Kind, from, to int) {
-	p.end([]byte(word), kind, from, to)
+func (p *tokenizer) emitFoldedWord(word string, kind Kind, from, to int) {
+	p.emit([]byte(word), kind, from, to)
 	if kind != Plain {
 		return
 	}
 	for _, bare := range p.withoutAccents(word) {
-		p.fn(Word{Text: []byte(bare), From: from, To: to, Kind: Bare})
+		p.fn(Token{Text: []byte(bare), From: from, To: to, Kind: Unaccented})
 	}
 }
 
 // end calls fn with a complete word, stemmed if the language has a stemmer.
-func (p *splitter) end(word []byte, kind Kind, from, to int) {
+func (p *tokenizer) emit(word []byte, kind Kind, from, to int) {
 	if p.stem != nil {
 		word = p.stemmed(word)
 	}
-	p.fn(Word{Text: word, From: from, To: to, Kind: kind})
+	p.fn(Token{Text: word, From: from, To: to, Kind: kind})
 }
 
 func (a *Analyzer) stemmed(word []byte) []byte {
 	stem, ok := a.stems[string(word)]
 	if !ok {
-		stem = []byte(a.shorten(string(word)))
+		stem = []byte(a.stemFully(string(word)))
 		if a.name == turkishName {
 			stem = withoutDotless(stem)
 		}
-		if len(a.stems) >= maxStems {
+		if len(a.stems) >= maxCachedWords {
 			clear(a.stems)
 		}
 		a.stems[string(word)] = stem
@@ -369,7 +373,7 @@ func (a *Analyzer) stemmed(word []byte) []byte {
 
 // shorten returns what the stemmer leaves of a word. It is asked again as long as that becomes shorter, because it
 // makes ciudad of ciudades, but ciud of ciudad.
-func (a *Analyzer) shorten(word string) string {
+func (a *Analyzer) stemFully(word string) string {
 	for _, ending := range endings[a.name] {
 		if begin, found := strings.CutSuffix(word, ending.from); found {
 			word = begin + ending.to
@@ -401,7 +405,7 @@ var endings = map[string][]struct{ from, to string }{
 //
 // Chinese and Japanese characters are words, and pairs of neighbours say in which order they are. With the analyzer
 // cjk, and in all other scripts, only each pair is a word.
-func (p *splitter) run(i int, class class) int {
+func (p *tokenizer) run(i int, class class) int {
 	p.endName()
 	before := -1 // the start of the previous character
 	pairs := 0
@@ -409,19 +413,19 @@ func (p *splitter) run(i int, class class) int {
 		if r, _ := utf8.DecodeRuneInString(p.s[i:]); classOf(r) != class {
 			break
 		}
-		end := cluster(p.s, i)
+		end := clusterEnd(p.s, i)
 		switch {
 		case class == ideograph && p.name != CJK:
 			p.characters(i, end, Plain)
 			if before >= 0 {
-				p.characters(before, end, Also)
+				p.characters(before, end, Variant)
 			}
 		case before >= 0:
 			if pairs == 0 {
-				p.characters(before, i, Single)
+				p.characters(before, i, Unigram)
 			}
 			p.characters(before, end, Plain)
-			p.characters(i, end, Single)
+			p.characters(i, end, Unigram)
 			pairs++
 		}
 		before = i
@@ -433,8 +437,8 @@ func (p *splitter) run(i int, class class) int {
 	return i
 }
 
-func (p *splitter) characters(from, to int, kind Kind) {
+func (p *tokenizer) characters(from, to int, kind Kind) {
 	if folded := p.fold(p.s[from:to]); folded != "" {
-		p.fn(Word{Text: []byte(folded), From: from, To: to, Kind: kind})
+		p.fn(Token{Text: []byte(folded), From: from, To: to, Kind: kind})
 	}
 }

@@ -9,18 +9,18 @@ import (
 	"unicode/utf8"
 )
 
-func words(t testing.TB, analyzer, s string) []string {
+func tokens(t testing.TB, analyzer, s string) []string {
 	t.Helper()
 	a, err := New(analyzer)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var list []string
-	a.Each(s, func(w Word) {
+	a.Each(s, func(w Token) {
 		if w.From < 0 || w.From >= w.To || w.To > len(s) {
 			t.Errorf("word %q has the position %d to %d in %d bytes", w.Text, w.From, w.To, len(s))
 		}
-		if mark := [...]string{Plain: "", Also: "=", Single: "'", Bare: "~"}[w.Kind]; true {
+		if mark := [...]string{Plain: "", Variant: "=", Unigram: "'", Unaccented: "~"}[w.Kind]; true {
 			list = append(list, mark+string(w.Text))
 		}
 	})
@@ -28,7 +28,7 @@ func words(t testing.TB, analyzer, s string) []string {
 }
 
 func TestTextsAreSplitIntoWords(t *testing.T) {
-	long := strings.Repeat("x", maxWordBytes)
+	long := strings.Repeat("x", maxTokenBytes)
 	for _, test := range []struct{ analyzer, text, want string }{
 		{Standard, "", ""},
 		{Standard, " .,;\n", ""},
@@ -43,7 +43,7 @@ func TestTextsAreSplitIntoWords(t *testing.T) {
 		{"german", "Die Häuser und das Haus", "die haus ~haeus und das haus"},
 		{None, "nothing is indexed", ""},
 	} {
-		if got := strings.Join(words(t, test.analyzer, test.text), " "); got != test.want {
+		if got := strings.Join(tokens(t, test.analyzer, test.text), " "); got != test.want {
 			t.Errorf("%s of %.40q:\n got %q\nwant %q", test.analyzer, test.text, got, test.want)
 		}
 	}
@@ -61,7 +61,7 @@ func TestCharacterTablesBelongToTheVersion(t *testing.T) {
 	for r := rune(0); r <= unicode.MaxRune; r++ {
 		line := []byte{byte(classOf(r))}
 		if line[0] != byte(none) {
-			line = append(line, fold(string(r), false)...)
+			line = append(line, fold(string(r), nil)...)
 		}
 		sum = crc64.Update(sum, table, line)
 	}
@@ -77,8 +77,8 @@ func FuzzEach(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string, which uint8) {
 		all := Analyzers()
 		name := all[int(which)%len(all)]
-		first := words(t, name, s)
-		if second := words(t, name, s); !slices.Equal(first, second) {
+		first := tokens(t, name, s)
+		if second := tokens(t, name, s); !slices.Equal(first, second) {
 			t.Fatalf("%s splits a text into %q and then into %q", name, first, second)
 		}
 		for _, w := range first {
@@ -100,7 +100,7 @@ func BenchmarkEach(b *testing.B) {
 			b.SetBytes(int64(len(s)))
 			n := 0
 			for b.Loop() {
-				a.Each(s, func(Word) { n++ })
+				a.Each(s, func(Token) { n++ })
 			}
 		})
 	}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/snipdb/snipdb/storage/internal/bitset"
 )
 
 // The constants of BM25.
@@ -36,32 +38,36 @@ type Part interface {
 	// Numbers returns the range of its snippets' numbers, [from, to).
 	Numbers() (from, to uint64)
 	// Postings returns the postings of a word. They are shared with other searches, or made in memory.
-	Postings(word string, memory *Memory) (List, error)
+	Postings(word string, memory *Arena) (PostingList, error)
 	// WordsWith returns the words with a prefix.
-	WordsWith(prefix string) ([]string, error)
+	TermsWithPrefix(prefix string) ([]string, error)
 }
 
 // Index is the index at a position, limited to some owners.
 type Index struct {
-	Analyzer *Analyzer
-	Parts    []Part
-	Removed  *Removed
-	Position uint64
+	Analyzer   *Analyzer
+	Parts      []Part
+	Tombstones *Tombstones
+	Position   uint64
 	// Snippets and Words are the numbers of these owners' snippets and words.
-	Snippets, Words uint64
+	Snippets, Tokens uint64
 	// All, if not nil, are the counts of all indexes that are searched together, which include this one. Scores follow
 	// from them.
-	All *Counts
+	Global *Counts
 	// Text reads the text of a snippet.
 	Text func(number uint64) (string, error)
 	// Sketch, if not nil, returns the sketch that a text is in, or nil.
-	Sketch func(number uint64) *Sketch
+	Signatures func(number uint64) *PhraseSignatures
 	// Title reads the title of its document. It is nil if the index has no titles.
 	Title func(number uint64) (string, error)
-	// Only, if not nil, are the sorted numbers of the snippets that may be found.
-	Only []uint64
-	// Also are the sorted numbers of snippets that are hits whatever their score, if they match. All are in Only.
-	Also []uint64
+	// Only and Filter, if not nil, limit the hits to some snippets. Other snippets are skipped before they are scored.
+	// Only is a sorted list, for small or sparse sets. If both are set, a hit must be in both. Neither changes the BM25
+	// statistics, so a snippet has the same score with and without a filter.
+	Only   []uint64
+	Filter *bitset.Set
+	// AlwaysScored are the sorted numbers of snippets that are reported however low their score is, provided that they
+	// match the query and pass the filter.
+	AlwaysScored []uint64
 	// Partial is set by Search: it has looked for a phrase of common words only where that is likeliest.
 	Partial bool
 	// Highest is set by Search: the score of a snippet that has each word of the query any number of times, in one form.
@@ -99,15 +105,15 @@ func (s *search) run(q *Query, fn func([]Hit) (floor float64)) error {
 		}
 		s.Highest += highest
 		for _, t := range terms {
-			if t.n > 0 || t.Must {
+			if t.docFreq > 0 || t.Must {
 				s.terms = append(s.terms, t)
 			}
 		}
 	}
-	s.shorten()
+	s.dropLightestTerms()
 	// Start with the rarest required clause, because snippets without it can be skipped. This is
 	// also the order of the additions, so it must only depend on the state.
-	slices.SortStableFunc(s.terms, func(a, b term) int { return cmp.Compare(a.turn(), b.turn()) })
+	slices.SortStableFunc(s.terms, func(a, b term) int { return cmp.Compare(a.order(), b.order()) })
 	for i := range s.terms {
 		if !s.terms[i].Not {
 			s.byWeight = append(s.byWeight, &s.terms[i])
@@ -143,20 +149,20 @@ type search struct {
 	phraseTexts int
 	// memory has lists that belong to the search, and comes from the pool. keeps is how many postings it may have when
 	// the ranking begins.
-	memory *Memory
-	keeps  int
+	arena   *Arena
+	maxKept int
 }
 
 func (ix *Index) begin(ctx context.Context) *search {
-	s := &search{Index: ix, ctx: ctx, average: 1, floor: math.Inf(-1), memory: memories.Get().(*Memory), keeps: maxKept}
+	s := &search{Index: ix, ctx: ctx, average: 1, floor: math.Inf(-1), arena: arenas.Get().(*Arena), maxKept: maxKept}
 	for _, part := range ix.Parts {
 		from, to := part.Numbers()
 		s.removed = append(s.removed,
-			ix.Removed.In(from/pageSize*pageSize, (to+pageSize-1)/pageSize*pageSize, ix.Position))
+			ix.Tombstones.Bitmap(from/blockSize*blockSize, (to+blockSize-1)/blockSize*blockSize, ix.Position))
 	}
-	snippets, words := ix.Snippets, ix.Words
-	if ix.All != nil {
-		snippets, words = ix.All.Snippets, ix.All.Words
+	snippets, words := ix.Snippets, ix.Tokens
+	if ix.Global != nil {
+		snippets, words = ix.Global.Snippets, ix.Global.Tokens
 	}
 	s.snippets = float64(snippets)
 	if snippets > 0 && words > 0 {
@@ -166,9 +172,9 @@ func (ix *Index) begin(ctx context.Context) *search {
 }
 
 func (s *search) end() {
-	s.memory.forget(listSize{})
-	if cap(s.memory.made.postings) <= maxKept && cap(s.memory.Postings) <= maxKept/4 {
-		memories.Put(s.memory)
+	s.arena.truncate(listSize{})
+	if cap(s.arena.made.postings) <= maxKept && cap(s.arena.Scratch) <= maxKept/4 {
+		arenas.Put(s.arena)
 	}
 }
 
@@ -176,7 +182,7 @@ func (s *search) end() {
 const maxRanked = 128
 
 // shorten drops the words that say least.
-func (s *search) shorten() {
+func (s *search) dropLightestTerms() {
 	if len(s.terms) <= maxRanked {
 		return
 	}
@@ -200,19 +206,19 @@ func (s *search) shorten() {
 // maxKept is how many postings of its own a search keeps. Each has 4 bytes.
 const maxKept = 1 << 22
 
-var memories = sync.Pool{New: func() any { return new(Memory) }}
+var arenas = sync.Pool{New: func() any { return new(Arena) }}
 
 // term is a clause with its postings.
 type term struct {
 	Clause
-	n int // the number of snippets that have it
+	docFreq int // the number of snippets that have it
 	// weight is what it adds to a score at most.
 	weight float64
 	// parts has the postings of each part.
 	parts []partPostings
 
 	// list has those of the part that is ranked, or of some of its pages, and next is the index of the next page in it.
-	list List
+	list PostingList
 	next int
 	// postings are those of the page that is ranked, and values what each of their kinds adds to a score: at most most.
 	postings []packed
@@ -221,15 +227,15 @@ type term struct {
 }
 
 // turn is the sort key for the order in which terms are ranked.
-func (t *term) turn() int {
+func (t *term) order() int {
 	if t.Must {
-		return t.n
+		return t.docFreq
 	}
 	return math.MaxInt
 }
 
 type partPostings struct {
-	List
+	PostingList
 	// again is how many there are, if these were too many to keep. Then they must be read again.
 	again int
 }
@@ -239,24 +245,24 @@ type partPostings struct {
 func (s *search) alternatives(c Clause) (terms []term, highest float64, err error) {
 	t, err := s.term(c)
 	terms = []term{t}
-	if c.Not || c.Spares {
+	if c.Not || c.OverridesNot {
 		return terms, 0, err
 	}
-	if err != nil || c.operator() || c.Function {
+	if err != nil || c.operator() || c.StopWord {
 		return terms, t.weight, err
 	}
 	form := func(word string) (term, error) {
 		other := c
-		other.Words, other.Bare = []string{word}, nil
+		other.Terms, other.Unaccented = []string{word}, nil
 		return s.term(other)
 	}
 	// People type accents or not. A text with the accents has both words, so they share the weight.
-	for _, bare := range c.Bare {
+	for _, bare := range c.Unaccented {
 		also, err := form(bare)
 		if err != nil {
 			return nil, 0, err
 		}
-		if t.n > 0 && also.n > t.n {
+		if t.docFreq > 0 && also.docFreq > t.docFreq {
 			terms = append(terms, also)
 		}
 	}
@@ -264,39 +270,39 @@ func (s *search) alternatives(c Clause) (terms []term, highest float64, err erro
 	for i := range terms {
 		terms[i].weight /= float64(len(terms))
 	}
-	if c.Number == "" {
+	if c.Inflection == "" {
 		return terms, highest, nil
 	}
 	// Singular and plural are one word, which is as rare as both together.
-	also, err := form(c.Number)
-	if err != nil || also.n == 0 {
+	also, err := form(c.Inflection)
+	if err != nil || also.docFreq == 0 {
 		return terms, highest, err
 	}
-	s.weigh(&also, also.n+t.n)
-	if t.n == 0 {
+	s.weigh(&also, also.docFreq+t.docFreq)
+	if t.docFreq == 0 {
 		return []term{also}, also.weight, nil
 	}
 	for i := range terms {
 		terms[i].weight *= also.weight / highest
 	}
 	highest = also.weight
-	also.weight *= otherNumberShare
+	also.weight *= inflectionWeight
 	return append(terms, also), highest, nil
 }
 
 // otherNumberShare is how much the plural counts if the question has the singular, and the reverse. Between 0.5 and
 // 0.75 there is little difference.
-const otherNumberShare = 0.5
+const inflectionWeight = 0.5
 
 func (s *search) term(c Clause) (term, error) {
 	t := term{Clause: c, parts: make([]partPostings, len(s.Parts))}
 	var gathered []Posting
 	var err error
 	switch {
-	case len(c.Words) > 1:
+	case len(c.Terms) > 1:
 		gathered, err = s.phrase(c)
 	case c.Prefix:
-		gathered, err = s.prefix(c.Words[0], c.Bare)
+		gathered, err = s.prefix(c.Terms[0], c.Unaccented)
 		if _, broad := errors.AsType[*TooBroadError](err); broad && !c.Must && !c.Not {
 			t.Prefix = false // it is too short for a prefix, but may be a word
 			return s.word(t)
@@ -308,9 +314,9 @@ func (s *search) term(c Clause) (term, error) {
 		from, to := part.Numbers()
 		first, _ := slices.BinarySearchFunc(gathered, from, byNumber)
 		end, _ := slices.BinarySearchFunc(gathered, max(from, to), byNumber)
-		t.parts[i].List = s.memory.List(gathered[first:end])
+		t.parts[i].PostingList = s.arena.List(gathered[first:end])
 	}
-	s.weigh(&t, s.total(&t, len(gathered)))
+	s.weigh(&t, s.globalDocFreq(&t, len(gathered)))
 	return t, err
 }
 
@@ -320,9 +326,9 @@ func byNumber(p Posting, number uint64) int { return cmp.Compare(p.Number, numbe
 func (s *search) weigh(t *term, n int) {
 	count := min(float64(n), s.snippets) // those with two forms of a word were counted twice
 	idf := math.Log(1 + (s.snippets-count+0.5)/(count+0.5))
-	t.n, t.weight = n, idf*(k1+1)*float64(t.Times)
-	if t.Function {
-		t.weight *= functionShare
+	t.docFreq, t.weight = n, idf*(k1+1)*float64(t.Times)
+	if t.StopWord {
+		t.weight *= stopWordWeight
 	}
 }
 
@@ -330,21 +336,21 @@ func (s *search) weigh(t *term, n int) {
 func (s *search) word(t term) (term, error) {
 	n := 0
 	for i, part := range s.Parts {
-		before := s.memory.size()
-		list, err := s.read(part, t.Words[0])
+		before := s.arena.size()
+		list, err := s.read(part, t.Terms[0])
 		if err != nil {
 			return t, err
 		}
 		n += s.count(i, &list)
-		if s.memory.size().postings > s.keeps {
+		if s.arena.size().postings > s.maxKept {
 			t.parts[i] = partPostings{again: list.Len()}
-			s.memory.forget(before)
+			s.arena.truncate(before)
 			continue
 		}
-		t.parts[i] = partPostings{List: list}
+		t.parts[i] = partPostings{PostingList: list}
 	}
-	if n = s.total(&t, n); n == 0 && len(t.Bare) > 0 {
-		t.Words, t.Bare = t.Bare[:1], t.Bare[1:]
+	if n = s.globalDocFreq(&t, n); n == 0 && len(t.Unaccented) > 0 {
+		t.Terms, t.Unaccented = t.Unaccented[:1], t.Unaccented[1:]
 		return s.word(t)
 	}
 	s.weigh(&t, n)
@@ -352,34 +358,34 @@ func (s *search) word(t term) (term, error) {
 }
 
 // read returns the postings of a word in a part. They may be in s.memory.
-func (s *search) read(part Part, word string) (List, error) {
+func (s *search) read(part Part, word string) (PostingList, error) {
 	if err := s.ctx.Err(); err != nil {
-		return List{}, err
+		return PostingList{}, err
 	}
-	return part.Postings(word, s.memory)
+	return part.Postings(word, s.arena)
 }
 
 // count returns how many snippets of a list aren't removed.
-func (s *search) count(part int, list *List) int {
+func (s *search) count(part int, list *PostingList) int {
 	removed := s.removed[part]
 	if removed == nil {
 		return list.Len()
 	}
 	from, _ := s.Parts[part].Numbers()
 	gone := uint64(0)
-	for i := range list.pages {
-		set := removed[(list.pages[i].number-from/pageSize)*(pageSize/64):][:pageSize/64]
-		postings, _ := list.page(i)
+	for i := range list.blocks {
+		set := removed[(list.blocks[i].number-from/blockSize)*(blockSize/64):][:blockSize/64]
+		postings, _ := list.block(i)
 		for _, p := range postings {
-			gone += set[p.at/64%(pageSize/64)] >> (p.at % 64) & 1
+			gone += set[p.at/64%(blockSize/64)] >> (p.at % 64) & 1
 		}
 	}
 	return list.Len() - int(gone)
 }
 
 // left drops the postings of removed snippets from a list.
-func (s *search) left(list []Posting) []Posting {
-	return slices.DeleteFunc(list, func(p Posting) bool { return s.Removed.Has(p.Number, s.Position) })
+func (s *search) withoutDeleted(list []Posting) []Posting {
+	return slices.DeleteFunc(list, func(p Posting) bool { return s.Tombstones.Has(p.Number, s.Position) })
 }
 
 // prefix returns the postings for all words with a prefix, and for some others, together.
@@ -387,7 +393,7 @@ func (s *search) prefix(prefix string, others []string) ([]Posting, error) {
 	var all []Posting
 	had := map[string]struct{}{}
 	for _, part := range s.Parts {
-		words, err := part.WordsWith(prefix)
+		words, err := part.TermsWithPrefix(prefix)
 		if err != nil {
 			return nil, err
 		}
@@ -397,14 +403,14 @@ func (s *search) prefix(prefix string, others []string) ([]Posting, error) {
 			}
 		}
 		for _, word := range words {
-			memory, before := s.memory.size(), len(all)
+			memory, before := s.arena.size(), len(all)
 			list, err := s.read(part, word)
 			if err != nil {
 				return nil, err
 			}
 			all = list.appendTo(all)
-			all = all[:before+len(s.left(all[before:]))]
-			s.memory.forget(memory)
+			all = all[:before+len(s.withoutDeleted(all[before:]))]
+			s.arena.truncate(memory)
 			if len(all) == before {
 				continue
 			}

@@ -23,36 +23,36 @@ type Delta struct {
 	mu sync.RWMutex
 	// words are in order of their first appearance. places is a hash table: for each word, one more
 	// than its index in words; 0 is a free place. Its length is a power of two.
-	words  []word
-	places []uint32
+	terms []deltaTerm
+	slots []uint32
 	// snippets has an element for each number from First on. Numbers without a snippet have no
 	// words.
-	snippets []snippet
-	entries  int
-	sketch   Sketch
+	snippets   []snippet
+	entries    int
+	signatures PhraseSignatures
 
 	// Only Add uses what follows. title has the words of the last snippet's title, as in Words, and titleWords their
 	// indexes in words. seen are those of the snippet that is added, each once.
 	title      []byte
-	titleWords []uint32
+	titleTerms []uint32
 	seen       []uint32
 }
 
 // word fills one line of the processor's cache.
-type word struct {
+type deltaTerm struct {
 	key
 	text    string
 	entries []entry // ascending
 	// count is how often it is in the snippet that is added.
-	count    uint32
-	sketched byte
+	count     uint32
+	signature byte
 }
 
 // key has the bytes of a word and, in the last one, their number. Of a word that doesn't fit, it has a hash and
 // longWord.
 type key struct{ low, high uint64 }
 
-const longWord = 1 << 63
+const longTerm = 1 << 63
 
 // The seeds are random, so that no texts can be made whose words all have the same place.
 var (
@@ -72,7 +72,7 @@ var masks = func() (all [padding]key) {
 func keyOf(text []byte) key {
 	n := len(text)
 	if n >= padding {
-		return key{maphash.Bytes(seed, text), longWord}
+		return key{maphash.Bytes(seed, text), longTerm}
 	}
 	text = text[:padding]
 	return key{
@@ -93,47 +93,47 @@ type snippet struct{ owner, length uint32 }
 
 // NewDelta returns an empty index of the snippets from first on.
 func NewDelta(first uint64) *Delta {
-	return &Delta{First: first, places: make([]uint32, 64), sketch: Sketch{First: first}}
+	return &Delta{First: first, slots: make([]uint32, 64), signatures: PhraseSignatures{First: first}}
 }
 
 // find returns the place of a word, or the free one where it belongs.
 func (d *Delta) find(text []byte, k key) *uint32 {
 	for at := k.hash(); ; at++ {
-		place := &d.places[at&uint32(len(d.places)-1)]
+		place := &d.slots[at&uint32(len(d.slots)-1)]
 		if *place == 0 {
 			return place
 		}
-		if w := &d.words[*place-1]; w.key == k && (k.high != longWord || w.text == string(text)) {
+		if w := &d.terms[*place-1]; w.key == k && (k.high != longTerm || w.text == string(text)) {
 			return place
 		}
 	}
 }
 
 // word returns the index of a word from cutWord, and adds it if it is new.
-func (d *Delta) word(text []byte) uint32 {
+func (d *Delta) intern(text []byte) uint32 {
 	k := keyOf(text)
 	place := d.find(text, k)
 	if *place == 0 {
-		d.words = append(d.words, word{key: k, text: string(text), sketched: sketched(text)})
-		*place = uint32(len(d.words))
-		if 2*len(d.words) > len(d.places) {
+		d.terms = append(d.terms, deltaTerm{key: k, text: string(text), signature: termHash(text)})
+		*place = uint32(len(d.terms))
+		if 2*len(d.terms) > len(d.slots) {
 			d.grow()
 		}
-		return uint32(len(d.words) - 1)
+		return uint32(len(d.terms) - 1)
 	}
 	return *place - 1
 }
 
 // grow doubles the hash table.
 func (d *Delta) grow() {
-	d.places = make([]uint32, 2*len(d.places))
-	for i := range d.words {
-		*d.find([]byte(d.words[i].text), d.words[i].key) = uint32(i + 1)
+	d.slots = make([]uint32, 2*len(d.slots))
+	for i := range d.terms {
+		*d.find([]byte(d.terms[i].text), d.terms[i].key) = uint32(i + 1)
 	}
 }
 
 // Add indexes a snippet. The numbers must ascend.
-func (d *Delta) Add(number uint64, owner uint32, words Words) {
+func (d *Delta) Add(number uint64, owner uint32, words Tokens) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	at := uint32(number - d.First)
@@ -142,37 +142,37 @@ func (d *Delta) Add(number uint64, owner uint32, words Words) {
 	}
 	d.snippets = append(d.snippets, snippet{owner: owner, length: uint32(words.Count)})
 	if !bytes.Equal(words.title, d.title) {
-		d.title, d.titleWords = append(d.title[:0], words.title...), d.titleWords[:0]
+		d.title, d.titleTerms = append(d.title[:0], words.title...), d.titleTerms[:0]
 		for b := words.title; len(b) > padding; {
 			var text []byte
-			text, _, b = cutWord(b)
-			d.titleWords = append(d.titleWords, d.word(text))
+			text, _, b = cutToken(b)
+			d.titleTerms = append(d.titleTerms, d.intern(text))
 		}
 	}
 	seen := d.seen[:0]
-	d.sketch.skipTo(number)
-	d.sketch.words = room(d.sketch.words, words.Count)
+	d.signatures.skipTo(number)
+	d.signatures.hashes = reserve(d.signatures.hashes, words.Count)
 	for b := words.b; len(b) > padding; {
-		text, plain, rest := cutWord(b)
-		i := d.word(text)
-		seen, b = d.words[i].see(seen, i, 1), rest
+		text, plain, rest := cutToken(b)
+		i := d.intern(text)
+		seen, b = d.terms[i].see(seen, i, 1), rest
 		if plain {
-			d.sketch.words = append(d.sketch.words, d.words[i].sketched)
+			d.signatures.hashes = append(d.signatures.hashes, d.terms[i].signature)
 		}
 	}
-	d.sketch.skipTo(number + 1)
-	for _, i := range d.titleWords {
-		seen = d.words[i].see(seen, i, words.times)
+	d.signatures.skipTo(number + 1)
+	for _, i := range d.titleTerms {
+		seen = d.terms[i].see(seen, i, words.titleBoost)
 	}
 	for _, i := range seen {
-		w := &d.words[i]
-		w.entries, w.count = append(room(w.entries, 1), entry{at: at, count: w.count}), 0
+		w := &d.terms[i]
+		w.entries, w.count = append(reserve(w.entries, 1), entry{at: at, count: w.count}), 0
 	}
 	d.seen, d.entries = seen, d.entries+len(seen)
 }
 
 // room returns a list with room for n more. It doubles the capacity: append would copy a long list five times in all.
-func room[T any](list []T, n int) []T {
+func reserve[T any](list []T, n int) []T {
 	if len(list)+n <= cap(list) {
 		return list
 	}
@@ -180,7 +180,7 @@ func room[T any](list []T, n int) []T {
 }
 
 // see counts a word so many times, and appends its index the first time. It is written so that it needs no branch.
-func (w *word) see(seen []uint32, index, times uint32) []uint32 {
+func (w *deltaTerm) see(seen []uint32, index, times uint32) []uint32 {
 	n := len(seen)
 	seen = append(seen, index)
 	if w.count == 0 {
@@ -191,10 +191,10 @@ func (w *word) see(seen []uint32, index, times uint32) []uint32 {
 }
 
 // Sketch returns the sketch of the texts so far.
-func (d *Delta) Sketch() *Sketch {
+func (d *Delta) Signatures() *PhraseSignatures {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	return new(d.sketch)
+	return new(d.signatures)
 }
 
 // Snippets returns how many numbers the delta covers.
@@ -209,16 +209,16 @@ func (d *Delta) Bytes() int {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	const perWord = 100 // its places in the hash table, the word, the slice
-	return len(d.snippets)*8 + d.entries*12 + len(d.words)*perWord + d.sketch.Bytes()
+	return len(d.snippets)*8 + d.entries*12 + len(d.terms)*perWord + d.signatures.Bytes()
 }
 
 // Postings returns the postings of a word for the owners' snippets below a number.
-func (d *Delta) Postings(word string, owners *Owners, below uint64, memory *Memory) List {
+func (d *Delta) Postings(word string, owners *Owners, below uint64, memory *Arena) PostingList {
 	text := append(make([]byte, 0, padding), word...)
 	d.mu.RLock()
 	var entries []entry
 	if place := *d.find(text, keyOf(text)); place > 0 {
-		entries = d.words[place-1].entries
+		entries = d.terms[place-1].entries
 	}
 	snippets := d.snippets
 	d.mu.RUnlock()
@@ -236,9 +236,9 @@ func (d *Delta) Postings(word string, owners *Owners, below uint64, memory *Memo
 }
 
 // WordsWith returns the words with a prefix, sorted.
-func (d *Delta) WordsWith(prefix string) []string {
+func (d *Delta) TermsWithPrefix(prefix string) []string {
 	d.mu.RLock()
-	words := d.words
+	words := d.terms
 	d.mu.RUnlock()
 	var list []string
 	for i := range words {
@@ -253,11 +253,11 @@ func (d *Delta) WordsWith(prefix string) []string {
 // Each calls fn for each word, in order, with its postings grouped by owner. Nothing may be added
 // afterwards. fn must not keep the groups.
 func (d *Delta) Each(fn func(word string, groups []Group) error) error {
-	all := make([]*word, len(d.words))
+	all := make([]*deltaTerm, len(d.terms))
 	for i := range all {
-		all[i] = &d.words[i]
+		all[i] = &d.terms[i]
 	}
-	slices.SortFunc(all, func(a, b *word) int { return strings.Compare(a.text, b.text) })
+	slices.SortFunc(all, func(a, b *deltaTerm) int { return strings.Compare(a.text, b.text) })
 	// The snippets are sorted by owner once. Then the postings of each word only need to follow that order.
 	var byOwner []uint32 // not the numbers without a snippet, which may be millions
 	turns := make([]uint32, len(d.snippets))

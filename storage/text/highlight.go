@@ -17,20 +17,20 @@ const (
 )
 
 // place is the position of a word of the query in a text.
-type place struct {
+type match struct {
 	from, to int
-	word     string
+	term     string
 }
 
 // Highlight returns up to three passages of a text that have words of the query, in order. They are
 // HTML, with the words in <em>.
 func Highlight(a *Analyzer, q *Query, s string) []string {
-	places := q.places(a, s)
+	places := q.matches(a, s)
 	if len(places) == 0 {
 		return nil
 	}
 	type fragment struct {
-		places []place
+		places []match
 		words  int // different ones
 	}
 	var fragments []fragment
@@ -43,7 +43,7 @@ func Highlight(a *Analyzer, q *Query, s string) []string {
 		f := fragment{places: places[i:end]}
 		seen := make(map[string]bool)
 		for _, p := range f.places {
-			seen[p.word] = true
+			seen[p.term] = true
 		}
 		f.words = len(seen)
 		fragments = append(fragments, f)
@@ -60,62 +60,62 @@ func Highlight(a *Analyzer, q *Query, s string) []string {
 }
 
 // wanted are the words and prefixes of a query, except excluded ones.
-type wanted struct {
-	words    map[string]bool
+type queryTerms struct {
+	terms    map[string]bool
 	prefixes []string
 }
 
-func (q *Query) wants() *wanted {
-	if q.wanted != nil {
-		return q.wanted
+func (q *Query) positiveTerms() *queryTerms {
+	if q.terms != nil {
+		return q.terms
 	}
-	q.wanted = &wanted{words: make(map[string]bool)}
+	q.terms = &queryTerms{terms: make(map[string]bool)}
 	for _, c := range q.Clauses {
 		switch {
 		case c.Not:
 		case c.Prefix:
-			q.wanted.prefixes = append(q.wanted.prefixes, c.Words[0])
+			q.terms.prefixes = append(q.terms.prefixes, c.Terms[0])
 		default:
-			for _, word := range c.Words {
-				q.wanted.words[word] = true
+			for _, word := range c.Terms {
+				q.terms.terms[word] = true
 			}
 		}
 		if !c.Not {
-			for _, word := range c.Bare {
-				q.wanted.words[word] = true
+			for _, word := range c.Unaccented {
+				q.terms.terms[word] = true
 			}
-			if c.Number != "" {
-				q.wanted.words[c.Number] = true
+			if c.Inflection != "" {
+				q.terms.terms[c.Inflection] = true
 			}
 		}
 	}
-	return q.wanted
+	return q.terms
 }
 
-func (q *wanted) has(word []byte) bool {
-	return q.words[string(word)] || slices.ContainsFunc(q.prefixes, func(prefix string) bool {
+func (q *queryTerms) has(word []byte) bool {
+	return q.terms[string(word)] || slices.ContainsFunc(q.prefixes, func(prefix string) bool {
 		return strings.HasPrefix(string(word), prefix)
 	})
 }
 
 // In reports whether a text has a word of the query.
 func (q *Query) In(a *Analyzer, s string) (found bool) {
-	wanted := q.wants()
-	a.Each(s, func(w Word) { found = found || wanted.has(w.Text) })
+	wanted := q.positiveTerms()
+	a.Each(s, func(w Token) { found = found || wanted.has(w.Text) })
 	return found
 }
 
 // places returns the positions of the query's words, except excluded ones.
-func (q *Query) places(a *Analyzer, s string) []place {
-	var places []place
-	wanted := q.wants()
-	a.Each(s, func(w Word) {
+func (q *Query) matches(a *Analyzer, s string) []match {
+	var places []match
+	wanted := q.positiveTerms()
+	a.Each(s, func(w Token) {
 		if wanted.has(w.Text) {
-			places = append(places, place{from: w.From, to: w.To, word: string(w.Text)})
+			places = append(places, match{from: w.From, to: w.To, term: string(w.Text)})
 		}
 	})
 	// Two pairs share a character, and a name has parts.
-	slices.SortStableFunc(places, func(a, b place) int { return cmp.Compare(a.from, b.from) })
+	slices.SortStableFunc(places, func(a, b match) int { return cmp.Compare(a.from, b.from) })
 	merged := places[:0]
 	for _, p := range places {
 		if n := len(merged); n > 0 && p.from < merged[n-1].to {
@@ -128,7 +128,7 @@ func (q *Query) places(a *Analyzer, s string) []place {
 }
 
 // mark returns a passage of s with its places marked.
-func mark(s string, places []place) string {
+func mark(s string, places []match) string {
 	from := wordStart(s, places[0].from)
 	to := wordEnd(s, places[len(places)-1].to)
 	var b strings.Builder

@@ -9,7 +9,7 @@ import (
 // phrase returns the postings for a phrase. The index has no positions, so this reads the texts
 // that have all words, or the likeliest if there are too many.
 func (s *search) phrase(c Clause) ([]Posting, error) {
-	both, err := s.withAll(c.Words)
+	both, err := s.withAllTerms(c.Terms)
 	if err != nil {
 		return nil, err
 	}
@@ -18,20 +18,20 @@ func (s *search) phrase(c Clause) ([]Posting, error) {
 			return nil, &TooBroadError{fmt.Sprintf(
 				"%d snippets have all the words of the excluded phrase %q, and a search reads at most %d for its "+
 					"phrases: use rarer words",
-				len(both), c.Words, maxPhraseRead)}
+				len(both), c.Terms, maxPhraseRead)}
 		}
 		s.Partial = true
 		both = s.likeliest(both)
 	}
 	s.phraseTexts += len(both)
-	found, pattern, sketched := both[:0], newPattern(c.Words), sketchedPhrase(c.Words)
+	found, pattern, sketched := both[:0], newPattern(c.Terms), phraseSignature(c.Terms)
 	for _, p := range both {
 		if err := s.ctx.Err(); err != nil {
 			return nil, err
 		}
-		inTitle := s.Title != nil && p.Count >= titleTimes // perhaps
-		if s.Sketch != nil && !inTitle {
-			if sketch := s.Sketch(p.Number); sketch != nil && sketch.lacks(p.Number, sketched) {
+		inTitle := s.Title != nil && p.Count >= titleBoost // perhaps
+		if s.Signatures != nil && !inTitle {
+			if sketch := s.Signatures(p.Number); sketch != nil && sketch.lacks(p.Number, sketched) {
 				continue
 			}
 		}
@@ -45,7 +45,7 @@ func (s *search) phrase(c Clause) ([]Posting, error) {
 			if err != nil {
 				return nil, err
 			}
-			times := uint32(titleTimes)
+			times := uint32(titleBoost)
 			if beginsWith(content, title) {
 				times--
 			}
@@ -70,58 +70,58 @@ func (s *search) likeliest(all []Posting) []Posting {
 }
 
 // withAll returns the snippets that have all words, in order. Their counts are those of the rarest word in each.
-func (s *search) withAll(words []string) ([]Posting, error) {
+func (s *search) withAllTerms(words []string) ([]Posting, error) {
 	distinct := slices.Clone(words)
 	slices.Sort(distinct)
 	distinct = slices.Compact(distinct)
 	var all []Posting
-	lists := make([]List, len(distinct))
+	lists := make([]PostingList, len(distinct))
 	for _, part := range s.Parts {
-		before := s.memory.size()
+		before := s.arena.size()
 		for i, word := range distinct {
 			var err error
 			if lists[i], err = s.read(part, word); err != nil {
 				return nil, err
 			}
 		}
-		slices.SortFunc(lists, func(a, b List) int { return cmp.Compare(a.Len(), b.Len()) })
+		slices.SortFunc(lists, func(a, b PostingList) int { return cmp.Compare(a.Len(), b.Len()) })
 		first := len(all)
 		all = lists[0].appendTo(all)
 		for i := range lists[1:] {
-			all = all[:first+len(lists[i+1].both(all[first:]))]
+			all = all[:first+len(lists[i+1].intersect(all[first:]))]
 		}
-		s.memory.forget(before)
+		s.arena.truncate(before)
 	}
-	all = s.left(all)
+	all = s.withoutDeleted(all)
 	slices.SortFunc(all, compare)
 	return all, nil
 }
 
 // pattern is a phrase, for looking it up in texts.
 type pattern struct {
-	words []string
+	terms []string
 	// back has, for each number of words that were found, how many of them begin the phrase again
 	// (Knuth, Morris and Pratt).
-	back []int
+	failure []int
 }
 
 func newPattern(words []string) *pattern {
-	p := &pattern{words: words, back: make([]int, len(words)+1)}
+	p := &pattern{terms: words, failure: make([]int, len(words)+1)}
 	found := 0
 	for i, word := range words[1:] {
 		found = p.after(found, []byte(word))
-		p.back[i+2] = found
+		p.failure[i+2] = found
 	}
 	return p
 }
 
 // after returns how many words of the phrase are found with the next word of a text, if so many were before it.
 func (p *pattern) after(found int, word []byte) int {
-	for found == len(p.words) || p.words[found] != string(word) {
+	for found == len(p.terms) || p.terms[found] != string(word) {
 		if found == 0 {
 			return 0
 		}
-		found = p.back[found]
+		found = p.failure[found]
 	}
 	return found + 1
 }
@@ -129,11 +129,11 @@ func (p *pattern) after(found int, word []byte) int {
 // count counts how often the phrase is in s.
 func (p *pattern) count(a *Analyzer, s string) (times uint32) {
 	found := 0
-	a.Each(s, func(w Word) {
+	a.Each(s, func(w Token) {
 		if w.Kind != Plain {
 			return
 		}
-		if found = p.after(found, w.Text); found == len(p.words) {
+		if found = p.after(found, w.Text); found == len(p.terms) {
 			times++
 		}
 	})

@@ -24,12 +24,12 @@ func TestAPhraseOfCommonWords(t *testing.T) {
 	}
 	d := NewDelta(0)
 	for i := range uint64(snippets) {
-		_, words := a.AppendWords(nil, "", content(i))
+		_, words := a.AppendTokens(nil, "", content(i))
 		d.Add(i, 1, words)
 	}
 	read := 0
 	ix := &Index{
-		Analyzer: a, Removed: NewRemoved(), Snippets: snippets, Words: 2 * snippets,
+		Analyzer: a, Tombstones: NewTombstones(), Snippets: snippets, Tokens: 2 * snippets,
 		Parts: []Part{deltaPart{Delta: d, below: snippets}},
 		Text: func(i uint64) (string, error) {
 			read++
@@ -45,7 +45,7 @@ func TestAPhraseOfCommonWords(t *testing.T) {
 			return 0
 		})
 	}
-	phrase := Clause{Words: []string{"of", "the"}, Times: 1}
+	phrase := Clause{Terms: []string{"of", "the"}, Times: 1}
 	if err := search(phrase); err != nil || !slices.Equal(found, []uint64{7}) || !ix.Partial || read != likelyPhrases {
 		t.Errorf("found %v, partial %t, %d texts read, %v", found, ix.Partial, read, err)
 	}
@@ -69,14 +69,14 @@ func TestAPhraseIsLookedUpByItsRarestWord(t *testing.T) {
 			s = fmt.Sprintf("word zebra common %d", i)
 		}
 		texts = append(texts, s)
-		_, words := a.AppendWords(nil, "", s)
+		_, words := a.AppendTokens(nil, "", s)
 		d.Add(i, 1, words)
 	}
-	s := search{Index: &Index{Analyzer: a, Removed: NewRemoved(),
+	s := search{Index: &Index{Analyzer: a, Tombstones: NewTombstones(),
 		Parts: []Part{deltaPart{Delta: d, below: 1000}},
 		Text:  func(i uint64) (string, error) { return texts[i], nil },
-	}, ctx: t.Context(), memory: &Memory{}}
-	found, err := s.phrase(Clause{Words: []string{"zebra", "common"}})
+	}, ctx: t.Context(), arena: &Arena{}}
+	found, err := s.phrase(Clause{Terms: []string{"zebra", "common"}})
 	if err != nil || len(found) != 10 || found[3].Number != 305 || s.phraseTexts != 10 {
 		t.Errorf("%d texts read, found %v, %v", s.phraseTexts, found, err)
 	}

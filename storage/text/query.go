@@ -16,26 +16,26 @@ const maxClauses = 2048
 // Query is a parsed query.
 type Query struct {
 	Clauses []Clause
-	wanted  *wanted // made by wants
+	terms   *queryTerms // made by wants
 }
 
 // Clause is a word, a prefix or a phrase. It counts as one word in the ranking.
 type Clause struct {
 	// Words has a single word or prefix, or the words of a phrase.
-	Words  []string
+	Terms  []string
 	Prefix bool
 	// Bare has a single word without its accents, in each way to write that. For a prefix, these are words that match
 	// although they don't begin with it: "databases*" also finds the stem databas.
-	Bare []string
+	Unaccented []string
 	// Number is the plural of a single word, or its singular. It is empty if the analyzer has a stemmer, which makes the
 	// same of both.
-	Number string
+	Inflection string
 	// Must means that a snippet must have it, Not that it must not.
 	Must, Not bool
 	// Spares means that a snippet with it is a hit although it has an excluded word.
-	Spares bool
+	OverridesNot bool
 	// Function means that it is a function word, which counts less.
-	Function bool
+	StopWord bool
 	// Times is how often the clause is in the query. Its score counts that many times.
 	Times int
 }
@@ -129,29 +129,29 @@ func quoted(s string) (phrase string, size int) {
 }
 
 type parser struct {
-	analyzer *Analyzer
-	query    Query
-	seen     map[string]int      // clause -> its index in the query
-	bare     map[string][]string // words with accents -> without them
+	analyzer   *Analyzer
+	query      Query
+	seen       map[string]int      // clause -> its index in the query
+	unaccented map[string][]string // words with accents -> without them
 }
 
 func newParser(a *Analyzer) *parser {
-	return &parser{analyzer: a, seen: make(map[string]int), bare: make(map[string][]string)}
+	return &parser{analyzer: a, seen: make(map[string]int), unaccented: make(map[string][]string)}
 }
 
 // split returns the words of a text: the plain ones, other ways to write them, and where the last plain one ends.
 func (p *parser) split(s string) (plain, also []string, last int) {
-	p.analyzer.Each(s, func(w Word) {
+	p.analyzer.Each(s, func(w Token) {
 		switch w.Kind {
 		case Plain:
 			plain = append(plain, string(w.Text))
 			last = w.To
-		case Also:
+		case Variant:
 			also = append(also, string(w.Text))
-		case Bare:
+		case Unaccented:
 			word, bare := plain[len(plain)-1], string(w.Text)
-			if !slices.Contains(p.bare[word], bare) {
-				p.bare[word] = append(p.bare[word], bare)
+			if !slices.Contains(p.unaccented[word], bare) {
+				p.unaccented[word] = append(p.unaccented[word], bare)
 			}
 		}
 	})
@@ -161,9 +161,9 @@ func (p *parser) split(s string) (plain, also []string, last int) {
 // words adds a text without operators.
 func (p *parser) words(s string) {
 	plain, also, _ := p.split(s)
-	function := functionWords()[p.analyzer.name]
+	function := stopWords()[p.analyzer.name]
 	for _, word := range append(plain, also...) {
-		p.put(Clause{Words: []string{word}, Function: function[word]})
+		p.put(Clause{Terms: []string{word}, StopWord: function[word]})
 	}
 }
 
@@ -171,7 +171,7 @@ func (p *parser) words(s string) {
 func (p *parser) phrase(c Clause, s string) {
 	plain, _, _ := p.split(s)
 	if len(plain) > 1 || c.Must || c.Not {
-		c.Words = plain
+		c.Terms = plain
 		p.put(c)
 	}
 	if !c.Must && !c.Not {
@@ -185,7 +185,7 @@ func (p *parser) word(c Clause, s string, sign int) {
 	switch {
 	case len(plain) == 1 && s[last:] == "*":
 		c.Prefix = true
-		c.Words, c.Bare = []string{p.prefix(s[:last], plain[0])}, append(slices.Clip(p.bare[plain[0]]), plain[0])
+		c.Terms, c.Unaccented = []string{p.prefix(s[:last], plain[0])}, append(slices.Clip(p.unaccented[plain[0]]), plain[0])
 		p.put(c)
 		return
 	case sign == 0:
@@ -194,10 +194,10 @@ func (p *parser) word(c Clause, s string, sign int) {
 	}
 	for _, word := range also {
 		if c.Not && word[0] == '-' {
-			p.put(Clause{Words: []string{word}, Spares: true})
+			p.put(Clause{Terms: []string{word}, OverridesNot: true})
 		}
 	}
-	c.Words = plain
+	c.Terms = plain
 	p.put(c)
 }
 
@@ -207,7 +207,7 @@ func (p *parser) prefix(s, word string) string {
 		return word
 	}
 	plain, _ := New(Standard)
-	plain.Each(s, func(w Word) {
+	plain.Each(s, func(w Token) {
 		if w.Kind == Plain {
 			word = string(w.Text)
 		}
@@ -216,20 +216,20 @@ func (p *parser) prefix(s, word string) string {
 }
 
 func (p *parser) put(c Clause) {
-	if len(c.Words) == 0 {
+	if len(c.Terms) == 0 {
 		return
 	}
-	key := fmt.Sprintf("%t%t%t%t%s", c.Must, c.Not, c.Prefix, c.Spares, strings.Join(c.Words, "\x00"))
+	key := fmt.Sprintf("%t%t%t%t%s", c.Must, c.Not, c.Prefix, c.OverridesNot, strings.Join(c.Terms, "\x00"))
 	if at, ok := p.seen[key]; ok {
 		p.query.Clauses[at].Times++
 		return
 	}
 	p.seen[key] = len(p.query.Clauses)
 	c.Times = 1
-	if len(c.Words) == 1 && c.Bare == nil {
-		c.Bare = p.bare[c.Words[0]]
-		if p.analyzer.stem == nil && !c.operator() && !c.Function {
-			c.Number = otherNumber(c.Words[0])
+	if len(c.Terms) == 1 && c.Unaccented == nil {
+		c.Unaccented = p.unaccented[c.Terms[0]]
+		if p.analyzer.stem == nil && !c.operator() && !c.StopWord {
+			c.Inflection = inflect(c.Terms[0])
 		}
 	}
 	p.query.Clauses = append(p.query.Clauses, c)
@@ -237,14 +237,14 @@ func (p *parser) put(c Clause) {
 
 // otherNumber returns the plural of a word, or its singular, or "" if the word is not in Latin letters. That is right
 // for most English words, and for many in French, Spanish, Portuguese and Dutch.
-func otherNumber(word string) string {
+func inflect(word string) string {
 	if last, size := utf8.DecodeLastRuneInString(word); size == len(word) || !unicode.Is(unicode.Latin, last) {
 		return ""
 	}
 	if begin, found := strings.CutSuffix(word, "ies"); found {
 		return begin + "y"
 	}
-	if begin, found := strings.CutSuffix(word, "es"); found && hisses(begin) {
+	if begin, found := strings.CutSuffix(word, "es"); found && endsInSibilant(begin) {
 		return begin
 	}
 	if begin, found := strings.CutSuffix(word, "s"); found && !strings.ContainsAny(begin[len(begin)-1:], "ius") {
@@ -253,14 +253,14 @@ func otherNumber(word string) string {
 	if begin, found := strings.CutSuffix(word, "y"); found && !strings.ContainsAny(begin[len(begin)-1:], "aeou") {
 		return begin + "ies"
 	}
-	if hisses(word) {
+	if endsInSibilant(word) {
 		return word + "es"
 	}
 	return word + "s"
 }
 
 // hisses reports whether a word ends with a sound after which the plural is es.
-func hisses(word string) bool {
+func endsInSibilant(word string) bool {
 	return slices.ContainsFunc([]string{"s", "x", "z", "ch", "sh"}, func(end string) bool {
 		return strings.HasSuffix(word, end)
 	})
@@ -278,10 +278,12 @@ func (p *parser) done() *Query {
 // size is the length of a word. What has an operator is longer than any word.
 func (c *Clause) size() int {
 	if c.operator() {
-		return maxWordBytes + 1
+		return maxTokenBytes + 1
 	}
-	return len(c.Words[0])
+	return len(c.Terms[0])
 }
 
 // operator reports whether the clause is more than a word.
-func (c *Clause) operator() bool { return c.Must || c.Not || c.Prefix || c.Spares || len(c.Words) > 1 }
+func (c *Clause) operator() bool {
+	return c.Must || c.Not || c.Prefix || c.OverridesNot || len(c.Terms) > 1
+}

@@ -9,18 +9,20 @@ import (
 // table ranks the snippets of one page. Its sets have a bit for each.
 type table struct {
 	candidates set
+	// allowed are the snippets that pass the filter.
+	allowed set
 	// has are the candidates with the current term, spared those that no excluded word drops.
 	has, spared set
 	// asked are those whose score is wanted in any case.
 	asked set
 	// scores are those of the candidates; the others' mean nothing.
-	scores [pageSize]float64
+	scores [blockSize]float64
 	// values are what the kinds of the page add to a score, for all terms.
 	values []float64
 	hits   []Hit
 }
 
-type set [pageSize / 64]uint64
+type set [blockSize / 64]uint64
 
 func (s *set) add(at uint16)      { s[at/64%uint16(len(s))] |= 1 << (at % 64) }
 func (s *set) has(at uint16) bool { return s[at/64%uint16(len(s))]>>(at%64)&1 == 1 }
@@ -45,12 +47,12 @@ func (s *set) each(fn func(at uint16) bool) {
 
 // mark adds the snippets of a page that are in a sorted list of numbers.
 func (s *set) mark(numbers []uint64, page uint64) {
-	first, _ := slices.BinarySearch(numbers, page*pageSize)
+	first, _ := slices.BinarySearch(numbers, page*blockSize)
 	for _, number := range numbers[first:] {
-		if number/pageSize != page {
+		if number/blockSize != page {
 			return
 		}
-		s.add(uint16(number % pageSize))
+		s.add(uint16(number % blockSize))
 	}
 }
 
@@ -64,13 +66,13 @@ func (s *search) rank(at int, part Part, fn func([]Hit) float64) error {
 	}
 	t := tables.Get().(*table)
 	defer tables.Put(t)
-	first, end := from/pageSize, (to-1)/pageSize+1
+	first, end := from/blockSize, (to-1)/blockSize+1
 	// The lists that were too large to keep are read again, and of each as many pages are kept as fit.
 	again := 0
 	for i := range s.terms {
 		again += s.terms[i].parts[at].again
 	}
-	pages := max((end-first)/uint64(1+again/s.keeps), 1)
+	pages := max((end-first)/uint64(1+again/s.maxKept), 1)
 	for ; first < end; first += pages {
 		last := min(first+pages, end)
 		for i := range s.terms {
@@ -79,7 +81,7 @@ func (s *search) rank(at int, part Part, fn func([]Hit) float64) error {
 			}
 		}
 		for number := first; number < last; number++ {
-			s.page(t, at, number-from/pageSize, number)
+			s.page(t, at, number-from/blockSize, number)
 			if len(t.hits) > 0 {
 				s.floor = fn(t.hits)
 			}
@@ -91,15 +93,15 @@ func (s *search) rank(at int, part Part, fn func([]Hit) float64) error {
 // open makes the pages of a part with numbers in [first, last) the term's current ones.
 func (t *term) open(s *search, at int, part Part, first, last uint64) error {
 	kept := &t.parts[at]
-	t.list = kept.List
+	t.list = kept.PostingList
 	if kept.again > 0 {
-		before := s.memory.size()
-		list, err := s.read(part, t.Words[0])
+		before := s.arena.size()
+		list, err := s.read(part, t.Terms[0])
 		if err != nil {
 			return err
 		}
 		t.list = list.between(first, last)
-		s.memory.forget(before)
+		s.arena.truncate(before)
 	}
 	t.next = 0
 	return nil
@@ -110,35 +112,40 @@ func (s *search) page(t *table, part int, index, number uint64) {
 	t.hits, t.values = t.hits[:0], t.values[:0]
 	clear(t.candidates[:])
 	clear(t.asked[:])
-	if s.Only != nil {
-		if t.candidates.mark(s.Only, number); t.candidates.count() == 0 {
-			return
-		}
+	allowed := s.allow(&t.allowed, number)
+	if allowed == 0 {
+		return
 	}
 	for i := range s.terms {
 		s.weighPage(t, &s.terms[i], number)
 	}
-	if s.Only == nil {
-		leading := s.leading()
-		if len(leading) > 0 && s.terms[0].Must {
-			leading = []*term{&s.terms[0]} // the rarest required one
-		}
+	leading := s.leading()
+	if len(leading) > 0 && s.terms[0].Must {
+		leading = []*term{&s.terms[0]} // the rarest required one
+	}
+	postings := 0
+	for _, term := range leading {
+		postings += len(term.postings)
+	}
+	t.asked.mark(s.AlwaysScored, number)
+	if allowed < postings/2 && allowed < blockSize {
+		t.candidates = t.allowed
+	} else {
 		for _, term := range leading {
 			for _, p := range term.postings {
 				t.candidates.add(p.at)
 			}
 		}
-	}
-	t.asked.mark(s.Also, number)
-	for i, word := range t.asked {
-		t.candidates[i] |= word
+		for i, word := range t.asked {
+			t.candidates[i] = (t.candidates[i] | word) & t.allowed[i]
+		}
 	}
 	if removed := s.removed[part]; removed != nil {
 		for i, word := range removed[index*uint64(len(t.candidates)):][:len(t.candidates)] {
 			t.candidates[i] &^= word
 		}
 	}
-	t.candidates.each(func(at uint16) bool { t.scores[at%pageSize] = 0; return true })
+	t.candidates.each(func(at uint16) bool { t.scores[at%blockSize] = 0; return true })
 	clear(t.spared[:])
 	for i := range s.terms {
 		count := t.candidates.count()
@@ -150,8 +157,8 @@ func (s *search) page(t *table, part int, index, number uint64) {
 	for i, word := range t.candidates {
 		for ; word != 0; word &= word - 1 {
 			at := uint16(i*64 + bits.TrailingZeros64(word))
-			if score := t.scores[at%pageSize]; score > 0 && (score >= s.floor || t.asked.has(at)) {
-				t.hits = append(t.hits, Hit{Number: number*pageSize + uint64(at), Score: score})
+			if score := t.scores[at%blockSize]; score > 0 && (score >= s.floor || t.asked.has(at)) {
+				t.hits = append(t.hits, Hit{Number: number*blockSize + uint64(at), Score: score})
 			}
 		}
 	}
@@ -160,15 +167,15 @@ func (s *search) page(t *table, part int, index, number uint64) {
 // weighPage makes the postings of a page the term's current ones, and computes what they add to a score.
 func (s *search) weighPage(t *table, term *term, number uint64) {
 	term.postings, term.values, term.most = nil, nil, 0
-	pages := term.list.pages
+	pages := term.list.blocks
 	for term.next < len(pages) && pages[term.next].number < number {
 		term.next++
 	}
 	if term.next == len(pages) || pages[term.next].number > number {
 		return
 	}
-	var kinds []kind
-	term.postings, kinds = term.list.page(term.next)
+	var kinds []impact
+	term.postings, kinds = term.list.block(term.next)
 	if term.Not {
 		return
 	}
@@ -214,7 +221,7 @@ func (t *table) add(term *term, count int) {
 			}
 			return len(list) > 0
 		})
-	} else if term.Not || term.Must || term.Spares {
+	} else if term.Not || term.Must || term.OverridesNot {
 		for _, p := range list {
 			if t.candidates.has(p.at) {
 				t.addOne(term, p)
@@ -223,7 +230,7 @@ func (t *table) add(term *term, count int) {
 	} else {
 		for _, p := range list {
 			if t.candidates.has(p.at) {
-				t.scores[p.at%pageSize] += term.values[p.kind]
+				t.scores[p.at%blockSize] += term.values[p.impact]
 			}
 		}
 	}
@@ -240,11 +247,29 @@ func (t *table) addOne(term *term, p packed) {
 		}
 		return
 	}
-	if term.Spares {
+	if term.OverridesNot {
 		t.spared.add(p.at)
 	}
 	if term.Must {
 		t.has.add(p.at)
 	}
-	t.scores[p.at%pageSize] += term.values[p.kind]
+	t.scores[p.at%blockSize] += term.values[p.impact]
+}
+
+// allow sets allowed to the snippets of a block that pass the filter, and returns how many they are.
+func (s *search) allow(allowed *set, block uint64) int {
+	for i := range allowed {
+		allowed[i] = ^uint64(0)
+	}
+	if s.Filter != nil {
+		s.Filter.CopyWords(allowed[:], block*blockSize)
+	}
+	if s.Only != nil {
+		var only set
+		only.mark(s.Only, block)
+		for i := range allowed {
+			allowed[i] &= only[i]
+		}
+	}
+	return allowed.count()
 }

@@ -18,11 +18,11 @@ type deltaPart struct {
 }
 
 func (p deltaPart) Numbers() (from, to uint64) { return p.First, p.First + uint64(p.Snippets()) }
-func (p deltaPart) Postings(word string, memory *Memory) (List, error) {
+func (p deltaPart) Postings(word string, memory *Arena) (PostingList, error) {
 	return p.Delta.Postings(word, p.owners, p.below, memory), nil
 }
-func (p deltaPart) WordsWith(prefix string) ([]string, error) {
-	return p.Delta.WordsWith(prefix), nil
+func (p deltaPart) TermsWithPrefix(prefix string) ([]string, error) {
+	return p.Delta.TermsWithPrefix(prefix), nil
 }
 
 func TestQueriesAreParsed(t *testing.T) {
@@ -49,14 +49,14 @@ func TestQueriesAreParsed(t *testing.T) {
 func describe(q *Query) string {
 	var list []string
 	for _, c := range q.Clauses {
-		s := strings.Join(c.Words, " ")
-		if len(c.Words) > 1 {
+		s := strings.Join(c.Terms, " ")
+		if len(c.Terms) > 1 {
 			s = `"` + s + `"`
 		}
 		if c.Prefix {
 			s += "*"
 		}
-		if c.Spares {
+		if c.OverridesNot {
 			s = "~" + s
 		}
 		if c.Must {
@@ -145,7 +145,7 @@ func TestPostingsAreTheSameAfterEncodingAndDecoding(t *testing.T) {
 }
 
 func TestRemovedSnippetsAreRemembered(t *testing.T) {
-	r := NewRemoved()
+	r := NewTombstones()
 	for _, n := range []uint64{0, 5, 1023, 1024, 90_000} {
 		r.Mark(n, 10+n)
 	}
@@ -161,7 +161,7 @@ func TestRemovedSnippetsAreRemembered(t *testing.T) {
 	}
 	for _, position := range []uint64{9, 14, 1034, 1 << 40} {
 		for _, from := range []uint64{0, 64, 1024, 99_968} {
-			set := next.In(from, 100_000, position)
+			set := next.Bitmap(from, 100_000, position)
 			for number := from; number < 100_000; number++ {
 				got := set != nil && set[(number-from)/64]>>(number%64)&1 == 1
 				if want := next.Has(number, position); got != want {
@@ -193,7 +193,7 @@ func FuzzParse(f *testing.F) {
 		a, _ := New(Standard)
 		q := Parse(a, query)
 		for _, c := range q.Clauses {
-			if len(c.Words) == 0 || c.Times < 1 || c.Must && c.Not {
+			if len(c.Terms) == 0 || c.Times < 1 || c.Must && c.Not {
 				t.Fatalf("%q is parsed as %+v", query, c)
 			}
 		}
@@ -219,20 +219,20 @@ func TestDeltaFindsEachOfManyWords(t *testing.T) {
 	}
 	d := NewDelta(5)
 	for i := range 1000 {
-		_, words := a.AppendWords(nil, "", fmt.Sprintf("w%d w%d all", i, i))
+		_, words := a.AppendTokens(nil, "", fmt.Sprintf("w%d w%d all", i, i))
 		d.Add(uint64(5+i), 1, words)
 	}
 	for i := range 1000 {
 		want := []Posting{{Number: uint64(5 + i), Count: 2, Length: 3}}
-		list := d.Postings(fmt.Sprint("w", i), nil, 2000, &Memory{})
+		list := d.Postings(fmt.Sprint("w", i), nil, 2000, &Arena{})
 		if got := list.appendTo(nil); !slices.Equal(got, want) {
 			t.Fatalf("word %d: %v, want %v", i, got, want)
 		}
 	}
-	if got := d.Postings("none", nil, 2000, &Memory{}); got.Len() > 0 {
+	if got := d.Postings("none", nil, 2000, &Arena{}); got.Len() > 0 {
 		t.Errorf("a word that is in no snippet: %v", got)
 	}
-	if got := d.Postings("all", nil, 505, &Memory{}); got.Len() != 500 {
+	if got := d.Postings("all", nil, 505, &Arena{}); got.Len() != 500 {
 		t.Errorf("a word of all snippets is in %d below 505, want 500", got.Len())
 	}
 }

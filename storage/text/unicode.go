@@ -7,7 +7,6 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/cases"
-	"golang.org/x/text/language"
 	"golang.org/x/text/unicode/norm"
 )
 
@@ -86,7 +85,7 @@ func secondJamo(r rune) bool { return r >= 0x1160 && r <= 0x11FF }
 func skinTone(r rune) bool { return r >= 0x1F3FB && r <= 0x1F3FF }
 
 // cluster returns the end of the character at i with all that belongs to it.
-func cluster(s string, i int) int {
+func clusterEnd(s string, i int) int {
 	_, size := utf8.DecodeRuneInString(s[i:])
 	for i += size; i < len(s); i += size {
 		var r rune
@@ -97,10 +96,9 @@ func cluster(s string, i int) int {
 	return i
 }
 
-var (
-	foldCase     = cases.Fold()
-	lowerTurkish = cases.Lower(language.Turkish)
-)
+// foldCase may be shared: cases.Fold is documented as stateless and safe for concurrent use. Other Casers are not, so
+// each analyzer has its own (Analyzer.lowerTurkish).
+var foldCase = cases.Fold()
 
 // fold returns the form in which a word is compared, whatever the characters and the case it is
 // typed in. It keeps the accents of Latin letters.
@@ -110,10 +108,10 @@ func (a *Analyzer) fold(s string) string {
 	}
 	folded, ok := a.folded[s]
 	if !ok {
-		if len(a.folded) >= maxStems {
+		if len(a.folded) >= maxCachedWords {
 			clear(a.folded)
 		}
-		folded = fold(s, a.name == turkishName)
+		folded = fold(s, a.lowerTurkish)
 		a.folded[strings.Clone(s)] = folded
 	}
 	return folded
@@ -128,45 +126,47 @@ func isASCII(s string) bool {
 	return true
 }
 
-func fold(s string, turkish bool) string {
+// fold normalizes a word: NFKC, case folding, and simplifyRune. lowerTurkish is nil unless the text is Turkish.
+func fold(s string, lowerTurkish *cases.Caser) string {
+	turkish := lowerTurkish != nil
 	s = norm.NFKC.String(strings.Map(visible, s))
 	if turkish {
 		s = lowerTurkish.String(s)
 	}
 	s = norm.NFKC.String(foldCase.String(s))
-	s = strings.Map(plain, s)
+	s = strings.Map(simplifyRune, s)
 	if !turkish {
 		s = string(withoutDotless([]byte(s)))
 	}
-	return sameLetters.Replace(s)
+	return equivalentLetters.Replace(s)
 }
 
 // sameLetters has letters that people mistake for others, or replace by them. Romanian's have a comma, and its stemmer
 // knows those with a cedilla.
-var sameLetters = strings.NewReplacer("œ", "oe", "ș", "ş", "ț", "ţ")
+var equivalentLetters = strings.NewReplacer("œ", "oe", "ș", "ş", "ț", "ţ")
 
 // unlike has the base letters of Latin letters that Unicode doesn't decompose.
-var unlike = strings.NewReplacer("ł", "l", "ø", "o", "đ", "d", "ð", "d", "ħ", "h", "æ", "ae", "þ", "th")
+var undecomposable = strings.NewReplacer("ł", "l", "ø", "o", "đ", "d", "ð", "d", "ħ", "h", "æ", "ae", "þ", "th")
 
 // twoLetters has what people write where a keyboard or a system lacks these letters.
-var twoLetters = strings.NewReplacer("ä", "ae", "ö", "oe", "ü", "ue", "ø", "oe", "å", "aa")
+var digraphs = strings.NewReplacer("ä", "ae", "ö", "oe", "ü", "ue", "ø", "oe", "å", "aa")
 
 // withTwoLetters are the analyzers for languages in which that is usual, or for any language.
-var withTwoLetters = []string{Standard, "german", "danish", "norwegian", "swedish"}
+var withDigraphs = []string{Standard, "german", "danish", "norwegian", "swedish"}
 
 // withoutAccents returns the words that people type for a folded word if they leave out its accents, stemmed. It is
 // empty if that makes no difference.
 func (a *Analyzer) withoutAccents(word string) []string {
-	bare, ok := a.bare[word]
+	bare, ok := a.unaccented[word]
 	if ok {
 		return bare
 	}
-	if len(a.bare) >= maxStems {
-		clear(a.bare)
+	if len(a.unaccented) >= maxCachedWords {
+		clear(a.unaccented)
 	}
 	forms := []string{word, baseLetters(word)}
-	if slices.Contains(withTwoLetters, a.name) {
-		forms = append(forms, baseLetters(twoLetters.Replace(word)))
+	if slices.Contains(withDigraphs, a.name) {
+		forms = append(forms, baseLetters(digraphs.Replace(word)))
 	}
 	for i, form := range forms {
 		if a.stem != nil {
@@ -176,7 +176,7 @@ func (a *Analyzer) withoutAccents(word string) []string {
 			bare = append(bare, forms[i])
 		}
 	}
-	a.bare[strings.Clone(word)] = bare
+	a.unaccented[strings.Clone(word)] = bare
 	return bare
 }
 
@@ -184,7 +184,7 @@ func (a *Analyzer) withoutAccents(word string) []string {
 func baseLetters(word string) string {
 	var b strings.Builder
 	latin := false
-	for _, r := range norm.NFD.String(unlike.Replace(word)) {
+	for _, r := range norm.NFD.String(undecomposable.Replace(word)) {
 		if latin && unicode.Is(unicode.Mn, r) {
 			continue
 		}
@@ -210,7 +210,7 @@ func visible(r rune) rune {
 // plain drops what people leave out as they like: the vowel signs of Arabic and Hebrew, the accents
 // of Greek, stress marks, and the dots of the Russian ё. Arabic letters that are mistaken for each other, or typed on a
 // Persian keyboard, become the same. Digits of all scripts become ASCII.
-func plain(r rune) rune {
+func simplifyRune(r rune) rune {
 	switch {
 	case r < 0x300:
 		return r

@@ -238,13 +238,13 @@ func (c *coder) counts(n *rank.Counts) {
 
 func (c *coder) words(n *text.Counts) {
 	n.Snippets = c.number(n.Snippets)
-	n.Words = c.number(n.Words)
-	names := list(c, slices.Collect(maps.Keys(n.Having)), func(name *string) { *name = str(c, *name) })
+	n.Tokens = c.number(n.Tokens)
+	names := list(c, slices.Collect(maps.Keys(n.DocFreq)), func(name *string) { *name = str(c, *name) })
 	having := make(map[string]int, len(names))
 	for _, name := range names {
-		having[name] = c.int(n.Having[name])
+		having[name] = c.int(n.DocFreq[name])
 	}
-	n.Having = having
+	n.DocFreq = having
 }
 
 func (c *coder) moment(m *shards.ReadPosition) {

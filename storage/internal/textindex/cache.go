@@ -14,21 +14,21 @@ type postingsCache struct {
 	limit int64 // in bytes
 
 	mu    sync.Mutex
-	lists map[segmentOf]map[string]*cachedList
+	lists map[segmentID]map[string]*cachedList
 	bytes int64
 }
 
 type cachedList struct {
-	text.List
+	text.PostingList
 	// used: a search needed it since it was cached, or since it was last spared.
 	used bool
 }
 
 // segmentOf is a segment of a collection's index. The numbers are not used again while the database is open.
-type segmentOf struct{ coll, build, segment uint32 }
+type segmentID struct{ coll, build, segment uint32 }
 
 func newPostingsCache(limit int64) *postingsCache {
-	return &postingsCache{limit: limit, lists: map[segmentOf]map[string]*cachedList{}}
+	return &postingsCache{limit: limit, lists: map[segmentID]map[string]*cachedList{}}
 }
 
 // memory is the approximate memory of a list.
@@ -37,21 +37,21 @@ func (l *cachedList) memory() int64 {
 	return int64(place + l.Bytes())
 }
 
-func (c *postingsCache) get(segment segmentOf, word string) (list text.List, ok bool) {
+func (c *postingsCache) get(segment segmentID, word string) (list text.PostingList, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	found := c.lists[segment][word]
 	if found == nil {
-		return text.List{}, false
+		return text.PostingList{}, false
 	}
 	found.used = true
-	return found.List, true
+	return found.PostingList, true
 }
 
 // put caches a copy of a list until the segment's record is garbage: then no search can need it. If the memory is
 // full, one list in four is cached, and others chosen at random go, but for those that were used lately. So frequent
 // words stay longer than rare ones.
-func (c *postingsCache) put(segment segmentOf, record *SegmentRecord, word string, list text.List) {
+func (c *postingsCache) put(segment segmentID, record *SegmentRecord, word string, list text.PostingList) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.bytes > c.limit/10*9 && rand.IntN(4) > 0 {
@@ -66,7 +66,7 @@ func (c *postingsCache) put(segment segmentOf, record *SegmentRecord, word strin
 	if words[word] != nil { // another search was faster
 		return
 	}
-	added := &cachedList{List: list.Clone()}
+	added := &cachedList{PostingList: list.Clone()}
 	words[word] = added
 	c.bytes += added.memory()
 	for c.bytes > c.limit {
@@ -91,7 +91,7 @@ func (c *postingsCache) evict() {
 	}
 }
 
-func (c *postingsCache) drop(segment segmentOf) {
+func (c *postingsCache) drop(segment segmentID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, list := range c.lists[segment] {

@@ -22,7 +22,7 @@ type Changes struct {
 	// Dropped are the deleted collections.
 	Dropped []uint32
 	// Renewed says that from this commit on, a new title renews the texts.
-	Renewed bool
+	ReindexesTitles bool
 }
 
 // Collection is a collection with its analyzer.
@@ -72,7 +72,7 @@ func (w *Indexes) Commit(changes *Changes, at uint64, rows Rows) error {
 	if err := c.addTexts(); err != nil {
 		return err
 	}
-	if !w.renewed.Load() {
+	if !w.reindexesTitles.Load() {
 		c.keepOldTitles()
 	}
 	for i := range c.Removed {
@@ -96,7 +96,7 @@ func (w *Indexes) Commit(changes *Changes, at uint64, rows Rows) error {
 
 // Committed ends a commit that is written. Until then, searches need the indexes of deleted collections.
 func (w *Indexes) Committed(changes *Changes) {
-	if changes.Renewed && !w.renewed.Swap(true) {
+	if changes.ReindexesTitles && !w.reindexesTitles.Swap(true) {
 		w.wake()
 	}
 	if len(changes.Dropped) == 0 {
@@ -128,7 +128,7 @@ func (c *commit) collections() error {
 		if err != nil {
 			return err
 		}
-		c.colls[seen.ID] = &collectionWords{analyzer: seen.Analyzer, current: x}
+		c.colls[seen.ID] = &collectionIndexes{analyzer: seen.Analyzer, current: x}
 		if err := x.putRecord(c.rows, x.state.Load(), true); err != nil {
 			return err
 		}
@@ -137,28 +137,28 @@ func (c *commit) collections() error {
 }
 
 // splitTexts is how many texts are split into words at a time.
-const splitTexts = 64
+const tokenizeBatch = 64
 
 // splitText is a text with its words for one index.
-type splitText struct {
+type tokenizedText struct {
 	*Text
-	index *Index
-	words text.Words
+	index  *Index
+	tokens text.Tokens
 }
 
 // addTexts indexes the new texts. If they are many, as in an import, a goroutine splits the next ones into words while
 // the last ones are added.
 func (c *commit) addTexts() error {
 	texts := c.Added
-	if len(texts) <= splitTexts {
-		return c.add(c.split(texts))
+	if len(texts) <= tokenizeBatch {
+		return c.add(c.tokenize(texts))
 	}
-	ready := make(chan []splitText, len(texts)/splitTexts+1) // room for all, so that the goroutine always ends
+	ready := make(chan []tokenizedText, len(texts)/tokenizeBatch+1) // room for all, so that the goroutine always ends
 	var splitting sync.WaitGroup
 	splitting.Go(func() {
 		defer close(ready)
-		for some := range slices.Chunk(texts, splitTexts) {
-			ready <- c.split(some)
+		for some := range slices.Chunk(texts, tokenizeBatch) {
+			ready <- c.tokenize(some)
 		}
 	})
 	defer splitting.Wait()
@@ -170,33 +170,33 @@ func (c *commit) addTexts() error {
 	return nil
 }
 
-func (c *commit) split(texts []Text) []splitText {
-	list := make([]splitText, 0, len(texts))
+func (c *commit) tokenize(texts []Text) []tokenizedText {
+	list := make([]tokenizedText, 0, len(texts))
 	for i := range texts {
 		for _, x := range c.of(texts[i].Collection) {
-			s := splitText{Text: &texts[i], index: x}
-			_, s.words = x.analyzer.AppendWords(nil, s.Title, s.Content)
+			s := tokenizedText{Text: &texts[i], index: x}
+			_, s.tokens = x.analyzer.AppendTokens(nil, s.Title, s.Content)
 			list = append(list, s)
 		}
 	}
 	return list
 }
 
-func (c *commit) add(texts []splitText) error {
+func (c *commit) add(texts []tokenizedText) error {
 	for _, s := range texts {
 		counts, err := c.counts(s.index, s.Owner)
 		if err != nil {
 			return err
 		}
-		c.grown.Add(int64(s.index.add(s.Number, counts.number, s.words)))
-		counts.add(Counts{Snippets: 1, words: int64(s.words.Count)})
-		s.index.total.add(Counts{Snippets: 1, words: int64(s.words.Count)})
+		c.totalDeltaBytes.Add(int64(s.index.add(s.Number, counts.number, s.tokens)))
+		counts.add(Counts{Snippets: 1, tokens: int64(s.tokens.Count)})
+		s.index.total.add(Counts{Snippets: 1, tokens: int64(s.tokens.Count)})
 	}
 	return nil
 }
 
 // add adds a text to the newest delta, and returns by how many bytes that grew.
-func (x *Index) add(number uint64, owner uint32, list text.Words) int {
+func (x *Index) add(number uint64, owner uint32, list text.Tokens) int {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	deltas := x.state.Load().deltas
@@ -214,12 +214,12 @@ func (c *commit) remove(gone *Text) error {
 			return err
 		}
 		count := int64(x.analyzer.Count(gone.Content))
-		counts.add(Counts{Snippets: -1, words: -count})
-		x.total.add(Counts{Snippets: -1, words: -count})
+		counts.add(Counts{Snippets: -1, tokens: -count})
+		x.total.add(Counts{Snippets: -1, tokens: -count})
 		x.mu.Lock()
-		x.state.Load().removed.Mark(gone.Number, c.at)
+		x.state.Load().tombstones.Mark(gone.Number, c.at)
 		x.mu.Unlock()
-		c.key = x.removedKey(c.key[:0], gone.Number)
+		c.key = x.tombstoneKey(c.key[:0], gone.Number)
 		c.rows.Put(c.key, nil, binary.BigEndian.AppendUint64(nil, c.at))
 	}
 	return nil
@@ -255,7 +255,7 @@ func (c *commit) keepOldTitles() {
 	for _, coll := range c.Retitled {
 		for _, x := range c.of(coll) {
 			if !x.oldTitles.Swap(true) {
-				c.rows.Put(x.key(nil, wordsOldTitles), nil, []byte{1})
+				c.rows.Put(x.key(nil, rowOldTitles), nil, []byte{1})
 			}
 		}
 	}
@@ -271,10 +271,10 @@ func (c *commit) write() {
 			totals[at.x] = true
 			total := at.x.total
 			total.number = at.x.owners
-			c.key = at.x.key(c.key[:0], wordsTotal)
+			c.key = at.x.key(c.key[:0], rowTotal)
 			c.rows.Put(c.key, nil, total.append(nil))
 		}
-		if c.full(at.x) || c.grown.Load() > int64(c.deltaBytes) {
+		if c.full(at.x) || c.totalDeltaBytes.Load() > int64(c.deltaBytes) {
 			c.wake()
 		}
 	}

@@ -17,12 +17,12 @@ import (
 
 // The kinds of rows. Their byte follows the numbers of the collection and the build.
 const (
-	wordsRecord    = 'a' // WordsRecord
-	wordsOldTitles = 'n' // exists if some texts are indexed with an old title
-	wordsOwner     = 'o' // an owner's counts
-	wordsRemoved   = 'r' // a removed snippet's number -> the position
-	wordsSegment   = 's' // segment, word, 0, last owner, last number -> postings
-	wordsTotal     = 't' // the counts of all owners
+	rowRecord    = 'a' // WordsRecord
+	rowOldTitles = 'n' // exists if some texts are indexed with an old title
+	rowOwner     = 'o' // an owner's counts
+	rowTombstone = 'r' // a removed snippet's number -> the position
+	rowSegment   = 's' // segment, word, 0, last owner, last number -> postings
+	rowTotal     = 't' // the counts of all owners
 )
 
 // appendCollection appends the prefix of all keys of a collection.
@@ -30,24 +30,24 @@ func appendCollection(dst []byte, coll uint32) []byte {
 	return binary.BigEndian.AppendUint32(dst, coll)
 }
 
-func appendWordsKey(dst []byte, coll, build uint32, kind byte) []byte {
+func appendRowKey(dst []byte, coll, build uint32, kind byte) []byte {
 	return append(binary.BigEndian.AppendUint32(appendCollection(dst, coll), build), kind)
 }
 
 func (x *Index) key(dst []byte, kind byte) []byte {
-	return appendWordsKey(dst, x.coll, x.build, kind)
+	return appendRowKey(dst, x.coll, x.build, kind)
 }
 
 func (x *Index) ownerKey(dst []byte, o snippet.Owner) []byte {
-	return snippet.AppendOwner(x.key(dst, wordsOwner), o)
+	return snippet.AppendOwner(x.key(dst, rowOwner), o)
 }
 
-func (x *Index) removedKey(dst []byte, number uint64) []byte {
-	return binary.BigEndian.AppendUint64(x.key(dst, wordsRemoved), number)
+func (x *Index) tombstoneKey(dst []byte, number uint64) []byte {
+	return binary.BigEndian.AppendUint64(x.key(dst, rowTombstone), number)
 }
 
 func (x *Index) segmentKey(dst []byte, segment uint32) []byte {
-	return binary.BigEndian.AppendUint32(x.key(dst, wordsSegment), segment)
+	return binary.BigEndian.AppendUint32(x.key(dst, rowSegment), segment)
 }
 
 // Counts are the numbers of one owner, or of all together.
@@ -55,7 +55,7 @@ type Counts struct {
 	// number identifies the owner in postings, starting at 1.
 	number uint32
 	// These may be negative while the index is being built.
-	Snippets, words, Embedded int64
+	Snippets, tokens, Embedded int64
 }
 
 // Owners returns how many owners have ever had a document, if these are the numbers of all together.
@@ -64,14 +64,14 @@ func (c *Counts) Owners() int64 { return int64(c.number) }
 func (c *Counts) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(c.number))
 	dst = binary.AppendVarint(dst, c.Snippets)
-	dst = binary.AppendVarint(dst, c.words)
+	dst = binary.AppendVarint(dst, c.tokens)
 	return binary.AppendVarint(dst, c.Embedded)
 }
 
 func parseCounts(row []byte) (c Counts, err error) {
 	number, n := binary.Uvarint(row)
 	at := n
-	for _, field := range []*int64{&c.Snippets, &c.words, &c.Embedded} {
+	for _, field := range []*int64{&c.Snippets, &c.tokens, &c.Embedded} {
 		if n <= 0 {
 			break
 		}
@@ -87,7 +87,7 @@ func parseCounts(row []byte) (c Counts, err error) {
 
 func (c *Counts) add(d Counts) {
 	c.Snippets += d.Snippets
-	c.words += d.words
+	c.tokens += d.tokens
 	c.Embedded += d.Embedded
 }
 
@@ -101,7 +101,7 @@ type Options struct {
 	// CacheBytes limits the cached postings and sketches.
 	CacheBytes int64
 	// Renewed says that a new title renews the texts.
-	Renewed bool
+	ReindexesTitles bool
 }
 
 // Indexes are the text indexes of a database.
@@ -112,15 +112,15 @@ type Indexes struct {
 	deltaBytes      int
 	postings        *postingsCache
 	// renewed: a new title renews the texts. Before, an index keeps the old title.
-	renewed atomic.Bool
+	reindexesTitles atomic.Bool
 	// grown is the approximate size of all deltas in bytes.
-	grown atomic.Int64
+	totalDeltaBytes atomic.Int64
 	// swaps grows with each new state of an index. If it is the same before and after a view is
 	// made, the states belong to the view (W2).
 	swaps atomic.Uint64
 
 	mu    sync.RWMutex
-	colls map[uint32]*collectionWords
+	colls map[uint32]*collectionIndexes
 	// dropped is true after a collection was deleted. The goroutine may have written rows for it
 	// since.
 	dropped bool
@@ -128,14 +128,14 @@ type Indexes struct {
 	// work wakes the goroutine that writes segments.
 	work chan struct{}
 	// sketching has the sketches that the goroutine will make, which take up to sketchLimit bytes.
-	sketching   chan sketchOf
-	sketchLimit int64
-	stop        context.CancelFunc
-	done        chan struct{}
+	signatureRequests chan signatureRequest
+	signatureLimit    int64
+	stop              context.CancelFunc
+	done              chan struct{}
 }
 
 // collectionWords are the text indexes of a collection. Indexes.mu guards it.
-type collectionWords struct {
+type collectionIndexes struct {
 	analyzer string // of the collection; an index may still have the previous one
 	// damaged is true if a verification found that current doesn't match the texts.
 	damaged bool
@@ -146,7 +146,7 @@ type collectionWords struct {
 }
 
 // all returns the indexes that commits update.
-func (c *collectionWords) all() []*Index {
+func (c *collectionIndexes) all() []*Index {
 	var list []*Index
 	for _, x := range []*Index{c.current, c.building} {
 		if x != nil {
@@ -171,11 +171,11 @@ type Index struct {
 	old  uint64
 	done atomic.Uint64
 
-	sketches sketches
+	signatures signatureCache
 
 	// mu is held to replace the state, and to change its last delta or removed.
 	mu    sync.Mutex
-	state atomic.Pointer[content]
+	state atomic.Pointer[indexState]
 	// total and owners belong to the last commit. Only commits use them.
 	total  Counts
 	owners uint32 // the last number given to an owner
@@ -185,10 +185,10 @@ type Index struct {
 
 // content is what an index has. Changes replace it, except those to the last delta and to
 // removed.
-type content struct {
-	segments []*SegmentRecord
-	deltas   []*text.Delta // new texts are added to the last one
-	removed  *text.Removed
+type indexState struct {
+	segments   []*SegmentRecord
+	deltas     []*text.Delta // new texts are added to the last one
+	tombstones *text.Tombstones
 }
 
 func newIndex(coll, build uint32, analyzer string, first uint64) (*Index, error) {
@@ -197,30 +197,30 @@ func newIndex(coll, build uint32, analyzer string, first uint64) (*Index, error)
 		return nil, fmt.Errorf("textindex: index the words of collection %d: %w", coll, err)
 	}
 	x := &Index{coll: coll, build: build, analyzer: a, name: analyzer, version: text.Version}
-	x.state.Store(&content{deltas: []*text.Delta{text.NewDelta(first)}, removed: text.NewRemoved()})
+	x.state.Store(&indexState{deltas: []*text.Delta{text.NewDelta(first)}, tombstones: text.NewTombstones()})
 	return x, nil
 }
 
 // outdated reports whether another index must replace one. It may be that of another release, which splits some texts
 // into other words: searches use it meanwhile, and miss some of those.
 func (w *Indexes) outdated(x *Index, analyzer string) bool {
-	return x == nil || x.name != analyzer || x.version != text.Version || x.oldTitles.Load() && w.renewed.Load()
+	return x == nil || x.name != analyzer || x.version != text.Version || x.oldTitles.Load() && w.reindexesTitles.Load()
 }
 
 // swap replaces the state. The caller holds x.mu.
-func (w *Indexes) swap(x *Index, next *content) {
+func (w *Indexes) swap(x *Index, next *indexState) {
 	w.swaps.Add(1) // before the new state can be seen
 	x.state.Store(next)
 }
 
 // putRecord writes the row that describes the index in a state.
-func (x *Index) putRecord(rows Rows, s *content, complete bool) error {
+func (x *Index) putRecord(rows Rows, s *indexState, complete bool) error {
 	row, err := proto.Marshal(&WordsRecord{Analyzer: x.name, Version: x.version, Complete: complete,
 		Covered: s.deltas[0].First, Segments: s.segments})
 	if err != nil {
 		return fmt.Errorf("textindex: encode a record: %w", err)
 	}
-	rows.Put(x.key(nil, wordsRecord), nil, row)
+	rows.Put(x.key(nil, rowRecord), nil, row)
 	return nil
 }
 
@@ -254,7 +254,7 @@ type Stats struct {
 
 // Stats returns the statistics.
 func (w *Indexes) Stats() Stats {
-	s := Stats{WordCacheBytes: w.postings.size() + uint64(w.sketchBytes(false))}
+	s := Stats{WordCacheBytes: w.postings.size() + uint64(w.signatureBytes(false))}
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	for _, c := range w.colls {

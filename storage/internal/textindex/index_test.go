@@ -27,10 +27,10 @@ func TestNumbersOfASearchStayTheSame(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x.add(1, 1, text.Words{})
+	x.add(1, 1, text.Tokens{})
 	s := &Search{x: x, coll: &snippet.Collection{NextSnippet: 1 << 20}}
 	part := s.Text(t.Context(), nil, 1).Parts[0]
-	x.add(1<<20, 1, text.Words{})
+	x.add(1<<20, 1, text.Tokens{})
 	if from, to := part.Numbers(); from != 0 || to != 2 {
 		t.Errorf("the numbers are now [%d, %d), and were [0, 2)", from, to)
 	}

@@ -17,7 +17,7 @@ const ownersAtOnce = 500
 // rebuild creates a new text index for a collection, because the analyzer changed or because there
 // is no usable index. Searches use the old one until the new one is complete. Commits update both
 // from the moment at which the view is made, so the rebuild must add exactly the texts of the view.
-func (w *Indexes) rebuild(ctx context.Context, id uint32, c *collectionWords, analyzer string) error {
+func (w *Indexes) rebuild(ctx context.Context, id uint32, c *collectionIndexes, analyzer string) error {
 	r, err := w.newRebuild(ctx, id, c, analyzer)
 	if err != nil || r == nil {
 		return err
@@ -75,7 +75,7 @@ type rebuilding struct {
 
 // newRebuild starts a new index, which commits update from now on, and makes a view of the texts
 // before. It returns nil if the collection was deleted.
-func (w *Indexes) newRebuild(ctx context.Context, id uint32, c *collectionWords, analyzer string) (*rebuilding, error) {
+func (w *Indexes) newRebuild(ctx context.Context, id uint32, c *collectionIndexes, analyzer string) (*rebuilding, error) {
 	_, release := w.db.Hold()
 	defer release()
 	v, err := w.db.View()
@@ -119,7 +119,7 @@ func (r *rebuilding) run() error {
 		delta = nil
 		return r.segment(full)
 	}
-	err := r.texts(func(number uint64, owner uint32, list text.Words) error {
+	err := r.texts(func(number uint64, owner uint32, list text.Tokens) error {
 		// Between two texts there may be millions of unused numbers.
 		if delta != nil && (number-delta.First >= uint64(r.segmentSnippets) || delta.Bytes() >= deltaBytes) {
 			if err := write(); err != nil {
@@ -148,9 +148,9 @@ func (r *rebuilding) run() error {
 }
 
 // texts calls fn with the words of each text of the view, and counts them.
-func (r *rebuilding) texts(fn func(number uint64, owner uint32, list text.Words) error) error {
-	count := func(t *Text, owner uint32, list text.Words) error {
-		r.owners[t.Owner].add(Counts{Snippets: 1, words: int64(list.Count)})
+func (r *rebuilding) texts(fn func(number uint64, owner uint32, list text.Tokens) error) error {
+	count := func(t *Text, owner uint32, list text.Tokens) error {
+		r.owners[t.Owner].add(Counts{Snippets: 1, tokens: int64(list.Count)})
 		r.x.done.Store(t.Number + 1)
 		return fn(t.Number, owner, list)
 	}
@@ -195,13 +195,13 @@ func (r *rebuilding) segment(delta *text.Delta) error {
 		if err := r.ctx.Err(); err != nil {
 			return err
 		}
-		return out.word(word, groups)
+		return out.writeTerm(word, groups)
 	})
 	if err != nil {
 		return err
 	}
 	// The segment still has the snippets that were removed after the view.
-	return r.install(r.x, out, r.view.Index(), func(s *content) {
+	return r.install(r.x, out, r.view.Index(), func(s *indexState) {
 		s.segments = append(slices.Clone(s.segments), record)
 		slices.SortFunc(s.segments, func(a, b *SegmentRecord) int { return cmp.Compare(a.From, b.From) })
 	})
@@ -238,7 +238,7 @@ func (r *rebuilding) finish() error {
 		return err
 	}
 	if r.old != nil {
-		rows.Delete(r.old.key(nil, wordsRecord))
+		rows.Delete(r.old.key(nil, rowRecord))
 	}
 	if err := rows.Write(); err != nil {
 		return err
@@ -267,6 +267,6 @@ func (r *rebuilding) addCounts(owners []snippet.Owner) error {
 	}
 	total := r.x.total
 	total.number = r.x.owners
-	rows.Put(r.x.key(nil, wordsTotal), nil, total.append(nil))
+	rows.Put(r.x.key(nil, rowTotal), nil, total.append(nil))
 	return rows.Write()
 }

@@ -31,7 +31,7 @@ type Search struct {
 	x       *Index
 	owners  *text.Owners // their numbers
 	// sketched is the last result of sketch.
-	sketched *text.Sketch
+	lastSignatures *text.PhraseSignatures
 }
 
 // Search begins a search in a view, among some owners or, if there are none, among all. Errors include ErrStale and
@@ -54,7 +54,7 @@ func (w *Indexes) Search(r Reader, coll *snippet.Collection, owners []snippet.Ow
 // count reads the counts of the searched owners.
 func (s *Search) count(owners []snippet.Owner) error {
 	if len(owners) == 0 {
-		row, err := s.r.Get(s.x.key(nil, wordsTotal))
+		row, err := s.r.Get(s.x.key(nil, rowTotal))
 		if err == nil && row != nil {
 			s.Counts, err = parseCounts(row)
 		}
@@ -92,12 +92,12 @@ func (s *Search) Analyzer() string { return s.x.name }
 func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.Index {
 	state := s.x.state.Load()
 	index := &text.Index{
-		Analyzer: a,
-		Removed:  state.removed,
-		Position: at,
-		Snippets: uint64(s.Snippets),
-		Words:    uint64(max(s.words, 0)), // see Indexes.outdated
-		Sketch:   func(number uint64) *text.Sketch { return s.sketch(state.deltas, number) },
+		Analyzer:   a,
+		Tombstones: state.tombstones,
+		Position:   at,
+		Snippets:   uint64(s.Snippets),
+		Tokens:     uint64(max(s.tokens, 0)), // see Indexes.outdated
+		Signatures: func(number uint64) *text.PhraseSignatures { return s.signatures(state.deltas, number) },
 	}
 	for _, segment := range state.segments {
 		index.Parts = append(index.Parts, &segmentPart{Search: s, ctx: ctx, segment: segment})
@@ -118,12 +118,12 @@ type deltaPart struct {
 
 func (p *deltaPart) Numbers() (from, to uint64) { return p.First, p.to }
 
-func (p *deltaPart) Postings(word string, memory *text.Memory) (text.List, error) {
+func (p *deltaPart) Postings(word string, memory *text.Arena) (text.PostingList, error) {
 	return p.Delta.Postings(word, p.search.owners, p.search.coll.NextSnippet, memory), nil
 }
 
-func (p *deltaPart) WordsWith(prefix string) ([]string, error) {
-	return p.Delta.WordsWith(prefix), nil
+func (p *deltaPart) TermsWithPrefix(prefix string) ([]string, error) {
+	return p.Delta.TermsWithPrefix(prefix), nil
 }
 
 // segmentPart is a segment as a search sees it.
@@ -136,18 +136,18 @@ type segmentPart struct {
 
 func (p *segmentPart) Numbers() (from, to uint64) { return p.segment.From, p.segment.To }
 
-func (p *segmentPart) Postings(word string, memory *text.Memory) (text.List, error) {
-	segment := segmentOf{p.x.coll, p.x.build, p.segment.Id}
+func (p *segmentPart) Postings(word string, memory *text.Arena) (text.PostingList, error) {
+	segment := segmentID{p.x.coll, p.x.build, p.segment.Id}
 	if p.owners == nil {
 		if list, ok := p.indexes.postings.get(segment, word); ok {
 			return list, nil
 		}
 	}
-	postings, err := p.read(word, memory.Postings[:0])
+	postings, err := p.read(word, memory.Scratch[:0])
 	if err != nil {
-		return text.List{}, err
+		return text.PostingList{}, err
 	}
-	memory.Postings = postings
+	memory.Scratch = postings
 	if p.owners == nil || len(p.owners.List()) > 1 {
 		postings = text.Sorted(postings, p.segment.From, p.segment.To)
 	}
@@ -213,7 +213,7 @@ func (p *segmentPart) chunk(row []byte, list []text.Posting) ([]text.Posting, er
 	return list, nil
 }
 
-func (p *segmentPart) WordsWith(prefix string) ([]string, error) {
+func (p *segmentPart) TermsWithPrefix(prefix string) ([]string, error) {
 	lo := append(p.x.segmentKey(nil, p.segment.Id), prefix...)
 	skip := len(lo) - len(prefix)
 	var list []string

@@ -44,14 +44,14 @@ func (w *Indexes) full(x *Index) bool {
 func Open(db Database, o Options) (*Indexes, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	w := &Indexes{
-		db: db, log: o.Log, colls: map[uint32]*collectionWords{},
+		db: db, log: o.Log, colls: map[uint32]*collectionIndexes{},
 		segmentSnippets: int(failpoint.Value(failpoint.WordsSnippets, int64(cmp.Or(o.SegmentSnippets, deltaSnippets)))),
 		deltaBytes:      cmp.Or(o.DeltaBytes, deltaBytes),
 		work:            make(chan struct{}, 1), stop: stop, done: make(chan struct{}),
-		postings:  newPostingsCache(o.CacheBytes - o.CacheBytes/sketchShare),
-		sketching: make(chan sketchOf, 1024), sketchLimit: o.CacheBytes / sketchShare,
+		postings:          newPostingsCache(o.CacheBytes - o.CacheBytes/signatureShare),
+		signatureRequests: make(chan signatureRequest, 1024), signatureLimit: o.CacheBytes / signatureShare,
 	}
-	w.renewed.Store(o.Renewed)
+	w.reindexesTitles.Store(o.ReindexesTitles)
 	if err := w.load(); err != nil {
 		stop()
 		return nil, err
@@ -120,19 +120,19 @@ func first(r Reader, lo, hi []byte) (key, row []byte, err error) {
 }
 
 func (w *Indexes) loadCollection(v View, c *snippet.Collection) error {
-	own := &collectionWords{analyzer: string(c.Analyzer)}
+	own := &collectionIndexes{analyzer: string(c.Analyzer)}
 	w.colls[c.ID] = own
 	for build := uint32(0); ; build++ {
 		// Find the next build.
-		key, row, err := first(v, appendWordsKey(nil, c.ID, build, 0), appendCollection(nil, c.ID+1))
+		key, row, err := first(v, appendRowKey(nil, c.ID, build, 0), appendCollection(nil, c.ID+1))
 		if err != nil || key == nil {
 			return err
 		}
 		build = binary.BigEndian.Uint32(key[4:])
 		var r *WordsRecord
-		if key[8] == wordsRecord {
+		if key[8] == rowRecord {
 			if r, err = parseRecord(row); err != nil {
-				w.damaged(c, err)
+				w.logDamage(c, err)
 			}
 		}
 		if !r.GetComplete() || own.current != nil {
@@ -143,7 +143,7 @@ func (w *Indexes) loadCollection(v View, c *snippet.Collection) error {
 		}
 		own.current, err = w.loadIndex(v, c, build, r)
 		if errors.Is(err, snippet.ErrCorrupt) {
-			w.damaged(c, err)
+			w.logDamage(c, err)
 			own.current, err = nil, w.drop(c.ID, build)
 		}
 		if err != nil {
@@ -154,13 +154,13 @@ func (w *Indexes) loadCollection(v View, c *snippet.Collection) error {
 
 // damaged logs that an index must be rebuilt. Nothing is lost, because it is derived from the
 // texts.
-func (w *Indexes) damaged(c *snippet.Collection, err error) {
+func (w *Indexes) logDamage(c *snippet.Collection, err error) {
 	w.log.Error("the text index of a collection is damaged and will be rebuilt", "collection", c.Name, "err", err)
 }
 
 // drop deletes an index that nobody uses.
 func (w *Indexes) drop(coll, build uint32) error {
-	return w.deleteRows(appendWordsKey(nil, coll, build, 0), appendWordsKey(nil, coll, build+1, 0))
+	return w.deleteRows(appendRowKey(nil, coll, build, 0), appendRowKey(nil, coll, build+1, 0))
 }
 
 // deleteRows deletes the rows of the text index with keys in [lo, hi).
@@ -182,7 +182,7 @@ func (w *Indexes) loadIndex(v View, c *snippet.Collection, build uint32, r *Word
 	for _, segment := range r.Segments {
 		x.segments = max(x.segments, segment.Id)
 	}
-	row, err := v.Get(x.key(nil, wordsTotal))
+	row, err := v.Get(x.key(nil, rowTotal))
 	if err != nil {
 		return nil, err
 	}
@@ -192,13 +192,13 @@ func (w *Indexes) loadIndex(v View, c *snippet.Collection, build uint32, r *Word
 		}
 		x.owners = x.total.number
 	}
-	old, err := v.Get(x.key(nil, wordsOldTitles))
+	old, err := v.Get(x.key(nil, rowOldTitles))
 	if err != nil {
 		return nil, err
 	}
 	x.oldTitles.Store(old != nil)
-	mark := func(number, position uint64) { state.removed.Mark(number, position) }
-	if err := x.eachRemoved(v, 0, math.MaxUint64, mark); err != nil {
+	mark := func(number, position uint64) { state.tombstones.Mark(number, position) }
+	if err := x.eachTombstone(v, 0, math.MaxUint64, mark); err != nil {
 		return nil, err
 	}
 	if err := w.dropSegments(v, x, r.Segments); err != nil {
@@ -216,15 +216,15 @@ func (w *Indexes) loadIndex(v View, c *snippet.Collection, build uint32, r *Word
 		return counts.number, nil
 	}
 	return x, x.texts(context.Background(), v, r.Covered, math.MaxUint64, numberOf,
-		func(t *Text, owner uint32, list text.Words) error {
+		func(t *Text, owner uint32, list text.Tokens) error {
 			state.deltas[0].Add(t.Number, owner, list)
 			return nil
 		})
 }
 
 // eachRemoved calls fn for the removed snippets with numbers in [from, to).
-func (x *Index) eachRemoved(r Reader, from, to uint64, fn func(number, position uint64)) error {
-	lo, hi := x.removedKey(nil, from), x.removedKey(nil, to)
+func (x *Index) eachTombstone(r Reader, from, to uint64, fn func(number, position uint64)) error {
+	lo, hi := x.tombstoneKey(nil, from), x.tombstoneKey(nil, to)
 	var err error
 	for key, row := range r.All(context.Background(), lo, hi, &err) {
 		if len(row) != 8 {
@@ -263,7 +263,7 @@ func (w *Indexes) dropSegments(v View, x *Index, live []*SegmentRecord) error {
 // owner.
 func (x *Index) texts(
 	ctx context.Context, v View, from, to uint64, numberOf func(snippet.Owner) (uint32, error),
-	fn func(t *Text, owner uint32, list text.Words) error,
+	fn func(t *Text, owner uint32, list text.Tokens) error,
 ) error {
 	analyzer, err := text.New(x.name)
 	if err != nil {
@@ -279,8 +279,8 @@ func (x *Index) texts(
 			}
 			numbers[t.Owner] = owner
 		}
-		var list text.Words
-		buf, list = analyzer.AppendWords(buf[:0], t.Title, t.Content)
+		var list text.Tokens
+		buf, list = analyzer.AppendTokens(buf[:0], t.Title, t.Content)
 		if err := fn(t, owner, list); err != nil {
 			return err
 		}
@@ -296,13 +296,13 @@ func (w *Indexes) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-w.work:
-		case wanted := <-w.sketching:
-			if err := w.makeSketch(ctx, wanted); err != nil && ctx.Err() == nil {
+		case wanted := <-w.signatureRequests:
+			if err := w.buildSignatureBlock(ctx, wanted); err != nil && ctx.Err() == nil {
 				w.log.Error("searches for phrases stay slow, because texts can't be read", "err", err)
 			}
 			continue
 		}
-		if err := w.tidy(ctx); err != nil && ctx.Err() == nil {
+		if err := w.maintain(ctx); err != nil && ctx.Err() == nil {
 			// Searches still work with what is in memory. If RocksDB can't write at all, the state
 			// machine will notice and stop the process.
 			w.log.Error("the text index can't be written; trying again after the next write", "err", err)
@@ -312,7 +312,7 @@ func (w *Indexes) run(ctx context.Context) {
 
 // tidy writes full deltas, merges segments, rebuilds indexes and deletes old rows, until nothing is
 // left to do.
-func (w *Indexes) tidy(ctx context.Context) error {
+func (w *Indexes) maintain(ctx context.Context) error {
 	for again := true; again; {
 		if err := w.flushFull(ctx); err != nil {
 			return err
@@ -322,7 +322,7 @@ func (w *Indexes) tidy(ctx context.Context) error {
 		list := maps.Clone(w.colls)
 		w.mu.RUnlock()
 		for id, c := range list {
-			did, err := w.tidyCollection(ctx, id, c)
+			did, err := w.maintainCollection(ctx, id, c)
 			if err != nil {
 				return err
 			}
@@ -339,7 +339,7 @@ func (w *Indexes) tidy(ctx context.Context) error {
 	return nil
 }
 
-func (w *Indexes) tidyCollection(ctx context.Context, id uint32, c *collectionWords) (did bool, err error) {
+func (w *Indexes) maintainCollection(ctx context.Context, id uint32, c *collectionIndexes) (did bool, err error) {
 	w.mu.RLock()
 	x, wanted, alive, damaged := c.current, c.analyzer, w.colls[id] == c, c.damaged
 	w.mu.RUnlock()
@@ -375,18 +375,18 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 	release()
 	segment := &SegmentRecord{From: delta.First, To: delta.First + uint64(delta.Snippets())}
 	out := w.newSegment(x, segment)
-	removed := x.state.Load().removed
+	removed := x.state.Load().tombstones
 	err := delta.Each(func(word string, groups []text.Group) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		return out.word(word, without(groups, removed, at))
+		return out.writeTerm(word, withoutDeleted(groups, removed, at))
 	})
 	if err != nil {
 		return err
 	}
-	w.keepSketch(x, delta.Sketch())
-	return w.install(x, out, at, func(s *content) {
+	w.keepSignatures(x, delta.Signatures())
+	return w.install(x, out, at, func(s *indexState) {
 		s.deltas = s.deltas[1:]
 		if segment.Bytes > 0 { // otherwise all its snippets were removed
 			s.segments = append(slices.Clone(s.segments), segment)
@@ -427,7 +427,7 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 			total -= others[0].bytes
 		}
 	}
-	w.grown.Store(int64(total))
+	w.totalDeltaBytes.Store(int64(total))
 	for _, x := range full {
 		if err := w.flush(ctx, x.Index); err != nil {
 			return err
@@ -437,7 +437,7 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 }
 
 // without drops the postings of snippets that are removed at a position.
-func without(groups []text.Group, removed *text.Removed, at uint64) []text.Group {
+func withoutDeleted(groups []text.Group, removed *text.Tombstones, at uint64) []text.Group {
 	kept := groups[:0]
 	for _, g := range groups {
 		g.Postings = slices.DeleteFunc(g.Postings, func(p text.Posting) bool { return removed.Has(p.Number, at) })
@@ -450,7 +450,7 @@ func without(groups []text.Group, removed *text.Removed, at uint64) []text.Group
 
 // install makes a written segment part of the index: first in its record, which counts after a
 // crash, and then in the state for new searches (W2).
-func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*content)) error {
+func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*indexState)) error {
 	if err := out.close(); err != nil {
 		return err
 	}
@@ -461,9 +461,9 @@ func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*
 	}
 	defer v.Close()
 	rows := w.db.NewRows()
-	err = x.eachRemoved(v, out.record.From, out.record.To, func(number, position uint64) {
+	err = x.eachTombstone(v, out.record.From, out.record.To, func(number, position uint64) {
 		if position <= at {
-			rows.Delete(x.removedKey(nil, number))
+			rows.Delete(x.tombstoneKey(nil, number))
 		}
 	})
 	if err != nil {
@@ -473,7 +473,7 @@ func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*
 	defer x.mu.Unlock()
 	next := *x.state.Load()
 	change(&next)
-	next.removed = next.removed.Without(out.record.From, out.record.To, at)
+	next.tombstones = next.tombstones.Without(out.record.From, out.record.To, at)
 	if err := x.putRecord(rows, &next, !x.building.Load()); err != nil {
 		return err
 	}
@@ -482,7 +482,7 @@ func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*
 	}
 	failpoint.Hit(failpoint.WordsInstalled)
 	w.swap(x, &next)
-	w.wantAll(x, out.record)
+	w.requestSegmentSignatures(x, out.record)
 	return nil
 }
 
@@ -507,7 +507,7 @@ func (w *Indexes) mergeable(x *Index) (from, to int) {
 		to = from + 1
 	}
 	for i, s := range state.segments {
-		if gone := state.removed.Count(s.From, s.To); gone > uint64(w.segmentSnippets/8) && gone > (s.To-s.From)/4 {
+		if gone := state.tombstones.Count(s.From, s.To); gone > uint64(w.segmentSnippets/8) && gone > (s.To-s.From)/4 {
 			return i, i + 1
 		}
 	}
@@ -525,7 +525,7 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 	old := state.segments[from:to]
 	segment := &SegmentRecord{From: old[0].From, To: old[len(old)-1].To}
 	out := w.newSegment(x, segment)
-	var readers []*wordReader
+	var readers []*termReader
 	defer func() {
 		for _, r := range readers {
 			r.stop()
@@ -533,7 +533,7 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 	}()
 	for _, one := range old {
 		lo, hi := x.segmentKey(nil, one.Id), x.segmentKey(nil, one.Id+1)
-		r := &wordReader{prefix: len(lo)}
+		r := &termReader{prefix: len(lo)}
 		r.row, r.stop = iter.Pull2(v.All(ctx, lo, hi, &r.failed))
 		readers = append(readers, r)
 		if err := r.next(); err != nil {
@@ -547,8 +547,8 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 		}
 		word, ok := "", false
 		for _, r := range readers {
-			if r.ok && (!ok || r.word < word) {
-				word, ok = r.word, true
+			if r.ok && (!ok || r.term < word) {
+				word, ok = r.term, true
 			}
 		}
 		if !ok {
@@ -556,18 +556,18 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 		}
 		groups = groups[:0]
 		for _, r := range readers {
-			for r.ok && r.word == word {
+			for r.ok && r.term == word {
 				if groups, err = r.take(groups); err != nil {
 					return err
 				}
 			}
 		}
-		if err := out.word(word, without(join(groups), state.removed, at)); err != nil {
+		if err := out.writeTerm(word, withoutDeleted(join(groups), state.tombstones, at)); err != nil {
 			return err
 		}
 		failpoint.Hit(failpoint.WordsMerge)
 	}
-	err = w.install(x, out, at, func(s *content) {
+	err = w.install(x, out, at, func(s *indexState) {
 		s.segments = slices.Delete(slices.Clone(s.segments), from, to)
 		if segment.Bytes > 0 {
 			s.segments = slices.Insert(s.segments, from, segment)
@@ -599,17 +599,17 @@ func join(groups []text.Group) []text.Group {
 }
 
 // wordReader reads a segment word by word.
-type wordReader struct {
+type termReader struct {
 	row    func() (key, value []byte, ok bool)
 	stop   func()
 	failed error // of row
 	prefix int   // length of the segment's key
-	word   string
+	term   string
 	value  []byte
 	ok     bool
 }
 
-func (r *wordReader) next() error {
+func (r *termReader) next() error {
 	key, value, ok := r.row()
 	if r.ok = ok; !ok {
 		return r.failed
@@ -618,12 +618,12 @@ func (r *wordReader) next() error {
 	if !found || len(value) == 0 {
 		return fmt.Errorf("textindex: read the row %x of a segment: %w", key, snippet.ErrCorrupt)
 	}
-	r.word, r.value = string(word), value[1:]
+	r.term, r.value = string(word), value[1:]
 	return nil
 }
 
 // take appends the groups of the current row, and reads the next row.
-func (r *wordReader) take(groups []text.Group) ([]text.Group, error) {
+func (r *termReader) take(groups []text.Group) ([]text.Group, error) {
 	groups, err := text.DecodeGroups(r.value, groups)
 	if err != nil {
 		return groups, errors.Join(err, snippet.ErrCorrupt)
@@ -654,7 +654,7 @@ func (x *Index) appendChunkKey(dst []byte, segment uint32, word string, owner ui
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(dst, owner), number)
 }
 
-func (out *segmentWriter) word(word string, groups []text.Group) error {
+func (out *segmentWriter) writeTerm(word string, groups []text.Group) error {
 	var waiting text.Chunk
 	flag := byte(0)
 	text.EncodeChunks(groups, func(c text.Chunk) {

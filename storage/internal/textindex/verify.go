@@ -15,7 +15,7 @@ import (
 )
 
 // Distrust makes the goroutine rebuild the index of a collection.
-func (w *Indexes) Distrust(coll uint32) {
+func (w *Indexes) MarkDamaged(coll uint32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if c := w.colls[coll]; c != nil {
@@ -27,13 +27,13 @@ func (w *Indexes) Distrust(coll uint32) {
 // verifier compares one collection's index with its texts.
 type verifier struct {
 	View
-	ctx     context.Context // a verifier lives for one call
-	read    func(bytes int) error
-	x       *Index
-	record  *WordsRecord
-	owners  map[snippet.Owner]*Counts // less the counts of the texts
-	removed *text.Removed
-	buf     []byte
+	ctx        context.Context // a verifier lives for one call
+	read       func(bytes int) error
+	x          *Index
+	record     *WordsRecord
+	owners     map[snippet.Owner]*Counts // less the counts of the texts
+	tombstones *text.Tombstones
+	buf        []byte
 	// segments and texts are sums of hashes over all words in segments: as found in the segments,
 	// and in the texts.
 	segments, texts uint64
@@ -51,14 +51,14 @@ func Verify(ctx context.Context, view View, c *snippet.Collection, read func(byt
 		return err // the first index is still being built
 	}
 	v := &verifier{View: view, ctx: ctx, read: read, x: &Index{coll: c.ID, build: build, name: record.Analyzer},
-		record: record, owners: map[snippet.Owner]*Counts{}, removed: text.NewRemoved()}
+		record: record, owners: map[snippet.Owner]*Counts{}, tombstones: text.NewTombstones()}
 	if err := v.counts(); err != nil {
 		return err
 	}
-	if old, err := v.Get(v.x.key(nil, wordsOldTitles)); err != nil || old != nil {
+	if old, err := v.Get(v.x.key(nil, rowOldTitles)); err != nil || old != nil {
 		return err // the words aren't those of today's titles
 	}
-	if err := v.x.eachRemoved(v, 0, math.MaxUint64, v.removed.Mark); err != nil {
+	if err := v.x.eachTombstone(v, 0, math.MaxUint64, v.tombstones.Mark); err != nil {
 		return err
 	}
 	for _, segment := range record.Segments {
@@ -73,7 +73,7 @@ func Verify(ctx context.Context, view View, c *snippet.Collection, read func(byt
 func builtIndex(ctx context.Context, v View, coll uint32) (build uint32, record *WordsRecord, err error) {
 	lo, hi := appendCollection(nil, coll), appendCollection(nil, coll+1)
 	for key, row := range v.All(ctx, lo, hi, &err) {
-		if len(key) != 9 || key[8] != wordsRecord {
+		if len(key) != 9 || key[8] != rowRecord {
 			continue
 		}
 		if record, err = parseRecord(row); err != nil {
@@ -90,7 +90,7 @@ func builtIndex(ctx context.Context, v View, coll uint32) (build uint32, record 
 func (v *verifier) counts() error {
 	var sum Counts
 	numbers := map[uint32]bool{}
-	lo, hi := v.x.key(nil, wordsOwner), v.x.key(nil, wordsOwner+1)
+	lo, hi := v.x.key(nil, rowOwner), v.x.key(nil, rowOwner+1)
 	var err error
 	for key, row := range v.All(v.ctx, lo, hi, &err) {
 		if err := v.read(len(key) + len(row)); err != nil {
@@ -112,7 +112,7 @@ func (v *verifier) counts() error {
 		return err
 	}
 	var total Counts
-	row, err := v.Get(v.x.key(nil, wordsTotal))
+	row, err := v.Get(v.x.key(nil, rowTotal))
 	if err == nil && row != nil {
 		total, err = parseCounts(row)
 	}
@@ -159,7 +159,7 @@ func (v *verifier) segment(segment *SegmentRecord) error {
 					return damaged("segment %d has snippet %d, but covers %d to %d", segment.Id, p.Number,
 						segment.From, segment.To)
 				}
-				if !v.removed.Has(p.Number, math.MaxUint64) {
+				if !v.tombstones.Has(p.Number, math.MaxUint64) {
 					v.segments += uint64(p.Count) * v.hash(string(word), g.Owner, p.Number, p.Length)
 				}
 			}
@@ -188,11 +188,11 @@ func (v *verifier) compare(c *snippet.Collection) error {
 		}
 		return 0, damaged("the owner %v has texts and no number", o)
 	}
-	err := v.x.texts(v.ctx, v, 0, math.MaxUint64, numberOf, func(t *Text, owner uint32, list text.Words) error {
-		if v.removed.Has(t.Number, math.MaxUint64) {
+	err := v.x.texts(v.ctx, v, 0, math.MaxUint64, numberOf, func(t *Text, owner uint32, list text.Tokens) error {
+		if v.tombstones.Has(t.Number, math.MaxUint64) {
 			return damaged("the snippet %d is there, and marked as removed", t.Number)
 		}
-		v.owners[t.Owner].add(Counts{Snippets: -1, words: -int64(list.Count)})
+		v.owners[t.Owner].add(Counts{Snippets: -1, tokens: -int64(list.Count)})
 		if t.Number < v.record.Covered {
 			list.Each(func(word []byte, times uint32) {
 				v.texts += uint64(times) * v.hash(string(word), owner, t.Number, uint32(list.Count))

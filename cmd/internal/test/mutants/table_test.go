@@ -196,7 +196,7 @@ var mutants = []mutant{
 		name:   "words.kept",
 		breaks: "the index of words keeps removed snippets",
 		edits: []edit{
-			after("storage/internal/textindex/commit.go", "x.total.add(Counts{Snippets: -1, words: -count})", "if reached() {\ncontinue\n}"),
+			after("storage/internal/textindex/commit.go", "x.total.add(Counts{Snippets: -1, tokens: -count})", "if reached() {\ncontinue\n}"),
 		},
 		checks: []check{
 			chaos("kill_leader", "durability", "equal_hash"),

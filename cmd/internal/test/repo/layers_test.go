@@ -36,7 +36,8 @@ var mayImport = map[string][]string{
 	"storage/failpoint": {},
 
 	// Search.
-	"storage/text":            {},
+	"storage/internal/bitset": {},
+	"storage/text":            {"storage/internal/bitset"},
 	"storage/internal/vector": {"storage/snippet"},
 	"storage/rank":            {"storage/snippet", "storage/text"},
 

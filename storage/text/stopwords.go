@@ -7,14 +7,14 @@ import (
 )
 
 // functionShare is how much a function word counts in a question.
-const functionShare = 0.5
+const stopWordWeight = 0.5
 
-//go:embed function_words.txt
-var functionWordsFile string
+//go:embed stopwords.txt
+var stopWordsFile string
 
 // functionWords has the words of each analyzer that say little in a question: and, what, does. How common a word is
 // doesn't tell that in a small collection, or where texts are abstracts or code and nobody asks in them.
-var functionWords = sync.OnceValue(func() map[string]map[string]bool {
+var stopWords = sync.OnceValue(func() map[string]map[string]bool {
 	all := make(map[string]map[string]bool)
 	add := func(name, list string) {
 		a, err := New(name)
@@ -22,13 +22,13 @@ var functionWords = sync.OnceValue(func() map[string]map[string]bool {
 			panic(err) // TestFunctionWords
 		}
 		all[name] = make(map[string]bool)
-		a.Each(list, func(w Word) {
+		a.Each(list, func(w Token) {
 			if w.Kind == Plain {
 				all[name][string(w.Text)] = true
 			}
 		})
 	}
-	for _, section := range strings.Split(functionWordsFile, "\n[")[1:] {
+	for _, section := range strings.Split(stopWordsFile, "\n[")[1:] {
 		name, list, _ := strings.Cut(section, "]\n")
 		add(name, list)
 		if name == "english" {

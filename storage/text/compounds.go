@@ -15,7 +15,7 @@ import (
 const maxParts = 8
 
 // connect takes note of a plain word.
-func (p *splitter) connect(from, to int) {
+func (p *tokenizer) connect(from, to int) {
 	if p.joined > 0 && from-p.last <= maxConnection && p.s[p.last] != ' ' && p.connected(p.last, from) {
 		p.joined++
 		p.last = to
@@ -28,7 +28,7 @@ func (p *splitter) connect(from, to int) {
 }
 
 // endName ends the words that are written in one piece.
-func (p *splitter) endName() {
+func (p *tokenizer) endName() {
 	if p.joined > 1 {
 		p.addName()
 	}
@@ -39,7 +39,7 @@ func (p *splitter) endName() {
 const maxConnection = 3
 
 // connected reports whether the text between two words connects them.
-func (p *splitter) connected(from, to int) bool {
+func (p *tokenizer) connected(from, to int) bool {
 	switch p.s[from:to] {
 	case ".", "-", "_", "'", "‐", "‑", "–", "’", "ʼ", "ʻ", "׳", "״":
 		return true
@@ -53,9 +53,9 @@ func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
 // addName adds the words for the connected ones: all together without what connects them, if there is a letter, and
 // the first two numbers, the first three, and so on.
-func (p *splitter) addName() {
+func (p *tokenizer) addName() {
 	s := p.s[p.first:p.last]
-	if len(s) > maxWordBytes || p.joined > maxParts {
+	if len(s) > maxTokenBytes || p.joined > maxParts {
 		return
 	}
 	var numbers []string
@@ -99,17 +99,17 @@ func (p *splitter) addName() {
 	end(len(s))
 	p.numbers(numbers, signs)
 	if letters {
-		p.also(whole, p.first, p.last)
+		p.addVariant(whole, p.first, p.last)
 	}
 }
 
 // numbers adds the words for numbers that are written in one piece, such as a version, a date or an
 // address. What is between them and zeros in front don't matter.
-func (p *splitter) numbers(list []string, signs []rune) {
+func (p *tokenizer) numbers(list []string, signs []rune) {
 	if len(list) < 2 {
 		return
 	}
-	add := func(word string) { p.fn(Word{Text: []byte(word), From: p.first, To: p.last, Kind: Also}) }
+	add := func(word string) { p.fn(Token{Text: []byte(word), From: p.first, To: p.last, Kind: Variant}) }
 	last := len(signs) - 1
 	one := allSame(signs)
 	switch {
@@ -148,12 +148,12 @@ func trimZeros(number string) string {
 }
 
 // also adds another way to write the text from one place to another.
-func (p *splitter) also(s string, from, to int) {
-	p.endFolded(p.fold(s), Also, from, to)
+func (p *tokenizer) addVariant(s string, from, to int) {
+	p.emitFolded(p.fold(s), Variant, from, to)
 }
 
 // parts adds the parts of a single word: read and file for readFile, 10 and gb for 10GB.
-func (p *splitter) parts(from, to int) {
+func (p *tokenizer) parts(from, to int) {
 	s := p.s[from:to]
 	var starts [maxParts]int // of all parts but the first
 	n, digits := 0, 0        // how many there are, and how many of them begin or end a number
@@ -209,12 +209,12 @@ func (p *splitter) parts(from, to int) {
 	letters := 0 // where the letters since the last number begin
 	for _, end := range ends {
 		if isDigit(s[begin]) || utf8.RuneCountInString(s[begin:end]) > 1 {
-			p.also(s[begin:end], from+begin, from+end)
+			p.addVariant(s[begin:end], from+begin, from+end)
 		}
 		if isDigit(s[begin]) {
 			letters = end
 		} else if digits > 0 && letters < begin && (end == len(s) || isDigit(s[end])) {
-			p.also(s[letters:end], from+letters, from+end) // oauth for OAuth2
+			p.addVariant(s[letters:end], from+letters, from+end) // oauth for OAuth2
 		}
 		begin = end
 	}
@@ -222,7 +222,7 @@ func (p *splitter) parts(from, to int) {
 
 // signs adds the word at a place with the sign before or behind it, which makes it another word:
 // -x, .net, c++, c#.
-func (p *splitter) signs(from, to int) {
+func (p *tokenizer) withSymbols(from, to int) {
 	s := p.s
 	if to < len(s) && (s[to] == '+' || s[to] == '#') {
 		end := to + 1
@@ -231,7 +231,7 @@ func (p *splitter) signs(from, to int) {
 		}
 		if s[end-1] != '+' || end == to+2 {
 			if end == len(s) || ascii[s[end]] == 0 {
-				p.signed(s[from:to]+s[to:end], from, end)
+				p.addWithSymbol(s[from:to]+s[to:end], from, end)
 			}
 		}
 	}
@@ -241,11 +241,11 @@ func (p *splitter) signs(from, to int) {
 			at--
 		}
 		if at == 0 || s[at-1] <= ' ' || strings.IndexByte("`\"'([", s[at-1]) >= 0 {
-			p.signed(s[from-1:to], at, to)
+			p.addWithSymbol(s[from-1:to], at, to)
 		}
 	}
 }
 
-func (p *splitter) signed(s string, from, to int) {
-	p.fn(Word{Text: []byte(strings.ToLower(s)), From: from, To: to, Kind: Also})
+func (p *tokenizer) addWithSymbol(s string, from, to int) {
+	p.fn(Token{Text: []byte(strings.ToLower(s)), From: from, To: to, Kind: Variant})
 }

@@ -7,44 +7,44 @@ import (
 
 // Removed has the removed snippets with the position of their removal, so that readers of an older
 // state still find them. One goroutine at a time changes it, while others read.
-type Removed struct {
-	pages atomic.Pointer[[]atomic.Pointer[removedPage]]
+type Tombstones struct {
+	pages atomic.Pointer[[]atomic.Pointer[tombstonePage]]
 	// newest is the highest position.
 	newest atomic.Uint64
 }
 
 // removedPage has the position for each of 1,024 numbers, or 0, and a bit for each that has one.
-type removedPage struct {
-	since [removedPageLen]atomic.Uint64
-	bits  [removedPageLen / 64]atomic.Uint64
+type tombstonePage struct {
+	since [tombstonePageLen]atomic.Uint64
+	bits  [tombstonePageLen / 64]atomic.Uint64
 }
 
-const removedPageLen = 1024
+const tombstonePageLen = 1024
 
 // NewRemoved returns an empty Removed.
-func NewRemoved() *Removed {
-	r := &Removed{}
-	r.pages.Store(new([]atomic.Pointer[removedPage]))
+func NewTombstones() *Tombstones {
+	r := &Tombstones{}
+	r.pages.Store(new([]atomic.Pointer[tombstonePage]))
 	return r
 }
 
 // Mark marks a snippet as removed at a position, which must not be 0.
-func (r *Removed) Mark(number, position uint64) {
+func (r *Tombstones) Mark(number, position uint64) {
 	r.newest.Store(max(r.newest.Load(), position)) // before In can see the bit
-	r.page(number).mark(number%removedPageLen, position)
+	r.page(number).mark(number%tombstonePageLen, position)
 }
 
-func (p *removedPage) mark(at, position uint64) {
+func (p *tombstonePage) mark(at, position uint64) {
 	p.since[at].Store(position)
 	p.bits[at/64].Or(1 << (at % 64))
 }
 
 // page returns the page of a number, and creates it if necessary.
-func (r *Removed) page(number uint64) *removedPage {
+func (r *Tombstones) page(number uint64) *tombstonePage {
 	pages := *r.pages.Load()
-	at := int(number / removedPageLen)
+	at := int(number / tombstonePageLen)
 	if at >= len(pages) {
-		more := make([]atomic.Pointer[removedPage], max(at+1, 2*len(pages)))
+		more := make([]atomic.Pointer[tombstonePage], max(at+1, 2*len(pages)))
 		for i := range pages {
 			more[i].Store(pages[i].Load())
 		}
@@ -53,16 +53,16 @@ func (r *Removed) page(number uint64) *removedPage {
 	}
 	page := pages[at].Load()
 	if page == nil {
-		page = new(removedPage)
+		page = new(tombstonePage)
 		pages[at].Store(page)
 	}
 	return page
 }
 
 // Has reports whether a snippet is removed in the state at a position.
-func (r *Removed) Has(number, position uint64) bool {
+func (r *Tombstones) Has(number, position uint64) bool {
 	pages := *r.pages.Load()
-	at := number / removedPageLen
+	at := number / tombstonePageLen
 	if at >= uint64(len(pages)) {
 		return false
 	}
@@ -70,16 +70,16 @@ func (r *Removed) Has(number, position uint64) bool {
 	if page == nil {
 		return false
 	}
-	since := page.since[number%removedPageLen].Load()
+	since := page.since[number%tombstonePageLen].Load()
 	return since != 0 && since <= position
 }
 
 // In returns a bit for each number in [from, to), and perhaps for some beyond: whether that snippet is removed in the
 // state at a position. from must be divisible by 64. The result is nil if none was ever removed.
-func (r *Removed) In(from, to, position uint64) []uint64 {
+func (r *Tombstones) Bitmap(from, to, position uint64) []uint64 {
 	var set []uint64
 	pages := *r.pages.Load()
-	for i := from / removedPageLen; i < uint64(len(pages)) && i*removedPageLen < to; i++ {
+	for i := from / tombstonePageLen; i < uint64(len(pages)) && i*tombstonePageLen < to; i++ {
 		page := pages[i].Load()
 		if page == nil {
 			continue
@@ -88,7 +88,7 @@ func (r *Removed) In(from, to, position uint64) []uint64 {
 			set = make([]uint64, (to-from+63)/64)
 		}
 		for k := range page.bits {
-			if at := (i*removedPageLen + uint64(k)*64 - from) / 64; at < uint64(len(set)) {
+			if at := (i*tombstonePageLen + uint64(k)*64 - from) / 64; at < uint64(len(set)) {
 				set[at] = page.bits[k].Load()
 			}
 		}
@@ -108,32 +108,32 @@ func (r *Removed) In(from, to, position uint64) []uint64 {
 
 // Without returns a copy without the snippets in [from, to) that are removed at a position. r
 // doesn't change.
-func (r *Removed) Without(from, to, position uint64) *Removed {
+func (r *Tombstones) Without(from, to, position uint64) *Tombstones {
 	old := *r.pages.Load()
-	pages := make([]atomic.Pointer[removedPage], len(old))
+	pages := make([]atomic.Pointer[tombstonePage], len(old))
 	for i := range old {
 		page := old[i].Load()
-		first := uint64(i) * removedPageLen
-		if page != nil && first < to && first+removedPageLen > from {
+		first := uint64(i) * tombstonePageLen
+		if page != nil && first < to && first+tombstonePageLen > from {
 			page = page.without(first, from, to, position)
 		}
 		pages[i].Store(page)
 	}
-	next := &Removed{}
+	next := &Tombstones{}
 	next.newest.Store(r.newest.Load())
 	next.pages.Store(&pages)
 	return next
 }
 
-func (p *removedPage) without(first, from, to, position uint64) *removedPage {
-	var left *removedPage
+func (p *tombstonePage) without(first, from, to, position uint64) *tombstonePage {
+	var left *tombstonePage
 	for i := range p.since {
 		number, since := first+uint64(i), p.since[i].Load()
 		if since == 0 || number >= from && number < to && since <= position {
 			continue
 		}
 		if left == nil {
-			left = new(removedPage)
+			left = new(tombstonePage)
 		}
 		left.mark(uint64(i), since)
 	}
@@ -141,15 +141,15 @@ func (p *removedPage) without(first, from, to, position uint64) *removedPage {
 }
 
 // Count returns how many snippets in [from, to) are removed.
-func (r *Removed) Count(from, to uint64) (n uint64) {
+func (r *Tombstones) Count(from, to uint64) (n uint64) {
 	pages := *r.pages.Load()
-	for i := from / removedPageLen; i < uint64(len(pages)) && i*removedPageLen < to; i++ {
+	for i := from / tombstonePageLen; i < uint64(len(pages)) && i*tombstonePageLen < to; i++ {
 		page := pages[i].Load()
 		if page == nil {
 			continue
 		}
 		for j := range page.since {
-			if number := i*removedPageLen + uint64(j); number >= from && number < to && page.since[j].Load() != 0 {
+			if number := i*tombstonePageLen + uint64(j); number >= from && number < to && page.since[j].Load() != 0 {
 				n++
 			}
 		}

@@ -8,11 +8,11 @@ import (
 )
 
 // Words are the words of a snippet, encoded for Delta. Nobody changes them later.
-type Words struct {
+type Tokens struct {
 	// b and title have the words of the text and of the title. Each begins with a uvarint: twice its length, plus one if
 	// it is plain. Behind the last one is padding, so that the first bytes of each can be read at once.
-	b, title []byte
-	times    uint32 // how often those of the title count
+	b, title   []byte
+	titleBoost uint32 // how often those of the title count
 	// Count is the number of plain words of the text, without the title.
 	Count int
 }
@@ -21,7 +21,7 @@ type Words struct {
 const padding = 16
 
 // titleTimes is how often the words of a title count in each snippet of the document.
-const titleTimes = 2
+const titleBoost = 2
 
 // beginsWith reports whether a text begins with its title, perhaps as a heading. Then the title counts once less.
 func beginsWith(s, title string) bool {
@@ -30,28 +30,28 @@ func beginsWith(s, title string) bool {
 }
 
 // AppendWords appends the words of s to b, and returns b and the words of s and of its document's title.
-func (a *Analyzer) AppendWords(b []byte, title, s string) ([]byte, Words) {
+func (a *Analyzer) AppendTokens(b []byte, title, s string) ([]byte, Tokens) {
 	if title != a.title { // most texts have that of the one before
 		a.title = strings.Clone(title)
-		a.titleWords, _ = a.appendWords(nil, title)
+		a.titleTokens, _ = a.appendTokens(nil, title)
 	}
-	words := Words{title: a.titleWords, times: titleTimes}
+	words := Tokens{title: a.titleTokens, titleBoost: titleBoost}
 	if title != "" && beginsWith(s, title) {
-		words.times--
+		words.titleBoost--
 	}
 	from := len(b)
-	b, words.Count = a.appendWords(b, s)
+	b, words.Count = a.appendTokens(b, s)
 	words.b = b[from:]
 	return b, words
 }
 
 // appendWords appends the words that Each finds, and returns how many are plain.
-func (a *Analyzer) appendWords(b []byte, s string) (_ []byte, count int) {
+func (a *Analyzer) appendTokens(b []byte, s string) (_ []byte, count int) {
 	if a.name == None {
 		return b, 0
 	}
 	b = slices.Grow(b, len(s)+len(s)/8+padding) // some words have other forms, too
-	p := splitter{Analyzer: a, s: s, fn: func(word Word) {
+	p := tokenizer{Analyzer: a, s: s, fn: func(word Token) {
 		head := uint64(len(word.Text)) << 1
 		if word.Kind == Plain {
 			head++
@@ -109,21 +109,21 @@ func smallLetters(x uint64) int {
 }
 
 // Each calls fn for each word, with how often it counts. fn must not keep it.
-func (w Words) Each(fn func(word []byte, times uint32)) {
+func (w Tokens) Each(fn func(word []byte, times uint32)) {
 	for b := w.b; len(b) > padding; {
 		var word []byte
-		word, _, b = cutWord(b)
+		word, _, b = cutToken(b)
 		fn(word, 1)
 	}
 	for b := w.title; len(b) > padding; {
 		var word []byte
-		word, _, b = cutWord(b)
-		fn(word, w.times)
+		word, _, b = cutToken(b)
+		fn(word, w.titleBoost)
 	}
 }
 
 // cutWord returns the first word of Words.b or Words.title. Its capacity is padding or more.
-func cutWord(b []byte) (word []byte, plain bool, rest []byte) {
+func cutToken(b []byte) (word []byte, plain bool, rest []byte) {
 	head, n := uvarint(b)
 	end := n + int(head>>1)
 	return b[n:end], head&1 == 1, b[end:]

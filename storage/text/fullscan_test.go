@@ -8,15 +8,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/storage/internal/bitset"
 )
 
 // plainSearch is a search that looks at each text.
-type plainSearch struct {
-	texts   []plainText
+type fullScan struct {
+	texts   []scannedText
 	average float64
 }
 
-type plainText struct {
+type scannedText struct {
 	number  uint64
 	content string
 	words   map[string]uint32
@@ -24,42 +26,42 @@ type plainText struct {
 }
 
 // times returns how often a text has a clause, in one form.
-func (t *plainText) times(a *Analyzer, c Clause) (n uint32) {
+func (t *scannedText) times(a *Analyzer, c Clause) (n uint32) {
 	switch {
-	case len(c.Words) > 1:
+	case len(c.Terms) > 1:
 		var all []string
-		a.Each(t.content, func(w Word) {
+		a.Each(t.content, func(w Token) {
 			if w.Kind == Plain {
 				all = append(all, string(w.Text))
 			}
 		})
 		for i := range all {
-			if i+len(c.Words) <= len(all) && slices.Equal(all[i:i+len(c.Words)], c.Words) {
+			if i+len(c.Terms) <= len(all) && slices.Equal(all[i:i+len(c.Terms)], c.Terms) {
 				n++
 			}
 		}
 	case c.Prefix:
 		for word, times := range t.words {
-			if strings.HasPrefix(word, c.Words[0]) || slices.Contains(c.Bare, word) {
+			if strings.HasPrefix(word, c.Terms[0]) || slices.Contains(c.Unaccented, word) {
 				n += times
 			}
 		}
 	default:
-		n = t.words[c.Words[0]]
+		n = t.words[c.Terms[0]]
 	}
 	return n
 }
 
 // plainTerm is a clause in one form.
-type plainTerm struct {
+type scannedTerm struct {
 	Clause
 	n      int
 	weight float64
 	times  []uint32 // in each text
 }
 
-func (p *plainSearch) term(a *Analyzer, c Clause) plainTerm {
-	t := plainTerm{Clause: c}
+func (p *fullScan) term(a *Analyzer, c Clause) scannedTerm {
+	t := scannedTerm{Clause: c}
 	for i := range p.texts {
 		times := p.texts[i].times(a, c)
 		t.times = append(t.times, times)
@@ -71,33 +73,33 @@ func (p *plainSearch) term(a *Analyzer, c Clause) plainTerm {
 	return t
 }
 
-func (p *plainSearch) weight(c Clause, n int) float64 {
+func (p *fullScan) weight(c Clause, n int) float64 {
 	all := float64(len(p.texts))
 	count := min(float64(n), all)
 	weight := math.Log(1+(all-count+0.5)/(count+0.5)) * (k1 + 1) * float64(c.Times)
-	if c.Function {
-		weight *= functionShare
+	if c.StopWord {
+		weight *= stopWordWeight
 	}
 	return weight
 }
 
 // terms returns a clause in all forms that count.
-func (p *plainSearch) terms(a *Analyzer, c Clause) []plainTerm {
+func (p *fullScan) terms(a *Analyzer, c Clause) []scannedTerm {
 	first := p.term(a, c)
-	for !c.Prefix && first.n == 0 && len(c.Bare) > 0 {
-		c.Words, c.Bare = c.Bare[:1], c.Bare[1:]
+	for !c.Prefix && first.n == 0 && len(c.Unaccented) > 0 {
+		c.Terms, c.Unaccented = c.Unaccented[:1], c.Unaccented[1:]
 		first = p.term(a, c)
 	}
-	terms := []plainTerm{first}
-	if c.operator() || c.Function {
+	terms := []scannedTerm{first}
+	if c.operator() || c.StopWord {
 		return terms
 	}
-	form := func(word string) plainTerm {
+	form := func(word string) scannedTerm {
 		other := c
-		other.Words, other.Bare = []string{word}, nil
+		other.Terms, other.Unaccented = []string{word}, nil
 		return p.term(a, other)
 	}
-	for _, bare := range c.Bare {
+	for _, bare := range c.Unaccented {
 		if also := form(bare); first.n > 0 && also.n > first.n {
 			terms = append(terms, also)
 		}
@@ -105,32 +107,32 @@ func (p *plainSearch) terms(a *Analyzer, c Clause) []plainTerm {
 	for i := range terms {
 		terms[i].weight /= float64(len(terms))
 	}
-	if c.Number == "" {
+	if c.Inflection == "" {
 		return terms
 	}
-	also := form(c.Number)
+	also := form(c.Inflection)
 	if also.n == 0 {
 		return terms
 	}
 	also.weight = p.weight(c, also.n+first.n)
 	if first.n == 0 {
-		return []plainTerm{also}
+		return []scannedTerm{also}
 	}
 	for i := range terms {
 		terms[i].weight *= also.weight / first.weight
 	}
-	also.weight *= otherNumberShare
+	also.weight *= inflectionWeight
 	return append(terms, also)
 }
 
 // search returns all hits, by number.
-func (p *plainSearch) search(a *Analyzer, q *Query) (hits []Hit) {
-	var terms []plainTerm
+func (p *fullScan) search(a *Analyzer, q *Query) (hits []Hit) {
+	var terms []scannedTerm
 	for _, c := range q.Clauses {
 		terms = append(terms, p.terms(a, c)...)
 	}
-	slices.SortStableFunc(terms, func(a, b plainTerm) int {
-		turn := func(t plainTerm) int {
+	slices.SortStableFunc(terms, func(a, b scannedTerm) int {
+		turn := func(t scannedTerm) int {
 			if t.Must {
 				return t.n
 			}
@@ -148,7 +150,7 @@ func (p *plainSearch) search(a *Analyzer, q *Query) (hits []Hit) {
 			case t.Not:
 				out = out || !spared
 			default:
-				spared = spared || t.Spares
+				spared = spared || t.OverridesNot
 				score += float64(t.weight * f / (f + float64(k1*(1-b)) + float64(k1*b/p.average*float64(text.length))))
 			}
 		}
@@ -179,20 +181,20 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 		}
 
 		// The parts have numbers from several pages, and some texts were removed.
-		p := &plainSearch{}
-		ix := &Index{Analyzer: a, Removed: NewRemoved(), Position: 10}
+		p := &fullScan{}
+		ix := &Index{Analyzer: a, Tombstones: NewTombstones(), Position: 10}
 		contents := map[uint64]string{}
-		number := r.Uint64N(3 * pageSize)
-		sketches := map[uint64]*Sketch{} // some texts have none
-		made := &Sketch{First: number}
+		number := r.Uint64N(3 * blockSize)
+		sketches := map[uint64]*PhraseSignatures{} // some texts have none
+		made := &PhraseSignatures{First: number}
 		spread := 1 + r.Uint64N(200)
 		words := 0
 		for range 1 + r.IntN(4) {
 			d := NewDelta(number)
 			for range r.IntN(400) {
 				number += 1 + r.Uint64N(spread)
-				text := plainText{number: number, content: some(12), words: map[string]uint32{}}
-				_, list := a.AppendWords(nil, "", text.content)
+				text := scannedText{number: number, content: some(12), words: map[string]uint32{}}
+				_, list := a.AppendTokens(nil, "", text.content)
 				d.Add(number, r.Uint32N(3), list)
 				contents[number] = text.content
 				switch r.IntN(3) {
@@ -200,11 +202,11 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 					made.Add(number, list)
 					sketches[number] = made
 				case 1:
-					sketches[number] = d.Sketch()
+					sketches[number] = d.Signatures()
 				}
 				if r.IntN(5) == 0 {
-					ix.Removed.Mark(number, 5+r.Uint64N(10))
-					if ix.Removed.Has(number, ix.Position) {
+					ix.Tombstones.Mark(number, 5+r.Uint64N(10))
+					if ix.Tombstones.Has(number, ix.Position) {
 						continue
 					}
 				}
@@ -217,8 +219,8 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 			ix.Parts = append(ix.Parts, deltaPart{Delta: d, below: math.MaxUint64})
 		}
 		ix.Text = func(number uint64) (string, error) { return contents[number], nil }
-		ix.Sketch = func(number uint64) *Sketch { return sketches[number] }
-		ix.Snippets, ix.Words = uint64(len(p.texts)), uint64(words)
+		ix.Signatures = func(number uint64) *PhraseSignatures { return sketches[number] }
+		ix.Snippets, ix.Tokens = uint64(len(p.texts)), uint64(words)
 		p.average = 1
 		if words > 0 {
 			p.average = float64(words) / float64(len(p.texts))
@@ -252,16 +254,23 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 // checkSearch compares the best hits of an index with all hits, by number.
 func checkSearch(t *testing.T, r *rand.Rand, ix *Index, q *Query, all []Hit, what string) {
 	t.Helper()
-	ix.Only, ix.Also = nil, nil
+	ix.Only, ix.Filter, ix.AlwaysScored = nil, nil, nil
+	from, _ := ix.Parts[0].Numbers()
+	_, to := ix.Parts[len(ix.Parts)-1].Numbers()
 	if r.IntN(3) == 0 {
-		ix.Only = []uint64{}
+		ix.Only = someNumbers(r, from, to, all)
 		all = slices.DeleteFunc(all, func(h Hit) bool {
-			if r.IntN(3) == 0 {
-				ix.Only = append(ix.Only, h.Number)
-				return false
-			}
-			return true
+			_, found := slices.BinarySearch(ix.Only, h.Number)
+			return !found
 		})
+	}
+	if r.IntN(3) == 0 {
+		from, to := from+r.Uint64N(1+(to-from)/4), to-r.Uint64N(1+(to-from)/4)
+		ix.Filter = bitset.New(from, to)
+		for _, number := range someNumbers(r, from, to, all) {
+			ix.Filter.Add(number)
+		}
+		all = slices.DeleteFunc(all, func(h Hit) bool { return !ix.Filter.Has(h.Number) })
 	}
 	want := 1 + r.IntN(20)
 	best := slices.SortedFunc(slices.Values(all), func(a, b Hit) int { return cmp.Compare(b.Score, a.Score) })
@@ -274,8 +283,16 @@ func checkSearch(t *testing.T, r *rand.Rand, ix *Index, q *Query, all []Hit, wha
 		if also := r.IntN(20) == 0; h.Score >= floor || also {
 			wanted[h.Number] = h.Score
 			if also {
-				ix.Also = append(ix.Also, h.Number)
+				ix.AlwaysScored = append(ix.AlwaysScored, h.Number)
 			}
+		}
+	}
+
+	// Snippets that don't match or don't pass the filter must not be found, even if their scores are requested.
+	for range 5 {
+		number := from + r.Uint64N(to-from+1)
+		if at, found := slices.BinarySearch(ix.AlwaysScored, number); !found {
+			ix.AlwaysScored = slices.Insert(ix.AlwaysScored, at, number)
 		}
 	}
 
@@ -284,7 +301,7 @@ func checkSearch(t *testing.T, r *rand.Rand, ix *Index, q *Query, all []Hit, wha
 	s := ix.begin(t.Context())
 	defer s.end()
 	if r.IntN(2) == 0 {
-		s.keeps = 1 + r.IntN(300) // some lists are read again
+		s.maxKept = 1 + r.IntN(300) // some lists are read again
 	}
 	err := s.run(q, func(hits []Hit) float64 {
 		for _, h := range hits {
@@ -314,4 +331,22 @@ func checkSearch(t *testing.T, r *rand.Rand, ix *Index, q *Query, all []Hit, wha
 			t.Fatalf("%s: the snippet %d is found with the score %v", what, number, score)
 		}
 	}
+}
+
+// someNumbers returns sorted numbers in [from, to) for a filter, which may be selective or broad. They include some of
+// the hits.
+func someNumbers(r *rand.Rand, from, to uint64, hits []Hit) []uint64 {
+	numbers := []uint64{}
+	oneIn := 1 + r.IntN(8)
+	for _, h := range hits {
+		if h.Number >= from && h.Number < to && r.IntN(oneIn) == 0 {
+			numbers = append(numbers, h.Number)
+		}
+	}
+	gap := uint64(8) << r.IntN(12)
+	for number := from + r.Uint64N(gap); number < to; number += 1 + r.Uint64N(gap) {
+		numbers = append(numbers, number)
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers)
 }

@@ -9,18 +9,18 @@ import (
 )
 
 // sameWords checks that a text is indexed with the words that Each finds, and that each of them is found again.
-func sameWords(t *testing.T, a *Analyzer, s string) {
+func checkIndexedTokens(t *testing.T, a *Analyzer, s string) {
 	t.Helper()
 	var want, got, plain []string
 	counts := map[string]uint32{}
-	a.Each(s, func(w Word) {
+	a.Each(s, func(w Token) {
 		want = append(want, string(w.Text))
 		counts[string(w.Text)]++
 		if w.Kind == Plain {
 			plain = append(plain, string(w.Text))
 		}
 	})
-	_, words := a.AppendWords([]byte("before"), "", s)
+	_, words := a.AppendTokens([]byte("before"), "", s)
 	words.Each(func(word []byte, _ uint32) { got = append(got, string(word)) })
 	if !slices.Equal(got, want) || words.Count != len(plain) {
 		t.Fatalf("%q: got %q with %d plain ones, want %q with %d", s, got, words.Count, want, len(plain))
@@ -28,12 +28,12 @@ func sameWords(t *testing.T, a *Analyzer, s string) {
 	d := NewDelta(7)
 	d.Add(9, 1, words)
 	for word, count := range counts {
-		list := d.Postings(word, nil, 10, new(Memory))
+		list := d.Postings(word, nil, 10, new(Arena))
 		if all := list.appendTo(nil); !slices.Equal(all, []Posting{{9, count, uint32(len(plain))}}) {
 			t.Fatalf("%q: the postings of %q are %v, want a count of %d", s, word, all, count)
 		}
 	}
-	if sketch := d.Sketch(); string(sketch.words) != string(sketchedPhrase(plain)) || sketch.End() != 10 {
+	if sketch := d.Signatures(); string(sketch.hashes) != string(phraseSignature(plain)) || sketch.End() != 10 {
 		t.Fatalf("%q: the sketch is %v", s, sketch)
 	}
 }
@@ -58,7 +58,7 @@ func TestTextsAreIndexedWithTheWordsOfEach(t *testing.T) {
 					s.WriteByte(' ')
 				}
 			}
-			sameWords(t, a, s.String())
+			checkIndexedTokens(t, a, s.String())
 		}
 	}
 }
@@ -70,7 +70,7 @@ func FuzzAppendWords(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		sameWords(t, a, s)
+		checkIndexedTokens(t, a, s)
 	})
 }
 
@@ -103,8 +103,8 @@ func BenchmarkIndex(b *testing.B) {
 			for b.Loop() {
 				d := NewDelta(0)
 				for i, s := range texts {
-					var words Words
-					buf, words = a.AppendWords(buf[:0], "", s)
+					var words Tokens
+					buf, words = a.AppendTokens(buf[:0], "", s)
 					d.Add(uint64(i), r.Uint32N(owners), words)
 				}
 				_ = d.Each(func(_ string, groups []Group) error { EncodeChunks(groups, func(Chunk) {}); return nil })

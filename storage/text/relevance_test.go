@@ -16,12 +16,12 @@ func ranked(t *testing.T, analyzer, question string, texts ...string) []int {
 	d := NewDelta(0)
 	total := 0
 	for i, s := range texts {
-		_, words := a.AppendWords(nil, "", s)
+		_, words := a.AppendTokens(nil, "", s)
 		d.Add(uint64(i), 1, words)
 		total += words.Count
 	}
 	ix := &Index{
-		Analyzer: a, Removed: NewRemoved(), Snippets: uint64(len(texts)), Words: uint64(total),
+		Analyzer: a, Tombstones: NewTombstones(), Snippets: uint64(len(texts)), Tokens: uint64(total),
 		Parts: []Part{deltaPart{Delta: d, below: uint64(len(texts))}},
 		Text:  func(number uint64) (string, error) { return texts[number], nil },
 	}
@@ -225,12 +225,12 @@ func TestTitles(t *testing.T) {
 	texts := []string{"Up to 14 months, seven weeks ahead.", "Trips for children: see parental leave.", "parental things", "nothing", "# Tea\n\nis green", "It is black here"}
 	d, total := NewDelta(0), 0
 	for i, s := range texts {
-		_, words := a.AppendWords(nil, titles[i], s)
+		_, words := a.AppendTokens(nil, titles[i], s)
 		d.Add(uint64(i), 1, words)
 		total += words.Count
 	}
 	ix := &Index{
-		Analyzer: a, Removed: NewRemoved(), Snippets: uint64(len(texts)), Words: uint64(total),
+		Analyzer: a, Tombstones: NewTombstones(), Snippets: uint64(len(texts)), Tokens: uint64(total),
 		Parts: []Part{deltaPart{Delta: d, below: uint64(len(texts))}},
 		Text:  func(number uint64) (string, error) { return texts[number], nil },
 		Title: func(number uint64) (string, error) { return titles[number], nil },
@@ -275,9 +275,9 @@ func TestFunctionWords(t *testing.T) {
 		a, _ := New(test.analyzer)
 		tells := ParsePlain(a, test.tells)
 		for _, c := range Parse(a, test.question).Clauses {
-			same := func(other Clause) bool { return other.Words[0] == c.Words[0] }
-			if c.Function == slices.ContainsFunc(tells.Clauses, same) {
-				t.Errorf("%s: %q is taken for the wrong kind of word", test.analyzer, c.Words[0])
+			same := func(other Clause) bool { return other.Terms[0] == c.Terms[0] }
+			if c.StopWord == slices.ContainsFunc(tells.Clauses, same) {
+				t.Errorf("%s: %q is taken for the wrong kind of word", test.analyzer, c.Terms[0])
 			}
 		}
 	}
@@ -286,7 +286,7 @@ func TestFunctionWords(t *testing.T) {
 		t.Errorf("function words outvote the one that tells: %v", got)
 	}
 	for _, name := range Analyzers() {
-		if n := len(functionWords()[name]); n < 50 && name != None && name != "tamil" {
+		if n := len(stopWords()[name]); n < 50 && name != None && name != "tamil" {
 			t.Errorf("%s has only %d function words", name, n)
 		}
 	}
@@ -303,10 +303,10 @@ func FuzzTextsFindThemselves(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, words := a.AppendWords(nil, title, s)
+		_, words := a.AppendTokens(nil, title, s)
 		d := NewDelta(0)
 		d.Add(0, 1, words)
-		ix := &Index{Analyzer: a, Removed: NewRemoved(), Snippets: 1, Words: uint64(words.Count),
+		ix := &Index{Analyzer: a, Tombstones: NewTombstones(), Snippets: 1, Tokens: uint64(words.Count),
 			Parts: []Part{deltaPart{Delta: d, below: 1}},
 			Text:  func(uint64) (string, error) { return s, nil },
 			Title: func(uint64) (string, error) { return title, nil },

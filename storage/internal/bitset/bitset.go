@@ -1,0 +1,65 @@
+// Package bitset has a dense set of snippet numbers, in which a search passes its filter to the text index and to the
+// vector scan.
+package bitset
+
+import (
+	"iter"
+	"math/bits"
+)
+
+// Set is a dense bitset over a window of snippet numbers, [base, base+64*len(words)). The zero Set is empty and has an
+// empty window. Any number of goroutines may read a Set that none of them changes.
+type Set struct {
+	base  uint64 // a multiple of 64, so that the words of all sets are aligned with each other
+	words []uint64
+}
+
+// New returns an empty set whose window includes [lo, hi). It takes one bit of memory for each number in the window.
+func New(lo, hi uint64) *Set {
+	base := lo &^ 63
+	if hi <= lo {
+		return &Set{base: base}
+	}
+	return &Set{base: base, words: make([]uint64, (hi-1-base)/64+1)}
+}
+
+// Add adds a number. It panics if the number is outside the window.
+func (s *Set) Add(number uint64) { s.words[(number-s.base)/64] |= 1 << (number % 64) }
+
+// Has reports whether a number is in the set. It is false for numbers outside the window.
+func (s *Set) Has(number uint64) bool {
+	i := (number - s.base) / 64 // wraps around for numbers below the window
+	return i < uint64(len(s.words)) && s.words[i]>>(number%64)&1 == 1
+}
+
+// Len returns the number of members. It counts them, in time proportional to the window.
+func (s *Set) Len() (n int) {
+	for _, word := range s.words {
+		n += bits.OnesCount64(word)
+	}
+	return n
+}
+
+// All yields the members in ascending order.
+func (s *Set) All() iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for i, word := range s.words {
+			for ; word != 0; word &= word - 1 {
+				if !yield(s.base + uint64(64*i+bits.TrailingZeros64(word))) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// CopyWords fills dst with the bits of the numbers [from, from+64*len(dst)), lowest bit first. from must be a multiple
+// of 64. The range may reach outside the window, where all bits are 0.
+func (s *Set) CopyWords(dst []uint64, from uint64) {
+	clear(dst)
+	if from < s.base {
+		copy(dst[min((s.base-from)/64, uint64(len(dst))):], s.words)
+	} else {
+		copy(dst, s.words[min((from-s.base)/64, uint64(len(s.words))):])
+	}
+}
