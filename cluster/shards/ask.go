@@ -20,12 +20,12 @@ var ErrGone = errors.New("the state of an earlier question is gone")
 func (s *Shards) Ask(ctx context.Context, shard string, by *command.Member, question []byte) (
 	answer []byte, _ *command.Member, err error,
 ) {
-	f := s.shard(shard)
+	f := s.remote(shard)
 	if by == nil {
-		return f.ask(ctx, routeAsk, question, true)
+		return f.call(ctx, routeAsk, question, true)
 	}
-	answer, err = f.askNode(ctx, by, routeAsk, question)
-	if takes, silent := f.took(ctx, by, err); !takes || silent {
+	answer, err = f.callNode(ctx, by, routeAsk, question)
+	if takes, silent := f.classify(ctx, by, err); !takes || silent {
 		err = fmt.Errorf("%w: %w", ErrGone, err)
 	}
 	return answer, by, err
@@ -39,10 +39,12 @@ func (s *Shards) Keep(id uint64, state Kept) (uint64, error) { return s.views.pu
 func (s *Shards) Take(id uint64) Kept { return s.views.take(id) }
 
 // Release tells a node of another shard, soon, that it need not keep something any more.
-func (s *Shards) Release(shard string, by *command.Member, id uint64) { s.shard(shard).release(by, id) }
+func (s *Shards) Release(shard string, by *command.Member, id uint64) {
+	s.remote(shard).release(by, id)
+}
 
 func (s *Shards) onAsk(ctx context.Context, question []byte) ([]byte, error) {
-	g, err := s.own()
+	g, err := s.servingGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -52,13 +54,13 @@ func (s *Shards) onAsk(ctx context.Context, question []byte) ([]byte, error) {
 // With returns the shards that have documents of some owners, or all if there are none. While an owner's documents
 // move, it returns all, because a joint write with them may have been decided in a third one.
 func (s *Shards) With(collection string, owners []snippet.Owner) []string {
-	all := holders(s.catalog())
+	all := dataShards(s.catalog())
 	if len(owners) == 0 {
 		return all
 	}
 	var names []string
 	for _, o := range owners {
-		if !s.settled(collection, o) {
+		if !s.ownerInOneShard(collection, o) {
 			return all
 		}
 		name := shardOf(s.catalog(), command.Slot(collection, command.OwnerKey(o)))
@@ -74,7 +76,7 @@ func (s *Shards) With(collection string, owners []snippet.Owner) []string {
 func (s *Shards) ConsistencyIn(shard string, c contract.Consistency) contract.Consistency {
 	c = s.Consistency(c)
 	if shard != s.o.Name && c.Level == contract.Session {
-		c.MinIndex = s.shard(shard).seen.Load()
+		c.MinIndex = s.remote(shard).seenIndex.Load()
 	}
 	return c
 }
@@ -82,6 +84,6 @@ func (s *Shards) ConsistencyIn(shard string, c contract.Consistency) contract.Co
 // See notes the index of a shard's state that a client of this node gets to see. Its later reads see at least that.
 func (s *Shards) See(shard string, index uint64) {
 	if shard != s.o.Name {
-		s.shard(shard).see(index)
+		s.remote(shard).observe(index)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// slots is how many there are.
-const slots = 256
+// slotCount is how many there are.
+const slotCount = 256
 
 // shardOf returns the shard that has a slot. Without a catalog, there is only the default one.
 func shardOf(c *command.Catalog, slot byte) string {
@@ -22,16 +22,16 @@ func shardOf(c *command.Catalog, slot byte) string {
 	return c.GetShards()[c.GetSlots()[slot]].GetName()
 }
 
-// whole reports whether each slot has a shard. The file of a copy may be damaged.
-func whole(c *command.Catalog) bool {
+// validCatalog reports whether each slot has a shard. The file of a copy may be damaged.
+func validCatalog(c *command.Catalog) bool {
 	missing := func(shard byte) bool { return int(shard) >= len(c.GetShards()) }
 	next := len(c.GetNext())
-	return len(c.GetSlots()) == slots && (next == 0 || next == slots) &&
+	return len(c.GetSlots()) == slotCount && (next == 0 || next == slotCount) &&
 		!slices.ContainsFunc(c.GetSlots(), missing) && !slices.ContainsFunc(c.GetNext(), missing)
 }
 
-// find returns a shard of the catalog; nil: there is none of that name.
-func find(c *command.Catalog, name string) *command.Shard {
+// findShard returns a shard of the catalog; nil: there is none of that name.
+func findShard(c *command.Catalog, name string) *command.Shard {
 	for _, s := range c.GetShards() {
 		if s.GetName() == name {
 			return s
@@ -40,8 +40,8 @@ func find(c *command.Catalog, name string) *command.Shard {
 	return nil
 }
 
-// member returns a node of any shard, and that shard; nil: there is none with that id.
-func member(c *command.Catalog, id string) (*command.Member, *command.Shard) {
+// findMember returns a node of any shard, and that shard; nil: there is none with that id.
+func findMember(c *command.Catalog, id string) (*command.Member, *command.Shard) {
 	for _, s := range c.GetShards() {
 		for _, n := range s.GetNodes() {
 			if n.GetNodeId() == id {
@@ -52,19 +52,19 @@ func member(c *command.Catalog, id string) (*command.Member, *command.Shard) {
 	return nil, nil
 }
 
-// nextOf returns the shard that a slot goes to. If the slot isn't moving, it is there already.
-func nextOf(c *command.Catalog, slot byte) string {
+// targetOf returns the shard that a slot goes to. If the slot isn't moving, it is there already.
+func targetOf(c *command.Catalog, slot byte) string {
 	if len(c.GetNext()) == 0 {
 		return shardOf(c, slot)
 	}
 	return c.GetShards()[c.GetNext()[slot]].GetName()
 }
 
-// moving reports whether any slot is.
-func moving(c *command.Catalog) bool { return !bytes.Equal(c.GetSlots(), c.GetNext()) }
+// migrating reports whether any slot is.
+func migrating(c *command.Catalog) bool { return !bytes.Equal(c.GetSlots(), c.GetNext()) }
 
-// names returns the shards that have all collections, the default one first.
-func names(c *command.Catalog) []string {
+// liveShards returns the shards that have all collections, the default one first.
+func liveShards(c *command.Catalog) []string {
 	out := []string{Default}
 	for _, s := range c.GetShards() {
 		if s.GetName() != Default && s.GetState() != command.ShardState_DRAINED {
@@ -74,9 +74,9 @@ func names(c *command.Catalog) []string {
 	return out
 }
 
-// holders returns the shards that may have documents, the default one first.
-func holders(c *command.Catalog) (out []string) {
-	for i, name := range names(c) {
+// dataShards returns the shards that may have documents, the default one first.
+func dataShards(c *command.Catalog) (out []string) {
+	for i, name := range liveShards(c) {
 		n := slices.IndexFunc(c.GetShards(), func(s *command.Shard) bool { return s.GetName() == name })
 		if i == 0 || bytes.IndexByte(c.GetSlots(), byte(n)) >= 0 || bytes.IndexByte(c.GetNext(), byte(n)) >= 0 {
 			out = append(out, name)
@@ -85,36 +85,36 @@ func holders(c *command.Catalog) (out []string) {
 	return out
 }
 
-// slotsIn returns what a shard is told about its slots.
-func slotsIn(c *command.Catalog, name string) *command.SetSlots {
+// slotAssignment returns what a shard is told about its slots.
+func slotAssignment(c *command.Catalog, name string) *command.SetSlots {
 	in := &command.SetSlots{
 		Shard:    name,
-		Slots:    make([]byte, slots/8),
-		Leaving:  make([]byte, slots/8),
-		Arriving: make([]byte, slots/8),
+		Slots:    make([]byte, slotCount/8),
+		Leaving:  make([]byte, slotCount/8),
+		Arriving: make([]byte, slotCount/8),
 		Move:     c.GetMove(),
 		Version:  c.GetVersion(),
 	}
-	for slot := range slots {
-		at, next := shardOf(c, byte(slot)) == name, nextOf(c, byte(slot)) == name
+	for slot := range slotCount {
+		owns, willOwn := shardOf(c, byte(slot)) == name, targetOf(c, byte(slot)) == name
 		bit := byte(1) << (slot % 8)
-		if at {
+		if owns {
 			in.Slots[slot/8] |= bit
 		}
-		if at && !next {
+		if owns && !willOwn {
 			in.Leaving[slot/8] |= bit
 		}
-		if next && !at {
+		if willOwn && !owns {
 			in.Arriving[slot/8] |= bit
 		}
 	}
 	return in
 }
 
-// receivers returns the shards to which slots of a shard are moving.
-func receivers(c *command.Catalog, name string) (out []string) {
-	for slot := range slots {
-		next := nextOf(c, byte(slot))
+// migrationTargets returns the shards to which slots of a shard are moving.
+func migrationTargets(c *command.Catalog, name string) (out []string) {
+	for slot := range slotCount {
+		next := targetOf(c, byte(slot))
 		if shardOf(c, byte(slot)) == name && next != name && !slices.Contains(out, next) {
 			out = append(out, next)
 		}
@@ -122,8 +122,8 @@ func receivers(c *command.Catalog, name string) (out []string) {
 	return out
 }
 
-// sameSlots reports whether a shard has to learn nothing new.
-func sameSlots(known, in *command.SetSlots) bool {
+// sameAssignment reports whether a shard has to learn nothing new.
+func sameAssignment(known, in *command.SetSlots) bool {
 	if known == nil {
 		return false
 	}
@@ -132,8 +132,8 @@ func sameSlots(known, in *command.SetSlots) bool {
 	return proto.Equal(known, next)
 }
 
-// describe returns this node's shard for the catalog.
-func (s *Shards) describe(g Group) *command.Shard {
+// describeShard returns this node's shard for the catalog.
+func (s *Shards) describeShard(g Group) *command.Shard {
 	out := &command.Shard{Name: s.o.Name, ClusterId: s.o.State.ClusterID(), EndIndex: s.o.State.LastRecovery().GetEndIndex()}
 	for _, m := range g.Members() {
 		out.Nodes = append(out.Nodes, &command.Member{
@@ -143,35 +143,35 @@ func (s *Shards) describe(g Group) *command.Shard {
 	return out
 }
 
-// drainedBefore refuses a new shard with the name of a drained one. The states of the others still say up to which
+// drainedNameError refuses a new shard with the name of a drained one. The states of the others still say up to which
 // entry they know that one, so reads would wait for an entry that the new one doesn't have.
-func drainedBefore(name string) error {
+func drainedNameError(name string) error {
 	return &contract.MembershipError{
 		Detail: "a shard " + name + " was drained before: choose another --shard for a new one",
 	}
 }
 
-// idFree returns an error if another shard than this one has a node with an id.
-func idFree(c *command.Catalog, shard, id string) error {
-	_, other := member(c, id)
+// checkNodeID returns an error if another shard than this one has a node with an id.
+func checkNodeID(c *command.Catalog, shard, id string) error {
+	_, other := findMember(c, id)
 	if other == nil || other.GetName() == shard || other.GetState() == command.ShardState_DRAINED {
 		return nil
 	}
-	return idTaken(other.GetName(), id)
+	return nodeIDTakenError(other.GetName(), id)
 }
 
-// idTaken refuses a node with the id of one in another shard. Operators and their commands name nodes by id alone.
-func idTaken(shard, id string) error {
+// nodeIDTakenError refuses a node with the id of one in another shard. Operators and their commands name nodes by id alone.
+func nodeIDTakenError(shard, id string) error {
 	return &contract.MembershipError{Detail: fmt.Sprintf(
 		"shard %s has a node %s already: choose a --node-id that no shard has", shard, id)}
 }
 
-// enter returns the next catalog, in which a shard is as described; nil: nothing changes. A new shard gets slots once
+// registerShard returns the next catalog, in which a shard is as described; nil: nothing changes. A new shard gets slots once
 // it has the collections.
-func enter(now *command.Catalog, first, in *command.Shard) (*command.Catalog, error) {
-	next := proto.CloneOf(now)
+func registerShard(current *command.Catalog, defaultShard, in *command.Shard) (*command.Catalog, error) {
+	next := proto.CloneOf(current)
 	if next == nil {
-		next = &command.Catalog{Shards: []*command.Shard{first}, Slots: make([]byte, slots), Next: make([]byte, slots)}
+		next = &command.Catalog{Shards: []*command.Shard{defaultShard}, Slots: make([]byte, slotCount), Next: make([]byte, slotCount)}
 	}
 	next.Version++
 	for _, s := range next.GetShards() {
@@ -186,7 +186,7 @@ func enter(now *command.Catalog, first, in *command.Shard) (*command.Catalog, er
 	at := slices.IndexFunc(next.GetShards(), func(s *command.Shard) bool { return s.GetName() == in.GetName() })
 	if at < 0 {
 		for _, n := range in.GetNodes() {
-			if err := idFree(next, in.GetName(), n.GetNodeId()); err != nil {
+			if err := checkNodeID(next, in.GetName(), n.GetNodeId()); err != nil {
 				return nil, err
 			}
 		}
@@ -199,9 +199,9 @@ func enter(now *command.Catalog, first, in *command.Shard) (*command.Catalog, er
 	switch {
 	case known.GetClusterId() == in.GetClusterId():
 	case known.GetState() == command.ShardState_DRAINED:
-		return nil, drainedBefore(in.GetName())
+		return nil, drainedNameError(in.GetName())
 	default:
-		return nil, anotherShard(in.GetName())
+		return nil, shardExistsError(in.GetName())
 	}
 	if proto.Equal(known, in) || known.GetState() == command.ShardState_DRAINED {
 		return nil, nil
@@ -210,18 +210,18 @@ func enter(now *command.Catalog, first, in *command.Shard) (*command.Catalog, er
 	return next, nil
 }
 
-// divide returns the next catalog, in which slots begin to move from the shards with the most to those with the fewest,
+// rebalance returns the next catalog, in which slots begin to move from the shards with the most to those with the fewest,
 // and away from shards that are drained; nil: nothing changes. All shards must have the collections.
-func divide(now *command.Catalog) *command.Catalog {
-	if now == nil || moving(now) {
+func rebalance(current *command.Catalog) *command.Catalog {
+	if current == nil || migrating(current) {
 		return nil
 	}
-	next := proto.CloneOf(now)
+	next := proto.CloneOf(current)
 	count := make([]int, len(next.GetShards()))
 	for _, at := range next.GetSlots() {
 		count[at]++
 	}
-	const drained = 2 * slots // goes before any other shard
+	const drainWeight = 2 * slotCount // goes before any other shard
 	for i, s := range next.GetShards() {
 		switch {
 		case s.GetState() == command.ShardState_JOINING:
@@ -229,7 +229,7 @@ func divide(now *command.Catalog) *command.Catalog {
 		case s.GetState() == command.ShardState_DRAINING && count[i] == 0:
 			s.State = command.ShardState_DRAINED
 		case s.GetState() == command.ShardState_DRAINING:
-			count[i] += drained
+			count[i] += drainWeight
 		}
 	}
 	for {
@@ -246,44 +246,44 @@ func divide(now *command.Catalog) *command.Catalog {
 			break
 		}
 		next.Next[bytes.IndexByte(next.GetNext(), byte(from))] = byte(to)
-		if count[from]--; count[from] == drained {
+		if count[from]--; count[from] == drainWeight {
 			count[from] = 0
 		}
 		count[to]++
 	}
-	if proto.Equal(next, now) {
+	if proto.Equal(next, current) {
 		return nil
 	}
 	next.Version++
-	if moving(next) {
+	if migrating(next) {
 		next.Move = next.GetVersion()
 	}
 	return next
 }
 
-// gave returns the next catalog, in which a shard has nothing left in the slots that it gives away; nil: nothing
+// completeMigration returns the next catalog, in which a shard has nothing left in the slots that it gives away; nil: nothing
 // changes.
-func gave(now *command.Catalog, name string, move uint64) *command.Catalog {
-	if now.GetMove() != move {
+func completeMigration(current *command.Catalog, name string, move uint64) *command.Catalog {
+	if current.GetMove() != move {
 		return nil
 	}
-	next := proto.CloneOf(now)
+	next := proto.CloneOf(current)
 	for slot := range next.GetSlots() {
-		if shardOf(now, byte(slot)) == name {
+		if shardOf(current, byte(slot)) == name {
 			next.Slots[slot] = next.GetNext()[slot]
 		}
 	}
-	if proto.Equal(next, now) {
+	if proto.Equal(next, current) {
 		return nil
 	}
 	next.Version++
 	return next
 }
 
-// drain returns the next catalog, in which a shard is to give all its slots away.
-func drain(now *command.Catalog, name string) (*command.Catalog, error) {
-	next := proto.CloneOf(now)
-	shard := find(next, name)
+// beginDrain returns the next catalog, in which a shard is to give all its slots away.
+func beginDrain(current *command.Catalog, name string) (*command.Catalog, error) {
+	next := proto.CloneOf(current)
+	shard := findShard(next, name)
 	switch {
 	case name == Default:
 		return nil, &contract.MembershipError{
@@ -293,7 +293,7 @@ func drain(now *command.Catalog, name string) (*command.Catalog, error) {
 		return nil, &contract.MembershipError{NotFound: true, Detail: fmt.Sprintf("there is no shard %q", name)}
 	case shard.GetState() == command.ShardState_DRAINING, shard.GetState() == command.ShardState_DRAINED:
 		return nil, nil
-	case shard.GetState() == command.ShardState_JOINING, moving(now):
+	case shard.GetState() == command.ShardState_JOINING, migrating(current):
 		return nil, &contract.MembershipError{
 			Detail: "documents are moving between the shards: try again when snipctl shards shows that they have " +
 				"arrived",

@@ -16,31 +16,31 @@ func catalogOf(t *testing.T, names ...string) *command.Catalog {
 	t.Helper()
 	var c *command.Catalog
 	for _, name := range names {
-		c = joined(t, c, name)
+		c = afterJoin(t, c, name)
 	}
 	return c
 }
 
-func joined(t *testing.T, c *command.Catalog, name string) *command.Catalog {
+func afterJoin(t *testing.T, c *command.Catalog, name string) *command.Catalog {
 	t.Helper()
-	next, err := enter(c, &command.Shard{Name: Default}, &command.Shard{Name: name, ClusterId: "cluster-" + name})
+	next, err := registerShard(c, &command.Shard{Name: Default}, &command.Shard{Name: name, ClusterId: "cluster-" + name})
 	must(t, err)
-	return allMoved(divide(next))
+	return afterMigration(rebalance(next))
 }
 
-// allMoved returns the catalog after all shards have given away what they had to.
-func allMoved(c *command.Catalog) *command.Catalog {
+// afterMigration returns the catalog after all shards have given away what they had to.
+func afterMigration(c *command.Catalog) *command.Catalog {
 	for _, s := range c.GetShards() {
-		if next := gave(c, s.GetName(), c.GetMove()); next != nil {
+		if next := completeMigration(c, s.GetName(), c.GetMove()); next != nil {
 			c = next
 		}
 	}
 	return c
 }
 
-func count(c *command.Catalog) map[string]int {
+func slotCounts(c *command.Catalog) map[string]int {
 	n := map[string]int{}
-	for slot := range slots {
+	for slot := range slotCount {
 		n[shardOf(c, byte(slot))]++
 	}
 	return n
@@ -50,40 +50,40 @@ func count(c *command.Catalog) map[string]int {
 func TestSlotsAreDividedEqually(t *testing.T) {
 	now := catalogOf(t, "b")
 	for _, name := range []string{"c", "d", "e"} {
-		next := joined(t, now, name)
-		for slot := range slots {
+		next := afterJoin(t, now, name)
+		for slot := range slotCount {
 			if to := shardOf(next, byte(slot)); to != name && to != shardOf(now, byte(slot)) {
 				t.Errorf("slot %d moved from %s to %s when %s joined", slot, shardOf(now, byte(slot)), to, name)
 			}
 		}
-		for shard, n := range count(next) {
-			if equal := slots / len(next.GetShards()); n < equal || n > equal+1 {
+		for shard, n := range slotCounts(next) {
+			if equal := slotCount / len(next.GetShards()); n < equal || n > equal+1 {
 				t.Errorf("%s has %d slots after %s joined", shard, n, name)
 			}
 		}
 		now = next
 	}
-	next, err := drain(now, "c")
+	next, err := beginDrain(now, "c")
 	must(t, err)
-	next = allMoved(divide(next))
-	for slot := range slots {
+	next = afterMigration(rebalance(next))
+	for slot := range slotCount {
 		if was := shardOf(now, byte(slot)); was != "c" && was != shardOf(next, byte(slot)) {
 			t.Errorf("slot %d moved from %s when c was drained", slot, was)
 		}
 	}
-	if n := count(next); n["c"] != 0 || n[Default] != 64 || n["e"] != 64 {
+	if n := slotCounts(next); n["c"] != 0 || n[Default] != 64 || n["e"] != 64 {
 		t.Errorf("slots after c was drained: %v", n)
 	}
-	if next = divide(next); find(next, "c").GetState() != command.ShardState_DRAINED || len(names(next)) != 4 {
+	if next = rebalance(next); findShard(next, "c").GetState() != command.ShardState_DRAINED || len(liveShards(next)) != 4 {
 		t.Errorf("after the drain: %v", next)
 	}
-	if divide(next) != nil {
+	if rebalance(next) != nil {
 		t.Error("slots move without a reason")
 	}
 }
 
-func TestAShardIsDrainedOnlyIfOthersCanTakeItsPart(t *testing.T) {
-	moving, err := enter(catalogOf(t, "b"), nil, &command.Shard{Name: "c"})
+func TestInvalidDrainsAreRefused(t *testing.T) {
+	moving, err := registerShard(catalogOf(t, "b"), nil, &command.Shard{Name: "c"})
 	must(t, err)
 	for _, test := range []struct {
 		name   string
@@ -96,9 +96,9 @@ func TestAShardIsDrainedOnlyIfOthersCanTakeItsPart(t *testing.T) {
 		{"an unknown shard", catalogOf(t, "b"), "x", `no shard "x"`, true},
 		{"a cluster without shards", nil, "b", `no shard "b"`, true},
 		{"a shard that joins", moving, "c", "try again", false},
-		{"while slots move", divide(moving), "b", "try again", false},
+		{"while slots move", rebalance(moving), "b", "try again", false},
 	} {
-		_, err := drain(test.c, test.shard)
+		_, err := beginDrain(test.c, test.shard)
 		var refused *contract.MembershipError
 		if !errors.As(err, &refused) || refused.NotFound != test.absent || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v", test.name, err)
@@ -107,25 +107,25 @@ func TestAShardIsDrainedOnlyIfOthersCanTakeItsPart(t *testing.T) {
 }
 
 // What a shard reports late about an earlier move changes nothing.
-func TestSlotsAreGivenAwayOnce(t *testing.T) {
+func TestAStaleMigrationReportIsIgnored(t *testing.T) {
 	now := catalogOf(t, "b")
-	next, err := enter(now, nil, &command.Shard{Name: "c"})
+	next, err := registerShard(now, nil, &command.Shard{Name: "c"})
 	must(t, err)
-	next = divide(next)
-	if late := gave(next, Default, now.GetMove()); late != nil {
+	next = rebalance(next)
+	if late := completeMigration(next, Default, now.GetMove()); late != nil {
 		t.Errorf("after a late report: %v", late)
 	}
-	if early := gave(next, Default, next.GetMove()); early == nil || !moving(early) {
+	if early := completeMigration(next, Default, next.GetMove()); early == nil || !migrating(early) {
 		t.Errorf("shard b has still to give slots away: %v", early)
 	}
 }
 
 // A damaged copy would stop the node at each start.
-func TestADamagedCopyIsAsNone(t *testing.T) {
+func TestADamagedCatalogCopyIsIgnored(t *testing.T) {
 	for shard, want := range map[byte]bool{1: true, 2: false} {
 		c := &command.Catalog{
 			ClusterId: "c", Shards: []*command.Shard{{Name: Default}, {Name: "b"}},
-			Slots: make([]byte, slots), Next: make([]byte, slots),
+			Slots: make([]byte, slotCount), Next: make([]byte, slotCount),
 		}
 		c.Next[7] = shard
 		raw, err := encode(c)
@@ -135,7 +135,7 @@ func TestADamagedCopyIsAsNone(t *testing.T) {
 		}
 		must(t, replaceFile(s.o.File, raw))
 		must(t, s.loadCopy())
-		if got := s.copied.Load() != nil; got != want {
+		if got := s.catalogCopy.Load() != nil; got != want {
 			t.Errorf("a slot goes to shard %d of 2: the copy is used: %v", shard, got)
 		}
 	}
@@ -145,7 +145,7 @@ func TestADamagedCopyIsAsNone(t *testing.T) {
 func TestWhichCatalogANewShardKeeps(t *testing.T) {
 	s := &Shards{o: Options{Name: "c", File: filepath.Join(t.TempDir(), "catalog")}}
 	without := catalogOf(t, "b")
-	with, err := enter(without, nil, &command.Shard{Name: "c"})
+	with, err := registerShard(without, nil, &command.Shard{Name: "c"})
 	must(t, err)
 	for i, step := range []struct {
 		c    *command.Catalog
@@ -153,7 +153,7 @@ func TestWhichCatalogANewShardKeeps(t *testing.T) {
 	}{{without, true}, {without, true}, {with, true}, {without, false}} {
 		raw, err := encode(step.c)
 		must(t, err)
-		if err := s.keep(raw); (err == nil) != step.kept {
+		if err := s.storeCopy(raw); (err == nil) != step.kept {
 			t.Errorf("catalog %d: %v", i, err)
 		}
 	}

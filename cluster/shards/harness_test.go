@@ -32,39 +32,39 @@ import (
 // node is a shard of one node: the real state machine on RocksDB and the real port, but no Raft. Each proposal is
 // applied at once, as the next entry of the log.
 type node struct {
-	asked  atomic.Pointer[fsm.FSM] // the state, for others, who also ask while it is made anew
-	tb     testing.TB
-	name   string // of the shard
-	id     string
-	join   []*node
-	stop   func()
-	file   string // of the catalog
-	port   *peers.Port
-	addr   string // of the port, for ever
-	state  *fsm.FSM
-	shards *Shards
+	sharedState atomic.Pointer[fsm.FSM] // the state, for others, who also ask while it is made anew
+	tb          testing.TB
+	name        string // of the shard
+	id          string
+	join        []*node
+	stop        func()
+	file        string // of the catalog
+	port        *peers.Port
+	addr        string // of the port, for ever
+	state       *fsm.FSM
+	shards      *Shards
 
-	log      sync.Mutex // one entry at a time; guards what follows
-	index    uint64
-	commands []*command.Command
-	replays  bool  // the commands have their times
-	behindMs int64 // how late the clock is
-	newestMs int64 // the time of the last entry
+	logMu       sync.Mutex // one entry at a time; guards what follows
+	index       uint64
+	commands    []*command.Command
+	replays     bool  // the commands have their times
+	clockLagMs  int64 // how late the clock is
+	lastEntryMs int64 // the time of the last entry
 
-	said lockedText // the errors that it has logged
+	errorLog lockedText // the errors that it has logged
 
 	// stepBytes is how much a step of a move has at most, about.
 	stepBytes int
-	// leftAfter is Options.leftAfter. It is so short that it sometimes gets in the way of a joint write, which must
+	// orphanAfter is Options.leftAfter. It is so short that it sometimes gets in the way of a joint write, which must
 	// begin again then.
-	leftAfter time.Duration
-	// lockPatience is Options.lockPatience.
-	lockPatience time.Duration
+	orphanAfter time.Duration
+	// lockTimeout is Options.lockPatience.
+	lockTimeout time.Duration
 
-	// cut is nil unless the network fails.
-	cut atomic.Pointer[cut]
-	// silent makes it lose its next answer about a decision.
-	silent atomic.Bool
+	// fault is nil unless the network fails.
+	fault atomic.Pointer[networkFault]
+	// dropCommitResponse makes it lose its next answer about a decision.
+	dropCommitResponse atomic.Bool
 }
 
 type lockedText struct {
@@ -106,11 +106,11 @@ func seed(tb testing.TB) uint64 {
 // startNode starts a shard. Those after the default one join it.
 func startNode(tb testing.TB, name string, join ...*node) *node {
 	tb.Helper()
-	return startNodeWith(tb, name, (*node).found, join...)
+	return startNodeWith(tb, name, (*node).bootstrap, join...)
 }
 
-// found begins a new log.
-func (n *node) found() {
+// bootstrap begins a new log.
+func (n *node) bootstrap() {
 	n.tb.Helper()
 	_, err := n.apply(&command.Command{
 		ProposedMs: time.Now().UnixMilli(),
@@ -126,7 +126,7 @@ func (n *node) found() {
 // startNodeWith starts a shard whose state begin has made.
 func startNodeWith(tb testing.TB, name string, begin func(n *node), join ...*node) *node {
 	tb.Helper()
-	n := &node{tb: tb, name: name, id: "n-" + name, join: join, stepBytes: 300, leftAfter: 20 * time.Millisecond}
+	n := &node{tb: tb, name: name, id: "n-" + name, join: join, stepBytes: 300, orphanAfter: 20 * time.Millisecond}
 	n.start(begin)
 	tb.Cleanup(func() { n.stop() })
 	return n
@@ -148,7 +148,7 @@ func (n *node) start(begin func(n *node)) {
 	})
 	must(tb, err)
 	begin(n)
-	n.asked.Store(n.state)
+	n.sharedState.Store(n.state)
 	n.file = filepath.Join(dir, "catalog")
 	n.open()
 	n.stop = func() {
@@ -174,7 +174,7 @@ func (n *node) open() {
 		urls = append(urls, other.id)
 		known[other.id] = other
 	}
-	log := slog.New(slog.NewTextHandler(&n.said, &slog.HandlerOptions{Level: slog.LevelError}))
+	log := slog.New(slog.NewTextHandler(&n.errorLog, &slog.HandlerOptions{Level: slog.LevelError}))
 	if os.Getenv("SHARDS_LOG") != "" {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", n.id)
 	}
@@ -188,7 +188,7 @@ func (n *node) open() {
 		State:        testState{n.state},
 		Endpoint:     n.port.NewEndpoint("shards"),
 		Logger:       log,
-		leftAfter:    n.leftAfter, lockPatience: n.lockPatience,
+		orphanAfter:  n.orphanAfter, lockTimeout: n.lockTimeout,
 	})
 	must(tb, err)
 	n.shards.Start(n)
@@ -202,7 +202,7 @@ func (n *node) close(ctx context.Context) error {
 func (n *node) recover(end int) {
 	n.tb.Helper()
 	n.stop()
-	n.cut.Store(nil)
+	n.fault.Store(nil)
 	kept := n.commands[:end]
 	n.index, n.commands, n.replays = 0, nil, true
 	n.start(func(n *node) {
@@ -210,8 +210,8 @@ func (n *node) recover(end int) {
 			_, err := n.apply(proto.CloneOf(c))
 			must(n.tb, err)
 		}
-		n.index += renewedFrom
-		n.renewAs(n.state.ClusterID()+"+", uint64(end))
+		n.index += recoveryIndexGap
+		n.recoverAs(n.state.ClusterID()+"+", uint64(end))
 		n.replays = false
 	})
 }
@@ -220,7 +220,7 @@ func (n *node) identity() (wire.Identity, error) {
 	if n == nil {
 		return wire.Identity{}, errors.New("nobody is there")
 	}
-	state := n.asked.Load()
+	state := n.sharedState.Load()
 	id := state.ClusterID()
 	return wire.Identity{
 		NodeID: n.id, RaftAddr: n.addr, ClusterID: id, Lineage: append([]string{id}, state.Replaces()...),
@@ -233,17 +233,17 @@ func startNodes(tb testing.TB, names ...string) (all []*node) {
 	for _, name := range names {
 		all = append(all, startNode(tb, name, all...))
 	}
-	allKnown(tb, all)
+	awaitBalanced(tb, all)
 	return all
 }
 
-// allKnown waits until all nodes know all shards, and nothing moves.
-func allKnown(tb testing.TB, all []*node) {
+// awaitBalanced waits until all nodes know all shards, and nothing moves.
+func awaitBalanced(tb testing.TB, all []*node) {
 	tb.Helper()
 	eventually(tb, "all nodes know all shards", func() error {
 		for _, n := range all {
-			if c := n.shards.catalog(); len(all) > 1 && (len(holders(c)) != len(all) || moving(c)) {
-				return fmt.Errorf("%s knows %d shards: %v", n.id, len(holders(c)), c)
+			if c := n.shards.catalog(); len(all) > 1 && (len(dataShards(c)) != len(all) || migrating(c)) {
+				return fmt.Errorf("%s knows %d shards: %v", n.id, len(dataShards(c)), c)
 			}
 		}
 		return nil
@@ -265,11 +265,11 @@ func eventually(tb testing.TB, what string, check func() error) {
 
 // apply appends an entry to the log and applies it.
 func (n *node) apply(c *command.Command) (*command.Result, error) {
-	n.log.Lock()
-	defer n.log.Unlock()
+	n.logMu.Lock()
+	defer n.logMu.Unlock()
 	if c.GetProposedMs() != 0 && !n.replays {
-		n.newestMs = max(n.newestMs, c.GetProposedMs(), time.Now().UnixMilli()-n.behindMs)
-		c.ProposedMs = n.newestMs
+		n.lastEntryMs = max(n.lastEntryMs, c.GetProposedMs(), time.Now().UnixMilli()-n.clockLagMs)
+		c.ProposedMs = n.lastEntryMs
 	}
 	level, _ := n.state.Level()
 	encoded, err := command.Encode(c, level)
@@ -286,36 +286,36 @@ func (n *node) apply(c *command.Command) (*command.Result, error) {
 	return results[0], nil
 }
 
-// newest returns the index of the last entry.
-func (n *node) newest() uint64 {
-	n.log.Lock()
-	defer n.log.Unlock()
+// lastIndex returns the index of the last entry.
+func (n *node) lastIndex() uint64 {
+	n.logMu.Lock()
+	defer n.logMu.Unlock()
 	return n.index
 }
 
 // logged returns the commands in the log so far.
 func (n *node) logged() []*command.Command {
-	n.log.Lock()
-	defer n.log.Unlock()
+	n.logMu.Lock()
+	defer n.logMu.Unlock()
 	return n.commands
 }
 
-// cut lets some commands pass, and no answers after that. late: what was sent still arrives.
-type cut struct {
-	passes atomic.Int32
-	late   bool
+// networkFault lets some commands pass, and no answers after that. late: what was sent still arrives.
+type networkFault struct {
+	allowed      atomic.Int32
+	stillApplies bool
 }
 
 func (n *node) ProposeFor(_ context.Context, _ contract.Write, c *command.Command) (*command.Result, error) {
 	c.ProposedMs = max(1, c.GetProposedMs()) // apply knows the time
-	if cut := n.cut.Load(); cut != nil && cut.passes.Add(-1) < 0 {
-		if cut.late {
+	if cut := n.fault.Load(); cut != nil && cut.allowed.Add(-1) < 0 {
+		if cut.stillApplies {
 			_, _ = n.apply(c)
 		}
 		return nil, &contract.OutcomeUnknownError{Cause: errors.New("there is no answer")}
 	}
 	r, err := n.apply(c)
-	if c.GetCommit() != nil && n.silent.CompareAndSwap(true, false) {
+	if c.GetCommit() != nil && n.dropCommitResponse.CompareAndSwap(true, false) {
 		return nil, &contract.OutcomeUnknownError{Cause: errors.New("the answer is lost")}
 	}
 	return r, err
@@ -339,8 +339,8 @@ func (n *node) TakeUse() []contract.Use { return nil }
 func (n *node) AddUse([]contract.Use)   {}
 
 func (n *node) Commands(f func(*command.Command)) error {
-	n.log.Lock()
-	defer n.log.Unlock()
+	n.logMu.Lock()
+	defer n.logMu.Unlock()
 	for _, c := range n.commands {
 		f(c)
 	}

@@ -10,27 +10,27 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// signposts are those that new documents of this node's clients need in a shard. What waits while others are set goes
+// idEntryBatcher are those that new documents of this node's clients need in a shard. What waits while others are set goes
 // together in one command, which costs little more than for one of them.
-type signposts struct {
-	mu      sync.Mutex             // guards what follows
-	waiting map[string][]*signpost // by collection
-	setting bool
+type idEntryBatcher struct {
+	mu       sync.Mutex                  // guards what follows
+	waiting  map[string][]*queuedIDEntry // by collection
+	flushing bool
 }
 
-type signpost struct {
-	want *command.IDEntry
-	done chan *command.Result // gets the result; nil: it must be set alone
+type queuedIDEntry struct {
+	entry *command.IDEntry
+	done  chan *command.Result // gets the result; nil: it must be set alone
 }
 
-// setSignpost sets a signpost in a shard, together with others. It returns nil if the shard has refused some of them.
-func (s *Shards) setSignpost(
-	ctx context.Context, shard, collection string, want *command.IDEntry,
+// setIDEntryBatched sets a signpost in a shard, together with others. It returns nil if the shard has refused some of them.
+func (s *Shards) setIDEntryBatched(
+	ctx context.Context, shard, collection string, entry *command.IDEntry,
 ) (*command.Result, error) {
-	one := &signpost{want, make(chan *command.Result, 1)}
-	s.shard(shard).signposts.add(s, shard, collection, one)
+	queued := &queuedIDEntry{entry, make(chan *command.Result, 1)}
+	s.remote(shard).idEntries.add(s, shard, collection, queued)
 	select {
-	case r := <-one.done:
+	case r := <-queued.done:
 		return r, nil
 	case <-ctx.Done():
 		return nil, contract.ErrExpired
@@ -39,57 +39,57 @@ func (s *Shards) setSignpost(
 	}
 }
 
-func (p *signposts) add(s *Shards, shard, collection string, one *signpost) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.waiting == nil {
-		p.waiting = map[string][]*signpost{}
+func (b *idEntryBatcher) add(s *Shards, shard, collection string, queued *queuedIDEntry) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.waiting == nil {
+		b.waiting = map[string][]*queuedIDEntry{}
 	}
-	p.waiting[collection] = append(p.waiting[collection], one)
-	if !p.setting {
-		p.setting = true
-		s.run(func(ctx context.Context) { p.set(ctx, s, shard) })
+	b.waiting[collection] = append(b.waiting[collection], queued)
+	if !b.flushing {
+		b.flushing = true
+		s.run(func(ctx context.Context) { b.flush(ctx, s, shard) })
 	}
 }
 
-// set sets what waits, until nothing does.
-func (p *signposts) set(ctx context.Context, s *Shards, shard string) {
+// flush sets what waits, until nothing does.
+func (b *idEntryBatcher) flush(ctx context.Context, s *Shards, shard string) {
 	for {
 		runtime.Gosched() // clients that can run now may need more of them
-		collection, batch := p.take()
+		collection, batch := b.take()
 		if len(batch) == 0 {
 			return
 		}
 		in := &command.IDEntries{Collection: collection}
-		for _, one := range batch {
-			in.IdEntries = append(in.IdEntries, one.want)
+		for _, queued := range batch {
+			in.IdEntries = append(in.IdEntries, queued.entry)
 		}
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-		r, err := s.to(ctx, shard, contract.Write{Authenticated: true},
+		r, err := s.proposeTo(ctx, shard, contract.Write{Authenticated: true},
 			&command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: in}})
 		cancel()
-		for i, one := range batch {
+		for i, queued := range batch {
 			if err == nil && len(r.GetItems()) == len(batch) {
-				one.done <- r.GetItems()[i]
+				queued.done <- r.GetItems()[i]
 			} else {
-				one.done <- nil
+				queued.done <- nil
 			}
 		}
 	}
 }
 
 // take removes what goes into the next command. If that is nothing, the caller ends.
-func (p *signposts) take() (collection string, batch []*signpost) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for collection, batch = range p.waiting {
+func (b *idEntryBatcher) take() (collection string, batch []*queuedIDEntry) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for collection, batch = range b.waiting {
 		if len(batch) > snippet.MaxBatch {
-			p.waiting[collection] = batch[snippet.MaxBatch:]
+			b.waiting[collection] = batch[snippet.MaxBatch:]
 			return collection, batch[:snippet.MaxBatch]
 		}
-		delete(p.waiting, collection)
+		delete(b.waiting, collection)
 		return collection, batch
 	}
-	p.setting = false
+	b.flushing = false
 	return "", nil
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // Signposts that wait while another one is set go together, and a refused one doesn't keep back the others.
-func TestSignpostsAreSetTogether(t *testing.T) {
+func TestIDEntriesAreBatched(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	first := all[0]
 	first.propose(put("x", "makes the collection", ""))
@@ -23,25 +23,25 @@ func TestSignpostsAreSetTogether(t *testing.T) {
 	}
 	waiting := func(want int) {
 		t.Helper()
-		posts := &first.shards.shard(Default).signposts
+		batcher := &first.shards.remote(Default).idEntries
 		eventually(t, "signposts wait", func() error {
-			posts.mu.Lock()
-			defer posts.mu.Unlock()
-			if n := len(posts.waiting["c"]); !posts.setting || n != want {
+			batcher.mu.Lock()
+			defer batcher.mu.Unlock()
+			if n := len(batcher.waiting["c"]); !batcher.flushing || n != want {
 				return fmt.Errorf("%d wait, not %d", n, want)
 			}
 			return nil
 		})
 	}
 	var clients sync.WaitGroup
-	first.log.Lock() // nothing is applied
+	first.logMu.Lock() // nothing is applied
 	clients.Go(func() { first.propose(put(ids[0], ids[0], owner)) })
 	waiting(0)
 	for _, id := range ids[1:] {
 		clients.Go(func() { first.propose(put(id, id, owner)) })
 	}
 	waiting(len(ids) - 1)
-	first.log.Unlock()
+	first.logMu.Unlock()
 	clients.Wait()
 	set := 0
 	must(t, first.Commands(func(c *command.Command) {
@@ -59,25 +59,25 @@ func TestSignpostsAreSetTogether(t *testing.T) {
 	}
 
 	w := contract.Write{Authenticated: true}
-	post := func(id string) (*command.Result, error) {
-		return first.shards.signpost(t.Context(), w, "c", command.Slot("c", ids[0]), false,
+	setEntry := func(id string) (*command.Result, error) {
+		return first.shards.writeIDEntry(t.Context(), w, "c", command.Slot("c", ids[0]), false,
 			&command.IDEntry{Id: id, Owner: &command.Owner{Type: "agent", Id: owner}})
 	}
-	first.log.Lock()
-	clients.Go(func() { _, _ = post(ids[0]) })
+	first.logMu.Lock()
+	clients.Go(func() { _, _ = setEntry(ids[0]) })
 	waiting(0)
 	clients.Go(func() {
-		if _, err := post("an id that is\nrefused"); err == nil {
+		if _, err := setEntry("an id that is\nrefused"); err == nil {
 			t.Error("a wrong id gets a signpost")
 		}
 	})
 	clients.Go(func() {
-		if r, err := post(ids[1]); err != nil || r.GetOutcome() != command.Outcome_DONE {
+		if r, err := setEntry(ids[1]); err != nil || r.GetOutcome() != command.Outcome_DONE {
 			t.Errorf("together with a wrong id: %v, %v", r, err)
 		}
 	})
 	waiting(2)
-	first.log.Unlock()
+	first.logMu.Unlock()
 	clients.Wait()
 }
 
@@ -85,7 +85,7 @@ func TestSignpostsAreSetTogether(t *testing.T) {
 func (n *node) ownersIn(shard string, some int) (owners []string) {
 	for i := 0; len(owners) < some; i++ {
 		owner := fmt.Sprint("a", i)
-		if shardOf(n.shards.catalog(), homeOf("c", owner)) == shard {
+		if shardOf(n.shards.catalog(), ownerSlot("c", owner)) == shard {
 			owners = append(owners, owner)
 		}
 	}
@@ -93,19 +93,19 @@ func (n *node) ownersIn(shard string, some int) (owners []string) {
 }
 
 // A shard that wants to create a document may have an old number of the id, which another shard has given anew since.
-func TestASignpostStaysWhileItsDocumentIsThere(t *testing.T) {
+func TestTheIDEntryOfALiveDocumentIsNotReplaced(t *testing.T) {
 	n := startNodes(t, Default, "b")[0]
 	id := n.idIn(Default)
 	owners := n.ownersIn("b", 2)
 	n.propose(put(id, "text", owners[0]))
-	p, err := n.shards.plan(t.Context(), &command.Command{
+	p, err := n.shards.newPlan(t.Context(), &command.Command{
 		Op: &command.Command_Mutation{Mutation: put(id, "text", owners[1])},
 	})
 	must(t, err)
-	must(t, n.shards.see(t.Context(), contract.Write{Authenticated: true}, p, &command.IDEntry{
+	must(t, n.shards.ensureIDEntry(t.Context(), contract.Write{Authenticated: true}, p, &command.IDEntry{
 		Id: id, Owner: &command.Owner{Type: "agent", Id: owners[1]}, Version: 1 << 60,
 	}))
-	if to := p.places[id].followed.GetOwner().GetId(); to != owners[0] {
+	if to := p.routes[id].followed.GetOwner().GetId(); to != owners[0] {
 		t.Errorf("the signpost leads to %q, want %q", to, owners[0])
 	}
 }

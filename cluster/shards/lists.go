@@ -14,14 +14,14 @@ import (
 // ordinal. Each shard counts its own ordinals, so documents of the same time and ordinal follow in the order of the
 // shards' names. A cursor has the place of the last document and its shard. All shards go on from there.
 
-// mark is a place in a merged list.
-type mark struct {
+// listKey is a place in a merged list.
+type listKey struct {
 	Document snippet.Document `json:"document"` // only its id, times and ordinal count
 	Shard    string           `json:"shard"`
 }
 
-// compareMarks orders marks as a list does.
-func compareMarks(order snippet.Order, a, b mark) int {
+// compareKeys orders marks as a list does.
+func compareKeys(order snippet.Order, a, b listKey) int {
 	n, ordinals := 0, cmp.Compare(a.Document.Ordinal, b.Document.Ordinal)
 	switch order {
 	case snippet.ByCreated, snippet.ByCreatedDesc:
@@ -42,24 +42,24 @@ func descending(order snippet.Order) bool { return strings.HasPrefix(string(orde
 // listRequest asks for a page of one shard's documents after a mark.
 type listRequest struct {
 	snippet.ListQuery
-	From *mark `json:"from,omitempty"`
+	From *listKey `json:"from,omitempty"`
 }
 
 // listResponse is such a page. End is the last place that was looked at, if there may be more behind it.
 type listResponse struct {
 	Documents []snippet.Document `json:"documents"`
-	End       *mark              `json:"end,omitempty"`
+	End       *listKey           `json:"end,omitempty"`
 }
 
-// list returns a page of one shard.
-func list(ctx context.Context, v View, shard, collection string, in *listRequest) (*listResponse, error) {
+// listShard returns a page of one shard.
+func listShard(ctx context.Context, v View, shard, collection string, in *listRequest) (*listResponse, error) {
 	coll, err := v.Collection(collection)
 	if err != nil || coll == nil {
 		return &listResponse{}, err
 	}
 	q := in.ListQuery
 	if in.From != nil {
-		q.Cursor = v.CursorAt(coll.ID, q, in.From.in(shard, q.Order))
+		q.Cursor = v.CursorAt(coll.ID, q, in.From.cursorFor(shard, q.Order))
 	}
 	page, err := v.Documents(ctx, coll.ID, q)
 	if err != nil {
@@ -72,20 +72,20 @@ func list(ctx context.Context, v View, shard, collection string, in *listRequest
 		if err != nil {
 			return nil, err
 		}
-		out.End = &mark{*end, shard}
+		out.End = &listKey{*end, shard}
 	}
 	return out, nil
 }
 
-// in returns the place from which a shard goes on. What has the same time and ordinal there comes before or behind the
+// cursorFor returns the place from which a shard goes on. What has the same time and ordinal there comes before or behind the
 // mark.
-func (m mark) in(shard string, order snippet.Order) *snippet.Document {
-	d := m.Document
+func (k listKey) cursorFor(shard string, order snippet.Order) *snippet.Document {
+	d := k.Document
 	switch {
 	case order == snippet.ByID || order == snippet.ByIDDesc || order == "":
-	case !descending(order) && shard > m.Shard:
+	case !descending(order) && shard > k.Shard:
 		d.Ordinal--
-	case descending(order) && shard < m.Shard:
+	case descending(order) && shard < k.Shard:
 		d.Ordinal++
 	}
 	return &d
@@ -97,7 +97,7 @@ func (v *view) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 	q.Order = cmp.Or(q.Order, snippet.ByID)
 	in := &listRequest{}
 	if q.Cursor != "" {
-		from, err := v.markOf(q)
+		from, err := v.parseCursor(q)
 		if err != nil {
 			return nil, err
 		}
@@ -114,13 +114,13 @@ func (v *view) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 		if err != nil {
 			return nil, err
 		}
-		if fit, err := v.fits(ctx, names, owners); err != nil {
+		if consistent, err := v.ensureConsistent(ctx, names, owners); err != nil {
 			return nil, err
-		} else if fit {
-			v.where = nil
+		} else if consistent {
+			v.locations = nil
 			for i, page := range pages {
 				for _, d := range page.Documents {
-					v.foundIn(d.ID, names[i], v.source(names[i]))
+					v.setLocation(d.ID, names[i], v.reader(names[i]))
 				}
 			}
 			return v.merge(q, names, pages), nil
@@ -141,13 +141,13 @@ func (v *view) pages(ctx context.Context, names []string, in *listRequest) ([]*l
 }
 
 func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listResponse, error) {
-	f := v.in(shard)
+	f := v.remote(shard)
 	if f == nil {
-		return list(ctx, v.View, shard, v.collection, in)
+		return listShard(ctx, v.View, shard, v.collection, in)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out, err := f.ask(ctx, &readRequest{Collection: v.collection, List: in})
+	out, err := f.call(ctx, &readRequest{Collection: v.collection, List: in})
 	if err != nil || out.List == nil {
 		return &listResponse{}, err
 	}
@@ -158,35 +158,35 @@ func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listRe
 // deleted in one shard, and its id given to another one elsewhere, between the states of both, the page has the newer
 // one.
 func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse) *snippet.ListPage {
-	var all []mark
-	var end *mark
-	found := map[string]int{} // in all, by id
+	var all []listKey
+	var end *listKey
+	indexOf := map[string]int{} // in all, by id
 	for i, page := range pages {
 		for _, d := range page.Documents {
-			if at, twice := found[d.ID]; !twice {
-				found[d.ID] = len(all)
-				all = append(all, mark{d, names[i]})
+			if at, twice := indexOf[d.ID]; !twice {
+				indexOf[d.ID] = len(all)
+				all = append(all, listKey{d, names[i]})
 			} else if all[at].Document.UpdatedMs < d.UpdatedMs {
-				all[at] = mark{d, names[i]}
+				all[at] = listKey{d, names[i]}
 			}
 		}
-		if page.End != nil && (end == nil || compareMarks(q.Order, *page.End, *end) < 0) {
+		if page.End != nil && (end == nil || compareKeys(q.Order, *page.End, *end) < 0) {
 			end = page.End
 		}
 	}
-	slices.SortFunc(all, func(a, b mark) int { return compareMarks(q.Order, a, b) })
+	slices.SortFunc(all, func(a, b listKey) int { return compareKeys(q.Order, a, b) })
 	if end != nil {
-		all = slices.DeleteFunc(all, func(m mark) bool { return compareMarks(q.Order, m, *end) > 0 })
+		all = slices.DeleteFunc(all, func(k listKey) bool { return compareKeys(q.Order, k, *end) > 0 })
 	}
 	if len(all) > q.Limit {
 		all = all[:q.Limit]
 		end = &all[q.Limit-1]
 	}
 	out := &snippet.ListPage{}
-	v.where = nil
-	for _, m := range all {
-		out.Documents = append(out.Documents, m.Document)
-		v.foundIn(m.Document.ID, m.Shard, v.source(m.Shard))
+	v.locations = nil
+	for _, k := range all {
+		out.Documents = append(out.Documents, k.Document)
+		v.setLocation(k.Document.ID, k.Shard, v.reader(k.Shard))
 	}
 	if end != nil {
 		out.NextCursor = v.CursorAt(0, q, &end.Document) + "." + end.Shard
@@ -194,12 +194,12 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 	return out
 }
 
-// markOf returns the place of a merged list's cursor.
-func (v *view) markOf(q snippet.ListQuery) (*mark, error) {
+// parseCursor returns the place of a merged list's cursor.
+func (v *view) parseCursor(q snippet.ListQuery) (*listKey, error) {
 	_, shard, _ := strings.Cut(q.Cursor, ".") // none: it is from the time when there was only one
 	d, err := v.CursorPlace(0, q)
 	if err != nil {
 		return nil, err
 	}
-	return &mark{*d, cmp.Or(shard, Default)}, nil
+	return &listKey{*d, cmp.Or(shard, Default)}, nil
 }

@@ -16,7 +16,7 @@ import (
 func TestAListHasEachIDOnce(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	id, owner, catalog := all[0].idIn(Default), "", all[0].shards.catalog()
-	for i := 0; owner == "" || shardOf(catalog, homeOf("c", owner)) != "b"; i++ {
+	for i := 0; owner == "" || shardOf(catalog, ownerSlot("c", owner)) != "b"; i++ {
 		owner = fmt.Sprint("a", i)
 	}
 	all[0].propose(titled(put(id, "x", ""), "old"))
@@ -42,8 +42,8 @@ func TestAListHasEachIDOnce(t *testing.T) {
 	}
 }
 
-// homeOf returns the slot with an agent's documents.
-func homeOf(collection, owner string) byte {
+// ownerSlot returns the slot with an agent's documents.
+func ownerSlot(collection, owner string) byte {
 	return command.Slot(collection, command.OwnerKey(snippet.Owner{Type: "agent", ID: owner}))
 }
 
@@ -59,7 +59,7 @@ func TestCursorsOutlastANewShard(t *testing.T) {
 	must(t, err)
 	defer alone.Close()
 	all := []*node{first, startNode(t, "b", first)}
-	allKnown(t, all)
+	awaitBalanced(t, all)
 	views := []View{alone, all[0].view(contract.Linearizable), all[1].view(contract.Linearizable)}
 	defer views[1].Close()
 	defer views[2].Close()

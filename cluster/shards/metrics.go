@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// register adds what is read from this node's shard at each scrape.
-func (s *Shards) register() {
+// registerMetrics adds what is read from this node's shard at each scrape.
+func (s *Shards) registerMetrics() {
 	factory := promauto.With(s.o.Registerer)
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "snipdb_shards_leaving_slots",
@@ -27,8 +27,8 @@ func (s *Shards) register() {
 			"0: there is none.",
 	}, func() float64 {
 		oldest := time.Duration(0)
-		if joints := s.joints.Load(); joints != nil {
-			for _, since := range *joints {
+		if pending := s.pendingTxns.Load(); pending != nil {
+			for _, since := range *pending {
 				oldest = max(oldest, time.Since(since))
 			}
 		}

@@ -20,15 +20,15 @@ const (
 	proposeTimeout = 30 * time.Second
 	// retryPause is the longest pause before a write looks again for its documents, or for the end of another write.
 	retryPause = 50 * time.Millisecond
-	// tokenPatience is how long another shard may take to learn of a new token.
-	tokenPatience = 4 * lookEvery
+	// tokenTimeout is how long another shard may take to learn of a new token.
+	tokenTimeout = 4 * pollInterval
 )
 
 // ProposeFor brings a client's command to the shards that it concerns, and returns its result. The errors are those of
 // Group.ProposeFor.
 func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
 	if !s.Several() {
-		r, err := s.once(ctx, Default, w, c)
+		r, err := s.proposeOnce(ctx, Default, w, c)
 		if err != nil || !r.GetOutcome().OfShards() {
 			return r, err
 		}
@@ -40,17 +40,17 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 		defer cancel()
 	}
 	if c.GetMutation() == nil && c.GetBatch() == nil {
-		r, err := s.to(ctx, Default, w, c)
+		r, err := s.proposeTo(ctx, Default, w, c)
 		if err == nil {
 			_ = s.Refresh(ctx) // this node knows the new token or limit at once, or else soon
 		}
 		return r, err
 	}
-	p, err := s.plan(ctx, c)
+	p, err := s.newPlan(ctx, c)
 	if err != nil {
 		return nil, notApplied(err)
 	}
-	if err := s.foresee(ctx, w, p); err != nil {
+	if err := s.prewriteIDEntry(ctx, w, p); err != nil {
 		return nil, notApplied(err)
 	}
 	for {
@@ -58,82 +58,82 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 		if err != nil {
 			return nil, err
 		}
-		again, err := s.follow(ctx, w, p, r)
+		retry, err := s.handleResult(ctx, w, p, r)
 		if err != nil {
 			return nil, notApplied(err) // the shards have refused all attempts
 		}
-		if !again {
-			s.learn(p, r)
-			if r, err = s.remember(ctx, w, p, r); err != nil {
+		if !retry {
+			s.notePutOutcome(p, r)
+			if r, err = s.storeRefusal(ctx, w, p, r); err != nil {
 				return nil, notApplied(err)
 			}
-			return p.result(r), nil
+			return p.clientResult(r), nil
 		}
 		w.Operations = 0         // it was admitted, and counts only once
 		if c.GetBatch() != nil { // its steps depend on what is known of the documents
-			if err := s.locate(ctx, p); err != nil {
+			if err := s.buildOperations(ctx, p); err != nil {
 				return nil, notApplied(err)
 			}
 		}
 	}
 }
 
-// remember tells a refusal to the shards that a repeated request asks first, now and after a move, if nothing under
+// storeRefusal tells a refusal to the shards that a repeated request asks first, now and after a move, if nothing under
 // the idempotency key leads from there to the one that has refused. Otherwise, the request could succeed later.
-func (s *Shards) remember(ctx context.Context, w contract.Write, p *plan, r *command.Result) (*command.Result, error) {
-	at, c := p.operations[0].at, s.catalog()
-	if at == nil || p.c.GetIdempotency() == nil || r.GetOutcome().Applied() || !r.GetOutcome().Kept() {
+func (s *Shards) storeRefusal(ctx context.Context, w contract.Write, p *plan, r *command.Result) (*command.Result, error) {
+	at, c := p.operations[0].route, s.catalog()
+	if at == nil || p.cmd.GetIdempotency() == nil || r.GetOutcome().Applied() || !r.GetOutcome().Kept() {
 		return r, nil
 	}
 	w.Operations = 0
-	for _, shard := range slices.Compact([]string{shardOf(c, at.home), nextOf(c, at.home)}) {
-		if shard == at.shard(c) || shard == shardOf(c, at.own) && shard == nextOf(c, at.own) {
+	for _, shard := range slices.Compact([]string{shardOf(c, at.createSlot), targetOf(c, at.createSlot)}) {
+		if shard == at.shard(c) || shard == shardOf(c, at.idSlot) && shard == targetOf(c, at.idSlot) {
 			continue
 		}
-		decide := &command.Commit{Id: uuid.NewString(), StartIndex: s.newest(shard)}
+		commit := &command.Commit{Id: uuid.NewString(), StartIndex: s.knownIndex(shard)}
 		for range r.GetFailedOperation() {
-			decide.Operations = append(decide.Operations, &command.TxnOperation{})
+			commit.Operations = append(commit.Operations, &command.TxnOperation{})
 		}
-		decide.Operations = append(decide.Operations, &command.TxnOperation{Result: r})
-		kept, err := s.to(ctx, shard, w, &command.Command{
-			Idempotency: p.c.GetIdempotency(), Scope: p.c.GetScope(), Op: &command.Command_Commit{Commit: decide},
+		commit.Operations = append(commit.Operations, &command.TxnOperation{Result: r})
+		stored, err := s.proposeTo(ctx, shard, w, &command.Command{
+			Idempotency: p.cmd.GetIdempotency(), Scope: p.cmd.GetScope(), Op: &command.Command_Commit{Commit: commit},
 		})
 		if err != nil {
 			return nil, err
 		}
-		if kept.GetOutcome().Kept() { // else something leads from there already
-			kept.Replayed = kept.Replayed || r.GetReplayed()
-			r = kept
+		if stored.GetOutcome().Kept() { // else something leads from there already
+			stored.Replayed = stored.Replayed || r.GetReplayed()
+			r = stored
 		}
 	}
 	return r, nil
 }
 
-// to lets the leader of a shard propose a command. This node has authenticated the client, but that leader may not know
+// proposeTo lets the leader of a shard propose a command. This node has authenticated the client, but that leader may not know
 // a new token yet.
-func (s *Shards) to(ctx context.Context, shard string, w contract.Write, c *command.Command) (*command.Result, error) {
+func (s *Shards) proposeTo(ctx context.Context, shard string, w contract.Write, c *command.Command) (*command.Result, error) {
 	for begun := time.Now(); ; {
-		c.ProposedMs = int64(s.newestMs.Load())
-		r, err := s.once(ctx, shard, w, c)
-		raise(&s.newestMs, uint64(r.GetMs()))
-		if !errors.Is(err, contract.ErrToken) || time.Since(begun) > tokenPatience || !contract.Pause(ctx, retryPause) {
+		c.ProposedMs = int64(s.maxTimestampMs.Load())
+		r, err := s.proposeOnce(ctx, shard, w, c)
+		storeMax(&s.maxTimestampMs, uint64(r.GetMs()))
+		if !errors.Is(err, contract.ErrToken) || time.Since(begun) > tokenTimeout || !contract.Pause(ctx, retryPause) {
 			return r, err
 		}
 	}
 }
 
-func (s *Shards) once(
+func (s *Shards) proposeOnce(
 	ctx context.Context, shard string, w contract.Write, c *command.Command,
 ) (*command.Result, error) {
 	if shard != s.o.Name {
-		return s.shard(shard).propose(ctx, w, c)
+		return s.remote(shard).propose(ctx, w, c)
 	}
-	g, err := s.own()
+	g, err := s.servingGroup()
 	if err != nil {
 		return nil, err
 	}
 	result, err := g.ProposeFor(ctx, w, c)
-	raise(&s.written, result.GetIndex())
+	storeMax(&s.lastWriteIndex, result.GetIndex())
 	return result, err
 }
 
@@ -145,76 +145,76 @@ func notApplied(err error) error {
 	return fmt.Errorf("%w: %v", contract.ErrNoLeader, err)
 }
 
-// follow does what the shards need before a write can be applied, and says whether to try again.
-func (s *Shards) follow(ctx context.Context, w contract.Write, p *plan, r *command.Result) (again bool, err error) {
+// handleResult does what the shards need before a write can be applied, and says whether to try again.
+func (s *Shards) handleResult(ctx context.Context, w contract.Write, p *plan, r *command.Result) (retry bool, err error) {
 	w.Operations = 0 // what follows doesn't count for the client's limits
-	if p.handsOver(r) {
+	if p.learnReassignment(r) {
 		return true, nil
 	}
 	switch r.GetOutcome() {
 	case command.Outcome_WRITE_CONFLICT:
-		return contract.Pause(ctx, rand.N(retryPause)), s.stuck(r) // else the client learns of the conflict
+		return contract.Pause(ctx, rand.N(retryPause)), s.checkLockAge(r) // else the client learns of the conflict
 	case command.Outcome_COLLECTION_NEEDED:
 		return true, s.putCollection(ctx, w, r.GetCollection())
 	case command.Outcome_REDIRECTED:
-		for _, to := range r.GetIdEntries() {
-			if at := p.places[to.GetId()]; at != nil {
-				at.follow(to, p.collection)
+		for _, entry := range r.GetIdEntries() {
+			if at := p.routes[entry.GetId()]; at != nil {
+				at.follow(entry, p.collection)
 			}
 		}
 		return true, nil
 	case command.Outcome_ID_ENTRY_NEEDED:
 		var all errgroup.Group // at once, so that they share commands
 		for _, want := range r.GetIdEntries() {
-			all.Go(func() error { return s.see(ctx, w, p, want) })
+			all.Go(func() error { return s.ensureIDEntry(ctx, w, p, want) })
 		}
 		return true, all.Wait()
 	case command.Outcome_WRONG_SHARD:
-		return s.elsewhere(ctx, w, p, r)
+		return s.handleWrongShard(ctx, w, p, r)
 	}
 	return false, nil
 }
 
-// stuck returns an error if a write has met a joint write that waits for long.
-func (s *Shards) stuck(r *command.Result) error {
-	if time.Duration(r.GetLockedMs())*time.Millisecond < s.o.lockPatience {
+// checkLockAge returns an error if a write has met a joint write that waits for long.
+func (s *Shards) checkLockAge(r *command.Result) error {
+	if time.Duration(r.GetLockedMs())*time.Millisecond < s.o.lockTimeout {
 		return nil
 	}
-	return waitsFor(r.GetDetail())
+	return lockedError(r.GetDetail())
 }
 
-// elsewhere goes on after a shard has said that it hasn't got the place of a document.
-func (s *Shards) elsewhere(ctx context.Context, w contract.Write, p *plan, r *command.Result) (again bool, err error) {
+// handleWrongShard goes on after a shard has said that it hasn't got the place of a document.
+func (s *Shards) handleWrongShard(ctx context.Context, w contract.Write, p *plan, r *command.Result) (retry bool, err error) {
 	o := p.operations[r.GetFailedOperation()]
-	switch at := o.at; {
+	switch at := o.route; {
 	case at == nil: // it is about many documents, or about all shards
-		if err := s.newer(ctx); err != nil {
+		if err := s.refreshAfterPause(ctx); err != nil {
 			return false, err
 		}
-		*p = plan{c: p.c, named: r.GetMove() != 0 || p.named && p.c.GetBatch() != nil}
-		return true, s.locate(ctx, p)
-	case r.GetMove() != 0 && at.shard(s.catalog()) != at.next(s.catalog()):
-		at.gone = r
+		*p = plan{cmd: p.cmd, ownerMigrating: r.GetMove() != 0 || p.ownerMigrating && p.cmd.GetBatch() != nil}
+		return true, s.buildOperations(ctx, p)
+	case r.GetMove() != 0 && at.shard(s.catalog()) != at.target(s.catalog()):
+		at.redirect = r
 		for _, also := range r.GetIdEntries() {
-			if other := p.places[also.GetId()]; other != nil {
-				other.gone = r
+			if other := p.routes[also.GetId()]; other != nil {
+				other.redirect = r
 			}
 		}
 		return true, nil
-	case at.step:
-		if p.forgetSteps(o, r) {
+	case at.pinned:
+		if p.resetSteps(o, r) {
 			return true, nil
 		}
 	case at.followed != nil && r.GetMove() == 0:
-		return true, s.takeOver(ctx, w, p, at)
+		return true, s.fenceStaleEntry(ctx, w, p, at)
 	default:
-		at.begin()
+		at.reset()
 	}
-	return true, s.newer(ctx)
+	return true, s.refreshAfterPause(ctx)
 }
 
-// newer waits a moment, and asks for a newer catalog: that of this node, or the slots of a shard, are old.
-func (s *Shards) newer(ctx context.Context) error {
+// refreshAfterPause waits a moment, and asks for a newer catalog: that of this node, or the slots of a shard, are old.
+func (s *Shards) refreshAfterPause(ctx context.Context) error {
 	if !contract.Pause(ctx, rand.N(retryPause)) {
 		return fmt.Errorf("%w: no shard has the slot of the document", contract.ErrExpired)
 	}
@@ -222,66 +222,66 @@ func (s *Shards) newer(ctx context.Context) error {
 	return nil
 }
 
-// see sets a signpost to a new document, unless another document may have its id.
-func (s *Shards) see(ctx context.Context, w contract.Write, p *plan, want *command.IDEntry) error {
-	at := p.places[want.GetId()]
+// ensureIDEntry sets a signpost to a new document, unless another document may have its id.
+func (s *Shards) ensureIDEntry(ctx context.Context, w contract.Write, p *plan, want *command.IDEntry) error {
+	at := p.routes[want.GetId()]
 	if at == nil {
 		return fmt.Errorf("shards: a signpost for %q, which nobody has asked for", want.GetId())
 	}
 	if at.followed != nil && ownerOf(at.followed.GetOwner()) != ownerOf(want.GetOwner()) {
-		return s.takeOver(ctx, w, p, at)
+		return s.fenceStaleEntry(ctx, w, p, at)
 	}
-	item, err := s.signpost(ctx, w, p.collection, at.own, false, &command.IDEntry{
-		Id: want.GetId(), Owner: want.GetOwner(), Version: at.barred, Above: want.GetAbove(),
+	item, err := s.writeIDEntry(ctx, w, p.collection, at.idSlot, false, &command.IDEntry{
+		Id: want.GetId(), Owner: want.GetOwner(), Version: at.fencedVersion, Above: want.GetAbove(),
 	})
 	if err != nil {
 		return err
 	}
 	switch item.GetOutcome() {
 	case command.Outcome_DONE:
-		at.signpost = item.GetIdEntries()[0].GetVersion()
+		at.entryVersion = item.GetIdEntries()[0].GetVersion()
 	case command.Outcome_ALREADY_EXISTS: // in the shard of the id, which knows the answer
-		at.slot, at.gone = at.own, nil
+		at.slot, at.redirect = at.idSlot, nil
 	case command.Outcome_REDIRECTED:
 		at.follow(item.GetIdEntries()[0], p.collection)
 	}
 	return nil
 }
 
-// takeOver makes sure that a signpost whose document is gone creates none any more, so that another document can have
+// fenceStaleEntry makes sure that a signpost whose document is gone creates none any more, so that another document can have
 // the id.
-func (s *Shards) takeOver(ctx context.Context, w contract.Write, p *plan, at *place) error {
-	item, err := s.signpost(ctx, w, p.collection, at.slot, true, at.followed)
+func (s *Shards) fenceStaleEntry(ctx context.Context, w contract.Write, p *plan, at *route) error {
+	item, err := s.writeIDEntry(ctx, w, p.collection, at.slot, true, at.followed)
 	if err != nil {
 		return err
 	}
 	if item.GetOutcome() == command.Outcome_DONE {
-		at.barred = at.followed.GetVersion()
+		at.fencedVersion = at.followed.GetVersion()
 	}
-	at.begin()
+	at.reset()
 	return nil
 }
 
-// signpost sets or bars a signpost in the shard that has a slot. Both may be repeated.
-func (s *Shards) signpost(
-	ctx context.Context, w contract.Write, collection string, slot byte, bar bool, one *command.IDEntry,
+// writeIDEntry sets or bars a signpost in the shard that has a slot. Both may be repeated.
+func (s *Shards) writeIDEntry(
+	ctx context.Context, w contract.Write, collection string, slot byte, fence bool, entry *command.IDEntry,
 ) (*command.Result, error) {
-	if !bar {
-		if r, err := s.setSignpost(ctx, shardOf(s.catalog(), slot), collection, one); r != nil || err != nil {
+	if !fence {
+		if r, err := s.setIDEntryBatched(ctx, shardOf(s.catalog(), slot), collection, entry); r != nil || err != nil {
 			return r, err
 		}
 	}
-	in := &command.IDEntries{Collection: collection, IdEntries: []*command.IDEntry{one}}
+	in := &command.IDEntries{Collection: collection, IdEntries: []*command.IDEntry{entry}}
 	for {
 		shard := shardOf(s.catalog(), slot)
 		if in.GetMove() != 0 {
-			shard = nextOf(s.catalog(), slot)
+			shard = targetOf(s.catalog(), slot)
 		}
 		c := &command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: in}}
-		if bar {
+		if fence {
 			c.Op = &command.Command_FenceIdEntries{FenceIdEntries: in}
 		}
-		r, err := s.to(ctx, shard, w, c)
+		r, err := s.proposeTo(ctx, shard, w, c)
 		if err != nil {
 			return nil, err
 		}
@@ -290,15 +290,15 @@ func (s *Shards) signpost(
 		}
 		switch r.GetOutcome() {
 		case command.Outcome_WRITE_CONFLICT:
-			if err := s.stuck(r); err != nil {
+			if err := s.checkLockAge(r); err != nil {
 				return nil, err
 			}
 		case command.Outcome_WRONG_SHARD:
-			if in.Move = r.GetMove(); in.Move != 0 && shard != nextOf(s.catalog(), slot) {
+			if in.Move = r.GetMove(); in.Move != 0 && shard != targetOf(s.catalog(), slot) {
 				continue
 			}
 			in.Move = 0
-			if err := s.newer(ctx); err != nil {
+			if err := s.refreshAfterPause(ctx); err != nil {
 				return nil, err
 			}
 		case command.Outcome_COLLECTION_NOT_FOUND: // an earlier operation of the batch creates it
@@ -316,7 +316,7 @@ func (s *Shards) signpost(
 
 // putCollection creates a collection in all shards, or gives it a dimension, for a document that needs it.
 func (s *Shards) putCollection(ctx context.Context, w contract.Write, needed *command.ResultCollection) error {
-	put := forDocument(needed.GetName(), needed.GetDimension())
+	put := implicitCollection(needed.GetName(), needed.GetDimension())
 	r, err := s.ProposeFor(ctx, w, &command.Command{Op: &command.Command_Mutation{Mutation: put}})
 	if err == nil && !r.GetOutcome().Applied() {
 		err = fmt.Errorf("shards: collection %q can't be created in all shards: %v: %s",

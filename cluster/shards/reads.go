@@ -68,9 +68,9 @@ type readResponse struct {
 	View uint64 `json:"view,omitempty"`
 	ReadPosition
 	Collection *snippet.Collection `json:"collection,omitempty"`
-	Found      *found              `json:"found,omitempty"`
+	Found      *lookupResult       `json:"found,omitempty"`
 	Snippets   []snippet.Snippet   `json:"snippets,omitempty"`
-	Located    []*found            `json:"located,omitempty"`
+	Located    []*lookupResult     `json:"located,omitempty"`
 	List       *listResponse       `json:"list,omitempty"`
 }
 
@@ -87,15 +87,15 @@ type view struct {
 	// collection is the name of the last one that was opened.
 	collection string
 
-	mu  sync.Mutex // guards far
-	far map[string]*farView
+	mu      sync.Mutex // guards far
+	remotes map[string]*remoteView
 
-	// where has the documents that were found, by id, since the last page of a list.
-	where map[string]whereabouts
+	// locations has the documents that were found, by id, since the last page of a list.
+	locations map[string]location
 	// gathered has the documents of the last Gather, by id; nil: it doesn't exist.
 	gathered map[string]*snippet.Document
-	// opened are the states that were taken besides the first one of each shard.
-	opened []source
+	// extra are the states that were taken besides the first one of each shard.
+	extra []shardReader
 }
 
 // Consistency returns what a read means in this node's shard. An index of a client doesn't say of which shard it is,
@@ -106,7 +106,7 @@ func (s *Shards) Consistency(c contract.Consistency) contract.Consistency {
 	case c.MinIndex > 0:
 		c = contract.Consistency{Level: contract.Linearizable}
 	default:
-		c.MinIndex = s.written.Load()
+		c.MinIndex = s.lastWriteIndex.Load()
 	}
 	return c
 }
@@ -117,16 +117,16 @@ func (s *Shards) View(ctx context.Context, c contract.Consistency, own View) Vie
 	if !ok {
 		deadline = time.Now().Add(readTimeout)
 	}
-	return &view{View: own, s: s, want: c, deadline: deadline, far: map[string]*farView{}}
+	return &view{View: own, s: s, want: c, deadline: deadline, remotes: map[string]*remoteView{}}
 }
 
 const (
 	// readTimeout bounds a read whose context has no deadline.
 	readTimeout = 10 * time.Second
-	// clockPatience is how long a read waits at least for the end of a joint write, because the clocks of nodes differ.
-	clockPatience = 100 * time.Millisecond
-	// lockedPause is how long a read waits before it looks again whether a joint write is finished.
-	lockedPause = 2 * time.Millisecond
+	// minLockWait is how long a read waits at least for the end of a joint write, because the clocks of nodes differ.
+	minLockWait = 100 * time.Millisecond
+	// lockPollInterval is how long a read waits before it looks again whether a joint write is finished.
+	lockPollInterval = 2 * time.Millisecond
 )
 
 func (v *view) Collection(name string) (*snippet.Collection, error) {
@@ -134,25 +134,25 @@ func (v *view) Collection(name string) (*snippet.Collection, error) {
 	return v.View.Collection(name)
 }
 
-// source returns the state of a shard.
-func (v *view) source(name string) source {
-	if f := v.in(name); f != nil {
+// reader returns the state of a shard.
+func (v *view) reader(name string) shardReader {
+	if f := v.remote(name); f != nil {
 		return f
 	}
-	return ownView{&v.View, v.s, v.want}
+	return localReader{&v.View, v.s, v.want}
 }
 
-// in returns the state of a shard; nil: it is this node's.
-func (v *view) in(name string) *farView {
+// remote returns the state of a shard; nil: it is this node's.
+func (v *view) remote(name string) *remoteView {
 	if name == v.s.o.Name {
 		return nil
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	f := v.far[name]
+	f := v.remotes[name]
 	if f == nil {
-		f = &farView{shard: v.s.shard(name), want: v.s.ConsistencyIn(name, v.want)}
-		v.far[name] = f
+		f = &remoteView{shard: v.s.remote(name), want: v.s.ConsistencyIn(name, v.want)}
+		v.remotes[name] = f
 	}
 	return f
 }
@@ -163,11 +163,11 @@ func (v *view) Document(_ uint32, id string) (*snippet.Document, error) {
 	}
 	ctx, cancel := context.WithDeadline(v.s.ctx, v.deadline)
 	defer cancel()
-	f, err := v.look(ctx, command.Slot(v.collection, id), id)
+	f, err := v.lookup(ctx, command.Slot(v.collection, id), id)
 	if err == nil && !f.IDEntry.IsZero() {
-		f, err = v.look(ctx, command.Slot(v.collection, command.OwnerKey(f.IDEntry)), id)
+		f, err = v.lookup(ctx, command.Slot(v.collection, command.OwnerKey(f.IDEntry)), id)
 		if err == nil && f.Document == nil && v.want.Level != contract.Local {
-			return v.lookAgain(ctx, id)
+			return v.rereadConsistently(ctx, id)
 		}
 	}
 	if err != nil {
@@ -176,20 +176,20 @@ func (v *view) Document(_ uint32, id string) (*snippet.Document, error) {
 	return f.Document, nil
 }
 
-// unlocked waits until no joint write changes a document, and returns the state then. Otherwise a reader could see the
+// awaitUnlocked waits until no joint write changes a document, and returns the state then. Otherwise a reader could see the
 // write in one shard and not yet in another. After an error, the state is as it was.
-func (s *Shards) unlocked(ctx context.Context, v View, c contract.Consistency, collection, id string) (View, error) {
+func (s *Shards) awaitUnlocked(ctx context.Context, v View, c contract.Consistency, collection, id string) (View, error) {
 	for begun := time.Now(); c.Level != contract.Local; {
 		p := v.Locked(collection, id)
 		if p == nil {
 			break
 		}
-		if age := time.Since(time.UnixMilli(p.Ms)); age >= s.o.lockPatience && time.Since(begun) >= clockPatience {
-			return v, waitsFor(fmt.Sprintf(
+		if age := time.Since(time.UnixMilli(p.Ms)); age >= s.o.lockTimeout && time.Since(begun) >= minLockWait {
+			return v, lockedError(fmt.Sprintf(
 				"a write in several shards changes document %q, and waits for shard %q", id, p.CommitShard))
 		}
-		g, err := s.own()
-		if err == nil && !contract.Pause(ctx, lockedPause) {
+		g, err := s.servingGroup()
+		if err == nil && !contract.Pause(ctx, lockPollInterval) {
 			err = fmt.Errorf("%w: a joint write changes the document", contract.ErrBehind)
 		}
 		if err != nil {
@@ -208,9 +208,9 @@ func (s *Shards) unlocked(ctx context.Context, v View, c contract.Consistency, c
 func (v *view) Snippets(
 	ctx context.Context, _ uint32, d *snippet.Document, from, limit int, withVectors bool,
 ) ([]snippet.Snippet, error) {
-	in, ok := v.where[d.ID]
+	in, ok := v.locations[d.ID]
 	if !ok {
-		in.source = v.source(shardOf(v.s.catalog(), command.DocumentSlot(v.collection, d.ID, d.Owner)))
+		in.shardReader = v.reader(shardOf(v.s.catalog(), command.DocumentSlot(v.collection, d.ID, d.Owner)))
 	}
 	return in.snippets(ctx, v.collection, d, from, limit, withVectors)
 }
@@ -221,12 +221,12 @@ func (v *view) Total(c *snippet.Collection) (*snippet.Collection, error) {
 	ctx, cancel := context.WithDeadline(v.s.ctx, v.deadline)
 	defer cancel()
 	for {
-		names := holders(v.s.catalog())
-		all, err := v.total(ctx, c, names)
+		names := dataShards(v.s.catalog())
+		all, err := v.sumCounts(ctx, c, names)
 		if err != nil {
 			return nil, err
 		}
-		if fit, err := v.fits(ctx, names, nil); fit || err != nil {
+		if consistent, err := v.ensureConsistent(ctx, names, nil); consistent || err != nil {
 			return all, err
 		}
 		if c, err = v.View.Collection(c.Name); c == nil || err != nil {
@@ -235,10 +235,10 @@ func (v *view) Total(c *snippet.Collection) (*snippet.Collection, error) {
 	}
 }
 
-func (v *view) total(ctx context.Context, c *snippet.Collection, names []string) (*snippet.Collection, error) {
+func (v *view) sumCounts(ctx context.Context, c *snippet.Collection, names []string) (*snippet.Collection, error) {
 	all := *c
 	for _, name := range names {
-		f := v.in(name)
+		f := v.remote(name)
 		if f == nil {
 			continue // c is this node's
 		}
@@ -263,10 +263,10 @@ func (v *view) total(ctx context.Context, c *snippet.Collection, names []string)
 	return &all, nil
 }
 
-func (f *farView) collection(ctx context.Context, name string) (*snippet.Collection, error) {
+func (f *remoteView) collection(ctx context.Context, name string) (*snippet.Collection, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out, err := f.ask(ctx, &readRequest{Collection: name})
+	out, err := f.call(ctx, &readRequest{Collection: name})
 	if err != nil {
 		return nil, err
 	}
@@ -275,23 +275,23 @@ func (f *farView) collection(ctx context.Context, name string) (*snippet.Collect
 
 func (v *view) Close() {
 	v.View.Close()
-	for _, f := range v.far {
+	for _, f := range v.remotes {
 		f.close()
 	}
-	for _, in := range v.opened {
+	for _, in := range v.extra {
 		in.close()
 	}
 }
 
-// farView is the state of another shard, which one of its nodes keeps.
-type farView struct {
-	shard *far
+// remoteView is the state of another shard, which one of its nodes keeps.
+type remoteView struct {
+	shard *remoteShard
 	want  contract.Consistency
 
-	mu    sync.Mutex      // held during a question, so that there is one state
-	node  *command.Member // that keeps it; nil: none yet
-	id    uint64
-	state ReadPosition // after a question about the collection
+	mu       sync.Mutex      // held during a question, so that there is one state
+	node     *command.Member // that keeps it; nil: none yet
+	id       uint64
+	position ReadPosition // after a question about the collection
 	// first has the first snippets of the last document that was read.
 	first struct {
 		document string
@@ -299,18 +299,18 @@ type farView struct {
 	}
 }
 
-func (f *farView) ask(ctx context.Context, in *readRequest) (*readResponse, error) {
+func (f *remoteView) call(ctx context.Context, in *readRequest) (*readResponse, error) {
 	in.View, in.Consistency = f.id, f.want
 	body, err := json.Marshal(in)
 	if err != nil {
 		return nil, err
 	}
-	var answer []byte
-	by := f.node
-	if by == nil {
-		answer, by, err = f.shard.ask(ctx, routeRead, body, true)
+	var response []byte
+	node := f.node
+	if node == nil {
+		response, node, err = f.shard.call(ctx, routeRead, body, true)
 	} else {
-		answer, err = f.shard.askNode(ctx, by, routeRead, body)
+		response, err = f.shard.callNode(ctx, node, routeRead, body)
 		if errors.Is(err, peers.ErrNotSent) {
 			err = fmt.Errorf("%w: %w", contract.ErrNoLeader, err)
 		}
@@ -319,18 +319,18 @@ func (f *farView) ask(ctx context.Context, in *readRequest) (*readResponse, erro
 		return nil, err
 	}
 	out := new(readResponse)
-	if err := json.Unmarshal(answer, out); err != nil {
+	if err := json.Unmarshal(response, out); err != nil {
 		return nil, fmt.Errorf("shards: a node's answer: %w", err)
 	}
-	f.node, f.id, f.state = by, out.View, out.ReadPosition
-	f.shard.see(out.Index)
+	f.node, f.id, f.position = node, out.View, out.ReadPosition
+	f.shard.observe(out.Index)
 	return out, nil
 }
 
-func (f *farView) look(ctx context.Context, collection string, slot byte, id string) (*found, error) {
+func (f *remoteView) lookup(ctx context.Context, collection string, slot byte, id string) (*lookupResult, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out, err := f.ask(ctx, &readRequest{Collection: collection, Document: id, Slot: slot})
+	out, err := f.call(ctx, &readRequest{Collection: collection, Document: id, Slot: slot})
 	if err == nil && out.Found == nil {
 		err = errors.New("shards: a node has not answered a question about a document")
 	}
@@ -341,7 +341,7 @@ func (f *farView) look(ctx context.Context, collection string, slot byte, id str
 	return out.Found, nil
 }
 
-func (f *farView) snippets(
+func (f *remoteView) snippets(
 	ctx context.Context, collection string, d *snippet.Document, from, limit int, withVectors bool,
 ) ([]snippet.Snippet, error) {
 	f.mu.Lock()
@@ -350,7 +350,7 @@ func (f *farView) snippets(
 	if first := f.first.snippets; f.first.document == d.ID && !withVectors && from+limit <= len(first) {
 		return first[from : from+limit], nil
 	}
-	out, err := f.ask(ctx, &readRequest{
+	out, err := f.call(ctx, &readRequest{
 		Collection: collection, Document: d.ID, From: from, Limit: limit, Vectors: withVectors,
 	})
 	if err != nil {
@@ -359,7 +359,7 @@ func (f *farView) snippets(
 	return out.Snippets, nil
 }
 
-func (f *farView) close() {
+func (f *remoteView) close() {
 	if f.id != 0 {
 		f.shard.release(f.node, f.id)
 	}

@@ -34,7 +34,7 @@ func (s *Shards) Clusters() map[string]string {
 // Mark puts an entry into the log of this node's shard that changes nothing. No later one has an earlier time, in any
 // shard that learns of it.
 func (s *Shards) Mark(ctx context.Context) (*command.Result, error) {
-	return s.to(ctx, s.o.Name, contract.Write{Authenticated: true},
+	return s.proposeTo(ctx, s.o.Name, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_Forget{Forget: &command.Forget{}}})
 }
 
@@ -77,8 +77,8 @@ func Awaited(commands []*command.Command) map[string]string {
 	return all
 }
 
-// self is what a node tells the default shard about the state of its own shard.
-type self struct {
+// shardIdentity is what a node tells the default shard about the state of its own shard.
+type shardIdentity struct {
 	Name       string   `json:"name"`
 	Cluster    string   `json:"cluster"`
 	Replaces   []string `json:"replaces,omitempty"`
@@ -86,18 +86,18 @@ type self struct {
 	Slots      []byte   `json:"slots,omitempty"`
 }
 
-// self returns nil if this node has no state yet.
-func (s *Shards) self() *self {
+// ownIdentity returns nil if this node has no state yet.
+func (s *Shards) ownIdentity() *shardIdentity {
 	state := s.o.State
 	name, has := state.Shard()
 	if name == "" || state.ClusterID() == "" {
 		return nil
 	}
-	return &self{name, state.ClusterID(), state.Replaces(), state.LastRecovery().GetRestoredMs(), has}
+	return &shardIdentity{name, state.ClusterID(), state.Replaces(), state.LastRecovery().GetRestoredMs(), has}
 }
 
-// refused returns the reason if a shard may not take part, else nil.
-func refused(err error) error {
+// asRejection returns the reason if a shard may not take part, else nil.
+func asRejection(err error) error {
 	var why *contract.MembershipError
 	if errors.As(peers.DecodeError(err), &why) {
 		return why
@@ -108,41 +108,41 @@ func refused(err error) error {
 // Excluded returns an error if this node's Raft group isn't the shard whose name it has, or has a state that doesn't
 // fit the others. It must serve nothing then: the cluster would never have its writes (S5).
 func (s *Shards) Excluded() error {
-	if why := s.refusal.Load(); why != nil {
+	if why := s.rejection.Load(); why != nil {
 		return fmt.Errorf("%w: %v", contract.ErrNotReady, *why)
 	}
-	known, id := find(s.copied.Load(), s.o.Name), s.o.State.ClusterID()
-	if known != nil && id != "" && !continues(known, id, s.o.State.Replaces()) {
-		return fmt.Errorf("%w: %v", contract.ErrNotReady, anotherShard(s.o.Name))
+	known, id := findShard(s.catalogCopy.Load(), s.o.Name), s.o.State.ClusterID()
+	if known != nil && id != "" && !descendsFrom(known, id, s.o.State.Replaces()) {
+		return fmt.Errorf("%w: %v", contract.ErrNotReady, shardExistsError(s.o.Name))
 	}
 	return nil
 }
 
-// continues reports whether a Raft group is that of a shard in the catalog, or was made from it.
-func continues(known *command.Shard, cluster string, replaces []string) bool {
+// descendsFrom reports whether a Raft group is that of a shard in the catalog, or was made from it.
+func descendsFrom(known *command.Shard, cluster string, replaces []string) bool {
 	return known.GetClusterId() == cluster || slices.Contains(replaces, known.GetClusterId())
 }
 
-func anotherShard(name string) error {
+func shardExistsError(name string) error {
 	return &contract.MembershipError{Detail: "there is another shard " + name + " already, or this one was replaced: " +
 		"to join it, start this node with an empty data directory; for a new shard, choose another --shard"}
 }
 
-// renew lets a shard take part that a recovery or restore has made anew, with its new id. It refuses one whose state
+// admitRecovered lets a shard take part that a recovery or restore has made anew, with its new id. It refuses one whose state
 // doesn't fit the catalog. Only the leader of a shard changes the catalog.
-func (s *Shards) renew(ctx context.Context, in *self, leads bool) error {
-	now := s.o.State.Catalog()
-	if in == nil || find(now, in.Name) == nil || find(now, in.Name).GetState() == command.ShardState_DRAINED {
+func (s *Shards) admitRecovered(ctx context.Context, in *shardIdentity, leads bool) error {
+	current := s.o.State.Catalog()
+	if in == nil || findShard(current, in.Name) == nil || findShard(current, in.Name).GetState() == command.ShardState_DRAINED {
 		return nil // enter refuses a new shard with that name
 	}
-	if err := fits(now, in); err != nil || !leads || find(now, in.Name).GetClusterId() == in.Cluster {
+	if err := checkAdmissible(current, in); err != nil || !leads || findShard(current, in.Name).GetClusterId() == in.Cluster {
 		return err
 	}
-	next := proto.CloneOf(now)
+	next := proto.CloneOf(current)
 	next.Version++
-	known := find(next, in.Name)
+	known := findShard(next, in.Name)
 	known.ClusterId, known.AwaitedMs = in.Cluster, 0
-	_, err := s.to(ctx, Default, contract.Write{Authenticated: true},
+	_, err := s.proposeTo(ctx, Default, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: next}}})
 	if err != nil {
 		return fmt.Errorf("change the catalog: %w", err)
@@ -151,42 +151,42 @@ func (s *Shards) renew(ctx context.Context, in *self, leads bool) error {
 	return nil
 }
 
-// regain takes over the catalog that a node of another shard has, if this default shard was recovered and has lost that
+// adoptCatalog takes over the catalog that a node of another shard has, if this default shard was recovered and has lost that
 // more slots have begun to move. Otherwise documents would be where nobody looks for them.
-func (s *Shards) regain(ctx context.Context, raw []byte) error {
-	g, err := s.own()
+func (s *Shards) adoptCatalog(ctx context.Context, raw []byte) error {
+	g, err := s.servingGroup()
 	if err != nil {
 		return err
 	}
-	known, now := new(command.Catalog), s.o.State.Catalog()
-	if err := proto.Unmarshal(raw, known); err != nil {
+	offered, current := new(command.Catalog), s.o.State.Catalog()
+	if err := proto.Unmarshal(raw, offered); err != nil {
 		return fmt.Errorf("decode a copy of the catalog: %w", err)
 	}
-	if known.GetMove() <= now.GetMove() || !whole(known) || s.o.State.LastRecovery().GetRestoredMs() != 0 {
+	if offered.GetMove() <= current.GetMove() || !validCatalog(offered) || s.o.State.LastRecovery().GetRestoredMs() != 0 {
 		return nil
 	}
 	next := &command.Catalog{
-		Version: 1 + max(known.GetVersion(), now.GetVersion()), Shards: known.GetShards(),
-		Slots: known.GetSlots(), Next: known.GetNext(), Move: known.GetMove(),
+		Version: 1 + max(offered.GetVersion(), current.GetVersion()), Shards: offered.GetShards(),
+		Slots: offered.GetSlots(), Next: offered.GetNext(), Move: offered.GetMove(),
 	}
-	for _, one := range slices.Concat(now.GetShards(), []*command.Shard{s.describe(g)}) { // they may have changed since
-		if in := find(next, one.GetName()); in != nil {
+	for _, one := range slices.Concat(current.GetShards(), []*command.Shard{s.describeShard(g)}) { // they may have changed since
+		if in := findShard(next, one.GetName()); in != nil {
 			in.ClusterId, in.Nodes, in.EndIndex = one.GetClusterId(), one.GetNodes(), one.GetEndIndex()
 		} else {
 			next.Shards = append(next.Shards, proto.CloneOf(one))
 		}
 	}
 	s.log.Warn("this shard was recovered, and has lost changes of the catalog; it takes them from a node of another one",
-		"version", known.GetVersion())
-	_, err = s.change(ctx, next)
+		"version", offered.GetVersion())
+	_, err = s.updateCatalog(ctx, next)
 	return err
 }
 
-// fits returns an error if a shard can't take part with the state that it has.
-func fits(c *command.Catalog, in *self) error {
-	known := find(c, in.Name)
-	awaited, renewed := known.GetAwaitedMs(), known.GetClusterId() != in.Cluster
-	replaces := renewed && continues(known, in.Cluster, in.Replaces)
+// checkAdmissible returns an error if a shard can't take part with the state that it has.
+func checkAdmissible(c *command.Catalog, in *shardIdentity) error {
+	known := findShard(c, in.Name)
+	awaited, newID := known.GetAwaitedMs(), known.GetClusterId() != in.Cluster
+	replaces := newID && descendsFrom(known, in.Cluster, in.Replaces)
 	refuse := func(format string, a ...any) error {
 		return &contract.MembershipError{Detail: fmt.Sprintf(format, a...)}
 	}
@@ -194,55 +194,55 @@ func fits(c *command.Catalog, in *self) error {
 	case awaited != 0 && !(replaces && in.RestoredMs == awaited):
 		return refuse("the cluster was restored to %s, and this node's data isn't: stop the nodes of shard %s, and "+
 			"restore it into an empty directory with: snipdb restore --cluster %s --to-time %[1]s",
-			moment(awaited), in.Name, known.GetClusterId())
-	case awaited != 0 || !renewed || known.GetState() == command.ShardState_DRAINED:
+			formatTime(awaited), in.Name, known.GetClusterId())
+	case awaited != 0 || !newID || known.GetState() == command.ShardState_DRAINED:
 		return nil
 	case !replaces:
-		return anotherShard(in.Name)
+		return shardExistsError(in.Name)
 	}
 	// A recovery has lost little, and there may be no backup.
-	if in.RestoredMs != 0 && !bytes.Equal(in.Slots, slotsIn(c, in.Name).GetSlots()) {
+	if in.RestoredMs != 0 && !bytes.Equal(in.Slots, slotAssignment(c, in.Name).GetSlots()) {
 		return refuse("documents have moved between shard %s and others since the moment to which it was restored: "+
 			"restore all shards to one moment, beginning with the default one", in.Name)
 	}
 	return nil
 }
 
-func moment(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }
+func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }
 
-// followDefault looks whether a recovery or restore has given the default shard a new id, when none of its nodes
+// followRecoveredDefault looks whether a recovery or restore has given the default shard a new id, when none of its nodes
 // answers to the old one; why says what they answer.
-func (s *Shards) followDefault(ctx context.Context, why error) error {
-	now := s.copied.Load()
-	if now == nil {
-		return why
+func (s *Shards) followRecoveredDefault(ctx context.Context, cause error) error {
+	current := s.catalogCopy.Load()
+	if current == nil {
+		return cause
 	}
 	urls := s.o.Join
-	for _, n := range find(now, Default).GetNodes() {
+	for _, n := range findShard(current, Default).GetNodes() {
 		urls = append(urls[:len(urls):len(urls)], n.GetHttpAddr())
 	}
-	var heir *command.Member
+	var successor *command.Member
 	var cluster string
 	for _, url := range urls {
 		id, err := s.o.Identify(ctx, url)
 		switch {
 		case err != nil:
-		case id.ClusterID == now.GetClusterId():
-			return why // it is alive
-		case contract.Lineage(id.Lineage).Replaces(now.GetClusterId()) && id.LedMs >= 0:
-			heir, cluster = &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, id.ClusterID
+		case id.ClusterID == current.GetClusterId():
+			return cause // it is alive
+		case contract.Lineage(id.Lineage).Replaces(current.GetClusterId()) && id.LedMs >= 0:
+			successor, cluster = &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, id.ClusterID
 		}
 	}
-	if heir == nil {
-		return why
+	if successor == nil {
+		return cause
 	}
-	next := proto.CloneOf(now)
+	next := proto.CloneOf(current)
 	next.ClusterId = cluster // or its nodes refuse this one
-	if !s.copied.CompareAndSwap(now, next) {
+	if !s.catalogCopy.CompareAndSwap(current, next) {
 		return nil // another request does it
 	}
-	if err := s.askFor(ctx, heir, true); err != nil {
-		s.copied.CompareAndSwap(next, now)
+	if err := s.fetchCatalog(ctx, successor, true); err != nil {
+		s.catalogCopy.CompareAndSwap(next, current)
 		return fmt.Errorf("the default shard was recovered or restored as cluster %s: %w", cluster, err)
 	}
 	s.log.Warn("the default shard was recovered or restored, and this node follows it", "cluster", cluster)

@@ -14,8 +14,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// renewAs gives a running shard another id, as a recovery or restore does.
-func (n *node) renewAs(cluster string, ended uint64) {
+// recoverAs gives a running shard another id, as a recovery or restore does.
+func (n *node) recoverAs(cluster string, ended uint64) {
 	n.tb.Helper()
 	n.restoreAs(cluster, ended, 0)
 }
@@ -45,7 +45,7 @@ func TestShardsFollowARecovery(t *testing.T) {
 	for i, n := range []*node{all[1], all[0], all[2], all[0]} {
 		id := n.state.ClusterID() + "+"
 		index, _ := n.state.Applied()
-		n.renewAs(id, index)
+		n.recoverAs(id, index)
 		eventually(t, "all know the new id of "+n.id, func() error {
 			for _, other := range all {
 				if got := other.shards.Clusters()[n.shards.Name()]; got != id {
@@ -66,7 +66,7 @@ func TestShardsFollowARecovery(t *testing.T) {
 
 // A recovery that loses a shard's part of a joint write is noticed by the other shards. They name their documents of
 // it, and no others.
-func TestLostPartsAreNamed(t *testing.T) {
+func TestLostPartsAreLogged(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	both := func(text string) {
 		t.Helper()
@@ -84,15 +84,15 @@ func TestLostPartsAreNamed(t *testing.T) {
 		both(fmt.Sprint("whole", i))
 		end, _ := n.state.Applied()
 		both(fmt.Sprint("half", i))
-		n.renewAs(n.state.ClusterID()+"+", end)
+		n.recoverAs(n.state.ClusterID()+"+", end)
 		other := all[1-i]
 		eventually(t, other.id+" names what "+n.id+" has lost", func() error {
-			if said := other.said.String(); !strings.Contains(said, fmt.Sprint("c/half", i)) {
+			if said := other.errorLog.String(); !strings.Contains(said, fmt.Sprint("c/half", i)) {
 				return errors.New(said)
 			}
 			return nil
 		})
-		if said := other.said.String(); strings.Contains(said, "whole") {
+		if said := other.errorLog.String(); strings.Contains(said, "whole") {
 			t.Error(said)
 		}
 	}
@@ -102,8 +102,8 @@ func TestLostPartsAreNamed(t *testing.T) {
 func restored(t *testing.T, from *node, ms int64, join ...*node) *node {
 	t.Helper()
 	return startNodeWith(t, from.shards.Name(), func(n *node) {
-		from.log.Lock()
-		defer from.log.Unlock()
+		from.logMu.Lock()
+		defer from.logMu.Unlock()
 		n.replays = true
 		for _, c := range from.commands {
 			if c.GetProposedMs() > ms {
@@ -113,16 +113,16 @@ func restored(t *testing.T, from *node, ms int64, join ...*node) *node {
 			must(t, err)
 		}
 		end := n.index
-		n.index += renewedFrom
+		n.index += recoveryIndexGap
 		n.restoreAs(n.state.ClusterID()+"+", end, ms)
 		n.replays = false
 	}, join...)
 }
 
-// knows returns an error until a node's catalog has the addresses of restored shards, in place of the old ones.
-func knows(n *node, restored ...*node) error {
+// knowsRestored returns an error until a node's catalog has the addresses of restored shards, in place of the old ones.
+func knowsRestored(n *node, restored ...*node) error {
 	for _, r := range restored {
-		shard := find(n.shards.catalog(), r.shards.Name())
+		shard := findShard(n.shards.catalog(), r.shards.Name())
 		if shard.GetAwaitedMs() != 0 || len(shard.GetNodes()) != 1 || shard.GetNodes()[0].GetRaftAddr() != r.port.Addr() {
 			return fmt.Errorf("%s doesn't know the restored shard %s yet", n.id, r.shards.Name())
 		}
@@ -131,21 +131,21 @@ func knows(n *node, restored ...*node) error {
 }
 
 // The clock of one shard is late. At any moment to which both are restored, each write in both shards is whole.
-func TestRestoredShardsHaveWholeWrites(t *testing.T) {
+func TestPointInTimeRestoreKeepsTxnsAtomic(t *testing.T) {
 	first := startNodes(t, Default)[0]
 	late := startNodeWith(t, "b", func(n *node) {
-		n.behindMs = 200
-		n.found()
+		n.clockLagMs = 200
+		n.bootstrap()
 	}, first)
 	all := []*node{first, late}
 	eventually(t, "both shards have slots", func() error {
-		if c := late.shards.catalog(); len(holders(c)) != 2 || moving(c) {
+		if c := late.shards.catalog(); len(dataShards(c)) != 2 || migrating(c) {
 			return errors.New("not yet")
 		}
 		return nil
 	})
 	ids := []string{first.idIn(Default), first.idIn("b")}
-	var moments []int64
+	var times []int64
 	for i := range 24 {
 		text := fmt.Sprint(i)
 		batch := &command.Batch{Mutations: []*command.Mutation{put(ids[i%2], text, ""), put(ids[1-i%2], text, "")}}
@@ -155,14 +155,14 @@ func TestRestoredShardsHaveWholeWrites(t *testing.T) {
 			t.Fatalf("%v, %v", r, err)
 		}
 		if i%4 == 3 {
-			moments = append(moments, r.GetMs()-int64(i%3))
+			times = append(times, r.GetMs()-int64(i%3))
 		}
 	}
-	for _, at := range moments {
+	for _, at := range times {
 		d := restored(t, first, at)
 		b := restored(t, late, at, d)
 		eventually(t, "the restored shards know each other", func() error {
-			return knows(b, d, b)
+			return knowsRestored(b, d, b)
 		})
 		one, other := b.read(contract.Linearizable, ids[0]), b.read(contract.Linearizable, ids[1])
 		if one != other || one == "" {
@@ -181,7 +181,7 @@ func TestRestoredShardsFinishAMove(t *testing.T) {
 	all := []*node{first, startNode(t, "b", first)}
 	eventually(t, "the documents have moved", func() error {
 		for _, n := range all {
-			if c := n.shards.catalog(); len(holders(c)) != 2 || moving(c) {
+			if c := n.shards.catalog(); len(dataShards(c)) != 2 || migrating(c) {
 				return errors.New("not yet")
 			}
 		}
@@ -193,21 +193,21 @@ func TestRestoredShardsFinishAMove(t *testing.T) {
 			steps = append(steps, c.GetProposedMs())
 		}
 	}))
-	const moments = 3
+	const points = 3
 	halfway := 0
-	for i := range moments {
-		at := steps[len(steps)*i/moments] + int64(i%2) - 1
+	for i := range points {
+		at := steps[len(steps)*i/points] + int64(i%2) - 1
 		d := restored(t, first, at)
 		b := restored(t, all[1], at, d)
-		if moving(b.shards.catalog()) {
+		if migrating(b.shards.catalog()) {
 			halfway++
 		}
 		eventually(t, "the restored shards have finished the move", func() error {
 			for _, n := range []*node{d, b} {
-				if c := n.shards.catalog(); len(holders(c)) != 2 || moving(c) {
+				if c := n.shards.catalog(); len(dataShards(c)) != 2 || migrating(c) {
 					return errors.New(n.id + ": not yet")
 				}
-				if err := knows(n, d, b); err != nil {
+				if err := knowsRestored(n, d, b); err != nil {
 					return err
 				}
 			}
@@ -228,15 +228,15 @@ func TestRestoredShardsFinishAMove(t *testing.T) {
 			view.Close()
 		}
 		if count != stableDocuments {
-			t.Errorf("at moment %d of %d there are %d documents, want %d", i+1, moments, count, stableDocuments)
+			t.Errorf("at moment %d of %d there are %d documents, want %d", i+1, points, count, stableDocuments)
 		}
 	}
-	if halfway < moments/2 {
-		t.Errorf("only %d of %d moments were during the move", halfway, moments)
+	if halfway < points/2 {
+		t.Errorf("only %d of %d moments were during the move", halfway, points)
 	}
 }
 
-func TestWhichShardsFitTheCatalog(t *testing.T) {
+func TestWhichShardsAreAdmitted(t *testing.T) {
 	slots := func(first byte) []byte { return append([]byte{first}, make([]byte, 31)...) }
 	catalog := func(awaited int64) *command.Catalog {
 		c := &command.Catalog{Slots: make([]byte, 256), Next: make([]byte, 256)}
@@ -247,38 +247,38 @@ func TestWhichShardsFitTheCatalog(t *testing.T) {
 	for _, c := range []struct {
 		what    string
 		awaited int64
-		in      self
+		in      shardIdentity
 		refusal string
 	}{
-		{"as ever", 0, self{Cluster: "b1", Slots: slots(1)}, ""},
-		{"recovered", 0, self{Cluster: "b2", Replaces: []string{"b1"}, Slots: slots(1)}, ""},
+		{"as ever", 0, shardIdentity{Cluster: "b1", Slots: slots(1)}, ""},
+		{"recovered", 0, shardIdentity{Cluster: "b2", Replaces: []string{"b1"}, Slots: slots(1)}, ""},
 		{
 			"recovered, with slots that it had before", 0,
-			self{Cluster: "b2", Replaces: []string{"b1"}, Slots: slots(3)},
+			shardIdentity{Cluster: "b2", Replaces: []string{"b1"}, Slots: slots(3)},
 			"",
 		},
-		{"restored alone", 0, self{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 1, Slots: slots(1)}, ""},
+		{"restored alone", 0, shardIdentity{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 1, Slots: slots(1)}, ""},
 		{
 			"restored from before a move", 0,
-			self{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 1, Slots: slots(0)},
+			shardIdentity{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 1, Slots: slots(0)},
 			"documents have moved",
 		},
-		{"another one", 0, self{Cluster: "x", Slots: slots(1)}, "there is another shard b"},
-		{"replaced", 0, self{Cluster: "b0", Slots: slots(1)}, "with an empty data directory"},
+		{"another one", 0, shardIdentity{Cluster: "x", Slots: slots(1)}, "there is another shard b"},
+		{"replaced", 0, shardIdentity{Cluster: "b0", Slots: slots(1)}, "with an empty data directory"},
 		{
 			"restored with the default one", 5,
-			self{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 5, Slots: slots(0)},
+			shardIdentity{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 5, Slots: slots(0)},
 			"",
 		},
-		{"not restored", 5, self{Cluster: "b1", Slots: slots(1)}, "restore it into an empty directory"},
+		{"not restored", 5, shardIdentity{Cluster: "b1", Slots: slots(1)}, "restore it into an empty directory"},
 		{
 			"restored to another moment", 5,
-			self{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 6, Slots: slots(1)},
+			shardIdentity{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 6, Slots: slots(1)},
 			"--to-time 1970-01-01T00:00:00.005Z",
 		},
 	} {
 		c.in.Name = "b"
-		err := fits(catalog(c.awaited), &c.in)
+		err := checkAdmissible(catalog(c.awaited), &c.in)
 		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 			t.Errorf("%s: %v", c.what, err)
 		}
@@ -290,15 +290,15 @@ func TestWhichShardsFitTheCatalog(t *testing.T) {
 func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 	for _, c := range []struct {
 		what    string
-		giver   bool  // it is the shard that gives documents away
-		passes  int32 // after so many commands, it is cut off; 0: the move ends
+		source  bool  // it is the shard that gives documents away
+		allowed int32 // after so many commands, it is cut off; 0: the move ends
 		lost    int   // entries
 		mayLack bool
 	}{
-		{what: "the old shard", giver: true, passes: 60, lost: 25},
-		{what: "the old shard, little", giver: true, passes: 61, lost: 3},
-		{what: "the old shard, after the move", giver: true, lost: 40},
-		{what: "the new shard", passes: 60, lost: 15, mayLack: true},
+		{what: "the old shard", source: true, allowed: 60, lost: 25},
+		{what: "the old shard, little", source: true, allowed: 61, lost: 3},
+		{what: "the old shard, after the move", source: true, lost: 40},
+		{what: "the new shard", allowed: 60, lost: 15, mayLack: true},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			first := startNodes(t, Default)[0]
@@ -307,21 +307,21 @@ func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 			}
 			second := startNode(t, "b", first)
 			victim, other := second, first
-			if c.giver {
+			if c.source {
 				victim, other = first, second
 			}
-			if c.passes > 0 {
-				stall := &cut{}
-				stall.passes.Store(c.passes)
-				victim.cut.Store(stall)
+			if c.allowed > 0 {
+				stall := &networkFault{}
+				stall.allowed.Store(c.allowed)
+				victim.fault.Store(stall)
 				eventually(t, "the move stands still", func() error {
-					if left := stall.passes.Load(); left >= 0 {
+					if left := stall.allowed.Load(); left >= 0 {
 						return fmt.Errorf("%d commands are left", left)
 					}
 					return nil
 				})
 			} else {
-				allKnown(t, []*node{first, second})
+				awaitBalanced(t, []*node{first, second})
 			}
 			victim.recover(len(victim.logged()) - c.lost)
 			all := []*node{first, second}
@@ -352,7 +352,7 @@ func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 					switch {
 					case found[id] > 1:
 						t.Errorf("%s: %s is there %d times", when, id, found[id])
-					case found[id] == 0 && !(c.mayLack && strings.Contains(other.said.String(), id)):
+					case found[id] == 0 && !(c.mayLack && strings.Contains(other.errorLog.String(), id)):
 						t.Errorf("%s: %s is lost, and not named", when, id)
 					case found[id] == 0:
 						lacks++
@@ -364,14 +364,14 @@ func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 			}
 			if c.mayLack {
 				eventually(t, "the losses are named", func() error {
-					if other.said.String() == "" {
+					if other.errorLog.String() == "" {
 						return errors.New("not yet")
 					}
 					return nil
 				})
 			}
 			check("at once")
-			allKnown(t, all)
+			awaitBalanced(t, all)
 			check("after the move")
 			if sum := first.count("stable") + second.count("stable"); sum != len(ids()) {
 				t.Errorf("the shards have %d documents, a list %d", sum, len(ids()))
@@ -381,7 +381,7 @@ func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 }
 
 // The default shard loses that documents have begun to move to a new one. It learns of it from the others.
-func TestALostCatalogIsRegained(t *testing.T) {
+func TestALostCatalogIsAdoptedFromACopy(t *testing.T) {
 	for _, before := range [][]string{{Default}, {Default, "b"}} {
 		t.Run(fmt.Sprint(before), func(t *testing.T) { testLostCatalog(t, before) })
 	}
@@ -393,11 +393,11 @@ func testLostCatalog(t *testing.T, before []string) {
 		all[0].propose(stable(i))
 	}
 	all = append(all, startNode(t, "c", all...))
-	allKnown(t, all)
+	awaitBalanced(t, all)
 	end := 0
 	for i, c := range all[0].logged() {
 		next := c.GetSetCatalog().GetCatalog()
-		if len(before) == 1 && c.GetSetSlots() != nil || next != nil && len(holders(next)) == len(all) {
+		if len(before) == 1 && c.GetSetSlots() != nil || next != nil && len(dataShards(next)) == len(all) {
 			end = i // before documents began to move to the last one, or the first one knew of another
 			break
 		}
@@ -415,7 +415,7 @@ func testLostCatalog(t *testing.T, before []string) {
 			return nil
 		})
 	}
-	allKnown(t, all)
+	awaitBalanced(t, all)
 	eventually(t, "each document is in one shard", func() error {
 		sum := 0
 		for _, n := range all {

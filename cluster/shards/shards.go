@@ -44,7 +44,7 @@ type Options struct {
 	// Registerer; nil registers nothing.
 	Registerer prometheus.Registerer
 
-	leftAfter, lockPatience time.Duration // tests wait less
+	orphanAfter, lockTimeout time.Duration // tests wait less
 }
 
 // State is what the shards need of the state of this node's shard.
@@ -99,30 +99,30 @@ type Shards struct {
 	o     Options
 	log   *slog.Logger
 	lines *peers.Multiplexer
-	// copied is the copy of the catalog; nil on nodes of the default shard.
-	copied atomic.Pointer[command.Catalog]
-	group  atomic.Pointer[Group]
-	// refusal is why the default shard doesn't let this one take part; nil: it does.
-	refusal atomic.Pointer[error]
-	// written is the highest index of a write of this node's clients to its own shard.
-	written atomic.Uint64
-	// newestMs is the latest time of a command that this node knows of. None that follows from it may be dated earlier
+	// catalogCopy is the copy of the catalog; nil on nodes of the default shard.
+	catalogCopy atomic.Pointer[command.Catalog]
+	group       atomic.Pointer[Group]
+	// rejection is why the default shard doesn't let this one take part; nil: it does.
+	rejection atomic.Pointer[error]
+	// lastWriteIndex is the highest index of a write of this node's clients to its own shard.
+	lastWriteIndex atomic.Uint64
+	// maxTimestampMs is the latest time of a command that this node knows of. None that follows from it may be dated earlier
 	// in another shard, or a restore to a moment between them would cut them apart (S4).
-	newestMs atomic.Uint64
-	views    views
-	// creates is true if the last document that a client has put away from the slot of its id was new.
-	creates atomic.Bool
-	// slots is what this node has told its shard; nil: nothing yet.
-	slots atomic.Pointer[command.SetSlots]
-	moved moved
-	// serves is true once this node's state has had slots: see Serves.
-	serves atomic.Bool
-	// joints are the unfinished writes in several shards, and since when this leader knows of them; nil: it doesn't
+	maxTimestampMs atomic.Uint64
+	views          views
+	// lastPutCreated is true if the last document that a client has put away from the slot of its id was new.
+	lastPutCreated atomic.Bool
+	// assignedSlots is what this node has told its shard; nil: nothing yet.
+	assignedSlots atomic.Pointer[command.SetSlots]
+	migration     migrationState
+	// initialized is true once this node's state has had slots: see Serves.
+	initialized atomic.Bool
+	// pendingTxns are the unfinished writes in several shards, and since when this leader knows of them; nil: it doesn't
 	// lead.
-	joints atomic.Pointer[map[string]time.Time]
+	pendingTxns atomic.Pointer[map[string]time.Time]
 
-	// underWay has the ids of the joint writes that this node is doing.
-	underWay sync.Map
+	// coordinating has the ids of the joint writes that this node is doing.
+	coordinating sync.Map
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -130,20 +130,20 @@ type Shards struct {
 	mu      sync.Mutex // guards what follows
 	closed  bool
 	running sync.WaitGroup
-	far     map[string]*far // by name
+	remotes map[string]*remoteShard // by name
 }
 
 // Open returns the Shards of a node. On one that has no data or no copy of the catalog yet, it waits until a
 // node of the default shard has sent it: without it, the node would know no tokens.
 func Open(ctx context.Context, o Options) (*Shards, error) {
-	o.leftAfter, o.lockPatience = cmp.Or(o.leftAfter, leftAfter), cmp.Or(o.lockPatience, lockPatience)
-	s := &Shards{o: o, log: o.Logger.With("component", "shards"), far: map[string]*far{}}
+	o.orphanAfter, o.lockTimeout = cmp.Or(o.orphanAfter, orphanAfter), cmp.Or(o.lockTimeout, lockTimeout)
+	s := &Shards{o: o, log: o.Logger.With("component", "shards"), remotes: map[string]*remoteShard{}}
 	s.views.kept = map[uint64]keptView{}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := o.Endpoint.Open(membership{s}); err != nil {
 		return nil, err
 	}
-	s.lines = o.Endpoint.NewMultiplexer(s.answers())
+	s.lines = o.Endpoint.NewMultiplexer(s.muxHandlers())
 	o.Endpoint.Serve(s.routes())
 	if o.Name == Default {
 		return s, nil
@@ -152,17 +152,17 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 	if o.State.ClusterID() != "" { // else the copy may be from a start with a wrong --shard or --join
 		err = s.loadCopy()
 	}
-	if err == nil && s.copied.Load() == nil {
-		if err = s.firstCopy(ctx); err == nil {
-			err = s.knowsShard()
+	if err == nil && s.catalogCopy.Load() == nil {
+		if err = s.awaitFirstCopy(ctx); err == nil {
+			err = s.checkMayJoin()
 		}
 	} else if err == nil {
-		ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+		ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 		defer cancel()
 		_ = s.Refresh(ctx) // the shard may be excluded by now. Without an answer, the copy must do
 	}
 	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rpcTimeout)
 		defer cancel()
 		return nil, errors.Join(fmt.Errorf("shards: %w", err), s.Close(ctx))
 	}
@@ -172,17 +172,17 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 // Start begins to serve other shards, once this node has its part in its own.
 func (s *Shards) Start(g Group) {
 	s.group.Store(&g)
-	s.register()
+	s.registerMetrics()
 	s.run(func(ctx context.Context) {
 		for !s.Several() {
-			if !contract.Pause(ctx, lookEvery) {
+			if !contract.Pause(ctx, pollInterval) {
 				return
 			}
 		}
-		for _, duty := range []func(context.Context){
-			s.keepCatalog, s.watchLosses, s.endJoints, s.keepMoving, s.shareUse, s.views.dropOld,
+		for _, loop := range []func(context.Context){
+			s.syncCatalogLoop, s.reportLossesLoop, s.resolveOrphansLoop, s.migrateLoop, s.shareUsageLoop, s.views.dropOld,
 		} {
-			s.run(duty)
+			s.run(loop)
 		}
 	})
 }
@@ -228,16 +228,16 @@ func (s *Shards) Identify(ctx context.Context, url string) (wire.Identity, error
 	return other, nil
 }
 
-// own returns this node's part in its shard, if that may serve.
-func (s *Shards) own() (Group, error) {
+// servingGroup returns this node's part in its shard, if that may serve.
+func (s *Shards) servingGroup() (Group, error) {
 	if err := s.Excluded(); err != nil {
 		return nil, err
 	}
-	return s.started()
+	return s.startedGroup()
 }
 
-// started is own also for a shard that is excluded.
-func (s *Shards) started() (Group, error) {
+// startedGroup is own also for a shard that is excluded.
+func (s *Shards) startedGroup() (Group, error) {
 	if g := s.group.Load(); g != nil {
 		return *g, nil
 	}
@@ -249,7 +249,7 @@ func (s *Shards) ClusterID() string {
 	if s.o.Name == Default {
 		return s.o.State.ClusterID()
 	}
-	return s.copied.Load().GetClusterId()
+	return s.catalogCopy.Load().GetClusterId()
 }
 
 // Tokens returns the tokens of the cluster.
@@ -257,7 +257,7 @@ func (s *Shards) Tokens() []*command.Token {
 	if s.o.Name == Default {
 		return s.o.State.Tokens()
 	}
-	return s.copied.Load().GetTokens()
+	return s.catalogCopy.Load().GetTokens()
 }
 
 // Limits returns the rate limits of the cluster.
@@ -265,7 +265,7 @@ func (s *Shards) Limits() []*command.RateLimit {
 	if s.o.Name == Default {
 		return s.o.State.Limits()
 	}
-	return s.copied.Load().GetRateLimits()
+	return s.catalogCopy.Load().GetRateLimits()
 }
 
 // Several reports whether another shard has ever joined the default one. Before that, a node does nothing for shards.
@@ -276,7 +276,7 @@ func (s *Shards) catalog() *command.Catalog {
 	if s.o.Name == Default {
 		return s.o.State.Catalog()
 	}
-	return s.copied.Load()
+	return s.catalogCopy.Load()
 }
 
 // membership implements peers.Membership: nodes of the same cluster may talk, whatever their shard is.

@@ -43,15 +43,15 @@ func TestDocumentsAreFoundAtEveryNode(t *testing.T) {
 // While the nodes are restarted with --shard, one after the other, the others must understand every write.
 func TestOneShardWritesWhatOtherNodesUnderstand(t *testing.T) {
 	s := startNodes(t, Default)[0].shards
-	p, err := s.plan(t.Context(), &command.Command{Op: &command.Command_Mutation{Mutation: put("d", "text", "a1")}})
+	p, err := s.newPlan(t.Context(), &command.Command{Op: &command.Command_Mutation{Mutation: put("d", "text", "a1")}})
 	must(t, err)
-	m, _ := p.placed(s.catalog(), 0)
+	m, _ := p.routed(s.catalog(), 0)
 	_, err = command.Encode(p.command([]*command.Mutation{m}), storage.FormatLevel)
 	must(t, err)
 }
 
 // Random writes at any node have the same results in three shards as in one, and leave the same documents.
-func TestShardsAnswerAsOne(t *testing.T) {
+func TestShardsMatchASingleShard(t *testing.T) {
 	one := startNodes(t, Default)[0]
 	all := startNodes(t, Default, "b", "c")
 	random := rand.New(rand.NewPCG(seed(t), 4))
@@ -148,15 +148,15 @@ func (n *node) result(c *command.Command) string {
 	if err != nil {
 		n.tb.Fatalf("%v at %s: %v", c, n.id, err)
 	}
-	return shown(r)
+	return summarize(r)
 }
 
-func shown(r *command.Result) string {
+func summarize(r *command.Result) string {
 	d, c := r.GetDocument(), r.GetCollection()
 	text := fmt.Sprint(r.GetOutcome(), " ", r.GetUpdated(), r.GetMore(), r.GetFailedOperation(), r.GetDetail() != "",
 		d.GetId(), d.GetOwner().GetId(), d.GetTitle(), d.GetSnippetCount(), c.GetName(), c.GetDocuments())
 	for _, item := range r.GetItems() {
-		text += " [" + shown(item) + "]"
+		text += " [" + summarize(item) + "]"
 	}
 	return text
 }
@@ -173,7 +173,7 @@ func TestListsAreMerged(t *testing.T) {
 	} {
 		for i, owner := range []snippet.Owner{{}, {Type: "agent", ID: "a2"}} {
 			q := snippet.ListQuery{Order: order, Owner: owner, Limit: 7}
-			var found []mark
+			var found []listKey
 			for page := 0; page == 0 || q.Cursor != ""; page++ {
 				v := all[page%3].view(contract.Linearizable)
 				coll, err := v.Collection("c")
@@ -182,11 +182,11 @@ func TestListsAreMerged(t *testing.T) {
 				must(t, err)
 				v.Close()
 				for _, d := range got.Documents {
-					found = append(found, mark{d, shardOf(all[0].shards.catalog(), command.DocumentSlot("c", d.ID, d.Owner))})
+					found = append(found, listKey{d, shardOf(all[0].shards.catalog(), command.DocumentSlot("c", d.ID, d.Owner))})
 				}
 				q.Cursor = got.NextCursor
 			}
-			sorted := slices.IsSortedFunc(found, func(a, b mark) int { return compareMarks(order, a, b) })
+			sorted := slices.IsSortedFunc(found, func(a, b listKey) int { return compareKeys(order, a, b) })
 			ids := map[string]bool{}
 			for _, m := range found {
 				ids[m.Document.ID] = true
@@ -199,7 +199,7 @@ func TestListsAreMerged(t *testing.T) {
 }
 
 // A node dies in the middle of a joint write. The shards finish it if it was decided, and drop it if not.
-func TestJointWritesAreFinishedWithoutTheirNode(t *testing.T) {
+func TestOrphanedTxnsAreResolved(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	id := all[0].idIn("b")
 	all[0].propose(put(id, "before", ""))
@@ -211,16 +211,16 @@ func TestJointWritesAreFinishedWithoutTheirNode(t *testing.T) {
 		return r
 	}
 	for i, want := range []string{"before", "after"} {
-		decided := i > 0
+		committed := i > 0
 		for try := 0; ; try++ {
-			name, began := fmt.Sprint("j", i, "-", try), all[0].newest()
+			name, began := fmt.Sprint("j", i, "-", try), all[0].lastIndex()
 			r := step(all[1], &command.Command{
 				Idempotency: &command.Idempotency{Key: name},
 				Op: &command.Command_Prepare{Prepare: &command.Prepare{
 					Id: name, CommitShard: Default, Mutations: []*command.Mutation{put(id, "after", "")},
 				}},
 			})
-			if !decided {
+			if !committed {
 				break
 			}
 			r = step(all[0], &command.Command{Op: &command.Command_Commit{Commit: &command.Commit{
@@ -232,20 +232,20 @@ func TestJointWritesAreFinishedWithoutTheirNode(t *testing.T) {
 			if r.GetOutcome().Applied() {
 				break
 			}
-			noneLeft(t, all) // the shard has dropped its part already, because this was slow
+			awaitNoTxns(t, all) // the shard has dropped its part already, because this was slow
 		}
 		if got := all[0].read(contract.Linearizable, id); got != want { // it waits for the end
-			t.Errorf("during a joint write, decided: %v: %q", decided, got)
+			t.Errorf("during a joint write, decided: %v: %q", committed, got)
 		}
-		noneLeft(t, all)
+		awaitNoTxns(t, all)
 		if got := all[0].read(contract.Linearizable, id); got != want {
-			t.Errorf("after a joint write, decided: %v: %q", decided, got)
+			t.Errorf("after a joint write, decided: %v: %q", committed, got)
 		}
 	}
 }
 
-// noneLeft waits until the shards have no parts and no decisions of joint writes.
-func noneLeft(t *testing.T, all []*node) {
+// awaitNoTxns waits until the shards have no parts and no decisions of joint writes.
+func awaitNoTxns(t *testing.T, all []*node) {
 	t.Helper()
 	eventually(t, "the joint writes end", func() error {
 		for _, n := range all {
@@ -258,7 +258,7 @@ func noneLeft(t *testing.T, all []*node) {
 }
 
 // The answer to a decision is lost, so the node asks again. The client also repeats the whole write, with no effect.
-func TestAJointWriteIsWholeWhenItsAnswerIsLost(t *testing.T) {
+func TestTxnIsAtomicWhenTheCommitResponseIsLost(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}
 	for _, id := range ids {
@@ -278,13 +278,13 @@ func TestAJointWriteIsWholeWhenItsAnswerIsLost(t *testing.T) {
 			}
 		}
 	}
-	all[0].silent.Store(true)
+	all[0].dropCommitResponse.Store(true)
 	first := all[1].result(proto.CloneOf(batch))
 	check("after")
 	for _, id := range ids {
 		all[1].propose(put(id, "later", ""))
 	}
-	if again := all[1].result(proto.CloneOf(batch)); again != first || all[0].silent.Load() {
+	if again := all[1].result(proto.CloneOf(batch)); again != first || all[0].dropCommitResponse.Load() {
 		t.Errorf("repeated: %s, first: %s", again, first)
 	}
 	check("later")
@@ -292,7 +292,7 @@ func TestAJointWriteIsWholeWhenItsAnswerIsLost(t *testing.T) {
 
 // The network fails after any number of steps of a joint write. It is done in all shards or in none, and never after
 // the client was told that it isn't.
-func TestJointWritesAreCutOffAnywhere(t *testing.T) {
+func TestTxnIsAtomicWhereverTheNetworkFails(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}
 	before := "first"
@@ -310,26 +310,26 @@ func TestJointWritesAreCutOffAnywhere(t *testing.T) {
 	must(t, write(t.Context(), before))
 	done := map[bool]int{}
 	for i := range 12 {
-		fault := &cut{late: i%2 == 0}
-		fault.passes.Store(int32(i / 2))
+		fault := &networkFault{stillApplies: i%2 == 0}
+		fault.allowed.Store(int32(i / 2))
 		for _, n := range all {
-			n.cut.Store(fault)
+			n.fault.Store(fault)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		text := fmt.Sprint("write ", i)
 		err := write(ctx, text)
 		cancel()
 		for _, n := range all {
-			n.cut.Store(nil)
+			n.fault.Store(nil)
 		}
-		noneLeft(t, all)
+		awaitNoTxns(t, all)
 		now := all[0].read(contract.Linearizable, ids[0])
 		if other := all[1].read(contract.Linearizable, ids[1]); other != now {
-			t.Errorf("cut off after %d steps, late: %v: %q and %q", i/2, fault.late, now, other)
+			t.Errorf("cut off after %d steps, late: %v: %q and %q", i/2, fault.stillApplies, now, other)
 		}
 		notApplied := err != nil && contract.Outcome(err) == contract.OutcomeNotApplied
 		if err == nil && now != text || notApplied && now != before || now != text && now != before {
-			t.Errorf("cut off after %d steps, late: %v: %v, and it is %q", i/2, fault.late, err, now)
+			t.Errorf("cut off after %d steps, late: %v: %v, and it is %q", i/2, fault.stillApplies, err, now)
 		}
 		done[now == text]++
 		before = now
@@ -340,7 +340,7 @@ func TestJointWritesAreCutOffAnywhere(t *testing.T) {
 }
 
 // Lists, also by ids, show each joint write whole, also while it is between two steps.
-func TestListsShowWholeJointWrites(t *testing.T) {
+func TestListsSeeTxnsAtomically(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}
 	pair := func(text string) *command.Command {

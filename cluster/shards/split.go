@@ -10,7 +10,7 @@ import (
 
 // split divides a change of many documents by the shards that have them. Those that aren't found are left out, as
 // they are in one shard. The one that decides always has a part.
-func (s *Shards) split(ctx context.Context, m *command.Mutation, decider string) (map[string]*command.Mutation, error) {
+func (s *Shards) split(ctx context.Context, m *command.Mutation, commitShard string) (map[string]*command.Mutation, error) {
 	deletion, patch := m.GetDeleteDocuments(), m.GetPatchDocuments()
 	found := append(append([]*command.FoundDocument{}, deletion.GetDocuments()...), patch.GetDocuments()...)
 	ids := append([]string{}, deletion.GetIds()...)
@@ -18,17 +18,17 @@ func (s *Shards) split(ctx context.Context, m *command.Mutation, decider string)
 		ids = append(ids, f.GetId())
 	}
 	catalog := s.catalog()
-	places, err := s.places(ctx, m.GetCollection(), ids)
+	locations, err := s.locateDocuments(ctx, m.GetCollection(), ids)
 	if err != nil {
 		return nil, err
 	}
 	// A shard refuses if more has begun to move than this node knows. What may move just now is named in both shards,
 	// and so locked in both.
 	in := func(id string) []string {
-		if places[id] == "" {
+		if locations[id] == "" {
 			return nil
 		}
-		return append(receivers(catalog, places[id]), places[id])
+		return append(migrationTargets(catalog, locations[id]), locations[id])
 	}
 	parts := map[string]*command.Mutation{}
 	part := func(shard string) *command.Mutation {
@@ -38,7 +38,7 @@ func (s *Shards) split(ctx context.Context, m *command.Mutation, decider string)
 			if catalog != nil {
 				p.Place = &command.Place{Move: catalog.GetMove()}
 			}
-			more := shard == decider && (deletion.GetMore() || patch.GetMore())
+			more := shard == commitShard && (deletion.GetMore() || patch.GetMore())
 			if deletion != nil {
 				p.Op = &command.Mutation_DeleteDocuments{DeleteDocuments: &command.DeleteDocuments{More: more}}
 			} else {
@@ -50,7 +50,7 @@ func (s *Shards) split(ctx context.Context, m *command.Mutation, decider string)
 		}
 		return p
 	}
-	part(decider)
+	part(commitShard)
 	for _, f := range found {
 		for _, shard := range in(f.GetId()) {
 			p := part(shard)
@@ -70,9 +70,9 @@ func (s *Shards) split(ctx context.Context, m *command.Mutation, decider string)
 	return parts, nil
 }
 
-// places returns the shards in which documents are, by id.
-func (s *Shards) places(ctx context.Context, collection string, ids []string) (map[string]string, error) {
-	v, err := s.newestView(ctx)
+// locateDocuments returns the shards in which documents are, by id.
+func (s *Shards) locateDocuments(ctx context.Context, collection string, ids []string) (map[string]string, error) {
+	v, err := s.linearizableView(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -81,16 +81,16 @@ func (s *Shards) places(ctx context.Context, collection string, ids []string) (m
 	if err := v.Gather(ctx, ids); err != nil {
 		return nil, err
 	}
-	places := map[string]string{}
-	for id, in := range v.where {
-		places[id] = in.shard
+	locations := map[string]string{}
+	for id, in := range v.locations {
+		locations[id] = in.shard
 	}
-	return places, nil
+	return locations, nil
 }
 
-// newestView returns a new linearizable view of all shards.
-func (s *Shards) newestView(ctx context.Context) (*view, error) {
-	g, err := s.own()
+// linearizableView returns a new linearizable view of all shards.
+func (s *Shards) linearizableView(ctx context.Context) (*view, error) {
+	g, err := s.servingGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -106,15 +106,15 @@ func (s *Shards) newestView(ctx context.Context) (*view, error) {
 	return s.View(ctx, want, own).(*view), nil
 }
 
-// settled reports whether all documents of an owner are in one shard.
-func (s *Shards) settled(collection string, owner snippet.Owner) bool {
-	home := command.Slot(collection, command.OwnerKey(owner))
-	return shardOf(s.catalog(), home) == nextOf(s.catalog(), home)
+// ownerInOneShard reports whether all documents of an owner are in one shard.
+func (s *Shards) ownerInOneShard(collection string, owner snippet.Owner) bool {
+	ownerSlot := command.Slot(collection, command.OwnerKey(owner))
+	return shardOf(s.catalog(), ownerSlot) == targetOf(s.catalog(), ownerSlot)
 }
 
-// byName turns the deletion of an owner's documents into one that names them, for when they are in two shards.
-func (s *Shards) byName(ctx context.Context, m *command.Mutation) (*command.Mutation, error) {
-	v, err := s.newestView(ctx)
+// deleteOwnerByIDs turns the deletion of an owner's documents into one that names them, for when they are in two shards.
+func (s *Shards) deleteOwnerByIDs(ctx context.Context, m *command.Mutation) (*command.Mutation, error) {
+	v, err := s.linearizableView(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -32,13 +32,13 @@ type statusResponse struct {
 
 // Status returns what all nodes say about all shards. It asks them at the same time.
 func (s *Shards) Status(ctx context.Context) ([]wire.ShardStatus, error) {
-	g, err := s.started()
+	g, err := s.startedGroup()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	c := s.catalogWith(g)
+	c := s.catalogOrInitial(g)
 	all := make([]wire.ShardStatus, len(c.GetShards()))
 	var wait sync.WaitGroup
 	for i, shard := range c.GetShards() {
@@ -50,29 +50,29 @@ func (s *Shards) Status(ctx context.Context) ([]wire.ShardStatus, error) {
 	}), nil
 }
 
-// catalogWith returns the catalog, or what it would be if no other shard has ever joined.
-func (s *Shards) catalogWith(g Group) *command.Catalog {
+// catalogOrInitial returns the catalog, or what it would be if no other shard has ever joined.
+func (s *Shards) catalogOrInitial(g Group) *command.Catalog {
 	if c := s.catalog(); c != nil {
 		return c
 	}
 	return &command.Catalog{
-		Shards: []*command.Shard{s.describe(g)}, Slots: make([]byte, slots), Next: make([]byte, slots),
+		Shards: []*command.Shard{s.describeShard(g)}, Slots: make([]byte, slotCount), Next: make([]byte, slotCount),
 	}
 }
 
 func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardStatus {
-	answers := make([]statusResponse, len(shard.GetNodes()))
+	responses := make([]statusResponse, len(shard.GetNodes()))
 	var wait sync.WaitGroup
 	for i, n := range shard.GetNodes() {
-		wait.Go(func() { answers[i] = s.askStatus(ctx, n) })
+		wait.Go(func() { responses[i] = s.fetchStatus(ctx, n) })
 	}
 	wait.Wait()
 	out := s.countSlots(shard.GetName())
 	out.Name, out.ClusterID = shard.GetName(), shard.GetClusterId()
 	out.State = strings.ToLower(shard.GetState().String())
 	var best *statusResponse // the leader's, or else of the highest term
-	for i := range answers {
-		a := &answers[i]
+	for i := range responses {
+		a := &responses[i]
 		if a.Node.Reachable && (best == nil || a.leads() && !best.leads() ||
 			a.leads() == best.leads() && a.Node.Term > best.Node.Term) {
 			best = a
@@ -86,7 +86,7 @@ func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardS
 	}
 	out.Leader, out.Term, out.Bytes = best.Node.Leader, best.Node.Term, best.Node.DBBytes
 	out.Documents, out.Moved, out.ToMove, out.MovedBytes = best.Documents, best.Moved, best.ToMove, best.MovedBytes
-	for _, a := range answers {
+	for _, a := range responses {
 		n := a.Node
 		if n.Reachable && n.AppliedIndex < best.Node.CommitIndex {
 			n.Lag = best.Node.CommitIndex - n.AppliedIndex
@@ -105,8 +105,8 @@ func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardS
 
 func (r *statusResponse) leads() bool { return r.Node.Leader == r.Node.ID && r.Node.ID != "" }
 
-// askStatus asks a node of any shard, which may be this one.
-func (s *Shards) askStatus(ctx context.Context, n *command.Member) statusResponse {
+// fetchStatus asks a node of any shard, which may be this one.
+func (s *Shards) fetchStatus(ctx context.Context, n *command.Member) statusResponse {
 	var out *statusResponse
 	var err error
 	if n.GetNodeId() == s.o.NodeID {
@@ -131,7 +131,7 @@ func (s *Shards) askStatus(ctx context.Context, n *command.Member) statusRespons
 }
 
 func (s *Shards) onStatus(ctx context.Context, _ *empty) (*statusResponse, error) {
-	g, err := s.started()
+	g, err := s.startedGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +155,7 @@ func (s *Shards) onStatus(ctx context.Context, _ *empty) (*statusResponse, error
 func (s *Shards) countSlots(shard string) (out wire.ShardStatus) {
 	c := s.catalog()
 	if c == nil {
-		out.Slots = slots
+		out.Slots = slotCount
 		return out
 	}
 	for slot, has := range c.GetSlots() {
@@ -201,7 +201,7 @@ func (s *Shards) Name() string { return s.o.Name }
 
 // MayAdd returns an error if a node can't become a member of this node's shard, because it was started for another one.
 func (s *Shards) MayAdd(ctx context.Context, m contract.Member) error {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
 	var out nameResponse
 	err := s.o.Endpoint.Call(ctx, m.RaftAddr, m.ID, routeName, &empty{}, &out)
@@ -215,7 +215,7 @@ func (s *Shards) MayAdd(ctx context.Context, m contract.Member) error {
 
 // Elsewhere returns an error that says in which other shard a node is; nil: in none.
 func (s *Shards) Elsewhere(node string) error {
-	n, shard := member(s.catalog(), node)
+	n, shard := findMember(s.catalog(), node)
 	if n == nil || shard.GetName() == s.o.Name {
 		return nil
 	}

@@ -27,7 +27,7 @@ func TestStatusOfAllShards(t *testing.T) {
 		}
 		for i, w := range want {
 			g := got[i]
-			if g.Name != w.Name || g.Leader != w.Leader || g.Error != w.Error || g.Slots != slots/2 ||
+			if g.Name != w.Name || g.Leader != w.Leader || g.Error != w.Error || g.Slots != slotCount/2 ||
 				g.Documents != w.Documents || g.State != wire.ShardActive || len(g.Nodes) != 1 {
 				t.Errorf("%s says %+v, want %+v", n.id, g, w)
 			}

@@ -91,7 +91,7 @@ func (vs *views) dropOld(ctx context.Context) {
 
 // onRead answers a read of another shard's node.
 func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
-	g, err := s.own()
+	g, err := s.servingGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +109,7 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, err
 	}
 	if in.View == 0 && in.Document != "" {
-		if v, err = s.unlocked(ctx, v, in.Consistency, in.Collection, in.Document); err != nil {
+		if v, err = s.awaitUnlocked(ctx, v, in.Consistency, in.Collection, in.Document); err != nil {
 			v.Close()
 			return nil, err
 		}
@@ -140,11 +140,11 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 		out.Located, err = locate(v, in.Collection, in.Locate, in.Slots)
 		return err
 	case in.List != nil:
-		out.List, err = list(ctx, v, shard, in.Collection, in.List)
+		out.List, err = listShard(ctx, v, shard, in.Collection, in.List)
 		return err
 	}
 	if in.Document != "" && in.Limit == 0 {
-		out.Found, err = look(v, in.Collection, in.Slot, in.Document)
+		out.Found, err = lookup(v, in.Collection, in.Slot, in.Document)
 	}
 	coll, err1 := v.Collection(in.Collection)
 	if err = cmp.Or(err, err1); err != nil || coll == nil {
@@ -186,7 +186,7 @@ type releases struct {
 }
 
 // release tells a node, soon and together with others, that it need not keep a state any more.
-func (f *far) release(n *command.Member, id uint64) {
+func (f *remoteShard) release(n *command.Member, id uint64) {
 	r := &f.released
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -197,14 +197,14 @@ func (f *far) release(n *command.Member, id uint64) {
 	r.waiting[n] = append(r.waiting[n], id)
 }
 
-func (f *far) sendReleases(ctx context.Context) {
+func (f *remoteShard) sendReleases(ctx context.Context) {
 	contract.Pause(ctx, releaseEvery)
 	f.released.mu.Lock()
 	waiting := f.released.waiting
 	f.released.waiting = nil
 	f.released.mu.Unlock()
 	for n, ids := range waiting {
-		ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+		ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 		// Without an answer, the node drops them after viewKept.
 		_ = f.s.o.Endpoint.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), routeClose, &closeRequest{slices.Clip(ids)}, &empty{})
 		cancel()

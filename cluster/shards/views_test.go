@@ -7,7 +7,7 @@ import (
 )
 
 // A node that has given up, because the answer took too long, never says that it doesn't need the state any more.
-func TestNoStateIsKeptForAReaderWhoHasLeft(t *testing.T) {
+func TestNoViewIsKeptForACancelledRead(t *testing.T) {
 	n := startNode(t, Default)
 	ctx, leave := context.WithCancel(t.Context())
 	leave()

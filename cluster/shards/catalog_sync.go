@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	// lookEvery is how often a node asks for changes of the catalog, and how long a revoked token may still work on
+	// pollInterval is how often a node asks for changes of the catalog, and how long a revoked token may still work on
 	// other shards.
-	lookEvery = 250 * time.Millisecond
-	// lookTimeout bounds the question to one node.
-	lookTimeout = 2 * time.Second
-	// logEvery bounds how often the log says that there is no answer.
-	logEvery = 10 * time.Second
+	pollInterval = 250 * time.Millisecond
+	// rpcTimeout bounds the question to one node.
+	rpcTimeout = 2 * time.Second
+	// logInterval bounds how often the log says that there is no answer.
+	logInterval = 10 * time.Second
 )
 
 // catalogRequest asks a node of the default shard for the catalog.
@@ -36,12 +36,12 @@ type catalogRequest struct {
 	Digest string `json:"digest,omitempty"`
 	// Shard is the caller's shard, if it leads that: a *command.Shard.
 	Shard []byte `json:"shard,omitempty"`
-	// Gave is the number of a move after which that shard has nothing left in the slots that it gives away.
-	Gave uint64 `json:"gave,omitempty"`
-	// Self is what the caller's shard is.
-	Self *self `json:"self,omitempty"`
-	// Known is the caller's copy, if it meets a default shard that was made anew.
-	Known []byte `json:"known,omitempty"`
+	// Migrated is the number of a move after which that shard has nothing left in the slots that it gives away.
+	Migrated uint64 `json:"gave,omitempty"`
+	// State is what the caller's shard is.
+	State *shardIdentity `json:"self,omitempty"`
+	// Copy is the caller's copy, if it meets a default shard that was made anew.
+	Copy []byte `json:"known,omitempty"`
 }
 
 type catalogResponse struct {
@@ -61,31 +61,31 @@ func (s *Shards) loadCopy() error {
 		return err
 	}
 	c := new(command.Catalog)
-	if err := proto.Unmarshal(raw, c); err != nil || !whole(c) || c.GetClusterId() == "" {
+	if err := proto.Unmarshal(raw, c); err != nil || !validCatalog(c) || c.GetClusterId() == "" {
 		s.log.Warn("the copy of the catalog can't be read; asking for another one", "file", s.o.File, "error", err)
 		return nil
 	}
-	s.copied.Store(c)
+	s.catalogCopy.Store(c)
 	return nil
 }
 
-// keep stores a new copy, on disk first.
-func (s *Shards) keep(raw []byte) error {
+// storeCopy stores a new copy, on disk first.
+func (s *Shards) storeCopy(raw []byte) error {
 	c := new(command.Catalog)
 	if err := proto.Unmarshal(raw, c); err != nil {
 		return fmt.Errorf("decode the catalog: %w", err)
 	}
-	if !whole(c) || find(c, s.o.Name) == nil && find(s.copied.Load(), s.o.Name) != nil {
+	if !validCatalog(c) || findShard(c, s.o.Name) == nil && findShard(s.catalogCopy.Load(), s.o.Name) != nil {
 		return fmt.Errorf("the catalog of version %d doesn't fit", c.GetVersion())
 	}
-	if c.GetMove() < s.copied.Load().GetMove() {
+	if c.GetMove() < s.catalogCopy.Load().GetMove() {
 		return errors.New("the default shard doesn't know yet that documents have moved. If it was restored, to a " +
 			"moment before that, restore all shards to one moment")
 	}
 	if err := replaceFile(s.o.File, raw); err != nil {
 		return fmt.Errorf("store the catalog: %w", err)
 	}
-	s.copied.Store(c)
+	s.catalogCopy.Store(c)
 	return nil
 }
 
@@ -103,35 +103,35 @@ func replaceFile(path string, data []byte) error {
 	return os.Rename(path+".tmp", path)
 }
 
-// firstCopy waits for the first copy.
-func (s *Shards) firstCopy(ctx context.Context) error {
+// awaitFirstCopy waits for the first copy.
+func (s *Shards) awaitFirstCopy(ctx context.Context) error {
 	var logged time.Time
 	for {
-		err := s.askJoin(ctx)
-		if err == nil || refused(err) != nil {
-			return refused(err)
+		err := s.fetchViaJoin(ctx)
+		if err == nil || asRejection(err) != nil {
+			return asRejection(err)
 		}
-		if time.Since(logged) >= logEvery {
+		if time.Since(logged) >= logInterval {
 			logged = time.Now()
 			s.log.Warn("waiting for a node of the default shard at the join addresses", "error", err)
 		}
-		if !contract.Pause(ctx, lookEvery) {
+		if !contract.Pause(ctx, pollInterval) {
 			return fmt.Errorf("no node of the default shard has answered: %w", err)
 		}
 	}
 }
 
-// knowsShard returns an error if this node's shard isn't there and the node can't found it, if it was drained, or if
+// checkMayJoin returns an error if this node's shard isn't there and the node can't found it, if it was drained, or if
 // the node is new and another shard has one with its id.
-func (s *Shards) knowsShard() error {
-	c := s.copied.Load()
-	if find(c, s.o.Name).GetState() == command.ShardState_DRAINED {
-		return drainedBefore(s.o.Name)
+func (s *Shards) checkMayJoin() error {
+	c := s.catalogCopy.Load()
+	if findShard(c, s.o.Name).GetState() == command.ShardState_DRAINED {
+		return drainedNameError(s.o.Name)
 	}
 	if err := s.AdmitMember(s.o.NodeID); err != nil && s.o.State.ClusterID() == "" {
 		return err
 	}
-	if s.o.MayBootstrap || find(c, s.o.Name) != nil {
+	if s.o.MayBootstrap || findShard(c, s.o.Name) != nil {
 		return nil
 	}
 	var names []string
@@ -145,7 +145,7 @@ func (s *Shards) knowsShard() error {
 // Bootstrapped reports whether this node's shard was founded before the node, which has no data. Then the node may only join
 // it, whatever its flags say.
 func (s *Shards) Bootstrapped() bool {
-	shard := find(s.copied.Load(), s.o.Name)
+	shard := findShard(s.catalogCopy.Load(), s.o.Name)
 	if shard == nil || s.o.State.ClusterID() != "" {
 		return false
 	}
@@ -159,16 +159,16 @@ func (s *Shards) Bootstrapped() bool {
 }
 
 // AdmitMember returns an error if a node can't be added to this shard, because another one has a node with its id.
-func (s *Shards) AdmitMember(id string) error { return idFree(s.catalog(), s.o.Name, id) }
+func (s *Shards) AdmitMember(id string) error { return checkNodeID(s.catalog(), s.o.Name, id) }
 
-// askJoin asks the nodes at the join addresses for the catalog.
-func (s *Shards) askJoin(ctx context.Context) error {
+// fetchViaJoin asks the nodes at the join addresses for the catalog.
+func (s *Shards) fetchViaJoin(ctx context.Context) error {
 	var errs []error
 	for _, url := range s.o.Join {
 		id, err := s.o.Identify(ctx, url)
 		if err == nil && id.NodeID == s.o.NodeID {
 			if shard := cmp.Or(id.Shard, Default); shard != s.o.Name {
-				errs = append(errs, idTaken(shard, s.o.NodeID))
+				errs = append(errs, nodeIDTakenError(shard, s.o.NodeID))
 			}
 			continue
 		}
@@ -176,7 +176,7 @@ func (s *Shards) askJoin(ctx context.Context) error {
 			continue
 		}
 		if err == nil {
-			err = s.askFor(ctx, &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, false)
+			err = s.fetchCatalog(ctx, &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, false)
 		}
 		if err == nil {
 			return nil
@@ -193,95 +193,95 @@ func (s *Shards) askJoin(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// askFor asks a node of the default shard for the catalog. The leader of a shard brings its description along. renewed:
+// fetchCatalog asks a node of the default shard for the catalog. The leader of a shard brings its description along. renewed:
 // the default shard was made anew.
-func (s *Shards) askFor(ctx context.Context, n *command.Member, renewed bool) error {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+func (s *Shards) fetchCatalog(ctx context.Context, n *command.Member, sendCopy bool) error {
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	in := catalogRequest{Self: s.self()}
-	if now := s.copied.Load(); now != nil {
-		raw, err := encode(now)
+	in := catalogRequest{State: s.ownIdentity()}
+	if current := s.catalogCopy.Load(); current != nil {
+		raw, err := encode(current)
 		if err != nil {
 			return err
 		}
 		in.Digest = digestOf(raw)
-		if renewed {
-			in.Known = raw
+		if sendCopy {
+			in.Copy = raw
 		}
 	}
-	if g, err := s.started(); err == nil && g.Leader().Self && s.slots.Load() != nil {
-		if in.Shard, err = encode(s.describe(g)); err != nil {
+	if g, err := s.startedGroup(); err == nil && g.Leader().Self && s.assignedSlots.Load() != nil {
+		if in.Shard, err = encode(s.describeShard(g)); err != nil {
 			return err
 		}
-		in.Gave = s.moved.gave.Load()
+		in.Migrated = s.migration.completed.Load()
 	}
 	var out catalogResponse
 	err := s.lines.CallJSON(ctx, n.GetRaftAddr(), n.GetNodeId(), routeCatalog, &in, &out)
-	if why := refused(err); why != nil {
-		s.refusal.Store(&why)
+	if why := asRejection(err); why != nil {
+		s.rejection.Store(&why)
 	} else if err == nil {
-		s.refusal.Store(nil)
+		s.rejection.Store(nil)
 	}
 	if err != nil || len(out.Catalog) == 0 {
 		return err
 	}
-	return s.keep(out.Catalog)
+	return s.storeCopy(out.Catalog)
 }
 
-// keepCatalog keeps the copy up to date. On the leader of the default shard, it keeps the description of that shard.
-func (s *Shards) keepCatalog(ctx context.Context) {
+// syncCatalogLoop keeps the copy up to date. On the leader of the default shard, it keeps the description of that shard.
+func (s *Shards) syncCatalogLoop(ctx context.Context) {
 	var logged time.Time
-	for contract.Pause(ctx, lookEvery/2+rand.N(lookEvery)) {
-		err := s.look(ctx)
-		if err != nil && ctx.Err() == nil && time.Since(logged) >= logEvery {
+	for contract.Pause(ctx, pollInterval/2+rand.N(pollInterval)) {
+		err := s.syncCatalog(ctx)
+		if err != nil && ctx.Err() == nil && time.Since(logged) >= logInterval {
 			logged = time.Now()
 			s.log.Warn("the catalog can't be kept up to date", "error", err)
 		}
 	}
 }
 
-// look does once what keepCatalog does again and again. The leader also tells its shard which slots it has.
-func (s *Shards) look(ctx context.Context) error {
+// syncCatalog does once what keepCatalog does again and again. The leader also tells its shard which slots it has.
+func (s *Shards) syncCatalog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	g, err := s.own()
+	g, err := s.servingGroup()
 	if err != nil { // it may be let in again
 		return cmp.Or(s.Refresh(ctx), s.Excluded())
 	}
 	if leads := g.Leader().Self && s.o.State.ClusterID() != ""; leads && s.catalog() != nil {
-		if err := s.setSlots(ctx, s.catalog()); err != nil {
+		if err := s.assignOwnSlots(ctx, s.catalog()); err != nil {
 			return err
 		}
 		if s.o.Name == Default {
-			return s.record(ctx, s.describe(g), s.moved.gave.Load())
+			return s.updateShardEntry(ctx, s.describeShard(g), s.migration.completed.Load())
 		}
 	}
 	return s.Refresh(ctx)
 }
 
-// setSlots tells this node's shard which slots it has, unless it knows.
-func (s *Shards) setSlots(ctx context.Context, c *command.Catalog) error {
-	in := slotsIn(c, s.o.Name)
-	if sameSlots(s.slots.Load(), in) {
+// assignOwnSlots tells this node's shard which slots it has, unless it knows.
+func (s *Shards) assignOwnSlots(ctx context.Context, c *command.Catalog) error {
+	in := slotAssignment(c, s.o.Name)
+	if sameAssignment(s.assignedSlots.Load(), in) {
 		return nil
 	}
-	g, err := s.own()
+	g, err := s.servingGroup()
 	if err == nil {
 		err = g.RaiseLevel(ctx)
 	}
 	if err == nil {
-		err = s.tell(ctx, in)
+		err = s.assignSlots(ctx, in)
 	}
 	if err != nil {
 		return err
 	}
-	s.slots.Store(in)
+	s.assignedSlots.Store(in)
 	return nil
 }
 
-// tell tells a shard which slots it has.
-func (s *Shards) tell(ctx context.Context, in *command.SetSlots) error {
-	_, err := s.applied(ctx, in.GetShard(), &command.Command{Op: &command.Command_SetSlots{SetSlots: in}})
+// assignSlots tells a shard which slots it has.
+func (s *Shards) assignSlots(ctx context.Context, in *command.SetSlots) error {
+	_, err := s.proposeApplied(ctx, in.GetShard(), &command.Command{Op: &command.Command_SetSlots{SetSlots: in}})
 	if err != nil {
 		return fmt.Errorf("set the slots of shard %s: %w", in.GetShard(), err)
 	}
@@ -294,46 +294,46 @@ func (s *Shards) Refresh(ctx context.Context) error {
 		return nil
 	}
 	var errs []error
-	for _, n := range s.shard(Default).nodes(routeCatalog) {
-		err := s.askFor(ctx, n, false)
+	for _, n := range s.remote(Default).candidates(routeCatalog) {
+		err := s.fetchCatalog(ctx, n, false)
 		if err == nil {
 			return nil
 		}
 		errs = append(errs, err)
 	}
-	if err := s.askJoin(ctx); err != nil {
-		return s.followDefault(ctx, errors.Join(append(errs, err)...))
+	if err := s.fetchViaJoin(ctx); err != nil {
+		return s.followRecoveredDefault(ctx, errors.Join(append(errs, err)...))
 	}
 	return nil
 }
 
-// record changes the catalog if a shard isn't in it as described, or has given slots away.
-func (s *Shards) record(ctx context.Context, in *command.Shard, gaveMove uint64) error {
-	g, err := s.own()
+// updateShardEntry changes the catalog if a shard isn't in it as described, or has given slots away.
+func (s *Shards) updateShardEntry(ctx context.Context, in *command.Shard, migrated uint64) error {
+	g, err := s.servingGroup()
 	if err != nil {
 		return err
 	}
-	now := s.o.State.Catalog()
-	next, err := enter(now, s.describe(g), in)
+	current := s.o.State.Catalog()
+	next, err := registerShard(current, s.describeShard(g), in)
 	if err == nil && next == nil {
-		next = gave(now, in.GetName(), gaveMove)
+		next = completeMigration(current, in.GetName(), migrated)
 	}
 	if err != nil || next == nil {
 		return err
 	}
-	if now == nil { // from now on, this shard knows that there are others
-		if err := s.setSlots(ctx, next); err != nil {
+	if current == nil { // from now on, this shard knows that there are others
+		if err := s.assignOwnSlots(ctx, next); err != nil {
 			return err
 		}
 	}
-	_, err = s.change(ctx, next)
+	_, err = s.updateCatalog(ctx, next)
 	return err
 }
 
-// change replaces the catalog, unless it has changed meanwhile. The shards learn of their slots at once.
-func (s *Shards) change(ctx context.Context, next *command.Catalog) (done bool, err error) {
-	now := s.catalog()
-	r, err := s.to(ctx, Default, contract.Write{Authenticated: true},
+// updateCatalog replaces the catalog, unless it has changed meanwhile. The shards learn of their slots at once.
+func (s *Shards) updateCatalog(ctx context.Context, next *command.Catalog) (done bool, err error) {
+	current := s.catalog()
+	r, err := s.proposeTo(ctx, Default, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: next}}})
 	if err != nil {
 		return false, fmt.Errorf("change the catalog: %w", err)
@@ -341,19 +341,19 @@ func (s *Shards) change(ctx context.Context, next *command.Catalog) (done bool, 
 	if !r.GetOutcome().Applied() {
 		return false, nil
 	}
-	s.log.Info("the catalog has changed", "version", next.GetVersion(), "shards", names(next))
+	s.log.Info("the catalog has changed", "version", next.GetVersion(), "shards", liveShards(next))
 	switch {
-	case !moving(now) && moving(next):
+	case !migrating(current) && migrating(next):
 		s.log.Info("documents begin to move between the shards")
-	case moving(now) && !moving(next):
+	case migrating(current) && !migrating(next):
 		s.log.Info("all documents have moved to their shards")
 	}
-	for _, name := range names(next) {
-		if in := slotsIn(next, name); now == nil || !sameSlots(slotsIn(now, name), in) {
+	for _, name := range liveShards(next) {
+		if in := slotAssignment(next, name); current == nil || !sameAssignment(slotAssignment(current, name), in) {
 			s.run(func(ctx context.Context) {
 				ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 				defer cancel()
-				_ = s.tell(ctx, in) // else the shard's leader does it soon
+				_ = s.assignSlots(ctx, in) // else the shard's leader does it soon
 			})
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 // A slot begins to leave while a joint write that creates a document there isn't finished. The shard doesn't say that
 // the document isn't there, or the new one would create another.
-func TestALeavingShardAnswersForJointWrites(t *testing.T) {
+func TestALeavingSlotHonoursPreparedParts(t *testing.T) {
 	n := startNode(t, Default)
 	step := func(c *command.Command) command.Outcome {
 		t.Helper()
@@ -18,7 +18,7 @@ func TestALeavingShardAnswersForJointWrites(t *testing.T) {
 		must(t, err)
 		return r.GetOutcome()
 	}
-	every := bytes.Repeat([]byte{0xFF}, slots/8)
+	every := bytes.Repeat([]byte{0xFF}, slotCount/8)
 	setSlots := func(in *command.SetSlots) {
 		t.Helper()
 		in.Shard, in.Slots = Default, every

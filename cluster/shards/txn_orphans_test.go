@@ -19,8 +19,8 @@ func (n *node) prepares() (times int) {
 	return times
 }
 
-// step applies a step of a joint write whose node has died.
-func (n *node) step(c *command.Command) *command.Result {
+// applyNow applies a step of a joint write whose node has died.
+func (n *node) applyNow(c *command.Command) *command.Result {
 	n.tb.Helper()
 	c.ProposedMs = time.Now().UnixMilli()
 	r, err := n.apply(c)
@@ -28,20 +28,20 @@ func (n *node) step(c *command.Command) *command.Result {
 	return r
 }
 
-// leave prepares a part of a joint write whose node has died.
-func (n *node) leave(name, decider string, mutations ...*command.Mutation) *command.Result {
+// prepareOrphan prepares a part of a joint write whose node has died.
+func (n *node) prepareOrphan(name, commitShard string, mutations ...*command.Mutation) *command.Result {
 	n.tb.Helper()
-	return n.step(&command.Command{
+	return n.applyNow(&command.Command{
 		Idempotency: &command.Idempotency{Key: name},
 		Op: &command.Command_Prepare{Prepare: &command.Prepare{
-			Id: name, CommitShard: decider, Mutations: mutations, Coordinator: "gone",
+			Id: name, CommitShard: commitShard, Mutations: mutations, Coordinator: "gone",
 		}},
 	})
 }
 
 // A joint write takes long, because one of its shards is slow. Its node lives, so nobody drops it, also while the
 // shards drop others that were left by their nodes.
-func TestASlowJointWriteIsNotDropped(t *testing.T) {
+func TestASlowTxnIsNotAborted(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b"), all[0].idIn("c")}
 	all[0].propose(put(ids[0], "before", ""))
@@ -50,8 +50,8 @@ func TestASlowJointWriteIsNotDropped(t *testing.T) {
 		batch.Mutations = append(batch.Mutations, put(id, "after", ""))
 	}
 	before := all[1].prepares()
-	all[2].log.Lock() // c is slow
-	unlock := sync.OnceFunc(all[2].log.Unlock)
+	all[2].logMu.Lock() // c is slow
+	unlock := sync.OnceFunc(all[2].logMu.Unlock)
 	defer unlock()
 	done := make(chan string, 1)
 	go func() { done <- all[0].result(&command.Command{Op: &command.Command_Batch{Batch: batch}}) }()
@@ -62,7 +62,7 @@ func TestASlowJointWriteIsNotDropped(t *testing.T) {
 		return nil
 	})
 	for _, name := range []string{"left 1", "left 2", "left 3"} {
-		all[1].leave(name, Default, put(all[0].idLike("left", "b"), "text", ""))
+		all[1].prepareOrphan(name, Default, put(all[0].idLike("left", "b"), "text", ""))
 		eventually(t, "it is dropped", func() error {
 			if parts := all[1].state.PreparedParts(); len(parts) != 1 {
 				return errors.New("it isn't")
@@ -77,5 +77,5 @@ func TestASlowJointWriteIsNotDropped(t *testing.T) {
 	if times := all[1].prepares() - before - 3; times != 1 {
 		t.Errorf("the slow joint write was prepared %d times", times)
 	}
-	noneLeft(t, all)
+	awaitNoTxns(t, all)
 }

@@ -12,15 +12,15 @@ import (
 
 // A list asks only the shard of its owner, which hasn't finished its part of a joint write. If another shard has
 // decided that, the list has it. If not, it waits for nothing.
-func TestAListOfOneShardHasWhatIsDone(t *testing.T) {
+func TestASingleShardListSeesCommittedTxns(t *testing.T) {
 	var all []*node
 	for _, name := range []string{Default, "b"} {
 		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.leftAfter = time.Hour // nobody ends the joint write
-			n.found()
+			n.orphanAfter = time.Hour // nobody ends the joint write
+			n.bootstrap()
 		}, all...))
 	}
-	allKnown(t, all)
+	awaitBalanced(t, all)
 	owner := snippet.Owner{Type: "agent", ID: "a1"}
 	for shardOf(all[0].shards.catalog(), command.Slot("c", command.OwnerKey(owner))) != "b" {
 		owner.ID += "1"
@@ -40,9 +40,9 @@ func TestAListOfOneShardHasWhatIsDone(t *testing.T) {
 		}
 		return page.Documents[0].Title, nil
 	}
-	began := all[0].newest()
+	began := all[0].lastIndex()
 	title := "after"
-	r := all[1].leave("j", Default, &command.Mutation{Collection: "c", Op: &command.Mutation_PatchDocument{
+	r := all[1].prepareOrphan("j", Default, &command.Mutation{Collection: "c", Op: &command.Mutation_PatchDocument{
 		PatchDocument: &command.PatchDocument{Id: id, Title: &title},
 	}})
 	for _, n := range all {
@@ -50,7 +50,7 @@ func TestAListOfOneShardHasWhatIsDone(t *testing.T) {
 			t.Errorf("before the decision, at %s: %q, %v", n.id, got, err)
 		}
 	}
-	all[0].step(&command.Command{Op: &command.Command_Commit{Commit: &command.Commit{
+	all[0].applyNow(&command.Command{Op: &command.Command_Commit{Commit: &command.Commit{
 		Id: "j", StartIndex: began, Operations: []*command.TxnOperation{{Result: r.GetItems()[0]}},
 		Parts: []*command.Position{{Shard: "b", Index: r.GetIndex()}},
 	}}})
@@ -59,7 +59,7 @@ func TestAListOfOneShardHasWhatIsDone(t *testing.T) {
 			t.Errorf("after the decision, at %s: %q", n.id, got)
 		}
 	}
-	all[1].step(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: "j", CommitRecordIndex: all[0].newest()}}})
+	all[1].applyNow(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: "j", CommitRecordIndex: all[0].lastIndex()}}})
 	for _, n := range all {
 		if got, err := list(n, time.Minute); got != "after" {
 			t.Errorf("at the end, at %s: %q, %v", n.id, got, err)

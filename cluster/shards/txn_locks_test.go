@@ -12,19 +12,19 @@ import (
 
 // A shard has lost its quorum, and must say what became of a joint write. Requests for the documents of that write are
 // refused at once, with the reason, and all others go on.
-func TestAStuckJointWriteLocksOnlyItsDocuments(t *testing.T) {
+func TestAnInDoubtTxnLocksOnlyItsDocuments(t *testing.T) {
 	var all []*node
 	for _, name := range []string{Default, "b"} {
 		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.lockPatience = time.Millisecond
-			n.found()
+			n.lockTimeout = time.Millisecond
+			n.bootstrap()
 		}, all...))
 	}
-	allKnown(t, all)
+	awaitBalanced(t, all)
 	locked, free := all[0].idIn(Default), all[0].idLike("free", Default)
 	all[0].propose(put(locked, "before", ""))
-	all[1].cut.Store(&cut{}) // b takes nothing
-	all[0].leave("j", "b", put(locked, "after", ""))
+	all[1].fault.Store(&networkFault{}) // b takes nothing
+	all[0].prepareOrphan("j", "b", put(locked, "after", ""))
 	for _, n := range all {
 		refused := func(what string, err error) {
 			t.Helper()
@@ -53,7 +53,7 @@ func TestAStuckJointWriteLocksOnlyItsDocuments(t *testing.T) {
 			t.Errorf("another document at %s: %q", n.id, got)
 		}
 	}
-	all[1].cut.Store(nil)
-	noneLeft(t, all)
+	all[1].fault.Store(nil)
+	awaitNoTxns(t, all)
 	all[1].propose(put(locked, "later", ""))
 }

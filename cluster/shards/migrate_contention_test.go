@@ -54,12 +54,12 @@ func TestBusyDocumentsMove(t *testing.T) {
 	random, cuts := rand.New(rand.NewPCG(2, 2)), 0
 	eventually(t, "the documents have moved", func() error {
 		c := all[0].shards.catalog()
-		if len(holders(c)) == 2 && !moving(c) {
+		if len(dataShards(c)) == 2 && !migrating(c) {
 			return nil
 		}
-		if moving(c) && cuts < 20 {
+		if migrating(c) && cuts < 20 {
 			cuts++
-			cutOff(all, random.Int32N(20), cuts%2 == 0)
+			injectFault(all, random.Int32N(20), cuts%2 == 0)
 		}
 		moved, left, _ := all[0].shards.progress()
 		return fmt.Errorf("%d have, %d are left", moved, left)

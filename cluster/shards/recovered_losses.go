@@ -9,31 +9,31 @@ import (
 )
 
 const (
-	// shownIDs is how many documents of a joint write are named in the log.
-	shownIDs = 20
-	// renewedFrom is how far behind the end of its old log a recovered shard goes on, at least (cluster.Recover).
-	renewedFrom = 1 << 40
+	// maxLoggedIDs is how many documents of a joint write are named in the log.
+	maxLoggedIDs = 20
+	// recoveryIndexGap is how far behind the end of its old log a recovered shard goes on, at least (cluster.Recover).
+	recoveryIndexGap = 1 << 40
 )
 
 // A recovery or a restore of one shard loses the end of its log, and with it parts of joint writes that other shards
 // have applied. Their leaders name these, from their own logs.
 
-// watchLosses looks for recovered shards until the context ends.
-func (s *Shards) watchLosses(ctx context.Context) {
-	seen := ends(s.catalog())
-	for contract.Pause(ctx, lookEvery) {
-		now := ends(s.catalog())
+// reportLossesLoop looks for recovered shards until the context ends.
+func (s *Shards) reportLossesLoop(ctx context.Context) {
+	seen := recoveryPoints(s.catalog())
+	for contract.Pause(ctx, pollInterval) {
+		now := recoveryPoints(s.catalog())
 		for name, end := range now {
-			if g, err := s.own(); err == nil && g.Leader().Self && name != s.o.Name && end != seen[name] {
-				s.nameLosses(g, name, end)
+			if g, err := s.servingGroup(); err == nil && g.Leader().Self && name != s.o.Name && end != seen[name] {
+				s.reportLosses(g, name, end)
 			}
 		}
 		seen = now
 	}
 }
 
-// ends returns where the logs of shards ended that were recovered.
-func ends(c *command.Catalog) map[string]uint64 {
+// recoveryPoints returns where the logs of shards ended that were recovered.
+func recoveryPoints(c *command.Catalog) map[string]uint64 {
 	all := map[string]uint64{}
 	for _, one := range c.GetShards() {
 		if one.GetEndIndex() != 0 {
@@ -43,19 +43,19 @@ func ends(c *command.Catalog) map[string]uint64 {
 	return all
 }
 
-// nameLosses logs the joint writes that are here, but of which a shard has lost what came after an entry.
-func (s *Shards) nameLosses(g Group, shard string, end uint64) {
+// reportLosses logs the joint writes that are here, but of which a shard has lost what came after an entry.
+func (s *Shards) reportLosses(g Group, shard string, end uint64) {
 	lost := map[string]bool{}
 	documents := map[string][]string{} // by joint write
 	moved := map[string]bool{}         // joint writes that moved documents to the shard
-	gone := func(index uint64) bool { return index > end && index-end < renewedFrom }
-	late := func(p *command.Position) bool { return p.GetShard() == shard && gone(p.GetIndex()) }
+	lostIndex := func(index uint64) bool { return index > end && index-end < recoveryIndexGap }
+	lostEntry := func(p *command.Position) bool { return p.GetShard() == shard && lostIndex(p.GetIndex()) }
 	err := g.Commands(func(c *command.Command) {
 		switch {
 		case c.GetPrepare().GetCommitShard() == shard:
-			documents[c.GetPrepare().GetId()] = named(c.GetPrepare().GetMutations())
+			documents[c.GetPrepare().GetId()] = documentNames(c.GetPrepare().GetMutations())
 			moved[c.GetPrepare().GetId()] = c.GetPrepare().GetMutations()[0].GetMoveAway() != nil
-		case gone(c.GetFinish().GetCommitRecordIndex()) && documents[c.GetFinish().GetId()] != nil:
+		case lostIndex(c.GetFinish().GetCommitRecordIndex()) && documents[c.GetFinish().GetId()] != nil:
 			lost[c.GetFinish().GetId()] = true
 		case c.GetCommit() != nil:
 			var own []*command.Mutation
@@ -65,11 +65,11 @@ func (s *Shards) nameLosses(g Group, shard string, end uint64) {
 			if own[0].GetMoveHere() != nil {
 				break // the recovered shard finds them here
 			}
-			documents[c.GetCommit().GetId()] = named(own)
-			if slices.ContainsFunc(c.GetCommit().GetParts(), late) {
+			documents[c.GetCommit().GetId()] = documentNames(own)
+			if slices.ContainsFunc(c.GetCommit().GetParts(), lostEntry) {
 				lost[c.GetCommit().GetId()] = true
 			}
-		case slices.ContainsFunc(c.GetForget().GetAfter(), late):
+		case slices.ContainsFunc(c.GetForget().GetAfter(), lostEntry):
 			for _, id := range c.GetForget().GetIds() {
 				lost[id] = documents[id] != nil
 			}
@@ -78,11 +78,11 @@ func (s *Shards) nameLosses(g Group, shard string, end uint64) {
 	if err != nil {
 		s.log.Warn("can't look for joint writes that a recovery has lost", "shard", shard, "error", err)
 	}
-	for id, is := range lost {
-		if !is {
+	for id, isLost := range lost {
+		if !isLost {
 			continue
 		}
-		ids, shown := documents[id], shownIDs
+		ids, shown := documents[id], maxLoggedIDs
 		what := "a write in several shards may be only half there, because one was recovered: compare these " +
 			"documents with those that were written together with them"
 		if moved[id] {
@@ -94,8 +94,8 @@ func (s *Shards) nameLosses(g Group, shard string, end uint64) {
 	}
 }
 
-// named returns what mutations change, as collection/id.
-func named(mutations []*command.Mutation) []string {
+// documentNames returns what mutations change, as collection/id.
+func documentNames(mutations []*command.Mutation) []string {
 	out := []string{}
 	for _, m := range mutations {
 		if m == nil {

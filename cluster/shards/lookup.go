@@ -18,25 +18,25 @@ type Slot struct {
 	Arriving uint64 `json:"arriving,omitempty"`
 }
 
-// final reports whether what isn't in the slot is nowhere. left is the number of the move with which the slot leaves
+// authoritative reports whether what isn't in the slot is nowhere. left is the number of the move with which the slot leaves
 // another shard, where it isn't either; 0: no other one was asked.
-func (s Slot) final(left uint64) bool {
-	return s.Here && s.Leaving == 0 || s.Arriving != 0 && s.Arriving == left
+func (s Slot) authoritative(leftIn uint64) bool {
+	return s.Here && s.Leaving == 0 || s.Arriving != 0 && s.Arriving == leftIn
 }
 
-// found is what a shard has of a document.
-type found struct {
+// lookupResult is what a shard has of a document.
+type lookupResult struct {
 	Document *snippet.Document `json:"document,omitempty"`
 	IDEntry  snippet.Owner     `json:"signpost,omitzero"` // the owner at whose home it may be
 	Slot     Slot              `json:"slot,omitzero"`     // if there is neither
 }
 
-// nothing reports whether there is neither the document nor a signpost.
-func (f *found) nothing() bool { return f.Document == nil && f.IDEntry.IsZero() }
+// empty reports whether there is neither the document nor a signpost.
+func (f *lookupResult) empty() bool { return f.Document == nil && f.IDEntry.IsZero() }
 
-// look looks for a document that has its place, or a signpost, in a slot.
-func look(v View, collection string, slot byte, id string) (*found, error) {
-	f := &found{}
+// lookup looks for a document that has its place, or a signpost, in a slot.
+func lookup(v View, collection string, slot byte, id string) (*lookupResult, error) {
+	f := &lookupResult{}
 	coll, err := v.Collection(collection)
 	if coll != nil && err == nil {
 		f.Document, err = v.Document(coll.ID, id)
@@ -44,7 +44,7 @@ func look(v View, collection string, slot byte, id string) (*found, error) {
 			f.IDEntry, err = v.IDEntry(coll.ID, id)
 		}
 	}
-	if f.nothing() {
+	if f.empty() {
 		f.Slot = v.Slot(slot)
 	}
 	return f, err
@@ -56,51 +56,51 @@ func (s *Shards) Serves(own View) error {
 	if err := s.Excluded(); err != nil {
 		return err
 	}
-	state := find(s.catalog(), s.o.Name).GetState()
+	state := findShard(s.catalog(), s.o.Name).GetState()
 	switch {
 	case s.o.Name == Default || state == command.ShardState_DRAINING:
 		return nil
 	case state == command.ShardState_DRAINED:
 		return fmt.Errorf("%w: its shard %s was drained, so the node can be stopped", contract.ErrNotReady, s.o.Name)
-	case s.serves.Load(), state == command.ShardState_ACTIVE && s.o.State.Closed(): // reads wait until it is open
+	case s.initialized.Load(), state == command.ShardState_ACTIVE && s.o.State.Closed(): // reads wait until it is open
 		return nil
 	}
 	has := 0
-	for slot := range slots {
+	for slot := range slotCount {
 		if in := own.Slot(byte(slot)); in.Here || in.Arriving != 0 {
 			has++
 		}
 	}
-	if 0 < has && has < slots { // it has all as long as it doesn't know of the others
-		s.serves.Store(true)
+	if 0 < has && has < slotCount { // it has all as long as it doesn't know of the others
+		s.initialized.Store(true)
 		return nil
 	}
 	return fmt.Errorf("%w: its shard %s is joining the cluster", contract.ErrNotReady, s.o.Name)
 }
 
-// source is the state of one shard.
-type source interface {
-	look(ctx context.Context, collection string, slot byte, id string) (*found, error)
+// shardReader is the state of one shard.
+type shardReader interface {
+	lookup(ctx context.Context, collection string, slot byte, id string) (*lookupResult, error)
 	snippets(ctx context.Context, collection string, d *snippet.Document, from, limit int, withVectors bool) (
 		[]snippet.Snippet, error)
 	close()
 }
 
-// ownView is the state of this node's shard.
-type ownView struct {
+// localReader is the state of this node's shard.
+type localReader struct {
 	v    *View // replaced by a newer one if it has to wait
 	s    *Shards
 	want contract.Consistency
 }
 
-func (o ownView) look(ctx context.Context, collection string, slot byte, id string) (f *found, err error) {
-	if *o.v, err = o.s.unlocked(ctx, *o.v, o.want, collection, id); err != nil {
+func (o localReader) lookup(ctx context.Context, collection string, slot byte, id string) (f *lookupResult, err error) {
+	if *o.v, err = o.s.awaitUnlocked(ctx, *o.v, o.want, collection, id); err != nil {
 		return nil, err
 	}
-	return look(*o.v, collection, slot, id)
+	return lookup(*o.v, collection, slot, id)
 }
 
-func (o ownView) snippets(
+func (o localReader) snippets(
 	ctx context.Context, collection string, d *snippet.Document, from, limit int, withVectors bool,
 ) ([]snippet.Snippet, error) {
 	coll, err := (*o.v).Collection(collection)
@@ -110,14 +110,14 @@ func (o ownView) snippets(
 	return (*o.v).Snippets(ctx, coll.ID, d, from, limit, withVectors)
 }
 
-func (o ownView) close() { (*o.v).Close() }
+func (o localReader) close() { (*o.v).Close() }
 
-// open returns a new state of a shard.
-func (s *Shards) open(ctx context.Context, shard string, c contract.Consistency) (source, error) {
+// openReader returns a new state of a shard.
+func (s *Shards) openReader(ctx context.Context, shard string, c contract.Consistency) (shardReader, error) {
 	if shard != s.o.Name {
-		return &farView{shard: s.shard(shard), want: c}, nil
+		return &remoteView{shard: s.remote(shard), want: c}, nil
 	}
-	g, err := s.own()
+	g, err := s.servingGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -125,55 +125,55 @@ func (s *Shards) open(ctx context.Context, shard string, c contract.Consistency)
 	if err != nil {
 		return nil, err
 	}
-	return ownView{&v, s, c}, nil
+	return localReader{&v, s, c}, nil
 }
 
-// look looks for a document in the shard that has a slot and, while the slot moves, in the one that gets it. A document
+// lookup looks for a document in the shard that has a slot and, while the slot moves, in the one that gets it. A document
 // never moves back, so it isn't missed.
-func (v *view) look(ctx context.Context, slot byte, id string) (*found, error) {
+func (v *view) lookup(ctx context.Context, slot byte, id string) (*lookupResult, error) {
 	for {
 		c := v.s.catalog()
-		name, next := shardOf(c, slot), nextOf(c, slot)
-		in := v.source(name)
-		f, err := in.look(ctx, v.collection, slot, id)
+		name, target := shardOf(c, slot), targetOf(c, slot)
+		reader := v.reader(name)
+		f, err := reader.lookup(ctx, v.collection, slot, id)
 		if err != nil {
 			return nil, err
 		}
-		if !f.nothing() || f.Slot.final(0) {
-			v.foundIn(id, name, in)
+		if !f.empty() || f.Slot.authoritative(0) {
+			v.setLocation(id, name, reader)
 			return f, nil
 		}
 		want := contract.Consistency{Level: contract.Linearizable}
 		if v.want.Level == contract.Local {
 			want = v.want
 		}
-		if in, err = v.s.open(ctx, next, want); err != nil {
+		if reader, err = v.s.openReader(ctx, target, want); err != nil {
 			return nil, err
 		}
-		v.opened = append(v.opened, in)
-		left := f.Slot.Leaving
-		if f, err = in.look(ctx, v.collection, slot, id); err != nil {
+		v.extra = append(v.extra, reader)
+		leftIn := f.Slot.Leaving
+		if f, err = reader.lookup(ctx, v.collection, slot, id); err != nil {
 			return nil, err
 		}
-		if !f.nothing() || f.Slot.final(left) || v.want.Level == contract.Local {
-			v.foundIn(id, next, in)
+		if !f.empty() || f.Slot.authoritative(leftIn) || v.want.Level == contract.Local {
+			v.setLocation(id, target, reader)
 			return f, nil
 		}
-		if err := v.s.newer(ctx); err != nil {
+		if err := v.s.refreshAfterPause(ctx); err != nil {
 			return nil, fmt.Errorf("%w: %v", contract.ErrBehind, err)
 		}
 	}
 }
 
-// whereabouts is where a view has found a document.
-type whereabouts struct {
+// location is where a view has found a document.
+type location struct {
 	shard string
-	source
+	shardReader
 }
 
-func (v *view) foundIn(id, shard string, in source) {
-	if v.where == nil {
-		v.where = map[string]whereabouts{}
+func (v *view) setLocation(id, shard string, reader shardReader) {
+	if v.locations == nil {
+		v.locations = map[string]location{}
 	}
-	v.where[id] = whereabouts{shard, in}
+	v.locations[id] = location{shard, reader}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // The network fails again and again while documents move to a new shard. Every list shows each document once.
-func TestMovesAreCutOffAnywhere(t *testing.T) {
+func TestMigrationSurvivesNetworkFailures(t *testing.T) {
 	all := startNodes(t, Default)
 	all[0].stepBytes = 1000 // many steps
 	for i := range stableDocuments {
@@ -28,7 +28,7 @@ func TestMovesAreCutOffAnywhere(t *testing.T) {
 			default:
 			}
 			if n := all[i%2]; n.serves() {
-				if err := oneOfEach(t, n); err != nil {
+				if err := checkListedOnce(t, n); err != nil {
 					lists <- fmt.Errorf("a list at %s: %w", n.id, err)
 					return
 				}
@@ -39,12 +39,12 @@ func TestMovesAreCutOffAnywhere(t *testing.T) {
 	cuts := 0
 	eventually(t, "the documents have moved", func() error {
 		c := all[0].shards.catalog()
-		if len(holders(c)) == 2 && !moving(c) {
+		if len(dataShards(c)) == 2 && !migrating(c) {
 			return nil
 		}
-		if moving(c) && cuts < 40 {
+		if migrating(c) && cuts < 40 {
 			cuts++
-			cutOff(all, random.Int32N(8), cuts%2 == 0)
+			injectFault(all, random.Int32N(8), cuts%2 == 0)
 		}
 		return fmt.Errorf("%v", c)
 	})
@@ -52,29 +52,29 @@ func TestMovesAreCutOffAnywhere(t *testing.T) {
 	if err := <-lists; err != nil {
 		t.Errorf("after %d cuts: %v", cuts, err)
 	}
-	noneLeft(t, all)
+	awaitNoTxns(t, all)
 	if a, b := all[0].count("stable"), all[1].count("stable"); a == 0 || b == 0 || a+b != stableDocuments || cuts == 0 {
 		t.Errorf("after %d cuts the shards have %d and %d documents", cuts, a, b)
 	}
 }
 
-// cutOff lets some commands pass, and ends soon after the next one had no answer.
-func cutOff(all []*node, passes int32, late bool) {
-	fault := &cut{late: late}
-	fault.passes.Store(passes)
+// injectFault lets some commands pass, and ends soon after the next one had no answer.
+func injectFault(all []*node, allowed int32, stillApplies bool) {
+	fault := &networkFault{stillApplies: stillApplies}
+	fault.allowed.Store(allowed)
 	for _, n := range all {
-		n.cut.Store(fault)
+		n.fault.Store(fault)
 	}
-	for i := 0; i < 100 && fault.passes.Load() > -2; i++ {
+	for i := 0; i < 100 && fault.allowed.Load() > -2; i++ {
 		time.Sleep(time.Millisecond) // between two looks whether it was felt
 	}
 	for _, n := range all {
-		n.cut.Store(nil)
+		n.fault.Store(nil)
 	}
 }
 
-// oneOfEach lists all documents that nobody changes.
-func oneOfEach(t *testing.T, n *node) error {
+// checkListedOnce lists all documents that nobody changes.
+func checkListedOnce(t *testing.T, n *node) error {
 	t.Helper()
 	v := n.view(contract.Linearizable)
 	defer v.Close()

@@ -92,7 +92,7 @@ func readOne(ctx context.Context, v View, random *rand.Rand) error {
 
 // A shard joins and another one is drained while clients write and read. The answers are those of one shard, and in the
 // end each document is in one shard.
-func TestDocumentsMoveWhileClientsGoOn(t *testing.T) {
+func TestMigrationUnderLoad(t *testing.T) {
 	one := startNodes(t, Default)[0]
 	all := startNodes(t, Default)
 	for i := range stableDocuments {
@@ -140,7 +140,7 @@ func TestDocumentsMoveWhileClientsGoOn(t *testing.T) {
 	}
 	settled := func(name string, state command.ShardState) func(*command.Catalog) bool {
 		return func(c *command.Catalog) bool {
-			return !moving(c) && find(c, name).GetState() == state && find(c, name) != nil
+			return !migrating(c) && findShard(c, name).GetState() == state && findShard(c, name) != nil
 		}
 	}
 	join("b")
@@ -210,20 +210,20 @@ func (n *node) count(collection string) int {
 
 // A node can't get a new catalog, and documents have moved to a shard that it doesn't know. Its lists have all
 // documents, or it says that it can't.
-func TestAListIsNeverAPart(t *testing.T) {
+func TestAStaleCatalogNeverGivesAPartialList(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	for i := range stableDocuments {
 		all[0].propose(stable(i))
 	}
 	late := all[1]
-	before := late.shards.copied.Load()
+	before := late.shards.catalogCopy.Load()
 	all = append(all, startNode(t, "c", all...))
-	allKnown(t, all)
+	awaitBalanced(t, all)
 	blocked := late.shards.o.File + ".tmp"
 	must(t, os.Mkdir(blocked, 0o700)) // so it can't store a copy
-	list := func(owner snippet.Owner, patience time.Duration) (int, error) {
-		late.shards.copied.Store(before)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+	list := func(owner snippet.Owner, timeout time.Duration) (int, error) {
+		late.shards.catalogCopy.Store(before)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		own, err := late.ReadView(ctx, contract.Consistency{})
 		must(t, err)

@@ -29,7 +29,7 @@ func (n *node) batch(mutations ...*command.Mutation) *command.Result {
 
 // A batch deletes a document and makes another one with its id, wherever these are, also if the old one may be
 // missing.
-func TestABatchMakesADocumentAnew(t *testing.T) {
+func TestABatchRecreatesADocument(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	n := all[0]
 	b := n.ownersIn("b", 2)
@@ -66,7 +66,7 @@ func entries(all []*node) (sum uint64) {
 
 // The largest batches give all documents of an owner to another one, there and back, and then make the collection
 // anew.
-func TestTheLargestBatchesHandIDsOver(t *testing.T) {
+func TestTheLargestBatchesReassignIDs(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	n := all[0]
 	from, to := n.ownersIn(Default, 1)[0], n.ownersIn("b", 1)[0]
@@ -106,12 +106,12 @@ func TestTheLargestBatchesHandIDsOver(t *testing.T) {
 		Collection: "c", Op: &command.Mutation_DeleteOwner{DeleteOwner: byOwner},
 	}), from, all[0])
 
-	anew := puts(to, &command.Mutation{
+	recreate := puts(to, &command.Mutation{
 		Collection: "c", Op: &command.Mutation_DeleteCollection{DeleteCollection: &command.DeleteCollection{}},
 	})
-	last := anew[documents].GetPutDocument()
+	last := recreate[documents].GetPutDocument()
 	last.Snippets[0].Vector, last.Metric = snippet.VectorOf([]float32{1, 0, 0}), string(snippet.Cosine)
-	check(anew, to, all[1])
+	check(recreate, to, all[1])
 	for _, n := range all {
 		v, coll := n.collection()
 		if v.Close(); coll.Dimension != 3 {
@@ -121,7 +121,7 @@ func TestTheLargestBatchesHandIDsOver(t *testing.T) {
 }
 
 // A reader has the old signpost when the id is handed over. There is a document all the time, so it finds one.
-func TestAReaderFollowsAHandOver(t *testing.T) {
+func TestAReaderFollowsAnIDReassignment(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	n := all[0]
 	id := n.idIn(Default)

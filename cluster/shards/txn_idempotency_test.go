@@ -11,15 +11,15 @@ import (
 
 // Idempotency keys move from one shard to another while a joint write prepares its parts in both. The second one must
 // not take the answer of the first one for its own.
-func TestPartsKeepTheirOwnKeys(t *testing.T) {
+func TestPreparedPartsHaveDistinctIdempotencyKeys(t *testing.T) {
 	var all []*node
 	for _, name := range []string{Default, "b", "c"} {
 		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.leftAfter = time.Minute // nobody ends the joint write
-			n.found()
+			n.orphanAfter = time.Minute // nobody ends the joint write
+			n.bootstrap()
 		}, all...))
 	}
-	allKnown(t, all)
+	awaitBalanced(t, all)
 	b, c := all[1], all[2]
 	all[0].propose(&command.Mutation{
 		Collection: "c", Op: &command.Mutation_PutCollection{PutCollection: &command.PutCollection{}},
@@ -28,7 +28,7 @@ func TestPartsKeepTheirOwnKeys(t *testing.T) {
 	for _, name := range []string{Default, "b", "c"} {
 		batch.Mutations = append(batch.Mutations, put(all[0].idIn(name), "in "+name, ""))
 	}
-	c.cut.Store(&cut{}) // it takes nothing, so its part comes late
+	c.fault.Store(&networkFault{}) // it takes nothing, so its part comes late
 	done := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -45,7 +45,7 @@ func TestPartsKeepTheirOwnKeys(t *testing.T) {
 	})
 	_, err := c.apply(&command.Command{Op: &command.Command_MoveKeys{MoveKeys: b.keys()}})
 	must(t, err)
-	c.cut.Store(nil)
+	c.fault.Store(nil)
 	must(t, <-done)
 	for _, name := range []string{Default, "b", "c"} {
 		if got := c.read(contract.Linearizable, all[0].idIn(name)); got != "in "+name {

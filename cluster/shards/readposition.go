@@ -29,7 +29,7 @@ type slotSet []byte
 
 func (s *slotSet) add(slot byte) {
 	if *s == nil {
-		*s = make([]byte, slots/8)
+		*s = make([]byte, slotCount/8)
 	}
 	(*s)[slot/8] |= 1 << (slot % 8)
 }
@@ -46,7 +46,7 @@ func (s slotSet) at(i int) byte {
 func ReadPositionOf(v View, collection string) ReadPosition {
 	m := ReadPosition{Txns: v.TxnState(collection)}
 	m.Index, _ = v.AppliedPosition()
-	for i := range slots {
+	for i := range slotCount {
 		slot := byte(i)
 		switch in := v.Slot(slot); {
 		case in.Leaving != 0:
@@ -60,12 +60,12 @@ func ReadPositionOf(v View, collection string) ReadPosition {
 	return m
 }
 
-// complete reports whether states have all documents of some owners or, if there are none, of a collection. Otherwise
+// coversSlots reports whether states have all documents of some owners or, if there are none, of a collection. Otherwise
 // some are in a shard that wasn't read, because the node doesn't know yet that they have moved.
-func complete(states map[string]ReadPosition, collection string, owners []snippet.Owner) bool {
-	all := bytes.Repeat([]byte{0xFF}, slots/8)
-	var here, leaving, arriving [slots / 8]byte
-	for name, s := range states {
+func coversSlots(positions map[string]ReadPosition, collection string, owners []snippet.Owner) bool {
+	all := bytes.Repeat([]byte{0xFF}, slotCount/8)
+	var here, leaving, arriving [slotCount / 8]byte
+	for name, s := range positions {
 		if name != Default && bytes.Equal(s.Slots, all) {
 			continue // it is new, and doesn't know of the others yet
 		}
@@ -82,28 +82,28 @@ func complete(states map[string]ReadPosition, collection string, owners []snippe
 		return bytes.Equal(here[:], all)
 	}
 	return !slices.ContainsFunc(owners, func(o snippet.Owner) bool {
-		home := command.Slot(collection, command.OwnerKey(o))
-		return here[home/8]>>(home%8)&1 == 0
+		ownerSlot := command.Slot(collection, command.OwnerKey(o))
+		return here[ownerSlot/8]>>(ownerSlot%8)&1 == 0
 	})
 }
 
-// behindOf returns the shards whose states lack a joint write that another one has, with an index that newer ones need
+// laggingShards returns the shards whose states lack a joint write that another one has, with an index that newer ones need
 // at least.
-func behindOf(states map[string]ReadPosition) map[string]uint64 {
-	behind, decided := map[string]uint64{}, map[string]bool{}
-	for _, s := range states {
+func laggingShards(positions map[string]ReadPosition) map[string]uint64 {
+	behind, committed := map[string]uint64{}, map[string]bool{}
+	for _, s := range positions {
 		for _, e := range s.Txns.GetAfter() {
-			if of, read := states[e.GetShard()]; read && of.Index < e.GetIndex() {
+			if of, read := positions[e.GetShard()]; read && of.Index < e.GetIndex() {
 				behind[e.GetShard()] = max(behind[e.GetShard()], e.GetIndex())
 			}
 		}
 		for _, id := range s.Txns.GetDecided() {
-			decided[id] = true
+			committed[id] = true
 		}
 	}
-	for name, s := range states {
+	for name, s := range positions {
 		for _, id := range s.Txns.GetWaiting() {
-			if decided[id] {
+			if committed[id] {
 				behind[name] = max(behind[name], s.Index)
 			}
 		}
@@ -115,58 +115,58 @@ func behindOf(states map[string]ReadPosition) map[string]uint64 {
 // returns those that must be taken anew, with an index that newer ones need at least, and waits a moment then. The
 // error is ErrMoved if another shard must be read, too.
 func (s *Shards) CatchUp(
-	ctx context.Context, level contract.Level, collection string, owners []snippet.Owner, states map[string]ReadPosition,
+	ctx context.Context, level contract.Level, collection string, owners []snippet.Owner, positions map[string]ReadPosition,
 ) (behind map[string]uint64, err error) {
-	if !complete(states, collection, owners) {
+	if !coversSlots(positions, collection, owners) {
 		return nil, ErrMoved
 	}
-	return s.catchUp(ctx, level, collection, states)
+	return s.catchUp(ctx, level, collection, positions)
 }
 
 // catchUp is CatchUp for states that have all documents which were looked for. It also asks the shards that decide
 // about joint writes which wait in those: they may be done, and the client may know it.
 func (s *Shards) catchUp(
-	ctx context.Context, level contract.Level, collection string, states map[string]ReadPosition,
+	ctx context.Context, level contract.Level, collection string, positions map[string]ReadPosition,
 ) (behind map[string]uint64, err error) {
 	if level == contract.Local {
 		return nil, nil
 	}
-	all := maps.Clone(states)
-	for _, state := range states {
-		for _, decider := range state.Txns.GetDeciders() {
-			if _, known := all[decider]; known {
+	all := maps.Clone(positions)
+	for _, position := range positions {
+		for _, commitShard := range position.Txns.GetDeciders() {
+			if _, known := all[commitShard]; known {
 				continue
 			}
-			m, err := s.moment(ctx, decider, collection, level)
+			m, err := s.fetchPosition(ctx, commitShard, collection, level)
 			if err != nil && level == contract.Linearizable {
 				return nil, err
 			}
 			if err == nil {
-				all[decider] = m
+				all[commitShard] = m
 			}
 		}
 	}
-	behind = behindOf(all)
-	maps.DeleteFunc(behind, func(name string, _ uint64) bool { _, read := states[name]; return !read })
-	if len(behind) > 0 && !contract.Pause(ctx, lockedPause) {
+	behind = laggingShards(all)
+	maps.DeleteFunc(behind, func(name string, _ uint64) bool { _, read := positions[name]; return !read })
+	if len(behind) > 0 && !contract.Pause(ctx, lockPollInterval) {
 		return nil, fmt.Errorf("%w: joint writes change the collection", contract.ErrBehind)
 	}
 	return behind, nil
 }
 
-// moment returns what a shard knows now of the joint writes that change a collection.
-func (s *Shards) moment(ctx context.Context, shard, collection string, level contract.Level) (ReadPosition, error) {
+// fetchPosition returns what a shard knows now of the joint writes that change a collection.
+func (s *Shards) fetchPosition(ctx context.Context, shard, collection string, level contract.Level) (ReadPosition, error) {
 	if level != contract.Linearizable {
 		level = contract.Session
 	}
 	want := s.ConsistencyIn(shard, contract.Consistency{Level: level})
 	if shard != s.o.Name {
-		f := &farView{shard: s.shard(shard), want: want}
+		f := &remoteView{shard: s.remote(shard), want: want}
 		defer f.close()
 		_, err := f.collection(ctx, collection)
-		return f.state, err
+		return f.position, err
 	}
-	g, err := s.own()
+	g, err := s.servingGroup()
 	if err != nil {
 		return ReadPosition{}, err
 	}
@@ -183,72 +183,72 @@ var ErrMoved = errors.New("documents have moved to another shard")
 
 // Newer waits a moment, and asks for a newer catalog, after ErrMoved.
 func (s *Shards) Newer(ctx context.Context) error {
-	if s.newer(ctx) != nil {
+	if s.refreshAfterPause(ctx) != nil {
 		return fmt.Errorf("%w: documents have moved to another shard, and no node of shard %s has told this one where",
 			contract.ErrBehind, Default)
 	}
 	return nil
 }
 
-// fits reports whether the states of some shards fit together, as far as the view's collection goes, and have all
+// ensureConsistent reports whether the states of some shards fit together, as far as the view's collection goes, and have all
 // documents of some owners or, if there are none, of the collection. If not, the shards must be read again, and perhaps
 // others.
-func (v *view) fits(ctx context.Context, names []string, owners []snippet.Owner) (bool, error) {
-	states := v.moments(names)
-	behind, err := v.s.CatchUp(ctx, v.want.Level, v.collection, owners, states)
+func (v *view) ensureConsistent(ctx context.Context, names []string, owners []snippet.Owner) (bool, error) {
+	positions := v.positions(names)
+	behind, err := v.s.CatchUp(ctx, v.want.Level, v.collection, owners, positions)
 	if errors.Is(err, ErrMoved) {
-		behind, err = v.moved(ctx, states)
+		behind, err = v.refreshAfterMove(ctx, positions)
 	}
-	return v.renew(ctx, behind, err)
+	return v.reopenLagging(ctx, behind, err)
 }
 
-// moved is Newer for a view. All its states must be taken anew then: they may be from before the move.
-func (v *view) moved(ctx context.Context, states map[string]ReadPosition) (behind map[string]uint64, err error) {
+// refreshAfterMove is Newer for a view. All its states must be taken anew then: they may be from before the move.
+func (v *view) refreshAfterMove(ctx context.Context, positions map[string]ReadPosition) (behind map[string]uint64, err error) {
 	behind = map[string]uint64{}
-	for name, s := range states {
+	for name, s := range positions {
 		behind[name] = s.Index
 	}
 	return behind, v.s.Newer(ctx)
 }
 
-// moments returns those of the view's states of some shards.
-func (v *view) moments(names []string) map[string]ReadPosition {
-	states := map[string]ReadPosition{}
+// positions returns those of the view's states of some shards.
+func (v *view) positions(names []string) map[string]ReadPosition {
+	positions := map[string]ReadPosition{}
 	for _, name := range names {
-		if f := v.in(name); f != nil {
-			states[name] = f.state
+		if f := v.remote(name); f != nil {
+			positions[name] = f.position
 		} else {
-			states[name] = ReadPositionOf(v.View, v.collection)
+			positions[name] = ReadPositionOf(v.View, v.collection)
 		}
 	}
-	return states
+	return positions
 }
 
-// renew takes the states anew that are behind others, and returns whether there are none.
-func (v *view) renew(ctx context.Context, behind map[string]uint64, err error) (fit bool, _ error) {
+// reopenLagging takes the states anew that are behind others, and returns whether there are none.
+func (v *view) reopenLagging(ctx context.Context, behind map[string]uint64, err error) (consistent bool, _ error) {
 	if err != nil {
 		return false, err
 	}
 	for name, index := range behind {
-		if err := v.anew(ctx, name, index); err != nil {
+		if err := v.reopen(ctx, name, index); err != nil {
 			return false, err
 		}
 	}
 	return len(behind) == 0, nil
 }
 
-// anew takes another state of a shard, which has at least an index.
-func (v *view) anew(ctx context.Context, name string, index uint64) error {
+// reopen takes another state of a shard, which has at least an index.
+func (v *view) reopen(ctx context.Context, name string, index uint64) error {
 	want := contract.Consistency{Level: contract.Session, MinIndex: index}
 	if v.want.Level == contract.Local {
 		want = v.want
 	}
-	if f := v.in(name); f != nil {
+	if f := v.remote(name); f != nil {
 		f.close()
 		f.id, f.node, f.want = 0, nil, want
 		return nil
 	}
-	g, err := v.s.own()
+	g, err := v.s.servingGroup()
 	if err != nil {
 		return err
 	}

@@ -19,14 +19,14 @@ const (
 	routeName   = "name"   // returns the node's shard
 	routeClose  = "close"  // states that the node need not keep any more
 	routeStatus = "status" // of the node and its shard
-	routeUse    = "use"    // what clients' writes have taken from their rate limits in the caller's shard
+	routeUsage  = "use"    // what clients' writes have taken from their rate limits in the caller's shard
 
 	// These go over peers.Multiplexer, because there are many.
-	routeCatalog = "catalog" // to a node of the default shard
-	routePropose = "propose" // commands of clients for the shard of the node, as in package outbox
-	routeRead    = "read"    // something in a state of the node's shard
-	routeAsk     = "ask"     // a question that Group.Answer answers
-	routeDoing   = "doing"   // returns the joint writes that the node is doing
+	routeCatalog    = "catalog" // to a node of the default shard
+	routePropose    = "propose" // commands of clients for the shard of the node, as in package outbox
+	routeRead       = "read"    // something in a state of the node's shard
+	routeAsk        = "ask"     // a question that Group.Answer answers
+	routeActiveTxns = "doing"   // returns the joint writes that the node is doing
 )
 
 type empty struct{}
@@ -41,18 +41,18 @@ func (s *Shards) routes() *http.ServeMux {
 	peers.Handle(mux, routeClose, s.onClose)
 	peers.Handle(mux, routeStatus, s.onStatus)
 	s.lines.Register(mux)
-	peers.Handle(mux, routeUse, s.onUse)
+	peers.Handle(mux, routeUsage, s.onUsage)
 	return mux
 }
 
-func (s *Shards) answers() map[string]func(context.Context, []byte) ([]byte, error) {
+func (s *Shards) muxHandlers() map[string]func(context.Context, []byte) ([]byte, error) {
 	return map[string]func(context.Context, []byte) ([]byte, error){
-		routeName:    peers.JSON(routeName, s.onName),
-		routeCatalog: peers.JSON(routeCatalog, s.onCatalog),
-		routePropose: s.onPropose,
-		routeRead:    s.onRead,
-		routeAsk:     s.onAsk,
-		routeDoing:   peers.JSON(routeDoing, s.onDoing),
+		routeName:       peers.JSON(routeName, s.onName),
+		routeCatalog:    peers.JSON(routeCatalog, s.onCatalog),
+		routePropose:    s.onPropose,
+		routeRead:       s.onRead,
+		routeAsk:        s.onAsk,
+		routeActiveTxns: peers.JSON(routeActiveTxns, s.onActiveTxns),
 	}
 }
 
@@ -64,11 +64,11 @@ func (s *Shards) onCatalog(ctx context.Context, in *catalogRequest) (*catalogRes
 	if s.o.Name != Default || s.ClusterID() == "" {
 		return nil, contract.ErrNotReady
 	}
-	if err := s.renew(ctx, in.Self, len(in.Shard) > 0); err != nil {
+	if err := s.admitRecovered(ctx, in.State, len(in.Shard) > 0); err != nil {
 		return nil, err
 	}
-	if len(in.Known) > 0 {
-		if err := s.regain(ctx, in.Known); err != nil {
+	if len(in.Copy) > 0 {
+		if err := s.adoptCatalog(ctx, in.Copy); err != nil {
 			return nil, err
 		}
 	}
@@ -77,15 +77,15 @@ func (s *Shards) onCatalog(ctx context.Context, in *catalogRequest) (*catalogRes
 		if err := proto.Unmarshal(in.Shard, shard); err != nil {
 			return nil, err
 		}
-		if err := s.record(ctx, shard, in.Gave); err != nil {
+		if err := s.updateShardEntry(ctx, shard, in.Migrated); err != nil {
 			return nil, err
 		}
 	}
-	g, err := s.own()
+	g, err := s.servingGroup()
 	if err != nil {
 		return nil, err
 	}
-	c := proto.CloneOf(s.catalogWith(g))
+	c := proto.CloneOf(s.catalogOrInitial(g))
 	c.ClusterId, c.Tokens, c.RateLimits = s.ClusterID(), s.Tokens(), s.Limits()
 	raw, err := encode(c)
 	if err != nil || digestOf(raw) == in.Digest {
@@ -97,7 +97,7 @@ func (s *Shards) onCatalog(ctx context.Context, in *catalogRequest) (*catalogRes
 // onPropose brings the commands of another shard's clients into the log of this one. They usually come to the leader,
 // because each answer begins with its id, after a byte with the length of that.
 func (s *Shards) onPropose(ctx context.Context, body []byte) ([]byte, error) {
-	g, err := s.own()
+	g, err := s.servingGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -114,8 +114,8 @@ func (s *Shards) onPropose(ctx context.Context, body []byte) ([]byte, error) {
 	var wait sync.WaitGroup
 	for i := range list {
 		r := &list[i]
-		var moved *contract.NotLeaderError // just now
-		if (leads || r.Err != nil) && !errors.As(r.Err, &moved) {
+		var notLeader *contract.NotLeaderError // just now
+		if (leads || r.Err != nil) && !errors.As(r.Err, &notLeader) {
 			continue
 		}
 		wait.Go(func() {

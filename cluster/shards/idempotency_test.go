@@ -70,13 +70,13 @@ func TestARepeatedDeletionWhileItsOwnerMoves(t *testing.T) {
 	var all []*node
 	join := func(name string) {
 		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.leftAfter = time.Hour // nobody ends the joint write
-			n.found()
+			n.orphanAfter = time.Hour // nobody ends the joint write
+			n.bootstrap()
 		}, all...))
 	}
 	join(Default)
 	join("b")
-	allKnown(t, all)
+	awaitBalanced(t, all)
 	n := all[0]
 	remove := func(owner string) string {
 		t.Helper()
@@ -88,10 +88,10 @@ func TestARepeatedDeletionWhileItsOwnerMoves(t *testing.T) {
 			}},
 		})
 	}
-	owners, answers := n.ownersIn(Default, 8), map[string]string{}
+	owners, responses := n.ownersIn(Default, 8), map[string]string{}
 	for _, owner := range owners {
 		n.propose(put("old "+owner, "text", owner))
-		answers[owner] = remove(owner)
+		responses[owner] = remove(owner)
 	}
 	other := put(n.idIn(Default), "text", "")
 	other.Collection = "other"
@@ -108,23 +108,23 @@ func TestARepeatedDeletionWhileItsOwnerMoves(t *testing.T) {
 	join("c")
 	moved := 0
 	for _, owner := range owners {
-		home := homeOf("c", owner)
+		slot := ownerSlot("c", owner)
 		eventually(t, "slots move", func() error {
 			v, err := n.ReadView(t.Context(), contract.Consistency{})
 			must(t, err)
 			defer v.Close()
-			if c := n.shards.catalog(); !moving(c) || nextOf(c, home) != Default && v.Slot(home).Leaving == 0 {
+			if c := n.shards.catalog(); !migrating(c) || targetOf(c, slot) != Default && v.Slot(slot).Leaving == 0 {
 				return errors.New("not yet")
 			}
 			return nil
 		})
-		if nextOf(n.shards.catalog(), home) == Default {
+		if targetOf(n.shards.catalog(), slot) == Default {
 			continue
 		}
 		moved++
 		n.propose(put("new "+owner, "text", owner))
-		if got := remove(owner); got != answers[owner] {
-			t.Errorf("owner %s: %s, first %s", owner, got, answers[owner])
+		if got := remove(owner); got != responses[owner] {
+			t.Errorf("owner %s: %s, first %s", owner, got, responses[owner])
 		}
 		if n.read(contract.Linearizable, "new "+owner) == "" {
 			t.Errorf("a new document of %s was deleted", owner)
@@ -135,5 +135,5 @@ func TestARepeatedDeletionWhileItsOwnerMoves(t *testing.T) {
 	}
 	_, err = n.apply(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: "j", Abort: true}}})
 	must(t, err)
-	allKnown(t, all)
+	awaitBalanced(t, all)
 }

@@ -28,7 +28,7 @@ func TestDocumentsAreGatheredAfterAMove(t *testing.T) {
 	defer v.Close()
 	must(t, n.shards.Drain(ctx, "b"))
 	eventually(t, "b is empty", func() error {
-		if c := n.shards.catalog(); find(c, "b").GetState() != command.ShardState_DRAINED {
+		if c := n.shards.catalog(); findShard(c, "b").GetState() != command.ShardState_DRAINED {
 			return fmt.Errorf("%v", c)
 		}
 		return nil

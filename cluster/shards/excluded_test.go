@@ -11,8 +11,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// refusesAll waits until a node knows that its shard has no part in the cluster, and checks that it serves nothing.
-func refusesAll(t *testing.T, n *node) {
+// checkExcluded waits until a node knows that its shard has no part in the cluster, and checks that it serves nothing.
+func checkExcluded(t *testing.T, n *node) {
 	t.Helper()
 	const why = "there is another shard b already"
 	eventually(t, "the node says why it serves nothing", func() error {
@@ -38,8 +38,8 @@ func refusesAll(t *testing.T, n *node) {
 func TestASecondShardOfOneNameServesNothing(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	all[0].propose(put(all[0].idIn("b"), "kept", ""))
-	twin := startNodeWith(t, "b", func(n *node) { n.id = "twin"; n.found() }, all[0])
-	refusesAll(t, twin)
+	twin := startNodeWith(t, "b", func(n *node) { n.id = "twin"; n.bootstrap() }, all[0])
+	checkExcluded(t, twin)
 	if _, slots := twin.state.Shard(); len(strings.Trim(string(slots), "\x00")) > 0 {
 		t.Errorf("it has slots: %x", slots)
 	}
@@ -49,9 +49,9 @@ func TestASecondShardOfOneNameServesNothing(t *testing.T) {
 func TestAReplacedShardServesNothing(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	all[0].propose(put(all[0].idIn("b"), "kept", ""))
-	heir := &self{Name: "b", Cluster: "heir", Replaces: []string{all[1].state.ClusterID()}}
-	must(t, all[0].shards.renew(t.Context(), heir, true))
-	refusesAll(t, all[1])
+	successor := &shardIdentity{Name: "b", Cluster: "heir", Replaces: []string{all[1].state.ClusterID()}}
+	must(t, all[0].shards.admitRecovered(t.Context(), successor, true))
+	checkExcluded(t, all[1])
 
 	must(t, all[1].close(t.Context()))
 	all[1].open()

@@ -12,11 +12,11 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// sought is where a document is looked for next.
-type sought struct {
-	shard string
-	slot  byte
-	left  uint64 // see Slot.final
+// probe is where a document is looked for next.
+type probe struct {
+	shard  string
+	slot   byte
+	leftIn uint64 // see Slot.final
 }
 
 // Gather reads documents by their ids. Document then returns them as they were together: each joint write is in all of
@@ -27,19 +27,19 @@ func (v *view) Gather(ctx context.Context, ids []string) error {
 		var behind map[string]uint64
 		switch {
 		case errors.Is(err, ErrMoved):
-			behind, err = v.moved(ctx, v.moments(names))
+			behind, err = v.refreshAfterMove(ctx, v.positions(names))
 		case err == nil:
-			behind, err = v.s.catchUp(ctx, v.want.Level, v.collection, v.moments(names))
+			behind, err = v.s.catchUp(ctx, v.want.Level, v.collection, v.positions(names))
 		}
-		if fit, err := v.renew(ctx, behind, err); fit || err != nil {
+		if consistent, err := v.reopenLagging(ctx, behind, err); consistent || err != nil {
 			return err
 		}
 	}
 }
 
-// lookAgain reads a document that wasn't where its signpost has led. A batch may have given its id to another owner
+// rereadConsistently reads a document that wasn't where its signpost has led. A batch may have given its id to another owner
 // just then, so the states of the shards must fit together.
-func (v *view) lookAgain(ctx context.Context, id string) (*snippet.Document, error) {
+func (v *view) rereadConsistently(ctx context.Context, id string) (*snippet.Document, error) {
 	err := v.Gather(ctx, []string{id})
 	return v.gathered[id], err
 }
@@ -47,62 +47,62 @@ func (v *view) lookAgain(ctx context.Context, id string) (*snippet.Document, err
 // gather asks each shard once about all documents that may be there, and returns the shards, also with ErrMoved.
 func (v *view) gather(ctx context.Context, ids []string) (names []string, err error) {
 	c := v.s.catalog()
-	v.where, v.gathered = nil, map[string]*snippet.Document{}
-	seek := map[string]sought{}
+	v.locations, v.gathered = nil, map[string]*snippet.Document{}
+	probes := map[string]probe{}
 	for _, id := range ids {
 		v.gathered[id] = nil
 		slot := command.Slot(v.collection, id)
-		seek[id] = sought{shard: shardOf(c, slot), slot: slot}
+		probes[id] = probe{shard: shardOf(c, slot), slot: slot}
 	}
-	for len(seek) > 0 {
-		asked := map[string][]string{}
-		for id, at := range seek {
-			asked[at.shard] = append(asked[at.shard], id)
+	for len(probes) > 0 {
+		byShard := map[string][]string{}
+		for id, at := range probes {
+			byShard[at.shard] = append(byShard[at.shard], id)
 		}
-		next := map[string]sought{}
-		for _, shard := range slices.Sorted(maps.Keys(asked)) {
+		next := map[string]probe{}
+		for _, shard := range slices.Sorted(maps.Keys(byShard)) {
 			if !slices.Contains(names, shard) {
 				names = append(names, shard)
 			}
-			found, err := v.locate(ctx, shard, asked[shard], seek)
+			found, err := v.locate(ctx, shard, byShard[shard], probes)
 			if err != nil {
 				return nil, err
 			}
-			for i, id := range asked[shard] {
-				f, at := found[i], seek[id]
-				switch to := nextOf(c, at.slot); {
+			for i, id := range byShard[shard] {
+				f, at := found[i], probes[id]
+				switch target := targetOf(c, at.slot); {
 				case f.Document != nil:
 					v.gathered[id] = f.Document
-					v.foundIn(id, shard, v.source(shard))
+					v.setLocation(id, shard, v.reader(shard))
 				case !f.IDEntry.IsZero():
-					home := command.Slot(v.collection, command.OwnerKey(f.IDEntry))
-					next[id] = sought{shard: shardOf(c, home), slot: home}
-				case f.Slot.final(at.left):
-				case to != shard:
-					next[id] = sought{shard: to, slot: at.slot, left: f.Slot.Leaving}
+					ownerSlot := command.Slot(v.collection, command.OwnerKey(f.IDEntry))
+					next[id] = probe{shard: shardOf(c, ownerSlot), slot: ownerSlot}
+				case f.Slot.authoritative(at.leftIn):
+				case target != shard:
+					next[id] = probe{shard: target, slot: at.slot, leftIn: f.Slot.Leaving}
 				case v.want.Level != contract.Local:
 					return names, ErrMoved
 				}
 			}
 		}
-		seek = next
+		probes = next
 	}
 	return names, nil
 }
 
 // locate looks for documents in the view's state of one shard.
-func (v *view) locate(ctx context.Context, shard string, ids []string, seek map[string]sought) ([]*found, error) {
+func (v *view) locate(ctx context.Context, shard string, ids []string, probes map[string]probe) ([]*lookupResult, error) {
 	slots := make([]byte, len(ids))
 	for i, id := range ids {
-		slots[i] = seek[id].slot
+		slots[i] = probes[id].slot
 	}
-	f := v.in(shard)
+	f := v.remote(shard)
 	if f == nil {
 		return locate(v.View, v.collection, ids, slots)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out, err := f.ask(ctx, &readRequest{Collection: v.collection, Locate: ids, Slots: slots})
+	out, err := f.call(ctx, &readRequest{Collection: v.collection, Locate: ids, Slots: slots})
 	if err == nil && len(out.Located) != len(ids) {
 		err = fmt.Errorf("shards: %d answers about %d documents", len(out.Located), len(ids))
 	}
@@ -113,14 +113,14 @@ func (v *view) locate(ctx context.Context, shard string, ids []string, seek map[
 }
 
 // locate looks for documents in a state, each in a slot.
-func locate(v View, collection string, ids []string, slots []byte) ([]*found, error) {
+func locate(v View, collection string, ids []string, slots []byte) ([]*lookupResult, error) {
 	if len(slots) != len(ids) {
 		return nil, fmt.Errorf("shards: %d slots for %d documents", len(slots), len(ids))
 	}
-	out := make([]*found, len(ids))
+	out := make([]*lookupResult, len(ids))
 	for i, id := range ids {
 		var err error
-		if out[i], err = look(v, collection, slots[i], id); err != nil {
+		if out[i], err = lookup(v, collection, slots[i], id); err != nil {
 			return nil, err
 		}
 	}

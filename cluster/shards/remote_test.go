@@ -11,7 +11,7 @@ import (
 
 // The nodes of a shard share the questions of another one. Writes go to the leader, and nobody waits twice for a node
 // that is silent.
-func TestWhichNodeIsAskedFirst(t *testing.T) {
+func TestCandidateOrder(t *testing.T) {
 	catalog := &command.Catalog{}
 	for _, name := range []string{"a", "b"} {
 		shard := &command.Shard{Name: name}
@@ -20,16 +20,16 @@ func TestWhichNodeIsAskedFirst(t *testing.T) {
 		}
 		catalog.Shards = append(catalog.Shards, shard)
 	}
-	order := func(f *far, route string) (ids []string) {
-		for _, n := range f.nodes(route) {
+	order := func(f *remoteShard, route string) (ids []string) {
+		for _, n := range f.candidates(route) {
 			ids = append(ids, n.GetNodeId())
 		}
 		return ids
 	}
 	for i, want := range [][]string{{"a0", "a1", "a2"}, {"a1", "a2", "a0"}, {"a2", "a0", "a1"}} {
 		s := &Shards{o: Options{Name: "b", NodeID: fmt.Sprint("b", i)}}
-		s.copied.Store(catalog)
-		f := &far{s: s, name: "a"}
+		s.catalogCopy.Store(catalog)
+		f := &remoteShard{s: s, name: "a"}
 		if got := order(f, routeAsk); !slices.Equal(got, want) {
 			t.Errorf("%s asks %v, want %v", s.o.NodeID, got, want)
 		}
@@ -37,7 +37,7 @@ func TestWhichNodeIsAskedFirst(t *testing.T) {
 		if got := order(f, routePropose); got[0] != "a1" {
 			t.Errorf("%s writes to %v", s.o.NodeID, got)
 		}
-		f.silent.Store("a1", time.Now().Add(time.Hour))
+		f.suspects.Store("a1", time.Now().Add(time.Hour))
 		for _, route := range []string{routeAsk, routePropose} {
 			if got := order(f, route); got[2] != "a1" {
 				t.Errorf("%s sends %s to %v, though a1 is silent", s.o.NodeID, route, got)
@@ -47,14 +47,14 @@ func TestWhichNodeIsAskedFirst(t *testing.T) {
 }
 
 // A new document whose id is the client's costs a signpost and an entry of its own, and one that replaces it only that.
-func TestEntriesOfAWrite(t *testing.T) {
+func TestLogEntriesPerWrite(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	all[0].propose(put("first", "x", "")) // makes the collection
 	entries := func() (sum uint64) {
 		for _, n := range all {
-			n.log.Lock()
+			n.logMu.Lock()
 			sum += n.index
-			n.log.Unlock()
+			n.logMu.Unlock()
 		}
 		return sum
 	}

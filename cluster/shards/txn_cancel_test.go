@@ -12,21 +12,21 @@ import (
 
 // A client leaves while its write in two shards is decided. Its node still ends the write, so that no document stays
 // locked until the shards ask each other.
-func TestAClientLeavesDuringAJointWrite(t *testing.T) {
+func TestTxnIsCompletedAfterTheClientCancels(t *testing.T) {
 	var all []*node
 	for _, name := range []string{Default, "b"} {
 		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.leftAfter = time.Hour // no shard asks
-			n.found()
+			n.orphanAfter = time.Hour // no shard asks
+			n.bootstrap()
 		}, all...))
 	}
-	allKnown(t, all)
+	awaitBalanced(t, all)
 	ids := []string{all[0].idIn("b"), all[0].idIn(Default)} // b decides
 	for _, id := range ids {
 		all[0].propose(put(id, "before", ""))
 	}
 	batch := &command.Batch{Mutations: []*command.Mutation{put(ids[0], "after", ""), put(ids[1], "after", "")}}
-	all[1].log.Lock() // b is slow
+	all[1].logMu.Lock() // b is slow
 	ctx, leave := context.WithTimeout(t.Context(), time.Minute)
 	defer leave()
 	done := make(chan error, 1)
@@ -44,8 +44,8 @@ func TestAClientLeavesDuringAJointWrite(t *testing.T) {
 	if err := <-done; err == nil {
 		t.Error("the write has an answer")
 	}
-	all[1].log.Unlock()
-	noneLeft(t, all)
+	all[1].logMu.Unlock()
+	awaitNoTxns(t, all)
 	if a, b := all[0].read(contract.Linearizable, ids[0]), all[0].read(contract.Linearizable, ids[1]); a != b {
 		t.Errorf("half of the write is there: %q, %q", a, b)
 	}

@@ -12,18 +12,18 @@ import (
 
 func TestANewShardHasANewName(t *testing.T) {
 	c := catalogOf(t, "b")
-	find(c, "b").State = command.ShardState_DRAINED
-	if next, err := enter(c, nil, find(c, "b")); next != nil || err != nil {
+	findShard(c, "b").State = command.ShardState_DRAINED
+	if next, err := registerShard(c, nil, findShard(c, "b")); next != nil || err != nil {
 		t.Errorf("the drained shard itself: %v, %v", next, err)
 	}
-	_, err := enter(c, nil, &command.Shard{Name: "b", ClusterId: "another"})
+	_, err := registerShard(c, nil, &command.Shard{Name: "b", ClusterId: "another"})
 	var refused *contract.MembershipError
 	if !errors.As(err, &refused) || !strings.Contains(refused.Detail, "choose another --shard") {
 		t.Errorf("another shard with its name: %v", err)
 	}
 	s := &Shards{o: Options{Name: "b", MayBootstrap: true}}
-	s.copied.Store(c)
-	if err := s.knowsShard(); !errors.As(err, &refused) {
+	s.catalogCopy.Store(c)
+	if err := s.checkMayJoin(); !errors.As(err, &refused) {
 		t.Errorf("a node that would found it: %v", err)
 	}
 }
@@ -31,14 +31,14 @@ func TestANewShardHasANewName(t *testing.T) {
 // Otherwise the new node would be in the status twice, and be told twice what rate limits were used.
 func TestADrainedShardGivesUpItsNodeIDs(t *testing.T) {
 	c := catalogOf(t, "b")
-	old := find(c, "b")
+	old := findShard(c, "b")
 	old.State, old.Nodes = command.ShardState_DRAINED, []*command.Member{{NodeId: "n4"}, {NodeId: "n5"}}
-	c, err := enter(c, nil, &command.Shard{Name: "c", Nodes: []*command.Member{{NodeId: "n4"}}})
+	c, err := registerShard(c, nil, &command.Shard{Name: "c", Nodes: []*command.Member{{NodeId: "n4"}}})
 	must(t, err)
-	if left := find(c, "b").GetNodes(); len(left) != 1 || left[0].GetNodeId() != "n5" {
+	if left := findShard(c, "b").GetNodes(); len(left) != 1 || left[0].GetNodeId() != "n5" {
 		t.Errorf("the drained shard has %v", left)
 	}
-	if next, err := enter(c, nil, old); next != nil || err != nil {
+	if next, err := registerShard(c, nil, old); next != nil || err != nil {
 		t.Errorf("if its leader still runs: %v, %v", next, err)
 	}
 }
@@ -46,9 +46,9 @@ func TestADrainedShardGivesUpItsNodeIDs(t *testing.T) {
 // Two shards that begin at the same time don't find each other in the catalog.
 func TestANewShardHasNewNodeIDs(t *testing.T) {
 	c := catalogOf(t, "b")
-	find(c, "b").Nodes = []*command.Member{{NodeId: "n4"}}
-	_, err := enter(c, nil, &command.Shard{Name: "c", Nodes: []*command.Member{{NodeId: "n7"}, {NodeId: "n4"}}})
-	if !strings.Contains(fmt.Sprint(refused(err)), "shard b has a node n4 already") {
+	findShard(c, "b").Nodes = []*command.Member{{NodeId: "n4"}}
+	_, err := registerShard(c, nil, &command.Shard{Name: "c", Nodes: []*command.Member{{NodeId: "n7"}, {NodeId: "n4"}}})
+	if !strings.Contains(fmt.Sprint(asRejection(err)), "shard b has a node n4 already") {
 		t.Error(err)
 	}
 }

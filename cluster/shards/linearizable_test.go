@@ -18,24 +18,24 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// seen is a document as a client sees it; the zero value: there is none.
-type seen struct{ text, owner string }
+// registerValue is a document as a client sees it; the zero value: there is none.
+type registerValue struct{ text, owner string }
 
-// call is what a client has done with one document, and what it knows of the answer.
-type call struct {
+// clientCall is what a client has done with one document, and what it knows of the answer.
+type clientCall struct {
 	client     int
 	node, id   string
 	write      bool
-	want       seen // what is written; the zero value: it is deleted
-	replaces   bool // whatever is there is deleted first, in the same batch
+	want       registerValue // what is written; the zero value: it is deleted
+	replaces   bool          // whatever is there is deleted first, in the same batch
 	outcome    command.Outcome
-	unknown    bool // whether the write was or will be applied
-	got        seen // of a read
+	unknown    bool          // whether the write was or will be applied
+	got        registerValue // of a read
 	begin, end time.Duration
 	note       string
 }
 
-func (c call) String() string {
+func (c clientCall) String() string {
 	what := fmt.Sprintf("reads %v", c.got)
 	if c.write {
 		what = fmt.Sprintf("writes %v: %v, unknown %v, replaces %v", c.want, c.outcome, c.unknown, c.replaces)
@@ -44,16 +44,16 @@ func (c call) String() string {
 		c.begin.Seconds()*1000, c.end.Seconds()*1000, c.client, c.node, c.id, what, c.note)
 }
 
-// document is what one document must do, whatever happens to the shards.
-var document = porcupine.Model{
-	Init: func() any { return seen{} },
+// registerModel is what one document must do, whatever happens to the shards.
+var registerModel = porcupine.Model{
+	Init: func() any { return registerValue{} },
 	Step: func(state, input, _ any) (bool, any) {
-		now, c := state.(seen), input.(call)
+		now, c := state.(registerValue), input.(clientCall)
 		next, taken := c.want, false // by a document of another owner
 		if c.replaces {
-			now = seen{}
+			now = registerValue{}
 		}
-		if now != (seen{}) && next != (seen{}) {
+		if now != (registerValue{}) && next != (registerValue{}) {
 			taken = next.owner != "" && next.owner != now.owner
 			next.owner = now.owner // it never changes
 		}
@@ -67,58 +67,58 @@ var document = porcupine.Model{
 		}
 		switch c.outcome {
 		case command.Outcome_CREATED:
-			return now == seen{}, next
+			return now == registerValue{}, next
 		case command.Outcome_UPDATED:
-			return now != seen{} && !taken, next
+			return now != registerValue{} && !taken, next
 		case command.Outcome_DELETED:
-			return now != seen{}, seen{}
+			return now != registerValue{}, registerValue{}
 		case command.Outcome_DOCUMENT_NOT_FOUND, command.Outcome_COLLECTION_NOT_FOUND:
-			return now == seen{}, now
+			return now == registerValue{}, now
 		case command.Outcome_OWNER_CONFLICT:
 			return taken, now
 		}
 		return false, now
 	},
-	DescribeOperation: func(input, _ any) string { return input.(call).String() },
+	DescribeOperation: func(input, _ any) string { return input.(clientCall).String() },
 }
 
-// registers are clients that write and read the same documents, and what they have seen.
-type registers struct {
+// registerWorkload are clients that write and read the same documents, and what they have seen.
+type registerWorkload struct {
 	tb    testing.TB
 	begun time.Time
 
-	mu      sync.Mutex // guards what follows
-	nodes   []*node    // for clients
-	mortal  []*node
-	history map[string][]call // by document
-	calls   int
-	deaths  int
+	mu       sync.Mutex // guards what follows
+	nodes    []*node    // for clients
+	killable []*node
+	history  map[string][]clientCall // by document
+	calls    int
+	restarts int
 }
 
-// callsEach is how many calls a document gets, about. Then the clients take new ones, so that a history can be checked.
-const callsEach = 40
+// callsPerDocument is how many calls a document gets, about. Then the clients take new ones, so that a history can be checked.
+const callsPerDocument = 40
 
-// at is a node, and what it is until it dies.
-type at struct {
+// nodeHandle is a node, and what it is until it dies.
+type nodeHandle struct {
 	*node
 	shards *Shards
 }
 
-// some returns the id of a document that is in use now, and a node that serves.
-func (r *registers) some(random *rand.Rand) (id string, n at) {
+// pick returns the id of a document that is in use now, and a node that serves.
+func (r *registerWorkload) pick(random *rand.Rand) (id string, n nodeHandle) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	const inUse = 4
-	id = fmt.Sprintf("d%d-%d", r.calls/(inUse*callsEach), random.IntN(inUse))
+	id = fmt.Sprintf("d%d-%d", r.calls/(inUse*callsPerDocument), random.IntN(inUse))
 	for _, i := range random.Perm(len(r.nodes)) {
-		if n = (at{r.nodes[i], r.nodes[i].shards}); n.serves() {
+		if n = (nodeHandle{r.nodes[i], r.nodes[i].shards}); n.serves() {
 			return id, n
 		}
 	}
 	return id, n
 }
 
-func (r *registers) add(calls ...call) {
+func (r *registerWorkload) add(calls ...clientCall) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range calls {
@@ -128,30 +128,30 @@ func (r *registers) add(calls ...call) {
 }
 
 // client makes calls until the context ends.
-func (r *registers) client(ctx context.Context, number int, random *rand.Rand) {
+func (r *registerWorkload) client(ctx context.Context, number int, random *rand.Rand) {
 	for i := 0; contract.Pause(ctx, time.Duration(random.IntN(4))*time.Millisecond); i++ {
-		id, n := r.some(random)
-		c := call{client: number, node: n.id, id: id, begin: time.Since(r.begun)}
+		id, n := r.pick(random)
+		c := clientCall{client: number, node: n.id, id: id, begin: time.Since(r.begun)}
 		if random.IntN(5) < 2 {
 			r.read(ctx, n, c, random)
 			continue
 		}
 		c.write = true
 		if random.IntN(4) > 0 {
-			c.want = seen{fmt.Sprint(number, "-", i), []string{"", "a3", "a7", "a9"}[random.IntN(4)]}
+			c.want = registerValue{fmt.Sprint(number, "-", i), []string{"", "a3", "a7", "a9"}[random.IntN(4)]}
 		}
-		c.replaces = c.want != seen{} && random.IntN(3) == 0
-		both := []call{c}
-		if other, _ := r.some(random); random.IntN(2) == 0 && other != id {
-			c.id, c.want = other, seen{fmt.Sprint(number, "-", i, "b"), []string{"", "a3", "a7", "a9"}[random.IntN(4)]}
+		c.replaces = c.want != registerValue{} && random.IntN(3) == 0
+		both := []clientCall{c}
+		if other, _ := r.pick(random); random.IntN(2) == 0 && other != id {
+			c.id, c.want = other, registerValue{fmt.Sprint(number, "-", i, "b"), []string{"", "a3", "a7", "a9"}[random.IntN(4)]}
 			both = append(both, c)
 		}
 		r.write(ctx, n, both, random)
 	}
 }
 
-func (r *registers) read(ctx context.Context, n at, c call, random *rand.Rand) {
-	ctx, cancel := context.WithTimeout(ctx, patience(random))
+func (r *registerWorkload) read(ctx context.Context, n nodeHandle, c clientCall, random *rand.Rand) {
+	ctx, cancel := context.WithTimeout(ctx, clientTimeout(random))
 	defer cancel()
 	want := contract.Consistency{Level: contract.Linearizable}
 	own, err := n.ReadView(ctx, want)
@@ -186,7 +186,7 @@ func (r *registers) read(ctx context.Context, n at, c call, random *rand.Rand) {
 	for _, d := range all {
 		if d.ID == c.id {
 			found++
-			c.got = seen{d.Title, d.Owner.ID}
+			c.got = registerValue{d.Title, d.Owner.ID}
 			c.note += fmt.Sprintf(" %v", d)
 		}
 	}
@@ -196,38 +196,38 @@ func (r *registers) read(ctx context.Context, n at, c call, random *rand.Rand) {
 	r.add(c)
 }
 
-// disturb cuts nodes off and ends some. It doesn't go on for ever, so that documents can move on any machine.
-func (r *registers) disturb(ctx context.Context, random *rand.Rand) {
+// injectFaults cuts nodes off and ends some. It doesn't go on for ever, so that documents can move on any machine.
+func (r *registerWorkload) injectFaults(ctx context.Context, random *rand.Rand) {
 	for range 40 {
 		contract.Pause(ctx, time.Duration(random.IntN(60))*time.Millisecond)
 		if random.IntN(20) == 0 {
-			r.die(random)
+			r.restartNode(random)
 			continue
 		}
 		r.mu.Lock()
-		nodes := slices.Clone(r.mortal)
+		nodes := slices.Clone(r.killable)
 		r.mu.Unlock()
-		cutOff(nodes, random.Int32N(12), random.IntN(2) == 0)
+		injectFault(nodes, random.Int32N(12), random.IntN(2) == 0)
 	}
 }
 
-// die ends a node in the middle of whatever it does, and starts it again.
-func (r *registers) die(random *rand.Rand) {
+// restartNode ends a node in the middle of whatever it does, and starts it again.
+func (r *registerWorkload) restartNode(random *rand.Rand) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n := r.mortal[random.IntN(len(r.mortal))]
+	n := r.killable[random.IntN(len(r.killable))]
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = n.close(now)
 	n.open()
-	r.deaths++
+	r.restarts++
 }
 
 // catalog returns the catalog of the first node.
-func (r *registers) catalog() *command.Catalog { return r.nodes[0].state.Catalog() }
+func (r *registerWorkload) catalog() *command.Catalog { return r.nodes[0].state.Catalog() }
 
-// patience is how long a client waits. Some leave early.
-func patience(random *rand.Rand) time.Duration {
+// clientTimeout is how long a client waits. Some leave early.
+func clientTimeout(random *rand.Rand) time.Duration {
 	if random.IntN(20) == 0 {
 		return time.Duration(random.IntN(50)) * time.Millisecond
 	}
@@ -235,7 +235,7 @@ func patience(random *rand.Rand) time.Duration {
 }
 
 // write makes the calls together, and some again under a key until there is an answer.
-func (r *registers) write(ctx context.Context, n at, calls []call, random *rand.Rand) {
+func (r *registerWorkload) write(ctx context.Context, n nodeHandle, calls []clientCall, random *rand.Rand) {
 	c := &command.Command{}
 	var mutations []*command.Mutation
 	operation := make([]int, len(calls)) // of each
@@ -245,7 +245,7 @@ func (r *registers) write(ctx context.Context, n at, calls []call, random *rand.
 		}
 		operation[i] = len(mutations)
 		m := titled(put(one.id, "x", one.want.owner), one.want.text)
-		if one.want == (seen{}) {
+		if one.want == (registerValue{}) {
 			m = remove(one.id, false)
 		}
 		mutations = append(mutations, m)
@@ -264,7 +264,7 @@ func (r *registers) write(ctx context.Context, n at, calls []call, random *rand.
 	unknown := false
 	var result *command.Result
 	for i := 0; ; i++ {
-		ctx, cancel := context.WithTimeout(ctx, patience(random))
+		ctx, cancel := context.WithTimeout(ctx, clientTimeout(random))
 		r, err := n.shards.ProposeFor(ctx, contract.Write{Operations: 1}, proto.CloneOf(c))
 		cancel()
 		if err == nil && r.GetOutcome() != command.Outcome_WRITE_CONFLICT {
@@ -302,10 +302,10 @@ func (r *registers) write(ctx context.Context, n at, calls []call, random *rand.
 	}
 }
 
-// story returns what clients have done with a document.
-func (r *registers) story(id string) (text string) {
+// formatHistory returns what clients have done with a document.
+func (r *registerWorkload) formatHistory(id string) (text string) {
 	calls := slices.Clone(r.history[id])
-	slices.SortFunc(calls, func(a, b call) int { return int(a.begin - b.begin) })
+	slices.SortFunc(calls, func(a, b clientCall) int { return int(a.begin - b.begin) })
 	for _, c := range calls {
 		text += "\n\t" + c.String()
 	}
@@ -314,7 +314,7 @@ func (r *registers) story(id string) (text string) {
 
 // check returns what is wrong, and how many documents it has checked. With many unknown outcomes, there are too many
 // orders to try.
-func (r *registers) check() (checked int, wrong []string) {
+func (r *registerWorkload) check() (checked int, wrong []string) {
 	for id, calls := range r.history {
 		var ops []porcupine.Operation
 		for _, c := range calls {
@@ -322,12 +322,12 @@ func (r *registers) check() (checked int, wrong []string) {
 				ClientId: c.client, Input: c, Call: int64(c.begin), Return: int64(c.end),
 			})
 		}
-		result := porcupine.CheckOperationsTimeout(document, ops, 5*time.Second)
+		result := porcupine.CheckOperationsTimeout(registerModel, ops, 5*time.Second)
 		if result != porcupine.Unknown {
 			checked++
 		}
 		if result == porcupine.Illegal {
-			wrong = append(wrong, id+" is not linearizable"+r.story(id))
+			wrong = append(wrong, id+" is not linearizable"+r.formatHistory(id))
 		}
 	}
 	return checked, wrong
@@ -337,16 +337,16 @@ func (r *registers) check() (checked int, wrong []string) {
 // is as if there were one shard, and in the end in one shard at most.
 func TestDocumentsAreLinearizable(t *testing.T) {
 	seed := seed(t)
-	r := &registers{tb: t, begun: time.Now(), history: map[string][]call{}}
+	r := &registerWorkload{tb: t, begun: time.Now(), history: map[string][]clientCall{}}
 	r.nodes = startNodes(t, Default, "b")
-	r.mortal = r.nodes
+	r.killable = r.nodes
 	ctx, stop := context.WithCancel(t.Context())
 	var clients, faults sync.WaitGroup
 	for i := range 5 {
 		clients.Go(func() { r.client(ctx, i, rand.New(rand.NewPCG(seed, uint64(i)))) })
 	}
 	disturb := func(phase uint64) {
-		faults.Go(func() { r.disturb(ctx, rand.New(rand.NewPCG(seed, phase))) })
+		faults.Go(func() { r.injectFaults(ctx, rand.New(rand.NewPCG(seed, phase))) })
 	}
 	disturb(101)
 	change := func(nodes ...*node) {
@@ -359,10 +359,10 @@ func TestDocumentsAreLinearizable(t *testing.T) {
 	c := startNode(t, "c", first, b)
 	change(first, b, c)
 	r.mu.Lock()
-	r.mortal = r.nodes
+	r.killable = r.nodes
 	r.mu.Unlock()
 	eventually(t, "c has its part", func() error {
-		if now := r.catalog(); moving(now) || find(now, "c").GetState() != command.ShardState_ACTIVE {
+		if now := r.catalog(); migrating(now) || findShard(now, "c").GetState() != command.ShardState_ACTIVE {
 			return fmt.Errorf("%v", now)
 		}
 		return nil
@@ -377,7 +377,7 @@ func TestDocumentsAreLinearizable(t *testing.T) {
 		return shards.Drain(t.Context(), "b")
 	})
 	eventually(t, "b is empty", func() error {
-		if now := r.catalog(); find(now, "b").GetState() != command.ShardState_DRAINED {
+		if now := r.catalog(); findShard(now, "b").GetState() != command.ShardState_DRAINED {
 			return fmt.Errorf("%v", now)
 		}
 		return nil
@@ -386,17 +386,17 @@ func TestDocumentsAreLinearizable(t *testing.T) {
 	clients.Wait()
 	faults.Wait()
 	left := []*node{first, c}
-	noneLeft(t, append(left, b))
+	awaitNoTxns(t, append(left, b))
 	for id := range r.history {
-		var end call
+		var end clientCall
 		eventually(t, "one shard at most has "+id, func() (err error) { // a client has left what arrives just now
-			end, err = r.end(id, append(left, b))
+			end, err = r.finalRead(id, append(left, b))
 			return err
 		})
 		r.add(end)
 	}
 	checked, wrong := r.check()
-	t.Logf("%d calls, %d deaths, %d of %d documents checked", r.calls, r.deaths, checked, len(r.history))
+	t.Logf("%d calls, %d deaths, %d of %d documents checked", r.calls, r.restarts, checked, len(r.history))
 	if checked < len(r.history)/2 {
 		t.Error("too many outcomes are unknown")
 	}
@@ -407,9 +407,9 @@ func TestDocumentsAreLinearizable(t *testing.T) {
 	}
 }
 
-// end reads a document at the first node, and looks for it in all shards.
-func (r *registers) end(id string, all []*node) (c call, err error) {
-	c = call{client: -1, id: id, node: all[0].id, begin: time.Since(r.begun)}
+// finalRead reads a document at the first node, and looks for it in all shards.
+func (r *registerWorkload) finalRead(id string, all []*node) (c clientCall, err error) {
+	c = clientCall{client: -1, id: id, node: all[0].id, begin: time.Since(r.begun)}
 	v := all[0].view(contract.Linearizable)
 	defer v.Close()
 	coll, err := v.Collection("c")
@@ -425,10 +425,10 @@ func (r *registers) end(id string, all []*node) (c call, err error) {
 		}
 	}
 	if d != nil {
-		c.got = seen{d.Title, d.Owner.ID}
+		c.got = registerValue{d.Title, d.Owner.ID}
 	}
 	if c.end = time.Since(r.begun); d != nil && len(in) != 1 || d == nil && len(in) > 0 {
-		err = fmt.Errorf("it is in the shards of %v, and a client sees %v%s", in, c.got, r.story(id))
+		err = fmt.Errorf("it is in the shards of %v, and a client sees %v%s", in, c.got, r.formatHistory(id))
 	}
 	return c, err
 }
