@@ -11,10 +11,18 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// slotCount is how many there are.
+// The catalog lists the shards and maps each slot to one of them. Catalog.Slots holds each slot's current shard, and
+// Catalog.Next its shard after the running migration; they are equal if no migration runs. Catalog.Move numbers the
+// migrations.
+//
+// The functions that change the catalog never modify the current one. They return the next version, which the caller
+// proposes with updateCatalog.
+
+// slotCount is the number of hash slots. It is fixed by command.Slot, which returns a byte.
 const slotCount = 256
 
-// shardOf returns the shard that has a slot. Without a catalog, there is only the default one.
+// shardOf returns the shard that owns a slot, which is the source shard if the slot is migrating. With a nil catalog,
+// the default shard owns every slot.
 func shardOf(c *command.Catalog, slot byte) string {
 	if c == nil {
 		return Default
@@ -22,7 +30,8 @@ func shardOf(c *command.Catalog, slot byte) string {
 	return c.GetShards()[c.GetSlots()[slot]].GetName()
 }
 
-// validCatalog reports whether each slot has a shard. The file of a copy may be damaged.
+// validCatalog reports whether the catalog maps every slot to one of its shards. shardOf and targetOf would panic
+// otherwise, for example after the file with the copy was damaged.
 func validCatalog(c *command.Catalog) bool {
 	missing := func(shard byte) bool { return int(shard) >= len(c.GetShards()) }
 	next := len(c.GetNext())
@@ -30,7 +39,7 @@ func validCatalog(c *command.Catalog) bool {
 		!slices.ContainsFunc(c.GetSlots(), missing) && !slices.ContainsFunc(c.GetNext(), missing)
 }
 
-// findShard returns a shard of the catalog; nil: there is none of that name.
+// findShard returns the catalog's entry for a shard, or nil.
 func findShard(c *command.Catalog, name string) *command.Shard {
 	for _, s := range c.GetShards() {
 		if s.GetName() == name {
@@ -40,7 +49,7 @@ func findShard(c *command.Catalog, name string) *command.Shard {
 	return nil
 }
 
-// findMember returns a node of any shard, and that shard; nil: there is none with that id.
+// findMember returns the node with an id and its shard, or nil and nil.
 func findMember(c *command.Catalog, id string) (*command.Member, *command.Shard) {
 	for _, s := range c.GetShards() {
 		for _, n := range s.GetNodes() {
@@ -52,7 +61,8 @@ func findMember(c *command.Catalog, id string) (*command.Member, *command.Shard)
 	return nil, nil
 }
 
-// targetOf returns the shard that a slot goes to. If the slot isn't moving, it is there already.
+// targetOf returns the shard to which a slot is migrating. If the slot is not migrating, it returns the same as
+// shardOf.
 func targetOf(c *command.Catalog, slot byte) string {
 	if len(c.GetNext()) == 0 {
 		return shardOf(c, slot)
@@ -60,10 +70,11 @@ func targetOf(c *command.Catalog, slot byte) string {
 	return c.GetShards()[c.GetNext()[slot]].GetName()
 }
 
-// migrating reports whether any slot is.
+// migrating reports whether any slot is migrating.
 func migrating(c *command.Catalog) bool { return !bytes.Equal(c.GetSlots(), c.GetNext()) }
 
-// liveShards returns the shards that have all collections, the default one first.
+// liveShards returns the shards that are not drained, the default shard first. Changes of collections go to all of
+// them.
 func liveShards(c *command.Catalog) []string {
 	out := []string{Default}
 	for _, s := range c.GetShards() {
@@ -74,7 +85,8 @@ func liveShards(c *command.Catalog) []string {
 	return out
 }
 
-// dataShards returns the shards that may have documents, the default one first.
+// dataShards returns the shards that may hold documents, because they own or are receiving slots. The default shard is
+// always first.
 func dataShards(c *command.Catalog) (out []string) {
 	for i, name := range liveShards(c) {
 		n := slices.IndexFunc(c.GetShards(), func(s *command.Shard) bool { return s.GetName() == name })
@@ -85,7 +97,7 @@ func dataShards(c *command.Catalog) (out []string) {
 	return out
 }
 
-// slotAssignment returns what a shard is told about its slots.
+// slotAssignment returns the command that tells a shard which slots it owns, and which are leaving and arriving.
 func slotAssignment(c *command.Catalog, name string) *command.SetSlots {
 	in := &command.SetSlots{
 		Shard:    name,
@@ -111,7 +123,7 @@ func slotAssignment(c *command.Catalog, name string) *command.SetSlots {
 	return in
 }
 
-// migrationTargets returns the shards to which slots of a shard are moving.
+// migrationTargets returns the shards to which slots of the named shard are migrating.
 func migrationTargets(c *command.Catalog, name string) (out []string) {
 	for slot := range slotCount {
 		next := targetOf(c, byte(slot))
@@ -122,7 +134,7 @@ func migrationTargets(c *command.Catalog, name string) (out []string) {
 	return out
 }
 
-// sameAssignment reports whether a shard has to learn nothing new.
+// sameAssignment reports whether two slot assignments differ in nothing but the catalog version. known may be nil.
 func sameAssignment(known, in *command.SetSlots) bool {
 	if known == nil {
 		return false
@@ -132,9 +144,11 @@ func sameAssignment(known, in *command.SetSlots) bool {
 	return proto.Equal(known, next)
 }
 
-// describeShard returns this node's shard for the catalog.
+// describeShard returns the catalog entry for this node's shard, with its current members.
 func (s *Shards) describeShard(g Group) *command.Shard {
-	out := &command.Shard{Name: s.o.Name, ClusterId: s.o.State.ClusterID(), EndIndex: s.o.State.LastRecovery().GetEndIndex()}
+	out := &command.Shard{
+		Name: s.o.Name, ClusterId: s.o.State.ClusterID(), EndIndex: s.o.State.LastRecovery().GetEndIndex(),
+	}
 	for _, m := range g.Members() {
 		out.Nodes = append(out.Nodes, &command.Member{
 			NodeId: m.ID, RaftAddr: m.RaftAddr, HttpAddr: m.HTTPAddr, Learner: m.Learner,
@@ -143,15 +157,15 @@ func (s *Shards) describeShard(g Group) *command.Shard {
 	return out
 }
 
-// drainedNameError refuses a new shard with the name of a drained one. The states of the others still say up to which
-// entry they know that one, so reads would wait for an entry that the new one doesn't have.
+// drainedNameError rejects a new shard that has the name of a drained one. The other shards still store the log index
+// of the drained shard that their states depend on, so reads would wait for an index that the new shard doesn't have.
 func drainedNameError(name string) error {
 	return &contract.MembershipError{
 		Detail: "a shard " + name + " was drained before: choose another --shard for a new one",
 	}
 }
 
-// checkNodeID returns an error if another shard than this one has a node with an id.
+// checkNodeID returns an error if a node of a different shard, which is not drained, has the id (R6).
 func checkNodeID(c *command.Catalog, shard, id string) error {
 	_, other := findMember(c, id)
 	if other == nil || other.GetName() == shard || other.GetState() == command.ShardState_DRAINED {
@@ -160,22 +174,28 @@ func checkNodeID(c *command.Catalog, shard, id string) error {
 	return nodeIDTakenError(other.GetName(), id)
 }
 
-// nodeIDTakenError refuses a node with the id of one in another shard. Operators and their commands name nodes by id alone.
+// nodeIDTakenError rejects a node whose id is in use in another shard. Operators and their commands name nodes by id
+// alone.
 func nodeIDTakenError(shard, id string) error {
 	return &contract.MembershipError{Detail: fmt.Sprintf(
 		"shard %s has a node %s already: choose a --node-id that no shard has", shard, id)}
 }
 
-// registerShard returns the next catalog, in which a shard is as described; nil: nothing changes. A new shard gets slots once
-// it has the collections.
+// registerShard returns the next catalog, with in as the entry of its shard, or nil if nothing changes. It takes
+// ownership of in. If there is no catalog yet, it creates one in which defaultShard owns all slots.
+//
+// A new shard starts as JOINING, without slots: it needs the collections first (see startRebalance). The error is a
+// *contract.MembershipError if the shard's name or one of its node ids is taken.
 func registerShard(current *command.Catalog, defaultShard, in *command.Shard) (*command.Catalog, error) {
 	next := proto.CloneOf(current)
 	if next == nil {
-		next = &command.Catalog{Shards: []*command.Shard{defaultShard}, Slots: make([]byte, slotCount), Next: make([]byte, slotCount)}
+		next = &command.Catalog{
+			Shards: []*command.Shard{defaultShard}, Slots: make([]byte, slotCount), Next: make([]byte, slotCount),
+		}
 	}
 	next.Version++
 	for _, s := range next.GetShards() {
-		if s.GetState() == command.ShardState_DRAINED { // its ids may be used again
+		if s.GetState() == command.ShardState_DRAINED { // the node ids of a drained shard may be reused
 			s.Nodes = slices.DeleteFunc(s.Nodes, func(old *command.Member) bool {
 				return slices.ContainsFunc(in.GetNodes(), func(n *command.Member) bool {
 					return n.GetNodeId() == old.GetNodeId()
@@ -210,8 +230,12 @@ func registerShard(current *command.Catalog, defaultShard, in *command.Shard) (*
 	return next, nil
 }
 
-// rebalance returns the next catalog, in which slots begin to move from the shards with the most to those with the fewest,
-// and away from shards that are drained; nil: nothing changes. All shards must have the collections.
+// rebalance returns the next catalog, in which a migration starts that evens out the slots and empties the draining
+// shards. It also turns JOINING shards into ACTIVE ones, and DRAINING shards without slots into DRAINED ones. It
+// returns nil if nothing changes or a migration is still running.
+//
+// It greedily moves one slot at a time from the fullest shard to the emptiest active one, until they differ by at most
+// one slot. The caller must copy the collections to joining shards before it proposes the result.
 func rebalance(current *command.Catalog) *command.Catalog {
 	if current == nil || migrating(current) {
 		return nil
@@ -221,7 +245,7 @@ func rebalance(current *command.Catalog) *command.Catalog {
 	for _, at := range next.GetSlots() {
 		count[at]++
 	}
-	const drainWeight = 2 * slotCount // goes before any other shard
+	const drainWeight = 2 * slotCount // makes a draining shard the fullest until it is empty
 	for i, s := range next.GetShards() {
 		switch {
 		case s.GetState() == command.ShardState_JOINING:
@@ -261,8 +285,8 @@ func rebalance(current *command.Catalog) *command.Catalog {
 	return next
 }
 
-// completeMigration returns the next catalog, in which a shard has nothing left in the slots that it gives away; nil: nothing
-// changes.
+// completeMigration returns the next catalog, in which the slots that were leaving the named shard belong to their
+// targets. It returns nil if nothing changes, or if move is not the number of the current migration.
 func completeMigration(current *command.Catalog, name string, move uint64) *command.Catalog {
 	if current.GetMove() != move {
 		return nil
@@ -280,7 +304,8 @@ func completeMigration(current *command.Catalog, name string, move uint64) *comm
 	return next
 }
 
-// beginDrain returns the next catalog, in which a shard is to give all its slots away.
+// beginDrain returns the next catalog, in which a shard is DRAINING, or nil if the shard is draining or drained
+// already. rebalance then migrates its slots away. The error is a *contract.MembershipError.
 func beginDrain(current *command.Catalog, name string) (*command.Catalog, error) {
 	next := proto.CloneOf(current)
 	shard := findShard(next, name)

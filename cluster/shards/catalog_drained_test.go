@@ -24,11 +24,12 @@ func TestANewShardHasANewName(t *testing.T) {
 	s := &Shards{o: Options{Name: "b", MayBootstrap: true}}
 	s.catalogCopy.Store(c)
 	if err := s.checkMayJoin(); !errors.As(err, &refused) {
-		t.Errorf("a node that would found it: %v", err)
+		t.Errorf("a node that would bootstrap it: %v", err)
 	}
 }
 
-// Otherwise the new node would be in the status twice, and be told twice what rate limits were used.
+// A node id that is reused is removed from the drained shard. Otherwise the new node would appear twice in the status,
+// and receive rate limit usage twice.
 func TestADrainedShardGivesUpItsNodeIDs(t *testing.T) {
 	c := catalogOf(t, "b")
 	old := findShard(c, "b")
@@ -43,7 +44,8 @@ func TestADrainedShardGivesUpItsNodeIDs(t *testing.T) {
 	}
 }
 
-// Two shards that begin at the same time don't find each other in the catalog.
+// Two shards that start at the same time don't see each other in the catalog, so the default shard must check their
+// node ids (R6).
 func TestANewShardHasNewNodeIDs(t *testing.T) {
 	c := catalogOf(t, "b")
 	findShard(c, "b").Nodes = []*command.Member{{NodeId: "n4"}}

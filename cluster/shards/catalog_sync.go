@@ -21,37 +21,40 @@ import (
 )
 
 const (
-	// pollInterval is how often a node asks for changes of the catalog, and how long a revoked token may still work on
-	// other shards.
+	// pollInterval is how often a node polls for changes of the catalog, on average. The catalog's copy carries the
+	// tokens, so a revoked token keeps working for about this long outside the default shard.
 	pollInterval = 250 * time.Millisecond
-	// rpcTimeout bounds the question to one node.
+	// rpcTimeout bounds a small RPC to one node.
 	rpcTimeout = 2 * time.Second
-	// logInterval bounds how often the log says that there is no answer.
+	// logInterval is the minimum time between two warnings about the same persistent failure.
 	logInterval = 10 * time.Second
 )
 
-// catalogRequest asks a node of the default shard for the catalog.
+// catalogRequest polls a node of the default shard for the catalog, and reports on the caller's shard.
 type catalogRequest struct {
-	// Digest is that of the copy that the node has.
+	// Digest identifies the caller's copy, so that an unchanged catalog is not sent again.
 	Digest string `json:"digest,omitempty"`
-	// Shard is the caller's shard, if it leads that: a *command.Shard.
+	// Shard is the encoded command.Shard that describes the caller's shard. Only a leader sets it.
 	Shard []byte `json:"shard,omitempty"`
-	// Migrated is the number of a move after which that shard has nothing left in the slots that it gives away.
+	// Migrated is the number of the last migration in which the caller's shard has emptied all its leaving slots. Only
+	// a leader sets it.
 	Migrated uint64 `json:"gave,omitempty"`
-	// State is what the caller's shard is.
+	// State identifies the caller's Raft group; nil if the caller has no state yet.
 	State *shardIdentity `json:"self,omitempty"`
-	// Copy is the caller's copy, if it meets a default shard that was made anew.
+	// Copy is the caller's encoded copy of the catalog. It is sent only to a default shard that was recovered or
+	// restored: see adoptCatalog.
 	Copy []byte `json:"known,omitempty"`
 }
 
 type catalogResponse struct {
-	// Catalog is a *command.Catalog; empty: the copy is the same.
+	// Catalog is the encoded command.Catalog, with the cluster id, the tokens and the rate limits added. It is empty if
+	// the caller's copy is current.
 	Catalog []byte `json:"catalog,omitempty"`
 }
 
 func digestOf(catalog []byte) string { return strconv.FormatUint(xxhash.Sum64(catalog), 16) }
 
-// loadCopy reads the copy of the last run. One that can't be read is as none.
+// loadCopy loads the copy of the catalog that the previous run stored. A damaged copy is treated as a missing one.
 func (s *Shards) loadCopy() error {
 	raw, err := os.ReadFile(s.o.File)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -62,25 +65,26 @@ func (s *Shards) loadCopy() error {
 	}
 	c := new(command.Catalog)
 	if err := proto.Unmarshal(raw, c); err != nil || !validCatalog(c) || c.GetClusterId() == "" {
-		s.log.Warn("the copy of the catalog can't be read; asking for another one", "file", s.o.File, "error", err)
+		s.log.Warn("the copy of the catalog can't be read; fetching a new one", "file", s.o.File, "error", err)
 		return nil
 	}
 	s.catalogCopy.Store(c)
 	return nil
 }
 
-// storeCopy stores a new copy, on disk first.
+// storeCopy replaces this node's copy of the catalog, on disk first. It refuses a catalog that is invalid, that no
+// longer lists this node's shard, or that predates a migration which this node knows of.
 func (s *Shards) storeCopy(raw []byte) error {
 	c := new(command.Catalog)
 	if err := proto.Unmarshal(raw, c); err != nil {
 		return fmt.Errorf("decode the catalog: %w", err)
 	}
 	if !validCatalog(c) || findShard(c, s.o.Name) == nil && findShard(s.catalogCopy.Load(), s.o.Name) != nil {
-		return fmt.Errorf("the catalog of version %d doesn't fit", c.GetVersion())
+		return fmt.Errorf("the catalog of version %d is invalid or lacks this shard", c.GetVersion())
 	}
 	if c.GetMove() < s.catalogCopy.Load().GetMove() {
 		return errors.New("the default shard doesn't know yet that documents have moved. If it was restored, to a " +
-			"moment before that, restore all shards to one moment")
+			"time before that, restore all shards to one point in time")
 	}
 	if err := replaceFile(s.o.File, raw); err != nil {
 		return fmt.Errorf("store the catalog: %w", err)
@@ -89,6 +93,7 @@ func (s *Shards) storeCopy(raw []byte) error {
 	return nil
 }
 
+// replaceFile replaces a file atomically, by renaming a synced temporary file. Calls for one path must not overlap.
 func replaceFile(path string, data []byte) error {
 	f, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -103,7 +108,8 @@ func replaceFile(path string, data []byte) error {
 	return os.Rename(path+".tmp", path)
 }
 
-// awaitFirstCopy waits for the first copy.
+// awaitFirstCopy polls the join addresses until it has a copy of the catalog, the default shard rejects this node's
+// shard, or ctx ends.
 func (s *Shards) awaitFirstCopy(ctx context.Context) error {
 	var logged time.Time
 	for {
@@ -116,13 +122,14 @@ func (s *Shards) awaitFirstCopy(ctx context.Context) error {
 			s.log.Warn("waiting for a node of the default shard at the join addresses", "error", err)
 		}
 		if !contract.Pause(ctx, pollInterval) {
-			return fmt.Errorf("no node of the default shard has answered: %w", err)
+			return fmt.Errorf("no node of the default shard has responded: %w", err)
 		}
 	}
 }
 
-// checkMayJoin returns an error if this node's shard isn't there and the node can't found it, if it was drained, or if
-// the node is new and another shard has one with its id.
+// checkMayJoin checks a starting node against its first copy of the catalog. It returns an error if the node's shard
+// was drained, if the node is new and its id is in use in another shard, or if the shard doesn't exist and the node may
+// not bootstrap it.
 func (s *Shards) checkMayJoin() error {
 	c := s.catalogCopy.Load()
 	if findShard(c, s.o.Name).GetState() == command.ShardState_DRAINED {
@@ -138,12 +145,12 @@ func (s *Shards) checkMayJoin() error {
 	for _, shard := range c.GetShards() {
 		names = append(names, shard.GetName())
 	}
-	return fmt.Errorf("there is no shard %s, only %s: correct --shard, or found it with --bootstrap-expect 3 on each "+
-		"of its first three nodes", s.o.Name, strings.Join(names, ", "))
+	return fmt.Errorf("there is no shard %s, only %s: correct --shard, or bootstrap it with --bootstrap-expect 3 on "+
+		"each of its first three nodes", s.o.Name, strings.Join(names, ", "))
 }
 
-// Bootstrapped reports whether this node's shard was founded before the node, which has no data. Then the node may only join
-// it, whatever its flags say.
+// Bootstrapped reports whether this node has no data although its shard is in the catalog already. Such a node may only
+// join the shard, whatever its flags say: bootstrapping would create a second Raft group with the same name (R5).
 func (s *Shards) Bootstrapped() bool {
 	shard := findShard(s.catalogCopy.Load(), s.o.Name)
 	if shard == nil || s.o.State.ClusterID() != "" {
@@ -158,10 +165,11 @@ func (s *Shards) Bootstrapped() bool {
 	return true
 }
 
-// AdmitMember returns an error if a node can't be added to this shard, because another one has a node with its id.
+// AdmitMember returns a *contract.MembershipError if a node can't be added to this shard because its id is in use in
+// another shard (R6).
 func (s *Shards) AdmitMember(id string) error { return checkNodeID(s.catalog(), s.o.Name, id) }
 
-// fetchViaJoin asks the nodes at the join addresses for the catalog.
+// fetchViaJoin fetches the catalog from the first node of the default shard that responds at a join address.
 func (s *Shards) fetchViaJoin(ctx context.Context) error {
 	var errs []error
 	for _, url := range s.o.Join {
@@ -172,7 +180,7 @@ func (s *Shards) fetchViaJoin(ctx context.Context) error {
 			}
 			continue
 		}
-		if err == nil && id.Shard != "" { // not of the default shard
+		if err == nil && id.Shard != "" { // not a node of the default shard
 			continue
 		}
 		if err == nil {
@@ -193,8 +201,9 @@ func (s *Shards) fetchViaJoin(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// fetchCatalog asks a node of the default shard for the catalog. The leader of a shard brings its description along. renewed:
-// the default shard was made anew.
+// fetchCatalog polls one node of the default shard, stores the catalog if it has changed, and notes whether this node's
+// shard is rejected. A leader also reports its shard's members and migration progress. sendCopy adds this node's copy
+// to the request, for a default shard that was recovered or restored.
 func (s *Shards) fetchCatalog(ctx context.Context, n *command.Member, sendCopy bool) error {
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
@@ -228,7 +237,7 @@ func (s *Shards) fetchCatalog(ctx context.Context, n *command.Member, sendCopy b
 	return s.storeCopy(out.Catalog)
 }
 
-// syncCatalogLoop keeps the copy up to date. On the leader of the default shard, it keeps the description of that shard.
+// syncCatalogLoop calls syncCatalog at jittered intervals until ctx ends.
 func (s *Shards) syncCatalogLoop(ctx context.Context) {
 	var logged time.Time
 	for contract.Pause(ctx, pollInterval/2+rand.N(pollInterval)) {
@@ -240,12 +249,14 @@ func (s *Shards) syncCatalogLoop(ctx context.Context) {
 	}
 }
 
-// syncCatalog does once what keepCatalog does again and again. The leader also tells its shard which slots it has.
+// syncCatalog brings this node and the catalog up to date with each other. Every leader has its shard apply the slot
+// assignment from the catalog. The leader of the default shard then updates its own entry in the catalog; the nodes of
+// other shards poll for a new copy.
 func (s *Shards) syncCatalog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	g, err := s.servingGroup()
-	if err != nil { // it may be let in again
+	if err != nil { // an excluded shard keeps polling, because it may be admitted again
 		return cmp.Or(s.Refresh(ctx), s.Excluded())
 	}
 	if leads := g.Leader().Self && s.o.State.ClusterID() != ""; leads && s.catalog() != nil {
@@ -259,7 +270,8 @@ func (s *Shards) syncCatalog(ctx context.Context) error {
 	return s.Refresh(ctx)
 }
 
-// assignOwnSlots tells this node's shard which slots it has, unless it knows.
+// assignOwnSlots has this node's shard apply its slot assignment from c, unless this node has proposed the same
+// assignment before. The first assignment needs the format level of sharding.
 func (s *Shards) assignOwnSlots(ctx context.Context, c *command.Catalog) error {
 	in := slotAssignment(c, s.o.Name)
 	if sameAssignment(s.assignedSlots.Load(), in) {
@@ -279,7 +291,7 @@ func (s *Shards) assignOwnSlots(ctx context.Context, c *command.Catalog) error {
 	return nil
 }
 
-// assignSlots tells a shard which slots it has.
+// assignSlots has a shard apply a slot assignment. The shard ignores one that is older than its own.
 func (s *Shards) assignSlots(ctx context.Context, in *command.SetSlots) error {
 	_, err := s.proposeApplied(ctx, in.GetShard(), &command.Command{Op: &command.Command_SetSlots{SetSlots: in}})
 	if err != nil {
@@ -288,7 +300,9 @@ func (s *Shards) assignSlots(ctx context.Context, in *command.SetSlots) error {
 	return nil
 }
 
-// Refresh asks the default shard for changes of the catalog, the tokens and the limits.
+// Refresh fetches the current catalog, tokens and rate limits from the default shard. It tries the nodes in the
+// catalog, then the join addresses, and finally looks for a recovered default shard. On a node of the default shard it
+// does nothing.
 func (s *Shards) Refresh(ctx context.Context) error {
 	if s.o.Name == Default {
 		return nil
@@ -307,7 +321,9 @@ func (s *Shards) Refresh(ctx context.Context) error {
 	return nil
 }
 
-// updateShardEntry changes the catalog if a shard isn't in it as described, or has given slots away.
+// updateShardEntry runs on a node of the default shard and applies a leader's report to the catalog: in describes the
+// leader's shard, and migrated is as in catalogRequest. It makes at most one change; leaders repeat their reports with
+// every poll.
 func (s *Shards) updateShardEntry(ctx context.Context, in *command.Shard, migrated uint64) error {
 	g, err := s.servingGroup()
 	if err != nil {
@@ -321,7 +337,9 @@ func (s *Shards) updateShardEntry(ctx context.Context, in *command.Shard, migrat
 	if err != nil || next == nil {
 		return err
 	}
-	if current == nil { // from now on, this shard knows that there are others
+	// The second shard is joining. The default shard gets its slot assignment before the catalog exists, so that from
+	// then on its state machine applies the rules of sharding.
+	if current == nil {
 		if err := s.assignOwnSlots(ctx, next); err != nil {
 			return err
 		}
@@ -330,7 +348,8 @@ func (s *Shards) updateShardEntry(ctx context.Context, in *command.Shard, migrat
 	return err
 }
 
-// updateCatalog replaces the catalog, unless it has changed meanwhile. The shards learn of their slots at once.
+// updateCatalog proposes the next version of the catalog. It is a compare-and-swap on the version: done is false if
+// another change came first. After a change it pushes the new slot assignments to the shards in the background.
 func (s *Shards) updateCatalog(ctx context.Context, next *command.Catalog) (done bool, err error) {
 	current := s.catalog()
 	r, err := s.proposeTo(ctx, Default, contract.Write{Authenticated: true},
@@ -353,13 +372,14 @@ func (s *Shards) updateCatalog(ctx context.Context, next *command.Catalog) (done
 			s.run(func(ctx context.Context) {
 				ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 				defer cancel()
-				_ = s.assignSlots(ctx, in) // else the shard's leader does it soon
+				_ = s.assignSlots(ctx, in) // if this fails, the shard's leader catches up in syncCatalog
 			})
 		}
 	}
 	return true, nil
 }
 
+// encode encodes deterministically, so that equal catalogs have equal digests.
 func encode(m proto.Message) ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(m)
 }

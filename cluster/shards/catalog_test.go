@@ -23,12 +23,13 @@ func catalogOf(t *testing.T, names ...string) *command.Catalog {
 
 func afterJoin(t *testing.T, c *command.Catalog, name string) *command.Catalog {
 	t.Helper()
-	next, err := registerShard(c, &command.Shard{Name: Default}, &command.Shard{Name: name, ClusterId: "cluster-" + name})
+	next, err := registerShard(c, &command.Shard{Name: Default},
+		&command.Shard{Name: name, ClusterId: "cluster-" + name})
 	must(t, err)
 	return afterMigration(rebalance(next))
 }
 
-// afterMigration returns the catalog after all shards have given away what they had to.
+// afterMigration returns the catalog after all shards have completed the running migration.
 func afterMigration(c *command.Catalog) *command.Catalog {
 	for _, s := range c.GetShards() {
 		if next := completeMigration(c, s.GetName(), c.GetMove()); next != nil {
@@ -46,7 +47,8 @@ func slotCounts(c *command.Catalog) map[string]int {
 	return n
 }
 
-// A new shard gets an equal part from the others, and a drained one leaves its slots to them. No other slot moves.
+// A new shard gets an equal share of the slots from the others, and a drained shard's slots go to the others. No other
+// slot moves.
 func TestSlotsAreDividedEqually(t *testing.T) {
 	now := catalogOf(t, "b")
 	for _, name := range []string{"c", "d", "e"} {
@@ -74,7 +76,8 @@ func TestSlotsAreDividedEqually(t *testing.T) {
 	if n := slotCounts(next); n["c"] != 0 || n[Default] != 64 || n["e"] != 64 {
 		t.Errorf("slots after c was drained: %v", n)
 	}
-	if next = rebalance(next); findShard(next, "c").GetState() != command.ShardState_DRAINED || len(liveShards(next)) != 4 {
+	next = rebalance(next)
+	if findShard(next, "c").GetState() != command.ShardState_DRAINED || len(liveShards(next)) != 4 {
 		t.Errorf("after the drain: %v", next)
 	}
 	if rebalance(next) != nil {
@@ -106,7 +109,7 @@ func TestInvalidDrainsAreRefused(t *testing.T) {
 	}
 }
 
-// What a shard reports late about an earlier move changes nothing.
+// A shard's late report about an earlier migration changes nothing.
 func TestAStaleMigrationReportIsIgnored(t *testing.T) {
 	now := catalogOf(t, "b")
 	next, err := registerShard(now, nil, &command.Shard{Name: "c"})
@@ -120,7 +123,7 @@ func TestAStaleMigrationReportIsIgnored(t *testing.T) {
 	}
 }
 
-// A damaged copy would stop the node at each start.
+// A node that used a damaged copy would crash at every start.
 func TestADamagedCatalogCopyIsIgnored(t *testing.T) {
 	for shard, want := range map[byte]bool{1: true, 2: false} {
 		c := &command.Catalog{
@@ -141,7 +144,7 @@ func TestADamagedCatalogCopyIsIgnored(t *testing.T) {
 	}
 }
 
-// While a new shard isn't in the catalog yet, that may change. Once it is, one without it is too old.
+// A new shard accepts catalogs that don't list it yet. Once it has seen one that does, it refuses them as stale.
 func TestWhichCatalogANewShardKeeps(t *testing.T) {
 	s := &Shards{o: Options{Name: "c", File: filepath.Join(t.TempDir(), "catalog")}}
 	without := catalogOf(t, "b")

@@ -11,7 +11,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// checkExcluded waits until a node knows that its shard has no part in the cluster, and checks that it serves nothing.
+// checkExcluded waits until a node knows that its shard is excluded, and checks that it serves nothing.
 func checkExcluded(t *testing.T, n *node) {
 	t.Helper()
 	const why = "there is another shard b already"
@@ -34,7 +34,8 @@ func checkExcluded(t *testing.T, n *node) {
 	}
 }
 
-// Two sets of nodes may found a shard at the same time. Only that in the catalog gets slots.
+// Two sets of nodes may bootstrap a shard of the same name at the same time. Only the one in the catalog gets slots
+// (R5).
 func TestASecondShardOfOneNameServesNothing(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	all[0].propose(put(all[0].idIn("b"), "kept", ""))
@@ -45,7 +46,7 @@ func TestASecondShardOfOneNameServesNothing(t *testing.T) {
 	}
 }
 
-// A shard that has its slots stops serving when another one has replaced it.
+// A shard that has slots stops serving when a recovered group has replaced it (R5).
 func TestAReplacedShardServesNothing(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	all[0].propose(put(all[0].idIn("b"), "kept", ""))

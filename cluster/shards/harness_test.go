@@ -29,41 +29,40 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// node is a shard of one node: the real state machine on RocksDB and the real port, but no Raft. Each proposal is
-// applied at once, as the next entry of the log.
+// node is a shard of one node, with the real state machine on RocksDB and the real peer port, but without Raft. Each
+// proposal is applied at once, as the next entry of the log.
 type node struct {
-	sharedState atomic.Pointer[fsm.FSM] // the state, for others, who also ask while it is made anew
+	sharedState atomic.Pointer[fsm.FSM] // state, for other nodes, which also read it during a restart
 	tb          testing.TB
 	name        string // of the shard
 	id          string
 	join        []*node
 	stop        func()
-	file        string // of the catalog
+	file        string // the copy of the catalog
 	port        *peers.Port
-	addr        string // of the port, for ever
+	addr        string // the port's address, kept across restarts
 	state       *fsm.FSM
 	shards      *Shards
 
-	logMu       sync.Mutex // one entry at a time; guards what follows
+	logMu       sync.Mutex // held while an entry is applied; guards the fields below
 	index       uint64
 	commands    []*command.Command
-	replays     bool  // the commands have their times
-	clockLagMs  int64 // how late the clock is
-	lastEntryMs int64 // the time of the last entry
+	replays     bool  // commands keep their timestamps
+	clockLagMs  int64 // how far this node's clock is behind
+	lastEntryMs int64 // the timestamp of the last entry
 
-	errorLog lockedText // the errors that it has logged
+	errorLog lockedText // what the node has logged at level error
 
-	// stepBytes is how much a step of a move has at most, about.
+	// stepBytes caps the size of a migration step.
 	stepBytes int
-	// orphanAfter is Options.leftAfter. It is so short that it sometimes gets in the way of a joint write, which must
-	// begin again then.
+	// orphanAfter is Options.orphanAfter. The default is so short that the search for orphans runs during most tests.
 	orphanAfter time.Duration
-	// lockTimeout is Options.lockPatience.
+	// lockTimeout is Options.lockTimeout.
 	lockTimeout time.Duration
 
-	// fault is nil unless the network fails.
+	// fault is the injected network fault, or nil.
 	fault atomic.Pointer[networkFault]
-	// dropCommitResponse makes it lose its next answer about a decision.
+	// dropCommitResponse makes the node apply the next Commit and lose the response.
 	dropCommitResponse atomic.Bool
 }
 
@@ -95,7 +94,7 @@ func must(tb testing.TB, err error) {
 	}
 }
 
-// seed decides what the random tests do. SHARDS_SEED makes another run.
+// seed returns the seed of the random tests: 1, or the value of SHARDS_SEED.
 func seed(tb testing.TB) uint64 {
 	tb.Helper()
 	n, err := strconv.ParseUint(cmp.Or(os.Getenv("SHARDS_SEED"), "1"), 10, 64)
@@ -103,13 +102,13 @@ func seed(tb testing.TB) uint64 {
 	return n
 }
 
-// startNode starts a shard. Those after the default one join it.
+// startNode starts a shard. Any shard but the default one needs nodes to join.
 func startNode(tb testing.TB, name string, join ...*node) *node {
 	tb.Helper()
 	return startNodeWith(tb, name, (*node).bootstrap, join...)
 }
 
-// bootstrap begins a new log.
+// bootstrap starts a new log.
 func (n *node) bootstrap() {
 	n.tb.Helper()
 	_, err := n.apply(&command.Command{
@@ -123,7 +122,7 @@ func (n *node) bootstrap() {
 	must(n.tb, err)
 }
 
-// startNodeWith starts a shard whose state begin has made.
+// startNodeWith starts a shard. begin may set the node's options, and must create its state.
 func startNodeWith(tb testing.TB, name string, begin func(n *node), join ...*node) *node {
 	tb.Helper()
 	n := &node{tb: tb, name: name, id: "n-" + name, join: join, stepBytes: 300, orphanAfter: 20 * time.Millisecond}
@@ -158,7 +157,7 @@ func (n *node) start(begin func(n *node)) {
 	}
 }
 
-// open starts what the node has besides its state.
+// open starts the node's port and its Shards, on the existing state.
 func (n *node) open() {
 	tb := n.tb
 	tb.Helper()
@@ -198,7 +197,7 @@ func (n *node) close(ctx context.Context) error {
 	return errors.Join(n.shards.Close(ctx), n.port.Close())
 }
 
-// recover stops the node, and starts it as one that was recovered and has lost its log after an entry.
+// recover restarts the node as a recovered shard that has kept only the first end commands of its log.
 func (n *node) recover(end int) {
 	n.tb.Helper()
 	n.stop()
@@ -237,7 +236,7 @@ func startNodes(tb testing.TB, names ...string) (all []*node) {
 	return all
 }
 
-// awaitBalanced waits until all nodes know all shards, and nothing moves.
+// awaitBalanced waits until every node's catalog gives slots to all shards and no migration is running.
 func awaitBalanced(tb testing.TB, all []*node) {
 	tb.Helper()
 	eventually(tb, "all nodes know all shards", func() error {
@@ -252,7 +251,7 @@ func awaitBalanced(tb testing.TB, all []*node) {
 
 func eventually(tb testing.TB, what string, check func() error) {
 	tb.Helper()
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) { // between two looks
+	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) { // the poll interval
 		err := check()
 		if err == nil {
 			return
@@ -300,23 +299,24 @@ func (n *node) logged() []*command.Command {
 	return n.commands
 }
 
-// networkFault lets some commands pass, and no answers after that. late: what was sent still arrives.
+// networkFault lets the allowed number of commands through, and gives all later ones an unknown outcome. With
+// stillApplies, those commands are applied and only their responses are lost.
 type networkFault struct {
 	allowed      atomic.Int32
 	stillApplies bool
 }
 
 func (n *node) ProposeFor(_ context.Context, _ contract.Write, c *command.Command) (*command.Result, error) {
-	c.ProposedMs = max(1, c.GetProposedMs()) // apply knows the time
+	c.ProposedMs = max(1, c.GetProposedMs()) // apply replaces any non-zero value with the time
 	if cut := n.fault.Load(); cut != nil && cut.allowed.Add(-1) < 0 {
 		if cut.stillApplies {
 			_, _ = n.apply(c)
 		}
-		return nil, &contract.OutcomeUnknownError{Cause: errors.New("there is no answer")}
+		return nil, &contract.OutcomeUnknownError{Cause: errors.New("there is no response")}
 	}
 	r, err := n.apply(c)
 	if c.GetCommit() != nil && n.dropCommitResponse.CompareAndSwap(true, false) {
-		return nil, &contract.OutcomeUnknownError{Cause: errors.New("the answer is lost")}
+		return nil, &contract.OutcomeUnknownError{Cause: errors.New("the response is lost")}
 	}
 	return r, err
 }
@@ -333,7 +333,7 @@ func (n *node) ProposeHere(ctx context.Context, list []outbox.Received) error {
 func (n *node) Answer(_ context.Context, question []byte) ([]byte, error) { return question, nil }
 func (n *node) CheckAdmission(context.Context, contract.Write) error      { return nil }
 
-func (n *node) RaiseLevel(context.Context) error { return nil } // it has that level
+func (n *node) RaiseLevel(context.Context) error { return nil } // bootstrap has set the level
 
 func (n *node) TakeUse() []contract.Use { return nil }
 func (n *node) AddUse([]contract.Use)   {}
@@ -416,7 +416,7 @@ func (n *node) ReadView(ctx context.Context, c contract.Consistency) (View, erro
 	return testView{v, n}, err
 }
 
-// view returns the state of all shards as a client of the node sees it. It is closed with the test.
+// view returns a view of all shards, as a client of the node gets it. The caller closes it.
 func (n *node) view(level contract.Level) View {
 	n.tb.Helper()
 	c := contract.Consistency{Level: level}
@@ -447,7 +447,7 @@ func put(id, content, owner string) *command.Mutation {
 	return &command.Mutation{Collection: "c", Op: &command.Mutation_PutDocument{PutDocument: doc}}
 }
 
-// read returns the text of a document; "": there is none.
+// read returns the text of a document, or "" if it doesn't exist.
 func (n *node) read(level contract.Level, id string) string {
 	n.tb.Helper()
 	v := n.view(level)
@@ -470,7 +470,7 @@ func (n *node) read(level contract.Level, id string) string {
 	return list[0].Content
 }
 
-// collection returns the state of the node's shard, and the collection there or nil. The caller closes the state.
+// collection returns a view of the node's shard, and the collection "c" in it or nil. The caller closes the view.
 func (n *node) collection() (View, *snippet.Collection) {
 	n.tb.Helper()
 	v, err := n.ReadView(n.tb.Context(), contract.Consistency{})
@@ -491,7 +491,7 @@ func (n *node) documents() int {
 	return int(coll.Documents)
 }
 
-// idIn returns the id of a document without an owner that has its place in a shard.
+// idIn returns an id whose slot belongs to a shard.
 func (n *node) idIn(shard string) string { return n.idLike("d", shard) }
 
 func (n *node) idLike(prefix, shard string) string {

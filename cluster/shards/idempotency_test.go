@@ -12,8 +12,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// A client repeats its writes long after they were answered, when other owners' documents have the ids. Each gets its
-// first answer, as with one shard, and changes nothing.
+// A client repeats its writes with their idempotency keys after the ids have gone to other owners' documents. Each
+// write gets its original result, as with one shard, and changes nothing.
 func TestRepeatedWritesTouchNoOtherDocument(t *testing.T) {
 	one := startNodes(t, Default)[0]
 	all := startNodes(t, Default, "b", "c")
@@ -65,12 +65,13 @@ func TestRepeatedWritesTouchNoOtherDocument(t *testing.T) {
 	}
 }
 
-// A client repeats the deletion of an owner's documents while these move to a new shard, and has written others since.
+// A client repeats the deletion of an owner's documents while the owner's slot is migrating. The documents that the
+// owner has got since the first request are not deleted.
 func TestARepeatedDeletionWhileItsOwnerMoves(t *testing.T) {
 	var all []*node
 	join := func(name string) {
 		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.orphanAfter = time.Hour // nobody ends the joint write
+			n.orphanAfter = time.Hour // no shard resolves the transaction
 			n.bootstrap()
 		}, all...))
 	}
@@ -96,7 +97,7 @@ func TestARepeatedDeletionWhileItsOwnerMoves(t *testing.T) {
 	other := put(n.idIn(Default), "text", "")
 	other.Collection = "other"
 	n.propose(other)
-	r, err := n.apply(&command.Command{ // nothing moves until it ends
+	r, err := n.apply(&command.Command{ // this prepared part holds up the migration
 		Idempotency: &command.Idempotency{Key: "j"},
 		Op: &command.Command_Prepare{Prepare: &command.Prepare{
 			Id: "j", CommitShard: "b", Mutations: []*command.Mutation{other},

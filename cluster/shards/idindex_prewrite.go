@@ -7,27 +7,30 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// prewriteIDEntry sets the signpost of a document before its home asks for it, if it is likely to be new: the home would refuse
-// the document with an entry as large as that. A wrong guess does no harm: a signpost without a document leads to "not
-// found", and one that is missing is asked for.
+// prewriteIDEntry writes the id index entry before a put that will probably create a document. This is only an
+// optimization. Without the entry, the owner's shard would log the whole document just to refuse it with
+// ID_ENTRY_NEEDED, and the retry would log the document again.
+//
+// A wrong prediction is harmless. An entry without a document reads as "not found", and a missing entry is requested by
+// the owner's shard.
 func (s *Shards) prewriteIDEntry(ctx context.Context, w contract.Write, p *plan) error {
 	put := p.cmd.GetMutation().GetPutDocument()
 	if p.remoteCreate = p.mayCreateRemotely(s.catalog()); !p.remoteCreate {
 		return nil
 	}
 	if isNew, err := s.likelyNew(ctx, p); err != nil || !isNew {
-		return nil // the home says what it needs
+		return nil // the owner's shard requests the entry if it needs one
 	}
 	owner := put.GetOwner()
 	if owner == nil {
 		owner = p.cmd.GetScope()
 	}
-	w.Operations = 0 // as in follow
+	w.Operations = 0 // index maintenance doesn't count against the client's rate limit
 	return s.ensureIDEntry(ctx, w, p, &command.IDEntry{Id: put.GetId(), Owner: owner})
 }
 
-// mayCreateRemotely reports whether a command creates a document, if that isn't there, whose home is in another shard than
-// the slot of its id.
+// mayCreateRemotely reports whether the command is a single put that may create a document in a different shard than
+// the one that owns the slot of its id. Only such a put needs an id index entry.
 func (p *plan) mayCreateRemotely(c *command.Catalog) bool {
 	m := p.cmd.GetMutation()
 	if condition := m.GetCondition(); m.GetPutDocument() == nil || condition.GetIfPresent() ||
@@ -38,8 +41,9 @@ func (p *plan) mayCreateRemotely(c *command.Catalog) bool {
 	return shardOf(c, at.idSlot) != shardOf(c, at.createSlot)
 }
 
-// likelyNew reports whether a document is probably new, in a collection that is there. This node's state may know. Else
-// it is as the last one was.
+// likelyNew predicts whether the put of a plan creates its document in an existing collection. If this node's shard
+// owns the slot of the id or of the owner, a local read tells. Otherwise the prediction is that the put does the same
+// as the previous one.
 func (s *Shards) likelyNew(ctx context.Context, p *plan) (bool, error) {
 	g, err := s.servingGroup()
 	if err != nil {
@@ -63,7 +67,7 @@ func (s *Shards) likelyNew(ctx context.Context, p *plan) (bool, error) {
 	return s.lastPutCreated.Load(), nil
 }
 
-// notePutOutcome notes whether a document that clients have put was new.
+// notePutOutcome records whether a put created its document, for the next prediction of likelyNew.
 func (s *Shards) notePutOutcome(p *plan, r *command.Result) {
 	if p.remoteCreate && r.GetOutcome().Applied() {
 		s.lastPutCreated.Store(r.GetOutcome() == command.Outcome_CREATED)

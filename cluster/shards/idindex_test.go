@@ -9,7 +9,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// Signposts that wait while another one is set go together, and a refused one doesn't keep back the others.
+// Id index entries that arrive while a command is in flight share the next command. An invalid entry doesn't fail the
+// others in its batch.
 func TestIDEntriesAreBatched(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	first := all[0]
@@ -24,7 +25,7 @@ func TestIDEntriesAreBatched(t *testing.T) {
 	waiting := func(want int) {
 		t.Helper()
 		batcher := &first.shards.remote(Default).idEntries
-		eventually(t, "signposts wait", func() error {
+		eventually(t, "id index entries wait", func() error {
 			batcher.mu.Lock()
 			defer batcher.mu.Unlock()
 			if n := len(batcher.waiting["c"]); !batcher.flushing || n != want {
@@ -50,7 +51,7 @@ func TestIDEntriesAreBatched(t *testing.T) {
 		}
 	}))
 	if set != 2 {
-		t.Errorf("%d commands set the signposts of %d documents", set, len(ids))
+		t.Errorf("%d commands set the id index entries of %d documents", set, len(ids))
 	}
 	for _, id := range ids {
 		if got := first.read(contract.Session, id); got != id {
@@ -68,7 +69,7 @@ func TestIDEntriesAreBatched(t *testing.T) {
 	waiting(0)
 	clients.Go(func() {
 		if _, err := setEntry("an id that is\nrefused"); err == nil {
-			t.Error("a wrong id gets a signpost")
+			t.Error("a wrong id gets an id index entry")
 		}
 	})
 	clients.Go(func() {
@@ -81,7 +82,7 @@ func TestIDEntriesAreBatched(t *testing.T) {
 	clients.Wait()
 }
 
-// ownersIn returns some owners whose home is in a shard.
+// ownersIn returns owners whose slots belong to a shard.
 func (n *node) ownersIn(shard string, some int) (owners []string) {
 	for i := 0; len(owners) < some; i++ {
 		owner := fmt.Sprint("a", i)
@@ -92,7 +93,8 @@ func (n *node) ownersIn(shard string, some int) (owners []string) {
 	return owners
 }
 
-// A shard that wants to create a document may have an old number of the id, which another shard has given anew since.
+// A shard's request for an id index entry may carry a version that the shard has fenced long ago, and that the id has
+// reached again since. That version must not allow the entry of a live document to be replaced.
 func TestTheIDEntryOfALiveDocumentIsNotReplaced(t *testing.T) {
 	n := startNodes(t, Default, "b")[0]
 	id := n.idIn(Default)
@@ -106,6 +108,6 @@ func TestTheIDEntryOfALiveDocumentIsNotReplaced(t *testing.T) {
 		Id: id, Owner: &command.Owner{Type: "agent", Id: owners[1]}, Version: 1 << 60,
 	}))
 	if to := p.routes[id].followed.GetOwner().GetId(); to != owners[0] {
-		t.Errorf("the signpost leads to %q, want %q", to, owners[0])
+		t.Errorf("the id index entry leads to %q, want %q", to, owners[0])
 	}
 }

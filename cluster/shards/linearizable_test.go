@@ -18,18 +18,18 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// registerValue is a document as a client sees it; the zero value: there is none.
+// registerValue is a document as a client sees it. The zero value means that the document doesn't exist.
 type registerValue struct{ text, owner string }
 
-// clientCall is what a client has done with one document, and what it knows of the answer.
+// clientCall is one read or write of one document, with what the client knows of its outcome.
 type clientCall struct {
 	client     int
 	node, id   string
 	write      bool
-	want       registerValue // what is written; the zero value: it is deleted
-	replaces   bool          // whatever is there is deleted first, in the same batch
+	want       registerValue // what is written; the zero value deletes the document
+	replaces   bool          // the same batch deletes the document first
 	outcome    command.Outcome
-	unknown    bool          // whether the write was or will be applied
+	unknown    bool          // the outcome of the write is unknown
 	got        registerValue // of a read
 	begin, end time.Duration
 	note       string
@@ -44,18 +44,18 @@ func (c clientCall) String() string {
 		c.begin.Seconds()*1000, c.end.Seconds()*1000, c.client, c.node, c.id, what, c.note)
 }
 
-// registerModel is what one document must do, whatever happens to the shards.
+// registerModel is the sequential specification of one document: a register whose owner is fixed at creation.
 var registerModel = porcupine.Model{
 	Init: func() any { return registerValue{} },
 	Step: func(state, input, _ any) (bool, any) {
 		now, c := state.(registerValue), input.(clientCall)
-		next, taken := c.want, false // by a document of another owner
+		next, taken := c.want, false // taken: another owner's document has the id
 		if c.replaces {
 			now = registerValue{}
 		}
 		if now != (registerValue{}) && next != (registerValue{}) {
 			taken = next.owner != "" && next.owner != now.owner
-			next.owner = now.owner // it never changes
+			next.owner = now.owner // an update keeps the owner
 		}
 		switch {
 		case !c.write:
@@ -82,29 +82,30 @@ var registerModel = porcupine.Model{
 	DescribeOperation: func(input, _ any) string { return input.(clientCall).String() },
 }
 
-// registerWorkload are clients that write and read the same documents, and what they have seen.
+// registerWorkload runs clients that read and write the same documents, and records their history.
 type registerWorkload struct {
 	tb    testing.TB
 	begun time.Time
 
 	mu       sync.Mutex // guards what follows
-	nodes    []*node    // for clients
+	nodes    []*node    // the nodes that clients use
 	killable []*node
 	history  map[string][]clientCall // by document
 	calls    int
 	restarts int
 }
 
-// callsPerDocument is how many calls a document gets, about. Then the clients take new ones, so that a history can be checked.
+// callsPerDocument is roughly how many calls a document gets before the clients move on to new documents. It keeps each
+// history short enough to check.
 const callsPerDocument = 40
 
-// nodeHandle is a node, and what it is until it dies.
+// nodeHandle is a node together with its current Shards, which a restart replaces.
 type nodeHandle struct {
 	*node
 	shards *Shards
 }
 
-// pick returns the id of a document that is in use now, and a node that serves.
+// pick returns the id of a document that is in use now, and a node that serves clients.
 func (r *registerWorkload) pick(random *rand.Rand) (id string, n nodeHandle) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -143,7 +144,8 @@ func (r *registerWorkload) client(ctx context.Context, number int, random *rand.
 		c.replaces = c.want != registerValue{} && random.IntN(3) == 0
 		both := []clientCall{c}
 		if other, _ := r.pick(random); random.IntN(2) == 0 && other != id {
-			c.id, c.want = other, registerValue{fmt.Sprint(number, "-", i, "b"), []string{"", "a3", "a7", "a9"}[random.IntN(4)]}
+			c.id = other
+			c.want = registerValue{fmt.Sprint(number, "-", i, "b"), []string{"", "a3", "a7", "a9"}[random.IntN(4)]}
 			both = append(both, c)
 		}
 		r.write(ctx, n, both, random)
@@ -162,7 +164,7 @@ func (r *registerWorkload) read(ctx context.Context, n nodeHandle, c clientCall,
 	defer v.Close()
 	coll, err := v.Collection("c")
 	if err != nil || coll == nil {
-		return // it is being made
+		return // the collection is being created
 	}
 	var all []snippet.Document
 	if random.IntN(3) == 0 {
@@ -196,7 +198,8 @@ func (r *registerWorkload) read(ctx context.Context, n nodeHandle, c clientCall,
 	r.add(c)
 }
 
-// injectFaults cuts nodes off and ends some. It doesn't go on for ever, so that documents can move on any machine.
+// injectFaults injects network faults and restarts nodes. It stops after a fixed number of faults, so that migrations
+// complete even on a slow machine.
 func (r *registerWorkload) injectFaults(ctx context.Context, random *rand.Rand) {
 	for range 40 {
 		contract.Pause(ctx, time.Duration(random.IntN(60))*time.Millisecond)
@@ -211,7 +214,7 @@ func (r *registerWorkload) injectFaults(ctx context.Context, random *rand.Rand) 
 	}
 }
 
-// restartNode ends a node in the middle of whatever it does, and starts it again.
+// restartNode stops a random node in the middle of whatever it is doing, and starts it again.
 func (r *registerWorkload) restartNode(random *rand.Rand) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -226,7 +229,7 @@ func (r *registerWorkload) restartNode(random *rand.Rand) {
 // catalog returns the catalog of the first node.
 func (r *registerWorkload) catalog() *command.Catalog { return r.nodes[0].state.Catalog() }
 
-// clientTimeout is how long a client waits. Some leave early.
+// clientTimeout returns how long a client waits. A few clients give up early.
 func clientTimeout(random *rand.Rand) time.Duration {
 	if random.IntN(20) == 0 {
 		return time.Duration(random.IntN(50)) * time.Millisecond
@@ -234,11 +237,12 @@ func clientTimeout(random *rand.Rand) time.Duration {
 	return 5 * time.Second
 }
 
-// write makes the calls together, and some again under a key until there is an answer.
+// write sends the calls as one command. Half of the commands have an idempotency key, and are repeated until they get a
+// result.
 func (r *registerWorkload) write(ctx context.Context, n nodeHandle, calls []clientCall, random *rand.Rand) {
 	c := &command.Command{}
 	var mutations []*command.Mutation
-	operation := make([]int, len(calls)) // of each
+	operation := make([]int, len(calls)) // the index of each call's mutation
 	for i, one := range calls {
 		if one.replaces {
 			mutations = append(mutations, remove(one.id, true))
@@ -302,7 +306,7 @@ func (r *registerWorkload) write(ctx context.Context, n nodeHandle, calls []clie
 	}
 }
 
-// formatHistory returns what clients have done with a document.
+// formatHistory returns the calls on a document, in the order in which they began.
 func (r *registerWorkload) formatHistory(id string) (text string) {
 	calls := slices.Clone(r.history[id])
 	slices.SortFunc(calls, func(a, b clientCall) int { return int(a.begin - b.begin) })
@@ -312,8 +316,8 @@ func (r *registerWorkload) formatHistory(id string) (text string) {
 	return text
 }
 
-// check returns what is wrong, and how many documents it has checked. With many unknown outcomes, there are too many
-// orders to try.
+// check returns how many documents it has checked, and the histories that are not linearizable. A history with many
+// unknown outcomes may have too many possible orders to check in time.
 func (r *registerWorkload) check() (checked int, wrong []string) {
 	for id, calls := range r.history {
 		var ops []porcupine.Operation
@@ -333,8 +337,8 @@ func (r *registerWorkload) check() (checked int, wrong []string) {
 	return checked, wrong
 }
 
-// Clients write and read the same documents while shards come and go, nodes die and the network fails. Each document
-// is as if there were one shard, and in the end in one shard at most.
+// Clients write and read the same documents while a shard joins, another is drained, nodes restart and the network
+// fails. Each document's history is linearizable, and in the end each document is in at most one shard.
 func TestDocumentsAreLinearizable(t *testing.T) {
 	seed := seed(t)
 	r := &registerWorkload{tb: t, begun: time.Now(), history: map[string][]clientCall{}}
@@ -389,14 +393,15 @@ func TestDocumentsAreLinearizable(t *testing.T) {
 	awaitNoTxns(t, append(left, b))
 	for id := range r.history {
 		var end clientCall
-		eventually(t, "one shard at most has "+id, func() (err error) { // a client has left what arrives just now
+		// An abandoned write may still arrive, so poll.
+		eventually(t, "one shard at most has "+id, func() (err error) {
 			end, err = r.finalRead(id, append(left, b))
 			return err
 		})
 		r.add(end)
 	}
 	checked, wrong := r.check()
-	t.Logf("%d calls, %d deaths, %d of %d documents checked", r.calls, r.restarts, checked, len(r.history))
+	t.Logf("%d calls, %d restarts, %d of %d documents checked", r.calls, r.restarts, checked, len(r.history))
 	if checked < len(r.history)/2 {
 		t.Error("too many outcomes are unknown")
 	}
@@ -407,7 +412,8 @@ func TestDocumentsAreLinearizable(t *testing.T) {
 	}
 }
 
-// finalRead reads a document at the first node, and looks for it in all shards.
+// finalRead reads a document through the first node, and checks that exactly one shard has it if it exists, and none
+// otherwise.
 func (r *registerWorkload) finalRead(id string, all []*node) (c clientCall, err error) {
 	c = clientCall{client: -1, id: id, node: all[0].id, begin: time.Since(r.begun)}
 	v := all[0].view(contract.Linearizable)

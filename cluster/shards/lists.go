@@ -10,17 +10,18 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A list over several shards is merged of a page of each. Its order is that of one shard: by id, or by time and
-// ordinal. Each shard counts its own ordinals, so documents of the same time and ordinal follow in the order of the
-// shards' names. A cursor has the place of the last document and its shard. All shards go on from there.
+// A list over several shards is a scatter-gather with keyset pagination: each shard returns a page, and the pages are
+// merged in the order that a single shard would use, by id or by time and ordinal. Each shard counts its own ordinals,
+// so the shard's name breaks ties. The cursor holds the sort key and the shard of the last document, and every shard
+// continues from there.
 
-// listKey is a place in a merged list.
+// listKey is a position in a merged list.
 type listKey struct {
-	Document snippet.Document `json:"document"` // only its id, times and ordinal count
+	Document snippet.Document `json:"document"` // only the id, the times and the ordinal matter
 	Shard    string           `json:"shard"`
 }
 
-// compareKeys orders marks as a list does.
+// compareKeys compares two positions in the order of the list.
 func compareKeys(order snippet.Order, a, b listKey) int {
 	n, ordinals := 0, cmp.Compare(a.Document.Ordinal, b.Document.Ordinal)
 	switch order {
@@ -39,19 +40,20 @@ func compareKeys(order snippet.Order, a, b listKey) int {
 
 func descending(order snippet.Order) bool { return strings.HasPrefix(string(order), "-") }
 
-// listRequest asks for a page of one shard's documents after a mark.
+// listRequest requests one shard's page of documents after From, or from the start if From is nil.
 type listRequest struct {
 	snippet.ListQuery
 	From *listKey `json:"from,omitempty"`
 }
 
-// listResponse is such a page. End is the last place that was looked at, if there may be more behind it.
+// listResponse is one shard's page. End is the last position that the shard has scanned, or nil if it has reached the
+// end of its documents.
 type listResponse struct {
 	Documents []snippet.Document `json:"documents"`
 	End       *listKey           `json:"end,omitempty"`
 }
 
-// listShard returns a page of one shard.
+// listShard returns the page of one shard from its view.
 func listShard(ctx context.Context, v View, shard, collection string, in *listRequest) (*listResponse, error) {
 	coll, err := v.Collection(collection)
 	if err != nil || coll == nil {
@@ -77,8 +79,8 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 	return out, nil
 }
 
-// cursorFor returns the place from which a shard goes on. What has the same time and ordinal there comes before or behind the
-// mark.
+// cursorFor returns the position after which a shard continues. If the shard sorts after k's shard, its document with
+// the same time and ordinal as k has not been listed yet, so the ordinal is moved by one to include that document.
 func (k listKey) cursorFor(shard string, order snippet.Order) *snippet.Document {
 	d := k.Document
 	switch {
@@ -128,7 +130,7 @@ func (v *view) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 	}
 }
 
-// pages returns a page of each shard.
+// pages fetches a page from each of the named shards in parallel.
 func (v *view) pages(ctx context.Context, names []string, in *listRequest) ([]*listResponse, error) {
 	pages := make([]*listResponse, len(names))
 	errs := make([]error, len(names))
@@ -154,13 +156,15 @@ func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listRe
 	return out.List, nil
 }
 
-// merge makes a page of the shards' pages. It ends where the first of them ends that has more. If a document was
-// deleted in one shard, and its id given to another one elsewhere, between the states of both, the page has the newer
-// one.
+// merge merges the shards' pages into one. The result ends no later than the earliest End of a page, because beyond
+// that position one shard's documents are unknown.
+//
+// Two pages can have the same id if the document was deleted in one shard, and the id reused in another, between the
+// two views. The document that was updated later wins.
 func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse) *snippet.ListPage {
 	var all []listKey
 	var end *listKey
-	indexOf := map[string]int{} // in all, by id
+	indexOf := map[string]int{} // index in all, by id
 	for i, page := range pages {
 		for _, d := range page.Documents {
 			if at, twice := indexOf[d.ID]; !twice {
@@ -194,9 +198,10 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 	return out
 }
 
-// parseCursor returns the place of a merged list's cursor.
+// parseCursor returns the position in the cursor of a merged list, which is a single shard's cursor, a dot and a shard
+// name.
 func (v *view) parseCursor(q snippet.ListQuery) (*listKey, error) {
-	_, shard, _ := strings.Cut(q.Cursor, ".") // none: it is from the time when there was only one
+	_, shard, _ := strings.Cut(q.Cursor, ".") // a cursor without a name predates the second shard
 	d, err := v.CursorPlace(0, q)
 	if err != nil {
 		return nil, err

@@ -11,8 +11,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A document is deleted in one shard, and then another one gets its id in the other, just when a list reads them. The
-// list has that id once.
+// Between a list's views of two shards, a document is deleted in the first shard and its id is reused in the second.
+// The list has the id once, with the new document.
 func TestAListHasEachIDOnce(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	id, owner, catalog := all[0].idIn(Default), "", all[0].shards.catalog()
@@ -27,7 +27,7 @@ func TestAListHasEachIDOnce(t *testing.T) {
 		}
 		return nil
 	})
-	v := all[0].view(contract.Linearizable) // has the state of the first shard
+	v := all[0].view(contract.Linearizable) // opens the view of the first shard
 	defer v.Close()
 	all[0].propose(&command.Mutation{
 		Collection: "c", Op: &command.Mutation_DeleteDocument{DeleteDocument: &command.DeleteDocument{Id: id}},
@@ -42,12 +42,13 @@ func TestAListHasEachIDOnce(t *testing.T) {
 	}
 }
 
-// ownerSlot returns the slot with an agent's documents.
+// ownerSlot returns the slot of an agent's documents.
 func ownerSlot(collection, owner string) byte {
 	return command.Slot(collection, command.OwnerKey(snippet.Owner{Type: "agent", ID: owner}))
 }
 
-// Shards join while a client reads a list, and its next request may come to a node that doesn't know of them yet.
+// A shard joins while a client pages through a list. Cursors work in both directions between nodes that know of the new
+// shard and nodes that don't yet.
 func TestCursorsOutlastANewShard(t *testing.T) {
 	first := startNodes(t, Default)[0]
 	first.propose(&command.Mutation{Collection: "earlier", Op: put("d", "x", "").GetOp()}) // so that c has another id

@@ -9,38 +9,44 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Slot is what the state of a shard says about a slot.
+// Slot is what a shard's own state says about a slot. Unlike the catalog, it is never stale relative to the documents
+// in the same view (R2).
 type Slot struct {
-	// Here is true if the shard has the slot, which may be leaving.
+	// Here is true if the shard owns the slot, even if the slot is leaving.
 	Here bool `json:"here,omitempty"`
-	// Leaving and Arriving are the number of the move; 0: the slot doesn't.
+	// Leaving and Arriving are the number of the migration in which the slot leaves or arrives, or 0.
 	Leaving  uint64 `json:"leaving,omitempty"`
 	Arriving uint64 `json:"arriving,omitempty"`
 }
 
-// authoritative reports whether what isn't in the slot is nowhere. left is the number of the move with which the slot leaves
-// another shard, where it isn't either; 0: no other one was asked.
+// authoritative reports whether a miss in this shard proves that the slot has no such document in any shard. That is so
+// if the shard owns the slot and the slot is not leaving, or if the slot is arriving and its source shard has missed
+// during the same migration. leftIn is Slot.Leaving from that earlier miss, or 0 if no other shard was read.
 func (s Slot) authoritative(leftIn uint64) bool {
 	return s.Here && s.Leaving == 0 || s.Arriving != 0 && s.Arriving == leftIn
 }
 
-// lookupResult is what a shard has of a document.
+// lookupResult is what one shard has for a document id: the document, an id index entry, or neither.
+// The JSON name "signpost" is the released name of an id index entry.
 type lookupResult struct {
 	Document *snippet.Document `json:"document,omitempty"`
-	IDEntry  snippet.Owner     `json:"signpost,omitzero"` // the owner at whose home it may be
-	Slot     Slot              `json:"slot,omitzero"`     // if there is neither
+	// IDEntry is the owner that the id index entry names. The document is in that owner's slot, unless the entry is
+	// stale.
+	IDEntry snippet.Owner `json:"signpost,omitzero"`
+	Slot    Slot          `json:"slot,omitzero"` // set only if the result is empty
 }
 
-// empty reports whether there is neither the document nor a signpost.
+// empty reports whether the shard has neither the document nor an id index entry.
 func (f *lookupResult) empty() bool { return f.Document == nil && f.IDEntry.IsZero() }
 
-// lookup looks for a document that has its place, or a signpost, in a slot.
+// lookup looks for a document in a view of one shard. slot is the slot that the reader expects the shard to own: that
+// of the id, or that of the document's owner. The id index is consulted only for the slot of the id.
 func lookup(v View, collection string, slot byte, id string) (*lookupResult, error) {
 	f := &lookupResult{}
 	coll, err := v.Collection(collection)
 	if coll != nil && err == nil {
 		f.Document, err = v.Document(coll.ID, id)
-		if f.Document == nil && err == nil && slot == command.Slot(collection, id) { // not at the owner's home
+		if f.Document == nil && err == nil && slot == command.Slot(collection, id) {
 			f.IDEntry, err = v.IDEntry(coll.ID, id)
 		}
 	}
@@ -50,8 +56,9 @@ func lookup(v View, collection string, slot byte, id string) (*lookupResult, err
 	return f, err
 }
 
-// Serves returns an error if this node can't serve clients, because its shard hasn't got the collections, given a state
-// of that: the shard is new, or was drained. It gets them before its first slot.
+// Serves returns nil if this node can serve clients, given a view of its own shard. The error wraps
+// contract.ErrNotReady if the shard is excluded, drained or still joining. Requests take the collections from the
+// node's own shard, and a joining shard has them all only once it has been assigned slots.
 func (s *Shards) Serves(own View) error {
 	if err := s.Excluded(); err != nil {
 		return err
@@ -62,7 +69,7 @@ func (s *Shards) Serves(own View) error {
 		return nil
 	case state == command.ShardState_DRAINED:
 		return fmt.Errorf("%w: its shard %s was drained, so the node can be stopped", contract.ErrNotReady, s.o.Name)
-	case s.initialized.Load(), state == command.ShardState_ACTIVE && s.o.State.Closed(): // reads wait until it is open
+	case s.initialized.Load(), state == command.ShardState_ACTIVE && s.o.State.Closed(): // reads wait until it reopens
 		return nil
 	}
 	has := 0
@@ -71,14 +78,14 @@ func (s *Shards) Serves(own View) error {
 			has++
 		}
 	}
-	if 0 < has && has < slotCount { // it has all as long as it doesn't know of the others
+	if 0 < has && has < slotCount { // before its first assignment, a state claims all slots
 		s.initialized.Store(true)
 		return nil
 	}
 	return fmt.Errorf("%w: its shard %s is joining the cluster", contract.ErrNotReady, s.o.Name)
 }
 
-// shardReader is the state of one shard.
+// shardReader reads documents from a view of one shard, local or remote.
 type shardReader interface {
 	lookup(ctx context.Context, collection string, slot byte, id string) (*lookupResult, error)
 	snippets(ctx context.Context, collection string, d *snippet.Document, from, limit int, withVectors bool) (
@@ -86,9 +93,9 @@ type shardReader interface {
 	close()
 }
 
-// localReader is the state of this node's shard.
+// localReader is the shardReader for this node's shard.
 type localReader struct {
-	v    *View // replaced by a newer one if it has to wait
+	v    *View // lookup replaces the view with a newer one if it has to wait for a lock
 	s    *Shards
 	want contract.Consistency
 }
@@ -112,7 +119,7 @@ func (o localReader) snippets(
 
 func (o localReader) close() { (*o.v).Close() }
 
-// openReader returns a new state of a shard.
+// openReader opens a new view of a shard. The caller closes the reader.
 func (s *Shards) openReader(ctx context.Context, shard string, c contract.Consistency) (shardReader, error) {
 	if shard != s.o.Name {
 		return &remoteView{shard: s.remote(shard), want: c}, nil
@@ -128,8 +135,9 @@ func (s *Shards) openReader(ctx context.Context, shard string, c contract.Consis
 	return localReader{&v, s, c}, nil
 }
 
-// lookup looks for a document in the shard that has a slot and, while the slot moves, in the one that gets it. A document
-// never moves back, so it isn't missed.
+// lookup looks for a document in a slot. It reads the shard that owns the slot and, if the slot is migrating, then a
+// fresh view of the target shard. Documents only go from source to target, so in this order a migrating document can't
+// be missed. If neither miss is authoritative, the catalog is stale: lookup refreshes it and starts again.
 func (v *view) lookup(ctx context.Context, slot byte, id string) (*lookupResult, error) {
 	for {
 		c := v.s.catalog()
@@ -165,7 +173,7 @@ func (v *view) lookup(ctx context.Context, slot byte, id string) (*lookupResult,
 	}
 }
 
-// location is where a view has found a document.
+// location is the shard in which a document was found, and the view from which its snippets must be read.
 type location struct {
 	shard string
 	shardReader

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// registerMetrics adds what is read from this node's shard at each scrape.
+// registerMetrics registers the metrics of this package. All are computed when they are scraped.
 func (s *Shards) registerMetrics() {
 	factory := promauto.With(s.o.Registerer)
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
@@ -22,9 +22,9 @@ func (s *Shards) registerMetrics() {
 		return float64(moved)
 	})
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		// In this released name, "joint" stands for a cross-shard transaction.
 		Name: "snipdb_shards_joint_wait_seconds",
-		Help: "How long the oldest write in several shards has waited for its end, as this leader knows; " +
-			"0: there is none.",
+		Help: "How long this leader has known of the oldest unfinished cross-shard transaction; 0: there is none.",
 	}, func() float64 {
 		oldest := time.Duration(0)
 		if pending := s.pendingTxns.Load(); pending != nil {

@@ -16,46 +16,58 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
+// Live slot migration. The leader of the default shard starts a migration by writing each slot's target into the
+// catalog (startRebalance). The leader of each source shard then scans its leaving slots and moves their documents and
+// id index entries in small cross-shard transactions (migrate). The source creates nothing new in a leaving slot, so
+// one scan finds everything. Finally the source reports completion with its next poll, and the catalog gives the slots
+// to their targets (completeMigration).
+//
+// Clients keep reading and writing throughout. They try the source first and then the target: see view.lookup and
+// route.redirect.
+
 const (
-	// stepBytes is how much a joint write moves, about. Meanwhile its documents are locked.
+	// stepBytes is roughly how much one transaction moves. Its documents are locked while it runs.
 	stepBytes = 256 << 10
-	// moveTimeout bounds a joint write that moves documents.
+	// moveTimeout bounds one step of a migration, and the copying of one collection.
 	moveTimeout = 30 * time.Second
-	// pauseFactor is how much longer the mover rests than a step took. It is slower when the shards have much to do.
+	// pauseFactor throttles a migration: after each step, it pauses for this multiple of the step's duration. So it
+	// slows down when the shards are busy.
 	pauseFactor = 1
-	// copyPageSize is how many collections are read at once for a new shard.
+	// copyPageSize is how many collections copyCollections reads at once.
 	copyPageSize = 100
 )
 
-// Step is a joint write that moves documents to another shard.
+// Step is one transaction of a migration, which moves documents from this shard to another.
 type Step struct {
-	Shard string // to which they move
-	// Stage are commands for that shard that come first. They read the view.
+	Shard string // the target; "" if the documents are only to be removed here
+	// Stage yields commands that the target must apply before the transaction, such as the snippets of a document that
+	// is too large for one command. It reads from the view, which must still be open.
 	Stage iter.Seq2[*command.Command, error]
-	// Here puts the documents there, and Away takes them out of this shard. nil: Stage is all.
+	// Here inserts the documents in the target, and Away removes them from this shard. If they are nil, the step
+	// consists of Stage alone.
 	Here, Away *command.Mutation
 
 	Documents, Bytes int
 }
 
-// migrationState says how far the moves of this node's shard are.
+// migrationState is this node's progress in migrating slots out of its shard. It is not persisted.
 type migrationState struct {
-	// completed is the number of the last move after which nothing was left.
+	// completed is the number of the last migration in which this node has emptied all leaving slots.
 	completed atomic.Uint64
-	// documents and bytes are what this node has moved since its start, and left how many documents are still to move,
-	// about.
+	// documents and bytes count what this node has moved since it started. remaining estimates the documents that are
+	// still to move.
 	documents, bytes, remaining atomic.Uint64
 
-	scan scan // only keepMoving uses it
+	scan scan // used only by the goroutine of migrateLoop
 }
 
-// progress returns how many documents this node has moved to other shards, how many are left, about, and how many bytes
-// it has moved.
+// progress returns the counters of migrationState.
 func (s *Shards) progress() (documents, remaining, bytes uint64) {
 	return s.migration.documents.Load(), s.migration.remaining.Load(), s.migration.bytes.Load()
 }
 
-// migrateLoop does what takes long when slots move. It is a duty of the shard's leader.
+// migrateLoop runs on every node, and acts on the shard's leader. It empties the leaving slots and, in the default
+// shard, starts new migrations.
 func (s *Shards) migrateLoop(ctx context.Context) {
 	quietSince := time.Now()
 	for contract.Pause(ctx, pollInterval) {
@@ -75,28 +87,31 @@ func (s *Shards) migrateLoop(ctx context.Context) {
 	}
 }
 
-// scan is one way through everything in the slots that this node's shard gives away.
+// scan is the state of one pass over the slots that are leaving this node's shard.
 type scan struct {
-	move  uint64 // its number
-	after []byte // where it goes on; nil: at the beginning
-	moved uint64 // documents
-	total uint64 // how many documents there were to move, about
-	// conflicts is how often in a row a client's write was in the way of a step. See smallerStep.
+	move  uint64 // the number of the migration
+	after []byte // where the scan continues; nil at the start
+	moved uint64 // documents moved so far
+	total uint64 // an estimate of the documents to move
+	// conflicts counts the consecutive steps that have failed because of a client's write. See stepSize.
 	conflicts int
-	// closed: the shard is, because it was recovered. beyond is true after a step with nothing that was there already.
+	// closed is true while the shard is closed after a recovery. pastDuplicates is true if the last step moved
+	// something and the target had none of it yet.
 	closed, pastDuplicates bool
 }
 
-// stepSize returns how many bytes the next step has. After a refusal it has fewer, and so fewer documents that
-// clients write just now. After the smallest comes a large one again, because a document that is larger than a step
-// takes longer.
+// stepSize returns the size of the next step in bytes. Each conflict divides it by four, because fewer documents are
+// less likely to include one that clients are writing. After the smallest size it returns to the largest, because a
+// document that is larger than a step takes longer to move.
 func (p *scan) stepSize() int { return stepBytes >> (2 * (p.conflicts % 4)) }
 
-// migrate moves everything out of the slots that this node's shard gives away. After an error, it goes on from there. A
-// new leader begins again, and finds what is left.
+// migrate empties the slots that are leaving this node's shard. After an error, the next call resumes the scan. A new
+// leader starts from the beginning and finds what is left.
 //
-// If the shard was recovered, it has lost the end of its log, and some documents are here again that had moved away.
-// They are the first ones that it finds. The shard is closed until they have gone.
+// A recovered shard has lost the end of its log, so it may again hold documents that it had already moved. It stays
+// closed until these duplicates are gone. They come first in the scan, so the shard reopens after the first step
+// without a duplicate. If the shard also holds slots whose migration has completed, it reopens only at the end of the
+// scan.
 func (s *Shards) migrate(ctx context.Context, g Group) error {
 	assigned, c, closed := s.assignedSlots.Load(), s.catalog(), s.o.State.Closed()
 	number := assigned.GetMove()
@@ -143,14 +158,14 @@ func (s *Shards) migrate(ctx context.Context, g Group) error {
 	return nil
 }
 
-// holdsForeignSlots reports whether a recovered shard has slots again that are another one's for good. It may have documents of
-// these anywhere.
+// holdsForeignSlots reports whether this shard's recovered state has slots that the catalog has given to another shard
+// for good. Duplicates from those slots can be anywhere in the scan.
 func (s *Shards) holdsForeignSlots(assigned *command.SetSlots) bool {
 	_, has := s.o.State.Shard()
 	return !bytes.Equal(has, assigned.GetSlots())
 }
 
-// reopen lets this node's shard serve again.
+// reopen lets this node's shard serve again after a recovery.
 func (s *Shards) reopen(ctx context.Context) error {
 	in := slotAssignment(s.catalog(), s.o.Name)
 	in.Open = true
@@ -168,7 +183,8 @@ func countBits(set []byte) (n uint64) {
 	return n
 }
 
-// migrateStep moves some documents, and says whether the pass is over.
+// migrateStep moves the next documents of a scan, and reports whether the scan is complete. After a conflict with a
+// client's write it returns no error and doesn't advance, so the next call reads the documents again.
 func (s *Shards) migrateStep(ctx context.Context, g Group, p *scan) (end bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
@@ -180,7 +196,7 @@ func (s *Shards) migrateStep(ctx context.Context, g Group, p *scan) (end bool, e
 	c := s.catalog()
 	steps, next, err := v.Moves(ctx, p.after, p.stepSize(), func(slot byte) string {
 		if p.closed && shardOf(c, slot) != s.o.Name {
-			return "" // all of it has moved before: what is here again is old
+			return "" // the slot's migration has completed, so the copies here are stale: only remove them
 		}
 		return targetOf(c, slot)
 	})
@@ -196,7 +212,7 @@ func (s *Shards) migrateStep(ctx context.Context, g Group, p *scan) (end bool, e
 		}
 		if !done {
 			p.conflicts++
-			return false, nil // a document has changed: read it again
+			return false, nil // a document has changed or is locked
 		}
 		duplicates += present
 		p.moved += uint64(step.Documents)
@@ -207,7 +223,8 @@ func (s *Shards) migrateStep(ctx context.Context, g Group, p *scan) (end bool, e
 	return next == nil, nil
 }
 
-// transfer does a step, and says how much of it was in the other shard already. done is false if something has changed.
+// transfer runs one step as a transaction whose commit-record shard is the target. present counts the documents and id
+// index entries that the target had already. done is false if the step met a write conflict and moved nothing.
 func (s *Shards) transfer(ctx context.Context, step *Step) (present int, done bool, err error) {
 	if step.Stage != nil && step.Shard != "" {
 		for c, err := range step.Stage {
@@ -223,7 +240,7 @@ func (s *Shards) transfer(ctx context.Context, step *Step) (present int, done bo
 		return 0, true, nil
 	}
 	var r *command.Result
-	if step.Shard == "" { // it only has to go
+	if step.Shard == "" { // remove without a target
 		r, err = s.proposeTo(ctx, s.o.Name, contract.Write{Authenticated: true},
 			&command.Command{Op: &command.Command_Mutation{Mutation: step.Away}})
 	} else {
@@ -243,7 +260,7 @@ func (s *Shards) transfer(ctx context.Context, step *Step) (present int, done bo
 	return present, true, nil
 }
 
-// proposeApplied has a shard apply a command, or returns an error.
+// proposeApplied proposes an internal command in a shard, and turns a refusal into an error.
 func (s *Shards) proposeApplied(ctx context.Context, shard string, c *command.Command) (*command.Result, error) {
 	r, err := s.proposeTo(ctx, shard, contract.Write{Authenticated: true}, c)
 	if err == nil && !r.GetOutcome().Applied() {
@@ -252,7 +269,8 @@ func (s *Shards) proposeApplied(ctx context.Context, shard string, c *command.Co
 	return r, err
 }
 
-// startRebalance lets slots begin to move if a shard is new or is to be empty. It is a duty of the default shard's leader.
+// startRebalance runs on the leader of the default shard. If a shard is joining or draining and no migration is
+// running, it copies the collections to the joining shards and starts a migration.
 func (s *Shards) startRebalance(ctx context.Context, g Group) error {
 	current := s.catalog()
 	next := rebalance(current)
@@ -271,8 +289,8 @@ func (s *Shards) startRebalance(ctx context.Context, g Group) error {
 	return err
 }
 
-// Drain has a shard give away all that it has. The nodes of a drained shard can be stopped. The errors are
-// *contract.MembershipError and those of ProposeFor.
+// Drain marks a shard as draining, and returns without waiting for its slots to migrate. Once the shard is drained, its
+// nodes can be stopped. The errors are *contract.MembershipError and those of ProposeFor.
 func (s *Shards) Drain(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -282,7 +300,8 @@ func (s *Shards) Drain(ctx context.Context, name string) error {
 		}
 		current := proto.CloneOf(s.catalog())
 		if current != nil {
-			current.ClusterId, current.Tokens, current.RateLimits = "", nil, nil // copies have them besides
+			// Only copies of the catalog have these fields.
+			current.ClusterId, current.Tokens, current.RateLimits = "", nil, nil
 		}
 		next, err := beginDrain(current, name)
 		if err != nil || next == nil {
@@ -297,8 +316,8 @@ func (s *Shards) Drain(ctx context.Context, name string) error {
 	}
 }
 
-// copyCollections makes the collections in new shards. Since those are in the catalog, all changes of collections are
-// made there, too.
+// copyCollections creates the existing collections in the joining shards. It can't miss a concurrent change: the
+// joining shards are in the catalog already, so every change of a collection includes them.
 func (s *Shards) copyCollections(ctx context.Context, g Group) error {
 	for after := ""; ; {
 		v, err := g.ReadView(ctx, contract.Consistency{Level: contract.Linearizable})
@@ -319,7 +338,7 @@ func (s *Shards) copyCollections(ctx context.Context, g Group) error {
 	}
 }
 
-// copyCollection gives a collection the settings in all shards that it has in this one.
+// copyCollection writes a collection's settings from this shard to all shards, conditional on its revision here.
 func (s *Shards) copyCollection(ctx context.Context, g Group, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
@@ -344,14 +363,14 @@ func (s *Shards) copyCollection(ctx context.Context, g Group, name string) error
 			Op: &command.Command_Mutation{Mutation: &command.Mutation{
 				Collection: name,
 				Condition:  &command.Condition{IfRevision: c.Revision},
-				Place:      &command.Place{}, // it is no change of the settings
+				Place:      &command.Place{}, // marks the change as implicit: the collection keeps its revision
 				Op:         &command.Mutation_PutCollection{PutCollection: put},
 			}},
 		})
 		switch {
 		case err != nil || r.GetOutcome().Applied():
 			return err
-		case r.GetOutcome() != command.Outcome_REVISION_MISMATCH: // else it has changed: read it again
+		case r.GetOutcome() != command.Outcome_REVISION_MISMATCH: // after a mismatch, read the collection again
 			return errors.New(r.GetDetail())
 		}
 	}

@@ -20,14 +20,15 @@ import (
 )
 
 const (
-	// busyWrites is how often a client writes. Then the move ends on any machine.
+	// busyWrites is how many writes each client makes. The number is limited so that the migration ends even on a slow
+	// machine.
 	busyWrites = 40
-	// busyPause is how long a client pauses at most, because writes take no time here.
+	// busyPause is the longest pause between two writes, which take almost no time without Raft.
 	busyPause = 20 * time.Millisecond
 )
 
-// Clients change some documents together, and repeat what has no answer, while these documents move and the network
-// fails. Each document has each change once.
+// Clients append to several documents per batch, and repeat requests that get no response, while those documents
+// migrate and the network fails. Each append is applied exactly once.
 func TestBusyDocumentsMove(t *testing.T) {
 	all := []*node{startNode(t, Default)}
 	all[0].stepBytes = stepBytes
@@ -35,7 +36,7 @@ func TestBusyDocumentsMove(t *testing.T) {
 	for i := range clients {
 		first := strings.Repeat("long ", 300)
 		clients[i] = &busyClient{random: rand.New(rand.NewPCG(1, uint64(i))), texts: []string{first}}
-		for k, owner := range []string{"", "a7", "a9"} { // whose homes move
+		for k, owner := range []string{"", "a7", "a9"} { // the slots of these owners migrate
 			id := fmt.Sprintf("busy%d-%d", i, k)
 			clients[i].ids = append(clients[i].ids, id)
 			all[0].propose(put(id, first, owner))
@@ -75,7 +76,7 @@ func TestBusyDocumentsMove(t *testing.T) {
 		}
 	}
 	if all[1].documents() == 0 || cuts == 0 {
-		t.Errorf("%d documents have moved, after %d cuts", all[1].documents(), cuts)
+		t.Errorf("%d documents have moved, after %d faults", all[1].documents(), cuts)
 	}
 }
 
@@ -86,7 +87,7 @@ type busyClient struct {
 	texts  []string // what each document must have
 }
 
-// write appends a text to all documents of the client at once. It repeats the request until there is an answer.
+// write appends a text to all documents of the client in one batch. It repeats the request until it gets a result.
 func (b *busyClient) write(t *testing.T, all []*node) {
 	text := fmt.Sprint("text ", len(b.texts))
 	hash := snippet.HashContent(text)
@@ -141,7 +142,7 @@ func (n *node) texts(id string) (out []string) {
 	return out
 }
 
-// Clients write to a collection in both shards all the time. Changes of its settings get through.
+// Clients write to a collection in both shards without a break. Changes of the collection's settings are not starved.
 func TestSettingsChangeWhileClientsWriteBatches(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}

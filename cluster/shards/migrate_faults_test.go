@@ -50,15 +50,15 @@ func TestMigrationSurvivesNetworkFailures(t *testing.T) {
 	})
 	close(done)
 	if err := <-lists; err != nil {
-		t.Errorf("after %d cuts: %v", cuts, err)
+		t.Errorf("after %d faults: %v", cuts, err)
 	}
 	awaitNoTxns(t, all)
 	if a, b := all[0].count("stable"), all[1].count("stable"); a == 0 || b == 0 || a+b != stableDocuments || cuts == 0 {
-		t.Errorf("after %d cuts the shards have %d and %d documents", cuts, a, b)
+		t.Errorf("after %d faults the shards have %d and %d documents", cuts, a, b)
 	}
 }
 
-// injectFault lets some commands pass, and ends soon after the next one had no answer.
+// injectFault installs a networkFault on all nodes, and removes it once two commands have failed or after about 100 ms.
 func injectFault(all []*node, allowed int32, stillApplies bool) {
 	fault := &networkFault{stillApplies: stillApplies}
 	fault.allowed.Store(allowed)
@@ -66,14 +66,14 @@ func injectFault(all []*node, allowed int32, stillApplies bool) {
 		n.fault.Store(fault)
 	}
 	for i := 0; i < 100 && fault.allowed.Load() > -2; i++ {
-		time.Sleep(time.Millisecond) // between two looks whether it was felt
+		time.Sleep(time.Millisecond) // the poll interval
 	}
 	for _, n := range all {
 		n.fault.Store(nil)
 	}
 }
 
-// checkListedOnce lists all documents that nobody changes.
+// checkListedOnce lists the stable documents, and returns an error unless each appears exactly once.
 func checkListedOnce(t *testing.T, n *node) error {
 	t.Helper()
 	v := n.view(contract.Linearizable)

@@ -7,8 +7,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// A slot begins to leave while a joint write that creates a document there isn't finished. The shard doesn't say that
-// the document isn't there, or the new one would create another.
+// A slot starts to migrate while a prepared part creates a document in it. The source shard must not report the
+// document as missing, or the target shard would create a second one.
 func TestALeavingSlotHonoursPreparedParts(t *testing.T) {
 	n := startNode(t, Default)
 	step := func(c *command.Command) command.Outcome {

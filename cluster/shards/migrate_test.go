@@ -16,7 +16,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// stable is a document that nobody changes while it moves.
+// stable returns the put of a document that no client changes while it migrates.
 func stable(i int) *command.Mutation {
 	m := put(fmt.Sprintf("s%03d", i), fmt.Sprint("text ", i), "")
 	if owner := i % stableOwners; owner > 0 {
@@ -28,7 +28,7 @@ func stable(i int) *command.Mutation {
 
 const (
 	stableDocuments = 150
-	stableOwners    = 10 // one of which is none
+	stableOwners    = 10 // including "no owner"
 )
 
 // readStable reads random documents and lists at random nodes until the context ends.
@@ -90,8 +90,8 @@ func readOne(ctx context.Context, v View, random *rand.Rand) error {
 	return nil
 }
 
-// A shard joins and another one is drained while clients write and read. The answers are those of one shard, and in the
-// end each document is in one shard.
+// Two shards join and one is drained while clients write and read. All responses match those of a single shard, and in
+// the end each document is in exactly one shard.
 func TestMigrationUnderLoad(t *testing.T) {
 	one := startNodes(t, Default)[0]
 	all := startNodes(t, Default)
@@ -156,7 +156,7 @@ func TestMigrationUnderLoad(t *testing.T) {
 	}
 }
 
-// serves reports whether the node serves clients. One of a new shard doesn't yet.
+// serves reports whether the node serves clients. A node of a joining shard doesn't.
 func (n *node) serves() bool {
 	n.tb.Helper()
 	v, err := n.ReadView(n.tb.Context(), contract.Consistency{})
@@ -208,8 +208,8 @@ func (n *node) count(collection string) int {
 	return len(page.Documents)
 }
 
-// A node can't get a new catalog, and documents have moved to a shard that it doesn't know. Its lists have all
-// documents, or it says that it can't.
+// Documents have migrated to a shard that a node doesn't know, and the node can't refresh its catalog. Its lists are
+// complete or fail.
 func TestAStaleCatalogNeverGivesAPartialList(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	for i := range stableDocuments {
@@ -220,7 +220,7 @@ func TestAStaleCatalogNeverGivesAPartialList(t *testing.T) {
 	all = append(all, startNode(t, "c", all...))
 	awaitBalanced(t, all)
 	blocked := late.shards.o.File + ".tmp"
-	must(t, os.Mkdir(blocked, 0o700)) // so it can't store a copy
+	must(t, os.Mkdir(blocked, 0o700)) // keeps the node from storing a new copy
 	list := func(owner snippet.Owner, timeout time.Duration) (int, error) {
 		late.shards.catalogCopy.Store(before)
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)

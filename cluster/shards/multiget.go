@@ -12,15 +12,15 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// probe is where a document is looked for next.
+// probe says where a multi-get looks for a document next.
 type probe struct {
 	shard  string
 	slot   byte
-	leftIn uint64 // see Slot.final
+	leftIn uint64 // the argument for Slot.authoritative
 }
 
-// Gather reads documents by their ids. Document then returns them as they were together: each joint write is in all of
-// them or in none.
+// Gather implements View with a multi-get. It reads the documents again until the shards' views are consistent, so that
+// each cross-shard transaction is visible in all of the documents or in none.
 func (v *view) Gather(ctx context.Context, ids []string) error {
 	for {
 		names, err := v.gather(ctx, ids)
@@ -37,14 +37,16 @@ func (v *view) Gather(ctx context.Context, ids []string) error {
 	}
 }
 
-// rereadConsistently reads a document that wasn't where its signpost has led. A batch may have given its id to another owner
-// just then, so the states of the shards must fit together.
+// rereadConsistently reads a document again after its id index entry has led to nothing. Usually the entry is stale.
+// But a transaction may have reassigned the id between the two reads, and only consistent views can tell.
 func (v *view) rereadConsistently(ctx context.Context, id string) (*snippet.Document, error) {
 	err := v.Gather(ctx, []string{id})
 	return v.gathered[id], err
 }
 
-// gather asks each shard once about all documents that may be there, and returns the shards, also with ErrMoved.
+// gather is one attempt of Gather. It works in rounds, with one request per shard and round. Documents that an id index
+// entry or a migrating slot redirects are looked for in the next round. gather returns the shards that it has read,
+// even with ErrMoved.
 func (v *view) gather(ctx context.Context, ids []string) (names []string, err error) {
 	c := v.s.catalog()
 	v.locations, v.gathered = nil, map[string]*snippet.Document{}
@@ -90,8 +92,10 @@ func (v *view) gather(ctx context.Context, ids []string) (names []string, err er
 	return names, nil
 }
 
-// locate looks for documents in the view's state of one shard.
-func (v *view) locate(ctx context.Context, shard string, ids []string, probes map[string]probe) ([]*lookupResult, error) {
+// locate looks up documents in the view of one shard, each in the slot of its probe.
+func (v *view) locate(
+	ctx context.Context, shard string, ids []string, probes map[string]probe,
+) ([]*lookupResult, error) {
 	slots := make([]byte, len(ids))
 	for i, id := range ids {
 		slots[i] = probes[id].slot
@@ -104,7 +108,7 @@ func (v *view) locate(ctx context.Context, shard string, ids []string, probes ma
 	defer f.mu.Unlock()
 	out, err := f.call(ctx, &readRequest{Collection: v.collection, Locate: ids, Slots: slots})
 	if err == nil && len(out.Located) != len(ids) {
-		err = fmt.Errorf("shards: %d answers about %d documents", len(out.Located), len(ids))
+		err = fmt.Errorf("shards: %d results for %d documents", len(out.Located), len(ids))
 	}
 	if err != nil {
 		return nil, err
@@ -112,7 +116,7 @@ func (v *view) locate(ctx context.Context, shard string, ids []string, probes ma
 	return out.Located, nil
 }
 
-// locate looks for documents in a state, each in a slot.
+// locate calls lookup for each id, with the slot at the same index.
 func locate(v View, collection string, ids []string, slots []byte) ([]*lookupResult, error) {
 	if len(slots) != len(ids) {
 		return nil, fmt.Errorf("shards: %d slots for %d documents", len(slots), len(ids))

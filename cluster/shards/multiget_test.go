@@ -10,7 +10,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// Documents move to the shard of a node after a request has taken its state.
+// Documents migrate to a node's shard after a request has opened its view of that shard. A multi-get still finds them.
 func TestDocumentsAreGatheredAfterAMove(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	n := all[0]

@@ -9,40 +9,55 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// plan says where the mutations of a command are applied.
+// plan routes the mutations of one client command to shards. It starts with a guess for each document, and is corrected
+// by the shards' refusals until an attempt gets a final result. A plan belongs to one call of ProposeFor.
 type plan struct {
-	cmd        *command.Command
+	cmd        *command.Command // as the client sent it
 	collection string
-	operations []operation
-	routes     map[string]*route // of the documents that the ids have before the command
-	// named: the documents of an owner are moving, and are deleted by their names or, in a batch, in both shards.
+	operations []operation       // what the next attempt sends, in order
+	routes     map[string]*route // by id, for the documents as they are before the command
+	// ownerMigrating is true once a shard has refused to delete an owner's documents because the owner's slot is
+	// migrating. The documents are then deleted by id or, in a batch, by owner in both shards.
 	ownerMigrating bool
-	remoteCreate   bool // see createsAway
+	remoteCreate   bool // the result of mayCreateRemotely
 	reassignment
 }
 
-// operation is a mutation, or one shard's part of it.
+// operation is one mutation for one shard. A client's mutation becomes several operations if it concerns several shards
+// or needs an id reassignment.
 type operation struct {
 	mutation *command.Mutation
-	clientOp int    // the number of the mutation in the command
-	route    *route // of its document
-	shard    string // if there is no document
+	clientOp int    // the index of the client's mutation that this operation belongs to
+	route    *route // for a mutation of one document, else nil
+	shard    string // the destination if route is nil
 }
 
-// route is where a write looks for a document, and what it has learned about it.
+// route says where a write looks for one document, and what the shards have said about the document so far.
 type route struct {
-	idSlot, createSlot byte // the slots of the id, and of what would be created
-	slot               byte // where it looks now
-	entryVersion       uint64
-	followed           *command.IDEntry // that led to slot
-	fencedVersion      uint64           // the number of a signpost whose document is gone
-	pinned             bool             // it is of a step of a hand-over, and stays in its slot
-	idReleased         bool             // the step is about the new document
-	redirect           *command.Result  // with which the shard that the slot leaves has refused; nil: it hasn't
+	// idSlot is the slot of the document's id, which holds its id index entry. createSlot is the slot in which the
+	// write would create the document: the owner's slot if the request names an owner, else idSlot.
+	idSlot, createSlot byte
+	// slot is where the next attempt looks. It starts as createSlot.
+	slot byte
+	// entryVersion is the version of the id index entry that was written for the new document, or 0.
+	entryVersion uint64
+	// followed is the id index entry that led to slot, or nil.
+	followed *command.IDEntry
+	// fencedVersion is the version of a stale id index entry that this write has fenced and so may replace, or 0.
+	fencedVersion uint64
+	// pinned marks the route of a step of an id reassignment. Its slot never changes.
+	pinned bool
+	// idReleased marks the step that creates the new document of an id reassignment. That step needs no id index entry.
+	idReleased bool
+	// redirect is the WRONG_SHARD result with which the source shard of a migrating slot has said that it doesn't have
+	// the document, or nil. If it is set, the write goes to the target shard, which demands this proof (R2).
+	redirect *command.Result
 }
 
+// reset returns the route to its first guess. It keeps fencedVersion, because a fence is permanent.
 func (r *route) reset() { r.slot, r.entryVersion, r.followed, r.redirect = r.createSlot, 0, nil, nil }
 
+// follow points the route to the slot of the owner that an id index entry names.
 func (r *route) follow(entry *command.IDEntry, collection string) {
 	r.followed, r.redirect = entry, nil
 	r.slot = command.Slot(collection, command.OwnerKey(ownerOf(entry.GetOwner())))
@@ -50,7 +65,7 @@ func (r *route) follow(entry *command.IDEntry, collection string) {
 
 func ownerOf(o *command.Owner) snippet.Owner { return snippet.Owner{Type: o.GetType(), ID: o.GetId()} }
 
-// shard returns the shard where the write looks now, and next the one to which the slot goes.
+// shard returns the shard to which the next attempt goes.
 func (r *route) shard(c *command.Catalog) string {
 	if r.redirect != nil {
 		return targetOf(c, r.slot)
@@ -58,16 +73,17 @@ func (r *route) shard(c *command.Catalog) string {
 	return shardOf(c, r.slot)
 }
 
+// target returns the shard that owns the route's slot after the running migration.
 func (r *route) target(c *command.Catalog) string { return targetOf(c, r.slot) }
 
-// routed returns a mutation as it is sent, and the shard where it seems to belong.
+// routed returns operation i as it is sent, with its routing state in Mutation.Place, and the shard to send it to.
 func (p *plan) routed(c *command.Catalog, i int) (*command.Mutation, string) {
 	o := p.operations[i]
 	at := o.route
 	if at == nil {
 		return o.mutation, o.shard
 	}
-	if c == nil { // this node hasn't applied yet that there are others
+	if c == nil { // a second shard has joined, but this node hasn't applied the catalog yet
 		return o.mutation, Default
 	}
 	m := &command.Mutation{
@@ -86,7 +102,7 @@ func (p *plan) routed(c *command.Catalog, i int) (*command.Mutation, string) {
 	return m, at.shard(c)
 }
 
-// command returns the command for a shard that has all mutations.
+// command returns the command for the case that all mutations go to one shard.
 func (p *plan) command(mutations []*command.Mutation) *command.Command {
 	c := &command.Command{Idempotency: p.cmd.GetIdempotency(), Scope: p.cmd.GetScope()}
 	if p.cmd.GetMutation() != nil {
@@ -97,13 +113,13 @@ func (p *plan) command(mutations []*command.Mutation) *command.Command {
 	return c
 }
 
-// newPlan finds where the documents of a command are looked for first.
+// newPlan returns the plan for the first attempt of a command.
 func (s *Shards) newPlan(ctx context.Context, c *command.Command) (*plan, error) {
 	p := &plan{cmd: c}
 	return p, s.buildOperations(ctx, p)
 }
 
-// mutations returns the client's operations.
+// mutations returns the mutations as the client sent them.
 func (p *plan) mutations() []*command.Mutation {
 	if m := p.cmd.GetMutation(); m != nil {
 		return []*command.Mutation{m}
@@ -111,7 +127,7 @@ func (p *plan) mutations() []*command.Mutation {
 	return p.cmd.GetBatch().GetMutations()
 }
 
-// buildOperations makes the operations of a plan, by what it has learned so far.
+// buildOperations builds p.operations from the client's mutations and from what the plan has learned so far.
 func (s *Shards) buildOperations(ctx context.Context, p *plan) error {
 	mutations := p.mutations()
 	if len(mutations) == 0 {
@@ -124,7 +140,9 @@ func (s *Shards) buildOperations(ctx context.Context, p *plan) error {
 	var before batchState
 	for i, m := range mutations {
 		if needed := p.neededCollections[i]; needed != nil || before.collectionMissing && m.GetPutDocument() != nil {
-			// This is a part of the operation before: the first result of an operation is the client's.
+			// The batch has deleted the collection, and this put creates it again or sets its dimension, which must
+			// happen in all shards. The change is attributed to the previous mutation, because the client receives the
+			// result of the first operation of each mutation.
 			s.planCollection(p, i-1, implicitCollection(p.collection, needed.GetDimension()))
 		}
 		if m.DocumentID() != "" {
@@ -137,18 +155,20 @@ func (s *Shards) buildOperations(ctx context.Context, p *plan) error {
 	return nil
 }
 
-// planCollection adds a change of the collection in all shards.
+// planCollection adds a change of the collection for every live shard, as part of the client's mutation i.
 func (s *Shards) planCollection(p *plan, i int, m *command.Mutation) {
 	for n, name := range liveShards(s.catalog()) {
 		part := &command.Mutation{Collection: m.GetCollection(), Place: m.GetPlace(), Op: m.GetOp()}
-		if n == 0 { // the settings are the same in all shards, but not the revisions
+		// Only the default shard checks the condition: a collection has the same settings in all shards, but not the
+		// same revision.
+		if n == 0 {
 			part.Condition = m.GetCondition()
 		}
 		p.operations = append(p.operations, operation{mutation: part, clientOp: i, shard: name})
 	}
 }
 
-// implicitCollection returns the mutation that creates a collection, or gives it a dimension, for a document that needs it.
+// implicitCollection returns the mutation that creates a collection, or sets its dimension, because a put needs that.
 func implicitCollection(collection string, dimension uint32) *command.Mutation {
 	put := &command.PutCollection{}
 	if dimension != 0 {
@@ -156,12 +176,12 @@ func implicitCollection(collection string, dimension uint32) *command.Mutation {
 	}
 	return &command.Mutation{
 		Collection: collection,
-		Place:      &command.Place{}, // it is no change of the settings
+		Place:      &command.Place{}, // marks the change as implicit: the collection keeps its revision
 		Op:         &command.Mutation_PutCollection{PutCollection: put},
 	}
 }
 
-// planMany adds a mutation of the collection, or of many documents.
+// planMany adds the operations for the client's mutation i, which changes the collection or many documents.
 func (s *Shards) planMany(ctx context.Context, p *plan, i int, m *command.Mutation) error {
 	add := func(shard string, m *command.Mutation) {
 		p.operations = append(p.operations, operation{mutation: m, clientOp: i, shard: shard})
@@ -169,13 +189,17 @@ func (s *Shards) planMany(ctx context.Context, p *plan, i int, m *command.Mutati
 	c, owner := s.catalog(), ownerOf(m.GetDeleteOwner().GetOwner())
 	ownerSlot := command.Slot(p.collection, command.OwnerKey(owner))
 	switch {
-	case m.GetDeleteOwner() != nil && p.ownerMigrating && p.cmd.GetBatch() != nil && shardOf(c, ownerSlot) != targetOf(c, ownerSlot):
-		// Names wouldn't do, because earlier operations may create and delete documents.
+	case m.GetDeleteOwner() != nil && p.ownerMigrating && p.cmd.GetBatch() != nil &&
+		shardOf(c, ownerSlot) != targetOf(c, ownerSlot):
+		// Delete by owner in both shards. A list of ids would be wrong here, because earlier mutations of the batch may
+		// create and delete documents of the owner.
 		part := &command.Mutation{Collection: p.collection, Place: &command.Place{Move: c.GetMove()}, Op: m.GetOp()}
 		add(targetOf(c, ownerSlot), part)
 		add(shardOf(c, ownerSlot), part)
 	case m.GetDeleteOwner() != nil && (!p.ownerMigrating || p.cmd.GetBatch() != nil):
-		add(shardOf(c, ownerSlot), m) // that shard may have answered the request before the move
+		// Try the source shard first even if the slot is migrating: it may hold the result of an earlier attempt under
+		// the idempotency key.
+		add(shardOf(c, ownerSlot), m)
 	case m.GetPutCollection() != nil, m.GetDeleteCollection() != nil:
 		s.planCollection(p, i, m)
 	default:
@@ -185,7 +209,8 @@ func (s *Shards) planMany(ctx context.Context, p *plan, i int, m *command.Mutati
 			if m, err = s.deleteOwnerByIDs(ctx, m); err != nil {
 				return err
 			}
-			// It has the idempotency key during the move and after it.
+			// The target shard commits, so that a repeated request finds the idempotency key both during and after the
+			// migration.
 			commitShard = targetOf(s.catalog(), ownerSlot)
 		}
 		parts, err := s.split(ctx, m, commitShard)
@@ -202,12 +227,15 @@ func (s *Shards) planMany(ctx context.Context, p *plan, i int, m *command.Mutati
 	return nil
 }
 
-// owner returns whose document a mutation names or creates, if the request says that.
+// owner returns the owner that the request gives for a mutation's document, in the put or as the command's scope. It is
+// zero if the request names no owner.
 func (p *plan) owner(m *command.Mutation) snippet.Owner {
 	return cmp.Or(ownerOf(m.GetPutDocument().GetOwner()), ownerOf(p.cmd.GetScope()))
 }
 
-// clientResult returns the result of the client's command.
+// clientResult converts the result of the last attempt into the result of the client's command. It maps the index of a
+// failed operation back to the client's mutation, and unwraps the result of a single mutation that ran as a
+// transaction. The state machine has already mapped the index of a refusal that it stores.
 func (p *plan) clientResult(r *command.Result) *command.Result {
 	if !r.GetOutcome().Kept() && int(r.GetFailedOperation()) < len(p.operations) {
 		r.FailedOperation = uint32(p.operations[r.GetFailedOperation()].clientOp)
@@ -215,7 +243,7 @@ func (p *plan) clientResult(r *command.Result) *command.Result {
 	if p.cmd.GetMutation() == nil || len(r.GetItems()) == 0 {
 		return r
 	}
-	one := r.GetItems()[0] // it was a joint write
+	one := r.GetItems()[0] // a transaction returns the result of a batch
 	one.Index, one.Term, one.Replayed, one.RequestId = r.GetIndex(), r.GetTerm(), r.GetReplayed(), r.GetRequestId()
 	return one
 }

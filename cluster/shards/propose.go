@@ -18,31 +18,38 @@ import (
 const (
 	// proposeTimeout bounds a write whose context has no deadline.
 	proposeTimeout = 30 * time.Second
-	// retryPause is the longest pause before a write looks again for its documents, or for the end of another write.
+	// retryPause is the longest pause before a write is retried after a lock conflict or with a refreshed catalog.
 	retryPause = 50 * time.Millisecond
-	// tokenTimeout is how long another shard may take to learn of a new token.
+	// tokenTimeout is how long a write waits for another shard to learn of a new token.
 	tokenTimeout = 4 * pollInterval
 )
 
-// ProposeFor brings a client's command to the shards that it concerns, and returns its result. The errors are those of
-// Group.ProposeFor.
+// ProposeFor routes a client's command to the shards that it concerns, and returns its result. The errors are those of
+// Group.ProposeFor: contract.Outcome says whether the command may have been applied.
+//
+// Routing is optimistic. Each attempt sends the mutations to the shards where the plan expects the documents, as a
+// cross-shard transaction if these are several. A shard that can't decide the write applies nothing and says what is
+// missing. handleResult supplies that, and the loop tries again until the result is final.
 func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
 	if !s.Several() {
 		r, err := s.proposeOnce(ctx, Default, w, c)
 		if err != nil || !r.GetOutcome().OfShards() {
 			return r, err
 		}
-		w.Operations = 0 // another shard has joined just now, and nothing was applied
+		// A second shard has just joined and nothing was applied. Route the command, without charging the rate limit
+		// again.
+		w.Operations = 0
 	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, proposeTimeout)
 		defer cancel()
 	}
+	// Tokens and rate limits are stored in the default shard.
 	if c.GetMutation() == nil && c.GetBatch() == nil {
 		r, err := s.proposeTo(ctx, Default, w, c)
 		if err == nil {
-			_ = s.Refresh(ctx) // this node knows the new token or limit at once, or else soon
+			_ = s.Refresh(ctx) // let the change take effect here at once; otherwise the next poll does
 		}
 		return r, err
 	}
@@ -60,7 +67,7 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 		}
 		retry, err := s.handleResult(ctx, w, p, r)
 		if err != nil {
-			return nil, notApplied(err) // the shards have refused all attempts
+			return nil, notApplied(err) // every attempt so far was refused
 		}
 		if !retry {
 			s.notePutOutcome(p, r)
@@ -69,8 +76,8 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 			}
 			return p.clientResult(r), nil
 		}
-		w.Operations = 0         // it was admitted, and counts only once
-		if c.GetBatch() != nil { // its steps depend on what is known of the documents
+		w.Operations = 0         // the rate limit is charged only for the first attempt
+		if c.GetBatch() != nil { // which ids are reassigned depends on what the plan has learned
 			if err := s.buildOperations(ctx, p); err != nil {
 				return nil, notApplied(err)
 			}
@@ -78,9 +85,15 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 	}
 }
 
-// storeRefusal tells a refusal to the shards that a repeated request asks first, now and after a move, if nothing under
-// the idempotency key leads from there to the one that has refused. Otherwise, the request could succeed later.
-func (s *Shards) storeRefusal(ctx context.Context, w contract.Write, p *plan, r *command.Result) (*command.Result, error) {
+// storeRefusal makes a final refusal idempotent, and returns the result for the client. A repeated request starts at
+// the shard of its first document's createSlot. If another shard has refused the request, and the first shard has no
+// redirect to it under the idempotency key, the repeated request could succeed.
+//
+// So storeRefusal stores the refusal under the key in the first shard too, and in its migration target, by a Commit
+// without mutations. It does nothing for an applied result or a command without a key.
+func (s *Shards) storeRefusal(
+	ctx context.Context, w contract.Write, p *plan, r *command.Result,
+) (*command.Result, error) {
 	at, c := p.operations[0].route, s.catalog()
 	if at == nil || p.cmd.GetIdempotency() == nil || r.GetOutcome().Applied() || !r.GetOutcome().Kept() {
 		return r, nil
@@ -101,7 +114,7 @@ func (s *Shards) storeRefusal(ctx context.Context, w contract.Write, p *plan, r 
 		if err != nil {
 			return nil, err
 		}
-		if stored.GetOutcome().Kept() { // else something leads from there already
+		if stored.GetOutcome().Kept() { // otherwise the shard has a redirect under the key already
 			stored.Replayed = stored.Replayed || r.GetReplayed()
 			r = stored
 		}
@@ -109,9 +122,12 @@ func (s *Shards) storeRefusal(ctx context.Context, w contract.Write, p *plan, r 
 	return r, nil
 }
 
-// proposeTo lets the leader of a shard propose a command. This node has authenticated the client, but that leader may not know
-// a new token yet.
-func (s *Shards) proposeTo(ctx context.Context, shard string, w contract.Write, c *command.Command) (*command.Result, error) {
+// proposeTo proposes a command in a shard, which may be this node's own. It sets c.ProposedMs to the lower bound for
+// the command's timestamp (R4). It retries for tokenTimeout if the leader doesn't know the client's token: this node
+// has authenticated the client, so the token is probably new.
+func (s *Shards) proposeTo(
+	ctx context.Context, shard string, w contract.Write, c *command.Command,
+) (*command.Result, error) {
 	for begun := time.Now(); ; {
 		c.ProposedMs = int64(s.maxTimestampMs.Load())
 		r, err := s.proposeOnce(ctx, shard, w, c)
@@ -122,6 +138,7 @@ func (s *Shards) proposeTo(ctx context.Context, shard string, w contract.Write, 
 	}
 }
 
+// proposeOnce is proposeTo without the timestamp and the retries.
 func (s *Shards) proposeOnce(
 	ctx context.Context, shard string, w contract.Write, c *command.Command,
 ) (*command.Result, error) {
@@ -137,7 +154,9 @@ func (s *Shards) proposeOnce(
 	return result, err
 }
 
-// notApplied returns the error of a step before the client's write as one of that write.
+// notApplied turns the error of a preparatory step into an error of the client's write, which certainly was not
+// applied. The step's own outcome may be unknown, and that must not reach the client. So an error that doesn't already
+// mean "not applied" is reported as contract.ErrNoLeader, with only the text of the cause.
 func notApplied(err error) error {
 	if contract.Outcome(err) == contract.OutcomeNotApplied {
 		return err
@@ -145,15 +164,20 @@ func notApplied(err error) error {
 	return fmt.Errorf("%w: %v", contract.ErrNoLeader, err)
 }
 
-// handleResult does what the shards need before a write can be applied, and says whether to try again.
-func (s *Shards) handleResult(ctx context.Context, w contract.Write, p *plan, r *command.Result) (retry bool, err error) {
-	w.Operations = 0 // what follows doesn't count for the client's limits
+// handleResult reacts to the result of an attempt. If retry is false, the result is final. If it is true, nothing was
+// applied, and handleResult has updated the plan or written what the shard asked for. After an error, the client's
+// write was not applied.
+func (s *Shards) handleResult(
+	ctx context.Context, w contract.Write, p *plan, r *command.Result,
+) (retry bool, err error) {
+	w.Operations = 0 // auxiliary commands don't count against the client's rate limit
 	if p.learnReassignment(r) {
 		return true, nil
 	}
 	switch r.GetOutcome() {
 	case command.Outcome_WRITE_CONFLICT:
-		return contract.Pause(ctx, rand.N(retryPause)), s.checkLockAge(r) // else the client learns of the conflict
+		// Back off with jitter. If ctx ends first, the conflict is the client's result.
+		return contract.Pause(ctx, rand.N(retryPause)), s.checkLockAge(r)
 	case command.Outcome_COLLECTION_NEEDED:
 		return true, s.putCollection(ctx, w, r.GetCollection())
 	case command.Outcome_REDIRECTED:
@@ -164,7 +188,7 @@ func (s *Shards) handleResult(ctx context.Context, w contract.Write, p *plan, r 
 		}
 		return true, nil
 	case command.Outcome_ID_ENTRY_NEEDED:
-		var all errgroup.Group // at once, so that they share commands
+		var all errgroup.Group // concurrently, so that the entries are batched
 		for _, want := range r.GetIdEntries() {
 			all.Go(func() error { return s.ensureIDEntry(ctx, w, p, want) })
 		}
@@ -175,7 +199,7 @@ func (s *Shards) handleResult(ctx context.Context, w contract.Write, p *plan, r 
 	return false, nil
 }
 
-// checkLockAge returns an error if a write has met a joint write that waits for long.
+// checkLockAge returns an error if a WRITE_CONFLICT comes from a lock that is older than lockTimeout.
 func (s *Shards) checkLockAge(r *command.Result) error {
 	if time.Duration(r.GetLockedMs())*time.Millisecond < s.o.lockTimeout {
 		return nil
@@ -183,17 +207,22 @@ func (s *Shards) checkLockAge(r *command.Result) error {
 	return lockedError(r.GetDetail())
 }
 
-// handleWrongShard goes on after a shard has said that it hasn't got the place of a document.
-func (s *Shards) handleWrongShard(ctx context.Context, w contract.Write, p *plan, r *command.Result) (retry bool, err error) {
+// handleWrongShard corrects the plan after a WRONG_SHARD result. The results are those of handleResult.
+func (s *Shards) handleWrongShard(
+	ctx context.Context, w contract.Write, p *plan, r *command.Result,
+) (retry bool, err error) {
 	o := p.operations[r.GetFailedOperation()]
 	switch at := o.route; {
-	case at == nil: // it is about many documents, or about all shards
+	case at == nil:
+		// The operation concerns many documents or all shards. Plan from scratch, with a newer catalog.
 		if err := s.refreshAfterPause(ctx); err != nil {
 			return false, err
 		}
 		*p = plan{cmd: p.cmd, ownerMigrating: r.GetMove() != 0 || p.ownerMigrating && p.cmd.GetBatch() != nil}
 		return true, s.buildOperations(ctx, p)
 	case r.GetMove() != 0 && at.shard(s.catalog()) != at.target(s.catalog()):
+		// The slot is migrating and its source shard doesn't have the document: go to the target shard. The result also
+		// lists the other ids of the batch to which that applies.
 		at.redirect = r
 		for _, also := range r.GetIdEntries() {
 			if other := p.routes[also.GetId()]; other != nil {
@@ -202,10 +231,12 @@ func (s *Shards) handleWrongShard(ctx context.Context, w contract.Write, p *plan
 		}
 		return true, nil
 	case at.pinned:
+		// A step of an id reassignment was refused.
 		if p.resetSteps(o, r) {
 			return true, nil
 		}
 	case at.followed != nil && r.GetMove() == 0:
+		// An id index entry led here, but the document is gone.
 		return true, s.fenceStaleEntry(ctx, w, p, at)
 	default:
 		at.reset()
@@ -213,108 +244,18 @@ func (s *Shards) handleWrongShard(ctx context.Context, w contract.Write, p *plan
 	return true, s.refreshAfterPause(ctx)
 }
 
-// refreshAfterPause waits a moment, and asks for a newer catalog: that of this node, or the slots of a shard, are old.
+// refreshAfterPause backs off briefly and then refreshes the catalog. It is called when this node's catalog and a
+// shard's slot assignment disagree; either may be the stale one. It fails only if ctx ends.
 func (s *Shards) refreshAfterPause(ctx context.Context) error {
 	if !contract.Pause(ctx, rand.N(retryPause)) {
 		return fmt.Errorf("%w: no shard has the slot of the document", contract.ErrExpired)
 	}
-	_ = s.Refresh(ctx) // else the next attempt asks again
+	_ = s.Refresh(ctx) // after a failure, the next attempt ends up here again
 	return nil
 }
 
-// ensureIDEntry sets a signpost to a new document, unless another document may have its id.
-func (s *Shards) ensureIDEntry(ctx context.Context, w contract.Write, p *plan, want *command.IDEntry) error {
-	at := p.routes[want.GetId()]
-	if at == nil {
-		return fmt.Errorf("shards: a signpost for %q, which nobody has asked for", want.GetId())
-	}
-	if at.followed != nil && ownerOf(at.followed.GetOwner()) != ownerOf(want.GetOwner()) {
-		return s.fenceStaleEntry(ctx, w, p, at)
-	}
-	item, err := s.writeIDEntry(ctx, w, p.collection, at.idSlot, false, &command.IDEntry{
-		Id: want.GetId(), Owner: want.GetOwner(), Version: at.fencedVersion, Above: want.GetAbove(),
-	})
-	if err != nil {
-		return err
-	}
-	switch item.GetOutcome() {
-	case command.Outcome_DONE:
-		at.entryVersion = item.GetIdEntries()[0].GetVersion()
-	case command.Outcome_ALREADY_EXISTS: // in the shard of the id, which knows the answer
-		at.slot, at.redirect = at.idSlot, nil
-	case command.Outcome_REDIRECTED:
-		at.follow(item.GetIdEntries()[0], p.collection)
-	}
-	return nil
-}
-
-// fenceStaleEntry makes sure that a signpost whose document is gone creates none any more, so that another document can have
-// the id.
-func (s *Shards) fenceStaleEntry(ctx context.Context, w contract.Write, p *plan, at *route) error {
-	item, err := s.writeIDEntry(ctx, w, p.collection, at.slot, true, at.followed)
-	if err != nil {
-		return err
-	}
-	if item.GetOutcome() == command.Outcome_DONE {
-		at.fencedVersion = at.followed.GetVersion()
-	}
-	at.reset()
-	return nil
-}
-
-// writeIDEntry sets or bars a signpost in the shard that has a slot. Both may be repeated.
-func (s *Shards) writeIDEntry(
-	ctx context.Context, w contract.Write, collection string, slot byte, fence bool, entry *command.IDEntry,
-) (*command.Result, error) {
-	if !fence {
-		if r, err := s.setIDEntryBatched(ctx, shardOf(s.catalog(), slot), collection, entry); r != nil || err != nil {
-			return r, err
-		}
-	}
-	in := &command.IDEntries{Collection: collection, IdEntries: []*command.IDEntry{entry}}
-	for {
-		shard := shardOf(s.catalog(), slot)
-		if in.GetMove() != 0 {
-			shard = targetOf(s.catalog(), slot)
-		}
-		c := &command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: in}}
-		if fence {
-			c.Op = &command.Command_FenceIdEntries{FenceIdEntries: in}
-		}
-		r, err := s.proposeTo(ctx, shard, w, c)
-		if err != nil {
-			return nil, err
-		}
-		if r.GetOutcome() == command.Outcome_DONE && len(r.GetItems()) == 1 {
-			return r.GetItems()[0], nil
-		}
-		switch r.GetOutcome() {
-		case command.Outcome_WRITE_CONFLICT:
-			if err := s.checkLockAge(r); err != nil {
-				return nil, err
-			}
-		case command.Outcome_WRONG_SHARD:
-			if in.Move = r.GetMove(); in.Move != 0 && shard != targetOf(s.catalog(), slot) {
-				continue
-			}
-			in.Move = 0
-			if err := s.refreshAfterPause(ctx); err != nil {
-				return nil, err
-			}
-		case command.Outcome_COLLECTION_NOT_FOUND: // an earlier operation of the batch creates it
-			if err := s.putCollection(ctx, w, &command.ResultCollection{Name: collection}); err != nil {
-				return nil, err
-			}
-		default:
-			return nil, fmt.Errorf("shards: set a signpost: %v: %s", r.GetOutcome(), r.GetDetail())
-		}
-		if !contract.Pause(ctx, rand.N(retryPause)) {
-			return nil, contract.ErrExpired
-		}
-	}
-}
-
-// putCollection creates a collection in all shards, or gives it a dimension, for a document that needs it.
+// putCollection creates a collection in all shards, or sets its dimension, because a put needs that. This is a
+// transaction of its own, so the collection stays even if the put is refused later.
 func (s *Shards) putCollection(ctx context.Context, w contract.Write, needed *command.ResultCollection) error {
 	put := implicitCollection(needed.GetName(), needed.GetDimension())
 	r, err := s.ProposeFor(ctx, w, &command.Command{Op: &command.Command_Mutation{Mutation: put}})

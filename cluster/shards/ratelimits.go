@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// usageInterval is how often a leader tells the other shards what writes have taken from their rate limits. So long
-	// may a client write at its full rate in each shard; later it waits for that.
+	// usageInterval is how often a leader reports rate limit usage to the other shards. For this long a client can
+	// write at its full rate in every shard; its later writes are delayed to make up for the excess.
 	usageInterval = 100 * time.Millisecond
-	// usagePerRequest is how many collections and tokens one message has.
+	// usagePerRequest bounds the number of collections and tokens in one usageRequest.
 	usagePerRequest = 10_000
 )
 
@@ -21,8 +21,8 @@ type usageRequest struct {
 	Used []contract.Use `json:"used"`
 }
 
-// shareUsageLoop tells all nodes of other shards what writes have taken from their rate limits in this one. Any of those
-// nodes may lead, now or soon. One that can't be reached doesn't learn it.
+// shareUsageLoop makes the rate limits apply to the cluster as a whole. Each shard's leader enforces the full limit and
+// broadcasts what it has admitted, and the other shards subtract that from their own token buckets.
 func (s *Shards) shareUsageLoop(ctx context.Context) {
 	for contract.Pause(ctx, usageInterval) {
 		g, err := s.startedGroup()
@@ -35,6 +35,8 @@ func (s *Shards) shareUsageLoop(ctx context.Context) {
 	}
 }
 
+// broadcastUsage sends usage to every node of the other shards, because any of them may become leader. Delivery is best
+// effort: a node that can't be reached never learns of this usage.
 func (s *Shards) broadcastUsage(ctx context.Context, in *usageRequest) {
 	ctx, cancel := context.WithTimeout(ctx, pollInterval)
 	defer cancel()

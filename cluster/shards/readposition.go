@@ -13,18 +13,27 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// ReadPosition is what tells a reader of several shards whether their states fit together: each joint write is in all of them
-// or in none, and each document in one.
+// Shards have no common clock or snapshot, so a read of several shards validates its views optimistically. It opens one
+// view per shard, compares their read positions, reopens the views that lag, and repeats until the views form a
+// consistent cut:
+//
+//   - No fractured read: each cross-shard transaction is visible in all of its shards or in none (laggingShards).
+//   - No missing slot: the views together cover every slot that the read needs (coversSlots).
+//
+// Local reads check only the second condition.
+
+// ReadPosition describes a view of one shard well enough to check it against views of other shards.
+// The JSON name "joints" is the released name of the transaction state.
 type ReadPosition struct {
-	Index uint64            `json:"index"`
+	Index uint64            `json:"index"` // the view's applied log index
 	Txns  *command.TxnState `json:"joints,omitempty"`
-	// Slots are the sets of slots that the shard has for itself, that leave it, and that arrive.
+	// Slots are the slots that the shard owns and that are not leaving. Leaving and Arriving are migrating.
 	Slots    slotSet `json:"slots,omitempty"`
 	Leaving  slotSet `json:"leaving,omitempty"`
 	Arriving slotSet `json:"arriving,omitempty"`
 }
 
-// slotSet has a bit for each slot. An empty one has none.
+// slotSet is a bit set of slots: slot n is bit n%8 of byte n/8. nil is the empty set.
 type slotSet []byte
 
 func (s *slotSet) add(slot byte) {
@@ -34,7 +43,7 @@ func (s *slotSet) add(slot byte) {
 	(*s)[slot/8] |= 1 << (slot % 8)
 }
 
-// at returns the bits of eight slots.
+// at returns byte i of the set.
 func (s slotSet) at(i int) byte {
 	if i >= len(s) {
 		return 0
@@ -42,7 +51,7 @@ func (s slotSet) at(i int) byte {
 	return s[i]
 }
 
-// ReadPositionOf returns the moment of a state, for a collection.
+// ReadPositionOf returns the read position of a view, with the transactions that change a collection.
 func ReadPositionOf(v View, collection string) ReadPosition {
 	m := ReadPosition{Txns: v.TxnState(collection)}
 	m.Index, _ = v.AppliedPosition()
@@ -60,14 +69,14 @@ func ReadPositionOf(v View, collection string) ReadPosition {
 	return m
 }
 
-// coversSlots reports whether states have all documents of some owners or, if there are none, of a collection. Otherwise
-// some are in a shard that wasn't read, because the node doesn't know yet that they have moved.
+// coversSlots reports whether the views, given by shard name, cover the slots of the owners, or all slots if there are
+// no owners. If they don't, this node's catalog is stale, and documents have migrated to a shard that was not read.
 func coversSlots(positions map[string]ReadPosition, collection string, owners []snippet.Owner) bool {
 	all := bytes.Repeat([]byte{0xFF}, slotCount/8)
 	var here, leaving, arriving [slotCount / 8]byte
 	for name, s := range positions {
 		if name != Default && bytes.Equal(s.Slots, all) {
-			continue // it is new, and doesn't know of the others yet
+			continue // before its first assignment, a new shard claims all slots
 		}
 		for i := range here {
 			here[i] |= s.Slots.at(i)
@@ -76,7 +85,7 @@ func coversSlots(positions map[string]ReadPosition, collection string, owners []
 		}
 	}
 	for i := range here {
-		here[i] |= leaving[i] & arriving[i] // both shards were read
+		here[i] |= leaving[i] & arriving[i] // a migrating slot needs both its source and its target
 	}
 	if len(owners) == 0 {
 		return bytes.Equal(here[:], all)
@@ -87,8 +96,12 @@ func coversSlots(positions map[string]ReadPosition, collection string, owners []
 	})
 }
 
-// laggingShards returns the shards whose states lack a joint write that another one has, with an index that newer ones need
-// at least.
+// laggingShards returns the shards whose views lack a transaction that another view shows, each with the minimum log
+// index for its next view. A view lags in two cases:
+//
+//   - Another view depends on a later entry of this shard's log (TxnState.After).
+//   - The view has a part still prepared for which another view has the commit record. The index of the Finish is not
+//     known yet, so the reader polls from the view's own index.
 func laggingShards(positions map[string]ReadPosition) map[string]uint64 {
 	behind, committed := map[string]uint64{}, map[string]bool{}
 	for _, s := range positions {
@@ -111,11 +124,13 @@ func laggingShards(positions map[string]ReadPosition) map[string]uint64 {
 	return behind
 }
 
-// CatchUp compares the states in which some shards were read together, for some owners or a whole collection. It
-// returns those that must be taken anew, with an index that newer ones need at least, and waits a moment then. The
-// error is ErrMoved if another shard must be read, too.
+// CatchUp validates the views in which shards were read for some owners, or for a whole collection if there are no
+// owners. An empty result means that the views are consistent. Otherwise the caller must reopen the view of each
+// returned shard, at the given log index or later, and validate again; CatchUp has paused briefly for that. ErrMoved
+// means that the views don't cover all slots.
 func (s *Shards) CatchUp(
-	ctx context.Context, level contract.Level, collection string, owners []snippet.Owner, positions map[string]ReadPosition,
+	ctx context.Context, level contract.Level, collection string, owners []snippet.Owner,
+	positions map[string]ReadPosition,
 ) (behind map[string]uint64, err error) {
 	if !coversSlots(positions, collection, owners) {
 		return nil, ErrMoved
@@ -123,8 +138,9 @@ func (s *Shards) CatchUp(
 	return s.catchUp(ctx, level, collection, positions)
 }
 
-// catchUp is CatchUp for states that have all documents which were looked for. It also asks the shards that decide
-// about joint writes which wait in those: they may be done, and the client may know it.
+// catchUp is CatchUp without the check of the slots. If a view has a prepared part whose commit-record shard was not
+// read, catchUp fetches that shard's position too, because the transaction may have committed and been acknowledged.
+// Only a linearizable read fails if that shard can't be reached.
 func (s *Shards) catchUp(
 	ctx context.Context, level contract.Level, collection string, positions map[string]ReadPosition,
 ) (behind map[string]uint64, err error) {
@@ -149,13 +165,15 @@ func (s *Shards) catchUp(
 	behind = laggingShards(all)
 	maps.DeleteFunc(behind, func(name string, _ uint64) bool { _, read := positions[name]; return !read })
 	if len(behind) > 0 && !contract.Pause(ctx, lockPollInterval) {
-		return nil, fmt.Errorf("%w: joint writes change the collection", contract.ErrBehind)
+		return nil, fmt.Errorf("%w: cross-shard transactions are changing the collection", contract.ErrBehind)
 	}
 	return behind, nil
 }
 
-// fetchPosition returns what a shard knows now of the joint writes that change a collection.
-func (s *Shards) fetchPosition(ctx context.Context, shard, collection string, level contract.Level) (ReadPosition, error) {
+// fetchPosition returns the current read position of a shard, for a collection.
+func (s *Shards) fetchPosition(
+	ctx context.Context, shard, collection string, level contract.Level,
+) (ReadPosition, error) {
 	if level != contract.Linearizable {
 		level = contract.Session
 	}
@@ -178,10 +196,11 @@ func (s *Shards) fetchPosition(ctx context.Context, shard, collection string, le
 	return ReadPositionOf(v, collection), nil
 }
 
-// ErrMoved means that some documents are in another shard than this node knows. Begin again after Newer.
+// ErrMoved means that documents have migrated to a shard that was not read, because this node's catalog is stale. Call
+// Newer and start the read again.
 var ErrMoved = errors.New("documents have moved to another shard")
 
-// Newer waits a moment, and asks for a newer catalog, after ErrMoved.
+// Newer backs off and refreshes the catalog after ErrMoved. If ctx ends first, the error wraps contract.ErrBehind.
 func (s *Shards) Newer(ctx context.Context) error {
 	if s.refreshAfterPause(ctx) != nil {
 		return fmt.Errorf("%w: documents have moved to another shard, and no node of shard %s has told this one where",
@@ -190,9 +209,9 @@ func (s *Shards) Newer(ctx context.Context) error {
 	return nil
 }
 
-// ensureConsistent reports whether the states of some shards fit together, as far as the view's collection goes, and have all
-// documents of some owners or, if there are none, of the collection. If not, the shards must be read again, and perhaps
-// others.
+// ensureConsistent validates the views of the named shards, as CatchUp does, and reports whether they are consistent.
+// If they are not, it has reopened the views concerned. The caller must then repeat its read and choose the shards
+// again, because the catalog may have changed.
 func (v *view) ensureConsistent(ctx context.Context, names []string, owners []snippet.Owner) (bool, error) {
 	positions := v.positions(names)
 	behind, err := v.s.CatchUp(ctx, v.want.Level, v.collection, owners, positions)
@@ -202,8 +221,11 @@ func (v *view) ensureConsistent(ctx context.Context, names []string, owners []sn
 	return v.reopenLagging(ctx, behind, err)
 }
 
-// refreshAfterMove is Newer for a view. All its states must be taken anew then: they may be from before the move.
-func (v *view) refreshAfterMove(ctx context.Context, positions map[string]ReadPosition) (behind map[string]uint64, err error) {
+// refreshAfterMove refreshes the catalog after ErrMoved. It returns all shards as lagging, because any of the views may
+// predate the migration.
+func (v *view) refreshAfterMove(
+	ctx context.Context, positions map[string]ReadPosition,
+) (behind map[string]uint64, err error) {
 	behind = map[string]uint64{}
 	for name, s := range positions {
 		behind[name] = s.Index
@@ -211,7 +233,7 @@ func (v *view) refreshAfterMove(ctx context.Context, positions map[string]ReadPo
 	return behind, v.s.Newer(ctx)
 }
 
-// positions returns those of the view's states of some shards.
+// positions returns the read positions of the views of the named shards, which must have been read.
 func (v *view) positions(names []string) map[string]ReadPosition {
 	positions := map[string]ReadPosition{}
 	for _, name := range names {
@@ -224,7 +246,8 @@ func (v *view) positions(names []string) map[string]ReadPosition {
 	return positions
 }
 
-// reopenLagging takes the states anew that are behind others, and returns whether there are none.
+// reopenLagging reopens the views of the shards in behind, and reports whether there were none. A non-nil err is passed
+// through.
 func (v *view) reopenLagging(ctx context.Context, behind map[string]uint64, err error) (consistent bool, _ error) {
 	if err != nil {
 		return false, err
@@ -237,7 +260,8 @@ func (v *view) reopenLagging(ctx context.Context, behind map[string]uint64, err 
 	return len(behind) == 0, nil
 }
 
-// reopen takes another state of a shard, which has at least an index.
+// reopen replaces the view of a shard with one at the given log index or later. A remote view is opened by its next
+// RPC.
 func (v *view) reopen(ctx context.Context, name string, index uint64) error {
 	want := contract.Consistency{Level: contract.Session, MinIndex: index}
 	if v.want.Level == contract.Local {

@@ -14,56 +14,67 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// View is the state of a shard at one position.
+// View is a read snapshot of one shard at one log position. Shards.View returns an implementation that spans all
+// shards.
 type View interface {
 	AppliedPosition() (index, term uint64)
 	Collection(name string) (*snippet.Collection, error)
 	Collections(after string, limit int) ([]snippet.Collection, error)
 	Indexing(c *snippet.Collection) *snippet.Indexing
+	// Gather prefetches documents, so that Document returns them from mutually consistent views. A view of one shard
+	// has nothing to do.
 	Gather(ctx context.Context, ids []string) error
 	Document(coll uint32, id string) (*snippet.Document, error)
 	Snippets(ctx context.Context, coll uint32, d *snippet.Document, from, limit int, withVectors bool) (
 		[]snippet.Snippet, error)
 	Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error)
-	// IDEntry returns the owner at whose home a document is, or was; zero: there is no signpost.
+	// IDEntry returns the owner that the id index entry of an id names, or the zero owner if there is no entry. The
+	// entry may be stale.
 	IDEntry(coll uint32, id string) (snippet.Owner, error)
-	// Locked returns the part of a joint write that changes a document and isn't finished here; nil: there is none. It
-	// may be done already.
+	// Locked returns the prepared part that locks a document, or nil. The part's transaction may have committed
+	// already.
 	Locked(collection, id string) *PreparedPart
-	// TxnState returns what the state knows of joint writes that change a collection.
+	// TxnState returns what the view knows of the cross-shard transactions that change a collection.
 	TxnState(collection string) *command.TxnState
-	// CursorAt returns the cursor of a page that ends with a document, and CursorPlace the document of a query's cursor,
-	// with no more than its place.
+	// CursorAt returns the cursor of a page that ends with d. CursorPlace is the inverse: it returns a document in
+	// which only the sort key of q's cursor is set.
 	CursorAt(coll uint32, q snippet.ListQuery, d *snippet.Document) string
 	CursorPlace(coll uint32, q snippet.ListQuery) (*snippet.Document, error)
-	// Slot returns what the shard has of a slot.
+	// Slot returns the shard's own state of a slot.
 	Slot(slot byte) Slot
-	// Moves returns the next steps of a pass over all slots that are leaving, and where the pass goes on; nil: it is
-	// over. A step has at least one document or signpost, and about so many bytes.
+	// Moves continues a scan of the leaving slots at after (nil: from the start). It returns the next migration steps,
+	// of about the given number of bytes but at least one document or id index entry, and the position at which the
+	// scan continues (nil: the scan is complete). to names each slot's target shard.
 	Moves(ctx context.Context, after []byte, bytes int, to func(slot byte) string) (
 		steps []Step, next []byte, err error)
 	Close()
 }
 
-// readRequest asks a node for something in a state of its shard. The node keeps the state for more questions.
+// readRequest reads from a view of the receiving node's shard. The node keeps the view open, so that later requests can
+// read from the same snapshot. The fields that are set select the operation: Locate, List, Document, or with none of
+// them the collection itself.
 type readRequest struct {
-	View        uint64               `json:"view,omitempty"` // 0: a new one
+	// View is the id from an earlier response. 0 opens a new view with Consistency.
+	View        uint64               `json:"view,omitempty"`
 	Consistency contract.Consistency `json:"consistency,omitzero"`
 
-	// Collection is what all questions are about. Without a Document and the others below, it is the question.
+	// Collection is the collection of every operation.
 	Collection string `json:"collection,omitempty"`
 	Document   string `json:"document,omitempty"`
-	Slot       byte   `json:"slot,omitempty"` // where the document is looked for
-	// These are for the document's snippets. With a Limit of 0, the answer has the document and its first snippets.
+	Slot       byte   `json:"slot,omitempty"` // the slot in which to look for Document
+	// From, Limit and Vectors select snippets of Document. With a Limit of 0, the response has the lookup result and
+	// the first snippets.
 	From    int  `json:"from,omitempty"`
 	Limit   int  `json:"limit,omitempty"`
 	Vectors bool `json:"vectors,omitempty"`
-	// Locate are documents to look for, and Slots where.
+	// Locate are the ids of a multi-get, and Slots the slot in which to look for each.
 	Locate []string     `json:"locate,omitempty"`
 	Slots  []byte       `json:"slots,omitempty"`
 	List   *listRequest `json:"list,omitempty"`
 }
 
+// readResponse has the id of the view, its position, and the result of the operation. After a request for a Document,
+// only the Index of the position is set.
 type readResponse struct {
 	View uint64 `json:"view,omitempty"`
 	ReadPosition
@@ -74,32 +85,37 @@ type readResponse struct {
 	List       *listResponse       `json:"list,omitempty"`
 }
 
-// firstSnippets is how many come with a document. Most documents have no more.
+// firstSnippets is how many snippets are sent along with a document. Most documents have no more, so reading them takes
+// one RPC.
 const firstSnippets = 16
 
-// view is the state of all shards. That of another shard is opened when something of it is needed.
+// view implements View over all shards, for one request. It opens a view of another shard when it first needs one. Its
+// methods must not be called concurrently.
 type view struct {
-	View // of this node's shard
+	View // the view of this node's shard
 	s    *Shards
 	want contract.Consistency
-	// deadline is until when the reader waits. Its context may end earlier: it is for the first part only.
+	// deadline bounds the methods that take no context. The view can't keep the context of Shards.View instead, because
+	// that context only covers opening the view and may be cancelled afterwards.
 	deadline time.Time
-	// collection is the name of the last one that was opened.
+	// collection is the name from the last call of Collection. The methods ignore their collection id in favour of this
+	// name, because each shard numbers its collections differently.
 	collection string
 
-	mu      sync.Mutex // guards far
+	mu      sync.Mutex // guards remotes, which pages uses from several goroutines
 	remotes map[string]*remoteView
 
-	// locations has the documents that were found, by id, since the last page of a list.
+	// locations says where documents were found, by id. Each page of a list and each Gather resets it.
 	locations map[string]location
-	// gathered has the documents of the last Gather, by id; nil: it doesn't exist.
+	// gathered holds the documents of the last Gather, by id; nil means that the document doesn't exist.
 	gathered map[string]*snippet.Document
-	// extra are the states that were taken besides the first one of each shard.
+	// extra are the views of migration targets that lookup has opened, for Close.
 	extra []shardReader
 }
 
-// Consistency returns what a read means in this node's shard. An index of a client doesn't say of which shard it is,
-// but a linearizable read has all that it may mean.
+// Consistency translates a client's consistency for a read of this node's shard. A client's MinIndex doesn't say which
+// shard's log it refers to, so such a read becomes linearizable, which satisfies any index. Other session reads wait
+// for this node's own writes.
 func (s *Shards) Consistency(c contract.Consistency) contract.Consistency {
 	switch {
 	case c.Level != contract.Session:
@@ -111,7 +127,7 @@ func (s *Shards) Consistency(c contract.Consistency) contract.Consistency {
 	return c
 }
 
-// View returns the state of all shards with the consistency that a client wants, given that of this node's shard.
+// View returns a view of all shards with consistency c. It takes ownership of own, a view of this node's shard.
 func (s *Shards) View(ctx context.Context, c contract.Consistency, own View) View {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -123,9 +139,10 @@ func (s *Shards) View(ctx context.Context, c contract.Consistency, own View) Vie
 const (
 	// readTimeout bounds a read whose context has no deadline.
 	readTimeout = 10 * time.Second
-	// minLockWait is how long a read waits at least for the end of a joint write, because the clocks of nodes differ.
+	// minLockWait is how long a read waits for a lock even if the lock looks older than lockTimeout. The lock's age
+	// comes from another node's clock, which may be wrong.
 	minLockWait = 100 * time.Millisecond
-	// lockPollInterval is how long a read waits before it looks again whether a joint write is finished.
+	// lockPollInterval is how often a read checks whether a transaction has finished.
 	lockPollInterval = 2 * time.Millisecond
 )
 
@@ -134,7 +151,7 @@ func (v *view) Collection(name string) (*snippet.Collection, error) {
 	return v.View.Collection(name)
 }
 
-// reader returns the state of a shard.
+// reader returns the reader for a shard.
 func (v *view) reader(name string) shardReader {
 	if f := v.remote(name); f != nil {
 		return f
@@ -142,7 +159,7 @@ func (v *view) reader(name string) shardReader {
 	return localReader{&v.View, v.s, v.want}
 }
 
-// remote returns the state of a shard; nil: it is this node's.
+// remote returns the view of another shard, or nil for this node's shard.
 func (v *view) remote(name string) *remoteView {
 	if name == v.s.o.Name {
 		return nil
@@ -157,6 +174,8 @@ func (v *view) remote(name string) *remoteView {
 	return f
 }
 
+// Document implements View. It looks in the slot of the id and, if it finds an id index entry there, in the slot of the
+// entry's owner.
 func (v *view) Document(_ uint32, id string) (*snippet.Document, error) {
 	if d, gathered := v.gathered[id]; gathered {
 		return d, nil
@@ -176,9 +195,14 @@ func (v *view) Document(_ uint32, id string) (*snippet.Document, error) {
 	return f.Document, nil
 }
 
-// awaitUnlocked waits until no joint write changes a document, and returns the state then. Otherwise a reader could see the
-// write in one shard and not yet in another. After an error, the state is as it was.
-func (s *Shards) awaitUnlocked(ctx context.Context, v View, c contract.Consistency, collection, id string) (View, error) {
+// awaitUnlocked waits until no prepared part locks a document, and returns a view from that time. The part's
+// transaction may have committed, so reading past the lock could return an old value after another shard has shown the
+// new one. Local reads don't wait.
+//
+// It takes ownership of v, and always returns an open view for the caller to close, even with an error.
+func (s *Shards) awaitUnlocked(
+	ctx context.Context, v View, c contract.Consistency, collection, id string,
+) (View, error) {
 	for begun := time.Now(); c.Level != contract.Local; {
 		p := v.Locked(collection, id)
 		if p == nil {
@@ -186,11 +210,11 @@ func (s *Shards) awaitUnlocked(ctx context.Context, v View, c contract.Consisten
 		}
 		if age := time.Since(time.UnixMilli(p.Ms)); age >= s.o.lockTimeout && time.Since(begun) >= minLockWait {
 			return v, lockedError(fmt.Sprintf(
-				"a write in several shards changes document %q, and waits for shard %q", id, p.CommitShard))
+				"a cross-shard transaction locks document %q, and waits for shard %q", id, p.CommitShard))
 		}
 		g, err := s.servingGroup()
 		if err == nil && !contract.Pause(ctx, lockPollInterval) {
-			err = fmt.Errorf("%w: a joint write changes the document", contract.ErrBehind)
+			err = fmt.Errorf("%w: a cross-shard transaction is changing the document", contract.ErrBehind)
 		}
 		if err != nil {
 			return v, err
@@ -205,6 +229,7 @@ func (s *Shards) awaitUnlocked(ctx context.Context, v View, c contract.Consisten
 	return v, nil
 }
 
+// Snippets implements View. It reads from the view in which the document was found.
 func (v *view) Snippets(
 	ctx context.Context, _ uint32, d *snippet.Document, from, limit int, withVectors bool,
 ) ([]snippet.Snippet, error) {
@@ -215,8 +240,8 @@ func (v *view) Snippets(
 	return in.snippets(ctx, v.collection, d, from, limit, withVectors)
 }
 
-// Total returns a collection with the numbers of all shards' documents, and with the revision and the times that the
-// default shard has; nil: it was deleted just now.
+// Total returns collection c with its counts summed over all shards, and with the revision and times that the default
+// shard has. c must come from this view. The result is nil if the collection has just been deleted.
 func (v *view) Total(c *snippet.Collection) (*snippet.Collection, error) {
 	ctx, cancel := context.WithDeadline(v.s.ctx, v.deadline)
 	defer cancel()
@@ -235,22 +260,23 @@ func (v *view) Total(c *snippet.Collection) (*snippet.Collection, error) {
 	}
 }
 
+// sumCounts is one attempt of Total, without the check that the shards' views are consistent.
 func (v *view) sumCounts(ctx context.Context, c *snippet.Collection, names []string) (*snippet.Collection, error) {
 	all := *c
 	for _, name := range names {
 		f := v.remote(name)
 		if f == nil {
-			continue // c is this node's
+			continue // c has the counts of this node's shard already
 		}
 		part, err := f.collection(ctx, c.Name)
 		if err != nil {
 			return nil, err
 		}
-		if part == nil && name == Default { // which decides
+		if part == nil && name == Default { // the default shard decides whether a collection exists
 			return nil, nil
 		}
 		if part == nil {
-			continue // it is being made or deleted
+			continue // the collection is being created or deleted
 		}
 		all.Documents += part.Documents
 		all.Snippets += part.Snippets
@@ -283,22 +309,25 @@ func (v *view) Close() {
 	}
 }
 
-// remoteView is the state of another shard, which one of its nodes keeps.
+// remoteView is a handle to a view that a node of another shard keeps open. The first RPC opens the view, and later
+// RPCs must go to the same node.
 type remoteView struct {
 	shard *remoteShard
 	want  contract.Consistency
 
-	mu       sync.Mutex      // held during a question, so that there is one state
-	node     *command.Member // that keeps it; nil: none yet
-	id       uint64
-	position ReadPosition // after a question about the collection
-	// first has the first snippets of the last document that was read.
+	// mu is held during an RPC, so that two RPCs can't each open a view.
+	mu       sync.Mutex
+	node     *command.Member // the node that keeps the view; nil before the first RPC
+	id       uint64          // the view's id at that node
+	position ReadPosition    // from the last response; incomplete after a request for a single document
+	// first caches the snippets that came with the last document that was looked up.
 	first struct {
 		document string
 		snippets []snippet.Snippet
 	}
 }
 
+// call sends a read to the view's node, or opens the view at any node of the shard. f.mu must be held.
 func (f *remoteView) call(ctx context.Context, in *readRequest) (*readResponse, error) {
 	in.View, in.Consistency = f.id, f.want
 	body, err := json.Marshal(in)
@@ -320,7 +349,7 @@ func (f *remoteView) call(ctx context.Context, in *readRequest) (*readResponse, 
 	}
 	out := new(readResponse)
 	if err := json.Unmarshal(response, out); err != nil {
-		return nil, fmt.Errorf("shards: a node's answer: %w", err)
+		return nil, fmt.Errorf("shards: decode the response to a read: %w", err)
 	}
 	f.node, f.id, f.position = node, out.View, out.ReadPosition
 	f.shard.observe(out.Index)
@@ -332,7 +361,7 @@ func (f *remoteView) lookup(ctx context.Context, collection string, slot byte, i
 	defer f.mu.Unlock()
 	out, err := f.call(ctx, &readRequest{Collection: collection, Document: id, Slot: slot})
 	if err == nil && out.Found == nil {
-		err = errors.New("shards: a node has not answered a question about a document")
+		err = errors.New("shards: the response to a document lookup has no result")
 	}
 	if err != nil {
 		return nil, err

@@ -8,7 +8,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A collection is deleted while a node of another shard reads it. The default shard knows that it is gone.
+// A collection is deleted while a node outside the default shard sums its counts. The read reports that the collection
+// is gone, because the default shard says so.
 func TestACollectionIsDeletedDuringARead(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	all[0].propose(put("d", "text", ""))

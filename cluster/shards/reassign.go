@@ -7,25 +7,38 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A batch may delete a document and create another one with its id, whose place is elsewhere. No signpost can be set
-// for that one before, because the old one needs it. So the batch hands the id over, in steps of its joint write: it
-// releases the id where the old document was, creates the new one, and gives it the signpost.
+// Id reassignment: a batch may delete a document and then create one with the same id and another owner, in another
+// slot. The usual order, id index entry first and document second, doesn't work here, because the old document needs
+// its entry until the batch commits. So the batch's transaction updates the index itself, in up to four steps:
+//
+//  1. ReleaseID in the old owner's slot checks that the document is gone, and fences its id index entry.
+//  2. ReleaseID in the slot of the id checks that the entry is still the one that the plan has seen.
+//  3. The put creates the document in the new owner's slot, without consulting the index.
+//  4. AssignId in the slot of the id points the entry to the new owner.
+//
+// Most batches that delete and re-create a document keep its owner and need none of this. So a batch is first sent as
+// it is, and the plan adds the steps only after a shard has refused the new document.
 
-// reassignment is what a plan has learned about that. Most batches need none of it: their new document has the old owner.
+// reassignment is what a plan has learned about the ids that its batch must reassign. Unlike batchState, it lasts
+// across attempts.
 type reassignment struct {
-	// refused: a shard has refused a new document. From then on, all ids of deleted documents are handed over.
+	// reassignAll is set once a shard has refused a put that follows a deletion. From then on, the plan reassigns the
+	// id of every document that the batch deletes and puts again.
 	reassignAll bool
-	// guessedDeleted are the operations before which the document may be gone, because those of some owner were deleted; false:
-	// it wasn't.
+	// guessedDeleted concerns the puts that follow a deletion by owner, where the plan may not know whether the
+	// deletion covers the old document. It is keyed by the index of the client's mutation. true means that the plan
+	// assumes so and reassigns the id; false means that a shard has disproved the assumption.
 	guessedDeleted map[int]bool
-	// neededCollections has the dimension that operations give to a collection that the batch has deleted and created again.
+	// neededCollections holds the dimension that a put gives to a collection which the batch has deleted before, keyed
+	// by the index of the client's mutation.
 	neededCollections map[int]*command.ResultCollection
-	steps             map[stepKey]*route
+	// steps keeps the routes of the steps, so that a redirect to a migration target survives buildOperations.
+	steps map[stepKey]*route
 }
 
-// stepKey names a step of a hand-over: the client's operation that needs it, and what it does in which slot.
+// stepKey identifies a step of an id reassignment across attempts.
 type stepKey struct {
-	clientOp int
+	clientOp int // the index of the put that needs the step
 	kind     stepKind
 	slot     byte
 }
@@ -33,29 +46,33 @@ type stepKey struct {
 type stepKind int
 
 const (
-	stepRelease stepKind = iota
-	stepCreate
-	stepAssign
+	stepRelease stepKind = iota // steps 1 and 2
+	stepCreate                  // step 3
+	stepAssign                  // step 4
 )
 
-// batchState is what the operations of a batch so far have done.
+// batchState simulates the effect of a batch's mutations up to the one that is being planned. buildOperations starts a
+// new one each time.
 type batchState struct {
-	documents map[string]*documentState
-	// deletedOwners are the owners whose documents they have deleted, and dropped says that they have deleted the collection.
-	deletedOwners     map[snippet.Owner]bool
+	documents map[string]*documentState // by id, for the ids that the batch has named so far
+	// deletedOwners are the owners whose documents the batch has deleted.
+	deletedOwners map[snippet.Owner]bool
+	// collectionDeleted is true if the batch has deleted the collection, and with it all id index entries.
 	collectionDeleted bool
-	collectionMissing bool // they haven't created it again
+	// collectionMissing is true if the batch has deleted the collection and not created it again.
+	collectionMissing bool
 }
 
-// documentState is the document that an id has at some point of a batch.
+// documentState describes the document that has an id at the current point of a batch.
 type documentState struct {
 	route   *route
-	owner   snippet.Owner // zero: it has none, or the node doesn't know
-	written bool          // by the batch
-	deleted bool          // the batch has deleted it
+	owner   snippet.Owner // zero if the document has no owner, or the plan doesn't know it
+	written bool          // the batch has put the document
+	deleted bool          // the batch has deleted the document
 }
 
-// apply takes note of what an operation does to more than its own document.
+// apply records the effect of a mutation on the collection and on whole owners. planDocument records its effect on a
+// single document.
 func (s *batchState) apply(m *command.Mutation) {
 	if m.GetDeleteCollection() != nil {
 		*s = batchState{collectionDeleted: true, collectionMissing: true}
@@ -76,12 +93,14 @@ func (s *batchState) apply(m *command.Mutation) {
 	}
 }
 
-// planDocument adds a mutation of one document, with the steps that hand its id over.
+// planDocument adds the client's mutation i, which concerns one document. If the mutation is a put that reassigns the
+// id, it adds the other steps around it.
 func (p *plan) planDocument(before *batchState, i int, m *command.Mutation) {
 	id, put := m.DocumentID(), m.GetPutDocument() != nil
 	doc := p.documentOf(before, i, m)
-	// A client that may only touch one owner's documents gives no id to another one.
-	reassign := put && p.cmd.GetScope() == nil && (doc.deleted && (p.reassignAll || doc.written || doc.route.idReleased) || p.guessedDeleted[i])
+	// A command that is scoped to one owner can't give an id to another owner, so it never needs a reassignment.
+	deleted := doc.deleted && (p.reassignAll || doc.written || doc.route.idReleased) || p.guessedDeleted[i]
+	reassign := put && deleted && p.cmd.GetScope() == nil
 	if !reassign {
 		p.operations = append(p.operations, operation{mutation: m, clientOp: i, route: doc.route})
 		switch {
@@ -103,7 +122,9 @@ func (p *plan) planDocument(before *batchState, i int, m *command.Mutation) {
 	release := &command.Mutation_ReleaseId{
 		ReleaseId: &command.ReleaseID{Id: id, IdEntryVersion: version, OwnerSlot: uint32(old.slot)},
 	}
-	// These are parts of the operation before: the first result of an operation is the client's.
+	// The releases are attributed to the previous mutation, because the client receives the result of the first
+	// operation of each mutation. After a deletion of the collection, only a document that the batch has put since has
+	// to be released.
 	if doc.written || !old.idReleased {
 		add(i-1, p.stepRoute(stepKey{i, stepRelease, old.slot}, idSlot), &command.Mutation{Op: release})
 	}
@@ -114,10 +135,12 @@ func (p *plan) planDocument(before *batchState, i int, m *command.Mutation) {
 	doc.route = p.stepRoute(stepKey{i, stepCreate, command.DocumentSlot(p.collection, id, doc.owner)}, idSlot)
 	p.operations = append(p.operations, operation{mutation: m, clientOp: i, route: doc.route})
 	entry := &command.IDEntry{Id: id, Owner: m.GetPutDocument().GetOwner(), Above: version}
-	add(i, p.stepRoute(stepKey{i, stepAssign, idSlot}, idSlot), &command.Mutation{Op: &command.Mutation_AssignId{AssignId: entry}})
+	assign := &command.Mutation_AssignId{AssignId: entry}
+	add(i, p.stepRoute(stepKey{i, stepAssign, idSlot}, idSlot), &command.Mutation{Op: assign})
 }
 
-// documentOf returns the document that a mutation finds.
+// documentOf returns the state of the document that the client's mutation i finds. The first mention of an id creates
+// the state and, unless an earlier attempt has done so, the route.
 func (p *plan) documentOf(before *batchState, i int, m *command.Mutation) *documentState {
 	id := m.DocumentID()
 	if doc := before.documents[id]; doc != nil {
@@ -142,19 +165,21 @@ func (p *plan) documentOf(before *batchState, i int, m *command.Mutation) *docum
 	return doc
 }
 
-// stepRoute returns the place of a step, which remembers whether its slot has moved on.
+// stepRoute returns the route of a step, and creates it on first use.
 func (p *plan) stepRoute(key stepKey, idSlot byte) *route {
 	if p.steps[key] == nil {
 		if p.steps == nil {
 			p.steps = map[stepKey]*route{}
 		}
-		p.steps[key] = &route{idSlot: idSlot, createSlot: key.slot, slot: key.slot, pinned: true, idReleased: key.kind == stepCreate}
+		p.steps[key] = &route{
+			idSlot: idSlot, createSlot: key.slot, slot: key.slot, pinned: true, idReleased: key.kind == stepCreate,
+		}
 	}
 	return p.steps[key]
 }
 
-// learnReassignment reports whether a batch was refused for what it does after a deletion. Then the plan has learned
-// something.
+// learnReassignment checks whether r refuses a put because of a deletion earlier in the same batch. If so, it updates
+// the plan for the next attempt and returns true. Otherwise it changes nothing.
 func (p *plan) learnReassignment(r *command.Result) bool {
 	if !r.GetOutcome().OfShards() || p.cmd.GetScope() != nil || int(r.GetFailedOperation()) >= len(p.operations) {
 		return false
@@ -185,22 +210,25 @@ func (p *plan) learnReassignment(r *command.Result) bool {
 	return false
 }
 
-// guessDeleted hands over the id of an operation, and of all others whose documents were found where no signpost names the
-// owner.
+// guessDeleted assumes that a deletion by owner has removed the old document of the put clientOp. To save attempts, it
+// assumes the same for each later put whose old document was found in the slot of its id, where no id index entry
+// reveals the owner, unless that assumption was tried before.
 func (p *plan) guessDeleted(clientOp int) {
 	if p.guessedDeleted == nil {
 		p.guessedDeleted = map[int]bool{}
 	}
 	for _, o := range p.operations {
 		_, tried := p.guessedDeleted[o.clientOp]
-		if o.clientOp > clientOp && !tried && o.mutation.GetPutDocument() != nil && o.route.slot == o.route.idSlot && o.route.slot != o.route.createSlot {
+		if o.clientOp > clientOp && !tried && o.mutation.GetPutDocument() != nil &&
+			o.route.slot == o.route.idSlot && o.route.slot != o.route.createSlot {
 			p.guessedDeleted[o.clientOp] = true
 		}
 	}
 	p.guessedDeleted[clientOp] = true
 }
 
-// refusedAtOldSlot reports whether a shard has refused a new document because it looked for it at another place than its own.
+// refusedAtOldSlot reports whether a shard has refused a put because the put was routed to the slot of the deleted
+// document, and not to the slot where the new document belongs.
 func (p *plan) refusedAtOldSlot(o operation, r *command.Result) bool {
 	if r.GetOutcome() == command.Outcome_ID_ENTRY_NEEDED {
 		return o.route.followed != nil && ownerOf(o.route.followed.GetOwner()) != p.owner(o.mutation)
@@ -208,8 +236,9 @@ func (p *plan) refusedAtOldSlot(o operation, r *command.Result) bool {
 	return r.GetOutcome() == command.Outcome_WRONG_SHARD
 }
 
-// resetSteps begins again with an id after a shard has refused a step of its hand-over. It reports whether the shard
-// has told why.
+// resetSteps discards all reassignment steps after a shard has refused step o, and restarts the route of that id. It
+// returns true if the refusal carries the current id index entry, so that the next attempt can follow the entry at
+// once. Otherwise the caller should refresh the catalog first.
 func (p *plan) resetSteps(o operation, r *command.Result) bool {
 	p.steps, p.reassignAll = nil, false
 	at := p.routes[o.mutation.GetReleaseId().GetId()]

@@ -27,8 +27,8 @@ func (n *node) batch(mutations ...*command.Mutation) *command.Result {
 	return r
 }
 
-// A batch deletes a document and makes another one with its id, wherever these are, also if the old one may be
-// missing.
+// A batch deletes a document and creates another with the same id, for each combination of the shards of the id, the
+// old owner and the new owner, and also if the old document is missing.
 func TestABatchRecreatesADocument(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	n := all[0]
@@ -64,8 +64,8 @@ func entries(all []*node) (sum uint64) {
 	return sum
 }
 
-// The largest batches give all documents of an owner to another one, there and back, and then make the collection
-// anew.
+// Batches of the maximum size give all documents of an owner to another owner: after deletions by id, after a deletion
+// by owner, and after a deletion of the collection.
 func TestTheLargestBatchesReassignIDs(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	n := all[0]
@@ -76,9 +76,10 @@ func TestTheLargestBatchesReassignIDs(t *testing.T) {
 		before := entries(all)
 		r := n.batch(mutations...)
 		if used := entries(all) - before; used > documents/2 {
-			t.Errorf("that took %d entries: the documents are seen to one by one", used)
+			t.Errorf("that took %d entries: the documents are handled one by one", used)
 		}
-		if !r.GetOutcome().Applied() || in.documents() != documents || all[0].documents()+all[1].documents() != documents {
+		if !r.GetOutcome().Applied() || in.documents() != documents ||
+			all[0].documents()+all[1].documents() != documents {
 			t.Fatalf("%v: %s; %s has %d documents", r.GetOutcome(), r.GetDetail(), in.name, in.documents())
 		}
 		for i := range documents {
@@ -120,7 +121,8 @@ func TestTheLargestBatchesReassignIDs(t *testing.T) {
 	}
 }
 
-// A reader has the old signpost when the id is handed over. There is a document all the time, so it finds one.
+// A reader's view has the old id index entry when the id is reassigned. The id has a document at all times, so the
+// reader must find one.
 func TestAReaderFollowsAnIDReassignment(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	n := all[0]

@@ -15,11 +15,15 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// ClockSkew is how much the clocks of leaders may differ without the times in the logs of the shards running apart
-// (S4).
+// Disaster recovery and point-in-time restore. Both give a shard's Raft group a new id, and record the old ids as the
+// group's lineage. This file decides whether such a group may take the place of the old one in the catalog, and lets
+// the other shards find a default shard that has a new id.
+
+// ClockSkew is the largest difference between the leaders' clocks for which timestamps follow causality across shards
+// (R4). A leader ignores a lower bound that is further ahead of its own clock.
 const ClockSkew = 10 * time.Second
 
-// Clusters returns the ids of the Raft groups of all shards with data, by name.
+// Clusters returns the id of the Raft group of each shard that is not drained, by shard name.
 func (s *Shards) Clusters() map[string]string {
 	all := map[string]string{}
 	for _, one := range s.catalog().GetShards() {
@@ -31,15 +35,17 @@ func (s *Shards) Clusters() map[string]string {
 	return all
 }
 
-// Mark puts an entry into the log of this node's shard that changes nothing. No later one has an earlier time, in any
-// shard that learns of it.
+// Mark appends a no-op to the log of this node's shard, and returns its result with the entry's timestamp. No later
+// entry has an earlier timestamp, in this shard or in any shard that learns of the entry.
 func (s *Shards) Mark(ctx context.Context) (*command.Result, error) {
 	return s.proposeTo(ctx, s.o.Name, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_Forget{Forget: &command.Forget{}}})
 }
 
-// RecoveryCommands returns the commands that put the new id of a default shard into its catalog, which is nil without other
-// shards. If all shards are restored to a moment, it also waits for the others.
+// RecoveryCommands returns the commands that record the new id of a recovered or restored default shard in its catalog.
+// It returns nil if there is no catalog. If restoredMs is not 0, the whole cluster is being restored to that point in
+// time: each other shard with slots is marked as awaited, and is admitted only once it has been restored to the same
+// time.
 func RecoveryCommands(now *command.Catalog, cluster string, restoredMs int64) []*command.Command {
 	if now == nil {
 		return nil
@@ -60,11 +66,13 @@ func RecoveryCommands(now *command.Catalog, cluster string, restoredMs int64) []
 	return []*command.Command{{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: next}}}}
 }
 
+// hasSlots reports whether the shard with an index in Catalog.Shards owns or is receiving slots.
 func hasSlots(c *command.Catalog, shard int) bool {
 	return bytes.IndexByte(c.GetSlots(), byte(shard)) >= 0 || bytes.IndexByte(c.GetNext(), byte(shard)) >= 0
 }
 
-// Awaited returns the shards that a catalog waits for, by name, with the ids of the groups whose backups they need.
+// Awaited returns the shards that the result of RecoveryCommands marks as awaited. It maps each name to the id of the
+// Raft group whose backup must be restored.
 func Awaited(commands []*command.Command) map[string]string {
 	all := map[string]string{}
 	for _, c := range commands {
@@ -77,16 +85,17 @@ func Awaited(commands []*command.Command) map[string]string {
 	return all
 }
 
-// shardIdentity is what a node tells the default shard about the state of its own shard.
+// shardIdentity is what a node reports about its shard's state, so that the default shard can admit or reject the
+// shard.
 type shardIdentity struct {
 	Name       string   `json:"name"`
-	Cluster    string   `json:"cluster"`
-	Replaces   []string `json:"replaces,omitempty"`
-	RestoredMs int64    `json:"restored_ms,omitempty"`
-	Slots      []byte   `json:"slots,omitempty"`
+	Cluster    string   `json:"cluster"`               // the id of the Raft group
+	Replaces   []string `json:"replaces,omitempty"`    // its lineage, newest first
+	RestoredMs int64    `json:"restored_ms,omitempty"` // the point in time of a restore, else 0
+	Slots      []byte   `json:"slots,omitempty"`       // the bit set of the slots in its state
 }
 
-// ownIdentity returns nil if this node has no state yet.
+// ownIdentity returns the identity of this node's shard, or nil if its state has no id or no slot assignment yet.
 func (s *Shards) ownIdentity() *shardIdentity {
 	state := s.o.State
 	name, has := state.Shard()
@@ -96,7 +105,8 @@ func (s *Shards) ownIdentity() *shardIdentity {
 	return &shardIdentity{name, state.ClusterID(), state.Replaces(), state.LastRecovery().GetRestoredMs(), has}
 }
 
-// asRejection returns the reason if a shard may not take part, else nil.
+// asRejection returns the *contract.MembershipError in the error of a catalog RPC, or nil if the RPC did not fail with
+// one.
 func asRejection(err error) error {
 	var why *contract.MembershipError
 	if errors.As(peers.DecodeError(err), &why) {
@@ -105,8 +115,9 @@ func asRejection(err error) error {
 	return nil
 }
 
-// Excluded returns an error if this node's Raft group isn't the shard whose name it has, or has a state that doesn't
-// fit the others. It must serve nothing then: the cluster would never have its writes (S5).
+// Excluded returns an error that wraps contract.ErrNotReady if this node's Raft group is not the one that the catalog
+// has for its shard, or if the default shard has rejected its state. An excluded group must serve nothing, because the
+// rest of the cluster would never see its writes (R5).
 func (s *Shards) Excluded() error {
 	if why := s.rejection.Load(); why != nil {
 		return fmt.Errorf("%w: %v", contract.ErrNotReady, *why)
@@ -118,31 +129,36 @@ func (s *Shards) Excluded() error {
 	return nil
 }
 
-// descendsFrom reports whether a Raft group is that of a shard in the catalog, or was made from it.
+// descendsFrom reports whether the Raft group with the id cluster and the lineage replaces is the group in a catalog
+// entry, or was recovered from that group.
 func descendsFrom(known *command.Shard, cluster string, replaces []string) bool {
 	return known.GetClusterId() == cluster || slices.Contains(replaces, known.GetClusterId())
 }
 
+// shardExistsError rejects a Raft group whose shard name belongs to another group.
 func shardExistsError(name string) error {
 	return &contract.MembershipError{Detail: "there is another shard " + name + " already, or this one was replaced: " +
 		"to join it, start this node with an empty data directory; for a new shard, choose another --shard"}
 }
 
-// admitRecovered lets a shard take part that a recovery or restore has made anew, with its new id. It refuses one whose state
-// doesn't fit the catalog. Only the leader of a shard changes the catalog.
+// admitRecovered runs on a node of the default shard for each catalog poll. It returns a *contract.MembershipError if
+// the caller's shard is not admissible. If the shard was recovered or restored and the caller leads it, admitRecovered
+// records the shard's new id in the catalog.
 func (s *Shards) admitRecovered(ctx context.Context, in *shardIdentity, leads bool) error {
 	current := s.o.State.Catalog()
-	if in == nil || findShard(current, in.Name) == nil || findShard(current, in.Name).GetState() == command.ShardState_DRAINED {
-		return nil // enter refuses a new shard with that name
+	if in == nil || findShard(current, in.Name) == nil ||
+		findShard(current, in.Name).GetState() == command.ShardState_DRAINED {
+		return nil // registerShard deals with new shards, and with the name of a drained one
 	}
-	if err := checkAdmissible(current, in); err != nil || !leads || findShard(current, in.Name).GetClusterId() == in.Cluster {
+	err := checkAdmissible(current, in)
+	if err != nil || !leads || findShard(current, in.Name).GetClusterId() == in.Cluster {
 		return err
 	}
 	next := proto.CloneOf(current)
 	next.Version++
 	known := findShard(next, in.Name)
 	known.ClusterId, known.AwaitedMs = in.Cluster, 0
-	_, err := s.proposeTo(ctx, Default, contract.Write{Authenticated: true},
+	_, err = s.proposeTo(ctx, Default, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: next}}})
 	if err != nil {
 		return fmt.Errorf("change the catalog: %w", err)
@@ -151,8 +167,9 @@ func (s *Shards) admitRecovered(ctx context.Context, in *shardIdentity, leads bo
 	return nil
 }
 
-// adoptCatalog takes over the catalog that a node of another shard has, if this default shard was recovered and has lost that
-// more slots have begun to move. Otherwise documents would be where nobody looks for them.
+// adoptCatalog repairs the catalog of a recovered default shard from another node's copy, if the recovery has lost the
+// start of a migration. Otherwise nobody would look for the migrated documents in their new shards. A restored default
+// shard keeps its catalog, because the other shards must be restored to match it.
 func (s *Shards) adoptCatalog(ctx context.Context, raw []byte) error {
 	g, err := s.servingGroup()
 	if err != nil {
@@ -162,27 +179,31 @@ func (s *Shards) adoptCatalog(ctx context.Context, raw []byte) error {
 	if err := proto.Unmarshal(raw, offered); err != nil {
 		return fmt.Errorf("decode a copy of the catalog: %w", err)
 	}
-	if offered.GetMove() <= current.GetMove() || !validCatalog(offered) || s.o.State.LastRecovery().GetRestoredMs() != 0 {
+	if offered.GetMove() <= current.GetMove() || !validCatalog(offered) ||
+		s.o.State.LastRecovery().GetRestoredMs() != 0 {
 		return nil
 	}
 	next := &command.Catalog{
 		Version: 1 + max(offered.GetVersion(), current.GetVersion()), Shards: offered.GetShards(),
 		Slots: offered.GetSlots(), Next: offered.GetNext(), Move: offered.GetMove(),
 	}
-	for _, one := range slices.Concat(current.GetShards(), []*command.Shard{s.describeShard(g)}) { // they may have changed since
+	// For ids and members, this shard's own entries take precedence over the copy.
+	for _, one := range slices.Concat(current.GetShards(), []*command.Shard{s.describeShard(g)}) {
 		if in := findShard(next, one.GetName()); in != nil {
 			in.ClusterId, in.Nodes, in.EndIndex = one.GetClusterId(), one.GetNodes(), one.GetEndIndex()
 		} else {
 			next.Shards = append(next.Shards, proto.CloneOf(one))
 		}
 	}
-	s.log.Warn("this shard was recovered, and has lost changes of the catalog; it takes them from a node of another one",
+	s.log.Warn("this shard's recovery has lost changes of the catalog; adopting the copy of another shard's node",
 		"version", offered.GetVersion())
 	_, err = s.updateCatalog(ctx, next)
 	return err
 }
 
-// checkAdmissible returns an error if a shard can't take part with the state that it has.
+// checkAdmissible returns a *contract.MembershipError if a shard that is in the catalog can't take part with the state
+// that it reports. An awaited shard must have been restored to the awaited time. A group with a new id must descend
+// from the group in the catalog. A shard that was restored alone must have the slots that the catalog gives it.
 func checkAdmissible(c *command.Catalog, in *shardIdentity) error {
 	known := findShard(c, in.Name)
 	awaited, newID := known.GetAwaitedMs(), known.GetClusterId() != in.Cluster
@@ -200,18 +221,21 @@ func checkAdmissible(c *command.Catalog, in *shardIdentity) error {
 	case !replaces:
 		return shardExistsError(in.Name)
 	}
-	// A recovery has lost little, and there may be no backup.
+	// A recovered shard is admitted even with other slots: it has lost little, there may be no backup, and migrate
+	// removes its duplicates.
 	if in.RestoredMs != 0 && !bytes.Equal(in.Slots, slotAssignment(c, in.Name).GetSlots()) {
-		return refuse("documents have moved between shard %s and others since the moment to which it was restored: "+
-			"restore all shards to one moment, beginning with the default one", in.Name)
+		return refuse("documents have moved between shard %s and others since the time to which it was restored: "+
+			"restore all shards to one point in time, beginning with the default one", in.Name)
 	}
 	return nil
 }
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }
 
-// followRecoveredDefault looks whether a recovery or restore has given the default shard a new id, when none of its nodes
-// answers to the old one; why says what they answer.
+// followRecoveredDefault is the last resort of Refresh, after no node has responded under the default shard's known id.
+// It looks at the join addresses and the default shard's old addresses for a group that descends from that shard and
+// has had a leader. If there is one, and no node of the old group is left, this node switches to the new id. Otherwise
+// it returns cause, the error of Refresh.
 func (s *Shards) followRecoveredDefault(ctx context.Context, cause error) error {
 	current := s.catalogCopy.Load()
 	if current == nil {
@@ -228,7 +252,7 @@ func (s *Shards) followRecoveredDefault(ctx context.Context, cause error) error 
 		switch {
 		case err != nil:
 		case id.ClusterID == current.GetClusterId():
-			return cause // it is alive
+			return cause // the old group is still alive
 		case contract.Lineage(id.Lineage).Replaces(current.GetClusterId()) && id.LedMs >= 0:
 			successor, cluster = &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, id.ClusterID
 		}
@@ -237,9 +261,9 @@ func (s *Shards) followRecoveredDefault(ctx context.Context, cause error) error 
 		return cause
 	}
 	next := proto.CloneOf(current)
-	next.ClusterId = cluster // or its nodes refuse this one
+	next.ClusterId = cluster // the handshake with the successor needs the new id (R3)
 	if !s.catalogCopy.CompareAndSwap(current, next) {
-		return nil // another request does it
+		return nil // a concurrent call has changed the copy
 	}
 	if err := s.fetchCatalog(ctx, successor, true); err != nil {
 		s.catalogCopy.CompareAndSwap(next, current)

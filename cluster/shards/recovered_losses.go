@@ -9,16 +9,19 @@ import (
 )
 
 const (
-	// maxLoggedIDs is how many documents of a joint write are named in the log.
+	// maxLoggedIDs bounds the document ids that are logged for one lost transaction, except for a lost migration step.
 	maxLoggedIDs = 20
-	// recoveryIndexGap is how far behind the end of its old log a recovered shard goes on, at least (cluster.Recover).
+	// recoveryIndexGap is the minimum gap between the last log index of a shard before a recovery and its first index
+	// afterwards (see cluster.Recover). An index inside the gap belongs to a lost entry.
 	recoveryIndexGap = 1 << 40
 )
 
-// A recovery or a restore of one shard loses the end of its log, and with it parts of joint writes that other shards
-// have applied. Their leaders name these, from their own logs.
+// Recovering or restoring a single shard loses the end of its log, and so may lose its parts of transactions that other
+// shards have applied. This can't be repaired automatically. The leaders of the other shards search their own logs for
+// such transactions, and log the documents for the operator.
 
-// reportLossesLoop looks for recovered shards until the context ends.
+// reportLossesLoop watches the catalog until ctx ends. On a leader, it calls reportLosses for each other shard that is
+// newly recovered.
 func (s *Shards) reportLossesLoop(ctx context.Context) {
 	seen := recoveryPoints(s.catalog())
 	for contract.Pause(ctx, pollInterval) {
@@ -32,7 +35,7 @@ func (s *Shards) reportLossesLoop(ctx context.Context) {
 	}
 }
 
-// recoveryPoints returns where the logs of shards ended that were recovered.
+// recoveryPoints returns the last log index that each recovered shard has kept, by shard name.
 func recoveryPoints(c *command.Catalog) map[string]uint64 {
 	all := map[string]uint64{}
 	for _, one := range c.GetShards() {
@@ -43,11 +46,12 @@ func recoveryPoints(c *command.Catalog) map[string]uint64 {
 	return all
 }
 
-// reportLosses logs the joint writes that are here, but of which a shard has lost what came after an entry.
+// reportLosses logs the transactions that this shard has applied and that the named shard has lost, because its log was
+// cut off after index end. It can only find transactions that are still in this node's Raft log.
 func (s *Shards) reportLosses(g Group, shard string, end uint64) {
 	lost := map[string]bool{}
-	documents := map[string][]string{} // by joint write
-	moved := map[string]bool{}         // joint writes that moved documents to the shard
+	documents := map[string][]string{} // by transaction id
+	moved := map[string]bool{}         // the transactions that migrated documents to the recovered shard
 	lostIndex := func(index uint64) bool { return index > end && index-end < recoveryIndexGap }
 	lostEntry := func(p *command.Position) bool { return p.GetShard() == shard && lostIndex(p.GetIndex()) }
 	err := g.Commands(func(c *command.Command) {
@@ -63,7 +67,7 @@ func (s *Shards) reportLosses(g Group, shard string, end uint64) {
 				own = append(own, o.GetMutation())
 			}
 			if own[0].GetMoveHere() != nil {
-				break // the recovered shard finds them here
+				break // a migration from the recovered shard loses nothing: the documents are here
 			}
 			documents[c.GetCommit().GetId()] = documentNames(own)
 			if slices.ContainsFunc(c.GetCommit().GetParts(), lostEntry) {
@@ -76,7 +80,7 @@ func (s *Shards) reportLosses(g Group, shard string, end uint64) {
 		}
 	})
 	if err != nil {
-		s.log.Warn("can't look for joint writes that a recovery has lost", "shard", shard, "error", err)
+		s.log.Warn("can't look for cross-shard transactions that a recovery has lost", "shard", shard, "error", err)
 	}
 	for id, isLost := range lost {
 		if !isLost {
@@ -90,11 +94,11 @@ func (s *Shards) reportLosses(g Group, shard string, end uint64) {
 				"write them again"
 			shown = len(ids)
 		}
-		s.log.Error(what, "recovered", shard, "documents", ids[:min(len(ids), shown)], "count", len(ids), "joint", id)
+		s.log.Error(what, "recovered", shard, "documents", ids[:min(len(ids), shown)], "count", len(ids), "txn", id)
 	}
 }
 
-// documentNames returns what mutations change, as collection/id.
+// documentNames returns the documents that mutations change, each as collection/id. The result is never nil.
 func documentNames(mutations []*command.Mutation) []string {
 	out := []string{}
 	for _, m := range mutations {

@@ -14,7 +14,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// recoverAs gives a running shard another id, as a recovery or restore does.
+// recoverAs gives a running shard a new id, as a recovery does.
 func (n *node) recoverAs(cluster string, ended uint64) {
 	n.tb.Helper()
 	n.restoreAs(cluster, ended, 0)
@@ -35,8 +35,8 @@ func (n *node) restoreAs(cluster string, ended uint64, ms int64) {
 	}
 }
 
-// A shard that was recovered has a new id. The others follow it, whichever shard it is, and documents are found as
-// before.
+// A recovery gives a shard a new id. The other shards learn the new id, even that of the default shard, and all
+// documents can still be read.
 func TestShardsFollowARecovery(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	for _, shard := range []string{Default, "b", "c"} {
@@ -64,8 +64,8 @@ func TestShardsFollowARecovery(t *testing.T) {
 	}
 }
 
-// A recovery that loses a shard's part of a joint write is noticed by the other shards. They name their documents of
-// it, and no others.
+// A recovery loses a shard's part of a transaction. The other shard logs its own documents of that transaction, and no
+// others.
 func TestLostPartsAreLogged(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	both := func(text string) {
@@ -86,7 +86,7 @@ func TestLostPartsAreLogged(t *testing.T) {
 		both(fmt.Sprint("half", i))
 		n.recoverAs(n.state.ClusterID()+"+", end)
 		other := all[1-i]
-		eventually(t, other.id+" names what "+n.id+" has lost", func() error {
+		eventually(t, other.id+" logs what "+n.id+" has lost", func() error {
 			if said := other.errorLog.String(); !strings.Contains(said, fmt.Sprint("c/half", i)) {
 				return errors.New(said)
 			}
@@ -98,7 +98,7 @@ func TestLostPartsAreLogged(t *testing.T) {
 	}
 }
 
-// restored starts a new shard with the log of another one up to a moment.
+// restored starts a new shard from the log of another, up to a point in time.
 func restored(t *testing.T, from *node, ms int64, join ...*node) *node {
 	t.Helper()
 	return startNodeWith(t, from.shards.Name(), func(n *node) {
@@ -119,18 +119,20 @@ func restored(t *testing.T, from *node, ms int64, join ...*node) *node {
 	}, join...)
 }
 
-// knowsRestored returns an error until a node's catalog has the addresses of restored shards, in place of the old ones.
+// knowsRestored returns an error until a node's catalog has the restored shards' addresses in place of the old ones.
 func knowsRestored(n *node, restored ...*node) error {
 	for _, r := range restored {
 		shard := findShard(n.shards.catalog(), r.shards.Name())
-		if shard.GetAwaitedMs() != 0 || len(shard.GetNodes()) != 1 || shard.GetNodes()[0].GetRaftAddr() != r.port.Addr() {
+		if shard.GetAwaitedMs() != 0 || len(shard.GetNodes()) != 1 ||
+			shard.GetNodes()[0].GetRaftAddr() != r.port.Addr() {
 			return fmt.Errorf("%s doesn't know the restored shard %s yet", n.id, r.shards.Name())
 		}
 	}
 	return nil
 }
 
-// The clock of one shard is late. At any moment to which both are restored, each write in both shards is whole.
+// One shard's clock is behind. Whatever point in time both shards are restored to, each transaction is in both or in
+// neither (R4).
 func TestPointInTimeRestoreKeepsTxnsAtomic(t *testing.T) {
 	first := startNodes(t, Default)[0]
 	late := startNodeWith(t, "b", func(n *node) {
@@ -171,8 +173,8 @@ func TestPointInTimeRestoreKeepsTxnsAtomic(t *testing.T) {
 	}
 }
 
-// While documents move to a new shard, the logs of both are cut at many moments. At each, the restored shards have each
-// document once, and finish the move.
+// Both shards are restored to several points in time during a migration. Each time they complete the migration, and
+// have each document once.
 func TestRestoredShardsFinishAMove(t *testing.T) {
 	first := startNodes(t, Default)[0]
 	for i := range stableDocuments {
@@ -187,7 +189,7 @@ func TestRestoredShardsFinishAMove(t *testing.T) {
 		}
 		return nil
 	})
-	var steps []int64 // their times
+	var steps []int64 // the timestamps of the migration steps
 	must(t, all[1].Commands(func(c *command.Command) {
 		if c.GetCommit() != nil {
 			steps = append(steps, c.GetProposedMs())
@@ -228,11 +230,11 @@ func TestRestoredShardsFinishAMove(t *testing.T) {
 			view.Close()
 		}
 		if count != stableDocuments {
-			t.Errorf("at moment %d of %d there are %d documents, want %d", i+1, points, count, stableDocuments)
+			t.Errorf("at point %d of %d there are %d documents, want %d", i+1, points, count, stableDocuments)
 		}
 	}
 	if halfway < points/2 {
-		t.Errorf("only %d of %d moments were during the move", halfway, points)
+		t.Errorf("only %d of %d points in time were during the migration", halfway, points)
 	}
 }
 
@@ -257,7 +259,11 @@ func TestWhichShardsAreAdmitted(t *testing.T) {
 			shardIdentity{Cluster: "b2", Replaces: []string{"b1"}, Slots: slots(3)},
 			"",
 		},
-		{"restored alone", 0, shardIdentity{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 1, Slots: slots(1)}, ""},
+		{
+			"restored alone", 0,
+			shardIdentity{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 1, Slots: slots(1)},
+			"",
+		},
 		{
 			"restored from before a move", 0,
 			shardIdentity{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 1, Slots: slots(0)},
@@ -272,7 +278,7 @@ func TestWhichShardsAreAdmitted(t *testing.T) {
 		},
 		{"not restored", 5, shardIdentity{Cluster: "b1", Slots: slots(1)}, "restore it into an empty directory"},
 		{
-			"restored to another moment", 5,
+			"restored to another point in time", 5,
 			shardIdentity{Cluster: "b2", Replaces: []string{"b1"}, RestoredMs: 6, Slots: slots(1)},
 			"--to-time 1970-01-01T00:00:00.005Z",
 		},
@@ -285,13 +291,13 @@ func TestWhichShardsAreAdmitted(t *testing.T) {
 	}
 }
 
-// A shard loses the end of its log while documents move, or just after that. Each document is then in one shard, at
-// once for all readers, or its loss is named.
+// A shard loses the end of its log during a migration, or just after it. From then on, readers find each document
+// exactly once, unless its loss was logged.
 func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 	for _, c := range []struct {
 		what    string
-		source  bool  // it is the shard that gives documents away
-		allowed int32 // after so many commands, it is cut off; 0: the move ends
+		source  bool  // the source shard is recovered, not the target
+		allowed int32 // the shard is cut off after this many commands; 0: the migration completes
 		lost    int   // entries
 		mayLack bool
 	}{
@@ -327,7 +333,7 @@ func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 			all := []*node{first, second}
 			ids := func() (found map[string]int) {
 				t.Helper()
-				eventually(t, "a list has an answer", func() error {
+				eventually(t, "a list succeeds", func() error {
 					view := other.view(contract.Linearizable)
 					defer view.Close()
 					coll, err := view.Collection("stable")
@@ -353,7 +359,7 @@ func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 					case found[id] > 1:
 						t.Errorf("%s: %s is there %d times", when, id, found[id])
 					case found[id] == 0 && !(c.mayLack && strings.Contains(other.errorLog.String(), id)):
-						t.Errorf("%s: %s is lost, and not named", when, id)
+						t.Errorf("%s: %s is lost, and not logged", when, id)
 					case found[id] == 0:
 						lacks++
 					}
@@ -363,7 +369,7 @@ func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 				}
 			}
 			if c.mayLack {
-				eventually(t, "the losses are named", func() error {
+				eventually(t, "the losses are logged", func() error {
 					if other.errorLog.String() == "" {
 						return errors.New("not yet")
 					}
@@ -380,7 +386,8 @@ func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 	}
 }
 
-// The default shard loses that documents have begun to move to a new one. It learns of it from the others.
+// The recovery of the default shard loses the start of a migration to a new shard. The default shard learns of the
+// migration from another node's copy of the catalog.
 func TestALostCatalogIsAdoptedFromACopy(t *testing.T) {
 	for _, before := range [][]string{{Default}, {Default, "b"}} {
 		t.Run(fmt.Sprint(before), func(t *testing.T) { testLostCatalog(t, before) })
@@ -398,18 +405,18 @@ func testLostCatalog(t *testing.T, before []string) {
 	for i, c := range all[0].logged() {
 		next := c.GetSetCatalog().GetCatalog()
 		if len(before) == 1 && c.GetSetSlots() != nil || next != nil && len(dataShards(next)) == len(all) {
-			end = i // before documents began to move to the last one, or the first one knew of another
+			end = i // just before the migration to the last shard, or the first slot assignment
 			break
 		}
 	}
 	all[0].recover(end)
 	for i := range 2 * stableDocuments {
-		eventually(t, "a read has an answer", func() error {
+		eventually(t, "a read succeeds", func() error {
 			view := all[1+i%(len(all)-1)].view(contract.Linearizable)
 			defer view.Close()
 			err := readOne(t.Context(), view, rand.New(rand.NewPCG(uint64(i), 1)))
 			if errors.Is(err, contract.ErrNoLeader) || errors.Is(err, contract.ErrBehind) {
-				return err // the nodes don't know the recovered shard yet
+				return err // the nodes haven't found the recovered shard yet
 			}
 			must(t, err)
 			return nil

@@ -18,34 +18,36 @@ import (
 )
 
 const (
-	// pingAfter is after how long a node is asked whether it is alive, and maxSilence how long it may say nothing at
-	// all.
-	pingAfter  = time.Second
+	// pingAfter is how long a node may be silent during an RPC before it is pinged.
+	pingAfter = time.Second
+	// maxSilence is how long a node may send nothing at all before an RPC to it is abandoned.
 	maxSilence = 3 * time.Second
-	// suspectFor is how long a node that took no request is asked last.
+	// suspectFor is how long a node is tried last after it has refused an RPC or failed to respond.
 	suspectFor = 5 * time.Second
 	// resendPause is the pause before a command with an idempotency key is sent again.
 	resendPause = 100 * time.Millisecond
 )
 
-// remoteShard is another shard, as this node sees it.
+// remoteShard is this node's client for another shard. It picks the node for each RPC, and fails over to the next.
 type remoteShard struct {
 	s      *Shards
 	name   string
 	outbox outbox.Outbox
-	// leader is the id of the node that led the shard when it last answered a write; nil: not known.
+	// leader is the id of the leader that the last response to a write named; nil before the first response.
 	leader atomic.Pointer[string]
-	// suspects has the nodes that took no request lately, by id, and until when others are asked first.
+	// suspects maps the ids of nodes that failed an RPC to the time.Time until which they are tried last.
 	suspects sync.Map
-	// seenIndex is the highest index of that shard that a client of this node has got. Later reads see at least that.
+	// seenIndex is the highest log index of the shard that any response to this node has carried. Session reads wait
+	// for that index.
 	seenIndex atomic.Uint64
-	// released are the views that its nodes need not keep any more.
+	// released queues the views that the shard's nodes no longer need to keep for this node.
 	released releases
-	// idEntries are those that its state needs. This node's own shard has them here, too.
+	// idEntries batches the id index entries to be written in the shard. This is the only field that is also used for
+	// this node's own shard.
 	idEntries idEntryBatcher
 }
 
-// remote returns another shard.
+// remote returns the client for a shard, and creates it on first use.
 func (s *Shards) remote(name string) *remoteShard {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,9 +60,10 @@ func (s *Shards) remote(name string) *remoteShard {
 	return r
 }
 
-// observe notes an index of the shard that a client gets.
+// observe notes a log index of the shard that a client of this node is about to see.
 func (r *remoteShard) observe(index uint64) { storeMax(&r.seenIndex, index) }
 
+// storeMax atomically raises highest to value, if it is lower.
 func storeMax(highest *atomic.Uint64, value uint64) {
 	for {
 		before := highest.Load()
@@ -70,10 +73,10 @@ func storeMax(highest *atomic.Uint64, value uint64) {
 	}
 }
 
-// propose lets the shard's leader propose a client's command. What may have been applied is sent again only if it has
-// an idempotency key.
+// propose proposes a command through the shard's leader. After an unknown outcome it sends the command again only if
+// the command has an idempotency key (R1).
 func (r *remoteShard) propose(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
-	encoded, err := proto.Marshal(c) // the other node checks it
+	encoded, err := proto.Marshal(c) // the receiving node validates the command
 	if err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
@@ -83,7 +86,8 @@ func (r *remoteShard) propose(ctx context.Context, w contract.Write, c *command.
 			contract.Pause(ctx, resendPause) {
 			continue
 		}
-		// Only what the state machine keeps under the key says what became of the earlier attempt.
+		// An earlier attempt may have been applied. Only a result that the state machine stores under the idempotency
+		// key settles that; an error or a redirect says nothing about the earlier attempt.
 		if resent && (err != nil || !result.GetOutcome().Kept()) {
 			return nil, &contract.OutcomeUnknownError{Cause: err}
 		}
@@ -92,14 +96,15 @@ func (r *remoteShard) propose(ctx context.Context, w contract.Write, c *command.
 	}
 }
 
-// deliver sends commands to the shard's leader, or to a node that knows it.
+// deliver sends one request of the outbox and remembers the leader that the response names. See onPropose for the
+// format.
 func (r *remoteShard) deliver(ctx context.Context, body []byte) ([]byte, error) {
 	response, _, err := r.call(ctx, routePropose, body, false)
 	if err != nil {
 		return nil, err
 	}
 	if len(response) == 0 || len(response) < 1+int(response[0]) {
-		return nil, &contract.OutcomeUnknownError{Cause: errors.New("shards: the answer to a write is cut off")}
+		return nil, &contract.OutcomeUnknownError{Cause: errors.New("shards: the response to a write is truncated")}
 	}
 	end := 1 + int(response[0])
 	leader := string(response[1:end])
@@ -107,8 +112,9 @@ func (r *remoteShard) deliver(ctx context.Context, body []byte) ([]byte, error) 
 	return response[end:], nil
 }
 
-// candidates returns the nodes of the shard, the one to ask first in front: the leader for a write, else a different one for
-// each node of this shard. Those that were silent lately come last.
+// candidates returns the shard's nodes in the order in which an RPC tries them. A write starts at the leader. Any other
+// RPC starts at the node with the same position in its shard as this node has in its own, which spreads the load
+// evenly. Suspect nodes come last.
 func (r *remoteShard) candidates(route string) []*command.Member {
 	catalog := r.s.catalog()
 	nodes := findShard(catalog, r.name).GetNodes()
@@ -124,12 +130,12 @@ func (r *remoteShard) candidates(route string) []*command.Member {
 	return nodes
 }
 
-// indexOfNode returns where a node is in the list; 0: first, or not there.
+// indexOfNode returns the position of a node in the list, or 0 if the node is not in it.
 func indexOfNode(nodes []*command.Member, id string) int {
 	return max(0, slices.IndexFunc(nodes, func(n *command.Member) bool { return n.GetNodeId() == id }))
 }
 
-// penalty returns 1 for a node that took no request lately, else 0.
+// penalty is the sort key for candidates: 1 for a suspect node, else 0.
 func (r *remoteShard) penalty(n *command.Member) int {
 	if until, ok := r.suspects.Load(n.GetNodeId()); ok && time.Now().Before(until.(time.Time)) {
 		return 1
@@ -137,8 +143,9 @@ func (r *remoteShard) penalty(n *command.Member) int {
 	return 0
 }
 
-// call sends a request to a node of the shard, and to the next one as long as none has taken it. If the request changes
-// nothing, it also goes on after a node that has taken it and doesn't answer.
+// call sends an RPC to one node of the shard after the other, until a node accepts it, and returns the response and
+// that node. If a node accepts the RPC but doesn't respond, only a readOnly RPC goes on to the next node, because a
+// write may have been applied. If no node is left, the error is a *contract.ShardError.
 func (r *remoteShard) call(ctx context.Context, route string, body []byte, readOnly bool) (
 	response []byte, node *command.Member, err error,
 ) {
@@ -158,8 +165,9 @@ func (r *remoteShard) call(ctx context.Context, route string, body []byte, readO
 	return nil, nil, fmt.Errorf("%w: %w", down, err)
 }
 
-// classify reports whether a node has taken a request, given its error, and whether it then was silent. One that hasn't
-// answered is asked last for a while.
+// classify interprets the error of an RPC to node n. accepted is false if the node certainly did not run the RPC.
+// unanswered is true if the node may have run it, but the outcome is unknown. Either makes the node suspect, unless the
+// caller's own context has ended.
 func (r *remoteShard) classify(ctx context.Context, n *command.Member, err error) (accepted, unanswered bool) {
 	refused := errors.Is(err, peers.ErrNotSent) || errors.Is(err, contract.ErrNotReady)
 	unanswered = contract.Outcome(err) == contract.OutcomeUnknown
@@ -170,8 +178,9 @@ func (r *remoteShard) classify(ctx context.Context, n *command.Member, err error
 	return !refused, unanswered
 }
 
-// callNode sends a request to a node. It gives up if the node answers nothing else either: a frozen or isolated one
-// closes no connection, and one that has much to do is slow.
+// callNode sends an RPC to one node, with a failure detector. A frozen or partitioned node closes no connection, and a
+// fixed timeout could not tell it from a busy node. So while the RPC is outstanding, a silent node is pinged, and the
+// RPC is abandoned only after maxSilence without any message from the node.
 func (r *remoteShard) callNode(ctx context.Context, n *command.Member, route string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

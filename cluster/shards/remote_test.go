@@ -9,8 +9,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// The nodes of a shard share the questions of another one. Writes go to the leader, and nobody waits twice for a node
-// that is silent.
+// Reads from the nodes of one shard are spread over the nodes of another. Writes go to the leader first, and a suspect
+// node comes last.
 func TestCandidateOrder(t *testing.T) {
 	catalog := &command.Catalog{}
 	for _, name := range []string{"a", "b"} {
@@ -31,7 +31,7 @@ func TestCandidateOrder(t *testing.T) {
 		s.catalogCopy.Store(catalog)
 		f := &remoteShard{s: s, name: "a"}
 		if got := order(f, routeAsk); !slices.Equal(got, want) {
-			t.Errorf("%s asks %v, want %v", s.o.NodeID, got, want)
+			t.Errorf("%s tries %v, want %v", s.o.NodeID, got, want)
 		}
 		f.leader.Store(new("a1"))
 		if got := order(f, routePropose); got[0] != "a1" {
@@ -40,13 +40,14 @@ func TestCandidateOrder(t *testing.T) {
 		f.suspects.Store("a1", time.Now().Add(time.Hour))
 		for _, route := range []string{routeAsk, routePropose} {
 			if got := order(f, route); got[2] != "a1" {
-				t.Errorf("%s sends %s to %v, though a1 is silent", s.o.NodeID, route, got)
+				t.Errorf("%s sends %s to %v, though a1 is suspect", s.o.NodeID, route, got)
 			}
 		}
 	}
 }
 
-// A new document whose id is the client's costs a signpost and an entry of its own, and one that replaces it only that.
+// Creating a document with a client's id costs at most two log entries, for the id index entry and the document.
+// Replacing the document costs one.
 func TestLogEntriesPerWrite(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	all[0].propose(put("first", "x", "")) // makes the collection
@@ -68,7 +69,7 @@ func TestLogEntriesPerWrite(t *testing.T) {
 			}
 		}
 	}
-	if more > 4 { // the shards write a little by themselves
+	if more > 4 { // allow for the shards' background commands
 		t.Errorf("%d of 80 writes had more entries", more)
 	}
 }

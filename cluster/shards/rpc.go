@@ -14,19 +14,20 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// The requests between nodes of different shards.
+// The RPCs between nodes of different shards. The strings are part of the protocol between releases, and so are the
+// JSON names of the requests' and responses' fields. They never change, even where the Go name differs.
 const (
-	routeName   = "name"   // returns the node's shard
-	routeClose  = "close"  // states that the node need not keep any more
-	routeStatus = "status" // of the node and its shard
-	routeUsage  = "use"    // what clients' writes have taken from their rate limits in the caller's shard
+	routeName   = "name"   // returns the name of the node's shard; also serves as a ping
+	routeClose  = "close"  // releases views that the node keeps for the caller
+	routeStatus = "status" // returns the status of the node and its shard
+	routeUsage  = "use"    // reports how much of their rate limits clients have used in the caller's shard
 
-	// These go over peers.Multiplexer, because there are many.
-	routeCatalog    = "catalog" // to a node of the default shard
-	routePropose    = "propose" // commands of clients for the shard of the node, as in package outbox
-	routeRead       = "read"    // something in a state of the node's shard
+	// These RPCs are frequent, so they share one multiplexed connection per node.
+	routeCatalog    = "catalog" // returns the catalog; only nodes of the default shard serve it
+	routePropose    = "propose" // proposes commands in the node's shard, encoded as in package outbox
+	routeRead       = "read"    // reads from a view of the node's shard
 	routeAsk        = "ask"     // a question that Group.Answer answers
-	routeActiveTxns = "doing"   // returns the joint writes that the node is doing
+	routeActiveTxns = "doing"   // returns the ids of the transactions that the node is coordinating
 )
 
 type empty struct{}
@@ -35,6 +36,7 @@ type nameResponse struct {
 	Shard string `json:"shard"`
 }
 
+// routes returns the handlers of the RPCs that are HTTP requests of their own.
 func (s *Shards) routes() *http.ServeMux {
 	mux := http.NewServeMux()
 	peers.Handle(mux, routeName, s.onName)
@@ -45,6 +47,7 @@ func (s *Shards) routes() *http.ServeMux {
 	return mux
 }
 
+// muxHandlers returns the handlers of the RPCs on multiplexed connections, by route.
 func (s *Shards) muxHandlers() map[string]func(context.Context, []byte) ([]byte, error) {
 	return map[string]func(context.Context, []byte) ([]byte, error){
 		routeName:       peers.JSON(routeName, s.onName),
@@ -60,6 +63,9 @@ func (s *Shards) onName(context.Context, *empty) (*nameResponse, error) {
 	return &nameResponse{Shard: s.o.Name}, nil
 }
 
+// onCatalog serves a poll for the catalog. It first applies what the caller reports about its own shard, so the same
+// RPC also registers a shard, updates its members and completes its migration. A *contract.MembershipError means that
+// the caller's shard is rejected.
 func (s *Shards) onCatalog(ctx context.Context, in *catalogRequest) (*catalogResponse, error) {
 	if s.o.Name != Default || s.ClusterID() == "" {
 		return nil, contract.ErrNotReady
@@ -94,8 +100,9 @@ func (s *Shards) onCatalog(ctx context.Context, in *catalogRequest) (*catalogRes
 	return &catalogResponse{Catalog: raw}, nil
 }
 
-// onPropose brings the commands of another shard's clients into the log of this one. They usually come to the leader,
-// because each answer begins with its id, after a byte with the length of that.
+// onPropose proposes commands from another shard's node in this shard. A follower forwards them to its leader. The
+// response is one byte with the length of the leader's node id, the id, and the results as package outbox encodes them.
+// The caller sends its next commands straight to that leader.
 func (s *Shards) onPropose(ctx context.Context, body []byte) ([]byte, error) {
 	g, err := s.servingGroup()
 	if err != nil {
@@ -114,7 +121,7 @@ func (s *Shards) onPropose(ctx context.Context, body []byte) ([]byte, error) {
 	var wait sync.WaitGroup
 	for i := range list {
 		r := &list[i]
-		var notLeader *contract.NotLeaderError // just now
+		var notLeader *contract.NotLeaderError // this node has just lost the leadership
 		if (leads || r.Err != nil) && !errors.As(r.Err, &notLeader) {
 			continue
 		}

@@ -19,122 +19,134 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Default is the name of the shard that has the catalog.
+// Default is the name of the first shard. Its state holds the catalog, the tokens and the rate limits.
 const Default = "default"
 
 // Options configure the Shards of a node.
 type Options struct {
-	// Name is the shard of this node.
+	// Name is the name of this node's shard.
 	Name string
 	// NodeID is the id of this node.
 	NodeID string
-	// File has the copy of the catalog, on nodes of other shards than the default one.
+	// File is where a node outside the default shard stores its copy of the catalog.
 	File string
-	// Join are base URLs of nodes of any shard, of which one is of the default one.
+	// Join are base URLs of nodes of any shard. At least one must belong to the default shard.
 	Join []string
-	// MayBootstrap is true if the node may found its shard with others. Else the shard must be there.
+	// MayBootstrap allows the node to bootstrap its shard. If it is false, the shard must be in the catalog already.
 	MayBootstrap bool
-	// Identify asks the node at a base URL who it is.
+	// Identify returns the identity of the node at a base URL.
 	Identify func(ctx context.Context, url string) (wire.Identity, error)
-	// State is this node's part of the replicated state.
+	// State is this node's replica of its shard's state.
 	State State
-	// Endpoint is the part of the port between nodes that belongs to the shards.
+	// Endpoint carries the RPCs between shards, on the port that Raft also uses.
 	Endpoint *peers.Endpoint
 	Logger   *slog.Logger
-	// Registerer; nil registers nothing.
+	// Registerer receives the metrics; nil registers nothing.
 	Registerer prometheus.Registerer
 
-	orphanAfter, lockTimeout time.Duration // tests wait less
+	// orphanAfter and lockTimeout override the constants of the same names in tests; 0 keeps the constant.
+	orphanAfter, lockTimeout time.Duration
 }
 
-// State is what the shards need of the state of this node's shard.
+// State is what this package reads from the local replica of the shard's state machine. The methods don't wait for
+// Raft, so their results may be stale. Callers must not modify what they return.
 type State interface {
 	ClusterID() string
 	Catalog() *command.Catalog
 	Tokens() []*command.Token
 	Limits() []*command.RateLimit
 	Applied() (index, term uint64)
-	// Replaces returns the groups that this one was made from by recoveries and restores, newest first.
+	// Replaces returns the ids of the Raft groups from which this group was recovered or restored, newest first.
 	Replaces() []string
-	// LastRecovery returns how the last recovery or restore made this shard anew; nil: none did.
+	// LastRecovery returns the command with which the last recovery or restore gave this shard a new id, or nil.
 	LastRecovery() *command.InitCluster
-	// Shard returns the name and the slots that the state has; "": none yet.
+	// Shard returns the shard's name and the bit set of its slots. The name is "" until slots have been assigned.
 	Shard() (name string, slots []byte)
-	// Closed reports whether the shard was recovered, and may have documents that are in another one.
+	// Closed reports whether the shard was recovered and may still hold documents that have migrated to another shard.
+	// A closed shard serves no documents.
 	Closed() bool
-	// PreparedParts returns the parts of joint writes that wait for their end, the oldest first.
+	// PreparedParts returns the parts of cross-shard transactions that are prepared here and not finished, oldest
+	// first.
 	PreparedParts() []PreparedPart
-	// CommitRecords returns those about joint writes that other shards may not have finished.
+	// CommitRecords returns the commit and abort records that this shard stores, oldest first.
 	CommitRecords() []*command.CommitRecord
 }
 
-// Group is this node's part in its shard.
+// Group is this node's membership in its shard's Raft group.
 type Group interface {
-	// ProposeFor lets the shard's leader propose a client's command.
+	// ProposeFor proposes a client's command through the shard's leader. contract.Outcome says whether a command that
+	// returned an error may have been applied.
 	ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error)
-	// ProposeHere proposes commands of other nodes' clients if this node leads, and sets their results.
+	// ProposeHere proposes commands that another node has forwarded, if this node is the leader. It stores each result
+	// or error in list.
 	ProposeHere(ctx context.Context, list []outbox.Received) error
 	// CheckAdmission returns the error with which the leader would refuse a write now.
 	CheckAdmission(ctx context.Context, w contract.Write) error
 	Leader() contract.LeaderInfo
 	Members() []contract.Member
-	// LocalStatus returns the node's status without asking others.
+	// LocalStatus returns this node's status without contacting other nodes.
 	LocalStatus() wire.NodeStatus
-	// TakeUse returns what clients' writes have taken from their rate limits here since the last call. AddUse takes
-	// what they have used in other shards.
+	// TakeUse returns how much of their rate limits clients have used in this shard since the last call. AddUse charges
+	// them for what they have used in other shards.
 	TakeUse() []contract.Use
 	AddUse(all []contract.Use)
-	// Commands calls a function with the commands in this node's log, the oldest first.
+	// Commands calls f for each command that is still in this node's Raft log, oldest first.
 	Commands(f func(*command.Command)) error
-	// RaiseLevel raises the shard's format level to that of clusters of several shards.
+	// RaiseLevel raises the shard's format level to the level that sharding needs.
 	RaiseLevel(ctx context.Context) error
-	// ReadView returns the state of the shard, with that consistency. The caller closes it.
+	// ReadView opens a view of the shard with consistency c. The caller closes the view.
 	ReadView(ctx context.Context, c contract.Consistency) (View, error)
 	// Answer answers what another node has sent with Ask.
 	Answer(ctx context.Context, question []byte) (answer []byte, err error)
 }
 
-// Shards is what a node knows of all shards.
+// Shards routes one node's requests to the shards that hold the documents, and serves the RPCs of other shards' nodes.
+// It is safe for concurrent use.
 type Shards struct {
 	o     Options
 	log   *slog.Logger
 	lines *peers.Multiplexer
-	// catalogCopy is the copy of the catalog; nil on nodes of the default shard.
+	// catalogCopy is this node's copy of the catalog; nil on nodes of the default shard, which read the catalog from
+	// their state. A stored catalog is never modified.
 	catalogCopy atomic.Pointer[command.Catalog]
-	group       atomic.Pointer[Group]
-	// rejection is why the default shard doesn't let this one take part; nil: it does.
+	group       atomic.Pointer[Group] // nil until Start
+	// rejection is the reason why the default shard has rejected this node's shard, or nil. See Excluded.
 	rejection atomic.Pointer[error]
-	// lastWriteIndex is the highest index of a write of this node's clients to its own shard.
+	// lastWriteIndex is the highest log index of a write that this node has sent to its own shard. Session reads wait
+	// for that index.
 	lastWriteIndex atomic.Uint64
-	// maxTimestampMs is the latest time of a command that this node knows of. None that follows from it may be dated earlier
-	// in another shard, or a restore to a moment between them would cut them apart (S4).
+	// maxTimestampMs is the latest timestamp in any result that this node has received. It works like a Lamport clock:
+	// proposeTo sends it with each command, and the leader dates the command no earlier. Otherwise a point-in-time
+	// restore could keep a command in one shard and drop its cause in another (R4).
 	maxTimestampMs atomic.Uint64
 	views          views
-	// lastPutCreated is true if the last document that a client has put away from the slot of its id was new.
+	// lastPutCreated is true if the last put that could have needed an id index entry created a document. It is the
+	// prediction for the next such put: see likelyNew.
 	lastPutCreated atomic.Bool
-	// assignedSlots is what this node has told its shard; nil: nothing yet.
+	// assignedSlots is the slot assignment that this node, as leader, last had its shard apply; nil before the first.
 	assignedSlots atomic.Pointer[command.SetSlots]
 	migration     migrationState
-	// initialized is true once this node's state has had slots: see Serves.
+	// initialized becomes true once this node's state has been assigned slots. It saves Serves from checking again.
 	initialized atomic.Bool
-	// pendingTxns are the unfinished writes in several shards, and since when this leader knows of them; nil: it doesn't
-	// lead.
+	// pendingTxns maps the ids of the unfinished transactions in this shard to the time when this leader first saw
+	// each. It is nil on followers, and only feeds a metric.
 	pendingTxns atomic.Pointer[map[string]time.Time]
 
-	// coordinating has the ids of the joint writes that this node is doing.
+	// coordinating is the set of the ids of the transactions that this node is coordinating. A transaction that is
+	// missing from its coordinator's set is an orphan: see resolveOrphansLoop.
 	coordinating sync.Map
 
-	ctx    context.Context // ends with Close
+	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	closed  bool
 	running sync.WaitGroup
-	remotes map[string]*remoteShard // by name
+	remotes map[string]*remoteShard // by shard name
 }
 
-// Open returns the Shards of a node. On one that has no data or no copy of the catalog yet, it waits until a
-// node of the default shard has sent it: without it, the node would know no tokens.
+// Open returns the Shards of a node. Outside the default shard, a node that has no data or no copy of the catalog
+// blocks until it has fetched a copy or ctx ends: without a copy it would know no tokens.
 func Open(ctx context.Context, o Options) (*Shards, error) {
 	o.orphanAfter, o.lockTimeout = cmp.Or(o.orphanAfter, orphanAfter), cmp.Or(o.lockTimeout, lockTimeout)
 	s := &Shards{o: o, log: o.Logger.With("component", "shards"), remotes: map[string]*remoteShard{}}
@@ -149,7 +161,8 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 		return s, nil
 	}
 	var err error
-	if o.State.ClusterID() != "" { // else the copy may be from a start with a wrong --shard or --join
+	// A node without data ignores its file, which may be left from a start with a wrong --shard or --join.
+	if o.State.ClusterID() != "" {
 		err = s.loadCopy()
 	}
 	if err == nil && s.catalogCopy.Load() == nil {
@@ -159,7 +172,9 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 	} else if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 		defer cancel()
-		_ = s.Refresh(ctx) // the shard may be excluded by now. Without an answer, the copy must do
+		// Find out before serving whether the shard was excluded while the node was down. If the default shard doesn't
+		// respond, the stored copy has to do.
+		_ = s.Refresh(ctx)
 	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rpcTimeout)
@@ -169,7 +184,8 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 	return s, nil
 }
 
-// Start begins to serve other shards, once this node has its part in its own.
+// Start begins to serve the RPCs of other shards. Call it once the node's Raft group exists. The background loops start
+// only when the cluster has a second shard.
 func (s *Shards) Start(g Group) {
 	s.group.Store(&g)
 	s.registerMetrics()
@@ -180,14 +196,15 @@ func (s *Shards) Start(g Group) {
 			}
 		}
 		for _, loop := range []func(context.Context){
-			s.syncCatalogLoop, s.reportLossesLoop, s.resolveOrphansLoop, s.migrateLoop, s.shareUsageLoop, s.views.dropOld,
+			s.syncCatalogLoop, s.reportLossesLoop, s.resolveOrphansLoop, s.migrateLoop, s.shareUsageLoop,
+			s.views.dropOld,
 		} {
 			s.run(loop)
 		}
 	})
 }
 
-// Close ends everything that Open and Start have begun.
+// Close stops everything that Open and Start began, and waits for the goroutines.
 func (s *Shards) Close(ctx context.Context) error {
 	s.cancel()
 	s.lines.Close(ctx)
@@ -201,7 +218,7 @@ func (s *Shards) Close(ctx context.Context) error {
 	return err
 }
 
-// run starts a goroutine, which ends with the context.
+// run starts f in a goroutine that Close cancels and waits for. After Close, f is not called.
 func (s *Shards) run(f func(context.Context)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -210,9 +227,12 @@ func (s *Shards) run(f func(context.Context)) {
 	}
 }
 
-// Identify asks the node at a base URL who it is, for the search of this node's shard for its members. Nodes of other
-// shards are no members of it, and will never found it. Shard is only set for one that shows that this node's shard
-// was founded before: no other shard gets data without the default one.
+// Identify wraps Options.Identify for the discovery with which this node's shard finds its members. A node of another
+// shard is reported as a learner without a cluster, so that discovery neither joins it nor waits for it to bootstrap.
+//
+// Shard is set in the result only if the other node proves that this node's shard was bootstrapped before (R5). That is
+// the case if this node belongs to the default shard and the other node has data, because no other shard can get data
+// before the default shard exists.
 func (s *Shards) Identify(ctx context.Context, url string) (wire.Identity, error) {
 	id, err := s.o.Identify(ctx, url)
 	if err != nil || cmp.Or(id.Shard, Default) == s.o.Name {
@@ -228,7 +248,8 @@ func (s *Shards) Identify(ctx context.Context, url string) (wire.Identity, error
 	return other, nil
 }
 
-// servingGroup returns this node's part in its shard, if that may serve.
+// servingGroup returns this node's Raft group. It fails with contract.ErrNotReady before Start, and while the shard is
+// excluded.
 func (s *Shards) servingGroup() (Group, error) {
 	if err := s.Excluded(); err != nil {
 		return nil, err
@@ -236,7 +257,7 @@ func (s *Shards) servingGroup() (Group, error) {
 	return s.startedGroup()
 }
 
-// startedGroup is own also for a shard that is excluded.
+// startedGroup is like servingGroup, but also returns the group of an excluded shard.
 func (s *Shards) startedGroup() (Group, error) {
 	if g := s.group.Load(); g != nil {
 		return *g, nil
@@ -268,10 +289,12 @@ func (s *Shards) Limits() []*command.RateLimit {
 	return s.catalogCopy.Load().GetRateLimits()
 }
 
-// Several reports whether another shard has ever joined the default one. Before that, a node does nothing for shards.
+// Several reports whether a second shard has ever joined the cluster. Until then, there is no catalog and requests need
+// no routing.
 func (s *Shards) Several() bool { return s.catalog() != nil }
 
-// catalog returns the catalog as this node knows it; nil: there is only the default shard.
+// catalog returns the catalog as this node knows it, which may be stale. It is nil if no second shard has ever joined.
+// The caller must not modify it.
 func (s *Shards) catalog() *command.Catalog {
 	if s.o.Name == Default {
 		return s.o.State.Catalog()
@@ -279,7 +302,8 @@ func (s *Shards) catalog() *command.Catalog {
 	return s.catalogCopy.Load()
 }
 
-// membership implements peers.Membership: nodes of the same cluster may talk, whatever their shard is.
+// membership implements peers.Membership. Nodes of the same cluster may connect to each other, whatever their shards
+// are (R3).
 type membership struct{ s *Shards }
 
 func (m membership) ClusterID() string              { return m.s.ClusterID() }

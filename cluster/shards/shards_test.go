@@ -40,7 +40,8 @@ func TestDocumentsAreFoundAtEveryNode(t *testing.T) {
 	}
 }
 
-// While the nodes are restarted with --shard, one after the other, the others must understand every write.
+// Before a second shard has joined, a routed command must be valid at the format level without sharding. Otherwise a
+// rolling restart with --shard would break the nodes that haven't restarted yet.
 func TestOneShardWritesWhatOtherNodesUnderstand(t *testing.T) {
 	s := startNodes(t, Default)[0].shards
 	p, err := s.newPlan(t.Context(), &command.Command{Op: &command.Command_Mutation{Mutation: put("d", "text", "a1")}})
@@ -63,7 +64,8 @@ func TestShardsMatchASingleShard(t *testing.T) {
 		}
 		want := one.result(proto.CloneOf(c))
 		n := all[random.IntN(len(all))]
-		for range 1 + random.IntN(2)*min(1, len(c.GetIdempotency().GetKey())) { // some are repeated, at another node
+		// Some commands with a key are repeated, at a random node.
+		for range 1 + random.IntN(2)*min(1, len(c.GetIdempotency().GetKey())) {
 			if got := n.result(proto.CloneOf(c)); got != want {
 				t.Fatalf("write %d at %s: %v\nthree shards: %s\none:          %s", i, n.id, c, got, want)
 			}
@@ -81,8 +83,8 @@ func TestShardsMatchASingleShard(t *testing.T) {
 	}
 }
 
-// makeCollection creates the collection of the random writes. A refused batch may do so, too, but only in several
-// shards.
+// makeCollection creates the collection of the random writes. With several shards, a refused batch may leave a new
+// empty collection; creating it first hides that known difference.
 func makeCollection(nodes ...*node) {
 	for _, n := range nodes {
 		n.propose(&command.Mutation{
@@ -103,11 +105,11 @@ func randomCommand(random *rand.Rand) *command.Command {
 	return &command.Command{Op: &command.Command_Batch{Batch: batch}}
 }
 
-// randomMutation returns one about some of six ids. Those of a batch are refused less often, or few batches would be
-// applied.
+// randomMutation returns a mutation whose document is one of ids documents, starting at number first. Mutations that
+// are not alone are less likely to be refused, or few batches would be applied.
 func randomMutation(random *rand.Rand, first, ids int, alone bool) *command.Mutation {
 	id := fmt.Sprint("d", first+random.IntN(ids))
-	owners := []string{"", "a3", "a7", "a9"} // their homes move in TestDocumentsMoveWhileClientsGoOn
+	owners := []string{"", "a3", "a7", "a9"} // their slots migrate in TestMigrationUnderLoad
 	owner, strict := owners[random.IntN(4)], alone || random.IntN(4) == 0
 	m := &command.Mutation{Collection: "c"}
 	switch n := random.IntN(21); {
@@ -124,7 +126,8 @@ func randomMutation(random *rand.Rand, first, ids int, alone bool) *command.Muta
 		owner := &command.Owner{Type: "agent", Id: owners[1+random.IntN(3)]}
 		m.Op = &command.Mutation_DeleteOwner{DeleteOwner: &command.DeleteOwner{Owner: owner}}
 	case n == 18:
-		m.Op = &command.Mutation_DeleteDocuments{DeleteDocuments: &command.DeleteDocuments{Ids: []string{"d1", "d3", "d5"}}}
+		in := &command.DeleteDocuments{Ids: []string{"d1", "d3", "d5"}}
+		m.Op = &command.Mutation_DeleteDocuments{DeleteDocuments: in}
 	case random.IntN(4) == 0:
 		m.Op = &command.Mutation_DeleteCollection{DeleteCollection: &command.DeleteCollection{}}
 	default:
@@ -133,13 +136,13 @@ func randomMutation(random *rand.Rand, first, ids int, alone bool) *command.Muta
 	return m
 }
 
-// dropsCollection reports whether a command may have left no collection.
+// dropsCollection reports whether a command may have deleted the collection.
 func dropsCollection(c *command.Command) bool {
 	return slices.ContainsFunc(append(c.GetBatch().GetMutations(), c.GetMutation()),
 		func(m *command.Mutation) bool { return m.GetDeleteCollection() != nil })
 }
 
-// result sends a command, and returns what a client sees but for revisions and times.
+// result sends a command, and returns what a client sees of the result, except for revisions and times.
 func (n *node) result(c *command.Command) string {
 	n.tb.Helper()
 	ctx, cancel := context.WithTimeout(n.tb.Context(), 10*time.Second)
@@ -161,7 +164,7 @@ func summarize(r *command.Result) string {
 	return text
 }
 
-// A list over all shards has each document once, in order, whatever the size of its pages is.
+// A paged list over all shards has each document once and in order, for every sort order.
 func TestListsAreMerged(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	owners := []string{"", "a1", "a2"}
@@ -169,7 +172,8 @@ func TestListsAreMerged(t *testing.T) {
 		all[i%3].propose(put(fmt.Sprintf("d%02d", i*37%90), "text", owners[i%3]))
 	}
 	for _, order := range []snippet.Order{
-		snippet.ByID, snippet.ByIDDesc, snippet.ByCreated, snippet.ByCreatedDesc, snippet.ByUpdated, snippet.ByUpdatedDesc,
+		snippet.ByID, snippet.ByIDDesc, snippet.ByCreated, snippet.ByCreatedDesc,
+		snippet.ByUpdated, snippet.ByUpdatedDesc,
 	} {
 		for i, owner := range []snippet.Owner{{}, {Type: "agent", ID: "a2"}} {
 			q := snippet.ListQuery{Order: order, Owner: owner, Limit: 7}
@@ -182,7 +186,8 @@ func TestListsAreMerged(t *testing.T) {
 				must(t, err)
 				v.Close()
 				for _, d := range got.Documents {
-					found = append(found, listKey{d, shardOf(all[0].shards.catalog(), command.DocumentSlot("c", d.ID, d.Owner))})
+					slot := command.DocumentSlot("c", d.ID, d.Owner)
+					found = append(found, listKey{d, shardOf(all[0].shards.catalog(), slot)})
 				}
 				q.Cursor = got.NextCursor
 			}
@@ -192,13 +197,15 @@ func TestListsAreMerged(t *testing.T) {
 				ids[m.Document.ID] = true
 			}
 			if want := []int{90, 30}[i]; len(found) != want || len(ids) != want || !sorted {
-				t.Errorf("%s of %q: %d documents, %d different ones, sorted: %v", order, owner.ID, len(found), len(ids), sorted)
+				t.Errorf("%s of %q: %d documents, %d different ones, sorted: %v",
+					order, owner.ID, len(found), len(ids), sorted)
 			}
 		}
 	}
 }
 
-// A node dies in the middle of a joint write. The shards finish it if it was decided, and drop it if not.
+// The coordinator dies in the middle of a transaction. The shards apply the transaction if it has a commit record, and
+// abort it otherwise.
 func TestOrphanedTxnsAreResolved(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	id := all[0].idIn("b")
@@ -232,22 +239,22 @@ func TestOrphanedTxnsAreResolved(t *testing.T) {
 			if r.GetOutcome().Applied() {
 				break
 			}
-			awaitNoTxns(t, all) // the shard has dropped its part already, because this was slow
+			awaitNoTxns(t, all) // the test was slow, and the shard has aborted the part: try again
 		}
-		if got := all[0].read(contract.Linearizable, id); got != want { // it waits for the end
-			t.Errorf("during a joint write, decided: %v: %q", committed, got)
+		if got := all[0].read(contract.Linearizable, id); got != want { // the read waits for the lock
+			t.Errorf("during a transaction, committed: %v: %q", committed, got)
 		}
 		awaitNoTxns(t, all)
 		if got := all[0].read(contract.Linearizable, id); got != want {
-			t.Errorf("after a joint write, decided: %v: %q", committed, got)
+			t.Errorf("after a transaction, committed: %v: %q", committed, got)
 		}
 	}
 }
 
-// awaitNoTxns waits until the shards have no parts and no decisions of joint writes.
+// awaitNoTxns waits until the shards have no prepared parts and no commit or abort records.
 func awaitNoTxns(t *testing.T, all []*node) {
 	t.Helper()
-	eventually(t, "the joint writes end", func() error {
+	eventually(t, "the transactions end", func() error {
 		for _, n := range all {
 			if parts, decisions := n.state.PreparedParts(), n.state.CommitRecords(); len(parts)+len(decisions) > 0 {
 				return fmt.Errorf("%s: %+v, %v", n.id, parts, decisions)
@@ -257,7 +264,8 @@ func awaitNoTxns(t *testing.T, all []*node) {
 	})
 }
 
-// The answer to a decision is lost, so the node asks again. The client also repeats the whole write, with no effect.
+// The response to Commit is lost, so the coordinator has to find out the outcome. The client later repeats the whole
+// request, which has no effect.
 func TestTxnIsAtomicWhenTheCommitResponseIsLost(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}
@@ -290,8 +298,8 @@ func TestTxnIsAtomicWhenTheCommitResponseIsLost(t *testing.T) {
 	check("later")
 }
 
-// The network fails after any number of steps of a joint write. It is done in all shards or in none, and never after
-// the client was told that it isn't.
+// The network fails after each possible number of commands of a transaction. The transaction is applied in all shards
+// or in none, and never after the client was told "not applied".
 func TestTxnIsAtomicWhereverTheNetworkFails(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}
@@ -325,11 +333,11 @@ func TestTxnIsAtomicWhereverTheNetworkFails(t *testing.T) {
 		awaitNoTxns(t, all)
 		now := all[0].read(contract.Linearizable, ids[0])
 		if other := all[1].read(contract.Linearizable, ids[1]); other != now {
-			t.Errorf("cut off after %d steps, late: %v: %q and %q", i/2, fault.stillApplies, now, other)
+			t.Errorf("fault after %d commands, still applied: %v: %q and %q", i/2, fault.stillApplies, now, other)
 		}
 		notApplied := err != nil && contract.Outcome(err) == contract.OutcomeNotApplied
 		if err == nil && now != text || notApplied && now != before || now != text && now != before {
-			t.Errorf("cut off after %d steps, late: %v: %v, and it is %q", i/2, fault.stillApplies, err, now)
+			t.Errorf("fault after %d commands, still applied: %v: %v, and it is %q", i/2, fault.stillApplies, err, now)
 		}
 		done[now == text]++
 		before = now
@@ -339,7 +347,7 @@ func TestTxnIsAtomicWhereverTheNetworkFails(t *testing.T) {
 	}
 }
 
-// Lists, also by ids, show each joint write whole, also while it is between two steps.
+// Lists and multi-gets see all of a transaction or none of it, even while it is between two phases.
 func TestListsSeeTxnsAtomically(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}

@@ -8,9 +8,12 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// split divides a change of many documents by the shards that have them. Those that aren't found are left out, as
-// they are in one shard. The one that decides always has a part.
-func (s *Shards) split(ctx context.Context, m *command.Mutation, commitShard string) (map[string]*command.Mutation, error) {
+// split divides a deletion or patch of many documents into one mutation per shard, by where the documents are now.
+// Documents that don't exist are left out, as a single shard would skip them. commitShard always gets a mutation, even
+// an empty one.
+func (s *Shards) split(
+	ctx context.Context, m *command.Mutation, commitShard string,
+) (map[string]*command.Mutation, error) {
 	deletion, patch := m.GetDeleteDocuments(), m.GetPatchDocuments()
 	found := append(append([]*command.FoundDocument{}, deletion.GetDocuments()...), patch.GetDocuments()...)
 	ids := append([]string{}, deletion.GetIds()...)
@@ -22,8 +25,9 @@ func (s *Shards) split(ctx context.Context, m *command.Mutation, commitShard str
 	if err != nil {
 		return nil, err
 	}
-	// A shard refuses if more has begun to move than this node knows. What may move just now is named in both shards,
-	// and so locked in both.
+	// A document that may migrate at any moment is named in its shard and in that shard's migration targets, so that
+	// the transaction locks it wherever it is. If a newer migration has started than this catalog knows, the shards
+	// refuse the mutation because of Place.Move.
 	in := func(id string) []string {
 		if locations[id] == "" {
 			return nil
@@ -70,7 +74,7 @@ func (s *Shards) split(ctx context.Context, m *command.Mutation, commitShard str
 	return parts, nil
 }
 
-// locateDocuments returns the shards in which documents are, by id.
+// locateDocuments returns the shard of each document that exists, by id.
 func (s *Shards) locateDocuments(ctx context.Context, collection string, ids []string) (map[string]string, error) {
 	v, err := s.linearizableView(ctx)
 	if err != nil {
@@ -88,7 +92,7 @@ func (s *Shards) locateDocuments(ctx context.Context, collection string, ids []s
 	return locations, nil
 }
 
-// linearizableView returns a new linearizable view of all shards.
+// linearizableView opens a linearizable view of all shards. The caller closes it.
 func (s *Shards) linearizableView(ctx context.Context) (*view, error) {
 	g, err := s.servingGroup()
 	if err != nil {
@@ -106,13 +110,15 @@ func (s *Shards) linearizableView(ctx context.Context) (*view, error) {
 	return s.View(ctx, want, own).(*view), nil
 }
 
-// ownerInOneShard reports whether all documents of an owner are in one shard.
+// ownerInOneShard reports whether all documents of an owner are in one shard, that is, whether the owner's slot is not
+// migrating.
 func (s *Shards) ownerInOneShard(collection string, owner snippet.Owner) bool {
 	ownerSlot := command.Slot(collection, command.OwnerKey(owner))
 	return shardOf(s.catalog(), ownerSlot) == targetOf(s.catalog(), ownerSlot)
 }
 
-// deleteOwnerByIDs turns the deletion of an owner's documents into one that names them, for when they are in two shards.
+// deleteOwnerByIDs rewrites the deletion of an owner's documents as a deletion of up to snippet.MaxOwnerDelete listed
+// ids. It is used while the owner's slot is migrating and the documents are in two shards.
 func (s *Shards) deleteOwnerByIDs(ctx context.Context, m *command.Mutation) (*command.Mutation, error) {
 	v, err := s.linearizableView(ctx)
 	if err != nil {

@@ -14,13 +14,14 @@ import (
 )
 
 const (
-	// statusTimeout bounds the question to all nodes. One that doesn't answer in time is unreachable.
+	// statusTimeout bounds the status RPCs to all nodes. A node that doesn't respond in time is reported as
+	// unreachable.
 	statusTimeout = 700 * time.Millisecond
-	// collectionsPage is how many collections are read at once.
+	// collectionsPage is how many collections countDocuments reads at once.
 	collectionsPage = 1000
 )
 
-// statusResponse is what a node knows of itself and its shard.
+// statusResponse is a node's report on itself and its shard. Only a leader reports the progress of a migration.
 type statusResponse struct {
 	Node       wire.NodeStatus   `json:"node"`
 	Members    []contract.Member `json:"members"` // of the shard
@@ -30,7 +31,7 @@ type statusResponse struct {
 	MovedBytes uint64            `json:"moved_bytes,omitempty"`
 }
 
-// Status returns what all nodes say about all shards. It asks them at the same time.
+// Status returns the status of all shards. It queries all their nodes in parallel.
 func (s *Shards) Status(ctx context.Context) ([]wire.ShardStatus, error) {
 	g, err := s.startedGroup()
 	if err != nil {
@@ -45,12 +46,14 @@ func (s *Shards) Status(ctx context.Context) ([]wire.ShardStatus, error) {
 		wait.Go(func() { all[i] = s.statusOf(ctx, shard) })
 	}
 	wait.Wait()
-	return slices.DeleteFunc(all, func(s wire.ShardStatus) bool { // its nodes are stopped, as they should
+	// Leave out drained shards whose nodes have been stopped.
+	return slices.DeleteFunc(all, func(s wire.ShardStatus) bool {
 		return s.State == wire.ShardDrained && s.Term == 0
 	}), nil
 }
 
-// catalogOrInitial returns the catalog, or what it would be if no other shard has ever joined.
+// catalogOrInitial returns the catalog. If no second shard has ever joined, it returns one in which this shard owns all
+// slots.
 func (s *Shards) catalogOrInitial(g Group) *command.Catalog {
 	if c := s.catalog(); c != nil {
 		return c
@@ -60,6 +63,7 @@ func (s *Shards) catalogOrInitial(g Group) *command.Catalog {
 	}
 }
 
+// statusOf queries all nodes of a shard and merges their reports.
 func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardStatus {
 	responses := make([]statusResponse, len(shard.GetNodes()))
 	var wait sync.WaitGroup
@@ -70,7 +74,7 @@ func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardS
 	out := s.countSlots(shard.GetName())
 	out.Name, out.ClusterID = shard.GetName(), shard.GetClusterId()
 	out.State = strings.ToLower(shard.GetState().String())
-	var best *statusResponse // the leader's, or else of the highest term
+	var best *statusResponse // the leader's report, or else the one with the highest term
 	for i := range responses {
 		a := &responses[i]
 		if a.Node.Reachable && (best == nil || a.leads() && !best.leads() ||
@@ -91,7 +95,9 @@ func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardS
 		if n.Reachable && n.AppliedIndex < best.Node.CommitIndex {
 			n.Lag = best.Node.CommitIndex - n.AppliedIndex
 		}
-		if len(best.Members) > 0 { // the leader knows who was removed, and who lost a vote with its disk
+		// The catalog may lag. The best report knows which nodes were removed, and which have lost their vote along
+		// with their disk.
+		if len(best.Members) > 0 {
 			at := slices.IndexFunc(best.Members, func(m contract.Member) bool { return m.ID == n.ID })
 			if at < 0 {
 				continue
@@ -105,7 +111,8 @@ func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardS
 
 func (r *statusResponse) leads() bool { return r.Node.Leader == r.Node.ID && r.Node.ID != "" }
 
-// fetchStatus asks a node of any shard, which may be this one.
+// fetchStatus returns the report of a node of any shard, which may be this node. For an unreachable node, it returns
+// what the catalog knows, with the error.
 func (s *Shards) fetchStatus(ctx context.Context, n *command.Member) statusResponse {
 	var out *statusResponse
 	var err error
@@ -137,7 +144,7 @@ func (s *Shards) onStatus(ctx context.Context, _ *empty) (*statusResponse, error
 	}
 	out := &statusResponse{Node: g.LocalStatus(), Members: g.Members()}
 	out.Node.Storage.Options = nil
-	out.Node.Errors = append([]string{}, out.Node.Errors...) // programs expect a list
+	out.Node.Errors = append([]string{}, out.Node.Errors...) // clients expect [] and not null
 	if err := s.Excluded(); err != nil {
 		out.Node.Errors = append(out.Node.Errors, err.Error())
 	}
@@ -151,7 +158,7 @@ func (s *Shards) onStatus(ctx context.Context, _ *empty) (*statusResponse, error
 	return out, nil
 }
 
-// countSlots returns the numbers of a shard's slots.
+// countSlots returns a status in which only the counts of a shard's owned, leaving and arriving slots are set.
 func (s *Shards) countSlots(shard string) (out wire.ShardStatus) {
 	c := s.catalog()
 	if c == nil {
@@ -177,7 +184,7 @@ func (s *Shards) countSlots(shard string) (out wire.ShardStatus) {
 	return out
 }
 
-// countDocuments returns how many documents the newest state of the node's shard has.
+// countDocuments returns the number of documents in the local replica of this node's shard.
 func countDocuments(ctx context.Context, g Group) (documents uint64, err error) {
 	v, err := g.ReadView(ctx, contract.Consistency{Level: contract.Local})
 	if err != nil {
@@ -199,21 +206,23 @@ func countDocuments(ctx context.Context, g Group) (documents uint64, err error) 
 // Name returns the name of this node's shard.
 func (s *Shards) Name() string { return s.o.Name }
 
-// MayAdd returns an error if a node can't become a member of this node's shard, because it was started for another one.
+// MayAdd returns a *contract.MembershipError if a node can't be added to this node's shard because it was started for
+// another shard.
 func (s *Shards) MayAdd(ctx context.Context, m contract.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
 	var out nameResponse
 	err := s.o.Endpoint.Call(ctx, m.RaftAddr, m.ID, routeName, &empty{}, &out)
 	if err != nil || out.Shard == s.o.Name {
-		return nil // one that doesn't answer yet finds its shard itself
+		return nil // a node that doesn't respond yet will join its own shard when it starts
 	}
 	return &contract.MembershipError{Detail: fmt.Sprintf(
 		"node %s was started with --shard %s, and this is shard %s: it joins its own shard by itself", m.ID, out.Shard,
 		s.o.Name)}
 }
 
-// Elsewhere returns an error that says in which other shard a node is; nil: in none.
+// Elsewhere returns a *contract.MembershipError that names the shard of a node, if the node belongs to another shard
+// than this node. Otherwise it returns nil.
 func (s *Shards) Elsewhere(node string) error {
 	n, shard := findMember(s.catalog(), node)
 	if n == nil || shard.GetName() == s.o.Name {

@@ -9,7 +9,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Any node says how all shards are, also those that don't answer.
+// Any node reports the status of all shards, including those that don't respond.
 func TestStatusOfAllShards(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	documents := map[string]uint64{}

@@ -3,7 +3,6 @@ package shards
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,56 +15,83 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
+// A cross-shard transaction is a two-phase commit. The node that received the request is the coordinator, and stores
+// nothing. The decision is a commit record in the replicated state of one of the shards, the commit-record shard, so it
+// survives the coordinator. The other shards are the participants.
+//
+//  1. Prepare: each participant runs its part, rolls it back, and stores it with locks on its documents.
+//  2. Commit: the commit-record shard applies its own part and stores the commit record, in one log entry. This is the
+//     commit point. That shard needs no prepare (the last-agent optimization).
+//  3. Finish: each participant applies or discards its prepared part, and releases the locks.
+//  4. Forget: the commit-record shard deletes the record.
+//
+// The protocol is presumed abort: a transaction without a commit record is aborted. Anyone in doubt sends Resolve to
+// the commit-record shard. If there is no record, Resolve stores an abort record, which makes a late Commit fail. A
+// Prepare that meets a lock is refused instead of waiting, so there are no deadlocks.
+//
+// txn_orphans.go completes the transactions whose coordinator has failed. .github/ARCHITECTURE.md has the table of
+// states and transitions.
+
 const (
-	// stepTimeout bounds a step after a joint write was decided or dropped. What it leaves is done by endJoints.
+	// stepTimeout bounds a command that no client waits for, such as Finish or Forget. resolveOrphansLoop completes a
+	// transaction whose step has timed out.
 	stepTimeout = 5 * time.Second
-	// finishWait is how long an answer waits for the other shards. Until then the client's next write could meet
-	// their locks.
+	// finishWait is how long the response to the client waits for the participants to finish. Without the wait, the
+	// client's next request could run into the locks of its own transaction.
 	finishWait = time.Second
-	// orphanAfter is how long a shard's leader sees a part or a decision before it asks whether its node still works at
-	// it.
+	// orphanAfter is how long a shard's leader sees a prepared part or a commit record before it checks whether the
+	// coordinator is still working on the transaction.
 	orphanAfter = 3 * time.Second
-	// lockTimeout is how long a joint write may lock a document before requests for that are refused: a shard has lost
-	// its quorum, and that may last.
+	// lockTimeout is the age of a lock from which requests for the document fail at once instead of waiting. So old a
+	// lock means that a shard has lost its quorum, which may last.
 	lockTimeout = 5 * time.Second
-	// abortRetention is for how many times leftAfter a joint write is known to be dropped. One that began before, and isn't
-	// decided after that, must begin again, and no client waits that long.
+	// abortRetention is how long an abort record is kept, as a multiple of orphanAfter. Once the record is deleted, the
+	// shard refuses every transaction that started before the abort (Commit.StartIndex), so the time must exceed that
+	// of any request.
 	abortRetention = 40
 )
 
-// txn is what its node knows of one.
+// txn identifies a cross-shard transaction and its shards.
 type txn struct {
 	id           string
-	commitShard  string
-	participants []string // the shards with the other parts
+	commitShard  string   // the commit-record shard
+	participants []string // the other shards, each with a prepared part
 }
 
-// attempt applies the mutations of a plan where their documents seem to be, all or none.
+// attempt sends the operations of a plan to the shards where the plan expects their documents. Either all operations
+// are applied or none. It uses a plain command if one shard is enough, and a cross-shard transaction otherwise.
 func (s *Shards) attempt(ctx context.Context, w contract.Write, p *plan) (*command.Result, error) {
 	catalog := s.catalog()
 	mutations := make([]*command.Mutation, len(p.operations))
-	shardOfOp := make([]string, len(p.operations)) // the shard of each
+	shardOfOp := make([]string, len(p.operations))
 	clientOps := make([]int, len(p.operations))
 	for i := range p.operations {
 		mutations[i], shardOfOp[i] = p.routed(catalog, i)
 		clientOps[i] = p.operations[i].clientOp
 	}
-	// Only a joint write gives several mutations the result of one.
-	if len(shardOfOp) > len(p.mutations()) || slices.ContainsFunc(shardOfOp, func(shard string) bool { return shard != shardOfOp[0] }) {
+	// Several operations for one client mutation need a transaction even in one shard, because only Commit merges their
+	// results.
+	severalShards := slices.ContainsFunc(shardOfOp, func(shard string) bool { return shard != shardOfOp[0] })
+	if severalShards || len(shardOfOp) > len(p.mutations()) {
 		return s.runTxn(ctx, w, p.cmd, mutations, shardOfOp, clientOps)
 	}
 	return s.proposeTo(ctx, shardOfOp[0], w, p.command(mutations))
 }
 
-// runTxn applies mutations in several shards, all or none. That of the first one decides. of has the number of the
-// client's operation that each is a part of; nil: there is no client. If the client leaves, this node still ends what
-// it has begun. Otherwise the others would have to, and documents would be locked until then.
+// runTxn applies mutations in several shards atomically. Mutation i goes to shardOfOp[i], and belongs to the client's
+// mutation clientOps[i]; clientOps is nil if there is no client. The shard of the first mutation is the commit-record
+// shard. c supplies the idempotency key and the scope. ctx must have a deadline.
+//
+// The protocol runs in a goroutine of its own, which outlives ctx. If it stopped when the client leaves, the documents
+// would stay locked until the shards found the orphan.
 func (s *Shards) runTxn(
 	ctx context.Context, w contract.Write, c *command.Command, mutations []*command.Mutation, shardOfOp []string,
 	clientOps []int,
 ) (*command.Result, error) {
 	deadline, _ := ctx.Deadline()
-	var claimed atomic.Bool // whether to decide it
+	// The coordinator sets claimed before it sends Commit, and this function sets it when it stops waiting. Whoever is
+	// first wins: if this function does, Commit is never sent and the outcome is certainly "not applied" (R1).
+	var claimed atomic.Bool
 	type outcome struct {
 		result *command.Result
 		err    error
@@ -74,7 +100,8 @@ func (s *Shards) runTxn(
 	s.run(func(stopping context.Context) {
 		ctx, cancel := context.WithDeadline(stopping, deadline.Add(stepTimeout))
 		defer cancel()
-		r, err := s.coordinate(ctx, w, c, mutations, shardOfOp, clientOps, func() bool { return claimed.CompareAndSwap(false, true) })
+		mayCommit := func() bool { return claimed.CompareAndSwap(false, true) }
+		r, err := s.coordinate(ctx, w, c, mutations, shardOfOp, clientOps, mayCommit)
 		done <- outcome{r, err}
 	})
 	why := contract.ErrExpired
@@ -91,10 +118,15 @@ func (s *Shards) runTxn(
 	return nil, &contract.OutcomeUnknownError{Cause: why}
 }
 
-// coordinate does the steps of a joint write. It decides only if mayDecide says so.
+// coordinate runs the two-phase commit for runTxn. It calls mayCommit once all participants have responded, and aborts
+// if that returns false.
+//
+// Commit is also sent if a participant has refused its part. The commit-record shard then refuses the whole batch with
+// the first refusal in the order of the mutations, as a single shard would, and stores a final refusal under the
+// client's idempotency key.
 func (s *Shards) coordinate(
-	ctx context.Context, w contract.Write, c *command.Command, mutations []*command.Mutation, shardOfOp []string, clientOps []int,
-	mayCommit func() bool,
+	ctx context.Context, w contract.Write, c *command.Command, mutations []*command.Mutation, shardOfOp []string,
+	clientOps []int, mayCommit func() bool,
 ) (*command.Result, error) {
 	t := &txn{id: uuid.NewString(), commitShard: shardOfOp[0]}
 	s.coordinating.Store(t.id, true)
@@ -105,7 +137,8 @@ func (s *Shards) coordinate(
 		Coordinator: s.o.NodeID,
 	}
 	for i, m := range mutations {
-		commit.Operations[i] = &command.TxnOperation{SameOperation: i > 0 && clientOps != nil && clientOps[i] == clientOps[i-1]}
+		same := i > 0 && clientOps != nil && clientOps[i] == clientOps[i-1]
+		commit.Operations[i] = &command.TxnOperation{SameOperation: same}
 		if shardOfOp[i] == t.commitShard {
 			commit.Operations[i].Mutation = m
 		} else if !slices.Contains(t.participants, shardOfOp[i]) {
@@ -130,14 +163,15 @@ func (s *Shards) coordinate(
 	commitIndex := uint64(0)
 	switch unknown := err != nil && contract.Outcome(err) == contract.OutcomeUnknown; {
 	case unknown || r.GetReplayed() && r.GetOutcome().Applied():
-		// The answer was lost, or it is that to an earlier request, which may have been this joint write.
+		// Either the response was lost, or it is a replay under the idempotency key, which may stem from this
+		// transaction or from an earlier attempt. Only the commit record tells whether this transaction has committed.
 		var resolveErr error
 		if commitIndex, resolveErr = s.resolve(ctx, t.commitShard, t.id); resolveErr != nil {
-			s.coordinating.Delete(t.id) // the other shards ask again
+			s.coordinating.Delete(t.id) // still in doubt: leave the transaction to resolveOrphansLoop
 			return r, err
 		}
 		if unknown && commitIndex == 0 {
-			err = notApplied(errors.New(err.Error())) // it never will be
+			err = notApplied(errors.New(err.Error())) // the abort record keeps a late Commit from being applied
 		}
 	case err == nil && r.GetOutcome().Applied():
 		failpoint.Hit(failpoint.TxnCommitted)
@@ -147,7 +181,7 @@ func (s *Shards) coordinate(
 	return r, err
 }
 
-// knownIndex returns the newest entry of a shard that this node knows of.
+// knownIndex returns the highest log index of a shard that this node has seen in a response.
 func (s *Shards) knownIndex(shard string) uint64 {
 	if shard == s.o.Name {
 		return s.lastWriteIndex.Load()
@@ -155,8 +189,9 @@ func (s *Shards) knownIndex(shard string) uint64 {
 	return s.remote(shard).seenIndex.Load()
 }
 
-// prepare has the other shards run their parts, and puts their results into decide. conflict is not nil if a part has
-// to wait for another write. After an error, nothing was applied.
+// prepare is phase one. It sends each participant its part in parallel, and copies the results and the log positions
+// into commit. conflict is the result of a participant that has met a lock, or nil. After a conflict or an error, the
+// caller must abort; the error always means "not applied".
 func (s *Shards) prepare(
 	ctx context.Context, c *command.Command, t *txn, commit *command.Commit, mutations []*command.Mutation,
 	shardOfOp []string,
@@ -175,6 +210,8 @@ func (s *Shards) prepare(
 		}
 		wait.Go(func() {
 			results[n], errs[n] = s.proposeTo(ctx, shard, contract.Write{Authenticated: true}, &command.Command{
+				// The key keeps a late duplicate from preparing the part again. It names the shard, because migration
+				// copies keys between shards. The prefix is stored, so it keeps its old name.
 				Idempotency: &command.Idempotency{Key: "joint/" + shard + "/" + t.id},
 				Scope:       c.GetScope(),
 				Op:          &command.Command_Prepare{Prepare: part},
@@ -201,8 +238,9 @@ func (s *Shards) prepare(
 	return nil, nil
 }
 
-// completeTxn applies the prepared parts, given an entry of the deciding shard that knows of the decision, or drops them if
-// that is 0. It may go on when it returns.
+// completeTxn is phase two. It has the participants apply their parts, and then deletes the commit record. commitIndex
+// is a log index of the commit-record shard at which the record exists; 0 aborts the parts instead. completeTxn returns
+// when the participants have finished or after finishWait, and does the rest in the background.
 func (s *Shards) completeTxn(ctx context.Context, t *txn, commitIndex uint64) {
 	ctx, cancel := context.WithTimeout(ctx, finishWait)
 	s.run(func(stopping context.Context) {
@@ -213,11 +251,11 @@ func (s *Shards) completeTxn(ctx context.Context, t *txn, commitIndex uint64) {
 			failpoint.Hit(failpoint.TxnFinished)
 			_ = s.forget(stopping, t, after)
 		}
-	}) // endJoints does what is left
+	}) // resolveOrphansLoop retries whatever fails here
 	<-ctx.Done()
 }
 
-// finishParts ends the parts in their shards, and returns the entries that did.
+// finishParts sends Finish to all participants in parallel, and returns the log positions at which they finished.
 func (s *Shards) finishParts(ctx context.Context, t *txn, commitIndex uint64) (after []*command.Position, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -227,7 +265,7 @@ func (s *Shards) finishParts(ctx context.Context, t *txn, commitIndex uint64) (a
 	for n, shard := range t.participants {
 		after[n] = &command.Position{Shard: shard}
 		if findShard(s.catalog(), shard).GetState() == command.ShardState_DRAINED {
-			continue // its nodes may be gone, and nothing is there any more
+			continue // a drained shard has no parts, and its nodes may be stopped
 		}
 		wait.Go(func() {
 			after[n].Index, errs[n] = s.finishPart(ctx, shard, t.id, commitIndex)
@@ -237,7 +275,9 @@ func (s *Shards) finishParts(ctx context.Context, t *txn, commitIndex uint64) (a
 	return after, errors.Join(errs...)
 }
 
-// forget removes the decision, which all shards have followed.
+// forget deletes the record of a transaction. A commit record may only be deleted once all participants have finished,
+// at the positions in after. The shard keeps these positions, so that readers can still detect a view of a participant
+// that lacks the transaction: see laggingShards.
 func (s *Shards) forget(ctx context.Context, t *txn, after []*command.Position) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -246,19 +286,24 @@ func (s *Shards) forget(ctx context.Context, t *txn, after []*command.Position) 
 	return err
 }
 
-// finishPart ends a part, and returns the entry that did. It may be repeated.
+// finishPart applies a participant's prepared part, or discards it if commitIndex is 0. It returns the log index of the
+// Finish, and is idempotent.
 func (s *Shards) finishPart(ctx context.Context, shard, id string, commitIndex uint64) (uint64, error) {
 	r, err := s.proposeTo(ctx, shard, contract.Write{Authenticated: true}, &command.Command{
-		Op: &command.Command_Finish{Finish: &command.Finish{Id: id, Abort: commitIndex == 0, CommitRecordIndex: commitIndex}},
+		Op: &command.Command_Finish{Finish: &command.Finish{
+			Id: id, Abort: commitIndex == 0, CommitRecordIndex: commitIndex,
+		}},
 	})
 	return r.GetIndex(), err
 }
 
-// resolve asks the deciding shard about a joint write, and returns an entry that knows of the decision. If it is 0,
-// there is none, and never will be.
+// resolve settles the outcome of a transaction at its commit-record shard. If the shard has a commit record,
+// commitIndex is a log index at which the record exists. Otherwise commitIndex is 0, and the transaction can't commit
+// any more. That is also the result for a transaction that has committed and whose record was deleted after all
+// participants had finished.
 func (s *Shards) resolve(ctx context.Context, commitShard, id string) (commitIndex uint64, err error) {
 	if findShard(s.catalog(), commitShard).GetState() == command.ShardState_DRAINED {
-		return 0, nil // it has forgotten all decisions, which the others have followed
+		return 0, nil // a shard is drained only after it has deleted all its commit records
 	}
 	r, err := s.proposeTo(ctx, commitShard, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_Resolve{Resolve: &command.Resolve{Id: id}}})
@@ -268,138 +313,15 @@ func (s *Shards) resolve(ctx context.Context, commitShard, id string) (commitInd
 	return r.GetIndex(), nil
 }
 
-// lockedError returns the error of a request for a document that a joint write has locked for long.
+// lockedError returns the error for a request whose document has been locked for longer than lockTimeout.
 func lockedError(why string) error {
 	return &contract.OverloadError{Reason: contract.TxnLocked, RetryAfter: time.Second, Detail: why}
 }
 
-// PreparedPart is a part of a joint write that waits for its end.
+// PreparedPart is a participant's part of a cross-shard transaction, between Prepare and Finish.
 type PreparedPart struct {
 	ID          string
-	CommitShard string // the shard that decides
-	Coordinator string // that does the steps
-	Ms          int64  // when it was proposed, in Unix milliseconds
-}
-
-// activeTxnsResponse has the joint writes that a node is doing.
-type activeTxnsResponse struct {
-	IDs []string `json:"ids"`
-}
-
-func (s *Shards) onActiveTxns(context.Context, *empty) (*activeTxnsResponse, error) {
-	out := &activeTxnsResponse{}
-	for id := range s.coordinating.Range {
-		out.IDs = append(out.IDs, id.(string))
-	}
-	return out, nil
-}
-
-// activeTxnsOf asks a node what joint writes it is doing, and returns whether one is among them. A slow node may be doing any.
-func (s *Shards) activeTxnsOf(ctx context.Context, node string) func(id string) bool {
-	out := &activeTxnsResponse{}
-	if node == s.o.NodeID {
-		out, _ = s.onActiveTxns(ctx, nil)
-	} else if n, _ := findMember(s.catalog(), node); n != nil {
-		ctx, cancel := context.WithTimeout(ctx, maxSilence)
-		defer cancel()
-		err := s.lines.CallJSON(ctx, n.GetRaftAddr(), node, routeActiveTxns, &empty{}, out)
-		if err != nil && time.Since(s.lines.Heard(n.GetRaftAddr(), node)) < maxSilence {
-			return func(string) bool { return true }
-		}
-	}
-	return func(id string) bool { return slices.Contains(out.IDs, id) }
-}
-
-// resolveOrphansLoop ends the joint writes that their nodes have left: all parts and decisions that are still there after a
-// while. It is a duty of the shard's leader.
-func (s *Shards) resolveOrphansLoop(ctx context.Context) {
-	since := map[string]time.Time{} // when this leader has first seen each
-	for contract.Pause(ctx, s.o.orphanAfter/4) {
-		g, err := s.servingGroup()
-		if err != nil || !g.Leader().Self {
-			since = nil
-			s.pendingTxns.Store(nil)
-			continue
-		}
-		now := time.Now()
-		seen := map[string]time.Time{}
-		age := func(id string) time.Duration {
-			seen[id] = now
-			if first, ok := since[id]; ok {
-				seen[id] = first
-			}
-			return now.Sub(seen[id])
-		}
-		coordinators := map[string]func(id string) bool{}
-		orphaned := func(node, id string) bool {
-			if age(id) < s.o.orphanAfter {
-				return false
-			}
-			if coordinators[node] == nil {
-				coordinators[node] = s.activeTxnsOf(ctx, node)
-			}
-			return !coordinators[node](id)
-		}
-		unreachable := map[string]bool{} // shards that haven't answered this time
-		for _, p := range s.o.State.PreparedParts() {
-			if orphaned(p.Coordinator, p.ID) && !unreachable[p.CommitShard] {
-				unreachable[p.CommitShard] = s.resolvePart(ctx, p) != nil
-			}
-		}
-		pending := maps.Clone(seen)
-		for _, record := range s.o.State.CommitRecords() {
-			if record.GetAbortIndex() != 0 {
-				if age(record.GetId()) >= abortRetention*s.o.orphanAfter {
-					_ = s.forget(ctx, &txn{id: record.GetId(), commitShard: s.o.Name}, nil)
-				}
-				continue
-			}
-			reachable := !slices.ContainsFunc(record.GetParticipants(), func(shard string) bool { return unreachable[shard] })
-			if orphaned(record.GetCoordinator(), record.GetId()) && reachable && s.finishCommitted(ctx, record) != nil {
-				for _, shard := range record.GetParticipants() {
-					unreachable[shard] = true
-				}
-			}
-			pending[record.GetId()] = seen[record.GetId()]
-		}
-		since = seen
-		s.pendingTxns.Store(&pending)
-	}
-}
-
-// awaitNoCommitRecords waits until this shard has decided no joint write for so long that others have asked it about theirs. After
-// that, nobody needs it to end one, and its nodes can be stopped.
-func (s *Shards) awaitNoCommitRecords(ctx context.Context) bool {
-	committed := func(record *command.CommitRecord) bool { return record.GetAbortIndex() == 0 }
-	for since := time.Now(); time.Since(since) < 2*s.o.orphanAfter; {
-		if slices.ContainsFunc(s.o.State.CommitRecords(), committed) {
-			since = time.Now()
-		}
-		if !contract.Pause(ctx, s.o.orphanAfter/4) {
-			return false
-		}
-	}
-	return true
-}
-
-func (s *Shards) resolvePart(ctx context.Context, p PreparedPart) error {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-	defer cancel()
-	commitIndex, err := s.resolve(ctx, p.CommitShard, p.ID)
-	if err != nil {
-		return err
-	}
-	s.log.Warn("a joint write was left behind, and ends now", "id", p.ID, "decided", commitIndex > 0)
-	_, err = s.finishPart(ctx, s.o.Name, p.ID, commitIndex)
-	return err
-}
-
-func (s *Shards) finishCommitted(ctx context.Context, record *command.CommitRecord) error {
-	index, _ := s.o.State.Applied()
-	t := &txn{id: record.GetId(), commitShard: s.o.Name, participants: record.GetParticipants()}
-	after, err := s.finishParts(ctx, t, index)
-	if err != nil {
-		return err
-	}
-	return s.forget(ctx, t, after)
+	CommitShard string // the commit-record shard
+	Coordinator string // the id of the coordinating node
+	Ms          int64  // when Prepare was proposed, in Unix milliseconds
 }

@@ -10,18 +10,18 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// A client leaves while its write in two shards is decided. Its node still ends the write, so that no document stays
-// locked until the shards ask each other.
+// The client cancels its request in the middle of a transaction. The coordinator still completes the transaction, so
+// that no document stays locked until the shards look for orphans.
 func TestTxnIsCompletedAfterTheClientCancels(t *testing.T) {
 	var all []*node
 	for _, name := range []string{Default, "b"} {
 		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.orphanAfter = time.Hour // no shard asks
+			n.orphanAfter = time.Hour // no shard resolves the transaction
 			n.bootstrap()
 		}, all...))
 	}
 	awaitBalanced(t, all)
-	ids := []string{all[0].idIn("b"), all[0].idIn(Default)} // b decides
+	ids := []string{all[0].idIn("b"), all[0].idIn(Default)} // b is the commit-record shard
 	for _, id := range ids {
 		all[0].propose(put(id, "before", ""))
 	}
@@ -31,7 +31,8 @@ func TestTxnIsCompletedAfterTheClientCancels(t *testing.T) {
 	defer leave()
 	done := make(chan error, 1)
 	go func() {
-		_, err := all[0].shards.ProposeFor(ctx, contract.Write{}, &command.Command{Op: &command.Command_Batch{Batch: batch}})
+		_, err := all[0].shards.ProposeFor(ctx, contract.Write{},
+			&command.Command{Op: &command.Command_Batch{Batch: batch}})
 		done <- err
 	}()
 	eventually(t, "the other part is there", func() error {
@@ -42,7 +43,7 @@ func TestTxnIsCompletedAfterTheClientCancels(t *testing.T) {
 	})
 	leave()
 	if err := <-done; err == nil {
-		t.Error("the write has an answer")
+		t.Error("the cancelled write has a result")
 	}
 	all[1].logMu.Unlock()
 	awaitNoTxns(t, all)

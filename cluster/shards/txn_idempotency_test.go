@@ -9,13 +9,13 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// Idempotency keys move from one shard to another while a joint write prepares its parts in both. The second one must
-// not take the answer of the first one for its own.
+// A migration copies idempotency keys from one participant to another while a transaction prepares its parts in both.
+// The second participant must not replay the first one's result.
 func TestPreparedPartsHaveDistinctIdempotencyKeys(t *testing.T) {
 	var all []*node
 	for _, name := range []string{Default, "b", "c"} {
 		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.orphanAfter = time.Minute // nobody ends the joint write
+			n.orphanAfter = time.Minute // no shard resolves the transaction
 			n.bootstrap()
 		}, all...))
 	}
@@ -28,7 +28,7 @@ func TestPreparedPartsHaveDistinctIdempotencyKeys(t *testing.T) {
 	for _, name := range []string{Default, "b", "c"} {
 		batch.Mutations = append(batch.Mutations, put(all[0].idIn(name), "in "+name, ""))
 	}
-	c.fault.Store(&networkFault{}) // it takes nothing, so its part comes late
+	c.fault.Store(&networkFault{}) // c applies nothing, so its part is prepared late
 	done := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -54,7 +54,7 @@ func TestPreparedPartsHaveDistinctIdempotencyKeys(t *testing.T) {
 	}
 }
 
-// keys returns all idempotency keys of the node's shard as they move to another one.
+// keys returns the command that copies all idempotency keys of the node's shard to another shard.
 func (n *node) keys() *command.MoveKeys {
 	n.tb.Helper()
 	v, err := n.state.View(n.tb.Context(), 0)

@@ -10,8 +10,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// A shard has lost its quorum, and must say what became of a joint write. Requests for the documents of that write are
-// refused at once, with the reason, and all others go on.
+// The commit-record shard has lost its quorum, so a prepared part stays in doubt. Requests for the part's documents
+// fail at once, with the reason. All other requests succeed.
 func TestAnInDoubtTxnLocksOnlyItsDocuments(t *testing.T) {
 	var all []*node
 	for _, name := range []string{Default, "b"} {
@@ -23,7 +23,7 @@ func TestAnInDoubtTxnLocksOnlyItsDocuments(t *testing.T) {
 	awaitBalanced(t, all)
 	locked, free := all[0].idIn(Default), all[0].idLike("free", Default)
 	all[0].propose(put(locked, "before", ""))
-	all[1].fault.Store(&networkFault{}) // b takes nothing
+	all[1].fault.Store(&networkFault{}) // b applies nothing
 	all[0].prepareOrphan("j", "b", put(locked, "after", ""))
 	for _, n := range all {
 		refused := func(what string, err error) {

@@ -9,7 +9,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// prepares returns how often joint writes have prepared a part in the node's shard.
+// prepares returns the number of Prepare commands in the node's log.
 func (n *node) prepares() (times int) {
 	_ = n.Commands(func(c *command.Command) {
 		if c.GetPrepare() != nil {
@@ -19,7 +19,7 @@ func (n *node) prepares() (times int) {
 	return times
 }
 
-// applyNow applies a step of a joint write whose node has died.
+// applyNow applies a command with the current time, bypassing the coordinator.
 func (n *node) applyNow(c *command.Command) *command.Result {
 	n.tb.Helper()
 	c.ProposedMs = time.Now().UnixMilli()
@@ -28,7 +28,7 @@ func (n *node) applyNow(c *command.Command) *command.Result {
 	return r
 }
 
-// prepareOrphan prepares a part of a joint write whose node has died.
+// prepareOrphan prepares a part of a transaction whose coordinator doesn't exist.
 func (n *node) prepareOrphan(name, commitShard string, mutations ...*command.Mutation) *command.Result {
 	n.tb.Helper()
 	return n.applyNow(&command.Command{
@@ -39,8 +39,8 @@ func (n *node) prepareOrphan(name, commitShard string, mutations ...*command.Mut
 	})
 }
 
-// A joint write takes long, because one of its shards is slow. Its node lives, so nobody drops it, also while the
-// shards drop others that were left by their nodes.
+// A transaction takes long because one participant is slow. Its coordinator is alive, so the transaction is not
+// aborted, even while the shards abort orphans.
 func TestASlowTxnIsNotAborted(t *testing.T) {
 	all := startNodes(t, Default, "b", "c")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b"), all[0].idIn("c")}
@@ -63,7 +63,7 @@ func TestASlowTxnIsNotAborted(t *testing.T) {
 	})
 	for _, name := range []string{"left 1", "left 2", "left 3"} {
 		all[1].prepareOrphan(name, Default, put(all[0].idLike("left", "b"), "text", ""))
-		eventually(t, "it is dropped", func() error {
+		eventually(t, "the orphan is aborted", func() error {
 			if parts := all[1].state.PreparedParts(); len(parts) != 1 {
 				return errors.New("it isn't")
 			}
@@ -75,7 +75,7 @@ func TestASlowTxnIsNotAborted(t *testing.T) {
 		t.Error(got)
 	}
 	if times := all[1].prepares() - before - 3; times != 1 {
-		t.Errorf("the slow joint write was prepared %d times", times)
+		t.Errorf("the slow transaction was prepared %d times", times)
 	}
 	awaitNoTxns(t, all)
 }

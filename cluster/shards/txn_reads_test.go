@@ -10,13 +10,13 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A list asks only the shard of its owner, which hasn't finished its part of a joint write. If another shard has
-// decided that, the list has it. If not, it waits for nothing.
+// A list of one owner reads only the owner's shard, which has a prepared part. Before the commit, the list returns the
+// old document without waiting. After the commit in the other shard, it must wait for the part to be finished.
 func TestASingleShardListSeesCommittedTxns(t *testing.T) {
 	var all []*node
 	for _, name := range []string{Default, "b"} {
 		all = append(all, startNodeWith(t, name, func(n *node) {
-			n.orphanAfter = time.Hour // nobody ends the joint write
+			n.orphanAfter = time.Hour // no shard resolves the transaction
 			n.bootstrap()
 		}, all...))
 	}
@@ -47,7 +47,7 @@ func TestASingleShardListSeesCommittedTxns(t *testing.T) {
 	}})
 	for _, n := range all {
 		if got, err := list(n, time.Minute); got != "before" {
-			t.Errorf("before the decision, at %s: %q, %v", n.id, got, err)
+			t.Errorf("before the commit, at %s: %q, %v", n.id, got, err)
 		}
 	}
 	all[0].applyNow(&command.Command{Op: &command.Command_Commit{Commit: &command.Commit{
@@ -56,10 +56,12 @@ func TestASingleShardListSeesCommittedTxns(t *testing.T) {
 	}}})
 	for _, n := range all {
 		if got, err := list(n, 50*time.Millisecond); err == nil {
-			t.Errorf("after the decision, at %s: %q", n.id, got)
+			t.Errorf("after the commit, at %s: %q", n.id, got)
 		}
 	}
-	all[1].applyNow(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: "j", CommitRecordIndex: all[0].lastIndex()}}})
+	all[1].applyNow(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{
+		Id: "j", CommitRecordIndex: all[0].lastIndex(),
+	}}})
 	for _, n := range all {
 		if got, err := list(n, time.Minute); got != "after" {
 			t.Errorf("at the end, at %s: %q, %v", n.id, got, err)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A node that has given up, because the answer took too long, never says that it doesn't need the state any more.
+// A caller that has given up on a slow read never learns the view's id, so it could never release the view.
 func TestNoViewIsKeptForACancelledRead(t *testing.T) {
 	n := startNode(t, Default)
 	ctx, leave := context.WithCancel(t.Context())

@@ -13,7 +13,7 @@ import (
 )
 
 // This file is about backups in a cluster of several shards. Each shard backs up by itself, as a cluster does. The
-// times in their logs fit together (S4 in cluster/shards), so all can be restored to one moment.
+// times in their logs fit together (R4 in cluster/shards), so all can be restored to one moment.
 
 // allShards returns the shards as a manifest has them; nil: there is only this one.
 func (b *Runner) allShards() (list []backup.Shard) {

@@ -1,0 +1,148 @@
+package shards
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+// activeTxnsResponse lists the transactions that a node is coordinating.
+type activeTxnsResponse struct {
+	IDs []string `json:"ids"`
+}
+
+func (s *Shards) onActiveTxns(context.Context, *empty) (*activeTxnsResponse, error) {
+	out := &activeTxnsResponse{}
+	for id := range s.coordinating.Range {
+		out.IDs = append(out.IDs, id.(string))
+	}
+	return out, nil
+}
+
+// activeTxnsOf queries a coordinator once, and returns a function that reports whether it is still working on a
+// transaction. An unknown or dead node works on none. A node that is alive but too slow to respond is assumed to work
+// on all.
+func (s *Shards) activeTxnsOf(ctx context.Context, node string) func(id string) bool {
+	out := &activeTxnsResponse{}
+	if node == s.o.NodeID {
+		out, _ = s.onActiveTxns(ctx, nil)
+	} else if n, _ := findMember(s.catalog(), node); n != nil {
+		ctx, cancel := context.WithTimeout(ctx, maxSilence)
+		defer cancel()
+		err := s.lines.CallJSON(ctx, n.GetRaftAddr(), node, routeActiveTxns, &empty{}, out)
+		if err != nil && time.Since(s.lines.Heard(n.GetRaftAddr(), node)) < maxSilence {
+			return func(string) bool { return true }
+		}
+	}
+	return func(id string) bool { return slices.Contains(out.IDs, id) }
+}
+
+// resolveOrphansLoop is the recovery protocol of the two-phase commit. It runs on every node, and acts on the shard's
+// leader. A transaction is an orphan if the leader has seen it for orphanAfter and its coordinator is no longer working
+// on it. The loop
+//
+//   - resolves each orphaned prepared part at its commit-record shard, and finishes it;
+//   - finishes the participants of each orphaned commit record, and deletes the record;
+//   - deletes abort records after abortRetention.
+//
+// Taking a live transaction for an orphan is safe: the commit-record shard's log orders Resolve and Commit, and the
+// first of them decides.
+func (s *Shards) resolveOrphansLoop(ctx context.Context) {
+	since := map[string]time.Time{} // when this leader first saw each transaction, by id
+	for contract.Pause(ctx, s.o.orphanAfter/4) {
+		g, err := s.servingGroup()
+		if err != nil || !g.Leader().Self {
+			since = nil
+			s.pendingTxns.Store(nil)
+			continue
+		}
+		now := time.Now()
+		seen := map[string]time.Time{}
+		age := func(id string) time.Duration {
+			seen[id] = now
+			if first, ok := since[id]; ok {
+				seen[id] = first
+			}
+			return now.Sub(seen[id])
+		}
+		coordinators := map[string]func(id string) bool{}
+		orphaned := func(node, id string) bool {
+			if age(id) < s.o.orphanAfter {
+				return false
+			}
+			if coordinators[node] == nil {
+				coordinators[node] = s.activeTxnsOf(ctx, node)
+			}
+			return !coordinators[node](id)
+		}
+		unreachable := map[string]bool{} // shards that have failed in this round, and are skipped for the rest of it
+		for _, p := range s.o.State.PreparedParts() {
+			if orphaned(p.Coordinator, p.ID) && !unreachable[p.CommitShard] {
+				unreachable[p.CommitShard] = s.resolvePart(ctx, p) != nil
+			}
+		}
+		pending := maps.Clone(seen)
+		for _, record := range s.o.State.CommitRecords() {
+			if record.GetAbortIndex() != 0 {
+				if age(record.GetId()) >= abortRetention*s.o.orphanAfter {
+					_ = s.forget(ctx, &txn{id: record.GetId(), commitShard: s.o.Name}, nil)
+				}
+				continue
+			}
+			reachable := !slices.ContainsFunc(record.GetParticipants(),
+				func(shard string) bool { return unreachable[shard] })
+			if orphaned(record.GetCoordinator(), record.GetId()) && reachable && s.finishCommitted(ctx, record) != nil {
+				for _, shard := range record.GetParticipants() {
+					unreachable[shard] = true
+				}
+			}
+			pending[record.GetId()] = seen[record.GetId()]
+		}
+		since = seen
+		s.pendingTxns.Store(&pending)
+	}
+}
+
+// awaitNoCommitRecords waits until this shard has had no commit record for twice orphanAfter, which gives the
+// participants time to resolve their orphans here. After that no transaction needs this shard, so it can be drained and
+// its nodes stopped. It returns false if ctx ends first.
+func (s *Shards) awaitNoCommitRecords(ctx context.Context) bool {
+	committed := func(record *command.CommitRecord) bool { return record.GetAbortIndex() == 0 }
+	for since := time.Now(); time.Since(since) < 2*s.o.orphanAfter; {
+		if slices.ContainsFunc(s.o.State.CommitRecords(), committed) {
+			since = time.Now()
+		}
+		if !contract.Pause(ctx, s.o.orphanAfter/4) {
+			return false
+		}
+	}
+	return true
+}
+
+// resolvePart resolves an orphaned part that is prepared in this shard, and applies or discards it.
+func (s *Shards) resolvePart(ctx context.Context, p PreparedPart) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	commitIndex, err := s.resolve(ctx, p.CommitShard, p.ID)
+	if err != nil {
+		return err
+	}
+	s.log.Warn("resolving an orphaned cross-shard transaction", "id", p.ID, "committed", commitIndex > 0)
+	_, err = s.finishPart(ctx, s.o.Name, p.ID, commitIndex)
+	return err
+}
+
+// finishCommitted runs phase two for an orphaned commit record of this shard.
+func (s *Shards) finishCommitted(ctx context.Context, record *command.CommitRecord) error {
+	index, _ := s.o.State.Applied()
+	t := &txn{id: record.GetId(), commitShard: s.o.Name, participants: record.GetParticipants()}
+	after, err := s.finishParts(ctx, t, index)
+	if err != nil {
+		return err
+	}
+	return s.forget(ctx, t, after)
+}
