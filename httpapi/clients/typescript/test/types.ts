@@ -1,13 +1,18 @@
-// tsc checks here that the classes are as index.d.ts declares them, and that the types find mistakes.
+// tsc checks here that the classes are as index.d.ts and langchain.d.ts declare them, and that the types find mistakes.
+import type { EmbeddingsInterface } from "@langchain/core/embeddings";
 import { PutManyError, Snipdb, SnipdbError } from "../src/index.js";
 import * as errors from "../src/errors.js";
+import { SnipdbVectorStore } from "../src/langchain.js";
 import * as client from "../src/snipdb.js";
+import * as vectorstore from "../src/vectorstore.js";
 
 export const declared: [typeof Snipdb, typeof SnipdbError, typeof PutManyError] = [
   client.Snipdb,
   errors.SnipdbError,
   errors.PutManyError,
 ];
+
+export const declaredForLangChain: typeof SnipdbVectorStore = vectorstore.SnipdbVectorStore;
 
 interface Meta {
   lang: "de" | "en";
@@ -32,4 +37,16 @@ export async function use(db: Snipdb): Promise<void> {
   await notes.put({ id: "n1" });
   // @ts-expect-error: several ids give several documents
   (await notes.get(["n1"])).metadata;
+}
+
+export async function useWithLangChain(db: Snipdb, embeddings: EmbeddingsInterface): Promise<string[]> {
+  const store = new SnipdbVectorStore(embeddings, { collection: db.collection("notes") });
+  await store.similaritySearch("text", 3, { lang: "de" });
+  await store.delete({ filter: { lang: "de" } });
+
+  // @ts-expect-error: the store needs a collection, not its name
+  new SnipdbVectorStore(embeddings, { collection: "notes" });
+  // @ts-expect-error: ids are a list
+  await store.delete({ ids: "n1" });
+  return store.addDocuments([{ pageContent: "text", metadata: {} }]);
 }

@@ -1,0 +1,122 @@
+import { Document } from "@langchain/core/documents";
+import { maximalMarginalRelevance } from "@langchain/core/utils/math";
+import { VectorStore } from "@langchain/core/vectorstores";
+import { SnipdbError } from "./errors.js";
+
+/**
+ * @import { DocumentInterface } from "@langchain/core/documents"
+ * @import { EmbeddingsInterface } from "@langchain/core/embeddings"
+ * @import { Collection, Hit, SearchOptions, Vector, Where } from "./index.js"
+ * @import { DeleteParams, SnipdbVectorStoreConfig } from "./langchain.js"
+ */
+
+/** Keeps the documents of LangChain in a collection. */
+export class SnipdbVectorStore extends VectorStore {
+  /** @type {Where} */
+  FilterType = {};
+  #collection;
+
+  /**
+   * @param {EmbeddingsInterface} embeddings
+   * @param {SnipdbVectorStoreConfig} config
+   */
+  constructor(embeddings, config) {
+    super(embeddings, config);
+    this.#collection = config.collection;
+  }
+
+  _vectorstoreType() {
+    return "snipdb";
+  }
+
+  /**
+   * @param {DocumentInterface[]} documents
+   * @param {{ ids?: string[] }} [options]
+   */
+  async addDocuments(documents, options) {
+    const vectors = await this.embeddings.embedDocuments(documents.map(({ pageContent }) => pageContent));
+    return this.addVectors(vectors, documents, options);
+  }
+
+  /**
+   * @param {number[][]} vectors
+   * @param {DocumentInterface[]} documents
+   * @param {{ ids?: string[] }} [options]
+   */
+  addVectors(vectors, documents, { ids } = {}) {
+    return this.#collection.putMany(
+      documents.map(({ id, pageContent, metadata }, i) => {
+        return { id: ids?.[i] ?? id, content: pageContent, metadata, vector: /** @type {number[]} */ (vectors[i]) };
+      }),
+    );
+  }
+
+  /** @param {DeleteParams} params */
+  async delete({ ids, filter }) {
+    await this.#collection.delete(ids ? { ids } : { where: filter });
+  }
+
+  /**
+   * @param {number[]} query
+   * @param {number} k
+   * @param {Where} [filter]
+   */
+  async similaritySearchVectorWithScore(query, k, filter) {
+    const hits = await this.#search(query, { limit: k, where: filter });
+    return hits.map((hit) => /** @type {[Document, number]} */ ([documentOf(hit), hit.similarity ?? 0]));
+  }
+
+  /**
+   * @param {string} query
+   * @param {{ k: number, fetchK?: number, lambda?: number, filter?: Where }} options
+   */
+  async maxMarginalRelevanceSearch(query, { k, fetchK = 20, lambda = 0.5, filter }) {
+    const vector = await this.embeddings.embedQuery(query);
+    const hits = await this.#search(vector, { limit: Math.max(k, fetchK), where: filter, vectors: true });
+    const vectors = hits.map((hit) => Array.from(hit.vector ?? []));
+    const chosen = maximalMarginalRelevance(vector, vectors, lambda, k);
+    return chosen.map((i) => documentOf(/** @type {Hit} */ (hits[i])));
+  }
+
+  /**
+   * @param {Vector} vector
+   * @param {SearchOptions} options
+   * @returns {Promise<Hit[]>}
+   */
+  async #search(vector, options) {
+    try {
+      return await this.#collection.search(vector, options);
+    } catch (error) {
+      // The first documents create the collection.
+      if (error instanceof SnipdbError && error.code === "not_found") return [];
+      throw error;
+    }
+  }
+
+  /**
+   * @param {string[]} texts
+   * @param {object[] | object} metadatas one for each text, or one for all
+   * @param {EmbeddingsInterface} embeddings
+   * @param {SnipdbVectorStoreConfig} config
+   */
+  static fromTexts(texts, metadatas, embeddings, config) {
+    const documents = texts.map((pageContent, i) => {
+      return new Document({ pageContent, metadata: Array.isArray(metadatas) ? metadatas[i] : metadatas });
+    });
+    return this.fromDocuments(documents, embeddings, config);
+  }
+
+  /**
+   * @param {DocumentInterface[]} documents
+   * @param {EmbeddingsInterface} embeddings
+   * @param {SnipdbVectorStoreConfig} config
+   */
+  static async fromDocuments(documents, embeddings, config) {
+    const store = new this(embeddings, config);
+    await store.addDocuments(documents);
+    return store;
+  }
+}
+
+/** @param {Hit} hit */
+const documentOf = ({ id, content, metadata }) => new Document({ id, pageContent: content, metadata });
