@@ -1,0 +1,68 @@
+# The same gate as .ci/run on any other machine, followed by the packages. cluster/TESTING.md describes both.
+name: CI
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  gate:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    # Debian 12 has RocksDB 7.8, and Ubuntu doesn't. The container is privileged because tests mount file systems and
+    # create network namespaces. Its init process reaps the orphans of the processes that tests kill.
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0 # the upgrade test builds the last release
+          persist-credentials: false
+
+      - name: Let root use the checkout, which belongs to the runner's user
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          git config --global --add safe.directory "$GITHUB_WORKSPACE/.git"
+
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: 20
+          package-manager-cache: false
+
+      # Modules, compiled packages, and the tools of the client tests. No test result is taken from a cache.
+      - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache
+          key: gate-${{ hashFiles('go.sum', 'Makefile', 'httpapi/clients/*/requirements-dev.txt', 'httpapi/clients/typescript/package-lock.json') }}
+          restore-keys: gate-
+
+      - name: Lint and test
+        run: bash .ci/run
+
+      - name: Keep the output of the tests
+        if: failure()
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: test-output
+          path: bin/test/*.json
+
+      - name: Build the packages
+        run: make package
+
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: packages
+          path: bin/packages
+          if-no-files-found: error
