@@ -10,11 +10,16 @@ VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo 
 LDFLAGS     := -X main.version=$(VERSION)
 STATIC      := -linkmode external -extldflags "-static"
 GOFLAGS_ALL := -trimpath -tags=$(TAGS) -buildvcs=false
-TEST_TIME   := 18m
 FUZZ_TIME   ?= 10s
 
-# What random tests try. It is fixed, so that a test that fails is due to the change.
+# The last released version: the newest tag, or this commit as long as there is no tag. A cluster must be able to
+# upgrade from it, and its golden files must not change.
+LAST_RELEASE = $(or $(shell git describe --tags --abbrev=0 2>/dev/null),8bf4aba)
+
+# In the gate all seeds are fixed, so that a failure is due to the change. This is the seed of the property tests; the
+# other tests have a constant default. `make chaos`, `soak`, `crash-matrix` and `power-cut` pick a random SEED.
 export RAPID_SEED ?= 1
+RANDOM_SEED = $(or $(SEED),$$RANDOM)
 
 # Pinned, because a new linter is a change like any other.
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
@@ -40,31 +45,93 @@ package: build ## make a .deb, an .rpm, a tarball and a container image in bin/p
 run: build ## start three nodes with some data; DIR=dir keeps it
 	@deploy/run.sh $${DIR:+"$$DIR"}
 
-# These tests run with -v, because of what they print. The console, the Python and TypeScript clients,
-# those generated from openapi.json, and Julep's SDK, need registries: else it says why the test was
-# skipped. The other is a benchmark: what a write costs.
-PRINTING := ^(TestConsole|TestGenerated|TestPython|TestTypeScript|TestProcessorTimeOfAWrite)
+# The gate: lint, test and test-full. Each is a list of steps, which .ci/steps runs one after the other and sums up.
+# Each step is also a target of its own. cluster/TESTING.md describes them.
+LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-python lint-typescript
+TEST_STEPS := test-unit test-cluster test-smoke
+FULL_STEPS := test-e2e test-shards test-clients test-chaos test-crash test-mutants test-race test-upgrade
 
-# Tests with real clusters have timers, and two packages of them at once on two cores
-# would measure the machine instead of the code. The others run in pairs.
-test: setup ## run all tests
-	go build $(GOFLAGS_ALL) ./...
-	@status=0; set -x; \
-	go test $(GOFLAGS_ALL) -p 2 -timeout $(TEST_TIME) -skip '$(PRINTING)' ./fsm/... ./httpapi/... ./storage/... || status=1; \
-	go test $(GOFLAGS_ALL) -p 1 -timeout $(TEST_TIME) -skip '$(PRINTING)' ./cluster/... ./cmd/... || status=1; \
-	go test $(GOFLAGS_ALL) -p 1 -timeout $(TEST_TIME) -v -run '$(PRINTING)' ./httpapi ./cmd/internal/test/{e2e,compare} || status=1; \
-	exit $$status
+lint: setup ## check Go, Python and TypeScript
+	@.ci/steps $(LINT_STEPS)
 
-# Servers of their own: package proctest builds them with the detector, and a
-# node that had a race fails its test. RocksDB is C++, and is not looked at.
-race: export GORACE = suppressions=$(CURDIR)/cluster/testdata/races.txt
-race: setup ## run the tests with the race detector
-	go test $(GOFLAGS_ALL) -race -short -timeout 30m ./...
-	PROCTEST_RACE=1 go test $(GOFLAGS_ALL) -race -count 1 -p 1 -timeout 30m ./cmd/internal/test/proctest ./cmd/internal/test/e2e
-	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(SEED) SNIPDB_CHAOS_DURATION=60s \
-		go test $(GOFLAGS_ALL) -race -count 1 -timeout 30m -v -run '^TestChaos$$' ./cmd/internal/test/chaos
+test: setup ## run the fast tests, including a cluster of three real nodes
+	@.ci/steps $(TEST_STEPS)
 
-lint: setup lint-format lint-vet lint-static lint-vuln lint-python lint-typescript ## check Go, Python and TypeScript
+test-full: setup ## run the other tests: end to end, shards, clients, chaos, crashes, races, upgrade
+	@.ci/steps $(FULL_STEPS)
+
+lint-and-test: setup ## lint, test and test-full with one summary, as in CI
+	@.ci/steps $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS)
+
+# With GOFLAGS, whatever a linter or a test compiles uses the packages that are compiled already. With PROCTEST_BIN, all
+# steps share one build of each variant of the server.
+$(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race upgrade: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL)
+$(TEST_STEPS) $(FULL_STEPS): export PROCTEST_BIN := $(CURDIR)/bin/test
+
+# GOTEST is `go test` without the test cache, and with a report of the skipped tests.
+GOTEST := go run ./cmd/internal/test/gotest -timeout 15m
+
+# Every test runs in exactly one step, because what one step selects by package or by name, the others exclude. A new
+# package belongs to test-unit, and a new test in $(E2E) to test-e2e, unless its name matches one of these patterns.
+HARNESSES    := ./cmd/internal/test
+E2E          := $(HARNESSES)/e2e
+NOT_UNIT     := /cluster$$|/cluster/shards$$|/test/(e2e|chaos|crashmatrix|mutants)$$
+SMOKE_TESTS  := ^TestWriteAndReadAtEveryNode$$|^TestLeaderKilledUnderLoadLosesNothing$$
+SHARD_TESTS  := Shard
+CLIENT_TESTS := ^TestConsole|^TestGenerated|^TestPython|^TestTypeScript|^TestS3$$
+
+# test-unit is bound by the CPU. The steps after it start Raft clusters, whose election timers would fire if other tests
+# took the CPU away. So they run one package at a time, and only tests that mostly wait run in parallel.
+test-unit:
+	$(GOTEST) -skip '$(CLIENT_TESTS)' $$(go list ./... | grep -vE '$(NOT_UNIT)')
+
+test-cluster:
+	$(GOTEST) -p 1 -parallel 6 ./cluster ./cluster/shards
+
+test-smoke:
+	$(GOTEST) -run '$(SMOKE_TESTS)' $(E2E)
+
+test-e2e:
+	$(GOTEST) -parallel 4 -skip '$(SMOKE_TESTS)|$(SHARD_TESTS)|$(CLIENT_TESTS)' $(E2E)
+
+test-shards:
+	$(GOTEST) -parallel 3 -run '$(SHARD_TESTS)' -skip '$(CLIENT_TESTS)' $(E2E)
+
+test-clients:
+	$(GOTEST) -p 1 -parallel 2 -run '$(CLIENT_TESTS)' $(call packages-with,$(CLIENT_TESTS))
+
+test-chaos:
+	$(GOTEST) $(HARNESSES)/chaos
+
+test-crash:
+	$(GOTEST) $(HARNESSES)/crashmatrix
+
+test-mutants:
+	$(GOTEST) $(HARNESSES)/mutants
+
+# The short race run has the concurrency tests of storage, and the packages that are mostly about concurrency. The race
+# detector needs its own build of every dependency, so the whole server is left to `make race`.
+test-race race: export GORACE := suppressions=$(CURDIR)/cluster/testdata/races.txt
+test-race:
+	$(GOTEST) -race -run '^TestConcurrent' $(filter ./storage%,$(call packages-with,^TestConcurrent))
+	$(GOTEST) -race -p 1 ./cluster/admission ./cluster/internal/...
+
+test-upgrade: upgrade
+
+# $(call packages-with,PATTERN) lists the packages that have a test whose name matches. Each alternative of the pattern
+# begins with ^. Naming only these packages saves linking the test binaries of all others.
+packages-with = $(sort $(dir $(shell grep -rlE --include='*_test.go' '$(subst $$,\b,$(subst ^,^func ,$1))' .)))
+
+# With PROCTEST_RACE, package proctest builds the server with the race detector, and a node that reports a race fails
+# its test. The detector doesn't see into RocksDB, which is C++.
+race: setup ## run the Go tests with the race detector, also against servers built with it
+	go test -race -count 1 -short -timeout 30m ./...
+	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 60m -skip '$(CLIENT_TESTS)' $(HARNESSES)/proctest $(E2E)
+	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=60s \
+		go test -race -count 1 -timeout 30m -v -run '^TestChaos$$' $(HARNESSES)/chaos
+
+# A linter that can't run reports "name: reason" like this. .ci/steps lists it at the end.
+SKIPPED = >>"$${GATE_SKIPPED:-/dev/stderr}"
 
 lint-format:
 	@files=$$(gofmt -l $$(git ls-files '*.go' | grep -v '\.pb\.go$$')); \
@@ -72,37 +139,38 @@ lint-format:
 	@echo "gofmt: ok"
 
 lint-vet:
-	go vet $(GOFLAGS_ALL) ./...
-	go vet -tags failpoints ./storage/failpoint
+	go vet ./...
+	go vet -tags '$(TAGS),failpoints' ./storage/failpoint
+	go vet -tags '$(TAGS),race' $(HARNESSES)/proctest
 
 lint-static:
 	go run $(STATICCHECK) -tags '$(TAGS)' ./...
-	go run $(STATICCHECK) -tags failpoints ./storage/failpoint
+	go run $(STATICCHECK) -tags '$(TAGS),failpoints' ./storage/failpoint
 
-# The vulnerability data base is on the network. Without it nothing was
-# checked, and that is said; a finding fails, no data base does not.
+# The vulnerability database is on the internet. A finding fails; an unreachable database is a skip.
 lint-vuln:
 	@out=$$(mktemp); trap 'rm -f "$$out"' EXIT; \
 	if go run $(GOVULNCHECK) -tags '$(TAGS)' ./... >"$$out" 2>&1; then echo "govulncheck: ok"; \
 	elif grep -q -e 'vuln.go.dev' "$$out" && ! grep -q '^Vulnerability #' "$$out"; then \
-		echo "govulncheck: NOT CHECKED: the data base at https://vuln.go.dev cannot be reached from here:"; \
 		grep -m 1 'vuln.go.dev' "$$out"; \
+		echo "govulncheck: its database at https://vuln.go.dev can't be reached" $(SKIPPED); \
 	else cat "$$out"; exit 1; fi
 
+# mypy's cache is kept in the virtual environment, which has the libraries that take it longest to read.
 lint-python:
 	@set -e; for folder in $(CURDIR)/httpapi/clients/python*; do \
 		cd $$folder; \
 		if ! python=$$(../python/venv.sh requirements-dev.txt); then \
-			echo "ruff, mypy: NOT CHECKED: $${folder##*/}: the packages can't be had, see above"; continue; fi; \
+			echo "ruff and mypy for $${folder##*/}: pip can't install them" $(SKIPPED); continue; fi; \
 		$$python -m ruff check --no-cache --quiet .; \
 		$$python -m ruff format --no-cache --quiet --check .; \
-		$$python -m mypy --cache-dir=/dev/null --no-error-summary; \
+		$$python -m mypy --cache-dir="$${python%/bin/python}/mypy-cache" --no-error-summary; \
 		echo "ruff, mypy: ok: $${folder##*/}"; \
 	done
 
 lint-typescript:
 	@cd httpapi/clients/typescript; if ! out=$$(./install.sh 2>&1); then \
-		echo "eslint, tsc: NOT CHECKED: npm can't install them:"; echo "$$out" | head -n 3; exit 0; fi; \
+		echo "$$out" | head -n 3; echo "eslint and tsc: npm can't install them" $(SKIPPED); exit 0; fi; \
 	npm run --silent lint && echo "eslint, tsc: ok"
 
 proto: ## regenerate *.pb.go
@@ -123,76 +191,74 @@ fuzz: setup ## run each fuzz test for FUZZ_TIME (10s)
 	@failed=; out=$$(mktemp); trap 'rm -f "$$out"' EXIT; for file in $$(git grep -l '^func Fuzz' -- '*_test.go'); do \
 		for name in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' $$file); do \
 			echo "$$name in ./$$(dirname $$file)"; \
-			go test $(GOFLAGS_ALL) -run '^$$' -fuzz "^$$name$$" -fuzztime $(FUZZ_TIME) ./$$(dirname $$file) >"$$out" 2>&1 && ok=1 || ok=; \
+			go test $(GOFLAGS_ALL) -count 1 -run '^$$' -fuzz "^$$name$$" -fuzztime $(FUZZ_TIME) ./$$(dirname $$file) >"$$out" 2>&1 && ok=1 || ok=; \
 			tail -n 20 "$$out"; \
 			if [ -z "$$ok" ] && { grep -q 'Failing input' "$$out" || ! grep -q 'context deadline exceeded' "$$out"; }; then failed="$$failed $$name"; fi; \
 		done; \
 	done; \
 	if [ -n "$$failed" ]; then echo "fuzz: failed:$$failed"; exit 1; fi; echo "fuzz: ok"
 
-chaos: setup ## inject random faults into a cluster; SEED, DURATION, RUNS, FAULTS=kill_all,ring
-	SNIPDB_CHAOS_SEED=$(SEED) SNIPDB_CHAOS_DURATION=$(DURATION) SNIPDB_CHAOS_FAULTS=$(FAULTS) SNIPDB_CHAOS_SHARDS=$(SHARDS) \
-		go test $(GOFLAGS_ALL) -count $(or $(RUNS),1) -timeout 24h -v -run '^TestChaos$$' ./cmd/internal/test/chaos
+chaos: setup ## inject random faults into a cluster; SEED, DURATION, RUNS, SHARDS, FAULTS=kill_all,ring
+	SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=$(DURATION) SNIPDB_CHAOS_FAULTS=$(FAULTS) SNIPDB_CHAOS_SHARDS=$(SHARDS) \
+		go test $(GOFLAGS_ALL) -count $(or $(RUNS),1) -timeout 24h -v -run '^$(if $(SHARDS),TestChaosWithShards,TestChaos)$$' $(HARNESSES)/chaos
 
 soak: setup ## chaos for 30 minutes (DURATION) that also looks for leaks
-	SNIPDB_CHAOS_SOAK=1 SNIPDB_CHAOS_SEED=$(SEED) SNIPDB_CHAOS_DURATION=$(DURATION) SNIPDB_CHAOS_FAULTS=$(FAULTS) \
-		go test $(GOFLAGS_ALL) -count 1 -timeout 72h -v -run '^TestChaos$$' ./cmd/internal/test/chaos
+	SNIPDB_CHAOS_SOAK=1 SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=$(DURATION) SNIPDB_CHAOS_FAULTS=$(FAULTS) \
+		go test $(GOFLAGS_ALL) -count 1 -timeout 72h -v -run '^TestChaos$$' $(HARNESSES)/chaos
 
 disk: setup ## fill up disks; RUNS; needs root
-	go test $(GOFLAGS_ALL) -count=$(or $(RUNS),1) -timeout 60m -run 'FullDisk|DisksFull|DiskIsTakenAway' ./storage ./cmd/internal/test/e2e
+	go test $(GOFLAGS_ALL) -count=$(or $(RUNS),1) -timeout 60m -run 'FullDisk|DisksFull|DiskIsTakenAway' ./storage $(E2E)
 
 crash-matrix: setup ## kill a node at each failpoint; POINT=regexp, PART=2/5, SEED
-	SNIPDB_CRASH_MATRIX=1 SNIPDB_CRASH_SEED=$(SEED) SNIPDB_CRASH_PART=$(PART) \
-		go test $(GOFLAGS_ALL) -count 1 -v -timeout 90m -run '^TestCrashMatrix$$/$(POINT)' ./cmd/internal/test/crashmatrix
+	SNIPDB_CRASH_MATRIX=1 SNIPDB_CRASH_SEED=$(RANDOM_SEED) SNIPDB_CRASH_PART=$(PART) \
+		go test $(GOFLAGS_ALL) -count 1 -v -timeout 90m -run '^TestCrashMatrix$$/$(POINT)' $(HARNESSES)/crashmatrix
 
 power-cut: setup ## the same with a power failure, which loses unsynced data; needs root
-	SNIPDB_POWER_CUT=1 SNIPDB_CRASH_SEED=$(SEED) SNIPDB_CRASH_PART=$(PART) \
-		go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m -run '^TestPowerCut$$/$(POINT)' ./cmd/internal/test/crashmatrix
+	SNIPDB_POWER_CUT=1 SNIPDB_CRASH_SEED=$(RANDOM_SEED) SNIPDB_CRASH_PART=$(PART) \
+		go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m -run '^TestPowerCut$$/$(POINT)' $(HARNESSES)/crashmatrix
 
 mutants: setup ## check that the tests find deliberate bugs; MUTANT=name, SEED; needs root
 	SNIPDB_MUTANTS=1 SNIPDB_MUTANTS_SEED=$(SEED) \
-		go test $(GOFLAGS_ALL) -count 1 -v -timeout 90m -run '^TestMutants$$/$(if $(MUTANT),^$(MUTANT)$$)' ./cmd/internal/test/mutants
+		go test $(GOFLAGS_ALL) -count 1 -v -timeout 90m -run '^TestMutants$$/$(if $(MUTANT),^$(MUTANT)$$)' $(HARNESSES)/mutants
 
-upgrade: setup ## upgrade a cluster from release FROM=v0.1.0 to these sources, under load
-	@dir=$$(mktemp -d); trap 'git worktree remove --force $$dir/old; rm -rf $$dir' EXIT; set -ex; \
-	git worktree add --detach $$dir/old $(FROM); \
-	go -C $$dir/old build $(GOFLAGS_ALL) -ldflags '-X main.version=$(FROM)' -o $$dir/from ./cmd/snipdb; \
-	go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o $$dir/to ./cmd/snipdb; \
-	PROCTEST_SNIPDB=$$dir/from SNIPDB_UPGRADE_TO=$$dir/to \
-		go test $(GOFLAGS_ALL) -count 1 -v -run '^TestUpgrade$$' ./cmd/internal/test/e2e
+FROM ?= $(LAST_RELEASE)
+upgrade: setup ## upgrade a cluster to these sources under load, from the last release or FROM=v0.1.0
+	@dir=$$(mktemp -d); trap 'rm -rf $$dir' EXIT; set -ex -o pipefail; \
+	git archive --prefix=old/ $(FROM) | tar -x -C $$dir; \
+	go -C $$dir/old build -ldflags '-X main.version=$(FROM)' -o $$dir/from ./cmd/snipdb; \
+	go build -ldflags '$(LDFLAGS)' -o $$dir/to ./cmd/snipdb; \
+	PROCTEST_SNIPDB=$$dir/from SNIPDB_UPGRADE_TO=$$dir/to $(GOTEST) -run '^TestUpgrade$$' $(E2E)
 
 # The golden files say what released versions read and write. No later release may change them.
 GOLDEN = fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata
-LAST   = $(shell git describe --tags --abbrev=0 2>/dev/null)
 
 release: ## test and tag a release: VERSION=v0.1.0
 	@[[ "$(VERSION)" =~ ^v[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo "usage: make release VERSION=v0.1.0"; exit 1; }
 	@[ -z "$$(git status --porcelain)" ] || { echo "commit your changes first"; exit 1; }
 	@! grep 'not released yet' README.md || { echo "correct this line of README.md first"; exit 1; }
-	@[ -z "$(LAST)" ] || git diff --exit-code --diff-filter=MD $(LAST) -- $(GOLDEN)
-	$(MAKE) lint test
-	@[ -z "$(LAST)" ] || $(MAKE) upgrade FROM=$(LAST)
+	git diff --exit-code --diff-filter=MD $(LAST_RELEASE) -- $(GOLDEN)
+	.ci/run
 	git tag --annotate --message 'snipdb $(VERSION)' $(VERSION)
 	@echo "now: git push origin $(VERSION)"
 
 embed-workflows: setup ## embed from 1,000 clients, with a failing model and a killed leader
-	SNIPDB_EMBED_WORKFLOWS=1 go test $(GOFLAGS_ALL) -count 1 -v -timeout 20m -run '^TestEmbedWorkflows$$' ./cmd/internal/test/e2e
+	SNIPDB_EMBED_WORKFLOWS=1 go test $(GOFLAGS_ALL) -count 1 -v -timeout 20m -run '^TestEmbedWorkflows$$' $(E2E)
 
 bench: setup ## run each Go benchmark once
-	go test $(GOFLAGS_ALL) -run '^$$' -bench . -benchtime 1x -timeout 30m ./...
+	go test $(GOFLAGS_ALL) -count 1 -run '^$$' -bench . -benchtime 1x -timeout 30m ./...
+
+COMPARE = go test $(GOFLAGS_ALL) -count 1 -v -timeout 60m -run '^$$' -benchtime 1x $(HARNESSES)/compare
 
 bench-compare: setup ## compare writes and reads with etcd from the PATH, or WITH="other builds of snipdb"
-	SNIPDB_COMPARE='$(or $(WITH),etcd)' go test $(GOFLAGS_ALL) -count 1 -v -timeout 20m -run '^TestCompareWrites$$' ./cmd/internal/test/compare
-
-test-shards: setup ## run the longer tests of shards
-	SNIPDB_ALL_OF_SHARDS=1 go test $(GOFLAGS_ALL) -count 1 -timeout 30m -run 'Shard|JointWrites' ./cmd/internal/test/e2e
+	SNIPDB_COMPARE='$(or $(WITH),etcd)' $(COMPARE) -bench '^BenchmarkCompareWrites$$'
 
 bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2000
 	SNIPDB_COMPARE_SHARDS='$(or $(SHARDS),1 2)' SNIPDB_COMPARE_FLAGS='$(FLAGS)' \
-		SNIPDB_COMPARE_DOCUMENTS='$(or $(DOCUMENTS),2000)' \
-		go test $(GOFLAGS_ALL) -count 1 -v -timeout 60m -run '^TestCompareShards$$/$(LOAD)' ./cmd/internal/test/compare
+		SNIPDB_COMPARE_DOCUMENTS='$(or $(DOCUMENTS),2000)' $(COMPARE) -bench '^BenchmarkCompareShards$$/$(LOAD)'
 
 clean: ## delete bin
 	rm -rf bin
 
-.PHONY: golden package upgrade release embed-workflows chaos disk soak power-cut mutants help setup build run test race lint lint-format lint-vet lint-static lint-vuln lint-python lint-typescript proto fuzz crash-matrix bench bench-compare test-shards bench-shards clean
+.PHONY: help setup build package run lint test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
+.PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade release embed-workflows
+.PHONY: bench bench-compare bench-shards clean

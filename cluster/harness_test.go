@@ -19,7 +19,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	"go.uber.org/goleak"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/raftlog"
@@ -288,10 +287,24 @@ type testCluster struct {
 	parts func(id string, p *Parts)
 }
 
+// parallelTests has the tests for which runInParallel has called t.Parallel.
+var parallelTests sync.Map
+
+// runInParallel calls t.Parallel, unless it has done so for this test before.
+func runInParallel(tb testing.TB) {
+	if t, ok := tb.(*testing.T); ok {
+		if _, done := parallelTests.LoadOrStore(t, true); !done {
+			t.Parallel()
+		}
+	}
+}
+
+// newTestCluster returns a cluster without nodes. It makes the test a parallel one, because these tests spend most of
+// their time waiting for Raft's timers.
 func newTestCluster(t testing.TB) *testCluster {
 	t.Helper()
+	runInParallel(t)
 	root := t.TempDir() // first: cleanups run backwards, and nodes must stop before it is removed
-	ignore := goleak.IgnoreCurrent()
 	c := &testCluster{t: t, root: root, net: &network{cut: map[string]bool{}, nodes: map[string]*proxy{}},
 		nodes: map[string]*testNode{}, up: map[string]*testNode{}}
 	t.Cleanup(func() {
@@ -299,7 +312,6 @@ func newTestCluster(t testing.TB) *testCluster {
 			c.stop(n.id)
 			n.proxy.close()
 		}
-		goleak.VerifyNone(t, ignore)
 	})
 	return c
 }

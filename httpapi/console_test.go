@@ -91,7 +91,7 @@ func TestConsoleInABrowser(t *testing.T) {
 		}
 	}
 	if browser == "" {
-		t.Skipf("NOT CHECKED: the console in a browser: there is none of %s", strings.Join(browsers, ", "))
+		t.Skipf("the console in a browser: there is none of %s", strings.Join(browsers, ", "))
 	}
 	p := consoleProgram(t)
 	measured := func(o *settings) {

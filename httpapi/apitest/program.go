@@ -12,7 +12,7 @@ import (
 )
 
 // Program is a program in httpapi/testdata/clients that uses snipdb with a generated or foreign client. Its
-// test is skipped if a tool or registry is not available; `make test` reports that.
+// test is skipped if a tool or registry is not available; `make test-full` lists such skips.
 type Program struct {
 	// Dir is a copy of the program's folder.
 	Dir       string
@@ -25,7 +25,7 @@ func NewProgram(t *testing.T, folder, unchecked string) *Program {
 	if testing.Short() {
 		t.Skip("installs and runs a program")
 	}
-	p := &Program{Dir: t.TempDir(), unchecked: "NOT CHECKED: " + unchecked + ": "}
+	p := &Program{Dir: t.TempDir(), unchecked: unchecked + ": "}
 	if err := os.CopyFS(p.Dir, os.DirFS(folder)); err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func InPlace(t *testing.T, folder, unchecked string) *Program {
 	if testing.Short() {
 		t.Skip("installs and runs a program")
 	}
-	return &Program{Dir: folder, unchecked: "NOT CHECKED: " + unchecked + ": "}
+	return &Program{Dir: folder, unchecked: unchecked + ": "}
 }
 
 // run runs a command in the program's folder.

@@ -9,11 +9,11 @@ import (
 	"testing"
 )
 
-// wrongPin matches pip's error if there are other versions than the pinned one: so it did reach the registry.
+// wrongPin matches pip's error when the registry is reachable but lacks the pinned version.
 var wrongPin = regexp.MustCompile(`from versions: [^n]`)
 
 // Python returns the path of a Python that has the packages of a requirements file. The test is skipped if they
-// can't be had. unchecked describes what was not tested then.
+// can't be installed. unchecked describes what was not tested then.
 func Python(t *testing.T, requirements, unchecked string) string {
 	t.Helper()
 	if testing.Short() {
@@ -29,9 +29,9 @@ func Python(t *testing.T, requirements, unchecked string) string {
 	case errors.As(err, &exit) && wrongPin.Match(exit.Stderr):
 		t.Fatalf("%s: %v\n%s", requirements, err, exit.Stderr)
 	case errors.As(err, &exit):
-		t.Skipf("NOT CHECKED: %s: %s", unchecked, exit.Stderr)
+		t.Skipf("%s: %s", unchecked, exit.Stderr)
 	default:
-		t.Skipf("NOT CHECKED: %s: %v", unchecked, err)
+		t.Skipf("%s: %v", unchecked, err)
 	}
 	return strings.TrimSpace(string(output))
 }

@@ -443,14 +443,15 @@ func TestPDF(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := `f.pdf|Crane test|The crane was tested & passed <twice>.|{"author":"Ann","format":"pdf","path":"f.pdf"}`
-	if _, err := exec.LookPath("pdftotext"); err != nil {
-		t.Log("pdftotext is not installed, so the text is not tested")
-		want = "error: reading stopped: PDF files need pdftotext; install it with"
-	}
-	if got := read(t, "f.pdf", string(page), Options{}); !strings.HasPrefix(got, want) {
-		t.Errorf("got %s", got)
-	}
+	t.Run("with pdftotext", func(t *testing.T) {
+		if _, err := exec.LookPath("pdftotext"); err != nil {
+			t.Skip("pdftotext is not installed (Debian: poppler-utils)")
+		}
+		want := `f.pdf|Crane test|The crane was tested & passed <twice>.|{"author":"Ann","format":"pdf","path":"f.pdf"}`
+		if got := read(t, "f.pdf", string(page), Options{}); !strings.HasPrefix(got, want) {
+			t.Errorf("got %s", got)
+		}
+	})
 	t.Setenv("PATH", "")
 	if got := read(t, "f.pdf", string(page), Options{}); !strings.Contains(got, "apt install poppler-utils") {
 		t.Errorf("without pdftotext: got %s", got)

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -25,12 +26,15 @@ func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
 
 const shortRun, soakRun = 25 * time.Second, 30 * time.Minute
 
+// defaultSeed is fixed, so that a failure in CI is due to the change. It is even, so the run uses TLS and tokens.
+const defaultSeed = 2
+
 // runs counts the runs of this process (go test -count). Each has another seed.
 var runs uint64
 
 func settings(t *testing.T) Options {
 	t.Helper()
-	o := Options{Seed: uint64(time.Now().UnixNano()) % 1e9, Duration: shortRun}
+	o := Options{Seed: defaultSeed, Duration: shortRun}
 	if text := environment.seed; text != "" {
 		seed, err := strconv.ParseUint(text, 10, 64)
 		if err != nil {
@@ -94,14 +98,6 @@ func TestChaos(t *testing.T) {
 	o := settings(t)
 	t.Logf("seed %d", o.Seed)
 	t.Cleanup(func() { _ = os.Remove(o.Keep) }) // only if it is empty
-	if text := environment.shards; text != "" {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 2 {
-			t.Fatalf("SNIPDB_CHAOS_SHARDS is %q; it must be a number above 1", text)
-		}
-		runShards(t, o, n)
-		return
-	}
 	r := Start(t, o)
 	defer func() {
 		var table strings.Builder
@@ -113,4 +109,18 @@ func TestChaos(t *testing.T) {
 	}()
 	r.Faults()
 	r.Verify()
+}
+
+func TestChaosWithShards(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts processes, and takes a minute")
+	}
+	shards, err := strconv.Atoi(cmp.Or(environment.shards, "2"))
+	if err != nil || shards < 2 {
+		t.Fatalf("SNIPDB_CHAOS_SHARDS is %q; it must be a number above 1", environment.shards)
+	}
+	o := settings(t)
+	t.Logf("seed %d", o.Seed)
+	t.Cleanup(func() { _ = os.Remove(o.Keep) }) // only if it is empty
+	runShards(t, o, shards)
 }

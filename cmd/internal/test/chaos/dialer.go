@@ -13,18 +13,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dialers knows which process has which socket.
+// dialers maps sockets to the processes that own them.
 type dialers struct {
-	// processes returns the names of those to look at, by pid.
+	// processes returns the names of the processes to scan, by pid.
 	processes func() map[int]string
 
-	mu sync.Mutex        // held during a look; guards what follows
-	of map[uint32]string // by inode, as of the last look
+	mu sync.Mutex        // held during a scan; guards what follows
+	of map[uint32]string // process names by socket inode, as of the last scan
 }
 
-// dialer returns the name of the process that opened a connection, "" if it is none of them. It works for encrypted
-// connections too, whose bytes don't say who sent them. A look at all sockets takes long, so one serves all who wait:
-// during a partition, nodes dial again and again.
+// dialer returns the name of the process that opened a connection, or "" for an unknown process. It asks the kernel,
+// because the bytes of an encrypted connection don't identify the sender. Scanning all sockets is slow, and during a
+// partition the nodes redial constantly, so the callers that wait for a scan share its result.
 func (s *dialers) dialer(from, to net.Addr) string {
 	inode, err := socketInode(addrPort(from), addrPort(to))
 	if err != nil {
@@ -35,14 +35,14 @@ func (s *dialers) dialer(from, to net.Addr) string {
 	if _, known := s.of[inode]; !known {
 		s.of = map[uint32]string{}
 		for pid, name := range s.processes() {
-			s.look(pid, name)
+			s.scan(pid, name)
 		}
 	}
 	return s.of[inode]
 }
 
-// look notes the sockets of a process.
-func (s *dialers) look(pid int, name string) {
+// scan records the sockets of a process.
+func (s *dialers) scan(pid int, name string) {
 	dir := fmt.Sprintf("/proc/%d/fd/", pid)
 	entries, _ := os.ReadDir(dir) // it may have ended
 	for _, e := range entries {
@@ -59,11 +59,11 @@ func addrPort(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())
 }
 
-// socketInode asks the kernel for one end of an IPv4 connection, see sock_diag(7). To look for it in /proc/net/tcp
-// would take longer than a node waits for a connection, if the machine has thousands of them.
+// socketInode asks the kernel for one end of an IPv4 connection, see sock_diag(7). On a machine with thousands of
+// connections, searching /proc/net/tcp would take longer than a node's dial timeout.
 func socketInode(local, remote netip.AddrPort) (uint32, error) {
 	type id struct {
-		LocalPort, RemotePort [2]byte // the network's byte order
+		LocalPort, RemotePort [2]byte // network byte order
 		Local, Remote         [16]byte
 		Interface             uint32
 		Cookie                [2]uint32
@@ -85,7 +85,7 @@ func socketInode(local, remote netip.AddrPort) (uint32, error) {
 	copy(request.Local[:], local.Addr().AsSlice())
 	copy(request.Remote[:], remote.Addr().AsSlice())
 	request.Len = uint32(binary.Size(request))
-	var answer struct {
+	var response struct {
 		unix.NlMsghdr
 		Family, State, Timer, Retransmits uint8
 		id
@@ -109,8 +109,9 @@ func socketInode(local, remote netip.AddrPort) (uint32, error) {
 	if err != nil {
 		return 0, fmt.Errorf("chaos: sock_diag: %w", err)
 	}
-	if _, err := binary.Decode(got[:n], binary.NativeEndian, &answer); err != nil || answer.Type != unix.SOCK_DIAG_BY_FAMILY {
+	_, err = binary.Decode(got[:n], binary.NativeEndian, &response)
+	if err != nil || response.Type != unix.SOCK_DIAG_BY_FAMILY {
 		return 0, fmt.Errorf("chaos: there is no connection from %v to %v", local, remote)
 	}
-	return answer.Inode, nil
+	return response.Inode, nil
 }

@@ -178,8 +178,8 @@ func (r *Run) narrowLink(p Planned) {
 	r.cut(p, Mode{Kind: Bandwidth, BytesPerSecond: 32 << 10}, way{leader, r.one(p, r.others(leader))})
 }
 
-// lateInstall cuts a node off until it needs a snapshot, and then leaves it so little bandwidth that another node
-// leads before it has arrived. The new leader sends one, too.
+// lateInstall cuts a node off until it needs a snapshot, and then throttles its link, so that leadership is
+// transferred before the snapshot has arrived. The new leader sends a snapshot, too.
 func (r *Run) lateInstall(p Planned) {
 	leader := r.leader()
 	link := way{leader, r.one(p, r.others(leader))}
@@ -250,7 +250,7 @@ func (r *Run) remove(n *proctest.Node) (err error) {
 	return err
 }
 
-// addMember adds one more voter for a while, half of the time over a slow link. It may lead when it is removed.
+// addMember adds one more voter for a while, half of the time over a slow link. It may be the leader when it is removed.
 func (r *Run) addMember(p Planned) {
 	r.note("add %s", r.extra.ID)
 	if p.Pick%2 == 0 {

@@ -70,7 +70,7 @@ func (l *link) set(m Mode) {
 
 // Network is all links between the nodes, and the proxies that obey them.
 type Network struct {
-	// dialer returns the node that has opened a connection, "" if it is none.
+	// dialer returns the node that opened a connection, or "" if no node did.
 	dialer func(from, to net.Addr) string
 
 	mu      sync.Mutex // guards what follows

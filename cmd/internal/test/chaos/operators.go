@@ -15,19 +15,19 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// What operators do by the runbook, with the commands that it names. Clients must not notice more than an
-// election.
+// The faults in this file are procedures of the runbook, carried out with the commands that it names. Clients must see
+// no outage longer than an election.
 
 const (
-	// electionWait is the longest time without a write while an operator does nothing wrong. It allows for a
-	// loaded machine.
+	// electionWait is the longest allowed gap between acknowledged writes during such a procedure. It allows for
+	// a loaded machine.
 	electionWait = 10 * time.Second
-	// slowLink is 100 Mbit/s, less than what a new node's snapshot and the log behind it need at once.
+	// slowLink is 100 Mbit/s, too slow to send a new node its snapshot and the growing log at once.
 	slowLink = 10 << 20 // bytes per second
 )
 
-// goesOn runs an operator's step, and checks that clients could write all the time.
-func (r *Run) goesOn(step string, do func()) {
+// checkAvailableDuring runs an operator's procedure, and checks that clients could write throughout.
+func (r *Run) checkAvailableDuring(step string, do func()) {
 	began := r.load.History.Now()
 	do()
 	span := workload.Span{From: began, To: r.load.History.Now()}
@@ -61,7 +61,7 @@ func (r *Run) replaceDisks(p Planned) {
 		}
 		defer r.network.Heal()
 	}
-	r.goesOn("disks were replaced", func() {
+	r.checkAvailableDuring("disks were replaced", func() {
 		for _, n := range r.mortals() {
 			r.note("replace the disk of %s", n.ID)
 			r.stop(n)
@@ -80,7 +80,7 @@ func (r *Run) replaceDisks(p Planned) {
 // restoreBeside restores a backup on another machine, and starts it there with the configuration of the
 // cluster. The copy must not stop the cluster, or become a part of it.
 func (r *Run) restoreBeside(p Planned) {
-	time.Sleep(p.Hold) // a cluster that had no leader just before may be the younger one
+	time.Sleep(p.Hold) // build up leader uptime: of two copies, the one with less of it is fenced
 	store := "file://" + r.tb.TempDir()
 	if _, err := r.snipctl(r.nodes, "backup", "create", "--to", store); err != nil {
 		r.violate("progress", "", "%v", err)
@@ -93,7 +93,7 @@ func (r *Run) restoreBeside(p Planned) {
 		r.violate("progress", "", "the backup can't be restored: %v: %s", err, out)
 		return
 	}
-	r.goesOn("a copy ran beside the cluster", func() {
+	r.checkAvailableDuring("a copy ran beside the cluster", func() {
 		r.start(r.extra)
 		if err := proctest.Until(recoverWait, r.copyStopped); err != nil {
 			r.violate("progress", "", "%s is a copy of the cluster: %v", r.extra.ID, err)
@@ -103,16 +103,16 @@ func (r *Run) restoreBeside(p Planned) {
 	r.extra.Wipe()
 }
 
-// copyStopped returns an error unless the copy says that it serves nothing, because the cluster goes on.
+// copyStopped returns an error unless the copy reports that it is fenced because the original is running.
 func (r *Run) copyStopped() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
-	answer, err := r.extra.Do(ctx, http.MethodGet, "/readyz", nil)
+	response, err := r.extra.Do(ctx, http.MethodGet, "/readyz", nil)
 	if err != nil {
 		return err
 	}
-	if answer.Status == http.StatusOK || !strings.Contains(string(answer.Body), "copy") {
-		return fmt.Errorf("its readiness is %d %s", answer.Status, answer.Body)
+	if response.Status == http.StatusOK || !strings.Contains(string(response.Body), "copy") {
+		return fmt.Errorf("its readiness is %d %s", response.Status, response.Body)
 	}
 	return nil
 }

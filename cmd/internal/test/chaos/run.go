@@ -67,7 +67,7 @@ func (o Options) voters() int {
 type Run struct {
 	tb      testing.TB
 	o       Options
-	network *wires
+	network *clusterNetwork
 	cluster *proctest.Cluster
 	nodes   []*proctest.Node // the voters and the learner
 	voters  []*proctest.Node
@@ -130,7 +130,7 @@ func Start(tb testing.TB, o Options) *Run {
 		log:     newBook[Entry]("equal_logs"),
 		hashes:  newBook[wire.HashPoint]("equal_hash"),
 	}
-	r.network = newWires(tb)
+	r.network = newClusterNetwork(tb)
 	r.cluster = proctest.Start(tb, proctest.Options{
 		Nodes:    o.voters(),
 		Args:     smallLimits(o.Seed, o.Duration),

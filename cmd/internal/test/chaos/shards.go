@@ -23,12 +23,12 @@ import (
 type shardRun struct {
 	tb      testing.TB
 	cluster *proctest.Cluster
-	network *wires
-	shards  [][]*proctest.Node // also one that is being drained
+	network *clusterNetwork
+	shards  [][]*proctest.Node // including a shard that is being drained
 	nodes   []*proctest.Node   // of the shards that stay
 	load    *workload.Workload
 	random  *rand.Rand
-	grown   int // shards that came and went
+	grown   int // number of shards that were added and drained
 }
 
 // shardFault is a kind of fault.
@@ -37,10 +37,10 @@ type shardFault struct {
 	run  func(*shardRun)
 }
 
-// growAndDrain is the name of the kind that lasts long. The others go on meanwhile.
+// growAndDrain names the one long-running fault. The other faults continue while it runs.
 const growAndDrain = "grow_and_drain"
 
-// shardFaults are all kinds, in random order in each round.
+// shardFaults returns all kinds of faults. Each round runs them in random order.
 func shardFaults() []shardFault {
 	return []shardFault{
 		{"kill_one", func(r *shardRun) { r.crash(r.one(r.shard())) }},
@@ -60,9 +60,9 @@ func runShards(t *testing.T, o Options, n int) {
 		return len(o.Faults) > 0 && !slices.Contains(o.Faults, f.name)
 	})
 	if len(faults) < max(1, len(o.Faults)) {
-		t.Fatalf("not all of these faults are there for shards: %v", o.Faults)
+		t.Fatalf("some of these faults do not exist with shards: %v", o.Faults)
 	}
-	r := &shardRun{tb: t, network: newWires(t), random: rand.New(rand.NewPCG(o.Seed, 2))}
+	r := &shardRun{tb: t, network: newClusterNetwork(t), random: rand.New(rand.NewPCG(o.Seed, 2))}
 	r.cluster = proctest.Start(t, proctest.Options{
 		Args:     smallLimits(o.Seed, o.Duration),
 		NodeArgs: func(n *proctest.Node) []string { return append(r.network.advertise(n), "--shard", "default") },
@@ -97,7 +97,7 @@ func runShards(t *testing.T, o Options, n int) {
 		}
 	}
 	r.load.Finish(settleWait)
-	r.nothingLeft()
+	r.waitTxnsResolved()
 	verdict := r.load.Verify(r.nodes...)
 	for _, c := range verdict.Checks {
 		t.Logf("%6d %s", c.Looked, c.What)
@@ -142,7 +142,7 @@ func (r *shardRun) killLeaders() {
 	r.crash(leaders...)
 }
 
-// killShard leaves one shard without a quorum, or with no node at all. The others go on.
+// killShard leaves one shard without a quorum, or with no node at all. The other shards must keep accepting writes.
 func (r *shardRun) killShard() {
 	nodes := slices.Clone(r.shard())
 	if len(nodes) > 2 && r.random.IntN(2) == 0 {
@@ -169,7 +169,7 @@ func (r *shardRun) pauseLeader() {
 	n.Signal(syscall.SIGCONT)
 }
 
-// cutOff lets a node, often a leader, talk to no other one.
+// cutOff partitions one node, often a leader, from all others.
 func (r *shardRun) cutOff() {
 	nodes := r.shard()
 	n := r.one(nodes)
@@ -182,7 +182,7 @@ func (r *shardRun) cutOff() {
 	r.network.Heal()
 }
 
-// cutShard lets the nodes of a shard talk only to each other.
+// cutShard partitions one shard from the other shards.
 func (r *shardRun) cutShard() {
 	r.network.isolate(r.shard()...)
 	r.load.WaitWrites(phaseOps)
@@ -190,7 +190,7 @@ func (r *shardRun) cutShard() {
 	r.network.Heal()
 }
 
-// killInWrite kills a node at one of the steps of a write in several shards.
+// killInWrite kills a node at a random step of a cross-shard transaction (two-phase commit).
 func (r *shardRun) killInWrite() {
 	points := slices.DeleteFunc(failpoint.Names(), func(name failpoint.Name) bool {
 		return !strings.HasPrefix(string(name), "txn.") && !strings.HasPrefix(string(name), "part.")
@@ -209,17 +209,17 @@ func (r *shardRun) killInWrite() {
 	n.Start()
 }
 
-// growAndDrain adds a shard, and takes it away again. Meanwhile there are other faults, also of its node.
+// growAndDrain adds a shard and then drains it. Other faults run meanwhile, and may hit the new shard's node.
 func (r *shardRun) growAndDrain() {
 	r.grown++
 	name := fmt.Sprint("g", r.grown)
 	var added []*proctest.Node
-	r.during(func() { added = r.cluster.AddShard(name, 1) })
+	r.withFaults(func() { added = r.cluster.AddShard(name, 1) })
 	r.cluster.WaitReady()
 	r.load.WaitWrites(phaseOps)
 	added[0].Must(http.StatusNoContent, http.MethodPost, "/v1/cluster/shards/"+name+"/drain", nil, nil)
 	r.shards = append(r.shards, added)
-	r.during(func() {
+	r.withFaults(func() {
 		proctest.Eventually(r.tb, name+" is drained", func() error {
 			status, err := r.shards[0][0].Status()
 			if err != nil {
@@ -237,9 +237,9 @@ func (r *shardRun) growAndDrain() {
 	added[0].Kill()
 }
 
-// during has other faults while something is done, but not for ever: documents can't move while their node dies again
-// and again.
-func (r *shardRun) during(do func()) {
+// withFaults injects other faults while do runs. Their number is limited, because slots can't finish moving while a
+// node keeps dying.
+func (r *shardRun) withFaults(do func()) {
 	stop, ended := make(chan struct{}), make(chan struct{})
 	defer func() {
 		close(stop)
@@ -262,20 +262,20 @@ func (r *shardRun) during(do func()) {
 	do()
 }
 
-// nothingLeft waits until no shard has a part or a decision of a write in several shards.
-func (r *shardRun) nothingLeft() {
-	proctest.Eventually(r.tb, "nothing is left of writes in several shards", func() error {
+// waitTxnsResolved waits until no shard has a prepared part or a commit record of a cross-shard transaction.
+func (r *shardRun) waitTxnsResolved() {
+	proctest.Eventually(r.tb, "all cross-shard transactions are resolved", func() error {
 		for _, n := range r.nodes {
 			status, err := n.Status()
 			if err != nil {
 				return err
 			}
-			answer, err := n.Do(context.Background(), http.MethodGet, "/metrics", nil)
+			response, err := n.Do(context.Background(), http.MethodGet, "/metrics", nil)
 			if err != nil {
 				return err
 			}
-			if wait := answer.Metric(fmt.Sprintf("snipdb_shards_joint_wait_seconds{group=%q}", status.Shard)); wait != 0 {
-				return fmt.Errorf("one waits at %s for %v s", n.ID, wait)
+			if wait := response.Metric(fmt.Sprintf("snipdb_shards_joint_wait_seconds{group=%q}", status.Shard)); wait != 0 {
+				return fmt.Errorf("a transaction has been unresolved at %s for %v s", n.ID, wait)
 			}
 		}
 		return nil

@@ -66,7 +66,7 @@ func (r *Run) hangFsync(p Planned) {
 		return nil
 	})
 	if begun != nil {
-		// While a node gets a snapshot, for example, it writes no log. Other checks say how long that may last.
+		// A node writes no log while it receives a snapshot, for example. Other checkers limit how long that lasts.
 		n.Arm("")
 		s, err := n.Self()
 		r.note("%s wrote nothing to its log for %v, so nothing hung: role %s, applied %d, errors %q, %v",

@@ -65,46 +65,50 @@ type database struct {
 
 // cost is what one run gave.
 type cost struct {
-	nodes  float64 // their processor time for each write, in microseconds
-	most   float64 // that of the node that has used most
+	nodes  float64 // their CPU time for each write, in microseconds
+	most   float64 // the CPU time of the busiest node
 	client float64 // the same of this process, which is not in nodes
 	rate   float64 // writes per second
 	p50    float64 // milliseconds
 	p99    float64
 }
 
-// TestProcessorTimeOfAWrite prints a number to compare with that of earlier revisions. It
-// depends on the machine, so the test fails only if a write does.
-func TestProcessorTimeOfAWrite(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
-	db := startSnipdb(t, "snipdb")
+// BenchmarkCPUTimeOfAWrite reports the CPU time that three nodes together spend on a write of 1 KiB from one of 64
+// clients. One iteration is three seconds of writes.
+func BenchmarkCPUTimeOfAWrite(b *testing.B) {
+	db := startSnipdb(b, "snipdb")
 	writes := load{64, 1 << 10, written}
-	db.measure(t, writes, time.Second)
-	c := db.measure(t, writes, 3*time.Second)
-	t.Logf("64 clients, 1 KiB: %.0f us of processor time for each write, on three nodes; %.0f writes/s", c.nodes, c.rate)
+	db.measure(b, writes, time.Second) // to warm up
+	var cpu, rate float64
+	for b.Loop() {
+		c := db.measure(b, writes, 3*time.Second)
+		cpu += c.nodes
+		rate += c.rate
+	}
+	b.ReportMetric(cpu/float64(b.N), "cpu-us/write")
+	b.ReportMetric(rate/float64(b.N), "writes/s")
+	b.ReportMetric(0, "ns/op") // hides it
 }
 
-// TestCompareWrites is `make bench-compare`. SNIPDB_COMPARE names etcd or other builds of snipdb.
+// BenchmarkCompareWrites is `make bench-compare`. SNIPDB_COMPARE names etcd or other builds of snipdb.
 // They run at the same time and are written to in turn.
-func TestCompareWrites(t *testing.T) {
+func BenchmarkCompareWrites(b *testing.B) {
 	names := strings.Fields(os.Getenv("SNIPDB_COMPARE"))
 	if len(names) == 0 {
-		t.Skip("make bench-compare runs it")
+		b.Skip("make bench-compare runs it")
 	}
-	databases := []*database{startSnipdb(t, "snipdb")}
+	databases := []*database{startSnipdb(b, "snipdb")}
 	for _, name := range names {
 		path, err := exec.LookPath(name)
 		if err != nil {
-			t.Fatalf("%v: put its directory on the PATH", err)
+			b.Fatalf("%v: put its directory on the PATH", err)
 		}
 		if filepath.Base(path) == "etcd" {
-			databases = append(databases, startEtcd(t, path))
+			databases = append(databases, startEtcd(b, path))
 			continue
 		}
-		t.Setenv("PROCTEST_SNIPDB", path)
-		databases = append(databases, startSnipdb(t, name))
+		b.Setenv("PROCTEST_SNIPDB", path)
+		databases = append(databases, startSnipdb(b, name))
 	}
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	defer func() { _ = out.Flush() }()
@@ -118,7 +122,7 @@ func TestCompareWrites(t *testing.T) {
 		costs := make([][]cost, len(databases))
 		for range rounds {
 			for i, db := range databases {
-				costs[i] = append(costs[i], db.measure(t, l, 2*time.Second))
+				costs[i] = append(costs[i], db.measure(b, l, 2*time.Second))
 			}
 		}
 		for i, db := range databases {
@@ -152,8 +156,8 @@ func describe(runs, snipdb []cost) string {
 }
 
 // measure runs a load for some time, each client over a connection of its own.
-func (db *database) measure(t *testing.T, load load, d time.Duration) cost {
-	t.Helper()
+func (db *database) measure(tb testing.TB, load load, d time.Duration) cost {
+	tb.Helper()
 	values := make([][]byte, 64)
 	for i := range values {
 		values[i] = []byte(bench.Text(1, int64(i), 0, load.bytes))
@@ -181,16 +185,16 @@ func (db *database) measure(t *testing.T, load load, d time.Duration) cost {
 		_, err = io.Copy(io.Discard, resp.Body)
 		return errors.Join(err, resp.Body.Close(), db.check(resp))
 	}
-	return measureCalls(t, db.name, db.pids, load.clients, d, func(client int, n int64) error {
+	return measureCalls(tb, db.name, db.pids, load.clients, d, func(client int, n int64) error {
 		return call(clients[client], n)
 	})
 }
 
 // measureCalls lets clients make calls for some time. Any error fails the test.
 func measureCalls(
-	t *testing.T, name string, pids []int, clients int, d time.Duration, call func(client int, n int64) error,
+	tb testing.TB, name string, pids []int, clients int, d time.Duration, call func(client int, n int64) error,
 ) cost {
-	t.Helper()
+	tb.Helper()
 	var failure atomic.Pointer[error]
 	run := func(d time.Duration) bench.Summary {
 		recorder := bench.NewRecorder()
@@ -200,42 +204,42 @@ func measureCalls(
 			}
 			recorder.Done(time.Since(due))
 		}
-		_, elapsed := bench.Load{Workers: clients, Duration: d}.Run(t.Context(), job, nil)
+		_, elapsed := bench.Load{Workers: clients, Duration: d}.Run(tb.Context(), job, nil)
 		return recorder.Summary(elapsed)
 	}
 	run(200 * time.Millisecond) // opens the connections
-	before, client := make([]time.Duration, len(pids)), processorTime(t, os.Getpid())
+	before, client := make([]time.Duration, len(pids)), cpuTime(tb, os.Getpid())
 	for i, pid := range pids {
-		before[i] = processorTime(t, pid)
+		before[i] = cpuTime(tb, pid)
 	}
 	s := run(d)
 	var nodes, most time.Duration
 	for i, pid := range pids {
-		used := processorTime(t, pid) - before[i]
+		used := cpuTime(tb, pid) - before[i]
 		nodes, most = nodes+used, max(most, used)
 	}
-	client = processorTime(t, os.Getpid()) - client
+	client = cpuTime(tb, os.Getpid()) - client
 	if err := failure.Load(); err != nil {
-		t.Errorf("%s: %v", name, *err)
+		tb.Errorf("%s: %v", name, *err)
 	}
 	each := func(d time.Duration) float64 { return float64(d.Microseconds()) / float64(s.Count) }
 	return cost{nodes: each(nodes), most: each(most), client: each(client), rate: s.PerSecond, p50: s.P50, p99: s.P99}
 }
 
-// processorTime is what the processes and their ended children have used so far.
-func processorTime(t *testing.T, pids ...int) (sum time.Duration) {
-	t.Helper()
+// cpuTime is what the processes and their ended children have used so far.
+func cpuTime(tb testing.TB, pids ...int) (sum time.Duration) {
+	tb.Helper()
 	for _, pid := range pids {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		if err != nil {
-			t.Fatal(err)
+			tb.Fatal(err)
 		}
 		// The name of the program, in brackets, may have spaces.
 		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 		for _, ticks := range fields[11:15] { // utime, stime, cutime and cstime
 			n, err := strconv.Atoi(ticks)
 			if err != nil {
-				t.Fatal(err)
+				tb.Fatal(err)
 			}
 			sum += time.Duration(n) * 10 * time.Millisecond
 		}
@@ -243,9 +247,9 @@ func processorTime(t *testing.T, pids ...int) (sum time.Duration) {
 	return sum
 }
 
-func startSnipdb(t *testing.T, name string) *database {
-	t.Helper()
-	c := proctest.Start(t, proctest.Options{Args: []string{"--profile", "default"}})
+func startSnipdb(tb testing.TB, name string) *database {
+	tb.Helper()
+	c := proctest.Start(tb, proctest.Options{Args: []string{"--profile", "default"}})
 	leader := c.Leader()
 	leader.Must(http.StatusCreated, http.MethodPut, "/v1/collections/bench", map[string]any{"analyzer": "none"}, nil)
 	db := &database{
@@ -276,12 +280,12 @@ func startSnipdb(t *testing.T, name string) *database {
 }
 
 // startEtcd starts three nodes of etcd with its defaults.
-func startEtcd(t *testing.T, path string) *database {
-	t.Helper()
+func startEtcd(tb testing.TB, path string) *database {
+	tb.Helper()
 	var clients, peers, cluster []string
 	for i := range 3 {
-		clients = append(clients, "http://"+freeAddr(t))
-		peers = append(peers, "http://"+freeAddr(t))
+		clients = append(clients, "http://"+freeAddr(tb))
+		peers = append(peers, "http://"+freeAddr(tb))
 		cluster = append(cluster, fmt.Sprintf("e%d=%s", i, peers[i]))
 	}
 	db := &database{
@@ -299,20 +303,20 @@ func startEtcd(t *testing.T, path string) *database {
 		},
 	}
 	for i := range 3 {
-		cmd := exec.Command(path, "--name", fmt.Sprintf("e%d", i), "--data-dir", t.TempDir(),
+		cmd := exec.Command(path, "--name", fmt.Sprintf("e%d", i), "--data-dir", tb.TempDir(),
 			"--listen-client-urls", clients[i], "--advertise-client-urls", clients[i],
 			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
 			"--initial-cluster", strings.Join(cluster, ","), "--log-level", "error")
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		cmd.Stderr = os.Stderr
 		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
+			tb.Fatal(err)
 		}
-		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+		tb.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 		db.pids = append(db.pids, cmd.Process.Pid)
 	}
 	var leader string
-	proctest.Eventually(t, "etcd has a leader", func() error {
+	proctest.Eventually(tb, "etcd has a leader", func() error {
 		for _, node := range clients {
 			metrics, err := http.Get(node + "/metrics")
 			if err != nil {
@@ -359,11 +363,11 @@ func appendField(dst []byte, number byte, value []byte) []byte {
 	return append(dst, value...)
 }
 
-func freeAddr(t *testing.T) string {
-	t.Helper()
+func freeAddr(tb testing.TB) string {
+	tb.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
 	return l.Addr().String()

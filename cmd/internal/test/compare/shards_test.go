@@ -28,26 +28,26 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// What another shard gives: clusters of one and more shards, of three nodes each, get the same calls at the same time,
-// so that all else on the machine slows them down alike. Control groups limit each node to the same share of a core,
-// so that the nodes are what ends first, and not this machine. That needs root. The clients are spread over all nodes.
-// Of a search of a whole collection, what counts is how long it takes, so one client searches the clusters in turn,
-// without limits.
+// This file measures what an additional shard gains. Clusters with different numbers of shards, of three nodes each,
+// get the same load at the same time, so that other activity on the machine slows them down equally. Control groups
+// limit each node to the same share of a core, so that the nodes are the bottleneck and not the machine. That needs
+// root. The clients are spread over all nodes. For a search of a whole collection, latency matters and not throughput,
+// so one client searches the clusters in turn, without CPU limits.
 
 const (
-	// shardCores is what all nodes may use together, on a machine with two cores. With less, they would be busy with
-	// what even an idle node does.
+	// shardCores is the CPU limit of all nodes together, on a machine with two cores. With less, the background work
+	// of an idle node would dominate.
 	shardCores = 1.2
-	// These are at each node. A node that has used its share waits for the next tenth of a second. So many clients
-	// write that their writes wait for the nodes, and not the nodes for them.
+	// Clients per node. A node that has used its CPU share is throttled until the next tenth of a second. There are
+	// enough writers to keep every node saturated.
 	writingClients   = 256
 	searchingClients = 32
-	// All rounds together have the work that nodes do only now and then, such as flushes, several times. A single one
+	// Together the rounds include several occurrences of occasional work, such as flushes. A single round
 	// may be a quarter faster or slower.
 	shardRounds = 6
 	shardTime   = 20 * time.Second
 
-	// writingOwners are so many that the shards get nearly equal parts of them.
+	// writingOwners is large enough for the shards to get nearly equal shares of the owners.
 	writingOwners = 10_000
 
 	searchedOwners    = 40
@@ -55,8 +55,8 @@ const (
 	searchedDimension = 384
 )
 
-// searchedOwner has owners whose homes are spread evenly over the slots, so that each shard has as many of them, as it
-// has of thousands.
+// searchedOwner has owners whose slots are spread evenly, so that each shard gets the same share of these few owners
+// as it would of thousands.
 var searchedOwner = func() (all [searchedOwners]wire.Owner) {
 	for i, next := 0, 0; next < searchedOwners; i++ {
 		id := fmt.Sprint("a", i)
@@ -87,29 +87,29 @@ type shardLoad struct {
 	call     func(c *sharded, client int) error
 }
 
-// TestCompareShards is `make bench-shards`. SNIPDB_COMPARE_SHARDS has the clusters, as for startShards; the first is
-// what the others are compared with. SNIPDB_COMPARE_FLAGS has more flags for all nodes, and SNIPDB_COMPARE_DOCUMENTS
-// the number of documents to search.
-func TestCompareShards(t *testing.T) {
+// BenchmarkCompareShards is `make bench-shards`. SNIPDB_COMPARE_SHARDS has the clusters, as for startShards; the first
+// is the baseline. SNIPDB_COMPARE_FLAGS has more flags for all nodes, and SNIPDB_COMPARE_DOCUMENTS the
+// number of documents to search.
+func BenchmarkCompareShards(b *testing.B) {
 	all := strings.Fields(os.Getenv("SNIPDB_COMPARE_SHARDS"))
 	if len(all) == 0 {
-		t.Skip("make bench-shards runs it")
+		b.Skip("make bench-shards runs it")
 	}
 	var clusters []*sharded
 	nodes := 0
 	for _, what := range all {
-		clusters = append(clusters, startShards(t, what))
+		clusters = append(clusters, startShards(b, what))
 		nodes += len(clusters[len(clusters)-1].nodes)
 	}
 	for _, l := range shardLoads() {
-		t.Run(l.name, func(t *testing.T) {
+		b.Run(l.name, func(b *testing.B) {
 			for _, c := range clusters {
 				if l.searches && !c.filled {
-					c.limit(t, 0)
-					c.fill(t)
+					c.limit(b, 0)
+					c.fill(b)
 				}
 			}
-			costs := l.measure(t, clusters, shardCores/float64(nodes))
+			costs := l.measure(b, clusters, shardCores/float64(nodes))
 			out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 			for i, c := range clusters {
 				fmt.Fprintf(out, "%s\t%s\t%s\n", l.name, c.name, compareCosts(costs[i], costs[0]))
@@ -120,8 +120,8 @@ func TestCompareShards(t *testing.T) {
 }
 
 // measure returns the costs of some rounds in each cluster, whose nodes get a share of a core each.
-func (l shardLoad) measure(t *testing.T, clusters []*sharded, share float64) [][]cost {
-	t.Helper()
+func (l shardLoad) measure(tb testing.TB, clusters []*sharded, share float64) [][]cost {
+	tb.Helper()
 	costs := make([][]cost, len(clusters))
 	for range shardRounds + 1 {
 		var all errgroup.Group
@@ -137,15 +137,15 @@ func (l shardLoad) measure(t *testing.T, clusters []*sharded, share float64) [][
 			case l.searches:
 				clients = searchingClients * len(c.nodes)
 			}
-			c.limit(t, share)
+			c.limit(tb, share)
 			all.Go(func() error {
 				call := func(client int, _ int64) error { return l.call(c, client) }
-				costs[i] = append(costs[i], measureCalls(t, c.name, c.pids, clients, d, call))
+				costs[i] = append(costs[i], measureCalls(tb, c.name, c.pids, clients, d, call))
 				return nil
 			})
 		}
-		if _ = all.Wait(); t.Failed() {
-			t.FailNow()
+		if _ = all.Wait(); tb.Failed() {
+			tb.FailNow()
 		}
 	}
 	for i := range costs {
@@ -154,7 +154,7 @@ func (l shardLoad) measure(t *testing.T, clusters []*sharded, share float64) [][
 	return costs
 }
 
-// compareCosts returns the means of some runs. In brackets is how many times those of the first cluster they are.
+// compareCosts returns the means of some runs. The ratio to the first cluster is in brackets.
 func compareCosts(runs, first []cost) string {
 	mean := func(runs []cost, value func(cost) float64) (sum float64) {
 		for _, c := range runs {
@@ -220,7 +220,7 @@ func shardLoads() []shardLoad {
 	}
 }
 
-// send sends a request to the node of a client, and again while that is overloaded.
+// send sends a request to the node of a client, and retries while that node is overloaded.
 func (c *sharded) send(client int, method, path string, in any) error {
 	for begun := time.Now(); ; time.Sleep(time.Second) { // as Retry-After says
 		err := c.sendOnce(client, method, path, in)
@@ -241,32 +241,32 @@ func (c *sharded) sendOnce(client int, method, path string, in any) error {
 	}
 	r.Header.Set("Content-Type", wire.TypeJSON)
 	r.Header.Set(wire.HeaderTimeout, "30s")
-	answer, err := c.clients[client%len(c.nodes)].Do(r)
+	response, err := c.clients[client%len(c.nodes)].Do(r)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		// The node has just closed this connection, because it wasn't used for some seconds after it was opened.
 		r.Body = io.NopCloser(bytes.NewReader(body))
-		answer, err = c.clients[client%len(c.nodes)].Do(r)
+		response, err = c.clients[client%len(c.nodes)].Do(r)
 	}
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if answer.StatusCode >= 300 {
-		err = fmt.Errorf("%s %s: %s: %.300s", method, path, answer.Status, text)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if response.StatusCode >= 300 {
+		err = fmt.Errorf("%s %s: %s: %.300s", method, path, response.Status, text)
 	}
 	return err
 }
 
 // fill writes documents to search. Their ids are the clients'.
-func (c *sharded) fill(t *testing.T) {
-	t.Helper()
+func (c *sharded) fill(tb testing.TB) {
+	tb.Helper()
 	begun := time.Now()
 	documents, err := strconv.Atoi(os.Getenv("SNIPDB_COMPARE_DOCUMENTS"))
 	if err != nil {
-		t.Fatalf("SNIPDB_COMPARE_DOCUMENTS: %v", err)
+		tb.Fatalf("SNIPDB_COMPARE_DOCUMENTS: %v", err)
 	}
-	proctest.InParallel(t, 16, documents, func(i int) error {
+	proctest.InParallel(tb, 16, documents, func(i int) error {
 		in := &wire.DocumentInput{Owner: &searchedOwner[i%searchedOwners]}
 		for k := range searchedSnippets {
 			text := bench.Text(1, int64(i), k, 200)
@@ -278,31 +278,31 @@ func (c *sharded) fill(t *testing.T) {
 		return c.send(i, http.MethodPut, fmt.Sprint("/v1/collections/searched/docs/d", i), in)
 	})
 	c.filled = true
-	t.Logf("%s: filled after %v", c.name, time.Since(begun))
+	tb.Logf("%s: filled after %v", c.name, time.Since(begun))
 }
 
-// startShards starts a cluster of so many shards, or one without --shard if the number is 0. Behind the number may be
-// the path of another build, such as "0:/tmp/old/snipdb".
-func startShards(t *testing.T, what string) *sharded {
-	t.Helper()
+// startShards starts a cluster with a number of shards, or without --shard if the number is 0. The number may be
+// followed by the path of another build, such as "0:/tmp/old/snipdb".
+func startShards(tb testing.TB, what string) *sharded {
+	tb.Helper()
 	const server = "PROCTEST_SNIPDB"
 	number, path, other := strings.Cut(what, ":")
 	if other {
-		defer t.Setenv(server, os.Getenv(server))
-		t.Setenv(server, path)
+		defer tb.Setenv(server, os.Getenv(server))
+		tb.Setenv(server, path)
 	}
 	shards, err := strconv.Atoi(number)
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	c := &sharded{name: what + " shards"}
-	// A node with so small a part of a core answers late, and the others would elect another leader.
+	// A node with such a small CPU share responds late, and the others would elect another leader.
 	args := strings.Fields("--heartbeat-timeout 3s --election-timeout 4s " + os.Getenv("SNIPDB_COMPARE_FLAGS"))
 	if shards > 0 {
 		args = append(args, "--shard", "default")
 	}
-	first := proctest.Start(t, proctest.Options{Args: args})
-	addShards(t, first, shards)
+	first := proctest.Start(tb, proctest.Options{Args: args})
+	addShards(tb, first, shards)
 	for _, name := range []string{"bench", "searched"} {
 		first.Nodes[0].Must(http.StatusCreated, http.MethodPut, "/v1/collections/"+name, struct{}{}, nil)
 	}
@@ -310,18 +310,18 @@ func startShards(t *testing.T, what string) *sharded {
 	for _, n := range c.nodes {
 		c.pids = append(c.pids, n.Pid())
 		transport := &http.Transport{MaxIdleConnsPerHost: writingClients}
-		t.Cleanup(transport.CloseIdleConnections)
+		tb.Cleanup(transport.CloseIdleConnections)
 		// Its control group can be removed when it has ended.
-		t.Cleanup(func() { _ = os.Remove(controlGroup(n.Pid())) })
-		t.Cleanup(n.Kill)
+		tb.Cleanup(func() { _ = os.Remove(controlGroup(n.Pid())) })
+		tb.Cleanup(n.Kill)
 		c.clients = append(c.clients, &http.Client{Transport: transport})
 	}
 	return c
 }
 
-// addShards starts the other shards of a cluster, and waits until all have their part.
-func addShards(t *testing.T, first *proctest.Cluster, shards int) {
-	t.Helper()
+// addShards starts the other shards of a cluster, and waits until all have their slots.
+func addShards(tb testing.TB, first *proctest.Cluster, shards int) {
+	tb.Helper()
 	for shard := 1; shard < shards; shard++ {
 		var more []*proctest.Node
 		name := fmt.Sprint("s", shard)
@@ -333,7 +333,7 @@ func addShards(t *testing.T, first *proctest.Cluster, shards int) {
 		}
 	}
 	first.WaitReady()
-	proctest.Eventually(t, "all shards have their part", func() error {
+	proctest.Eventually(tb, "all shards have their slots", func() error {
 		status, err := first.Nodes[0].Status()
 		if err != nil {
 			return err
@@ -361,9 +361,9 @@ func controlGroup(pid int) string {
 }
 
 // limit lets each node use a share of a core; 0: all.
-func (c *sharded) limit(t *testing.T, share float64) {
-	t.Helper()
-	const period = 100_000 // µs. With a shorter one, the processor's caches are cold most of the time.
+func (c *sharded) limit(tb testing.TB, share float64) {
+	tb.Helper()
+	const period = 100_000 // µs. With a shorter one, the CPU's caches are cold most of the time.
 	for _, pid := range c.pids {
 		dir := controlGroup(pid)
 		files := map[string]string{"cpu.cfs_period_us": fmt.Sprint(period), "cpu.cfs_quota_us": "-1"}
@@ -375,12 +375,12 @@ func (c *sharded) limit(t *testing.T, share float64) {
 			files = map[string]string{"cpu.max": quota + " " + fmt.Sprint(period)}
 		}
 		if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
-			t.Fatalf("control groups limit the nodes, which needs root: %v", err)
+			tb.Fatalf("control groups limit the nodes, which needs root: %v", err)
 		}
 		files["cgroup.procs"] = fmt.Sprint(pid)
 		for name, value := range files {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(value), 0o644); err != nil {
-				t.Fatal(err)
+				tb.Fatal(err)
 			}
 		}
 	}

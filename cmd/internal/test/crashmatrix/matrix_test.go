@@ -10,8 +10,7 @@
 //  4. All nodes stop cleanly. They leave no temporary files, 1. holds for each of them, and replaying their
 //     logs to the same index gives the same state.
 //
-// A short version runs with all other tests. The whole matrix takes a quarter
-// of an hour:
+// `make test-full` runs the rows that are marked quick, with a fixed seed. The whole matrix takes a quarter of an hour:
 //
 //	make crash-matrix                    every row; SEED=7 for the same moments again
 //	make crash-matrix POINT=pointer      the rows whose names match the pattern
@@ -202,7 +201,7 @@ func TestEveryFailpointHasARow(t *testing.T) {
 	}
 	for _, name := range failpoint.Names() {
 		if strings.HasPrefix(string(name), "txn.") || strings.HasPrefix(string(name), "part.") {
-			continue // TestKillsInJointWrites of cmd/internal/test/e2e kills there
+			continue // TestKillsInCrossShardTransactions of cmd/internal/test/e2e kills there
 		}
 		if !slices.ContainsFunc(matrix, func(r row) bool { return r.point == name }) {
 			t.Errorf("no row kills at %s", name)

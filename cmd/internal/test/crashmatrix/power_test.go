@@ -36,15 +36,18 @@ var powerCuts = []row{
 	{point: failpoint.SwapBefore, drive: install},
 	{point: failpoint.RestoreAfter, drive: install},
 	{point: failpoint.LogDeleteAfter, drive: install},
-	{drive: drive{name: "all-at-once", nodes: 3, args: wholeLog}},
+	{drive: drive{name: "all-at-once", nodes: 3, args: wholeLog}, quick: true},
 	{drive: drive{name: "all-at-once-with-snapshots", nodes: 3, args: smallLog}},
 }
 
 var powerTable = table{"power-cut", "SNIPDB_POWER_CUT", powerCuts}
 
 func TestPowerCut(t *testing.T) {
-	if os.Getenv("SNIPDB_POWER_CUT") != "1" {
-		t.Skip("mounts file systems, so it needs root: make power-cut")
+	if testing.Short() {
+		t.Skip("starts processes")
+	}
+	if err := proctest.DisksWork(); err != nil && os.Getenv(powerTable.all) != "1" {
+		t.Skip(err)
 	}
 	powerTable.runAll(t, cutPower)
 }

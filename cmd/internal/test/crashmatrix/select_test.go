@@ -31,7 +31,7 @@ type settings struct {
 
 func readSettings(t *testing.T, folder string) settings {
 	t.Helper()
-	s := settings{seed: uint64(time.Now().UnixNano()) % 1e6, part: 1, parts: 1, keep: proctest.Keep()}
+	s := settings{seed: 1, part: 1, parts: 1, keep: proctest.Keep()}
 	if text := os.Getenv("SNIPDB_CRASH_SEED"); text != "" {
 		var err error
 		if s.seed, err = strconv.ParseUint(text, 10, 64); err != nil {

@@ -68,7 +68,7 @@ func exportAndImport(t *testing.T, leader, follower *proctest.Node) {
 }
 
 // Julep's own SDK works with the URL of a follower as its base URL. The test needs npm, so
-// `make test` runs it together with the generated clients.
+// `make test-clients` runs it together with the generated clients.
 func TestGeneratedJulepSDK(t *testing.T) {
 	p := apitest.NewProgram(t, "../../../../httpapi/testdata/clients/julep", "Julep's SDK against real nodes")
 	p.InstallNode(t)
@@ -185,7 +185,7 @@ func TestFollowersForwardWrites(t *testing.T) {
 	frozen := time.Now()
 	to := follower
 	var wg sync.WaitGroup
-	// want has the answers that are right: a status, and the outcome of a problem.
+	// want has the acceptable responses: a status, and the outcome of a problem.
 	write := func(id string, want []string, header ...string) {
 		wg.Go(func() {
 			// The deadline is later than Do waits: the answer must come before.
@@ -201,7 +201,7 @@ func TestFollowersForwardWrites(t *testing.T) {
 		})
 	}
 	write("with-a-key", []string{"201"}, wire.HeaderIdempotencyKey, "frozen")
-	// Only what needed a new connection is sure not to have reached the old leader, and goes to the next one.
+	// Only a write that needed a new connection certainly hasn't reached the old leader, so only it is retried.
 	write("without-a-key", []string{"201", "504unknown"})
 	if _, err := io.WriteString(in, "{\"id\":\"line-2\"}\n"); err != nil || !results.Scan() {
 		t.Errorf("the second line has no answer: %v, %v", err, results.Err())

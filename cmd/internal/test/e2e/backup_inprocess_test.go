@@ -229,8 +229,8 @@ func TestRestoreToAMoment(t *testing.T) {
 	}
 }
 
-// The configuration and the commands in BACKUP.md do as it says, as they are written there, but with other folders and
-// another moment.
+// The configuration and the commands in BACKUP.md work as they are written there, apart from the folders and the
+// point in time.
 func TestBackupPage(t *testing.T) {
 	const page = "../../../../deploy/BACKUP.md"
 	text, err := os.ReadFile(page)
@@ -290,7 +290,7 @@ func TestBackupPage(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
-	// The second one is from before the token, so its node needs none.
+	// The second restore is from before the token was created, so its node needs no token.
 	for dir, status := range map[string]int{"1": http.StatusUnauthorized, "2": http.StatusOK} {
 		base, stop := nodetest.StartIn(t, filepath.Join(dirs, dir))
 		if got, text := nodetest.Send(t, http.MethodGet, base+docs+"/before", ""); got != status {

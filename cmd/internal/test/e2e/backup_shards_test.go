@@ -18,7 +18,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// startNodeOf starts a shard of one node. The data may be there already.
+// startNodeOf starts a shard of one node. dir is an existing data directory, or "" for a new one.
 func startNodeOf(t *testing.T, id, shard, dir string, args ...string) *proctest.Node {
 	t.Helper()
 	options := proctest.Options{Nodes: 1, NoWait: true, NodeArgs: func(n *proctest.Node) []string {
@@ -44,7 +44,7 @@ func startBothShards(t *testing.T, args ...string) []*proctest.Node {
 	return nodes
 }
 
-// waitSlots waits until both shards have slots and nothing moves.
+// waitSlots waits until both shards have slots and no slot is moving.
 func waitSlots(t *testing.T, nodes []*proctest.Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -77,7 +77,7 @@ func allDocuments(t *testing.T, n *proctest.Node) map[string]string {
 	for _, raw := range list.Items {
 		var d struct{ ID string }
 		if err := json.Unmarshal(raw, &d); err != nil || all[d.ID] != "" {
-			t.Fatalf("%v, or there twice: %s", err, raw)
+			t.Fatalf("%v, or listed twice: %s", err, raw)
 		}
 		all[d.ID] = string(raw)
 	}
@@ -96,14 +96,14 @@ func sameDocuments(t *testing.T, got, want map[string]string) {
 	}
 }
 
-// ownedBy is a document of one of many owners, whose homes are in both shards.
+// ownedBy is a document of one of many owners, whose slots are spread over both shards.
 func ownedBy(i int, content string) map[string]any {
 	return map[string]any{"content": content, "owner": wire.Owner{Type: "agent", ID: fmt.Sprint("a", i)}}
 }
 
 var nextCommand = regexp.MustCompile(`(?m)^  snipdb (restore .*)$`)
 
-// restoreShards restores all shards into new nodes, as the output of the first restore says.
+// restoreShards restores all shards into new nodes, with the command that the first restore prints for the next one.
 func restoreShards(t *testing.T, store string, args ...string) []*proctest.Node {
 	t.Helper()
 	dirs := []string{filepath.Join(t.TempDir(), "default"), filepath.Join(t.TempDir(), "b")}
@@ -128,9 +128,6 @@ func restoreShards(t *testing.T, store string, args ...string) []*proctest.Node 
 
 // Both shards are backed up by one command, and restored into new nodes.
 func TestBackupOfTwoShards(t *testing.T) {
-	if !allOfShards() {
-		t.Skip("one of the longer tests of shards: make test-shards")
-	}
 	skipIfShort(t)
 	nodes := startBothShards(t)
 	for i := range 60 {
@@ -157,8 +154,8 @@ func TestBackupOfTwoShards(t *testing.T) {
 	}
 }
 
-// scheduled returns a store and a configuration with which nodes archive their logs all the time.
-func scheduled(t *testing.T) (store, config string) {
+// scheduledBackups returns a store, and a configuration file with which nodes archive their logs there every second.
+func scheduledBackups(t *testing.T) (store, config string) {
 	t.Helper()
 	store, config = filepath.Join(t.TempDir(), "store"), filepath.Join(t.TempDir(), "config.yaml")
 	text := fmt.Sprintf("backup: {to: 'file://%s', every: 1h, log_every: 1s}\n", store)
@@ -168,8 +165,9 @@ func scheduled(t *testing.T) (store, config string) {
 	return store, config
 }
 
-// stored reads a store without the nodes: a scheduled backup may replace their task before its result is read.
-func stored(t *testing.T, dir string) []backup.Backup {
+// storedBackups lists a store directly. Through the API, a scheduled backup could replace the node's list task before
+// its result is read.
+func storedBackups(t *testing.T, dir string) []backup.Backup {
 	t.Helper()
 	store, err := backup.Open(t.Context(), "file://"+dir, 0, time.Now)
 	if err != nil {
@@ -179,14 +177,14 @@ func stored(t *testing.T, dir string) []backup.Backup {
 	return all
 }
 
-// waitReach waits until the backups of both shards reach a moment.
-func waitReach(t *testing.T, store string, moment time.Time) {
+// waitRestorable waits until the backups of both shards can be restored to a point in time.
+func waitRestorable(t *testing.T, store string, target time.Time) {
 	t.Helper()
-	proctest.Eventually(t, "both shards can be restored to the moment", func() error {
+	proctest.Eventually(t, "both shards can be restored to the point in time", func() error {
 		found := map[string]bool{}
-		for _, b := range stored(t, store) {
+		for _, b := range storedBackups(t, store) {
 			until, _ := b.Until()
-			found[b.Shard] = found[b.Shard] || until.After(moment)
+			found[b.Shard] = found[b.Shard] || until.After(target)
 		}
 		if !found["default"] || !found["b"] {
 			return errNotYet
@@ -195,13 +193,10 @@ func waitReach(t *testing.T, store string, moment time.Time) {
 	})
 }
 
-// The first backup of a cluster that has grown says nothing of shards.
+// A backup from before the second shard joined doesn't mention shards. A restore must still find all of them.
 func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
-	if !allOfShards() {
-		t.Skip("one of the longer tests of shards: make test-shards")
-	}
 	skipIfShort(t)
-	store, config := scheduled(t)
+	store, config := scheduledBackups(t)
 	n := startNodeOf(t, "n1", "default", "", "--config", config)
 	n.WaitReady()
 	for i := range 10 {
@@ -209,7 +204,7 @@ func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 	}
 	var old backup.Backup
 	proctest.Eventually(t, "there is a backup", func() error {
-		for _, old = range stored(t, store) {
+		for _, old = range storedBackups(t, store) {
 			return nil
 		}
 		return errNotYet
@@ -218,14 +213,14 @@ func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 	nodes := []*proctest.Node{n, m}
 	waitSlots(t, nodes)
 	want := allDocuments(t, n)
-	moment := time.Now()
-	waitReach(t, store, moment) // default makes another backup, long before its time
+	target := time.Now()
+	waitRestorable(t, store, target) // the default shard makes another backup, ahead of its schedule
 	n.Kill()
 	m.Kill()
 	sameDocuments(t, allDocuments(t, restoreShards(t, store)[0]), want)
 
 	// The same from the old backup and the log after it.
-	at := moment.UTC().Format(time.RFC3339Nano)
+	at := target.UTC().Format(time.RFC3339Nano)
 	for want, args := range map[string][]string{
 		"Then restore shard b": {"--to-time", at},
 		"It is shard default":  {"--to-time", at, "--alone"},
@@ -238,10 +233,11 @@ func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 	}
 }
 
-// While clients write pairs of documents in both shards, a moment is noted. At that moment, no pair is cut in half.
-func TestRestoreShardsToAMoment(t *testing.T) {
+// Clients write pairs of documents in cross-shard transactions. A point-in-time restore must show each transaction
+// completely or not at all.
+func TestRestoreShardsToAPointInTime(t *testing.T) {
 	skipIfShort(t)
-	store, config := scheduled(t)
+	store, config := scheduledBackups(t)
 	nodes := startBothShards(t, "--config", config)
 	nodes[0].Must(http.StatusCreated, http.MethodPut, "/v1/collections/e2e", map[string]any{}, nil)
 	const pairs = 8
@@ -263,10 +259,10 @@ func TestRestoreShardsToAMoment(t *testing.T) {
 					operations = append(operations, map[string]any{"op": "put_doc", "id": fmt.Sprintf("p%d-%d", p, side),
 						"doc": ownedBy(2*p+side, fmt.Sprint(i))})
 				}
-				answer, err := nodes[i%2].Do(t.Context(), http.MethodPost, "/v1/collections/e2e/batch",
+				response, err := nodes[i%2].Do(t.Context(), http.MethodPost, "/v1/collections/e2e/batch",
 					map[string]any{"operations": operations})
-				if err != nil || answer.Status != http.StatusOK {
-					t.Errorf("%v, %+v", err, answer)
+				if err != nil || response.Status != http.StatusOK {
+					t.Errorf("%v, %+v", err, response)
 					return
 				}
 				w.ended = time.Now()
@@ -280,15 +276,15 @@ func TestRestoreShardsToAMoment(t *testing.T) {
 		}
 		return nil
 	})
-	waitReach(t, store, time.Now()) // with a backup before the moment
-	moment := time.Now()
-	waitReach(t, store, moment)
+	waitRestorable(t, store, time.Now()) // so that there is a backup before the target
+	target := time.Now()
+	waitRestorable(t, store, target)
 	close(stop)
 	writers.Wait()
 	for _, n := range nodes {
 		n.Kill()
 	}
-	restored := restoreShards(t, store, "--to-time", moment.UTC().Format(time.RFC3339Nano))
+	restored := restoreShards(t, store, "--to-time", target.UTC().Format(time.RFC3339Nano))
 	all := allDocuments(t, restored[1])
 	for p := range pairs {
 		var values [2]int
@@ -297,8 +293,8 @@ func TestRestoreShardsToAMoment(t *testing.T) {
 			id := fmt.Sprintf("p%d-%d", p, side)
 			if err := json.Unmarshal([]byte(all[id]), &d); err != nil {
 				for _, n := range restored {
-					answer, err := n.Do(t.Context(), http.MethodGet, docs+"/"+id, nil)
-					t.Logf("%s at %s: %v %+v, of %d", id, n.ID, err, answer, len(allDocuments(t, n)))
+					response, err := n.Do(t.Context(), http.MethodGet, docs+"/"+id, nil)
+					t.Logf("%s at %s: %v %+v, of %d", id, n.ID, err, response, len(allDocuments(t, n)))
 				}
 				t.Fatalf("%s: %v; there are %d documents", id, err, len(all))
 			}
@@ -307,11 +303,11 @@ func TestRestoreShardsToAMoment(t *testing.T) {
 			}
 		}
 		i := values[0]
-		const ms = time.Millisecond // the log counts in them
-		early := i+1 < len(written[p]) && written[p][i+1].ended.Before(moment.Add(-ms))
-		if values[0] != values[1] || early || written[p][i].begun.After(moment.Add(ms)) {
+		const ms = time.Millisecond // the resolution of the log's timestamps
+		early := i+1 < len(written[p]) && written[p][i+1].ended.Before(target.Add(-ms))
+		if values[0] != values[1] || early || written[p][i].begun.After(target.Add(ms)) {
 			near := written[p][max(0, i-1):min(len(written[p]), i+2)]
-			t.Errorf("pair %d has the values %v at %v: %+v", p, values, moment, near)
+			t.Errorf("pair %d has the values %v at %v: %+v", p, values, target, near)
 		}
 	}
 }
@@ -324,12 +320,9 @@ func restart(t *testing.T, n *proctest.Node, nodes []*proctest.Node) {
 	waitSlots(t, nodes)
 }
 
-// Each shard is made anew, first by a recovery and then from a backup, while the other one goes on. The other one
-// follows its new id.
+// Each shard is recovered, and then restored from a backup, while the other shard keeps running. Both procedures give
+// the shard a new cluster id, which the other shard must accept.
 func TestRecoverAndRestoreOneShard(t *testing.T) {
-	if !allOfShards() {
-		t.Skip("one of the longer tests of shards: make test-shards")
-	}
 	skipIfShort(t)
 	nodes := startBothShards(t)
 	put := func(from, to int) {
@@ -372,7 +365,7 @@ func TestRecoverAndRestoreOneShard(t *testing.T) {
 	put(60, 70)
 }
 
-// What doesn't belong together is refused, and each refusal says what to do.
+// Shards that weren't restored to the same point in time refuse to work together, and each error says what to do.
 func TestWrongOrdersOfRestoringShards(t *testing.T) {
 	skipIfShort(t)
 	lone := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
@@ -435,7 +428,7 @@ func TestWrongOrdersOfRestoringShards(t *testing.T) {
 	m.WaitLog("stop the nodes of shard b, and restore it")
 	m.Stop()
 	wantText(t, serve(m.Dir, "m1"), "start the node with --shard b")
-	// The other shard, restored to another moment.
+	// The other shard, restored to another point in time.
 	other := filepath.Join(t.TempDir(), "b")
 	if out, err := runSnipdb(t, append(from, "s1", "--data-dir", other, "--cluster", b)...); err != nil {
 		t.Fatalf("%v\n%s", err, out)

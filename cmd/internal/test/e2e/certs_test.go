@@ -93,7 +93,7 @@ func TestClusterWithCertificates(t *testing.T) {
 	for _, addr := range []string{follower.HTTPAddr, follower.RaftAddr} {
 		conn, err := tls.Dial("tcp", addr, config)
 		if err == nil {
-			_ = conn.SetDeadline(time.Now().Add(proctest.Patience))
+			_ = conn.SetDeadline(time.Now().Add(proctest.Timeout))
 			_, err = conn.Read(make([]byte, 1))
 			_ = conn.Close()
 		}

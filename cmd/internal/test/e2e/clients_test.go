@@ -14,8 +14,8 @@ import (
 
 var exampleAddress = regexp.MustCompile(`"http://127\.0\.0\.1:800\d"`)
 
-// examplesOf returns the examples of a page that are in a language, as one program that uses the cluster. The page ends
-// at the heading given, if there is one.
+// examplesOf joins a page's code blocks in one language into a program that uses the cluster. If end isn't "", the
+// blocks after that heading are left out.
 func examplesOf(t *testing.T, page, language, end string, c *proctest.Cluster) string {
 	t.Helper()
 	text, err := os.ReadFile(page)
@@ -38,15 +38,14 @@ func examplesOf(t *testing.T, page, language, end string, c *proctest.Cluster) s
 	})
 }
 
-// lastCommit returns the URL of this repository. Its last commit may not have what the examples show now. It returns ""
-// if there is none that can be cloned: git serves no repository of another user.
-func lastCommit(t *testing.T) string {
+// repositoryURL returns the URL of this repository. A clone has the last commit, without uncommitted changes. The test
+// is skipped if the repository can't be cloned, for example because it belongs to another user.
+func repositoryURL(t *testing.T) string {
 	t.Helper()
-	// pip clones without the files at first, and from a shallow repository git then fetches them for ever.
+	// pip makes a partial clone, and git then tries forever to fetch the missing files from a shallow repository.
 	shallow, _ := exec.Command("git", "rev-parse", "--is-shallow-repository").Output()
 	if strings.TrimSpace(string(shallow)) == "true" {
-		t.Log("NOT CHECKED: the installation from a repository: this one is shallow")
-		return ""
+		t.Skip("can't install from this repository, because it is shallow")
 	}
 	top, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
 	url := "file://" + strings.TrimSpace(string(top))
@@ -54,8 +53,7 @@ func lastCommit(t *testing.T) string {
 		err = exec.Command("git", "ls-remote", "--exit-code", url, "HEAD").Run()
 	}
 	if err != nil {
-		t.Logf("NOT CHECKED: the installation from a repository: %v", err)
-		return ""
+		t.Skipf("can't install from this repository: %v", err)
 	}
 	return url
 }

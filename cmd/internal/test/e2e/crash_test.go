@@ -46,7 +46,7 @@ func waitWritable(t *testing.T, c *proctest.Cluster, since time.Time) time.Durat
 	return took
 }
 
-// electionByTimeout is in the log of a node that has waited in vain for its leader.
+// electionByTimeout is in the log of a node whose heartbeat timeout has expired.
 const electionByTimeout = "heartbeat timeout reached, starting election"
 
 func timeouts(c *proctest.Cluster) (count int) {
@@ -79,7 +79,7 @@ func TestLeaderKilledUnderLoadLosesNothing(t *testing.T) {
 	if timeouts(c) == 0 { // TestSIGTERMTransfersTheLeadership relies on the message
 		t.Errorf("no node has logged %q", electionByTimeout)
 	}
-	// Split votes cost more rounds, and other programs may need the processors. But not each time.
+	// Split votes cost more rounds, and other programs may need the CPU. But not every time.
 	if limit := 15 * proctest.Election; slices.Min(gaps) > limit {
 		t.Errorf("each election took longer than %v: %v", limit, gaps)
 	}

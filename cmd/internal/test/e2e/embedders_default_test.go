@@ -11,7 +11,7 @@ import (
 )
 
 // TestDefaultEmbedder makes new collections in every way. They get the default embedder, unless the client makes a
-// choice or brings vectors. Collections that are there keep what they have.
+// choice or brings vectors. Existing collections keep their settings.
 func TestDefaultEmbedder(t *testing.T) {
 	t.Parallel()
 	m := newModelServer(t)

@@ -78,7 +78,7 @@ func shardsOf(t *testing.T, n *proctest.Node) []wire.ShardStatus {
 	return status.Shards
 }
 
-// waitShard waits until a shard has that state, and nothing moves.
+// waitShard waits until a shard has the given state and none of its slots is moving.
 func waitShard(t *testing.T, n *proctest.Node, name, state string) {
 	t.Helper()
 	proctest.Eventually(t, "shard "+name+" is "+state, func() error {
@@ -105,7 +105,7 @@ type growClients struct {
 
 func newGrowClients(nodes []*proctest.Node) *growClients { return &growClients{nodes: nodes} }
 
-// serve says which nodes clients use.
+// serve sets the nodes that the clients use.
 func (g *growClients) serve(nodes []*proctest.Node) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -120,7 +120,7 @@ func (g *growClients) node() *proctest.Node {
 
 func growID(i int) string { return fmt.Sprintf("doc-%04d", i) }
 
-// request repeats a request at other nodes as long as they can't serve it.
+// request retries a request at random nodes until one can serve it.
 func (g *growClients) request(
 	ctx context.Context, method, path string, body any, header ...string,
 ) (*proctest.Answer, error) {
@@ -128,15 +128,15 @@ func (g *growClients) request(
 	defer cancel()
 	for {
 		n := g.node()
-		answer, err := n.Do(ctx, method, path, body, header...)
-		later := []int{http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests}
-		if err == nil && !slices.Contains(later, answer.Status) {
-			return answer, nil
+		response, err := n.Do(ctx, method, path, body, header...)
+		retryable := []int{http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests}
+		if err == nil && !slices.Contains(retryable, response.Status) {
+			return response, nil
 		}
 		select {
 		case <-ctx.Done():
 			if err == nil {
-				err = fmt.Errorf("%d %s", answer.Status, answer.Body)
+				err = fmt.Errorf("%d %s", response.Status, response.Body)
 			}
 			return nil, fmt.Errorf("%s %s at %s: %w", method, path, n.ID, err)
 		case <-time.After(10 * time.Millisecond): // between two attempts
@@ -149,9 +149,9 @@ func (g *growClients) write(ctx context.Context, i int) error {
 	if i%2 == 0 {
 		body["owner"] = map[string]any{"type": "agent", "id": fmt.Sprint("a", i%10)}
 	}
-	answer, err := g.request(ctx, http.MethodPut, docs+"/"+growID(i), body, "Idempotency-Key", "key-"+growID(i))
-	if err == nil && answer.Status != http.StatusCreated {
-		err = fmt.Errorf("write %d: %d %s", i, answer.Status, answer.Body)
+	response, err := g.request(ctx, http.MethodPut, docs+"/"+growID(i), body, "Idempotency-Key", "key-"+growID(i))
+	if err == nil && response.Status != http.StatusCreated {
+		err = fmt.Errorf("write %d: %d %s", i, response.Status, response.Body)
 	}
 	if err == nil {
 		g.written.Store(int64(i) + 1)
@@ -159,34 +159,34 @@ func (g *growClients) write(ctx context.Context, i int) error {
 	return err
 }
 
-// read reads a random document, and searches for one of its owner's.
+// read reads a random document, and searches for it, within its owner if it has one.
 func (g *growClients) read(ctx context.Context) error {
 	i := rand.IntN(int(g.written.Load()))
-	answer, err := g.request(ctx, http.MethodGet, docs+"/"+growID(i)+"?consistency=linearizable", nil)
+	response, err := g.request(ctx, http.MethodGet, docs+"/"+growID(i)+"?consistency=linearizable", nil)
 	if err != nil {
 		return err
 	}
 	text := fmt.Sprint("text number", i)
-	if answer.Status != http.StatusOK || !strings.Contains(string(answer.Body), `"`+text+`"`) {
-		return fmt.Errorf("read %s: %d %s", growID(i), answer.Status, answer.Body)
+	if response.Status != http.StatusOK || !strings.Contains(string(response.Body), `"`+text+`"`) {
+		return fmt.Errorf("read %s: %d %s", growID(i), response.Status, response.Body)
 	}
 	query := map[string]any{"text": fmt.Sprint("number", i), "limit": 5}
 	if i%2 == 0 {
 		query["owners"] = []any{map[string]any{"type": "agent", "id": fmt.Sprint("a", i%10)}}
 	}
 	search := strings.TrimSuffix(docs, "/docs") + "/search?consistency=linearizable"
-	answer, err = g.request(ctx, http.MethodPost, search, query)
+	response, err = g.request(ctx, http.MethodPost, search, query)
 	if err != nil {
 		return err
 	}
-	if answer.Status != http.StatusOK || !strings.Contains(string(answer.Body), `"`+text+`"`) {
-		return fmt.Errorf("search for %s: %d %.1000s", text, answer.Status, answer.Body)
+	if response.Status != http.StatusOK || !strings.Contains(string(response.Body), `"`+text+`"`) {
+		return fmt.Errorf("search for %s: %d %.1000s", text, response.Status, response.Body)
 	}
 	return nil
 }
 
 // start lets clients write and read until the returned function is called, which fails the test if one has got a wrong
-// answer.
+// response.
 func (g *growClients) start(t *testing.T) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -220,9 +220,9 @@ func (g *growClients) check(t *testing.T, nodes []*proctest.Node) {
 	all := int(g.written.Load())
 	for i := range all {
 		path := docs + "/" + growID(i) + "?consistency=linearizable"
-		answer, err := nodes[i%len(nodes)].Do(t.Context(), http.MethodGet, path, nil)
-		if err != nil || answer.Status != http.StatusOK {
-			t.Fatalf("%s at %s: %v, %+v", growID(i), nodes[i%len(nodes)].ID, err, answer)
+		response, err := nodes[i%len(nodes)].Do(t.Context(), http.MethodGet, path, nil)
+		if err != nil || response.Status != http.StatusOK {
+			t.Fatalf("%s at %s: %v, %+v", growID(i), nodes[i%len(nodes)].ID, err, response)
 		}
 	}
 	for _, n := range nodes {
@@ -234,8 +234,9 @@ func (g *growClients) check(t *testing.T, nodes []*proctest.Node) {
 	}
 }
 
-// A cluster whose disk is low refuses new data, and does all that makes room: it deletes, and gives to a new shard.
-func TestALowDiskIsRelieved(t *testing.T) {
+// A cluster that is low on disk space refuses new data. What frees space is exempt from admission control: deletes, and
+// moving slots to a new shard.
+func TestDeletesAndShardMovesAreAdmittedOnALowDisk(t *testing.T) {
 	skipIfShort(t)
 	n := startNodeOf(t, "n1", "default", "")
 	n.WaitReady()

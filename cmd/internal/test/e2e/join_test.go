@@ -89,8 +89,8 @@ func refused(t *testing.T, n *proctest.Node, why string) {
 	}
 }
 
-// The steps of deploy/RUNBOOK.md. If the next node were stopped before the last one has its vote back, there would be
-// no majority, and no way back.
+// The steps of deploy/RUNBOOK.md. If the next node were stopped before the last one is a voter again, the cluster
+// would lose its quorum for good.
 func TestDisksAreReplacedOneByOne(t *testing.T) {
 	skipIfShort(t)
 	c := proctest.Start(t, proctest.Options{})

@@ -143,7 +143,7 @@ func (f *flood) start(prefix string, clients int) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var load sync.WaitGroup
 	load.Go(func() {
-		load := bench.Load{Workers: clients, Duration: proctest.Patience}
+		load := bench.Load{Workers: clients, Duration: proctest.Timeout}
 		load.Run(ctx, func(_ context.Context, _ int, n int64, _ time.Time) {
 			f.write(context.Background(), fmt.Sprintf("%s-%d", prefix, n), bench.Text(1, n, 0, f.bytes))
 		}, nil)
@@ -287,8 +287,8 @@ func (w *watcher) end(t *testing.T) {
 	}
 }
 
-// More clients write at once than a node takes writes. It refuses some with a clear answer, stores each one that it
-// accepts, and still answers status, metrics and admin requests.
+// Clients send more concurrent writes than a node admits. It refuses some with a clear error, stores each one that it
+// accepts, and still serves status, metrics and admin requests.
 func TestOverload(t *testing.T) {
 	skipIfShort(t)
 	const inFlight = 8
@@ -313,7 +313,7 @@ func TestOverload(t *testing.T) {
 		t.Errorf("the limits could not be set during the overload: %v", err)
 	}
 	_, refused := over.counts()
-	overloaded(refused + 100) // it was one until now
+	overloaded(refused + 100) // the overload has lasted until now
 	stop()
 	w.end(t)
 	over.report(t, "overload")
@@ -422,7 +422,7 @@ func limited(t *testing.T, c *proctest.Cluster, prefix string, burst int) {
 		n, id := c.Nodes[i%len(c.Nodes)], fmt.Sprintf("%s-%d", prefix, i)
 		answer, err := tryPut(n, id, "x")
 		// After a change of the leader, a node may not know the new one at once. Such a write was not applied.
-		for end := time.Now().Add(proctest.Patience); err == nil && answer.Problem().Code == wire.CodeNoLeader &&
+		for end := time.Now().Add(proctest.Timeout); err == nil && answer.Problem().Code == wire.CodeNoLeader &&
 			time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 			answer, err = tryPut(n, id, "x")
 		}

@@ -31,10 +31,10 @@ func newAgent(t *testing.T, transport mcp.Transport) *agent {
 	return &agent{t, session}
 }
 
-// call calls a tool and returns its answer, JSON or the text of an error.
-func (a *agent) call(tool string, arguments map[string]any) (answer string, failed bool) {
+// call calls a tool and returns its result: JSON or the text of an error.
+func (a *agent) call(tool string, arguments map[string]any) (response string, failed bool) {
 	a.t.Helper()
-	ctx, cancel := context.WithTimeout(a.t.Context(), proctest.Patience)
+	ctx, cancel := context.WithTimeout(a.t.Context(), proctest.Timeout)
 	defer cancel()
 	result, err := a.session.CallTool(ctx, &mcp.CallToolParams{Name: tool, Arguments: arguments})
 	if err != nil {
@@ -43,20 +43,20 @@ func (a *agent) call(tool string, arguments map[string]any) (answer string, fail
 	return result.Content[0].(*mcp.TextContent).Text, result.IsError
 }
 
-// must calls a tool, whose answer must contain the texts; those that begin with ! must not be in it.
+// must calls a tool, whose result must contain the texts; those that begin with ! must not be in it.
 func (a *agent) must(tool string, arguments map[string]any, texts ...string) string {
 	a.t.Helper()
-	answer, failed := a.call(tool, arguments)
+	response, failed := a.call(tool, arguments)
 	for _, text := range texts {
 		absent, not := strings.CutPrefix(text, "!")
-		if strings.Contains(answer, absent) == not {
-			a.t.Errorf("%s %v answers %s, expected %q", tool, arguments, answer, text)
+		if strings.Contains(response, absent) == not {
+			a.t.Errorf("%s %v responses %s, expected %q", tool, arguments, response, text)
 		}
 	}
 	if failed {
-		a.t.Errorf("%s %v: %s", tool, arguments, answer)
+		a.t.Errorf("%s %v: %s", tool, arguments, response)
 	}
-	return answer
+	return response
 }
 
 // remember returns the id of the new memory.
@@ -130,8 +130,8 @@ func TestAgentsHaveAMemory(t *testing.T) {
 	overHTTP(first).must("search", map[string]any{"query": "Ada"}, "coffee", "!colleague")
 	all := overHTTP(reader)
 	all.must("search", map[string]any{"query": "Ada"}, "coffee", "colleague")
-	if answer, failed := all.call("forget", map[string]any{"ids": []string{mine}}); !failed || !strings.Contains(answer, "role") {
-		t.Errorf("with a token that only reads, forget answers %s", answer)
+	if response, failed := all.call("forget", map[string]any{"ids": []string{mine}}); !failed || !strings.Contains(response, "role") {
+		t.Errorf("with a token that only reads, forget responses %s", response)
 	}
 	a1.must("forget", map[string]any{"ids": []string{tea, mine}}, tea, "!"+mine)
 	a1.must("search", map[string]any{"query": "Ada"}, `"memories":[]`)
@@ -154,13 +154,13 @@ func TestAgentsHaveAMemory(t *testing.T) {
 		r.Header, r.Host = header, header.Get("Host")
 		r.Header.Set("Content-Type", "application/json")
 		r.Header.Set("Accept", "application/json, text/event-stream")
-		answer, err := http.DefaultClient.Do(r)
+		response, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer.Body.Close()
-		if answer.StatusCode != want {
-			t.Errorf("%s: status %d, expected was %d", name, answer.StatusCode, want)
+		response.Body.Close()
+		if response.StatusCode != want {
+			t.Errorf("%s: status %d, expected was %d", name, response.StatusCode, want)
 		}
 	}
 }

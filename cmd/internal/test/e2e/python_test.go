@@ -98,24 +98,24 @@ func TestPythonClientInstalled(t *testing.T) {
 	if output := runInstalled(t, python, wheels[0], examples); !strings.HasPrefix(output, "coffee Ana drinks") {
 		t.Errorf("the example printed %s", output)
 	}
-	if url := lastCommit(t); url != "" {
-		from := "git+" + url + "#subdirectory=httpapi/clients/python"
+	t.Run("from a repository", func(t *testing.T) {
+		from := "git+" + repositoryURL(t) + "#subdirectory=httpapi/clients/python"
 		runInstalled(t, python, from, "import snipdb; snipdb.Client('http://127.0.0.1:8001').close()")
-	}
+	})
 }
 
 // noRegistry matches what pip writes if it can't reach a registry, or loses the connection.
 var noRegistry = regexp.MustCompile(
 	`from versions: none|Retrying \(Retry|connection broken|ReadTimeoutError|IncompleteRead`)
 
-// pip runs a command of pip. The test is skipped if the registry can't be had any more: it has the tool that builds the
-// package, and what the package needs.
+// pip runs a command of pip. The test is skipped if the registry is unreachable, because pip downloads the build
+// backend and the package's dependencies from it.
 func pip(t *testing.T, dir, python, command string, args ...string) {
 	t.Helper()
 	cmd := pythonCommand(t, nil, dir, append([]string{python, "-m", "pip", command, "--quiet"}, args...)...)
 	output, err := cmd.CombinedOutput()
 	if err != nil && noRegistry.Match(output) {
-		t.Skipf("NOT CHECKED: the package of the Python client: %s", output)
+		t.Skipf("the package of the Python client: %s", output)
 	}
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", cmd, err, output)

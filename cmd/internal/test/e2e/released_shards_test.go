@@ -12,15 +12,13 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// firstRelease is the oldest commit whose programs must go on working.
+// firstRelease is the oldest commit whose programs must keep working.
 const firstRelease = "bb483d4"
 
 // A cluster gets a second shard while a program writes, reads and searches with the Go client of the first release. It
-// gets the answers that a cluster of one node gives.
+// must get the same responses as from a cluster of one node.
 func TestAnOldProgramNoticesNoShards(t *testing.T) {
-	if !allOfShards() {
-		t.Skip("make test-shards runs it")
-	}
+	skipIfShort(t)
 	program := buildOldClient(t)
 	one := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
 	c := proctest.Start(t, proctest.Options{})
@@ -38,10 +36,10 @@ func TestAnOldProgramNoticesNoShards(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
-	goesOn := func() {
+	waitForProgress := func() {
 		t.Helper()
 		from := uint64(0)
-		proctest.Eventually(t, "the program goes on", func() error {
+		proctest.Eventually(t, "the program makes progress", func() error {
 			status, err := one.Status()
 			if err != nil {
 				return err
@@ -57,9 +55,9 @@ func TestAnOldProgramNoticesNoShards(t *testing.T) {
 		})
 	}
 
-	goesOn()
+	waitForProgress()
 	second := c.AddShard("b", 3)
-	goesOn()
+	waitForProgress()
 	for _, s := range shardsOf(t, second[0]) {
 		if s.Slots != 128 || s.Documents == 0 {
 			t.Errorf("shard %s has %d slots and %d documents", s.Name, s.Slots, s.Documents)
@@ -95,7 +93,7 @@ func buildOldClient(t *testing.T) (program string) {
 		t.Fatal(err)
 	}
 	program = filepath.Join(dir, "oldclient")
-	const tags = "-tags=netgo,osusergo" // as in the Makefile
-	output(t, nil, "go", "-C", dir, "build", tags, "-buildvcs=false", "-o", program, "./cmd/oldclient")
+	args := append([]string{"-C", dir, "build", "-o", program}, proctest.BuildFlags()...)
+	output(t, nil, "go", append(args, "./cmd/oldclient")...)
 	return program
 }

@@ -37,9 +37,9 @@ func startTwoShards(t *testing.T) [2]string {
 
 func statusAt(t *testing.T, node string) (s wire.Status) {
 	t.Helper()
-	answer, err := sendTo(t, node, "", shardRequest{http.MethodGet, "/v1/cluster/status", nil})
+	response, err := sendTo(t, node, "", shardRequest{http.MethodGet, "/v1/cluster/status", nil})
 	if err == nil {
-		err = answer.JSON(&s)
+		err = response.JSON(&s)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +47,7 @@ func statusAt(t *testing.T, node string) (s wire.Status) {
 	return s
 }
 
-// The status of any node has its own shard as one without shards does, and besides all shards.
+// A node's status describes its own shard in the fields that a cluster without shards has, and also lists all shards.
 func TestStatusOfShards(t *testing.T) {
 	both := startTwoShards(t)
 	for i, want := range []struct{ node, shard string }{{"n1", "default"}, {"n2", "b"}} {
@@ -75,21 +75,21 @@ func TestStatusOfShards(t *testing.T) {
 		"/v1/cluster/members/n2":   "node n2 is a member of shard b",
 		"/v1/cluster/members/none": "not a member",
 	} {
-		answer, err := sendTo(t, both[0], "", shardRequest{http.MethodDelete, path, nil})
-		if err != nil || answer.Status < 400 || !strings.Contains(string(answer.Body), want) {
-			t.Errorf("DELETE %s: %v, %+v", path, err, answer)
+		response, err := sendTo(t, both[0], "", shardRequest{http.MethodDelete, path, nil})
+		if err != nil || response.Status < 400 || !strings.Contains(string(response.Body), want) {
+			t.Errorf("DELETE %s: %v, %+v", path, err, response)
 		}
 	}
 }
 
-// A node that was started for a wrong shard ends, and says what to do.
+// A node that was started for the wrong shard exits, and says what to do.
 func TestWrongShard(t *testing.T) {
 	fails := func(want string, args ...string) {
 		t.Helper()
 		config, _, err := nodetest.LoadConfig(t, "", nil, append([]string{"--node-id", "n9", "--http-addr", "127.0.0.1:0",
 			"--raft-addr", "127.0.0.1:0", "--profile", "small"}, args...)...)
 		if err == nil {
-			ctx, cancel := context.WithTimeout(t.Context(), proctest.Patience)
+			ctx, cancel := context.WithTimeout(t.Context(), proctest.Timeout)
 			defer cancel()
 			err = nodetest.Run(ctx, config, io.Discard)
 		}
@@ -120,18 +120,18 @@ func TestWrongShard(t *testing.T) {
 	fails("--shard may only have letters", "--data-dir", t.TempDir(), "--shard", "b c", "--join", first)
 }
 
-// A rate limit is one for all shards.
+// A rate limit applies to the sum of the writes to all shards.
 func TestRateLimitOverShards(t *testing.T) {
 	both := startTwoShards(t)
 	const burst = 400
 	limits := wire.Limits{RateLimits: []wire.RateLimit{
 		{Scope: "collection", Name: "e2e", WritesPerSecond: 0.001, Burst: burst},
 	}}
-	answer, err := sendTo(t, both[1], "", shardRequest{http.MethodPut, "/v1/cluster/limits", limits})
-	if err != nil || answer.Status != http.StatusOK {
-		t.Fatalf("%v, %+v", err, answer)
+	response, err := sendTo(t, both[1], "", shardRequest{http.MethodPut, "/v1/cluster/limits", limits})
+	if err != nil || response.Status != http.StatusOK {
+		t.Fatalf("%v, %+v", err, response)
 	}
-	ownerIn := func(parity byte) wire.Owner { // two new shards divide the slots so
+	ownerIn := func(parity byte) wire.Owner { // two new shards get the even and the odd slots
 		for i := 0; ; i++ {
 			owner := snippet.Owner{Type: "agent", ID: fmt.Sprint("a", i)}
 			if command.Slot("e2e", command.OwnerKey(owner))%2 == parity {
@@ -145,15 +145,15 @@ func TestRateLimitOverShards(t *testing.T) {
 			"op": "put_doc", "id": fmt.Sprint("x", i), "doc": map[string]any{"content": "x", "owner": ownerIn(0)},
 		})
 	}
-	answer, err = sendTo(t, both[0], "", shardRequest{
+	response, err = sendTo(t, both[0], "", shardRequest{
 		http.MethodPost, "/v1/collections/e2e/batch", map[string]any{"operations": operations},
 	})
-	if err != nil || answer.Status != http.StatusOK {
-		t.Fatalf("%v, %+v", err, answer)
+	if err != nil || response.Status != http.StatusOK {
+		t.Fatalf("%v, %+v", err, response)
 	}
 	written := 0
-	for answer.Status != http.StatusTooManyRequests {
-		answer, err = sendTo(t, both[1], "", shardRequest{http.MethodPost, docs, map[string]any{
+	for response.Status != http.StatusTooManyRequests {
+		response, err = sendTo(t, both[1], "", shardRequest{http.MethodPost, docs, map[string]any{
 			"content": "x", "owner": ownerIn(1),
 		}})
 		if err != nil {
@@ -168,16 +168,14 @@ func TestRateLimitOverShards(t *testing.T) {
 
 // All data of a drained shard moves to the other one.
 func TestDrainAShard(t *testing.T) {
-	if !allOfShards() {
-		t.Skip("one of the longer tests of shards: make test-shards")
-	}
+	skipIfShort(t)
 	both := startTwoShards(t)
 	drain := func(shard string, want int) {
 		t.Helper()
 		path := "/v1/cluster/shards/" + shard + "/drain"
-		answer, err := sendTo(t, both[0], "", shardRequest{http.MethodPost, path, nil})
-		if err != nil || answer.Status != want {
-			t.Errorf("POST %s: %v, %+v, want %d", path, err, answer, want)
+		response, err := sendTo(t, both[0], "", shardRequest{http.MethodPost, path, nil})
+		if err != nil || response.Status != want {
+			t.Errorf("POST %s: %v, %+v, want %d", path, err, response, want)
 		}
 	}
 	const documents = 20
@@ -195,9 +193,9 @@ func TestDrainAShard(t *testing.T) {
 		return nil
 	})
 	proctest.Eventually(t, "load balancers send nothing to its node", func() error {
-		answer, err := sendTo(t, both[1], "", shardRequest{http.MethodGet, "/readyz", nil})
-		if err == nil && !strings.Contains(string(answer.Body), "was drained") {
-			err = fmt.Errorf("%d %s", answer.Status, answer.Body)
+		response, err := sendTo(t, both[1], "", shardRequest{http.MethodGet, "/readyz", nil})
+		if err == nil && !strings.Contains(string(response.Body), "was drained") {
+			err = fmt.Errorf("%d %s", response.Status, response.Body)
 		}
 		return err
 	})
@@ -205,7 +203,7 @@ func TestDrainAShard(t *testing.T) {
 	wantText(t, string(nodetest.Request(t, http.MethodGet, both[1]+"/metrics", "")), `snipdb_cluster_ready{group="b"} 0`)
 }
 
-// A cluster without other shards answers as one did before there were any.
+// The responses and metrics of a cluster with a single shard don't mention shards.
 func TestNoShards(t *testing.T) {
 	node := startShard(t, io.Discard, "n1")
 	for path, unknown := range map[string]string{
@@ -215,14 +213,14 @@ func TestNoShards(t *testing.T) {
 			t.Errorf("GET %s has %s", path, unknown)
 		}
 	}
-	answer, err := sendTo(t, node, "", shardRequest{http.MethodPost, "/v1/cluster/shards/b/drain", nil})
-	if err != nil || answer.Status != http.StatusNotFound {
-		t.Errorf("draining a shard: %v, %+v", err, answer)
+	response, err := sendTo(t, node, "", shardRequest{http.MethodPost, "/v1/cluster/shards/b/drain", nil})
+	if err != nil || response.Status != http.StatusNotFound {
+		t.Errorf("draining a shard: %v, %+v", err, response)
 	}
 }
 
-// A node that is started with the flags of a founder, when its shard is there already, must not found it again: it
-// would acknowledge writes that the cluster never has. Nor may it join with the id of a node in another shard.
+// A node that is started with bootstrap flags for a shard that exists must not bootstrap the shard again: it would
+// acknowledge writes that the cluster never sees. Nor may a node join with the id of a node in another shard.
 func TestNodesThatMayNotTakePart(t *testing.T) {
 	both := startTwoShards(t)
 	waits := func(why string, args ...string) string {
@@ -232,7 +230,7 @@ func TestNodesThatMayNotTakePart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), proctest.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), proctest.Timeout)
 		defer cancel()
 		log := &cancelAt{text: why, cancel: cancel}
 		if err := nodetest.Run(ctx, config, log); err != nil || !errors.Is(ctx.Err(), context.Canceled) {
@@ -247,7 +245,7 @@ func TestNodesThatMayNotTakePart(t *testing.T) {
 	waits("shard b has a node n2 already", "--node-id", "n2", "--join", both[0])
 }
 
-// cancelAt is a log that ends its node at a text.
+// cancelAt is a log that stops its node when a line contains the text.
 type cancelAt struct {
 	mu     sync.Mutex
 	all    strings.Builder

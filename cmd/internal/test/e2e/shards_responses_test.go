@@ -23,19 +23,19 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// shardRequest is one that a test sends to different clusters.
+// shardRequest is a request that a test sends to different clusters.
 type shardRequest struct {
 	method, path string
 	body         any
 }
 
-// The same requests get the same answers from two shards, at any node, as from a cluster without shards.
-func TestTwoShardsAnswerAsOne(t *testing.T) {
+// The same requests get the same responses from two shards, at any node, as from a cluster without shards.
+func TestTwoShardsRespondLikeOne(t *testing.T) {
 	one := startShard(t, io.Discard, "n1")
 	log := &lockedBuffer{}
 	first := startShard(t, log, "n1")
 	two := []string{first, startShard(t, io.Discard, "n2", "--shard", "b", "--bootstrap-expect", "1", "--join", first)}
-	proctest.Eventually(t, "both shards have their part", func() error {
+	proctest.Eventually(t, "both shards have their slots", func() error {
 		log.mu.Lock()
 		defer log.mu.Unlock()
 		if !strings.Contains(log.String(), "all documents have moved") {
@@ -46,8 +46,8 @@ func TestTwoShardsAnswerAsOne(t *testing.T) {
 	for _, base := range two {
 		proctest.Eventually(t, "the newest format level", func() error {
 			var status wire.Status
-			answer, err := sendTo(t, base, "", shardRequest{http.MethodGet, "/v1/cluster/status", nil})
-			if err == nil && (answer.JSON(&status) != nil || status.FormatLevel != storage.NewestLevel) {
+			response, err := sendTo(t, base, "", shardRequest{http.MethodGet, "/v1/cluster/status", nil})
+			if err == nil && (response.JSON(&status) != nil || status.FormatLevel != storage.NewestLevel) {
 				return errNotYet
 			}
 			return err
@@ -64,27 +64,27 @@ func TestTwoShardsAnswerAsOne(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got.Status != want.Status || !reflect.DeepEqual(comparableAnswer(got), comparableAnswer(want)) {
+		if got.Status != want.Status || !reflect.DeepEqual(comparableBody(got), comparableBody(want)) {
 			wrong++
 			t.Errorf("request %d at shard %d: %s %s %v\ntwo shards: %d %.2000s\none shard:  %d %.2000s",
 				i, node, r.method, r.path, r.body, got.Status, got.Body, want.Status, want.Body)
 		}
 	}
 
-	// A token that was made at one node is good, and needed, at all others at once.
-	answer, err := sendTo(t, two[1], "", shardRequest{http.MethodPost, "/v1/tokens", map[string]any{"role": "write"}})
-	if err != nil || answer.Status != http.StatusCreated {
-		t.Fatalf("%v, %+v", err, answer)
+	// As soon as a token is created at one node, all nodes accept it and require a token.
+	response, err := sendTo(t, two[1], "", shardRequest{http.MethodPost, "/v1/tokens", map[string]any{"role": "write"}})
+	if err != nil || response.Status != http.StatusCreated {
+		t.Fatalf("%v, %+v", err, response)
 	}
 	var made wire.Token
-	if err := answer.JSON(&made); err != nil {
+	if err := response.JSON(&made); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 20 {
 		r := shardRequest{http.MethodPut, fmt.Sprintf("%s/t%d", docs, i), map[string]any{"content": "x"}}
 		for token, want := range map[string]int{made.Token: http.StatusCreated, "": http.StatusUnauthorized} {
-			if answer, err := sendTo(t, two[i%2], token, r); err != nil || answer.Status != want {
-				t.Fatalf("%v, %+v, want status %d", err, answer, want)
+			if response, err := sendTo(t, two[i%2], token, r); err != nil || response.Status != want {
+				t.Fatalf("%v, %+v, want status %d", err, response, want)
 			}
 		}
 	}
@@ -125,13 +125,13 @@ func sendTo(t *testing.T, base, token string, r shardRequest) (*proctest.Answer,
 	if token != "" {
 		request.Header.Set("Authorization", "Bearer "+token)
 	}
-	response, err := http.DefaultClient.Do(request)
+	raw, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return nil, err
 	}
-	defer response.Body.Close()
-	content, err := io.ReadAll(response.Body)
-	return &proctest.Answer{Status: response.StatusCode, Header: response.Header, Body: content}, err
+	defer raw.Body.Close()
+	content, err := io.ReadAll(raw.Body)
+	return &proctest.Answer{Status: raw.StatusCode, Header: raw.Header, Body: content}, err
 }
 
 func randomRequest(random *rand.Rand) shardRequest {
@@ -185,8 +185,8 @@ func randomRequest(random *rand.Rand) shardRequest {
 	}
 }
 
-// comparableAnswer returns an answer without what differs between clusters.
-func comparableAnswer(a *proctest.Answer) any {
+// comparableBody returns the body without the fields that differ between clusters.
+func comparableBody(a *proctest.Answer) any {
 	var body any
 	_ = json.Unmarshal(a.Body, &body)
 	return without(body, "revision", "created_at", "updated_at", "request_id", "current_revision", "took_ms",
@@ -253,12 +253,12 @@ func TestALeaderOfAShardStops(t *testing.T) {
 		entered := strings.Contains(log.String(), "all documents have moved")
 		log.mu.Unlock()
 		for i, url := range urls {
-			answer, err := sendTo(t, url, "", shardRequest{http.MethodGet, "/readyz", nil})
-			if err != nil || answer.Status != http.StatusOK || !entered {
+			response, err := sendTo(t, url, "", shardRequest{http.MethodGet, "/readyz", nil})
+			if err != nil || response.Status != http.StatusOK || !entered {
 				return errors.Join(errNotYet, err)
 			}
 			var ready wire.Ready
-			if err := answer.JSON(&ready); err == nil && ready.Role == "leader" {
+			if err := response.JSON(&ready); err == nil && ready.Role == "leader" {
 				leaders[i/3] = url
 			}
 		}
@@ -274,7 +274,7 @@ func TestALeaderOfAShardStops(t *testing.T) {
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
-		_ = proctest.Until(proctest.Patience, func() error {
+		_ = proctest.Until(proctest.Timeout, func() error {
 			if written.Load() < count/10 {
 				return errNotYet
 			}
@@ -285,10 +285,10 @@ func TestALeaderOfAShardStops(t *testing.T) {
 	}()
 	proctest.InParallel(t, 8, count, func(i int) error {
 		body := map[string]any{"content": "x", "owner": wire.Owner{Type: "agent", ID: fmt.Sprint("a", i%20)}}
-		return proctest.Until(proctest.Patience, func() error {
-			answer, err := sendTo(t, left[i%len(left)], "", shardRequest{http.MethodPut, path(i), body})
-			if err == nil && answer.Status/100 != 2 {
-				err = fmt.Errorf("%s: status %d: %.300s", path(i), answer.Status, answer.Body)
+		return proctest.Until(proctest.Timeout, func() error {
+			response, err := sendTo(t, left[i%len(left)], "", shardRequest{http.MethodPut, path(i), body})
+			if err == nil && response.Status/100 != 2 {
+				err = fmt.Errorf("%s: status %d: %.300s", path(i), response.Status, response.Body)
 			}
 			if err == nil {
 				written.Add(1)
@@ -299,9 +299,9 @@ func TestALeaderOfAShardStops(t *testing.T) {
 	<-stopped
 	proctest.InParallel(t, 8, count, func(i int) error {
 		r := shardRequest{http.MethodGet, path(i) + "?consistency=linearizable", nil}
-		answer, err := sendTo(t, left[(i+1)%len(left)], "", r)
-		if err == nil && answer.Status != http.StatusOK {
-			err = fmt.Errorf("%s: status %d: %.300s", path(i), answer.Status, answer.Body)
+		response, err := sendTo(t, left[(i+1)%len(left)], "", r)
+		if err == nil && response.Status != http.StatusOK {
+			err = fmt.Errorf("%s: status %d: %.300s", path(i), response.Status, response.Body)
 		}
 		return err
 	})

@@ -12,17 +12,17 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// While documents move to a new shard, searches for an owner and for all find the same hits with the same scores.
-func TestScoresStayWhileDocumentsMove(t *testing.T) {
+// While documents move to a new shard, searches of one owner and of the whole collection return the same hits with the same scores.
+func TestScoresStayWhileDocumentsChangeShards(t *testing.T) {
 	log := &lockedBuffer{}
 	first := startShard(t, log, "n1", "--shard", "default")
 	const owners, each = 12, 25
 	proctest.InParallel(t, 8, owners*each, func(i int) error {
 		text := strings.Repeat("word ", 1+i%7) + fmt.Sprint("text", i) + strings.Repeat(" filling", i%5*6000)
 		body := map[string]any{"content": text, "owner": wire.Owner{Type: "agent", ID: fmt.Sprint("a", i%owners)}}
-		answer, err := sendTo(t, first, "", shardRequest{http.MethodPut, fmt.Sprintf("%s/k%d", docs, i), body})
-		if err == nil && answer.Status != http.StatusCreated {
-			err = fmt.Errorf("status %d: %.300s", answer.Status, answer.Body)
+		response, err := sendTo(t, first, "", shardRequest{http.MethodPut, fmt.Sprintf("%s/k%d", docs, i), body})
+		if err == nil && response.Status != http.StatusCreated {
+			err = fmt.Errorf("status %d: %.300s", response.Status, response.Body)
 		}
 		return err
 	})
@@ -31,11 +31,11 @@ func TestScoresStayWhileDocumentsMove(t *testing.T) {
 		if owner := i % (owners + 1); owner < owners {
 			body["owners"] = []wire.Owner{{Type: "agent", ID: fmt.Sprint("a", owner)}}
 		}
-		answer, err := sendTo(t, first, "", shardRequest{http.MethodPost, "/v1/collections/e2e/search", body})
-		if err != nil || answer.Status != http.StatusOK {
-			return nil, fmt.Errorf("search %d: %w, %+v", i, err, answer)
+		response, err := sendTo(t, first, "", shardRequest{http.MethodPost, "/v1/collections/e2e/search", body})
+		if err != nil || response.Status != http.StatusOK {
+			return nil, fmt.Errorf("search %d: %w, %+v", i, err, response)
 		}
-		return comparableAnswer(answer), nil
+		return comparableBody(response), nil
 	}
 	want := make([]any, owners+1)
 	proctest.InParallel(t, 1, owners+1, func(i int) (err error) {
@@ -60,5 +60,5 @@ func TestScoresStayWhileDocumentsMove(t *testing.T) {
 		}
 		return nil
 	})
-	t.Logf("each search %d times", i)
+	t.Logf("each search ran %d times", i)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -14,8 +13,8 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
-// Searches of several shards show each joint write whole, also while it is between two steps.
-func TestSearchesShowWholeJointWrites(t *testing.T) {
+// A search of several shards sees a cross-shard transaction completely or not at all, even between its two phases.
+func TestSearchesSeeCrossShardTransactionsAtomically(t *testing.T) {
 	nodes := startTwoShards(t)
 	const ids = 8 // in both shards
 	write := func(node, text string) error {
@@ -25,11 +24,11 @@ func TestSearchesShowWholeJointWrites(t *testing.T) {
 				"op": "put_doc", "id": fmt.Sprint("d", i), "doc": map[string]any{"content": "everywhere", "title": text},
 			})
 		}
-		answer, err := sendTo(t, node, "", shardRequest{
+		response, err := sendTo(t, node, "", shardRequest{
 			http.MethodPost, "/v1/collections/e2e/batch", map[string]any{"operations": operations},
 		})
-		if err == nil && answer.Status != http.StatusOK {
-			err = fmt.Errorf("status %d: %.300s", answer.Status, answer.Body)
+		if err == nil && response.Status != http.StatusOK {
+			err = fmt.Errorf("status %d: %.300s", response.Status, response.Body)
 		}
 		return err
 	}
@@ -58,7 +57,7 @@ func TestSearchesShowWholeJointWrites(t *testing.T) {
 			return
 		default:
 		}
-		answer, err := sendTo(t, nodes[searches%2], "", shardRequest{
+		response, err := sendTo(t, nodes[searches%2], "", shardRequest{
 			http.MethodPost, "/v1/collections/e2e/search", map[string]any{"text": "everywhere", "limit": 100},
 		})
 		if err != nil {
@@ -66,14 +65,14 @@ func TestSearchesShowWholeJointWrites(t *testing.T) {
 		}
 		var found wire.SearchResult
 		titles := map[string]int{}
-		if err := answer.JSON(&found); err != nil {
+		if err := response.JSON(&found); err != nil {
 			t.Fatal(err)
 		}
 		for _, hit := range found.Hits {
 			titles[hit.Title]++
 		}
 		if len(found.Hits) != ids || len(titles) != 1 {
-			t.Errorf("search %d: status %d, %d hits, of the writes %v", searches, answer.Status, len(found.Hits), titles)
+			t.Errorf("search %d: status %d, %d hits, of the writes %v", searches, response.Status, len(found.Hits), titles)
 		}
 	}
 }
@@ -91,11 +90,11 @@ func startShardedCluster(t *testing.T, nodes int, names ...string) (*proctest.Cl
 	return c, shards
 }
 
-// nothingLeft waits until no shard has anything left of a write in several shards, and all have so many documents
-// together.
-func nothingLeft(t *testing.T, c *proctest.Cluster, documents uint64) {
+// waitTxnsResolved waits until no shard has a prepared part or a commit record of a cross-shard transaction, and the
+// shards together have the given number of documents.
+func waitTxnsResolved(t *testing.T, c *proctest.Cluster, documents uint64) {
 	t.Helper()
-	proctest.Eventually(t, "nothing is left of joint writes", func() error {
+	proctest.Eventually(t, "all cross-shard transactions are resolved", func() error {
 		var status *wire.Status
 		for _, n := range c.Nodes {
 			var err error
@@ -103,7 +102,7 @@ func nothingLeft(t *testing.T, c *proctest.Cluster, documents uint64) {
 				return err
 			}
 			if wait := n.Metric(fmt.Sprintf("snipdb_shards_joint_wait_seconds{group=%q}", status.Shard)); wait != 0 {
-				return fmt.Errorf("at %s one waits for %v s", n.ID, wait)
+				return fmt.Errorf("a transaction has been unresolved at %s for %v s", n.ID, wait)
 			}
 		}
 		sum := uint64(0)
@@ -117,7 +116,7 @@ func nothingLeft(t *testing.T, c *proctest.Cluster, documents uint64) {
 	})
 }
 
-// batchOfAll puts documents that are in all shards, with the same title.
+// batchOfAll returns a batch that gives documents in all shards the same title.
 func batchOfAll(title string) map[string]any {
 	var operations []any
 	for i := range documentsOfAll {
@@ -145,25 +144,21 @@ func titleOfAll(t *testing.T, n *proctest.Node) string {
 	return list.Items[0].Title
 }
 
-// allOfShards reports whether the longer tests of shards run as well, as with `make test-shards`.
-func allOfShards() bool { return os.Getenv("SNIPDB_ALL_OF_SHARDS") != "" }
-
-// A node is killed at each step of a write in three shards. The write is done everywhere or nowhere, and done once when
-// it is repeated.
-func TestKillsInJointWrites(t *testing.T) {
+// A node is killed at each step of a two-phase commit over three shards. The transaction is applied in all shards or in
+// none, and exactly once when the client retries it.
+func TestKillsInCrossShardTransactions(t *testing.T) {
 	skipIfShort(t)
-	points := []failpoint.Name{failpoint.TxnCommitted, failpoint.PartPrepare}
-	if allOfShards() {
-		points = append(points,
-			failpoint.TxnPrepared, failpoint.TxnFinished, failpoint.PartCommit, failpoint.PartFinish)
+	points := []failpoint.Name{
+		failpoint.TxnCommitted, failpoint.PartPrepare,
+		failpoint.TxnPrepared, failpoint.TxnFinished, failpoint.PartCommit, failpoint.PartFinish,
 	}
 	c, shards := startShardedCluster(t, 1, "b", "c")
 	const batch = "/v1/collections/e2e/batch"
-	maker := shards["c"][0]
-	maker.Must(http.StatusOK, http.MethodPost, batch, batchOfAll("before"), nil)
+	coordinator := shards["c"][0]
+	coordinator.Must(http.StatusOK, http.MethodPost, batch, batchOfAll("before"), nil)
 	for _, point := range points {
-		before := titleOfAll(t, maker)
-		armed := maker // its shard has the first document, so it decides
+		before := titleOfAll(t, coordinator)
+		armed := coordinator // its shard has the first document, so it is the commit-record shard
 		switch point {
 		case failpoint.PartPrepare:
 			armed = shards["default"][0]
@@ -172,10 +167,10 @@ func TestKillsInJointWrites(t *testing.T) {
 		}
 		armed.Arm(string(point) + "=kill")
 		key := []string{wire.HeaderIdempotencyKey, string(point)}
-		answered := make(chan struct{})
+		responded := make(chan struct{})
 		go func() {
-			defer close(answered)
-			_, _ = maker.Do(context.Background(), http.MethodPost, batch, batchOfAll(string(point)), key...)
+			defer close(responded)
+			_, _ = coordinator.Do(context.Background(), http.MethodPost, batch, batchOfAll(string(point)), key...)
 		}()
 		proctest.Eventually(t, "a node dies at "+string(point), func() error {
 			if armed.Running() {
@@ -186,7 +181,7 @@ func TestKillsInJointWrites(t *testing.T) {
 		armed.Arm("")
 		armed.Start()
 		c.WaitReady()
-		<-answered
+		<-responded
 		if now := titleOfAll(t, c.Nodes[0]); now != before && now != string(point) {
 			t.Errorf("%s: the title is %q", point, now)
 		}
@@ -198,44 +193,44 @@ func TestKillsInJointWrites(t *testing.T) {
 				t.Errorf("%s: after a repeated write, %s shows %q", point, n.ID, now)
 			}
 		}
-		nothingLeft(t, c, documentsOfAll)
+		waitTxnsResolved(t, c, documentsOfAll)
 	}
 	withoutAShard(t, c, shards["b"][0])
 }
 
-// withoutAShard stops the only node of a shard. What needs it is refused, and nothing of it is done.
+// withoutAShard stops the only node of a shard. Requests that need the shard are refused, and change nothing.
 func withoutAShard(t *testing.T, c *proctest.Cluster, gone *proctest.Node) {
 	t.Helper()
 	before := titleOfAll(t, gone)
 	gone.Kill()
-	ask := func(method, path string, body any) int {
+	send := func(method, path string, body any) int {
 		t.Helper()
-		answer, err := c.Nodes[0].Do(context.Background(), method, path, body, wire.HeaderTimeout, "1s")
+		response, err := c.Nodes[0].Do(context.Background(), method, path, body, wire.HeaderTimeout, "1s")
 		if err != nil {
 			t.Fatal(err)
 		}
-		return answer.Status
+		return response.Status
 	}
 	for path, body := range map[string]any{
 		"/v1/collections/e2e/batch":  batchOfAll("half"),
 		"/v1/collections/e2e/search": map[string]any{"text": "x"},
 		"/v1/collections/new/docs":   map[string]any{"content": "x"},
 	} {
-		if status := ask(http.MethodPost, path, body); status != http.StatusServiceUnavailable {
+		if status := send(http.MethodPost, path, body); status != http.StatusServiceUnavailable {
 			t.Errorf("POST %s without a shard: status %d", path, status)
 		}
 	}
-	answers := map[int]int{}
+	statuses := map[int]int{}
 	for i := range documentsOfAll {
-		answers[ask(http.MethodPatch, fmt.Sprintf("%s/d%d", docs, i), map[string]any{"title": before})]++
+		statuses[send(http.MethodPatch, fmt.Sprintf("%s/d%d", docs, i), map[string]any{"title": before})]++
 	}
-	if answers[http.StatusOK] == 0 || answers[http.StatusServiceUnavailable] == 0 || len(answers) != 2 {
-		t.Errorf("changes of single documents without a shard: %v", answers)
+	if statuses[http.StatusOK] == 0 || statuses[http.StatusServiceUnavailable] == 0 || len(statuses) != 2 {
+		t.Errorf("changes of single documents without a shard: %v", statuses)
 	}
 	gone.Start()
 	gone.WaitReady()
 	if now := titleOfAll(t, c.Nodes[0]); now != before {
 		t.Errorf("a batch that was refused has changed %q to %q", before, now)
 	}
-	nothingLeft(t, c, documentsOfAll)
+	waitTxnsResolved(t, c, documentsOfAll)
 }

@@ -21,7 +21,7 @@ func fill(t *testing.T, nodes []*proctest.Node, prefix string, count int) []docu
 	written := make([]document, count)
 	proctest.InParallel(t, 8, count, func(i int) (err error) {
 		d := document{id: fmt.Sprintf("%s-%d", prefix, i), content: strings.Repeat(prefix, 4096/len(prefix))}
-		for until := time.Now().Add(proctest.Patience); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
+		for until := time.Now().Add(proctest.Timeout); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
 			var answer *proctest.Answer
 			answer, err = tryPut(nodes[i%len(nodes)], d.id, d.content)
 			if err == nil && answer.Status < 300 {
@@ -87,7 +87,7 @@ func TestReadsDuringASnapshotRestore(t *testing.T) {
 	})
 	reads := 0
 	restored := false
-	deadline := time.Now().Add(proctest.Patience)
+	deadline := time.Now().Add(proctest.Timeout)
 	for !restored {
 		if err := readBack(follower, old[reads%len(old)], "consistency=local"); err != nil {
 			t.Fatalf("read %d during the restore: %v", reads, err)

@@ -16,7 +16,7 @@ import (
 func runSnipdb(t *testing.T, arguments ...string) (string, error) {
 	t.Helper()
 	binary := proctest.Binary(t, "snipdb") // may take a while to build
-	ctx, cancel := context.WithTimeout(context.Background(), proctest.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), proctest.Timeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, binary, arguments...).CombinedOutput()
 	if ctx.Err() != nil {

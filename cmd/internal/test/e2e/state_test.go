@@ -138,7 +138,7 @@ func wantDiverged(t *testing.T, n *proctest.Node) {
 // snipctl runs a command with these nodes as endpoints, and returns its exit code and output.
 func snipctl(t *testing.T, nodes []*proctest.Node, args ...string) (int, string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), proctest.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), proctest.Timeout)
 	defer cancel()
 	args = append([]string{"--endpoints", strings.Join(proctest.URLs(nodes), ",")}, args...)
 	command := exec.CommandContext(ctx, proctest.Binary(t, "snipctl"), args...)

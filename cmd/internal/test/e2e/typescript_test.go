@@ -43,8 +43,8 @@ func TestTypeScriptClient(t *testing.T) {
 	})
 }
 
-// installTypeScriptClient installs the client in an empty folder, as users do, and runs the examples of its README but
-// those that need other packages.
+// installTypeScriptClient installs the client in an empty folder, as users do, and runs the examples of its README,
+// except those that need other packages.
 func installTypeScriptClient(t *testing.T, client *apitest.Program, c *proctest.Cluster) {
 	user := apitest.InPlace(t, t.TempDir(), "")
 	agent := examplesOf(t, filepath.Join(client.Dir, "README.md"), "ts", "## LangChain", c)
@@ -63,11 +63,11 @@ func installTypeScriptClient(t *testing.T, client *apitest.Program, c *proctest.
 	user.Run(t, tsc, "--strict", "--target", "es2022", "--module", "nodenext", "agent.ts")
 	user.Run(t, "sh", "-c", `node agent.js >output && grep '^coffee Ana drinks her coffee' output`)
 
-	if url := lastCommit(t); url != "" {
-		user.Run(t, "git", "clone", "--quiet", "--depth", "1", url, "snipdb")
+	t.Run("from a repository", func(t *testing.T) {
+		user.Run(t, "git", "clone", "--quiet", "--depth", "1", repositoryURL(t), "snipdb")
 		user.Run(t, "sh", "-c", install+"--install-links ./snipdb/httpapi/clients/typescript")
 		user.Run(t, "node", "--input-type=module", "-e", `import { Snipdb } from "snipdb"; new Snipdb({ endpoints: "x" })`)
-	}
+	})
 }
 
 // pages serves a web page that uses the client, and receives its result.
@@ -92,7 +92,7 @@ func newPages(t *testing.T) *pages {
 func (p *pages) visit(t *testing.T, endpoints string) {
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Skipf("NOT CHECKED: the TypeScript client in a browser: %v", err)
+		t.Skipf("the TypeScript client in a browser: %v", err)
 	}
 	profile := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)

@@ -76,8 +76,8 @@ func buildNext(t *testing.T) string {
 		t.Fatal(err)
 	}
 	binary := filepath.Join(dir, "snipdb")
-	output(t, nil, "go", "build", "-buildvcs=false", overlay, "-ldflags=-X main.version=v9.8.7", "-o", binary,
-		"github.com/snipdb/snipdb/cmd/snipdb")
+	args := append([]string{"build", overlay, "-ldflags=-X main.version=v9.8.7", "-o", binary}, proctest.BuildFlags()...)
+	output(t, nil, "go", append(args, "github.com/snipdb/snipdb/cmd/snipdb")...)
 	return binary
 }
 
@@ -139,7 +139,7 @@ func versionOf(t *testing.T, binary string) (release string, level uint32) {
 // TestUpgrade replaces the nodes by the next release, one after the other and once back again, while clients write.
 // Snapshots are small, so that the releases also send them to each other.
 //
-// `make upgrade FROM=v0.1.0` runs it from a real release to this one, instead of from this one to an invented one.
+// `make upgrade` runs it from the last real release to this one, instead of from this one to an invented one.
 func TestUpgrade(t *testing.T) {
 	skipIfShort(t)
 	next := os.Getenv("SNIPDB_UPGRADE_TO")

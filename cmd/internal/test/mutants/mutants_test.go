@@ -8,7 +8,7 @@
 //	make mutants                     every mutant; SEED=7 for the same moments again
 //	make mutants MUTANT=skip.off     one of them
 //
-// Two fast mutants also run in `make test`.
+// Two fast mutants also run in `make test-full`.
 package mutants
 
 import (
@@ -29,7 +29,7 @@ type mutant struct {
 	edits  []edit
 	helper string  // a file of testdata that is added to the sources
 	checks []check // tried in order until one fails
-	quick  bool    // also run in `make test`, with the last check
+	quick  bool    // also run in `make test-full`, with the last check
 }
 
 func TestEveryMutantHasAChecker(t *testing.T) {

@@ -117,8 +117,8 @@ type listed struct {
 
 func newLoader(t *testing.T) *loader {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-buildvcs=false", "-deps", "-export",
-		"-json=ImportPath,Dir,Export,Standard,GoFiles,CgoFiles",
+	cmd := exec.Command("go", append([]string{"list"}, proctest.BuildFlags()...)...)
+	cmd.Args = append(cmd.Args, "-deps", "-export", "-json=ImportPath,Dir,Export,Standard,GoFiles,CgoFiles",
 		"./cluster/...", "./fsm/...", "./httpapi/...", "./storage/...")
 	cmd.Dir = root
 	cmd.Stderr = os.Stderr

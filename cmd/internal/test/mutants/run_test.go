@@ -14,6 +14,8 @@ import (
 	"testing"
 	"text/tabwriter"
 	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
 // settings are the variables of a run.
@@ -195,11 +197,11 @@ func (r *runner) build(t *testing.T, m *mutant, verb, pkg string) string {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	args := []string{verb, "-buildvcs=false", "-o", binary}
+	args := []string{verb, "-o", binary}
 	if verb == "test" {
-		args = append(args, "-c")
+		args = append(append(args, "-c"), proctest.BuildFlags()...)
 	} else {
-		args = append(args, "-tags", "failpoints") // the server's
+		args = append(args, proctest.BuildFlags("failpoints")...) // the server
 	}
 	if m != nil {
 		flag, err := m.writeOverlay(dir)

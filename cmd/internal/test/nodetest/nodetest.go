@@ -57,7 +57,7 @@ func Start(t *testing.T, config *node.Config, log io.Writer) (base string, stop 
 		select {
 		case err := <-ended:
 			return err
-		case <-time.After(proctest.Patience):
+		case <-time.After(proctest.Timeout):
 			t.Fatal("node.Run has not returned")
 			return nil
 		}
@@ -106,7 +106,7 @@ func Request(t *testing.T, method, url, body string) []byte {
 // Send sends a request with a JSON body, or with none, and returns the response.
 func Send(t *testing.T, method, url, body string) (status int, responseBody []byte) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), proctest.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), proctest.Timeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {

@@ -112,14 +112,14 @@ func (n *Node) Do(ctx context.Context, method, path string, body any, header ...
 }
 
 // Must sends a request that must get that status, and decodes the answer into
-// into, if that is not nil. A node that doesn't know a new leader yet is asked
-// again: it has applied nothing.
+// into, if that is not nil. The request is retried while the node responds with
+// no_leader, which means that nothing was applied.
 func (n *Node) Must(status int, method, path string, body, into any, header ...string) *Answer {
 	n.tb.Helper()
 	answer, err := n.Do(context.Background(), method, path, body, header...)
-	for end := time.Now().Add(Patience); err == nil && answer.Status != status &&
+	for end := time.Now().Add(Timeout); err == nil && answer.Status != status &&
 		answer.Problem().Code == wire.CodeNoLeader && time.Now().Before(end); {
-		time.Sleep(pollEvery)
+		time.Sleep(pollInterval)
 		answer, err = n.Do(context.Background(), method, path, body, header...)
 	}
 	if err != nil {
@@ -253,7 +253,7 @@ func leaderAmong(nodes []*Node) *Node {
 		term   uint64
 	)
 	for _, n := range leaders {
-		// With several shards each node says that it leads, for it brings every write to where it belongs.
+		// Use the Raft role. With several shards every node claims to be the leader, because it routes writes itself.
 		if self, err := n.Self(); err == nil && self.Role == "leader" && self.Term >= term {
 			leader = n
 			term = self.Term

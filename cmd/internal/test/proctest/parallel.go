@@ -7,7 +7,7 @@ import (
 )
 
 // InParallel calls f for 0 to n-1 from several goroutines. Errors fail the test.
-func InParallel(t *testing.T, workers, n int, f func(i int) error) {
+func InParallel(t testing.TB, workers, n int, f func(i int) error) {
 	t.Helper()
 	var (
 		next   atomic.Int64

@@ -3,13 +3,14 @@
 // test can kill, stop, pause, wipe and restart each node, and talks to them
 // over HTTP. Nothing in a process is faked.
 //
-// A package that uses it calls Main from its TestMain, which builds the
-// binaries once and removes them at the end.
+// A package that uses it calls Main from its TestMain.
 package proctest
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
+	"flag"
 	"fmt"
 	"net"
 	"net/http"
@@ -38,26 +39,27 @@ const (
 	Election  = 2 * Heartbeat
 )
 
-// Patience ends a test that would wait for ever. It is no limit for the speed of anything: other programs may need
-// the processor and the disk.
-const Patience = 90 * time.Second
+// Timeout limits every wait. It only ends a test that would otherwise hang. It is not an assertion about
+// speed, and is long because other programs may be using the CPU and the disk.
+const Timeout = 90 * time.Second
 
-const pollEvery = 20 * time.Millisecond
+const pollInterval = 20 * time.Millisecond
 
 // commands are the programs that can be built, and the environment for that.
 var commands = map[string]string{"snipdb": "CGO_ENABLED=1", "snipctl": "CGO_ENABLED=0"}
 
 // built are the binaries of this test process.
-var built struct {
+var built = struct {
 	mu    sync.Mutex // guards what follows, and is held while one is built
-	dir   string
+	dir   string     // temporary; "" if the binaries are shared
 	paths map[string]string
-}
+}{paths: map[string]string{}}
 
-// Main runs the tests of a package and removes the binaries afterwards. Use it
-// as `func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }`.
+// Main runs the tests of a package, keeps their result out of Go's test cache, and removes the temporary binaries.
+// Use it as `func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }`.
 func Main(m *testing.M) int {
 	code := m.Run()
+	preventCaching()
 	if code == 0 {
 		code = leaked()
 	}
@@ -67,11 +69,21 @@ func Main(m *testing.M) int {
 	return code
 }
 
+// preventCaching makes even a plain `go test`, without -count=1, run the package again next time. The test cache
+// doesn't know that these tests depend on the server's sources. The go command caches a result together with the test
+// binary's log of the files that it opened, and caches nothing if that log is missing.
+func preventCaching() {
+	if log := flag.Lookup("test.testlogfile").Value.String(); log != "" {
+		_ = os.Remove(log)
+	}
+}
+
 // Variables that change what is tested.
 const (
 	serverVariable = "PROCTEST_SNIPDB" // the path of a server to test in place of a fresh build: see cmd/internal/test/mutants
 	raceVariable   = "PROCTEST_RACE"   // 1: the server is built with the race detector
 	keepVariable   = "PROCTEST_KEEP"   // a folder: see Keep
+	binVariable    = "PROCTEST_BIN"    // a folder in which several test processes share the binaries: see build
 )
 
 // Keep is a folder for what the tests leave, even if they pass. If it is "", only
@@ -92,7 +104,11 @@ func Binary(tb testing.TB, name string, tags ...string) string {
 	if path := built.paths[key]; path != "" {
 		return path
 	}
-	path, err := build(key, name, tags, race)
+	file := key
+	if race {
+		file += "-race"
+	}
+	path, err := build(file, name, tags, race)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -100,19 +116,26 @@ func Binary(tb testing.TB, name string, tags ...string) string {
 	return path
 }
 
+// BuildFlags returns the Makefile's flags for the go command, with additional build tags. A test that builds
+// something with other flags compiles all dependencies again, which takes minutes.
+func BuildFlags(tags ...string) []string {
+	tags = append([]string{"netgo", "osusergo"}, tags...)
+	return []string{"-trimpath", "-buildvcs=false", "-tags=" + strings.Join(tags, ",")}
+}
+
+// build runs `go build` even if the shared folder has the binary already. The go command then links it again only if
+// a source has changed, so a shared binary is never stale.
 func build(file, name string, tags []string, race bool) (string, error) {
-	if built.dir == "" {
-		dir, err := os.MkdirTemp("", "snipdb-bin-")
-		if err != nil {
+	dir := os.Getenv(binVariable)
+	if dir == "" && built.dir == "" {
+		var err error
+		if built.dir, err = os.MkdirTemp("", "snipdb-bin-"); err != nil {
 			return "", fmt.Errorf("proctest: %w", err)
 		}
-		built.dir = dir
-		built.paths = map[string]string{}
 	}
-	path := filepath.Join(built.dir, file)
-	tags = append([]string{"netgo", "osusergo"}, tags...) // as in the Makefile, whose builds have compiled most of it
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", fmt.Sprintf("-race=%v", race),
-		"-tags", strings.Join(tags, ","), "-o", path, "github.com/snipdb/snipdb/cmd/"+name)
+	path := filepath.Join(cmp.Or(dir, built.dir), file)
+	cmd := exec.Command("go", slices.Concat([]string{"build"}, BuildFlags(tags...),
+		[]string{fmt.Sprintf("-race=%v", race), "-o", path, "github.com/snipdb/snipdb/cmd/" + name})...)
 	cmd.Env = append(os.Environ(), commands[name])
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("proctest: build %s: %w\n%s", name, err, out)
@@ -189,8 +212,8 @@ func (c *Cluster) AddNode(id string, args ...string) *Node {
 	return n
 }
 
-// AddShard starts one more shard of a cluster whose nodes have the flag --shard, and waits until it has its part of the
-// slots. Its nodes are named after it.
+// AddShard starts the nodes of a new shard, and waits until every running node reports that the shard's share of the
+// slots has moved there. The nodes of a shard "b" are named b1, b2 and so on.
 func (c *Cluster) AddShard(name string, nodes int) (shard []*Node) {
 	c.tb.Helper()
 	join := c.join
@@ -221,7 +244,7 @@ func (c *Cluster) AddShard(name string, nodes int) (shard []*Node) {
 				}
 			}
 			if !slices.ContainsFunc(status.Shards, func(s wire.ShardStatus) bool { return s.Name == name }) {
-				return errors.New("it doesn't know the shard")
+				return errors.New("the shard is not in the node's status")
 			}
 			return nil
 		})
@@ -464,8 +487,8 @@ func (n *Node) Wait() error {
 	n.mu.Unlock()
 	select {
 	case <-done:
-	case <-time.After(Patience):
-		n.tb.Fatalf("proctest: %s has not ended after %v", n.ID, Patience)
+	case <-time.After(Timeout):
+		n.tb.Fatalf("proctest: %s has not ended after %v", n.ID, Timeout)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -507,17 +530,17 @@ func tail(text string, lines int) string {
 
 // Until calls check until it returns nil. If that takes longer than wait, it returns the last error.
 func Until(wait time.Duration, check func() error) error {
-	for deadline := time.Now().Add(wait); ; time.Sleep(pollEvery) { // between two looks; the deadline decides
+	for deadline := time.Now().Add(wait); ; time.Sleep(pollInterval) {
 		if err := check(); err == nil || time.Now().After(deadline) {
 			return err
 		}
 	}
 }
 
-// Eventually calls check until it returns nil. A test that waits for that in vain fails with the error.
+// Eventually calls check until it returns nil. After the timeout it fails the test with the last error.
 func Eventually(tb testing.TB, what string, check func() error) {
 	tb.Helper()
-	if err := Until(Patience, check); err != nil {
-		tb.Fatalf("%s: not after %v: %v", what, Patience, err)
+	if err := Until(Timeout, check); err != nil {
+		tb.Fatalf("%s: not after %v: %v", what, Timeout, err)
 	}
 }

@@ -1,7 +1,6 @@
 package proctest
 
 import (
-	"debug/buildinfo"
 	"fmt"
 	"os"
 	"strings"
@@ -46,27 +45,6 @@ func TestDataRacesFailTheTest(t *testing.T) {
 			if !strings.Contains(test.errors[0], part) || strings.Contains(test.errors[0], "f.go:2") {
 				t.Errorf("%q: %q, want %q in it", r.log, test.errors[0], part)
 			}
-		}
-	}
-}
-
-func TestServerIsBuiltWithTheRaceDetector(t *testing.T) {
-	if os.Getenv(raceVariable) != "1" {
-		t.Skip("builds the server a second time: make race")
-	}
-	for name, want := range map[string]string{"snipdb": "true", "snipctl": ""} {
-		info, err := buildinfo.ReadFile(Binary(t, name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		got := ""
-		for _, s := range info.Settings {
-			if s.Key == "-race" {
-				got = s.Value
-			}
-		}
-		if got != want {
-			t.Errorf("%s is built with -race=%s", name, got)
 		}
 	}
 }

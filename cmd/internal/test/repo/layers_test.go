@@ -77,6 +77,7 @@ var mayImport = map[string][]string{
 
 	// Only for tests.
 	"httpapi/apitest":            {},
+	"cmd/internal/test/gotest":   {},
 	"cmd/internal/test/proctest": {"cluster/certs", "httpapi/wire"},
 	"cmd/internal/test/nodetest": {"cmd/internal/node", "cmd/internal/test/proctest"},
 	"cmd/internal/test/workload": {"cmd/internal/test/proctest", "httpapi/client", "httpapi/wire"},

@@ -64,6 +64,7 @@ func TestMakeRunFindsFreePorts(t *testing.T) {
 	const inside = "SNIPDB_TEST_NETWORK"
 	if os.Getenv(inside) == "" {
 		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
+		cmd.Dir = "cmd/internal/test/repo" // where TestMain expects to start
 		cmd.Env = append(os.Environ(), inside+"=own")
 		cmd.SysProcAttr = &syscall.SysProcAttr{
 			Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNET,

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// collExpiring has documents that are gone expireAfter their creation.
+	// collExpiring has documents that expire at expireAfter from their creation.
 	collExpiring = "expiring"
 	expireAfter  = time.Second
 	// expireWait is how long after the run the leader may take to delete the last ones.

@@ -71,7 +71,7 @@ func step(state, input, _ any) (bool, any) {
 	}
 	next.apply(o)
 	next.rev, next.floor = o.Index, 0
-	if o.Index == 0 { // of several shards
+	if o.Index == 0 { // with several shards the revision is unknown
 		next.floor = max(r.rev, r.floor)
 	}
 	return true, next

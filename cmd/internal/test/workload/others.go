@@ -176,7 +176,7 @@ func (w *worker) importDocuments() {
 		o.Return = w.load.History.Now()
 		o.Index = res.Revision
 		if w.load.o.Shards {
-			o.Index = w.load.answers.Add(1)
+			o.Index = w.load.sequence.Add(1)
 		}
 		o.Code = res.Code
 		o.Error = res.Detail

@@ -5,11 +5,13 @@ import (
 	"strings"
 )
 
-// With several shards, the index of an answer doesn't say of which one it is. So reads aren't compared with the state
-// of an index. Linearizable reads and batches are, as ever, and so is the end.
+// Each shard has its own log, and a response doesn't say which shard's index it reports. So with several shards a read
+// can't be compared with the state at an index. Linearizability, the atomicity of batches and the final state are
+// checked as with one shard.
 //
-// Writes to what has only one writer get the number of their answer as index. The others have none, and the model of a
-// register doesn't know their revisions.
+// The checkers still need the order of the writes to a key that has a single writer (a queue or a pair). Those writes
+// get a sequence number, in the order of their responses, in place of the index. All other writes get index 0, and the
+// model of a register treats their revisions as unknown.
 
 const (
 	// collTwins has pairs without an owner, so that the two documents are often in different shards.
@@ -25,17 +27,18 @@ func pairsOf(pair string) string {
 	return collPairs
 }
 
-// order returns the index of a call.
-func (w *Workload) order(o *Op) uint64 {
+// sequenceNumber returns what stands in for the index of an acknowledged call.
+func (w *Workload) sequenceNumber(o *Op) uint64 {
 	switch o.Kind {
 	case KindAppend, KindPop, KindPairWrite:
-		return w.answers.Add(1)
+		return w.sequence.Add(1)
 	}
 	return 0
 }
 
-// byOrder turns reads at the end into those that show the last answer, for what has only one writer.
-func byOrder(reads, ops []*Op) (out []*Op) {
+// withSequenceNumbers prepares the final reads for the checkers that compare indexes. It drops the reads of registers,
+// and stamps the reads of single-writer keys as if they were made after the write with the last sequence number.
+func withSequenceNumbers(reads, ops []*Op) (out []*Op) {
 	last := map[string]uint64{}
 	for _, o := range ops {
 		if o.Outcome == OK && !o.IsRead() && !isRegisterKind(o.Kind) {
@@ -45,7 +48,7 @@ func byOrder(reads, ops []*Op) (out []*Op) {
 	registers := byRegister(ops)
 	for _, r := range reads {
 		if registers[r.Key] != nil {
-			continue // the model has it
+			continue // the linearizability checker covers it
 		}
 		r.Index = math.MaxUint64
 		if r.Seen != nil {
@@ -61,7 +64,7 @@ func byOrder(reads, ops []*Op) (out []*Op) {
 	return out
 }
 
-// checkDamage checks that reads show documents as somebody has written them.
+// checkDamage checks that no read shows a truncated document, or a mix of several writes.
 func checkDamage(ops []*Op) (checked int, found Violations) {
 	for _, o := range ops {
 		if o.IsRead() && o.Outcome == OK && o.Seen != nil {

@@ -83,7 +83,7 @@ func (w *Workload) checkStates(v *Verdict, ops []*Op, states []*NodeState) {
 	for _, s := range states {
 		reads, found := s.reads(ops)
 		if w.o.Shards {
-			reads = byOrder(reads, ops)
+			reads = withSequenceNumbers(reads, ops)
 		}
 		documents += len(reads)
 		lost = append(lost, found...)
@@ -99,7 +99,7 @@ func (w *Workload) checkStates(v *Verdict, ops []*Op, states []*NodeState) {
 		repeated = append(repeated, found...)
 		reads, found = s.queueReads(ops)
 		if w.o.Shards {
-			reads = byOrder(reads, ops)
+			reads = withSequenceNumbers(reads, ops)
 		}
 		repeated = append(repeated, found...)
 		n, found = CheckQueues("exactly_once", ops, reads)
@@ -145,7 +145,7 @@ func (w *Workload) checkHistory(v *Verdict, ops []*Op, final *NodeState) {
 	v.add("documents whose histories are linearizable", v.Linearized.Keys, 0.5, found)
 }
 
-// checkIndexes runs the checkers that need the index of each answer.
+// checkIndexes runs the checkers that need the index of each response.
 func checkIndexes(v *Verdict, ops []*Op) {
 	n, found := CheckPrefix("prefix", ops, ops)
 	v.add("reads that show the state of their index", n, 2, found)

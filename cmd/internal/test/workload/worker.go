@@ -127,7 +127,7 @@ func (w *worker) ended(meta client.Meta, err error, ops ...*Op) {
 		o.Return = now
 		o.answered(meta, err)
 		if w.load.o.Shards {
-			o.Index = w.load.order(o)
+			o.Index = w.load.sequenceNumber(o)
 		}
 		if o.Outcome == OK && !o.IsRead() {
 			w.revisions[o.Key] = max(w.revisions[o.Key], o.Index)

@@ -39,7 +39,7 @@ type Options struct {
 	// than most faults.
 	Patience time.Duration
 	Mix      Mix // nil means Everything
-	// Shards means that the nodes are of several shards; see shards.go.
+	// Shards means that the nodes belong to several shards; see shards.go.
 	Shards bool
 	// Pictures is a folder for pictures of histories that are not linearizable.
 	Pictures string
@@ -60,7 +60,7 @@ type Workload struct {
 	gate     sync.RWMutex  // read-locked during a call, locked during a pause
 	values   atomic.Int64  // the last value that was written where values are numbers
 	expiring atomic.Int64  // documents that were created to expire
-	answers  atomic.Uint64 // of writes, with several shards
+	sequence atomic.Uint64 // the last sequence number of a write; see shards.go
 
 	mu         sync.Mutex // guards what follows
 	others     []other    // the newest documents that were created or imported

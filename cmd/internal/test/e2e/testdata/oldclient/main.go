@@ -1,6 +1,6 @@
 // Command oldclient was written for the Go client of commit bb483d4, and is built with that. It makes the same calls to
 // two clusters, one of which has several shards, or gets them meanwhile. It prints each difference between their
-// answers, and ends with its input.
+// responses, and ends with its input.
 //
 //	oldclient URL,URL,… URL,URL,…
 package main
@@ -65,7 +65,7 @@ func main() {
 		all.Go(func() {
 			for !ended.Load() {
 				next := w.next()
-				one, several := next.answer(both[0]), next.answer(both[1])
+				one, several := next.response(both[0]), next.response(both[1])
 				calls.Add(1)
 				if !reflect.DeepEqual(one, several) && differences.Add(1) <= 20 {
 					a, _ := json.Marshal(one)
@@ -82,8 +82,8 @@ func main() {
 	}
 }
 
-// answer makes the call, and returns the answer without what differs between clusters.
-func (c call) answer(to *cluster) any {
+// response makes the call, and returns the response without what differs between clusters.
+func (c call) response(to *cluster) any {
 	out, err := c.do(context.Background(), to)
 	var failed *client.Error
 	if errors.As(err, &failed) && failed.Status != 0 {
@@ -255,7 +255,7 @@ func (w *worker) next() call {
 				var again *wire.BatchResult
 				again, _, err = c.Batch(ctx, coll, operations, client.IdempotencyKey(key))
 				if err == nil && again.Index != r.Index {
-					err = errors.New("the second answer is another one")
+					err = errors.New("the second response differs from the first")
 				}
 				r.Index = 0
 			}

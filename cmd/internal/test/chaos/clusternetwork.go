@@ -9,8 +9,8 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// wires are the Network of a cluster's processes.
-type wires struct {
+// clusterNetwork is a Network that knows the processes of a cluster, and so which node opened a connection.
+type clusterNetwork struct {
 	*Network
 	tb testing.TB
 
@@ -18,16 +18,16 @@ type wires struct {
 	nodes []*proctest.Node // every node that has a proxy
 }
 
-// newWires returns wires that are removed with the test.
-func newWires(tb testing.TB) *wires {
-	w := &wires{tb: tb}
+// newClusterNetwork returns a network that is closed when the test ends.
+func newClusterNetwork(tb testing.TB) *clusterNetwork {
+	w := &clusterNetwork{tb: tb}
 	w.Network = NewNetwork((&dialers{processes: w.processes}).dialer)
 	tb.Cleanup(w.Close)
 	return w
 }
 
 // advertise starts the proxies of a node, and returns the flags that make it advertise them.
-func (w *wires) advertise(n *proctest.Node) []string {
+func (w *clusterNetwork) advertise(n *proctest.Node) []string {
 	raft, err := w.Proxy(n.ID, n.RaftAddr)
 	if err != nil {
 		w.tb.Fatal(err)
@@ -43,7 +43,7 @@ func (w *wires) advertise(n *proctest.Node) []string {
 }
 
 // processes returns the running nodes, by pid.
-func (w *wires) processes() map[int]string {
+func (w *clusterNetwork) processes() map[int]string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	running := map[int]string{}
@@ -55,8 +55,8 @@ func (w *wires) processes() map[int]string {
 	return running
 }
 
-// isolate lets nothing pass between some nodes and all others, until Heal.
-func (w *wires) isolate(some ...*proctest.Node) {
+// isolate partitions the given nodes from all others, until Heal.
+func (w *clusterNetwork) isolate(some ...*proctest.Node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, other := range w.nodes {

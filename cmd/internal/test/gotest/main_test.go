@@ -1,0 +1,45 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestGotest(t *testing.T) {
+	gotest := filepath.Join(t.TempDir(), "gotest")
+	if out, err := exec.Command("go", "build", "-o", gotest, ".").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	const probe = "cmd/internal/test/gotest/testdata/probe"
+	for _, row := range []struct {
+		name, run      string
+		fails          bool
+		want, unwanted string
+		skipped        string
+	}{
+		{name: "a pass prints the closing line", run: "Passes", want: "ok  \t" + module + probe, unwanted: "output of"},
+		{name: "the same run again is not cached", run: "Passes", want: "ok  \t", unwanted: "(cached)"},
+		{name: "a failure prints its output", run: "Passes|Fails", fails: true, want: "a failing", unwanted: "a passing"},
+		{name: "so does a test that never ends", run: "Exits", fails: true, want: "last words", unwanted: "ok  \t"},
+		{name: "no test is a failure", run: "Misspelt", fails: true, want: "no test was run", unwanted: "FAIL"},
+		{
+			name: "a skip is recorded", run: "Skips", want: "ok  \t", unwanted: "missing",
+			skipped: probe + " TestSkips/subtest: a tool is missing: second line\n",
+		},
+	} {
+		file := filepath.Join(t.TempDir(), "skipped")
+		cmd := exec.Command(gotest, "-run", row.run, "./testdata/probe")
+		cmd.Env = append(os.Environ(), "GATE_SKIPPED="+file, "GATE_EVENTS=")
+		output, err := cmd.CombinedOutput()
+		out := string(output)
+		if (err != nil) != row.fails || !strings.Contains(out, row.want) || strings.Contains(out, row.unwanted) {
+			t.Errorf("%s: %v\n%s", row.name, err, out)
+		}
+		if skipped, err := os.ReadFile(file); err != nil || string(skipped) != row.skipped {
+			t.Errorf("%s: skipped %q, %v; want %q", row.name, skipped, err, row.skipped)
+		}
+	}
+}
