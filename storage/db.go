@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/failpoint"
 	"github.com/snipdb/snipdb/storage/internal/textindex"
+	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -42,7 +43,7 @@ type DB struct {
 	// words and vectors are the in-memory parts of searches; nil if the database is
 	// read-only.
 	words   *textindex.Indexes
-	vectors *vectors
+	vectors *vectorcache.Cache
 	lists   listFields
 	// batches keeps the buffers of destroyed batches for reuse.
 	batches sync.Pool
@@ -67,7 +68,7 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		if err := os.MkdirAll(dir, 0o750); err != nil {
 			return nil, fmt.Errorf("storage: open %s: %w", dir, err)
 		}
-		o.makeRoom(dir)
+		vectorcache.MakeRoom(dir, func() (int64, error) { return o.spareBytes(dir) })
 	}
 	n, err := openNative(dir, o.ReadOnly, dbOpts, familyNames[:], families)
 	if err != nil {
@@ -89,7 +90,7 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 	if o.ReadOnly {
 		return db, nil
 	}
-	db.vectors = newVectors(db, o.vectorBytes())
+	db.vectors = vectorcache.New(vectorDB{db}, db.vectorOptions())
 	if db.words, err = db.openWords(); err != nil {
 		n.close()
 		return nil, fmt.Errorf("storage: open %s: %w", dir, err)
@@ -170,7 +171,7 @@ func (db *DB) Close() error {
 	db.closing.Do(func() {
 		if db.words != nil {
 			db.words.Close()
-			db.vectors.close()
+			db.vectors.Close()
 		}
 		db.pins.close()
 		if err := db.pins.wait(db.opts.closeTimeout()); err != nil {
@@ -229,7 +230,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 	if err := db.words.Commit(&b.indexed.Changes, at.Index, &wordRows{db.n, &b.rep}); err != nil {
 		return fmt.Errorf("storage: commit: %w", err)
 	}
-	if err := db.vectors.commit(b); err != nil {
+	if err := db.commitVectors(b, at); err != nil {
 		return fmt.Errorf("storage: commit: %w", err)
 	}
 	var row [positionBytes]byte

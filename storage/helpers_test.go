@@ -184,11 +184,11 @@ func golden(t *testing.T, name, got string) {
 
 // search is Store.Search for a database without a store.
 func (db *DB) search(ctx context.Context, coll string, q *snippet.Search) (*snippet.SearchResult, Position, error) {
-	x, err := db.begin(ctx, coll, q)
+	s, err := db.begin(ctx, coll, q)
 	if err != nil {
 		return nil, Position{}, err
 	}
-	defer x.close()
-	result, err := x.result()
-	return result, x.v.position, err
+	defer s.Close()
+	result, err := s.Result()
+	return result, viewOf(s.View()).position, err
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/snipdb/snipdb/storage/search"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -140,7 +141,7 @@ const rare = snippet.MaxScan / 100
 // page reads the page.
 func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error) {
 	if l.q.Filter != nil {
-		found, err := s.candidates(ctx, l.coll, l.q.Filter, fewFiltered, false)
+		found, err := s.candidates(ctx, l.coll, l.q.Filter, search.FewFiltered, false)
 		if err != nil {
 			return nil, fmt.Errorf("storage: list documents: %w", err)
 		}
@@ -154,7 +155,7 @@ func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error
 	read := 0
 	for key, value := range s.rows(ctx, l.cf, l.lo, l.hi, l.flags, &err) {
 		if read == snippet.MaxScan && l.q.Filter != nil && len(page.Documents) < min(l.q.Limit, rare) {
-			found, err := s.candidates(ctx, l.coll, l.q.Filter, maxSelected, true)
+			found, err := s.candidates(ctx, l.coll, l.q.Filter, search.MaxSelected, true)
 			if err != nil {
 				return nil, fmt.Errorf("storage: list documents: %w", err)
 			}

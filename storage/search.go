@@ -1,75 +1,87 @@
 package storage
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 
 	"github.com/snipdb/snipdb/storage/internal/textindex"
-	"github.com/snipdb/snipdb/storage/internal/vector"
-	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/internal/vectorcache"
+	"github.com/snipdb/snipdb/storage/search"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/text"
 )
 
-// searchTries is how often a search starts again with a newer view, because what is
-// in memory no longer fits its view. It rarely takes more than two.
-const searchTries = 50
+// The entry points of searches, and what package search gets of the database.
 
 // Search finds snippets of a collection in the newest state, and returns the position of
 // that state. q is normalized (snippet.Search). The result is nil if there is no such
 // collection. The error is a *snippet.FieldError if the query can't be answered,
 // snippet.ErrIndexing, or ctx's.
 func (st *Store) Search(ctx context.Context, coll string, q *snippet.Search) (*snippet.SearchResult, Position, error) {
-	x, err := st.begin(ctx, coll, q)
+	s, err := st.begin(ctx, coll, q)
 	if err != nil {
 		return nil, Position{}, err
 	}
-	defer x.close()
-	result, err := x.result()
-	return result, x.v.position, err
+	defer s.Close()
+	result, err := s.Result()
+	return result, viewOf(s.View()).position, err
 }
 
-// begin begins a search in the newest state. The caller closes it. If the database is replaced meanwhile, it may have
-// no vectors in memory any more, so after an error the new one is searched.
-func (st *Store) begin(ctx context.Context, coll string, q *snippet.Search) (*searcher, error) {
+// Part is a search in one shard's part of a collection.
+type Part struct{ *search.Part }
+
+// Part begins a search in the newest state. The caller closes it. q is normalized.
+func (st *Store) Part(ctx context.Context, coll string, q *snippet.Search) (*Part, error) {
+	p, err := search.BeginPart(ctx, func(ctx context.Context) (search.Search, error) { return st.begin(ctx, coll, q) })
+	if err != nil {
+		return nil, err
+	}
+	return &Part{p}, nil
+}
+
+// View returns the state that is searched. It is closed with the part.
+func (p *Part) View() *View { return viewOf(p.Part.View()) }
+
+// begin begins a search in the newest state. The caller closes it. A database that is replaced meanwhile frees its
+// vector cache, so after an error the new database is searched.
+func (st *Store) begin(ctx context.Context, coll string, q *snippet.Search) (search.Search, error) {
 	for {
 		g := st.pin()
 		if g == nil {
-			return nil, fmt.Errorf("storage: search: %w", ErrClosed)
+			return search.Search{}, fmt.Errorf("storage: search: %w", ErrClosed)
 		}
-		x, err := g.db.begin(ctx, coll, q)
+		s, err := g.db.begin(ctx, coll, q)
 		if err == nil {
-			x.v.after = g.pins.release
-			return x, nil
+			viewOf(s.View()).after = g.pins.release
+			return s, nil
 		}
 		g.pins.release()
 		if st.current.Load() == g {
-			return nil, err
+			return search.Search{}, err
 		}
 	}
 }
 
-// begin begins a search in the newest state. If what is in memory doesn't fit the state, it does so again.
-func (db *DB) begin(ctx context.Context, coll string, q *snippet.Search) (*searcher, error) {
+// begin begins a search in the newest state.
+func (db *DB) begin(ctx context.Context, coll string, q *snippet.Search) (search.Search, error) {
 	if db.words == nil {
-		return nil, fmt.Errorf("storage: search: %w", ErrReadOnly)
+		return search.Search{}, fmt.Errorf("storage: search: %w", ErrReadOnly)
 	}
-	for range searchTries {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		x, err := db.tryBegin(ctx, coll, q)
-		if !errors.Is(err, textindex.ErrStale) {
-			return x, err
-		}
+	s, err := search.Begin(ctx, search.Sources{Database: searchDB{db}, Text: db.words, Vectors: db.vectors}, coll, q)
+	if errors.Is(err, vectorcache.ErrClosed) {
+		err = fmt.Errorf("storage: search: %w", ErrClosed)
 	}
-	return nil, fmt.Errorf("storage: search: the index changed %d times: %w", searchTries, snippet.ErrIndexing)
+	return s, err
 }
 
-func (db *DB) tryBegin(ctx context.Context, coll string, q *snippet.Search) (*searcher, error) {
-	swaps := db.words.Swaps()
-	v, err := db.View()
+// searchDB is a database as a search sees it.
+type searchDB struct{ db *DB }
+
+func (d searchDB) View() (search.View, error) {
+	v, err := d.db.View()
 	if err != nil {
 		return nil, err
 	}
@@ -78,148 +90,107 @@ func (db *DB) tryBegin(ctx context.Context, coll string, q *snippet.Search) (*se
 		v.Close()
 		return nil, err
 	}
-	x := &searcher{
-		session:      s,
-		ctx:          ctx,
-		q:            q,
-		docs:         map[string]*foundDocument{},
-		docsByNumber: map[uint64]*foundDocument{},
-		similarities: map[uint64]float64{},
-		textScores:   textScores{},
+	return &searchView{s}, nil
+}
+
+// searchView is a view as a search sees it.
+type searchView struct{ session }
+
+// viewOf returns the view behind one that searchDB has opened.
+func viewOf(v search.View) *View { return v.(*searchView).v }
+
+func (s *searchView) Close() {
+	s.end()
+	s.v.Close()
+}
+
+func (s *searchView) Index() uint64 { return s.v.position.Index }
+
+func (s *searchView) Collection(name string) (*snippet.Collection, error) {
+	return readCollection(&s.session, name)
+}
+
+func (s *searchView) Document(coll uint32, id string) (*snippet.Document, error) {
+	return readDocument(&s.session, coll, id)
+}
+
+func (s *searchView) Text(coll uint32, number uint64) (_ search.Text, ok bool, err error) {
+	row, err := s.get(cfText, appendTextKey(s.key(), coll, number))
+	if err != nil || row == nil {
+		return search.Text{}, false, err
 	}
-	if x.coll, err = v.Collection(coll); err == nil && x.coll != nil {
-		if err = x.prepare(); err == nil && db.words.Swaps() != swaps {
-			err = textindex.ErrStale
+	t := cutText(row)
+	return search.Text{DocumentID: t.id, Index: t.index, Content: t.content}, true, nil
+}
+
+func (s *searchView) SnippetNumbers(
+	ctx context.Context, coll uint32, d *snippet.Document, from, to int,
+) ([]uint64, error) {
+	metas, err := s.snippetMetas(ctx, coll, d, from, to)
+	numbers := make([]uint64, len(metas))
+	for i, m := range metas {
+		numbers[i] = m.Number
+	}
+	return numbers, err
+}
+
+func (s *searchView) Vector(coll uint32, owner snippet.Owner, number uint64) (snippet.Vector, error) {
+	return s.get(cfVectors, appendVectorKey(s.key(), coll, owner, number))
+}
+
+func (s *searchView) Vectors(
+	ctx context.Context, coll uint32, owner *snippet.Owner, failed *error,
+) iter.Seq2[vectorcache.Key, snippet.Vector] {
+	return s.vectors(ctx, vectorRange(coll, owner), failed)
+}
+
+func (s *searchView) TextIndexRows() textindex.Reader { return wordsReader{s.session} }
+
+func (s *searchView) HasExpired(ctx context.Context, coll uint32, nowMs int64) (bool, error) {
+	gone, err := s.expired(ctx, coll, nowMs, 1)
+	return len(gone) > 0, err
+}
+
+func (s *searchView) Candidates(
+	ctx context.Context, coll uint32, f *snippet.Filter, limit int, common bool,
+) (map[uint64]string, error) {
+	return s.candidates(ctx, coll, f, limit, common)
+}
+
+func (s *searchView) Updated(
+	ctx context.Context, coll uint32, since, before *int64, limit int,
+) (map[uint64]string, error) {
+	prefix := appendListingPrefix(nil, coll, listUpdated)
+	lo, hi := prefix, prefixEnd(prefix)
+	if since != nil {
+		lo = appendTime(bytes.Clone(prefix), *since)
+	}
+	if before != nil {
+		hi = appendTime(bytes.Clone(prefix), *before)
+	}
+	found := candidates{}
+	if bytes.Compare(lo, hi) >= 0 {
+		return found, nil
+	}
+	var err error
+	for key, id := range s.rows(ctx, cfListing, lo, hi, 0, &err) {
+		if len(found) == limit {
+			return nil, nil
+		}
+		found[binary.BigEndian.Uint64(key[len(key)-8:])] = string(id)
+	}
+	return found, err
+}
+
+func (s *searchView) OwnerDocuments(
+	ctx context.Context, coll uint32, owner snippet.Owner, failed *error,
+) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		prefix := snippet.AppendOwner(appendListingPrefix(nil, coll, listOwnerID), owner)
+		for key := range s.rows(ctx, cfListing, prefix, prefixEnd(prefix), scanKeysOnly, failed) {
+			if !yield(string(key[len(prefix):])) {
+				return
+			}
 		}
 	}
-	if err != nil {
-		x.close()
-		return nil, err
-	}
-	return x, nil
 }
-
-// searcher is one search of one view.
-type searcher struct {
-	session
-	ctx  context.Context     // ends the search
-	coll *snippet.Collection // nil: there is no such collection
-	q    *snippet.Search
-
-	// counts and known are those of textindex.Search.
-	counts textindex.Counts
-	known  []snippet.Owner
-
-	index      *text.Index
-	textQuery  *text.Query
-	textScores textScores
-
-	query *vector.Query
-	// cached are the cached vectors; nil: the search reads them from the database.
-	cached *cachedVectors
-	// likely are the vectors that an approximate search compares. If it is empty, all are compared.
-	likely      []cachedPart
-	likelyCount int
-	// approximated: a better hit may have been missed.
-	approximated bool
-	similarities map[uint64]float64 // by snippet number
-
-	// The documents read so far, by id and by the numbers of snippets.
-	docs         map[string]*foundDocument
-	docsByNumber map[uint64]*foundDocument
-
-	// expired: some documents have expired and are still stored. The filter drops them.
-	expired bool
-	// selected are the snippets that the filter keeps, with their owners. It is nil
-	// without a filter, and if the filter keeps many.
-	selected map[uint64]snippet.Owner
-	// merged: the lists of hits will be merged with those of other databases.
-	merged bool
-	// askedTwice: the field index was asked for common conditions, too.
-	askedTwice bool
-}
-
-func (x *searcher) close() {
-	x.end()
-	x.v.Close()
-}
-
-// prepare reads the counts and takes what is in memory.
-func (x *searcher) prepare() error {
-	if x.coll.Expiring > 0 {
-		gone, err := x.session.expired(x.ctx, x.coll.ID, x.q.NowMs, 1)
-		if err != nil {
-			return err
-		}
-		x.expired = len(gone) > 0
-	}
-	words, err := x.v.db.words.Search(wordsReader{x.session}, x.coll, x.q.Owners)
-	if err != nil {
-		return err
-	}
-	x.counts, x.known = words.Counts, words.Known
-	if x.q.Mode != snippet.ByVector {
-		if err := x.prepareText(words); err != nil {
-			return err
-		}
-	}
-	if len(x.q.Vector) > 0 {
-		return x.prepareVectors()
-	}
-	return nil
-}
-
-// result returns what the search finds, with a warning if that is nothing.
-func (x *searcher) result() (*snippet.SearchResult, error) {
-	if x.coll == nil {
-		return nil, nil
-	}
-	result, err := x.run()
-	if err == nil && len(result.Hits) == 0 && x.q.Offset == 0 {
-		result.Warning, err = x.warning()
-	}
-	if err != nil {
-		return nil, err
-	}
-	return result, nil
-}
-
-// run ranks the snippets and reads what the hits of the page show.
-func (x *searcher) run() (*snippet.SearchResult, error) {
-	result := &snippet.SearchResult{Exact: true}
-	if len(x.q.Vector) > 0 {
-		result.Unembedded = uint64(x.counts.Snippets - x.counts.Embedded)
-	}
-	if found, err := x.mayFind(); err != nil || !found {
-		return result, err
-	}
-	end := x.q.Offset + x.q.Limit
-	ranking := rank.Ranking{Source: ranked{x}, Search: x.q, Metric: x.coll.Metric}
-	hits, err := ranking.Best(end)
-	if err != nil {
-		return nil, err
-	}
-	result.Exact = x.exactly()
-	page := hits[min(x.q.Offset, len(hits)):min(end, len(hits))]
-	result.Hits = make([]snippet.Hit, 0, len(page))
-	for _, hit := range page {
-		shown, err := x.hit(hit)
-		if err != nil {
-			return nil, err
-		}
-		result.Hits = append(result.Hits, *shown)
-	}
-	return result, nil
-}
-
-// mayFind asks the field index about the filter, and returns false if that keeps no document.
-func (x *searcher) mayFind() (bool, error) {
-	if !x.filtered() {
-		return true, nil
-	}
-	err := x.selectKept(fewFiltered, false)
-	return x.selected == nil || len(x.selected) > 0, err
-}
-
-// exactly reports whether no hit was missed.
-func (x *searcher) exactly() bool { return !x.approximated && (x.index == nil || !x.index.Partial) }

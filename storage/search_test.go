@@ -16,6 +16,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/storage/internal/textindex"
+	"github.com/snipdb/snipdb/storage/internal/vectorcache"
+	"github.com/snipdb/snipdb/storage/search"
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
 )
@@ -132,7 +134,7 @@ func TestSearchesSeeNothingOfAnUnfinishedCommit(t *testing.T) {
 	at := Position{Index: 2, Term: 1}
 	db.commits.Lock()
 	must(t, db.words.Commit(&b.indexed.Changes, at.Index, wordsDB{db}.NewRows())) // wakes the goroutine: the delta is full
-	must(t, db.vectors.commit(b))
+	must(t, db.commitVectors(b, at))
 	for end := time.Now().Add(50 * time.Millisecond); time.Now().Before(end); {
 		check("during")
 	}
@@ -175,7 +177,7 @@ func TestFilterThatReadsTooManyDocumentsIsRefused(t *testing.T) {
 	db := openDB(t, t.TempDir(), small())
 	commit(t, db, func(b *Batch) {
 		c := newCollection(t, b, "c")
-		for i := range maxFiltered + 1 {
+		for i := range search.MaxFiltered + 1 {
 			put(t, b, c, fmt.Sprint("d", i), snippet.Owner{}, 1, 0)
 		}
 	})
@@ -258,7 +260,7 @@ func TestCachedVectorsStayBelowTheirLimit(t *testing.T) {
 		c = newCollection(t, b, "c")
 		put(t, b, c, "d", owner(1), 10, 64)
 	})
-	db.vectors.limit = 100 << 10
+	reopenVectors(db, func(o *vectorcache.Options) { o.LimitBytes = 100 << 10 })
 	q := snippet.Search{Vector: testVector(64, 1), Limit: 1000}
 	for i := range 20 {
 		want := 10 + 100*i
@@ -266,8 +268,8 @@ func TestCachedVectorsStayBelowTheirLimit(t *testing.T) {
 			t.Fatalf("the search finds %d snippets, want %d", len(got), want)
 		}
 		commit(t, db, func(b *Batch) { put(t, b, c, fmt.Sprint("e", i), owner(i%3), 100, 64) })
-		if db.vectors.used > db.vectors.limit {
-			t.Fatalf("after %d documents the cache has %d bytes, the limit is %d", i, db.vectors.used, db.vectors.limit)
+		if s := db.vectors.Stats(); s.Bytes > s.LimitBytes {
+			t.Fatalf("after %d documents the cache has %d bytes, the limit is %d", i, s.Bytes, s.LimitBytes)
 		}
 	}
 }

@@ -105,7 +105,9 @@ func (db *DB) Stats() (Stats, error) {
 	}
 	if db.words != nil {
 		s.Stats = db.words.Stats()
-		db.vectors.stats(&s)
+		cache := db.vectors.Stats()
+		s.VectorBytes, s.VectorLimitBytes = cache.Bytes, cache.LimitBytes
+		s.VectorLoads, s.VectorMisfits, s.VectorsLoading = cache.Loads, cache.DiskSearches, cache.Warming
 	}
 	for cf := range familyCount {
 		f := db.familyStats(cf)

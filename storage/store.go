@@ -373,7 +373,7 @@ func (st *Store) Install(scratch string, accept func(at Position, clusterID stri
 	}
 	failpoint.Hit(failpoint.SwapBefore)
 	st.current.Store(g)
-	old.db.vectors.free() // its readers may stay for long, and the new one needs the memory
+	old.db.vectors.Free() // its readers may stay for long, and the new one needs the memory
 	g.db.warm()
 	failpoint.Hit(failpoint.SwapAfter)
 	st.retire(old)

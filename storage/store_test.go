@@ -92,7 +92,7 @@ func TestInstall(t *testing.T) {
 	if tagOf(t, old) != "old" || old.Position() != (Position{10, 1}) || len(dump(t, old)) != len(before) {
 		t.Error("a view held across Install reads another state")
 	}
-	if used := db.vectors.used; used != 0 {
+	if used := db.vectors.Stats().Bytes; used != 0 {
 		t.Errorf("the old database keeps %d bytes of vectors in memory", used)
 	}
 	if names := databases(t, st); len(names) != 2 {

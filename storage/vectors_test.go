@@ -2,14 +2,18 @@ package storage
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
-	"time"
 
-	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/internal/vectorcache"
+	"github.com/snipdb/snipdb/storage/search"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -31,7 +35,7 @@ func embed(tb testing.TB, db *DB, name string, documents, owners, dim int) *snip
 	return c
 }
 
-func search(tb testing.TB, db *DB, name string, q snippet.Search) *snippet.SearchResult {
+func mustSearch(tb testing.TB, db *DB, name string, q snippet.Search) *snippet.SearchResult {
 	tb.Helper()
 	must(tb, q.Normalize())
 	r, _, err := db.search(context.Background(), name, &q)
@@ -39,35 +43,12 @@ func search(tb testing.TB, db *DB, name string, q snippet.Search) *snippet.Searc
 	return r
 }
 
-// The work of a search in a whole collection doesn't depend on how many owners it has: neither what it takes under the
-// lock nor the number of its scans.
-func TestASearchDoesNotWalkOwners(t *testing.T) {
-	const documents = 3000
-	for _, owners := range []int{1, documents} {
-		for _, restarted := range []bool{false, true} {
-			dir := t.TempDir()
-			db := searched(t, dir)
-			c := embed(t, db, "c", documents, owners, 8)
-			if restarted {
-				must(t, db.Close())
-				db = searched(t, dir)
-			}
-			search(t, db, "c", snippet.Search{Vector: testVector(8, 1)})
-			found, loads, _, err := db.vectors.find(c, nil, documents, db.Position().Index)
-			must(t, err)
-			parts, count := found.parts()
-			if len(loads) > 0 || len(found.rows) != 1 || count != documents || len(parts) > 20 {
-				t.Errorf("%d owners, restarted %v: a search takes %d lists with %d vectors and scans %d parts",
-					owners, restarted, len(found.rows), count, len(parts))
-			}
-			o := owner(owners / 2)
-			if one, _, _, err := db.vectors.find(c, []snippet.Owner{o}, 1, db.Position().Index); err != nil {
-				t.Error(err)
-			} else if _, count := one.parts(); count != documents/owners {
-				t.Errorf("%d owners, restarted %v: a search within one compares %d vectors", owners, restarted, count)
-			}
-		}
-	}
+// reopenVectors replaces the vector cache with an empty one that has other options.
+func reopenVectors(db *DB, change func(o *vectorcache.Options)) {
+	db.vectors.Close()
+	o := db.vectorOptions()
+	change(&o)
+	db.vectors = vectorcache.New(vectorDB{db}, o)
 }
 
 // A store loads the vectors of all collections by itself. No search has to.
@@ -91,73 +72,13 @@ func TestVectorsAreLoadedAfterAStart(t *testing.T) {
 	for i := range 3 {
 		name := fmt.Sprint("c", i)
 		for _, owners := range [][]snippet.Owner{nil, {owner(3)}, {owner(0), owner(6)}} {
-			if r := search(t, db, name, snippet.Search{Vector: testVector(64, 1), Owners: owners, Limit: 50}); len(r.Hits) != 50 {
+			if r := mustSearch(t, db, name, snippet.Search{Vector: testVector(64, 1), Owners: owners, Limit: 50}); len(r.Hits) != 50 {
 				t.Errorf("%s among %v: %d hits", name, owners, len(r.Hits))
 			}
 		}
 	}
 	if s, err := db.Stats(); err != nil || s.VectorLoads != 0 || s.VectorMisfits != 0 {
 		t.Errorf("%d searches had to load vectors, %d read them from disk, %v", s.VectorLoads, s.VectorMisfits, err)
-	}
-}
-
-// Of two collections that don't fit into the memory together, the one in use stays there.
-func TestCollectionsDoNotThrowEachOtherOut(t *testing.T) {
-	db := searched(t, t.TempDir())
-	embed(t, db, "a", 1000, 3, 64)
-	embed(t, db, "b", 1000, 3, 64)
-	now := time.Now()
-	db.vectors.now = func() time.Time { return now }
-	db.vectors.limit = db.vectors.used * 2 / 3
-	db.vectors.mu.Lock()
-	db.vectors.shrink()
-	db.vectors.mu.Unlock()
-	q := snippet.Search{Vector: testVector(64, 1)}
-	round := func() (loads, misfits uint64) {
-		before, err := db.Stats()
-		must(t, err)
-		for range 5 {
-			for _, name := range []string{"a", "b"} {
-				if got := search(t, db, name, q); len(got.Hits) != q.Limit && len(got.Hits) != snippet.DefaultHits {
-					t.Fatalf("%d hits in %s", len(got.Hits), name)
-				}
-			}
-		}
-		s, err := db.Stats()
-		must(t, err)
-		return s.VectorLoads - before.VectorLoads, s.VectorMisfits - before.VectorMisfits
-	}
-	if loads, misfits := round(); loads > 1 || misfits != 5 {
-		t.Errorf("10 searches loaded vectors %d times and read them from disk %d times, want at most 1 and 5", loads, misfits)
-	}
-	now = now.Add(2 * inUse)
-	search(t, db, "b", q) // nobody has used a for long
-	if loads, misfits := round(); loads != 0 || misfits != 5 {
-		t.Errorf("later, 10 searches loaded vectors %d times and read them from disk %d times, want 0 and 5", loads, misfits)
-	}
-}
-
-// Vectors that were loaded after a start, and that nobody has searched, make room for others.
-func TestUnsearchedVectorsMakeRoom(t *testing.T) {
-	db := searched(t, t.TempDir())
-	embed(t, db, "a", 1000, 3, 64)
-	b := embed(t, db, "b", 1000, 3, 64)
-	embed(t, db, "c", 1000, 3, 64)
-	c := db.vectors
-	c.mu.Lock()
-	whole := c.used
-	c.limit = 0
-	c.shrink()
-	c.limit = whole * 5 / 6 // two of them fit
-	c.mu.Unlock()
-	q := snippet.Search{Vector: testVector(64, 1)}
-	search(t, db, "a", q)
-	c.warming = 1
-	c.warmOne(b)
-	search(t, db, "c", q)
-	if s, err := db.Stats(); err != nil || s.VectorMisfits > 0 || len(c.sets) != 2 {
-		t.Errorf("%d searches read vectors from disk, and %d collections are in memory, %v",
-			s.VectorMisfits, len(c.sets), err)
 	}
 }
 
@@ -169,16 +90,18 @@ func TestSplit(t *testing.T) {
 	for _, id := range []uint32{c.ID, one.ID} {
 		v, err := db.View()
 		must(t, err)
-		lo := appendCollectionPrefix(nil, id)
-		parts, err := v.split(cfVectors, keyRange{lo, prefixEnd(lo)}, splits)
+		scans, err := vectorView{v}.Vectors(id, nil, true)
 		must(t, err)
 		var sizes []int
 		sum := 0
-		for _, part := range parts {
-			set, err := v.ownedVectors(context.Background(), part)
+		for _, scan := range scans {
+			size := 0
+			for range scan(t.Context(), &err) {
+				size++
+			}
 			must(t, err)
-			sizes = append(sizes, set.Len())
-			sum += set.Len()
+			sizes = append(sizes, size)
+			sum += size
 		}
 		v.Close()
 		if sum != 4000 || slices.Max(sizes) > 1000 {
@@ -187,38 +110,11 @@ func TestSplit(t *testing.T) {
 	}
 }
 
-// A load of vectors that don't fit into the memory takes little at a time, also if nearly all are of one owner.
-func TestVectorsAreReadInSmallParts(t *testing.T) {
-	db := searched(t, t.TempDir())
-	c := embed(t, db, "c", 4000, 1, 64)
-	commit(t, db, func(b *Batch) {
-		put(t, b, c, "first", snippet.Owner{}, 1, 64)
-		put(t, b, c, "last", snippet.Owner{Type: "zzz", ID: "z"}, 1, 64)
-	})
-	v, err := db.View()
-	must(t, err)
-	defer v.Close()
-	const most = 50_000
-	lo := appendCollectionPrefix(nil, c.ID)
-	set := newOwnedVectors(0)
-	for r := (keyRange{lo, prefixEnd(lo)}); r.lo != nil; {
-		before := set.Bytes()
-		set, r.lo, err = v.addVectors(t.Context(), set, r, most)
-		must(t, err)
-		if grown := set.Bytes() - before; grown > most+vector.LargeChunk*vector.BytesPerVector(64) {
-			t.Errorf("a part has %d bytes", grown)
-		}
-	}
-	if set.Len() != 4002 || len(set.of) != 3 {
-		t.Errorf("the parts have %d vectors of %d owners", set.Len(), len(set.of))
-	}
-}
-
 // An approximate search misses few of the nearest vectors, and says so. Its pages have each hit once.
 func TestApproximateSearch(t *testing.T) {
 	const documents, dim = 9000, 256
 	db := searched(t, t.TempDir())
-	db.vectors.approximateFrom, db.vectors.leastLikely = documents/2, documents/50
+	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom, o.LeastLikely = documents/2, documents/50 })
 	r := rand.New(rand.NewPCG(1, 1))
 	near := func(v snippet.Vector, noise float64) snippet.Vector {
 		values := make([]float32, dim)
@@ -245,7 +141,7 @@ func TestApproximateSearch(t *testing.T) {
 		must(t, b.PutDocument(c.ID, d, nil))
 	}
 	ids := func(q snippet.Search) (list []string) {
-		found := search(t, db, "c", q)
+		found := mustSearch(t, db, "c", q)
 		if found.Exact == q.Approximate {
 			t.Fatalf("approximate: %v, and the answer says exact: %v", q.Approximate, found.Exact)
 		}
@@ -317,7 +213,7 @@ func TestApproximateSearch(t *testing.T) {
 	}
 	check("after 30 % were deleted and 30 % replaced")
 	q := snippet.Search{Vector: centres[1], Approximate: true, Owners: []snippet.Owner{owner(7)}}
-	if found := search(t, db, "c", q); !found.Exact || len(found.Hits) != 10 {
+	if found := mustSearch(t, db, "c", q); !found.Exact || len(found.Hits) != 10 {
 		t.Errorf("a search within an owner finds %d, exact: %v", len(found.Hits), found.Exact)
 	}
 }
@@ -325,7 +221,7 @@ func TestApproximateSearch(t *testing.T) {
 // A collection may allow approximate searches, and each search may refuse them.
 func TestTheCollectionAllowsApproximateSearches(t *testing.T) {
 	db := searched(t, t.TempDir())
-	db.vectors.approximateFrom = 1
+	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom = 1 })
 	c := embed(t, db, "c", 100, 1, 64)
 	for _, allowed := range []bool{false, true} {
 		c.Approximate = allowed
@@ -334,13 +230,13 @@ func TestTheCollectionAllowsApproximateSearches(t *testing.T) {
 			{false, false, !allowed}, {true, false, false}, {false, true, true}, {true, true, true},
 		} {
 			q := snippet.Search{Vector: testVector(64, 1), Approximate: tt.approximate, Exact: tt.exact}
-			if r := search(t, db, "c", q); r.Exact != tt.want {
+			if r := mustSearch(t, db, "c", q); r.Exact != tt.want {
 				t.Errorf("the collection allows it: %v; the search asks for %+v: exact is %v", allowed, tt, r.Exact)
 			}
 		}
 	}
 	embed(t, db, "short", 100, 1, 32)
-	if r := search(t, db, "short", snippet.Search{Vector: testVector(32, 1), Approximate: true}); !r.Exact {
+	if r := mustSearch(t, db, "short", snippet.Search{Vector: testVector(32, 1), Approximate: true}); !r.Exact {
 		t.Error("a search among short vectors is approximate")
 	}
 }
@@ -348,25 +244,25 @@ func TestTheCollectionAllowsApproximateSearches(t *testing.T) {
 // While the signs of very many vectors are made, searches compare all of them.
 func TestSearchesDoNotWaitForManySigns(t *testing.T) {
 	db := searched(t, t.TempDir())
-	db.vectors.approximateFrom, db.vectors.signApartFrom = 1, 1
+	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom, o.SignApartFrom = 1, 1 })
 	embed(t, db, "c", 100, 1, 64)
 	q := snippet.Search{Vector: testVector(64, 1), Approximate: true}
-	if r := search(t, db, "c", q); !r.Exact || len(r.Hits) != 10 {
+	if r := mustSearch(t, db, "c", q); !r.Exact || len(r.Hits) != 10 {
 		t.Errorf("the first search finds %d, exact: %v", len(r.Hits), r.Exact)
 	}
-	eventually(t, "an approximate search", func() bool { return !search(t, db, "c", q).Exact })
+	eventually(t, "an approximate search", func() bool { return !mustSearch(t, db, "c", q).Exact })
 }
 
 // So many vectors may be equal that their signs don't say which are near. Then all are compared.
 func TestApproximateSearchAmongEqualVectors(t *testing.T) {
 	const documents = 1000
 	db := searched(t, t.TempDir())
-	db.vectors.approximateFrom, db.vectors.leastLikely = documents, documents/20
+	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom, o.LeastLikely = documents, documents/20 })
 	embed(t, db, "c", documents, 3, 64)
 	q := snippet.Search{Vector: testVector(64, 1), Approximate: true, Limit: 100}
 	found := map[string]bool{}
 	for ; q.Offset < documents; q.Offset += q.Limit {
-		r := search(t, db, "c", q)
+		r := mustSearch(t, db, "c", q)
 		if !r.Exact {
 			t.Fatal("it compared only some")
 		}
@@ -380,74 +276,42 @@ func TestApproximateSearchAmongEqualVectors(t *testing.T) {
 }
 
 // prepared returns a search that has taken what is in memory, and has not begun to compare.
-func prepared(tb testing.TB, db *DB, name string, q snippet.Search) *searcher {
+func prepared(tb testing.TB, db *DB, name string, q snippet.Search) search.Search {
 	tb.Helper()
 	must(tb, q.Normalize())
-	v, err := db.View()
+	s, err := db.begin(tb.Context(), name, &q)
 	must(tb, err)
-	s, err := v.begin()
-	must(tb, err)
-	tb.Cleanup(func() {
-		s.end()
-		v.Close()
-	})
-	c, err := v.Collection(name)
-	must(tb, err)
-	x := &searcher{session: s, ctx: context.Background(), coll: c, q: &q, docs: map[string]*foundDocument{},
-		docsByNumber: map[uint64]*foundDocument{}, similarities: map[uint64]float64{}}
-	must(tb, x.prepare())
-	return x
+	tb.Cleanup(s.Close)
+	return s
 }
 
 // While a search compares, other owners may store their first vectors.
 func TestNewOwnersDuringASearch(t *testing.T) {
 	db := searched(t, t.TempDir())
-	db.vectors.approximateFrom = 1
+	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom = 1 })
 	c := embed(t, db, "c", 10, 3, 64)
 	for i, approximate := range []bool{false, true} {
 		x := prepared(t, db, "c", snippet.Search{Vector: testVector(64, 1), Limit: 100, Approximate: approximate})
 		commit(t, db, func(b *Batch) { put(t, b, c, fmt.Sprint("new", i), owner(100+i), 1, 64) })
-		if r, err := x.run(); err != nil || len(r.Hits) != 10+i {
+		if r, err := x.Result(); err != nil || len(r.Hits) != 10+i {
 			t.Errorf("approximate: %v: %v, %v, want %d hits", approximate, r, err, 10+i)
 		}
-	}
-}
-
-// A collection may only seem to fit into the memory, because each owner needs some, too.
-func TestManyOwnersNeedMemory(t *testing.T) {
-	db := searched(t, t.TempDir())
-	many := embed(t, db, "c", 1000, 1000, 8)
-	db.vectors.mu.Lock()
-	db.vectors.limit = db.vectors.used / 2
-	db.vectors.shrink()
-	db.vectors.mu.Unlock()
-	if r := search(t, db, "c", snippet.Search{Vector: testVector(8, 1)}); len(r.Hits) != snippet.DefaultHits {
-		t.Errorf("%d hits", len(r.Hits))
-	}
-	if s, err := db.Stats(); err != nil || s.VectorLoads > 0 {
-		t.Errorf("the search loaded the vectors %d times, %v", s.VectorLoads, err)
-	}
-	few := embed(t, db, "few", 100, 1, 8)
-	db.vectors.warming = 1
-	db.vectors.warmOne(many)
-	if db.vectors.sets[ownerOf{coll: few.ID, all: true}] == nil {
-		t.Error("after the start, it throws out another collection")
 	}
 }
 
 // There may be too many vectors to compare all. A search that compares few still works.
 func TestFilteredSearchAmongTooManyVectors(t *testing.T) {
 	db := searched(t, t.TempDir())
-	embed(t, db, "c", 100, 1, 8)
-	db.vectors.mu.Lock()
-	db.vectors.limit = 0
-	db.vectors.shrink()
-	db.vectors.mu.Unlock()
+	c := embed(t, db, "c", 100, 1, 8)
+	reopenVectors(db, func(o *vectorcache.Options) { o.LimitBytes = 0 })
+	counts := binary.AppendUvarint(nil, 1)
+	for _, n := range []int64{1 << 32, 300, 1 << 32} { // snippets, words, vectors
+		counts = binary.AppendVarint(counts, n)
+	}
+	putWords(t, db, map[string][]byte{wordsKey(c.ID, "t"): counts})
 	for _, ids := range [][]string{nil, {"d7"}} {
 		x := prepared(t, db, "c", snippet.Search{Vector: testVector(8, 1), IDs: ids})
-		x.counts.Embedded = maxStoredBytes
-		must(t, x.prepareVectors())
-		r, err := x.run()
+		r, err := x.Result()
 		if field := (*snippet.FieldError)(nil); ids == nil && !errors.As(err, &field) {
 			t.Errorf("a search in all: %v, %v", r, err)
 		}
@@ -460,16 +324,157 @@ func TestFilteredSearchAmongTooManyVectors(t *testing.T) {
 // An approximate search needs more memory. If that would throw out the vectors, it is exact.
 func TestApproximateSearchesStayBelowTheLimit(t *testing.T) {
 	db := searched(t, t.TempDir())
-	db.vectors.approximateFrom = 1
+	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom = 1 })
 	embed(t, db, "c", 500, 1, 64)
-	limit := db.vectors.limit
+	reopenVectors(db, func(*vectorcache.Options) {})
+	mustSearch(t, db, "c", snippet.Search{Vector: testVector(64, 1)})
+	loaded := int64(db.vectors.Stats().Bytes)
 	q := snippet.Search{Vector: testVector(64, 1), Approximate: true}
 	for _, full := range []bool{true, false} {
-		if db.vectors.limit = limit; full {
-			db.vectors.limit = db.vectors.used
+		reopenVectors(db, func(o *vectorcache.Options) {
+			if o.ApproximateFrom = 1; full {
+				o.LimitBytes = loaded * 9 / 8
+			}
+		})
+		r := mustSearch(t, db, "c", q)
+		if s := db.vectors.Stats(); r.Exact != full || s.Bytes > s.LimitBytes || s.DiskSearches > 0 {
+			t.Errorf("memory full: %v: exact: %v, with %+v", full, r.Exact, s)
 		}
-		if r := search(t, db, "c", q); r.Exact != full || db.vectors.used > db.vectors.limit {
-			t.Errorf("memory full: %v: exact: %v, with %d of %d bytes", full, r.Exact, db.vectors.used, db.vectors.limit)
+	}
+}
+
+// spillFiles returns the sizes of the vector cache's files.
+func spillFiles(tb testing.TB, db *DB) (sizes []int64) {
+	tb.Helper()
+	paths, err := filepath.Glob(filepath.Join(db.dir, "vectors-*.cache"))
+	must(tb, err)
+	for _, path := range paths {
+		if info, err := os.Stat(path); err == nil {
+			sizes = append(sizes, info.Size())
 		}
+	}
+	return sizes
+}
+
+// randomVector returns a vector of unit length.
+func randomVector(r *rand.Rand, dim int) snippet.Vector {
+	values := make([]float32, dim)
+	for i := range values {
+		values[i] = float32(r.NormFloat64())
+	}
+	return snippet.VectorOf(values).Normalize()
+}
+
+// embedEach makes a collection in which document i has the snippet number i, one of five owners, the metadata
+// {"n":i%10} and the vector that vectorOf returns.
+func embedEach(tb testing.TB, db *DB, name string, n int, vectorOf func(i int) snippet.Vector) *snippet.Collection {
+	tb.Helper()
+	var c *snippet.Collection
+	for from := 0; from < n; from += 1000 {
+		commit(tb, db, func(b *Batch) {
+			if c == nil {
+				c = newCollection(tb, b, name)
+			}
+			for i := from; i < min(from+1000, n); i++ {
+				v, content := vectorOf(i), fmt.Sprint("word", i%7, strings.Repeat(" other", i%13))
+				c.LastOrdinal++
+				c.Embedded++
+				c.Dimension = v.Dimension()
+				d := &snippet.Document{ID: fmt.Sprint("d", i), Owner: owner(i % 5), Ordinal: c.LastOrdinal,
+					SnippetCount: 1, EmbeddedCount: 1, Metadata: fmt.Appendf(nil, `{"n":%d}`, i%10)}
+				must(tb, b.PutSnippet(c.ID, d, &snippet.Snippet{Number: c.NextSnippet, Content: content, Embedded: true,
+					ContentHash: snippet.HashContent(content), Vector: v}, true))
+				c.NextSnippet++
+				must(tb, b.PutDocument(c.ID, d, nil))
+			}
+			must(tb, b.PutCollection(c))
+		})
+	}
+	return c
+}
+
+// replaceVector gives the first snippet of a document another vector.
+func replaceVector(tb testing.TB, b *Batch, c *snippet.Collection, id string, v snippet.Vector) {
+	tb.Helper()
+	d, err := b.Document(c.ID, id)
+	must(tb, err)
+	m, err := b.SnippetMeta(c.ID, d, 0)
+	must(tb, err)
+	b.PutVector(c.ID, d, m, "m", v)
+	must(tb, b.PutSnippetMeta(c.ID, d, 0, m, false))
+	must(tb, b.PutDocument(c.ID, d, d))
+}
+
+// A start matches the spill file with the digests in the snippets' rows, and reads only the other vectors. A restored
+// state comes without a file. Searches find the same in every case, also if the vectors stay in the file.
+func TestAStartReadsTheSpillFile(t *testing.T) {
+	const documents, dim, newest = 5000, 256, 2048 // the newest vectors may not be in the file yet
+	r := rand.New(rand.NewPCG(1, 1))
+	dir := t.TempDir()
+	st := openStore(t, dir, small())
+	db, done := st.DB()
+	c := embedEach(t, db, "c", documents, func(int) snippet.Vector { return randomVector(r, dim) })
+	written := func() bool { return slices.Max(append(spillFiles(t, db), 0)) > 4000*dim }
+	eventually(t, "the file", written)
+	replaced := randomVector(r, dim)
+	commit(t, db, func(b *Batch) { replaceVector(t, b, c, "d7", replaced) })
+	hits := func() (all []string) {
+		for _, q := range []snippet.Search{{Limit: 30}, {Owners: []snippet.Owner{owner(2)}}, {Limit: 300, Offset: 100}} {
+			q.Vector = replaced
+			for _, hit := range mustSearch(t, db, "c", q).Hits {
+				all = append(all, fmt.Sprint(hit.Document.ID, " ", hit.Score))
+			}
+		}
+		return all
+	}
+	want := hits()
+	check := func(when string, leastStored, mostStored uint64) {
+		t.Helper()
+		eventually(t, "all vectors", func() bool { return st.Loading() == 0 })
+		s := db.vectors.Stats()
+		if s.FromFile+s.FromDatabase != documents || s.FromDatabase < leastStored || s.FromDatabase > mostStored {
+			t.Errorf("%s, %d vectors come from the file and %d from the database", when, s.FromFile, s.FromDatabase)
+		}
+		if got := hits(); !slices.Equal(got, want) || !strings.HasPrefix(got[0], "d7 ") {
+			t.Errorf("%s, searches find %v, want %v", when, got[:3], want[:3])
+		}
+	}
+	restart := func() {
+		done()
+		must(t, st.Close())
+		st = openStore(t, dir, small())
+		db, done = st.DB()
+	}
+	restart()
+	check("after a stop", 1, newest)
+
+	scratch, err := st.NewScratch()
+	must(t, err)
+	must(t, os.Remove(scratch))
+	must(t, db.Checkpoint(scratch))
+	must(t, st.Install(scratch, func(Position, string) error { return nil }))
+	done()
+	db, done = st.DB()
+	check("after a restore", documents, documents)
+	eventually(t, "the file", written)
+	restart()
+	check("after the next start", 0, newest)
+
+	reopenVectors(db, func(o *vectorcache.Options) { o.LimitBytes = documents * dim * 2 / 3 })
+	if got := hits(); !slices.Equal(got, want) || db.vectors.Stats().FromFile == 0 {
+		t.Errorf("with little memory, searches find %v, want %v: %+v", got[:3], want[:3], db.vectors.Stats())
+	}
+	done()
+}
+
+// A full disk doesn't keep a database from opening as long as the spill files can be removed.
+func TestSpillFilesGiveWayToAStart(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "vectors-1.cache")
+	must(t, os.WriteFile(path, nil, 0o600))
+	must(t, os.Truncate(path, 1<<42)) // more than the disk has left
+	openDB(t, dir, small())
+	if _, err := os.Stat(path); !os.IsNotExist(err) {
+		t.Errorf("the file is still there: %v", err)
 	}
 }

@@ -73,7 +73,7 @@ func BenchmarkWords(b *testing.B) {
 			before := processorTime(b)
 			for i := 0; b.Loop(); i++ {
 				q := snippet.Search{Text: row.text(sentence(i * 7919 % docs))}
-				if len(search(b, db, "c", q).Hits) == 0 {
+				if len(mustSearch(b, db, "c", q).Hits) == 0 {
 					b.Fatalf("%q finds nothing", q.Text)
 				}
 			}

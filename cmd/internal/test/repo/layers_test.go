@@ -43,8 +43,15 @@ var mayImport = map[string][]string{
 
 	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text"},
 
+	"storage/internal/vectorcache": {"storage/snippet", "storage/internal/vector", "storage/internal/bitset"},
+	"storage/search": {
+		"storage/snippet", "storage/text", "storage/rank", "storage/internal/textindex", "storage/internal/vector",
+		"storage/internal/vectorcache", "storage/internal/bitset",
+	},
+
 	"storage": {
-		"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/textindex", "storage/internal/vector", "storage/rank",
+		"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/textindex", "storage/search",
+		"storage/internal/vectorcache",
 		"storage/requires-gcc-and-rocksdb-7.8",
 	},
 	"storage/requires-gcc-and-rocksdb-7.8": {},

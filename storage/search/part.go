@@ -1,4 +1,4 @@
-package storage
+package search
 
 import (
 	"cmp"
@@ -15,16 +15,17 @@ type Part struct {
 	cancel context.CancelFunc
 }
 
-// Part begins a search in the newest state. The caller closes it. q is normalized.
-func (st *Store) Part(ctx context.Context, coll string, q *snippet.Search) (*Part, error) {
+// BeginPart begins a search by calling begin, with a context that outlives ctx once begin has returned. The caller
+// closes the part.
+func BeginPart(ctx context.Context, begin func(context.Context) (Search, error)) (*Part, error) {
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()
-	x, err := st.begin(own, coll, q)
+	s, err := begin(own)
 	if err != nil {
 		cancel()
 		return nil, cmp.Or(ctx.Err(), err)
 	}
-	return &Part{x, cancel}, nil
+	return &Part{s.x, cancel}, nil
 }
 
 // Close frees the state.
@@ -34,7 +35,7 @@ func (p *Part) Close() {
 }
 
 // View returns the state. It is closed with the part.
-func (p *Part) View() *View { return p.x.v }
+func (p *Part) View() View { return p.x.view }
 
 // step does one step of the search. If its context ends meanwhile, the search does, too.
 func (p *Part) step(ctx context.Context, do func(x *searcher) error) error {
@@ -164,12 +165,11 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Listed, error) {
 
 // brief reads only what the rank of a hit may depend on.
 func (x *searcher) brief(l *rank.Listed) error {
-	row, err := x.text(l.Number)
+	t, err := x.text(l.Number)
 	if err != nil {
 		return err
 	}
-	t := cutText(row)
-	l.ID, l.Index = string(t.id), t.index
+	l.ID, l.Index = string(t.DocumentID), t.Index
 	if similarity, ok, err := x.matchSimilarity(l.Number); err != nil {
 		return err
 	} else if ok {

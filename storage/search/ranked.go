@@ -1,4 +1,4 @@
-package storage
+package search
 
 import (
 	"math"
@@ -53,7 +53,7 @@ func (r ranked) Vector(hit rank.Scored) (snippet.Vector, error) {
 	if err != nil {
 		return nil, err
 	}
-	row, err := r.x.get(cfVectors, appendVectorKey(r.x.key(), r.x.coll.ID, d.Owner, hit.Number))
+	row, err := r.x.view.Vector(r.x.coll.ID, d.Owner, hit.Number)
 	return slices.Clone(row), err
 }
 

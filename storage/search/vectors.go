@@ -1,4 +1,4 @@
-package storage
+package search
 
 import (
 	"errors"
@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -49,9 +49,9 @@ func (x *searcher) prepareVectors() error {
 	if x.known == nil {
 		owners = x.counts.Owners()
 	}
-	need := x.counts.Embedded*vector.BytesPerVector(x.coll.Dimension) + min(owners, x.counts.Embedded)*bytesPerOwner
-	cached, err := x.v.db.vectors.get(x.ctx, x.coll, x.known, need, x.v.position.Index)
-	if err != nil && !errors.Is(err, textindex.ErrStale) {
+	need := x.counts.Embedded*vector.BytesPerVector(x.coll.Dimension) + min(owners, x.counts.Embedded)*vectorcache.BytesPerOwner
+	cached, err := x.sources.Vectors.Get(x.ctx, x.coll, x.known, need, x.view.Index())
+	if err != nil && !errors.Is(err, vectorcache.ErrStale) {
 		return fmt.Errorf("storage: load vectors: %w", err)
 	}
 	x.cached = cached
@@ -77,11 +77,11 @@ func (x *searcher) nearest(want int) (best []rank.Scored, all bool, err error) {
 // nearestSelected compares the vectors of all snippets that the filter keeps.
 func (x *searcher) nearestSelected(want int) ([]rank.Scored, error) {
 	top := rank.NewTop(want)
-	for number, o := range x.selected {
+	for number := range x.selected.all() {
 		if err := x.ctx.Err(); err != nil {
 			return nil, err
 		}
-		score, ok, err := x.compare(o, number)
+		score, ok, err := x.similarity(number)
 		if err != nil {
 			return nil, err
 		}
@@ -99,35 +99,33 @@ func (x *searcher) nearestStored(want int) ([]rank.Scored, error) {
 			"fit into the memory for vectors of this node, and are too many to read from disk: search among owners, add a "+
 			"filter that few documents meet, or give the nodes more with --vector-memory", x.counts.Embedded)}
 	}
-	scans := x.v.db.vectors.scans
-	select {
-	case scans <- struct{}{}: // the others' searches need processors, too
-		defer func() { <-scans }()
-	case <-x.ctx.Done():
-		return nil, x.ctx.Err()
+	end, err := x.sources.Vectors.BeginDatabaseScan(x.ctx)
+	if err != nil {
+		return nil, err
 	}
+	defer end()
 	top := rank.NewTop(want)
-	prefixes := [][]byte{appendCollectionPrefix(nil, x.coll.ID)}
+	owners := []*snippet.Owner{nil}
 	if x.known != nil {
-		prefixes = nil
-		for _, o := range x.known {
-			prefixes = append(prefixes, snippet.AppendOwner(appendCollectionPrefix(nil, x.coll.ID), o))
+		owners = nil
+		for i := range x.known {
+			owners = append(owners, &x.known[i])
 		}
 	}
-	for _, prefix := range prefixes {
+	for _, owner := range owners {
 		var err error
-		for at, v := range x.vectors(x.ctx, keyRange{prefix, prefixEnd(prefix)}, &err) {
+		for at, v := range x.view.Vectors(x.ctx, x.coll.ID, owner, &err) {
 			score := x.query.Similarity(v)
 			if score < top.Floor() || !x.similarEnough(score) {
 				continue
 			}
-			ok, err := x.keeps(at.number)
+			ok, err := x.keeps(at.Number)
 			if err != nil {
 				return nil, err
 			}
 			if ok {
-				x.similarities[at.number] = score
-				top.Add(rank.Scored{Number: at.number, Score: score})
+				x.similarities[at.Number] = score
+				top.Add(rank.Scored{Number: at.Number, Score: score})
 			}
 		}
 		if err != nil {
@@ -140,10 +138,10 @@ func (x *searcher) nearestStored(want int) ([]rank.Scored, error) {
 // nearestCached compares the cached vectors, which are rounded, and then the stored ones of those that may be among the
 // nearest.
 func (x *searcher) nearestCached(want int) ([]rank.Scored, error) {
-	parts, count := x.cached.parts()
+	parts, count := x.cached.Parts()
 	if x.likely == nil && x.approximate(count) {
-		x.likely = []cachedPart{}
-		if x.v.db.vectors.sign(x.coll.ID) {
+		x.likely = []vectorcache.Part{}
+		if x.sources.Vectors.Sign(x.coll.ID) {
 			x.likely, x.likelyCount = x.signed(parts, count)
 		}
 	}
@@ -173,15 +171,10 @@ func (x *searcher) nearestCached(want int) ([]rank.Scored, error) {
 	return best, nil
 }
 
-// approximateFrom is the number of vectors from which a search may be approximate. Comparing fewer takes a few
-// milliseconds.
-const approximateFrom = 100_000
-
 // An approximate search compares only the vectors that are likely to be near: leastLikely, and one in likelyShare.
 // Of vectors of all-MiniLM-L6-v2, more than 99 % of the ten nearest are among them, and 97 % of the hundred nearest.
 const (
 	likelyShare = 2000
-	leastLikely = 1000
 	// leastNumbers is the dimension from which a search may be approximate: the signs of fewer numbers repeat each other,
 	// and comparing these vectors is quick.
 	leastNumbers = 64
@@ -194,13 +187,13 @@ const (
 // too little for another metric than the cosine.
 func (x *searcher) approximate(count int) bool {
 	return (x.q.Approximate || x.coll.Approximate) && !x.q.Exact && x.known == nil &&
-		x.coll.Metric == snippet.Cosine && x.coll.Dimension >= leastNumbers && count >= x.v.db.vectors.approximateFrom
+		x.coll.Metric == snippet.Cosine && x.coll.Dimension >= leastNumbers && count >= x.sources.Vectors.Options().ApproximateFrom
 }
 
 // signed returns the vectors that are likely to be near, by their signs, and how many there are.
-func (x *searcher) signed(parts []cachedPart, count int) ([]cachedPart, int) {
-	want := x.v.db.vectors.leastLikely + count/likelyShare
-	first := vector.NewNear(x.query, x.cached.rows[0].chunks, want)
+func (x *searcher) signed(parts []vectorcache.Part, count int) ([]vectorcache.Part, int) {
+	want := x.sources.Vectors.Options().LeastLikely + count/likelyShare
+	first := vector.NewNear(x.query, x.cached.Chunks(), want)
 	for again := true; again && x.ctx.Err() == nil; again = first.Again() {
 		searches := []*vector.Near{first}
 		for len(searches) < workersFor(count, manySigns) {
@@ -214,19 +207,19 @@ func (x *searcher) signed(parts []cachedPart, count int) ([]cachedPart, int) {
 			first.Join(search)
 		}
 	}
-	near := []cachedPart{}
+	near := []vectorcache.Part{}
 	rows := make([]int32, 0, 2*want)
 	last, from := -1, 0
 	some := first.Rows(func(part, row int) { // those of a chunk follow each other
 		if part != last {
-			near = append(near, cachedPart{Chunk: parts[part].Chunk, owner: -1})
+			near = append(near, parts[part])
 			last, from = part, len(rows)
 		}
 		rows = append(rows, int32(row))
-		near[len(near)-1].some = rows[from:]
+		near[len(near)-1].Some = rows[from:]
 	})
 	if some > manyTied*want {
-		return []cachedPart{}, 0
+		return []vectorcache.Part{}, 0
 	}
 	return near, some
 }
@@ -248,10 +241,10 @@ func (x *searcher) spread(workers, n int, fn func(worker, part int)) {
 }
 
 // nearestOf returns the want nearest vectors of some parts, or of all. done says that no other can be among them.
-func (x *searcher) nearestOf(parts []cachedPart, count, want int, all bool) (best []rank.Scored, done bool, err error) {
+func (x *searcher) nearestOf(parts []vectorcache.Part, count, want int, all bool) (best []rank.Scored, done bool, err error) {
 	depth := 4*want + 24
 	if x.filtered() {
-		depth = max(depth, fewFiltered)
+		depth = max(depth, FewFiltered)
 	}
 	for ; ; depth *= 8 {
 		candidates := x.bounded(parts, count, depth)
@@ -274,7 +267,7 @@ func (x *searcher) nearestOf(parts []cachedPart, count, want int, all bool) (bes
 }
 
 // bounded returns the cached vectors with the highest bounds.
-func (x *searcher) bounded(parts []cachedPart, count, depth int) []rank.Scored {
+func (x *searcher) bounded(parts []vectorcache.Part, count, depth int) []rank.Scored {
 	workers := workersFor(count, manyVectors)
 	tops := make([]*rank.Top, workers)
 	scanners := make([]*vector.Scanner, workers)
@@ -283,12 +276,9 @@ func (x *searcher) bounded(parts []cachedPart, count, depth int) []rank.Scored {
 	}
 	x.spread(workers, len(parts), func(worker, part int) {
 		p, top := &parts[part], tops[worker]
-		for _, c := range p.scan(scanners[worker], top.Floor()) {
-			number, owner := p.Snippet(int(c.Row))
-			if p.owner >= 0 {
-				owner = uint32(p.owner)
-			}
-			top.Add(rank.Scored{Number: number, Score: c.Bound, List: int32(owner)})
+		for _, c := range p.Scan(scanners[worker], top.Floor()) {
+			number, owner := p.Owner(int(c.Row))
+			top.Add(rank.Scored{Number: number, Score: c.Bound, List: owner})
 		}
 	})
 	for _, top := range tops[1:] {
@@ -308,7 +298,8 @@ func (x *searcher) exact(candidates []rank.Scored, want int) (top *rank.Top, don
 		if c.Score < top.Floor() || !x.similarEnough(c.Score) {
 			return top, true, nil
 		}
-		if int(c.List) >= len(x.cached.owners) {
+		owner, known := x.cached.Owner(c.List)
+		if !known {
 			continue // it was committed after the search began, and is the first of its owner
 		}
 		if seen[c.Number] {
@@ -322,7 +313,7 @@ func (x *searcher) exact(candidates []rank.Scored, want int) (top *rank.Top, don
 		if !ok {
 			continue
 		}
-		score, ok, err := x.compare(x.cached.owners[c.List], c.Number)
+		score, ok, err := x.compare(owner, c.Number)
 		if err != nil {
 			return nil, false, err
 		}
@@ -361,7 +352,7 @@ func (x *searcher) compare(o snippet.Owner, number uint64) (score float64, ok bo
 	if score, ok := x.similarities[number]; ok && score != farther {
 		return score, true, nil
 	}
-	row, err := x.get(cfVectors, appendVectorKey(x.key(), x.coll.ID, o, number))
+	row, err := x.view.Vector(x.coll.ID, o, number)
 	if err != nil || row == nil {
 		return 0, false, err
 	}

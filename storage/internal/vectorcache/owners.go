@@ -1,4 +1,4 @@
-package storage
+package vectorcache
 
 import (
 	"maps"
@@ -8,7 +8,7 @@ import (
 )
 
 // ownedVectors is a set with the vectors of several owners. One goroutine at a time adds vectors. Searches get
-// a cachedVectors meanwhile, which doesn't change.
+// a Snapshot meanwhile, which doesn't change.
 type ownedVectors struct {
 	*vector.Set
 	dimension int
@@ -42,15 +42,15 @@ type span struct {
 	from, to int16
 }
 
-// bytesPerOwner is about what an owner needs in memory, beside his vectors.
-const bytesPerOwner = 250
+// BytesPerOwner is about what an owner needs in memory, beside his vectors.
+const BytesPerOwner = 250
 
 func newOwnedVectors(dimension int) *ownedVectors {
 	return &ownedVectors{Set: vector.NewSet(dimension), dimension: dimension, of: map[snippet.Owner]*ownerRows{}}
 }
 
 func (s *ownedVectors) memory() int64 {
-	bytes := s.Bytes() + int64(len(s.owners)+1)*bytesPerOwner
+	bytes := s.Bytes() + int64(len(s.owners)+1)*BytesPerOwner
 	if s.signed {
 		bytes += s.signBytes()
 	}
@@ -115,8 +115,8 @@ func (s *ownedVectors) join(other *ownedVectors) {
 	s.last = ownerRowsOf{}
 }
 
-// cachedVectors are those that a search compares. Taking them costs the same however many there are.
-type cachedVectors struct {
+// Snapshot are those that a search compares. Taking them costs the same however many there are.
+type Snapshot struct {
 	owners []snippet.Owner // by the number in rank.Scored.List
 	rows   []cachedRows
 }
@@ -124,51 +124,71 @@ type cachedVectors struct {
 // cachedRows are all rows of some chunks, or those of one owner.
 type cachedRows struct {
 	chunks []*vector.Chunk
-	// owner is the place of the rows' owner in cachedVectors.owners, or -1 if each row says it.
+	// owner is the place of the rows' owner in Snapshot.owners, or -1 if each row says it.
 	owner int32
 	done  []span
 	last  span
 }
 
-func (c *cachedVectors) addOwner(s *ownedVectors, place int) {
+func (c *Snapshot) addOwner(s *ownedVectors, place int) {
 	if rows := s.of[c.owners[place]]; rows != nil {
 		c.rows = append(c.rows, cachedRows{s.Chunks(), int32(place), rows.done, rows.last})
 	}
 }
 
-// cachedPart is some consecutive rows of a chunk or, if some is not nil, those rows.
-type cachedPart struct {
+// Part is some consecutive rows of a chunk or, if Some is not nil, those rows.
+type Part struct {
 	*vector.Chunk
 	from, to int
 	owner    int32 // as in cachedRows
-	some     []int32
+	Some     []int32
 }
 
-// scan returns the rows whose score may be floor or more.
-func (p *cachedPart) scan(s *vector.Scanner, floor float64) []vector.Candidate {
-	if p.some != nil {
-		return s.ScanSome(p.Chunk, p.some, floor)
+// Scan returns the rows whose score may be floor or more.
+func (p *Part) Scan(s *vector.Scanner, floor float64) []vector.Candidate {
+	if p.Some != nil {
+		return s.ScanSome(p.Chunk, p.Some, floor)
 	}
 	return s.Scan(p.Chunk, p.from, p.to, floor)
 }
 
-// parts returns all rows, and how many there are.
-func (c *cachedVectors) parts() (parts []cachedPart, count int) {
-	add := func(p cachedPart) {
+// Parts returns all rows, and how many there are.
+func (c *Snapshot) Parts() (parts []Part, count int) {
+	add := func(p Part) {
 		parts = append(parts, p)
 		count += p.to - p.from
 	}
 	for _, r := range c.rows {
 		if r.owner < 0 {
 			for _, chunk := range r.chunks {
-				add(cachedPart{Chunk: chunk, to: chunk.Len(), owner: -1})
+				add(Part{Chunk: chunk, to: chunk.Len(), owner: -1})
 			}
 			continue
 		}
 		for _, some := range r.done {
-			add(cachedPart{Chunk: r.chunks[some.chunk], from: int(some.from), to: int(some.to), owner: r.owner})
+			add(Part{Chunk: r.chunks[some.chunk], from: int(some.from), to: int(some.to), owner: r.owner})
 		}
-		add(cachedPart{Chunk: r.chunks[r.last.chunk], from: int(r.last.from), to: int(r.last.to), owner: r.owner})
+		add(Part{Chunk: r.chunks[r.last.chunk], from: int(r.last.from), to: int(r.last.to), owner: r.owner})
 	}
 	return parts, count
 }
+
+// Owner returns the number of the snippet in a row, and its owner's number for Snapshot.Owner.
+func (p *Part) Owner(row int) (number uint64, owner int32) {
+	number, own := p.Snippet(row)
+	if p.owner >= 0 {
+		return number, p.owner
+	}
+	return number, int32(own)
+}
+
+// Owner returns an owner by number. ok is false if the owner's first vector is newer than the snapshot.
+func (c *Snapshot) Owner(number int32) (o snippet.Owner, ok bool) {
+	if int(number) >= len(c.owners) {
+		return o, false
+	}
+	return c.owners[number], true
+}
+
+// Chunks returns the chunks of a snapshot of a whole collection.
+func (c *Snapshot) Chunks() []*vector.Chunk { return c.rows[0].chunks }

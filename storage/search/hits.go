@@ -1,4 +1,4 @@
-package storage
+package search
 
 import (
 	"bytes"
@@ -22,11 +22,11 @@ func (x *searcher) document(number uint64) (*foundDocument, error) {
 	if d := x.docsByNumber[number]; d != nil {
 		return d, nil
 	}
-	row, err := x.get(cfText, appendTextKey(x.key(), x.coll.ID, number))
-	if err != nil || row == nil {
+	t, ok, err := x.view.Text(x.coll.ID, number)
+	if err != nil || !ok {
 		return nil, err
 	}
-	d, err := x.documentByID(string(cutText(row).id))
+	d, err := x.documentByID(string(t.DocumentID))
 	x.docsByNumber[number] = d
 	return d, err
 }
@@ -35,27 +35,30 @@ func (x *searcher) document(number uint64) (*foundDocument, error) {
 func (x *searcher) documentByID(id string) (*foundDocument, error) {
 	d, err := x.findDocument(id)
 	if err == nil && d == nil {
-		err = fmt.Errorf("storage: search: document %q is in an index and does not exist: %w", id, ErrCorrupt)
+		err = fmt.Errorf("storage: search: document %q is in an index and does not exist: %w", id, snippet.ErrCorrupt)
 	}
 	return d, err
 }
+
+// checkEvery is the number of documents after which a search checks its context.
+const checkEvery = 256
 
 // findDocument returns a document, or nil.
 func (x *searcher) findDocument(id string) (*foundDocument, error) {
 	if d := x.docs[id]; d != nil {
 		return d, nil
 	}
-	if len(x.docs) == maxFiltered {
+	if len(x.docs) == MaxFiltered {
 		return nil, &snippet.FieldError{Field: "filter", Reason: fmt.Sprintf(
 			"keeps so few of the hits that more than %d documents would have to be read: "+
-				"add a condition that few documents meet, or search among owners", maxFiltered)}
+				"add a condition that few documents meet, or search among owners", MaxFiltered)}
 	}
 	if len(x.docs)%checkEvery == 0 {
 		if err := x.ctx.Err(); err != nil {
 			return nil, err
 		}
 	}
-	d, err := readDocument(x.session, x.coll.ID, id)
+	d, err := x.view.Document(x.coll.ID, id)
 	if err != nil || d == nil {
 		return nil, err
 	}
@@ -63,18 +66,18 @@ func (x *searcher) findDocument(id string) (*foundDocument, error) {
 	return x.docs[id], nil
 }
 
-// text returns the row of a text, which must exist.
-func (x *searcher) text(number uint64) ([]byte, error) {
-	row, err := x.get(cfText, appendTextKey(x.key(), x.coll.ID, number))
-	if err == nil && row == nil {
+// text returns the text of a snippet, which must exist. It is valid until the next read.
+func (x *searcher) text(number uint64) (Text, error) {
+	t, ok, err := x.view.Text(x.coll.ID, number)
+	if err == nil && !ok {
 		err = x.missing(number)
 	}
-	return row, err
+	return t, err
 }
 
 func (x *searcher) missing(number uint64) error {
 	return fmt.Errorf("storage: search: snippet %d of collection %q is in the index and has no text: %w",
-		number, x.coll.Name, ErrCorrupt)
+		number, x.coll.Name, snippet.ErrCorrupt)
 }
 
 // documentOf returns the document of a hit, which must exist.
@@ -88,23 +91,22 @@ func (x *searcher) documentOf(hit rank.Scored) (*foundDocument, error) {
 
 // hit reads everything that a hit shows.
 func (x *searcher) hit(hit rank.Scored) (*snippet.Hit, error) {
-	row, err := x.text(hit.Number)
+	t, err := x.text(hit.Number)
 	if err != nil {
 		return nil, err
 	}
-	t := cutText(row)
-	content := string(t.content) // the row is valid until the next one is read
-	d, err := x.documentByID(string(t.id))
+	content := string(t.Content) // the row is valid until the next one is read
+	d, err := x.documentByID(string(t.DocumentID))
 	if err != nil {
 		return nil, err
 	}
-	index, err := x.place(d, hit.Number, t.index)
+	index, err := x.place(d, hit.Number, t.Index)
 	if err != nil {
 		return nil, err
 	}
 	shown := &snippet.Hit{Document: *d.Document, Index: index, Content: content, Score: hit.Score}
 	if x.q.WithEmbeddings {
-		v, err := x.get(cfVectors, appendVectorKey(x.key(), x.coll.ID, d.Owner, hit.Number))
+		v, err := x.view.Vector(x.coll.ID, d.Owner, hit.Number)
 		if err != nil {
 			return nil, err
 		}
@@ -133,20 +135,22 @@ func (x *searcher) place(d *foundDocument, number uint64, written int) (int, err
 		return written, nil
 	}
 	if d.indexes == nil {
-		m, err := readSnippetMeta(x.session, x.coll.ID, d.Document, written)
+		if written < d.SnippetCount {
+			there, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, written, written+1)
+			if err != nil {
+				return 0, err
+			}
+			if there[0] == number { // others have moved
+				return written, nil
+			}
+		}
+		numbers, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, 0, d.SnippetCount)
 		if err != nil {
 			return 0, err
 		}
-		if m != nil && m.Number == number { // others have moved
-			return written, nil
-		}
-		metas, err := x.snippetMetas(x.ctx, x.coll.ID, d.Document, 0, d.SnippetCount)
-		if err != nil {
-			return 0, err
-		}
-		d.indexes = make(map[uint64]int, len(metas))
-		for i, m := range metas {
-			d.indexes[m.Number] = i
+		d.indexes = make(map[uint64]int, len(numbers))
+		for i, number := range numbers {
+			d.indexes[number] = i
 		}
 	}
 	index, ok := d.indexes[number]

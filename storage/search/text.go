@@ -1,4 +1,4 @@
-package storage
+package search
 
 import (
 	"errors"
@@ -27,24 +27,24 @@ func (x *searcher) prepareText(words *textindex.Search) error {
 	} else {
 		x.textQuery = text.Parse(a, x.q.Text)
 	}
-	x.index = words.Text(x.ctx, a, x.v.position.Index)
+	x.index = words.Text(x.ctx, a, x.view.Index())
 	x.index.Text, x.index.Title = x.content, x.title
 	return nil
 }
 
 // content reads a text for a phrase.
 func (x *searcher) content(number uint64) (string, error) {
-	row, err := x.text(number)
-	return string(cutText(row).content), err
+	t, err := x.text(number)
+	return string(t.Content), err
 }
 
 // title reads the title of a snippet's document for a phrase.
 func (x *searcher) title(number uint64) (string, error) {
-	row, err := x.text(number)
+	t, err := x.text(number)
 	if err != nil {
 		return "", err
 	}
-	d, err := readDocument(x.session, x.coll.ID, string(cutText(row).id))
+	d, err := x.view.Document(x.coll.ID, string(t.DocumentID))
 	if err == nil && d == nil {
 		err = x.missing(number)
 	}
@@ -65,7 +65,7 @@ func (x *searcher) matching(want int, near []rank.Scored) (best []rank.Scored, a
 	}
 	depth := want
 	if x.filtered() {
-		depth = max(want, fewFiltered)
+		depth = max(want, FewFiltered)
 	}
 	for ; ; depth *= 8 {
 		top := rank.NewTop(depth)
@@ -89,7 +89,7 @@ func (x *searcher) matching(want int, near []rank.Scored) (best []rank.Scored, a
 // rankTexts offers all hits of the text to top.
 func (x *searcher) rankTexts(top *rank.Top) error {
 	if x.selected != nil && x.index.Only == nil {
-		x.index.Only = slices.Sorted(maps.Keys(x.selected))
+		x.index.Only = slices.Collect(x.selected.all())
 	}
 	x.index.AlwaysScored = slices.Sorted(maps.Keys(x.textScores))
 	err := x.index.Search(x.ctx, x.textQuery, func(hits []text.Hit) (floor float64) {

@@ -1,7 +1,6 @@
-package storage
+package vectorcache
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -16,9 +15,6 @@ import (
 	"strconv"
 	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -49,8 +45,8 @@ const (
 	savedShare = 2
 )
 
-func (c *vectors) savedPath(coll uint32) string {
-	return filepath.Join(c.db.dir, savedPrefix+strconv.FormatUint(uint64(coll), 10)+savedSuffix)
+func (c *Cache) savedPath(coll uint32) string {
+	return filepath.Join(c.opts.Dir, savedPrefix+strconv.FormatUint(uint64(coll), 10)+savedSuffix)
 }
 
 // savedVectors are those of a file, by number and digest.
@@ -118,80 +114,31 @@ func (s *savedVectors) place(at uint64) (chunk *vector.Chunk, row int) {
 var errNotSaved = errors.New("storage: most vectors are not in the file")
 
 // match gives the vectors that the database still has to their owners, and returns those that are not in the file.
-func (s *savedVectors) match(c *vectors, v *View, coll uint32) (missing []vectorPlace, err error) {
-	lo := appendCollectionPrefix(nil, coll)
-	ranges, err := v.split(cfSnippetMeta, keyRange{lo, prefixEnd(lo)}, splits)
+func (s *savedVectors) match(c *Cache, v View, coll uint32) (missing []Key, err error) {
+	scans, err := v.Digests(coll)
 	if err != nil {
 		return nil, err
 	}
-	parts, err := inParallel(c.ctx, ranges, func(ctx context.Context, r keyRange) (missing []vectorPlace, err error) {
-		session, err := v.begin()
-		if err != nil {
-			return nil, err
-		}
-		defer session.end()
-		var before []byte // the owner in the previous key
-		var owner snippet.Owner
-		var owned uint32
-		for key, row := range session.rows(ctx, cfSnippetMeta, r.lo, r.hi, scanPast, &err) {
-			number, sum, embedded, err := vectorOf(row)
-			if err != nil {
-				return nil, err
-			}
-			if !embedded {
-				continue
-			}
-			if part := key[4 : len(key)-12]; before == nil || !bytes.Equal(part, before) {
-				owner, _, _ = snippet.CutOwner(part)
-				before = append(before[:0], part...)
+	parts, err := inParallel(c.ctx, scans, func(ctx context.Context, scan Scan[uint64]) (missing []Key, err error) {
+		var owner snippet.Owner // of the previous vector
+		owned := uint32(vector.Nobody)
+		for key, sum := range scan(ctx, &err) {
+			if owned == vector.Nobody || key.Owner != owner {
+				owner = key.Owner
 				s.mu.Lock()
 				owned = s.rowsOf(owner).number
 				s.mu.Unlock()
 			}
-			if at, found := s.find(number, sum); found {
+			if at, found := s.find(key.Number, sum); found {
 				chunk, row := s.place(at)
 				chunk.SetOwner(row, owned)
-			} else if missing = append(missing, vectorPlace{owner, number}); len(missing) > s.Len() {
+			} else if missing = append(missing, key); len(missing) > s.Len() {
 				return nil, errNotSaved
 			}
 		}
 		return missing, err
 	})
 	return slices.Concat(parts...), err
-}
-
-// vectorOf returns what a snippet's row says of its vector. Decoding the whole row would take most of the time of a
-// start.
-func vectorOf(row []byte) (number, sum uint64, embedded bool, err error) {
-	for len(row) > 0 {
-		field, kind, n := protowire.ConsumeTag(row)
-		if n < 0 {
-			return 0, 0, false, fmt.Errorf("storage: decode snippet: %w: %v", ErrCorrupt, protowire.ParseError(n))
-		}
-		row = row[n:]
-		var value uint64
-		switch kind {
-		case protowire.VarintType:
-			value, n = protowire.ConsumeVarint(row)
-		case protowire.Fixed64Type:
-			value, n = protowire.ConsumeFixed64(row)
-		default:
-			n = protowire.ConsumeFieldValue(field, kind, row)
-		}
-		if n < 0 {
-			return 0, 0, false, fmt.Errorf("storage: decode snippet: %w: %v", ErrCorrupt, protowire.ParseError(n))
-		}
-		row = row[n:]
-		switch field { // as in record.proto
-		case 4:
-			embedded = value != 0
-		case 7:
-			sum = value
-		case 8:
-			number = value
-		}
-	}
-	return number, sum, embedded, nil
 }
 
 // list makes the lists of the owners' vectors. It returns how many belong to nobody.
@@ -213,7 +160,7 @@ func (s *savedVectors) list() (waste int) {
 }
 
 // live returns a copy without the vectors that belong to nobody.
-func (s *savedVectors) live(c *vectors, coll uint32, load *vectorLoad) (*ownedVectors, error) {
+func (s *savedVectors) live(c *Cache, coll uint32, load *vectorLoad) (*ownedVectors, error) {
 	live := newOwnedVectors(s.dimension)
 	buffer := make([]int8, vector.LargeChunk*vector.BytesPerVector(s.dimension))
 	for _, chunk := range s.Chunks() {
@@ -236,7 +183,7 @@ func (s *savedVectors) live(c *vectors, coll uint32, load *vectorLoad) (*ownedVe
 }
 
 // readSaved loads a collection's vectors with the help of its file. Without one that helps, the error is errNotSaved.
-func (c *vectors) readSaved(v *View, coll uint32, load *vectorLoad) (all *ownedVectors, err error) {
+func (c *Cache) readSaved(v View, coll uint32, load *vectorLoad) (all *ownedVectors, err error) {
 	s, err := openSaved(c.savedPath(coll))
 	if err != nil {
 		return nil, errNotSaved // there is none yet, or it is of no use
@@ -260,11 +207,11 @@ func (c *vectors) readSaved(v *View, coll uint32, load *vectorLoad) (all *ownedV
 	c.fromDatabase.Add(uint64(len(missing)))
 	for some := range slices.Chunk(missing, 64*savedRows) {
 		parts, err := inParallel(c.ctx, slices.Collect(slices.Chunk(some, savedRows)),
-			func(ctx context.Context, list []vectorPlace) (*ownedVectors, error) {
+			func(ctx context.Context, list []Key) (*ownedVectors, error) {
 				if err := ctx.Err(); err != nil {
 					return nil, err
 				}
-				return v.someVectors(coll, list)
+				return someVectors(v, coll, list)
 			})
 		if err == nil {
 			all, err = joined(append([]*ownedVectors{all}, parts...))
@@ -280,19 +227,13 @@ func (c *vectors) readSaved(v *View, coll uint32, load *vectorLoad) (all *ownedV
 }
 
 // someVectors reads vectors from the database.
-func (v *View) someVectors(coll uint32, list []vectorPlace) (*ownedVectors, error) {
-	s, err := v.begin()
-	if err != nil {
-		return nil, err
-	}
-	defer s.end()
+func someVectors(view View, coll uint32, list []Key) (*ownedVectors, error) {
 	set := newOwnedVectors(0)
 	for _, one := range list {
-		row, err := s.get(cfVectors, appendVectorKey(s.key(), coll, one.owner, one.number))
+		v, err := view.Vector(coll, one)
 		if err != nil {
 			return nil, err
 		}
-		v := snippet.Vector(row)
 		if v == nil {
 			continue // Verify reports it
 		}
@@ -305,7 +246,7 @@ func (v *View) someVectors(coll uint32, list []vectorPlace) (*ownedVectors, erro
 }
 
 // save appends new vectors to the files until the database is closed.
-func (c *vectors) save() {
+func (c *Cache) save() {
 	tick := time.NewTicker(saveEvery)
 	defer tick.Stop()
 	for {
@@ -319,8 +260,8 @@ func (c *vectors) save() {
 			c.unsavable = true
 			err = errors.Join(err, c.removeFiles()) // nobody would when the disk is full
 			c.saving.Unlock()
-			c.db.log.Warn("can't save the vectors in memory, so they are loaded more slowly after the next start",
-				"component", "storage", "err", err)
+			c.opts.Log.Warn("can't save the vectors in memory, so they are loaded more slowly after the next start",
+				"err", err)
 			return
 		}
 	}
@@ -328,7 +269,7 @@ func (c *vectors) save() {
 
 // saveSome appends at most saveBytes. It removes the files of deleted collections, and all if they take more than the
 // disk has left.
-func (c *vectors) saveSome() error {
+func (c *Cache) saveSome() error {
 	c.saving.Lock()
 	defer c.saving.Unlock()
 	room, err := c.room()
@@ -380,13 +321,13 @@ func (c *vectors) saveSome() error {
 
 // room reports whether there is room for saveBytes on the disk. If writes need that of the files, it removes them. The
 // caller holds c.saving.
-func (c *vectors) room() (bool, error) {
-	spare, err := c.spareBytes(c.db.dir)
+func (c *Cache) room() (bool, error) {
+	spare, err := c.spareBytes()
 	taken := int64(0)
 	for _, size := range c.files {
 		taken += size
 	}
-	full := OutOfSpace() // a quota isn't in spare
+	full := c.opts.OutOfSpace() // a quota isn't in spare
 	if err == nil && (full || taken > spare) {
 		err = c.removeFiles()
 	}
@@ -397,7 +338,7 @@ var errNoRoom = errors.New("storage: no room on the disk for vectors that don't 
 
 // spill moves the full chunks of a set to its file if they don't fit into the memory, as slowly as new vectors. No
 // search may use the set yet.
-func (c *vectors) spill(set *ownedVectors, coll uint32, load *vectorLoad) error {
+func (c *Cache) spill(set *ownedVectors, coll uint32, load *vectorLoad) error {
 	for chunks := set.Unsaved(); load.apart && len(chunks) > 0; chunks = set.Unsaved() {
 		load.waits.Do(func() { close(load.slow) })
 		left, saved := int64(saveBytes), 0
@@ -431,7 +372,7 @@ type savedFile struct {
 }
 
 // append adds some chunks to a file, until so many bytes are used up, and returns how many. The caller holds c.saving.
-func (c *vectors) append(
+func (c *Cache) append(
 	f *savedFile, coll uint32, dimension int, chunks []*vector.Chunk, left *int64,
 ) (saved int, err error) {
 	path := c.savedPath(coll)
@@ -466,7 +407,7 @@ func (c *vectors) append(
 }
 
 // removeFiles removes all files, and what is only there from the memory. The caller holds c.saving.
-func (c *vectors) removeFiles() error {
+func (c *Cache) removeFiles() error {
 	c.mu.Lock()
 	for _, set := range c.sets {
 		if set.file.File == nil {
@@ -488,20 +429,14 @@ func (c *vectors) removeFiles() error {
 	return nil
 }
 
-// MakeRoom removes the files of the live database that only save time. New ones follow when there is room again.
-func (st *Store) MakeRoom() error {
-	g := st.pin()
-	if g == nil {
-		return nil
-	}
-	defer g.pins.release()
-	c := g.db.vectors
+// RemoveFiles removes the files, which only save time. New ones follow when there is room again.
+func (c *Cache) RemoveFiles() error {
 	c.saving.Lock()
 	defer c.saving.Unlock()
 	return c.removeFiles()
 }
 
-func (c *vectors) removeFile(path string) error {
+func (c *Cache) removeFile(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -509,24 +444,9 @@ func (c *vectors) removeFile(path string) error {
 	return nil
 }
 
-// freeBytes returns the free space of a folder's disk.
-func freeBytes(dir string) (int64, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fmt.Errorf("storage: free space of %s: %w", dir, err)
-	}
-	return int64(st.Bavail) * int64(st.Bsize), nil
-}
-
-// spareBytes returns how much of that writes don't need.
-func (o Options) spareBytes(dir string) (int64, error) {
-	free, err := freeBytes(dir)
-	return free - 2*o.DiskLowBytes, err
-}
-
-// makeRoom removes the files of a database that is to be opened if the disk has less left than they take: opening it
+// MakeRoom removes the files of a database that is to be opened if the disk has less left than they take: opening it
 // needs space.
-func (o Options) makeRoom(dir string) {
+func MakeRoom(dir string, spareBytes func() (int64, error)) {
 	taken := int64(0)
 	paths := savedPaths(dir)
 	for _, path := range paths {
@@ -534,7 +454,7 @@ func (o Options) makeRoom(dir string) {
 			taken += info.Size()
 		}
 	}
-	if spare, err := o.spareBytes(dir); err == nil && taken > spare {
+	if spare, err := spareBytes(); err == nil && taken > spare {
 		for _, path := range paths {
 			_ = os.Remove(path) // else the start fails for want of space, and says so
 		}
@@ -550,18 +470,18 @@ func savedPaths(dir string) []string {
 }
 
 // sweep removes the files of all other collections, and notes the sizes of these ones' files.
-func (c *vectors) sweep(colls []snippet.Collection) {
+func (c *Cache) sweep(colls []snippet.Collection) {
 	c.saving.Lock()
 	defer c.saving.Unlock()
 	keep := map[string]bool{}
 	for i := range colls {
 		keep[c.savedPath(colls[i].ID)] = true
 	}
-	for _, path := range savedPaths(c.db.dir) {
+	for _, path := range savedPaths(c.opts.Dir) {
 		if info, err := os.Stat(path); err == nil && keep[path] {
 			c.files[path] = info.Size()
 		} else if err := os.Remove(path); err != nil {
-			c.db.log.Warn("can't remove saved vectors that nobody needs", "component", "storage", "err", err)
+			c.opts.Log.Warn("can't remove saved vectors that nobody needs", "err", err)
 		}
 	}
 }

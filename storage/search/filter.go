@@ -1,8 +1,6 @@
-package storage
+package search
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,16 +9,16 @@ import (
 )
 
 // How a filter finds documents. A search first asks the field index. If that names more
-// than fewFiltered documents, the filter is common, and the search reads the documents of
-// its best hits until the filter has kept enough of them. If fewFiltered documents weren't
+// than FewFiltered documents, the filter is common, and the search reads the documents of
+// its best hits until the filter has kept enough of them. If FewFiltered documents weren't
 // enough, it asks the index again, now also for common conditions that rarely hold together,
-// and accepts up to maxSelected.
+// and accepts up to MaxSelected.
 const (
-	fewFiltered = 1_000
-	// maxSelected is how many snippets may be selected by their documents.
-	maxSelected = 20_000
-	// maxFiltered is how many documents a search may read.
-	maxFiltered = 50_000
+	FewFiltered = 1_000
+	// MaxSelected is how many snippets may be selected by their documents.
+	MaxSelected = 20_000
+	// MaxFiltered is how many documents a search may read.
+	MaxFiltered = 50_000
 )
 
 // filtered says whether the search keeps only some documents.
@@ -31,22 +29,21 @@ func (x *searcher) keeps(number uint64) (bool, error) {
 	if !x.filtered() {
 		return true, nil
 	}
-	if len(x.docs) >= fewFiltered && x.selected == nil && !x.askedTwice {
+	if len(x.docs) >= FewFiltered && x.selected == nil && !x.askedTwice {
 		x.askedTwice = true
-		if err := x.selectKept(maxSelected, true); err != nil {
+		if err := x.selectKept(MaxSelected, true); err != nil {
 			return false, err
 		}
 	}
 	if x.selected != nil {
-		_, ok := x.selected[number]
-		return ok, nil
+		return x.selected.has(number), nil
 	}
 	d, err := x.document(number)
 	return d != nil && d.kept, err
 }
 
 // selectKept selects the snippets that the filter keeps, unless the indexes have more than limit
-// documents for it (session.candidates).
+// documents for it (View.Candidates).
 func (x *searcher) selectKept(limit int, common bool) error {
 	found, err := x.mayKeep(limit, common)
 	if err != nil || found == nil {
@@ -56,7 +53,7 @@ func (x *searcher) selectKept(limit int, common bool) error {
 	for _, o := range x.known {
 		searched[o] = true
 	}
-	selected := map[uint64]snippet.Owner{}
+	selected := []uint64{}
 	for _, id := range found { // sorted, so neighbours are read together
 		d, err := x.findDocument(id)
 		if err != nil {
@@ -65,18 +62,20 @@ func (x *searcher) selectKept(limit int, common bool) error {
 		if d == nil || !d.kept || x.known != nil && !searched[d.Owner] {
 			continue
 		}
-		if len(selected)+d.SnippetCount > maxSelected {
+		if len(selected)+d.SnippetCount > MaxSelected {
 			return nil
 		}
-		metas, err := x.snippetMetas(x.ctx, x.coll.ID, d.Document, 0, d.SnippetCount)
+		numbers, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, 0, d.SnippetCount)
 		if err != nil {
 			return err
 		}
-		for _, m := range metas {
-			selected[m.Number] = d.Owner
+		for _, number := range numbers {
+			x.docsByNumber[number] = d
 		}
+		selected = append(selected, numbers...)
 	}
-	x.selected = selected
+	slices.Sort(selected)
+	x.selected = &selection{Only: selected}
 	return nil
 }
 
@@ -85,13 +84,13 @@ func (x *searcher) mayKeep(limit int, common bool) ([]string, error) {
 	if len(x.q.IDs) > 0 {
 		return x.q.IDs, nil
 	}
-	var found candidates
+	var found map[uint64]string
 	var err error
 	if x.q.Filter != nil {
-		found, err = x.candidates(x.ctx, x.coll.ID, x.q.Filter, limit, common)
+		found, err = x.view.Candidates(x.ctx, x.coll.ID, x.q.Filter, limit, common)
 	}
 	if err == nil && found == nil && (x.q.UpdatedSince != nil || x.q.UpdatedBefore != nil) {
-		found, err = x.changed(limit)
+		found, err = x.view.Updated(x.ctx, x.coll.ID, x.q.UpdatedSince, x.q.UpdatedBefore, limit)
 	}
 	if err != nil || found == nil {
 		return nil, err
@@ -99,30 +98,6 @@ func (x *searcher) mayKeep(limit int, common bool) ([]string, error) {
 	ids := slices.AppendSeq(make([]string, 0, len(found)), maps.Values(found))
 	slices.Sort(ids)
 	return ids, nil
-}
-
-// changed returns the documents that were changed in the wanted time, or nil if they are more than limit.
-func (x *searcher) changed(limit int) (candidates, error) {
-	prefix := appendListingPrefix(nil, x.coll.ID, listUpdated)
-	lo, hi := prefix, prefixEnd(prefix)
-	if x.q.UpdatedSince != nil {
-		lo = appendTime(bytes.Clone(prefix), *x.q.UpdatedSince)
-	}
-	if x.q.UpdatedBefore != nil {
-		hi = appendTime(bytes.Clone(prefix), *x.q.UpdatedBefore)
-	}
-	found := candidates{}
-	if bytes.Compare(lo, hi) >= 0 {
-		return found, nil
-	}
-	var err error
-	for key, id := range x.rows(x.ctx, cfListing, lo, hi, 0, &err) {
-		if len(found) == limit {
-			return nil, nil
-		}
-		found[binary.BigEndian.Uint64(key[len(key)-8:])] = string(id)
-	}
-	return found, err
 }
 
 // warning says why the filter may have found nothing.
@@ -165,20 +140,19 @@ func (x *searcher) missingField() (string, error) {
 func (x *searcher) mayHave(exists *snippet.Filter) ([]string, error) {
 	ids := []string{}
 	if x.known == nil {
-		found, err := x.candidates(x.ctx, x.coll.ID, exists, fewFiltered, false)
+		found, err := x.view.Candidates(x.ctx, x.coll.ID, exists, FewFiltered, false)
 		if err != nil || found == nil {
 			return nil, err
 		}
 		return slices.AppendSeq(ids, maps.Values(found)), nil
 	}
 	for _, o := range x.known {
-		prefix := snippet.AppendOwner(appendListingPrefix(nil, x.coll.ID, listOwnerID), o)
 		var err error
-		for key := range x.rows(x.ctx, cfListing, prefix, prefixEnd(prefix), scanKeysOnly, &err) {
-			if len(ids) == fewFiltered {
+		for id := range x.view.OwnerDocuments(x.ctx, x.coll.ID, o, &err) {
+			if len(ids) == FewFiltered {
 				return nil, nil
 			}
-			ids = append(ids, string(key[len(prefix):]))
+			ids = append(ids, id)
 		}
 		if err != nil {
 			return nil, err

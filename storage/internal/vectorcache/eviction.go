@@ -1,4 +1,4 @@
-package storage
+package vectorcache
 
 import (
 	"os"
@@ -15,13 +15,13 @@ import (
 const inUse = time.Minute
 
 // shrink frees memory until the rest fits.
-func (c *vectors) shrink() {
+func (c *Cache) shrink() {
 	c.release(0, c.limit, c.now())
 	c.evict(0, c.limit, c.now())
 }
 
 // admit makes room for some bytes. It fails if the room is taken by sets in use.
-func (c *vectors) admit(bytes int64) bool {
+func (c *Cache) admit(bytes int64) bool {
 	idle := c.now().Add(-inUse)
 	c.release(bytes, c.roomy(), idle)
 	c.evict(bytes, c.roomy(), idle)
@@ -30,7 +30,7 @@ func (c *vectors) admit(bytes int64) bool {
 
 // release frees what is also in files until so many bytes fit below a limit: first that of the sets that were not
 // searched for longest, and only if that was before a time.
-func (c *vectors) release(bytes, limit int64, before time.Time) {
+func (c *Cache) release(bytes, limit int64, before time.Time) {
 	for place := c.recent.Back(); place != nil && c.used+bytes > limit; place = place.Prev() {
 		set := place.Value.(*vectorSet)
 		if set.searched.After(before) {
@@ -42,7 +42,7 @@ func (c *vectors) release(bytes, limit int64, before time.Time) {
 }
 
 // evict is release for whole sets.
-func (c *vectors) evict(bytes, limit int64, before time.Time) {
+func (c *Cache) evict(bytes, limit int64, before time.Time) {
 	for c.used+bytes > limit && c.recent.Len() > 0 {
 		set := c.recent.Back().Value.(*vectorSet)
 		if set.searched.After(before) {
@@ -53,10 +53,10 @@ func (c *vectors) evict(bytes, limit int64, before time.Time) {
 }
 
 // roomy is how much of the memory loads may take. The rest is for new vectors.
-func (c *vectors) roomy() int64 { return c.limit / 10 * 9 }
+func (c *Cache) roomy() int64 { return c.limit / 10 * 9 }
 
 // beginIfRoom starts a load, unless there is no room. If there is none for a whole collection, it may stay in its file.
-func (c *vectors) beginIfRoom(key ownerOf, coll *snippet.Collection, need int64) *vectorLoad {
+func (c *Cache) beginIfRoom(key ownerOf, coll *snippet.Collection, need int64) *vectorLoad {
 	for place := c.recent.Back(); place != nil && need <= c.roomy() && c.used+need > c.roomy(); place = place.Prev() {
 		// A set that doesn't fit anyway gives way to one that does.
 		if set := place.Value.(*vectorSet); set.AwayBytes() > 0 {
@@ -82,11 +82,11 @@ func (c *vectors) beginIfRoom(key ownerOf, coll *snippet.Collection, need int64)
 // needs otherwise.
 func apart(coll *snippet.Collection, all int64) int64 {
 	inFile := int64(coll.Embedded) * (vector.BytesPerVector(coll.Dimension) - vector.BytesPerVector(0))
-	return all - inFile + inFile>>splits
+	return all - inFile + inFile>>Splits
 }
 
 // fill reads chunks of a set back into memory, in the background, as long as there is room. The caller holds c.mu.
-func (c *vectors) fill(set *vectorSet) {
+func (c *Cache) fill(set *vectorSet) {
 	if set.filled != nil || !c.fillable(set) {
 		return
 	}
@@ -111,7 +111,7 @@ func (c *vectors) fill(set *vectorSet) {
 }
 
 // fillable reports whether there is room for another chunk of a set that is not in memory.
-func (c *vectors) fillable(set *vectorSet) bool {
+func (c *Cache) fillable(set *vectorSet) bool {
 	chunk, bytes := set.Away()
 	if chunk == nil || c.sets[set.ownerOf] != set || set.file.Damaged() {
 		return false
@@ -125,7 +125,7 @@ func (c *vectors) fillable(set *vectorSet) bool {
 
 // renew loads a set again if many of its vectors are gone, or if its file is damaged. Searches use the old one
 // meanwhile, if there is room for both.
-func (c *vectors) renew(set *vectorSet) {
+func (c *Cache) renew(set *vectorSet) {
 	damaged := set.file.File != nil && set.file.Damaged()
 	if c.sets[set.ownerOf] != set || c.loads[set.ownerOf] != nil || !damaged && !wasteful(set.gone, set.Len()) {
 		return
@@ -142,17 +142,7 @@ func (c *vectors) renew(set *vectorSet) {
 
 // Unheld returns how much memory the vectors of collections lack, by the collection's name. Searches in all of a
 // collection read these from disk.
-func (st *Store) Unheld() (map[string]uint64, error) {
-	v, err := st.View()
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-	colls, err := v.Collections("", 0)
-	if err != nil {
-		return nil, err
-	}
-	c := v.db.vectors
+func (c *Cache) Unheld(colls []snippet.Collection) map[string]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	lack := map[string]uint64{}
@@ -165,5 +155,5 @@ func (st *Store) Unheld() (map[string]uint64, error) {
 			lack[coll.Name] = coll.Embedded * uint64(vector.BytesPerVector(coll.Dimension))
 		}
 	}
-	return lack, nil
+	return lack
 }

@@ -1,20 +1,20 @@
-package storage
+package vectorcache
 
 import (
 	"cmp"
 	"container/list"
 	"context"
+	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// vectors caches vectors for searches, with one byte per value (package vector). A search uses them to
+// Cache caches vectors for searches, with one byte per value (package vector). A search uses them to
 // choose the stored vectors that it reads. So a set may have vectors that were deleted or replaced. If
 // it has too many of them, it is loaded again.
 //
@@ -23,8 +23,9 @@ import (
 //
 // Invariant V1: a set has every vector that is visible at its position or later. Commits update it
 // before they are written, as with the text index (W1).
-type vectors struct {
-	db    *DB
+type Cache struct {
+	db    Database
+	opts  Options
 	limit int64 // of the memory
 	now   func() time.Time
 
@@ -48,8 +49,6 @@ type vectors struct {
 	misfits atomic.Uint64
 	// fromFile and fromDatabase count the vectors of all loads by where they were read.
 	fromFile, fromDatabase atomic.Uint64
-	// approximateFrom, leastLikely and signApartFrom are the constants, except in tests.
-	approximateFrom, leastLikely, signApartFrom int
 	// dropped are deleted collections whose files are still there.
 	dropped []uint32
 	// saving is for the files with cached vectors, and is taken before mu. It guards the sizes of all files, by path,
@@ -57,7 +56,7 @@ type vectors struct {
 	saving     sync.Mutex
 	unsavable  bool
 	files      map[string]int64
-	spareBytes func(dir string) (int64, error)
+	spareBytes func() (int64, error)
 	// apartAfter is when collections may be written to files again, because that has failed.
 	apartAfter time.Time
 	// scans has room for the searches that may read all stored vectors at a time.
@@ -116,22 +115,28 @@ type missedVector struct {
 	vector snippet.Vector // nil: one is gone
 }
 
-func newVectors(db *DB, limit int64) *vectors {
-	c := &vectors{db: db, limit: limit, now: time.Now, sets: map[ownerOf]*vectorSet{}, loads: map[ownerOf]*vectorLoad{},
-		recent: list.New(), seen: map[uint32]bool{}, scans: make(chan struct{}, 1),
-		approximateFrom: approximateFrom, leastLikely: leastLikely, signApartFrom: manySigns,
-		files: map[string]int64{}, spareBytes: db.opts.spareBytes}
+// New returns an empty cache.
+func New(db Database, o Options) *Cache {
+	o.ApproximateFrom, o.LeastLikely = cmp.Or(o.ApproximateFrom, 100_000), cmp.Or(o.LeastLikely, 1000)
+	o.SignApartFrom = cmp.Or(o.SignApartFrom, 2_000_000)
+	c := &Cache{db: db, opts: o, limit: o.LimitBytes, now: time.Now, sets: map[ownerOf]*vectorSet{},
+		loads: map[ownerOf]*vectorLoad{}, recent: list.New(), seen: map[uint32]bool{}, scans: make(chan struct{}, 1),
+		files: map[string]int64{}, spareBytes: o.SpareBytes}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c
 }
 
-func (c *vectors) close() {
-	c.free()
+// Options returns the options, with their defaults.
+func (c *Cache) Options() Options { return c.opts }
+
+// Close frees the memory and waits for the background work to end.
+func (c *Cache) Close() {
+	c.Free()
 	c.wait.Wait()
 }
 
-// free gives up the memory. Searches that have begun to compare keep what they need, and others fail.
-func (c *vectors) free() {
+// Free gives up the memory. Searches that have begun to compare keep what they need, and others fail.
+func (c *Cache) Free() {
 	c.stop()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -140,37 +145,31 @@ func (c *vectors) free() {
 	}
 }
 
-// commit adds a batch's vectors to the cached sets.
-func (c *vectors) commit(b *Batch) error {
-	if len(b.indexed.vectors) == 0 && len(b.indexed.Dropped) == 0 {
-		return nil
-	}
+// Commit applies the changes of the commit at an index, before they are written to the database. dropped are the
+// collections that it deletes.
+func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i := range b.indexed.vectors {
-		change := &b.indexed.vectors[i]
-		var v snippet.Vector
-		if change.len > 0 {
-			v = snippet.Vector(b.values[change.off : change.off+change.len])
-		}
-		if err := c.see(change.coll, v); err != nil {
+	for change := range changes {
+		v := change.Vector
+		if err := c.see(change.Collection, v); err != nil {
 			return err
 		}
-		for _, key := range []ownerOf{{coll: change.coll, all: true}, {coll: change.coll, owner: change.owner}} {
+		for _, key := range []ownerOf{{coll: change.Collection, all: true}, {coll: change.Collection, owner: change.Owner}} {
 			if load := c.loads[key]; load != nil && !load.dropped {
 				load.missed = append(load.missed,
-					missedVector{change.owner, change.number, append(snippet.Vector(nil), v...)})
+					missedVector{change.Owner, change.Number, append(snippet.Vector(nil), v...)})
 				if load.missedBytes += len(v); load.apart && load.missedBytes > maxMissed {
 					load.dropped, load.missed = true, nil // the next search begins again
 				}
 			}
 			if set := c.sets[key]; set != nil {
-				c.add(set, change.owner, change.number, v)
+				c.add(set, change.Owner, change.Number, v)
 			}
 		}
 	}
-	c.dropped = append(c.dropped, b.indexed.Dropped...)
-	for _, coll := range b.indexed.Dropped { // sets of single owners are no longer searched, and make room sometime
+	c.dropped = append(c.dropped, dropped...)
+	for _, coll := range dropped { // sets of single owners are no longer searched, and make room sometime
 		if set := c.sets[ownerOf{coll: coll, all: true}]; set != nil {
 			c.remove(set)
 		}
@@ -183,7 +182,7 @@ func (c *vectors) commit(b *Batch) error {
 }
 
 // see makes an empty set for a collection that gets its first vector, so that it needn't be loaded.
-func (c *vectors) see(coll uint32, v snippet.Vector) error {
+func (c *Cache) see(coll uint32, v snippet.Vector) error {
 	if c.seen[coll] {
 		return nil
 	}
@@ -192,21 +191,17 @@ func (c *vectors) see(coll uint32, v snippet.Vector) error {
 	if v == nil || c.loads[key] != nil || c.sets[key] != nil {
 		return nil
 	}
-	lo := appendCollectionPrefix(nil, coll)
-	sc := c.db.n.newScan(cfVectors, nil, lo, prefixEnd(lo), scanKeysOnly, nil)
-	defer sc.close()
-	sc.fill = 1
-	if _, _, some := sc.next(); some || sc.err != nil {
-		return scanError(cfVectors, sc)
+	if some, err := c.db.HasVectors(coll); some || err != nil {
+		return err
 	}
-	set := &vectorSet{ownerOf: key, ownedVectors: newOwnedVectors(v.Dimension()), at: c.db.Position().Index}
+	set := &vectorSet{ownerOf: key, ownedVectors: newOwnedVectors(v.Dimension()), at: c.db.Index()}
 	set.place = c.recent.PushBack(set)
 	c.sets[key] = set
 	return nil
 }
 
 // add adds a vector to a set; nil: one is gone.
-func (c *vectors) add(set *vectorSet, o snippet.Owner, number uint64, v snippet.Vector) {
+func (c *Cache) add(set *vectorSet, o snippet.Owner, number uint64, v snippet.Vector) {
 	switch {
 	case v == nil:
 		set.gone++
@@ -226,24 +221,24 @@ func (c *vectors) add(set *vectorSet, o snippet.Owner, number uint64, v snippet.
 // still in the set.
 func (s *vectorSet) takes(dimension int) bool { return s.Len() == 0 || s.Takes(dimension) }
 
-func (c *vectors) resize(set *vectorSet) {
+func (c *Cache) resize(set *vectorSet) {
 	now := set.memory()
 	c.used += now - set.bytes
 	set.bytes = now
 }
 
-func (c *vectors) remove(set *vectorSet) {
+func (c *Cache) remove(set *vectorSet) {
 	c.used -= set.bytes
 	set.bytes = 0
 	c.recent.Remove(set.place)
 	delete(c.sets, set.ownerOf)
 }
 
-// get returns the vectors of some owners, or of the whole collection if owners is nil, for a view at a position.
-// They need about so many bytes. If it has to load them, it waits, and returns textindex.ErrStale. If there is no room,
+// Get returns the vectors of some owners, or of the whole collection if owners is nil, for a view at a position.
+// They need about so many bytes. If it has to load them, it waits, and returns ErrStale. If there is no room,
 // found is nil.
-func (c *vectors) get(ctx context.Context, coll *snippet.Collection, owners []snippet.Owner, need int64, at uint64) (
-	found *cachedVectors, err error,
+func (c *Cache) Get(ctx context.Context, coll *snippet.Collection, owners []snippet.Owner, need int64, at uint64) (
+	found *Snapshot, err error,
 ) {
 	found, loads, ok, err := c.find(coll, owners, need, at)
 	if !ok {
@@ -265,19 +260,19 @@ func (c *vectors) get(ctx context.Context, coll *snippet.Collection, owners []sn
 	return found, err
 }
 
-// find is get without the waiting.
-func (c *vectors) find(coll *snippet.Collection, owners []snippet.Owner, need int64, at uint64) (
-	found *cachedVectors, loads []*vectorLoad, ok bool, err error,
+// find is Get without the waiting.
+func (c *Cache) find(coll *snippet.Collection, owners []snippet.Owner, need int64, at uint64) (
+	found *Snapshot, loads []*vectorLoad, ok bool, err error,
 ) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	found = &cachedVectors{owners: owners}
+	found = &Snapshot{owners: owners}
 	all := ownerOf{coll: coll.ID, all: true}
 	whole := c.usable(all, coll.Dimension)
 	var missing []ownerOf
 	switch {
 	case whole != nil && whole.at > at:
-		return nil, nil, true, textindex.ErrStale
+		return nil, nil, true, ErrStale
 	case whole != nil && owners == nil:
 		found.owners = whole.owners
 		found.rows = []cachedRows{{chunks: whole.Chunks(), owner: -1}}
@@ -297,7 +292,7 @@ func (c *vectors) find(coll *snippet.Collection, owners []snippet.Owner, need in
 			case set == nil:
 				missing = append(missing, ownerOf{coll: coll.ID, owner: o})
 			case set.at > at:
-				return nil, nil, true, textindex.ErrStale
+				return nil, nil, true, ErrStale
 			default:
 				found.addOwner(set.ownedVectors, i)
 			}
@@ -321,12 +316,12 @@ func (c *vectors) find(coll *snippet.Collection, owners []snippet.Owner, need in
 		loads = append(loads, load)
 	}
 	c.reads++
-	return nil, loads, true, textindex.ErrStale
+	return nil, loads, true, ErrStale
 }
 
-// sign makes room for the signs of a collection's vectors, which an approximate search makes. It fails if there is
+// Sign makes room for the signs of a collection's vectors, which an approximate search makes. It fails if there is
 // none, and while the signs of very many are made in the background: comparing the vectors takes less time.
-func (c *vectors) sign(coll uint32) bool {
+func (c *Cache) Sign(coll uint32) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	set := c.sets[ownerOf{coll: coll, all: true}]
@@ -342,7 +337,7 @@ func (c *vectors) sign(coll uint32) bool {
 	}
 	set.signed = true
 	c.resize(set)
-	if set.Len() >= c.signApartFrom {
+	if set.Len() >= c.opts.SignApartFrom {
 		set.signing = true
 		c.wait.Go(func() {
 			set.Sign(c.ctx)
@@ -355,7 +350,7 @@ func (c *vectors) sign(coll uint32) bool {
 }
 
 // usable returns a set for a search, or nil.
-func (c *vectors) usable(key ownerOf, dimension int) *vectorSet {
+func (c *Cache) usable(key ownerOf, dimension int) *vectorSet {
 	set := c.sets[key]
 	if set == nil {
 		return nil
@@ -372,7 +367,7 @@ func (c *vectors) usable(key ownerOf, dimension int) *vectorSet {
 }
 
 // begin starts a load. The caller holds c.mu.
-func (c *vectors) begin(key ownerOf, bytes int64, apart bool) *vectorLoad {
+func (c *Cache) begin(key ownerOf, bytes int64, apart bool) *vectorLoad {
 	load := &vectorLoad{done: make(chan struct{}), bytes: bytes, apart: apart, slow: make(chan struct{})}
 	c.loads[key] = load
 	c.used += bytes
@@ -394,7 +389,7 @@ func (c *vectors) begin(key ownerOf, bytes int64, apart bool) *vectorLoad {
 }
 
 // install adds the loaded vectors to the cache, and those that were committed since.
-func (c *vectors) install(key ownerOf, load *vectorLoad, read *ownedVectors, at uint64) {
+func (c *Cache) install(key ownerOf, load *vectorLoad, read *ownedVectors, at uint64) {
 	if load.dropped {
 		return
 	}
@@ -425,23 +420,12 @@ func (c *vectors) install(key ownerOf, load *vectorLoad, read *ownedVectors, at 
 	c.fill(set)
 }
 
-// warm loads the vectors of whole collections in the background, as far as there is room: the small ones first, so
-// that most are ready soon.
-func (db *DB) warm() {
-	v, err := db.View()
-	if err != nil {
-		return
-	}
-	colls, err := v.Collections("", 0)
-	v.Close()
-	if err != nil {
-		db.log.Error("can't load the vectors after the start; the first searches will", "component", "storage", "err", err)
-		return
-	}
-	db.vectors.sweep(colls)
+// Warm loads the vectors of whole collections in the background, as far as there is room: the small ones first, so
+// that most are ready soon. Then it calls done. It also starts to write the files.
+func (c *Cache) Warm(colls []snippet.Collection, done func()) {
+	c.sweep(colls)
 	colls = slices.DeleteFunc(colls, func(c snippet.Collection) bool { return c.Embedded == 0 })
 	slices.SortFunc(colls, func(a, b snippet.Collection) int { return cmp.Compare(a.Embedded, b.Embedded) })
-	c := db.vectors
 	c.mu.Lock()
 	c.warming = uint64(len(colls))
 	c.mu.Unlock()
@@ -449,12 +433,12 @@ func (db *DB) warm() {
 		for i := range colls {
 			c.warmOne(&colls[i])
 		}
-		db.words.BuildSignatures()
+		done()
 	})
 	c.wait.Go(c.save)
 }
 
-func (c *vectors) warmOne(coll *snippet.Collection) {
+func (c *Cache) warmOne(coll *snippet.Collection) {
 	key := ownerOf{coll: coll.ID, all: true}
 	bytes := int64(coll.Embedded) * vector.BytesPerVector(coll.Dimension)
 	c.mu.Lock()
@@ -483,23 +467,33 @@ func (c *vectors) warmOne(coll *snippet.Collection) {
 	c.warming--
 }
 
-// Loading returns how many collections are left whose vectors are loaded after the start.
-func (st *Store) Loading() int {
-	g := st.pin()
-	if g == nil {
-		return 0
-	}
-	defer g.pins.release()
-	c := g.db.vectors
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return int(c.warming)
+// Stats are the statistics of a cache.
+type Stats struct {
+	// Bytes is the memory in use, and LimitBytes its limit.
+	Bytes, LimitBytes uint64
+	// Loads counts the searches that waited for a load, and DiskSearches those that read vectors from disk.
+	Loads, DiskSearches uint64
+	// Warming is the number of collections that Warm has yet to load.
+	Warming uint64
+	// FromFile and FromDatabase count the vectors of all loads by where they were read.
+	FromFile, FromDatabase uint64
 }
 
-// stats sets the statistics of the vectors.
-func (c *vectors) stats(s *Stats) {
+// Stats returns the statistics.
+func (c *Cache) Stats() Stats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.VectorBytes, s.VectorLimitBytes = uint64(c.used), uint64(c.limit)
-	s.VectorLoads, s.VectorMisfits, s.VectorsLoading = c.reads, c.misfits.Load(), c.warming
+	return Stats{Bytes: uint64(c.used), LimitBytes: uint64(c.limit), Loads: c.reads, DiskSearches: c.misfits.Load(),
+		Warming: c.warming, FromFile: c.fromFile.Load(), FromDatabase: c.fromDatabase.Load()}
+}
+
+// BeginDatabaseScan waits until no other search reads all stored vectors, so that such searches leave CPU time for
+// the others. The caller calls end afterwards.
+func (c *Cache) BeginDatabaseScan(ctx context.Context) (end func(), err error) {
+	select {
+	case c.scans <- struct{}{}:
+		return func() { <-c.scans }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }

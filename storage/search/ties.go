@@ -1,4 +1,4 @@
-package storage
+package search
 
 import (
 	"cmp"
@@ -58,12 +58,11 @@ func (x *searcher) sortByID(hits []rank.Scored) error {
 	}
 	list := make([]located, len(hits))
 	for i, hit := range hits {
-		row, err := x.text(hit.Number)
+		t, err := x.text(hit.Number)
 		if err != nil {
 			return err
 		}
-		t := cutText(row)
-		list[i] = located{hit, string(t.id), t.index}
+		list[i] = located{hit, string(t.DocumentID), t.Index}
 	}
 	slices.SortFunc(list, func(a, b located) int { return cmp.Compare(a.id, b.id) })
 	// Snippets may have moved within their document, so their indexes are read if they matter.

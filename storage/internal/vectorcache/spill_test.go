@@ -1,0 +1,267 @@
+package vectorcache
+
+import (
+	"bytes"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// writeAll writes all vectors but the newest few to the spill files.
+func (db *memoryDB) writeAll() {
+	db.tb.Helper()
+	for range 20 {
+		must(db.tb, db.saveSome())
+	}
+}
+
+// A start takes what it can from the spill file, and only the rest from the database: whatever has happened since the
+// file was written, and whatever has happened to the file.
+func TestVectorsAreTakenFromTheFile(t *testing.T) {
+	// So many may not be in the file yet: in chunks that aren't worth a write, and in one that isn't full.
+	const documents, owners, dim, newest = 5000, 70, 48, 2 * savedRows
+	db := newDB(t)
+	c := db.embed("c", documents, owners, dim)
+	key := ownerOf{coll: c.ID, all: true}
+	change := func(from, to int, replace bool) {
+		var changes []Change
+		for i := from; i < to; i++ {
+			changes = append(changes, Change{Key: Key{owner(i % owners), uint64(i)}})
+			if replace {
+				changes[i-from].Vector = randomVector(dim, uint64(1e6+i))
+			}
+		}
+		db.commit(c, changes)
+	}
+	// restart loads the vectors, and checks how many were read from where.
+	restart := func(when string, mostStored uint64) {
+		t.Helper()
+		db.restart()
+		db.warm()
+		db.check(c)
+		db.check(c, owner(3), owner(69))
+		s := db.Stats()
+		if s.FromFile+s.FromDatabase != c.Embedded || s.FromDatabase > mostStored || s.DiskSearches > 0 {
+			t.Errorf("%s: %+v; there are %d vectors, and at most %d are new", when, s, c.Embedded, mostStored)
+		}
+	}
+	db.writeAll()
+	restart("after a stop", newest)
+
+	change(200, 300, true)
+	change(300, 400, false)
+	db.embedMore(c, 200, 90)
+	restart("after changes", newest+300)
+
+	change(400, 3000, false)
+	restart("when half are deleted", newest+300)
+	db.writeAll()
+	restart("then", newest)
+	if waste := db.sets[key].waste; waste > 0 {
+		t.Errorf("the new file has %d deleted vectors", waste)
+	}
+
+	db.embedMore(c, 2000, 90)
+	db.writeAll()
+	path := db.savedPath(c.ID)
+	whole, err := os.ReadFile(path)
+	must(t, err)
+	wrong := bytes.Clone(whole)
+	wrong[len(wrong)/2] ^= 1
+	for name, data := range map[string][]byte{
+		"cut off":          whole[:len(whole)*9/10],
+		"of another kind":  bytes.Repeat([]byte("snipvec1"), 1000),
+		"zeros at the end": append(bytes.Clone(whole[:len(whole)*9/10]), make([]byte, len(whole)/10)...),
+		"a wrong byte":     wrong,
+	} {
+		db.restart()
+		must(t, os.WriteFile(path, data, 0o600))
+		db.warm()
+		db.check(c)
+		if _, spilled := db.held(c); spilled > 0 {
+			t.Errorf("%s: a part is not resident", name)
+		}
+		db.writeAll()
+		restart(name+", later", newest)
+	}
+
+	db.commit(c, nil, c.ID)
+	must(t, db.saveSome())
+	if _, err := os.Stat(path); !os.IsNotExist(err) {
+		t.Errorf("the collection is gone, and its file: %v", err)
+	}
+}
+
+// Vectors that don't fit into the memory are searched in their file. They become resident again when there is room.
+func TestVectorsThatDoNotFitAreSearchedInTheFile(t *testing.T) {
+	db := newDB(t)
+	a, b := db.embed("a", 5000, 5, 256), db.embed("b", 5000, 5, 256)
+	spilled := func(c *snippet.Collection) bool {
+		_, bytes := db.held(c)
+		return bytes > 0
+	}
+	check := func(when string) {
+		t.Helper()
+		before := db.Stats()
+		cached := db.check(a) && db.check(a, owner(2))
+		if s := db.Stats(); !cached || !spilled(a) || s.DiskSearches == before.DiskSearches || s.Bytes > s.LimitBytes {
+			t.Errorf("%s: cached: %v, spilled: %v, %+v", when, cached, spilled(a), s)
+		}
+	}
+	now := time.Now()
+	db.setNow(now)
+	db.writeAll()
+	both := db.used
+	db.check(a)
+	db.check(b) // so a gives way
+	db.setLimit(both * 3 / 4)
+	check("without room for both")
+	if spilled(b) {
+		t.Error("b was searched last, and is spilled")
+	}
+
+	db.setNow(now.Add(2 * inUse))
+	db.check(a)
+	eventually(t, "a is resident", func() bool { return !spilled(a) })
+	if !db.check(a) || !spilled(b) {
+		t.Errorf("later, b is spilled: %v", spilled(b))
+	}
+
+	// Without a file, it is written first.
+	db.setLimit(0)
+	must(t, os.Remove(db.savedPath(a.ID)))
+	db.setLimit(both / 3)
+	db.check(a)
+	eventually(t, "the file", func() bool {
+		db.mu.Lock()
+		defer db.mu.Unlock()
+		set := db.sets[ownerOf{coll: a.ID, all: true}]
+		return set != nil && set.filled == nil && set.AwayBytes() > 0
+	})
+	check("from the new file")
+}
+
+// A collection that is larger than the memory doesn't keep the others from being resident.
+func TestALargeCollectionLeavesRoomForOthers(t *testing.T) {
+	db := newDB(t)
+	large := db.embed("large", 6000, 5, 256)
+	db.writeAll()
+	now := time.Now()
+	db.setNow(now)
+	db.setLimit(db.used * 3 / 4)
+	small := db.embed("small", 1000, 5, 256)
+	db.mu.Lock()
+	db.remove(db.sets[ownerOf{coll: small.ID, all: true}])
+	db.mu.Unlock()
+	for range 3 {
+		for _, c := range []*snippet.Collection{large, small, large} {
+			db.check(c)
+		}
+		if resident, spilled := db.held(small); resident == 0 || spilled > 0 {
+			t.Errorf("%d bytes of the small collection are resident, and %d spilled", resident, spilled)
+		}
+		if resident, spilled := db.held(large); resident == 0 || spilled == 0 {
+			t.Errorf("%d bytes of the large collection are resident, and %d spilled", resident, spilled)
+		}
+		now = now.Add(2 * inUse)
+		db.setNow(now)
+	}
+}
+
+// The files are removed when the disk fills up, also those of evicted collections, and are written again later.
+func TestSpillFilesGiveWayOnAFullDisk(t *testing.T) {
+	db := newDB(t)
+	free, outOfSpace := int64(0), false
+	db.spareBytes = func() (int64, error) { return free, nil }
+	db.opts.OutOfSpace = func() bool { return outOfSpace }
+	a, b := db.embed("a", 2*savedRows, 3, 64), db.embed("b", 2*savedRows, 3, 64)
+	check := func(room int64, want ...*snippet.Collection) {
+		t.Helper()
+		free = room
+		must(t, db.saveSome())
+		files, err := filepath.Glob(filepath.Join(db.dir, savedPrefix+"*"))
+		must(t, err)
+		var paths []string
+		for _, coll := range want {
+			paths = append(paths, db.savedPath(coll.ID))
+		}
+		if !slices.Equal(files, paths) {
+			t.Errorf("with %d bytes free, the files are %q, want %q", room, files, paths)
+		}
+	}
+	const enough = 2 * savedShare * saveBytes
+	check(savedShare * saveBytes)
+	check(enough, a, b)
+	db.remove(db.sets[ownerOf{coll: a.ID, all: true}])
+	check(1000)
+	db.embedMore(b, savedRows, 3)
+	check(enough, b)
+	outOfSpace = true
+	check(enough)
+	outOfSpace = false
+	check(enough, b)
+	file, err := openSaved(db.savedPath(b.ID))
+	must(t, err)
+	if file.Len() < 3*savedRows-vector.LargeChunk {
+		t.Errorf("the new file has %d of %d vectors", file.Len(), 3*savedRows)
+	}
+}
+
+// A collection may be deleted while its vectors are loaded. Then neither the memory nor the disk keeps them.
+func TestVectorsOfADeletedCollectionAreNotKept(t *testing.T) {
+	db := newDB(t)
+	c := db.embed("c", savedRows, 3, 64)
+	key := ownerOf{coll: c.ID, all: true}
+	load := &vectorLoad{slow: make(chan struct{})}
+	db.loads[key] = load
+	read, at, err := db.read(key, load)
+	must(t, err)
+	db.commit(c, nil, c.ID)
+	must(t, db.saveSome())
+	must(t, os.WriteFile(db.savedPath(c.ID), nil, 0o600)) // as the load may do
+	delete(db.loads, key)
+	db.install(key, load, read, at)
+	if len(db.sets) > 0 {
+		t.Error("they are in memory")
+	}
+	must(t, db.saveSome())
+	if _, err := os.Stat(db.savedPath(c.ID)); !os.IsNotExist(err) {
+		t.Errorf("their file is on the disk: %v", err)
+	}
+}
+
+// After a file couldn't be written, nobody watches the disk any more. So there must be no new files.
+func TestNoFilesAfterOneFailed(t *testing.T) {
+	db := newDB(t)
+	db.spareBytes = func() (int64, error) { return 0, os.ErrPermission }
+	db.warm()
+	eventually(t, "the failure", func() bool {
+		db.saving.Lock()
+		defer db.saving.Unlock()
+		return db.unsavable
+	})
+	db.saving.Lock()
+	defer db.saving.Unlock()
+	db.spareBytes = func() (int64, error) { return math.MaxInt64, nil }
+	if room, err := db.room(); room || err != nil {
+		t.Errorf("there is room for files: %v, %v", room, err)
+	}
+}
+
+// Without room for a file, searches read the stored vectors, also a search that waits for the load.
+func TestALoadWithoutRoomForAFileFailsNoSearch(t *testing.T) {
+	db := newDB(t)
+	c := db.embed("c", 2*savedRows, 3, 64)
+	db.spareBytes = func() (int64, error) { return 0, nil }
+	db.mu.Lock()
+	load := db.begin(ownerOf{coll: c.ID, all: true}, 1, true)
+	db.mu.Unlock()
+	<-load.done
+	must(t, load.err)
+}

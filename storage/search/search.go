@@ -1,0 +1,195 @@
+package search
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/snipdb/snipdb/storage/internal/textindex"
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/internal/vectorcache"
+	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+// searchTries is how often a search starts again with a newer view, because what is
+// in memory no longer fits its view. It rarely takes more than two.
+const searchTries = 50
+
+// Search is a search that has opened its view and taken what the indexes have in memory for that view.
+type Search struct{ x *searcher }
+
+// Begin begins a search of a collection in the newest state. q is normalized (snippet.Search). The caller closes the
+// search. The error is a *snippet.FieldError if the query can't be answered, snippet.ErrIndexing, or ctx's.
+func Begin(ctx context.Context, from Sources, coll string, q *snippet.Search) (Search, error) {
+	for range searchTries {
+		if err := ctx.Err(); err != nil {
+			return Search{}, err
+		}
+		x, err := tryBegin(ctx, from, coll, q)
+		if !errors.Is(err, textindex.ErrStale) && !errors.Is(err, vectorcache.ErrStale) {
+			return Search{x}, err
+		}
+	}
+	return Search{}, fmt.Errorf("storage: search: the index changed %d times: %w", searchTries, snippet.ErrIndexing)
+}
+
+// Result runs the search. The result is nil if there is no such collection.
+func (s Search) Result() (*snippet.SearchResult, error) { return s.x.result() }
+
+// View returns the view that is searched. It is closed with the search.
+func (s Search) View() View { return s.x.view }
+
+// Close closes the view.
+func (s Search) Close() { s.x.close() }
+
+func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search) (*searcher, error) {
+	swaps := from.Text.Swaps()
+	v, err := from.Database.View()
+	if err != nil {
+		return nil, err
+	}
+	x := &searcher{
+		sources:      from,
+		view:         v,
+		ctx:          ctx,
+		q:            q,
+		docs:         map[string]*foundDocument{},
+		docsByNumber: map[uint64]*foundDocument{},
+		similarities: map[uint64]float64{},
+		textScores:   textScores{},
+	}
+	if x.coll, err = v.Collection(coll); err == nil && x.coll != nil {
+		if err = x.prepare(); err == nil && from.Text.Swaps() != swaps {
+			err = textindex.ErrStale
+		}
+	}
+	if err != nil {
+		x.close()
+		return nil, err
+	}
+	return x, nil
+}
+
+// searcher is one search of one view.
+type searcher struct {
+	sources Sources
+	view    View
+	ctx     context.Context     // ends the search
+	coll    *snippet.Collection // nil: there is no such collection
+	q       *snippet.Search
+
+	// counts and known are those of textindex.Search.
+	counts textindex.Counts
+	known  []snippet.Owner
+
+	index      *text.Index
+	textQuery  *text.Query
+	textScores textScores
+
+	query *vector.Query
+	// cached are the cached vectors; nil: the search reads them from the database.
+	cached *vectorcache.Snapshot
+	// likely are the vectors that an approximate search compares. If it is empty, all are compared.
+	likely      []vectorcache.Part
+	likelyCount int
+	// approximated: a better hit may have been missed.
+	approximated bool
+	similarities map[uint64]float64 // by snippet number
+
+	// The documents read so far, by id and by the numbers of snippets.
+	docs         map[string]*foundDocument
+	docsByNumber map[uint64]*foundDocument
+
+	// expired: some documents have expired and are still stored. The filter drops them.
+	expired bool
+	// selected are the snippets that the filter keeps. It is nil without a filter, and while the filter isn't resolved:
+	// then keeps reads documents.
+	selected *selection
+	// merged: the lists of hits will be merged with those of other databases.
+	merged bool
+	// askedTwice: the field index was asked for common conditions, too.
+	askedTwice bool
+}
+
+func (x *searcher) close() { x.view.Close() }
+
+// prepare reads the counts and takes what is in memory.
+func (x *searcher) prepare() error {
+	if x.coll.Expiring > 0 {
+		var err error
+		if x.expired, err = x.view.HasExpired(x.ctx, x.coll.ID, x.q.NowMs); err != nil {
+			return err
+		}
+	}
+	words, err := x.sources.Text.Search(x.view.TextIndexRows(), x.coll, x.q.Owners)
+	if err != nil {
+		return err
+	}
+	x.counts, x.known = words.Counts, words.Known
+	if x.q.Mode != snippet.ByVector {
+		if err := x.prepareText(words); err != nil {
+			return err
+		}
+	}
+	if len(x.q.Vector) > 0 {
+		return x.prepareVectors()
+	}
+	return nil
+}
+
+// result returns what the search finds, with a warning if that is nothing.
+func (x *searcher) result() (*snippet.SearchResult, error) {
+	if x.coll == nil {
+		return nil, nil
+	}
+	result, err := x.run()
+	if err == nil && len(result.Hits) == 0 && x.q.Offset == 0 {
+		result.Warning, err = x.warning()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// run ranks the snippets and reads what the hits of the page show.
+func (x *searcher) run() (*snippet.SearchResult, error) {
+	result := &snippet.SearchResult{Exact: true}
+	if len(x.q.Vector) > 0 {
+		result.Unembedded = uint64(x.counts.Snippets - x.counts.Embedded)
+	}
+	if found, err := x.mayFind(); err != nil || !found {
+		return result, err
+	}
+	end := x.q.Offset + x.q.Limit
+	ranking := rank.Ranking{Source: ranked{x}, Search: x.q, Metric: x.coll.Metric}
+	hits, err := ranking.Best(end)
+	if err != nil {
+		return nil, err
+	}
+	result.Exact = x.exactly()
+	page := hits[min(x.q.Offset, len(hits)):min(end, len(hits))]
+	result.Hits = make([]snippet.Hit, 0, len(page))
+	for _, hit := range page {
+		shown, err := x.hit(hit)
+		if err != nil {
+			return nil, err
+		}
+		result.Hits = append(result.Hits, *shown)
+	}
+	return result, nil
+}
+
+// mayFind asks the field index about the filter, and returns false if that keeps no document.
+func (x *searcher) mayFind() (bool, error) {
+	if !x.filtered() {
+		return true, nil
+	}
+	err := x.selectKept(FewFiltered, false)
+	return x.selected == nil || !x.selected.empty(), err
+}
+
+// exactly reports whether no hit was missed.
+func (x *searcher) exactly() bool { return !x.approximated && (x.index == nil || !x.index.Partial) }

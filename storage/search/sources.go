@@ -1,0 +1,69 @@
+// Package search executes queries: it ranks the snippets of one view of a database by text, by vector or by both,
+// applies the filter, and reads the hits. It knows no keys or column families: all that it gets of the database is a
+// View.
+package search
+
+import (
+	"context"
+	"iter"
+
+	"github.com/snipdb/snipdb/storage/internal/textindex"
+	"github.com/snipdb/snipdb/storage/internal/vectorcache"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Sources are the database and its indexes in memory.
+type Sources struct {
+	Database Database
+	Text     *textindex.Indexes
+	Vectors  *vectorcache.Cache
+}
+
+// Database is what is searched.
+type Database interface {
+	// View opens a view of the newest state.
+	View() (View, error)
+}
+
+// View is one state of the database, read by one goroutine at a time. Byte slices and vectors that it returns are valid
+// until the next call.
+type View interface {
+	// Index returns the log index of the last commit in the view.
+	Index() uint64
+	// Collection returns a collection, or nil.
+	Collection(name string) (*snippet.Collection, error)
+	// Document returns a document, or nil.
+	Document(coll uint32, id string) (*snippet.Document, error)
+	// Text returns the text of a snippet. ok is false if there is no such snippet.
+	Text(coll uint32, number uint64) (t Text, ok bool, err error)
+	// SnippetNumbers returns the numbers of a document's snippets with indexes in [from, to), which must exist.
+	SnippetNumbers(ctx context.Context, coll uint32, d *snippet.Document, from, to int) ([]uint64, error)
+	// Vector returns the stored vector of a snippet, or nil.
+	Vector(coll uint32, owner snippet.Owner, number uint64) (snippet.Vector, error)
+	// Vectors yields the stored vectors of an owner, or of the whole collection if owner is nil. If the loop ends
+	// without all of them, failed is set.
+	Vectors(ctx context.Context, coll uint32, owner *snippet.Owner,
+		failed *error) iter.Seq2[vectorcache.Key, snippet.Vector]
+	// TextIndexRows returns the rows of the text index.
+	TextIndexRows() textindex.Reader
+
+	// HasExpired reports whether a stored document has expired at a time.
+	HasExpired(ctx context.Context, coll uint32, nowMs int64) (bool, error)
+	// Candidates returns the ids of the documents that may match a filter, by ordinal. It returns nil if the field
+	// index doesn't help or has more than limit. Without common, it only uses conditions that few documents meet.
+	Candidates(ctx context.Context, coll uint32, f *snippet.Filter, limit int, common bool) (map[uint64]string, error)
+	// Updated is Candidates for the documents that were last changed in [since, before). nil is no bound.
+	Updated(ctx context.Context, coll uint32, since, before *int64, limit int) (map[uint64]string, error)
+	// OwnerDocuments yields the ids of an owner's documents, as Vectors yields vectors.
+	OwnerDocuments(ctx context.Context, coll uint32, owner snippet.Owner, failed *error) iter.Seq[string]
+
+	Close()
+}
+
+// Text is the stored text of a snippet.
+type Text struct {
+	DocumentID []byte
+	// Index is the snippet's index when the text was written. It may have moved since (snippet.Document.Moved).
+	Index   int
+	Content []byte
+}

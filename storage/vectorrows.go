@@ -1,0 +1,338 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"slices"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/snipdb/snipdb/storage/internal/vectorcache"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// What the vector cache gets of the database: the stored vectors, and their digests.
+
+// vectorOptions returns the options of the vector cache.
+func (db *DB) vectorOptions() vectorcache.Options {
+	return vectorcache.Options{
+		LimitBytes: db.opts.vectorBytes(),
+		Dir:        db.dir,
+		SpareBytes: func() (int64, error) { return db.opts.spareBytes(db.dir) },
+		OutOfSpace: OutOfSpace,
+		Log:        db.log.With("component", "storage"),
+	}
+}
+
+// commitVectors passes the vectors of a batch to the cache.
+func (db *DB) commitVectors(b *Batch, at Position) error {
+	if len(b.indexed.vectors) == 0 && len(b.indexed.Dropped) == 0 {
+		return nil
+	}
+	return db.vectors.Commit(at.Index, func(yield func(vectorcache.Change) bool) {
+		for _, c := range b.indexed.vectors {
+			change := vectorcache.Change{Collection: c.coll, Key: vectorcache.Key{Owner: c.owner, Number: c.number}}
+			if c.len > 0 {
+				change.Vector = b.values[c.off : c.off+c.len]
+			}
+			if !yield(change) {
+				return
+			}
+		}
+	}, b.indexed.Dropped)
+}
+
+// warm loads the vectors of all collections in the background, and then what the text index keeps in memory.
+func (db *DB) warm() {
+	v, err := db.View()
+	if err != nil {
+		return
+	}
+	colls, err := v.Collections("", 0)
+	v.Close()
+	if err != nil {
+		db.log.Error("can't load the vectors after the start; the first searches will", "component", "storage",
+			"err", err)
+		return
+	}
+	db.vectors.Warm(colls, func() { db.words.BuildSignatures() })
+}
+
+// Loading returns the number of collections whose vectors are still to be loaded after the start.
+func (st *Store) Loading() int {
+	db, release := st.DB()
+	defer release()
+	if db == nil {
+		return 0
+	}
+	return int(db.vectors.Stats().Warming)
+}
+
+// Unheld returns, by collection name, how many bytes of vectors are not resident in memory. A search of the whole
+// collection reads them from disk.
+func (st *Store) Unheld() (map[string]uint64, error) {
+	v, err := st.View()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	colls, err := v.Collections("", 0)
+	if err != nil {
+		return nil, err
+	}
+	return v.db.vectors.Unheld(colls), nil
+}
+
+// MakeRoom removes the spill files of the vector cache, which only save time. They are written again when the disk has
+// room.
+func (st *Store) MakeRoom() error {
+	db, release := st.DB()
+	defer release()
+	if db == nil {
+		return nil
+	}
+	return db.vectors.RemoveFiles()
+}
+
+// freeBytes returns the free space of a folder's disk.
+func freeBytes(dir string) (int64, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return 0, fmt.Errorf("storage: free space of %s: %w", dir, err)
+	}
+	return int64(st.Bavail) * int64(st.Bsize), nil
+}
+
+// spareBytes returns the free space that writes don't need.
+func (o Options) spareBytes(dir string) (int64, error) {
+	free, err := freeBytes(dir)
+	return free - 2*o.DiskLowBytes, err
+}
+
+// vectorDB is a database as the vector cache sees it.
+type vectorDB struct{ db *DB }
+
+func (d vectorDB) View() (vectorcache.View, error) {
+	d.db.commits.Lock()
+	defer d.db.commits.Unlock()
+	v, err := d.db.View()
+	if err != nil {
+		return nil, err
+	}
+	return vectorView{v}, nil
+}
+
+func (d vectorDB) Index() uint64 { return d.db.Position().Index }
+
+func (d vectorDB) HasVectors(coll uint32) (bool, error) {
+	r := vectorRange(coll, nil)
+	sc := d.db.n.newScan(cfVectors, nil, r.lo, r.hi, scanKeysOnly, nil)
+	defer sc.close()
+	sc.fill = 1
+	_, _, some := sc.next()
+	return some, scanError(cfVectors, sc)
+}
+
+// vectorView is a view as the vector cache sees it.
+type vectorView struct{ *View }
+
+func (v vectorView) Index() uint64 { return v.position.Index }
+
+func (v vectorView) Vectors(coll uint32, owner *snippet.Owner, split bool) (
+	scans []vectorcache.Scan[snippet.Vector], err error,
+) {
+	ranges := []keyRange{vectorRange(coll, owner)}
+	if split {
+		ranges, err = v.split(cfVectors, ranges[0], vectorcache.Splits)
+	}
+	for _, r := range ranges {
+		scans = append(scans, scanOf(v.View, r, session.vectors))
+	}
+	return scans, err
+}
+
+func (v vectorView) VectorsFrom(coll uint32, from vectorcache.Key) vectorcache.Scan[snippet.Vector] {
+	r := vectorRange(coll, nil)
+	r.lo = appendVectorKey(nil, coll, from.Owner, from.Number)
+	return scanOf(v.View, r, session.vectors)
+}
+
+func (v vectorView) Digests(coll uint32) (scans []vectorcache.Scan[uint64], err error) {
+	lo := appendCollectionPrefix(nil, coll)
+	ranges, err := v.split(cfSnippetMeta, keyRange{lo, prefixEnd(lo)}, vectorcache.Splits)
+	for _, r := range ranges {
+		scans = append(scans, scanOf(v.View, r, session.vectorDigests))
+	}
+	return scans, err
+}
+
+func (v vectorView) Vector(coll uint32, key vectorcache.Key) (snippet.Vector, error) {
+	return read(v.View, func(s session) (snippet.Vector, error) {
+		row, err := s.get(cfVectors, appendVectorKey(s.key(), coll, key.Owner, key.Number))
+		return bytes.Clone(row), err
+	})
+}
+
+// scanOf returns a scan that reads a range in a session of its own.
+func scanOf[Value any](
+	v *View, r keyRange, rows func(session, context.Context, keyRange, *error) iter.Seq2[vectorcache.Key, Value],
+) vectorcache.Scan[Value] {
+	return func(ctx context.Context, failed *error) iter.Seq2[vectorcache.Key, Value] {
+		return func(yield func(vectorcache.Key, Value) bool) {
+			s, err := v.begin()
+			if err != nil {
+				*failed = err
+				return
+			}
+			defer s.end()
+			rows(s, ctx, r, failed)(yield)
+		}
+	}
+}
+
+// vectorRange returns the keys of an owner's vectors, or of all vectors of the collection if owner is nil.
+func vectorRange(coll uint32, owner *snippet.Owner) keyRange {
+	lo := appendCollectionPrefix(nil, coll)
+	if owner != nil {
+		lo = snippet.AppendOwner(lo, *owner)
+	}
+	return keyRange{lo, prefixEnd(lo)}
+}
+
+// ownerDecoder decodes the owners in consecutive keys, and allocates only when the owner changes.
+type ownerDecoder struct {
+	encoded []byte
+	owner   snippet.Owner
+}
+
+func (d *ownerDecoder) decode(encoded []byte) snippet.Owner {
+	if !bytes.Equal(encoded, d.encoded) {
+		d.owner, _, _ = snippet.CutOwner(encoded)
+		d.encoded = append(d.encoded[:0], encoded...)
+	}
+	return d.owner
+}
+
+// vectors yields the vectors with keys in a range, as rows does.
+func (s session) vectors(ctx context.Context, r keyRange, failed *error) iter.Seq2[vectorcache.Key, snippet.Vector] {
+	return func(yield func(vectorcache.Key, snippet.Vector) bool) {
+		var owners ownerDecoder
+		for key, row := range s.rows(ctx, cfVectors, r.lo, r.hi, scanPast, failed) {
+			if len(key) < 14 {
+				*failed = fmt.Errorf("storage: read a vector: key %x: %w", key, ErrCorrupt)
+				return
+			}
+			owner, number := key[4:len(key)-8], key[len(key)-8:]
+			if !yield(vectorcache.Key{Owner: owners.decode(owner), Number: binary.BigEndian.Uint64(number)}, row) {
+				return
+			}
+		}
+	}
+}
+
+// vectorDigests yields the vector digests in a range of the snippets' meta rows, as rows does.
+func (s session) vectorDigests(ctx context.Context, r keyRange, failed *error) iter.Seq2[vectorcache.Key, uint64] {
+	return func(yield func(vectorcache.Key, uint64) bool) {
+		var owners ownerDecoder
+		for key, row := range s.rows(ctx, cfSnippetMeta, r.lo, r.hi, scanPast, failed) {
+			number, digest, embedded, err := vectorOf(row)
+			if err != nil {
+				*failed = err
+				return
+			}
+			if embedded && !yield(vectorcache.Key{Owner: owners.decode(key[4 : len(key)-12]), Number: number}, digest) {
+				return
+			}
+		}
+	}
+}
+
+// vectorOf returns what a snippet's row says of its vector. Decoding the whole row would take most of the time of a
+// start.
+func vectorOf(row []byte) (number, sum uint64, embedded bool, err error) {
+	for len(row) > 0 {
+		field, kind, n := protowire.ConsumeTag(row)
+		if n < 0 {
+			return 0, 0, false, fmt.Errorf("storage: decode snippet: %w: %v", ErrCorrupt, protowire.ParseError(n))
+		}
+		row = row[n:]
+		var value uint64
+		switch kind {
+		case protowire.VarintType:
+			value, n = protowire.ConsumeVarint(row)
+		case protowire.Fixed64Type:
+			value, n = protowire.ConsumeFixed64(row)
+		default:
+			n = protowire.ConsumeFieldValue(field, kind, row)
+		}
+		if n < 0 {
+			return 0, 0, false, fmt.Errorf("storage: decode snippet: %w: %v", ErrCorrupt, protowire.ParseError(n))
+		}
+		row = row[n:]
+		switch field { // as in record.proto
+		case 4:
+			embedded = value != 0
+		case 7:
+			sum = value
+		case 8:
+			number = value
+		}
+	}
+	return number, sum, embedded, nil
+}
+
+// keyRange is the keys from lo to hi, without hi.
+type keyRange struct{ lo, hi []byte }
+
+// split halves a range of keys some times, so that each part has about as many rows as long as their numbers or names
+// are spread evenly.
+func (v *View) split(cf int, r keyRange, times int) ([]keyRange, error) {
+	if times == 0 {
+		return []keyRange{r}, nil
+	}
+	mid, err := read(v, func(s session) ([]byte, error) { return s.middle(cf, r) })
+	if mid == nil || err != nil {
+		return []keyRange{r}, err
+	}
+	left, err := v.split(cf, keyRange{r.lo, mid}, times-1)
+	if err != nil {
+		return nil, err
+	}
+	right, err := v.split(cf, keyRange{mid, r.hi}, times-1)
+	return slices.Concat(left, right), err
+}
+
+// middle returns a key between the first and the last row of a range, or nil.
+func (s session) middle(cf int, r keyRange) ([]byte, error) {
+	ends := [2][]byte{}
+	for i, flags := range []int{scanKeysOnly, scanKeysOnly | scanReverse} {
+		sc := s.scan(cf, r.lo, r.hi, flags)
+		sc.fill = 1
+		key, _, _ := sc.next()
+		ends[i] = bytes.Clone(key)
+		err := scanError(cf, sc)
+		sc.close()
+		if key == nil || err != nil {
+			return nil, err
+		}
+	}
+	first, last := ends[0], ends[1]
+	same := 0
+	for same < len(first) && same < len(last) && first[same] == last[same] {
+		same++
+	}
+	number := func(key []byte) uint64 {
+		var b [8]byte
+		copy(b[:], key[same:])
+		return binary.BigEndian.Uint64(b[:])
+	}
+	a, b := number(first), number(last)
+	if b-a < 2 {
+		return nil, nil
+	}
+	return binary.BigEndian.AppendUint64(bytes.Clone(first[:same]), a+(b-a)/2), nil
+}
