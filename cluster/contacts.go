@@ -16,15 +16,15 @@ const forgetSilence = 30 * time.Second
 // contacts logs when a node has not answered Raft's calls for a while, and when it answers again.
 // Raft would log every failed call.
 type contacts struct {
-	log      *slog.Logger
-	patience time.Duration // how long a node may be silent before it is logged
+	log     *slog.Logger
+	timeout time.Duration // how long a node may be silent before it is logged
 
 	mu     sync.Mutex // guards silent
 	silent map[raft.ServerID]*silentNode
 }
 
-func newContacts(log *slog.Logger, patience time.Duration) *contacts {
-	return &contacts{log: log, patience: patience, silent: map[raft.ServerID]*silentNode{}}
+func newContacts(log *slog.Logger, timeout time.Duration) *contacts {
+	return &contacts{log: log, timeout: timeout, silent: map[raft.ServerID]*silentNode{}}
 }
 
 type silentNode struct {
@@ -56,7 +56,7 @@ func (c *contacts) called(id raft.ServerID, start, now time.Time, err error) {
 	}
 	s.last = now
 	s.calls++
-	if !s.logged && now.Sub(s.since) >= c.patience {
+	if !s.logged && now.Sub(s.since) >= c.timeout {
 		s.logged = true
 		c.log.Warn("a node does not answer", "peer", string(id), "error", err)
 	}

@@ -22,7 +22,7 @@ func wantCopyStopped(t *testing.T, n *testNode, original string) {
 			t.Errorf("its error doesn't contain %q: %v", text, err)
 		}
 	}
-	if n.standing.lineage().Replaces(original) {
+	if n.fencing.lineage().Replaces(original) {
 		t.Errorf("it still claims to replace the cluster: %v", n.Identity().Lineage)
 	}
 }
@@ -35,8 +35,8 @@ func (c *testCluster) recorded() {
 	}
 }
 
-// One node's lost disk was filled from a backup, which makes a new cluster of it, while the other two go
-// on. Its unit may have --join or not.
+// One node has lost its disk and is restored from a backup, which makes it a new cluster, while the other two keep
+// running. It may be started with or without --join.
 func TestACopyDoesNotStopTheOriginal(t *testing.T) {
 	for _, join := range [][]string{{"n1", "n2", "n3"}, nil} {
 		t.Run(fmt.Sprint("join ", join), func(t *testing.T) {
@@ -89,7 +89,7 @@ func TestACopyDoesNotStopTheOriginal(t *testing.T) {
 
 var errCut = errors.New("the network is cut")
 
-// cutDiscovery lets a node's questions fail while the returned switch is on.
+// cutDiscovery makes a node's identity requests fail while the returned switch is on.
 func (c *testCluster) cutDiscovery(isCut func(from, to string) bool) (off *atomic.Bool) {
 	off = new(atomic.Bool)
 	c.parts = func(id string, p *Parts) {
@@ -157,10 +157,10 @@ func TestAMemberWithoutALeaderWaitsForTheDecision(t *testing.T) {
 	copied := c.recover("n3")
 	c.startOfThree("n3")
 	// n2 will have no leader for a while. However long that takes here, it counts as an election.
-	tenure := &c.nodes["n2"].standing.tenure
-	tenure.mu.Lock()
-	tenure.gap = time.Hour
-	tenure.mu.Unlock()
+	uptime := &c.nodes["n2"].fencing.uptime
+	uptime.mu.Lock()
+	uptime.gap = time.Hour
+	uptime.mu.Unlock()
 	c.stop("n1")
 	c.net.isolate("n1", true)
 	c.startOfThree("n1")
@@ -176,27 +176,27 @@ func TestAMemberWithoutALeaderWaitsForTheDecision(t *testing.T) {
 	}
 }
 
-func TestTenure(t *testing.T) {
-	now := tenure{gap: time.Hour}
-	if got := now.length(); got != leaderless {
+func TestLeaderUptime(t *testing.T) {
+	now := leaderUptime{gap: time.Hour}
+	if got := now.duration(); got != leaderless {
 		t.Errorf("before the first leader: %v", got)
 	}
-	now.extend(0)
-	if got := now.length(); got <= 0 || got > time.Minute {
+	now.observe(0)
+	if got := now.duration(); got <= 0 || got > time.Minute {
 		t.Errorf("with a new leader: %v", got)
 	}
-	now.extend(3 * time.Hour)
-	now.extend(time.Hour)
-	now.extend(leaderless)
-	if got := now.length(); got < 3*time.Hour || got > 4*time.Hour {
+	now.observe(3 * time.Hour)
+	now.observe(time.Hour)
+	now.observe(leaderless)
+	if got := now.duration(); got < 3*time.Hour || got > 4*time.Hour {
 		t.Errorf("another member has had a leader for 3h, this one says %v", got)
 	}
 	now.last = now.last.Add(-2 * time.Hour)
-	if got := now.length(); got != leaderless {
+	if got := now.duration(); got != leaderless {
 		t.Errorf("after a long time without a leader: %v", got)
 	}
-	now.extend(0)
-	if got := now.length(); got > time.Minute {
+	now.observe(0)
+	if got := now.duration(); got > time.Minute {
 		t.Errorf("with a leader again: %v", got)
 	}
 }

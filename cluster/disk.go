@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// lookAtDisk is how often a node checks whether its disk allows its role.
-	lookAtDisk = 500 * time.Millisecond
+	// diskPollInterval is how often a node checks whether its disk allows its role.
+	diskPollInterval = 500 * time.Millisecond
 	// lowDiskFactor multiplies the timeouts of a follower with a low disk, so that others stand for
 	// election first.
 	lowDiskFactor = 3
 	// A leader with a low disk hands over at once. If it is elected again, it waits for
-	// firstHandOverWait election timeouts before the next hand-over, then twice as long, up to
-	// longestHandOverWait. When the disk has had space for that long, the wait starts from 0.
-	firstHandOverWait   = 10
-	longestHandOverWait = 5 * time.Minute
+	// firstTransferWait election timeouts before the next hand-over, then twice as long, up to
+	// longestTransferWait. When the disk has had space for that long, the wait starts from 0.
+	firstTransferWait   = 10
+	longestTransferWait = 5 * time.Minute
 )
 
-// errNoSpace is a node's answer to entries for which its disk has no room. Raft's transport keeps
+// errNoSpace is a node's response to entries for which its disk has no room. Raft's transport keeps
 // only the text.
 var errNoSpace = errors.New("cluster: the data disk of this node has no room for entries")
 
@@ -50,7 +50,7 @@ type diskRole struct {
 
 func (d *diskRole) run(ctx context.Context) {
 	slow := false
-	for contract.Pause(ctx, lookAtDisk) {
+	for contract.Pause(ctx, diskPollInterval) {
 		leads := d.replica.leads()
 		if want := d.gate.Disk().Low && !leads; want != slow {
 			factor := time.Duration(1)
@@ -110,14 +110,14 @@ func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) {
 		return
 	}
 	if d.wait == 0 {
-		d.wait = firstHandOverWait * d.o.ElectionTimeout
+		d.wait = firstTransferWait * d.o.ElectionTimeout
 	}
 	d.notBefore = now.Add(d.wait)
-	d.wait = min(2*d.wait, longestHandOverWait)
+	d.wait = min(2*d.wait, longestTransferWait)
 	d.logged = false
 	d.log.Warn("the data disk is low: the leadership goes to a node with space")
-	d.metrics.diskHandOvers.Inc()
-	d.leadership.handOver(ctx)
+	d.metrics.diskTransfers.Inc()
+	d.leadership.transferLeadership(ctx)
 }
 
 // diskError is what the status says while the disk is low.

@@ -117,13 +117,13 @@ func TestALeaderWithALowDiskHandsOver(t *testing.T) {
 	}
 	c.write("after", "x")
 	term := second.replica.raft.Load().CurrentTerm()
-	time.Sleep(3 * lookAtDisk)
+	time.Sleep(3 * diskPollInterval)
 	d.set(lowish, second.id)
 	waitFor(t, "writes are refused", func() bool {
 		_, err := second.Propose(t.Context(), put("refused", "x"))
 		return reasonOf(err) == contract.DiskLow
 	})
-	time.Sleep(4 * lookAtDisk)
+	time.Sleep(4 * diskPollInterval)
 	if r := second.replica.raft.Load(); r.State() != raft.Leader || r.CurrentTerm() != term {
 		t.Errorf("all disks are low, but the leadership moved: term %d, %v", r.CurrentTerm(), r.State())
 	}

@@ -18,10 +18,10 @@ import (
 //
 // A copy that is started while the original is down can't be noticed.
 const (
-	// replacePatience is how long a member must be silent before another node may take over its id,
+	// takeoverTimeoutFactor is how long a member must be silent before another node may take over its id,
 	// in election timeouts. The member may only be paused or restarting, and its vote may be needed
 	// for a quorum.
-	replacePatience = 3
+	takeoverTimeoutFactor = 3
 	// showDuplicate is how long the status shows a duplicate after it was last seen. It tries again
 	// every second.
 	showDuplicate = 10 * time.Second
@@ -33,12 +33,12 @@ type duplicate struct {
 	seen time.Time
 }
 
-// silence has the times of the first and the last unanswered question to a member whose id another
+// silence has the times of the first and the last unanswered request to a member whose id another
 // node wants.
 type silence struct{ since, asked time.Time }
 
 // mayReplace returns nil if a node at the address by may take over the id of a member, because the
-// member has moved or was wiped (fresh). It asks the member's last known address. If the answer
+// member has moved or was wiped (fresh). It asks the member's last known address. If the response
 // comes from
 //
 //   - a node that runs Raft, the id is in use, and both nodes are told. It may also be the same
@@ -66,22 +66,22 @@ func (r *roster) mayReplace(ctx context.Context, s raft.Server, by string, fresh
 	if ctx.Err() != nil {
 		return fmt.Errorf("%w: %w", contract.ErrNotReady, ctx.Err())
 	}
-	if quiet := r.silentFor(id); quiet < r.patience {
+	if quiet := r.silentFor(id); quiet < r.takeoverTimeout {
 		return fmt.Errorf("%w: node %s at %s has not answered for %v; a node at another address may take "+
 			"over its id after %v: %w",
-			contract.ErrNotReady, id, at, quiet.Round(time.Millisecond), r.patience, err)
+			contract.ErrNotReady, id, at, quiet.Round(time.Millisecond), r.takeoverTimeout, err)
 	}
 	return nil
 }
 
-// silentFor notes another unanswered question to a member, and returns how long it has been silent.
+// silentFor notes another unanswered request to a member, and returns how long it has been silent.
 // After a pause without questions, it starts from 0.
 func (r *roster) silentFor(id string) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
 	s, ok := r.silent[id]
-	if !ok || now.Sub(s.asked) > r.patience+2*lookAtJoin {
+	if !ok || now.Sub(s.asked) > r.takeoverTimeout+2*joinPollInterval {
 		s.since = now
 	}
 	s.asked = now

@@ -6,19 +6,19 @@ import (
 )
 
 const (
-	// expireEvery is the pause between two looks for documents that have expired. Reads leave them out
-	// meanwhile.
-	expireEvery = 5 * time.Second
-	// maxExpireCommands bounds the deletions after one look, so that a leader's other duties go on.
+	// expiryInterval is how often the leader checks for expired documents. Until they are deleted, reads filter them
+	// out.
+	expiryInterval = 5 * time.Second
+	// maxExpireCommands bounds the delete commands of one check, so that the leader's other duties are not starved.
 	maxExpireCommands = 20
 )
 
-// removeExpired deletes documents that have expired, if it is time to look for them.
-func (l *leadership) removeExpired(ctx context.Context, looked *time.Time) {
-	if l.expired == nil || time.Since(*looked) < expireEvery {
+// removeExpired deletes expired documents if expiryInterval has passed since lastCheck, and then updates lastCheck.
+func (l *leadership) removeExpired(ctx context.Context, lastCheck *time.Time) {
+	if l.expired == nil || time.Since(*lastCheck) < expiryInterval {
 		return
 	}
-	*looked = time.Now()
+	*lastCheck = time.Now()
 	for range maxExpireCommands {
 		deletion, err := l.expired(ctx, l.host.o.Now().UnixMilli())
 		if err != nil || deletion == nil {

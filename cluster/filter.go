@@ -18,7 +18,7 @@ type requestFilter struct {
 	metrics   *metrics
 	replica   *replica
 	roster    *roster
-	standing  *standing
+	fencing   *fencingState
 	gate      *admission.Gate
 	entries   raft.LogStore
 	snapshots raft.SnapshotStore
@@ -43,12 +43,12 @@ func (f *requestFilter) admit(rpc raft.RPC) bool {
 	return true
 }
 
-// compareLog compares this node's state with an entry of a leader's log. Only a leader of the newest term
-// has everything that is committed.
+// compareLog checks that this node's applied position is consistent with an entry of a leader's log. Leaders of older
+// terms are ignored: only the leader of the newest term is sure to have every committed entry.
 func (f *requestFilter) compareLog(leaderTerm, index, term uint64) {
 	applied, at := f.state.Applied()
 	if index <= applied && leaderTerm >= f.replica.term() {
-		f.standing.check.CompareLog(applied, at, index, term)
+		f.fencing.check.CompareLog(applied, at, index, term)
 	}
 }
 

@@ -13,36 +13,39 @@ import (
 )
 
 const (
-	// leaderLook is how often a node that waits for the leader's answer checks whether that node
-	// still leads.
-	leaderLook = 100 * time.Millisecond
-	// leaderGrace is how long an old leader has for its answer once this node knows the new one. If
-	// it is alive, it has lost its writes by then and says so.
+	// leaderPollInterval is how often a node that waits for the leader's response checks whether that leader still
+	// leads.
+	leaderPollInterval = 100 * time.Millisecond
+	// leaderGrace is how long a follower still waits for the old leader's response after it has learned of a new
+	// leader. An old leader that is alive has failed its pending writes by then, and has reported that.
 	leaderGrace = 500 * time.Millisecond
 )
 
-// forwarder brings the writes of this node's clients into the log, whoever leads.
+// forwarder gets the writes of this node's clients into the log: it proposes them if this node leads, and forwards
+// them to the leader otherwise.
 type forwarder struct {
 	replica   *replica
 	endpoint  *peers.Endpoint
-	standing  *standing
+	fencing   *fencingState
 	proposals *proposals
 	outbox    outbox.Outbox // to the leader
 }
 
 func (g *Group) newForwarder() *forwarder {
-	f := &forwarder{replica: g.replica, endpoint: g.endpoint, standing: g.standing, proposals: g.proposals}
+	f := &forwarder{replica: g.replica, endpoint: g.endpoint, fencing: g.fencing, proposals: g.proposals}
 	f.outbox.Ctx, f.outbox.Run, f.outbox.Deliver = g.tasks.ctx, g.tasks.run, f.deliver
 	return f
 }
 
-// propose lets the leader propose a command for a client. Without a command it only asks whether
-// the leader would take one now. If the leadership moves meanwhile, the command follows it. One that
-// may have been applied is sent again only if it has an idempotency key.
+// propose has the leader propose a client's command. With a nil command, it only checks whether the leader would
+// admit a write now.
+//
+// If the leader changes meanwhile, the command is sent to the new leader. A command whose outcome is unknown is sent
+// again only if it has an idempotency key (invariant G4).
 func (f *forwarder) propose(
 	ctx context.Context, w contract.Write, c *command.Command,
 ) (result *command.Result, err error) {
-	if f.proposals.state.ClusterID() == "" { // clients couldn't tell of which cluster the answer's index is
+	if f.proposals.state.ClusterID() == "" { // the response would have an index, but no cluster id for it
 		return nil, errNoData
 	}
 	var encoded []byte
@@ -51,12 +54,12 @@ func (f *forwarder) propose(
 			return nil, err
 		}
 	}
-	maybe := false // an earlier attempt may have been applied
+	maybeApplied := false // an earlier attempt may have been applied
 	for {
 		leader, _ := f.replica.leader()
 		switch {
 		case f.replica.leads():
-			result, err = f.lead(ctx, w, c, encoded)
+			result, err = f.proposeLocally(ctx, w, c, encoded)
 		case leader == "" || leader == f.replica.id:
 			err = contract.ErrNoLeader
 		default:
@@ -72,17 +75,18 @@ func (f *forwarder) propose(
 		if !refused && !(unknown && c.GetIdempotency() != nil) {
 			break
 		}
-		maybe = maybe || unknown
+		maybeApplied = maybeApplied || unknown
 	}
-	// Only what the state machine keeps under the key says what became of the earlier attempt.
-	if maybe && (err != nil || !result.GetOutcome().Kept()) {
+	// After an attempt with an unknown outcome, only a result that the state machine stores under the idempotency key
+	// is conclusive. Any other result says nothing about the earlier attempt.
+	if maybeApplied && (err != nil || !result.GetOutcome().Kept()) {
 		return nil, &contract.OutcomeUnknownError{Cause: err}
 	}
 	return result, err
 }
 
-// lead proposes a command here.
-func (f *forwarder) lead(
+// proposeLocally admits and proposes a command on this node, which is the leader.
+func (f *forwarder) proposeLocally(
 	ctx context.Context, w contract.Write, c *command.Command, encoded []byte,
 ) (*command.Result, error) {
 	pr, err := f.proposals.prepareFor(w, c, encoded)
@@ -103,19 +107,19 @@ func (f *forwarder) deliver(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer f.whileLeads(ctx, cancel, leader)()
+	defer f.cancelOnNewLeader(ctx, cancel, leader)()
 	id, addr := splitAddress(to)
 	return f.endpoint.CallBytes(ctx, addr, id, routePropose, body, outbox.MaxResponseBytes)
 }
 
-// whileLeads cancels a request leaderGrace after this node has learned of another leader, until the
-// returned function is called. A frozen or isolated leader closes no connection, and the node would
-// wait for it until the deadline.
-func (f *forwarder) whileLeads(ctx context.Context, cancel context.CancelFunc, leader string) (stop func()) {
-	// Nearly every request is answered before the first look.
-	watch := time.AfterFunc(leaderLook, func() {
+// cancelOnNewLeader cancels a request leaderGrace after this node has learned of another leader. A frozen or
+// partitioned leader doesn't close its connections, so the request would otherwise wait until its deadline. Call stop
+// when the request has ended.
+func (f *forwarder) cancelOnNewLeader(ctx context.Context, cancel context.CancelFunc, leader string) (stop func()) {
+	// Nearly every request ends before the first poll, so the polling goroutine rarely starts.
+	watch := time.AfterFunc(leaderPollInterval, func() {
 		var since time.Time
-		for contract.Pause(ctx, leaderLook) {
+		for contract.Pause(ctx, leaderPollInterval) {
 			switch now, _ := f.replica.leader(); {
 			case now == "" || now == leader:
 				since = time.Time{}
@@ -129,9 +133,9 @@ func (f *forwarder) whileLeads(ctx context.Context, cancel context.CancelFunc, l
 	return func() { watch.Stop() }
 }
 
-// onPropose proposes the commands of another node's clients.
+// onPropose serves routePropose: it proposes the commands that another node has forwarded.
 func (f *forwarder) onPropose(ctx context.Context, body []byte) ([]byte, error) {
-	if err := f.standing.represents(); err != nil {
+	if err := f.fencing.checkMember(); err != nil {
 		return nil, err
 	}
 	list, err := outbox.DecodeRequest(body)
@@ -147,11 +151,11 @@ func (f *forwarder) onPropose(ctx context.Context, body []byte) ([]byte, error) 
 // proposeAll proposes the commands of other nodes' clients here, and sets their results.
 func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) error {
 	now, last := time.Now(), time.Duration(0)
-	pending := make([]*proposal, len(list)) // nil: refused, or only asked
+	pending := make([]*proposal, len(list)) // nil: refused, or only an admission check
 	var queue []*proposal
 	for i := range list {
 		r := &list[i]
-		if r.Err == nil && r.Command != nil { // nodes of other shards don't know the level of this one
+		if r.Err == nil && r.Command != nil { // nodes of other shards don't know this group's format level
 			r.Err = f.proposals.check(r.Command, r.Encoded)
 		}
 		if r.Err == nil {
@@ -168,7 +172,7 @@ func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) erro
 	}
 	ctx, cancel := context.WithDeadline(ctx, now.Add(last))
 	defer cancel()
-	for i, pr := range slices.Backward(pending) { // the last one first, so that this goroutine wakes up once
+	for i, pr := range slices.Backward(pending) { // in reverse, so that this goroutine wakes up only once
 		if pr != nil {
 			list[i].Result, list[i].Err = f.proposals.await(ctx, pr)
 		}

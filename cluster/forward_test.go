@@ -42,7 +42,7 @@ func TestAFollowerProposes(t *testing.T) {
 	}
 }
 
-// A new node, or one with a new disk, refuses writes until it has the cluster's data. Its answers lack the cluster's
+// A new node, or one with a new disk, refuses writes until it has the cluster's data. Its responses lack the cluster's
 // id, so a client's next read would not wait for the write.
 func TestANodeWithoutDataRefusesWrites(t *testing.T) {
 	c := newTestCluster(t)
@@ -92,8 +92,8 @@ func TestAWriteThatExpiresAtTheLeaderIsNeverApplied(t *testing.T) {
 	}
 }
 
-// The leader has a write and does not answer, and another node takes over. The write follows it only if it has an
-// idempotency key. Its deadline is later than the test's.
+// The leader receives a write and never responds, and another node takes over. The write is resent to the new leader
+// only if it has an idempotency key. The write's deadline is later than the test's.
 func TestAWriteFollowsTheLeadership(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()

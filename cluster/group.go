@@ -38,7 +38,7 @@ type Group struct {
 	identity *identity
 	replica  *replica
 	roster   *roster
-	standing *standing
+	fencing  *fencingState
 	parts    Parts
 	started  time.Time
 
@@ -66,7 +66,7 @@ type Group struct {
 }
 
 // OpenGroup checks the group's directory (see startup.go) and starts this node's part in
-// the group. If the node has Raft state, or founds a cluster alone, Raft runs when
+// the group. If the node has Raft state, or bootstraps a cluster alone, Raft runs when
 // OpenGroup returns. Otherwise the node looks for its cluster in the background, and Ready
 // returns nil when it has joined.
 //
@@ -133,14 +133,14 @@ func (g *Group) build() {
 			Version:  host.Version,
 			Learner:  g.o.Learner,
 		},
-		process:  g.host.process,
-		replica:  g.replica,
-		state:    g.state,
-		endpoint: g.endpoint,
-		log:      g.log,
-		patience: replacePatience * g.o.ElectionTimeout,
-		moved:    map[string]move{},
-		silent:   map[string]silence{},
+		process:         g.host.process,
+		replica:         g.replica,
+		state:           g.state,
+		endpoint:        g.endpoint,
+		log:             g.log,
+		takeoverTimeout: takeoverTimeoutFactor * g.o.ElectionTimeout,
+		moved:           map[string]move{},
+		silent:          map[string]silence{},
 	}
 	g.search = bootstrap.New(newcomer{g}, bootstrap.Options{
 		Self:    bootstrap.Server{ID: id, Addr: g.host.RaftAddr()},
@@ -159,9 +159,9 @@ func (g *Group) build() {
 		Registerer: registerer,
 	})
 	g.scan = statecheck.NewScan(g.parts.VerifyState, host.Now, g.log, registerer)
-	g.standing = &standing{identity: g.identity, state: g.state, search: g.search, check: g.check, log: g.log}
-	g.standing.tenure.gap = tenureGap * g.o.ElectionTimeout
-	g.standing.successor.Store(g.identity.record().Successor)
+	g.fencing = &fencingState{identity: g.identity, state: g.state, search: g.search, check: g.check, log: g.log}
+	g.fencing.uptime.gap = maxLeaderGap * g.o.ElectionTimeout
+	g.fencing.successor.Store(g.identity.record().Successor)
 
 	g.proposals = g.newProposals()
 	g.forwarder = g.newForwarder()
@@ -178,13 +178,13 @@ func (g *Group) build() {
 	}
 	g.membership = &membership{
 		o: g.o, log: g.log, state: g.state, tasks: g.tasks, replica: g.replica, roster: g.roster,
-		standing:  g.standing,
+		fencing:   g.fencing,
 		proposals: g.proposals,
 		admit:     g.parts.AdmitMember,
 	}
 	g.leadership = &leadership{
 		o: g.o, host: g.host, log: g.log, state: g.state, metrics: g.metrics, identity: g.identity,
-		replica: g.replica, roster: g.roster, standing: g.standing,
+		replica: g.replica, roster: g.roster, fencing: g.fencing,
 		proposals:  g.proposals,
 		membership: g.membership,
 		expired:    g.parts.Expired,
@@ -196,7 +196,7 @@ func (g *Group) build() {
 	}
 	g.presence = &presence{
 		o: g.o, host: g.host, log: g.log, state: g.state, identity: g.identity, replica: g.replica,
-		roster: g.roster, standing: g.standing,
+		roster: g.roster, fencing: g.fencing,
 		search: g.search, kicked: make(chan struct{}, 1),
 	}
 	g.joinWatch = g.newJoinWatch()
@@ -236,18 +236,18 @@ func (g *Group) propose(ctx context.Context, w contract.Write, c *command.Comman
 	ctx, cancel := withTimeout(ctx, proposeTimeout)
 	defer cancel()
 	switch {
-	case g.standing.represents() != nil:
-		return nil, g.standing.represents()
+	case g.fencing.checkMember() != nil:
+		return nil, g.fencing.checkMember()
 	case !g.replica.running():
-		return nil, g.standing.notRunning()
+		return nil, g.fencing.notRunning()
 	}
 	return g.forwarder.propose(ctx, w, c)
 }
 
-// ProposeHere is ProposeFor for commands that another node has sent, if this node leads. It sets their results. Errors
-// that say that it doesn't lead any more mean that the command wasn't applied.
+// ProposeHere proposes commands that another node has forwarded, and sets their results in list. It never forwards
+// them again: if this node is not the leader, each command gets an error that says so, and was not applied.
 func (g *Group) ProposeHere(ctx context.Context, list []outbox.Received) error {
-	if err := g.standing.represents(); err != nil {
+	if err := g.fencing.checkMember(); err != nil {
 		return err
 	}
 	return g.forwarder.proposeAll(ctx, list)
@@ -259,9 +259,8 @@ func (g *Group) CheckAdmission(ctx context.Context, w contract.Write) error {
 	return err
 }
 
-// AdmitWrite is CheckAdmission without a question to another node: on a follower it returns nil. With it, a
-// request can be refused before its body, of about that many bytes, is read. deletes means that the write
-// can only free space.
+// AdmitWrite is CheckAdmission without an RPC: on a follower it returns nil. It lets the API refuse a request before
+// reading its body. bytes is the approximate size of the body, and deletes means that the write can only free space.
 func (g *Group) AdmitWrite(w contract.Write, bytes int64, deletes bool) error {
 	if !g.replica.leads() {
 		return nil
@@ -290,9 +289,9 @@ func (g *Group) ReadIndex(ctx context.Context, c contract.Consistency) (stamp co
 	defer func() { g.metrics.read(c.Level, time.Since(start), err) }()
 	ctx, cancel := withTimeout(ctx, readTimeout)
 	defer cancel()
-	mayRead := g.standing.represents
+	mayRead := g.fencing.checkMember
 	if c.Level == contract.Local {
-		mayRead = g.standing.serves
+		mayRead = g.fencing.checkServing
 	}
 	if err := mayRead(); err != nil {
 		return contract.ReadStamp{}, err
@@ -343,13 +342,13 @@ func (g *Group) TransferLeadership(ctx context.Context, to string) error {
 // Snapshot takes a snapshot of this node's state, removes the log that is no longer needed, and
 // returns the index of the newest snapshot. It takes none if nothing was applied since the last.
 func (g *Group) Snapshot(ctx context.Context) (index uint64, err error) {
-	if !g.replica.running() || g.standing.replaced() != nil {
-		return 0, g.standing.notRunning()
+	if !g.replica.running() || g.fencing.replaced() != nil {
+		return 0, g.fencing.notRunning()
 	}
 	return g.snapshots.take(ctx)
 }
 
-// Commands calls a function with the commands in this node's log that are applied here, the oldest first.
+// Commands calls f with each command in this node's log that is applied here, oldest first.
 func (g *Group) Commands(f func(*command.Command)) error {
 	next, err := g.entries.FirstIndex()
 	if err != nil || next == 0 {
@@ -406,8 +405,8 @@ func (g *Group) LogRecords(index uint64, maxBytes int) (first uint64, records []
 // all nodes record the hash of their state, and the check compares these. Without it, or without
 // a leader, it compares the newest hashes that all have. Errors: ErrNotReady, ErrShutdown.
 func (g *Group) CheckState(ctx context.Context, mark bool) (*wire.Consistency, error) {
-	if !g.replica.running() || g.standing.replaced() != nil {
-		return nil, g.standing.notRunning()
+	if !g.replica.running() || g.fencing.replaced() != nil {
+		return nil, g.fencing.notRunning()
 	}
 	return g.check.Compare(ctx, mark), nil
 }
@@ -415,7 +414,7 @@ func (g *Group) CheckState(ctx context.Context, mark bool) (*wire.Consistency, e
 // StartVerification starts a full scan of this node's state in the background, unless one is
 // running, and returns its progress. bytesPerSecond limits its rate; 0 is no limit.
 func (g *Group) StartVerification(bytesPerSecond int64) (now wire.Verification, started bool, err error) {
-	if g.standing.closing.Load() {
+	if g.fencing.closing.Load() {
 		return wire.Verification{}, false, contract.ErrShutdown
 	}
 	spawn := func(f func()) { g.tasks.run(func(context.Context) { f() }) }
@@ -434,11 +433,11 @@ func (g *Group) StopVerification() { g.scan.Stop() }
 // connections.
 func (g *Group) Close(ctx context.Context) error {
 	g.closeOnce.Do(func() {
-		if g.standing != nil {
-			g.standing.closing.Store(true)
+		if g.fencing != nil {
+			g.fencing.closing.Store(true)
 			g.proposals.close()
 			g.drain(ctx)
-			g.leadership.handOver(ctx)
+			g.leadership.transferLeadership(ctx)
 		}
 		g.closeErr = g.release(ctx)
 	})
@@ -460,11 +459,11 @@ func (g *Group) drain(ctx context.Context) {
 func (g *Group) release(ctx context.Context) error {
 	g.tasks.cancel()
 	var errs []error
-	if g.standing != nil {
+	if g.fencing != nil {
 		errs = append(errs, g.stopRaft(), g.endpoint.Shutdown(ctx))
 	}
 	g.tasks.wait()
-	if g.standing != nil {
+	if g.fencing != nil {
 		g.endpoint.Close()
 	}
 	if g.votes != nil {

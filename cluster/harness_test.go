@@ -333,7 +333,7 @@ func testOptions(id, dir string) nodeOptions {
 	o.HeartbeatTimeout, o.ElectionTimeout = 600*time.Millisecond, 600*time.Millisecond
 	o.tuning.commitTimeout = 10 * time.Millisecond
 	o.tuning.pollInterval = 50 * time.Millisecond
-	o.tuning.lookAtJoin = 100 * time.Millisecond
+	o.tuning.joinPollInterval = 100 * time.Millisecond
 	o.PromoteAfter = 200 * time.Millisecond
 	return o
 }

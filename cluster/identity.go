@@ -27,12 +27,12 @@ type identityRecord struct {
 	Format    int    `json:"format"`
 	NodeID    string `json:"node_id"`
 	ClusterID string `json:"cluster_id,omitempty"`
-	// Founder is true from when this node agrees to found the cluster until the first entry is
-	// applied. Meanwhile the Raft state may be empty. Otherwise an empty Raft state means that it
-	// was lost, and that the node must not vote.
-	Founder bool `json:"founder,omitempty"`
-	// Pending are the voters with which this node bootstraps Raft, if it founds the cluster. It is
-	// set and cleared with Founder.
+	// Bootstrapping is true from when this node agrees to bootstrap the cluster until the first entry is applied.
+	// Meanwhile the Raft state may be empty. At any other time, an empty Raft state means that the state was lost,
+	// and that the node must not vote. The stored name of the field is "founder".
+	Bootstrapping bool `json:"founder,omitempty"`
+	// Pending are the voters with which this node bootstraps Raft, if it bootstraps the cluster. It is
+	// set and cleared with Bootstrapping.
 	Pending []bootstrap.Server `json:"pending,omitempty"`
 	// LogLost means that this node lost its log and hasn't joined again since. It has no vote.
 	LogLost bool `json:"log_lost,omitempty"`
@@ -43,7 +43,7 @@ type identityRecord struct {
 	// Recovering is the new cluster of a recovery that hasn't finished. The recovery must be
 	// repeated before the node may start.
 	Recovering string `json:"recovering,omitempty"`
-	// RecoveredAt is when a recovery made this node's cluster from the data of another one, by this
+	// RecoveredAt is when a recovery or restore created this node's cluster from another cluster's data, by this
 	// node's clock.
 	RecoveredAt time.Time `json:"recovered_at,omitzero"`
 }
@@ -114,7 +114,7 @@ func NoteLostLog(dataDir, nodeID string) error {
 	if err != nil {
 		return err
 	}
-	if rec := id.record(); rec.ClusterID == "" || rec.Founder || rec.LogLost {
+	if rec := id.record(); rec.ClusterID == "" || rec.Bootstrapping || rec.LogLost {
 		return nil
 	}
 	return id.update(func(r *identityRecord) { r.LogLost = true })
@@ -186,11 +186,11 @@ func (id *identity) update(change func(*identityRecord)) error {
 }
 
 // pin makes this node a member of the cluster for good.
-func (id *identity) pin(clusterID string, founder bool) error {
+func (id *identity) pin(clusterID string, bootstrapping bool) error {
 	if id.clusterID() == clusterID {
 		return nil
 	}
-	return id.update(func(r *identityRecord) { r.ClusterID, r.Founder = clusterID, founder })
+	return id.update(func(r *identityRecord) { r.ClusterID, r.Bootstrapping = clusterID, bootstrapping })
 }
 
 // checkState compares the cluster id with that of the state.

@@ -9,7 +9,7 @@ import (
 )
 
 // commitEvery is how often Raft learns which entries are committed while new ones come in. The state
-// machine then applies many at once, which takes less than half the processor time.
+// machine then applies many at once, which takes less than half the CPU time.
 const commitEvery = 25 * time.Millisecond
 
 // inbox is the transport from which Raft gets its requests. It drops those that are not for Raft,
@@ -70,7 +70,7 @@ func (b *inbox) run(ctx context.Context) {
 		}
 		select {
 		case b.requests <- rpc:
-			b.install.Store(snapshot) // Raft takes one request at a time, so the one before is done
+			b.install.Store(snapshot) // Raft handles one request at a time, so an earlier install has ended
 		case <-ctx.Done():
 			return
 		}
@@ -98,7 +98,7 @@ type namedCommit struct{ index, term uint64 }
 //
 // A follower learns the commit index from the leader's requests for entries. If there are no more
 // writes, the next request comes after CommitTimeout, and until then a read would wait for an entry
-// that this node already has. But the leader's answer to a read also has its commit index. So this
+// that this node already has. But the leader's response to a read also has its commit index. So this
 // node repeats the leader's last request to its own Raft, without entries and with the newer commit
 // index.
 //

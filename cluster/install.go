@@ -15,16 +15,17 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// installPatience is how long a snapshot that a leader sends may make no progress. Then the leader tries again.
-// Between the last byte and the restore, the follower syncs the files and applies entries that wait.
-const installPatience = time.Minute
+// installStallTimeout is how long the transfer of a snapshot may make no progress before the leader starts over. It
+// must cover the time between the last byte and the restore, in which the follower syncs the files and applies
+// pending entries.
+const installStallTimeout = time.Minute
 
 // InstallSnapshot sends a snapshot, and returns when the node has installed it or refused it.
 //
-// Over a slow link that may take hours, so no deadline is right for the whole of it. The library has only that, so
-// the snapshot gets a transport of its own, without a deadline, and its connection is closed when there is no
-// progress: nothing more is sent, and the node isn't restoring either. This node may lose the leadership meanwhile.
-// The next leader goes on from what the node has then.
+// Over a slow link that may take hours, so no fixed deadline fits, but a fixed deadline is all that the library
+// offers. The snapshot therefore gets its own transport without a deadline, and a watchdog closes the connection when
+// the install stalls: no more bytes are sent, and the follower isn't restoring either. If this node loses the
+// leadership meanwhile, the next leader continues from whatever state the follower has by then.
 func (t *transport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader,
@@ -43,7 +44,7 @@ func (t *transport) InstallSnapshot(
 	defer watch.Wait()
 	defer cut(nil)
 
-	t.installing.Store(id, true) // it doesn't answer anything else
+	t.installing.Store(id, true) // the follower serves no other RPC meanwhile
 	defer t.installing.Delete(id)
 	err := sender.InstallSnapshot(id, target, args, resp, sent)
 	if err != nil && ctx.Err() != nil {
@@ -57,13 +58,13 @@ func (t *transport) awaitStall(
 	ctx context.Context, id raft.ServerID, target raft.ServerAddress, sent *countingReader,
 ) error {
 	last, moved := sent.count.Load(), time.Now()
-	for contract.Pause(ctx, t.o.InstallPatience/60) {
+	for contract.Pause(ctx, t.o.InstallStallTimeout/60) {
 		if now := sent.count.Load(); now != last || t.o.Restoring(ctx, id, target) {
 			last, moved = now, time.Now()
 		}
-		if time.Since(moved) > t.o.InstallPatience {
+		if time.Since(moved) > t.o.InstallStallTimeout {
 			return fmt.Errorf("cluster: node %s has got %d bytes of the snapshot, and no more for %v", id, last,
-				t.o.InstallPatience)
+				t.o.InstallStallTimeout)
 		}
 	}
 	return ctx.Err()
@@ -80,7 +81,8 @@ func (r *countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// installLink dials the connection for one snapshot, which is closed when the context ends. It accepts none.
+// installLink is the raft.StreamLayer for one snapshot. The connection that it dials is closed when ctx ends. It
+// accepts no connections.
 type installLink struct {
 	raft.StreamLayer
 	ctx     context.Context
@@ -106,7 +108,8 @@ func (l *installLink) Close() error {
 	return nil
 }
 
-// install is a snapshot that this node gets from a leader. Raft does nothing else until it is installed.
+// install tracks a snapshot that this node is receiving from a leader. Raft does nothing else until the snapshot is
+// installed.
 type install struct {
 	countingReader
 	size int64
@@ -127,7 +130,7 @@ func (i *install) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// install returns the snapshot that this node gets, or nil.
+// install returns the progress of the snapshot that this node is receiving, or nil if there is none.
 func (r *replica) install() *wire.Install {
 	b := r.inbox.Load()
 	if b == nil {
@@ -140,7 +143,8 @@ func (r *replica) install() *wire.Install {
 	return &wire.Install{ReceivedBytes: uint64(i.count.Load()), Bytes: uint64(i.size)}
 }
 
-// installing returns an error while this node gets a snapshot: its state is outdated, and Raft does nothing else.
+// installing returns an error while this node receives or restores a snapshot: its state is outdated, and Raft does
+// nothing else.
 func (r *replica) installing(state StateMachine) error {
 	const mb = 1e6
 	i := r.install()

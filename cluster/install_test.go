@@ -29,11 +29,11 @@ func (r *slowReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Only a pause in the progress of a snapshot is an error, however long the transfer and the restore take.
+// An install fails only if it stalls, however long the transfer and the restore take.
 func TestASnapshotTakesAsLongAsItMakesProgress(t *testing.T) {
 	const size = 64 << 10
 	o := testTransport()
-	o.Timeout, o.InstallPatience = 400*time.Millisecond, 600*time.Millisecond
+	o.Timeout, o.InstallStallTimeout = 400*time.Millisecond, 600*time.Millisecond
 	var asked atomic.Int64
 	var restoring atomic.Bool
 	o.Restoring = func(context.Context, raft.ServerID, raft.ServerAddress) bool {
@@ -65,7 +65,7 @@ func TestASnapshotTakesAsLongAsItMakesProgress(t *testing.T) {
 	result := send()
 	rpc := receive()
 	restoring.Store(true)
-	for begin := asked.Load(); asked.Load() < begin+90; { // the leader asks 60 times in its patience
+	for begin := asked.Load(); asked.Load() < begin+90; { // the leader polls 60 times per stall timeout
 		time.Sleep(time.Millisecond)
 	}
 	rpc.Respond(&raft.InstallSnapshotResponse{Success: true}, nil)

@@ -16,25 +16,25 @@ import (
 
 // A node with Raft state doesn't look for its cluster, so it wouldn't notice that its join
 // addresses belong to another one. Its directory may come from elsewhere, or it was once started
-// without --join and founded a cluster of its own. As the leader of that cluster, it would
+// without --join and bootstrapped a cluster of its own. As the leader of that cluster, it would
 // acknowledge writes that no other node has. So it keeps asking its join addresses for their
 // cluster. It also asks the other members, because one of them may have been started with an empty
 // directory and without --join, or may have been recovered or restored.
 //
-//   - If it is the only voter of its cluster, and all answers name another cluster, it doesn't
+//   - If it is the only voter of its cluster, and all responses name another cluster, it doesn't
 //     start. If it notices that later, it serves only local reads.
 //   - If it is one of several voters, all join addresses name another cluster, and it has had no
 //     leader since its start, it ends.
 //   - Otherwise it goes on, and its log and status show the addresses of another cluster. It needs
 //     a majority to acknowledge anything, so with a leader that is right.
 const (
-	// lookAtJoin is how often the join addresses and the members are asked.
-	lookAtJoin = 2 * time.Second
-	// askJoinTimeout limits the question to all of them.
-	askJoinTimeout = time.Second
-	// foreignPatience is how long one of several voters waits for a leader before it ends because
+	// joinPollInterval is how often the join addresses and the members are asked for their identity.
+	joinPollInterval = 2 * time.Second
+	// joinPollTimeout limits one poll of all of them.
+	joinPollTimeout = time.Second
+	// foreignTimeoutFactor is how long one of several voters waits for a leader before it ends because
 	// of its join addresses, in election timeouts.
-	foreignPatience = 3
+	foreignTimeoutFactor = 3
 	// logForeignEvery is how often join addresses of another cluster are logged.
 	logForeignEvery = 10 * time.Second
 )
@@ -45,32 +45,32 @@ type joinVerdict struct {
 	notes string // what an operator should correct
 }
 
-// joinWatch asks the join addresses for their cluster. It remembers the last answer of each, for
+// joinWatch asks the join addresses for their cluster. It remembers the last response of each, for
 // when one doesn't answer.
 type joinWatch struct {
-	o        Options
-	host     *Host
-	log      *slog.Logger
-	identity *identity
-	replica  *replica
-	roster   *roster
-	standing *standing
-	urls     []string // without this node's own
-	identify func(ctx context.Context, url string) (wire.Identity, error)
-	answers  map[string]wire.Identity // by URL
-	members  []wire.Identity          // of this node's cluster, in the last check
-	// strays is how many members' addresses belong to another cluster now.
+	o         Options
+	host      *Host
+	log       *slog.Logger
+	identity  *identity
+	replica   *replica
+	roster    *roster
+	fencing   *fencingState
+	urls      []string // without this node's own
+	identify  func(ctx context.Context, url string) (wire.Identity, error)
+	responses map[string]wire.Identity // by URL
+	members   []wire.Identity          // of this node's cluster, in the last check
+	// strays counts the members at whose address a node of another cluster responds.
 	strays atomic.Int64
 }
 
 func (g *Group) newJoinWatch() *joinWatch {
 	w := &joinWatch{
 		o: g.o, host: g.host, log: g.log, identity: g.identity, replica: g.replica, roster: g.roster,
-		standing: g.standing,
-		identify: g.identify, answers: map[string]wire.Identity{},
+		fencing:  g.fencing,
+		identify: g.identify, responses: map[string]wire.Identity{},
 	}
 	for _, url := range g.o.Join {
-		// This node's own API may not answer yet, and has nothing new to say.
+		// Skip this node's own address: its API may not be up yet, and its identity is known.
 		if url = strings.TrimRight(url, "/"); url != strings.TrimRight(g.roster.self.HTTPAddr, "/") {
 			w.urls = append(w.urls, url)
 		}
@@ -78,7 +78,7 @@ func (g *Group) newJoinWatch() *joinWatch {
 	return w
 }
 
-// others returns the other members that have an API, by its URL.
+// others returns the ids of the other members that have an API, by the URL of the API.
 func (w *joinWatch) others() map[string]string {
 	others := map[string]string{}
 	for _, m := range w.roster.members() {
@@ -89,7 +89,7 @@ func (w *joinWatch) others() map[string]string {
 	return others
 }
 
-// joinView summarizes the answers. The numbers are those of the join addresses.
+// joinView summarizes the responses of one poll. The counts are of join addresses only.
 type joinView struct {
 	cluster   string   // another cluster, or ""
 	strangers []string // its nodes
@@ -98,7 +98,7 @@ type joinView struct {
 	strays    []string // members at whose address is another cluster
 }
 
-// onlyStrangers reports whether all answers name another cluster.
+// onlyStrangers reports whether all responses name another cluster.
 func (v joinView) onlyStrangers() bool { return v.cluster != "" && v.own == 0 }
 
 func (v joinView) text(own string) string {
@@ -108,10 +108,10 @@ func (v joinView) text(own string) string {
 		own, v.cluster, strings.Join(v.strangers, ", "))
 }
 
-// look asks all join addresses and members at the same time. If hurry is set, one answer from this
-// node's cluster is enough.
-func (w *joinWatch) look(ctx context.Context, hurry bool) joinView {
-	type answer struct {
+// poll fetches the identity of all join addresses and members concurrently. With hurry, it stops at the first
+// response from another node of this node's cluster.
+func (w *joinWatch) poll(ctx context.Context, hurry bool) joinView {
+	type response struct {
 		url string
 		id  wire.Identity
 		err error
@@ -123,22 +123,22 @@ func (w *joinWatch) look(ctx context.Context, hurry bool) joinView {
 			urls = append(urls, url)
 		}
 	}
-	answers := make(chan answer, len(urls))
-	ctx, cancel := context.WithTimeout(ctx, askJoinTimeout)
+	responses := make(chan response, len(urls))
+	ctx, cancel := context.WithTimeout(ctx, joinPollTimeout)
 	defer cancel()
 	for _, url := range urls {
 		go func() {
 			id, err := w.identify(ctx, url)
-			answers <- answer{url, id, err}
+			responses <- response{url, id, err}
 		}()
 	}
 	w.members = nil
 	for range urls {
-		a := <-answers
+		a := <-responses
 		if a.err != nil {
 			continue
 		}
-		w.answers[a.url] = a.id
+		w.responses[a.url] = a.id
 		if own == "" || a.id.ClusterID != own {
 			continue
 		}
@@ -153,18 +153,19 @@ func (w *joinWatch) look(ctx context.Context, hurry bool) joinView {
 func (w *joinWatch) view(own string, others map[string]string) joinView {
 	var v joinView
 	for url, member := range others {
-		if id := w.answers[url]; id.NodeID == member && id.ClusterID != "" && id.ClusterID != own {
+		if id := w.responses[url]; id.NodeID == member && id.ClusterID != "" && id.ClusterID != own {
 			v.strays = append(v.strays, fmt.Sprintf("%s at %s", member, url))
 		}
 	}
 	slices.Sort(v.strays)
 	for _, url := range w.urls {
-		id, ok := w.answers[url]
+		id, ok := w.responses[url]
 		switch {
 		case ok && id.NodeID == w.roster.self.ID && id.RaftAddr == w.roster.self.RaftAddr:
-		case w.standing.lineage().Replaces(id.ClusterID), contract.Lineage(id.Lineage).Replaces(own),
+		case w.fencing.lineage().Replaces(id.ClusterID), contract.Lineage(id.Lineage).Replaces(own),
 			contract.Lineage(id.Lineage).Replaces(id.ClusterID):
-			// One of the two clusters was made from the data of the other, or the other was replaced.
+			// Not a foreign cluster: one of the two was recovered from the other's data, or the other has been
+			// replaced. The fencing state handles that.
 		case !ok || id.ClusterID == "":
 			v.unknown++
 		case id.ClusterID == own:
@@ -184,7 +185,7 @@ func (w *joinWatch) check(ctx context.Context) error {
 	if len(w.urls) == 0 || own == "" {
 		return nil
 	}
-	if v := w.look(ctx, true); v.onlyStrangers() && w.standing.replaced() == nil {
+	if v := w.poll(ctx, true); v.onlyStrangers() && w.fencing.replaced() == nil {
 		return fmt.Errorf("cluster: %s", v.text(own))
 	}
 	for _, m := range w.members {
@@ -198,22 +199,22 @@ func (w *joinWatch) check(ctx context.Context) error {
 func (w *joinWatch) run(ctx context.Context) {
 	began, logged := time.Now(), time.Time{}
 	led := false // whether this node has had a leader since its start
-	for ; ; contract.Pause(ctx, w.o.tuning.lookAtJoin) {
-		if ctx.Err() != nil || w.standing.replaced() != nil {
+	for ; ; contract.Pause(ctx, w.o.tuning.joinPollInterval) {
+		if ctx.Err() != nil || w.fencing.replaced() != nil {
 			return
 		}
 		own := w.identity.clusterID()
 		if !w.replica.running() || own == "" {
 			continue // it is still looking for its cluster
 		}
-		v := w.look(ctx, false)
-		if ctx.Err() != nil || w.standing.replaced() != nil {
+		v := w.poll(ctx, false)
+		if ctx.Err() != nil || w.fencing.replaced() != nil {
 			return
 		}
 		if id, _ := w.replica.leader(); id != "" {
 			led = true
 		}
-		w.standing.joinVerdict.Store(w.judge(v, own))
+		w.fencing.joinVerdict.Store(w.judge(v, own))
 		w.strays.Store(int64(len(v.strays)))
 		w.learnMoves(ctx)
 		if v.cluster != "" && time.Since(logged) >= logForeignEvery {
@@ -221,7 +222,7 @@ func (w *joinWatch) run(ctx context.Context) {
 			w.log.Error("join addresses belong to another cluster",
 				"cluster", own, "other", v.cluster, "nodes", v.strangers)
 		}
-		if v.onlyStrangers() && v.unknown == 0 && !led && time.Since(began) > foreignPatience*w.o.ElectionTimeout {
+		if v.onlyStrangers() && v.unknown == 0 && !led && time.Since(began) > foreignTimeoutFactor*w.o.ElectionTimeout {
 			w.host.o.Fatal(fmt.Errorf("cluster: %s", v.text(own)))
 			return
 		}

@@ -9,18 +9,18 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 )
 
-// A node was once started without --join, and founded a cluster of its own. Now it is started with
+// A node was once started without --join, and bootstrapped a cluster of its own. Now it is started with
 // the flags of the others.
 func TestTheOnlyVoterOfAForeignClusterDoesNotStart(t *testing.T) {
 	c := newTestCluster(t)
 	c.start("n1", 0)
 	c.start("n3", 0)
 	c.allReady()
-	for _, founded := range []bool{false, true} {
-		if founded {
+	for _, bootstrapped := range []bool{false, true} {
+		if bootstrapped {
 			c.start("n3", 0)
 			c.allReady()
-			c.founded()
+			c.bootstrapped()
 		}
 		c.stop("n3")
 		_, err := c.open("n3", 3, "n1", "n2", "n3")
@@ -29,7 +29,7 @@ func TestTheOnlyVoterOfAForeignClusterDoesNotStart(t *testing.T) {
 			"the join addresses to " + c.nodes["n1"].ClusterID(), "n1 at test://n1", "empty the data directory",
 		} {
 			if err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("founding finished %v: the error doesn't contain %q: %v", founded, want, err)
+				t.Errorf("bootstrap finished %v: the error doesn't contain %q: %v", bootstrapped, want, err)
 			}
 		}
 	}

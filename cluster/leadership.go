@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// lookAtRole is how often the role is read without an event.
-	lookAtRole = 200 * time.Millisecond
+	// rolePollInterval is how often the role is read without an event.
+	rolePollInterval = 200 * time.Millisecond
 	// dutyEvery is the pause between two rounds of a leader's duties.
 	dutyEvery = 500 * time.Millisecond
 )
@@ -31,7 +31,7 @@ type leadership struct {
 	identity   *identity
 	replica    *replica
 	roster     *roster
-	standing   *standing
+	fencing    *fencingState
 	proposals  *proposals
 	membership *membership
 	// expired is Parts.Expired.
@@ -45,7 +45,7 @@ type leadership struct {
 // (NotifyCh would block Raft's main loop.)
 func (l *leadership) run(ctx context.Context) {
 	r := l.replica.raft.Load()
-	t := time.NewTicker(lookAtRole)
+	t := time.NewTicker(rolePollInterval)
 	defer t.Stop()
 	term := uint64(0) // of the running duties; 0 if there are none
 	end := func() {}
@@ -91,7 +91,7 @@ func (l *leadership) startDuties(ctx context.Context, term uint64) (end func()) 
 }
 
 func (l *leadership) duties(ctx context.Context, term uint64) {
-	var ticked, lookedForExpired time.Time
+	var ticked, lastExpiryCheck time.Time
 	keepUpSince := map[raft.ServerID]time.Time{}
 	for {
 		if l.state.ClusterID() == "" {
@@ -112,7 +112,7 @@ func (l *leadership) duties(ctx context.Context, term uint64) {
 		}
 		l.membership.promoteReady(ctx, keepUpSince)
 		l.raiseLevel(ctx)
-		l.removeExpired(ctx, &lookedForExpired)
+		l.removeExpired(ctx, &lastExpiryCheck)
 		if !contract.Pause(ctx, dutyEvery) {
 			return
 		}
@@ -157,7 +157,7 @@ func (l *leadership) logLeader(news *leaderNews) {
 		if news.goneSince.IsZero() {
 			news.goneSince = time.Now()
 		}
-		if !news.logged && time.Since(news.goneSince) > 3*l.o.ElectionTimeout && l.standing.removed() == nil {
+		if !news.logged && time.Since(news.goneSince) > 3*l.o.ElectionTimeout && l.fencing.removed() == nil {
 			news.logged = true
 			l.log.Warn("there is no leader: nothing can be written until a majority of the voters elects one",
 				"last_leader", news.id)
@@ -174,9 +174,9 @@ func (l *leadership) logLeader(news *leaderNews) {
 	*news = leaderNews{id: id, term: term}
 }
 
-// handOver gives the leadership to another voter, if this node leads and there is one. If that fails,
+// transferLeadership gives the leadership to another voter, if this node leads and there is one. If that fails,
 // the library may refuse all writes (hashicorp/raft #696): see proposals.watchTransfer.
-func (l *leadership) handOver(ctx context.Context) {
+func (l *leadership) transferLeadership(ctx context.Context) {
 	if !l.replica.leads() || len(l.replica.otherVoters()) == 0 {
 		return
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// raiseLevel raises the format level to Parts.Level once all members know that. If RaiseLevel has put it above that,
-// it goes on to the highest one that they know.
+// raiseLevel raises the format level to Parts.Level once all members support that level. If RaiseLevel has already
+// put the level above Parts.Level, the target is the highest level that all members support.
 func (l *leadership) raiseLevel(ctx context.Context) {
 	now, highest := l.state.Level()
 	wanted := l.level
@@ -32,8 +32,8 @@ func (l *leadership) raiseLevel(ctx context.Context) {
 	}
 }
 
-// RaiseLevel raises the format level at least to one that is above Parts.Level. An error names a member that doesn't
-// know it.
+// RaiseLevel raises the format level to at least level, which may be above Parts.Level. If a member doesn't support
+// that level, the error names the member.
 func (g *Group) RaiseLevel(ctx context.Context, level uint32) error {
 	if now, _ := g.state.Level(); now >= level {
 		return nil
@@ -54,8 +54,8 @@ func (r *roster) setLevel(level uint32) *command.Command {
 	return &command.Command{Op: &command.Command_SetLevel{SetLevel: raise}}
 }
 
-// knownLevel returns the highest format level that all members know, and what keeps it from being higher. A member that
-// doesn't answer may come back with an older release, so the level waits for it.
+// knownLevel returns the highest format level that all members support. why names the member that keeps the level
+// from being higher. An unreachable member may come back with an older release, so the level is 0 until all respond.
 func (r *roster) knownLevel(ctx context.Context, members []raft.Server) (level uint32, why error) {
 	progress := r.progress(ctx, members)
 	_, level = r.state.Level()

@@ -31,14 +31,14 @@ type membership struct {
 	tasks     *tasks
 	replica   *replica
 	roster    *roster
-	standing  *standing
+	fencing   *fencingState
 	proposals *proposals
 	admit     func(id string) error // Parts.AdmitMember
 }
 
 // change lets the leader make the change. It tries again while there is no leader.
 func (m *membership) change(ctx context.Context, req *changeRequest) error {
-	if err := m.standing.replaced(); err != nil {
+	if err := m.fencing.replaced(); err != nil {
 		return err
 	}
 	ctx, cancel := withTimeout(ctx, changeTimeout)
@@ -46,7 +46,7 @@ func (m *membership) change(ctx context.Context, req *changeRequest) error {
 	for {
 		err := m.changeOnce(ctx, req)
 		retry := errors.Is(err, contract.ErrNoLeader) || errors.Is(err, contract.ErrNotReady)
-		if !retry || m.standing.removed() != nil || m.standing.closing.Load() || !contract.Pause(ctx, retryChange) {
+		if !retry || m.fencing.removed() != nil || m.fencing.closing.Load() || !contract.Pause(ctx, retryChange) {
 			return err
 		}
 	}
@@ -54,7 +54,7 @@ func (m *membership) change(ctx context.Context, req *changeRequest) error {
 
 func (m *membership) changeOnce(ctx context.Context, req *changeRequest) error {
 	if !m.replica.running() {
-		return m.standing.notRunning()
+		return m.fencing.notRunning()
 	}
 	if m.replica.leads() {
 		_, err := m.onChange(ctx, req)
@@ -89,7 +89,7 @@ func (m *membership) ready() error {
 // onChange makes a change on the leader.
 func (m *membership) onChange(ctx context.Context, req *changeRequest) (*empty, error) {
 	if !m.replica.running() {
-		return nil, m.standing.notRunning()
+		return nil, m.fencing.notRunning()
 	}
 	if err := m.ready(); err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func (m *membership) takeIn(ctx context.Context, req *announceRequest) (*announc
 	}
 	resp := &announceResponse{
 		ClusterID:   m.state.ClusterID(),
-		RecoveredMs: m.standing.recoveredFor().Milliseconds(),
+		RecoveredMs: m.fencing.sinceRecovery().Milliseconds(),
 	}
 	node := req.Member
 	if !validNodeID(node.ID) {
@@ -255,8 +255,8 @@ func (m *membership) barrier(ctx context.Context) error {
 func (m *membership) onAnnounce(ctx context.Context, req *announceRequest) (*announceResponse, error) {
 	caller := peers.Caller(ctx)
 	switch {
-	case !m.replica.running(), m.standing.replaced() != nil:
-		return nil, m.standing.notRunning()
+	case !m.replica.running(), m.fencing.replaced() != nil:
+		return nil, m.fencing.notRunning()
 	case req.Hops == 0 && caller != req.Member.ID:
 		return nil, refused("node %s announced node %s", caller, req.Member.ID)
 	case req.Member.ID == m.roster.self.ID: // a node never calls itself

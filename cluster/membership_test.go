@@ -366,18 +366,18 @@ func TestStatusShowsADeadNodeAsUnreachable(t *testing.T) {
 	}
 }
 
-// The node that founds a cluster dies, and finishes after a restart. term is that of its votes.
+// The node that bootstraps a cluster dies, and finishes after a restart. term is that of its votes.
 func TestFoundingSurvivesACrash(t *testing.T) {
 	for name, term := range map[string]uint64{
 		"after the claim":                         0,
 		"between Raft's first term and entry":     1,
 		"the same, followed by several elections": 7,
 	} {
-		t.Run(name, func(t *testing.T) { finishFounding(t, term) })
+		t.Run(name, func(t *testing.T) { resumeBootstrap(t, term) })
 	}
 }
 
-func finishFounding(t *testing.T, term uint64) {
+func resumeBootstrap(t *testing.T, term uint64) {
 	c := newTestCluster(t)
 	n1 := c.start("n1", 3, "n1", "n2", "n3")
 	servers := []bootstrap.Server{{ID: "n1", Addr: n1.endpoint.Addr()}}
@@ -391,7 +391,7 @@ func finishFounding(t *testing.T, term uint64) {
 	must(t, err)
 	err = id.update(func(r *identityRecord) {
 		r.ClusterID = "cluster-x"
-		r.Founder = true
+		r.Bootstrapping = true
 		r.Pending = servers
 	})
 	must(t, err)
@@ -407,5 +407,5 @@ func finishFounding(t *testing.T, term uint64) {
 			t.Errorf("node %s is of cluster %s", n.id, n.ClusterID())
 		}
 	}
-	c.founded()
+	c.bootstrapped()
 }

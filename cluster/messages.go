@@ -20,7 +20,7 @@ const (
 	routeKick      = "kick"      // makes the node announce itself now
 	routeState     = "state"     // returns the hashes of the node's state
 	routeMark      = "mark"      // to the leader: makes all nodes record the hash of their state
-	routePropose   = "propose"   // to the leader: commands of clients for the log, as in forward.go
+	routePropose   = "propose"   // to the leader: forwarded commands of clients (forward.go)
 )
 
 // routes returns the handlers of these requests.
@@ -45,7 +45,7 @@ type empty struct{}
 type readIndexResponse struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
-	// LedMs is how long the leader's cluster has had a leader.
+	// LedMs is the leader uptime (leaderUptime) as the leader knows it.
 	LedMs int64 `json:"led_ms,omitempty"`
 }
 
@@ -68,7 +68,7 @@ type verifyRequest struct {
 // verifyResponse says whether the node is a voter and in the term.
 type verifyResponse struct {
 	InTerm bool `json:"in_term"`
-	// LedMs is how long the voter's cluster has had a leader. A new leader may have been restarted.
+	// LedMs is the leader uptime as the voter knows it. A new leader may know less, because it was restarted.
 	LedMs int64 `json:"led_ms,omitempty"`
 }
 
@@ -81,7 +81,8 @@ type progressRequest struct {
 
 type progressResponse struct {
 	Applied uint64 `json:"applied"`
-	// Restoring means that the node gets a snapshot and does nothing else, Receiving that not all of it has arrived.
+	// Restoring means that the node is installing a snapshot and does nothing else. Receiving means that part of that
+	// snapshot has yet to arrive.
 	Restoring bool `json:"restoring"`
 	Receiving bool `json:"receiving,omitempty"`
 	// Running means that the node runs Raft in its cluster. A new node doesn't.
@@ -127,7 +128,7 @@ type announceResponse struct {
 	ClusterID string `json:"cluster_id"`
 	// Removed means that the node is neither fresh nor a member, so it was removed.
 	Removed bool `json:"removed"`
-	// RecoveredMs is how long ago a recovery made the cluster, 0 if none did or it isn't known.
+	// RecoveredMs is how long ago a recovery created the cluster; 0 if none did, or if the time is unknown.
 	RecoveredMs int64 `json:"recovered_ms,omitempty"`
 }
 

@@ -30,7 +30,7 @@ type metrics struct {
 	readWait       *prometheus.HistogramVec // by level
 	snapshots      *prometheus.CounterVec   // by result
 	appendsRefused prometheus.Counter
-	diskHandOvers  prometheus.Counter
+	diskTransfers  prometheus.Counter
 }
 
 // The values of the labels.
@@ -82,7 +82,7 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 			"Snapshots taken, by result.", "result"),
 		appendsRefused: counter("appends_refused_total",
 			"Requests with entries of the leader that this node refused because its disk is nearly full."),
-		diskHandOvers: counter("disk_hand_overs_total",
+		diskTransfers: counter("disk_hand_overs_total",
 			"How often this node, as leader, gave the leadership away because its disk was low."),
 	}
 	m.showAll()
@@ -158,7 +158,7 @@ func showGroup(g *Group, registerer prometheus.Registerer) {
 		func() float64 { return float64(g.snapshots.limit) })
 }
 
-// clusterInfo returns the cluster's id, which becomes a label.
+// clusterInfo collects snipdb_cluster_info. The function returns the cluster's id, which becomes a label.
 type clusterInfo func() string
 
 var clusterInfoDesc = prometheus.NewDesc("snipdb_cluster_info", "1, with the id of this node's cluster as a label.",
@@ -173,7 +173,7 @@ func (id clusterInfo) Collect(to chan<- prometheus.Metric) {
 }
 
 func (m *metrics) proposed(err error) {
-	outcome := "applied" // also if the state machine refused the command: that is an answer
+	outcome := "applied" // also if the state machine refused the command: that is a result
 	if err != nil {
 		outcome = contract.Outcome(err)
 	}

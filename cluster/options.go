@@ -21,7 +21,7 @@ type Options struct {
 	// DataDir holds identity.json and the votes. It must exist, and the caller must have locked it for
 	// this process.
 	DataDir string
-	// BootstrapExpect is how many new nodes found a cluster together. 0 or 1 without Join means
+	// BootstrapExpect is how many new nodes bootstrap a cluster together. 0 or 1 without Join means
 	// this node alone. 0 with Join means that the node only joins an existing cluster.
 	BootstrapExpect int
 	// Join has the base URLs of members or other new nodes. It may include this node's own, so that
@@ -34,7 +34,7 @@ type Options struct {
 	// and ElectionTimeout how long an election may take. Default 1.5 s and 2 s.
 	//
 	// Raft's timer for a follower is one to two HeartbeatTimeouts long, so a dead leader is noticed
-	// within three of them. A shorter time would cause elections when an fsync delays the answer to
+	// within three of them. A shorter time would cause elections when an fsync delays the response to
 	// a heartbeat.
 	HeartbeatTimeout time.Duration
 	ElectionTimeout  time.Duration
@@ -64,8 +64,8 @@ type tuning struct {
 	commitTimeout time.Duration
 	// pollInterval is how often a node asks for the leader's commit index without reads.
 	pollInterval time.Duration
-	// lookAtJoin is the constant of that name.
-	lookAtJoin time.Duration
+	// joinPollInterval overrides the constant of that name.
+	joinPollInterval time.Duration
 }
 
 // DefaultOptions returns the defaults. Set DataDir.
@@ -80,9 +80,9 @@ func DefaultOptions() Options {
 		SnapshotBytes:    128 << 20,
 		TrailingBytes:    64 << 20,
 		tuning: tuning{
-			commitTimeout: 50 * time.Millisecond,
-			pollInterval:  250 * time.Millisecond,
-			lookAtJoin:    lookAtJoin,
+			commitTimeout:    50 * time.Millisecond,
+			pollInterval:     250 * time.Millisecond,
+			joinPollInterval: joinPollInterval,
 		},
 	}
 }
@@ -123,8 +123,8 @@ type Parts struct {
 	// VerifyState reads the whole state and computes its hash.
 	VerifyState statecheck.VerifyState
 
-	// Level is the format level to which the leader raises the state once all members know it; 0: the highest that they
-	// know.
+	// Level is the format level to which the leader raises the state once all members support it. 0 means the highest
+	// level that they all support.
 	Level uint32
 
 	// The functions below may be nil.
@@ -133,8 +133,8 @@ type Parts struct {
 	Pressure func() (pressure float64, detail string)
 	// Unflushed returns how many bytes the state machine must still write to disk.
 	Unflushed func() uint64
-	// Admit decides on the leader whether it takes a client's write: by its token and the rate limits.
-	// Without propose it is only asked, and charges nothing.
+	// Admit runs on the leader, and checks a client's write against its token and the rate limits. If propose is
+	// false, it is a dry run that charges nothing to the limits.
 	Admit func(w contract.Write, propose bool) error
 	// AdmitMember decides on the leader whether a node with this id may be added.
 	AdmitMember func(id string) error
@@ -143,7 +143,7 @@ type Parts struct {
 	// BeforeSnapshot is called before each snapshot. It may flush data, because entries are still
 	// being applied. During the snapshot they wait.
 	BeforeSnapshot func() error
-	// Expired returns a command that deletes documents which have expired at a time, in Unix milliseconds, or
-	// nil.
+	// Expired returns a command that deletes documents that have expired by ms (Unix milliseconds), or nil if there
+	// are none.
 	Expired func(ctx context.Context, ms int64) (*command.Command, error)
 }

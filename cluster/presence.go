@@ -36,7 +36,7 @@ type presence struct {
 	identity *identity
 	replica  *replica
 	roster   *roster
-	standing *standing
+	fencing  *fencingState
 	search   *bootstrap.Search
 	// kicked makes the node announce itself now.
 	kicked chan struct{}
@@ -66,14 +66,14 @@ func (p *presence) run(ctx context.Context) {
 		case <-t.C:
 			t.Reset(next)
 		}
-		if !p.replica.running() || p.standing.replaced() != nil {
+		if !p.replica.running() || p.fencing.replaced() != nil {
 			continue
 		}
-		p.finishFounding(ctx)
+		p.completeBootstrap(ctx)
 		p.roster.forgetMoves()
 		if p.replica.leads() {
 			ledAt, next = time.Now(), checkPresence
-			p.standing.setNotMember(nil)
+			p.fencing.setNotMember(nil)
 			continue
 		}
 		if id, _ := p.replica.leader(); id != "" {
@@ -84,7 +84,7 @@ func (p *presence) run(ctx context.Context) {
 		}
 		_, member := p.replica.server(p.roster.self.ID)
 		known := member && p.roster.isRecorded(p.roster.ownRow())
-		removed := p.standing.removed() != nil
+		removed := p.fencing.removed() != nil
 		next = checkPresence
 		if !known && !removed {
 			next = checkPresenceSoon
@@ -122,11 +122,11 @@ func (p *presence) announceAt(ctx context.Context, to raft.ServerAddress) bool {
 	var refused *contract.MembershipError
 	switch {
 	case err == nil && resp.Removed:
-		p.standing.setNotMember(errRemoved)
+		p.fencing.setNotMember(errRemoved)
 	case err == nil:
-		p.standing.setNotMember(nil)
+		p.fencing.setNotMember(nil)
 	case errors.As(err, &refused) && refused.InUse:
-		p.standing.setNotMember(fmt.Errorf("%w: %s", contract.ErrInUse, refused.Detail))
+		p.fencing.setNotMember(fmt.Errorf("%w: %s", contract.ErrInUse, refused.Detail))
 	default:
 		p.log.Debug("announcing this node", "peer", id, "error", err)
 		return false
@@ -146,24 +146,24 @@ func (p *presence) announceTo(ctx context.Context, id, addr string, fresh bool) 
 	return &resp, nil
 }
 
-// finishFounding finishes founding the cluster when its first entry is applied here. Until then,
-// the node that claimed the cluster repeats its claim, because the others' agreement may expire
-// before it is elected.
-func (p *presence) finishFounding(ctx context.Context) {
+// completeBootstrap clears the bootstrap from the identity file once the cluster's first entry is applied here. Until
+// then, the node that claimed the cluster repeats its claim, because the others' agreement may expire before it is
+// elected.
+func (p *presence) completeBootstrap(ctx context.Context) {
 	rec := p.identity.record()
-	if !rec.Founder {
+	if !rec.Bootstrapping {
 		return
 	}
 	if p.state.ClusterID() != "" {
 		failpoint.Hit(failpoint.FoundingEnd)
-		if err := p.identity.update(func(r *identityRecord) { r.Founder, r.Pending = false, nil }); err != nil {
+		if err := p.identity.update(func(r *identityRecord) { r.Bootstrapping, r.Pending = false, nil }); err != nil {
 			p.log.Error("could not write the identity file", "error", err)
 		}
 		return
 	}
 	if len(rec.Pending) > 1 {
 		if err := p.search.SendClaims(ctx, rec.ClusterID, rec.Pending); err != nil && ctx.Err() == nil {
-			p.log.Debug("reminding the founders", "error", err)
+			p.log.Debug("repeating the bootstrap claim", "error", err)
 		}
 	}
 }

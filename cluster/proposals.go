@@ -39,9 +39,10 @@ const (
 type proposal struct {
 	encoded []byte
 	key     command.ConflictKey
-	ms      int64 // the command's time
+	ms      int64 // the command's timestamp, in Unix milliseconds
 	size    int64 // what the gate holds for it; 0: it passed the gate
-	// deadline is when it is not proposed any more; zero: the caller of await says so.
+	// deadline is when a forwarded command expires in the queue. It is zero for local commands, which are abandoned
+	// when the context of await ends.
 	deadline time.Time
 	state    atomic.Int32
 	done     chan struct{} // closed once result and err are set
@@ -73,12 +74,12 @@ type proposals struct {
 	nonEmpty *sync.Cond
 	queue    []*proposal
 	closed   bool
-	newestMs int64         // the latest time of a command that is in the log or was taken from the queue
+	newestMs int64         // the newest timestamp in the log, or of a command taken from the queue
 	pending  int           // proposals without an outcome, queued or proposed
 	drained  chan struct{} // closed when closed and pending == 0
 
-	// datedTerm is the term in which newestMs was compared with the log.
-	datedTerm atomic.Uint64
+	// timestampTerm is the term for which newestMs was loaded from the log.
+	timestampTerm atomic.Uint64
 	// transferSince is when Raft first refused an entry because of a leadership
 	// transfer, Unix nanoseconds; 0: it doesn't.
 	transferSince atomic.Int64
@@ -94,8 +95,8 @@ func (g *Group) newProposals() *proposals {
 	return p
 }
 
-// propose puts a command of the node's own into the log and returns what it did. It passes the gate, which would keep
-// the cluster from healing.
+// propose puts one of the node's own commands into the log and returns its result. Such commands bypass admission
+// control, which could otherwise keep an overloaded cluster from recovering.
 func (p *proposals) propose(ctx context.Context, c *command.Command) (*command.Result, error) {
 	encoded, err := p.encode(c)
 	if err != nil {
@@ -111,7 +112,8 @@ func (p *proposals) propose(ctx context.Context, c *command.Command) (*command.R
 	return p.await(ctx, pr)
 }
 
-// prepareFor admits a client's command on the leader. Without a command it only says whether one would be.
+// prepareFor runs admission control for a client's command on the leader, and returns its proposal. With a nil
+// command, it only reports whether a write would be admitted, and returns no proposal.
 func (p *proposals) prepareFor(w contract.Write, c *command.Command, encoded []byte) (*proposal, error) {
 	if p.state.ClusterID() == "" {
 		return nil, errForming // the first entry must be the cluster's id
@@ -119,7 +121,7 @@ func (p *proposals) prepareFor(w contract.Write, c *command.Command, encoded []b
 	if p.admit != nil {
 		err := p.admit(w, c != nil)
 		if errors.Is(err, contract.ErrToken) && p.state.TickTerm() != p.replica.term() {
-			// It may not have applied the creation of the token yet.
+			// This new leader may not have applied the entry that created the token yet.
 			return nil, fmt.Errorf("%w: the new leader catches up", contract.ErrNotReady)
 		}
 		if err != nil {
@@ -129,46 +131,48 @@ func (p *proposals) prepareFor(w contract.Write, c *command.Command, encoded []b
 	if c == nil {
 		return nil, p.gate.Check(0, false)
 	}
-	// The command may follow from one that another leader has dated, by a clock that is ahead.
+	// With shards, a command carries the newest timestamp that its sender has seen from any shard, whose leader's
+	// clock may be ahead. The command may depend on that earlier write, and a point-in-time restore must not keep it
+	// without its cause. So it is not dated earlier, unless the clocks differ by maxClockSkew or more.
 	ms := p.host.o.Now().UnixMilli()
-	if ahead := c.GetProposedMs() - ms; ahead > 0 && ahead < clockChange.Milliseconds() {
+	if ahead := c.GetProposedMs() - ms; ahead > 0 && ahead < maxClockSkew.Milliseconds() {
 		ms = c.GetProposedMs()
 	}
 	pr, err := p.prepare(c, encoded, ms)
-	if err != nil || endsOverload(c) {
+	if err != nil || bypassesAdmission(c) {
 		return pr, err
 	}
-	if err := p.gate.Acquire(int64(len(encoded)), makesRoom(c)); err != nil {
+	if err := p.gate.Acquire(int64(len(encoded)), allowedWhenLow(c)); err != nil {
 		return nil, err
 	}
 	pr.size = int64(len(encoded))
 	return pr, nil
 }
 
-// prepare makes a proposal for enqueue, dated ms.
+// prepare returns a proposal for enqueue, with the timestamp ms.
 func (p *proposals) prepare(c *command.Command, encoded []byte, ms int64) (*proposal, error) {
 	if !p.replica.leads() {
 		return nil, p.roster.notLeader()
 	}
-	if term := p.replica.term(); p.datedTerm.Load() != term {
-		p.followClock(term)
+	if term := p.replica.term(); p.timestampTerm.Load() != term {
+		p.loadLastTimestamp(term)
 	}
 	return &proposal{encoded: encoded, key: c.ConflictKey(), ms: ms, done: make(chan struct{})}, nil
 }
 
-// followClock looks up the time of the last command in the log, which another leader may have dated. Until it has
-// done so, no command of this term is taken from the queue.
-func (p *proposals) followClock(term uint64) {
+// loadLastTimestamp raises newestMs to the timestamp of the last command in the log, which an earlier leader may have
+// dated with a clock that is ahead. It runs once per term, before the term's first command is queued (invariant G5).
+func (p *proposals) loadLastTimestamp(term uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.datedTerm.Load() == term {
+	if p.timestampTerm.Load() == term {
 		return
 	}
-	defer p.datedTerm.Store(term)
+	defer p.timestampTerm.Store(term)
 	last, err := p.replica.entries.LastIndex()
 	for l := new(raft.Log); err == nil && last > 0; last-- {
 		if err = p.replica.entries.GetLog(last, l); err == nil && l.Type == raft.LogCommand {
-			entry, _ := command.Decode(l.Data) // nil if it can't be read: the state machine says so
+			entry, _ := command.Decode(l.Data) // nil if it is corrupt, which the state machine reports
 			for _, c := range entry.GetCommands() {
 				p.newestMs = max(p.newestMs, c.GetProposedMs())
 			}
@@ -177,7 +181,7 @@ func (p *proposals) followClock(term uint64) {
 	}
 }
 
-// encode returns a command as it is in an entry.
+// encode returns a command's bytes in a log entry.
 func (p *proposals) encode(c *command.Command) ([]byte, error) {
 	level, _ := p.state.Level()
 	encoded, err := command.Encode(c, level)
@@ -200,7 +204,8 @@ func (p *proposals) check(c *command.Command, encoded []byte) error {
 	return nil
 }
 
-// await returns what a command did.
+// await waits for the result of a proposal. If ctx ends first, the error says whether the command may still be
+// applied.
 func (p *proposals) await(ctx context.Context, pr *proposal) (*command.Result, error) {
 	select {
 	case <-pr.done:
@@ -282,7 +287,7 @@ func (p *proposals) release(pr *proposal) {
 	}
 }
 
-// finish gives back what the gate holds, and wakes the callers.
+// finish releases the proposals' share of the admission budget, and wakes their callers.
 func (p *proposals) finish(all ...*proposal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -364,8 +369,9 @@ func newEntry(batch []*proposal) []byte {
 	return entry
 }
 
-// clockChange is how much earlier than the last one a command's time is if somebody has set the clock.
-const clockChange = 10 * time.Second
+// maxClockSkew is the largest difference between clocks that timestamps compensate for. A larger difference is taken
+// to mean that somebody has set a clock, and then the leader's own clock counts.
+const maxClockSkew = 10 * time.Second
 
 // take removes from the head of the queue what makes the next entry, in order and
 // up to the limits. Two commands that may change the same document never share an
@@ -400,8 +406,9 @@ func (p *proposals) take() []*proposal {
 		}
 		keys[pr.key] = struct{}{}
 		batch = append(batch, pr)
-		// Times never go back in the log, or who asks for what has changed since the newest one would miss a write.
-		if late := p.newestMs - pr.ms; late > 0 && late < clockChange.Milliseconds() {
+		// Keep timestamps monotonic in the log (invariant G5). Otherwise a client that polls for changes since the
+		// newest timestamp it has seen would miss a write.
+		if late := p.newestMs - pr.ms; late > 0 && late < maxClockSkew.Milliseconds() {
 			pr.ms = p.newestMs
 		} else {
 			p.newestMs = pr.ms

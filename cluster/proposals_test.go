@@ -138,7 +138,7 @@ func TestWhichCommandsShareAnEntry(t *testing.T) {
 	}
 }
 
-// A reader who asks for what has changed since the newest time that he has seen misses nothing.
+// A client that polls for changes since the newest timestamp it has seen misses nothing.
 func TestTimesNeverGoBackInTheLog(t *testing.T) {
 	var all []*command.Command
 	for i, ms := range []int64{50_000, 49_999, 50_001, 50_001, 50_000, 20_000, 19_999} { // in the end, the clock was set
@@ -409,7 +409,7 @@ func TestCloseEndsWithAWriteInFlight(t *testing.T) {
 			return n.proposals.pending == 1 && len(n.proposals.queue) == 0
 		})
 		go func() {
-			waitFor(t, "the node is closing", n.standing.closing.Load)
+			waitFor(t, "the node is closing", n.fencing.closing.Load)
 			disk.set(false)
 		}()
 		late, cancel := context.WithCancel(t.Context())

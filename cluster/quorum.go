@@ -17,30 +17,29 @@ import (
 // its term before it votes. Two majorities overlap. So when the common voter answered, which was
 // after it was asked, there was no later leader.
 //
-// Invariant R2: only voters count, and only answers to calls of this question.
+// Invariant G7: only voters count, and only their responses to RPCs of the current round.
 //
-// One goroutine at a time asks each voter, so a voter that hangs costs one call, not one per
-// question.
+// One goroutine at a time calls each voter, so a voter that hangs costs one RPC, not one per round.
 type quorum struct {
-	replica  *replica
-	roster   *roster
-	standing *standing
-	tasks    *tasks
-	timeout  time.Duration // of one call
+	replica *replica
+	roster  *roster
+	fencing *fencingState
+	tasks   *tasks
+	timeout time.Duration // of one call
 
-	mu       sync.Mutex // guards the fields below
-	question uint64     // number of the current question
-	term     uint64
-	missing  int                        // answers still needed
-	open     map[raft.ServerID]struct{} // voters that have not answered
-	result   chan error                 // gets the outcome of the question
-	askers   map[raft.ServerID]*asker
+	mu      sync.Mutex // guards the fields below
+	round   uint64     // number of the current round
+	term    uint64
+	missing int                        // answers still needed
+	open    map[raft.ServerID]struct{} // voters that have not answered
+	result  chan error                 // gets the outcome of the round
+	askers  map[raft.ServerID]*asker
 }
 
 // asker is the goroutine that talks to one voter.
 type asker struct {
 	busy   bool
-	wanted uint64 // the newest question for the voter
+	wanted uint64 // the newest round for the voter
 }
 
 // verify returns nil when a majority of the voters has confirmed the term. This node counts if it
@@ -62,7 +61,7 @@ func (q *quorum) ask(others []raft.Server, term uint64) (result <-chan error) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.question++
+	q.round++
 	q.term = term
 	q.open = map[raft.ServerID]struct{}{}
 	q.result = make(chan error, 1)
@@ -78,7 +77,7 @@ func (q *quorum) ask(others []raft.Server, term uint64) (result <-chan error) {
 			a = &asker{}
 			q.askers[s.ID] = a
 		}
-		a.wanted = q.question
+		a.wanted = q.round
 		if !a.busy { // a busy one reads wanted after its call
 			a.busy = true
 			q.tasks.run(func(ctx context.Context) { q.talk(ctx, s, a) })
@@ -87,22 +86,22 @@ func (q *quorum) ask(others []raft.Server, term uint64) (result <-chan error) {
 	return q.result
 }
 
-// talk calls one voter until it has answered the newest question.
+// talk calls one voter until it has responded to the newest round.
 func (q *quorum) talk(ctx context.Context, s raft.Server, a *asker) {
 	for {
 		q.mu.Lock()
-		question, term := a.wanted, q.term
+		round, term := a.wanted, q.term
 		q.mu.Unlock()
 		call, cancel := context.WithTimeout(ctx, q.timeout)
 		var resp verifyResponse
 		err := q.roster.call(call, s.Address, routeVerify, &verifyRequest{Term: term}, &resp)
 		cancel()
 		if err == nil && resp.InTerm {
-			q.standing.tenure.extend(time.Duration(resp.LedMs) * time.Millisecond)
+			q.fencing.uptime.observe(time.Duration(resp.LedMs) * time.Millisecond)
 		}
 		q.mu.Lock()
-		q.count(question, s.ID, resp.InTerm && err == nil)
-		if a.wanted == question || ctx.Err() != nil {
+		q.count(round, s.ID, resp.InTerm && err == nil)
+		if a.wanted == round || ctx.Err() != nil {
 			a.busy = false
 			q.mu.Unlock()
 			return
@@ -111,9 +110,9 @@ func (q *quorum) talk(ctx context.Context, s raft.Server, a *asker) {
 	}
 }
 
-// count counts an answer to the current question. q.mu must be held.
-func (q *quorum) count(question uint64, voter raft.ServerID, yes bool) {
-	if _, ok := q.open[voter]; !ok || question != q.question {
+// count counts a response if it belongs to the current round. q.mu must be held.
+func (q *quorum) count(round uint64, voter raft.ServerID, yes bool) {
+	if _, ok := q.open[voter]; !ok || round != q.round {
 		return
 	}
 	delete(q.open, voter)
@@ -128,7 +127,7 @@ func (q *quorum) count(question uint64, voter raft.ServerID, yes bool) {
 	default:
 		return
 	}
-	clear(q.open) // later answers don't count
+	clear(q.open) // later responses don't count
 }
 
 // onVerify answers a leader. If this node doesn't know yet that it has a vote, the leader gets one
@@ -136,6 +135,6 @@ func (q *quorum) count(question uint64, voter raft.ServerID, yes bool) {
 func (q *quorum) onVerify(_ context.Context, req *verifyRequest) (*verifyResponse, error) {
 	return &verifyResponse{
 		InTerm: q.replica.isVoter() && q.replica.term() == req.Term,
-		LedMs:  q.standing.tenure.length().Milliseconds(),
+		LedMs:  q.fencing.uptime.duration().Milliseconds(),
 	}, nil
 }

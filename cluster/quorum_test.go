@@ -9,7 +9,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 )
 
-// TestOnlyVotersOfTheTermVouch checks invariant R2. The leader loses its only other voter and keeps
+// TestOnlyVotersOfTheTermVouch checks invariant G7. The leader loses its only other voter and keeps
 // two learners. If they counted, they would be a majority.
 func TestOnlyVotersOfTheTermVouch(t *testing.T) {
 	c := newTestCluster(t)

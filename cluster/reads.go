@@ -24,7 +24,7 @@ const (
 )
 
 // round gets a verified commit index for all readers that came before it started. A reader never
-// uses the answer of a round that started before the reader came (invariant R1).
+// uses the result of a round that started before the reader came (invariant G6).
 type round struct {
 	readers int
 	done    chan struct{} // closed once the fields below are set
@@ -38,14 +38,14 @@ type round struct {
 // reads runs one round at a time. Readers that come meanwhile share the next one, so the number of
 // messages doesn't depend on the number of readers.
 type reads struct {
-	o        Options
-	state    StateMachine
-	metrics  *metrics
-	replica  *replica
-	roster   *roster
-	standing *standing
-	quorum   *quorum
-	wake     chan struct{}
+	o       Options
+	state   StateMachine
+	metrics *metrics
+	replica *replica
+	roster  *roster
+	fencing *fencingState
+	quorum  *quorum
+	wake    chan struct{}
 	// caughtUp is set when this node has applied everything that was committed at some time after
 	// its start.
 	caughtUp atomic.Bool
@@ -60,21 +60,21 @@ type reads struct {
 
 func (g *Group) newReads() *reads {
 	return &reads{
-		o: g.o, state: g.state, metrics: g.metrics, replica: g.replica, roster: g.roster, standing: g.standing,
+		o: g.o, state: g.state, metrics: g.metrics, replica: g.replica, roster: g.roster, fencing: g.fencing,
 		quorum: &quorum{
-			replica:  g.replica,
-			roster:   g.roster,
-			standing: g.standing,
-			tasks:    g.tasks,
-			timeout:  g.o.HeartbeatTimeout,
-			askers:   map[raft.ServerID]*asker{},
+			replica: g.replica,
+			roster:  g.roster,
+			fencing: g.fencing,
+			tasks:   g.tasks,
+			timeout: g.o.HeartbeatTimeout,
+			askers:  map[raft.ServerID]*asker{},
 		},
 		wake: make(chan struct{}, 1),
 	}
 }
 
-// run runs the rounds. If none has begun for pollInterval, it starts one without readers, for bounded reads and
-// for Ready.
+// run runs the read index rounds. If none has begun for pollInterval, it starts a round without readers, which keeps
+// bounded reads and Ready up to date.
 func (g *reads) run(ctx context.Context) {
 	t := time.NewTicker(g.o.tuning.pollInterval)
 	defer t.Stop()
@@ -155,7 +155,7 @@ func (g *reads) ask(ctx context.Context, r *round) {
 	kind := "leader"
 	switch {
 	case !g.replica.running():
-		r.err = g.standing.notRunning()
+		r.err = g.fencing.notRunning()
 		return
 	case g.replica.leads():
 		kind, r.quorum = "quorum", true
@@ -188,9 +188,9 @@ func (g *reads) commitByLeader(ctx context.Context) (contract.ReadStamp, error) 
 	if err := g.roster.call(ctx, addr, routeReadIndex, &empty{}, &resp); err != nil {
 		return contract.ReadStamp{}, err
 	}
-	g.standing.tenure.extend(time.Duration(resp.LedMs) * time.Millisecond)
-	g.standing.check.CompareCommit(applied, appliedTerm, resp.Index, resp.Term)
-	return contract.ReadStamp{Index: resp.Index, Term: resp.Term}, g.standing.check.Diverged()
+	g.fencing.uptime.observe(time.Duration(resp.LedMs) * time.Millisecond)
+	g.fencing.check.CompareCommit(applied, appliedTerm, resp.Index, resp.Term)
+	return contract.ReadStamp{Index: resp.Index, Term: resp.Term}, g.fencing.check.Diverged()
 }
 
 // commitByQuorum returns the commit index of this leader, after it has verified that there is no
@@ -218,7 +218,7 @@ func (g *reads) commitByQuorum(ctx context.Context) (stamp contract.ReadStamp, e
 	if r.State() != raft.Leader || r.CurrentTerm() != term {
 		return stamp, contract.ErrNoLeader
 	}
-	g.standing.tenure.extend(0)
+	g.fencing.uptime.observe(0)
 	return contract.ReadStamp{Index: index, Term: term}, nil
 }
 
@@ -237,7 +237,7 @@ func (g *reads) onReadIndex(ctx context.Context, _ *empty) (*readIndexResponse, 
 	return &readIndexResponse{
 		Index: r.stamp.Index,
 		Term:  r.stamp.Term,
-		LedMs: g.standing.tenure.length().Milliseconds(),
+		LedMs: g.fencing.uptime.duration().Milliseconds(),
 	}, nil
 }
 
@@ -267,7 +267,7 @@ func (g *reads) freshest() *round {
 	return g.newest
 }
 
-// progress returns what is applied here, and the newest commit index that the leader has named.
+// progress returns this node's applied index, and the newest commit index that it has from the leader.
 func (g *reads) progress() (applied, commit uint64) {
 	applied, _ = g.state.Applied()
 	g.mu.Lock()
@@ -302,7 +302,7 @@ func (g *reads) mayAsk() error {
 	if err := g.replica.installing(g.state); err != nil {
 		return err
 	}
-	return g.standing.removed()
+	return g.fencing.removed()
 }
 
 func (g *reads) waitApplied(ctx context.Context, index uint64) error {
@@ -331,7 +331,7 @@ func (g *reads) session(ctx context.Context, index uint64) (contract.ReadStamp, 
 	return stamp, g.waitApplied(ctx, index)
 }
 
-// linearizable tries again until it has an answer or the deadline passes, so that an election only
+// linearizable tries again until it has a response or the deadline passes, so that an election only
 // delays the read.
 func (g *reads) linearizable(ctx context.Context) (contract.ReadStamp, error) {
 	for {

@@ -52,8 +52,8 @@ func TestReadsWaitForNoTimer(t *testing.T) {
 // Otherwise bounded reads would find no state that is new enough.
 func TestAPollFollowsEachRoundAfterItsInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &Group{o: DefaultOptions(), replica: &replica{}, standing: &standing{}}
-		b.standing.closing.Store(true) // each round fails at once
+		b := &Group{o: DefaultOptions(), replica: &replica{}, fencing: &fencingState{}}
+		b.fencing.closing.Store(true) // each round fails at once
 		g, interval := b.newReads(), b.o.tuning.pollInterval
 		began := func(want uint64) {
 			t.Helper()
@@ -116,7 +116,7 @@ func TestACutOffLeaderServesNoLinearizableRead(t *testing.T) {
 	old.wantTitle(t, "new")
 }
 
-// TestReadersJoinOnlyRoundsThatBeginAfterThem checks invariant R1.
+// TestReadersJoinOnlyRoundsThatBeginAfterThem checks invariant G6.
 func TestReadersJoinOnlyRoundsThatBeginAfterThem(t *testing.T) {
 	g := &reads{wake: make(chan struct{}, 1)}
 	first, err := g.enter(1)

@@ -26,7 +26,7 @@ type RecoverOptions struct {
 	// AcceptDiverged allows recovering from a node whose state differs from the majority's. Use it
 	// only if no other node is left.
 	AcceptDiverged bool
-	// Shard, if set, is for a shard of a cluster that has several.
+	// Shard is set when one shard of a sharded cluster is recovered or restored.
 	Shard *RecoveredShard
 	// DryRun prints what would be done and changes nothing.
 	DryRun bool
@@ -35,11 +35,11 @@ type RecoverOptions struct {
 	Logger *slog.Logger
 }
 
-// RecoveredShard says what else changes if a shard is made anew.
+// RecoveredShard has the additional changes that the recovery of a shard makes.
 type RecoveredShard struct {
 	// RestoredMs is command.InitCluster.RestoredMs.
 	RestoredMs int64
-	// More returns more changes that go with the new id.
+	// More returns further commands for the entry that sets the new cluster id.
 	More func(cluster string) []*command.Command
 }
 
@@ -56,7 +56,7 @@ func (o RecoverOptions) withDefaults() RecoverOptions {
 // Recover makes one stopped node a new cluster, of which it is the only member. Use it when a
 // majority is lost for good, or to restore a backup. Other nodes join with empty directories.
 // Members of the old cluster stop when they meet the new one, unless the old one still has a leader: then
-// the new one stops (standing.go).
+// the new one stops (fencing.go).
 //
 // It is the last resort, because it may lose data. All entries of this node's log become committed,
 // even if they weren't, and writes that a quorum without this node acknowledged are lost. Run it on
@@ -116,7 +116,7 @@ func Recover(o RecoverOptions, p Parts) (err error) {
 	if cluster == "" {
 		cluster = uuid.NewString()
 	}
-	if p.StateMachine.ClusterID() != cluster { // else an interrupted recovery has got to the snapshot
+	if p.StateMachine.ClusterID() != cluster { // else an interrupted recovery has applied its entry already
 		if err := checkStartup(p, p.Log, term, o.Logger); err != nil {
 			return err
 		}
@@ -127,7 +127,7 @@ func Recover(o RecoverOptions, p Parts) (err error) {
 	if err := votes.SetTerm(term); err != nil {
 		return fmt.Errorf("cluster: recover: write the term: %w", err)
 	}
-	if err := refound(o, p, term, cluster, old.Successor); err != nil {
+	if err := becomeNewCluster(o, p, term, cluster, old.Successor); err != nil {
 		return fmt.Errorf("cluster: recover: %w; the node does not start until a recovery has finished: "+
 			"run it again", err)
 	}
@@ -141,23 +141,23 @@ func Recover(o RecoverOptions, p Parts) (err error) {
 	return nil
 }
 
-// refound applies the whole log and an entry with the new cluster id, and replaces the log by a
-// snapshot with the new configuration.
-func refound(o RecoverOptions, p Parts, term uint64, cluster string, s *successor) error {
+// becomeNewCluster applies the whole log and then an entry with the new cluster id. It then replaces the log by a
+// snapshot that has the new configuration.
+func becomeNewCluster(o RecoverOptions, p Parts, term uint64, cluster string, s *successor) error {
 	if p.StateMachine.ClusterID() != cluster {
 		end, err := applyRest(p)
 		if err != nil {
 			return err
 		}
-		entry, err := refoundingEntry(o, p.StateMachine, cluster, s, end)
+		entry, err := newClusterEntry(o, p.StateMachine, cluster, s, end)
 		if err != nil {
 			return err
 		}
 		index := indexAfter(end, time.Now())
 		p.StateMachine.Apply(&raft.Log{Index: index, Term: term, Type: raft.LogCommand, Data: entry})
 	} else {
-		// An interrupted recovery has got here. The entry is in no log; without it the state machine would
-		// wait for what it has already applied. It takes it for a repeated one.
+		// An interrupted recovery has already applied the entry. That entry is in no log, so the state machine would
+		// wait for it to be replayed. Replay its position: the state machine skips the entry as a duplicate.
 		index, term := p.StateMachine.Applied()
 		p.StateMachine.Apply(&raft.Log{Index: index, Term: term, Type: raft.LogCommand})
 	}
@@ -183,25 +183,25 @@ func refound(o RecoverOptions, p Parts, term uint64, cluster string, s *successo
 	return nil
 }
 
-// The old cluster, or another one that was made from the same data, may have gone further than this
-// node's log. Clients remember its indexes, as revisions, ETags and min_index, and the new cluster must
-// not give them to other contents. So it begins at an index that depends on the time.
+// The old cluster, or another cluster recovered from the same data, may have got further than this node's log.
+// Clients remember its indexes as revisions, ETags and min_index, so the new cluster must not reuse them for other
+// contents. Its first index is therefore derived from the wall clock.
 const (
-	// indexesPerSecond is more than a cluster can use.
+	// indexesPerSecond is more entries than a cluster can write in a second.
 	indexesPerSecond = 1 << 20
-	// leastLeap is added at least, if a clock is wrong.
-	leastLeap = 1 << 40
-	// latestStart leaves half of the numbers that JSON can carry exactly. The time reaches it in 2106.
-	latestStart = 1 << 52
+	// minIndexGap is the smallest jump of the index, in case the clock is wrong.
+	minIndexGap = 1 << 40
+	// maxFirstIndex leaves half of the integers that JSON can carry exactly. The clock reaches it in 2106.
+	maxFirstIndex = 1 << 52
 )
 
-// indexAfter returns the first index of a cluster that is made from a log with this end.
+// indexAfter returns the first index of a cluster that is recovered from a log whose last index is end.
 func indexAfter(end uint64, now time.Time) uint64 {
 	byTime := uint64(max(now.Unix(), 0)) * indexesPerSecond
-	if byTime > latestStart {
+	if byTime > maxFirstIndex {
 		byTime = 0
 	}
-	return max(end+leastLeap, byTime)
+	return max(end+minIndexGap, byTime)
 }
 
 // applyRest applies the entries that the state lacks, and returns the last index.
@@ -223,8 +223,8 @@ func applyRest(p Parts) (end uint64, err error) {
 	return end, nil
 }
 
-// refoundingEntry returns an entry that sets the new cluster id and removes all other members.
-func refoundingEntry(
+// newClusterEntry returns an entry that sets the new cluster id and removes all other members.
+func newClusterEntry(
 	o RecoverOptions, state StateMachine, cluster string, s *successor, end uint64,
 ) (entry []byte, err error) {
 	init := &command.InitCluster{ClusterId: cluster, Replaces: replacedClusters(state, cluster, s)}

@@ -85,7 +85,7 @@ func TestMembersOfAReplacedClusterStopServing(t *testing.T) {
 	for _, id := range others {
 		wantReplaced(t, c.nodes[id], second)
 	}
-	if got := survivor.standing.lineage(); !slices.Equal(got, []string{second, first, old}) {
+	if got := survivor.fencing.lineage(); !slices.Equal(got, []string{second, first, old}) {
 		t.Errorf("its lineage is %v, want %v", got, []string{second, first, old})
 	}
 	c.write("d", "y")
@@ -114,7 +114,7 @@ func TestMembersOfAReplacedClusterStopServing(t *testing.T) {
 		}
 		return n.Ready()
 	})
-	if got := n.standing.lineage(); !slices.Equal(got, survivor.standing.lineage()) {
+	if got := n.fencing.lineage(); !slices.Equal(got, survivor.fencing.lineage()) {
 		t.Errorf("the new member's lineage is %v", got)
 	}
 
@@ -170,7 +170,7 @@ func TestAFailedRecoveryMustBeRepeated(t *testing.T) {
 	id := c.recover("n1")
 	c.start("n1", 0)
 	c.allReady()
-	if got := n.standing.lineage(); !slices.Equal(got, []string{id, old}) || n.sm.title("d") != "x" {
+	if got := n.fencing.lineage(); !slices.Equal(got, []string{id, old}) || n.sm.title("d") != "x" {
 		t.Errorf("lineage %v, title %q", got, n.sm.title("d"))
 	}
 	c.write("d", "y")

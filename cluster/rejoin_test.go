@@ -24,7 +24,7 @@ func TestAWipedVoterIsTakenInWhenItsVoteIsGone(t *testing.T) {
 		o.HeartbeatTimeout, o.ElectionTimeout = 15*time.Second, 15*time.Second
 	}
 	c.three()
-	c.founded()
+	c.bootstrapped()
 	leader := c.leader()
 	loser, behind := c.nodes[c.others(leader.id)[0]], c.nodes[c.others(leader.id)[1]]
 	c.stop(loser.id)
@@ -77,12 +77,12 @@ func TestANodeThatLostAllButItsVotesIsANewNode(t *testing.T) {
 	c.start("n2", 0, "n1")
 	c.voters("n1,n2", "")
 	c.write("d", "x")
-	c.founded()
+	c.bootstrapped()
 	keepVotes("n2")
 	c.start("n2", 0, "n1")
 	c.allReady()
 	c.voters("n1,n2", "")
-	// Without --join, it founds a cluster.
+	// Without --join, it bootstraps a cluster.
 	keepVotes("n2")
 	c.start("n2", 0)
 	eventually(t, "n2 has a cluster of its own", func() error { return c.nodes["n2"].Ready() })

@@ -12,8 +12,8 @@ import (
 	"github.com/snipdb/snipdb/cluster/raftlog"
 )
 
-// promoteGap is how much committed log a node may lack to count as caught up, in bytes. With a vote, it
-// may hold up all writes until it has that: 0.4 s over a link of 10 MB/s.
+// promoteGap is how many bytes of committed log a node may lack and still count as caught up. Once it votes, it may
+// delay all writes until it has those bytes: 0.4 s over a link of 10 MB/s.
 const promoteGap = 4 << 20
 
 // replica is this node's instance of Raft. Before it runs, there is no leader, no term and no
@@ -143,7 +143,7 @@ func (r *replica) role() contract.Role {
 }
 
 // standForElection starts an election at once. It is for the only voter of a cluster, and for a
-// node that has just founded one. A node that already leads would lose the leadership.
+// node that has just bootstrapped one. A node that already leads would lose the leadership.
 func (r *replica) standForElection(ctx context.Context, addr string, timeout time.Duration) {
 	if r.leads() {
 		return

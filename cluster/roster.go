@@ -16,7 +16,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// pollTimeout limits a question to all members. One that doesn't answer in time is unreachable.
+// pollTimeout limits an RPC to all members. A member that doesn't respond in time is unreachable.
 const pollTimeout = 700 * time.Millisecond
 
 // roster knows the members and how to reach them. Raft's configuration has the votes, the
@@ -35,9 +35,9 @@ type roster struct {
 	state    StateMachine
 	endpoint *peers.Endpoint
 	log      *slog.Logger
-	// patience is how long a member must be silent before another node may take over its id: see
+	// takeoverTimeout is how long a member must be silent before another node may take over its id: see
 	// duplicates.go.
-	patience time.Duration
+	takeoverTimeout time.Duration
 	// duplicate is another node with this one's id, if one was seen.
 	duplicate atomic.Pointer[duplicate]
 

@@ -184,7 +184,7 @@ func snapshotIndexOf(rc io.ReadCloser) (uint64, bool) {
 
 // countInstall ends the process when the same snapshot is installed several times over a log that
 // conflicts with it. The library never removes such a log (hashicorp/raft #697), but the check at
-// the next start does. Without a conflict, the leader may repeat an install because an answer was
+// the next start does. Without a conflict, the leader may repeat an install because a response was
 // lost.
 func (s *guardedState) countInstall() {
 	newest, err := newestSnapshot(s.store)

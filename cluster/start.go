@@ -97,23 +97,23 @@ func (g *Group) begin(ctx context.Context, hasState bool) error {
 	rec := g.identity.record()
 	switch {
 	case rec.Successor != nil:
-		g.log.Error("this node serves nothing", "reason", g.standing.replaced())
+		g.log.Error("this node serves nothing", "reason", g.fencing.replaced())
 		return nil
-	case len(rec.Pending) > 0: // it crashed while it founded the cluster
+	case len(rec.Pending) > 0: // it crashed while it bootstrapped the cluster
 		if len(rec.Pending) == 1 {
 			if err := g.joinWatch.check(ctx); err != nil {
 				return err
 			}
 		}
 		return g.bootstrap(ctx, rec.Pending)
-	case hasState, rec.Founder:
+	case hasState, rec.Bootstrapping:
 		if err := g.startRaft(); err != nil || !g.replica.isOnlyVoter() {
 			return err
 		}
 		if err := g.joinWatch.check(ctx); err != nil {
 			return err
 		}
-		if g.standing.replaced() == nil {
+		if g.fencing.replaced() == nil {
 			g.replica.standForElection(ctx, g.roster.self.RaftAddr, g.o.ElectionTimeout)
 		}
 		return nil
@@ -132,7 +132,7 @@ func (g *Group) begin(ctx context.Context, hasState bool) error {
 
 // startRaft starts the Raft instance; a second call does nothing.
 //
-// A new node runs Raft only when a leader has added it, or when it has agreed to found a cluster.
+// A new node runs Raft only when a leader has added it, or when it has agreed to bootstrap a cluster.
 // Until then it refuses Raft's connections, so that a node whose data was wiped can't vote as if it
 // still had what it once acknowledged (invariant M2).
 func (g *Group) startRaft() error {
@@ -141,14 +141,14 @@ func (g *Group) startRaft() error {
 	if g.replica.running() {
 		return nil
 	}
-	if g.standing.closing.Load() {
+	if g.fencing.closing.Load() {
 		return contract.ErrShutdown
 	}
 	transport := newTransport(newStreams(g.endpoint, g.replica.id), transportOptions{
-		Timeout:         2 * g.o.HeartbeatTimeout,
-		Quiet:           g.o.HeartbeatTimeout / 6,
-		InstallPatience: installPatience,
-		Sends:           g.replica.sendsTo,
+		Timeout:             2 * g.o.HeartbeatTimeout,
+		RepeatInterval:      g.o.HeartbeatTimeout / 6,
+		InstallStallTimeout: installStallTimeout,
+		Sends:               g.replica.sendsTo,
 		HasRoom: func(id raft.ServerID, addr raft.ServerAddress) bool {
 			return g.roster.hasRoom(g.tasks.ctx, id, addr)
 		},
@@ -160,8 +160,8 @@ func (g *Group) startRaft() error {
 	})
 	filter := &requestFilter{
 		log: g.log, state: g.state, metrics: g.metrics, replica: g.replica, roster: g.roster,
-		standing: g.standing,
-		gate:     g.gate, entries: g.entries, snapshots: g.parts.Snapshots,
+		fencing: g.fencing,
+		gate:    g.gate, entries: g.entries, snapshots: g.parts.Snapshots,
 	}
 	inbox := newInbox(transport, filter.admit)
 	cache, err := raft.NewLogCache(logCacheEntries, leaderLog{g.entries, g.replica.leads, &g.snapshots.sent})
@@ -185,7 +185,7 @@ func (g *Group) startRaft() error {
 	g.tasks.run(g.proposals.watchTransfer)
 	g.tasks.run(func(context.Context) { g.proposals.work() }) // until the proposals are closed
 
-	if g.standing.replaced() != nil { // noticed while Raft was not running yet
+	if g.fencing.replaced() != nil { // noticed while Raft was not running yet
 		g.tasks.run(func(context.Context) { _ = g.stopRaft() })
 	}
 	return nil
@@ -219,8 +219,9 @@ func (g *Group) raftConfig() *raft.Config {
 		c.HeartbeatTimeout *= divergedFactor
 		c.ElectionTimeout *= divergedFactor
 	}
-	// A leader without a quorum must step down before the others elect a new one. It may count an answer as new for
-	// transportOptions.Quiet.
+	// A leader without a quorum must step down before the others elect a new one. The lease is shorter than the
+	// heartbeat timeout by transportOptions.RepeatInterval, because the transport may return a cached response of
+	// that age, which Raft counts as fresh contact.
 	c.LeaderLeaseTimeout = g.o.HeartbeatTimeout * 5 / 6
 	c.CommitTimeout = g.o.tuning.commitTimeout
 	c.MaxAppendEntries = maxAppendEntries
@@ -237,10 +238,10 @@ func (g *Group) raftConfig() *raft.Config {
 	return c
 }
 
-// bootstrap founds the cluster with these voters, whose claim is on disk. It may be repeated after
+// bootstrap bootstraps the cluster with these voters, whose claim is on disk. It may be repeated after
 // a crash: if Raft has a configuration, it refuses another one.
-func (g *Group) bootstrap(ctx context.Context, founders []bootstrap.Server) error {
-	configuration := firstConfiguration(founders)
+func (g *Group) bootstrap(ctx context.Context, voters []bootstrap.Server) error {
+	configuration := firstConfiguration(voters)
 	if !g.replica.running() { // and won't meanwhile: this node agrees to no other claim
 		if err := finishBootstrap(g.entries, g.votes, g.parts.Snapshots, configuration, g.log); err != nil {
 			return fmt.Errorf("cluster: finish the bootstrap: %w", err)
@@ -258,9 +259,9 @@ func (g *Group) bootstrap(ctx context.Context, founders []bootstrap.Server) erro
 	return nil
 }
 
-func firstConfiguration(founders []bootstrap.Server) raft.Configuration {
+func firstConfiguration(voters []bootstrap.Server) raft.Configuration {
 	var c raft.Configuration
-	for _, f := range founders {
+	for _, f := range voters {
 		c.Servers = append(c.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(f.ID),
 			Address: serverAddress(f.ID, f.Addr)})
 	}
@@ -270,10 +271,10 @@ func firstConfiguration(founders []bootstrap.Server) raft.Configuration {
 // finishBootstrap completes a bootstrap after a crash. The library writes the term 1, and then the
 // configuration as the first entry. After a crash between the two, it refuses to bootstrap because
 // of the term. The node would stand for election forever in a configuration without members, while
-// the other founders wait for it.
+// the other initial voters wait for it.
 //
 // This is safe: without a log and a snapshot this node has acknowledged nothing, and no other
-// founder has a configuration until this node sends it one. The entry is the same that the library
+// initial voter has a configuration until this node sends it one. The entry is the same that the library
 // writes, so it doesn't matter if it is written in a later term, or twice.
 func finishBootstrap(
 	entries *raftlog.Log, votes *raftlog.Votes, snapshots raft.SnapshotStore,
@@ -291,7 +292,7 @@ func finishBootstrap(
 	if err != nil || term == 0 || last > 0 || newest != nil {
 		return err
 	}
-	log.Warn("the node crashed while it founded the cluster; finishing that",
+	log.Warn("the node crashed while it bootstrapped the cluster; finishing that",
 		"voters", len(configuration.Servers))
 	return entries.StoreLog(&raft.Log{
 		Index: 1,
@@ -307,11 +308,11 @@ func (g *Group) identify(ctx context.Context, url string) (wire.Identity, error)
 	if err != nil {
 		return id, err
 	}
-	next, tell := g.standing.met(id)
+	next, notify := g.fencing.compareCluster(id)
 	if next != nil {
 		g.replace(next)
 	}
-	if tell { // the handshake of any call does
+	if notify { // the handshake of any RPC carries the lineage
 		g.tasks.tell(func(ctx context.Context) {
 			_ = g.endpoint.Call(ctx, id.RaftAddr, id.NodeID, routeKick, &empty{}, &empty{})
 		})
@@ -321,11 +322,11 @@ func (g *Group) identify(ctx context.Context, url string) (wire.Identity, error)
 
 // replace makes this node stop serving for good, because its cluster was replaced.
 func (g *Group) replace(successor *successor) {
-	if !g.standing.successor.CompareAndSwap(nil, successor) {
+	if !g.fencing.successor.CompareAndSwap(nil, successor) {
 		return
 	}
 	g.tasks.run(func(context.Context) { // so that the handshake doesn't wait
-		g.log.Error("this node stops serving", "reason", g.standing.replaced())
+		g.log.Error("this node stops serving", "reason", g.fencing.replaced())
 		if err := g.identity.update(func(r *identityRecord) { r.Successor = successor }); err != nil {
 			g.log.Error("could not record that the cluster was replaced; a restarted node must notice it again",
 				"error", err)
@@ -337,8 +338,8 @@ func (g *Group) replace(successor *successor) {
 }
 
 // pin makes this node a member of the cluster for good, and closes connections to other clusters.
-func (g *Group) pin(cluster string, founder bool) error {
-	if err := g.identity.pin(cluster, founder); err != nil {
+func (g *Group) pin(cluster string, bootstrapping bool) error {
+	if err := g.identity.pin(cluster, bootstrapping); err != nil {
 		return err
 	}
 	g.endpoint.CloseForeign()
@@ -349,7 +350,7 @@ func (g *Group) pin(cluster string, founder bool) error {
 type connections struct{ g *Group }
 
 func (c connections) ClusterID() string         { return c.g.identity.clusterID() }
-func (c connections) Lineage() contract.Lineage { return c.g.standing.shownLineage() }
+func (c connections) Lineage() contract.Lineage { return c.g.fencing.shownLineage() }
 func (c connections) Met(node string, lineage contract.Lineage) {
 	if lineage.Replaces(c.g.identity.clusterID()) {
 		c.g.replace(&successor{Lineage: lineage, Node: node})
@@ -372,7 +373,7 @@ func (n newcomer) Pin(cluster string) error {
 }
 
 func (n newcomer) Settled() bool {
-	return n.g.replica.running() && n.ClusterID() != "" || n.g.standing.replaced() != nil
+	return n.g.replica.running() && n.ClusterID() != "" || n.g.fencing.replaced() != nil
 }
 
 func (n newcomer) Identify(ctx context.Context, url string) (wire.Identity, error) {
@@ -421,18 +422,18 @@ func (n newcomer) SendClaim(ctx context.Context, to bootstrap.Server, c *bootstr
 
 // Bootstrap writes the claim to disk first. After a crash, the node continues with it until the
 // cluster's first entry is applied.
-func (n newcomer) Bootstrap(ctx context.Context, cluster string, founders []bootstrap.Server) error {
+func (n newcomer) Bootstrap(ctx context.Context, cluster string, voters []bootstrap.Server) error {
 	failpoint.Hit(failpoint.ClaimBefore)
 	err := n.g.identity.update(func(r *identityRecord) {
 		r.ClusterID = cluster
-		r.Founder = true
-		r.Pending = founders
+		r.Bootstrapping = true
+		r.Pending = voters
 	})
 	failpoint.Hit(failpoint.ClaimAfter)
 	if err != nil {
 		return err
 	}
-	return n.g.bootstrap(ctx, founders)
+	return n.g.bootstrap(ctx, voters)
 }
 
 func (n newcomer) onClaim(ctx context.Context, c *bootstrap.Claim) (*empty, error) {

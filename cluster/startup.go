@@ -100,11 +100,11 @@ func planStartup(s diskState) (startupPlan, error) {
 }
 
 // lostLog reports whether a node lost its log, or has no entry, no snapshot and no state. What it
-// may have acknowledged is gone, even if it still has its term and identity. A founder may have
+// may have acknowledged is gone, even if it still has its term and identity. An initial voter may have
 // nothing until the first entry is applied.
 func lostLog(rec identityRecord, s diskState) bool {
-	founding := rec.Founder || len(rec.Pending) > 0
-	return rec.LogLost || !founding && s.Last == 0 && s.Snapshot == 0 && s.Applied == 0
+	bootstrapping := rec.Bootstrapping || len(rec.Pending) > 0
+	return rec.LogLost || !bootstrapping && s.Last == 0 && s.Snapshot == 0 && s.Applied == 0
 }
 
 // readDiskState reads the numbers; term is the vote store's.

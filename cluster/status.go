@@ -29,7 +29,7 @@ func (g *Group) Diverged() error { return g.check.Diverged() }
 
 // Identity returns this node's ids and addresses.
 func (g *Group) Identity() wire.Identity {
-	id := g.standing.identityNow()
+	id := g.fencing.clusterIdentity()
 	id.NodeID = g.roster.self.ID
 	id.RaftAddr = g.roster.self.RaftAddr
 	id.HTTPAddr = g.roster.self.HTTPAddr
@@ -41,7 +41,7 @@ func (g *Group) Identity() wire.Identity {
 
 // Leader returns what this node knows about the leader. A node that isn't a member knows nothing.
 func (g *Group) Leader() contract.LeaderInfo {
-	if !g.replica.running() || g.standing.removed() != nil {
+	if !g.replica.running() || g.fencing.removed() != nil {
 		return contract.LeaderInfo{}
 	}
 	return g.roster.leader()
@@ -54,21 +54,21 @@ func (g *Group) Members() []contract.Member { return g.roster.members() }
 // up since its start. Otherwise it returns ErrShutdown, ErrNotReady or ErrNoLeader, wrapped with
 // what it waits for.
 func (g *Group) Ready() error {
-	if err := g.standing.represents(); err != nil {
+	if err := g.fencing.checkMember(); err != nil {
 		return err
 	}
 	if !g.replica.running() {
 		if _, err := g.search.Stage(); err != nil {
-			return fmt.Errorf("%w: %v", g.standing.notRunning(), err)
+			return fmt.Errorf("%w: %v", g.fencing.notRunning(), err)
 		}
-		return g.standing.notRunning()
+		return g.fencing.notRunning()
 	}
 	state, leader := g.state, g.Leader()
 	if err := g.replica.installing(state); err != nil {
 		return err
 	}
 	switch {
-	case state.ClusterID() == "" && g.identity.record().Founder:
+	case state.ClusterID() == "" && g.identity.record().Bootstrapping:
 		return errForming
 	case state.ClusterID() == "":
 		return fmt.Errorf("%w: it has joined cluster %s, and waits for the leader's data", contract.ErrNotReady,
@@ -106,7 +106,7 @@ func (g *Group) LocalStatus() wire.NodeStatus {
 		CommitIndex: g.replica.commitIndex(),
 		Leader:      g.Leader().ID,
 	}
-	if g.standing.removed() != nil { // its own configuration may lack that
+	if g.fencing.removed() != nil { // its own configuration may lack that
 		s.Role, s.Voter = string(contract.Unknown), false
 	}
 	note := func(err error) {
@@ -146,7 +146,7 @@ func (g *Group) LocalStatus() wire.NodeStatus {
 	if d := g.roster.duplicate.Load(); d != nil && time.Since(d.seen) < showDuplicate {
 		s.Errors = append(s.Errors, d.text)
 	}
-	if v := g.standing.joinVerdict.Load(); v != nil && v.notes != "" {
+	if v := g.fencing.joinVerdict.Load(); v != nil && v.notes != "" {
 		s.Errors = append(s.Errors, v.notes)
 	}
 	return s
@@ -160,7 +160,7 @@ func (g *Group) Status(ctx context.Context) (*wire.Status, error) {
 	local := g.LocalStatus()
 	status := &wire.Status{
 		ClusterID: g.identity.clusterID(),
-		Lineage:   g.standing.lineage(),
+		Lineage:   g.fencing.lineage(),
 		Leader:    local.Leader,
 		Term:      local.Term,
 	}
@@ -174,16 +174,16 @@ func (g *Group) Status(ctx context.Context) (*wire.Status, error) {
 			status.Nodes[i], member = local, true
 			continue
 		}
-		wg.Go(func() { status.Nodes[i] = g.askStatus(ctx, m) })
+		wg.Go(func() { status.Nodes[i] = g.fetchStatus(ctx, m) })
 	}
 	wg.Wait()
-	for i, m := range members { // a node that got an empty disk may not know that it lost its vote
+	for i, m := range members { // a wiped node may not know yet that it has lost its vote
 		status.Nodes[i].Voter, status.Nodes[i].AwaitsVote = m.Voter, !m.Voter && !m.Learner
 	}
 	if !member { // joining, or removed
 		status.Nodes = append(status.Nodes, local)
 	}
-	for i := range status.Nodes { // what a node that doesn't answer hasn't said
+	for i := range status.Nodes { // defaults for unreachable nodes
 		n := &status.Nodes[i]
 		n.Role = cmp.Or(n.Role, string(contract.Unknown))
 		n.State.Verdict = cmp.Or(n.State.Verdict, wire.StateUnchecked)
@@ -197,7 +197,7 @@ func (g *Group) Status(ctx context.Context) (*wire.Status, error) {
 	return status, nil
 }
 
-func (g *Group) askStatus(ctx context.Context, m contract.Member) wire.NodeStatus {
+func (g *Group) fetchStatus(ctx context.Context, m contract.Member) wire.NodeStatus {
 	var s wire.NodeStatus
 	if err := g.endpoint.Call(ctx, m.RaftAddr, m.ID, routeStatus, &empty{}, &s); err != nil {
 		return wire.NodeStatus{
@@ -230,9 +230,9 @@ func setLags(status *wire.Status) {
 	}
 }
 
-// backupNode chooses the node that makes backups: a learner, else a follower, else the leader; ""
-// if none can. It is the same one as long as possible, because the nodes' files differ and a backup
-// store shares only equal ones.
+// backupNode chooses the node that makes backups: a learner, else a follower, else the leader; "" if none can. The
+// choice is as stable as possible, because each node has its own data files, and a backup store deduplicates only
+// identical files.
 func backupNode(nodes []wire.NodeStatus) string {
 	best, id := 0, ""
 	for _, n := range nodes {
@@ -276,7 +276,7 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 type stateCheck struct{ g *Group }
 
 func (c stateCheck) Members() []contract.Member {
-	if c.g.standing.replaced() != nil {
+	if c.g.fencing.replaced() != nil {
 		return nil
 	}
 	return c.g.roster.members()
@@ -327,7 +327,7 @@ func (c stateCheck) Diverged(d *statecheck.Divergence) error {
 // its vote, because only its state is wrong: the others may need its vote and its copy of the log.
 func (c stateCheck) StandBack(ctx context.Context) {
 	g := c.g
-	if !g.replica.running() || g.standing.replaced() != nil {
+	if !g.replica.running() || g.fencing.replaced() != nil {
 		return
 	}
 	heartbeat, election := divergedFactor*g.o.HeartbeatTimeout, divergedFactor*g.o.ElectionTimeout
@@ -336,5 +336,5 @@ func (c stateCheck) StandBack(ctx context.Context) {
 			g.log.Warn("the election timeout of a diverged node could not be raised", "error", err)
 		}
 	}
-	g.leadership.handOver(ctx)
+	g.leadership.transferLeadership(ctx)
 }

@@ -24,12 +24,12 @@ const (
 
 // transportOptions configure the Raft transport.
 type transportOptions struct {
-	// Timeout is how long a request may make no progress, or a node not answer it.
+	// Timeout is how long an RPC may make no progress, in sending the request or in waiting for the response.
 	Timeout time.Duration
-	// Quiet is for how long a node that has answered needn't be told the same again.
-	Quiet time.Duration
-	// InstallPatience is the same for a snapshot.
-	InstallPatience time.Duration
+	// RepeatInterval is how long a commit notice that a follower has acknowledged is not sent to it again.
+	RepeatInterval time.Duration
+	// InstallStallTimeout is how long the install of a snapshot may make no progress.
+	InstallStallTimeout time.Duration
 	// Sends reports whether this node leads and sends entries to that node at that address.
 	Sends func(raft.ServerID, raft.ServerAddress) bool
 	// HasRoom asks a node whose disk was full whether it accepts entries again.
@@ -55,7 +55,7 @@ type transportOptions struct {
 //   - A node that comes back gets entries at once, although Raft doubles its pause after each
 //     failure, up to 10 s. See AppendEntries.
 //   - A snapshot may take as long as it makes progress. See InstallSnapshot.
-//   - An idle leader doesn't repeat its commit index all the time. See told.
+//   - An idle leader doesn't repeat its commit index all the time. See ackedNotice.
 type transport struct {
 	*raft.NetworkTransport
 	o       transportOptions
@@ -66,21 +66,22 @@ type transport struct {
 	stopWaiting context.CancelFunc
 	// installing has the nodes to which a snapshot is being sent.
 	installing sync.Map
-	// told has the latest told of each node, by address.
-	told sync.Map
+	// lastNotice has the last acknowledged commit notice (*ackedNotice) for each follower, by address.
+	lastNotice sync.Map
 }
 
-// told is what a request without entries has told a node.
+// ackedNotice is a commit notice with the follower's response. A commit notice is an AppendEntries without entries,
+// which Raft sends every 50 to 100 ms besides the heartbeats so that followers learn of commits soon.
 //
-// Raft sends one every 50 to 100 ms, besides the heartbeats, so that followers learn of a commit soon. Most have no
-// news, and would cost a third of what an idle leader does.
-type told struct {
-	news     news
+// Most notices repeat the previous one, and sending them would be a third of an idle leader's work. So within
+// RepeatInterval, the transport returns the cached response instead.
+type ackedNotice struct {
+	notice   commitNotice
 	response raft.AppendEntriesResponse
 	at       time.Time
 }
 
-type news struct{ term, lastIndex, lastTerm, commit uint64 }
+type commitNotice struct{ term, lastIndex, lastTerm, commit uint64 }
 
 // Raft silently does without these interfaces if they are missing.
 var (
@@ -120,17 +121,17 @@ func (t *transport) AppendEntries(
 		t.await(id, target, func() bool { return !t.o.OutOfSpace() })
 	}
 	args.LeaderCommitIndex = t.o.Durable(args.LeaderCommitIndex) // see leaderLog
-	now, start := news{args.Term, args.PrevLogEntry, args.PrevLogTerm, args.LeaderCommitIndex}, time.Now()
+	current, start := commitNotice{args.Term, args.PrevLogEntry, args.PrevLogTerm, args.LeaderCommitIndex}, time.Now()
 	repeats := len(args.Entries) == 0 && !isHeartbeat(args)
-	if last, _ := t.told.Load(target); repeats && last != nil {
-		if last := last.(*told); last.news == now && start.Sub(last.at) < t.o.Quiet {
+	if last, _ := t.lastNotice.Load(target); repeats && last != nil {
+		if last := last.(*ackedNotice); last.notice == current && start.Sub(last.at) < t.o.RepeatInterval {
 			*resp = last.response
 			return nil
 		}
 	}
-	err := t.noted(id, func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) })
+	err := t.recordContact(id, func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) })
 	if repeats && err == nil && resp.Success {
-		t.told.Store(target, &told{now, *resp, start})
+		t.lastNotice.Store(target, &ackedNotice{current, *resp, start})
 	}
 	switch {
 	case err == nil || isHeartbeat(args):
@@ -146,19 +147,19 @@ func (t *transport) AppendEntries(
 func (t *transport) RequestVote(
 	id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
-	return t.noted(id, func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+	return t.recordContact(id, func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
 }
 
 // RequestPreVote asks whether there would be a vote.
 func (t *transport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	return t.noted(id, func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
+	return t.recordContact(id, func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
 }
 
-// noted notes the result of a call, but not while this node stops, when all calls fail, or while the other one
-// installs a snapshot and answers nothing else.
-func (t *transport) noted(id raft.ServerID, call func() error) error {
+// recordContact makes an RPC and records whether the node was reachable. It records nothing while this node stops,
+// when all RPCs fail, or while the other node installs a snapshot and serves no other RPC.
+func (t *transport) recordContact(id raft.ServerID, call func() error) error {
 	start := time.Now()
 	err := call()
 	if _, busy := t.installing.Load(id); t.ctx.Err() == nil && !busy {

@@ -152,8 +152,8 @@ func TestAppendWaitsUntilTheNodeIsBack(t *testing.T) {
 	ends("the node is back", done)
 }
 
-// A follower is told of each commit, and the same again only after a while.
-func TestAFollowerIsToldNewsOnce(t *testing.T) {
+// A follower is notified of each commit. The same notice is repeated only after RepeatInterval.
+func TestACommitNoticeIsNotRepeatedAtOnce(t *testing.T) {
 	b := startStreams(t, "n2", "c1", "127.0.0.1:0")
 	follower := newTransport(b, testTransport())
 	t.Cleanup(func() { _ = follower.Close() })
@@ -170,7 +170,7 @@ func TestAFollowerIsToldNewsOnce(t *testing.T) {
 		}
 	})
 	o := testTransport()
-	o.Quiet, o.Timeout = time.Hour, time.Minute
+	o.RepeatInterval, o.Timeout = time.Hour, time.Minute
 	leader := newTransport(startStreams(t, "n1", "c1", "127.0.0.1:0"), o)
 	t.Cleanup(func() { _ = leader.Close() })
 	to := raft.ServerAddress(b.endpoint.Addr())

@@ -27,12 +27,13 @@ func (c *testCluster) loseData(id string) {
 	tn.sm = newMachine()
 }
 
-// founded waits until all nodes have finished founding the cluster. Before that, a node may have no
+// bootstrapped waits until all nodes have finished bootstrapping the cluster. Before that, a node may have no
 // Raft state.
-func (c *testCluster) founded() {
+func (c *testCluster) bootstrapped() {
 	c.t.Helper()
 	for _, n := range c.running() {
-		waitFor(c.t, n.id+" has finished founding the cluster", func() bool { return !n.identity.record().Founder })
+		waitFor(c.t, n.id+" has finished bootstrapping the cluster",
+			func() bool { return !n.identity.record().Bootstrapping })
 	}
 }
 
@@ -42,7 +43,7 @@ func TestAVoterThatLostItsDataHasNoVote(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()
 	leader := c.leader()
-	c.founded()
+	c.bootstrapped()
 	loser, behind := c.nodes[c.others(leader.id)[0]], c.nodes[c.others(leader.id)[1]]
 	c.stop(behind.id)
 	c.write("d", "acknowledged")
@@ -71,7 +72,7 @@ func TestAVoterThatLostItsDataHasNoVote(t *testing.T) {
 func TestAVoterThatLostItsLogButNotItsSnapshotHasNoVote(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()
-	c.founded()
+	c.bootstrapped()
 	loser := c.follower()
 	c.write("d", "in the snapshot")
 	eventually(t, "it has a snapshot", func() error {
@@ -109,7 +110,7 @@ func TestASingleNodeThatLostItsDataFoundsNoNewCluster(t *testing.T) {
 	c := newTestCluster(t)
 	n := c.start("n1", 0)
 	c.write("d", "x")
-	c.founded()
+	c.bootstrapped()
 	c.stop("n1")
 	c.loseData("n1")
 	if _, err := c.open("n1", 0); err == nil || !strings.Contains(err.Error(), "has no Raft state") {
@@ -165,7 +166,7 @@ func TestNodesThatWaitForEachOtherDoNotQuoteEachOther(t *testing.T) {
 	c.start("n1", 0)
 	c.start("n2", 0, "n1")
 	c.voters("n1,n2", "")
-	c.founded()
+	c.bootstrapped()
 	for _, id := range []string{"n1", "n2"} {
 		c.stop(id)
 		c.loseData(id)
@@ -286,7 +287,7 @@ func bothReport(t *testing.T, member, other *testNode) {
 func TestACopyOfAMemberCantTakePart(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()
-	c.founded()
+	c.bootstrapped()
 	original := c.follower()
 	dir := c.copied(original.id, "n1", "n2", "n3")
 	twin := c.impostor(original.id, dir, "n1", "n2", "n3")
@@ -318,7 +319,7 @@ func TestACopyOfAMemberCantTakePart(t *testing.T) {
 func TestACopyWithTheSameAddressEnds(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()
-	c.founded()
+	c.bootstrapped()
 	original := c.follower()
 	dir := c.copied(original.id, "n1", "n2", "n3")
 	ended := make(chan error, 1)
@@ -347,7 +348,7 @@ func TestACopyOfTheOnlyNodeDoesNotStart(t *testing.T) {
 	c := newTestCluster(t)
 	c.start("n1", 0)
 	c.write("d", "x")
-	c.founded()
+	c.bootstrapped()
 	dir := c.copied("n1")
 	if _, err := c.openImpostor("n1", dir, "n1"); err == nil ||
 		!strings.Contains(err.Error(), "in use by the node at "+c.nodes["n1"].endpoint.Addr()) {

@@ -69,7 +69,7 @@ func (x *exchange) admitWrite() error {
 	return err
 }
 
-// countRate counts the error of a write if it is over its rate.
+// countRate counts a write's error in the metrics if the write exceeded a rate limit.
 func (s *service) countRate(err error) {
 	if overRate(err) > 0 {
 		s.metrics.refused.WithLabelValues("rate", string(contract.RateLimited)).Inc()

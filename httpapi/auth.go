@@ -54,7 +54,7 @@ func (x *exchange) authenticate() error {
 	case x.route.Role == roleNone:
 		return nil
 	case !x.secured():
-		x.who = principal{role: roleAdmin} // everybody is
+		x.who = principal{role: roleAdmin} // without authentication, every client is an administrator
 		return nil
 	case token == "" && hasAdminCertificate(x.g.Request.TLS):
 		x.who = principal{name: adminName, role: roleAdmin}
@@ -85,7 +85,7 @@ func (x *exchange) authenticate() error {
 		return waited(newest, waitErr)
 	}
 	v.Close()
-	if far, ok := x.s.backend.(interface{ RefreshTokens(context.Context) error }); ok { // another shard has them
+	if far, ok := x.s.backend.(interface{ RefreshTokens(context.Context) error }); ok { // tokens live in another shard
 		if err := far.RefreshTokens(ctx); err != nil {
 			return waited(newest, err)
 		}
@@ -162,12 +162,12 @@ func (c *call) hides(d *snippet.Document) bool {
 	return d != nil && !c.scope.IsZero() && d.Owner != c.scope
 }
 
-// missing reports whether there is no such document for this request.
+// missing reports whether the document counts as absent for this request.
 func (c *call) missing(d *snippet.Document) bool {
 	return d == nil || c.hides(d) || d.ExpiredAt(c.nowMs())
 }
 
-// nowMs is the time at which documents of a read have expired or not.
+// nowMs returns the time against which a read checks the expiry of documents.
 func (c *call) nowMs() int64 { return c.s.opts.Now().UnixMilli() }
 
 // audit logs what was denied, and what administrators changed.
@@ -210,7 +210,7 @@ func (c *call) tokenID() string {
 	return id[:min(len(id), maxKeyBytes+1)]
 }
 
-// origin says whose a write is, for the leader.
+// origin identifies the client of a write, for the leader's checks.
 func (c *call) origin(operations int) contract.Write {
 	return contract.Write{
 		Token:         c.tokenID(),

@@ -10,24 +10,24 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// lookForVectors is the pause between two looks whether texts have their vectors.
-const lookForVectors = 20 * time.Millisecond
+// vectorPollInterval is how often a write with wait=embedded checks whether its texts have their vectors.
+const vectorPollInterval = 20 * time.Millisecond
 
-// awaitVectors answers a write when the documents that it wrote have all their vectors, so that searches by meaning
-// find them. If its time ends before, or nothing makes the vectors, the answer says that it is only accepted.
+// awaitVectors delays the response to a write until the written documents have all their vectors, so that vector
+// searches find them. If the deadline comes first, or the collection has no embedder, the status is 202.
 func (c *call) awaitVectors(rep *reply) {
 	deadline, _ := c.ctx().Deadline()
-	ctx, cancel := context.WithTimeout(c.ctx(), time.Until(deadline)*9/10) // the rest is for the answer
+	ctx, cancel := context.WithTimeout(c.ctx(), time.Until(deadline)*9/10) // the rest is for the response
 	defer cancel()
-	pause := time.NewTicker(lookForVectors)
+	pause := time.NewTicker(vectorPollInterval)
 	defer pause.Stop()
 	for waiting := c.texts; ; {
-		var coming bool
+		var hasEmbedder bool
 		var err error
-		if waiting, coming, err = c.unembedded(ctx, waiting); err == nil && len(waiting) == 0 {
-			return // with the index of the state that has the vectors, for the client's next read on another node
+		if waiting, hasEmbedder, err = c.unembedded(ctx, waiting); err == nil && len(waiting) == 0 {
+			return // c.index now covers the vectors, for the client's next read on another node
 		}
-		if err == nil && coming {
+		if err == nil && hasEmbedder {
 			select {
 			case <-pause.C:
 				continue
@@ -39,8 +39,9 @@ func (c *call) awaitVectors(rep *reply) {
 	}
 }
 
-// unembedded returns the documents among these that lack a vector. coming: the collection has an embedder.
-func (c *call) unembedded(ctx context.Context, ids []string) (waiting []string, coming bool, err error) {
+// unembedded returns those of the documents that still lack a vector. If none does, it advances c.index to the state
+// that it has read.
+func (c *call) unembedded(ctx context.Context, ids []string) (waiting []string, hasEmbedder bool, err error) {
 	v, _, err := c.s.backend.View(ctx, contract.Consistency{Level: contract.Session, MinIndex: c.index})
 	if err != nil {
 		return ids, false, err
@@ -65,7 +66,7 @@ func (c *call) unembedded(ctx context.Context, ids []string) (waiting []string, 
 	return waiting, coll.Embedder != "", nil
 }
 
-// textsOf returns the documents whose texts a command writes.
+// textsOf returns the ids of the documents whose texts a command writes.
 func textsOf(c *command.Command) (ids []string) {
 	for _, m := range mutationsOf(c) {
 		switch op := m.GetOp().(type) {

@@ -34,7 +34,7 @@ type Backend interface {
 	Leader() contract.LeaderInfo
 	// Ready returns nil, or why the node can't serve.
 	Ready() error
-	// Loading returns how many collections are left whose vectors are loaded into memory after the start.
+	// Loading returns how many collections still have to load their vectors into memory after the start.
 	Loading() int
 	// Diverged returns nil, or a wrapped contract.ErrDiverged: then the node must neither
 	// serve data nor forward writes.
@@ -57,7 +57,7 @@ type Embedders interface {
 	// Query returns the vector of a search text, for a collection with an embedder. The
 	// error is written for clients.
 	Query(ctx context.Context, c *snippet.Collection, text string) (snippet.Vector, error)
-	// Progress is that of a collection with an embedder.
+	// Progress returns the embedding progress of a collection that has an embedder.
 	Progress(c *snippet.Collection) *wire.Embedding
 }
 
@@ -70,7 +70,8 @@ type View interface {
 	Collections(after string, limit int) ([]snippet.Collection, error)
 	// Indexing returns the progress of this node's rebuild of the text index; nil: none.
 	Indexing(c *snippet.Collection) *snippet.Indexing
-	// Gather comes before a Document for each of these ids, if they must be of the same moment.
+	// Gather must be called before Document is called for each of these ids, if the documents must all be read at the
+	// same point in time.
 	Gather(ctx context.Context, ids []string) error
 	// Document returns nil, nil if there is none with that id.
 	Document(coll uint32, id string) (*snippet.Document, error)
@@ -85,7 +86,7 @@ type View interface {
 type Admin interface {
 	Status(ctx context.Context) (*wire.Status, error)
 	Members() []contract.Member
-	// Leader returns who leads the members.
+	// Leader returns the leader of the Raft group that Members lists.
 	Leader() contract.LeaderInfo
 	// AddMember adds a node as a learner, which is promoted once it has caught up, unless
 	// it asked never to vote. For a member it does nothing at the same address, and fails

@@ -65,8 +65,7 @@ func (x *exchange) missingBody() error {
 	return badRequest(wire.CodeInvalidJSON, "", "the body is empty; this route takes %s", x.route.Body.Types[0])
 }
 
-// refuseBody returns an error if there is a body on a route that takes none: the
-// client believes that it means something.
+// refuseBody returns an error if a route that takes no body gets one. Ignoring it would hide the client's mistake.
 func (x *exchange) refuseBody() error {
 	if x.g.Request.ContentLength == 0 || x.g.Request.Body == nil {
 		return nil

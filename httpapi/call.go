@@ -14,12 +14,12 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// call is a request that has passed all checks: what its handler needs.
+// call is a request that has passed all checks, with everything that its handler needs.
 type call struct {
 	s     *service
 	g     *gin.Context
 	route *route
-	// requestID is in the answer, in the log, and with the Idempotency-Key.
+	// requestID appears in the response and the log, and is stored with the Idempotency-Key.
 	requestID string
 
 	// who sent the request, and whose documents it may touch; zero: everybody's.
@@ -40,9 +40,9 @@ type call struct {
 	// begun is set before a write may reach the log. An error before that means
 	// not_applied; after it, the error itself must say so.
 	begun bool
-	// texts are the documents whose texts were written, if the answer waits for their vectors.
+	// texts has the ids of the documents whose vectors the response waits for (wait=embedded).
 	texts []string
-	// index and term are the position that the answer names; 0: the newest that
+	// index and term are the position that the response names; 0: the newest that
 	// this node has applied.
 	index, term uint64
 }
@@ -63,7 +63,7 @@ func (c *call) writeWithin(d time.Duration) (done func()) {
 	}
 }
 
-// endConnection closes the connection after the answer, because something of the
+// endConnection closes the connection after the response, because something of the
 // body is left on it. In HTTP/2 the request alone ends, and the others go on.
 func (c *call) endConnection() {
 	if c.g.Request.ProtoMajor < 2 {
@@ -71,7 +71,7 @@ func (c *call) endConnection() {
 	}
 }
 
-// decode decodes the body; nothing, if an optional one is absent.
+// decode decodes the body. It does nothing if an optional body is absent.
 func (c *call) decode(into any) error {
 	if len(c.body) == 0 {
 		return nil
@@ -99,5 +99,5 @@ func (c *call) notModified(revision uint64) bool {
 	return false
 }
 
-// head says whether the answer is only its header.
+// head says whether the response is only its header.
 func (c *call) head() bool { return c.g.Request.Method == http.MethodHead }

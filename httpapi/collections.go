@@ -29,8 +29,9 @@ func putCollection(c *call) (*reply, error) {
 	return rep, nil
 }
 
-// confirmCollection answers a token for one owner. It may not create or change a collection, but programs ask for one
-// before they use it: if it is there as they want it, that is fine. The owner learns no counts.
+// confirmCollection serves a PUT of a collection for a token that is limited to one owner. Such a token may not
+// create or change a collection, but programs commonly PUT a collection before they use it. So the request succeeds
+// if the collection already exists with the requested settings. The response has no counts.
 func (c *call) confirmCollection(in *wire.CollectionInput) (*reply, error) {
 	v, _, err := c.s.backend.View(c.ctx(), contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
@@ -136,7 +137,7 @@ func listCollections(c *call, v View) (*reply, error) {
 	}
 	page := wire.CollectionList{Items: []wire.Collection{}}
 	for i := range found[:min(limit, len(found))] {
-		coll, err := total(v, &found[i])
+		coll, err := withShardTotals(v, &found[i])
 		if err != nil {
 			return nil, err
 		}

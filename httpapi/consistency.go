@@ -101,8 +101,8 @@ func (s *service) noteWritten(index uint64) {
 	}
 }
 
-// lastWrite returns the highest index of a write through this node. With several shards it is 0, because the index
-// doesn't say of which shard it is.
+// lastWrite returns the highest index of a write through this node. With several shards it returns 0: each shard has
+// its own indexes, and the backend tracks them itself.
 func (s *service) lastWrite() uint64 {
 	if s.opts.Shards != nil && s.opts.Shards() {
 		return 0
@@ -113,28 +113,29 @@ func (s *service) lastWrite() uint64 {
 // openCollection returns the collection of the request, or 404.
 func (c *call) openCollection(v View) (*snippet.Collection, error) {
 	coll, err := v.Collection(c.collection)
-	return c.there(coll, err)
+	return c.requireCollection(coll, err)
 }
 
-func (c *call) there(coll *snippet.Collection, err error) (*snippet.Collection, error) {
+func (c *call) requireCollection(coll *snippet.Collection, err error) (*snippet.Collection, error) {
 	if err == nil && coll == nil {
 		err = badRequest(wire.CodeNotFound, "", "there is no collection %q", c.collection)
 	}
 	return coll, err
 }
 
-// countedCollection is openCollection with the numbers of all documents. Other callers need only the settings, which
-// are the same in all shards.
+// countedCollection is openCollection with the counts summed over all shards. Other callers need only the settings,
+// which are the same in every shard.
 func (c *call) countedCollection(v View) (*snippet.Collection, error) {
 	coll, err := c.openCollection(v)
 	if err != nil {
 		return nil, err
 	}
-	return c.there(total(v, coll))
+	return c.requireCollection(withShardTotals(v, coll))
 }
 
-// total adds the numbers of other shards, if the view has several. nil: the collection was deleted just now.
-func total(v View, coll *snippet.Collection) (*snippet.Collection, error) {
+// withShardTotals adds the counts of the other shards, if the view spans several. It returns nil if the collection
+// has just been deleted.
+func withShardTotals(v View, coll *snippet.Collection) (*snippet.Collection, error) {
 	if all, ok := v.(interface {
 		Total(*snippet.Collection) (*snippet.Collection, error)
 	}); ok {

@@ -23,10 +23,10 @@ const (
 	// contentPageBytes is the size at which a page of documents with snippets ends, after the current
 	// document.
 	contentPageBytes = 4 << 20
-	// contentPiece is how much of an answer is collected before it is sent.
+	// contentPiece is how much of a response is collected before it is sent.
 	contentPiece = 256 << 10
-	// smallAnswer has room for most documents.
-	smallAnswer = 2 << 10
+	// smallResponse has room for most documents.
+	smallResponse = 2 << 10
 	// exportPage is how many documents an export reads at once, without snippets.
 	exportPage = 100
 )
@@ -40,8 +40,8 @@ type contentWriter struct {
 	coll        *snippet.Collection
 	contentType string
 	etag        uint64 // 0: none
-	// patience is the time that the client has for each piece; 0: its deadline.
-	patience time.Duration
+	// pieceTimeout is the time that the client has for each piece; 0: its deadline.
+	pieceTimeout time.Duration
 
 	buf  []byte
 	sent int // bytes, before compression
@@ -51,13 +51,13 @@ type contentWriter struct {
 }
 
 func newContentWriter(c *call, v View, coll *snippet.Collection, contentType string) *contentWriter {
-	return &contentWriter{c: c, view: v, coll: coll, contentType: contentType, buf: make([]byte, 0, smallAnswer)}
+	return &contentWriter{c: c, view: v, coll: coll, contentType: contentType, buf: make([]byte, 0, smallResponse)}
 }
 
-// errHeadOnly ends a streamed answer to a HEAD request after its header.
+// errHeadOnly ends a streamed response to a HEAD request after its header.
 var errHeadOnly = errors.New("httpapi: the request is for the header only")
 
-// size returns the length of the answer so far.
+// size returns the length of the response so far.
 func (w *contentWriter) size() int { return w.sent + len(w.buf) }
 
 // text adds a piece of JSON.
@@ -130,8 +130,8 @@ func (w *contentWriter) flush(atLeast int) error {
 	if len(w.buf) < atLeast {
 		return nil
 	}
-	if w.patience > 0 {
-		defer w.c.writeWithin(w.patience)()
+	if w.pieceTimeout > 0 {
+		defer w.c.writeWithin(w.pieceTimeout)()
 	}
 	if w.out == nil {
 		if err := w.start(); err != nil {
@@ -166,7 +166,7 @@ func (w *contentWriter) start() error {
 	return nil
 }
 
-// end sends the rest. A short answer is returned instead, and gets a Content-Length.
+// end sends the rest. A short response is returned instead, and gets a Content-Length.
 func (w *contentWriter) end() (*reply, error) {
 	if w.out == nil {
 		return &reply{status: http.StatusOK, raw: w.buf, contentType: w.contentType, etag: w.etag}, nil
@@ -179,7 +179,7 @@ func (w *contentWriter) end() (*reply, error) {
 	return &reply{written: true}, nil
 }
 
-// startStream sends the header of an answer whose length is not known.
+// startStream sends the header of a response whose length is not known.
 func (c *call) startStream(contentType string) {
 	c.setHeaders()
 	h := c.g.Writer.Header()
@@ -212,7 +212,7 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	}
 	_ = http.NewResponseController(c.g.Writer).SetReadDeadline(time.Time{}) // it would end the request
 	w := newContentWriter(c, v, coll, wire.TypeNDJSON)
-	w.patience = c.s.opts.ImportIdle
+	w.pieceTimeout = c.s.opts.ImportIdle
 	query.Order, query.Limit = snippet.ByID, exportPage
 	for {
 		page, err := documents(c.ctx(), v, coll, query)

@@ -53,7 +53,7 @@ func deleteDocument(c *call) (*reply, error) {
 	return &reply{status: http.StatusNoContent}, err
 }
 
-// changeDocument answers with the document as the write leaves it.
+// changeDocument proposes a mutation, and responds with the document as it is after the write.
 func (c *call) changeDocument(m *command.Mutation, err error) (*reply, error) {
 	r, err := c.propose(m, err)
 	if err != nil {
@@ -82,7 +82,7 @@ func deleteDocuments(c *call) (*reply, error) {
 		return nil, err
 	}
 	if found != nil {
-		c.done(found, result)
+		c.advanceSweep(found, result)
 	}
 	deleted := wire.DeleteDocumentsResult{
 		Deleted:  int(result.GetUpdated()),
@@ -92,8 +92,9 @@ func deleteDocuments(c *call) (*reply, error) {
 	return &reply{status: http.StatusOK, body: deleted}, nil
 }
 
-// bulkDeletion returns the deletion that the query asks for. found is not nil if the documents were searched for.
-func (c *call) bulkDeletion() (m *command.Mutation, found *swept, err error) {
+// bulkDeletion returns the deletion that the query parameters ask for. found is set if a sweep selected the
+// documents.
+func (c *call) bulkDeletion() (m *command.Mutation, found *sweepPage, err error) {
 	if c.params.Has(wire.ParamID) {
 		m, err = c.deleteByIDs()
 		return m, nil, err
@@ -102,14 +103,14 @@ func (c *call) bulkDeletion() (m *command.Mutation, found *swept, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if c.params.Has(wire.ParamFilter) && query.Filter.Everything() { // perhaps a variable without a value
+	if c.params.Has(wire.ParamFilter) && query.Filter.Everything() { // probably an unset variable in the client
 		return nil, nil, badRequest(wire.CodeInvalidParameter, wire.ParamFilter, "the filter is empty or excludes no document, "+
 			"so nothing was deleted; to delete all documents, delete the collection")
 	}
 	switch {
 	case query.Filter != nil || query.UpdatedSince != nil || query.UpdatedBefore != nil:
 		return c.findAndDelete(query)
-	case c.params.Has(wire.ParamOwnerType): // the state machine finds these by itself: they are one range of rows
+	case c.params.Has(wire.ParamOwnerType): // one range of rows, which the state machine scans itself
 		m, err = c.build.deleteOwner(&wire.Owner{Type: query.Owner.Type, ID: query.Owner.ID})
 		return m, nil, err
 	}
@@ -118,8 +119,8 @@ func (c *call) bulkDeletion() (m *command.Mutation, found *swept, err error) {
 }
 
 // findAndDelete finds the documents to delete. The state machine deletes those that have not changed since.
-func (c *call) findAndDelete(query snippet.ListQuery) (*command.Mutation, *swept, error) {
-	found, err := c.find(query, nil)
+func (c *call) findAndDelete(query snippet.ListQuery) (*command.Mutation, *sweepPage, error) {
+	found, err := c.findDocuments(query, nil)
 	if err != nil {
 		return nil, nil, err
 	}

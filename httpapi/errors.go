@@ -197,7 +197,8 @@ var refusedCode = map[command.Outcome]wire.Code{
 	command.Outcome_INVALID:              wire.CodeInvalidField,
 	command.Outcome_OUT_OF_SCOPE:         wire.CodeForbidden,
 	command.Outcome_TOKEN_NOT_FOUND:      wire.CodeNotFound,
-	// A node answers these itself, unless the shards change faster than it can follow.
+	// The routing between shards handles these outcomes. Clients see them only if the shards change faster than the
+	// node can follow.
 	command.Outcome_WRONG_SHARD:       wire.CodeWriteConflict,
 	command.Outcome_REDIRECTED:        wire.CodeWriteConflict,
 	command.Outcome_ID_ENTRY_NEEDED:   wire.CodeWriteConflict,
@@ -205,7 +206,7 @@ var refusedCode = map[command.Outcome]wire.Code{
 }
 
 // refusal returns the error of a result that changed nothing, or nil. It depends on
-// the result alone, so that a replay is the same answer (H4).
+// the result alone, so that a replay is the same response (H4).
 func refusal(r *command.Result, batch bool) error {
 	if r.GetOutcome().Applied() {
 		return nil

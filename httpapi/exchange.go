@@ -11,7 +11,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// exchange is one request from its header to its answer, with what only the way to the handler and back needs.
+// exchange is one request from its header to its response. Besides the call that handlers get, it has the state that
+// only the code before and after the handler needs.
 type exchange struct {
 	call
 	// sent is the request as net/http has it. The one in g may be a copy whose
@@ -37,14 +38,14 @@ func (x *exchange) setDeadlines() {
 	if x.g.Request.ContentLength != 0 { // else there is nothing to read
 		_ = control.SetReadDeadline(now.Add(x.timeout + time.Second))
 	}
-	_ = control.SetWriteDeadline(now.Add(x.timeout + answerGrace))
+	_ = control.SetWriteDeadline(now.Add(x.timeout + responseGrace))
 }
 
-// requestID returns the client's id if it is well formed, or a new one. It is no secret, so the
-// cheap random numbers are good enough.
-func requestID(wish string) string {
-	if wish != "" && len(wish) <= 64 && visible(wish) {
-		return wish
+// requestID returns the client's request id if it is well formed, or else a new one. The id is no secret, so
+// non-cryptographic random numbers are good enough.
+func requestID(requested string) string {
+	if requested != "" && len(requested) <= 64 && visible(requested) {
+		return requested
 	}
 	var id uuid.UUID // version 4
 	binary.BigEndian.PutUint64(id[:8], rand.Uint64()&^0xf000|0x4000)

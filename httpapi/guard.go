@@ -16,8 +16,8 @@ const (
 	adminName = "admin"
 )
 
-// Guard decides on the leader whether a client's write is taken. The node that got the write has
-// authenticated the client, but may not know yet that its token was revoked.
+// Guard checks a client's write on the leader, against the tokens and the rate limits. The node that received the
+// write has authenticated the client, but may not know yet that the token was revoked.
 type Guard struct {
 	state GuardState
 	rates *rateLimits
@@ -28,7 +28,7 @@ type Guard struct {
 
 // GuardState is what a Guard needs of the replicated state.
 type GuardState interface {
-	// Tokens returns the tokens, sorted by id. Nobody changes them.
+	// Tokens returns the tokens, sorted by id. The result must not be modified.
 	Tokens() []*command.Token
 	// Limits returns the rate limits. The slice never changes; after a change there is a new one.
 	Limits() []*command.RateLimit
@@ -40,8 +40,8 @@ func NewGuard(state GuardState, o Options) *Guard {
 	return &Guard{state: state, rates: newRateLimits(o.Now), now: o.Now, secured: o.secured()}
 }
 
-// Admit returns contract.ErrToken, or *contract.OverloadError if the write is over a rate limit. With
-// charge, a write that is admitted uses the allowance.
+// Admit returns contract.ErrToken if the token is no longer valid, or *contract.OverloadError if the write exceeds a
+// rate limit. With charge, an admitted write is charged to its rate limits.
 func (g *Guard) Admit(w contract.Write, charge bool) error {
 	if !g.accepts(w) {
 		return contract.ErrToken
@@ -52,11 +52,11 @@ func (g *Guard) Admit(w contract.Write, charge bool) error {
 	return g.rates.admit(g.state.Limits(), w, charge)
 }
 
-// TakeUse returns what writes have taken from their rate limits since the last call, for the leaders of other shards.
-// Nothing is counted before the first.
+// TakeUse returns what has been charged to the rate limits since the last call, to be sent to the leaders of the
+// other shards. Counting begins with the first call.
 func (g *Guard) TakeUse() []contract.Use { return g.rates.takeUse() }
 
-// AddUse takes what writes have used in another shard from the allowances here, even if there are fewer.
+// AddUse charges the writes of another shard to the rate limits here, even if that overdraws them.
 func (g *Guard) AddUse(all []contract.Use) { g.rates.addUse(g.state.Limits(), all) }
 
 // accepts reports whether the client may still write.
@@ -66,7 +66,7 @@ func (g *Guard) accepts(w contract.Write) bool {
 	case !w.Authenticated:
 		return !g.secured && len(tokens) == 0
 	case w.Token == "", w.Token == adminName, w.Token == rootName:
-		return true // this is not in the state, so the other node's word counts
+		return true // these are not in the state, so the receiving node is trusted
 	}
 	t := findToken(tokens, w.Token)
 	return t != nil && !expired(t, g.now())

@@ -14,7 +14,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// gzipFrom is the length from which answers are compressed for clients that accept
+// gzipFrom is the length from which responses are compressed for clients that accept
 // gzip. Most clients do by default, even in the same rack, where CPU time costs more
 // than bytes.
 const gzipFrom = 64 << 10
@@ -66,7 +66,7 @@ func gzipError(err error) error {
 	return badRequest(wire.CodeInvalidJSON, "", "the body can't be decompressed: %v", err)
 }
 
-// takesGzip reports whether the client accepts a compressed answer.
+// takesGzip reports whether the client accepts a compressed response.
 func (c *call) takesGzip() bool {
 	for coding := range strings.SplitSeq(c.g.GetHeader("Accept-Encoding"), ",") {
 		name, quality, _ := strings.Cut(coding, ";")
@@ -79,7 +79,7 @@ func (c *call) takesGzip() bool {
 	return false
 }
 
-// packs reports whether an answer of that type and length is compressed, and sets the
+// packs reports whether a response of that type and length is compressed, and sets the
 // header for it. Vectors as base64 hardly get shorter.
 func (c *call) packs(contentType string, length int) bool {
 	if length < gzipFrom || contentType != wire.TypeJSON || c.query.vectors == vectorsAsBase64 || !c.takesGzip() {
@@ -93,11 +93,11 @@ func (c *call) packs(contentType string, length int) bool {
 	return true
 }
 
-// packedTag returns the entity tag of a compressed answer. Other bytes need another
+// packedTag returns the entity tag of a compressed response. Other bytes need another
 // tag (RFC 9110, 8.8.3.3), even for the same revision.
 func packedTag(tag string) string { return strings.TrimSuffix(tag, `"`) + `-gzip"` }
 
-// packers are reused: making one costs more than compressing an answer.
+// packers are reused: making one costs more than compressing a response.
 var packers = sync.Pool{New: func() any {
 	packer, err := gzip.NewWriterLevel(io.Discard, gzip.BestSpeed)
 	if err != nil {

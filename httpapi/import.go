@@ -23,7 +23,7 @@ import (
 // on one connection. Each line is a command of its own (the group commit below
 // joins them), so there is nothing to undo and nothing to remember. At most
 // settings.ImportWindow lines are between the reader and the writer; when the
-// client does not read its answers, the writer stands still, then the window
+// client does not read its responses, the writer stands still, then the window
 // is full, then nothing is read any more, and TCP holds the client back.
 
 const (
@@ -64,7 +64,7 @@ type importer struct {
 	slots chan struct{}
 	// memory bounds the bytes of the lines in the window.
 	memory *semaphore.Weighted
-	// turn is for waitTurn.
+	// turn lets one line at a time wait for a rate limit: see waitTurn.
 	turn *semaphore.Weighted
 	// giveUp ends the waits of lines that are not proposed yet, with the error
 	// that they would meet.
@@ -114,8 +114,8 @@ func (x *exchange) admitStream() error {
 	defer cancel()
 	err := x.s.backend.CheckAdmission(ctx, x.origin(1))
 	if wait := overRate(err); wait > 0 && wait <= minRetryAfter {
-		// Imports of one collection share its allowance by waiting for it a line at
-		// a time, so a short wait says only that there is another one.
+		// Imports into one collection share its rate limit by waiting for it one line at a time, so a short wait
+		// means only that another import is running.
 		return nil
 	}
 	x.s.countRate(err)
@@ -362,9 +362,9 @@ func (im *importer) propose(ctx context.Context, p *proposal) (*command.Result, 
 	return im.x.submit(ctx, p)
 }
 
-// waitTurn repeats the write of an import's line while it is over its rate. Lines of one import share turn, a
-// semaphore of 1, and wait one after the other: otherwise each allowance would wake all of them. The error is
-// errGaveUp if the wait was cut short.
+// waitTurn retries the write of an import's line while it exceeds a rate limit. The lines of one import share turn, a
+// semaphore of size 1, and wait one after the other. Otherwise each refill of the token bucket would wake all of
+// them. The error is errGaveUp if the wait was cut short.
 func waitTurn(ctx context.Context, turn *semaphore.Weighted, write func() error) error {
 	err := write()
 	if overRate(err) == 0 {
@@ -386,5 +386,5 @@ func waitTurn(ctx context.Context, turn *semaphore.Weighted, write func() error)
 	}
 }
 
-// ratePause bounds the time between two looks at the rules.
+// ratePause bounds one wait for a rate limit, so that a changed limit takes effect soon.
 const ratePause = time.Second

@@ -56,7 +56,7 @@ type deadlineReader struct {
 	// mu makes "not stopped, so a new deadline" one step: otherwise a reader
 	// could overwrite the deadline by which its wait is to end.
 	mu sync.Mutex
-	// answered says that the last answer is written, or the client gone.
+	// answered says that the last response is written, or the client gone.
 	answered bool
 	// over says that there is no more to read: the body has ended, or a read has
 	// failed. Only who reads, or who waited for the reader, looks at it.
@@ -66,7 +66,7 @@ type deadlineReader struct {
 }
 
 // detach returns the context of an import. The request's own ends at the
-// first failed read, and then the answers of the lines under way would be lost,
+// first failed read, and then the responses of the lines under way would be lost,
 // and their proposals cut off. Until the end of the body its reader sees that a
 // client is gone, and who writes to it; only behind that does the
 // request's context say so.
@@ -86,7 +86,7 @@ func detach(
 
 // ask reads the first byte of a body that the client holds back until it is
 // asked for (RFC 9110 section 10.1.1): the server asks when the body is read,
-// and after the answer has begun it would be too late. An error comes again.
+// and after the response has begun it would be too late. An error comes again.
 func (d *deadlineReader) ask(expect string) {
 	if expect == "" {
 		return
@@ -134,8 +134,8 @@ func (d *deadlineReader) rest() {
 }
 
 // discard reads on behind the end of an import whose body has not ended, while
-// the last answers are written: a client that sends everything before it reads
-// would never come to them. What is left after the answers is for call.linger.
+// the last responses are written: a client that sends everything before it reads
+// would never come to them. What is left after the responses is for call.linger.
 func (d *deadlineReader) discard() {
 	for read := int64(0); read < lingerBytes && !d.over && d.expect(); {
 		n, err := io.CopyN(io.Discard, d.sent.Body, lingerPiece)

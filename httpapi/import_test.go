@@ -212,7 +212,7 @@ func TestImportBackpressure(t *testing.T) {
 	})
 	conn := n.startRequest(t, "POST", "/v1/collections/c/import", wire.TypeNDJSON, 1e9)
 	_ = conn.SetReadBuffer(4 << 10)
-	id := strings.Repeat("i", 200) // is part of the answer, which is an error: the server has little work with each line
+	id := strings.Repeat("i", 200) // makes the error responses long, at little cost for the server
 	sent := 0
 	for {
 		_ = conn.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))

@@ -75,7 +75,7 @@ func (b *builder) putDocument(id string, in *wire.DocumentInput) (*command.Mutat
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PutDocument{PutDocument: doc}}, nil
 }
 
-// expiry checks the time from which on a document is gone.
+// expiry validates a document's expiry time, and returns it in Unix milliseconds.
 func (b *builder) expiry(t time.Time) (ms int64, err error) {
 	if year := t.UTC().Year(); year < 1971 || year > 9999 {
 		return 0, b.wrong("expires_at", "is in the year %d in UTC, which must be from 1971 to 9999", year)
@@ -177,8 +177,8 @@ func (b *builder) vector(
 	return false, nil
 }
 
-// rawVector takes a vector that was sent as bytes. It checks it and remembers its place in the command, and that of
-// its mutation's metric.
+// rawVector validates a vector that was sent as bytes. It remembers where in the command the vector and its
+// mutation's metric go.
 func (b *builder) rawVector(field string, v snippet.Vector, place *[]byte, metric *string) error {
 	return b.addVector(field, v, true, place, metric)
 }

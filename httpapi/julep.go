@@ -225,7 +225,7 @@ func documentsFrom(
 	}
 }
 
-// julepDeleted is the answer for each deleted document.
+// julepDeleted is the response for each deleted document.
 type julepDeleted struct {
 	ID        string    `json:"id"`
 	DeletedAt wire.Time `json:"deleted_at"`
@@ -300,14 +300,14 @@ func (c *call) deleteFound(filter *snippet.Filter) (ids []string, more bool, err
 		return nil, false, &contract.NotAppliedError{Cause: err}
 	}
 	if len(found.documents) == 0 {
-		c.done(found, nil)
+		c.advanceSweep(found, nil)
 		return nil, found.more, nil
 	}
 	result, err := c.propose(m, nil)
 	if err != nil {
 		return nil, false, err
 	}
-	c.done(found, result)
+	c.advanceSweep(found, result)
 	ids, err = c.gone(found.documents, result.GetIndex())
 	if err != nil {
 		return nil, false, &contract.OutcomeUnknownError{Cause: err}

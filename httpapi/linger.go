@@ -7,8 +7,8 @@ import (
 )
 
 // Many clients, for example Python's urllib and requests, send their whole body
-// before they read the answer. Closing a connection with unread bytes resets it, and
-// such a client would never see the answer. So the rest of the body is read and
+// before they read the response. Closing a connection with unread bytes resets it, and
+// such a client would never see the response. So the rest of the body is read and
 // thrown away, within these bounds.
 const (
 	lingerTime  = 30 * time.Second
@@ -18,7 +18,7 @@ const (
 	lingerIdle  = time.Second
 )
 
-// linger reads the rest of the body after the answer. By then the request holds only
+// linger reads the rest of the body after the response. By then the request holds only
 // its connection.
 func (x *exchange) linger() {
 	r := x.sent

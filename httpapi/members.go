@@ -95,7 +95,7 @@ func promoteMember(c *call) (*reply, error) {
 	return &reply{status: http.StatusNoContent}, err
 }
 
-// drainShard only begins it. The status shows how far it is.
+// drainShard starts draining a shard, and doesn't wait. The cluster's status shows the progress.
 func drainShard(c *call) (*reply, error) {
 	err := c.s.admin.DrainShard(c.ctx(), c.id)
 	return &reply{status: http.StatusNoContent}, err

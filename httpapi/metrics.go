@@ -83,7 +83,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	return m
 }
 
-// forward counts a write that another node had to propose, by the error for its client.
+// forward counts a write that was forwarded to the leader, by its result.
 func (m *metrics) forward(err error) {
 	result := forwardAnswered
 	switch {

@@ -17,9 +17,9 @@ const (
 	readHeaderTimeout = 5 * time.Second
 	// idleTimeout closes unused connections.
 	idleTimeout = 90 * time.Second
-	// answerGrace is the time that an answer has to reach the client after the
+	// responseGrace is the time that a response has to reach the client after the
 	// request's deadline. A client that doesn't read is cut off then.
-	answerGrace = 30 * time.Second
+	responseGrace = 30 * time.Second
 	// minRetryAfter and maxRetryAfter bound Retry-After. After a longer wait
 	// another try is worth more than a better estimate.
 	minRetryAfter = time.Second
@@ -63,10 +63,10 @@ type Options struct {
 	RootToken string
 	// Embedders make vectors; nil: the node has none.
 	Embedders Embedders
-	// DefaultEmbedder is the one of new collections whose clients choose nothing else; empty: none.
+	// DefaultEmbedder is the embedder of new collections whose clients choose no other; empty: none.
 	DefaultEmbedder string
-	// Shards reports whether the backend has several shards, each with indexes of its own. Then it remembers itself what
-	// its clients have written. nil: never.
+	// Shards reports whether the backend has several shards, each with its own log indexes. If so, the backend itself
+	// tracks the writes that session reads must see. nil means a single shard.
 	Shards func() bool
 
 	// WriteConcurrency bounds the writes that are served at once. Nearly all of their
@@ -75,8 +75,8 @@ type Options struct {
 	// BodyMemory bounds the bytes of request bodies in memory. Default 256 MiB.
 	BodyMemory int64
 
-	// MaxFiles is how many files the process may open. Connections take at most half of them, because
-	// the other nodes' connections and the database need some too. 0: as many as they like.
+	// MaxFiles is how many files the process may open. Client connections take at most half of them, because the
+	// database and the connections between nodes need some too. 0: no limit.
 	MaxFiles int
 	// AllowedOrigins are the web sites whose pages may use the API from a browser,
 	// for example https://app.example.com. Default: none.

@@ -40,7 +40,7 @@ type query struct {
 	julepVectors  bool
 }
 
-// vectorForm is the format of vectors in an answer.
+// vectorForm is the format of vectors in a response.
 type vectorForm int
 
 const (

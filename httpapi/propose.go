@@ -66,7 +66,7 @@ func (c *call) submit(ctx context.Context, p *proposal) (*command.Result, error)
 	if !c.scope.IsZero() {
 		p.command.Scope = &command.Owner{Type: c.scope.Type, Id: c.scope.ID}
 	}
-	if err := c.embedFromTheStart(ctx, p); err != nil {
+	if err := c.applyDefaultEmbedder(ctx, p); err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	state := contract.Consistency{Level: contract.Local}
@@ -74,7 +74,7 @@ func (c *call) submit(ctx context.Context, p *proposal) (*command.Result, error)
 		if err := s.prepareVectors(ctx, p, state); err != nil {
 			return nil, &contract.NotAppliedError{Cause: err}
 		}
-		if ctx.Err() != nil { // nobody waits for the answer any more
+		if ctx.Err() != nil { // nobody waits for the response any more
 			s.metrics.refused.WithLabelValues("deadline", reasonDeadline).Inc()
 			return nil, contract.ErrExpired
 		}
@@ -127,7 +127,7 @@ func (s *service) prepareAt(ctx context.Context, p *proposal, state contract.Con
 	if err != nil {
 		return err
 	}
-	// A write with a key may be a replay, whose answer doesn't depend on what the
+	// A write with a key may be a replay, whose response doesn't depend on what the
 	// collection is now. Only the state machine can tell, so only it may refuse.
 	mayRefuse := p.command.GetIdempotency() == nil
 	return p.vectors.prepare(coll, mayRefuse)

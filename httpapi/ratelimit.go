@@ -28,7 +28,8 @@ const (
 // new ones.
 const maxLimiters = 10_000
 
-// rateLimits applies the replicated rate limits, on the leader.
+// rateLimits enforces the replicated rate limits on the leader, with a token bucket for each collection and each API
+// token.
 type rateLimits struct {
 	now func() time.Time
 
@@ -36,13 +37,14 @@ type rateLimits struct {
 	rules    []*command.RateLimit
 	byName   map[limitKey]*command.RateLimit
 	limiters map[limitKey]*rate.Limiter
-	// used is what was taken here and the leaders of the other shards don't know yet; nil: nobody has asked.
+	// used counts the writes charged here that the other shards' leaders have not been told of yet. It is nil until
+	// the first takeUse.
 	used map[limitKey]int
 }
 
 type limitKey struct{ scope, name string }
 
-// allowance is what is left of a limit for a collection or token.
+// allowance is the token bucket of one collection or API token.
 type allowance struct {
 	*rate.Limiter
 	of limitKey
@@ -52,12 +54,12 @@ func newRateLimits(now func() time.Time) *rateLimits {
 	return &rateLimits{now: now}
 }
 
-// take returns how long a write must wait; waiting reserves nothing. If that is 0, and with charge, the write
-// uses as many allowances as it has operations, even if there are fewer: later writes then wait longer.
-// Otherwise a batch larger than the burst could never pass.
+// take returns how long a write must wait for its rate limits; a write that must wait reserves nothing. If it needn't
+// wait and charge is set, all its operations are charged, even if that overdraws the bucket and makes later writes
+// wait longer. Otherwise a batch larger than the burst could never pass.
 //
-// A line of an import needs half of the burst besides. Lines wait, but single writes are refused, so without that
-// reserve an import could block all single writes.
+// A line of an import passes only if half of the burst remains in addition. Lines wait while single writes are
+// refused, so without that reserve an import could starve all single writes.
 func (r *rateLimits) take(rules []*command.RateLimit, w contract.Write, charge bool) (wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,7 +84,7 @@ func (r *rateLimits) take(rules []*command.RateLimit, w contract.Write, charge b
 	return 0
 }
 
-// reserve takes allowances, even if there are fewer.
+// reserve charges operations to a token bucket, even if that overdraws it.
 func reserve(limiter *rate.Limiter, now time.Time, operations int) {
 	for operations > 0 { // a reservation is of one burst at most
 		piece := min(operations, max(limiter.Burst(), 1))
@@ -115,7 +117,7 @@ func (r *rateLimits) admit(rules []*command.RateLimit, w contract.Write, charge 
 	}
 }
 
-// overRate returns how long a write must wait that was refused for its rate limit; 0: it wasn't.
+// overRate returns how long a write that was refused by a rate limit must wait, or 0 for any other error.
 func overRate(err error) time.Duration {
 	var overload *contract.OverloadError
 	if !errors.As(err, &overload) || overload.Reason != contract.RateLimited {
@@ -192,7 +194,7 @@ func (r *rateLimits) makeRoom(now time.Time) {
 	}
 }
 
-// takeUse returns what writes have used since the last call. Nothing is counted before the first.
+// takeUse returns the writes charged since the last call. Counting begins with the first call.
 func (r *rateLimits) takeUse() (all []contract.Use) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -203,7 +205,7 @@ func (r *rateLimits) takeUse() (all []contract.Use) {
 	return all
 }
 
-// addUse takes what writes have used elsewhere from the allowances here, even if there are fewer.
+// addUse charges the writes of another shard, even if that overdraws the buckets.
 func (r *rateLimits) addUse(rules []*command.RateLimit, all []contract.Use) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

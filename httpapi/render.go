@@ -91,7 +91,7 @@ func renderSnippet(s *snippet.Snippet, form vectorForm) wire.Snippet {
 	return out
 }
 
-// renderVector returns a vector in one form, and nothing in the other.
+// renderVector returns a vector in the requested form. The other result is empty.
 func renderVector(v snippet.Vector, form vectorForm) (numbers wire.Floats, base64 string) {
 	switch {
 	case len(v) == 0:

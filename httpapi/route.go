@@ -17,7 +17,7 @@ type route struct {
 	Role   role // that the caller needs
 	// Whole routes can't be used with a token for some collections or one owner.
 	Whole bool
-	// Serve checks the request, calls the backend and returns the answer. If there is an error, only that counts.
+	// Serve validates the request, calls the backend and returns the reply. With an error, the reply is ignored.
 	Serve func(c *call) (*reply, error)
 	// Stream is Serve for byStream: it reads the body itself.
 	Stream func(x *exchange) (*reply, error)
@@ -30,27 +30,27 @@ type route struct {
 
 	// Conditional writes accept If-Match and If-None-Match.
 	Conditional bool
-	// Creates: if the document exists, the answer is 409 instead of 412.
+	// Creates: if the document exists, the response is 409 instead of 412.
 	Creates bool
-	// Endless routes have no time limit for the answer, only for reaching the requested consistency.
+	// Endless routes have no time limit for the response, only for reaching the requested consistency.
 	Endless bool
 	// Collection is set if the path does not contain the collection.
 	Collection string
 }
 
-// kind tells how a request is served. Any node takes it.
+// kind is how a request is served. Every node accepts requests of every kind.
 type kind int
 
 const (
-	// onThisNode: it is about the node that got it.
+	// onThisNode is a request about the node that receives it.
 	onThisNode kind = iota
-	// onAnyNode: it reads a state that has the consistency that the client asks for.
+	// onAnyNode is a read at the consistency that the client asks for.
 	onAnyNode
-	// byProposal: with one command in the log.
+	// byProposal is a write of one command.
 	byProposal
-	// bySteps: in several steps, which idempotency keys don't cover.
+	// bySteps is a write of several steps, which idempotency keys don't cover.
 	bySteps
-	// byStream: with many commands. The answer begins while the body is read.
+	// byStream is a write of many commands. The response begins while the body is still being read.
 	byStream
 )
 
@@ -75,7 +75,7 @@ const (
 	roleNone // needs no token
 )
 
-// writes reports whether the answer to a failed request has an outcome.
+// writes reports whether the response to a failed request has an outcome.
 func (r *route) writes() bool { return r.Kind >= byProposal }
 
 // mayOnlyDelete reports whether the request may only free space. For a batch that is unknown until
@@ -123,11 +123,11 @@ type reply struct {
 	status int
 	body   any // sent as JSON; nil: raw
 	raw    []byte
-	// contentType is raw's.
+	// contentType is the media type of raw.
 	contentType string
 	etag        uint64 // a revision; 0: none
 	location    string
-	written     bool // the route has written the answer itself
+	written     bool // the route has written the response itself
 }
 
 func isWrite(method string) bool {
@@ -138,5 +138,5 @@ func isWrite(method string) bool {
 	return false
 }
 
-// unrouted says that no route has the request's path, or none with its method.
+// unrouted reports whether r stands for a request whose path or method matches no route.
 func (r *route) unrouted() bool { return r.Method == "" }

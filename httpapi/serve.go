@@ -45,7 +45,7 @@ func (x *exchange) handle() {
 	case err != nil:
 		x.fail(err)
 	default:
-		x.answer(rep)
+		x.respond(rep)
 	}
 }
 
@@ -90,13 +90,13 @@ func (x *exchange) serve() (*reply, error) {
 	leave = sync.OnceFunc(leave)
 	defer leave()
 	if bounded {
-		x.setDeadlines() // after enter: a refusal is cheaper without them
+		x.setDeadlines() // only after enter, to keep refusals cheap
 	}
 	switch x.route.Kind {
 	case byProposal, bySteps:
 		rep, err := x.write()
 		if err == nil && len(x.texts) > 0 {
-			leave() // others may write meanwhile
+			leave() // free the place for other writes during the wait
 			x.awaitVectors(rep)
 		}
 		return rep, err

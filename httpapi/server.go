@@ -58,8 +58,8 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		Handler:           s.router,
 		ReadHeaderTimeout: readHeaderTimeout,
 		// These deadlines are for the header. Later ones are set by call.setDeadlines.
-		ReadTimeout:    o.MaxTimeout + answerGrace,
-		WriteTimeout:   o.MaxTimeout + 2*answerGrace,
+		ReadTimeout:    o.MaxTimeout + responseGrace,
+		WriteTimeout:   o.MaxTimeout + 2*responseGrace,
 		IdleTimeout:    idleTimeout,
 		MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog:       slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),

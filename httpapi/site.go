@@ -12,7 +12,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// preflightAge is how long browsers cache the answer to a preflight request, in seconds.
+// preflightAge is how long browsers cache the response to a preflight request, in seconds.
 const preflightAge = "600"
 
 // sites decides which web pages may use this node. A browser lets every page
@@ -70,7 +70,7 @@ func plainName(host string) string { return strings.TrimSuffix(strings.ToLower(h
 
 // checkSite refuses writes by pages of other web sites. For allowed sites it sets the CORS headers and
 // answers preflight requests. Reads by other sites are served, but without the CORS headers the browser
-// hides the answer from the page.
+// hides the response from the page.
 func (x *exchange) checkSite() (preflight *reply, err error) {
 	r, s := x.g.Request, x.s.sites
 	if !s.known(r) {

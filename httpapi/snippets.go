@@ -58,8 +58,8 @@ func deleteSnippet(c *call) (*reply, error) {
 	return &reply{status: http.StatusNoContent, etag: result.GetDocument().GetRevision()}, nil
 }
 
-// changeSnippet answers with the snippet as the write leaves it. The ETag is the
-// document's revision: that is what If-Match is compared with.
+// changeSnippet proposes a mutation, and responds with the snippet as it is after the write. The ETag is the
+// document's revision, because If-Match is compared with that.
 func (c *call) changeSnippet(m *command.Mutation, err error) (*reply, error) {
 	r, err := c.propose(m, err)
 	if err != nil {

@@ -12,23 +12,24 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A sweep changes or deletes the documents that a filter finds. One request does up to snippet.MaxOwnerDelete of
-// them, and the client repeats it until none are left. The documents are read in the order of their last change,
-// and each request goes on where the last one ended: documents that change meanwhile move to the end. A sweep that
-// ends has seen everything once more from the beginning, because a document's time may be that of another clock.
+// A sweep is an update or deletion by filter that spans several requests. Each request handles up to
+// snippet.MaxOwnerDelete documents, and the client repeats it until none are left. Documents are scanned in the order
+// of their update time, and each request resumes at the previous one's cursor; a document that changes meanwhile
+// moves to the end. Before a resumed sweep finishes, it makes a second pass from the beginning, because a slow clock
+// may have given a document an update time before the cursor.
 
-// sweeps remembers where the sweeps of repeated requests have ended. Without it, they begin again, and take longer.
+// sweeps caches the cursors of unfinished sweeps. A sweep whose cursor is lost starts over, which only takes longer.
 type sweeps struct {
-	mu    sync.Mutex
-	ended []sweepEnd // the newest last
+	mu      sync.Mutex
+	cursors []sweepCursor // the newest last
 }
 
-// sweepEnd is a place in the listing of a sweep.
-type sweepEnd struct {
-	sweep  sweepID
-	cursor string
-	again  bool // the sweep has been at the end before
-	at     time.Time
+// sweepCursor is where a sweep resumes.
+type sweepCursor struct {
+	sweep      sweepID
+	cursor     string
+	secondPass bool // the sweep is in its second pass
+	at         time.Time
 }
 
 type sweepID [sha256.Size]byte
@@ -36,63 +37,63 @@ type sweepID [sha256.Size]byte
 const (
 	// maxSweeps is how many sweeps a node remembers.
 	maxSweeps = 100
-	// sweepKept is how long a place is kept without another request. Later ones don't belong to the same sweep.
-	sweepKept = time.Minute
+	// sweepTTL is how long a cursor is kept. A later request counts as a new sweep.
+	sweepTTL = time.Minute
 )
 
-// take returns the place at which a sweep goes on, with the cursor "" if it begins.
-func (s *sweeps) take(sweep sweepID, now time.Time) sweepEnd {
+// take returns where a sweep resumes. The cursor is "" for a new sweep.
+func (s *sweeps) take(sweep sweepID, now time.Time) sweepCursor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ended = slices.DeleteFunc(s.ended, func(e sweepEnd) bool { return now.Sub(e.at) > sweepKept })
-	for _, e := range s.ended {
+	s.cursors = slices.DeleteFunc(s.cursors, func(e sweepCursor) bool { return now.Sub(e.at) > sweepTTL })
+	for _, e := range s.cursors {
 		if e.sweep == sweep {
 			return e
 		}
 	}
-	return sweepEnd{sweep: sweep}
+	return sweepCursor{sweep: sweep}
 }
 
-// put remembers a place, and forgets the sweep if the cursor is "".
-func (s *sweeps) put(end sweepEnd) {
+// put stores where a sweep resumes, or forgets the sweep if the cursor is "".
+func (s *sweeps) put(end sweepCursor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ended = slices.DeleteFunc(s.ended, func(e sweepEnd) bool { return e.sweep == end.sweep })
+	s.cursors = slices.DeleteFunc(s.cursors, func(e sweepCursor) bool { return e.sweep == end.sweep })
 	if end.cursor == "" {
 		return
 	}
-	if len(s.ended) == maxSweeps {
-		s.ended = s.ended[1:]
+	if len(s.cursors) == maxSweeps {
+		s.cursors = s.cursors[1:]
 	}
-	s.ended = append(s.ended, end)
+	s.cursors = append(s.cursors, end)
 }
 
-// swept are the documents that a request of a sweep has found.
-type swept struct {
+// sweepPage holds the documents that one request of a sweep has found.
+type sweepPage struct {
 	documents []*command.FoundDocument
 	more      bool // there may be others
-	end       sweepEnd
+	end       sweepCursor
 }
 
-// find finds up to snippet.MaxOwnerDelete documents to change; only those that need it, if that is not nil. It searches
-// here because a search in the state machine would hold up all other writes. It ends in the middle of the request's time,
-// so that some of it is left for the change.
-func (c *call) find(query snippet.ListQuery, needs func(*snippet.Document) bool) (*swept, error) {
+// findDocuments finds up to snippet.MaxOwnerDelete documents to change. If needs is not nil, only documents for which
+// it returns true count. The scan runs here because in the state machine it would block all other writes. It stops
+// after half of the request's remaining time, which leaves the rest for the change.
+func (c *call) findDocuments(query snippet.ListQuery, needs func(*snippet.Document) bool) (*sweepPage, error) {
 	v, _, err := c.s.backend.View(c.ctx(), contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
-	found := &swept{}
+	found := &sweepPage{}
 	coll, err := v.Collection(c.collection)
-	if err != nil || coll == nil { // the state machine says that there is none, unless this is a replay
+	if err != nil || coll == nil { // the state machine refuses the write, or replays an earlier result
 		return found, err
 	}
-	// The same request asks for the same documents.
+	// Identical requests belong to the same sweep.
 	sweep := sha256.Sum256(fmt.Appendf(nil, "%d %q %q %s", coll.ID, query.Owner, c.g.Request.URL.RawQuery, c.body))
 	found.end = c.s.sweeps.take(sweep, time.Now())
 	query.Order, query.Cursor = snippet.ByUpdated, found.end.cursor
-	resumed := query.Cursor != "" && !found.end.again
+	resumed := query.Cursor != "" && !found.end.secondPass
 	until := c.halfTime()
 	for {
 		query.Limit = snippet.MaxOwnerDelete - len(found.documents)
@@ -107,7 +108,7 @@ func (c *call) find(query snippet.ListQuery, needs func(*snippet.Document) bool)
 		}
 		query.Cursor = page.NextCursor
 		if query.Cursor == "" && resumed && len(found.documents) == 0 {
-			resumed, found.end.again = false, true // once more from the beginning
+			resumed, found.end.secondPass = false, true // start the second pass
 			continue
 		}
 		found.end.cursor, found.more = query.Cursor, query.Cursor != "" || resumed
@@ -117,15 +118,15 @@ func (c *call) find(query snippet.ListQuery, needs func(*snippet.Document) bool)
 	}
 }
 
-// halfTime is the middle between now and the request's deadline.
+// halfTime returns the time halfway between now and the request's deadline.
 func (c *call) halfTime() time.Time {
 	deadline, _ := c.ctx().Deadline()
 	return deadline.Add(-time.Until(deadline) / 2)
 }
 
-// done takes the result of the change. If it left out some of the documents, or is that of an earlier request, the
-// sweep stays where it was.
-func (c *call) done(found *swept, result *command.Result) {
+// advanceSweep stores the sweep's cursor after the change. If the change skipped some of the documents, or its result
+// is a replay of an earlier request, the cursor stays where it was.
+func (c *call) advanceSweep(found *sweepPage, result *command.Result) {
 	if int(result.GetUpdated()) == len(found.documents) && !result.GetReplayed() {
 		found.end.at = time.Now()
 		c.s.sweeps.put(found.end)

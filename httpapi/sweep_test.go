@@ -92,11 +92,11 @@ func TestLongSweepsEnd(t *testing.T) {
 	g.Request = httptest.NewRequest(http.MethodPatch, notes+"/docs", nil) // it has no deadline, so each page is the last
 	c := &call{s: &n.server.service, g: g, collection: "notes"}
 	for requests := 1; ; requests++ {
-		found, err := c.find(snippet.ListQuery{}, func(*snippet.Document) bool { return false })
+		found, err := c.findDocuments(snippet.ListQuery{}, func(*snippet.Document) bool { return false })
 		if err != nil || requests > 10 {
 			t.Fatalf("request %d: %v, %+v", requests, err, found)
 		}
-		c.done(found, nil)
+		c.advanceSweep(found, nil)
 		if !found.more {
 			return
 		}

@@ -22,8 +22,8 @@ const (
 	maxTokenCollections = 100
 )
 
-// createToken makes a token. The answer is the only place where its secret ever is, so the
-// request can't be replayed: if the answer is lost, make another token.
+// createToken makes a token. The response is the only place where its secret ever is, so the
+// request can't be replayed: if the response is lost, make another token.
 func createToken(c *call) (*reply, error) {
 	var in wire.TokenInput
 	if err := c.decode(&in); err != nil {

@@ -133,7 +133,7 @@ func TestAKeyThatCannotBeRead(t *testing.T) {
 // look reads the files now.
 func (f *Files) look() *loaded {
 	f.mu.Lock()
-	f.looked = time.Time{}
+	f.lastRead = time.Time{}
 	f.mu.Unlock()
 	return f.now()
 }

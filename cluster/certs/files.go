@@ -30,8 +30,8 @@ import (
 const nodeOrganization = "snipdb-nodes"
 
 const (
-	// lookEvery bounds how often the files are read.
-	lookEvery = time.Second
+	// reloadInterval bounds how often the files are read.
+	reloadInterval = time.Second
 	// complainEvery bounds how often the log reports that new files can't be used.
 	complainEvery = time.Minute
 )
@@ -54,7 +54,7 @@ type Files struct {
 	log   *slog.Logger
 
 	mu         sync.Mutex // guards what follows
-	looked     time.Time
+	lastRead   time.Time
 	complained time.Time
 	current    *loaded
 }
@@ -100,7 +100,8 @@ func OpenClient(dir string) (*Files, error) {
 	return f, err
 }
 
-// advise adds what to do to an error. A file that is there but can't be read needs no new certificate or CA.
+// advise appends advice to an error. If a file exists but can't be read, the advice is to fix its permissions,
+// because a new certificate or CA wouldn't help.
 func advise(err error, format string, args ...any) error {
 	if file := unreadable(err); file != "" {
 		return fmt.Errorf("%w; let the user that runs this program read %s", err, file)
@@ -108,7 +109,7 @@ func advise(err error, format string, args ...any) error {
 	return fmt.Errorf("%w; %s", err, fmt.Sprintf(format, args...))
 }
 
-// unreadable returns the file that is there but can't be read, if that is the error.
+// unreadable returns the path of a file that exists but can't be read, or "" if err is another error.
 func unreadable(err error) string {
 	if file, ok := errors.AsType[*fs.PathError](err); ok && !errors.Is(err, fs.ErrNotExist) {
 		return file.Path
@@ -117,7 +118,7 @@ func unreadable(err error) string {
 }
 
 func open(dir, name string, check func(*x509.Certificate) error, log *slog.Logger) (*Files, error) {
-	f := &Files{dir: dir, name: name, check: check, log: log, looked: time.Now()}
+	f := &Files{dir: dir, name: name, check: check, log: log, lastRead: time.Now()}
 	var err error
 	f.current, err = f.load(nil)
 	return f, err
@@ -145,10 +146,10 @@ func (f *Files) DialTLS(dialer *net.Dialer) func(ctx context.Context, network, a
 func (f *Files) now() *loaded {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if time.Since(f.looked) < lookEvery {
+	if time.Since(f.lastRead) < reloadInterval {
 		return f.current
 	}
-	f.looked = time.Now()
+	f.lastRead = time.Now()
 	next, err := f.load(f.current)
 	switch {
 	case err == nil && next != f.current:

@@ -65,21 +65,21 @@ type Member struct {
 	Version string
 }
 
-// Write says whose a write is and how much it counts. It travels with the command to the leader,
-// which checks the token and charges the limits.
+// Write identifies the client behind a write, and what the write costs in rate limits. It is forwarded with the
+// command to the leader, which checks the token and charges the limits.
 type Write struct {
-	// Token is the id of the client's token, or "". Without Authenticated it is only what the client says.
+	// Token is the id of the client's token, or "". It is unverified unless Authenticated is set.
 	Token string `json:"token,omitempty"`
 	// Authenticated is false if the node that got the write needs no tokens.
 	Authenticated bool   `json:"authenticated,omitempty"`
 	Collection    string `json:"collection,omitempty"`
-	// Operations is how many writes the rate limits count; 0: an operator's, which has no limit.
+	// Operations is how many writes the rate limits count. It is 0 for an operator's writes, which have no limit.
 	Operations int `json:"operations,omitempty"`
-	// Line is true for a line of an import. It can wait, so it leaves some of the allowance to others.
+	// Line is true for a line of an import. Imports can wait, so they leave part of the burst to other writes.
 	Line bool `json:"line,omitempty"`
 }
 
-// Use is how many writes of a collection or token one shard's leader has taken from its rate limit.
+// Use is how many writes one shard's leader has charged to the rate limit of a collection or token.
 type Use struct {
 	Scope  string `json:"scope"`
 	Name   string `json:"name"`

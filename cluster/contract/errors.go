@@ -19,7 +19,7 @@ var (
 	// ErrForeign: this node is the only voter of its cluster, and the nodes at its join
 	// addresses belong to another cluster. It is an ErrNotReady.
 	ErrForeign = fmt.Errorf("%w: its cluster is not that of its join addresses", ErrNotReady)
-	// ErrReplaced: another cluster has the same data and goes on instead of this node's. It is an
+	// ErrReplaced: another cluster with the same data has taken the place of this node's cluster. It is an
 	// ErrNotReady.
 	ErrReplaced = fmt.Errorf("%w: its cluster was replaced", ErrNotReady)
 	// ErrShutdown: this node is stopping.
@@ -34,7 +34,7 @@ var (
 	ErrExpired = notApplied("the deadline passed before the write was proposed")
 	// ErrToken: the client's token was revoked or has expired, as the leader knows.
 	ErrToken = notApplied("the token was revoked or has expired")
-	// ErrOldRelease: the node that was asked runs an older release, and doesn't know the request.
+	// ErrOldRelease: the called node runs an older release, which doesn't know the request.
 	ErrOldRelease = notApplied("the other node runs an older release, which doesn't know this request")
 	// ErrDiverged: this node's state differs from that of the others, so it serves nothing.
 	ErrDiverged = notApplied("this node's state differs from the cluster's")

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Pause waits for a time, and returns false if the context has ended.
+// Pause sleeps for d. It returns false if the context ends first.
 func Pause(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

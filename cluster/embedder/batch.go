@@ -24,7 +24,7 @@ const (
 	partBytes = 64 << 10
 )
 
-// batch is texts on their way to the model.
+// batch holds the texts of one call to the model.
 type batch struct {
 	*model
 	coll  *snippet.Collection
@@ -54,7 +54,7 @@ func (t *term) work(b *batch) {
 	// The slot is held until the vectors are stored, because they are lost if this leader fails.
 	defer func() { <-b.slots }()
 	if b.batches.closed() != nil {
-		b.place.later(b.group) // it has failed meanwhile
+		b.place.retryLater(b.group) // the circuit breaker has tripped meanwhile
 		return
 	}
 	vectors := t.embed(b)
@@ -68,7 +68,7 @@ func (t *term) work(b *batch) {
 	parts.Wait()
 }
 
-// embed returns the vectors that the model gives. Texts without one are sent again, or given up.
+// embed calls the model and returns the vectors. Texts that get no vector are queued for a retry, or given up.
 func (t *term) embed(b *batch) []*command.NumberedVector {
 	inputs := make([]string, len(b.texts))
 	for i, text := range b.texts {
@@ -88,7 +88,7 @@ func (t *term) embed(b *batch) []*command.NumberedVector {
 		text := b.texts[i]
 		if v == nil {
 			one := b.only(text.Number)
-			t.alone(one, one.group, errNoVector, false)
+			t.singleFailed(one, one.group, errNoVector, false)
 			continue
 		}
 		if len(inputs[i]) < len(text.Content) {
@@ -126,7 +126,7 @@ func (t *term) store(b *batch, vectors []*command.NumberedVector) error {
 	case !r.GetOutcome().Applied():
 		// Perhaps the collection has just changed.
 		one := b.only(vectors[0].GetNumber())
-		t.alone(one, one.group, fmt.Errorf("its vector can't be stored: %s", r.GetDetail()), false)
+		t.singleFailed(one, one.group, fmt.Errorf("its vector can't be stored: %s", r.GetDetail()), false)
 		return nil
 	}
 	stored := r.GetUpdated()

@@ -122,7 +122,7 @@ func (m *model) fits(c *snippet.Collection) error {
 	if c.Dimension == 0 || c.Dimension == m.Dimensions {
 		return nil
 	}
-	return fmt.Errorf("its vectors have %d numbers, and the collection holds vectors of %d", m.Dimensions, c.Dimension)
+	return fmt.Errorf("its vectors have %d dimensions, and those of the collection have %d", m.Dimensions, c.Dimension)
 }
 
 // These errors restart the work of a term from the state; errSettings does so at once.

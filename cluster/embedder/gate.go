@@ -13,8 +13,8 @@ const (
 	// unless it says for how long.
 	firstPause   = 200 * time.Millisecond
 	longestPause = 2 * time.Second
-	// The same for a server that has had too many calls. Providers count refused calls, too, so trying
-	// often would use up the limit.
+	// firstLimited and longestLimited bound the pause after a 429. Providers count refused calls against the rate
+	// limit too, so frequent retries would use it up.
 	firstLimited   = time.Second
 	longestLimited = time.Minute
 	// longestAfter caps Retry-After. A longer one is probably a mistake.
@@ -92,8 +92,8 @@ func (g *gate) failed(err error) {
 	}
 }
 
-// forgive forgets a failure that was the texts' fault.
-func (g *gate) forgive(err error) {
+// ignoreFailure takes back a failure that was the fault of the texts, not of the server.
+func (g *gate) ignoreFailure(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.err == err {
@@ -112,8 +112,9 @@ func (g *gate) closed() error {
 	return nil
 }
 
-// room returns how many calls may run at a time. After a rate limit one is enough to see whether it has ended.
-func (g *gate) room(usual int) int {
+// allowedCalls returns how many calls may run concurrently. After a 429, a single call at a time probes whether the
+// rate limit has ended.
+func (g *gate) allowedCalls(usual int) int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -125,7 +126,7 @@ func (g *gate) room(usual int) int {
 	return usual
 }
 
-// opens returns when the gate opens. It is open if that has passed.
+// opens returns when the gate lets calls through again. If that time has passed, it does already.
 func (g *gate) opens() time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()

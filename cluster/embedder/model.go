@@ -27,9 +27,9 @@ const (
 	queryTimeout = 2 * time.Second
 	// cacheBytes limits the cached vectors of searches, per model.
 	cacheBytes = 4 << 20
-	// numberBytes is an upper bound for a number in an answer.
+	// numberBytes is an upper bound for a number in a response.
 	numberBytes = 32
-	// usualDimensions is the longest vector of common models. Longer answers than
+	// usualDimensions is the longest vector of common models. Longer responses than
 	// expected are read up to this length, to report the wrong length.
 	usualDimensions = 4096
 	// messageBytes limits how much of a server's error message is shown.
@@ -49,11 +49,11 @@ type model struct {
 	slots chan struct{}
 	// busy also counts the batches that wait for a slot.
 	busy atomic.Int64
-	// slow is whether one of them has timed out before. There is only one such batch at a time, so that the other
-	// slots are there for other texts.
+	// slow is true while a batch that has timed out before is running. Only one such batch runs at a time, which
+	// leaves the other slots to other texts.
 	slow atomic.Bool
-	// worked counts the batches that had an answer with vectors.
-	worked atomic.Uint64
+	// successes counts the calls for batches that returned vectors.
+	successes atomic.Uint64
 
 	mu    sync.Mutex
 	cache map[string]snippet.Vector // by the text of a search
@@ -80,8 +80,8 @@ type callError struct {
 	refused bool
 	// slow means that the call timed out.
 	slow bool
-	// limited means that the server has had too many calls, and after how long it wants no more of them; 0 if
-	// it doesn't say.
+	// limited means that the server has rate-limited the call. after is how long the server asks to be left alone; 0
+	// if it doesn't say.
 	limited bool
 	after   time.Duration
 }
@@ -109,7 +109,7 @@ type embeddingsRequest struct {
 	Dimensions int      `json:"dimensions,omitempty"`
 }
 
-type embeddingsAnswer struct {
+type embeddingsResponse struct {
 	Data []struct {
 		Index     *int        `json:"index"`
 		Embedding wire.Floats `json:"embedding"`
@@ -146,17 +146,17 @@ func (m *model) call(ctx context.Context, kind string, timeout time.Duration, te
 	}
 	defer response.Body.Close()
 	limit := len(texts)*max(m.Dimensions, usualDimensions)*numberBytes + 64<<10
-	answer, err := io.ReadAll(io.LimitReader(response.Body, int64(limit)))
+	content, err := io.ReadAll(io.LimitReader(response.Body, int64(limit)))
 	if err != nil {
 		return nil, m.unreachable(ctx, timeout, err)
 	}
 	if response.StatusCode != http.StatusOK {
-		return nil, m.failure(response, answer)
+		return nil, m.failure(response, content)
 	}
-	return m.parse(answer, len(texts))
+	return m.parse(content, len(texts))
 }
 
-// unreachable explains why there was no answer.
+// unreachable explains why there was no response.
 func (m *model) unreachable(ctx context.Context, timeout time.Duration, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return &callError{text: fmt.Sprintf("it did not answer within %v", timeout), slow: true}
@@ -171,10 +171,10 @@ func (m *model) unreachable(ctx context.Context, timeout time.Duration, err erro
 // tooLong matches what servers say about a text that is too long for them, also with status 500.
 var tooLong = regexp.MustCompile(`(?i)too (long|large)|exceed|maximum context`)
 
-// failure explains an answer with another status than 200.
-func (m *model) failure(response *http.Response, answer []byte) error {
+// failure explains a response with another status than 200.
+func (m *model) failure(response *http.Response, content []byte) error {
 	e := &callError{text: fmt.Sprintf("it answers with status %d", response.StatusCode)}
-	message := explanation(answer)
+	message := explanation(content)
 	switch response.StatusCode {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 		e.refused = true
@@ -195,12 +195,12 @@ func (m *model) failure(response *http.Response, answer []byte) error {
 }
 
 // explanation finds the message in an error of OpenAI, TEI, Ollama or vLLM.
-func explanation(answer []byte) string {
+func explanation(content []byte) string {
 	var body struct {
 		Error   json.RawMessage `json:"error"`
 		Message string          `json:"message"`
 	}
-	if json.Unmarshal(answer, &body) != nil {
+	if json.Unmarshal(content, &body) != nil {
 		return ""
 	}
 	if len(body.Error) == 0 {
@@ -215,8 +215,8 @@ func explanation(answer []byte) string {
 	return inner.Message
 }
 
-// retryAfter returns how long the server wants no calls. Providers that don't send Retry-After after too many calls
-// say when each of their limits is reset. The longest counts, because they don't say which one was hit.
+// retryAfter returns how long the server asks to be left alone. Some providers send no Retry-After with a 429, only
+// the reset time of each of their limits. They don't say which limit was hit, so the longest time counts.
 func retryAfter(header http.Header, limited bool) time.Duration {
 	if after := duration(header.Get("Retry-After-Ms"), time.Millisecond); after > 0 {
 		return after
@@ -252,11 +252,11 @@ func duration(text string, unit time.Duration) time.Duration {
 // errNoVector is the error of a text for which the model gave only zeros.
 var errNoVector = &callError{text: "it gave a vector of zeros"}
 
-// parse returns the vectors in the order of the texts. A vector is nil if it is all zeros. If all are, that is
-// errNoVector.
-func (m *model) parse(answer []byte, texts int) ([]snippet.Vector, error) {
-	var out embeddingsAnswer
-	if err := json.Unmarshal(answer, &out); err != nil {
+// parse returns the vectors in the order of the texts, with nil for a vector of all zeros. If every vector is all
+// zeros, the error is errNoVector.
+func (m *model) parse(content []byte, texts int) ([]snippet.Vector, error) {
+	var out embeddingsResponse
+	if err := json.Unmarshal(content, &out); err != nil {
 		return nil, &callError{text: "its answer is not the JSON of an embeddings server"}
 	}
 	if len(out.Data) != texts {
@@ -288,14 +288,14 @@ func (m *model) parse(answer []byte, texts int) ([]snippet.Vector, error) {
 
 // wrongLength says what to do about vectors of another length than the configuration's.
 func (m *model) wrongLength(length int) error {
-	text := fmt.Sprintf("its vectors have %d numbers, the configuration says dimensions: %d", length, m.Dimensions)
+	text := fmt.Sprintf("its vectors have %d dimensions, the configuration says dimensions: %d", length, m.Dimensions)
 	if length > m.Dimensions && !m.SendDimensions {
 		text += "; if the model can shorten them, set send_dimensions: true"
 	}
 	return &callError{text: text}
 }
 
-// inputs makes what the model gets of texts: the prefix, the title of the document, and the text.
+// inputs turns texts into the model's input, in place: the prefix, the document's title, and the text.
 func (m *model) inputs(texts []snippet.NumberedText) []snippet.NumberedText {
 	for i := range texts {
 		t := &texts[i]
@@ -307,12 +307,12 @@ func (m *model) inputs(texts []snippet.NumberedText) []snippet.NumberedText {
 	return texts
 }
 
-// batch embeds texts, and tells the gate how that went. The gate has to be open.
+// batch embeds texts, and reports the outcome to the circuit breaker. The caller has checked that the gate is open.
 func (m *model) batch(ctx context.Context, texts []string) ([]snippet.Vector, error) {
 	vectors, err := m.call(ctx, kindBatch, m.Timeout, texts)
 	switch {
 	case err == nil:
-		m.worked.Add(1)
+		m.successes.Add(1)
 		m.batches.succeeded()
 	case ctx.Err() == nil && !isRefused(err):
 		m.batches.failed(err)
@@ -320,8 +320,8 @@ func (m *model) batch(ctx context.Context, texts []string) ([]snippet.Vector, er
 	return vectors, err
 }
 
-// works sends a harmless text, to learn whether the server does its work at all.
-func (m *model) works(ctx context.Context) bool {
+// probe embeds a harmless text, and reports whether the server works at all.
+func (m *model) probe(ctx context.Context) bool {
 	if m.batches.closed() != nil {
 		return false
 	}
@@ -348,7 +348,7 @@ func (m *model) query(ctx context.Context, text string) (snippet.Vector, error) 
 	defer cancel()
 	sent := text
 	vectors, err := m.call(short, kindQuery, queryTimeout, []string{sent})
-	for isRefused(err) && len(sent) > shortest {
+	for isRefused(err) && len(sent) > minTruncatedBytes {
 		sent = cut(sent, len(sent)/2)
 		vectors, err = m.call(short, kindQuery, queryTimeout, []string{sent})
 	}

@@ -26,8 +26,8 @@ type Options struct {
 	// default because many servers refuse a request that has the field: vLLM for most models, OpenAI for
 	// text-embedding-ada-002. llama.cpp ignores it.
 	SendDimensions bool
-	// DocumentPrefix and QueryPrefix are put before the texts of snippets and of searches. Some models were trained
-	// with such words, and find less without them.
+	// DocumentPrefix and QueryPrefix are prepended to snippets and to queries. Some models were trained with such
+	// prefixes, and have a lower recall without them.
 	DocumentPrefix, QueryPrefix string
 	// Key is sent as a bearer token, unless it is empty. It must appear nowhere else.
 	Key string

@@ -14,15 +14,14 @@ import (
 )
 
 const (
-	// lookInterval is how often the leader looks for new texts. Texts that arrive
-	// in between share a batch. With many collections a look takes longer, and then
-	// the pause is lookPause times as long as the look.
-	lookInterval = 20 * time.Millisecond
-	lookPause    = 10
-	// maxLook limits how many texts one look reads for a batch.
-	maxLook = 10_000
-	// recent is how many of the latest texts count as new at the first look.
-	// Otherwise the first texts of an import would be embedded last.
+	// pollInterval is how often the leader polls the state for new texts. Texts that arrive in between share a batch.
+	// With many collections a poll takes longer, and then the pause is pollPauseFactor times as long as the poll.
+	pollInterval    = 20 * time.Millisecond
+	pollPauseFactor = 10
+	// maxScan limits how many texts one poll scans for a batch.
+	maxScan = 10_000
+	// recent is how many of the latest texts count as new at the first poll. Otherwise the first texts of an import
+	// would be embedded last.
 	recent = 1000
 	// ahead is how many batches are in memory for each slot, so that the next texts are there when
 	// one becomes free.
@@ -38,12 +37,12 @@ type term struct {
 	end    context.CancelCauseFunc
 	places map[uint32]*place
 	turn   uint64
-	looks  uint64
-	// seen is the applied index at the last look; 0 forces another one.
+	polls  uint64
+	// seen is the applied index at the last poll; 0 forces another poll.
 	seen uint64
-	// wake is when texts that have failed are to be sent again; zero if there are none.
+	// wake is when the next retry is due; zero if there is none.
 	wake time.Time
-	// finished has a value if a batch was completed since the last look.
+	// finished has a value if a batch was completed since the last poll.
 	finished chan struct{}
 	batches  sync.WaitGroup
 }
@@ -53,13 +52,13 @@ type term struct {
 type place struct {
 	next, old uint64
 	turn      uint64 // when the last batch was taken
-	looked    uint64 // the last look that saw the collection
+	lastPoll  uint64 // the last poll that saw the collection
 	embedder  string
 	// dropping means that old vectors are being removed. The scan begins after that.
 	dropping bool
 
 	mu sync.Mutex
-	// failed are texts to send again.
+	// failed is the retry queue.
 	failed []group
 }
 
@@ -68,7 +67,7 @@ func (e *Embedders) run(ctx context.Context) {
 	defer close(e.done)
 	// Each restart may embed texts again, which may cost money.
 	pause := newPause(time.Second, 5*time.Minute)
-	for contract.Pause(ctx, lookInterval) {
+	for contract.Pause(ctx, pollInterval) {
 		leader, began := e.node.Leader(), time.Now()
 		if !leader.Self {
 			continue
@@ -100,7 +99,7 @@ func (e *Embedders) lead(ctx context.Context, number uint64) error {
 			e.met.wait(name, 0)
 		}
 	}()
-	ticks := time.NewTicker(lookInterval)
+	ticks := time.NewTicker(pollInterval)
 	defer ticks.Stop()
 	for {
 		if leader := e.node.Leader(); !leader.Self || leader.Term != number {
@@ -108,10 +107,10 @@ func (e *Embedders) lead(ctx context.Context, number uint64) error {
 		}
 		due := !t.wake.IsZero() && time.Now().After(t.wake)
 		began := time.Now()
-		if applied, _ := e.node.AppliedPosition(); (due || applied != t.seen) && t.look(applied) {
+		if applied, _ := e.node.AppliedPosition(); (due || applied != t.seen) && t.poll(applied) {
 			continue
 		}
-		ticks.Reset(max(lookInterval, lookPause*time.Since(began)))
+		ticks.Reset(max(pollInterval, pollPauseFactor*time.Since(began)))
 		select {
 		case <-t.ctx.Done():
 			if err := context.Cause(t.ctx); err != errSettings {
@@ -125,9 +124,9 @@ func (e *Embedders) lead(ctx context.Context, number uint64) error {
 	}
 }
 
-// look starts batches for all models that have room. more says that it stopped
-// at maxLook before it had found enough texts.
-func (t *term) look(applied uint64) (more bool) {
+// poll starts batches for all models that have free slots. more says that it stopped at maxScan before it had found
+// enough texts.
+func (t *term) poll(applied uint64) (more bool) {
 	ctx, cancel := context.WithTimeout(t.ctx, proposeTimeout)
 	defer cancel()
 	state, err := t.node.State(ctx)
@@ -147,7 +146,7 @@ func (t *term) look(applied uint64) (more bool) {
 		given, more = false, false
 		for _, c := range list {
 			m, p := t.models[c.Embedder], t.places[c.ID]
-			if int(m.busy.Load()) >= m.batches.room(ahead*m.Concurrency) {
+			if int(m.busy.Load()) >= m.batches.allowedCalls(ahead*m.Concurrency) {
 				continue
 			}
 			b := &batch{model: m, coll: c, place: p}
@@ -173,16 +172,16 @@ func (t *term) look(applied uint64) (more bool) {
 	return more
 }
 
-// next returns when the first of the texts that had to wait at a look may be sent; zero if none had to. Texts that
-// waited for another batch only are looked for when that is finished.
-func (t *term) next(list []*snippet.Collection, look time.Time) (first time.Time) {
+// next returns the earliest time after the poll at which a backoff or a circuit breaker's pause ends; zero if there
+// is none. Texts that only wait for a free slot need no timer, because a finished batch triggers a poll.
+func (t *term) next(list []*snippet.Collection, poll time.Time) (first time.Time) {
 	for _, c := range list {
 		opens := t.models[c.Embedder].batches.opens()
-		n, at := t.places[c.ID].waiting()
+		n, at := t.places[c.ID].pendingRetries()
 		if n == 0 || at.Before(opens) {
 			at = opens
 		}
-		if at.After(look) && (first.IsZero() || at.Before(first)) {
+		if at.After(poll) && (first.IsZero() || at.Before(first)) {
 			first = at
 		}
 	}
@@ -196,7 +195,7 @@ func (t *term) withWork(all []snippet.Collection) []*snippet.Collection {
 	pending := map[string]uint64{}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.looks++
+	t.polls++
 	for i := range all {
 		c := &all[i]
 		p := t.places[c.ID]
@@ -219,7 +218,7 @@ func (t *term) withWork(all []snippet.Collection) []*snippet.Collection {
 				t.batches.Go(func() { t.drop(m, c) })
 			}
 		}
-		p.looked = t.looks
+		p.lastPoll = t.polls
 		if stale {
 			continue
 		}
@@ -230,10 +229,10 @@ func (t *term) withWork(all []snippet.Collection) []*snippet.Collection {
 		}
 	}
 	maps.DeleteFunc(t.places, func(id uint32, p *place) bool {
-		if p.looked != t.looks {
+		if p.lastPoll != t.polls {
 			delete(t.progress, id) // the collection was deleted
 		}
-		return p.looked != t.looks
+		return p.lastPoll != t.polls
 	})
 	for name := range t.models {
 		t.met.wait(name, pending[name])
@@ -244,11 +243,11 @@ func (t *term) withWork(all []snippet.Collection) []*snippet.Collection {
 	return list
 }
 
-// take fills a batch with texts that have no vector and are in no other batch: those that have failed, once they
-// are due, or else up to model.Batch others. end says that there are no more of these.
+// take fills a batch with texts that have no vector and are in no other batch: a retry that is due, or else up to
+// model.Batch new texts. end says that there are no more new texts to take now.
 func (t *term) take(ctx context.Context, state State, b *batch, now time.Time) (end bool, err error) {
 	for {
-		g, ok := b.place.again(now, !b.slow.Load())
+		g, ok := b.place.nextRetry(now, !b.slow.Load())
 		if !ok {
 			break
 		}
@@ -259,7 +258,7 @@ func (t *term) take(ctx context.Context, state State, b *batch, now time.Time) (
 			return false, err
 		}
 	}
-	if n, _ := b.place.waiting(); n >= maxAgain {
+	if n, _ := b.place.pendingRetries(); n >= maxRetryGroups {
 		return true, nil
 	}
 	texts, end, err := b.place.take(ctx, state, b.coll, b.Batch)
@@ -279,7 +278,7 @@ func (p *place) take(ctx context.Context, state State, c *snippet.Collection, li
 	texts []snippet.NumberedText, end bool, err error,
 ) {
 	step := uint64(max(limit/2, 1)) // fills most batches at least half
-	for looked := uint64(0); looked < maxLook && len(texts)+int(step) <= limit; looked += step {
+	for scanned := uint64(0); scanned < maxScan && len(texts)+int(step) <= limit; scanned += step {
 		var from, to uint64
 		switch {
 		case p.next < c.NextSnippet:

@@ -60,7 +60,7 @@ func TestTheModelGetsTitlesAndPrefixes(t *testing.T) {
 		}
 		for _, want := range []string{"passage: Parental leave\nUp to 14 months.", "passage: Without a title.", "query: how long?"} {
 			if m.count(want) != 1 {
-				t.Errorf("the model didn't get %q, but %v", want, m.asked)
+				t.Errorf("the model didn't get %q, but %v", want, m.calledWith)
 			}
 		}
 	})

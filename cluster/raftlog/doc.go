@@ -16,5 +16,5 @@
 //   - L3: Errors and slow writes end the process, and raft never sees the late
 //     result of a slow one.
 //   - L4: The size of everything above an index is known without I/O.
-//   - V1: The term and the candidate of a vote change in one transaction.
+//   - L5: The term and the candidate of a vote change in one transaction.
 package raftlog

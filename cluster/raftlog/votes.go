@@ -39,7 +39,7 @@ const (
 // crash in between pairs the new term with an old candidate, which raft then
 // grants a second vote in that term without looking at its log
 // (hashicorp/raft #661). So the term is held back until the candidate comes,
-// and both go into one row (invariant V1).
+// and both go into one row (invariant L5).
 type Votes struct {
 	bolt  *raftboltdb.BoltStore
 	guard *guard

@@ -1,6 +1,6 @@
 package wire
 
-// Identity is the answer of GET /v1/cluster/identity: who this node is, for
+// Identity is the response of GET /v1/cluster/identity: who this node is, for
 // nodes that look for each other before there is a cluster.
 type Identity struct {
 	NodeID    string `json:"node_id"`
@@ -8,10 +8,11 @@ type Identity struct {
 	// Lineage is the history of clusters that recoveries replaced, newest first; absent if
 	// there was none.
 	Lineage []string `json:"lineage,omitempty"`
-	// LedMs is how long the cluster has had a leader, in milliseconds; -1: it has none now.
+	// LedMs is the leader uptime: how long the cluster has continuously had a leader, in milliseconds; -1 if it has
+	// none now.
 	LedMs int64 `json:"led_ms,omitempty"`
-	// RecoveredMs is how long ago a recovery made the cluster, in milliseconds; absent: none did, or it
-	// isn't known.
+	// RecoveredMs is how long ago a recovery created the cluster, in milliseconds; absent if none did, or if the time
+	// is unknown.
 	RecoveredMs     int64  `json:"recovered_ms,omitempty"`
 	RaftAddr        string `json:"raft_addr"`
 	HTTPAddr        string `json:"http_addr"`
@@ -32,7 +33,7 @@ type Member struct {
 	Version  string `json:"version,omitempty"`
 }
 
-// MemberList is the answer of GET /v1/cluster/members.
+// MemberList is the response of GET /v1/cluster/members.
 type MemberList struct {
 	Items []Member `json:"items"`
 }
@@ -51,18 +52,18 @@ type TransferInput struct {
 	To string `json:"to,omitempty"`
 }
 
-// TransferResult is its answer.
+// TransferResult is the response of POST /v1/cluster/transfer-leader.
 type TransferResult struct {
 	Leader string `json:"leader"`
 }
 
-// SnapshotResult is the answer of POST /v1/cluster/snapshot.
+// SnapshotResult is the response of POST /v1/cluster/snapshot.
 type SnapshotResult struct {
 	Index uint64 `json:"index"`
 	Node  string `json:"node"`
 }
 
-// Status is the cluster as the answering node sees it.
+// Status is the cluster as the responding node sees it.
 type Status struct {
 	ClusterID string `json:"cluster_id"`
 	// Lineage is as in Identity. If cluster_id is in it but not first, a recovery has replaced
@@ -76,8 +77,8 @@ type Status struct {
 	// BackupNode is the node that makes backups; "" if none can.
 	BackupNode string       `json:"backup_node"`
 	Nodes      []NodeStatus `json:"nodes"`
-	// Shard is that of the answering node, whose leader, term and nodes are above. Shards are all; absent: there are
-	// none.
+	// Shard is the shard of the responding node, which leader, term and nodes describe. Shards lists all shards. Both
+	// are absent if the cluster is not sharded.
 	Shard  string        `json:"shard,omitempty"`
 	Shards []ShardStatus `json:"shards,omitempty"`
 }
@@ -105,7 +106,7 @@ type NodeStatus struct {
 	Version       string  `json:"version"`
 	Started       Time    `json:"started"`
 	Restoring     bool    `json:"restoring,omitempty"`
-	// Install is the snapshot that the node gets from the leader while Restoring is true.
+	// Install is the progress of the snapshot that the node receives from the leader while Restoring is true.
 	Install       *Install `json:"install,omitempty"`
 	DiskFreeBytes uint64   `json:"disk_free_bytes"`
 	// DiskLeftBytes is the free space minus what is in memory and still to be written. Below
@@ -146,13 +147,13 @@ type OptionValue struct {
 	Source string `json:"source"`
 }
 
-// Ready is the answer of /readyz and /livez.
+// Ready is the response of /readyz and /livez.
 type Ready struct {
 	Status string `json:"status"` // "ok" or "unavailable"
 	Reason string `json:"reason,omitempty"`
 	Node   string `json:"node"`
 	Role   string `json:"role,omitempty"`
-	// Loading says what is still loaded into memory after the start. The node serves meanwhile, more slowly.
+	// Loading says what is still being loaded into memory after the start. The node serves meanwhile, more slowly.
 	Loading string `json:"loading,omitempty"`
 }
 
@@ -162,7 +163,8 @@ type BackupInput struct {
 	Action string `json:"action,omitempty"` // create (default), list, verify, prune, log
 	Backup string `json:"backup,omitempty"` // verify: its id; default: the whole store
 	Keep   int    `json:"keep,omitempty"`   // prune: how many to keep, at least 1; 0 only with cluster
-	// Cluster is the id of a cluster that is gone, whose backups prune deletes. Default: the one that runs here.
+	// Cluster is for prune: the id of a cluster that no longer exists, whose backups are deleted. Default: this
+	// cluster.
 	Cluster string `json:"cluster,omitempty"`
 	// MiBPerSecond limits how fast files are read; 0 means no limit.
 	MiBPerSecond int `json:"mib_per_second,omitempty"`
@@ -177,7 +179,7 @@ const (
 	BackupLog    = "log" // only with several shards: archive the log up to now
 )
 
-// BackupTask is the answer of /v1/cluster/backup: what the node does, or did last.
+// BackupTask is the response of /v1/cluster/backup: what the node does, or did last.
 type BackupTask struct {
 	Node        string   `json:"node"`
 	Status      string   `json:"status"` // none, running, ok, failed
@@ -208,11 +210,11 @@ type Backup struct {
 	Term      uint64 `json:"term"`
 	StateHash string `json:"state_hash"`
 	Bytes     int64  `json:"bytes"`
-	// Any moment from taken to until can be restored, and any log entry from index to until_index.
+	// Any point in time from taken to until can be restored, and any log entry from index to until_index.
 	Until      Time   `json:"until"`
 	UntilIndex uint64 `json:"until_index"`
-	// Shard is the name of the shard, and Set the id of the cluster: backups with the same belong together. Only with
-	// several shards.
+	// Shard is the name of the shard, and Set the id of the whole cluster: backups with the same Set belong together.
+	// Both are present only in a sharded cluster.
 	Shard string `json:"shard,omitempty"`
 	Set   string `json:"set,omitempty"`
 }

@@ -70,8 +70,8 @@ const (
 	CodeInternal           Code = "internal"
 )
 
-// Retry says how a client repeats a request after an error. Whatever it says, a write whose outcome is not
-// "not_applied" is repeated only with the same Idempotency-Key.
+// Retry says how a client retries a request after an error. In any case, a write whose outcome is not "not_applied"
+// may be retried only with the same Idempotency-Key.
 type Retry string
 
 const (
@@ -83,14 +83,14 @@ const (
 // Retries says what each Retry means, for openapi.json.
 var Retries = map[Retry]string{
 	RetryNever: "The same request would fail again.",
-	RetryNode: "At once, at a node that hasn't refused it yet, or at the leader that the answer names. " +
+	RetryNode: "At once, at a node that hasn't refused it yet, or at the leader that the response names. " +
 		"After a pause if all have refused it.",
 	RetryPause: "Writes after a pause, because all nodes pass them on to the same leader. Reads at once, at a node " +
 		"that hasn't refused them yet, and then after a pause.",
 }
 
-// RetryOf says how to repeat a request that failed with this status, and with this code if a node sent one. Without a
-// code, from a proxy, or with one that only later releases know, the status decides.
+// RetryOf says how to retry a request that failed with this code and status. The status decides if there is no code,
+// as in a proxy's response, or if the code is from a later release.
 func RetryOf(code Code, status int) Retry {
 	for _, info := range Codes {
 		if info.Code == code {
@@ -107,7 +107,7 @@ func RetryOf(code Code, status int) Retry {
 }
 
 // CodeInfo says what a code means and what a client should do. Status is the usual one; the
-// answer's own counts.
+// response's own counts.
 type CodeInfo struct {
 	Code   Code
 	Status int
@@ -121,7 +121,7 @@ var Codes = []CodeInfo{
 	{CodeInvalidJSON, 400, RetryNever, "The body is not valid JSON for this route", "Correct the request."},
 	{CodeInvalidParameter, 400, RetryNever, "A parameter in the path, the query or a header is invalid",
 		"Correct the request."},
-	{CodeInvalidField, 422, RetryNever, "A field has an invalid value", "Correct the field that the answer names."},
+	{CodeInvalidField, 422, RetryNever, "A field has an invalid value", "Correct the field that the response names."},
 	{CodeInvalidVector, 422, RetryNever, "A vector is empty, all zeros, or contains NaN or infinity",
 		"Correct the vector."},
 	{CodeDimensionMismatch, 422, RetryNever, "The length of a vector is not the collection's dimension",
@@ -160,7 +160,7 @@ var Codes = []CodeInfo{
 		"Start a new session."},
 	{CodeMembership, 409, RetryNever, "The cluster refused the change of its members", "See the detail."},
 	{CodeRateLimited, 429, RetryPause, "The client exceeds its rate limit", "Retry after Retry-After."},
-	{CodeNotLeader, 503, RetryNode, "This node is not the leader", "Retry at the leader that the answer names."},
+	{CodeNotLeader, 503, RetryNode, "This node is not the leader", "Retry at the leader that the response names."},
 	{CodeNoLeader, 503, RetryNode, "The cluster has no leader now", "Retry after Retry-After."},
 	{CodeNotReady, 503, RetryNode, "This node is starting, restoring or stopping",
 		"Retry, preferably on another node."},

@@ -23,7 +23,7 @@ const (
 	ParamUpdatedBefore  = "updated_before" // RFC 3339: changed before that time
 	ParamAfter          = "after"          // export: start after this id
 	ParamModel          = "model"          // of a raw vector
-	ParamDimension      = "dimension"      // of raw vectors: how many numbers each has
+	ParamDimension      = "dimension"      // of raw vectors: their number of dimensions
 	ParamStopOnError    = "stop_on_error"  // import: the first refused line ends it
 	ParamResults        = "results"        // import: all, or errors only
 	ParamForce          = "force"          // removal of a member: even without a quorum
@@ -31,7 +31,7 @@ const (
 	ParamFilter         = "filter"         // JSON, as in a search
 	ParamID             = "id"             // of a document; may be repeated
 	ParamGroupBy        = "group_by"       // of a count: a field of the metadata
-	ParamWait           = "wait"           // embedded: answer when the texts have their vectors
+	ParamWait           = "wait"           // embedded: respond when the texts have their vectors
 	// ParamMetadataPrefix begins a filter on a top-level field of the metadata.
 	ParamMetadataPrefix = "metadata."
 )

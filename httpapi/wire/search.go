@@ -7,8 +7,8 @@ type SearchInput struct {
 	Text         string `json:"text,omitempty"`
 	Vector       Floats `json:"vector,omitempty"`
 	VectorBase64 string `json:"vector_base64,omitempty"`
-	// Syntax is operators (the default), so that the text may have +required and -excluded words, "a phrase" and
-	// prefix*, or plain: then all are words.
+	// Syntax is operators (the default) or plain. With operators, the text may have +required and -excluded words, "a
+	// phrase" and prefix*. With plain, it is only words.
 	Syntax string `json:"syntax,omitempty"`
 	// Mode is text, vector or hybrid. Absent: it follows from the request.
 	Mode string `json:"mode,omitempty"`
@@ -17,8 +17,8 @@ type SearchInput struct {
 	Filter json.RawMessage `json:"filter,omitempty"`
 	// IDs limits the search to these documents, up to 10,000. Absent: all documents.
 	IDs []string `json:"ids,omitempty"`
-	// UpdatedSince and UpdatedBefore limit the search to documents whose last change was at that time or
-	// later, and before it.
+	// UpdatedSince and UpdatedBefore limit the search to documents last changed at or after UpdatedSince, and before
+	// UpdatedBefore.
 	UpdatedSince  *Time `json:"updated_since,omitempty"`
 	UpdatedBefore *Time `json:"updated_before,omitempty"`
 	// Limit is 1 to 1000, by default 10.
@@ -35,19 +35,19 @@ type SearchInput struct {
 	Diversity float64 `json:"diversity,omitempty"`
 	// GroupBy may be "document": at most one hit per document.
 	GroupBy string `json:"group_by,omitempty"`
-	// Approximate allows the search to miss about one in a hundred of the ten nearest vectors. It is faster if there
-	// are millions, and changes nothing below 100,000, within owners, and with other metrics than cosine. The setting
-	// approximate of a collection does it for all searches.
+	// Approximate allows an approximate nearest-neighbour search, with a recall@10 of about 99 %. It is faster with
+	// millions of vectors. It has no effect below 100,000 vectors, within owners, or with metrics other than cosine.
+	// A collection's setting approximate turns it on for all searches.
 	Approximate bool `json:"approximate,omitempty"`
-	// Exact refuses approximate results. It wins over approximate, that of the collection as well.
+	// Exact demands exact results. It overrides approximate, both here and in the collection.
 	Exact          bool `json:"exact,omitempty"`
 	WithEmbeddings bool `json:"with_embeddings,omitempty"`
-	// EmbeddingsBase64 returns the vectors as base64, which is smaller and faster than numbers.
+	// EmbeddingsBase64 returns the vectors as base64, which is smaller and faster than JSON arrays.
 	EmbeddingsBase64 bool `json:"embeddings_base64,omitempty"`
 	Highlight        bool `json:"highlight,omitempty"`
 }
 
-// SearchResult is the answer of a search.
+// SearchResult is the response of a search.
 type SearchResult struct {
 	Hits []Hit `json:"hits"`
 	// Exact: no better hit was missed.
@@ -69,7 +69,7 @@ type Hit struct {
 	// the BM25 score. Each is absent if the hit has none.
 	Similarity *float64 `json:"similarity,omitempty"`
 	TextScore  *float64 `json:"text_score,omitempty"`
-	// TitleMatched means that words of the text are in the document's title.
+	// TitleMatched means that words of the query are in the document's title.
 	TitleMatched bool   `json:"title_matched,omitempty"`
 	Content      string `json:"content"`
 	// Highlights are HTML, with the words of the query in <em>.
@@ -80,6 +80,6 @@ type Hit struct {
 	// Revision is that of the document.
 	Revision uint64 `json:"revision"`
 	Vector   Floats `json:"vector,omitempty"`
-	// VectorBase64 has 4 bytes a number, little-endian.
+	// VectorBase64 has one little-endian float32 for each dimension.
 	VectorBase64 string `json:"vector_base64,omitempty"`
 }

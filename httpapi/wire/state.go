@@ -28,7 +28,7 @@ type StateStatus struct {
 	Diverged string `json:"diverged,omitempty"`
 }
 
-// Consistency is the answer of GET and POST /v1/cluster/consistency.
+// Consistency is the response of GET and POST /v1/cluster/consistency.
 type Consistency struct {
 	// Index is the log index at which the states are compared; 0: there is none.
 	Index   uint64             `json:"index"`
@@ -49,7 +49,7 @@ type ConsistencyState struct {
 	Error        string     `json:"error,omitempty"`
 }
 
-// Verification is the answer of /v1/cluster/verification: a full scan of one
+// Verification is the response of /v1/cluster/verification: a full scan of one
 // node's state.
 type Verification struct {
 	Node     string   `json:"node"`

@@ -2,11 +2,11 @@ package wire
 
 import "time"
 
-// Time is a time in an answer: UTC, RFC 3339, always with milliseconds, so that the texts
+// Time is a time in a response: UTC, RFC 3339, always with milliseconds, so that the texts
 // sort like the times.
 type Time struct{ time.Time }
 
-// Expiry is a time from which on a document is gone, or none: null in JSON. The zero value is an absent field.
+// Expiry is a document's expiry time, or "never", which is null in JSON. The zero value is an absent field.
 type Expiry struct {
 	Time
 	// Never is set for null.

@@ -14,7 +14,7 @@ type TokenInput struct {
 // Token lets its bearer use the API.
 type Token struct {
 	ID string `json:"id"`
-	// Token is what the bearer sends. It is only in the answer that makes the token.
+	// Token is what the bearer sends. It is only in the response that makes the token.
 	Token       string   `json:"token,omitempty"`
 	Role        string   `json:"role"`
 	Collections []string `json:"collections,omitempty"`
@@ -23,7 +23,7 @@ type Token struct {
 	ExpiresAt   *Time    `json:"expires_at,omitempty"`
 }
 
-// TokenList is the answer of GET /v1/tokens.
+// TokenList is the response of GET /v1/tokens.
 type TokenList struct {
 	Items []Token `json:"items"`
 }

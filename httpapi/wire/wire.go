@@ -1,4 +1,4 @@
-// Package wire holds the request and answer structs of the HTTP API, its
+// Package wire holds the request and response structs of the HTTP API, its
 // header names and its error codes. The server, the Go client and the CLI
 // share it. It is a leaf: standard library only.
 package wire
@@ -11,7 +11,7 @@ import (
 const (
 	HeaderIndex          = "X-Snipdb-Index"        // write: its log index; read: the applied index it was read at
 	HeaderTerm           = "X-Snipdb-Term"         // the Raft term of that index
-	HeaderNode           = "X-Snipdb-Node"         // the node that answered
+	HeaderNode           = "X-Snipdb-Node"         // the node that responded
 	HeaderCluster        = "X-Snipdb-Cluster"      // the cluster's id; indices of two clusters must not be compared
 	HeaderForwardedBy    = "X-Snipdb-Forwarded-By" // the follower that passed the write on to the leader
 	HeaderLeader         = "X-Snipdb-Leader"       // then, the base URL of the leader
@@ -49,13 +49,13 @@ type CollectionInput struct {
 	// Embedder makes the vectors of snippets that have none. It is one of those in the
 	// nodes' configuration; "" is none.
 	Embedder *string `json:"embedder,omitempty"`
-	// Approximate allows all searches to miss about one in a hundred of the ten nearest vectors, except those with
-	// "exact": true. They are faster if there are millions. It changes nothing below 100,000 vectors, within owners,
-	// and with other metrics than cosine. The default is false.
+	// Approximate allows approximate nearest-neighbour search, with a recall@10 of about 99 %, for all searches
+	// except those with "exact": true. It is faster with millions of vectors. It has no effect below 100,000 vectors,
+	// within owners, or with metrics other than cosine. The default is false.
 	Approximate *bool `json:"approximate,omitempty"`
 }
 
-// Collection is the answer for a collection.
+// Collection is the response for a collection.
 type Collection struct {
 	Name      string `json:"name"`
 	Dimension int    `json:"dimension"`
@@ -134,7 +134,7 @@ type DocumentInput struct {
 	// CreatedAt keeps the time when a document was created elsewhere, as lines of an export
 	// do. Absent: now, or unchanged if the document exists.
 	CreatedAt *Time `json:"created_at,omitempty"`
-	// ExpiresAt is from when on the document is gone. Absent: never.
+	// ExpiresAt is when the document expires. Absent: never.
 	ExpiresAt *Time `json:"expires_at,omitempty"`
 }
 
@@ -152,11 +152,11 @@ type SnippetInput struct {
 type DocumentPatch struct {
 	Title    *string         `json:"title,omitempty"`
 	Metadata json.RawMessage `json:"metadata,omitempty"`
-	// ExpiresAt changes from when on the document is gone; null: never.
+	// ExpiresAt changes when the document expires; null: never.
 	ExpiresAt Expiry `json:"expires_at,omitzero"`
 }
 
-// SnippetsInput is the body of POST …/snippets: texts for the end of a document. Content is the shorthand, as in
+// SnippetsInput is the body of POST …/snippets: texts to append to a document. Content is the shorthand, as in
 // DocumentInput.
 type SnippetsInput struct {
 	Snippets []SnippetInput `json:"snippets,omitempty"`
@@ -171,7 +171,7 @@ type SnippetPatch struct {
 	Model        *string `json:"model,omitempty"`
 }
 
-// Document is the answer for a document. Listings and answers of writes have no Snippets.
+// Document is the response for a document. Listings and responses to writes have no Snippets.
 type Document struct {
 	Collection   string          `json:"collection"`
 	ID           string          `json:"id"`
@@ -186,7 +186,7 @@ type Document struct {
 	Snippets     []Snippet       `json:"snippets,omitempty"`
 }
 
-// Snippet is the answer for a snippet.
+// Snippet is the response for a snippet.
 type Snippet struct {
 	Index       int    `json:"index"`
 	Content     string `json:"content"`
@@ -224,14 +224,14 @@ type EmbeddingsInput struct {
 	Embeddings []EmbeddingInput `json:"embeddings"`
 }
 
-// EmbeddingsResult is the answer of PUT …/embeddings.
+// EmbeddingsResult is the response of PUT …/embeddings.
 type EmbeddingsResult struct {
 	ID       string `json:"id"`
 	Revision uint64 `json:"revision"`
 	Updated  int    `json:"updated"`
 }
 
-// DeleteDocumentsResult is the answer of DELETE …/docs with a filter. More: some are left;
+// DeleteDocumentsResult is the response of DELETE …/docs with a filter. More: some are left;
 // repeat the request.
 type DeleteDocumentsResult struct {
 	Deleted  int    `json:"deleted"`
@@ -244,7 +244,7 @@ type MetadataPatch struct {
 	Metadata json.RawMessage `json:"metadata"`
 }
 
-// PatchDocumentsResult is the answer of PATCH …/docs with a filter. More: some are left;
+// PatchDocumentsResult is the response of PATCH …/docs with a filter. More: some are left;
 // repeat the request.
 type PatchDocumentsResult struct {
 	Updated  int    `json:"updated"`
@@ -252,10 +252,10 @@ type PatchDocumentsResult struct {
 	Revision uint64 `json:"revision"`
 }
 
-// CountResult is the answer of GET …/count.
+// CountResult is the response of GET …/count.
 type CountResult struct {
 	Documents int `json:"documents"`
-	// Exact is false if the documents were too many to look at all of them. There are more, then.
+	// Exact is false if there was no time to scan all documents. The counts are lower bounds then.
 	Exact bool `json:"exact"`
 	// Groups are the values of the field in group_by, most frequent first.
 	Groups []CountGroup `json:"groups,omitempty"`
@@ -326,20 +326,20 @@ type OperationResult struct {
 	More bool `json:"more,omitempty"`
 }
 
-// BatchResult is the answer of a batch that was applied.
+// BatchResult is the response of a batch that was applied.
 type BatchResult struct {
 	Index   uint64            `json:"index"`
 	Results []OperationResult `json:"results"`
 }
 
-// ImportResult is one line of the answer of POST …/import, in the order of the request's
+// ImportResult is one line of the response of POST …/import, in the order of the request's
 // lines. A line with Status 2xx is durable. The last line has Done: Revision is the newest
 // one that the import made, and every line up to LastLine was applied, or refused for a
 // reason of its own. To resume, send the lines after LastLine. Some of them may have been
-// answered and applied already; Applied and Failed count them. LastLine stops before the
+// reported and applied already; Applied and Failed count them. LastLine stops before the
 // first line that failed because of the node (5xx, rate_limited, write_conflict), and with
 // stop_on_error at the first refused line. After a lost connection the same rule applies to
-// the answers that arrived.
+// the responses that arrived.
 type ImportResult struct {
 	Line     int    `json:"line,omitempty"`
 	ID       string `json:"id,omitempty"`
@@ -367,7 +367,7 @@ type RateLimit struct {
 	Burst int `json:"burst"`
 }
 
-// Limits is the body and the answer of /v1/cluster/limits.
+// Limits is the body and the response of /v1/cluster/limits.
 type Limits struct {
 	RateLimits []RateLimit `json:"rate_limits"`
 }

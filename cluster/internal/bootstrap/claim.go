@@ -17,12 +17,12 @@ import (
 const (
 	// claimTTL is how long a node that agreed to a claim agrees to no other one.
 	claimTTL = 15 * time.Second
-	// claimTimeout bounds the wait for an answer to a claim. The other node starts Raft first,
+	// claimTimeout bounds the wait for a response to a claim. The other node starts Raft first,
 	// which needs a few fsyncs on a disk that may be busy.
 	claimTimeout = 5 * time.Second
 )
 
-// Claim asks a new node to found a cluster together with others.
+// Claim asks a new node to bootstrap a cluster together with others.
 type Claim struct {
 	ClusterID string   `json:"cluster_id"`
 	Claimer   string   `json:"claimer"`
@@ -69,8 +69,8 @@ func (a *agreement) own(self string) string {
 	return a.cluster
 }
 
-// claim founds a cluster if all others agree.
-func (s *Search) claim(ctx context.Context, founders []Server) error {
+// claim bootstraps a cluster if all others agree.
+func (s *Search) claim(ctx context.Context, voters []Server) error {
 	cluster := s.agreement.own(s.o.Self.ID)
 	if cluster == "" {
 		cluster = uuid.NewString()
@@ -78,22 +78,22 @@ func (s *Search) claim(ctx context.Context, founders []Server) error {
 	if err := s.agreement.agree(s.o.Self.ID, cluster, claimTTL); err != nil {
 		return err
 	}
-	if err := s.SendClaims(ctx, cluster, founders); err != nil {
+	if err := s.SendClaims(ctx, cluster, voters); err != nil {
 		_ = s.agreement.agree(s.o.Self.ID, cluster, 0) // this node may now agree to another claim
 		return err
 	}
-	s.log.Info("forming the cluster", "cluster", cluster, "voters", len(founders))
-	return s.node.Bootstrap(ctx, cluster, founders)
+	s.log.Info("forming the cluster", "cluster", cluster, "voters", len(voters))
+	return s.node.Bootstrap(ctx, cluster, voters)
 }
 
-// SendClaims asks all other founders at once, and returns nil if every one agreed.
-func (s *Search) SendClaims(ctx context.Context, cluster string, founders []Server) error {
+// SendClaims asks all other initial voters at once, and returns nil if every one agreed.
+func (s *Search) SendClaims(ctx context.Context, cluster string, voters []Server) error {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	claim := &Claim{ClusterID: cluster, Claimer: s.o.Self.ID, Expect: s.o.Expect, Servers: founders}
-	errs := make([]error, len(founders))
+	claim := &Claim{ClusterID: cluster, Claimer: s.o.Self.ID, Expect: s.o.Expect, Servers: voters}
+	errs := make([]error, len(voters))
 	var wg sync.WaitGroup
-	for i, f := range founders {
+	for i, f := range voters {
 		if f.ID == s.o.Self.ID {
 			continue
 		}
@@ -108,13 +108,13 @@ func (s *Search) SendClaims(ctx context.Context, cluster string, founders []Serv
 }
 
 // OnClaim agrees to the claim of another node, if this node is new and sees the
-// same founders.
+// same initial voters.
 func (s *Search) OnClaim(caller string, c *Claim) error {
 	refuse := func(format string, args ...any) error {
 		return &contract.MembershipError{Detail: fmt.Sprintf(format, args...)}
 	}
 	if len(c.Servers) == 0 {
-		return refuse("the claim names no founders")
+		return refuse("the claim names no voters")
 	}
 	lowest := slices.MinFunc(c.Servers, func(a, b Server) int { return strings.Compare(a.ID, b.ID) })
 	own := s.node.ClusterID()
@@ -129,7 +129,7 @@ func (s *Search) OnClaim(caller string, c *Claim) error {
 		return refuse("node %s was started with other flags: --bootstrap-expect %d, learner %t", s.o.Self.ID,
 			s.o.Expect, s.o.Learner)
 	case !slices.Contains(c.Servers, s.o.Self) || len(c.Servers) != c.Expect:
-		return refuse("node %s at %s is not among the %d founders that the claim names", s.o.Self.ID,
+		return refuse("node %s at %s is not among the %d voters that the claim names", s.o.Self.ID,
 			s.o.Self.Addr, len(c.Servers))
 	}
 	if err := s.agreement.agree(c.Claimer, c.ClusterID, claimTTL); err != nil {
@@ -142,8 +142,8 @@ func (s *Search) OnClaim(caller string, c *Claim) error {
 }
 
 // AdmitCluster decides on a connection from a member of a cluster, while this node has none.
-// While Raft doesn't run, every cluster may ask questions. Once it runs, only the cluster that
-// this node agreed to found may connect.
+// While Raft doesn't run, every cluster may send requests. Once it runs, only the cluster that
+// this node agreed to bootstrap may connect.
 func (s *Search) AdmitCluster(id string, raftRuns bool) error {
 	if !raftRuns && !s.agreed.Load() {
 		return nil

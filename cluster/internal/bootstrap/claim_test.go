@@ -49,19 +49,19 @@ func newSearches(expect map[string]int) (map[string]*Search, []Server) {
 	return all, servers
 }
 
-func TestAClaimNeedsEveryFounder(t *testing.T) {
+func TestAClaimNeedsEveryInitialVoter(t *testing.T) {
 	all, servers := newSearches(map[string]int{"n1": 3, "n2": 2, "n3": 3}) // n2 expects two nodes
 	n1, n3 := all["n1"], all["n3"]
 	if err := n1.claim(t.Context(), servers); err == nil {
-		t.Fatal("a founder with other flags agreed")
+		t.Fatal("a node with other flags agreed")
 	}
 	if n1.node.ClusterID() != "" {
-		t.Error("the cluster was founded")
+		t.Error("the cluster was bootstrapped")
 	}
 	// The next attempt must repeat the claim, because others have agreed to it.
 	first, _ := n1.agreement.current()
 	if err := n1.claim(t.Context(), servers); err == nil {
-		t.Fatal("a founder with other flags agreed")
+		t.Fatal("a node with other flags agreed")
 	}
 	if agreed, _ := n3.agreement.current(); agreed != first || first == "" {
 		t.Errorf("the first attempt claimed %s, the second %s", first, agreed)

@@ -5,12 +5,12 @@
 //	├ one is a member of a cluster: join it
 //	├ there are exactly Expect new nodes, and this one has the lowest id:
 //	│     send a claim to the others; each agrees for claimTTL and starts Raft
-//	│     all agreed: store the claim, found the cluster
+//	│     all agreed: store the claim, bootstrap the cluster
 //	└ otherwise: try again in 300 ms
 //
-// Invariant M3: a cluster is founded only if all expected founders, and no others, agreed to
+// Invariant M3: a cluster is bootstrapped only if all expected initial voters, and no others, agreed to
 // the same claim, and the claim is on disk before Raft has its first configuration.
 //
-// If nodes have different join addresses, two groups of them could found two clusters. These
+// If nodes have different join addresses, two groups of them could bootstrap two clusters. These
 // never mix. A node that sees both reports it, and the operator must empty one of them.
 package bootstrap

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// lookEvery is how often a new node asks its join addresses, with jitter.
-	lookEvery = 300 * time.Millisecond
+	// pollInterval is how often a new node asks its join addresses, with jitter.
+	pollInterval = 300 * time.Millisecond
 	// identifyTimeout bounds how long an address may take to answer.
 	identifyTimeout = time.Second
 	// logEvery bounds how often the log says that the search goes on.
 	logEvery = 10 * time.Second
 )
 
-// Server is a founder of the cluster.
+// Server is one of the cluster's initial voters.
 type Server struct {
 	ID   string `json:"id"`
 	Addr string `json:"addr"`
@@ -37,26 +37,26 @@ type Node interface {
 	// Settled is true when the search is over: the node runs Raft as part of its cluster, or
 	// its cluster was replaced.
 	Settled() bool
-	// Identify asks the node at a join address who it is. If it has the same id as this node,
-	// the error is a *contract.MembershipError. Shard is set if it is of another shard, which was
-	// founded after this node's.
+	// Identify fetches the identity of the node at a join address. If that node has the same id as this one, the
+	// error is a *contract.MembershipError. The identity's Shard is set if the node belongs to another shard, which
+	// was bootstrapped after this node's shard.
 	Identify(ctx context.Context, url string) (wire.Identity, error)
 	// Join asks a member to add this node to the cluster, and starts Raft.
 	Join(ctx context.Context, member wire.Identity) error
 	// SendClaim sends a claim to another new node.
 	SendClaim(ctx context.Context, to Server, c *Claim) error
-	// StartRaft starts Raft, so that this node can vote for the one that founds the cluster.
+	// StartRaft starts Raft, so that this node can vote for the one that bootstraps the cluster.
 	StartRaft() error
-	// Pin makes the node a member of the cluster that it agreed to found.
+	// Pin makes the node a member of the cluster that it agreed to bootstrap.
 	Pin(cluster string) error
-	// Bootstrap stores the claim and founds the cluster.
-	Bootstrap(ctx context.Context, cluster string, founders []Server) error
+	// Bootstrap stores the claim and bootstraps the cluster.
+	Bootstrap(ctx context.Context, cluster string, voters []Server) error
 }
 
 // Options configure a Search.
 type Options struct {
 	Self Server
-	// Learner nodes can't found a cluster, only join one.
+	// Learner nodes can't bootstrap a cluster, only join one.
 	Learner bool
 	// Expect is how many new nodes form a cluster. 0: only join one.
 	Expect int
@@ -111,7 +111,7 @@ func (s *Search) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(lookEvery/2 + rand.N(lookEvery)):
+		case <-time.After(pollInterval/2 + rand.N(pollInterval)):
 		}
 	}
 }
@@ -134,16 +134,16 @@ func (s *Search) logState(stage string, err error) {
 type surroundings struct {
 	members  []wire.Identity // nodes that belong to a cluster
 	clusters []string        // their clusters
-	founders []Server        // new nodes that may found a cluster, this one included
+	voters   []Server        // new nodes that may bootstrap a cluster, this one included
 	newer    string          // a cluster that replaced the one of some nodes
-	shard    string          // another shard of the cluster, which so is there already
+	shard    string          // another shard, whose existence proves that the cluster exists
 	silent   error           // why some addresses did not answer
 }
 
-// step asks the join addresses, and then joins or founds a cluster if it can. It returns what
+// step asks the join addresses, and then joins or bootstraps a cluster if it can. It returns what
 // the node waits for.
 func (s *Search) step(ctx context.Context) (stage string, err error) {
-	found, err := s.look(ctx)
+	found, err := s.poll(ctx)
 	if err != nil {
 		return "looking for the cluster", err
 	}
@@ -168,19 +168,19 @@ func (s *Search) step(ctx context.Context) (stage string, err error) {
 		return "waiting for a member of a cluster at the join addresses", found.silent
 	case agreed != "" && valid:
 		return "forming the cluster", nil
-	case len(found.founders) > s.o.Expect:
+	case len(found.voters) > s.o.Expect:
 		return "forming the cluster", fmt.Errorf("%d new nodes are at the join addresses, "+
 			"--bootstrap-expect is %d: the two must agree on all nodes",
-			len(found.founders), s.o.Expect)
-	case len(found.founders) < s.o.Expect:
+			len(found.voters), s.o.Expect)
+	case len(found.voters) < s.o.Expect:
 		return fmt.Sprintf("waiting for %d nodes to form the cluster, %d are here", s.o.Expect,
-			len(found.founders)), found.silent
+			len(found.voters)), found.silent
 	}
-	slices.SortFunc(found.founders, func(a, b Server) int { return strings.Compare(a.ID, b.ID) })
-	if lowest := found.founders[0].ID; lowest != s.o.Self.ID {
+	slices.SortFunc(found.voters, func(a, b Server) int { return strings.Compare(a.ID, b.ID) })
+	if lowest := found.voters[0].ID; lowest != s.o.Self.ID {
 		return "waiting for node " + lowest + " to form the cluster", nil
 	}
-	return "forming the cluster", s.claim(ctx, found.founders)
+	return "forming the cluster", s.claim(ctx, found.voters)
 }
 
 func (s *Search) joinCluster(
@@ -193,7 +193,7 @@ func (s *Search) joinCluster(
 			"--join, or empty the data directory", own, cluster)
 	}
 	if agreed == cluster {
-		// This node agreed to found this cluster, so it has a vote there. It would lose that if
+		// This node agreed to bootstrap this cluster, so it has a vote there. It would lose that if
 		// it joined like a new node.
 		return "forming the cluster", s.node.Pin(cluster)
 	}
@@ -208,8 +208,8 @@ func (s *Search) joinCluster(
 	return "joining cluster " + cluster, errors.Join(errs...)
 }
 
-// look asks all join addresses at once who they are.
-func (s *Search) look(ctx context.Context) (surroundings, error) {
+// poll asks all join addresses at once who they are.
+func (s *Search) poll(ctx context.Context) (surroundings, error) {
 	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
 	type answer struct {
@@ -250,16 +250,16 @@ func (s *Search) look(ctx context.Context) (surroundings, error) {
 	return found, nil
 }
 
-// Replaces reports whether the cluster of one node replaced that of another. It did if it was made from the other's
-// data, unless that one already had a leader then and still has one: then it is only a copy.
+// Replaces reports whether the cluster of node has replaced the cluster of old. It has if it was recovered from old's
+// data, unless old's cluster has had a leader ever since before that recovery: then node's cluster is only a copy.
 func Replaces(node, old wire.Identity) bool {
 	return contract.Lineage(node.Lineage).Replaces(old.ClusterID) &&
 		(node.RecoveredMs == 0 || old.LedMs <= node.RecoveredMs)
 }
 
-// classify sorts the nodes into members of clusters and possible founders.
+// classify sorts the nodes into members of clusters and possible initial voters.
 func (s *Search) classify(nodes []wire.Identity) surroundings {
-	found := surroundings{founders: []Server{s.o.Self}}
+	found := surroundings{voters: []Server{s.o.Self}}
 	for _, n := range nodes {
 		replaces := func(o wire.Identity) bool { return Replaces(o, n) }
 		switch at := slices.IndexFunc(nodes, replaces); {
@@ -271,9 +271,9 @@ func (s *Search) classify(nodes []wire.Identity) surroundings {
 				found.clusters = append(found.clusters, n.ClusterID)
 			}
 		case n.Shard != "":
-			found.shard = max(found.shard, n.Shard) // the same one every time
+			found.shard = max(found.shard, n.Shard) // max, so that the choice is deterministic
 		case !n.Learner:
-			found.founders = append(found.founders, Server{ID: n.NodeID, Addr: n.RaftAddr})
+			found.voters = append(found.voters, Server{ID: n.NodeID, Addr: n.RaftAddr})
 		}
 	}
 	return found

@@ -1,4 +1,4 @@
-// Package outbox carries the commands of clients from the node that got them to the one that puts them
-// into a log. Those that wait travel together, so the other node has one request for many writes, and no
-// JSON of clients.
+// Package outbox forwards clients' commands from the node that received them to the node that proposes them. Commands
+// that wait at the same time are batched, so the receiver handles one request for many writes, and gets encoded
+// commands instead of the clients' JSON.
 package outbox

@@ -21,7 +21,7 @@ type head struct {
 	Bytes int `json:"bytes,omitempty"`
 }
 
-// resultHead describes a result in an answer.
+// resultHead describes a result in a response.
 type resultHead struct {
 	Error *peers.RemoteError `json:"error,omitempty"`
 	Bytes int                `json:"bytes,omitempty"`
@@ -31,15 +31,15 @@ type resultHead struct {
 type Received struct {
 	Write contract.Write
 	Left  time.Duration // how long its client still waits
-	// Command is nil if the node only asks whether one would be taken.
+	// Command is nil if the sender only checks whether a write would be admitted.
 	Command *command.Command
-	Encoded []byte // the same, as it was sent
-	// Result and Err are the answer. Err is set already if the command can't be read.
+	Encoded []byte // Command, as it was sent
+	// Result and Err go into the response. DecodeRequest sets Err if the command can't be decoded.
 	Result *command.Result
 	Err    error
 }
 
-// Open reads a request.
+// DecodeRequest returns the commands of a request.
 func DecodeRequest(body []byte) ([]Received, error) {
 	var heads []head
 	entries, err := peers.Unpack(body, &heads, func(h head) int { return h.Bytes })
@@ -56,7 +56,7 @@ func DecodeRequest(body []byte) ([]Received, error) {
 	return list, nil
 }
 
-// Answer returns the answer to a request.
+// EncodeResponse returns the response to a request, once Result or Err is set for each of its commands.
 func EncodeResponse(list []Received) []byte {
 	heads := make([]resultHead, len(list))
 	parts := make([][]byte, len(list))

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// maxRequests is how many are on the way at a time. With more, each has fewer commands, which costs both nodes
-	// processor time; with one, a command waits for two log entries. So a second one goes only with at least as many
-	// commands as the first has.
+	// maxRequests bounds the requests in flight. With more, each batch is smaller, which costs both nodes CPU time.
+	// With only one, a command may have to wait for two log entries. As a compromise, a second request is sent only
+	// if it has at least as many commands as the first.
 	maxRequests = 2
 	// maxRequestBytes bounds the commands of one request, unless there is only one.
 	maxRequestBytes = 1 << 20
@@ -32,23 +32,23 @@ const (
 	MaxResponseBytes = 64 << 20
 )
 
-// Outbox sends the commands of this node's clients to another node. Those that wait go together.
+// Outbox forwards the commands of this node's clients to another node, in batches.
 type Outbox struct {
 	// Ctx ends when the node stops. Run starts a goroutine that ends with it.
 	Ctx context.Context
 	Run func(func(context.Context))
-	// Deliver sends a request and returns its answer.
-	Deliver func(ctx context.Context, body []byte) (answer []byte, err error)
+	// Deliver sends a request and returns its response.
+	Deliver func(ctx context.Context, body []byte) (response []byte, err error)
 
 	mu       sync.Mutex // guards what follows
-	queue    []*letter
+	queue    []*queuedCommand
 	requests int // goroutines that send what is in the queue
-	underWay int // commands in their requests
+	inFlight int // commands in their requests
 }
 
-// letter is a command on its way. It leaves "waiting" once, so its client learns for certain
-// whether it may still be applied.
-type letter struct {
+// queuedCommand is a command that is being forwarded. It leaves the state "waiting" exactly once, so a client that
+// gives up learns for certain whether the command may still be applied.
+type queuedCommand struct {
 	write    contract.Write
 	encoded  []byte // nil: there is no command
 	deadline time.Time
@@ -58,18 +58,18 @@ type letter struct {
 	err      error
 }
 
-// The states of a letter.
+// The states of a queuedCommand.
 const (
 	waiting int32 = iota
 	sent
 	abandoned // its client left before it was sent
 )
 
-// Send sends an encoded command and returns its result. With nil, the other node only says whether it
-// would take a command now.
+// Send forwards an encoded command and returns its result. If encoded is nil, the other node only checks whether it
+// would admit a write now.
 func (o *Outbox) Send(ctx context.Context, w contract.Write, encoded []byte) (*command.Result, error) {
 	deadline, _ := ctx.Deadline()
-	l := &letter{write: w, encoded: encoded, deadline: deadline, done: make(chan struct{})}
+	l := &queuedCommand{write: w, encoded: encoded, deadline: deadline, done: make(chan struct{})}
 	if err := o.enqueue(l); err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (o *Outbox) Send(ctx context.Context, w contract.Write, encoded []byte) (*c
 	}
 }
 
-func (o *Outbox) enqueue(l *letter) error {
+func (o *Outbox) enqueue(l *queuedCommand) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.queue) >= maxQueue {
@@ -104,18 +104,18 @@ func (o *Outbox) enqueue(l *letter) error {
 		}
 	}
 	o.queue = append(o.queue, l)
-	if o.requests < maxRequests && len(o.queue) >= o.underWay {
+	if o.requests < maxRequests && len(o.queue) >= o.inFlight {
 		o.requests++
 		o.Run(o.send)
 	}
 	return nil
 }
 
-// send sends what waits, one request after the other, until nothing does.
+// send sends one batch after the other until take returns none.
 func (o *Outbox) send(ctx context.Context) {
-	var batch []*letter
+	var batch []*queuedCommand
 	for {
-		// Clients that can run now may have more for this request. On an idle node, this takes no time.
+		// Yield, so that runnable clients can add their commands to this batch. On an idle node this takes no time.
 		runtime.Gosched()
 		batch = o.take(len(batch))
 		if len(batch) == 0 {
@@ -132,13 +132,13 @@ func (o *Outbox) send(ctx context.Context) {
 	}
 }
 
-// take removes from the queue what goes into the next request. If that is nothing, the caller ends. answered is how
-// many commands its last request had.
-func (o *Outbox) take(answered int) (batch []*letter) {
+// take removes the next batch from the queue. If it returns none, the calling goroutine must end. completed is the
+// number of commands in the caller's previous request.
+func (o *Outbox) take(completed int) (batch []*queuedCommand) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.underWay -= answered
-	if len(o.queue) < o.underWay { // they go when the other request is answered, if no more come
+	o.inFlight -= completed
+	if len(o.queue) < o.inFlight { // too few for a second request: the other sender takes them later
 		o.requests--
 		return nil
 	}
@@ -155,20 +155,21 @@ func (o *Outbox) take(answered int) (batch []*letter) {
 	}
 	clear(o.queue[:taken]) // so that the array doesn't keep them alive
 	o.queue = o.queue[taken:]
-	o.underWay += len(batch)
+	o.inFlight += len(batch)
 	if len(batch) == 0 {
 		o.requests--
 	}
 	return batch
 }
 
-// exchange sends commands and sets their results. An error is that of all.
-func (o *Outbox) exchange(ctx context.Context, batch []*letter) error {
+// exchange sends a batch and sets the result of each command. A returned error applies to the whole batch.
+func (o *Outbox) exchange(ctx context.Context, batch []*queuedCommand) error {
 	heads := make([]head, len(batch))
-	entries := make([][]byte, 0, 2*len(batch)) // each has one command, and is in two pieces to save a copy
+	entries := make([][]byte, 0, 2*len(batch)) // per command its framing and its bytes, apart to save a copy
 	var deadline time.Time
 	for i, l := range batch {
-		// The other node gives up a little earlier, so that the client gets its answer and not this node's guess.
+		// The receiver's deadline is a little earlier than the client's. That way the client gets the receiver's
+		// definite response instead of an unknown outcome from this node.
 		left := time.Until(l.deadline)
 		left -= min(left/10, 100*time.Millisecond)
 		heads[i] = head{Write: l.write, LeftMs: left.Milliseconds()}
@@ -182,7 +183,7 @@ func (o *Outbox) exchange(ctx context.Context, batch []*letter) error {
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	answer, err := o.Deliver(ctx, peers.Pack(heads, entries))
+	response, err := o.Deliver(ctx, peers.Pack(heads, entries))
 	switch {
 	case errors.Is(err, peers.ErrNotSent):
 		return fmt.Errorf("%w: %w", contract.ErrNoLeader, err)
@@ -192,7 +193,7 @@ func (o *Outbox) exchange(ctx context.Context, batch []*letter) error {
 		return err
 	}
 	var results []resultHead
-	parts, err := peers.Unpack(answer, &results, func(r resultHead) int { return r.Bytes })
+	parts, err := peers.Unpack(response, &results, func(r resultHead) int { return r.Bytes })
 	if err == nil && len(results) != len(batch) {
 		err = fmt.Errorf("outbox: %d results for %d commands", len(results), len(batch))
 	}

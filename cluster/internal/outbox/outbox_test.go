@@ -15,7 +15,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// Without a look at who else can run, the first two commands would each have a request of their own.
+// If the sender didn't yield to runnable clients, the first two commands would each get a request of their own.
 func TestWritesOfClientsThatRunTogetherShareARequest(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	const clients = 20
@@ -61,7 +61,7 @@ func TestASecondRequestHasAtLeastAsManyCommandsAsTheFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		type request struct {
 			commands int
-			answer   chan struct{}
+			response chan struct{}
 		}
 		requests := make(chan request, 10)
 		o := &Outbox{
@@ -71,7 +71,7 @@ func TestASecondRequestHasAtLeastAsManyCommandsAsTheFirst(t *testing.T) {
 				list, err := DecodeRequest(body)
 				r := request{len(list), make(chan struct{})}
 				requests <- r
-				<-r.answer
+				<-r.response
 				return EncodeResponse(list), err
 			},
 		}
@@ -97,18 +97,18 @@ func TestASecondRequestHasAtLeastAsManyCommandsAsTheFirst(t *testing.T) {
 		}
 		write(5)
 		first, second := sent(1), sent(1)
-		close(first.answer)
+		close(first.response)
 		three := sent(3)
 		write(2)
-		close(second.answer)
+		close(second.response)
 		sent(0)
 		write(1)
 		next := sent(3)
 		write(1)
-		close(three.answer)
+		close(three.response)
 		sent(0)
-		close(next.answer)
-		close(sent(1).answer) // nothing is left behind
+		close(next.response)
+		close(sent(1).response) // nothing is left behind
 		synctest.Wait()
 	})
 }

@@ -14,7 +14,7 @@ import (
 const (
 	// writeTimeout ends an accepted Raft stream that doesn't take an answer.
 	writeTimeout = 10 * time.Second
-	// writePart is how much of a request must be sent within its deadline.
+	// writePart is how many bytes of a request must be sent within one timeout.
 	writePart = 256 << 10
 	// userTimeout is how long sent data may stay unacknowledged.
 	userTimeout = 20 * time.Second
@@ -151,21 +151,21 @@ func (a address) Network() string { return "tcp" }
 func (a address) String() string  { return string(a) }
 
 // stream is a dialled Raft connection. raft keeps these in a pool and uses them
-// without a look: after a peer restarted or closed an idle connection, the next
+// without a check: after a peer restarted or closed an idle connection, the next
 // request on it would fail, and if that is a vote, an election round is lost.
 // So the first write of a request checks the connection and dials again if it
 // is dead. A request is never sent twice: nothing was written before the dial.
 //
-// raft's deadline is for a whole request, which may have 16 MiB. So that it also arrives over a slow link, the
-// deadline begins anew with each part that is written or read.
+// raft sets one deadline for a whole request, which may have 16 MiB and would never arrive over a slow link. So the
+// stream turns the deadline into a stall timeout, which restarts with each part that is written or read.
 type stream struct {
 	dial    func(context.Context) (*conn, error)
 	timeout time.Duration
 
-	mu       sync.Mutex // guards conn and closed: Close may come at any time
-	conn     *conn
-	closed   bool
-	patience time.Duration // 0: no deadline
+	mu           sync.Mutex // guards conn and closed: Close may come at any time
+	conn         *conn
+	closed       bool
+	stallTimeout time.Duration // 0: no deadline
 	// answered is true after a read: the next write begins a request.
 	answered bool
 }
@@ -179,18 +179,18 @@ func (s *stream) current() *conn {
 func (s *stream) Read(p []byte) (int, error) {
 	s.answered = true
 	c := s.current()
-	if err := s.renew(c); err != nil {
+	if err := s.extendDeadline(c); err != nil {
 		return 0, err
 	}
 	return c.Read(p)
 }
 
-// renew begins the deadline anew.
-func (s *stream) renew(c *conn) error {
-	if s.patience == 0 {
+// extendDeadline restarts the stall timeout.
+func (s *stream) extendDeadline(c *conn) error {
+	if s.stallTimeout == 0 {
 		return nil
 	}
-	return c.SetDeadline(time.Now().Add(s.patience))
+	return c.SetDeadline(time.Now().Add(s.stallTimeout))
 }
 
 func (s *stream) Write(p []byte) (int, error) {
@@ -203,7 +203,7 @@ func (s *stream) Write(p []byte) (int, error) {
 	}
 	s.answered = false
 	for written := 0; ; {
-		if err := s.renew(c); err != nil {
+		if err := s.extendDeadline(c); err != nil {
 			return written, err
 		}
 		n, err := c.Write(p[written:min(written+writePart, len(p))])
@@ -215,7 +215,7 @@ func (s *stream) Write(p []byte) (int, error) {
 }
 
 func (s *stream) redial() (*conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(s.patience, s.timeout))
+	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(s.stallTimeout, s.timeout))
 	defer cancel()
 	fresh, err := s.dial(ctx)
 	if err != nil {
@@ -239,11 +239,11 @@ func (s *stream) Close() error {
 	return s.conn.Close()
 }
 
-// SetDeadline sets how long the next request may make no progress: until t, if it makes none at all.
+// SetDeadline sets the stall timeout of the next request to the time until t.
 func (s *stream) SetDeadline(t time.Time) error {
-	s.patience = 0
+	s.stallTimeout = 0
 	if !t.IsZero() {
-		s.patience = max(time.Until(t), 1)
+		s.stallTimeout = max(time.Until(t), 1)
 	}
 	return s.current().SetDeadline(t)
 }

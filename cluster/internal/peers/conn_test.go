@@ -17,14 +17,14 @@ func TestADeadlineIsForProgress(t *testing.T) {
 		defer near.Close()
 		defer far.Close()
 		s := &stream{conn: &conn{Conn: near}}
-		const patience, size = 3 * time.Second, 4 * writePart
-		must(t, s.SetDeadline(time.Now().Add(patience)))
+		const timeout, size = 3 * time.Second, 4 * writePart
+		must(t, s.SetDeadline(time.Now().Add(timeout)))
 		go func() {
 			for read := 0; read < size; read += writePart {
-				time.Sleep(patience - time.Second)
+				time.Sleep(timeout - time.Second)
 				_, _ = io.ReadFull(far, make([]byte, writePart))
 			}
-			time.Sleep(patience - time.Second)
+			time.Sleep(timeout - time.Second)
 			_, _ = far.Write([]byte("ok"))
 		}()
 		if n, err := s.Write(make([]byte, size)); n != size || err != nil {
@@ -34,7 +34,7 @@ func TestADeadlineIsForProgress(t *testing.T) {
 			t.Errorf("the answer: %v", err)
 		}
 		begin := time.Now()
-		if _, err := s.Write([]byte("x")); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(begin) != patience {
+		if _, err := s.Write([]byte("x")); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(begin) != timeout {
 			t.Errorf("when nobody reads: %v after %v", err, time.Since(begin))
 		}
 	})

@@ -28,7 +28,7 @@ const (
 	codeOverload   = "overload"
 )
 
-// codes are those of errors that need no more than a text. The first that fits counts.
+// codes maps the errors that have no fields to their codes. The first match counts.
 var codes = []struct {
 	code string
 	is   error
@@ -78,7 +78,7 @@ func EncodeError(err error) *RemoteError {
 	if code != codeUnknown && errors.As(err, &overload) {
 		out := newRemoteError(codeOverload, "%s", overload.Detail)
 		out.Reason = overload.Reason
-		out.RetryAfterMs = (overload.RetryAfter + time.Millisecond - 1).Milliseconds() // never earlier
+		out.RetryAfterMs = (overload.RetryAfter + time.Millisecond - 1).Milliseconds() // rounded up
 		return out
 	}
 	var remote *RemoteError
@@ -120,7 +120,7 @@ func codeOf(err error) string {
 	return codeInternal
 }
 
-// DecodeError turns what another node answered into errors of package contract.
+// DecodeError turns another node's error response into an error of package contract.
 func DecodeError(err error) error {
 	var remote *RemoteError
 	if !errors.As(err, &remote) {
@@ -145,7 +145,7 @@ func DecodeError(err error) error {
 	return err
 }
 
-// remoteError reads the error from an answer whose status is not 200.
+// remoteError reads the error from a response whose status is not 200.
 func remoteError(resp *http.Response, body []byte) error {
 	e := new(RemoteError)
 	if resp.Header.Get("Content-Type") == "application/json" && json.Unmarshal(body, e) == nil && e.Code != "" {

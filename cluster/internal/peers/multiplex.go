@@ -20,37 +20,38 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 )
 
-// Lines are connections on which many requests are on the way at a time: one to each node. What waits to be sent goes
-// together. So a request costs a fraction of one over HTTP, which needs a connection for itself. Requests are not
-// repeated, and errors are those of Call.
+// Multiplexer carries many concurrent RPCs over one multiplexed connection to each node. Frames that wait to be sent
+// are coalesced into one write, so an RPC costs a fraction of an HTTP/1.1 request, which occupies a whole connection.
+// Requests are never repeated, and errors are as for Endpoint.Call.
 //
-// A line begins with an HTTP request without a body. Then frames go both ways, in any order. All numbers are
-// big-endian:
+// A connection begins with an HTTP request without a body, and is then hijacked. From there on, frames go both ways
+// in any order. All numbers are big-endian:
 //
 //	0   4  length of the rest
-//	4   8  number of the request
-//	12  1  kind: 0 answer, 1 answer that is an error as JSON, 2 request, 3 request that nobody waits for any more
-//	13     answer, error, or of a request: 4 bytes with the milliseconds that its caller waits, a byte with the length
-//	       of the route, the route, the body
+//	4   8  request id
+//	12  1  kind: 0 response, 1 error response, 2 request, 3 cancellation of a request
+//	13     response: the body
+//	       error response: a RemoteError as JSON
+//	       request: timeout in milliseconds (4 bytes), length of the route (1 byte), route, body
 type Multiplexer struct {
-	endpoint *Endpoint
-	answers  map[string]func(context.Context, []byte) ([]byte, error) // by route
-	ctx      context.Context                                          // ends with Close
-	cancel   context.CancelFunc
-	idle     context.Context // ends when closing and working == 0
-	setIdle  context.CancelFunc
-	jobs     chan func()  // for the spare goroutines
-	spare    atomic.Int32 // goroutines that wait for a job
+	endpoint    *Endpoint
+	handlers    map[string]func(context.Context, []byte) ([]byte, error) // by route
+	ctx         context.Context                                          // ends with Close
+	cancel      context.CancelFunc
+	idle        context.Context // ends when closing and working == 0
+	setIdle     context.CancelFunc
+	jobs        chan func()  // hands a job to an idle worker
+	idleWorkers atomic.Int32 // goroutines that wait for a job
 
 	mu      sync.Mutex // guards what follows
 	closing bool
-	working int            // requests that this node answers, and connections that it writes to
+	working int            // running handlers, and connections with frames to write
 	running sync.WaitGroup // all goroutines
-	lines   map[string]*line
+	nodes   map[string]*muxPeer
 }
 
 const (
-	frameAnswer = iota
+	frameResponse = iota
 	frameError
 	frameRequest
 	frameCancel
@@ -58,65 +59,67 @@ const (
 
 const (
 	frameHead = 13
-	// maxFrameBytes bounds a request or an answer.
-	maxFrameBytes = 64 << 20
-	lineBuffer    = 64 << 10
-	// maxSpare bounds the goroutines that wait for a job.
-	maxSpare = 32
-	// linesRoute is the HTTP request that begins a line.
-	linesRoute = routePrefix + "lines"
+	// maxFrameBytes bounds a request or a response.
+	maxFrameBytes  = 64 << 20
+	muxBufferBytes = 64 << 10
+	// maxIdleWorkers bounds the goroutines that wait for a job.
+	maxIdleWorkers = 32
+	// muxRoute is the HTTP request that opens a multiplexed connection. Its name on the wire is "lines".
+	muxRoute = routePrefix + "lines"
 )
 
-// NewMultiplexer returns lines between nodes of an endpoint. This node answers the requests to these routes.
-func (e *Endpoint) NewMultiplexer(answers map[string]func(context.Context, []byte) ([]byte, error)) *Multiplexer {
-	l := &Multiplexer{endpoint: e, answers: answers, jobs: make(chan func()), lines: map[string]*line{}}
-	l.ctx, l.cancel = context.WithCancel(context.Background())
-	l.idle, l.setIdle = context.WithCancel(l.ctx)
-	return l
+// NewMultiplexer returns a Multiplexer for the endpoint's nodes. handlers serve the requests of other nodes, by
+// route.
+func (e *Endpoint) NewMultiplexer(handlers map[string]func(context.Context, []byte) ([]byte, error)) *Multiplexer {
+	m := &Multiplexer{endpoint: e, handlers: handlers, jobs: make(chan func()), nodes: map[string]*muxPeer{}}
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.idle, m.setIdle = context.WithCancel(m.ctx)
+	return m
 }
 
-// Register lets other nodes begin lines.
-func (l *Multiplexer) Register(routes *http.ServeMux) { routes.HandleFunc("POST "+linesRoute, l.serve) }
+// Register lets other nodes open multiplexed connections to this node.
+func (m *Multiplexer) Register(routes *http.ServeMux) { routes.HandleFunc("POST "+muxRoute, m.serve) }
 
-// Close lets the requests in progress end until the context does, and refuses new ones. Then it closes all lines.
-func (l *Multiplexer) Close(ctx context.Context) {
-	l.mu.Lock()
-	l.closing = true
-	if l.working == 0 {
-		l.setIdle()
+// Close refuses new requests, waits for those in progress until ctx ends, and then closes all connections.
+func (m *Multiplexer) Close(ctx context.Context) {
+	m.mu.Lock()
+	m.closing = true
+	if m.working == 0 {
+		m.setIdle()
 	}
-	l.mu.Unlock()
+	m.mu.Unlock()
 	select {
-	case <-l.idle.Done():
+	case <-m.idle.Done():
 	case <-ctx.Done():
 	}
-	l.mu.Lock() // run starts nothing after this
-	l.cancel()
-	l.mu.Unlock()
-	l.running.Wait()
+	m.mu.Lock() // run starts nothing after this
+	m.cancel()
+	m.mu.Unlock()
+	m.running.Wait()
 }
 
-// run starts a goroutine, unless the lines are closed.
-func (l *Multiplexer) run(f func()) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.ctx.Err() != nil {
+// run starts a goroutine, unless the Multiplexer is closed.
+func (m *Multiplexer) run(f func()) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ctx.Err() != nil {
 		return false
 	}
-	l.running.Go(f)
+	m.running.Go(f)
 	return true
 }
 
-// work is run for what Close waits for.
-func (l *Multiplexer) work(f func()) bool {
-	l.mu.Lock()
-	l.working++
-	l.mu.Unlock()
+// work runs f on a worker goroutine. Close waits for such work before it closes the connections. work returns false
+// if the Multiplexer is closed.
+func (m *Multiplexer) work(f func()) bool {
+	m.mu.Lock()
+	m.working++
+	m.mu.Unlock()
 	end := func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if l.working--; l.closing && l.working == 0 {
-			l.setIdle()
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.working--; m.closing && m.working == 0 {
+			m.setIdle()
 		}
 	}
 	job := func() {
@@ -124,12 +127,12 @@ func (l *Multiplexer) work(f func()) bool {
 		f()
 	}
 	select {
-	case l.jobs <- job:
+	case m.jobs <- job:
 		return true
 	default:
 	}
-	started := l.run(func() {
-		for ; job != nil; job = l.nextJob() {
+	started := m.run(func() {
+		for ; job != nil; job = m.nextJob() {
 			job()
 		}
 	})
@@ -139,138 +142,139 @@ func (l *Multiplexer) work(f func()) bool {
 	return started
 }
 
-// nextJob lets a goroutine wait for more work, because a new one would have to grow its stack first. nil: it is not
-// needed.
-func (l *Multiplexer) nextJob() func() {
-	defer l.spare.Add(-1)
-	if l.spare.Add(1) > maxSpare {
+// nextJob parks a worker until there is more work, because a new goroutine would have to grow its stack first. It
+// returns nil if the worker should end.
+func (m *Multiplexer) nextJob() func() {
+	defer m.idleWorkers.Add(-1)
+	if m.idleWorkers.Add(1) > maxIdleWorkers {
 		return nil
 	}
 	select {
-	case job := <-l.jobs:
+	case job := <-m.jobs:
 		return job
-	case <-l.ctx.Done():
+	case <-m.ctx.Done():
 		return nil
 	}
 }
 
-func (l *Multiplexer) isClosing() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.closing
+func (m *Multiplexer) isClosing() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.closing
 }
 
-// Call sends a request to a node and returns its answer.
-func (l *Multiplexer) Call(ctx context.Context, addr, node, route string, body []byte) ([]byte, error) {
+// Call sends a request to a node and returns its response.
+func (m *Multiplexer) Call(ctx context.Context, addr, node, route string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxTimeout)
 	defer cancel()
-	answer, err := l.call(ctx, addr, node, route, body)
+	out, err := m.call(ctx, addr, node, route, body)
 	if err != nil {
 		return nil, DecodeError(fmt.Errorf("request %s to %s: %w", route, addr, err))
 	}
-	return answer, nil
+	return out, nil
 }
 
 // CallJSON is Call for bodies that are JSON.
-func (l *Multiplexer) CallJSON(ctx context.Context, addr, node, route string, request, response any) error {
+func (m *Multiplexer) CallJSON(ctx context.Context, addr, node, route string, request, response any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
-	answer, err := l.Call(ctx, addr, node, route, body)
+	out, err := m.Call(ctx, addr, node, route, body)
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(answer, response)
+	return json.Unmarshal(out, response)
 }
 
-func (l *Multiplexer) call(ctx context.Context, addr, node, route string, body []byte) ([]byte, error) {
+func (m *Multiplexer) call(ctx context.Context, addr, node, route string, body []byte) ([]byte, error) {
 	if len(body) > maxFrameBytes {
 		return nil, fmt.Errorf("%w: %d bytes are too many", ErrNotSent, len(body))
 	}
-	to := l.to(addr, node)
+	peer := m.peer(addr, node)
 	for {
-		link, err := to.connected(ctx)
+		conn, err := peer.connected(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrNotSent, err)
 		}
-		id, done := link.begin()
+		id, done := conn.begin()
 		if done == nil {
-			continue // it has just ended
+			continue // the connection has just been closed
 		}
 		deadline, _ := ctx.Deadline()
 		head := binary.BigEndian.AppendUint32(nil, uint32(max(1, time.Until(deadline).Milliseconds())))
 		head = append(append(head, byte(len(route))), route...)
-		link.out.send(id, frameRequest, head, body)
+		conn.out.send(id, frameRequest, head, body)
 		select {
 		case a := <-done:
 			return a.body, a.err
 		case <-ctx.Done():
-			link.end(id, reply{})
-			link.out.send(id, frameCancel)
+			conn.end(id, reply{})
+			conn.out.send(id, frameCancel)
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// line is the way to a node. It is connected when it is needed.
-type line struct {
-	lines      *Multiplexer
+// muxPeer is another node. Its connection is dialled on demand.
+type muxPeer struct {
+	mux        *Multiplexer
 	addr, node string
-	turn       chan struct{} // has room for whoever looks at link
-	link       *link
-	heard      atomic.Int64 // when something came last, in Unix nanoseconds
+	lock       chan struct{} // guards conn; a channel, so that waiting can be cancelled
+	conn       *muxConn
+	heard      atomic.Int64 // when the last frame arrived, in Unix nanoseconds
 }
 
-// Heard returns when something last came from a node: it answers other requests, though one may take long.
-func (l *Multiplexer) Heard(addr, node string) time.Time {
-	return time.Unix(0, l.to(addr, node).heard.Load())
+// Heard returns when the last response from a node arrived. It tells a slow request from a dead node: a live node
+// keeps responding to other requests.
+func (m *Multiplexer) Heard(addr, node string) time.Time {
+	return time.Unix(0, m.peer(addr, node).heard.Load())
 }
 
-func (l *Multiplexer) to(addr, node string) *line {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (m *Multiplexer) peer(addr, node string) *muxPeer {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	key := encodeHost(addr, node)
-	to := l.lines[key]
-	if to == nil {
-		to = &line{lines: l, addr: addr, node: node, turn: make(chan struct{}, 1)}
-		l.lines[key] = to
+	peer := m.nodes[key]
+	if peer == nil {
+		peer = &muxPeer{mux: m, addr: addr, node: node, lock: make(chan struct{}, 1)}
+		m.nodes[key] = peer
 	}
-	return to
+	return peer
 }
 
-func (l *line) connected(ctx context.Context) (*link, error) {
+func (p *muxPeer) connected(ctx context.Context) (*muxConn, error) {
 	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
+	case p.lock <- struct{}{}:
+		defer func() { <-p.lock }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if l.link != nil && l.link.alive() {
-		return l.link, nil
+	if p.conn != nil && p.conn.alive() {
+		return p.conn, nil
 	}
-	c, err := l.lines.endpoint.dial(ctx, l.addr, hello{Kind: kindRequest, To: l.node})
+	c, err := p.mux.endpoint.dial(ctx, p.addr, hello{Kind: kindRequest, To: p.node})
 	if err != nil {
 		return nil, err
 	}
 	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout))
-	_, err = io.WriteString(c, "POST "+linesRoute+" HTTP/1.1\r\nHost: snipdb\r\nContent-Length: 0\r\n\r\n")
+	_, err = io.WriteString(c, "POST "+muxRoute+" HTTP/1.1\r\nHost: snipdb\r\nContent-Length: 0\r\n\r\n")
 	if err != nil {
 		_ = c.Close()
 		return nil, err
 	}
-	next := &link{out: &frames{lines: l.lines, conn: c}, heard: &l.heard, waiting: map[uint64]chan reply{}}
-	if !l.lines.run(func() { next.read(l.lines.ctx) }) {
+	next := &muxConn{out: &frameWriter{mux: p.mux, conn: c}, heard: &p.heard, waiting: map[uint64]chan reply{}}
+	if !p.mux.run(func() { next.read(p.mux.ctx) }) {
 		_ = c.Close()
 		return nil, contract.ErrShutdown
 	}
-	l.link = next
+	p.conn = next
 	return next, nil
 }
 
-// link is a connection that this node has opened.
-type link struct {
-	out   *frames
+// muxConn is the calling side of a multiplexed connection.
+type muxConn struct {
+	out   *frameWriter
 	heard *atomic.Int64
 
 	mu      sync.Mutex // guards what follows
@@ -283,54 +287,55 @@ type reply struct {
 	err  error
 }
 
-func (k *link) alive() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.waiting != nil
+func (c *muxConn) alive() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.waiting != nil
 }
 
-// begin returns the number of a new request, and where its answer comes; nil: the connection is closed.
-func (k *link) begin() (uint64, chan reply) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.waiting == nil {
+// begin registers a new request, and returns its id and the channel for its response. The channel is nil if the
+// connection is closed.
+func (c *muxConn) begin() (uint64, chan reply) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.waiting == nil {
 		return 0, nil
 	}
-	k.last++
+	c.last++
 	done := make(chan reply, 1)
-	k.waiting[k.last] = done
-	return k.last, done
+	c.waiting[c.last] = done
+	return c.last, done
 }
 
-// end gives a request its answer, if somebody waits for it.
-func (k *link) end(id uint64, r reply) {
-	k.mu.Lock()
-	done := k.waiting[id]
-	delete(k.waiting, id)
-	k.mu.Unlock()
+// end delivers the response to a request, if its caller still waits.
+func (c *muxConn) end(id uint64, r reply) {
+	c.mu.Lock()
+	done := c.waiting[id]
+	delete(c.waiting, id)
+	c.mu.Unlock()
 	if done != nil {
 		done <- r
 	}
 }
 
-// read hands out the answers until the connection ends.
-func (k *link) read(ctx context.Context) {
-	defer context.AfterFunc(ctx, func() { _ = k.out.conn.Close() })()
-	in := bufio.NewReaderSize(k.out.conn, lineBuffer)
+// read delivers responses until the connection ends, and then fails all pending requests.
+func (c *muxConn) read(ctx context.Context) {
+	defer context.AfterFunc(ctx, func() { _ = c.out.conn.Close() })()
+	in := bufio.NewReaderSize(c.out.conn, muxBufferBytes)
 	for {
 		id, kind, body, err := nextFrame(in)
 		if err != nil {
-			_ = k.out.conn.Close()
-			k.mu.Lock()
-			left := k.waiting
-			k.waiting = nil
-			k.mu.Unlock()
+			_ = c.out.conn.Close()
+			c.mu.Lock()
+			left := c.waiting
+			c.waiting = nil
+			c.mu.Unlock()
 			for _, done := range left {
 				done <- reply{err: fmt.Errorf("the connection has ended: %w", err)}
 			}
 			return
 		}
-		k.heard.Store(time.Now().UnixNano())
+		c.heard.Store(time.Now().UnixNano())
 		r := reply{body: body}
 		if kind == frameError {
 			remote := new(RemoteError)
@@ -340,12 +345,12 @@ func (k *link) read(ctx context.Context) {
 			remote.Message = cleanText(remote.Message)
 			r = reply{err: remote}
 		}
-		k.end(id, r)
+		c.end(id, r)
 	}
 }
 
-// serve answers the requests of a line that another node has begun.
-func (l *Multiplexer) serve(w http.ResponseWriter, r *http.Request) {
+// serve hijacks a connection that another node has opened, and serves its requests.
+func (m *Multiplexer) serve(w http.ResponseWriter, r *http.Request) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		writeError(w, err)
@@ -355,18 +360,18 @@ func (l *Multiplexer) serve(w http.ResponseWriter, r *http.Request) {
 	_ = conn.SetDeadline(time.Time{})
 	node := Caller(r.Context())
 	ended := make(chan struct{})
-	if l.run(func() { defer close(ended); l.answer(conn, buffered.Reader, node) }) {
+	if m.run(func() { defer close(ended); m.serveConn(conn, buffered.Reader, node) }) {
 		<-ended
 	}
 }
 
-func (l *Multiplexer) answer(conn net.Conn, buffered io.Reader, node string) {
-	ctx, cancel := context.WithCancel(WithCaller(l.ctx, node))
-	defer cancel() // nobody waits for the answers any more
+func (m *Multiplexer) serveConn(conn net.Conn, buffered io.Reader, node string) {
+	ctx, cancel := context.WithCancel(WithCaller(m.ctx, node))
+	defer cancel() // nobody waits for the responses any more
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	out := &frames{lines: l, conn: conn}
-	in := bufio.NewReaderSize(buffered, lineBuffer)
-	var cancels sync.Map // by number of the request
+	out := &frameWriter{mux: m, conn: conn}
+	in := bufio.NewReaderSize(buffered, muxBufferBytes)
+	var cancels sync.Map // by request id
 	for {
 		id, kind, body, err := nextFrame(in)
 		if err != nil {
@@ -380,58 +385,58 @@ func (l *Multiplexer) answer(conn net.Conn, buffered io.Reader, node string) {
 		}
 		route, ms, body, err := splitRequest(body)
 		if err != nil || kind != frameRequest {
-			l.endpoint.log.Warn("requests between nodes: a frame can't be read", "peer", node, "kind", kind,
+			m.endpoint.log.Warn("requests between nodes: a frame can't be read", "peer", node, "kind", kind,
 				"error", err)
 			return
 		}
 		ctx, cancel := context.WithTimeout(ctx, min(time.Duration(ms)*time.Millisecond, maxTimeout))
 		cancels.Store(id, cancel)
-		answered := func(answer []byte, err error) {
+		respond := func(response []byte, err error) {
 			cancels.Delete(id)
 			cancel()
-			if err == nil && len(answer) > maxFrameBytes {
-				err = fmt.Errorf("answer of %d bytes, at most %d", len(answer), maxFrameBytes)
+			if err == nil && len(response) > maxFrameBytes {
+				err = fmt.Errorf("response of %d bytes, at most %d", len(response), maxFrameBytes)
 			}
 			if err != nil {
-				text, _ := json.Marshal(EncodeError(err)) // made of texts and numbers
+				text, _ := json.Marshal(EncodeError(err)) // can't fail: only strings and numbers
 				out.send(id, frameError, text)
 				return
 			}
-			out.send(id, frameAnswer, answer)
+			out.send(id, frameResponse, response)
 		}
-		if l.isClosing() || !l.work(func() { answered(l.handle(ctx, route, body)) }) {
-			answered(nil, contract.ErrShutdown)
+		if m.isClosing() || !m.work(func() { respond(m.handle(ctx, route, body)) }) {
+			respond(nil, contract.ErrShutdown)
 		}
 	}
 }
 
-// handle answers a request. A panic becomes an error for the caller.
-func (l *Multiplexer) handle(ctx context.Context, route string, body []byte) (answer []byte, err error) {
+// handle runs the handler of a request. A panic becomes an error for the caller.
+func (m *Multiplexer) handle(ctx context.Context, route string, body []byte) (out []byte, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			l.endpoint.log.Error("requests between nodes: a handler panicked",
+			m.endpoint.log.Error("requests between nodes: a handler panicked",
 				"route", route, "panic", fmt.Sprint(v), slog.String("stack", string(debug.Stack())))
 			err = newRemoteError(codeInternal, "%s: the handler failed", route)
 		}
 	}()
-	f := l.answers[route]
+	f := m.handlers[route]
 	if f == nil {
 		return nil, newRemoteError(codeNoRoute, "the other node does not know this request")
 	}
 	return f(ctx, body)
 }
 
-// frames sends frames. Those that come while others are being sent go together.
-type frames struct {
-	lines *Multiplexer
-	conn  net.Conn
+// frameWriter writes frames to a connection. Frames that arrive during a write are coalesced into the next write.
+type frameWriter struct {
+	mux  *Multiplexer
+	conn net.Conn
 
 	mu      sync.Mutex // guards what follows
 	waiting []byte
-	writing bool // also after the connection has ended
+	writing bool // write runs; stays true after a write has failed
 }
 
-func (f *frames) send(id uint64, kind byte, parts ...[]byte) {
+func (f *frameWriter) send(id uint64, kind byte, parts ...[]byte) {
 	size := frameHead - 4
 	for _, part := range parts {
 		size += len(part)
@@ -446,12 +451,12 @@ func (f *frames) send(id uint64, kind byte, parts ...[]byte) {
 		f.waiting = append(f.waiting, part...)
 	}
 	if !f.writing {
-		f.writing = f.lines.work(f.write)
+		f.writing = f.mux.work(f.write)
 	}
 }
 
-// write sends what waits, until nothing does.
-func (f *frames) write() {
+// write sends the buffered frames until none are left.
+func (f *frameWriter) write() {
 	var next []byte
 	for {
 		f.mu.Lock()
@@ -466,7 +471,7 @@ func (f *frames) write() {
 		for part := range slices.Chunk(out, writePart) {
 			_ = f.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 			if _, err := f.conn.Write(part); err != nil {
-				_ = f.conn.Close() // whoever reads from it ends all requests
+				_ = f.conn.Close() // the reading goroutine then ends all requests
 				return
 			}
 		}
@@ -482,7 +487,7 @@ func nextFrame(in io.Reader) (id uint64, kind byte, body []byte, err error) {
 		return 0, 0, nil, err
 	}
 	size := int64(binary.BigEndian.Uint32(head[:])) - (frameHead - 4)
-	if size < 0 || size > maxFrameBytes+lineBuffer { // a request has its route as well
+	if size < 0 || size > maxFrameBytes+muxBufferBytes { // a request has its route as well
 		return 0, 0, nil, errors.New("peers: a frame has a wrong length")
 	}
 	body = make([]byte, size)

@@ -14,17 +14,17 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 )
 
-type lineAnswers = map[string]func(context.Context, []byte) ([]byte, error)
+type muxHandlers = map[string]func(context.Context, []byte) ([]byte, error)
 
-// startLines starts a node that answers, and lines of another node to it.
-func startLines(t *testing.T, answers lineAnswers) (to *Endpoint, serving, calling *Multiplexer) {
+// startMultiplexers starts a node with these handlers, and a second node that calls it.
+func startMultiplexers(t *testing.T, handlers muxHandlers) (to *Endpoint, serving, calling *Multiplexer) {
 	t.Helper()
 	issue := certificates(t)
 	secure := func(node string) func(*Options, *member) {
 		return func(o *Options, _ *member) { o.TLS = issue(node) }
 	}
 	b, a := start(t, "n2", "c1", secure("n2")), start(t, "n1", "c1", secure("n1"))
-	serving, calling = b.NewMultiplexer(answers), a.NewMultiplexer(nil)
+	serving, calling = b.NewMultiplexer(handlers), a.NewMultiplexer(nil)
 	routes := http.NewServeMux()
 	serving.Register(routes)
 	b.Serve(routes)
@@ -38,22 +38,22 @@ func startLines(t *testing.T, answers lineAnswers) (to *Endpoint, serving, calli
 	return b, serving, calling
 }
 
-func TestManyRequestsShareALine(t *testing.T) {
-	b, _, lines := startLines(t, lineAnswers{"echo": func(ctx context.Context, body []byte) ([]byte, error) {
+func TestManyRequestsShareAConnection(t *testing.T) {
+	b, _, mux := startMultiplexers(t, muxHandlers{"echo": func(ctx context.Context, body []byte) ([]byte, error) {
 		return append([]byte(Caller(ctx)+" "), body...), nil
 	}})
 	var wait sync.WaitGroup
 	for i := range 200 {
 		wait.Go(func() {
 			body := bytes.Repeat([]byte{byte('a' + i%26)}, i*i*10)
-			answer, err := lines.Call(t.Context(), b.Addr(), "n2", "echo", body)
-			if err != nil || string(answer) != "n1 "+string(body) {
-				t.Errorf("request %d: %d bytes, %v", i, len(answer), err)
+			response, err := mux.Call(t.Context(), b.Addr(), "n2", "echo", body)
+			if err != nil || string(response) != "n1 "+string(body) {
+				t.Errorf("request %d: %d bytes, %v", i, len(response), err)
 			}
 		})
 	}
 	wait.Wait()
-	if heard := lines.Heard(b.Addr(), "n2"); time.Since(heard) > time.Minute {
+	if heard := mux.Heard(b.Addr(), "n2"); time.Since(heard) > time.Minute {
 		t.Errorf("heard the node at %v", heard)
 	}
 	b.port.mu.Lock()
@@ -64,9 +64,9 @@ func TestManyRequestsShareALine(t *testing.T) {
 }
 
 // A slow request doesn't hold up others, and ends with its caller.
-func TestRequestsOnALineAreIndependent(t *testing.T) {
+func TestMultiplexedRequestsAreIndependent(t *testing.T) {
 	started, ended := make(chan struct{}), make(chan struct{})
-	b, _, lines := startLines(t, lineAnswers{
+	b, _, mux := startMultiplexers(t, muxHandlers{
 		"slow": func(ctx context.Context, _ []byte) ([]byte, error) {
 			close(started)
 			<-ctx.Done()
@@ -78,19 +78,19 @@ func TestRequestsOnALineAreIndependent(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
 		<-started
-		if _, err := lines.Call(t.Context(), b.Addr(), "n2", "quick", nil); err != nil {
+		if _, err := mux.Call(t.Context(), b.Addr(), "n2", "quick", nil); err != nil {
 			t.Error(err)
 		}
 		cancel()
 	}()
-	if _, err := lines.Call(ctx, b.Addr(), "n2", "slow", nil); !errors.Is(err, context.Canceled) {
+	if _, err := mux.Call(ctx, b.Addr(), "n2", "slow", nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("the error is %v", err)
 	}
 	<-ended
 }
 
-func TestErrorsOnALineKeepTheirMeaning(t *testing.T) {
-	b, _, lines := startLines(t, lineAnswers{
+func TestMultiplexedErrorsKeepTheirMeaning(t *testing.T) {
+	b, _, mux := startMultiplexers(t, muxHandlers{
 		"refused": func(context.Context, []byte) ([]byte, error) {
 			return nil, fmt.Errorf("wrapped: %w", contract.ErrNoLeader)
 		},
@@ -107,17 +107,18 @@ func TestErrorsOnALineKeepTheirMeaning(t *testing.T) {
 		{"n2", "absent", "does not know", nil},
 		{"n3", "refused", "", ErrNotSent},
 	} {
-		_, err := lines.Call(t.Context(), b.Addr(), row.node, row.route, nil)
+		_, err := mux.Call(t.Context(), b.Addr(), row.node, row.route, nil)
 		if err == nil || !strings.Contains(err.Error(), row.text) || row.is != nil && !errors.Is(err, row.is) {
 			t.Errorf("%s: the error is %v", row.route, err)
 		}
 	}
 }
 
-// A request that was on the way when a line broke may have been applied. The next one gets a new line.
-func TestABrokenLine(t *testing.T) {
+// A request that was in flight when the connection broke may have been applied. The next request gets a new
+// connection.
+func TestABrokenMultiplexedConnection(t *testing.T) {
 	started := make(chan struct{})
-	b, _, lines := startLines(t, lineAnswers{
+	b, _, mux := startMultiplexers(t, muxHandlers{
 		"wait": func(ctx context.Context, _ []byte) ([]byte, error) {
 			close(started)
 			<-ctx.Done()
@@ -129,19 +130,19 @@ func TestABrokenLine(t *testing.T) {
 		<-started
 		b.port.closeConns(func(*conn) bool { return true })
 	}()
-	_, err := lines.Call(t.Context(), b.Addr(), "n2", "wait", nil)
+	_, err := mux.Call(t.Context(), b.Addr(), "n2", "wait", nil)
 	if err == nil || contract.Outcome(err) != contract.OutcomeUnknown {
 		t.Errorf("the error is %v, outcome %v", err, contract.Outcome(err))
 	}
-	if _, err := lines.Call(t.Context(), b.Addr(), "n2", "quick", nil); err != nil {
+	if _, err := mux.Call(t.Context(), b.Addr(), "n2", "quick", nil); err != nil {
 		t.Error(err)
 	}
 }
 
-// A node that stops answers what it has begun, and refuses the rest as not applied.
-func TestANodeWithLinesStops(t *testing.T) {
+// A node that stops completes the requests that it has begun, and refuses the rest as not applied.
+func TestAMultiplexerStops(t *testing.T) {
 	started, end := make(chan struct{}), make(chan struct{})
-	b, serving, lines := startLines(t, lineAnswers{"wait": func(context.Context, []byte) ([]byte, error) {
+	b, serving, mux := startMultiplexers(t, muxHandlers{"wait": func(context.Context, []byte) ([]byte, error) {
 		close(started)
 		<-end
 		return []byte("done"), nil
@@ -152,13 +153,13 @@ func TestANodeWithLinesStops(t *testing.T) {
 		<-started
 		go serving.Close(context.Background())
 		within(t, "new requests are refused", func() bool {
-			_, err := lines.Call(t.Context(), b.Addr(), "n2", "absent", nil)
+			_, err := mux.Call(t.Context(), b.Addr(), "n2", "absent", nil)
 			return errors.Is(err, contract.ErrNotReady) && contract.Outcome(err) == contract.OutcomeNotApplied
 		})
 		close(end)
 	}()
-	if answer, err := lines.Call(t.Context(), b.Addr(), "n2", "wait", nil); err != nil || string(answer) != "done" {
-		t.Errorf("%q, %v", answer, err)
+	if response, err := mux.Call(t.Context(), b.Addr(), "n2", "wait", nil); err != nil || string(response) != "done" {
+		t.Errorf("%q, %v", response, err)
 	}
 	<-closed
 }

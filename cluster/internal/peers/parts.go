@@ -9,11 +9,11 @@ import (
 	jsonv2 "github.com/go-json-experiment/json"
 )
 
-// Pack returns the bytes of a request or an answer with several binary parts: the length of the heads
-// (uint32, big-endian), the heads as JSON, whose unknown fields are ignored, and the parts one after the
-// other.
+// Pack encodes a request or response that has several binary parts, each described by a head. The layout is: the
+// length of the heads (uint32, big-endian), the heads as a JSON array, and then the parts one after the other. Unpack
+// ignores unknown fields in the heads.
 func Pack[Head any](heads []Head, parts [][]byte) []byte {
-	text, _ := json.Marshal(heads) // made of texts and numbers
+	text, _ := json.Marshal(heads) // can't fail: only strings and numbers
 	size := 4 + len(text)
 	for _, part := range parts {
 		size += len(part)
@@ -33,7 +33,7 @@ func Unpack[Head any](data []byte, heads *[]Head, size func(Head) int) (parts []
 	}
 	end := 4 + int(binary.BigEndian.Uint32(data))
 	rest := data[end:]
-	if err := jsonv2.Unmarshal(data[4:end], heads); err != nil { // in half the time
+	if err := jsonv2.Unmarshal(data[4:end], heads); err != nil { // twice as fast as encoding/json
 		return nil, fmt.Errorf("peers: the heads of a message between nodes: %w", err)
 	}
 	for _, head := range *heads {

@@ -26,7 +26,7 @@ import (
 // release. Any status but 200 has the body {"code","message"}.
 const (
 	routePrefix = "/peer/v1/"
-	// maxRequestBytes bounds a request or an answer: the status of 15 nodes
+	// maxRequestBytes bounds a request or a response: the status of 15 nodes
 	// with all their options is a few hundred KiB.
 	maxRequestBytes = 4 << 20
 	// defaultTimeout bounds a request whose context has no deadline, and
@@ -51,7 +51,7 @@ func Handle[Request, Response any](
 	HandleBytes(routes, route, JSON(route, f))
 }
 
-// JSON returns f for bodies that are JSON.
+// JSON adapts a typed handler to one that takes and returns JSON bodies.
 func JSON[Request, Response any](
 	route string, f func(context.Context, *Request) (*Response, error),
 ) func(context.Context, []byte) ([]byte, error) {
@@ -64,11 +64,11 @@ func JSON[Request, Response any](
 		if err != nil {
 			return nil, err
 		}
-		answer, err := json.Marshal(response)
-		if err == nil && len(answer) > maxRequestBytes {
-			err = fmt.Errorf("answer of %d bytes, at most %d", len(answer), maxRequestBytes)
+		out, err := json.Marshal(response)
+		if err == nil && len(out) > maxRequestBytes {
+			err = fmt.Errorf("response of %d bytes, at most %d", len(out), maxRequestBytes)
 		}
-		return answer, err
+		return out, err
 	}
 }
 
@@ -83,12 +83,12 @@ func HandleBytes(routes *http.ServeMux, route string, f func(context.Context, []
 			writeError(w, newRemoteError(codeBadRequest, "request %s: %v", route, err))
 			return
 		}
-		answer, err := f(ctx, body.Bytes())
+		out, err := f(ctx, body.Bytes())
 		if err != nil {
 			writeError(w, err)
 			return
 		}
-		write(w, http.StatusOK, answer)
+		write(w, http.StatusOK, out)
 	})
 }
 
@@ -124,7 +124,7 @@ func writeError(w http.ResponseWriter, err error) {
 	case codeTimeout:
 		status = http.StatusServiceUnavailable
 	}
-	body, _ := json.Marshal(remote) // made of texts and numbers
+	body, _ := json.Marshal(remote) // can't fail: only strings and numbers
 	w.Header().Set("Content-Type", "application/json")
 	write(w, status, body)
 }
@@ -138,7 +138,7 @@ func write(w http.ResponseWriter, status int, body []byte) {
 func newServer(routes http.Handler, log *slog.Logger) *http.Server {
 	return &http.Server{
 		Handler:        recovering(routes, log),
-		ReadTimeout:    idleServer, // of the first request, it begins with the connection, which may be a spare one
+		ReadTimeout:    idleServer, // starts at accept, and the client may keep a connection unused
 		WriteTimeout:   maxTimeout + 10*time.Second,
 		IdleTimeout:    idleServer,
 		MaxHeaderBytes: 16 << 10,
@@ -206,39 +206,38 @@ func decodeHost(host string) (addr, node string, err error) {
 // Call sends a request to a route of the node at an address and reads the
 // answer. Without an id it is any node at that address. A request is never repeated.
 //
-// What the other node answered with is an error of package contract if it was
-// one there, else a *RemoteError. After any other error but ErrNotSent, the request
-// may have been carried out.
+// If the handler returned an error of package contract, so does Call. Other errors of the handler are a *RemoteError.
+// After any other error except ErrNotSent, the request may have been carried out.
 func (e *Endpoint) Call(ctx context.Context, addr, node, route string, request, response any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
-	answer, err := e.CallBytes(ctx, addr, node, route, body, maxRequestBytes)
+	out, err := e.CallBytes(ctx, addr, node, route, body, maxRequestBytes)
 	if err == nil {
-		err = json.Unmarshal(answer, response)
+		err = json.Unmarshal(out, response)
 	}
 	return err
 }
 
-// CallBytes is Call for bodies that are not JSON, with answers up to a size.
+// CallBytes is Call for bodies that are not JSON, with responses up to a size.
 func (e *Endpoint) CallBytes(
-	ctx context.Context, addr, node, route string, request []byte, maxAnswer int64,
+	ctx context.Context, addr, node, route string, request []byte, maxResponse int64,
 ) ([]byte, error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, defaultTimeout)
 		defer cancel()
 	}
-	answer, err := e.post(ctx, addr, node, route, request, maxAnswer)
+	out, err := e.post(ctx, addr, node, route, request, maxResponse)
 	if err != nil {
 		return nil, DecodeError(fmt.Errorf("request %s to %s: %w", route, addr, err))
 	}
-	return answer, nil
+	return out, nil
 }
 
 func (e *Endpoint) post(
-	ctx context.Context, addr, node, route string, body []byte, maxAnswer int64,
+	ctx context.Context, addr, node, route string, body []byte, maxResponse int64,
 ) ([]byte, error) {
 	if len(body) > maxRequestBytes {
 		return nil, fmt.Errorf("request of %d bytes, at most %d", len(body), maxRequestBytes)
@@ -270,14 +269,14 @@ func (e *Endpoint) post(
 		return nil, err
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
+	out, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
 	switch {
 	case err != nil:
 		return nil, err
-	case int64(len(answer)) > maxAnswer:
-		return nil, fmt.Errorf("answer of more than %d bytes", maxAnswer)
+	case int64(len(out)) > maxResponse:
+		return nil, fmt.Errorf("response of more than %d bytes", maxResponse)
 	case resp.StatusCode != http.StatusOK:
-		return nil, remoteError(resp, answer)
+		return nil, remoteError(resp, out)
 	}
-	return answer, nil
+	return out, nil
 }

@@ -289,8 +289,8 @@ func TestErrorsKeepTheirMeaningBetweenNodes(t *testing.T) {
 	}
 }
 
-// http.Transport keeps a connection that it has opened for a request that then got another one. If the server closed
-// that first, a write that is sent just then would have an unknown outcome.
+// http.Transport pools a connection that it dialled for a request that was then served by another connection. If the
+// server closed the unused connection first, a write sent at that instant would have an unknown outcome.
 func TestAConnectionThatWasNeverUsedStaysOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		routes := http.NewServeMux()

@@ -71,8 +71,8 @@ type Divergence struct {
 	Term   uint64 `json:"term"`
 	Hash   string `json:"hash"`
 	Others string `json:"others"` // the majority's hash, with its term
-	// LogIndex and LogTerm are an entry of the leader's log that proves that the state doesn't come from
-	// it. 0: a hash has proved the state wrong.
+	// LogIndex and LogTerm are the position in the leader's log that proves that the state doesn't come from that
+	// log. They are 0 if the divergence was found by comparing hashes.
 	LogIndex uint64    `json:"log_index,omitempty"`
 	LogTerm  uint64    `json:"log_term,omitempty"`
 	Found    time.Time `json:"found"`
@@ -285,9 +285,9 @@ func (c *Check) logChange(disputed uint64, others []string) {
 	}
 }
 
-// CompareLog compares the position of this node's state with an entry of the leader's log. Terms never
-// fall in a log. So if an entry up to the state's has a higher term, or the same entry another one, the
-// log doesn't have what this node has applied.
+// CompareLog checks this node's applied position against an entry of the leader's log. Terms never decrease within a
+// log. So the leader's log lacks what this node has applied if an entry at or before the applied index has a higher
+// term, or if the entry at the applied index has a different term. This node has diverged then.
 func (c *Check) CompareLog(applied, term, logIndex, logTerm uint64) {
 	if logIndex == 0 || logIndex > applied {
 		return
@@ -297,8 +297,9 @@ func (c *Check) CompareLog(applied, term, logIndex, logTerm uint64) {
 	}
 }
 
-// CompareCommit compares the position that this node's state had before it asked a leader with the commit index
-// that the leader answered. That includes all that any node had applied, also if two logs have the same terms.
+// CompareCommit checks this node's applied position, read before a read index request, against the commit index in
+// the leader's response. The commit index covers everything that any node had applied by then, so a state that is
+// ahead of it has diverged. Unlike CompareLog, this also works if the two logs have the same terms.
 func (c *Check) CompareCommit(applied, term, commit, commitTerm uint64) {
 	if commit < applied || commit == applied && commitTerm != term {
 		c.diverge(&Divergence{Index: applied, Term: term, LogIndex: commit, LogTerm: commitTerm})
@@ -410,8 +411,8 @@ func (c *Check) Compare(ctx context.Context, mark bool) *wire.Consistency {
 	if !mark {
 		return c.report(c.ask(ctx))
 	}
-	// This context does not bound the questions: if the mark used up its time, all other members
-	// would seem unreachable.
+	// This context does not bound the RPCs below: if the mark used up its time, all other members would seem
+	// unreachable.
 	marked, cancel := context.WithTimeout(ctx, markWait)
 	defer cancel()
 	want, err := c.group.MarkState(marked)

@@ -13,9 +13,9 @@
 // It compares all unsettled marks and not only the newest, so that it notices a state that was
 // wrong and became right again.
 //
-// A state can also be ahead of the leader's log, if files were restored from copies of different age.
-// Then the next entries would be skipped, and no new mark would come for long. So every position that
-// the leader names is compared with that of the state.
+// A state can also be ahead of the leader's log, if the nodes' files were restored from copies of different age. The
+// node would then skip the next entries as already applied, and store no new mark for a long time. So the node also
+// checks its applied position against every log position that the leader sends.
 //
 // Invariants:
 //

@@ -28,7 +28,7 @@ func (c *call) idempotency() *command.Idempotency {
 	if c.key == "" || c.route.Kind != byProposal {
 		return nil
 	}
-	// Tokens don't share keys, so that nobody gets the answer to another client's request.
+	// Each token has its own namespace of keys, so that no client gets the response to another client's request.
 	key := c.key
 	if c.who.name != "" {
 		key = c.who.name + "/" + key
@@ -36,8 +36,8 @@ func (c *call) idempotency() *command.Idempotency {
 	return &command.Idempotency{Key: key, RequestHash: c.requestHash(), RequestId: c.requestID}
 }
 
-// requestHash tells a repeated request from another one under the same key. It
-// is stored with the key, so from the first release on it must not change.
+// requestHash distinguishes a retry from a different request under the same key. The hash is stored with the key, so
+// its computation must never change.
 func (c *call) requestHash() []byte {
 	r := c.g.Request
 	query := r.URL.Query()

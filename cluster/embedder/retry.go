@@ -11,37 +11,38 @@ import (
 )
 
 const (
-	// maxAgain limits how many groups of a collection are to be sent again. Above it, the collection's other
-	// texts wait, and only those.
-	maxAgain = 1000
-	// refusals and failures are how often a text alone may be refused, or fail otherwise, before it is
-	// shortened or given up. A server that works may still fail now and then.
-	refusals, failures = 2, 7
-	// alonePause is the pause before a text that has failed alone is sent again. It doubles.
-	alonePause = 125 * time.Millisecond
-	// shortest is where shortening a text ends. A token has at least one byte, and every model takes so many.
-	shortest = 256
+	// maxRetryGroups bounds a collection's retry queue. While the queue is full, that collection's new texts wait;
+	// other collections are not affected.
+	maxRetryGroups = 1000
+	// maxRefusals and maxFailures are how often a single text may be refused, or fail in another way, before it is
+	// truncated or given up. maxFailures is higher because a healthy server also fails now and then.
+	maxRefusals, maxFailures = 2, 7
+	// singleRetryPause is the base of the exponential backoff for a text that has failed in a call of its own.
+	singleRetryPause = 125 * time.Millisecond
+	// minTruncatedBytes is the length below which a text is not truncated further. A token has at least one byte, and
+	// every model accepts that many tokens.
+	minTruncatedBytes = 256
 )
 
-// group is texts that go to the model in one call. It has their numbers only: they are read from the
-// state right before the call, so none is sent that is gone.
+// group identifies the texts of one call to the model. It holds only their snippet numbers. The texts are read from
+// the state right before each call, so a text that was deleted meanwhile is never sent.
 type group struct {
 	numbers []uint64
-	// What follows is about texts that have failed.
+	// The other fields are for retries.
 
 	due   time.Time // not to be sent before
-	fails int       // how often, while the server worked
-	// worked is model.worked at the last failure.
-	worked uint64
+	fails int       // failures that were not the server's fault
+	// successes is model.successes at the time of the last failure.
+	successes uint64
 	// slow means that the last call timed out.
 	slow bool
 	// bytes is the length to which the text is shortened; 0 for the model's limit.
 	bytes int
 }
 
-// again returns the collection's first group that is due, and has it no more. Slow ones count only if the model
-// has no other.
-func (p *place) again(now time.Time, slow bool) (g group, ok bool) {
+// nextRetry removes the first group that is due from the collection's retry queue, and returns it. Groups that have
+// timed out are skipped unless slow is true.
+func (p *place) nextRetry(now time.Time, slow bool) (g group, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i := slices.IndexFunc(p.failed, func(g group) bool { return !g.due.After(now) && (slow || !g.slow) })
@@ -53,15 +54,15 @@ func (p *place) again(now time.Time, slow bool) (g group, ok bool) {
 	return g, true
 }
 
-// later has groups sent again.
-func (p *place) later(groups ...group) {
+// retryLater adds groups to the retry queue.
+func (p *place) retryLater(groups ...group) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.failed = append(p.failed, groups...)
 }
 
-// waiting returns how many groups are to be sent again, and when the first is due.
-func (p *place) waiting() (n int, first time.Time) {
+// pendingRetries returns the length of the retry queue, and when its earliest group is due.
+func (p *place) pendingRetries() (n int, first time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, g := range p.failed {
@@ -88,61 +89,65 @@ func (g *group) read(ctx context.Context, state State, coll uint32) (texts []sni
 	return texts, nil
 }
 
-// failed decides about texts for which the model gave no vector.
+// failed handles a call that returned no vectors. If the server is at fault, the group is retried as it is. If the
+// texts are, the batch is bisected until the bad text is alone.
 func (t *term) failed(b *batch, err error) {
 	m, g := b.model, b.group
 	refused, slow := isRefused(err), isSlow(err)
-	before := g.worked
-	g.worked = m.worked.Load()
+	before := g.successes
+	g.successes = m.successes.Load()
 	g.slow = slow
 	switch {
 	case isLimited(err):
-		b.place.later(g)
+		b.place.retryLater(g)
 		return
 	case slow && len(b.texts) > 1:
-		b.place.later(b.halves(slow)...) // to get below the timeout
+		b.place.retryLater(b.halves(slow)...) // to get below the timeout
 		return
 	case g.fails == 0 && !refused:
 		g.fails = 1
-		b.place.later(g)
+		b.place.retryLater(g)
 		return
-	case refused || before == g.worked:
-		// Are the texts to blame, or the server, or the request itself?
-		if !m.works(t.ctx) {
-			b.place.later(g)
+	case refused || before == g.successes:
+		// No other call has succeeded since, or the server refused this one. A probe tells a bad text from a broken
+		// server or a wrong request.
+		if !m.probe(t.ctx) {
+			b.place.retryLater(g)
 			return
 		}
 	}
-	m.batches.forgive(err)
+	m.batches.ignoreFailure(err)
 	if len(b.texts) > 1 {
-		b.place.later(b.halves(slow)...)
+		b.place.retryLater(b.halves(slow)...)
 		return
 	}
-	t.alone(b, g, err, refused || slow)
+	t.singleFailed(b, g, err, refused || slow)
 }
 
-// alone decides about a text that has failed alone, while the server worked.
-func (t *term) alone(b *batch, g group, err error, sure bool) {
-	most := failures
+// singleFailed handles a text that has failed in a call of its own while the server was healthy: it is retried, then
+// truncated by halves, and finally given up. sure means that the text was refused or timed out, so fewer retries are
+// needed.
+func (t *term) singleFailed(b *batch, g group, err error, sure bool) {
+	most := maxFailures
 	if sure || g.bytes > 0 {
-		most = refusals
+		most = maxRefusals
 	}
 	g.fails++
 	length := min(len(b.texts[0].Content), cmp.Or(g.bytes, b.MaxBytes))
 	switch {
 	case g.fails < most:
 		if !sure {
-			g.due = time.Now().Add(alonePause << g.fails)
+			g.due = time.Now().Add(singleRetryPause << g.fails)
 		}
-	case length > shortest:
-		// Perhaps it is too long. Few servers say so in a way that all have in common.
+	case length > minTruncatedBytes:
+		// The text may be too long. Servers have no common way of saying so.
 		g.bytes = length / 2
 		g.fails = 0
 	default:
 		t.giveUp(b, err)
 		return
 	}
-	b.place.later(g)
+	b.place.retryLater(g)
 }
 
 // giveUp leaves a text without a vector until the next term.
@@ -160,7 +165,7 @@ func (t *term) giveUp(b *batch, err error) {
 	}
 }
 
-// only returns the batch without its other texts.
+// only returns a copy of the batch with just one of its texts.
 func (b *batch) only(number uint64) *batch {
 	one := *b
 	i := slices.IndexFunc(b.texts, func(text snippet.NumberedText) bool { return text.Number == number })

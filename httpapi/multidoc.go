@@ -12,10 +12,10 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// idsCursor marks a cursor into a list of ids. Its text is the number of the next one.
+// idsCursor marks a cursor into a list of ids. The cursor's text is the position of the next id in that list.
 const idsCursor = "ids"
 
-// getByIDs answers the documents that the query names, in its order. Missing ones are left out.
+// getByIDs returns the documents whose ids are in the query, in that order. Missing documents are left out.
 func getByIDs(c *call, v View) (*reply, error) {
 	ids, err := c.ids(wire.ParamCursor, wire.ParamWithSnippets, wire.ParamWithEmbeddings)
 	if err != nil {
@@ -63,7 +63,7 @@ func getByIDs(c *call, v View) (*reply, error) {
 	return w.end()
 }
 
-// ids returns the ids of the query, each once. They go together with the given parameters only.
+// ids returns the ids of the query without duplicates. with lists the only parameters that may be combined with ids.
 func (c *call) ids(with ...string) ([]string, error) {
 	for name := range c.params {
 		if name != wire.ParamID && !slices.Contains(with, name) && !slices.Contains(c.route.kindParams(), name) {
@@ -117,11 +117,12 @@ func patchDocuments(c *call) (*reply, error) {
 		return nil, err
 	}
 	if !c.selects(query) {
-		return nil, wrongParam(wire.ParamFilter, "or another condition is needed; for all documents, use %s={}", wire.ParamFilter)
+		return nil, wrongParam(wire.ParamFilter,
+			"or another condition is needed; for all documents, use %s={}", wire.ParamFilter)
 	}
-	found, err := c.find(query, func(d *snippet.Document) bool {
+	found, err := c.findDocuments(query, func(d *snippet.Document) bool {
 		merged, err := snippet.MergeMetadata(d.Metadata, patch)
-		return err != nil || !bytes.Equal(merged, d.Metadata) // the state machine says what is wrong
+		return err != nil || !bytes.Equal(merged, d.Metadata) // the state machine reports errors
 	})
 	if err != nil {
 		return nil, err
@@ -133,7 +134,7 @@ func patchDocuments(c *call) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.done(found, result)
+	c.advanceSweep(found, result)
 	return &reply{status: http.StatusOK, body: wire.PatchDocumentsResult{
 		Updated:  int(result.GetUpdated()),
 		More:     result.GetMore(),
@@ -141,16 +142,16 @@ func patchDocuments(c *call) (*reply, error) {
 	}}, nil
 }
 
-// selects reports whether a request says which documents it means.
+// selects reports whether a request has any condition that selects documents.
 func (c *call) selects(q snippet.ListQuery) bool {
 	return q.Filter != nil || q.UpdatedSince != nil || q.UpdatedBefore != nil || c.params.Has(wire.ParamOwnerType)
 }
 
-// maxCountGroups bounds the values of a count.
+// maxCountGroups bounds the distinct values that a count with group_by returns.
 const maxCountGroups = 1000
 
-// countDocuments counts the documents that a filter finds, and how many of them have each value of a field. It stops in
-// the middle of its time, and says so.
+// countDocuments counts the documents that match a filter and, with group_by, how many of them have each value of a
+// field. If half of the request's time is used up, it stops and marks the count as inexact.
 func countDocuments(c *call, v View) (*reply, error) {
 	query, err := c.filter()
 	if err != nil {

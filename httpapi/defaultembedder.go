@@ -10,10 +10,10 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// embedFromTheStart gives a collection that the command is about to create the default embedder. A client that
-// sends vectors or a dimension embeds by itself. That the collection is missing need not be true any more when the
-// command is applied: then another write has just made the choice.
-func (c *call) embedFromTheStart(ctx context.Context, p *proposal) error {
+// applyDefaultEmbedder sets the default embedder on a collection that the command is about to create, unless the
+// client sends vectors or a dimension and so makes its own embeddings. If another write creates the collection
+// between this check and the command, that write's choice stands.
+func (c *call) applyDefaultEmbedder(ctx context.Context, p *proposal) error {
 	name := c.s.opts.DefaultEmbedder
 	if name == "" || len(p.vectors.slots) > 0 {
 		return nil

@@ -120,17 +120,17 @@ func (n *memory) embedded(coll int) int {
 	return len(n.colls[coll].vectors)
 }
 
-// fakeModel gives each text a vector, unless fault answers in its own way and returns true. It is called without a
-// network, so that time is synctest's.
+// fakeModel returns a vector for each text, unless fault writes its own response and returns true. It is called
+// without a network, so that synctest's clock applies.
 type fakeModel struct {
 	fault func(texts []string, w http.ResponseWriter) bool
 
-	mu    sync.Mutex
-	calls []time.Time
-	asked map[string]int // how often, by text
+	mu         sync.Mutex
+	calls      []time.Time
+	calledWith map[string]int // how often, by text
 }
 
-func (m *fakeModel) RoundTrip(r *http.Request) (answer *http.Response, err error) {
+func (m *fakeModel) RoundTrip(r *http.Request) (response *http.Response, err error) {
 	defer func() {
 		if recover() != nil {
 			err = io.ErrUnexpectedEOF // as from net/http's server
@@ -143,7 +143,7 @@ func (m *fakeModel) RoundTrip(r *http.Request) (answer *http.Response, err error
 	m.mu.Lock()
 	m.calls = append(m.calls, time.Now())
 	for _, text := range in.Input {
-		m.asked[text]++
+		m.calledWith[text]++
 	}
 	m.mu.Unlock()
 	w := httptest.NewRecorder()
@@ -169,7 +169,7 @@ func (m *fakeModel) times() []time.Time {
 func (m *fakeModel) count(text string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.asked[text]
+	return m.calledWith[text]
 }
 
 func status(w http.ResponseWriter, code int, message string) bool {
@@ -181,7 +181,7 @@ func status(w http.ResponseWriter, code int, message string) bool {
 // embedding starts an embedder for the node, until the test ends.
 func embedding(t *testing.T, n *memory, m *fakeModel, options Options) (e *Embedders, log *bytes.Buffer) {
 	t.Helper()
-	log, m.asked = &bytes.Buffer{}, map[string]int{}
+	log, m.calledWith = &bytes.Buffer{}, map[string]int{}
 	options.URL, options.Model, options.Dimensions = "http://model/v1/embeddings", "m", 2
 	e = newEmbedders(n, map[string]Options{"e": options}, slog.New(slog.NewTextHandler(log, nil)), nil)
 	e.models["e"].client.Transport = m
@@ -190,8 +190,8 @@ func embedding(t *testing.T, n *memory, m *fakeModel, options Options) (e *Embed
 	return e, log
 }
 
-// Servers answer a text that they can't embed with any status, and refuse the whole call for it. All other
-// texts get their vectors, at once, and the server is not asked for it for ever.
+// Servers report a text that they can't embed with all kinds of statuses, and fail the whole call because of it. All
+// other texts must get their vectors promptly, and the bad text must not be retried forever.
 func TestTextsThatAModelRefuses(t *testing.T) {
 	long := strings.Repeat("long ", 700)
 	for _, row := range []struct {
@@ -249,7 +249,8 @@ func TestTextsThatAModelRefuses(t *testing.T) {
 				if now := len(m.times()); now != calls+1 || n.embedded(0) != 62 {
 					t.Errorf("%d calls for one more text; %d texts have a vector", now-calls, n.embedded(0))
 				}
-				t.Logf("%d calls, %d for a text that fails, %d for a long one", calls, m.asked[row.bad], m.asked[long])
+				t.Logf("%d calls, %d for a text that fails, %d for a long one",
+					calls, m.calledWith[row.bad], m.calledWith[long])
 			})
 		})
 	}
@@ -334,8 +335,8 @@ func TestPassingFailuresCostNoText(t *testing.T) {
 	})
 }
 
-// A model that can't do a whole batch in time gets smaller ones. Texts that it never ends with take one call at a
-// time, so that the other one is there for other collections.
+// A model that times out on a whole batch gets smaller batches. Texts on which it always times out occupy only one
+// slot at a time, which leaves the other slot to other collections.
 func TestSlowTexts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &memory{}

@@ -11,8 +11,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// answer writes a reply.
-func (x *exchange) answer(rep *reply) {
+// respond writes a reply.
+func (x *exchange) respond(rep *reply) {
 	if rep.written {
 		return
 	}
@@ -20,7 +20,7 @@ func (x *exchange) answer(rep *reply) {
 	if rep.etag != 0 {
 		tag := wire.ETag(rep.etag)
 		if rep.status == http.StatusNotModified && strings.Contains(x.headers("If-None-Match"), packedTag(tag)) {
-			tag = packedTag(tag) // the client has the zipped answer
+			tag = packedTag(tag) // the client has the zipped response
 		}
 		h.Set("ETag", tag)
 	}
@@ -47,12 +47,12 @@ func (x *exchange) fail(err error) {
 			"method", x.g.Request.Method, "err", err)
 	}
 	if x.g.Writer.Written() {
-		// The status has been sent: all that is left is to make the answer
+		// The status has been sent: all that is left is to make the response
 		// visibly incomplete.
 		panic(http.ErrAbortHandler)
 	}
 	e, outcome := x.translate(err)
-	if e.code == wire.CodeOutcomeUnknown { // the answer doesn't say why; a lost leader causes many at once
+	if e.code == wire.CodeOutcomeUnknown { // only the log has the cause; Debug, as a lost leader causes many
 		x.s.log.Debug("the outcome of a write is unknown", "request_id", x.requestID, "err", err)
 	}
 	h := x.g.Writer.Header()
@@ -94,7 +94,7 @@ func (x *exchange) translate(err error) (e *requestError, outcome string) {
 	return e, outcome
 }
 
-// send writes the header that every answer has, and the body.
+// send writes the header that every response has, and the body.
 func (x *exchange) send(status int, contentType string, content []byte) {
 	x.setHeaders()
 	h := x.g.Writer.Header()
@@ -114,7 +114,7 @@ func (x *exchange) send(status int, contentType string, content []byte) {
 	}
 }
 
-// setHeaders sets what every answer has.
+// setHeaders sets what every response has.
 func (c *call) setHeaders() {
 	h := c.g.Writer.Header()
 	h.Set(wire.HeaderRequestID, c.requestID)
@@ -127,7 +127,7 @@ func (c *call) setHeaders() {
 	}
 	h.Set(wire.HeaderNode, c.s.backend.NodeID())
 	if leader := c.s.backend.Leader(); c.begun && !leader.Self && leader.HTTPAddr != "" {
-		// Clients may write there directly.
+		// Name the leader, so that clients can send their next writes there directly.
 		h.Set(wire.HeaderNode, leader.ID)
 		h.Set(wire.HeaderForwardedBy, c.s.backend.NodeID())
 		h.Set(wire.HeaderLeader, leader.HTTPAddr)
@@ -156,7 +156,7 @@ func (x *exchange) finish() {
 	if x.received > 0 {
 		m.received.WithLabelValues(class).Add(float64(x.received))
 	}
-	if !x.head() { // net/http drops what is written in answer to HEAD
+	if !x.head() { // net/http drops what is written in response to HEAD
 		m.sent.WithLabelValues(class).Add(float64(max(x.g.Writer.Size(), 0)))
 	}
 	method := x.route.Method

@@ -16,18 +16,18 @@ import (
 // errStalled is why an import ends whose client sends and does not read.
 var errStalled = errors.New("httpapi: the answers of an import are not read")
 
-// answerWriter writes the lines of an import's answer to the client. One that
+// importResponseWriter writes the lines of an import's response to the client. One that
 // reads nothing before it has sent everything, as Python's requests does, ends
 // up in a deadlock when the buffers on the way are full. So when a write has
 // waited for settings.ImportStall, stalled is called, which ends the import. The
 // write still has time: what the client sends is thrown away then, until it
-// comes to read the answers, and the last line says why.
-type answerWriter struct {
+// comes to read the responses, and the last line says why.
+type importResponseWriter struct {
 	c       *call
 	stalled func()
 }
 
-func (w answerWriter) Write(p []byte) (int, error) {
+func (w importResponseWriter) Write(p []byte) (int, error) {
 	o := &w.c.s.opts
 	defer w.c.writeWithin(o.ImportStall + o.ImportIdle)()
 	timer := time.AfterFunc(o.ImportStall, w.stalled)
@@ -42,11 +42,11 @@ func (w answerWriter) Write(p []byte) (int, error) {
 // write sends the results in the order of the lines, and the last line, which
 // says why the import ended and up to where it is answered.
 func (im *importer) write(ctx context.Context) error {
-	out := bufio.NewWriterSize(answerWriter{&im.x.call, func() { im.end(errStalled) }}, importBuffer)
+	out := bufio.NewWriterSize(importResponseWriter{&im.x.call, func() { im.end(errStalled) }}, importBuffer)
 	flush := out.Flush
 	if im.x.query.errorsOnly {
 		// Nothing is sent before the body has ended, so that no client, however
-		// it sends, can be held up by answers.
+		// it sends, can be held up by responses.
 		flush = func() error { return nil }
 	}
 	sum := importSum{stopOnError: im.x.query.stopOnError}
@@ -114,7 +114,7 @@ func (im *importer) next() *importLine {
 }
 
 // await waits until the line has its result. Before it waits, it sends what is
-// in the buffer: the client may wait for these answers before it goes on.
+// in the buffer: the client may wait for these responses before it goes on.
 func (im *importer) await(ctx context.Context, line *importLine, flush func() error) error {
 	select {
 	case <-line.done:

@@ -1,0 +1,45 @@
+package httpapi
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+
+	"github.com/google/uuid"
+
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// newID generates the id of a new document. If the document has an owner, the id hashes to the owner's slot, so the
+// document needs no id index entry in another shard. Otherwise, with an idempotency key, the id hashes to the key's
+// slot, so that a retry reaches the shard that has stored the key.
+func (c *call) newID(owner *wire.Owner) (string, error) {
+	routingKey := ""
+	switch key := c.idempotency(); {
+	case owner != nil:
+		routingKey = command.OwnerKey(snippet.Owner{Type: owner.Type, ID: owner.ID})
+	case key != nil:
+		routingKey = key.GetKey()
+	}
+	return newIDInSlot(c.collection, routingKey)
+}
+
+// newIDInSlot generates a UUIDv7 that hashes to the same slot as routingKey, or to any slot if routingKey is "".
+func newIDInSlot(collection, routingKey string) (string, error) {
+	id, err := uuid.NewV7()
+	if err != nil {
+		return "", fmt.Errorf("httpapi: make a document id: %w", err)
+	}
+	if routingKey == "" {
+		return id.String(), nil
+	}
+	slot := command.Slot(collection, routingKey)
+	hashed := []byte(collection + "\x00" + id.String())
+	for command.SlotOf(hashed) != slot { // 256 tries on average
+		binary.BigEndian.PutUint32(id[12:], binary.BigEndian.Uint32(id[12:])+1)
+		hex.Encode(hashed[len(hashed)-8:], id[12:])
+	}
+	return id.String(), nil
+}
