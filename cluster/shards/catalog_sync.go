@@ -79,6 +79,8 @@ func (s *Shards) storeCopy(raw []byte) error {
 	if err := proto.Unmarshal(raw, c); err != nil {
 		return fmt.Errorf("decode the catalog: %w", err)
 	}
+	s.copyMu.Lock()
+	defer s.copyMu.Unlock()
 	if !validCatalog(c) || findShard(c, s.o.Name) == nil && findShard(s.catalogCopy.Load(), s.o.Name) != nil {
 		return fmt.Errorf("the catalog of version %d is invalid or lacks this shard", c.GetVersion())
 	}
@@ -225,7 +227,7 @@ func (s *Shards) fetchCatalog(ctx context.Context, n *command.Member, sendCopy b
 		in.Migrated = s.migration.completed.Load()
 	}
 	var out catalogResponse
-	err := s.lines.CallJSON(ctx, n.GetRaftAddr(), n.GetNodeId(), routeCatalog, &in, &out)
+	err := s.conns.CallJSON(ctx, n.GetRaftAddr(), n.GetNodeId(), routeCatalog, &in, &out)
 	if why := asRejection(err); why != nil {
 		s.rejection.Store(&why)
 	} else if err == nil {

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -158,6 +159,33 @@ func TestWhichCatalogANewShardKeeps(t *testing.T) {
 		must(t, err)
 		if err := s.storeCopy(raw); (err == nil) != step.kept {
 			t.Errorf("catalog %d: %v", i, err)
+		}
+	}
+}
+
+// Requests refresh the catalog at the same time as the poll does. The file and the copy in memory must both end up with
+// the newest migration.
+func TestCatalogCopiesAreStoredConcurrently(t *testing.T) {
+	s := &Shards{o: Options{Name: "b", File: filepath.Join(t.TempDir(), "catalog")}, log: slog.New(slog.DiscardHandler)}
+	c := catalogOf(t, "b")
+	c.ClusterId = "cluster"
+	for range 10 {
+		var stores sync.WaitGroup
+		for range 8 {
+			c.Move++
+			raw, err := encode(c)
+			must(t, err)
+			stores.Go(func() {
+				if err := s.storeCopy(raw); err != nil && !strings.Contains(err.Error(), "doesn't know yet") {
+					t.Error(err)
+				}
+			})
+		}
+		stores.Wait()
+		inMemory := s.catalogCopy.Swap(nil).GetMove()
+		must(t, s.loadCopy())
+		if onDisk := s.catalogCopy.Load().GetMove(); inMemory != c.GetMove() || onDisk != c.GetMove() {
+			t.Fatalf("migration %d in memory and %d on disk, want %d", inMemory, onDisk, c.GetMove())
 		}
 	}
 }

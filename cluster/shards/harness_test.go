@@ -64,6 +64,8 @@ type node struct {
 	fault atomic.Pointer[networkFault]
 	// dropCommitResponse makes the node apply the next Commit and lose the response.
 	dropCommitResponse atomic.Bool
+	// beforeDrop, if it is set, runs between applying that Commit and reporting the loss.
+	beforeDrop func()
 }
 
 type lockedText struct {
@@ -316,6 +318,9 @@ func (n *node) ProposeFor(_ context.Context, _ contract.Write, c *command.Comman
 	}
 	r, err := n.apply(c)
 	if c.GetCommit() != nil && n.dropCommitResponse.CompareAndSwap(true, false) {
+		if n.beforeDrop != nil {
+			n.beforeDrop()
+		}
 		return nil, &contract.OutcomeUnknownError{Cause: errors.New("the response is lost")}
 	}
 	return r, err

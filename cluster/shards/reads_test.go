@@ -1,6 +1,9 @@
 package shards
 
 import (
+	"encoding/json"
+	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -25,5 +28,28 @@ func TestACollectionIsDeletedDuringARead(t *testing.T) {
 	})
 	if got, err := counted.Total(c); got != nil || err != nil {
 		t.Errorf("it is %+v, %v", got, err)
+	}
+}
+
+// A node restarts while a reader on another node still has the id of one of its views. The id must not lead to the view
+// of another reader.
+func TestViewIDsAreNotReusedAfterARestart(t *testing.T) {
+	all := startNodes(t, Default, "b")
+	n := all[1]
+	openView := func() uint64 {
+		t.Helper()
+		raw, err := n.shards.onRead(t.Context(), []byte(`{"collection":"c"}`))
+		must(t, err)
+		var out readResponse
+		must(t, json.Unmarshal(raw, &out))
+		return out.View
+	}
+	old := openView()
+	must(t, n.close(t.Context()))
+	n.open()
+	openView()
+	_, err := n.shards.onRead(t.Context(), fmt.Appendf(nil, `{"view":%d,"collection":"c"}`, old))
+	if !errors.Is(err, contract.ErrNotReady) {
+		t.Errorf("a read from a view of the previous run: %v", err)
 	}
 }

@@ -187,19 +187,19 @@ func (r *remoteShard) callNode(ctx context.Context, n *command.Member, route str
 	begun := time.Now()
 	watchdog := time.AfterFunc(pingAfter, func() {
 		for ctx.Err() == nil {
-			silence := min(time.Since(begun), time.Since(r.s.lines.Heard(n.GetRaftAddr(), n.GetNodeId())))
+			silence := min(time.Since(begun), time.Since(r.s.conns.Heard(n.GetRaftAddr(), n.GetNodeId())))
 			if silence >= maxSilence {
 				cancel()
 				return
 			}
 			if silence >= pingAfter {
 				pingCtx, cancelPing := context.WithTimeout(ctx, pingAfter)
-				_ = r.s.lines.CallJSON(pingCtx, n.GetRaftAddr(), n.GetNodeId(), routeName, &empty{}, &nameResponse{})
+				_ = r.s.conns.CallJSON(pingCtx, n.GetRaftAddr(), n.GetNodeId(), routeName, &empty{}, &nameResponse{})
 				cancelPing()
 			}
 			contract.Pause(ctx, pingAfter/4)
 		}
 	})
 	defer watchdog.Stop()
-	return r.s.lines.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), route, body)
+	return r.s.conns.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), route, body)
 }

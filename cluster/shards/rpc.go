@@ -42,7 +42,7 @@ func (s *Shards) routes() *http.ServeMux {
 	peers.Handle(mux, routeName, s.onName)
 	peers.Handle(mux, routeClose, s.onClose)
 	peers.Handle(mux, routeStatus, s.onStatus)
-	s.lines.Register(mux)
+	s.conns.Register(mux)
 	peers.Handle(mux, routeUsage, s.onUsage)
 	return mux
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -105,11 +106,14 @@ type Group interface {
 type Shards struct {
 	o     Options
 	log   *slog.Logger
-	lines *peers.Multiplexer
+	conns *peers.Multiplexer
 	// catalogCopy is this node's copy of the catalog; nil on nodes of the default shard, which read the catalog from
 	// their state. A stored catalog is never modified.
 	catalogCopy atomic.Pointer[command.Catalog]
-	group       atomic.Pointer[Group] // nil until Start
+	// copyMu is held while a new copy is checked and stored, because requests refresh the catalog concurrently. Readers
+	// of catalogCopy don't take it.
+	copyMu sync.Mutex
+	group  atomic.Pointer[Group] // nil until Start
 	// rejection is the reason why the default shard has rejected this node's shard, or nil. See Excluded.
 	rejection atomic.Pointer[error]
 	// lastWriteIndex is the highest log index of a write that this node has sent to its own shard. Session reads wait
@@ -151,11 +155,13 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 	o.orphanAfter, o.lockTimeout = cmp.Or(o.orphanAfter, orphanAfter), cmp.Or(o.lockTimeout, lockTimeout)
 	s := &Shards{o: o, log: o.Logger.With("component", "shards"), remotes: map[string]*remoteShard{}}
 	s.views.kept = map[uint64]keptView{}
+	// Other nodes may still hold the ids of views from before a restart. Those ids must not name the views of this run.
+	s.views.last = rand.Uint64N(1 << 52)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := o.Endpoint.Open(membership{s}); err != nil {
 		return nil, err
 	}
-	s.lines = o.Endpoint.NewMultiplexer(s.muxHandlers())
+	s.conns = o.Endpoint.NewMultiplexer(s.muxHandlers())
 	o.Endpoint.Serve(s.routes())
 	if o.Name == Default {
 		return s, nil
@@ -207,7 +213,7 @@ func (s *Shards) Start(g Group) {
 // Close stops everything that Open and Start began, and waits for the goroutines.
 func (s *Shards) Close(ctx context.Context) error {
 	s.cancel()
-	s.lines.Close(ctx)
+	s.conns.Close(ctx)
 	err := s.o.Endpoint.Shutdown(ctx)
 	s.mu.Lock()
 	s.closed = true

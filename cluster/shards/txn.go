@@ -42,7 +42,7 @@ const (
 	// orphanAfter is how long a shard's leader sees a prepared part or a commit record before it checks whether the
 	// coordinator is still working on the transaction.
 	orphanAfter = 3 * time.Second
-	// lockTimeout is the age of a lock from which requests for the document fail at once instead of waiting. So old a
+	// lockTimeout is the age of a lock from which requests for the document fail at once instead of waiting. Such a
 	// lock means that a shard has lost its quorum, which may last.
 	lockTimeout = 5 * time.Second
 	// abortRetention is how long an abort record is kept, as a multiple of orphanAfter. Once the record is deleted, the
@@ -155,6 +155,7 @@ func (s *Shards) coordinate(
 		s.completeTxn(ctx, t, 0)
 		return nil, contract.ErrExpired
 	}
+	sent := time.Now()
 	r, err := s.proposeTo(ctx, t.commitShard, w, &command.Command{
 		Idempotency: c.GetIdempotency(),
 		Scope:       c.GetScope(),
@@ -170,8 +171,11 @@ func (s *Shards) coordinate(
 			s.coordinating.Delete(t.id) // still in doubt: leave the transaction to resolveOrphansLoop
 			return r, err
 		}
-		if unknown && commitIndex == 0 {
-			err = notApplied(errors.New(err.Error())) // the abort record keeps a late Commit from being applied
+		// Without a commit record the transaction is aborted, unless it has committed and the shards have already
+		// completed it as an orphan and deleted the record. They do so only after orphanAfter. From then on, the
+		// outcome has to stay unknown (R1).
+		if unknown && commitIndex == 0 && time.Since(sent) < s.o.orphanAfter {
+			err = notApplied(errors.New(err.Error()))
 		}
 	case err == nil && r.GetOutcome().Applied():
 		failpoint.Hit(failpoint.TxnCommitted)

@@ -33,8 +33,8 @@ func (s *Shards) activeTxnsOf(ctx context.Context, node string) func(id string) 
 	} else if n, _ := findMember(s.catalog(), node); n != nil {
 		ctx, cancel := context.WithTimeout(ctx, maxSilence)
 		defer cancel()
-		err := s.lines.CallJSON(ctx, n.GetRaftAddr(), node, routeActiveTxns, &empty{}, out)
-		if err != nil && time.Since(s.lines.Heard(n.GetRaftAddr(), node)) < maxSilence {
+		err := s.conns.CallJSON(ctx, n.GetRaftAddr(), node, routeActiveTxns, &empty{}, out)
+		if err != nil && time.Since(s.conns.Heard(n.GetRaftAddr(), node)) < maxSilence {
 			return func(string) bool { return true }
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
@@ -78,4 +79,43 @@ func TestASlowTxnIsNotAborted(t *testing.T) {
 		t.Errorf("the slow transaction was prepared %d times", times)
 	}
 	awaitNoTxns(t, all)
+}
+
+// The coordinator stalls after its Commit was applied, and never gets the response. The shards complete the orphan and
+// delete its commit record. When the coordinator resumes, it must not take the missing record for an abort (R1).
+func TestAForgottenCommitIsNotReportedAsNotApplied(t *testing.T) {
+	all := startNodes(t, Default, "b")
+	n := all[0]
+	ids := []string{n.idIn(Default), n.idIn("b")}
+	n.propose(put(ids[0], "before", ""))
+	awaitNoTxns(t, all)
+	stalled, resume := make(chan struct{}), make(chan struct{})
+	n.beforeDrop = func() {
+		close(stalled)
+		select {
+		case <-resume:
+		case <-t.Context().Done():
+		}
+	}
+	n.dropCommitResponse.Store(true)
+	done := make(chan error, 1)
+	go func() {
+		batch := &command.Batch{Mutations: []*command.Mutation{put(ids[0], "after", ""), put(ids[1], "after", "")}}
+		_, err := n.shards.ProposeFor(t.Context(), contract.Write{},
+			&command.Command{Op: &command.Command_Batch{Batch: batch}})
+		done <- err
+	}()
+	<-stalled
+	n.shards.coordinating.Clear() // to the shards, the coordinator looks dead
+	awaitNoTxns(t, all)
+	close(resume)
+	err := <-done
+	for _, id := range ids {
+		if got := n.read(contract.Linearizable, id); got != "after" {
+			t.Errorf("%s is %q, want the committed text", id, got)
+		}
+	}
+	if err == nil || contract.Outcome(err) != contract.OutcomeUnknown {
+		t.Errorf("the client gets %v, want an unknown outcome", err)
+	}
 }
