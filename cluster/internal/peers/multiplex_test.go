@@ -103,7 +103,7 @@ func TestMultiplexedErrorsKeepTheirMeaning(t *testing.T) {
 	}{
 		{"n2", "refused", "wrapped", contract.ErrNoLeader},
 		{"n2", "panic", "the handler failed", nil},
-		{"n2", "large", "answer of", nil},
+		{"n2", "large", "response of", nil},
 		{"n2", "absent", "does not know", nil},
 		{"n3", "refused", "", ErrNotSent},
 	} {

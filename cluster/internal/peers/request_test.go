@@ -105,7 +105,7 @@ func TestErrorsOfACallKeepTheirCode(t *testing.T) {
 		{"coded", "not_leader", "ask n3", echoRequest{}},
 		{"plain", codeInternal, "disk on fire", echoRequest{}},
 		{"panic", codeInternal, "the handler failed", echoRequest{}},
-		{"large", codeInternal, "answer of", echoRequest{}},
+		{"large", codeInternal, "response of", echoRequest{}},
 		{"absent", codeNoRoute, "older release", echoRequest{}},
 		{"coded", codeBadRequest, "cannot unmarshal", []int{1}},
 	} {
