@@ -66,7 +66,7 @@ func TestAWriteThatExpiresAtTheLeaderIsNeverApplied(t *testing.T) {
 	c.three()
 	leader, follower := c.leader(), c.follower()
 	c.write("before", "x")
-	release := leader.sm.setHold()
+	release := leader.holdClientWrites(t)
 	defer release()
 	first := make(chan error, 1)
 	go func() {
@@ -99,7 +99,7 @@ func TestAWriteFollowsTheLeadership(t *testing.T) {
 	c.three()
 	old := c.leader()
 	c.write("before", "x")
-	release := old.sm.setHold()
+	release := old.holdClientWrites(t)
 	defer release()
 	var follower, next *testNode
 	for _, n := range c.running() {

@@ -242,6 +242,14 @@ func (n *testNode) waitTitle(t testing.TB, want string) {
 	waitFor(t, n.id+" has the title "+want, func() bool { return n.sm.title("d") == want })
 }
 
+// holdClientWrites blocks a leader's state machine, so that the next write stays in flight. It first waits until the
+// members' addresses are recorded. Otherwise one of those commands could be in flight instead.
+func (n *testNode) holdClientWrites(t testing.TB) (release func()) {
+	t.Helper()
+	waitFor(t, "all addresses are recorded", func() bool { return len(n.sm.Members()) == len(n.replica.servers()) })
+	return n.sm.setHold()
+}
+
 // waitRefusal waits until the node is not ready, for a reason that contains the text.
 func (n *testNode) waitRefusal(t testing.TB, text string) {
 	t.Helper()

@@ -24,7 +24,7 @@ func TestGroupCommitJoinsWhatWaits(t *testing.T) {
 	c.allReady()
 	// While the state machine is held, one entry is being applied and all other writes wait.
 	// They must share few entries.
-	release := n.sm.setHold()
+	release := n.holdClientWrites(t)
 	defer release()
 	const writes = 200
 	var wg sync.WaitGroup
@@ -192,8 +192,7 @@ func TestAWriteGivenUpInTheQueueIsNeverApplied(t *testing.T) {
 	c := newTestCluster(t)
 	n := c.start("n1", 0)
 	c.allReady()
-	waitFor(t, "the leader has written its own address", func() bool { return len(n.sm.Members()) == 1 })
-	release := n.sm.setHold()
+	release := n.holdClientWrites(t)
 	defer release()
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -223,7 +222,7 @@ func TestAWriteGivenUpAfterItWasProposedIsUnknown(t *testing.T) {
 	c := newTestCluster(t)
 	n := c.start("n1", 0)
 	c.allReady()
-	release := n.sm.setHold()
+	release := n.holdClientWrites(t)
 	defer release()
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()

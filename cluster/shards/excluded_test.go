@@ -37,6 +37,7 @@ func checkExcluded(t *testing.T, n *node) {
 // Two sets of nodes may bootstrap a shard of the same name at the same time. Only the one in the catalog gets slots
 // (R5).
 func TestASecondShardOfOneNameServesNothing(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	all[0].propose(put(all[0].idIn("b"), "kept", ""))
 	twin := startNodeWith(t, "b", func(n *node) { n.id = "twin"; n.bootstrap() }, all[0])
@@ -48,6 +49,7 @@ func TestASecondShardOfOneNameServesNothing(t *testing.T) {
 
 // A shard that has slots stops serving when a recovered group has replaced it (R5).
 func TestAReplacedShardServesNothing(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	all[0].propose(put(all[0].idIn("b"), "kept", ""))
 	successor := &shardIdentity{Name: "b", Cluster: "heir", Replaces: []string{all[1].state.ClusterID()}}

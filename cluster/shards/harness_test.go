@@ -159,12 +159,22 @@ func (n *node) start(begin func(n *node)) {
 	}
 }
 
+// loopbackHosts counts the addresses that ownLoopbackAddress has returned.
+var loopbackHosts atomic.Uint32
+
+// ownLoopbackAddress returns a listen address on a loopback host that no other node uses. Tests run in parallel, and on
+// 127.0.0.1 another test could take a node's port while the node restarts.
+func ownLoopbackAddress() string {
+	host := loopbackHosts.Add(1)
+	return fmt.Sprintf("127.200.%d.%d:0", byte(host>>8), byte(host))
+}
+
 // open starts the node's port and its Shards, on the existing state.
 func (n *node) open() {
 	tb := n.tb
 	tb.Helper()
 	var err error
-	n.port, err = peers.Listen(peers.Options{Bind: cmp.Or(n.addr, "127.0.0.1:0"), NodeID: n.id})
+	n.port, err = peers.Listen(peers.Options{Bind: cmp.Or(n.addr, ownLoopbackAddress()), NodeID: n.id})
 	must(tb, err)
 	if n.addr == "" {
 		n.addr = n.port.Addr()

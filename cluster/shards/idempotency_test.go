@@ -15,6 +15,7 @@ import (
 // A client repeats its writes with their idempotency keys after the ids have gone to other owners' documents. Each
 // write gets its original result, as with one shard, and changes nothing.
 func TestRepeatedWritesTouchNoOtherDocument(t *testing.T) {
+	t.Parallel()
 	one := startNodes(t, Default)[0]
 	all := startNodes(t, Default, "b", "c")
 	both := func(at int, c *command.Command) string {
@@ -68,6 +69,7 @@ func TestRepeatedWritesTouchNoOtherDocument(t *testing.T) {
 // A client repeats the deletion of an owner's documents while the owner's slot is migrating. The documents that the
 // owner has got since the first request are not deleted.
 func TestARepeatedDeletionWhileItsOwnerMoves(t *testing.T) {
+	t.Parallel()
 	var all []*node
 	join := func(name string) {
 		all = append(all, startNodeWith(t, name, func(n *node) {

@@ -12,6 +12,7 @@ import (
 // Id index entries that arrive while a command is in flight share the next command. An invalid entry doesn't fail the
 // others in its batch.
 func TestIDEntriesAreBatched(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	first := all[0]
 	first.propose(put("x", "makes the collection", ""))
@@ -96,6 +97,7 @@ func (n *node) ownersIn(shard string, some int) (owners []string) {
 // A shard's request for an id index entry may carry a version that the shard has fenced long ago, and that the id has
 // reached again since. That version must not allow the entry of a live document to be replaced.
 func TestTheIDEntryOfALiveDocumentIsNotReplaced(t *testing.T) {
+	t.Parallel()
 	n := startNodes(t, Default, "b")[0]
 	id := n.idIn(Default)
 	owners := n.ownersIn("b", 2)

@@ -340,6 +340,7 @@ func (r *registerWorkload) check() (checked int, wrong []string) {
 // Clients write and read the same documents while a shard joins, another is drained, nodes restart and the network
 // fails. Each document's history is linearizable, and in the end each document is in at most one shard.
 func TestDocumentsAreLinearizable(t *testing.T) {
+	t.Parallel()
 	seed := seed(t)
 	r := &registerWorkload{tb: t, begun: time.Now(), history: map[string][]clientCall{}}
 	r.nodes = startNodes(t, Default, "b")

@@ -14,6 +14,7 @@ import (
 // Between a list's views of two shards, a document is deleted in the first shard and its id is reused in the second.
 // The list has the id once, with the new document.
 func TestAListHasEachIDOnce(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	id, owner, catalog := all[0].idIn(Default), "", all[0].shards.catalog()
 	for i := 0; owner == "" || shardOf(catalog, ownerSlot("c", owner)) != "b"; i++ {
@@ -50,6 +51,7 @@ func ownerSlot(collection, owner string) byte {
 // A shard joins while a client pages through a list. Cursors work in both directions between nodes that know of the new
 // shard and nodes that don't yet.
 func TestCursorsOutlastANewShard(t *testing.T) {
+	t.Parallel()
 	first := startNodes(t, Default)[0]
 	first.propose(&command.Mutation{Collection: "earlier", Op: put("d", "x", "").GetOp()}) // so that c has another id
 	const count = 20

@@ -30,6 +30,7 @@ const (
 // Clients append to several documents per batch, and repeat requests that get no response, while those documents
 // migrate and the network fails. Each append is applied exactly once.
 func TestBusyDocumentsMove(t *testing.T) {
+	t.Parallel()
 	all := []*node{startNode(t, Default)}
 	all[0].stepBytes = stepBytes
 	clients := make([]*busyClient, 4)
@@ -144,6 +145,7 @@ func (n *node) texts(id string) (out []string) {
 
 // Clients write to a collection in both shards without a break. Changes of the collection's settings are not starved.
 func TestSettingsChangeWhileClientsWriteBatches(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}
 	all[0].propose(put(ids[0], "x", ""))

@@ -12,6 +12,7 @@ import (
 
 // The network fails again and again while documents move to a new shard. Every list shows each document once.
 func TestMigrationSurvivesNetworkFailures(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default)
 	all[0].stepBytes = 1000 // many steps
 	for i := range stableDocuments {

@@ -10,6 +10,7 @@ import (
 // A slot starts to migrate while a prepared part creates a document in it. The source shard must not report the
 // document as missing, or the target shard would create a second one.
 func TestALeavingSlotHonoursPreparedParts(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, Default)
 	step := func(c *command.Command) command.Outcome {
 		t.Helper()

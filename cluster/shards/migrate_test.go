@@ -93,6 +93,7 @@ func readOne(ctx context.Context, v View, random *rand.Rand) error {
 // Two shards join and one is drained while clients write and read. All responses match those of a single shard, and in
 // the end each document is in exactly one shard.
 func TestMigrationUnderLoad(t *testing.T) {
+	t.Parallel()
 	one := startNodes(t, Default)[0]
 	all := startNodes(t, Default)
 	for i := range stableDocuments {
@@ -211,6 +212,7 @@ func (n *node) count(collection string) int {
 // Documents have migrated to a shard that a node doesn't know, and the node can't refresh its catalog. Its lists are
 // complete or fail.
 func TestAStaleCatalogNeverGivesAPartialList(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	for i := range stableDocuments {
 		all[0].propose(stable(i))

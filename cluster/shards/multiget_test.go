@@ -12,6 +12,7 @@ import (
 
 // Documents migrate to a node's shard after a request has opened its view of that shard. A multi-get still finds them.
 func TestDocumentsAreGatheredAfterAMove(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	n := all[0]
 	var ids []string

@@ -14,6 +14,7 @@ import (
 // A collection is deleted while a node outside the default shard sums its counts. The read reports that the collection
 // is gone, because the default shard says so.
 func TestACollectionIsDeletedDuringARead(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	all[0].propose(put("d", "text", ""))
 	v := all[1].view(contract.Linearizable)
@@ -34,6 +35,7 @@ func TestACollectionIsDeletedDuringARead(t *testing.T) {
 // A node restarts while a reader on another node still has the id of one of its views. The id must not lead to the view
 // of another reader.
 func TestViewIDsAreNotReusedAfterARestart(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	n := all[1]
 	openView := func() uint64 {

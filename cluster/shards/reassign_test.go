@@ -30,6 +30,7 @@ func (n *node) batch(mutations ...*command.Mutation) *command.Result {
 // A batch deletes a document and creates another with the same id, for each combination of the shards of the id, the
 // old owner and the new owner, and also if the old document is missing.
 func TestABatchRecreatesADocument(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b", "c")
 	n := all[0]
 	b := n.ownersIn("b", 2)
@@ -67,6 +68,7 @@ func entries(all []*node) (sum uint64) {
 // Batches of the maximum size give all documents of an owner to another owner: after deletions by id, after a deletion
 // by owner, and after a deletion of the collection.
 func TestTheLargestBatchesReassignIDs(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	n := all[0]
 	from, to := n.ownersIn(Default, 1)[0], n.ownersIn("b", 1)[0]
@@ -124,6 +126,7 @@ func TestTheLargestBatchesReassignIDs(t *testing.T) {
 // A reader's view has the old id index entry when the id is reassigned. The id has a document at all times, so the
 // reader must find one.
 func TestAReaderFollowsAnIDReassignment(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b", "c")
 	n := all[0]
 	id := n.idIn(Default)

@@ -38,6 +38,7 @@ func (n *node) restoreAs(cluster string, ended uint64, ms int64) {
 // A recovery gives a shard a new id. The other shards learn the new id, even that of the default shard, and all
 // documents can still be read.
 func TestShardsFollowARecovery(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b", "c")
 	for _, shard := range []string{Default, "b", "c"} {
 		all[0].propose(put(all[0].idIn(shard), "in "+shard, ""))
@@ -67,6 +68,7 @@ func TestShardsFollowARecovery(t *testing.T) {
 // A recovery loses a shard's part of a transaction. The other shard logs its own documents of that transaction, and no
 // others.
 func TestLostPartsAreLogged(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	both := func(text string) {
 		t.Helper()
@@ -134,6 +136,7 @@ func knowsRestored(n *node, restored ...*node) error {
 // One shard's clock is behind. Whatever point in time both shards are restored to, each transaction is in both or in
 // neither (R4).
 func TestPointInTimeRestoreKeepsTxnsAtomic(t *testing.T) {
+	t.Parallel()
 	first := startNodes(t, Default)[0]
 	late := startNodeWith(t, "b", func(n *node) {
 		n.clockLagMs = 200
@@ -176,6 +179,7 @@ func TestPointInTimeRestoreKeepsTxnsAtomic(t *testing.T) {
 // Both shards are restored to several points in time during a migration. Each time they complete the migration, and
 // have each document once.
 func TestRestoredShardsFinishAMove(t *testing.T) {
+	t.Parallel()
 	first := startNodes(t, Default)[0]
 	for i := range stableDocuments {
 		first.propose(stable(i))
@@ -294,6 +298,7 @@ func TestWhichShardsAreAdmitted(t *testing.T) {
 // A shard loses the end of its log during a migration, or just after it. From then on, readers find each document
 // exactly once, unless its loss was logged.
 func TestAShardIsRecoveredDuringAMove(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		what    string
 		source  bool  // the source shard is recovered, not the target

@@ -49,6 +49,7 @@ func TestCandidateOrder(t *testing.T) {
 // Creating a document with a client's id costs at most two log entries, for the id index entry and the document.
 // Replacing the document costs one.
 func TestLogEntriesPerWrite(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	all[0].propose(put("first", "x", "")) // makes the collection
 	entries := func() (sum uint64) {

@@ -19,6 +19,7 @@ import (
 
 // Documents are written at one node and read at all others, wherever they are.
 func TestDocumentsAreFoundAtEveryNode(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b", "c")
 	for i := range 60 {
 		id, text := fmt.Sprint("d", i), fmt.Sprint("text ", i)
@@ -43,6 +44,7 @@ func TestDocumentsAreFoundAtEveryNode(t *testing.T) {
 // Before a second shard has joined, a routed command must be valid at the format level without sharding. Otherwise a
 // rolling restart with --shard would break the nodes that haven't restarted yet.
 func TestOneShardWritesWhatOtherNodesUnderstand(t *testing.T) {
+	t.Parallel()
 	s := startNodes(t, Default)[0].shards
 	p, err := s.newPlan(t.Context(), &command.Command{Op: &command.Command_Mutation{Mutation: put("d", "text", "a1")}})
 	must(t, err)
@@ -53,6 +55,7 @@ func TestOneShardWritesWhatOtherNodesUnderstand(t *testing.T) {
 
 // Random writes at any node have the same results in three shards as in one, and leave the same documents.
 func TestShardsMatchASingleShard(t *testing.T) {
+	t.Parallel()
 	one := startNodes(t, Default)[0]
 	all := startNodes(t, Default, "b", "c")
 	random := rand.New(rand.NewPCG(seed(t), 4))
@@ -166,6 +169,7 @@ func summarize(r *command.Result) string {
 
 // A paged list over all shards has each document once and in order, for every sort order.
 func TestListsAreMerged(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b", "c")
 	owners := []string{"", "a1", "a2"}
 	for i := range 90 {
@@ -207,6 +211,7 @@ func TestListsAreMerged(t *testing.T) {
 // The coordinator dies in the middle of a transaction. The shards apply the transaction if it has a commit record, and
 // abort it otherwise.
 func TestOrphanedTxnsAreResolved(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	id := all[0].idIn("b")
 	all[0].propose(put(id, "before", ""))
@@ -267,6 +272,7 @@ func awaitNoTxns(t *testing.T, all []*node) {
 // The response to Commit is lost, so the coordinator has to find out the outcome. The client later repeats the whole
 // request, which has no effect.
 func TestTxnIsAtomicWhenTheCommitResponseIsLost(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}
 	for _, id := range ids {
@@ -301,6 +307,7 @@ func TestTxnIsAtomicWhenTheCommitResponseIsLost(t *testing.T) {
 // The network fails after each possible number of commands of a transaction. The transaction is applied in all shards
 // or in none, and never after the client was told "not applied".
 func TestTxnIsAtomicWhereverTheNetworkFails(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b", "c")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}
 	before := "first"
@@ -349,6 +356,7 @@ func TestTxnIsAtomicWhereverTheNetworkFails(t *testing.T) {
 
 // Lists and multi-gets see all of a transaction or none of it, even while it is between two phases.
 func TestListsSeeTxnsAtomically(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}
 	pair := func(text string) *command.Command {

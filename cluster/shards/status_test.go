@@ -11,6 +11,7 @@ import (
 
 // Any node reports the status of all shards, including those that don't respond.
 func TestStatusOfAllShards(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	documents := map[string]uint64{}
 	for i := range 10 {

@@ -13,6 +13,7 @@ import (
 // The client cancels its request in the middle of a transaction. The coordinator still completes the transaction, so
 // that no document stays locked until the shards look for orphans.
 func TestTxnIsCompletedAfterTheClientCancels(t *testing.T) {
+	t.Parallel()
 	var all []*node
 	for _, name := range []string{Default, "b"} {
 		all = append(all, startNodeWith(t, name, func(n *node) {

@@ -12,6 +12,7 @@ import (
 // A migration copies idempotency keys from one participant to another while a transaction prepares its parts in both.
 // The second participant must not replay the first one's result.
 func TestPreparedPartsHaveDistinctIdempotencyKeys(t *testing.T) {
+	t.Parallel()
 	var all []*node
 	for _, name := range []string{Default, "b", "c"} {
 		all = append(all, startNodeWith(t, name, func(n *node) {

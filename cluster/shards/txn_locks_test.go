@@ -13,6 +13,7 @@ import (
 // The commit-record shard has lost its quorum, so a prepared part stays in doubt. Requests for the part's documents
 // fail at once, with the reason. All other requests succeed.
 func TestAnInDoubtTxnLocksOnlyItsDocuments(t *testing.T) {
+	t.Parallel()
 	var all []*node
 	for _, name := range []string{Default, "b"} {
 		all = append(all, startNodeWith(t, name, func(n *node) {

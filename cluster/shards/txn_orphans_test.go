@@ -43,6 +43,7 @@ func (n *node) prepareOrphan(name, commitShard string, mutations ...*command.Mut
 // A transaction takes long because one participant is slow. Its coordinator is alive, so the transaction is not
 // aborted, even while the shards abort orphans.
 func TestASlowTxnIsNotAborted(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b", "c")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b"), all[0].idIn("c")}
 	all[0].propose(put(ids[0], "before", ""))
@@ -84,6 +85,7 @@ func TestASlowTxnIsNotAborted(t *testing.T) {
 // The coordinator stalls after its Commit was applied, and never gets the response. The shards complete the orphan and
 // delete its commit record. When the coordinator resumes, it must not take the missing record for an abort (R1).
 func TestAForgottenCommitIsNotReportedAsNotApplied(t *testing.T) {
+	t.Parallel()
 	all := startNodes(t, Default, "b")
 	n := all[0]
 	ids := []string{n.idIn(Default), n.idIn("b")}

@@ -13,6 +13,7 @@ import (
 // A list of one owner reads only the owner's shard, which has a prepared part. Before the commit, the list returns the
 // old document without waiting. After the commit in the other shard, it must wait for the part to be finished.
 func TestASingleShardListSeesCommittedTxns(t *testing.T) {
+	t.Parallel()
 	var all []*node
 	for _, name := range []string{Default, "b"} {
 		all = append(all, startNodeWith(t, name, func(n *node) {

@@ -8,6 +8,7 @@ import (
 
 // A caller that has given up on a slow read never learns the view's id, so it could never release the view.
 func TestNoViewIsKeptForACancelledRead(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, Default)
 	ctx, leave := context.WithCancel(t.Context())
 	leave()
