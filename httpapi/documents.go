@@ -174,9 +174,15 @@ func listDocuments(c *call, v View) (*reply, error) {
 			return nil, err
 		}
 		if c.query.withSnippets && w.size() >= contentPageBytes && i+1 < len(page.Documents) {
-			query.Limit = i + 1 // the page that ends here has the cursor to go on with
-			if page, err = documents(c.ctx(), v, coll, query); err != nil {
-				return nil, err
+			// The listing that ends here has the cursor to go on with. It may take several pages, because a page can
+			// end early.
+			for query.Limit = i + 1; query.Limit > 0; query.Limit -= len(page.Documents) {
+				if page, err = documents(c.ctx(), v, coll, query); err != nil {
+					return nil, err
+				}
+				if query.Cursor = page.NextCursor; query.Cursor == "" {
+					break
+				}
 			}
 			break
 		}

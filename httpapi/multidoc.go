@@ -147,9 +147,6 @@ func (c *call) selects(q snippet.ListQuery) bool {
 	return q.Filter != nil || q.UpdatedSince != nil || q.UpdatedBefore != nil || c.params.Has(wire.ParamOwnerType)
 }
 
-// maxCountGroups bounds the distinct values that a count with group_by returns.
-const maxCountGroups = 1000
-
 // countDocuments counts the documents that match a filter and, with group_by, how many of them have each value of a
 // field. If half of the request's time is used up, it stops and marks the count as inexact.
 func countDocuments(c *call, v View) (*reply, error) {
@@ -168,42 +165,42 @@ func countDocuments(c *call, v View) (*reply, error) {
 	if field == "" && !c.selects(query) && c.scope.IsZero() && coll.Expiring == 0 {
 		return &reply{status: http.StatusOK, body: wire.CountResult{Documents: int(coll.Documents), Exact: true}}, nil
 	}
-	out := wire.CountResult{}
-	groups := map[string]int{}
+	count, exact, err := c.countPages(v, coll, query, field)
+	if err != nil {
+		return nil, err
+	}
+	if count.TooManyGroups() {
+		return nil, badRequest(wire.CodeLimitExceeded, wire.ParamGroupBy,
+			"the field %.100q has more than %d values: choose one with fewer, or a filter", field, snippet.MaxGroups)
+	}
+	out := wire.CountResult{Documents: count.Documents, Exact: exact}
+	for _, g := range count.Groups() {
+		out.Groups = append(out.Groups, wire.CountGroup{Value: []byte(g.Value), Documents: g.Documents})
+	}
+	return &reply{status: http.StatusOK, body: out}, nil
+}
+
+// countPages counts documents by listing them. It stops in the middle of the request's time; then exact is false.
+func (c *call) countPages(v View, coll *snippet.Collection, query snippet.ListQuery, field string) (
+	count *snippet.Count, exact bool, err error,
+) {
+	count = &snippet.Count{}
 	query.Order, query.Limit = snippet.ByID, snippet.MaxPage
 	for until := c.halfTime(); time.Now().Before(until); {
 		page, err := documents(c.ctx(), v, coll, query)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
-		out.Documents += len(page.Documents)
 		for i := range page.Documents {
-			if field == "" {
-				break
-			}
-			for _, value := range snippet.FieldValues(page.Documents[i].Metadata, field) {
-				groups[value]++
-			}
-			if len(groups) > maxCountGroups {
-				return nil, badRequest(wire.CodeLimitExceeded, wire.ParamGroupBy,
-					"the field %.100q has more than %d values: choose one with fewer, or a filter", field, maxCountGroups)
+			if count.Add(page.Documents[i].Metadata, field); count.TooManyGroups() {
+				return count, false, nil
 			}
 		}
 		if query.Cursor = page.NextCursor; query.Cursor == "" {
-			out.Exact = true
-			break
+			return count, true, nil
 		}
 	}
-	for value, n := range groups {
-		out.Groups = append(out.Groups, wire.CountGroup{Value: []byte(value), Documents: n})
-	}
-	slices.SortFunc(out.Groups, func(a, b wire.CountGroup) int {
-		if a.Documents != b.Documents {
-			return b.Documents - a.Documents
-		}
-		return bytes.Compare(a.Value, b.Value)
-	})
-	return &reply{status: http.StatusOK, body: out}, nil
+	return count, false, nil
 }
 
 // appendSnippets adds snippets to the end of a document.

@@ -563,7 +563,7 @@ func TestOpenAPITexts(t *testing.T) {
 	for operation, limit := range map[string]int{
 		"DELETE /v1/collections/{collection}/docs": snippet.MaxOwnerDelete,
 		"PATCH /v1/collections/{collection}/docs":  snippet.MaxOwnerDelete,
-		"GET /v1/collections/{collection}/count":   maxCountGroups,
+		"GET /v1/collections/{collection}/count":   snippet.MaxGroups,
 		"POST /v1/collections/{collection}/batch":  snippet.MaxOwnerDelete,
 		"POST /v1/cluster/verification":            defaultVerifyMiB,
 	} {

@@ -24,6 +24,7 @@ func (b *Batch) PutDocument(coll uint32, d, before *snippet.Document) error {
 		return err
 	}
 	b.rowBuf = row
+	b.indexed.documents.Put(coll, d, before)
 	if before != nil {
 		if before.Title != d.Title {
 			b.indexed.Retitled = append(b.indexed.Retitled, coll)
@@ -125,6 +126,7 @@ func (b *Batch) DeleteDocument(coll uint32, d *snippet.Document) error {
 		lo := appendDocumentPrefix(nil, coll, d)
 		b.deleteRange(cfSnippetMeta, lo, prefixEnd(lo))
 	}
+	b.indexed.documents.Delete(coll, d)
 	return b.usable()
 }
 
@@ -155,6 +157,7 @@ func (b *Batch) putContent(coll uint32, d *snippet.Document, number uint64, inde
 	putNew(b, cfText, appendTextKey(b.key(), coll, number), b.rowBuf)
 	b.indexed.Added = append(b.indexed.Added, textindex.Text{Collection: coll, Owner: d.Owner, Number: number,
 		Title: d.Title, Content: content})
+	b.indexed.documents.AddSnippet(coll, d, number)
 	if v != nil {
 		putNew(b, cfVectors, appendVectorKey(b.key(), coll, d.Owner, number), []byte(v))
 		b.setsVector(coll, d.Owner, number, v, 1)
@@ -259,6 +262,7 @@ func (b *Batch) DeleteContent(coll uint32, d *snippet.Document, m *SnippetMeta) 
 	}
 	b.indexed.Removed = append(b.indexed.Removed, textindex.Text{Collection: coll, Owner: d.Owner, Number: m.Number,
 		Content: string(cutText(row).content)})
+	b.indexed.documents.RemoveSnippet(coll, d, m.Number)
 	b.deleteCounted(cfText, appendTextKey(b.key(), coll, m.Number))
 	if m.Embedded {
 		b.deleteVector(coll, d, m)

@@ -117,9 +117,14 @@ func (v *View) CursorPlace(coll uint32, q snippet.ListQuery) (*snippet.Document,
 	if err != nil {
 		return nil, err
 	}
-	if byID(q.Order) {
-		return &snippet.Document{ID: string(place)}, nil
+	return documentAt(q.Order, place), nil
+}
+
+// documentAt returns a document that has nothing but a place in a listing.
+func documentAt(order snippet.Order, place []byte) *snippet.Document {
+	if byID(order) {
+		return &snippet.Document{ID: string(place)}
 	}
 	ms := int64(binary.BigEndian.Uint64(place) ^ (1 << 63))
-	return &snippet.Document{CreatedMs: ms, UpdatedMs: ms, Ordinal: binary.BigEndian.Uint64(place[8:])}, nil
+	return &snippet.Document{CreatedMs: ms, UpdatedMs: ms, Ordinal: binary.BigEndian.Uint64(place[8:])}
 }

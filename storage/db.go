@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/snipdb/snipdb/storage/failpoint"
+	"github.com/snipdb/snipdb/storage/internal/docindex"
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -40,11 +41,11 @@ type DB struct {
 	idem atomic.Pointer[idemState]
 	// hash is the state hash as of the last commit.
 	hash atomic.Pointer[hashState]
-	// words and vectors are the in-memory parts of searches; nil if the database is
+	// words, vectors and filters are the in-memory parts of searches; nil if the database is
 	// read-only.
 	words   *textindex.Indexes
 	vectors *vectorcache.Cache
-	lists   listFields
+	filters *docindex.Indexes
 	// batches keeps the buffers of destroyed batches for reuse.
 	batches sync.Pool
 	closing sync.Once
@@ -95,6 +96,10 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		n.close()
 		return nil, fmt.Errorf("storage: open %s: %w", dir, err)
 	}
+	db.filters = docindex.New(filterDB{db}, docindex.Options{
+		LimitBytes: o.FilterBytes(),
+		Log:        db.log.With("component", "storage"),
+	})
 	return db, nil
 }
 
@@ -172,6 +177,7 @@ func (db *DB) Close() error {
 		if db.words != nil {
 			db.words.Close()
 			db.vectors.Close()
+			db.filters.Close()
 		}
 		db.pins.close()
 		if err := db.pins.wait(db.opts.closeTimeout()); err != nil {
@@ -226,13 +232,14 @@ func (db *DB) Commit(b *Batch, at Position) error {
 	if b.failed != nil {
 		return fmt.Errorf("storage: commit: %w", b.failed)
 	}
-	// Invariant W1: the search indexes are updated first.
+	// Invariants W1, V1 and D1: the search indexes are updated first.
 	if err := db.words.Commit(&b.indexed.Changes, at.Index, &wordRows{db.n, &b.rep}); err != nil {
 		return fmt.Errorf("storage: commit: %w", err)
 	}
 	if err := db.commitVectors(b, at); err != nil {
 		return fmt.Errorf("storage: commit: %w", err)
 	}
+	db.filters.Commit(&b.indexed.documents, b.indexed.Dropped, at.Index)
 	var row [positionBytes]byte
 	b.rep.put(db.n.families[cfMeta].id, keyPosition, appendPosition(row[:0], at))
 	b.failed = errCommitted

@@ -10,11 +10,13 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Filters find the same with and without the index of fields, also if each of their conditions holds for
-// more documents than a page or a search reads.
+// Filters find the same with and without the filter index, also if each of their conditions holds for many documents.
 func TestFiltersFindWhatFewDocumentsHave(t *testing.T) {
-	db := openDB(t, t.TempDir(), small())
-	const n = snippet.MaxScan + 2_000
+	withAndWithoutFilterIndex(t, testFiltersFindWhatFewDocumentsHave)
+}
+
+func testFiltersFindWhatFewDocumentsHave(t *testing.T, db *DB, ready func(*snippet.Collection)) {
+	const n = 12_000
 	var c *snippet.Collection
 	metadata := make([][]byte, n)
 	commit(t, db, func(b *Batch) {
@@ -43,6 +45,7 @@ func TestFiltersFindWhatFewDocumentsHave(t *testing.T) {
 		}
 		must(t, b.PutCollection(c))
 	})
+	ready(c)
 	v, err := db.View()
 	must(t, err)
 	defer v.Close()

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"github.com/snipdb/snipdb/storage/internal/docindex"
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -9,11 +10,15 @@ import (
 // rollback only shortens the lists.
 type indexed struct {
 	textindex.Changes
-	vectors []vectorChange
+	vectors   []vectorChange
+	documents docindex.Changes
 }
 
 // indexedLen is the length of each list, for a savepoint.
-type indexedLen struct{ colls, added, removed, embedded, retitled, dropped, vectors int }
+type indexedLen struct {
+	colls, added, removed, embedded, retitled, dropped, vectors int
+	documents                                                   docindex.Mark
+}
 
 // vectorChange is a vector that was set, with its place in the batch, or removed if len is 0.
 type vectorChange struct {
@@ -25,13 +30,14 @@ type vectorChange struct {
 
 func (i *indexed) mark() indexedLen {
 	return indexedLen{len(i.Collections), len(i.Added), len(i.Removed), len(i.Embedded), len(i.Retitled), len(i.Dropped),
-		len(i.vectors)}
+		len(i.vectors), i.documents.Mark()}
 }
 
 func (i *indexed) cut(n indexedLen) {
 	i.Collections, i.Added, i.Removed = i.Collections[:n.colls], i.Added[:n.added], i.Removed[:n.removed]
 	i.Embedded, i.Retitled, i.Dropped = i.Embedded[:n.embedded], i.Retitled[:n.retitled], i.Dropped[:n.dropped]
 	i.vectors = i.vectors[:n.vectors]
+	i.documents.Truncate(n.documents)
 }
 
 func (i *indexed) reset() {

@@ -6,14 +6,15 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"time"
 
-	"github.com/snipdb/snipdb/storage/search"
+	"github.com/snipdb/snipdb/storage/internal/docindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Documents returns a page of a collection's documents. A limit of 0 means snippet.DefaultPage,
-// and an empty order means by id. If the query is invalid, the error is a *snippet.FieldError. One
-// call reads at most snippet.MaxScan records.
+// and an empty order means by id. If the query is invalid, the error is a *snippet.FieldError. If
+// documents must be read to evaluate the filter, the page ends early when half of ctx's time is used.
 //
 // Each page starts right after the key at which the previous one ended. So the pages of a listing
 // neither repeat nor skip a document that exists all the time, even if others change in between.
@@ -48,10 +49,7 @@ func (s session) expired(ctx context.Context, coll uint32, ms int64, limit int) 
 		if len(found) == limit {
 			break
 		}
-		d, err := readDocument(s, coll, string(id))
-		if err == nil && d == nil {
-			err = fmt.Errorf("storage: list expired documents: %q is listed but does not exist: %w", id, ErrCorrupt)
-		}
+		d, err := s.listedDocument(coll, string(id))
 		if err != nil {
 			return nil, err
 		}
@@ -62,8 +60,11 @@ func (s session) expired(ctx context.Context, coll uint32, ms int64, limit int) 
 
 // listing is one call of Documents.
 type listing struct {
-	coll   uint32
-	q      snippet.ListQuery
+	coll     uint32
+	q        snippet.ListQuery
+	selector *snippet.Selector
+	// after has the place at which the previous page ended; nil on the first page.
+	after  *snippet.Document
 	cf     int
 	prefix []byte // of the keys of the scanned rows
 	lo, hi []byte
@@ -87,7 +88,7 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 			Reason: fmt.Sprintf("must be 1 to %d, it is %d", snippet.MaxPage, q.Limit),
 		}
 	}
-	l := &listing{coll: coll, q: q, cf: cfListing}
+	l := &listing{coll: coll, q: q, selector: q.Selector(), cf: cfListing}
 	all, owned := byte(0), byte(listOwnerID)
 	switch q.Order {
 	case snippet.ByCreated, snippet.ByCreatedDesc:
@@ -105,12 +106,7 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 	}
 	l.lo, l.hi = l.prefix, prefixEnd(l.prefix)
 	if q.Order == snippet.ByUpdated || q.Order == snippet.ByUpdatedDesc {
-		if q.UpdatedSince != nil {
-			l.lo = appendTime(bytes.Clone(l.prefix), *q.UpdatedSince)
-		}
-		if q.UpdatedBefore != nil {
-			l.hi = appendTime(bytes.Clone(l.prefix), *q.UpdatedBefore)
-		}
+		l.lo, l.hi = periodKeys(l.prefix, l.selector.Updated)
 	}
 	if descending(q.Order) {
 		l.flags = scanReverse
@@ -125,6 +121,7 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 	if len(place) == 0 {
 		return l, nil
 	}
+	l.after = documentAt(q.Order, place)
 	last := append(bytes.Clone(l.prefix), place...)
 	if l.flags&scanReverse != 0 {
 		l.hi = last // not included
@@ -134,73 +131,133 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 	return l, nil
 }
 
-// rare is how many of snippet.MaxScan documents a filter keeps if it's worth asking the index of fields
-// for common conditions that rarely hold together.
-const rare = snippet.MaxScan / 100
-
 // page reads the page.
 func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error) {
-	if l.q.Filter != nil {
-		found, err := s.candidates(ctx, l.coll, l.q.Filter, search.FewFiltered, false)
-		if err != nil {
-			return nil, fmt.Errorf("storage: list documents: %w", err)
-		}
-		if found != nil {
-			return l.pageOf(s, found)
-		}
+	// The scan of a listing by the time of the last change begins and ends at the bounds of that time.
+	byUpdated := l.q.Order == snippet.ByUpdated || l.q.Order == snippet.ByUpdatedDesc
+	if l.q.Filter == nil && (byUpdated || !l.selector.Updated.Bounded()) {
+		return l.scan(ctx, s)
 	}
-	page := &snippet.ListPage{}
-	var place []byte
-	var err error
-	read := 0
+	matches, err := s.matches(ctx, l.coll, l.selector)
+	if err != nil {
+		return nil, fmt.Errorf("storage: list documents: %w", err)
+	}
+	if matches != nil {
+		return l.pageOfMatches(ctx, s, matches)
+	}
+	ids, err := s.candidateIDs(ctx, l.coll, l.selector, fewDocuments)
+	if err != nil {
+		return nil, fmt.Errorf("storage: list documents: %w", err)
+	}
+	if ids != nil {
+		return l.pageOfIDs(ctx, s, ids)
+	}
+	return l.scan(ctx, s)
+}
+
+// pager fills a page with documents that come in the order of the listing.
+type pager struct {
+	*listing
+	page snippet.ListPage
+	// last is the last document that was offered, whether or not it matched.
+	last *snippet.Document
+	// until is when the page ends even if it isn't full; zero: never.
+	until  time.Time
+	missed int // documents that didn't match
+}
+
+// newPager returns a pager that leaves half of ctx's time to its caller.
+func (l *listing) newPager(ctx context.Context) *pager {
+	p := &pager{listing: l}
+	if deadline, ok := ctx.Deadline(); ok {
+		p.until = deadline.Add(-time.Until(deadline) / 2)
+	}
+	return p
+}
+
+// ends must be called when there is another document. It reports whether that document is for the next page, and then
+// sets the cursor.
+func (p *pager) ends() bool {
+	late := p.missed > 0 && !p.until.IsZero() && time.Now().After(p.until)
+	if len(p.page.Documents) < p.q.Limit && !late {
+		return false
+	}
+	p.page.NextCursor = encodeCursor(p.coll, &p.q, p.keyOf(p.last)[len(p.prefix):])
+	return true
+}
+
+// offer adds a document to the page if it matches the query.
+func (p *pager) offer(ctx context.Context, d *snippet.Document) error {
+	p.last = d
+	ok, err := p.selector.Matches(ctx, d)
+	if err != nil {
+		return fmt.Errorf("storage: list documents: %w", err)
+	}
+	if ok {
+		p.page.Documents = append(p.page.Documents, *d)
+	} else {
+		p.missed++
+	}
+	return nil
+}
+
+// scan reads the page by scanning the listing.
+func (l *listing) scan(ctx context.Context, s session) (_ *snippet.ListPage, err error) {
+	p := l.newPager(ctx)
 	for key, value := range s.rows(ctx, l.cf, l.lo, l.hi, l.flags, &err) {
-		if read == snippet.MaxScan && l.q.Filter != nil && len(page.Documents) < min(l.q.Limit, rare) {
-			found, err := s.candidates(ctx, l.coll, l.q.Filter, search.MaxSelected, true)
-			if err != nil {
-				return nil, fmt.Errorf("storage: list documents: %w", err)
-			}
-			if found != nil {
-				return l.pageOf(s, found)
-			}
-		}
-		if len(page.Documents) == l.q.Limit || read == snippet.MaxScan { // this row is for the next page
-			page.NextCursor = encodeCursor(l.coll, &l.q, place)
+		if p.ends() {
 			break
 		}
-		read++
-		place = append(place[:0], key[len(l.prefix):]...)
 		d, err := l.document(s, key[len(l.prefix):], value)
+		if err == nil {
+			err = p.offer(ctx, d)
+		}
 		if err != nil {
 			return nil, err
 		}
-		if l.keeps(d) {
-			page.Documents = append(page.Documents, *d)
-		}
 	}
-	return page, err
+	return &p.page, err
 }
 
-// pageOf returns the same page as a scan, from the documents that may match the filter.
-func (l *listing) pageOf(s session, found candidates) (*snippet.ListPage, error) {
+// pageOfMatches returns the same page as a scan, from the matches of the filter index.
+func (l *listing) pageOfMatches(ctx context.Context, s session, m *docindex.Matches) (*snippet.ListPage, error) {
+	p := l.newPager(ctx)
+	// One more than the limit shows whether there is another page. Undecided documents may not match, and then more
+	// are needed.
+	for after, want := l.after, l.q.Limit+1; ; after, want = p.last, 4*want {
+		ids := m.Page(l.q.Order, after, want)
+		for _, id := range ids {
+			if p.ends() {
+				return &p.page, nil
+			}
+			d, err := s.listedDocument(l.coll, id)
+			if err == nil {
+				err = p.offer(ctx, d)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		if len(ids) < want {
+			return &p.page, nil
+		}
+	}
+}
+
+// pageOfIDs returns the same page as a scan, from the ids of all documents that may match.
+func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snippet.ListPage, error) {
 	type placed struct {
 		key []byte
 		d   *snippet.Document
 	}
 	var list []placed
-	for _, id := range found {
-		d, err := readDocument(s, l.coll, id)
-		if err != nil {
-			return nil, err
-		}
-		if d == nil {
-			return nil, fmt.Errorf("storage: list documents: %q is in the index of fields but does not exist: %w",
-				id, ErrCorrupt)
-		}
-		key := l.keyOf(d)
-		inside := bytes.Compare(key, l.lo) >= 0 && (l.hi == nil || bytes.Compare(key, l.hi) < 0)
-		if inside && l.keeps(d) {
+	err := s.eachMatch(ctx, l.coll, l.selector, ids, func(d *snippet.Document) {
+		if key := l.keyOf(d); bytes.Compare(key, l.lo) >= 0 && (l.hi == nil || bytes.Compare(key, l.hi) < 0) {
 			list = append(list, placed{key, d})
 		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("storage: list documents: %w", err)
 	}
 	slices.SortFunc(list, func(a, b placed) int {
 		if l.flags&scanReverse != 0 {
@@ -233,15 +290,6 @@ func (l *listing) keyOf(d *snippet.Document) []byte {
 	return binary.BigEndian.AppendUint64(key, d.Ordinal)
 }
 
-// keeps reports whether the document matches the query.
-func (l *listing) keeps(d *snippet.Document) bool {
-	return (l.q.Owner.IsZero() || d.Owner == l.q.Owner) &&
-		!d.ExpiredAt(l.q.NowMs) &&
-		(l.q.UpdatedSince == nil || d.UpdatedMs >= *l.q.UpdatedSince) &&
-		(l.q.UpdatedBefore == nil || d.UpdatedMs < *l.q.UpdatedBefore) &&
-		l.q.Filter.Matches(d.Metadata)
-}
-
 // document returns the document of a scanned row.
 func (l *listing) document(s session, place, value []byte) (*snippet.Document, error) {
 	if l.cf == cfDocs {
@@ -251,9 +299,14 @@ func (l *listing) document(s session, place, value []byte) (*snippet.Document, e
 	if byID(l.q.Order) {
 		id = string(place)
 	}
-	d, err := readDocument(s, l.coll, id)
+	return s.listedDocument(l.coll, id)
+}
+
+// listedDocument returns a document that a listing or an index names.
+func (s session) listedDocument(coll uint32, id string) (*snippet.Document, error) {
+	d, err := readDocument(s, coll, id)
 	if err == nil && d == nil {
-		err = fmt.Errorf("storage: list documents: %q is listed but does not exist: %w", id, ErrCorrupt)
+		err = fmt.Errorf("storage: document %q is listed but does not exist: %w", id, ErrCorrupt)
 	}
 	return d, err
 }

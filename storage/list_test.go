@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -138,11 +139,16 @@ func wanted(docs map[string]snippet.Document, q snippet.ListQuery) []snippet.Doc
 	return list
 }
 
-// TestLastPageHasNoCursor also checks that one page reads a limited number of documents.
+// nearDeadline is a context whose deadline is always now, but which hasn't ended yet.
+type nearDeadline struct{ context.Context }
+
+func (nearDeadline) Deadline() (time.Time, bool) { return time.Now(), true }
+
+// TestLastPageHasNoCursor also checks that a page which has to read many documents ends in time.
 func TestLastPageHasNoCursor(t *testing.T) {
-	db := openDB(t, t.TempDir(), small())
+	db := openWithoutFilterIndex(t)
 	var c *snippet.Collection
-	const n = snippet.MaxScan + 10
+	const n = 5010
 	commit(t, db, func(b *Batch) {
 		c = newCollection(t, b, "c")
 		for i := range n {
@@ -165,10 +171,10 @@ func TestLastPageHasNoCursor(t *testing.T) {
 	}
 	q.Filter, err = snippet.ParseFilter("filter", []byte(`{"last":{"$ne":null}}`)) // can't use the index
 	must(t, err)
-	page, err = v.Documents(ctx, c.ID, q)
+	page, err = v.Documents(nearDeadline{ctx}, c.ID, q)
 	must(t, err)
 	if len(page.Documents) != 0 || page.NextCursor == "" {
-		t.Fatalf("one page read more than MaxScan documents: %d found, cursor %q", len(page.Documents), page.NextCursor)
+		t.Fatalf("a page without time: %d found, cursor %q", len(page.Documents), page.NextCursor)
 	}
 	q.Cursor = page.NextCursor
 	page, err = v.Documents(ctx, c.ID, q)

@@ -117,6 +117,10 @@ func (o Options) Effective() map[string]OptionValue {
 	return out
 }
 
+// FilterBytes returns the memory limit of the filter indexes, which is in addition to VectorBytes. A document takes
+// about half as much there as its vector of 384 dimensions does in the cache, so both limits are reached together.
+func (o Options) FilterBytes() int64 { return o.vectorBytes() / 2 }
+
 func (o Options) vectorBytes() int64 {
 	if o.VectorBytes > 0 {
 		return o.VectorBytes

@@ -1,9 +1,7 @@
 package storage
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -126,12 +124,7 @@ func (s *searchView) Text(coll uint32, number uint64) (_ search.Text, ok bool, e
 func (s *searchView) SnippetNumbers(
 	ctx context.Context, coll uint32, d *snippet.Document, from, to int,
 ) ([]uint64, error) {
-	metas, err := s.snippetMetas(ctx, coll, d, from, to)
-	numbers := make([]uint64, len(metas))
-	for i, m := range metas {
-		numbers[i] = m.Number
-	}
-	return numbers, err
+	return s.appendSnippetNumbers(ctx, nil, coll, d, from, to)
 }
 
 func (s *searchView) Vector(coll uint32, owner snippet.Owner, number uint64) (snippet.Vector, error) {
@@ -151,46 +144,8 @@ func (s *searchView) HasExpired(ctx context.Context, coll uint32, nowMs int64) (
 	return len(gone) > 0, err
 }
 
-func (s *searchView) Candidates(
-	ctx context.Context, coll uint32, f *snippet.Filter, limit int, common bool,
-) (map[uint64]string, error) {
-	return s.candidates(ctx, coll, f, limit, common)
-}
-
-func (s *searchView) Updated(
-	ctx context.Context, coll uint32, since, before *int64, limit int,
-) (map[uint64]string, error) {
-	prefix := appendListingPrefix(nil, coll, listUpdated)
-	lo, hi := prefix, prefixEnd(prefix)
-	if since != nil {
-		lo = appendTime(bytes.Clone(prefix), *since)
-	}
-	if before != nil {
-		hi = appendTime(bytes.Clone(prefix), *before)
-	}
-	found := candidates{}
-	if bytes.Compare(lo, hi) >= 0 {
-		return found, nil
-	}
-	var err error
-	for key, id := range s.rows(ctx, cfListing, lo, hi, 0, &err) {
-		if len(found) == limit {
-			return nil, nil
-		}
-		found[binary.BigEndian.Uint64(key[len(key)-8:])] = string(id)
-	}
-	return found, err
-}
-
-func (s *searchView) OwnerDocuments(
-	ctx context.Context, coll uint32, owner snippet.Owner, failed *error,
-) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		prefix := snippet.AppendOwner(appendListingPrefix(nil, coll, listOwnerID), owner)
-		for key := range s.rows(ctx, cfListing, prefix, prefixEnd(prefix), scanKeysOnly, failed) {
-			if !yield(string(key[len(prefix):])) {
-				return
-			}
-		}
-	}
+func (s *searchView) Select(
+	ctx context.Context, coll uint32, selector *snippet.Selector, exhaustive bool,
+) (*search.Selection, error) {
+	return s.selectSnippets(ctx, coll, selector, exhaustive)
 }

@@ -17,7 +17,6 @@ import (
 
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
-	"github.com/snipdb/snipdb/storage/search"
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
 )
@@ -170,30 +169,6 @@ func TestSearchAfterTheDimensionChanged(t *testing.T) {
 		if a, b := find(t, db, everybody), find(t, db, one); len(a) != 3 || len(b) != 3 {
 			t.Fatalf("found %v in all documents and %v in those of one owner", a, b)
 		}
-	}
-}
-
-func TestFilterThatReadsTooManyDocumentsIsRefused(t *testing.T) {
-	db := openDB(t, t.TempDir(), small())
-	commit(t, db, func(b *Batch) {
-		c := newCollection(t, b, "c")
-		for i := range search.MaxFiltered + 1 {
-			put(t, b, c, fmt.Sprint("d", i), snippet.Owner{}, 1, 0)
-		}
-	})
-	q := snippet.Search{Text: "snippet"}
-	var err error
-	q.Filter, err = snippet.ParseFilter("filter", []byte(`{"lang":{"$not":{"$exists":false}}}`))
-	must(t, err)
-	must(t, q.Normalize())
-	_, _, err = db.search(context.Background(), "c", &q)
-	var field *snippet.FieldError
-	if !errors.As(err, &field) || field.Field != "filter" {
-		t.Errorf("the filter is refused with %v", err)
-	}
-	q.Filter = snippet.FieldFilter("lang", "en")
-	if r, _, err := db.search(context.Background(), "c", &q); err != nil || len(r.Hits) != 0 {
-		t.Errorf("a filter that needs only the index returns %+v, %v", r, err)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"strconv"
 
+	"github.com/snipdb/snipdb/storage/internal/docindex"
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 )
 
@@ -42,6 +43,8 @@ type Stats struct {
 	VectorsLoading uint64
 	// Stats are those of the text indexes.
 	textindex.Stats
+	// Filters are the statistics of the filter indexes.
+	Filters docindex.Stats
 	// Pressure is how close RocksDB is to slowing writes: 0 is idle; at 1 and above it
 	// slows or stops them. Writes are refused with rising probability before 1.
 	Pressure float64
@@ -105,6 +108,7 @@ func (db *DB) Stats() (Stats, error) {
 	}
 	if db.words != nil {
 		s.Stats = db.words.Stats()
+		s.Filters = db.filters.Stats()
 		cache := db.vectors.Stats()
 		s.VectorBytes, s.VectorLimitBytes = cache.Bytes, cache.LimitBytes
 		s.VectorLoads, s.VectorMisfits, s.VectorsLoading = cache.Loads, cache.DiskSearches, cache.Warming

@@ -374,6 +374,7 @@ func (st *Store) Install(scratch string, accept func(at Position, clusterID stri
 	failpoint.Hit(failpoint.SwapBefore)
 	st.current.Store(g)
 	old.db.vectors.Free() // its readers may stay for long, and the new one needs the memory
+	old.db.filters.Free()
 	g.db.warm()
 	failpoint.Hit(failpoint.SwapAfter)
 	st.retire(old)

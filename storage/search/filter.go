@@ -2,36 +2,57 @@ package search
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// How a filter finds documents. A search first asks the field index. If that names more
-// than FewFiltered documents, the filter is common, and the search reads the documents of
-// its best hits until the filter has kept enough of them. If FewFiltered documents weren't
-// enough, it asks the index again, now also for common conditions that rarely hold together,
-// and accepts up to MaxSelected.
-const (
-	FewFiltered = 1_000
-	// MaxSelected is how many snippets may be selected by their documents.
-	MaxSelected = 20_000
-	// MaxFiltered is how many documents a search may read.
-	MaxFiltered = 50_000
-)
+// A filter is resolved to a selection of snippets before anything is ranked (pre-filtering), and the text index and the
+// vector scan skip all other snippets.
+//
+// That is quick if the collection's filter index is in memory and can decide on nearly all documents. Otherwise it may
+// take a scan of all documents, so the search first tries post-filtering: it reads the documents of its best hits, which
+// is enough for a filter that keeps many of them. If it isn't, the filter is resolved after all. Both ways give the same
+// hits.
 
-// filtered says whether the search keeps only some documents.
+// maxPostFiltered is the number of documents that post-filtering reads before it gives up.
+const maxPostFiltered = 1_000
+
+// filtered reports whether the search keeps only some documents of the searched owners.
 func (x *searcher) filtered() bool { return x.expired || x.q.Filtered() }
 
-// keeps says whether the filter keeps a snippet's document.
+// unresolved reports whether the search has a filter but no selection yet.
+func (x *searcher) unresolved() bool { return x.selected == nil && x.filtered() }
+
+// mayFind resolves the filter if that is quick, and returns false if it is then known to keep no snippet.
+func (x *searcher) mayFind() (bool, error) {
+	if x.counts.Snippets <= 0 {
+		return !x.filtered(), nil
+	}
+	err := x.resolve(false)
+	return x.selected == nil || !x.selected.empty(), err
+}
+
+// resolve sets x.selected: always if exhaustive is set, and otherwise only if that is quick.
+func (x *searcher) resolve(exhaustive bool) error {
+	if !x.unresolved() {
+		return nil
+	}
+	found, err := x.view.Select(x.ctx, x.coll.ID, x.q.Selector(), exhaustive)
+	if found != nil {
+		x.selected = &selection{Only: found.Sorted, Filter: found.Set}
+	}
+	return err
+}
+
+// keeps reports whether the filter keeps a snippet. While the filter is unresolved, it reads the snippet's document, and
+// after maxPostFiltered documents it resolves the filter.
 func (x *searcher) keeps(number uint64) (bool, error) {
 	if !x.filtered() {
 		return true, nil
 	}
-	if len(x.docs) >= FewFiltered && x.selected == nil && !x.askedTwice {
-		x.askedTwice = true
-		if err := x.selectKept(MaxSelected, true); err != nil {
+	if len(x.verdicts) >= maxPostFiltered {
+		if err := x.resolve(true); err != nil {
 			return false, err
 		}
 	}
@@ -39,124 +60,42 @@ func (x *searcher) keeps(number uint64) (bool, error) {
 		return x.selected.has(number), nil
 	}
 	d, err := x.document(number)
-	return d != nil && d.kept, err
+	if err != nil || d == nil {
+		return false, err
+	}
+	kept, known := x.verdicts[d.ID]
+	if !known {
+		if x.verdicts == nil {
+			x.verdicts = map[string]bool{}
+		}
+		kept, err = x.q.Selector().Matches(x.ctx, d.Document)
+		x.verdicts[d.ID] = kept
+	}
+	return kept, err
 }
 
-// selectKept selects the snippets that the filter keeps, unless the indexes have more than limit
-// documents for it (View.Candidates).
-func (x *searcher) selectKept(limit int, common bool) error {
-	found, err := x.mayKeep(limit, common)
-	if err != nil || found == nil {
-		return err
-	}
-	searched := map[snippet.Owner]bool{}
-	for _, o := range x.known {
-		searched[o] = true
-	}
-	selected := []uint64{}
-	for _, id := range found { // sorted, so neighbours are read together
-		d, err := x.findDocument(id)
-		if err != nil {
-			return err
-		}
-		if d == nil || !d.kept || x.known != nil && !searched[d.Owner] {
-			continue
-		}
-		if len(selected)+d.SnippetCount > MaxSelected {
-			return nil
-		}
-		numbers, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, 0, d.SnippetCount)
-		if err != nil {
-			return err
-		}
-		for _, number := range numbers {
-			x.docsByNumber[number] = d
-		}
-		selected = append(selected, numbers...)
-	}
-	slices.Sort(selected)
-	x.selected = &selection{Only: selected}
-	return nil
-}
+// maxWarnedFields is the number of a filter's fields that warning looks for.
+const maxWarnedFields = 16
 
-// mayKeep returns the sorted ids of all documents that the filter may keep, or nil if they are too many.
-func (x *searcher) mayKeep(limit int, common bool) ([]string, error) {
-	if len(x.q.IDs) > 0 {
-		return x.q.IDs, nil
-	}
-	var found map[uint64]string
-	var err error
-	if x.q.Filter != nil {
-		found, err = x.view.Candidates(x.ctx, x.coll.ID, x.q.Filter, limit, common)
-	}
-	if err == nil && found == nil && (x.q.UpdatedSince != nil || x.q.UpdatedBefore != nil) {
-		found, err = x.view.Updated(x.ctx, x.coll.ID, x.q.UpdatedSince, x.q.UpdatedBefore, limit)
-	}
-	if err != nil || found == nil {
-		return nil, err
-	}
-	ids := slices.AppendSeq(make([]string, 0, len(found)), maps.Values(found))
-	slices.Sort(ids)
-	return ids, nil
-}
-
-// warning says why the filter may have found nothing.
+// warning says why the filter may have found nothing: it names a field that no searched document has. A search among
+// owners learns nothing of the documents of others. There is no warning if it would take a scan to find out.
 func (x *searcher) warning() (string, error) {
 	if x.q.Filter == nil {
 		return "", nil
 	}
-	field, err := x.missingField()
-	if err != nil || field == "" {
-		return "", err
-	}
-	return fmt.Sprintf("no document has the metadata field %q that the filter names", field), nil
-}
-
-// missingField returns a field that the filter names and no searched document has, or "". It also
-// returns "" if too many documents would have to be read to find out.
-func (x *searcher) missingField() (string, error) {
+	var checked []string
 	for _, field := range x.q.Filter.Fields() {
-		ids, err := x.mayHave(field.Exists)
+		if len(checked) == maxWarnedFields || slices.Contains(checked, field.Name) {
+			continue
+		}
+		checked = append(checked, field.Name)
+		found, err := x.view.Select(x.ctx, x.coll.ID, &snippet.Selector{Owners: x.q.Owners, Filter: field.Exists}, false)
 		if err != nil {
 			return "", err
 		}
-		has := ids == nil
-		for _, id := range ids {
-			d, err := x.documentByID(id)
-			if err != nil {
-				return "", err
-			}
-			has = has || field.Exists.Matches(d.Metadata)
-		}
-		if !has {
-			return field.Name, nil
+		if found != nil && found.Documents == 0 {
+			return fmt.Sprintf("no document has the metadata field %q that the filter names", field.Name), nil
 		}
 	}
 	return "", nil
-}
-
-// mayHave returns the searched documents that may have a field, or nil if they are too many. A search
-// among owners learns nothing of the others' documents.
-func (x *searcher) mayHave(exists *snippet.Filter) ([]string, error) {
-	ids := []string{}
-	if x.known == nil {
-		found, err := x.view.Candidates(x.ctx, x.coll.ID, exists, FewFiltered, false)
-		if err != nil || found == nil {
-			return nil, err
-		}
-		return slices.AppendSeq(ids, maps.Values(found)), nil
-	}
-	for _, o := range x.known {
-		var err error
-		for id := range x.view.OwnerDocuments(x.ctx, x.coll.ID, o, &err) {
-			if len(ids) == FewFiltered {
-				return nil, nil
-			}
-			ids = append(ids, id)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return ids, nil
 }

@@ -12,7 +12,6 @@ import (
 // foundDocument is a document and what a search knows about it.
 type foundDocument struct {
 	*snippet.Document
-	kept bool // by the filter
 	// indexes are those of its snippets by number. It is nil until it is needed.
 	indexes map[uint64]int
 }
@@ -33,37 +32,22 @@ func (x *searcher) document(number uint64) (*foundDocument, error) {
 
 // documentByID returns a document that an index names.
 func (x *searcher) documentByID(id string) (*foundDocument, error) {
-	d, err := x.findDocument(id)
-	if err == nil && d == nil {
-		err = fmt.Errorf("storage: search: document %q is in an index and does not exist: %w", id, snippet.ErrCorrupt)
-	}
-	return d, err
-}
-
-// checkEvery is the number of documents after which a search checks its context.
-const checkEvery = 256
-
-// findDocument returns a document, or nil.
-func (x *searcher) findDocument(id string) (*foundDocument, error) {
 	if d := x.docs[id]; d != nil {
 		return d, nil
 	}
-	if len(x.docs) == MaxFiltered {
-		return nil, &snippet.FieldError{Field: "filter", Reason: fmt.Sprintf(
-			"keeps so few of the hits that more than %d documents would have to be read: "+
-				"add a condition that few documents meet, or search among owners", MaxFiltered)}
-	}
-	if len(x.docs)%checkEvery == 0 {
-		if err := x.ctx.Err(); err != nil {
-			return nil, err
-		}
-	}
-	d, err := x.view.Document(x.coll.ID, id)
-	if err != nil || d == nil {
+	if err := x.ctx.Err(); err != nil {
 		return nil, err
 	}
-	x.docs[id] = &foundDocument{Document: d, kept: x.q.Keeps(d)}
-	return x.docs[id], nil
+	d, err := x.view.Document(x.coll.ID, id)
+	if err != nil {
+		return nil, err
+	}
+	if d == nil {
+		return nil, fmt.Errorf("storage: search: document %q is in an index and does not exist: %w", id, snippet.ErrCorrupt)
+	}
+	found := &foundDocument{Document: d}
+	x.docs[id] = found
+	return found, nil
 }
 
 // text returns the text of a snippet, which must exist. It is valid until the next read.

@@ -104,13 +104,13 @@ type searcher struct {
 
 	// expired: some documents have expired and are still stored. The filter drops them.
 	expired bool
+	// verdicts say for each document that keeps has read whether the filter keeps it.
+	verdicts map[string]bool
 	// selected are the snippets that the filter keeps. It is nil without a filter, and while the filter isn't resolved:
 	// then keeps reads documents.
 	selected *selection
 	// merged: the lists of hits will be merged with those of other databases.
 	merged bool
-	// askedTwice: the field index was asked for common conditions, too.
-	askedTwice bool
 }
 
 func (x *searcher) close() { x.view.Close() }
@@ -180,15 +180,6 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 		result.Hits = append(result.Hits, *shown)
 	}
 	return result, nil
-}
-
-// mayFind asks the field index about the filter, and returns false if that keeps no document.
-func (x *searcher) mayFind() (bool, error) {
-	if !x.filtered() {
-		return true, nil
-	}
-	err := x.selectKept(FewFiltered, false)
-	return x.selected == nil || !x.selected.empty(), err
 }
 
 // exactly reports whether no hit was missed.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/snipdb/snipdb/storage/internal/bitset"
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -49,15 +50,20 @@ type View interface {
 
 	// HasExpired reports whether a stored document has expired at a time.
 	HasExpired(ctx context.Context, coll uint32, nowMs int64) (bool, error)
-	// Candidates returns the ids of the documents that may match a filter, by ordinal. It returns nil if the field
-	// index doesn't help or has more than limit. Without common, it only uses conditions that few documents meet.
-	Candidates(ctx context.Context, coll uint32, f *snippet.Filter, limit int, common bool) (map[uint64]string, error)
-	// Updated is Candidates for the documents that were last changed in [since, before). nil is no bound.
-	Updated(ctx context.Context, coll uint32, since, before *int64, limit int) (map[uint64]string, error)
-	// OwnerDocuments yields the ids of an owner's documents, as Vectors yields vectors.
-	OwnerDocuments(ctx context.Context, coll uint32, owner snippet.Owner, failed *error) iter.Seq[string]
+	// Select returns the snippets of the documents that a selector chooses. Unless exhaustive is set, it returns nil
+	// instead of reading more than a thousand documents or so.
+	Select(ctx context.Context, coll uint32, selector *snippet.Selector, exhaustive bool) (*Selection, error)
 
 	Close()
+}
+
+// Selection is the result of View.Select.
+type Selection struct {
+	// Documents is the number of chosen documents, including those without snippets.
+	Documents int
+	// The snippet numbers are in Set if that is not nil, and otherwise in Sorted.
+	Sorted []uint64
+	Set    *bitset.Set
 }
 
 // Text is the stored text of a snippet.

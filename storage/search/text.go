@@ -63,36 +63,64 @@ func (x *searcher) matching(want int, near []rank.Scored) (best []rank.Scored, a
 	for _, hit := range near {
 		x.textScores.ask(hit.Number)
 	}
-	depth := want
-	if x.filtered() {
-		depth = max(want, FewFiltered)
+	var hits []rank.Scored
+	var cut, done bool
+	if x.unresolved() {
+		if hits, done, err = x.postFiltered(want); err == nil && !done {
+			err = x.resolve(true)
+		}
 	}
-	for ; ; depth *= 8 {
-		top := rank.NewTop(depth)
-		if err := x.rankTexts(top); err != nil {
-			return nil, false, err
-		}
-		hits, cut := top.WithTied()
-		if best, err = x.firstOf(hits, cut, want); err != nil {
-			return nil, false, err
-		}
-		if len(best) < want && len(hits) >= depth {
-			continue // the filter dropped too many
-		}
-		for _, hit := range best {
-			x.textScores[hit.Number] = hit.Score
-		}
-		return best, len(best) < want, nil
+	if err == nil && !done {
+		hits, cut, err = x.topTexts(want)
 	}
+	if err == nil {
+		best, err = x.firstOf(hits, cut, want)
+	}
+	for _, hit := range best {
+		x.textScores[hit.Number] = hit.Score
+	}
+	return best, len(best) < want, err
 }
 
-// rankTexts offers all hits of the text to top.
-func (x *searcher) rankTexts(top *rank.Top) error {
-	if x.selected != nil && x.index.Only == nil {
-		x.index.Only = slices.Collect(x.selected.all())
+// postFiltered ranks the texts without the filter, and returns the best that the filter keeps: at least want, and all
+// that are tied with the last. done is false if the best maxPostFiltered texts don't have as many.
+func (x *searcher) postFiltered(want int) (kept []rank.Scored, done bool, err error) {
+	depth := max(want, maxPostFiltered)
+	hits, cut, err := x.topTexts(depth)
+	if err != nil {
+		return nil, false, err
 	}
+	all := len(hits) < depth
+	for len(hits) > 0 && len(kept) < want {
+		tied := hits[:rank.Tied(hits)]
+		// How ties are ordered depends on how many of them the filter keeps (sorted), so all of them must be known.
+		if hits = hits[len(tied):]; cut && len(hits) == 0 {
+			return nil, false, nil
+		}
+		for _, hit := range tied {
+			ok, err := x.keeps(hit.Number)
+			if err != nil {
+				return nil, false, err
+			}
+			if ok {
+				kept = append(kept, hit)
+			}
+		}
+	}
+	return kept, all || len(kept) >= want, nil
+}
+
+// topTexts returns the best want hits of the text among the selected snippets, as rank.Top.WithTied does.
+func (x *searcher) topTexts(want int) (hits []rank.Scored, cut bool, err error) {
+	if x.selected != nil {
+		if x.selected.empty() {
+			return nil, false, nil
+		}
+		x.index.Only, x.index.Filter = x.selected.Only, x.selected.Filter
+	}
+	top := rank.NewTop(want)
 	x.index.AlwaysScored = slices.Sorted(maps.Keys(x.textScores))
-	err := x.index.Search(x.ctx, x.textQuery, func(hits []text.Hit) (floor float64) {
+	err = x.index.Search(x.ctx, x.textQuery, func(hits []text.Hit) (floor float64) {
 		for _, hit := range hits {
 			top.Add(rank.Scored{Number: hit.Number, Score: hit.Score})
 			x.textScores.offer(hit.Number, hit.Score)
@@ -100,9 +128,10 @@ func (x *searcher) rankTexts(top *rank.Top) error {
 		return top.Floor()
 	})
 	if broad, ok := errors.AsType[*text.TooBroadError](err); ok {
-		return &snippet.FieldError{Field: "text", Reason: "can't be searched for: " + broad.Reason}
+		err = &snippet.FieldError{Field: "text", Reason: "can't be searched for: " + broad.Reason}
 	}
-	return err
+	hits, cut = top.WithTied()
+	return hits, cut, err
 }
 
 // textScores are the scores that the text gives to some snippets. Those that were asked for, and not found so far, have

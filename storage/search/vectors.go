@@ -244,7 +244,7 @@ func (x *searcher) spread(workers, n int, fn func(worker, part int)) {
 func (x *searcher) nearestOf(parts []vectorcache.Part, count, want int, all bool) (best []rank.Scored, done bool, err error) {
 	depth := 4*want + 24
 	if x.filtered() {
-		depth = max(depth, FewFiltered)
+		depth = max(depth, maxPostFiltered)
 	}
 	for ; ; depth *= 8 {
 		candidates := x.bounded(parts, count, depth)

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// The index of metadata fields finds documents without reading all of them. Each value in the
-// metadata has a key:
+// The stored field index finds the few documents that may match a selective filter while the in-memory index of the
+// collection (condition.go) is not loaded. Each value in the metadata has a key:
 //
 //	4 bytes  CRC-32 of the path: the names of the objects and the field, joined by dots
 //	1 byte   kind of the value
@@ -106,27 +106,6 @@ func (v operand) appendOrder(dst []byte) []byte {
 	return dst
 }
 
-// FieldLists returns the keys of the fields that are lists, without kind and value.
-func FieldLists(metadata []byte) []uint32 {
-	if bytes.IndexByte(metadata, '[') < 0 {
-		return nil
-	}
-	return appendFieldLists(nil, nil, metadata)
-}
-
-func appendFieldLists(lists []uint32, parent, object []byte) []uint32 {
-	for name, raw := range objectFields(object) {
-		path := joinPath(parent, name)
-		switch raw[0] {
-		case '{':
-			lists = appendFieldLists(lists, path, raw)
-		case '[':
-			lists = append(lists, crc32.ChecksumIEEE(path))
-		}
-	}
-	return lists
-}
-
 // Lookup says where the index of fields has the documents that may match a filter. It is either All or
 // Any, or a range of keys.
 type Lookup struct {
@@ -135,57 +114,11 @@ type Lookup struct {
 	First, Last []byte
 	// Narrow, if not nil, finds the same documents by many smaller ranges.
 	Narrow *Lookup
-	// List: only documents in which the field is a list can match.
-	List bool
 }
-
-// Field returns the key of the field in First, without kind and value.
-func (l *Lookup) Field() uint32 { return binary.BigEndian.Uint32(l.First) }
 
 // Lookup says which documents may match the filter, except for those with the key ManyFields. It is nil
 // if the index doesn't help.
 func (f *Filter) Lookup() *Lookup { return f.node.lookup() }
-
-// NamedField is a field that a filter names.
-type NamedField struct {
-	Name   string
-	Exists *Filter // keeps the documents that have it
-}
-
-// Fields returns the fields that the filter names.
-func (f *Filter) Fields() []NamedField {
-	var fields []NamedField
-	var walk func(n node)
-	add := func(p path) { fields = append(fields, NamedField{p.name(), &Filter{exists{p, true}, "", nil}}) }
-	walk = func(n node) {
-		switch n := n.(type) {
-		case allOf:
-			for _, one := range n {
-				walk(one)
-			}
-		case anyOf:
-			for _, one := range n {
-				walk(one)
-			}
-		case not:
-			walk(n.node)
-		case exists:
-			add(n.path)
-		case in:
-			add(n.path)
-		case order:
-			add(n.path)
-		case between:
-			add(n.path)
-		case contains:
-			add(n.path)
-		case like:
-			add(n.path)
-		}
-	}
-	walk(f.node)
-	return fields
-}
 
 // lookup returns the documents with a key between two prefixes, and those with a list on the way to the
 // field: the index doesn't have what is in the list's objects.
@@ -211,7 +144,7 @@ func (p path) orInside(l *Lookup) *Lookup {
 // listAt returns the documents with a list at a path.
 func listAt(key []byte) *Lookup {
 	key = append(key, byte(kindComposed))
-	return &Lookup{First: key, Last: key, List: true}
+	return &Lookup{First: key, Last: key}
 }
 
 // lookup leaves out conditions with which the index doesn't help.
@@ -390,21 +323,4 @@ func (n like) lookup() *Lookup {
 	prefix := n.pattern.prefix()
 	key := append(append(n.path.key(), byte(kindText)), prefix[:min(len(prefix), fieldTextBytes)]...)
 	return n.path.lookup(key, key)
-}
-
-// FieldValues returns the values of a field as canonical JSON, each once. Those of a list are its elements.
-func FieldValues(metadata []byte, field string) []string {
-	var values []string
-	newPath(field).each(metadata, func(raw []byte) bool {
-		if raw[0] != '[' {
-			values = append(values, string(raw))
-			return false
-		}
-		for element := range arrayElements(raw) {
-			values = append(values, string(element))
-		}
-		return false
-	})
-	slices.Sort(values)
-	return slices.Compact(values)
 }

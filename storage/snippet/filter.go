@@ -2,9 +2,9 @@ package snippet
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -33,14 +33,16 @@ const (
 type Filter struct {
 	node   node
 	source string
-	parts  []string // JSON objects that must all hold, for another node
+	parts  []string // JSON objects that must all hold; MarshalJSON sends them to another shard
 }
 
 // node is a condition on the metadata of a document.
 type node interface {
-	holds(metadata []byte) bool
-	// lookup is like Filter.Lookup.
+	// holds evaluates the condition. It gives up when ctx ends, and its result means nothing then.
+	holds(ctx context.Context, metadata []byte) bool
+	// lookup is Filter.Lookup for this node, and condition is Filter.Condition.
 	lookup() *Lookup
+	condition() *Condition
 	// constant returns 1 if the condition holds for any metadata, -1 if it holds for none, and 0 if
 	// that depends.
 	constant() int
@@ -72,13 +74,27 @@ func (f *Filter) MarshalJSON() ([]byte, error) {
 	return []byte(`{"$and":[` + strings.Join(f.parts, ",") + `]}`), nil
 }
 
-// UnmarshalJSON parses a filter.
+// UnmarshalJSON parses what MarshalJSON has returned. The limits apply to each part, as they did when the part was
+// first parsed: together, and inside the $and, the parts may exceed them.
 func (f *Filter) UnmarshalJSON(raw []byte) error {
-	parsed, err := ParseFilter("filter", raw)
-	if parsed != nil {
-		*f = *parsed
+	var wrapped struct {
+		Parts []json.RawMessage `json:"$and"`
 	}
-	return err
+	if err := json.Unmarshal(raw, &wrapped); err != nil || len(wrapped.Parts) == 0 {
+		return fieldErrorf("filter", "is not a filter of another node")
+	}
+	all := Filter{source: string(raw)}
+	var nodes allOf
+	for _, part := range wrapped.Parts {
+		n, err := new(filterParser).object("filter", part, 0)
+		if err != nil {
+			return err
+		}
+		nodes, all.parts = append(nodes, n), append(all.parts, string(part))
+	}
+	all.node = nodes
+	*f = all
+	return nil
 }
 
 // String returns the source of the filter, or "" for nil. Cursors contain a hash of it.
@@ -93,14 +109,13 @@ func (f *Filter) String() string {
 // text "7" and the number 7.
 func FieldFilter(field, value string) *Filter {
 	text := appendString(nil, value)
-	n := in{path: newPath(field), values: []operand{filterValue(text)}}
-	values := string(text)
+	operands, values := []operand{filterValue(text)}, string(text)
 	if v, err := newValue(field, []byte(value)); err == nil {
-		n.values = append(n.values, v)
+		operands = append(operands, v)
 		values += "," + value
 	}
 	part := fmt.Sprintf(`{%s:{"$in":[%s]}}`, appendString(nil, field), values)
-	return &Filter{n, fmt.Sprintf("%q=%q", field, value), []string{part}}
+	return &Filter{newIn(newPath(field), operands...), fmt.Sprintf("%q=%q", field, value), []string{part}}
 }
 
 // And selects the documents that match both filters.
@@ -118,8 +133,11 @@ func (f *Filter) And(other *Filter) *Filter {
 // with an empty list.
 func (f *Filter) Everything() bool { return f == nil || f.node.constant() > 0 }
 
-// Matches reports whether a document with this canonical metadata matches.
-func (f *Filter) Matches(metadata []byte) bool { return f == nil || f.node.holds(metadata) }
+// Matches reports whether a document with this canonical metadata matches. It has no deadline, and a long pattern can
+// take seconds: requests use Selector.Matches.
+func (f *Filter) Matches(metadata []byte) bool {
+	return f == nil || f.node.holds(context.Background(), metadata)
+}
 
 type filterParser struct{ conditions int }
 
@@ -243,23 +261,22 @@ func (p *filterParser) compare(field string, path path, operator string, raw []b
 		if err := json.Unmarshal(raw, &items); err != nil {
 			return nil, fieldErrorf(field, "must be a list of values")
 		}
-		var one in
-		one.path = path
+		// Each value is a condition, and the first one has been counted.
+		if p.conditions += max(len(items)-1, 0); p.conditions > MaxFilterConditions {
+			return nil, fieldErrorf(field, "has too many values: a filter has at most %d conditions",
+				MaxFilterConditions)
+		}
+		values := make([]operand, len(items))
 		for i, item := range items {
-			if p.conditions++; p.conditions > MaxFilterConditions {
-				return nil, fieldErrorf(field, "has too many values: a filter has at most %d conditions",
-					MaxFilterConditions)
-			}
-			v, err := newValue(fmt.Sprintf("%s[%d]", field, i), item)
-			if err != nil {
+			var err error
+			if values[i], err = newValue(fmt.Sprintf("%s[%d]", field, i), item); err != nil {
 				return nil, err
 			}
-			one.values = append(one.values, v)
 		}
 		if operator == "$nin" {
-			return not{one.withKeys()}, nil
+			return not{newIn(path, values...)}, nil
 		}
-		return one.withKeys(), nil
+		return newIn(path, values...), nil
 	case "$between":
 		var ends []json.RawMessage
 		if err := json.Unmarshal(raw, &ends); err != nil || len(ends) != 2 {
@@ -296,9 +313,9 @@ func (p *filterParser) compare(field string, path path, operator string, raw []b
 	case err != nil:
 		return nil, err
 	case operator == "$eq":
-		return in{path: path, values: []operand{v}}, nil
+		return newIn(path, v), nil
 	case operator == "$ne":
-		return not{in{path: path, values: []operand{v}}}, nil
+		return not{newIn(path, v)}, nil
 	}
 	if v.kind == kindNull {
 		return nil, fieldErrorf(field, "must be a value: $exists finds documents without the field")
@@ -315,313 +332,43 @@ func orderValue(field string, raw []byte) (operand, error) {
 	return v, err
 }
 
-// The kinds of nodes.
-type (
-	allOf  []node
-	anyOf  []node
-	not    struct{ node }
-	exists struct {
-		path path
-		want bool
-	}
-	in struct {
-		path   path
-		values []operand
-		// byKey are the values by their key in the index of fields, if they are many. Equal values have
-		// the same key, but for times.
-		byKey map[string][]operand
-	}
-	order struct {
-		path     path
-		operator string
-		value    operand
-	}
-	between struct {
-		path      path
-		low, high operand
-	}
-	contains struct {
-		path  path
-		value operand
-	}
-	like struct {
-		path    path
-		pattern pattern
-	}
-)
-
-func (n allOf) holds(m []byte) bool {
-	for _, one := range n {
-		if !one.holds(m) {
-			return false
-		}
-	}
-	return true
+// NamedField is a field that a filter names.
+type NamedField struct {
+	Name   string
+	Exists *Filter // keeps the documents that have it
 }
 
-func (n anyOf) holds(m []byte) bool {
-	for _, one := range n {
-		if one.holds(m) {
-			return true
-		}
-	}
-	return false
-}
-
-func (n not) holds(m []byte) bool { return !n.node.holds(m) }
-
-func (n exists) holds(m []byte) bool {
-	return n.path.each(m, func(raw []byte) bool { return string(raw) != "null" }) == n.want
-}
-
-func (n in) holds(m []byte) bool {
-	return n.path.any(m, func(v operand) bool {
-		if n.byKey == nil {
-			return v.isOneOf(n.values)
-		}
-		return v.isOneOf(n.byKey[string(v.appendKey(nil))]) || v.isOneOf(n.byKey[timeKey])
-	})
-}
-
-// manyValues is from how many values on a list has an index.
-const manyValues = 16
-
-// timeKey is the key of all times in an index of values.
-const timeKey = "time"
-
-// withKeys makes the index of the values, if they are many.
-func (n in) withKeys() in {
-	if len(n.values) < manyValues {
-		return n
-	}
-	n.byKey = make(map[string][]operand, len(n.values))
-	for _, v := range n.values {
-		key := string(v.appendKey(nil))
-		if v.isTime {
-			key = timeKey
-		}
-		n.byKey[key] = append(n.byKey[key], v)
-	}
-	return n
-}
-
-func (v operand) isOneOf(values []operand) bool {
-	return slices.ContainsFunc(values, func(want operand) bool {
-		c, ok := v.compare(want)
-		return ok && c == 0
-	})
-}
-
-func (n order) holds(m []byte) bool {
-	return n.path.any(m, func(v operand) bool {
-		c, ok := v.compare(n.value)
-		switch {
-		case !ok:
-			return false
-		case n.operator == "$gt":
-			return c > 0
-		case n.operator == "$gte":
-			return c >= 0
-		case n.operator == "$lt":
-			return c < 0
-		}
-		return c <= 0
-	})
-}
-
-func (n between) holds(m []byte) bool {
-	return n.path.any(m, func(v operand) bool {
-		low, ok := v.compare(n.low)
-		if !ok || low < 0 {
-			return false
-		}
-		high, _ := v.compare(n.high)
-		return high <= 0
-	})
-}
-
-// holds looks for a part of a text, or for an element of a list.
-func (n contains) holds(m []byte) bool {
-	return n.path.each(m, func(raw []byte) bool {
-		if raw[0] != '[' {
-			v := canonicalValue(raw)
-			return v.kind == kindText && n.value.kind == kindText && bytes.Contains(v.text(), n.value.text())
-		}
-		for element := range arrayElements(raw) {
-			if c, ok := canonicalValue(element).compare(n.value); ok && c == 0 {
-				return true
+// Fields returns the fields that the filter names, in its order and with repetitions.
+func (f *Filter) Fields() []NamedField {
+	var fields []NamedField
+	var walk func(n node)
+	add := func(p path) { fields = append(fields, NamedField{p.name(), &Filter{exists{p, true}, "", nil}}) }
+	walk = func(n node) {
+		switch n := n.(type) {
+		case allOf:
+			for _, one := range n {
+				walk(one)
 			}
-		}
-		return false
-	})
-}
-
-func (n like) holds(m []byte) bool {
-	return n.path.any(m, func(v operand) bool { return v.kind == kindText && n.pattern.matches(v.text()) })
-}
-
-func (n allOf) constant() int {
-	least := 1
-	for _, one := range n {
-		least = min(least, one.constant())
-	}
-	return least
-}
-
-func (n anyOf) constant() int {
-	most := -1
-	for _, one := range n {
-		most = max(most, one.constant())
-	}
-	return most
-}
-
-func (n in) constant() int {
-	if len(n.values) == 0 {
-		return -1
-	}
-	return 0
-}
-
-func (n not) constant() int    { return -n.node.constant() }
-func (exists) constant() int   { return 0 }
-func (order) constant() int    { return 0 }
-func (between) constant() int  { return 0 }
-func (contains) constant() int { return 0 }
-func (like) constant() int     { return 0 }
-
-// path is the path of a field, in canonical JSON. whole is tried first, as the name of a field with
-// dots in it.
-type path struct {
-	whole []byte
-	parts [][]byte
-}
-
-func newPath(key string) path {
-	p := path{whole: appendString(nil, key)}
-	if strings.Contains(key, ".") {
-		for _, part := range strings.Split(key, ".") {
-			p.parts = append(p.parts, appendString(nil, part))
-		}
-	}
-	return p
-}
-
-// name returns the path as it is in a filter.
-func (p path) name() string { return string(canonicalValue(p.whole).text()) }
-
-// each reports whether fn is true for a value at the path. There may be several, because the path
-// also leads through the objects in a list.
-func (p path) each(metadata []byte, fn func(raw []byte) bool) bool {
-	if raw := member(metadata, p.whole); raw != nil {
-		return fn(raw)
-	}
-	return p.parts != nil && eachAt(metadata, p.parts, fn)
-}
-
-func eachAt(raw []byte, parts [][]byte, fn func([]byte) bool) bool {
-	if len(parts) == 0 {
-		return fn(raw)
-	}
-	if len(raw) > 0 && raw[0] == '[' {
-		for element := range arrayElements(raw) {
-			if element[0] == '{' && eachAt(element, parts, fn) {
-				return true
+		case anyOf:
+			for _, one := range n {
+				walk(one)
 			}
-		}
-		return false
-	}
-	found := member(raw, parts[0])
-	return found != nil && eachAt(found, parts[1:], fn)
-}
-
-// any reports whether fn is true for a value at the path, or for an element if that is a list. A
-// missing value is null.
-func (p path) any(metadata []byte, fn func(operand) bool) bool {
-	missing := true
-	return p.each(metadata, func(raw []byte) bool {
-		missing = false
-		if fn(canonicalValue(raw)) {
-			return true
-		}
-		if raw[0] != '[' {
-			return false
-		}
-		for element := range arrayElements(raw) {
-			if fn(canonicalValue(element)) {
-				return true
-			}
-		}
-		return false
-	}) || missing && fn(operand{})
-}
-
-// member returns the value of a key of a canonical object, or nil.
-func member(object, key []byte) []byte {
-	for name, value := range objectFields(object) {
-		if bytes.Equal(name, key) {
-			return value
+		case not:
+			walk(n.node)
+		case exists:
+			add(n.path)
+		case in:
+			add(n.path)
+		case order:
+			add(n.path)
+		case between:
+			add(n.path)
+		case contains:
+			add(n.path)
+		case like:
+			add(n.path)
 		}
 	}
-	return nil
-}
-
-// objectFields yields the quoted names and the values of a canonical object. Other values have
-// none. It decodes nothing, because a search with a filter reads the metadata of very many
-// documents.
-func objectFields(object []byte) iter.Seq2[[]byte, []byte] {
-	return func(yield func(name, value []byte) bool) {
-		if len(object) < 2 || object[0] != '{' {
-			return
-		}
-		for rest := object[1 : len(object)-1]; len(rest) > 0; {
-			k := valueLength(rest)
-			v := k + 1 + valueLength(rest[k+1:])
-			if !yield(rest[:k], rest[k+1:v]) {
-				return
-			}
-			rest = rest[min(v+1, len(rest)):] // after the comma
-		}
-	}
-}
-
-// arrayElements yields the elements of a canonical array.
-func arrayElements(array []byte) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		for rest := array[1 : len(array)-1]; len(rest) > 0; {
-			n := valueLength(rest)
-			if !yield(rest[:n]) {
-				return
-			}
-			rest = rest[min(n+1, len(rest)):]
-		}
-	}
-}
-
-// valueLength returns the length of the canonical value at the start of b.
-func valueLength(b []byte) int {
-	depth := 0
-	for i := 0; i < len(b); i++ {
-		switch b[i] {
-		case '"':
-			for i++; b[i] != '"'; i++ {
-				if b[i] == '\\' {
-					i++
-				}
-			}
-		case '{', '[':
-			depth++
-			continue
-		case '}', ']':
-			depth--
-		default:
-			if depth > 0 || i+1 < len(b) && b[i+1] != ',' && b[i+1] != ':' && b[i+1] != '}' && b[i+1] != ']' {
-				continue
-			}
-		}
-		if depth == 0 {
-			return i + 1
-		}
-	}
-	return len(b)
+	walk(f.node)
+	return fields
 }

@@ -1,6 +1,7 @@
 package snippet
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -210,7 +211,6 @@ func TestFieldFilter(t *testing.T) {
 // found reports whether the index of fields has a document for a filter.
 func found(f *Filter, metadata []byte) bool {
 	keys := FieldKeys(metadata)
-	lists := FieldLists(metadata)
 	var has func(l *Lookup) bool
 	has = func(l *Lookup) bool {
 		switch {
@@ -219,7 +219,7 @@ func found(f *Filter, metadata []byte) bool {
 		case l.Any != nil:
 			return slices.ContainsFunc(l.Any, has)
 		}
-		return (!l.List || slices.Contains(lists, l.Field())) && (l.Narrow == nil || has(l.Narrow)) &&
+		return (l.Narrow == nil || has(l.Narrow)) &&
 			slices.ContainsFunc(keys, func(key string) bool {
 				return key >= string(l.First) && (key <= string(l.Last) || strings.HasPrefix(key, string(l.Last)))
 			})
@@ -325,5 +325,44 @@ func TestFilterAsJSON(t *testing.T) {
 				t.Errorf("%s of %s: %v, want %v", raw, d, got, want)
 			}
 		}
+	}
+}
+
+// A filter at all its limits is accepted, also by another shard, which gets it together with further conditions.
+func TestFiltersAtTheirLimits(t *testing.T) {
+	values := `{"a":{"$in":[0` + strings.Repeat(`,1`, MaxFilterConditions-1) + `]}}`
+	deep := strings.Repeat(`{"$not":`, MaxFilterDepth) + `{}` + strings.Repeat(`}`, MaxFilterDepth)
+	large := `{"a":{"$ne":"` + strings.Repeat("x", MaxFilterBytes-len(`{"a":{"$ne":""}}`)) + `"}}`
+	for _, text := range []string{values, deep, large} {
+		f, err := ParseFilter("filter", []byte(text))
+		if err != nil {
+			t.Fatalf("%.40s: %v", text, err)
+		}
+		raw, err := json.Marshal(f.And(FieldFilter("a", "1")))
+		var same *Filter
+		if err = errors.Join(err, json.Unmarshal(raw, &same)); err != nil || !same.Matches([]byte(`{"a":1}`)) {
+			t.Errorf("%.40s on another shard: %v", text, err)
+		}
+	}
+}
+
+// countedContext counts how often its end is asked for, and ends at the third time.
+type countedContext struct {
+	context.Context
+	asked int
+}
+
+func (c *countedContext) Err() error {
+	if c.asked++; c.asked >= 3 {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+// The pattern would match in the end. It gives up instead, when its context has ended on the way.
+func TestAPatternChecksItsContext(t *testing.T) {
+	p, text := newPattern("%"+strings.Repeat("-", 200)+"x", false), []byte(strings.Repeat("-", 1000)+"x")
+	if !p.matches(t.Context(), text) || p.matches(&countedContext{Context: t.Context()}, text) {
+		t.Error("the pattern must match, but not once its context has ended")
 	}
 }

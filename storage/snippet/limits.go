@@ -34,8 +34,6 @@ const (
 	// DefaultPage and MaxPage bound a listing's limit.
 	DefaultPage = 100
 	MaxPage     = 1_000
-	// MaxScan is how many records a filtered listing reads for one page.
-	MaxScan = 10_000
 	// MaxOwnerDelete is how many documents one "delete by owner" deletes. The result says whether
 	// there are more.
 	MaxOwnerDelete = 1_000

@@ -112,18 +112,6 @@ func (s *Search) Filtered() bool {
 	return s.Filter != nil || len(s.IDs) > 0 || s.UpdatedSince != nil || s.UpdatedBefore != nil
 }
 
-// Keeps reports whether a document is among those that the search keeps.
-func (s *Search) Keeps(d *Document) bool {
-	return (s.UpdatedSince == nil || d.UpdatedMs >= *s.UpdatedSince) &&
-		(s.UpdatedBefore == nil || d.UpdatedMs < *s.UpdatedBefore) &&
-		(len(s.IDs) == 0 || s.names(d.ID)) && !d.ExpiredAt(s.NowMs) && s.Filter.Matches(d.Metadata)
-}
-
-func (s *Search) names(id string) bool {
-	_, ok := slices.BinarySearch(s.IDs, id) // Normalize has sorted them
-	return ok
-}
-
 // Hit is a found snippet with its document.
 type Hit struct {
 	Document Document

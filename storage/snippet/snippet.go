@@ -203,8 +203,7 @@ type ListQuery struct {
 // ListPage is a page of documents.
 type ListPage struct {
 	Documents []Document
-	// NextCursor is empty on the last page. With a filter a page may hold fewer
-	// than Limit documents, even none, and still have a next page, because one
-	// request reads at most MaxScan records.
+	// NextCursor is empty on the last page. With a filter a page may hold fewer than Limit documents, even none, and
+	// still have a next page: a page ends when it has spent half of its time on documents that don't match.
 	NextCursor string
 }

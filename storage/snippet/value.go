@@ -3,6 +3,7 @@ package snippet
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"math"
 	"math/big"
@@ -96,6 +97,44 @@ func (v operand) compare(w operand) (int, bool) {
 		return bytes.Compare(text, w.text()), true
 	}
 	return 0, bytes.Equal(v.raw, w.raw)
+}
+
+func (v operand) equals(w operand) bool {
+	c, ok := v.compare(w)
+	return ok && c == 0
+}
+
+// equalityKey returns a string that two values share exactly if they are equal: 1 and 1.0, or one time in two zones.
+func (v operand) equalityKey() string {
+	if v.kind == kindText {
+		if t, ok := parseTime(v.text()); ok {
+			return t.UTC().Format("@" + time.RFC3339Nano) // no JSON value begins with @
+		}
+	}
+	return string(v.appendNormalized(nil))
+}
+
+// appendNormalized appends the value as JSON, with one spelling for all equal numbers.
+func (v operand) appendNormalized(dst []byte) []byte {
+	switch {
+	case v.kind == kindNull:
+		return append(dst, "null"...)
+	case v.kind != kindNumber:
+		return append(dst, v.raw...)
+	case math.IsInf(v.float, 1):
+		return append(dst, "1e999"...)
+	case math.IsInf(v.float, -1):
+		return append(dst, "-1e999"...)
+	case math.Abs(v.float) >= 1<<53:
+		n := exact(v.raw)
+		decimals, _ := n.FloatPrec()
+		return append(dst, n.FloatString(decimals)...)
+	case v.float == math.Trunc(v.float):
+		return strconv.AppendInt(dst, int64(v.float), 10)
+	case math.Abs(v.float) < 1e-6:
+		return strconv.AppendFloat(dst, v.float, 'e', -1, 64)
+	}
+	return strconv.AppendFloat(dst, v.float, 'f', -1, 64)
 }
 
 // exact parses a JSON number that is finite as a float64.
@@ -195,11 +234,18 @@ func (p pattern) prefix() []byte {
 	return text
 }
 
-// matches compares a whole text. After a mismatch it lets the last % take one more character, which is
-// enough: the ones before needn't take more than they have.
-func (p pattern) matches(text []byte) bool {
+// patternCheckSteps is the number of steps after which matching checks its context, some tens of microseconds.
+const patternCheckSteps = 1 << 12
+
+// matches reports whether the pattern matches a whole text. After a mismatch it backtracks to the last % only, which
+// takes one more character: earlier ones never need more than they have. In the worst case that takes the product of
+// both lengths in steps, so it gives up and returns false when ctx ends.
+func (p pattern) matches(ctx context.Context, text []byte) bool {
 	at, again, from := 0, -1, 0
-	for i := 0; i < len(text); {
+	for i, steps := 0, 1; i < len(text); steps++ {
+		if steps%patternCheckSteps == 0 && ctx.Err() != nil {
+			return false
+		}
 		r, size := utf8.DecodeRune(text[i:])
 		switch {
 		case at < len(p.items) && p.items[at].any == '%':

@@ -157,6 +157,12 @@ func collectStats(send sender, s *storage.Stats) {
 	send.gauge("snipdb_storage_oldest_view_timestamp_seconds",
 		"Unix time at which the oldest open view was made; 0 for none.",
 		float64(s.OldestSnapshotUnixS))
+	send.gauge("snipdb_storage_filter_memory_bytes", "Bytes of the filter indexes.", float64(s.Filters.Bytes))
+	send.gauge("snipdb_storage_filter_memory_limit_bytes", "Limit of the filter indexes (half of --vector-memory).",
+		float64(s.Filters.LimitBytes))
+	send.counter("snipdb_storage_filter_misses_total",
+		"Filters that were evaluated by reading documents, because the filter index was being loaded or doesn't fit.",
+		float64(s.Filters.Misses))
 	send.gauge("snipdb_storage_vector_memory_bytes", "Bytes of cached vectors.", float64(s.VectorBytes))
 	send.gauge("snipdb_storage_vector_memory_limit_bytes", "Limit of cached vectors (--vector-memory).",
 		float64(s.VectorLimitBytes))

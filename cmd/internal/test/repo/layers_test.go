@@ -44,6 +44,7 @@ var mayImport = map[string][]string{
 	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text"},
 
 	"storage/internal/vectorcache": {"storage/snippet", "storage/internal/vector", "storage/internal/bitset"},
+	"storage/internal/docindex":    {"storage/snippet", "storage/internal/bitset"},
 	"storage/search": {
 		"storage/snippet", "storage/text", "storage/rank", "storage/internal/textindex", "storage/internal/vector",
 		"storage/internal/vectorcache", "storage/internal/bitset",
@@ -51,7 +52,7 @@ var mayImport = map[string][]string{
 
 	"storage": {
 		"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/textindex", "storage/search",
-		"storage/internal/vectorcache",
+		"storage/internal/vectorcache", "storage/internal/docindex",
 		"storage/requires-gcc-and-rocksdb-7.8",
 	},
 	"storage/requires-gcc-and-rocksdb-7.8": {},

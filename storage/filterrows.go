@@ -1,0 +1,89 @@
+package storage
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/internal/docindex"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// What the filter index gets of the database: all documents of a collection, and their snippet numbers.
+
+// filterDB is a database as the filter index sees it.
+type filterDB struct{ db *DB }
+
+func (d filterDB) View() (docindex.View, error) {
+	d.db.commits.Lock()
+	v, err := d.db.View()
+	d.db.commits.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	s, err := v.begin()
+	if err != nil {
+		v.Close()
+		return nil, err
+	}
+	return filterView{s}, nil
+}
+
+// filterView is a view as the filter index sees it.
+type filterView struct{ session }
+
+func (v filterView) Close() {
+	v.end()
+	v.v.Close()
+}
+
+func (v filterView) Index() uint64 { return v.v.position.Index }
+
+func (v filterView) Documents(ctx context.Context, coll uint32, failed *error) iter.Seq[*snippet.Document] {
+	return func(yield func(*snippet.Document) bool) {
+		prefix := appendCollectionPrefix(nil, coll)
+		for key, row := range v.rows(ctx, cfDocs, prefix, prefixEnd(prefix), scanPast, failed) {
+			d, err := decodeDocument(string(key[len(prefix):]), row)
+			if err != nil {
+				*failed = err
+				return
+			}
+			if !yield(d) {
+				return
+			}
+		}
+	}
+}
+
+func (v filterView) SnippetNumbers(ctx context.Context, coll uint32, failed *error) iter.Seq2[uint64, []uint64] {
+	return func(yield func(uint64, []uint64) bool) {
+		// The meta rows of a document are adjacent, and their keys end with its ordinal and the snippet's index.
+		var ordinal uint64
+		var numbers []uint64
+		flush := func() bool {
+			slices.Sort(numbers)
+			return len(numbers) == 0 || yield(ordinal, numbers)
+		}
+		prefix := appendCollectionPrefix(nil, coll)
+		for key, row := range v.rows(ctx, cfSnippetMeta, prefix, prefixEnd(prefix), scanPast, failed) {
+			number, _, _, err := vectorOf(row)
+			if err == nil && len(key) < len(prefix)+12 {
+				err = fmt.Errorf("storage: read a snippet: key %x: %w", key, ErrCorrupt)
+			}
+			if err != nil {
+				*failed = err
+				return
+			}
+			if next := binary.BigEndian.Uint64(key[len(key)-12:]); next != ordinal {
+				if !flush() {
+					return
+				}
+				ordinal, numbers = next, numbers[:0]
+			}
+			numbers = append(numbers, number)
+		}
+		flush()
+	}
+}

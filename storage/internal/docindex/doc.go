@@ -1,0 +1,27 @@
+// Package docindex turns a filter into a bitmap of documents, from an inverted index in memory.
+//
+// A collection gets its index when a query first filters it, so collections that nobody filters cost neither memory nor
+// time. The index is derived state: each node loads its own from the database in the background, and commits keep it up
+// to date. While a collection has no index, package storage evaluates filters by reading documents.
+//
+// The index is append-only, with multi-version concurrency control. Each version of a document is a row. A change
+// appends a row and marks the previous row as dead, both with the index of the commit. A query reads a Snapshot, which
+// has exactly the rows of its view's position, however many commits follow. Dead rows stay until the index is loaded
+// again.
+//
+// Each distinct value of a field is a term (snippet.Term). The index has both directions: the posting list of each
+// term, for queries on many documents, and the terms of each row (a forward index), for queries on few, such as those
+// of one owner. Ids and owners are terms of two fields that no metadata can name.
+//
+// Invariant D1: a commit is in the index before it is in the database, so an index is never older than a view.
+//
+//	indexes.go   the indexes of all collections, and their memory limit
+//	load.go      loading an index in the background
+//	changes.go   what a commit tells the indexes
+//	index.go     the index of one collection, and how it grows
+//	snippets.go  the snippet numbers of rows
+//	snapshot.go  the index as one view sees it
+//	evaluate.go  evaluating a filter
+//	rowset.go    bitmaps of rows
+//	matches.go   what a query gets: snippet numbers, a page of ids, or counts
+package docindex

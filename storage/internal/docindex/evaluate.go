@@ -1,0 +1,269 @@
+package docindex
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A condition is evaluated in one of two ways, whichever reads less. Term at a time: a leaf finds the terms that it
+// accepts and sets the bits of their posting lists, and the bitmaps are combined. Document at a time: each remaining
+// row is tested through the forward index. The second way makes a filter within an owner cost as much as that owner
+// has documents, whatever the size of the collection.
+
+// rowCost is about how many postings can be read in the time of testing one row, which misses the CPU cache.
+const rowCost = 32
+
+// checkEvery is the number of rows or terms after which an evaluation checks its context.
+const checkEvery = 1024
+
+// Select returns the documents that a selector chooses. The error is that of ctx.
+func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Matches, error) {
+	var conjuncts []*predicate
+	if selector.Filter != nil {
+		conjuncts = []*predicate{s.compile(selector.Filter.Condition())}
+		if conjuncts[0].Op == snippet.OpAnd {
+			conjuncts = conjuncts[0].operands
+		}
+		// The cheap conditions go first. They often leave so few rows that the others need not scan their terms.
+		slices.SortStableFunc(conjuncts, func(a, b *predicate) int { return cmp.Compare(a.cost, b.cost) })
+	}
+	var rows []uint32
+	var within rowSet // nil once the remaining rows are few; then rows has them
+	if len(selector.IDs)+len(selector.Owners) == 0 {
+		within = s.visible()
+	} else if rows = s.scope(selector); len(conjuncts) > 0 && !s.few(len(rows)) {
+		within = s.newSet()
+		for _, row := range rows {
+			within.add(row)
+		}
+	}
+	var sure rowSet // nil: all rows of within are
+	for ; within != nil && len(conjuncts) > 0 && !s.few(within.len()); conjuncts = conjuncts[1:] {
+		found := s.evaluate(ctx, conjuncts[0], within)
+		if within = found.possible; sure == nil {
+			sure = found.sure
+		} else if found.sure != nil {
+			sure.and(found.sure)
+		}
+	}
+	if within != nil {
+		rows = within.rows()
+	}
+	m := &Matches{s: s, rows: s.inPeriods(rows, selector)}
+	if len(conjuncts) > 0 || sure != nil {
+		m.test(ctx, &predicate{Condition: &snippet.Condition{Op: snippet.OpAnd}, operands: conjuncts}, sure)
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+func (s *Snapshot) few(rows int) bool { return rows*rowCost < int(s.rows) }
+
+// inPeriods returns the rows whose times the selector accepts. It overwrites rows.
+func (s *Snapshot) inPeriods(rows []uint32, selector *snippet.Selector) []uint32 {
+	if selector.Created.Bounded() {
+		rows = slices.DeleteFunc(rows, func(row uint32) bool { return !selector.Created.Has(s.created[row]) })
+	}
+	if selector.Updated.Bounded() {
+		rows = slices.DeleteFunc(rows, func(row uint32) bool { return !selector.Updated.Has(s.updated[row]) })
+	}
+	if s.firstExpiry != 0 && s.firstExpiry <= selector.NowMs {
+		rows = slices.DeleteFunc(rows, func(row uint32) bool {
+			return s.expires[row] != 0 && s.expires[row] <= selector.NowMs
+		})
+	}
+	return rows
+}
+
+// test keeps the rows that p may hold for, and notes those that are undecided. If sure is not nil, the rows outside it
+// are undecided already.
+func (m *Matches) test(ctx context.Context, p *predicate, sure rowSet) {
+	kept := m.rows[:0]
+	for i, row := range m.rows {
+		if i%checkEvery == 0 && ctx.Err() != nil {
+			return
+		}
+		truth := m.s.test(ctx, p, m.s.termsOf(row))
+		if truth == snippet.No {
+			continue
+		}
+		kept = append(kept, row)
+		if truth == snippet.Maybe || sure != nil && !sure.has(row) {
+			m.undecided = append(m.undecided, row)
+		}
+	}
+	m.rows = kept
+}
+
+// predicate is a condition whose fields and values have been looked up in a snapshot.
+type predicate struct {
+	*snippet.Condition
+	operands []*predicate
+	field    uint32
+	// terms are, in ascending order, those that OpLookup accepts or those that OpScan must be asked about.
+	terms []uint32
+	// cost is the number of terms that an evaluation scans.
+	cost int
+}
+
+func (s *Snapshot) compile(c *snippet.Condition) *predicate {
+	p := &predicate{Condition: c}
+	switch c.Op {
+	case snippet.OpScan:
+		p.field, p.terms, _ = s.field(c.Field)
+		p.cost = len(p.terms)
+	case snippet.OpLookup:
+		if field, _, ok := s.field(c.Field); ok {
+			for _, value := range c.Terms {
+				if t, ok := s.find(field, value); ok {
+					p.terms = append(p.terms, t)
+				}
+			}
+			slices.Sort(p.terms)
+		}
+	default:
+		for _, operand := range c.Operands {
+			compiled := s.compile(operand)
+			p.operands = append(p.operands, compiled)
+			p.cost += compiled.cost
+		}
+	}
+	return p
+}
+
+// accepts says whether a leaf accepts one of its terms.
+func (s *Snapshot) accepts(ctx context.Context, p *predicate, t uint32) snippet.Truth {
+	if r, at := &p.Range, &s.terms[t]; r.Scale != snippet.NoScale && at.scale == r.Scale {
+		if at.sortKey < r.Low || at.sortKey > r.High {
+			return snippet.No
+		}
+		if r.Solid && at.sortKey > r.Low && at.sortKey < r.High {
+			return snippet.Yes
+		}
+	}
+	return p.Accepts(ctx, s.value(t))
+}
+
+// test evaluates a predicate on the terms of one row.
+func (s *Snapshot) test(ctx context.Context, p *predicate, terms []uint32) (truth snippet.Truth) {
+	switch p.Op {
+	case snippet.OpAnd:
+		truth = snippet.Yes
+		for i := 0; i < len(p.operands) && truth != snippet.No && (i == 0 || ctx.Err() == nil); i++ {
+			truth = min(truth, s.test(ctx, p.operands[i], terms))
+		}
+	case snippet.OpOr:
+		for i := 0; i < len(p.operands) && truth != snippet.Yes && (i == 0 || ctx.Err() == nil); i++ {
+			truth = max(truth, s.test(ctx, p.operands[i], terms))
+		}
+	case snippet.OpNot:
+		truth = snippet.Yes - s.test(ctx, p.operands[0], terms)
+	case snippet.OpUnknown:
+		truth = snippet.Maybe
+	default:
+		for i := 0; i < len(terms) && truth != snippet.Yes && len(p.terms) > 0; i++ {
+			if s.concerns(p, terms[i]) {
+				truth = max(truth, s.accepts(ctx, p, terms[i]))
+			}
+		}
+	}
+	return truth
+}
+
+// concerns reports whether a term is one of a leaf's terms, of which there is at least one.
+func (s *Snapshot) concerns(p *predicate, t uint32) bool {
+	if t < p.terms[0] || t > p.terms[len(p.terms)-1] {
+		return false
+	}
+	if p.Op == snippet.OpScan {
+		return s.terms[t].field == p.field
+	}
+	_, found := slices.BinarySearch(p.terms, t)
+	return found
+}
+
+// outcome has the rows for which a predicate may hold and, of these, the rows for which it surely holds.
+type outcome struct {
+	possible rowSet
+	sure     rowSet // nil: the same as possible
+}
+
+// sureRows returns the rows that are sure, as a set of their own.
+func (o outcome) sureRows() rowSet {
+	if o.sure == nil {
+		return slices.Clone(o.possible)
+	}
+	return o.sure
+}
+
+// evaluate evaluates a predicate, term at a time, on the rows of within. The caller owns the sets of the result.
+func (s *Snapshot) evaluate(ctx context.Context, p *predicate, within rowSet) outcome {
+	switch p.Op {
+	case snippet.OpAnd:
+		return s.combine(ctx, p.operands, within, slices.Clone(within), rowSet.and)
+	case snippet.OpOr:
+		return s.combine(ctx, p.operands, within, s.newSet(), rowSet.or)
+	case snippet.OpNot:
+		inner := s.evaluate(ctx, p.operands[0], within)
+		inner.possible.subtractFrom(within)
+		if inner.sure == nil {
+			return inner
+		}
+		inner.sure.subtractFrom(within)
+		return outcome{possible: inner.sure, sure: inner.possible}
+	case snippet.OpUnknown:
+		return outcome{possible: slices.Clone(within), sure: s.newSet()}
+	}
+	var yes, maybe []uint32
+	for i, t := range p.terms {
+		if i%checkEvery == 0 && ctx.Err() != nil {
+			break
+		}
+		switch s.accepts(ctx, p, t) {
+		case snippet.Yes:
+			yes = append(yes, t)
+		case snippet.Maybe:
+			maybe = append(maybe, t)
+		}
+	}
+	sure := s.union(yes, within)
+	if len(maybe) == 0 {
+		return outcome{possible: sure}
+	}
+	possible := s.union(maybe, within)
+	possible.or(sure)
+	return outcome{possible: possible, sure: sure}
+}
+
+// combine folds the outcomes of some operands into start, which is the neutral element of op.
+func (s *Snapshot) combine(
+	ctx context.Context, operands []*predicate, within, start rowSet, op func(rowSet, rowSet),
+) outcome {
+	all := outcome{possible: start}
+	for i := 0; i < len(operands) && ctx.Err() == nil; i++ {
+		one := s.evaluate(ctx, operands[i], within)
+		if all.sure != nil || one.sure != nil {
+			all.sure = all.sureRows()
+			op(all.sure, one.sureRows())
+		}
+		op(all.possible, one.possible)
+	}
+	return all
+}
+
+// union returns the rows of within that have one of the terms.
+func (s *Snapshot) union(terms []uint32, within rowSet) rowSet {
+	set := s.newSet()
+	s.eachList(terms, func(rows []uint32) {
+		for _, row := range rows {
+			set.add(row)
+		}
+	})
+	set.and(within)
+	return set
+}

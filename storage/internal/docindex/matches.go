@@ -1,0 +1,192 @@
+package docindex
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/internal/bitset"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Matches are the documents that a selector chooses, and those about which the index is undecided because the filter
+// looks into a value that the index doesn't contain (snippet.Term). Matches belong to one goroutine.
+type Matches struct {
+	s *Snapshot
+	// rows are all of these documents, and undecided is a subset of rows. Both are ascending.
+	rows, undecided []uint32
+}
+
+// Len returns the number of documents, including the undecided ones.
+func (m *Matches) Len() int { return len(m.rows) }
+
+// Undecided returns the number of undecided documents.
+func (m *Matches) Undecided() int { return len(m.undecided) }
+
+// Decide calls matches with the id of each undecided document, and keeps those for which it returns true. After an
+// error, the Matches must not be used.
+func (m *Matches) Decide(matches func(id string) (bool, error)) error {
+	var rejected []uint32
+	for _, row := range m.undecided {
+		ok, err := matches(string(m.s.id(row)))
+		if err != nil {
+			return err
+		}
+		if !ok {
+			rejected = append(rejected, row)
+		}
+	}
+	m.undecided = nil
+	if len(rejected) > 0 {
+		m.rows = slices.DeleteFunc(m.rows, func(row uint32) bool {
+			_, found := slices.BinarySearch(rejected, row)
+			return found
+		})
+	}
+	return nil
+}
+
+// Snippets returns the snippet numbers of the documents: in a bitset if that is smaller, otherwise in a sorted slice,
+// which is not nil even if it is empty. The other result is nil.
+func (m *Matches) Snippets() (sorted []uint64, set *bitset.Set) {
+	s := m.s
+	count, low, high := uint64(0), uint64(math.MaxUint64), uint64(0)
+	for _, row := range m.rows {
+		for _, run := range s.spansOf(s.snippets[row : row+1]) {
+			count, low, high = count+run.count(), min(low, run.first()), max(high, run.end())
+		}
+	}
+	if count > 0 && (high-low)/64 < count {
+		set = bitset.New(low, high)
+	} else {
+		sorted = make([]uint64, 0, count)
+	}
+	for _, row := range m.rows {
+		for _, run := range s.spansOf(s.snippets[row : row+1]) {
+			for number := run.first(); number < run.end(); number++ {
+				if set != nil {
+					set.Add(number)
+				} else {
+					sorted = append(sorted, number)
+				}
+			}
+		}
+	}
+	slices.Sort(sorted)
+	return sorted, set
+}
+
+// Page returns the ids of the first limit documents in an order, including undecided ones. If after is not nil, the page
+// begins behind the place of that document, of which only the id, the times and the ordinal count.
+func (m *Matches) Page(order snippet.Order, after *snippet.Document, limit int) []string {
+	s := m.s
+	keyOf := func(row uint32) sortKey { return sortKey{id: s.id(row), row: row} }
+	var start sortKey
+	switch order {
+	case snippet.ByCreated, snippet.ByCreatedDesc:
+		keyOf = func(row uint32) sortKey { return sortKey{ms: s.created[row], ordinal: s.ordinals[row], row: row} }
+		if after != nil {
+			start = sortKey{ms: after.CreatedMs, ordinal: after.Ordinal}
+		}
+	case snippet.ByUpdated, snippet.ByUpdatedDesc:
+		keyOf = func(row uint32) sortKey { return sortKey{ms: s.updated[row], ordinal: s.ordinals[row], row: row} }
+		if after != nil {
+			start = sortKey{ms: after.UpdatedMs, ordinal: after.Ordinal}
+		}
+	default:
+		if after != nil {
+			start = sortKey{id: []byte(after.ID)}
+		}
+	}
+	compare, rows := sortKey.compare, slices.All(m.rows)
+	if order[0] == '-' {
+		// Rows are roughly in the order of all three keys. Reading the best first rejects most others at once.
+		compare, rows = func(a, b sortKey) int { return b.compare(a) }, slices.Backward(m.rows)
+	}
+	// best collects candidates, and is cut back to the first limit whenever it has twice as many.
+	var best []sortKey
+	full := false
+	for _, row := range rows {
+		key := keyOf(row)
+		if after != nil && compare(key, start) <= 0 || full && compare(key, best[limit-1]) > 0 {
+			continue
+		}
+		if best = append(best, key); len(best) == 2*limit {
+			slices.SortFunc(best, compare)
+			best, full = best[:limit], true
+		}
+	}
+	slices.SortFunc(best, compare)
+	ids := make([]string, min(len(best), limit))
+	for i := range ids {
+		ids[i] = string(s.id(best[i].row))
+	}
+	return ids
+}
+
+// sortKey is the place of a row in a listing: either its id, or a time and its ordinal.
+type sortKey struct {
+	id      []byte
+	ms      int64
+	ordinal uint64
+	row     uint32
+}
+
+func (a sortKey) compare(b sortKey) int {
+	if a.ms != b.ms {
+		return cmp.Compare(a.ms, b.ms)
+	}
+	if a.ordinal != b.ordinal {
+		return cmp.Compare(a.ordinal, b.ordinal)
+	}
+	return bytes.Compare(a.id, b.id)
+}
+
+// Count counts the documents, none of which is undecided, and groups them by a field unless that is empty. It leaves
+// out the documents whose values the index doesn't contain, and returns their ids. It stops early if there are more than
+// maxUnknown of these, or too many groups. The error is that of ctx.
+func (m *Matches) Count(ctx context.Context, field string, maxUnknown int) (
+	count *snippet.Count, unknown []string, err error,
+) {
+	s := m.s
+	name, indexed := snippet.TermField(field)
+	id, _, exists := s.field(name)
+	if field == "" || indexed && !exists {
+		return &snippet.Count{Documents: len(m.rows)}, nil, nil
+	}
+	count = &snippet.Count{}
+	groups := map[uint32]*snippet.Group{} // by term; nil for the term of a list
+	var ofRow []*snippet.Group
+	for i := 0; i < len(m.rows) && len(unknown) <= maxUnknown && !count.TooManyGroups(); i++ {
+		if i%checkEvery == 0 && ctx.Err() != nil {
+			return nil, nil, ctx.Err()
+		}
+		known := indexed
+		ofRow = ofRow[:0]
+		for _, t := range s.termsOf(m.rows[i])[1:] {
+			if !known || s.terms[t].field != id {
+				continue
+			}
+			g, seen := groups[t]
+			if !seen {
+				if g, known = count.GroupOf(s.value(t)); known {
+					groups[t] = g
+				}
+			}
+			if g != nil {
+				ofRow = append(ofRow, g)
+			}
+		}
+		if !known {
+			unknown = append(unknown, string(s.id(m.rows[i])))
+			continue
+		}
+		count.Documents++
+		for _, g := range ofRow {
+			count.Increment(g)
+		}
+	}
+	return count, unknown, nil
+}

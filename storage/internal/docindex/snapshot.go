@@ -1,0 +1,162 @@
+package docindex
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Snapshot is the index of a collection as the view at one position sees it. It stays valid when the index changes or
+// is evicted. Any number of goroutines may use it.
+type Snapshot struct {
+	columns
+	x  *index
+	at uint64
+	// rows is the number of rows that the commits up to at have made. The columns may have more.
+	rows uint32
+}
+
+func (x *index) snapshot(at uint64) *Snapshot {
+	x.mu.RLock()
+	s := &Snapshot{columns: x.columns, x: x, at: at}
+	x.mu.RUnlock()
+	s.rows = uint32(len(s.born))
+	if s.rows > 0 && s.born[s.rows-1] > at {
+		s.rows = uint32(sort.Search(len(s.born), func(row int) bool { return s.born[row] > at }))
+	}
+	return s
+}
+
+func (s *Snapshot) newSet() rowSet { return make(rowSet, (s.rows+63)/64) }
+
+// laterDeaths returns the rows that commits after the snapshot have replaced or deleted. The caller holds s.x.mu.
+func (s *Snapshot) laterDeaths() []death {
+	deaths := s.x.deaths
+	if len(deaths) == 0 || deaths[len(deaths)-1].at <= s.at {
+		return nil
+	}
+	return deaths[sort.Search(len(deaths), func(i int) bool { return deaths[i].at > s.at }):]
+}
+
+// visible returns the rows of all documents of the snapshot.
+func (s *Snapshot) visible() rowSet {
+	set := s.newSet()
+	s.x.mu.RLock()
+	for i := range set {
+		set[i] = ^s.x.dead[i]
+	}
+	later := s.laterDeaths()
+	s.x.mu.RUnlock()
+	for _, d := range later {
+		if d.row < s.rows {
+			set.add(d.row)
+		}
+	}
+	if s.rows%64 != 0 {
+		set[len(set)-1] &= 1<<(s.rows%64) - 1
+	}
+	return set
+}
+
+// visibleOf returns those of some ascending rows that the snapshot has. It overwrites rows.
+func (s *Snapshot) visibleOf(rows []uint32) []uint32 {
+	s.x.mu.RLock()
+	defer s.x.mu.RUnlock()
+	var stillLive []uint32
+	for _, d := range s.laterDeaths() {
+		stillLive = append(stillLive, d.row)
+	}
+	slices.Sort(stillLive)
+	return slices.DeleteFunc(rows, func(row uint32) bool {
+		if !s.x.dead.has(row) {
+			return false
+		}
+		_, live := slices.BinarySearch(stillLive, row)
+		return !live
+	})
+}
+
+// field returns the id and the terms of a metadata field. ok is false if no document has had the field.
+func (s *Snapshot) field(name string) (id uint32, terms []uint32, ok bool) {
+	s.x.mu.RLock()
+	f, ok := s.x.fields[name]
+	if ok {
+		id, terms = f.id, f.terms
+	}
+	s.x.mu.RUnlock()
+	return id, below(terms, uint32(len(s.terms))), ok
+}
+
+// below returns the elements of an ascending list that are less than end.
+func below(list []uint32, end uint32) []uint32 {
+	if len(list) == 0 || list[len(list)-1] < end {
+		return list
+	}
+	n, _ := slices.BinarySearch(list, end)
+	return list[:n]
+}
+
+// find returns the term of a value, if the snapshot has it.
+func (s *Snapshot) find(field uint32, value []byte) (t uint32, ok bool) {
+	s.x.mu.RLock()
+	defer s.x.mu.RUnlock()
+	t, _, ok = s.x.lookup(field, value)
+	return t, ok && int(t) < len(s.terms)
+}
+
+// termsPerLock is the number of posting lists that are fetched under one lock.
+const termsPerLock = 256
+
+// eachList calls fn with the posting list of each term, without rows that are newer than the snapshot.
+func (s *Snapshot) eachList(terms []uint32, fn func(rows []uint32)) {
+	var lists [termsPerLock][]uint32
+	for some := range slices.Chunk(terms, len(lists)) {
+		s.x.mu.RLock()
+		for i, t := range some {
+			lists[i] = s.x.rowsOf(t)
+		}
+		s.x.mu.RUnlock()
+		for _, rows := range lists[:len(some)] {
+			fn(below(rows, s.rows))
+		}
+	}
+}
+
+// scope returns the visible rows of the ids and owners that a selector names, in ascending order. It names some.
+func (s *Snapshot) scope(selector *snippet.Selector) []uint32 {
+	var ids, owners []uint32
+	var key []byte
+	for _, id := range selector.IDs {
+		key = append(key[:0], id...)
+		if t, ok := s.find(idField, key); ok {
+			ids = append(ids, t)
+		}
+	}
+	for _, o := range selector.Owners {
+		key = snippet.AppendOwner(key[:0], o)
+		if t, ok := s.find(ownerField, key); ok {
+			owners = append(owners, t)
+		}
+	}
+	slices.Sort(owners)
+	terms := ids
+	if len(selector.IDs) == 0 {
+		terms = owners
+	}
+	terms = slices.Compact(terms) // equal ids and owners are adjacent
+	var rows []uint32
+	s.eachList(terms, func(list []uint32) { rows = append(rows, list...) })
+	if len(terms) > 1 {
+		slices.Sort(rows)
+	}
+	if len(selector.IDs) > 0 && len(selector.Owners) > 0 {
+		rows = slices.DeleteFunc(rows, func(row uint32) bool {
+			return !slices.ContainsFunc(s.termsOf(row), func(t uint32) bool {
+				_, named := slices.BinarySearch(owners, t)
+				return named
+			})
+		})
+	}
+	return s.visibleOf(rows)
+}

@@ -1,0 +1,88 @@
+package docindex
+
+import "slices"
+
+// span is a run of consecutive snippet numbers: the first number above countBits, and their count below. The zero span
+// is empty. The snippets of most documents are one span. For the others, columns.snippets has a span with the count
+// listed, whose first number is a place in columns.spanLists.
+//
+// 48 bits last for 89 years at 100,000 new snippets a second.
+type span uint64
+
+const (
+	countBits = 16
+	listed    = 1<<countBits - 1 // more than snippet.MaxSnippets
+)
+
+func newSpan(first, count uint64) span { return span(first<<countBits | count) }
+
+func (s span) first() uint64 { return uint64(s >> countBits) }
+func (s span) count() uint64 { return uint64(s & listed) }
+func (s span) end() uint64   { return s.first() + s.count() }
+
+// appendSpans appends ascending numbers as spans.
+func appendSpans(spans []span, numbers []uint64) []span {
+	for _, number := range numbers {
+		if last := len(spans) - 1; last >= 0 && spans[last].end() == number {
+			spans[last]++
+		} else {
+			spans = append(spans, newSpan(number, 1))
+		}
+	}
+	return spans
+}
+
+// spansOf returns the spans, in ascending order, for which one element of columns.snippets stands. It takes that
+// element as a slice, so that it need not allocate.
+func (c *columns) spansOf(s []span) []span {
+	switch s[0].count() {
+	case 0:
+		return nil
+	case listed:
+		return c.spanLists[s[0].first()]
+	}
+	return s
+}
+
+// changeSnippets returns the snippets of a document's new version. before are those of the previous version, which
+// snapshots may still read. The added numbers are above all numbers of before.
+func (x *index) changeSnippets(before span, added, removed []uint64) span {
+	if len(added)+len(removed) == 0 {
+		return before
+	}
+	if before.count() == listed && len(removed) == 0 {
+		// The versions of a document that only grows, such as a conversation, share one array.
+		return x.list(appendCounted(x, x.spanLists[before.first()], appendSpans(nil, added)...))
+	}
+	var numbers []uint64
+	spans := x.spansOf([]span{before})
+	for _, s := range spans {
+		for number := s.first(); number < s.end(); number++ {
+			numbers = append(numbers, number)
+		}
+	}
+	if before.count() == listed {
+		x.garbage += capBytes(spans)
+	}
+	return x.snippetsOf(slices.DeleteFunc(append(numbers, added...), func(number uint64) bool {
+		_, gone := slices.BinarySearch(removed, number)
+		return gone
+	}))
+}
+
+// snippetsOf returns the element of columns.snippets for ascending numbers.
+func (x *index) snippetsOf(numbers []uint64) span {
+	n := uint64(len(numbers))
+	switch {
+	case n == 0:
+		return 0
+	case numbers[n-1]-numbers[0] == n-1:
+		return newSpan(numbers[0], n)
+	}
+	return x.list(appendCounted(x, nil, appendSpans(nil, numbers)...))
+}
+
+func (x *index) list(spans []span) span {
+	x.spanLists = append(x.spanLists, spans)
+	return newSpan(uint64(len(x.spanLists)-1), listed)
+}

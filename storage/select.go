@@ -1,0 +1,263 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/internal/docindex"
+	"github.com/snipdb/snipdb/storage/search"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// How a view finds the documents that a selector chooses. It asks the collection's filter index in memory. While there
+// is none, because it is still being loaded or doesn't fit, the view reads documents: the few candidates that a stored
+// index names if there is such an index, and otherwise all documents of the owners or of the collection.
+
+const (
+	// fewDocuments is the number of documents that are quick to read by id: some milliseconds.
+	fewDocuments = 1_000
+	// manyDocuments is the number of documents above which a scan is assumed to be quicker than reads by id.
+	manyDocuments = 20_000
+)
+
+// matches evaluates a selector with the filter index. It returns nil if there is none for this view.
+func (s session) matches(ctx context.Context, coll uint32, selector *snippet.Selector) (*docindex.Matches, error) {
+	if s.v.db.filters == nil { // the database is read-only
+		return nil, nil
+	}
+	index := s.v.db.filters.Snapshot(coll, s.v.position.Index)
+	if index == nil {
+		return nil, nil
+	}
+	return index.Select(ctx, selector)
+}
+
+// decide reads the documents on which the filter index is undecided.
+func (s session) decide(ctx context.Context, coll uint32, selector *snippet.Selector, m *docindex.Matches) error {
+	return m.Decide(func(id string) (bool, error) {
+		d, err := s.listedDocument(coll, id)
+		if err != nil {
+			return false, err
+		}
+		return selector.Matches(ctx, d)
+	})
+}
+
+// selectSnippets implements search.View.Select.
+func (s session) selectSnippets(
+	ctx context.Context, coll uint32, selector *snippet.Selector, exhaustive bool,
+) (*search.Selection, error) {
+	m, err := s.matches(ctx, coll, selector)
+	if err != nil {
+		return nil, err
+	}
+	if m == nil {
+		return s.selectByReading(ctx, coll, selector, exhaustive)
+	}
+	if m.Undecided() > fewDocuments && !exhaustive {
+		return nil, nil
+	}
+	if err := s.decide(ctx, coll, selector, m); err != nil {
+		return nil, err
+	}
+	sorted, set := m.Snippets()
+	return &search.Selection{Documents: m.Len(), Sorted: sorted, Set: set}, nil
+}
+
+// selectByReading is selectSnippets without the filter index.
+func (s session) selectByReading(
+	ctx context.Context, coll uint32, selector *snippet.Selector, exhaustive bool,
+) (*search.Selection, error) {
+	most := fewDocuments
+	if exhaustive {
+		most = manyDocuments
+	}
+	ids, err := s.candidateIDs(ctx, coll, selector, most)
+	if err != nil || ids == nil && !exhaustive {
+		return nil, err
+	}
+	if ids == nil && len(selector.Owners) == 0 {
+		return s.selectByScan(ctx, coll, selector)
+	}
+	if ids == nil {
+		if ids, err = s.ownedIDs(ctx, coll, selector.Owners, -1); err != nil {
+			return nil, err
+		}
+	}
+	found := &search.Selection{}
+	var failed error
+	err = s.eachMatch(ctx, coll, selector, ids, func(d *snippet.Document) {
+		if found.Documents++; failed == nil {
+			found.Sorted, failed = s.appendSnippetNumbers(ctx, found.Sorted, coll, d, 0, d.SnippetCount)
+		}
+	})
+	if err = cmp.Or(err, failed); err != nil {
+		return nil, err
+	}
+	slices.Sort(found.Sorted)
+	return found, nil
+}
+
+// selectByScan reads all documents of a collection, and then all snippet numbers.
+func (s session) selectByScan(
+	ctx context.Context, coll uint32, selector *snippet.Selector,
+) (_ *search.Selection, err error) {
+	var ordinals []uint64
+	for d := range (filterView{s}).Documents(ctx, coll, &err) {
+		ok, err := selector.Matches(ctx, d)
+		if err != nil {
+			return nil, err
+		}
+		if ok {
+			ordinals = append(ordinals, d.Ordinal)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	found := &search.Selection{Documents: len(ordinals)}
+	if len(ordinals) == 0 {
+		return found, nil
+	}
+	slices.Sort(ordinals)
+	for ordinal, numbers := range (filterView{s}).SnippetNumbers(ctx, coll, &err) {
+		if _, ok := slices.BinarySearch(ordinals, ordinal); ok {
+			found.Sorted = append(found.Sorted, numbers...)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	slices.Sort(found.Sorted)
+	return found, nil
+}
+
+// candidateIDs returns the sorted ids of all documents that a selector may choose, from the selector itself or from a
+// stored index. It returns nil if no index narrows them down to most. Among owners it reads only the owners' listings.
+func (s session) candidateIDs(
+	ctx context.Context, coll uint32, selector *snippet.Selector, most int,
+) (ids []string, err error) {
+	if len(selector.IDs) > 0 {
+		return slices.Compact(slices.Clone(selector.IDs)), nil
+	}
+	if len(selector.Owners) > 0 {
+		return s.ownedIDs(ctx, coll, selector.Owners, most)
+	}
+	var found candidates
+	if selector.Filter != nil {
+		found, err = s.fieldCandidates(ctx, coll, selector.Filter, most)
+	}
+	if err == nil && found == nil && selector.Updated.Bounded() {
+		found, err = s.inPeriod(ctx, appendListingPrefix(nil, coll, listUpdated), selector.Updated, most)
+	}
+	if err == nil && found == nil && selector.Created.Bounded() {
+		found, err = s.inPeriod(ctx, appendListingPrefix(nil, coll, listCreated), selector.Created, most)
+	}
+	return found.ids(), err
+}
+
+// inPeriod returns the documents of a listing by time that are in a period, or nil if there are more than most.
+func (s session) inPeriod(ctx context.Context, prefix []byte, p snippet.Period, most int) (candidates, error) {
+	lo, hi := periodKeys(prefix, p)
+	return s.listed(ctx, lo, hi, most)
+}
+
+// periodKeys returns the range of keys that a period has in the listing by time with this prefix.
+func periodKeys(prefix []byte, p snippet.Period) (lo, hi []byte) {
+	lo, hi = prefix, prefixEnd(prefix)
+	if p.Since != nil {
+		lo = appendTime(bytes.Clone(prefix), *p.Since)
+	}
+	if p.Before != nil {
+		hi = appendTime(bytes.Clone(prefix), *p.Before)
+	}
+	return lo, hi
+}
+
+// ownedIDs returns the sorted ids of the documents of some owners, or nil if there are more than most, which is negative
+// for no limit.
+func (s session) ownedIDs(ctx context.Context, coll uint32, owners []snippet.Owner, most int) (_ []string, err error) {
+	ids := []string{}
+	for i, o := range owners {
+		if slices.Contains(owners[:i], o) {
+			continue
+		}
+		prefix := snippet.AppendOwner(appendListingPrefix(nil, coll, listOwnerID), o)
+		for key := range s.rows(ctx, cfListing, prefix, prefixEnd(prefix), scanKeysOnly, &err) {
+			if len(ids) == most {
+				return nil, nil
+			}
+			ids = append(ids, string(key[len(prefix):]))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	slices.Sort(ids)
+	return ids, nil
+}
+
+// eachMatch calls fn for each of some documents that exists and that a selector chooses.
+func (s session) eachMatch(
+	ctx context.Context, coll uint32, selector *snippet.Selector, ids []string, fn func(*snippet.Document),
+) error {
+	for _, id := range ids {
+		d, err := readDocument(s, coll, id)
+		if err != nil {
+			return err
+		}
+		if d == nil {
+			continue
+		}
+		ok, err := selector.Matches(ctx, d)
+		if err != nil {
+			return err
+		}
+		if ok {
+			fn(d)
+		}
+	}
+	return nil
+}
+
+// appendSnippetNumbers appends the numbers of a document's snippets with indexes in [from, to).
+func (s session) appendSnippetNumbers(
+	ctx context.Context, numbers []uint64, coll uint32, d *snippet.Document, from, to int,
+) ([]uint64, error) {
+	metas, err := s.snippetMetas(ctx, coll, d, from, to)
+	for _, m := range metas {
+		numbers = append(numbers, m.Number)
+	}
+	return numbers, err
+}
+
+// Count counts the documents that a listing with the query would return, and groups them by a metadata field unless
+// groupBy is empty. It uses the filter index, and returns nil if there is none or it can't decide on many documents: the
+// caller then counts the pages of Documents with snippet.Count.Add.
+func (v *View) Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error) {
+	count, err := read(v, func(s session) (*snippet.Count, error) { return s.count(ctx, coll, q.Selector(), groupBy) })
+	if err != nil {
+		return nil, fmt.Errorf("storage: count documents: %w", err)
+	}
+	return count, nil
+}
+
+func (s session) count(
+	ctx context.Context, coll uint32, selector *snippet.Selector, groupBy string,
+) (*snippet.Count, error) {
+	m, err := s.matches(ctx, coll, selector)
+	if err != nil || m == nil || m.Undecided() > fewDocuments {
+		return nil, err
+	}
+	if err := s.decide(ctx, coll, selector, m); err != nil {
+		return nil, err
+	}
+	count, unknown, err := m.Count(ctx, groupBy, fewDocuments)
+	if err != nil || len(unknown) > fewDocuments {
+		return nil, err
+	}
+	return count, s.eachMatch(ctx, coll, selector, unknown, func(d *snippet.Document) { count.Add(d.Metadata, groupBy) })
+}

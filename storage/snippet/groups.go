@@ -1,0 +1,103 @@
+package snippet
+
+import (
+	"cmp"
+	"slices"
+)
+
+// MaxGroups bounds the distinct values in a count by a field.
+const MaxGroups = 1_000
+
+// Count is the number of documents that a query finds and, if it groups by a field, their numbers by its values. Values
+// that a filter takes for equal form one group: 1 and 1.0, or one time in several zones. A list counts in the group of
+// each of its elements.
+type Count struct {
+	Documents int
+	groups    map[string]*Group // by equality key
+}
+
+// Group is a value of a field, with the number of documents that have it.
+type Group struct {
+	// Value is JSON. Of several spellings of a time it is the least, so that it doesn't depend on the order in which
+	// documents were counted.
+	Value     string
+	Documents int
+	// last is the value of Count.Documents when the group was last incremented. It keeps a document with the same
+	// value twice from counting twice.
+	last int
+}
+
+// Add counts a document with this canonical metadata. If field is not empty, the document also counts in the groups of
+// its values of that field.
+func (c *Count) Add(metadata []byte, field string) {
+	c.Documents++
+	if field == "" {
+		return
+	}
+	newPath(field).each(metadata, func(raw []byte) bool {
+		if raw[0] != '[' {
+			c.Increment(c.group(canonicalValue(raw)))
+			return false
+		}
+		for element := range arrayElements(raw) {
+			c.Increment(c.group(canonicalValue(element)))
+		}
+		return false
+	})
+}
+
+// GroupOf returns the group of a term, for a caller that counts terms instead of metadata: it increments Documents for
+// each document, and then calls Increment for the group of each term. The group is nil for a list, whose elements have
+// terms of their own. ok is false if the term doesn't contain its value, so that the document must be counted with Add.
+func (c *Count) GroupOf(t Term) (g *Group, ok bool) {
+	if t.opaque() {
+		return nil, t[1] == '[' && !t.element()
+	}
+	return c.group(t.value()), true
+}
+
+// Increment counts the current document in a group, unless it is counted there already.
+func (c *Count) Increment(g *Group) {
+	if g.last != c.Documents {
+		g.last = c.Documents
+		g.Documents++
+	}
+}
+
+func (c *Count) group(v operand) *Group {
+	key, value := v.equalityKey(), string(v.appendNormalized(nil))
+	g := c.groups[key]
+	if g == nil {
+		if c.groups == nil {
+			c.groups = map[string]*Group{}
+		}
+		g = &Group{Value: value}
+		c.groups[key] = g
+	}
+	g.Value = min(g.Value, value)
+	return g
+}
+
+// Merge adds the count of other documents, such as those of another shard. groups are what Groups has returned there.
+func (c *Count) Merge(documents int, groups []Group) {
+	c.Documents += documents
+	for _, g := range groups {
+		c.group(canonicalValue([]byte(g.Value))).Documents += g.Documents
+	}
+}
+
+// TooManyGroups reports whether there are more than MaxGroups groups. Counting may stop then, so the numbers may be too
+// low.
+func (c *Count) TooManyGroups() bool { return len(c.groups) > MaxGroups }
+
+// Groups returns the groups, the largest first, and groups of equal size by value.
+func (c *Count) Groups() []Group {
+	var groups []Group
+	for _, g := range c.groups {
+		groups = append(groups, Group{Value: g.Value, Documents: g.Documents})
+	}
+	slices.SortFunc(groups, func(a, b Group) int {
+		return cmp.Or(cmp.Compare(b.Documents, a.Documents), cmp.Compare(a.Value, b.Value))
+	})
+	return groups
+}

@@ -1,0 +1,69 @@
+package snippet
+
+import (
+	"context"
+	"slices"
+)
+
+// Selector is everything by which a search, a listing or a count chooses documents. A document must meet all of its
+// conditions. The zero Selector chooses all documents.
+type Selector struct {
+	// Owners, if not empty, chooses the documents of these owners.
+	Owners []Owner
+	// IDs, if not empty, chooses the documents with these ids. It is sorted.
+	IDs              []string
+	Filter           *Filter
+	Created, Updated Period
+	// NowMs leaves out documents that have expired at that time; 0 keeps them.
+	NowMs int64
+}
+
+// Period is a half-open interval of Unix milliseconds. A nil bound is no bound.
+type Period struct{ Since, Before *int64 }
+
+// Bounded reports whether the period excludes any time.
+func (p Period) Bounded() bool { return p.Since != nil || p.Before != nil }
+
+// Has reports whether a time is in the period.
+func (p Period) Has(ms int64) bool {
+	return (p.Since == nil || ms >= *p.Since) && (p.Before == nil || ms < *p.Before)
+}
+
+// Matches reports whether the selector chooses a document. The error is that of ctx, which is checked while the filter
+// is evaluated.
+func (s *Selector) Matches(ctx context.Context, d *Document) (bool, error) {
+	if len(s.IDs) > 0 {
+		if _, named := slices.BinarySearch(s.IDs, d.ID); !named {
+			return false, nil
+		}
+	}
+	if len(s.Owners) > 0 && !slices.Contains(s.Owners, d.Owner) ||
+		!s.Created.Has(d.CreatedMs) || !s.Updated.Has(d.UpdatedMs) || d.ExpiredAt(s.NowMs) {
+		return false, nil
+	}
+	matches := s.Filter == nil || s.Filter.node.holds(ctx, d.Metadata)
+	if err := ctx.Err(); err != nil {
+		return false, err
+	}
+	return matches, nil
+}
+
+// Selector returns the conditions of a normalized search.
+func (s *Search) Selector() *Selector {
+	return &Selector{
+		Owners:  s.Owners,
+		IDs:     s.IDs,
+		Filter:  s.Filter,
+		Updated: Period{s.UpdatedSince, s.UpdatedBefore},
+		NowMs:   s.NowMs,
+	}
+}
+
+// Selector returns the conditions of a listing.
+func (q *ListQuery) Selector() *Selector {
+	s := &Selector{Filter: q.Filter, Updated: Period{q.UpdatedSince, q.UpdatedBefore}, NowMs: q.NowMs}
+	if !q.Owner.IsZero() {
+		s.Owners = []Owner{q.Owner}
+	}
+	return s
+}
