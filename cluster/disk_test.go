@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -220,9 +221,11 @@ type heldLog struct {
 }
 
 type fullDisk struct {
-	mu      sync.Mutex
-	cond    *sync.Cond
-	full    bool
+	mu   sync.Mutex
+	cond *sync.Cond
+	full bool
+	// fillsAt, if set, makes the disk full when an entry with these bytes is written.
+	fillsAt atomic.Pointer[[]byte]
 	waiting atomic.Int32
 }
 
@@ -250,6 +253,11 @@ func (f *fullDisk) wait() {
 }
 
 func (l heldLog) StoreLogs(logs []*raft.Log) error {
+	if marker := l.full.fillsAt.Load(); marker != nil &&
+		slices.ContainsFunc(logs, func(e *raft.Log) bool { return bytes.Contains(e.Data, *marker) }) {
+		l.full.fillsAt.Store(nil)
+		l.full.set(true)
+	}
 	l.full.wait()
 	return l.Store.StoreLogs(logs)
 }
@@ -273,7 +281,10 @@ func TestALeaderOutOfSpaceIsReplaced(t *testing.T) {
 	c.three()
 	c.write("before", "x")
 	old := c.leader()
-	held[old.id].set(true)
+	// If the disk filled up earlier, one of the leader's own entries could get stuck instead. The write would then
+	// never leave the queue, and be refused as not applied.
+	marker := []byte("stuck")
+	held[old.id].fillsAt.Store(&marker)
 	outcome := make(chan error, 1)
 	go func() {
 		_, err := old.Propose(t.Context(), put("stuck", "x"))

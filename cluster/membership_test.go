@@ -367,7 +367,7 @@ func TestStatusShowsADeadNodeAsUnreachable(t *testing.T) {
 }
 
 // The node that bootstraps a cluster dies, and finishes after a restart. term is that of its votes.
-func TestFoundingSurvivesACrash(t *testing.T) {
+func TestBootstrapSurvivesACrash(t *testing.T) {
 	for name, term := range map[string]uint64{
 		"after the claim":                         0,
 		"between Raft's first term and entry":     1,

@@ -106,7 +106,7 @@ func TestAVoterThatLostItsLogButNotItsSnapshotHasNoVote(t *testing.T) {
 }
 
 // It can't know whether its cluster still exists elsewhere.
-func TestASingleNodeThatLostItsDataFoundsNoNewCluster(t *testing.T) {
+func TestASingleNodeThatLostItsDataBootstrapsNoNewCluster(t *testing.T) {
 	c := newTestCluster(t)
 	n := c.start("n1", 0)
 	c.write("d", "x")
