@@ -99,7 +99,7 @@ spec:
           ports:
             - {name: http, containerPort: 8001}
             - {name: raft, containerPort: 7001}
-          # A node answers only once its data is open, which takes minutes if much of the log has to be applied.
+          # A node responds only once its data is open, which takes minutes if much of the log has to be applied.
           startupProbe:
             httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 5

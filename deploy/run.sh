@@ -171,7 +171,7 @@ YAML
 }
 
 # import_godoc imports the most useful packages first, because snippets are embedded
-# in the order they arrive. It leaves out those for compilers and debuggers: questions
+# in the order they arrive. It leaves out those for compilers and debuggers: queries
 # about files and lines would find them before all others.
 import_godoc() {
   local source package
@@ -223,13 +223,13 @@ embedded() {
 
 # ask searches by words and meaning once the first packages are embedded.
 ask() {
-  local question='read a file line by line' i done=0 all=0 speed waiting
+  local query='read a file line by line' i done=0 all=0 speed waiting
   for ((i = 0; i < 60; i++)); do
     if read -r done all speed waiting < <(embedded) && [ "$done" -ge 900 ]; then break; fi
     sleep 1
   done
-  say "Searching by meaning: $question ($done of $all snippets are embedded so far)"
-  snipctl search "$collection" "$question" --group-by document --limit 5 2>/dev/null || fail "the search failed"
+  say "Searching by meaning: $query ($done of $all snippets are embedded so far)"
+  snipctl search "$collection" "$query" --group-by document --limit 5 2>/dev/null || fail "the search failed"
 }
 
 # show_progress says how far the embedder is. It fails until no snippet waits for it.

@@ -1,5 +1,5 @@
 // A small model behind OpenAI's embeddings protocol: POST /v1/embeddings {"model": "...", "input": [...]}.
-// It runs on the processor, and listens on loopback only.
+// It runs on the CPU, and listens on loopback only.
 //
 //   npm ci --ignore-scripts && node server.js [PORT [MODEL]]
 //
@@ -85,13 +85,13 @@ async function work() {
   working = false;
 }
 
-function answer(response, status, body) {
+function respond(response, status, body) {
   response.writeHead(status, { "Content-Type": "application/json" });
   response.end(JSON.stringify(body));
 }
 
 function refuse(response, status, message) {
-  answer(response, status, { error: { message, type: "invalid_request_error" } });
+  respond(response, status, { error: { message, type: "invalid_request_error" } });
 }
 
 async function read(request) {
@@ -123,7 +123,7 @@ async function handle(request, response) {
   }
   try {
     const vectors = await embed(texts);
-    answer(response, 200, {
+    respond(response, 200, {
       object: "list",
       model: modelName,
       data: vectors.map((embedding, index) => ({ object: "embedding", index, embedding })),

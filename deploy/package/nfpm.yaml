@@ -8,7 +8,7 @@ priority: optional
 maintainer: snipdb <https://github.com/snipdb/snipdb>
 description: |
   A replicated database for text snippets and their embeddings
-  Every node holds all the data and answers searches by keyword, by vector, or both.
+  Every node holds all the data and serves searches by keyword, by vector, or both.
   Writes go through Raft. snipctl is the client for the command line.
 homepage: https://github.com/snipdb/snipdb
 license: Apache-2.0

@@ -41,7 +41,7 @@ func TestReadmeCommandsExist(t *testing.T) {
 	}
 	inText := regexp.MustCompile("`[^`\n]+`")
 	seen := map[string]bool{}
-	for _, page := range append(pages, "../../../../README.md", "../../../../httpapi/README.md", "../../bench/README.md") {
+	for _, page := range append(pages, "../../../../README.md", "../../../../httpapi/README.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -138,7 +138,8 @@ var never = map[string][]string{
 
 // withoutCgo are the packages that must build with CGO_ENABLED=0.
 var withoutCgo = []string{
-	"storage/snippet", "storage/failpoint", "fsm/command", "cluster/contract", "httpapi/wire", "httpapi", "httpapi/client", "cmd/snipctl", "cluster",
+	"storage/snippet", "storage/failpoint", "fsm/command", "cluster/contract", "httpapi/wire", "httpapi", "httpapi/client",
+	"httpapi/importer", "cmd/snipctl", "cluster",
 }
 
 // listed is the output of `go list` for a package.
@@ -308,7 +309,8 @@ func filesThat(t *testing.T, wanted func(name string) bool) []string {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && name != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "bin" || d.Name() == "data" || d.Name() == "testdata"):
+		case d.IsDir() && name != "." && name != ".github" &&
+			(strings.HasPrefix(d.Name(), ".") || d.Name() == "bin" || d.Name() == "data" || d.Name() == "testdata"):
 			return filepath.SkipDir
 		case !d.IsDir() && wanted(name):
 			files = append(files, name)
