@@ -11,7 +11,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is down"
-          description: "It has not answered Prometheus for 30 seconds."
+          description: "It has not responded to Prometheus for 30 seconds."
           runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbnodedown
       - alert: SnipdbNodeNotReady
         expr: snipdb_cluster_ready == 0
@@ -138,7 +138,7 @@ groups:
           severity: critical
         annotations:
           summary: "The nodes of {{ $labels.cluster }} have different data, and there is no majority"
-          description: "{{ $labels.instance }} differs from another node. Clients get different answers from different nodes."
+          description: "{{ $labels.instance }} differs from another node. Clients get different responses from different nodes."
           runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbstatedisputed
       - alert: SnipdbStateUnchecked
         expr: >-
@@ -169,7 +169,7 @@ groups:
           severity: warning
         annotations:
           summary: "No data has moved from shard {{ $labels.group }} of {{ $labels.cluster }} for 15 minutes"
-          description: "Its move to other shards is not finished. Clients notice nothing, but the shard gets no smaller."
+          description: "Its slots have not finished moving to other shards. Clients notice nothing, but the shard gets no smaller."
           runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbmovestuck
       - alert: SnipdbJointWriteStuck
         expr: >-
@@ -178,8 +178,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A write in several shards has waited for its end for {{ $value | humanizeDuration }} on {{ $labels.instance }}"
-          description: "Until then, writes to its documents fail."
+          summary: "A cross-shard transaction has been unresolved for {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          description: "Its documents are locked until it is resolved."
           runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbjointwritestuck
       - alert: SnipdbShardsUnequal
         expr: >-
@@ -262,7 +262,7 @@ groups:
           severity: warning
         annotations:
           summary: "A request handler of {{ $labels.instance }} panicked"
-          description: "This is a bug. The request failed, and the node goes on."
+          description: "This is a bug. The request failed, and the node keeps running."
           runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbpanics
   - name: snipdb-admission
     rules:
@@ -577,7 +577,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.cluster }} can be restored up to {{ $value | humanizeDuration }} ago only"
+          summary: "{{ $labels.cluster }} can only be restored to {{ $value | humanizeDuration }} ago or earlier"
           description: "The archive of the log is behind or has a gap. A lost cluster would lose all writes since then."
           runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbbackuplogold
       - alert: SnipdbNoBackup
@@ -607,20 +607,20 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: "The backup store of {{ $labels.cluster }} has backups of {{ $value }} clusters that make none any more"
+          summary: "The backup store of {{ $labels.cluster }} has backups of {{ $value }} clusters that no longer make backups"
           description: "Nothing prunes them, so they take up space for ever."
           runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbbackupsidle
   - name: snipdb-process
     rules:
       - alert: SnipdbClockWrong
         expr: >-
-          abs(snipdb_process_clock_seconds - timestamp(snipdb_process_clock_seconds)) > 60
+          abs(snipdb_process_clock_seconds - timestamp(snipdb_process_clock_seconds)) > 5
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} wrong"
-          description: "It dates documents, decides when they and tokens expire, and misleads a restore to a moment."
+          summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
+          description: "The clock sets document timestamps and decides when documents and tokens expire. With clocks 10 seconds apart, a restore may keep only part of a cross-shard transaction."
           runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbclockwrong
       - alert: SnipdbMemoryHigh
         expr: >-

@@ -235,7 +235,7 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 90m
         exp_samples: []
-  - name: a node without answer
+  - name: a node that doesn't respond
     interval: 15s
     input_series:
       - {series: 'up{instance="a",job="snipdb",cluster="c"}', values: '0x400'}
@@ -890,11 +890,11 @@ tests:
         eval_time: 5m
         exp_samples:
           - {labels: '{alertname="SnipdbBackupsIdle"}', value: 1}
-  - name: a node whose clock is three days ahead
+  - name: a node whose clock is six seconds ahead, and one within the limit
     interval: 15s
     input_series:
-      - {series: 'snipdb_process_clock_seconds{instance="a",job="snipdb",cluster="c"}', values: '0+15x400'}
-      - {series: 'snipdb_process_clock_seconds{instance="b",job="snipdb",cluster="c"}', values: '259200+15x400'}
+      - {series: 'snipdb_process_clock_seconds{instance="a",job="snipdb",cluster="c"}', values: '4+15x400'}
+      - {series: 'snipdb_process_clock_seconds{instance="b",job="snipdb",cluster="c"}', values: '6+15x400'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 3m
@@ -959,7 +959,7 @@ tests:
         eval_time: 85m
         exp_samples:
           - {labels: '{alertname="SnipdbMoveStuck",group="default"}', value: 1}
-  - name: a joint write whose end nobody knows
+  - name: an unresolved cross-shard transaction
     interval: 15s
     input_series:
       - {series: 'snipdb_shards_joint_wait_seconds{instance="a",job="snipdb",cluster="c",group="b"}', values: '0+15x400'}

@@ -63,9 +63,10 @@ const (
 	// diskSpare is how many times its low-water mark a node should have left.
 	diskSpare = 2
 
-	// Clocks only date documents and expire idempotency keys.
+	// Clocks set document timestamps and expire idempotency keys. With several shards, a restore keeps cross-shard
+	// transactions atomic only if the clocks were less than clockFail apart (clockChange in package cluster).
 	clockWarn = 500 * time.Millisecond
-	clockFail = time.Minute
+	clockFail = 10 * time.Second
 
 	// How long a certificate is still valid, as in the alerts.
 	certificateWarn = 30 * 24 * time.Hour
@@ -135,8 +136,8 @@ func Nodes(s *wire.Status) []Check {
 	return append(checks, majority(where, voters, up, without))
 }
 
-// majority judges whether the cluster or shard can lose another node. One that still has to get its vote counts as
-// missing.
+// majority judges whether the cluster or shard can lose another node. A node that is still waiting for its vote counts
+// as missing.
 func majority(where string, voters, up int, without []string) Check {
 	all, quorum := voters+len(without), voters/2+1
 	found := fmt.Sprintf("%d of %d voters are up, %d are needed", up, all, quorum)
@@ -250,7 +251,7 @@ func refusals(n wire.NodeStatus) []Check {
 	return checks
 }
 
-// IDs finds nodes of different shards with the same id. Commands that name one of them may reach the other.
+// IDs finds nodes of different shards that have the same id. A command meant for one of them may reach the other.
 func IDs(s *wire.Status) (checks []Check) {
 	shardOf := map[string]string{}
 	for _, shard := range s.Shards {
@@ -393,7 +394,7 @@ func Metrics(node string, values map[string]float64, budget uint64) []Check {
 		collection, _, _ = strings.Cut(collection, `"`)
 		checks = append(checks, newCheck("vectors", node, Warn,
 			fmt.Sprintf("%s of the collection %s are only on disk", bytesText(uint64(values[name])), collection),
-			"Searches in it are slower. Give the nodes as much more --vector-memory."))
+			"Searches in it are slower. Raise the nodes' --vector-memory by that much."))
 	}
 	return checks
 }

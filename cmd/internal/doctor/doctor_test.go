@@ -187,6 +187,9 @@ func TestClocks(t *testing.T) {
 	}{
 		{"in step", two, []ClockSample{sample("n1", 0, 2*time.Millisecond), sample("n2", 20*time.Millisecond, 2*time.Millisecond)}, OK},
 		{"two seconds apart", two, []ClockSample{sample("n1", 0, 2*time.Millisecond), sample("n2", 2*time.Second, 2*time.Millisecond)}, Warn},
+		{"too far apart for a restore of shards", two, []ClockSample{
+			sample("n1", 0, 2*time.Millisecond), sample("n2", 11*time.Second, 2*time.Millisecond),
+		}, Fail},
 		{"an hour apart", two, []ClockSample{sample("n1", -time.Hour, 2*time.Millisecond), sample("n2", 0, 2*time.Millisecond)}, Fail},
 		{"a slow answer is too inaccurate", two, []ClockSample{sample("n1", 0, 2*time.Millisecond), sample("n2", 600*time.Millisecond, 900*time.Millisecond)}, OK},
 		{"the fastest answer counts", two, []ClockSample{sample("n1", 0, 2*time.Millisecond), sample("n2", time.Hour, time.Second), sample("n2", 0, 2*time.Millisecond)}, OK},
