@@ -48,7 +48,7 @@
 /** @typedef {{ hits: Hit[], unembedded: number, took_ms: number, warning?: string }} SearchResult */
 /** @template T @typedef {{ items: T[], next_cursor?: string }} Page */
 
-/** A request that failed: the node refused it, or didn't answer. */
+/** A request that failed: the node refused it, or didn't respond. */
 export class Failure extends Error {
   /**
    * @param {string} code one of the API's, or "unreachable"
@@ -93,13 +93,13 @@ export const access = {
  * `key` makes a write safe to repeat.
  */
 
-/** @typedef {{ headers: Headers, text: string, json: () => any }} Answer */
+/** @typedef {{ headers: Headers, text: string, json: () => any }} Reply */
 
 /**
- * Sends a request and reads the answer. It throws a Failure unless the status is 2xx.
+ * Sends a request and reads the response. It throws a Failure unless the status is 2xx.
  * @param {string} path without the first slash
  * @param {Options} [options]
- * @returns {Promise<Answer>}
+ * @returns {Promise<Reply>}
  */
 export async function send(path, options = {}) {
   const headers = new Headers();
@@ -114,10 +114,10 @@ export async function send(path, options = {}) {
   const body = options.json === undefined ? options.body : JSON.stringify(options.json);
   const method = options.method ?? "GET";
   try {
-    const answer = await fetch(path, { method, headers, body, signal, cache: "no-store" });
-    const text = await answer.text();
-    if (!answer.ok) throw refusal(answer, text, token);
-    return { headers: answer.headers, text, json: () => parse(text) };
+    const response = await fetch(path, { method, headers, body, signal, cache: "no-store" });
+    const text = await response.text();
+    if (!response.ok) throw refusal(response, text, token);
+    return { headers: response.headers, text, json: () => parse(text) };
   } catch (error) {
     if (error instanceof Failure || options.signal?.aborted) throw error;
     const detail = limit.aborted ? "The node did not answer in time." : "The node does not answer.";
@@ -130,31 +130,31 @@ export function parse(text) {
   try {
     return JSON.parse(text);
   } catch {
-    throw new Failure("unknown", "The answer is not the node's. Is there a proxy that wants you to sign in?");
+    throw new Failure("unknown", "The response is not from the node. Is there a proxy that wants you to sign in?");
   }
 }
 
-/** @param {Response} answer @param {string} text @param {string} token */
-function refusal(answer, text, token) {
+/** @param {Response} response @param {string} text @param {string} token */
+function refusal(response, text, token) {
   /** @type {any} */
   let problem = {};
   try {
     problem = JSON.parse(text);
   } catch {
-    // A proxy may answer something else.
+    // A proxy may send something other than JSON.
   }
-  // Answers to earlier requests may come after somebody signed in, or after the refusal of what he tried.
-  if (answer.status === 401 && token === access.token && !access.needed) {
+  // The response to an earlier request may arrive after the user has signed in, or after a newer token was refused.
+  if (response.status === 401 && token === access.token && !access.needed) {
     access.needed = true;
     access.refusal = token ? sentence(problem.detail ?? "the token was refused") : "";
     access.token = "";
   }
-  const detail = problem.detail ?? `The answer was ${answer.status} ${answer.statusText}.`;
-  return new Failure(problem.code ?? "unknown", sentence(detail), { ...problem, status: answer.status });
+  const detail = problem.detail ?? `The response was ${response.status} ${response.statusText}.`;
+  return new Failure(problem.code ?? "unknown", sentence(detail), { ...problem, status: response.status });
 }
 
 /**
- * Sends a request and reads the JSON of its answer.
+ * Sends a request and reads the JSON of its response.
  * @param {string} path
  * @param {Options} [options]
  * @returns {Promise<any>}

@@ -14,7 +14,7 @@ import { resting } from "./live.js";
 /** @typedef {import("./api.js").Hit} Hit */
 
 const perPage = 20;
-/** Milliseconds between two looks at the collection itself. */
+/** Milliseconds between polls of the collection's status. */
 const pause = 4000;
 
 const modes = /** @type {Record<string, string>} */ ({
@@ -52,19 +52,19 @@ export function collectionPage(name, params, tools) {
     mode = next.get("mode") ?? "hybrid";
     conditions = filters.parse(next.get("where"));
     filtering ||= conditions.length > 0;
-    void look();
+    void load();
   }
 
-  /** Puts what is asked for into the address, so that it can be shared and gone back to. */
+  /** Puts the query into the URL, so that it can be shared and is in the browser's history. */
   function go() {
     const where = filters.print(conditions);
     const next = `#/${name}${query({ q: text, mode: mode === "hybrid" ? "" : mode, where })}`;
-    if (next === location.hash) void look();
+    if (next === location.hash) void load();
     else location.hash = next;
   }
 
   /** Searches, or lists the newest documents. `further` gets the next ones. @param {boolean} [further] */
-  async function look(further = false) {
+  async function load(further = false) {
     request.abort();
     request = new AbortController();
     const { signal } = request;
@@ -86,7 +86,7 @@ export function collectionPage(name, params, tools) {
   async function search(further, signal) {
     const owner = filters.owner(conditions);
     const before = further && result ? result.hits : [];
-    const answer = /** @type {import("./api.js").SearchResult} */ (
+    const response = /** @type {import("./api.js").SearchResult} */ (
       await ask(at(name, "search"), {
         method: "POST",
         signal,
@@ -101,9 +101,9 @@ export function collectionPage(name, params, tools) {
         },
       })
     );
-    more = answer.hits.length === perPage && before.length + perPage < 1000;
-    result = { ...answer, hits: [...before, ...answer.hits] };
-    learn(answer.hits);
+    more = response.hits.length === perPage && before.length + perPage < 1000;
+    result = { ...response, hits: [...before, ...response.hits] };
+    learn(response.hits);
   }
 
   /** @param {boolean} further @param {AbortSignal} signal */
@@ -252,14 +252,14 @@ export function collectionPage(name, params, tools) {
       !failure &&
       h(
         "button.more",
-        { type: "button", disabled: busy, onclick: () => look(true) },
+        { type: "button", disabled: busy, onclick: () => load(true) },
         busy ? "Reading …" : "Show more",
       ),
   ];
 
-  /** @param {import("./api.js").SearchResult} answer */
-  function found(answer) {
-    const { hits } = answer;
+  /** @param {import("./api.js").SearchResult} response */
+  function found(response) {
+    const { hits } = response;
     const number = more ? `The best ${count(hits.length)} hits` : counted(hits.length, "hit");
     return h(
       "section",
@@ -268,14 +268,14 @@ export function collectionPage(name, params, tools) {
         "p.sub",
         { role: "status" },
         hits.length === 0 ? "Nothing found" : number,
-        ` in ${duration(answer.took_ms / 1000)}`,
+        ` in ${duration(response.took_ms / 1000)}`,
       ),
-      answer.warning && h("p.note", null, answer.warning),
-      answer.unembedded > 0 &&
+      response.warning && h("p.note", null, response.warning),
+      response.unembedded > 0 &&
         h(
           "p.note",
           null,
-          `${counted(answer.unembedded, "snippet has", "snippets have")} no vector yet, so their meaning is not found.`,
+          `${counted(response.unembedded, "snippet has", "snippets have")} no vector yet, so their meaning is not found.`,
         ),
       hits.length > 0
         ? list(name, hits, narrow)
@@ -333,7 +333,7 @@ export function collectionPage(name, params, tools) {
       "div.empty",
       { role: "alert" },
       h("p", null, error.message),
-      h("button", { type: "button", onclick: () => look() }, "Try again"),
+      h("button", { type: "button", onclick: () => load() }, "Try again"),
     );
   }
 

@@ -10,9 +10,9 @@ import { live, resting } from "./live.js";
 const perPage = 1000;
 /** How many rows are shown at first, and more at a time. */
 const step = 50;
-/** Milliseconds between two looks at the progress of embedders. */
+/** Milliseconds between polls of the progress of embedders. */
 const pause = 4000;
-/** How many collections are asked for one by one when there are too many to ask for all again. */
+/** How many collections are polled one by one when the list is too long to fetch again. */
 const most = 10;
 
 export const collections = {
@@ -24,7 +24,7 @@ export const collections = {
 };
 
 /**
- * When each collection had how many vectors to wait for, to tell how long it takes.
+ * An earlier sample of each collection's pending count, to estimate the remaining time.
  * @type {Map<string, { time: number, pending: number }>}
  */
 const before = new Map();
@@ -36,7 +36,7 @@ function keep(one) {
     before.set(one.name, { time: Date.now(), pending: one.embedding.pending });
 }
 
-/** How often the list was asked for. Answers to an earlier time may come later, and are old. */
+/** Counts the requests for the list, so that a late response to an earlier request can be ignored. */
 let times = 0;
 
 /** Reads the whole list. `progress` is called after each page. @param {() => void} progress */
@@ -74,7 +74,7 @@ export async function loadOne(name) {
   return one;
 }
 
-/** Sees how far the embedders are. @param {string[]} shown */
+/** Polls the progress of the embedders. @param {string[]} shown */
 async function refresh(shown) {
   if (collections.all.size < perPage) return load(() => {});
   const busy = shown.filter((name) => collections.all.get(name)?.embedding?.pending).slice(0, most);

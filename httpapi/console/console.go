@@ -16,7 +16,8 @@ import (
 //go:embed index.html icon.svg *.css *.js
 var files embed.FS
 
-// types are not left to the tables of the system, because browsers refuse scripts of other types.
+// types has the content types of the files. The system's MIME tables may be wrong, and browsers refuse to run a script
+// with the wrong type.
 var types = map[string]string{
 	".css":  "text/css; charset=utf-8",
 	".html": "text/html; charset=utf-8",
@@ -27,12 +28,12 @@ var types = map[string]string{
 // prefix is the path of all files but the page.
 const prefix = "/console/"
 
-// policy lets the page load and ask only what its own node serves, and no text ever becomes a program.
+// policy is the Content-Security-Policy. The page may load from and connect to its own node only, and may not run
+// inline scripts or eval.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// Serve answers requests for the console. It returns false if the request is for something else: then it has
-// written nothing.
+// Serve handles requests for the console. For any other request it writes nothing and returns false.
 func Serve(w http.ResponseWriter, r *http.Request) bool {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return false
@@ -62,7 +63,7 @@ func Serve(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// acceptsHTML reports whether the request is a browser's. Programs that accept anything get the API's answer.
+// acceptsHTML reports whether the request is a browser's. Programs that accept anything get the API's response.
 func acceptsHTML(r *http.Request) bool {
 	for _, accepted := range r.Header.Values("Accept") {
 		for kind := range strings.SplitSeq(accepted, ",") {

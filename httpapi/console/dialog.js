@@ -1,4 +1,4 @@
-// Questions in a window of their own. The browser keeps the focus inside, and Escape closes it.
+// Modal dialogs. The browser keeps the focus inside, and Escape closes it.
 
 import { h } from "./draw.js";
 

@@ -16,7 +16,7 @@ import { ago, counted, moment } from "./format.js";
 /**
  * What is being changed: the text of a snippet (`index` is -1 for a new one), or title and metadata.
  * `base` is the text or the metadata as it was at `revision`, and `theirs` what somebody else made of it since.
- * `key` makes it safe to save again after an unclear answer.
+ * `key` makes it safe to save again after an unknown outcome.
  * @typedef {{
  *   index?: number, text: string, base: string, revision: number, title?: string, baseTitle?: string,
  *   metadata?: string, theirs?: string, error?: string, key: string, saving?: boolean,
@@ -25,7 +25,7 @@ import { ago, counted, moment } from "./format.js";
 
 const perPage = 100;
 const changedNow = "Somebody changed the document just now. Look at it again before you delete.";
-/** How often a document is read that changes all the time. */
+/** How many times a document is read again if it keeps changing while it loads. */
 const maxReads = 5;
 
 /** randomUUID exists only on pages that came with TLS. */
@@ -43,7 +43,7 @@ export function documentPage(collection, id, params, tools) {
   const wanted = Number(params.get("snippet") ?? -1);
   /** @type {Document | undefined} */
   let doc;
-  /** How often `doc` was replaced. What was asked for before that may be older. */
+  /** Counts the replacements of `doc`, so that a late response to an earlier request can be ignored. */
   let version = 0;
   /** @type {Snippet[]} */
   let snippets = [];
@@ -121,9 +121,9 @@ export function documentPage(collection, id, params, tools) {
   async function piece(from, limit) {
     const path =
       at(collection, "docs", id, "snippets") + query({ limit, cursor: from, consistency: "linearizable" });
-    const answer = await send(path);
-    const page = /** @type {import("./api.js").Page<Snippet>} */ (answer.json());
-    return { ...page, revision: revisionOf(answer) };
+    const response = await send(path);
+    const page = /** @type {import("./api.js").Page<Snippet>} */ (response.json());
+    return { ...page, revision: revisionOf(response) };
   }
 
   async function further() {
@@ -202,14 +202,14 @@ export function documentPage(collection, id, params, tools) {
       await load();
       return;
     }
-    const answer = await send(at(collection, "docs", id, "snippets", index), {
+    const response = await send(at(collection, "docs", id, "snippets", index), {
       method: "PATCH",
       key: mine.key,
       revision: mine.revision,
       json: { content: mine.text },
     });
-    const saved = /** @type {Snippet} */ (answer.json());
-    doc = { ...now, revision: revisionOf(answer), updated_at: new Date().toISOString() };
+    const saved = /** @type {Snippet} */ (response.json());
+    doc = { ...now, revision: revisionOf(response), updated_at: new Date().toISOString() };
     version++;
     snippets = snippets.map((s) => (s.index === index ? saved : s));
   }
@@ -242,7 +242,7 @@ export function documentPage(collection, id, params, tools) {
   }
 
   /**
-   * Shows what somebody else made of it. If that was another part of the document, it saves.
+   * Handles a concurrent change: shows the other version, or saves anyway if another part of the document changed.
    * @param {Edit} mine
    */
   async function compare(mine) {
@@ -577,8 +577,8 @@ export function documentPage(collection, id, params, tools) {
   };
 }
 
-/** @param {import("./api.js").Answer} answer */
-const revisionOf = (answer) => Number(/\d+/.exec(answer.headers.get("ETag") ?? "")?.[0] ?? 0);
+/** @param {import("./api.js").Reply} response */
+const revisionOf = (response) => Number(/\d+/.exec(response.headers.get("ETag") ?? "")?.[0] ?? 0);
 
 /** @param {Record<string, unknown>} metadata */
 const print = (metadata) => JSON.stringify(metadata ?? {}, null, 2);

@@ -1,6 +1,5 @@
-// Draws a page from a description of it. A view is a function that returns elements made by h; draw
-// compares them with what is on the page and changes only what differs, so that the focus, the selection and
-// what somebody types stay where they are.
+// A minimal virtual DOM. A view is a function that returns elements made by h. draw compares them with the page and
+// changes only what differs, which preserves the focus, the selection and typed input.
 
 /** @typedef {{ tag: string, key: string | undefined, props: Props, children: Child[] }} Element */
 /** @typedef {Element | string | number | false | null | undefined} Leaf */
@@ -105,7 +104,7 @@ function remove(node) {
 const keyOf = (node) => drawn.get(node)?.key;
 
 /**
- * Changes a node into what the child describes. It returns false if that takes another one.
+ * Patches a node to match the child. It returns false if the node has to be replaced.
  * @param {Node} node
  * @param {Element | string} child
  */

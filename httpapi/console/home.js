@@ -75,7 +75,7 @@ function figures() {
       failed > 0 ? `${rate(failed)}/s are the node's fault` : "refused or failed",
     ),
     figure(
-      "Answer time",
+      "Response time",
       now?.slow === undefined ? "–" : duration(now.slow),
       samples.map((s) => s.slow),
       now?.slow === undefined ? "no requests now" : "95 of 100 take less",

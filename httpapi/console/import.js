@@ -18,7 +18,7 @@ const maxLines = 500;
 const maxCharacters = 1 << 20;
 /** How often in a row the node may break off before the import gives up. */
 const maxTries = 5;
-/** The statuses of refusals that pass; 0 is no answer. Documents have ids, so it is safe to send them again. */
+/** The statuses of transient failures; 0 means no response. Documents have ids, so a retry is safe. */
 const passing = [0, 429, 503, 504];
 /** How many problems are shown. */
 const shown = 20;
@@ -91,7 +91,7 @@ export function importing(collection, files, tools) {
   async function chunk(lines) {
     let size = 0;
     const some = lines.filter((line, i) => (size += line.length) <= maxCharacters || i === 0);
-    const answer = await send(`${at(collection, "import")}?results=errors`, {
+    const response = await send(`${at(collection, "import")}?results=errors`, {
       method: "POST",
       type: "application/x-ndjson",
       body: some.join("\n"),
@@ -99,7 +99,7 @@ export function importing(collection, files, tools) {
       seconds: 120,
     });
     /** @type {Line[]} */
-    const results = answer.text.split("\n").filter(Boolean).map(parse);
+    const results = response.text.split("\n").filter(Boolean).map(parse);
     const end = results.find((line) => line.done);
     const last = end?.last_line ?? 0;
     for (const line of results) {

@@ -1,4 +1,4 @@
-// What the node says about itself and its cluster, asked again every two seconds while somebody looks.
+// The status of the node and its cluster, polled every two seconds while the page is visible.
 
 import { access, ask, Failure, query, send } from "./api.js";
 import { counters, rates } from "./metrics.js";
@@ -17,8 +17,8 @@ export const live = {
   status: undefined,
   /** Why the last request failed. @type {Failure | undefined} */
   failure: undefined,
-  /** When the node answered last. */
-  answered: 0,
+  /** When the node responded last. */
+  responded: 0,
   /** Rates of this node, oldest first. @type {Sample[]} */
   samples: [],
   /** The token may use the node, but not see its status. */
@@ -31,19 +31,19 @@ let lastTime = 0;
 
 const families = ["snipdb_httpapi_request_duration_seconds", "snipdb_fsm_commands_total"];
 
-/** Asks once. */
+/** Polls once. */
 async function refresh() {
   try {
     if (live.hidden) {
       // Asking for the status again would only fill the node's log with refusals.
       await send("livez", { seconds: 5 });
       live.failure = undefined;
-      live.answered = Date.now();
+      live.responded = Date.now();
       return;
     }
-    const answer = await send("v1/cluster/status", { seconds: 5 });
-    live.node = answer.headers.get("X-Snipdb-Node") ?? live.node;
-    live.status = answer.json();
+    const response = await send("v1/cluster/status", { seconds: 5 });
+    live.node = response.headers.get("X-Snipdb-Node") ?? live.node;
+    live.status = response.json();
     const text = await (
       await send(`metrics?${families.map((f) => `name[]=${f}`).join("&")}`, { seconds: 5 })
     ).text;
@@ -55,7 +55,7 @@ async function refresh() {
     last = next;
     lastTime = now;
     live.failure = undefined;
-    live.answered = now;
+    live.responded = now;
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
     live.hidden ||= error.code === "forbidden";
@@ -64,10 +64,10 @@ async function refresh() {
   }
 }
 
-/** Whether this is no time to look again: nobody sees it, or the node would not answer. */
+/** Whether polling should pause: the page is hidden, a token is needed, or the last request failed. */
 export const resting = () => document.hidden || access.needed || live.failure !== undefined;
 
-/** Starts to ask, and calls `redraw` after every answer. @param {() => void} redraw */
+/** Starts polling, and calls `redraw` after every response. @param {() => void} redraw */
 export function watch(redraw) {
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   let timer;

@@ -151,7 +151,7 @@ function frame() {
   ];
 }
 
-/** How the cluster is, in the header of every page. */
+/** The cluster's health, in the header of every page. */
 function health() {
   if (access.needed) return false;
   const now = state();

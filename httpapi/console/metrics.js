@@ -7,11 +7,11 @@
  */
 /**
  * Per second: requests, those that the client got wrong (4xx) and those that failed (5xx), and writes.
- * `slow` is the time in seconds within which 95 of 100 requests were answered; undefined: there were none.
+ * `slow` is the p95 response time in seconds, or undefined if there were no requests.
  * @typedef {{ requests: number, refused: number, failed: number, writes: number, slow: number | undefined }} Rates
  */
 
-/** What probes, monitoring and this page ask for is no load that anybody wants to see. */
+/** Requests of probes, monitoring and this page are left out of the rates. */
 const own = /^(\/metrics|\/v1\/cluster\/.*|\/v1\/collections|\/livez|\/readyz|\/openapi.json|none)$/;
 
 /** @param {string} text in the format of Prometheus @returns {Counters} */

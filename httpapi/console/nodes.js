@@ -1,4 +1,4 @@
-// The nodes: how they are, and what is wrong with them.
+// The health of the nodes.
 
 import { h } from "./draw.js";
 import { ago, bytes, counted, span } from "./format.js";
@@ -25,7 +25,7 @@ const nodesNow = () =>
 export function state() {
   const { status, failure } = live;
   if (live.hidden) return { level: "unknown", short: "Connected", long: "" };
-  if (failure) return { level: "bad", short: "No answer", long: "No connection" };
+  if (failure) return { level: "bad", short: "No response", long: "No connection" };
   if (!status) return { level: "unknown", short: "Connecting", long: "Asking the node …" };
   const nodes = nodesNow();
   const failing = shards().filter((s) => s.error);
@@ -75,7 +75,7 @@ export function problems(n) {
 
 /** What a node does in the cluster. @param {NodeStatus} n */
 function role(n) {
-  if (!n.reachable) return "No answer";
+  if (!n.reachable) return "No response";
   const { install } = n;
   if (install && install.received_bytes < install.bytes) {
     return `Receiving data, ${Math.floor((100 * install.received_bytes) / install.bytes)} %`;
@@ -178,7 +178,7 @@ export function lost() {
     "aside.banner.bad",
     null,
     h("p", { role: "alert" }, h("b", null, node ? `${node}: ` : ""), failure.message, " Trying again."),
-    live.answered > 0 && h("p", null, `What you see is from ${ago(new Date(live.answered).toISOString())}.`),
+    live.responded > 0 && h("p", null, `What you see is from ${ago(new Date(live.responded).toISOString())}.`),
     others.length > 0 &&
       h(
         "p",

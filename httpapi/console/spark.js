@@ -1,4 +1,4 @@
-// A small line that shows how a figure changed.
+// A sparkline: a small chart of how a figure changed.
 
 import { h } from "./draw.js";
 

@@ -1,4 +1,4 @@
-"""Measures what a search costs more with this client than the same call with httpx.
+"""Measures this client's overhead per search, compared with the same call in plain httpx.
 
 python bench.py http://127.0.0.1:8001
 """

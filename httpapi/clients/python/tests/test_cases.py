@@ -1,4 +1,4 @@
-"""The cases that all clients of snipdb pass, with answers that are made up and time that only the test lets pass."""
+"""The cases that all clients of snipdb pass, with mock responses and a fake clock."""
 
 from __future__ import annotations
 
@@ -196,7 +196,7 @@ def awaitable(nodes: Nodes, timeout: float) -> Callable[[dict[str, Any]], Any]:
 
 
 def use_clock(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in ("_cluster", "_collection", "_http", "_nodes", "_turns"):
+    for module in ("_cluster", "_collection", "_http", "_nodes", "_update_queue"):
         monkeypatch.setattr(f"snipdb.{module}.monotonic", lambda: nodes.now)
     monkeypatch.setattr("snipdb._client.sleep", nodes.pass_time)
     monkeypatch.setattr("snipdb._client.async_sleep", nodes.pass_time_async)

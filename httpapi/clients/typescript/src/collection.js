@@ -1,7 +1,7 @@
 import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
 import { PutManyError, SnipdbError } from "./errors.js";
 import { sleep } from "./transport.js";
-import { Turn } from "./turns.js";
+import { UpdateTicket } from "./update-queue.js";
 import { encodeVector } from "./vectors.js";
 
 /**
@@ -12,14 +12,14 @@ import { encodeVector } from "./vectors.js";
  * @import { Request, Transport } from "./transport.js"
  */
 
-// One request of putMany has up to so many lines and characters. Browsers read no answer before they have sent
-// everything, so the answers must fit into the buffers on the way.
-const mostLines = 1000;
-const longestImport = 1_000_000;
-const longestIDs = 6000; // characters of the ids in a URL: proxies refuse a first line of more than 8 KiB
+// Limits of one putMany request, in lines and characters. Browsers read no response until they have sent the whole
+// request, so the results must fit into the connection's buffers.
+const maxImportLines = 1000;
+const maxImportChars = 1_000_000;
+const maxIDChars = 6000; // characters of the ids in a URL: proxies refuse a first line of more than 8 KiB
 const mostOfPage = 1000;
-const lookForVectors = 50; // milliseconds between two looks
-const longestPause = 100; // milliseconds between two attempts to update a document
+const vectorPollInterval = 50; // milliseconds between checks whether the vectors are stored
+const maxPause = 100; // milliseconds between two attempts to update a document
 
 /**
  * The documents of a collection, or those of one owner.
@@ -52,7 +52,7 @@ export class Collection {
   }
 
   /**
-   * Creates the collection, or sees that it has the settings.
+   * Creates the collection, or applies the settings if it exists.
    *
    * @param {CallOptions} [options]
    */
@@ -154,7 +154,7 @@ export class Collection {
     for await (const doc of docs) {
       const { id, fields, more } = inputOf(doc, this.#owner);
       const line = JSON.stringify({ id, ...fields });
-      if (waiting.length === mostLines || size + line.length > longestImport) await flush();
+      if (waiting.length === maxImportLines || size + line.length > maxImportChars) await flush();
       ids.push(id);
       waiting.push({ id, line });
       size += line.length + 1;
@@ -181,10 +181,11 @@ export class Collection {
       if (ids.length === 0) {
         // Other nodes may not have the vectors yet. Later reads must.
         const query = new URLSearchParams({ limit: "1" });
-        await this.#call({ method: "GET", path: "/docs", query, consistency: "linearizable", seen: true, ...options });
+        const read = { path: "/docs", query, consistency: "linearizable", advancesSession: true, ...options };
+        await this.#call({ method: "GET", ...read });
         return;
       }
-      await sleep(lookForVectors, options.signal);
+      await sleep(vectorPollInterval, options.signal);
     }
   }
 
@@ -315,7 +316,7 @@ export class Collection {
     }
     let queries = [this.#filter({ where, owner, updatedSince, updatedBefore })];
     if (ids && this.#owner) {
-      // What belongs to others stays.
+      // Don't delete other owners' documents.
       const own = await this.#getMany(ids, { consistency: "linearizable", texts: false, ...call });
       queries = inURLs(own.map(({ id }) => id));
     } else if (ids) queries = inURLs(ids);
@@ -338,10 +339,10 @@ export class Collection {
    */
   async update(id, change, options = {}) {
     const end = performance.now() + (options.timeout ?? this.#transport.timeout);
-    const turn = new Turn(`${this.#path}/${id}`, end);
+    const ticket = new UpdateTicket(`${this.#path}/${id}`, end);
     try {
-      for (let pause = 1; ; pause = Math.min(2 * pause, longestPause)) {
-        await turn.wait(options.signal);
+      for (let pause = 1; ; pause = Math.min(2 * pause, maxPause)) {
+        await ticket.wait(options.signal);
         const doc = await this.#get(id, options);
         if (!doc) throw missing(id);
         const changes = await change(doc);
@@ -352,11 +353,11 @@ export class Collection {
           const outdated = error instanceof SnipdbError && error.code === "revision_mismatch";
           if (!outdated || performance.now() > end) throw error;
         }
-        turn.take();
-        await sleep(Math.random() * pause, options.signal); // or updates of several programs would stay in step
+        ticket.enqueue();
+        await sleep(Math.random() * pause, options.signal); // jitter, so that competing updates don't collide again
       }
     } finally {
-      turn.leave();
+      ticket.leave();
     }
   }
 
@@ -394,20 +395,20 @@ export class Collection {
       embeddings_base64: vectors,
       ...toJSON(options),
     };
-    const answer = await this.#call({ method: "POST", path: "/search", body, consistency, ...call });
-    const { hits, exact = true, warning } = answer.body;
+    const reply = await this.#call({ method: "POST", path: "/search", body, consistency, ...call });
+    const { hits, exact = true, warning } = reply.body;
     // Not enumerable, because the result is compared and copied as a list.
     return Object.defineProperties(hits.map(fromJSON), { exact: { value: exact }, warning: { value: warning } });
   }
 
-  /** Creates the collection with its settings, or sees that it has them, before the first call that needs them. */
+  /** Creates the collection with its settings, or applies them if it exists, before the first call that needs them. */
   async #prepare() {
     if (Object.values(this.#settings).every((value) => value === undefined)) return;
-    this.#prepared ??= this.#create(); // for all calls that wait for it, so none of them may stop it
+    this.#prepared ??= this.#create(); // shared by all waiting calls, so none of them may abort it
     try {
       await this.#prepared;
     } catch (error) {
-      // Who may only read leaves it to others.
+      // A read-only token can't create the collection, but may still use it.
       if (error instanceof SnipdbError && error.code === "forbidden") return;
       this.#prepared = undefined; // the next call tries it again
       throw error;
@@ -435,7 +436,7 @@ function inPath(name) {
 }
 
 /**
- * Returns queries that name all ids, each as many as a URL takes. One id, without a list, is not taken for its letters.
+ * Splits ids into query strings that each fit into a URL. A single id may be passed without a list.
  *
  * @param {string | readonly string[]} ids
  */
@@ -446,7 +447,7 @@ function inURLs(ids) {
   for (const id of typeof ids === "string" ? [ids] : ids) {
     const length = encodeURIComponent(id).length + "&id=".length;
     size += length;
-    if (size > longestIDs) {
+    if (size > maxIDChars) {
       queries.push(new URLSearchParams());
       size = length;
     }

@@ -4,15 +4,15 @@ import { decodeVector, encodeVector } from "./vectors.js";
 /** @import { DocumentInput, Owner, Snippet } from "./index.js" */
 
 // One write has up to 2 MiB as stored. This leaves room for the metadata.
-const longestWrite = 1_900_000; // bytes
+const maxWriteBytes = 1_900_000; // bytes
 const encoder = new TextEncoder();
 
-// What documents have that were read, and that nobody can set.
+// The read-only fields of a document.
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
 
 /**
- * Returns the id of a document, and its other fields in the API's words. Texts that don't fit into one write are added
- * to the document by more writes.
+ * Returns the id of a document, and its other fields under the API's names. Texts that don't fit into one write are
+ * added to the document by further writes.
  *
  * @param {DocumentInput<object> & { snippets?: Snippet[] }} input may have been read from a collection
  * @param {Owner | undefined} owner of documents that name none
@@ -35,7 +35,7 @@ export function inputOf({ id = newID(), content, vector, vectors, model, snippet
   for (const [i, text] of texts.entries()) {
     const numbers = given?.[i];
     const length = encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64; // with what belongs to a snippet
-    if (size > 0 && size + length > longestWrite) {
+    if (size > 0 && size + length > maxWriteBytes) {
       snippets = [];
       more.push(snippets);
       size = 0;
@@ -83,7 +83,7 @@ const contentOf = (snippets) => snippets.map(({ content }) => content).join("\n\
 const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
 
 /**
- * Returns options in the API's words.
+ * Returns options under the API's names.
  *
  * @param {object} options
  */

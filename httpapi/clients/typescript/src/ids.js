@@ -1,4 +1,4 @@
-/** Returns a new UUID whose beginning is the time: the cluster stores such keys in their order. */
+/** Returns a version 7 UUID. These sort by time, which keeps the nodes' rows in order. */
 export function newID() {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
   const view = new DataView(bytes.buffer);

@@ -43,12 +43,12 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   /** Creates or replaces a document. With `new`, nothing is replaced: then the error is `already_exists`. */
   put(doc: DocumentInput<Meta>, options?: PutOptions & { new?: boolean }): Promise<Stored<Meta>>;
 
-  /** Adds texts to the end of a document. Many can do that at once, and all of it is kept. */
+  /** Adds texts to the end of a document. Concurrent appends are safe: none is lost. */
   append(id: string, content: string | readonly string[], options?: AppendOptions): Promise<Stored<Meta>>;
 
   /**
-   * Creates or replaces any number of documents, and returns their ids. One that is refused doesn't keep out the
-   * others: a `PutManyError` names it when they are stored.
+   * Creates or replaces any number of documents, and returns their ids. A refused document doesn't stop the others: a
+   * `PutManyError` lists it after they are stored.
    */
   putMany(
     docs: Iterable<DocumentInput<Meta>> | AsyncIterable<DocumentInput<Meta>>,
@@ -98,7 +98,7 @@ export type Vector = readonly number[] | Float32Array | Float64Array;
 export interface DocumentInput<Meta extends object = Record<string, unknown>> {
   /** Default: a new one. */
   id?: string;
-  /** One text or several. Each is found on its own. */
+  /** One text or several. Each is searched separately. */
   content: string | readonly string[];
   /** The vector of the text, if the collection has no embedder. */
   vector?: Vector;
@@ -173,13 +173,13 @@ export type Patch<T> = T extends readonly unknown[]
 
 /** A text that was found, with fields of its document. */
 export interface Hit<Meta extends object = Record<string, unknown>> {
-  /** The document's. */
+  /** The document's id. */
   id: string;
   /** Which of the document's texts it is. */
   index: number;
   content: string;
   score: number;
-  /** Of the vectors, by the collection's metric. */
+  /** The similarity of the vectors, by the collection's metric. */
   similarity?: number;
   textScore?: number;
   titleMatched?: boolean;
@@ -201,15 +201,15 @@ export interface Hits<Meta extends object = Record<string, unknown>> extends Arr
 }
 
 export interface CallOptions {
-  /** How many milliseconds the call may take, including its retries. putMany and list have it for each request. */
+  /** How many milliseconds the call may take, including its retries. For putMany and list, it is per request. */
   timeout?: number;
   signal?: AbortSignal;
 }
 
 export interface PutOptions extends CallOptions {
   /**
-   * `embedded`: searches by meaning find the texts when the call returns. If that takes longer than it may, or the
-   * collection has no embedder, all is stored.
+   * `embedded`: the call returns once the texts have their vectors. If it times out first, or the collection has no
+   * embedder, the write is still stored.
    */
   wait?: "embedded";
 }
@@ -268,7 +268,7 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   /** Only documents with these ids. */
   ids?: readonly string[];
   mode?: "text" | "vector" | "hybrid";
-  /** `plain`: `+required`, `-excluded`, `"a phrase"` and `prefix*` have no meaning of their own. */
+  /** `plain`: `+required`, `-excluded`, `"a phrase"` and `prefix*` are plain words, not operators. */
   syntax?: "operators" | "plain";
   /** From 0 to 1: moves texts down that are similar to better ones. */
   diversity?: number;
@@ -303,7 +303,7 @@ export interface Condition {
   $in?: readonly unknown[];
   $nin?: readonly unknown[];
   $exists?: boolean;
-  /** A part of a text, or an element of a list. */
+  /** A substring, or an element of a list. */
   $contains?: unknown;
   /** With `%` and `_`, as in SQL. */
   $like?: string;
@@ -328,13 +328,13 @@ export interface ErrorFields {
 /** The error of a failed call. */
 export class SnipdbError extends Error {
   constructor(detail: string, more?: ErrorFields);
-  /** The API's error code, such as `invalid_field`, or "" if no node answered. `/openapi.json` explains them. */
+  /** The API's error code, such as `invalid_field`, or "" if no node responded. `/openapi.json` explains them. */
   readonly code: string;
   /** What is wrong, and what to do. */
   readonly detail: string;
-  /** The HTTP status, or 0 if no node answered. */
+  /** The HTTP status, or 0 if no node responded. */
   readonly status: number;
-  /** What became of a write. Reads have none. */
+  /** The outcome of a write. Reads have none. */
   readonly outcome: Outcome | undefined;
   /** The wrong field or parameter. */
   readonly field: string | undefined;

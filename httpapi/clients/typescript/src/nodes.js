@@ -3,13 +3,13 @@
  *
  * @typedef {object} Node
  * @property {string} url its base URL, without a slash at the end
- * @property {number} fails how many times in a row it didn't answer
+ * @property {number} fails how many times in a row it didn't respond
  * @property {number} avoidUntil a time of performance.now()
  */
 
-// A node that doesn't answer is avoided for a time that doubles with each failure, in milliseconds.
+// A node that doesn't respond is avoided for a time that doubles with each failure, in milliseconds.
 const firstPause = 200;
-const longestPause = 5000;
+const maxPause = 5000;
 
 /** The nodes, and which one leads. */
 export class Nodes {
@@ -33,7 +33,7 @@ export class Nodes {
   }
 
   /**
-   * Chooses the node for an attempt: for a write the leader if it is known, otherwise the next one that answers.
+   * Chooses the node for an attempt: for a write the leader if it is known, otherwise the next one that responds.
    *
    * @param {boolean} write
    * @param {ReadonlySet<Node>} tried nodes that have just refused the call
@@ -51,7 +51,7 @@ export class Nodes {
   }
 
   /**
-   * Reports whether a node is left that answers and isn't among those tried.
+   * Reports whether a node is left that responds and isn't among those tried.
    *
    * @param {ReadonlySet<Node>} tried
    */
@@ -60,13 +60,13 @@ export class Nodes {
     return this.#list.some((node) => !tried.has(node) && node.avoidUntil <= now);
   }
 
-  /** @param {Node} node it answered */
+  /** @param {Node} node it responded */
   up(node) {
     node.fails = 0;
     node.avoidUntil = 0;
   }
 
-  /** @param {Node} node it didn't answer */
+  /** @param {Node} node it didn't respond */
   down(node) {
     node.fails++;
     node.avoidUntil = performance.now() + pause(node);
@@ -92,7 +92,7 @@ export class Nodes {
 }
 
 /** @param {Node} node */
-const pause = (node) => Math.min(firstPause * 2 ** (node.fails - 1), longestPause);
+const pause = (node) => Math.min(firstPause * 2 ** (node.fails - 1), maxPause);
 
 /** @param {Node[]} nodes */
 const soonest = (nodes) => nodes.reduce((best, node) => (node.avoidUntil < best.avoidUntil ? node : best));

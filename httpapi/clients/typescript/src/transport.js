@@ -19,7 +19,7 @@ import { Nodes } from "./nodes.js";
  * @property {boolean} [write] it goes to the leader, with a key, so that it is applied once
  * @property {number} [revision] what it changes must have this revision
  * @property {boolean} [absent] it must not exist
- * @property {boolean} [seen] later reads must include the state that the answer is from. So it is after a write
+ * @property {boolean} [advancesSession] later reads must include the log index of the response, as after a write
  * @property {boolean} [wait] the texts that it writes are to have their vectors
  * @property {string} [consistency] of a read. Default: it sees the client's own writes
  * @property {number} [timeout] milliseconds
@@ -41,14 +41,14 @@ import { Nodes } from "./nodes.js";
 /** @typedef {{ method: string, path: string, query: URLSearchParams, headers: {}, body?: string }} Prepared */
 
 /**
- * What became of an attempt. Without a status, no node answered.
+ * The outcome of an attempt. Without a status, no node responded.
  *
- * @typedef {object} Answer
+ * @typedef {object} Reply
  * @property {number} status
  * @property {Headers} headers
  * @property {any} body
  * @property {number} index the state that it shows
- * @property {unknown} [lost] why there is no answer
+ * @property {unknown} [lost] why there is no response
  * @property {boolean} [late] it was given up after its time
  */
 
@@ -56,12 +56,12 @@ const maxAttempts = 10; // not counting those that cost the cluster nothing
 const maxHops = 2; // to leaders that nodes name; during an election two may name each other
 const attemptShare = 3; // an attempt gets this part of the call's time, so that a node that hangs doesn't take it all
 const firstDelay = 100; // milliseconds; the bound of the random delay doubles from here
-const longestDelay = 5000;
-const longestElectionDelay = 500; // such refusals are cheap, and the call should go on soon after the election
+const maxDelay = 5000;
+const maxElectionDelay = 500; // such refusals are cheap, and the call should resume soon after the election
 const shortestWait = 1000; // for vectors
-const longestTimeout = 60_000; // nodes allow no more to one request
+const maxTimeout = 60_000; // the longest timeout that nodes accept for one request
 
-/** Sends the calls of a client to the nodes, and again where that is safe. */
+/** Sends the calls of a client to the nodes, and retries them where that is safe. */
 export class Transport {
   #nodes;
   #options;
@@ -88,7 +88,7 @@ export class Transport {
    * Sends a request until it succeeds, can't succeed, or its time is over.
    *
    * @param {Request} request
-   * @returns {Promise<Answer>}
+   * @returns {Promise<Reply>}
    */
   async call(request) {
     const { write = false, signal } = request;
@@ -99,50 +99,50 @@ export class Transport {
     /** @type {Set<Node>} */
     const tried = new Set(); // since the last delay
     let [hops, delays, spent, attempts] = [0, 0, 0, 0];
-    let [maybe, lostOne] = [false, false]; // an attempt may have been applied, or was lost
-    /** @type {{ node: Node, answer: Answer } | undefined} */
+    let [mayBeApplied, lostOne] = [false, false]; // an attempt may have been applied, or was lost
+    /** @type {{ node: Node, reply: Reply } | undefined} */
     let said;
-    /** @type {Answer | undefined} */
+    /** @type {Reply | undefined} */
     let stored; // but some texts have no vector yet
     for (;;) {
       signal?.throwIfAborted();
       const node = this.#nodes.pick(write, tried);
       const began = left();
-      const answer = await this.#attempt(node, request, init, left());
+      const reply = await this.#attempt(node, request, init, left());
       attempts++;
       signal?.throwIfAborted();
-      this.#observe(write || request.seen, answer);
-      if (answer.status >= 200 && answer.status < 300 && answer.body !== undefined) {
+      this.#observe(write || request.advancesSession, reply);
+      if (reply.status >= 200 && reply.status < 300 && reply.body !== undefined) {
         this.#nodes.up(node);
-        if (write) this.#nodes.leads(answer.headers.get("X-Snipdb-Leader") ?? node);
-        if (answer.status !== 202 || Math.min(began - left(), left()) < shortestWait) return answer;
-        stored = answer; // the node has waited as long as it may: it waits again, and writes nothing twice
+        if (write) this.#nodes.leads(reply.headers.get("X-Snipdb-Leader") ?? node);
+        if (reply.status !== 202 || Math.min(began - left(), left()) < shortestWait) return reply;
+        stored = reply; // the wait for vectors timed out; a retry waits again, and writes nothing twice
         continue;
       }
       if (stored) return stored;
 
-      const problem = problemOf(answer);
+      const problem = problemOf(reply);
       const code = problem?.code ?? "";
-      const retry = answer.lost ? "node" : retryOf(code, answer.status);
-      const sent = !answer.lost || !wasRefused(answer.lost);
+      const retry = reply.lost ? "node" : retryOf(code, reply.status);
+      const sent = !reply.lost || !wasRefused(reply.lost);
       const inDoubt = write && sent && problem?.outcome !== "not_applied";
-      maybe ||= inDoubt;
+      mayBeApplied ||= inDoubt;
       tried.add(node);
-      if (answer.lost || code === "diverged") this.#nodes.down(node);
+      if (reply.lost || code === "diverged") this.#nodes.down(node);
       else this.#nodes.up(node);
 
-      // A retry is free if it costs the cluster nothing, or if all calls make it at the same moment, because a
-      // leader failed.
+      // A retry is exempt from the budget if it adds no load to the cluster, or if a leader has failed: all calls then
+      // retry at once, which would exhaust the budget.
       const refused = retry === "node" && code !== "";
-      const firstLoss = !lostOne && !answer.late && (Boolean(answer.lost) || code === "outcome_unknown");
+      const firstLoss = !lostOne && !reply.late && (Boolean(reply.lost) || code === "outcome_unknown");
       lostOne ||= firstLoss;
-      const free = refused || firstLoss || (Boolean(answer.lost) && !sent);
+      const free = refused || firstLoss || (Boolean(reply.lost) && !sent);
       if (refused) this.#nodes.follows(node);
 
-      // What a node said is worth more than that the last attempt ran out of time.
-      if (!answer.lost) said = { node, answer };
-      const last = answer.late && said ? said : { node, answer };
-      const fail = () => failure(request, last.node, last.answer, attempts, maybe);
+      // A node's earlier response is more informative than a timeout of the last attempt.
+      if (!reply.lost) said = { node, reply };
+      const last = reply.late && said ? said : { node, reply };
+      const fail = () => failure(request, last.node, last.reply, attempts, mayBeApplied);
       if (retry === "never" || left() <= 0) throw fail();
       if (!free && (++spent >= maxAttempts || !(await this.#budget.take(left(), signal)))) throw fail();
 
@@ -155,8 +155,8 @@ export class Transport {
       if ((retry === "node" || !write) && this.#nodes.hasOther(tried)) continue;
       tried.clear();
       hops = 0;
-      const bound = Math.min(firstDelay * 2 ** delays++, free ? longestElectionDelay : longestDelay);
-      const asked = 1000 * Number(answer.headers.get("Retry-After") ?? 0) || 0;
+      const bound = Math.min(firstDelay * 2 ** delays++, free ? maxElectionDelay : maxDelay);
+      const asked = 1000 * Number(reply.headers.get("Retry-After") ?? 0) || 0;
       const delay = asked > 0 ? asked + Math.random() * Math.max(asked / 4, firstDelay) : Math.random() * bound;
       if (delay >= left()) throw fail(); // rather than wait for nothing
       await sleep(delay, signal);
@@ -195,11 +195,11 @@ export class Transport {
    * @param {Request} request
    * @param {Prepared} init
    * @param {number} left the milliseconds that the call has
-   * @returns {Promise<Answer>}
+   * @returns {Promise<Reply>}
    */
   async #attempt(node, { wait, signal, timeout = this.#options.timeout }, init, left) {
-    const time = Math.min(wait ? left : Math.min(left, timeout / attemptShare), longestTimeout);
-    // The node gets a little less, so that it can say that the time is over.
+    const time = Math.min(wait ? left : Math.min(left, timeout / attemptShare), maxTimeout);
+    // The node gets a slightly shorter timeout, so that it can report the timeout itself.
     init.query.set("timeout", `${Math.max(Math.floor(time - Math.min(time / 10, 250)), 1)}ms`);
     const { fetch } = this.#options; // browsers refuse it as a method of another object
     const abort = new AbortController();
@@ -224,11 +224,11 @@ export class Transport {
   }
 
   /**
-   * Notes the state that later reads must include. Refusals show it, too: who was told that a revision is outdated
-   * reads the new one next.
+   * Records the log index that later reads must include. Refusals count too: after a revision mismatch, the next read
+   * must see the newer revision.
    *
-   * @param {boolean | undefined} seen whether they must
-   * @param {Answer} answer
+   * @param {boolean | undefined} seen whether the response advances the session
+   * @param {Reply} reply
    */
   #observe(seen, { status, headers, body, index }) {
     if (status === 409 && body?.code === "wrong_cluster") [this.#index, this.#cluster] = [0, ""];
@@ -239,13 +239,13 @@ export class Transport {
   }
 }
 
-// The codes that are worth a pause, although their status says something else: x-snipdb-retries of openapi.json.
+// The codes that are retried after a pause, whatever their status: see x-snipdb-retries in openapi.json.
 const pauses = new Set(["write_conflict", "internal", "overloaded", "embedder_failed", "timeout", "outcome_unknown"]);
 
 /**
  * Says how to repeat a request that failed: "never", at another "node", or after a "pause".
  *
- * @param {string} code "" if the answer isn't from a node
+ * @param {string} code "" if the response isn't from a node
  * @param {number} status
  */
 export function retryOf(code, status) {
@@ -254,9 +254,9 @@ export function retryOf(code, status) {
 }
 
 /**
- * Returns the error that a node answered with. Proxies and other programs answer with something else.
+ * Returns the problem details of a node's response. Responses of proxies and other programs have none.
  *
- * @param {Answer} answer
+ * @param {Reply} reply
  * @returns {Problem | undefined}
  */
 const problemOf = ({ body }) => (typeof body?.code === "string" ? body : undefined);
@@ -266,22 +266,22 @@ const problemOf = ({ body }) => (typeof body?.code === "string" ? body : undefin
  *
  * @param {Request} request
  * @param {Node} node
- * @param {Answer} answer
+ * @param {Reply} reply
  * @param {number} attempts
- * @param {boolean} maybe an attempt may have been applied
+ * @param {boolean} mayBeApplied an attempt may have been applied
  */
-function failure({ write }, node, answer, attempts, maybe) {
-  const { status, lost } = answer;
-  const problem = problemOf(answer);
+function failure({ write }, node, reply, attempts, mayBeApplied) {
+  const { status, lost } = reply;
+  const problem = problemOf(reply);
   const { code, field, request_id: requestID } = problem ?? {};
-  // The cluster keeps a refusal under the request's key, so after one the earlier attempts were not applied either.
-  // It keeps none of what is refused before, such as an invalid field, and no write_conflict.
+  // The cluster stores a refusal under the request's idempotency key, so a refusal proves that no earlier attempt was
+  // applied. That doesn't hold for write_conflict, or for refusals before the log, such as an invalid field.
   const refused =
     code && !field && [404, 409, 412, 422].includes(status) && !["write_conflict", "route_not_found"].includes(code);
   /** @type {Outcome | undefined} */
-  const outcome = !write ? undefined : maybe && !refused ? "unknown" : "not_applied";
+  const outcome = !write ? undefined : mayBeApplied && !refused ? "unknown" : "not_applied";
   let detail = problem?.detail ?? `${node.url} answered with status ${status}, and not as snipdb does`;
-  if (lost) detail = `${node.url} did not answer${answer.late ? " in time" : `: ${reason(lost)}`}`;
+  if (lost) detail = `${node.url} did not answer${reply.late ? " in time" : `: ${reason(lost)}`}`;
   return new SnipdbError(detail, { code, status, outcome, field, requestID, attempts, cause: lost });
 }
 
@@ -300,10 +300,10 @@ const reason = (error) => error?.cause?.message || error?.cause?.code || error?.
 const wasRefused = (error) => /REFUSED|NOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT|CERT|VERIFY/.test(error?.cause?.code);
 
 /**
- * Reads an answer.
+ * Reads a response.
  *
  * @param {Response} response
- * @returns {Promise<Answer>}
+ * @returns {Promise<Reply>}
  */
 async function read(response) {
   const { status, headers } = response;
@@ -316,7 +316,7 @@ async function read(response) {
 }
 
 /**
- * Reads the lines of an answer, as many as come before the connection breaks.
+ * Reads the lines of a response, as many as come before the connection breaks.
  *
  * @param {Response} response
  */
@@ -336,11 +336,11 @@ async function readLines(response) {
 
 /**
  * Returns the results of an import's lines up to the first that is to be sent again. If that is the first line, the
- * answer is its error.
+ * reply is its error.
  *
  * @param {Headers} headers
  * @param {any[]} lines
- * @returns {Answer}
+ * @returns {Reply}
  */
 function resultsOf(headers, lines) {
   const again = lines.findIndex(({ done, code, status }) => done || retryOf(code ?? "", status) !== "never");
@@ -375,8 +375,8 @@ export function sleep(milliseconds, signal) {
 }
 
 /**
- * Bounds the retries of all calls together, so that they can't keep an overloaded cluster down: 15 % of the calls,
- * a hundred at once, and five a second.
+ * The retry budget: a token bucket shared by all calls, so that retries can't keep a cluster overloaded. It allows 15 %
+ * of the calls, bursts of a hundred, and five retries a second.
  */
 class Budget {
   #tokens = 100;

@@ -1,7 +1,7 @@
 /** @import { Vector } from "./index.js" */
 
 /**
- * Returns a vector as the API takes it: 4 bytes a number, little-endian, in base64.
+ * Returns a vector as the API takes it: little-endian float32, in base64.
  *
  * @param {Vector} vector
  */

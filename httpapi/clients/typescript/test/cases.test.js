@@ -1,4 +1,4 @@
-// The cases that all clients are held to: ../../README.md explains their form.
+// The cases that all clients are held to: ../../CASES.md explains their form.
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import test from "node:test";

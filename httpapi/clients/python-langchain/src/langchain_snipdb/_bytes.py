@@ -1,4 +1,4 @@
-"""Bytes as texts. A text has at most 1 MiB, so long values are several."""
+"""Stores bytes as base64 texts. A text has at most 1 MiB, so a long value is split into several."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ class SnipdbRecordManager(RecordManager):
             self.collection.put(self._clock, [], metadata={"time": 0})
 
     def get_time(self) -> float:
-        """Return a time later than all before, whichever program asks, and wherever its clock is."""
+        """Return a time later than any returned before, to any process, whatever the local clock says."""
 
         def tick(clock: snipdb.Document) -> dict[str, Any]:
             return {"metadata": {"time": max(time.time(), clock.metadata["time"] + 1e-6)}}

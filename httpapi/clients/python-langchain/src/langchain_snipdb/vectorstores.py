@@ -56,7 +56,7 @@ class SnipdbVectorStore(VectorStore):
 
     def delete(self, ids: list[str] | None = None, **other: Any) -> bool:
         """Delete documents by their ids, or all."""
-        if other:  # perhaps a filter, and then not all are meant
+        if other:  # an unknown argument may be a filter, so don't delete everything
             raise TypeError(f"delete takes ids, not {', '.join(other)}. For a filter: collection.delete(where=...)")
         if ids is None:
             ids = [doc.id for doc in self.collection.list(texts=False)]

@@ -1,10 +1,10 @@
 """The checkpointer.
 
 A checkpoint is a document: its first text has the state, and each call of put_writes adds one. So the latest state of a
-thread, with its pending writes, is the thread's last document. What is too long for a text continues in documents that
-are written before. So after any failure, a checkpoint is there as a whole or not at all.
+thread, with its pending writes, is the thread's last document. A value that is too long for one text continues in
+extra documents, which are written first. So after any failure, a checkpoint exists completely or not at all.
 
-LangGraph saves in the background, so writes can come before their checkpoint. Then they create its document.
+LangGraph saves in the background, so writes can arrive before their checkpoint. They then create its document.
 """
 
 from __future__ import annotations
@@ -207,7 +207,7 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
             pending_writes=[write for _, write in sorted(writes.values(), key=itemgetter(0))],
         )
 
-    # Values. A text has the name of the encoding, the value, and the names of the documents with the rest of it.
+    # Encoding of values. A text holds the name of the encoding, the value, and the ids of its continuation documents.
 
     def _to_text(self, thread: str, value: object) -> str:
         kind, data = self.serde.dumps_typed(value)

@@ -29,9 +29,9 @@ from langgraph.store.base import (
 
 MAX_ID = 256  # bytes
 MAX_VALUE = 1_500_000  # bytes of an item as JSON, so that it fits into one write
-LONG = 50_000  # bytes from which on a value doesn't fit into the metadata
+LONG = 50_000  # bytes; a larger value doesn't fit into the metadata
 PART = 250_000  # characters of a text, which has at most 1 MiB
-REFRESH = 0.99  # of its time an item still has when reading it doesn't cost a write
+REFRESH = 0.99  # a read extends an item's TTL only if less than this share of it is left, which saves writes
 
 
 class SnipdbStore(BaseStore):
@@ -58,7 +58,7 @@ class SnipdbStore(BaseStore):
         collection.create()
 
     def batch(self, ops: Iterable[Op]) -> list[Result]:
-        """Do several operations. What they read is from before what they write."""
+        """Run several operations. All reads see the state from before the batch's writes."""
         ops = list(ops)
         for op in ops:
             validate_op_namespace(op)
@@ -97,7 +97,7 @@ class SnipdbStore(BaseStore):
         value = dict(op.value or {})
         paths = self._fields if op.index is None else op.index or ()
         metadata: dict[str, Any] = {
-            # All that it is in, so that a search finds it there.
+            # All prefixes of the namespace, so that a search under any of them finds the item.
             "namespaces": [".".join(op.namespace[: i + 1]) for i in range(len(op.namespace))],
             "key": op.key,
             "value": value,
@@ -117,7 +117,7 @@ class SnipdbStore(BaseStore):
         return {"id": id, "text": texts, "metadata": metadata, "expires_at": expires}
 
     def _fields_of(self, doc: snipdb.Document, *, refresh: bool) -> dict[str, Any]:
-        """Return the fields of an item, and let it live longer if it was read."""
+        """Return the fields of an item, and extend its TTL if it was read."""
         about = doc.metadata
         written = about.get("written_at") or doc.updated_at
         if refresh and "ttl" in about and doc.expires_at and doc.expires_at < _in(about["ttl"] * REFRESH):

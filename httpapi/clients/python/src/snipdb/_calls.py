@@ -1,7 +1,7 @@
-"""What calls are made of. None of this does input or output.
+"""The building blocks of calls. This layer is sans-I/O: it does no input or output itself.
 
-A call is a generator. It yields a Send, a Sleep or an Ask, is sent what comes of it, and returns the call's result.
-Client and AsyncClient differ only in how they do these three things.
+A call is a generator. It yields a Send, a Sleep or a Callback, receives the outcome of that step, and finally returns
+the call's result. Client and AsyncClient differ only in how they carry out these three steps.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class Send:
-    """Send a request to a node. A Reply comes of it."""
+    """Send a request to a node. The outcome is a Reply."""
 
     method: str
     url: str
@@ -37,19 +37,19 @@ class Sleep:
 
 
 @dataclass(slots=True)
-class Ask:
-    """Call a function of the application. What it returns comes of it."""
+class Callback:
+    """Call a function of the application. The outcome is its return value."""
 
     function: Callable[..., Any]
     argument: object
 
 
-Steps: TypeAlias = Generator[Send | Sleep | Ask, Any, T]
+Steps: TypeAlias = Generator[Send | Sleep | Callback, Any, T]
 
 
 @dataclass(slots=True)
 class Reply:
-    """An answer, or the error instead of one. With both, the answer broke off."""
+    """A response, or a transport error. If both are set, the response was cut off."""
 
     status: int = 0
     headers: Mapping[str, str] = field(default_factory=dict)
@@ -57,7 +57,7 @@ class Reply:
     body: bytes = b""
     error: Exception | None = None
     sent: bool = True
-    """The node may have the request."""
+    """The node may have received the request."""
     timeout: bool = False
 
     @property
@@ -66,7 +66,7 @@ class Reply:
 
     @property
     def node(self) -> str:
-        """The id of the node that was asked."""
+        """The id of the node that received the request."""
         return self.headers.get("x-snipdb-forwarded-by") or self.headers.get("x-snipdb-node", "")
 
 
@@ -87,13 +87,13 @@ class Request:
             self.body = to_json(body)
         if write:  # with a key it is applied once, however often it is sent
             self.headers["Idempotency-Key"] = new_id()
-        self.maybe = False
+        self.in_doubt = False
         """An attempt may have been applied."""
-        self.seen = write
-        """Later reads must include the state that the answer is from."""
+        self.advances_session = write
+        """Later reads must include the log index of the response."""
 
     def received(self, reply: Reply) -> Reply:
-        """Look at an answer before it counts."""
+        """Let a subclass inspect or replace a reply before the retry logic sees it."""
         return reply
 
 
@@ -111,7 +111,7 @@ _encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",",
 
 
 def to_json(value: object) -> bytes:
-    """Encode a value. What JSON or Unicode don't have is an error, and isn't replaced."""
+    """Encode a value. A value that JSON or Unicode can't represent is an error, and is never replaced."""
     text = _encode(value)
     try:
         return text.encode()

@@ -1,4 +1,4 @@
-"""The clients. They do what the calls in _collection.py ask for: one waits for it, the other is asynchronous."""
+"""The blocking and the asynchronous client. Both carry out the steps that the calls in _collection.py yield."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 
 import httpx
 
-from ._calls import Ask, Reply, Send, Steps
+from ._calls import Callback, Reply, Send, Steps
 from ._cluster import Cluster
 from ._collection import Calls, Consistency, Documents
 from ._data import Document, as_list
-from ._http import Answer, AsyncConnections, options, request
+from ._http import AsyncConnections, ResponseReader, options, request
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -151,7 +151,7 @@ class AsyncCollection:
 
 
 class _Client(Generic[H, C]):
-    """What both clients have."""
+    """The base class of Client and AsyncClient."""
 
     _http_type: Callable[..., H]
     _collection_type: Callable[..., C]
@@ -219,7 +219,7 @@ class Client(_Client[httpx.Client, Collection]):
                 step = steps.send(result)
                 if isinstance(step, Send):
                     result = self._send(step)
-                elif isinstance(step, Ask):
+                elif isinstance(step, Callback):
                     result = step.function(step.argument)
                 else:
                     sleep(step.seconds)
@@ -229,11 +229,11 @@ class Client(_Client[httpx.Client, Collection]):
             steps.close()
 
     def _send(self, send: Send) -> Reply:
-        with Answer(send) as answer, closing(self._http.send(request(send), stream=True)) as response:
-            answer.begin(response)
+        with ResponseReader(send) as reader, closing(self._http.send(request(send), stream=True)) as response:
+            reader.begin(response)
             for part in response.iter_bytes():
-                answer.add(part)
-        return answer.reply
+                reader.add(part)
+        return reader.reply
 
 
 class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
@@ -258,7 +258,7 @@ class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
                 step = steps.send(result)
                 if isinstance(step, Send):
                     result = await self._send(step)
-                elif isinstance(step, Ask):
+                elif isinstance(step, Callback):
                     result = step.function(step.argument)
                     if inspect.isawaitable(result):
                         result = await result
@@ -270,9 +270,9 @@ class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
             steps.close()
 
     async def _send(self, send: Send) -> Reply:
-        with Answer(send) as answer:
+        with ResponseReader(send) as reader:
             async with aclosing(await self._http.send(request(send), stream=True)) as response:
-                answer.begin(response)
+                reader.begin(response)
                 async for part in response.aiter_bytes():
-                    answer.add(part)
-        return answer.reply
+                    reader.add(part)
+        return reader.reply

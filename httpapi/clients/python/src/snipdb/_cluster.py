@@ -1,4 +1,4 @@
-"""Where a request goes, and whether it goes there again."""
+"""Node selection and retries."""
 
 from __future__ import annotations
 
@@ -32,10 +32,10 @@ RETRY = {
     "too_stale": "node",
     "write_conflict": "pause",
 }
-# The same for answers of proxies, and for codes of later releases.
+# The same for responses of proxies, and for codes of later releases.
 RETRY_STATUS = {429: "pause", 502: "node", 503: "node", 504: "node"}
 
-MAX_SPENT = 10  # failures of one call, without those that are free
+MAX_SPENT = 10  # failed attempts of one call, not counting free retries
 MAX_HOPS = 2  # leaders to follow without a pause: during an election, two nodes may each name the other
 BASE_PAUSE = 0.1
 MAX_PAUSE = 5.0
@@ -49,7 +49,7 @@ def retry_of(code: str, status: int) -> str:
 
 
 class Session:
-    """The state that reads must include: this client's own writes."""
+    """The log index that reads must include, so that this client reads its own writes."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -74,7 +74,7 @@ class Session:
 
 
 class Budget:
-    """Tokens for repeated requests of all calls, so that these don't keep an overloaded cluster down."""
+    """The retry budget: a token bucket shared by all calls, so that retries can't keep a cluster overloaded."""
 
     PER_CALL = 0.15
     PER_SECOND = 5.0
@@ -117,26 +117,26 @@ class Cluster:
     def call(self, request: Request) -> Steps[Reply]:
         """Send a request until it succeeds, can't succeed, or the time is over."""
         self.budget.earn()
-        trial = _Trial(self, request)
+        retries = _RetryState(self, request)
         stored: Reply | None = None  # but some texts have no vector yet
         while True:
-            node = self.nodes.pick(trial.tried, write=request.write)
+            node = self.nodes.pick(retries.tried, write=request.write)
             begin = monotonic()
-            reply: Reply = yield self._attempt(node, request, trial.deadline - begin)
-            trial.attempts += 1
+            reply: Reply = yield self._attempt(node, request, retries.deadline - begin)
+            retries.attempts += 1
             reply = request.received(reply)
-            if request.seen:
+            if request.advances_session:
                 self.session.saw(reply)
             if reply.ok:
                 self._learn(node, request, reply)
                 now = monotonic()
-                if reply.status != 202 or min(now - begin, trial.deadline - now) < SHORTEST_WAIT:
+                if reply.status != 202 or min(now - begin, retries.deadline - now) < SHORTEST_WAIT:
                     return reply
-                stored = reply  # the node has waited as long as it may: it waits again, and writes nothing twice
+                stored = reply  # the wait for vectors timed out; a retry waits again, and writes nothing twice
                 continue
             if stored:
                 return stored
-            pause = trial.failed(node, reply)
+            pause = retries.failed(node, reply)
             if pause:
                 yield Sleep(pause)
 
@@ -148,8 +148,8 @@ class Cluster:
         if query:
             url += "?" + urlencode(query, doseq=True)
         timeout = max(min(left, self.timeout / 3), 0.001)  # a node that hangs leaves time for another one
-        patience = timeout - min(timeout / 10, 0.25)  # the node gives up before, and says why
-        headers = self.headers | request.headers | {"X-Snipdb-Timeout": f"{patience * 1000:.0f}ms"}
+        node_timeout = timeout - min(timeout / 10, 0.25)  # the node times out first, and can say why
+        headers = self.headers | request.headers | {"X-Snipdb-Timeout": f"{node_timeout * 1000:.0f}ms"}
         return Send(request.method, url, headers, request.body, timeout)
 
     def _learn(self, node: Node, request: Request, reply: Reply) -> None:
@@ -162,8 +162,8 @@ class Cluster:
             self.nodes.leads(node)
 
 
-class _Trial:
-    """A call over all its attempts."""
+class _RetryState:
+    """The state of one call across its attempts."""
 
     def __init__(self, cluster: Cluster, request: Request) -> None:
         self.cluster = cluster
@@ -175,8 +175,8 @@ class _Trial:
         self.pauses = 0
         self.spent = 0
         self.lost = False
-        self.telling = Error("")
-        self.worth = 0
+        self.best_error = Error("")
+        self.rank = 0
 
     def failed(self, node: Node, reply: Reply) -> float:
         """Return how long to wait before the next attempt, or raise the error of the call."""
@@ -187,12 +187,12 @@ class _Trial:
         self.tried.add(node)
         self._learn(node, reply, code, election=free and retry == "node")
         if self.request.write and reply.sent and (reply.error or problem.get("outcome") != "not_applied"):
-            self.request.maybe = True
+            self.request.in_doubt = True
         error = self._error(node, reply, problem)
-        # What a node said tells more than why none answered, and that more than that the time was over.
-        worth = 1 if reply.timeout else 2 if reply.error else 3
-        if worth >= self.worth:
-            self.telling, self.worth = error, worth
+        # Report the most informative error: a node's response ranks above a connection error, and that above a timeout.
+        rank = 1 if reply.timeout else 2 if reply.error else 3
+        if rank >= self.rank:
+            self.best_error, self.rank = error, rank
         if not free:
             self.spent += 1
         if not retry or self.spent == MAX_SPENT:
@@ -202,13 +202,14 @@ class _Trial:
             pause += self.cluster.budget.take()
         if monotonic() + pause < self.deadline:
             return pause
-        self.telling.outcome, self.telling.attempts = error.outcome, error.attempts
-        raise self.telling from reply.error
+        self.best_error.outcome, self.best_error.attempts = error.outcome, error.attempts
+        raise self.best_error from reply.error
 
     def _free(self, reply: Reply, code: str, retry: str) -> bool:
-        """Tell whether the next attempt costs nothing: after it, the cluster has no more to do than before."""
+        """Tell whether the retry is exempt from the budget, because it adds no load to the cluster."""
         if (reply.error and reply.sent and not reply.timeout) or code == "outcome_unknown":
-            # If a leader fails, all its calls do at the same time.
+            # When a leader fails, all its calls fail at once, which would exhaust the budget. So the first retry is
+            # free.
             first = not self.lost
             self.lost = True
             return first
@@ -233,13 +234,13 @@ class _Trial:
                 self.hops += 1
                 self.tried.discard(named)
                 return 0
-        # All writes go to the leader, so for them another node is no better if it is the leader that can't.
+        # All writes end up at the leader, so trying another node doesn't help if the leader has refused the write.
         if (retry == "node" or not self.request.write) and nodes.untried(self.tried, write=self.request.write):
             return 0
         self.tried.clear()
         self.hops = 0
         after = reply.headers.get("retry-after", "")
-        if after.isdecimal() and int(after):  # plus something, or all that were refused would return together
+        if after.isdecimal() and int(after):  # add jitter, or all refused calls would retry at once
             return int(after) + random.uniform(0, max(int(after) / 4, BASE_PAUSE))
         most = min(BASE_PAUSE * 2 ** min(self.pauses, 10), ELECTION_PAUSE if election else MAX_PAUSE)
         self.pauses += 1
@@ -262,14 +263,15 @@ class _Trial:
         )
 
     def _outcome(self, reply: Reply, code: str, field: str) -> Outcome:
-        # The state machine looks at the key first, and keeps its refusals under it. So if it refused this attempt, no
-        # earlier one was applied. What is refused before it says nothing about earlier ones.
+        # The state machine checks the idempotency key first, and stores its refusals under the key. So if it refused
+        # this attempt, no earlier attempt was applied. A refusal from before the state machine proves nothing about
+        # them.
         refused = reply.status in (404, 409, 412, 422) and code not in ("", "write_conflict", "route_not_found")
-        return "unknown" if self.request.maybe and not (refused and not field) else "not_applied"
+        return "unknown" if self.request.in_doubt and not (refused and not field) else "not_applied"
 
 
 def _problem(reply: Reply) -> dict[str, Any]:
-    """Return the problem in an answer, or {}: there is none, or it is a proxy's."""
+    """Return the problem details of a response, or {} if it has none, as a proxy's response doesn't."""
     if reply.error:
         return {}
     try:

@@ -1,4 +1,4 @@
-"""What a collection can do, as calls without input and output. Collection and AsyncCollection show them."""
+"""The operations of a collection, as sans-I/O generators. Collection and AsyncCollection wrap them."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from datetime import datetime
 from time import monotonic
 from typing import Any, Literal, TypeAlias
 
-from ._calls import Ask, Reply, Request, Sleep, Steps, new_id, quoted, to_json
+from ._calls import Callback, Reply, Request, Sleep, Steps, new_id, quoted, to_json
 from ._cluster import Cluster
 from ._data import Document, Hits, Owner, Vector, as_list, document, hit, owner_json, snippets, to_base64
 from ._errors import Error, PutManyError
 from ._import import TOO_LARGE, Import
-from ._turns import Turn
+from ._update_queue import UpdateTicket
 
 Documents: TypeAlias = list[Document]
 Where: TypeAlias = Mapping[str, Any]
@@ -31,7 +31,7 @@ MAX_PAGE = 1000  # documents of a listing
 MAX_IDS = 1000
 MAX_IDS_BYTES = 6000
 
-# What doesn't fit into one write is written in parts of about this size.
+# A document that doesn't fit into one write is written in parts of about this size.
 PART_BYTES = 1 << 20
 
 
@@ -65,10 +65,10 @@ class Calls:
         wait: Literal["embedded"] | None = None,
         new: bool = False,
     ) -> Steps[Document]:
-        """Create or replace a document with one text, or with several that are found on their own.
+        """Create or replace a document with one text, or with several that are searched separately.
 
         Without an id it gets a new one. With wait="embedded", searches by meaning find it when this returns. If
-        that takes longer than a call may, or the collection has no embedder, all is stored, and `embedded` of the
+        the call times out first, or the collection has no embedder, the write is still stored, and `embedded` of the
         result is false. With new=True nothing is replaced: if the document exists, the error is "already_exists".
         """
         body = self._input(
@@ -87,7 +87,7 @@ class Calls:
         model: str | None = None,
         wait: Literal["embedded"] | None = None,
     ) -> Steps[None]:
-        """Add texts to the end of a document. Many can do that at once, and all of it is kept."""
+        """Add texts to the end of a document. Concurrent appends are safe: none is lost."""
         if self.owner and (yield from self.get(id, vectors=False, consistency=None)) is None:
             raise _missing(id)
         body = {"snippets": snippets(as_list(text), vectors, model)}
@@ -99,7 +99,7 @@ class Calls:
         """Put any number of documents, and return their ids.
 
         Each is a mapping with the parameters of put, such as {"id": "n1", "text": "…"}, a line of an export, a
-        Document, or an id and a text. One that is refused doesn't keep out the others: PutManyError names it when
+        Document, or an id and a text. A refused document doesn't stop the others: PutManyError lists it after
         they are stored. AsyncClient also takes an asynchronous iterable.
         """
         yield from self._prepare()
@@ -117,7 +117,7 @@ class Calls:
 
         if isinstance(documents, AsyncIterable):
             coming = aiter(documents)
-            while some := (yield Ask(_some, coming)):
+            while some := (yield Callback(_some, coming)):
                 yield from add(some)
         else:
             yield from add(documents)
@@ -168,7 +168,7 @@ class Calls:
             return (yield from self._delete(query))
         deleted = 0
         for some in _portions(as_list(ids)):
-            if self.owner:  # what belongs to others stays
+            if self.owner:  # don't delete other owners' documents
                 query = {"id": some, **_level("linearizable")}
                 page = yield from self._read("/docs", query)
                 some = [raw["id"] for raw in page["items"] if document(raw).owner == self.owner]  # noqa: PLW2901
@@ -230,29 +230,29 @@ class Calls:
             "embeddings_base64": vectors or None,
         }
         body = {name: value for name, value in body.items() if value is not None}
-        answer = yield from self._read("/search", _level(consistency), body)
-        hits = Hits(map(hit, answer["hits"]))
-        hits.warning = answer.get("warning", "")
-        hits.exact = answer.get("exact", True)
+        result = yield from self._read("/search", _level(consistency), body)
+        hits = Hits(map(hit, result["hits"]))
+        hits.warning = result.get("warning", "")
+        hits.exact = result.get("exact", True)
         return hits
 
     def update(self, id: str, change: Callable[[Document], Any]) -> Steps[Document]:
-        """Change a document with a function, which is called again if somebody else was faster.
+        """Change a document with a function, which is called again after a concurrent change.
 
         The function gets the document and returns what to change: {"metadata": {…}}, which is merged into the old
         one (a None removes a field), or "title", "text", "vectors", "expires_at". None: leave it as it is. What the
         function changes in its own copy isn't stored.
         """
         deadline = monotonic() + self._cluster.timeout
-        turn = Turn(self._path + _doc(id), deadline)
+        ticket = UpdateTicket(self._path + _doc(id), deadline)
         pause = 0.001
         try:
             while True:
-                yield from turn.wait()
+                yield from ticket.wait()
                 old: Document | None = yield from self.get(id, vectors=False, consistency=None)
                 if old is None:
                     raise _missing(id)
-                changes = yield Ask(change, old)
+                changes = yield Callback(change, old)
                 if isinstance(changes, Document):
                     raise TypeError('return what to change, such as {"metadata": {…}}, and not the document')
                 if not changes:
@@ -262,11 +262,11 @@ class Calls:
                 except Error as error:
                     if error.code != "revision_mismatch" or monotonic() > deadline:
                         raise
-                turn.take()
-                yield Sleep(random.uniform(0, pause))  # or updates of several programs would stay in step
+                ticket.enqueue()
+                yield Sleep(random.uniform(0, pause))  # jitter, so that competing updates don't collide again
                 pause = min(2 * pause, 0.1)
         finally:
-            turn.leave()
+            ticket.leave()
 
     def list(
         self,
@@ -293,11 +293,11 @@ class Calls:
         def page() -> Steps[Iterable[Document]]:
             nonlocal left, more
             query["limit"] = min(left, MAX_PAGE)
-            answer = yield from self._read("/docs", query)
-            left -= len(answer["items"])
-            more = "next_cursor" in answer
-            query["cursor"] = answer.get("next_cursor")
-            return map(document, answer["items"])
+            result = yield from self._read("/docs", query)
+            left -= len(result["items"])
+            more = "next_cursor" in result
+            query["cursor"] = result.get("next_cursor")
+            return map(document, result["items"])
 
         while more and left > 0:
             yield page()
@@ -313,15 +313,15 @@ class Calls:
     ) -> Steps[int]:
         """Count the documents that match a filter."""
         query = self._filter(where, owner, updated_since, updated_before) | _level(consistency)
-        answer = yield from self._read("/count", query)
-        if not answer["exact"]:
+        result = yield from self._read("/count", query)
+        if not result["exact"]:
             raise Error(
-                f"only {answer['documents']} documents could be counted in time. Give the client a longer timeout.",
+                f"only {result['documents']} documents could be counted in time. Give the client a longer timeout.",
                 code="timeout",
             )
-        return int(answer["documents"])
+        return int(result["documents"])
 
-    # What these share.
+    # Helpers of the operations above.
 
     def _read(self, path: str, query: dict[str, Any], body: object = None) -> Steps[Any]:
         request = Request("GET" if body is None else "POST", self._path + path, query=query, body=body)
@@ -350,14 +350,14 @@ class Calls:
         return self._cluster.call(Request("PUT", self._path, body=self._settings, write=True))
 
     def _prepare(self) -> Steps[None]:
-        """Before the first write, create the collection with its settings, or see that it has them."""
+        """Before the first write, create the collection with its settings, or apply them if it exists."""
         key = repr((self._path, self._settings))
         if self._settings and key not in self._cluster.prepared:
             yield from self._settle()
             self._cluster.prepared.add(key)
 
     def _embedder(self) -> Steps[str]:
-        """Return the name of the collection's embedder. Every token that may write may ask in this way."""
+        """Return the name of the collection's embedder. This request is allowed to every token that may write."""
         reply = yield from self._settle()
         return json.loads(reply.body).get("embedder", "")  # type: ignore[no-any-return]
 
@@ -381,7 +381,7 @@ class Calls:
             body = body | {"snippets": first}
             reply = yield from self._write("PUT", path, body, query=query, revision=revision, new=new)
             for part in more:
-                revision = json.loads(reply.body)["revision"]  # or the texts of two writers would be mixed
+                revision = json.loads(reply.body)["revision"]  # so that two writers' texts can't be mixed
                 reply = yield from self._write(
                     "POST", f"{path}/snippets", {"snippets": part}, query=query, revision=revision
                 )
@@ -414,7 +414,7 @@ class Calls:
             if not ids:
                 # Other nodes may not have the vectors yet. Later reads must.
                 newest = Request("GET", self._path + "/docs", query={"limit": 1, **_level("linearizable")})
-                newest.seen = True
+                newest.advances_session = True
                 yield from self._cluster.call(newest)
                 return
             yield Sleep(0.05)
@@ -493,9 +493,9 @@ class Calls:
         deleted = 0
         while True:
             reply = yield from self._write("DELETE", "/docs", query=query)
-            answer = json.loads(reply.body)
-            deleted += answer["deleted"]
-            if not answer["more"]:
+            result = json.loads(reply.body)
+            deleted += result["deleted"]
+            if not result["more"]:
                 return int(deleted)
 
     def _filter(

@@ -56,11 +56,11 @@ class Hit:
     owner: Owner | None
     revision: int
     similarity: float | None
-    """Of the vectors, by the collection's metric."""
+    """The similarity of the vectors, by the collection's metric."""
     text_score: float | None
-    """Of the words."""
+    """The keyword score."""
     title_matched: bool
-    """The title has words of the question."""
+    """The title has words of the query."""
     highlights: list[str]
     """HTML, with the found words in <em>."""
     vector: list[float] | None

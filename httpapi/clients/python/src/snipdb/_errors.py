@@ -9,15 +9,15 @@ class Error(Exception):
     """A call that failed. Programs branch on `code`; openapi.json lists the codes."""
 
     code: str
-    """The node's code, such as "not_found", or "" if no node answered."""
+    """The node's code, such as "not_found", or "" if no node responded."""
     detail: str
     """What is wrong, and what to do."""
     outcome: Outcome | None
-    """Of a write: it was "not_applied" and never will be, or that is "unknown". None: a read."""
+    """For a write, "not_applied" (it never will be) or "unknown" (it may have been applied). None for a read."""
     request_id: str
     """Finds the request in the nodes' logs."""
     status: int
-    """The HTTP status, 0 if no node answered."""
+    """The HTTP status, 0 if no node responded."""
     field: str
     """The wrong field or parameter, if it is about one."""
     id: str

@@ -27,7 +27,7 @@ def options(schemes: set[str], certs_dir: str | Path | None) -> dict[str, Any]:
     return {"limits": LIMITS, "trust_env": False, "verify": verify}
 
 
-_url = lru_cache(maxsize=256)(httpx.URL)  # it takes httpx as long to read an address as to send it
+_url = lru_cache(maxsize=256)(httpx.URL)  # parsing a URL costs httpx as much as sending the request
 
 
 def request(send: Send) -> httpx.Request:
@@ -60,8 +60,8 @@ class AsyncConnections:
         await self._client().aclose()
 
 
-class Answer:
-    """An answer on its way. If it breaks off, what came so far counts."""
+class ResponseReader:
+    """Collects a response as it arrives. If the response is cut off, the part received so far is kept."""
 
     def __init__(self, send: Send) -> None:
         self.reply = Reply()
@@ -75,9 +75,9 @@ class Answer:
     def add(self, part: bytes) -> None:
         self._parts.append(part)
         if monotonic() > self._end:
-            raise httpx.ReadTimeout("the answer took too long")
+            raise httpx.ReadTimeout("the response took too long")
 
-    def __enter__(self) -> Answer:
+    def __enter__(self) -> ResponseReader:
         return self
 
     def __exit__(self, _type: object, error: BaseException | None, _trace: object) -> bool:

@@ -7,12 +7,12 @@ from ._calls import Reply, Request, Steps, to_json
 from ._cluster import Cluster, retry_of
 from ._errors import Error
 
-# The nodes answer each line while later ones are still on their way, but httpx reads no answer before it has sent
-# everything. So the answers to one request must fit into the buffers of a connection.
+# A node sends each line's result while later lines are still arriving, but httpx reads no response until it has sent
+# the whole request. To avoid a deadlock, the results of one request must fit into the connection's buffers.
 MAX_BYTES = 1 << 20
 MAX_LINES = 1000
 
-# What is refused with these codes is written in parts, and so is a line that can't fit into a write anyway.
+# A document that is refused with one of these codes is written in parts, and so is a line above MAX_LINE_BYTES.
 TOO_LARGE = ("body_too_large", "document_too_large")
 MAX_LINE_BYTES = 3 << 20
 
@@ -56,7 +56,7 @@ class Import(Request):
                 failed = result
                 break
             if result["status"] < 300:
-                revision = max(revision, result["revision"])  # the nodes write the lines side by side
+                revision = max(revision, result["revision"])  # the nodes write the lines concurrently
             elif result.get("code") in TOO_LARGE:
                 self.too_large.append(self.lines[done])
             else:
@@ -64,12 +64,12 @@ class Import(Request):
             done += 1
         self.lines = self.lines[done:]
         self.size = sum(len(line) + 1 for _, line in self.lines)
-        self.maybe = bool(self.lines)
+        self.in_doubt = bool(self.lines)
         if done:
             return Reply(200, {**reply.headers, "x-snipdb-index": str(revision)})
         if failed and failed.get("code"):
             return Reply(failed.get("status", 503), reply.headers, to_json(failed))
-        return Reply(error=reply.error or EOFError("the answer has no results"))
+        return Reply(error=reply.error or EOFError("the response has no results"))
 
 
 def _refusal(result: dict[str, Any], id: str) -> Error:

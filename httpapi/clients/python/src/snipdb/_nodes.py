@@ -19,7 +19,7 @@ class Node:
     def __init__(self, url: str, *, learned: bool = False) -> None:
         self.url = url
         self.id = ""
-        # A node whose address came from another one gets only the writes that it leads.
+        # A node whose address was learned from a response gets only writes, never reads.
         self.learned = learned
         self.fails = 0
         self.down_until = 0.0
@@ -37,7 +37,7 @@ class Nodes:
         self._list = [Node(url) for url in dict.fromkeys(map(_base_url, endpoints))]
         if not self._list:
             raise ValueError("give the address of at least one node, such as http://10.0.0.1:8001")
-        # No other kind of address is learned, so that the token never travels in the clear if these are https.
+        # Only addresses with these schemes are learned, so that an https client never sends its token unencrypted.
         self.schemes = {urlsplit(node.url).scheme for node in self._list}
         self._leader: Node | None = None
         self._next = random.randrange(len(self._list))  # not every client begins with the same node
@@ -95,7 +95,7 @@ class Nodes:
                 self._leader = None
 
     def leader_is(self, id: str, url: str) -> Node | None:
-        """Take the leader from an answer: its id, or else its address."""
+        """Record the leader that a response names, by its id or else by its address."""
         with self._lock:
             found = next((node for node in self._list if id and node.id == id), None)
             if not found and url:
