@@ -34,9 +34,9 @@ type app struct {
 	configFile string
 
 	// started is true once the command line is parsed. Errors before that are usage errors.
-	started  bool
-	cl       *client.Client
-	patience patience
+	started bool
+	cl      *client.Client
+	retries retryMonitor
 }
 
 // check validates the flags that all commands share.
@@ -124,7 +124,7 @@ func (a *app) run(body commandBody) func(*cobra.Command, []string) error {
 		ctx, giveUp := context.WithCancelCause(cmd.Context())
 		defer giveUp(nil)
 		if !cmd.Flags().Changed("timeout") {
-			a.patience.giveUp = giveUp
+			a.retries.giveUp = giveUp
 		}
 		err = body(ctx, cl, args)
 		if gaveUp := (*exitError)(nil); err != nil && errors.As(context.Cause(ctx), &gaveUp) {

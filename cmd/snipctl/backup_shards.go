@@ -19,19 +19,20 @@ func (a *app) backUpShards(
 		return nil, err
 	}
 	switch in.Action {
-	case wire.BackupList: // any node sees all
+	case wire.BackupList: // all shards share the store, so any node can list it
 		return a.runBackupTask(ctx, cl, endpoints[0], in)
 	case wire.BackupVerify:
 		return a.verifyShards(ctx, cl, endpoints, in)
 	}
-	task, err := a.inEach(ctx, cl, endpoints, in)
+	task, err := a.runOnEach(ctx, cl, endpoints, in)
 	if err != nil || task.Status == wire.BackupFailed || in.Action != wire.BackupCreate {
 		return task, err
 	}
-	// With the log up to now, there is a moment that all shards reach.
+	// The shards' backups were taken at different times. Archiving each log up to now gives them a common point in time
+	// to restore to.
 	copied := task.CopiedBytes
 	in.Action = wire.BackupLog
-	if task, err = a.inEach(ctx, cl, endpoints, in); task != nil {
+	if task, err = a.runOnEach(ctx, cl, endpoints, in); task != nil {
 		task.Action, task.CopiedBytes = wire.BackupCreate, copied
 	}
 	return task, err
@@ -60,8 +61,8 @@ func backupEndpoints(ctx context.Context, cl *client.Client, status *wire.Status
 	return all, nil
 }
 
-// inEach runs a task on several nodes at once.
-func (a *app) inEach(
+// runOnEach runs a task on several nodes concurrently, and merges the results.
+func (a *app) runOnEach(
 	ctx context.Context, cl *client.Client, endpoints []string, in wire.BackupInput,
 ) (*wire.BackupTask, error) {
 	tasks := make([]*wire.BackupTask, len(endpoints))

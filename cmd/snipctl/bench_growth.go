@@ -20,9 +20,9 @@ func (a *app) benchGrowth() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "growth",
 		Short: "Measure the same calls in a small and a large collection",
-		Long: `Fills a collection of each size and measures calls in it. Only what returns or compares more
-may cost more in a larger one: here, searches of all vectors and for common words. Each document
-has one vector, and each owner ten documents.
+		Long: `Fills a collection of each size and measures calls in it. A call should cost more in a larger
+collection only if it returns or ranks more: here, searches of all vectors and for common words.
+Each document has one vector, and each owner has ten documents.
 
   snipctl bench growth --sizes 100000,1000000 --restart "systemctl restart snipdb"`,
 	}

@@ -30,7 +30,7 @@ results with a full scan. Then it deletes and updates some documents and measure
 With --texts it writes and searches the lines of a file instead.
 
 With --questions it writes nothing, and measures how well each search mode ranks the right
-document of an existing --collection. The file has one question per line; it needs no vectors
+document of an existing --collection. The file has one query per line; it needs no vectors
 if the collection has an embedder:
 
   {"text": "how do leaders change", "vector": [0.1, …], "id": "raft"}
@@ -47,7 +47,7 @@ MRR is the mean of 1/rank. Fails if a search fails or returns a wrong answer.`,
 		"share of documents to delete, and to update, before a second measurement; 0: none")
 	f.BoolVar(&v.Approximate, "approximate", false, "allow searches of all vectors to be approximate")
 	f.StringVar(&texts, "texts", "", "measure keyword search on the lines of this file")
-	f.StringVar(&questions, "questions", "", "measure ranking quality with the questions in this file")
+	f.StringVar(&questions, "questions", "", "measure ranking quality with the queries in this file")
 	f.Float64SliceVar(&alphas, "alpha", []float64{0.5},
 		"weights of the vector in hybrid searches, with --questions; one row per number")
 	f.IntVar(&s.Writers, "writers", 4, "concurrent imports")
@@ -173,7 +173,7 @@ func (a *app) printSearch(r *bench.SearchResult) error {
 	}
 	var notes []string
 	for _, w := range r.Writes {
-		notes = append(notes, fmt.Sprintf("%s: %d snippets in %.1f s, %.0f/s, %.0f µs of processor time each",
+		notes = append(notes, fmt.Sprintf("%s: %d snippets in %.1f s, %.0f/s, %.0f µs of CPU time each",
 			w.What, w.Snippets, w.Seconds, w.PerSecond, w.CPU))
 	}
 	err := a.report(r, t, append(notes, failureNotes(r.Failures)...))

@@ -90,7 +90,7 @@ func (a *app) examine(ctx context.Context) []doctor.Check {
 		return []doctor.Check{{Name: "reachable", Where: "cluster", Verdict: doctor.Fail, Found: err.Error()}}
 	}
 	checks := []doctor.Check{sameCluster(views)}
-	for _, part := range parts(status) {
+	for _, part := range shardStatuses(status) {
 		checks = append(checks, doctor.Nodes(part)...)
 	}
 	checks = append(checks, doctor.IDs(status)...)

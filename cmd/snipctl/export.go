@@ -86,8 +86,8 @@ off, it prints how to continue.`,
 	return cmd
 }
 
-// printSettings says how to create a collection with the same settings, because the documents don't have
-// them. A token for one owner can't read them.
+// printSettings prints the command that creates a collection with the same settings, which the export doesn't contain.
+// If they can't be read, for example with a token for one owner, it only prints a note.
 func (a *app) printSettings(ctx context.Context, cl *client.Client, collection string, opts []client.ReadOption) {
 	c, _, err := cl.GetCollection(ctx, collection, opts...)
 	if err != nil {

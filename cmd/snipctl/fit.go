@@ -13,11 +13,11 @@ import (
 // gap is between the columns of a table.
 const gap = "  "
 
-// narrowest is how narrow a column may get when its cells are wrapped.
-const narrowest = 12
+// minColumnWidth is how narrow a column may get when its cells are wrapped.
+const minColumnWidth = 12
 
-// terminalWidth returns how many columns fit on a line: those of the terminal, or $COLUMNS. It returns 0 if nothing
-// limits them, as in a pipe, where programs count on a line per row.
+// terminalWidth returns the width of the terminal, or else $COLUMNS. It returns 0 if there is no limit, as in a pipe,
+// where programs expect one line per row.
 func terminalWidth(w io.Writer) int {
 	if f, ok := w.(*os.File); ok {
 		if columns, _, err := term.GetSize(int(f.Fd())); err == nil {
@@ -66,7 +66,8 @@ func total(widths []int) (sum int) {
 	return sum - len(gap)
 }
 
-// fit returns widths that fit into so many columns, by wrapping the widest cells; nil if there are too many columns.
+// fit returns column widths that fit a terminal of the given width, by narrowing the widest columns. It returns nil if
+// the table doesn't fit even then.
 func (t *table) fit(columns int) []int {
 	widths := t.widths()
 	for total(widths) > columns {
@@ -76,7 +77,7 @@ func (t *table) fit(columns int) []int {
 				widest = i
 			}
 		}
-		if widths[widest] <= narrowest {
+		if widths[widest] <= minColumnWidth {
 			return nil
 		}
 		widths[widest]--
@@ -84,8 +85,8 @@ func (t *table) fit(columns int) []int {
 	return widths
 }
 
-// turned returns the table with a column for each row.
-func (t *table) turned() *table {
+// transposed returns the table with rows and columns swapped.
+func (t *table) transposed() *table {
 	names := t.names()
 	out := newTable(names[0])
 	for _, row := range t.rows {

@@ -38,7 +38,7 @@ func TestTablesFitTheTerminal(t *testing.T) {
 		for _, row := range table.rows {
 			for _, cell := range row {
 				for _, word := range strings.Fields(cell) {
-					if len(word) < narrowest && !strings.Contains(fitted.String(), word) {
+					if len(word) < minColumnWidth && !strings.Contains(fitted.String(), word) {
 						t.Errorf("%s: %q is missing in\n%s", name, word, &fitted)
 					}
 				}

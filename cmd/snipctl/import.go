@@ -44,7 +44,7 @@ func (a *app) importCommand() *cobra.Command {
   json      .json .ndjson .jsonl    each object: one per line, one after the other,
                                     in an array, or inside an export of Chroma,
                                     Elasticsearch, LangChain, Qdrant, Weaviate, chats
-  table     .csv .tsv .tab .psv     each row below the names, with any separator
+  table     .csv .tsv .tab .psv     each row below the header, with any separator
   markdown  .md .markdown .mdx      the file; its front matter is metadata
   html      .html .htm .xhtml       the page without menus
   mail      .eml .mbox .mbx         each message
@@ -52,16 +52,16 @@ func (a *app) importCommand() *cobra.Command {
   text      .txt .rst .adoc .log    the file
   --godoc   Go packages             each package, with all documented declarations
 
-Each may be compressed with gzip, zstd, bzip2 or xz. Fields with usual names such as "id", "title"
-and "text" are taken for these, and the rest becomes metadata; the names of a table's columns are
-written in lower case there, with "_" for spaces. --id, --title and --text name others. Without an
-id it is the path, and in a file with several documents also the number. Long texts are split into
-snippets at paragraphs. JSON in the form of the HTTP API, as "snipctl export" writes it, is taken
-as it is.
+Files may be compressed with gzip, zstd, bzip2 or xz. Fields with common names such as "id", "title"
+and "text" become the id, title and text; --id, --title and --text name other fields. The remaining
+fields become metadata, with column names in lower case and "_" for spaces. A document without an
+id gets the file's path as its id, plus its number if the file has several documents. Long texts
+are split into snippets at paragraphs. JSON in the format of the HTTP API, as "snipctl export"
+writes it, is imported unchanged.
 
-Importing again replaces the documents. What can't be imported is reported and makes the exit code
-1; the others are imported. The import waits out restarts and elections; if it breaks off, it
-prints how to continue.`,
+Importing again replaces the documents. A document that can't be imported is reported, the others
+are imported, and the exit code is 1. The import waits through restarts and elections; if it stops
+early, it prints how to continue.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&fl.godoc, "godoc", "", "import the documentation of the Go packages in this directory")
@@ -73,14 +73,14 @@ prints how to continue.`,
 		"kind of the files: auto, "+strings.Join(importer.Kinds(), ", "))
 	f.IntVar(&fl.Target, "target", importer.DefaultTarget, "target size of a snippet in bytes, when splitting text")
 	f.StringVar(&fl.Encoding, "encoding", importer.DefaultEncoding, "encoding of files that aren't Unicode")
-	f.StringVar(&fl.separator, "separator", "", `what is between the columns of a table, such as ";" or "tab" (default: found)`)
+	f.StringVar(&fl.separator, "separator", "", `column separator of tables, such as ";" or "tab" (default: detected)`)
 	f.Var(oneOf(&fl.Dates, "auto", "auto", importer.DayFirst, importer.MonthFirst, importer.AsText), "dates",
 		"dates such as 01/02/2024 in tables: auto, day-first, month-first or text")
 	f.Var(oneOf(&fl.Decimals, "auto", "auto", importer.Point, importer.Comma, importer.AsText), "decimals",
 		"decimal mark of the numbers in tables: auto, point, comma or text")
 	f.BoolVar(&fl.DropVectors, "drop-vectors", false, "leave out the vectors in exports of other databases")
 	f.StringVar(&fl.embedder, "embedder", "",
-		"embedder from the nodes' configuration that creates the collection's vectors (default: as it is)")
+		"embedder from the nodes' configuration that creates the collection's vectors (default: unchanged)")
 	f.BoolVar(&fl.dryRun, "dry-run", false, "show the first documents and import nothing")
 	f.BoolVar(&fl.internal, "internal", false, "with --godoc: include internal packages")
 	f.IntVar(&fl.continueFrom, "continue-from", 1, "start at this line or document")
@@ -120,20 +120,20 @@ func (a *app) importDocuments(
 	return a.importResult(&r.report, err)
 }
 
-// reach waits until one of the endpoints answers, even with an error.
+// reach waits until one of the endpoints responds, even with an error.
 func (a *app) reach(ctx context.Context) error {
-	patience := min(a.timeout, startPatience)
+	timeout := min(a.timeout, firstResponseTimeout)
 	for begin := time.Now(); ; {
-		reasons := a.nobody(ctx)
+		reasons := a.whyUnreachable(ctx)
 		if reasons == "" {
-			a.patience.endless = true // from now on, the import waits out restarts
+			a.retries.keepWaiting = true // from now on, the import waits out restarts
 			return nil
 		}
 		if ctx.Err() != nil {
 			return fmt.Errorf("interrupted: %w", context.Cause(ctx))
 		}
-		if time.Since(begin) > patience {
-			return &exitError{exitUnavailable, fmt.Errorf("nothing is imported: %w", a.noNode(reasons))}
+		if time.Since(begin) > timeout {
+			return &exitError{exitUnavailable, fmt.Errorf("nothing is imported: %w", a.unreachableError(reasons))}
 		}
 		time.Sleep(pollEvery)
 	}
@@ -183,7 +183,7 @@ func (a *app) importResult(report *importReport, err error) error {
 	return nil
 }
 
-// noDocuments says why the report has only zeros. An empty file is no mistake: it may be the export of an empty
+// noDocuments explains a report of only zeros. An empty file is not an error: it may be the export of an empty
 // collection.
 const noDocuments = "there are no documents in the input"
 

@@ -170,7 +170,7 @@ func TestImportWithoutAReachableNodeFailsSoon(t *testing.T) {
 			!strings.Contains(got.errOut, "nothing is imported") {
 			t.Errorf("got %+v", got)
 		}
-		if took := time.Since(begin); took > startPatience {
+		if took := time.Since(begin); took > firstResponseTimeout {
 			t.Errorf("it took %s", took)
 		}
 	}

@@ -179,7 +179,7 @@ func TestUnreachableNode(t *testing.T) {
 		if got := snipctl(t, url, "", args...); got.code != exitUnavailable {
 			t.Errorf("snipctl %q: code %d, stderr %q", args, got.code, got.errOut)
 		}
-		if took := time.Since(begin); took >= startPatience {
+		if took := time.Since(begin); took >= firstResponseTimeout {
 			t.Errorf("snipctl %q took %s", args, took)
 		}
 	}
@@ -195,20 +195,20 @@ func TestNoNodeRuns(t *testing.T) {
 	var out bytes.Buffer
 	a := &app{endpoints: []string{url}, stderr: &out, timeout: 30 * time.Second}
 	ctx, giveUp := context.WithCancelCause(t.Context())
-	a.patience.giveUp = giveUp
+	a.retries.giveUp = giveUp
 	a.retrying(client.RetryEvent{Attempt: 1, Err: io.EOF})
-	a.patience.begin = time.Now().Add(-startPatience)
+	a.retries.begin = time.Now().Add(-firstResponseTimeout)
 	a.retrying(client.RetryEvent{Attempt: 2, Err: io.EOF})
 	if cause := context.Cause(ctx); exitCode(cause) != exitUnavailable || !strings.Contains(cause.Error(), "start one") {
-		t.Errorf("after %s: %v", startPatience, cause)
+		t.Errorf("after %s: %v", firstResponseTimeout, cause)
 	}
 	if !strings.Contains(out.String(), "EOF; trying again for up to 10s\n") {
 		t.Errorf("meanwhile it said %q", out.String())
 	}
 
-	ctx, a.patience.giveUp = context.WithCancelCause(t.Context())
+	ctx, a.retries.giveUp = context.WithCancelCause(t.Context())
 	a.retrying(client.RetryEvent{Attempt: 1, Err: &client.Error{Status: http.StatusServiceUnavailable}})
-	a.patience.begin = time.Now().Add(-startPatience)
+	a.retries.begin = time.Now().Add(-firstResponseTimeout)
 	a.retrying(client.RetryEvent{Attempt: 2, Err: io.EOF})
 	if ctx.Err() != nil {
 		t.Errorf("a node had answered before: %v", context.Cause(ctx))

@@ -20,7 +20,7 @@ func (a *app) docAppend() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "append COLLECTION ID",
 		Short: "Add text to the end of a document",
-		Long: `Adds text to the end of a document, as new snippets. Many can do that at once.
+		Long: `Adds text to the end of a document, as new snippets. Concurrent appends are safe.
 
   echo 'And another thing' | snipctl doc append notes first`,
 	}
@@ -74,7 +74,7 @@ func (a *app) docCount() *cobra.Command {
 			return err
 		}
 		if !count.Exact {
-			fmt.Fprintln(a.stderr, "there are more: the time ended first; allow more with --timeout, or use a filter")
+			fmt.Fprintln(a.stderr, "there are more: the count timed out; raise --timeout, or use a filter")
 		}
 		if by == "" || a.output == "json" {
 			return a.print(count, fields("documents", count.Documents))

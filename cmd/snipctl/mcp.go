@@ -22,10 +22,11 @@ import (
 )
 
 const (
-	// mcpTimeout is the default of --timeout: somebody waits for the agent. An election takes about 2 s.
+	// mcpTimeout is the default of --timeout. It is short because a user is waiting for the agent, but long enough for
+	// an election of about 2 s.
 	mcpTimeout = 10 * time.Second
-	// mcpStop is how long requests may go on when the HTTP server stops.
-	mcpStop = 5 * time.Second
+	// mcpShutdownTimeout is how long running requests may continue when the HTTP server stops.
+	mcpShutdownTimeout = 5 * time.Second
 )
 
 func (a *app) mcpCommand() *cobra.Command {
@@ -54,8 +55,8 @@ the collection has an embedder:
   snipctl collection create memory --embedder NAME`,
 	}
 	f := cmd.Flags()
-	f.StringVar(&m.collection, "collection", "memory", "where the texts are; created by the first one")
-	f.Var(&owner, "owner", "keep to the texts of this owner, as TYPE/ID (default: all that the token may see)")
+	f.StringVar(&m.collection, "collection", "memory", "collection with the memories; created by the first write")
+	f.Var(&owner, "owner", "use only the memories of this owner, as TYPE/ID (default: all that the token may see)")
 	f.BoolVar(&readOnly, "read-only", false, "offer only the tools that read")
 	f.StringVar(&listen, "listen", "", "serve HTTP on this address, such as 127.0.0.1:8010, instead of standard input")
 	f.BoolVar(&insecure, "insecure", false, "allow listening beyond loopback; there is no TLS, so put a proxy in front")
@@ -99,7 +100,7 @@ func (a *app) serveMCP(ctx context.Context, m *memories, readOnly bool, listen s
 	o := a.clientOptions()
 	o.Token = ""
 	if o.CertsDir != "" {
-		// A client certificate would give its rights to everybody.
+		// Don't load the client certificate: it would give its rights to every MCP client.
 		if o.TLS, err = rootsOnly(o.CertsDir); err != nil {
 			return err
 		}
@@ -126,7 +127,7 @@ func (a *app) serveMCP(ctx context.Context, m *memories, readOnly bool, listen s
 	stopped := make(chan struct{})
 	defer context.AfterFunc(ctx, func() {
 		defer close(stopped)
-		stopping, cancel := context.WithTimeout(context.Background(), mcpStop)
+		stopping, cancel := context.WithTimeout(context.Background(), mcpShutdownTimeout)
 		defer cancel()
 		_ = h.Shutdown(stopping)
 	})()
@@ -158,15 +159,15 @@ func bearerToken(h http.Header) string {
 	return strings.TrimSpace(token)
 }
 
-// guard refuses web pages, which could reach this server through the browser of somebody who can, and requests
-// without a token that the nodes accept. The handler of the SDK refuses wrong Host headers on loopback.
+// guard refuses requests from web pages, which could reach this server through a local user's browser, and requests
+// whose token the nodes don't accept. The SDK's handler checks the Host header on loopback, against DNS rebinding.
 func (m *memories) guard(cl *client.Client, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" {
 			http.Error(w, "web pages may not use this server", http.StatusForbidden)
 			return
 		}
-		// Any read will do. Other errors than those of the token are for the tools to explain.
+		// Any read validates the token. Other errors are ignored here; the tool call reports them.
 		_, _, err := cl.WithToken(bearerToken(r.Header)).GetDocument(r.Context(), m.collection, "-")
 		if client.CodeOf(err) == wire.CodeUnauthorized {
 			w.Header().Set("WWW-Authenticate", "Bearer")

@@ -30,11 +30,11 @@ const mcpInstructions = `A long-term memory that outlasts this conversation. ` +
 	`Search it when a task begins, and whenever something learned earlier could help: people, preferences, decisions, projects, past solutions. ` +
 	`Remember what will matter later, without being asked. Don't remember passwords or other secrets.`
 
-// memories are the documents of a collection as the tools of a model show them.
+// memories presents the documents of a collection to a model, as MCP tools.
 type memories struct {
 	collection string
 	owner      *wire.Owner // nil: everybody's
-	// client returns the one that has the caller's token.
+	// client returns a client with the caller's token.
 	client func(*mcp.CallToolRequest) *client.Client
 }
 
@@ -55,7 +55,7 @@ func (m *memories) server(readOnly bool) *mcp.Server {
 	addTool(s, m, &mcp.Tool{
 		Name: "read",
 		Description: `Returns the whole text of a memory. Only needed if a search result has "partial": true, ` +
-			`which means that its text is one passage of a longer one. If the answer has "next", there is more: call it again with that value.`,
+			`which means that its text is one passage of a longer one. If the response has "next", there is more: call it again with that value.`,
 		Annotations: &mcp.ToolAnnotations{Title: "Read a memory", ReadOnlyHint: true, OpenWorldHint: no},
 	}, m.read)
 	if readOnly {
@@ -76,7 +76,7 @@ func (m *memories) server(readOnly bool) *mcp.Server {
 	return s
 }
 
-// addTool adds a tool whose errors say what snipctl says.
+// addTool adds a tool whose errors have the same text as snipctl's own.
 func addTool[In, Out any](
 	s *mcp.Server, m *memories, tool *mcp.Tool, call func(context.Context, *client.Client, In) (Out, error),
 ) {
@@ -271,7 +271,7 @@ func shown(doc *wire.Document, text string) foundMemory {
 	}
 }
 
-// documents returns those of the ids that exist and belong to the owner.
+// documents returns the documents with these ids that exist and belong to the owner.
 func (m *memories) documents(ctx context.Context, cl *client.Client, ids []string) ([]wire.Document, error) {
 	if len(ids) == 0 || slices.Contains(ids, "") {
 		return nil, errors.New("an id is missing")
@@ -287,7 +287,7 @@ func (m *memories) documents(ctx context.Context, cl *client.Client, ids []strin
 
 type readInput struct {
 	ID   string `json:"id" jsonschema:"the id of a search result"`
-	Next string `json:"next,omitempty" jsonschema:"continues a long text: the value of next in the previous answer"`
+	Next string `json:"next,omitempty" jsonschema:"continues a long text: the value of next in the previous response"`
 }
 
 type readOutput struct {

@@ -53,7 +53,7 @@ func clean(s string) string {
 func (t *table) render(w io.Writer) error {
 	columns := terminalWidth(w)
 	if columns > 0 && len(t.rows) > 0 && t.fit(columns) == nil {
-		t = t.turned()
+		t = t.transposed()
 	}
 	width := t.widths()
 	if fitted := t.fit(columns); columns > 0 && fitted != nil {

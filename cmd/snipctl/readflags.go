@@ -100,7 +100,7 @@ func (r *readFlags) add(cmd *cobra.Command, level string) {
 	f.Var(oneOf(&r.consistency, level, "local", "bounded", "session", "linearizable"), "consistency",
 		"local, bounded, session or linearizable")
 	f.DurationVar(&r.maxStaleness, "max-staleness", time.Second, "with --consistency bounded: how old the data may be")
-	f.Uint64Var(&r.minIndex, "min-index", 0, "with --consistency session: the log index the answer must include")
+	f.Uint64Var(&r.minIndex, "min-index", 0, "with --consistency session: the log index the response must include")
 }
 
 func (r *readFlags) options() []client.ReadOption {

@@ -96,8 +96,8 @@ collection has an embedder, TEXT also searches by meaning.
 	return cmd
 }
 
-// whyNoHits says what else may be the reason that a search finds nothing. The search itself has succeeded, so
-// a failure to find out is none.
+// whyNoHits returns likely reasons why a search found nothing. The search itself has succeeded, so errors of these
+// extra requests are ignored.
 func whyNoHits(
 	ctx context.Context, cl *client.Client, collection string, in *wire.SearchInput, found *wire.SearchResult,
 	opts []client.ReadOption,
@@ -114,12 +114,12 @@ func whyNoHits(
 	return whyWordsOnly(ctx, cl, collection, in, opts)
 }
 
-// byMeaning reports whether a vector was searched for.
+// byMeaning reports whether any hit has a vector similarity.
 func byMeaning(hits []wire.Hit) bool {
 	return slices.ContainsFunc(hits, func(hit wire.Hit) bool { return hit.Similarity != nil })
 }
 
-// whyWordsOnly says why a search for a text didn't look for its meaning, or couldn't find any.
+// whyWordsOnly returns the reasons why a text query was matched by keyword only.
 func whyWordsOnly(
 	ctx context.Context, cl *client.Client, collection string, in *wire.SearchInput, opts []client.ReadOption,
 ) (reasons []string) {

@@ -19,12 +19,12 @@ func (a *app) shardsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "shards",
 		Short: "Show the shards of the cluster, and what moves between them",
-		Long: `Shows what each shard has, and what is moving.
+		Long: `Shows each shard's share of the data, and the progress of moves between shards.
 
-SLOTS  how many of the 256 parts of the data the shard has
+SLOTS  how many of the 256 hash slots the shard holds
 BYTES  the size of its data on one node
 
-The exit code is 5 if a shard has no leader or doesn't answer.`,
+The exit code is 5 if a shard has no leader or doesn't respond.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			show := func() error { return a.showShards(cmd.Context()) }
 			if !watch {
@@ -38,7 +38,7 @@ The exit code is 5 if a shard has no leader or doesn't answer.`,
 		Use:   "drain SHARD",
 		Short: "Move all data of a shard to the others",
 		Long: `Moves all data of a shard to the others, in the background. Clients notice nothing. "snipctl shards"
-shows how far it is. When the shard is drained, stop its nodes.`,
+shows the progress. When the shard is drained, stop its nodes.`,
 	}
 	drain.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		if _, err := cl.DrainShard(ctx, args[0]); err != nil {
@@ -57,7 +57,7 @@ func (a *app) showShards(ctx context.Context) error {
 		return &exitError{exitUnavailable, err}
 	}
 	shards := status.Shards
-	if len(shards) == 0 { // perhaps it could have several
+	if len(shards) == 0 { // merge leaves out the shards if there is only one
 		shards = combineShards(slices.DeleteFunc(views, func(v view) bool { return v.err != nil }))
 	}
 	if len(shards) == 0 {
@@ -66,7 +66,7 @@ func (a *app) showShards(ctx context.Context) error {
 	if err := a.print(shards, shardsTable(shards)); err != nil {
 		return err
 	}
-	if err := led(&wire.Status{Shards: shards}); err != nil {
+	if err := checkLeaders(&wire.Status{Shards: shards}); err != nil {
 		return &exitError{exitUnavailable, err}
 	}
 	return nil
@@ -91,7 +91,7 @@ func shardsTable(shards []wire.ShardStatus) *table {
 	return t
 }
 
-// moving says what moves from and to a shard.
+// moving describes the slots that are moving from and to a shard.
 func moving(s wire.ShardStatus) string {
 	var parts []string
 	if s.Leaving > 0 {
@@ -104,8 +104,8 @@ func moving(s wire.ShardStatus) string {
 	return strings.Join(parts, "; ")
 }
 
-// combineShards combines what the nodes of one cluster say about its shards, as combine does for each. Old ones that
-// don't answer any more are left out.
+// combineShards merges the nodes' reports about the cluster's shards, using combine for each shard. Drained shards that
+// no longer respond are left out.
 func combineShards(views []view) []wire.ShardStatus {
 	var all []wire.ShardStatus
 	of := map[string][]view{}
@@ -116,10 +116,10 @@ func combineShards(views []view) []wire.ShardStatus {
 				at = len(all)
 				all = append(all, s)
 			}
-			if all[at].Error != "" && s.Error == "" { // that node can reach it
+			if all[at].Error != "" && s.Error == "" { // prefer the report of a node that can reach the shard
 				all[at] = s
 			}
-			if s.Name != v.status.Shard { // else its own status says more
+			if s.Name != v.status.Shard { // for the node's own shard, its full status has more detail
 				v := v
 				v.node = ""
 				v.status = &wire.Status{ClusterID: v.status.ClusterID, Leader: s.Leader, Term: s.Term, Nodes: s.Nodes}
@@ -137,8 +137,8 @@ func combineShards(views []view) []wire.ShardStatus {
 	return all
 }
 
-// parts returns the status of each shard, or the whole status if there are none.
-func parts(s *wire.Status) []*wire.Status {
+// shardStatuses returns the status of each shard, or just s if the cluster has one shard.
+func shardStatuses(s *wire.Status) []*wire.Status {
 	if len(s.Shards) == 0 {
 		return []*wire.Status{s}
 	}
@@ -157,7 +157,7 @@ func parts(s *wire.Status) []*wire.Status {
 // leaders returns the leader of each shard that has one.
 func leaders(s *wire.Status) []string {
 	var ids []string
-	for _, part := range parts(s) {
+	for _, part := range shardStatuses(s) {
 		if part.Leader != "" {
 			ids = append(ids, part.Leader)
 		}
@@ -165,8 +165,8 @@ func leaders(s *wire.Status) []string {
 	return ids
 }
 
-// led returns an error unless the cluster, or each of its shards, has a leader.
-func led(s *wire.Status) error {
+// checkLeaders returns an error unless the cluster, or each of its shards, has a leader.
+func checkLeaders(s *wire.Status) error {
 	if len(s.Shards) == 0 && s.Leader == "" {
 		return errors.New("there is no leader")
 	}
@@ -205,12 +205,12 @@ func shardOf(s *wire.Status, node string) string {
 	return ""
 }
 
-// atShardOf makes a change of a node's membership. Only a node of the same shard can make it, so if the one that was
-// asked refuses, it asks one of those.
+// atShardOf runs a membership change for a node. Only the node's own shard can make the change, so if the first
+// endpoint refuses it, atShardOf retries with the endpoints of that shard.
 func (a *app) atShardOf(ctx context.Context, cl *client.Client, node string, change func(*client.Client) error) error {
 	err := change(cl)
-	var answer *client.Error
-	if !errors.As(err, &answer) || answer.Problem.Code != wire.CodeMembership || node == "" {
+	var response *client.Error
+	if !errors.As(err, &response) || response.Problem.Code != wire.CodeMembership || node == "" {
 		return err
 	}
 	views := a.survey(ctx)
@@ -267,7 +267,7 @@ func (a *app) consistencyOfAll(
 	if err != nil || len(status.Shards) == 0 {
 		return a.consistency(ctx, cl, noMark)
 	}
-	if err := led(status); err != nil {
+	if err := checkLeaders(status); err != nil {
 		return nil, &exitError{exitUnavailable, err}
 	}
 	all := &wire.Consistency{Verdict: wire.StateAgreed}

@@ -78,7 +78,7 @@ func (a *app) showStatus(ctx context.Context, storage bool) error {
 	if err := oneCluster(views); err != nil {
 		return err
 	}
-	if err := led(status); err != nil {
+	if err := checkLeaders(status); err != nil {
 		return &exitError{exitUnavailable, err}
 	}
 	return nil

@@ -68,9 +68,9 @@ func (a *app) wait(ctx context.Context, nodes int, quiet bool) error {
 	}
 }
 
-// complete returns an error unless all endpoints are ready, and belong to one cluster with a leader, so many nodes,
-// and all its votes. A node that lost its data has no vote until it has caught up. If the next one were stopped
-// before that, there might be no majority.
+// complete returns an error unless all endpoints are ready and belong to one cluster that has a leader, the expected
+// number of nodes, and no node waiting for its vote. A node that lost its data has no vote until it has caught up.
+// Stopping the next node before that could cost the majority.
 func (a *app) complete(ctx context.Context, nodes int) (*wire.Status, error) {
 	if err := a.allReady(ctx); err != nil {
 		return nil, err
@@ -94,8 +94,8 @@ func (a *app) complete(ctx context.Context, nodes int) (*wire.Status, error) {
 		}
 	}
 	switch {
-	case led(status) != nil:
-		return nil, led(status)
+	case checkLeaders(status) != nil:
+		return nil, checkLeaders(status)
 	case reachable < nodes:
 		return nil, fmt.Errorf("%d of %d nodes are reachable", reachable, nodes)
 	case len(without) > 0:

@@ -68,7 +68,7 @@ func (c *Client) TransferLeader(
 	return out, meta, err
 }
 
-// DrainShard moves all data of a shard to the others, in the background. Status shows how far it is.
+// DrainShard moves all data of a shard to the others, in the background. Status shows the progress.
 func (c *Client) DrainShard(ctx context.Context, shard string, opts ...WriteOption) (Meta, error) {
 	route := path("cluster", "shards", shard, "drain")
 	_, meta, err := change[json.RawMessage](ctx, c, http.MethodPost, route, nil, opts)

@@ -160,9 +160,8 @@ func WithoutIdempotencyKey() WriteOption {
 // Other calls ignore it.
 func Force() WriteOption { return writeOption(func(cfg *callConfig) { cfg.force = true }) }
 
-// WaitEmbedded makes a write with texts answer when these have their vectors, so that
-// searches by meaning find them. If that takes longer than the call may, or nothing makes
-// vectors, everything is stored and Meta.Status is 202.
+// WaitEmbedded makes a write return only when its texts have their vectors, so that vector searches find them. If the
+// call times out first, or the collection has no embedder, the write is still stored and Meta.Status is 202.
 func WaitEmbedded() WriteOption {
 	return writeOption(func(cfg *callConfig) { cfg.waitEmbedded = true })
 }

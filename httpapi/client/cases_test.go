@@ -22,7 +22,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// These are the cases that all clients are held to. ../clients/README.md explains their form.
+// All clients must pass these cases. ../clients/CASES.md explains their format.
 
 type sharedCase struct {
 	Name    string

@@ -83,7 +83,7 @@ func (c *Client) Export(
 			return sum, err
 		}
 		t.succeeded(ep, resp.Header)
-		err = sum.copy(w, &watchedReader{r: resp.Body, watchdog: watchdog, patience: c.core.opts.Timeout})
+		err = sum.copy(w, &watchedReader{r: resp.Body, watchdog: watchdog, timeout: c.core.opts.Timeout})
 		if err != nil && context.Cause(ctx) != nil {
 			err = context.Cause(ctx)
 		}
@@ -100,11 +100,11 @@ var errExportStalled = errors.New("timed out waiting for data")
 type watchedReader struct {
 	r        io.Reader
 	watchdog *time.Timer
-	patience time.Duration
+	timeout  time.Duration
 }
 
 func (r *watchedReader) Read(p []byte) (int, error) {
-	r.watchdog.Reset(r.patience)
+	r.watchdog.Reset(r.timeout)
 	defer r.watchdog.Stop()
 	return r.r.Read(p)
 }

@@ -16,8 +16,8 @@ func (c *Client) PatchDocuments(
 	return send[wire.PatchDocumentsResult](ctx, c, r, in, opts)
 }
 
-// CountDocuments counts the documents that match the filter. With groupBy, a field of the
-// metadata, the result has the number for each value, too.
+// CountDocuments counts the documents that match the filter. If groupBy names a metadata field, the result also has a
+// count for each of its values.
 func (c *Client) CountDocuments(
 	ctx context.Context, coll string, f Filter, groupBy string, opts ...ReadOption,
 ) (*wire.CountResult, Meta, error) {
@@ -28,7 +28,7 @@ func (c *Client) CountDocuments(
 	return read[wire.CountResult](ctx, c, path("collections", coll, "count"), q, opts)
 }
 
-// AppendSnippets adds snippets to the end of a document. Many can do that at once.
+// AppendSnippets adds snippets to the end of a document. Concurrent appends are safe.
 func (c *Client) AppendSnippets(
 	ctx context.Context, coll, id string, in wire.SnippetsInput, opts ...WriteOption,
 ) (*wire.Document, Meta, error) {

@@ -8,8 +8,9 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// UpdateDocument reads a document and applies the change that fn makes of it. If somebody else changes the document in
-// between, it does both again, until the context ends or Options.Timeout has passed. fn may be called several times.
+// UpdateDocument is an optimistic read-modify-write: it reads a document and applies the patch that fn returns. If the
+// document has changed in between, it starts over, until the context ends or Options.Timeout has passed. So fn may be
+// called several times.
 func (c *Client) UpdateDocument(
 	ctx context.Context, coll, id string, fn func(*wire.Document) (wire.DocumentPatch, error),
 ) (*wire.Document, Meta, error) {
@@ -25,7 +26,7 @@ func (c *Client) UpdateDocument(
 			return nil, meta, err
 		}
 		out, meta, err := c.PatchDocument(ctx, coll, id, patch, IfMatch(doc.Revision))
-		// Without a random pause, updates of several programs would stay in step.
+		// The jitter keeps competing updates from colliding again and again.
 		if CodeOf(err) != wire.CodeRevisionMismatch || !sleep(ctx, rand.N(pause)) {
 			return out, meta, err
 		}

@@ -20,20 +20,21 @@ const (
 	AsText     = "text"
 )
 
-// form says how the numbers and dates of a column are written. Without evidence it is that of the whole table.
-type form struct {
+// columnFormat says how the numbers and dates of a column are written. If the column's own values don't show that, the
+// format is inferred from the whole table.
+type columnFormat struct {
 	decimals string // Point or Comma; AsText if the column has codes, such as postal codes or versions
 	dates    string // DayFirst or MonthFirst; AsText if they stay as they are
-	serial   bool   // dates are the day numbers of spreadsheets
+	serial   bool   // dates are spreadsheet serial numbers: days since 1899-12-30
 	raw      bool   // everything stays as it is: the column has ids, titles or texts
 }
 
 var (
 	pointNumber = regexp.MustCompile(`^[-+]?(\d+|\d{1,3}(,\d{3})+)(\.\d+)?([eE][-+]?\d+)?$`)
 	commaNumber = regexp.MustCompile(`^[-+]?(\d+|\d{1,3}([. \x{202f}']\d{3})+)(,\d+)?([eE][-+]?\d+)?$`)
-	// unclear has one mark before three digits: 1,234 or 1.234.
-	unclear = regexp.MustCompile(`^[-+]?[1-9]\d{0,2}[.,]\d{3}$`)
-	// codes would lose zeros or parts as numbers.
+	// oneSeparator matches 1,234 and 1.234, where the separator may be a decimal mark or group thousands.
+	oneSeparator = regexp.MustCompile(`^[-+]?[1-9]\d{0,2}[.,]\d{3}$`)
+	// codes matches values that would lose leading zeros, a plus sign or digits if they were converted to numbers.
 	codes      = regexp.MustCompile(`^\+|^0\d|^\d+\.\d+\.\d+$|\d{20}`)
 	codeColumn = regexp.MustCompile(`(?i)version|release|\bzip|postal|\bplz|phone|telefon|\btel\b|code|isbn|sku`)
 
@@ -42,11 +43,11 @@ var (
 	dayNumber  = regexp.MustCompile(`^[2-6]\d{4}(\.\d+)?$`)
 )
 
-// evidence is what the values of a column, or of all, say about their form.
+// evidence records which number and date formats were seen in one column, or in all columns.
 type evidence struct {
 	point, comma, day, month bool
-	// unclearNumber and unclearDate are the first values with two meanings, as "line 3, column price: "1,234"".
-	unclearNumber, unclearDate string
+	// ambiguousNumber and ambiguousDate are the first values that can be read in two ways, with their row and column.
+	ambiguousNumber, ambiguousDate string
 }
 
 func (e *evidence) add(o *evidence) {
@@ -56,7 +57,7 @@ func (e *evidence) add(o *evidence) {
 	e.month = e.month || o.month
 }
 
-func (e *evidence) look(cell, where string) {
+func (e *evidence) observe(cell, where string) {
 	cell = width.Fold.String(cell)
 	if parts := shortDate.FindStringSubmatch(cell); parts != nil {
 		switch {
@@ -64,8 +65,8 @@ func (e *evidence) look(cell, where string) {
 			e.day = true
 		case parts[3] > "12" && len(parts[3]) == 2:
 			e.month = true
-		case parts[1] != parts[3] && e.unclearDate == "":
-			e.unclearDate = fmt.Sprintf("%s: %q", where, cell)
+		case parts[1] != parts[3] && e.ambiguousDate == "":
+			e.ambiguousDate = fmt.Sprintf("%s: %q", where, cell)
 		}
 		return
 	}
@@ -74,9 +75,9 @@ func (e *evidence) look(cell, where string) {
 	}
 	asPoint, asComma := pointNumber.MatchString(cell), commaNumber.MatchString(cell)
 	switch {
-	case asPoint && asComma || unclear.MatchString(cell):
-		if e.unclearNumber == "" {
-			e.unclearNumber = fmt.Sprintf("%s: %q", where, cell)
+	case asPoint && asComma || oneSeparator.MatchString(cell):
+		if e.ambiguousNumber == "" {
+			e.ambiguousNumber = fmt.Sprintf("%s: %q", where, cell)
 		}
 	case asPoint:
 		e.point = true
@@ -85,14 +86,14 @@ func (e *evidence) look(cell, where string) {
 	}
 }
 
-// findForms returns the form of each column. What the values of one column don't say, those of the others do.
-func (in *input) findForms(l *layout) ([]form, error) {
-	forms := make([]form, len(l.names))
+// inferFormats returns the format of each column. Where a column's own values are ambiguous, the other columns decide.
+func (in *input) inferFormats(l *layout) ([]columnFormat, error) {
+	formats := make([]columnFormat, len(l.names))
 	found := make([]evidence, len(l.names))
 	var all evidence
 	for i, name := range l.names {
 		if in.isRaw(name) {
-			forms[i].raw = true
+			formats[i].raw = true
 			continue
 		}
 		numbers, days := 0, 0
@@ -106,27 +107,27 @@ func (in *input) findForms(l *layout) ([]form, error) {
 				days++
 			}
 			if codes.MatchString(cell) {
-				forms[i].decimals = AsText
+				formats[i].decimals = AsText
 			}
-			found[i].look(cell, fmt.Sprintf("row %d below the column names, column %s", at+1, name))
+			found[i].observe(cell, fmt.Sprintf("row %d below the column names, column %s", at+1, name))
 		}
 		if codeColumn.MatchString(name) {
-			forms[i].decimals = AsText
+			formats[i].decimals = AsText
 		}
-		forms[i].serial = numbers > 0 && days == numbers && dateColumn.MatchString(name)
-		if forms[i].decimals == "" {
+		formats[i].serial = numbers > 0 && days == numbers && dateColumn.MatchString(name)
+		if formats[i].decimals == "" {
 			all.add(&found[i])
 		}
 	}
-	for i := range forms {
-		if forms[i].raw {
+	for i := range formats {
+		if formats[i].raw {
 			continue
 		}
-		if err := in.settle(&forms[i], &found[i], &all, l.separator); err != nil {
+		if err := in.chooseFormat(&formats[i], &found[i], &all, l.separator); err != nil {
 			return nil, err
 		}
 	}
-	return forms, nil
+	return formats, nil
 }
 
 // isRaw reports whether a column has ids, titles or texts.
@@ -138,11 +139,11 @@ func (o *Options) isRaw(name string) bool {
 		}
 	}
 	return slices.ContainsFunc([][]string{idNames, titleNames, textNames, summaryNames},
-		func(names []string) bool { return f.find(names, single) != "" })
+		func(names []string) bool { return f.find(names, isScalar) != "" })
 }
 
-// settle decides the form of a column, or returns an error that names a value with two meanings.
-func (o *Options) settle(c *form, own, all *evidence, separator rune) error {
+// chooseFormat decides the format of a column, or returns an error that names an ambiguous value.
+func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator rune) error {
 	choose := func(chosen, first, second string, own, all [2]bool, value, what, flag string) (string, error) {
 		switch {
 		case chosen != "":
@@ -150,7 +151,7 @@ func (o *Options) settle(c *form, own, all *evidence, separator rune) error {
 		case own[0] != own[1]:
 			all = own
 		case own[0]:
-			return AsText, nil // it has both
+			return AsText, nil // the column mixes both formats
 		}
 		switch {
 		case all[1] && !all[0]:
@@ -161,12 +162,12 @@ func (o *Options) settle(c *form, own, all *evidence, separator rune) error {
 		return "", fmt.Errorf("%s may be %s; say --%s %s or --%s %s (or --%s text to keep all as they are)",
 			value, what, flag, first, flag, second, flag)
 	}
-	number, comma := own.unclearNumber, all.comma
+	number, comma := own.ambiguousNumber, all.comma
 	if separator == ',' {
 		comma = false // "1,2" in another column may be a list
 	}
 	if separator != ';' && !comma && strings.Contains(number[strings.LastIndex(number, ":")+1:], ".") {
-		number = "" // programs write 1.234 with commas or tabs between the columns
+		number = "" // in comma- or tab-separated files, 1.234 has a decimal point
 	}
 	var err error
 	if c.decimals == "" {
@@ -175,13 +176,13 @@ func (o *Options) settle(c *form, own, all *evidence, separator rune) error {
 	}
 	if err == nil {
 		c.dates, err = choose(o.Dates, DayFirst, MonthFirst, [2]bool{own.day, own.month}, [2]bool{all.day, all.month},
-			own.unclearDate, "of two months", "dates")
+			own.ambiguousDate, "of two months", "dates")
 	}
 	return err
 }
 
-// value returns what a cell means: a number, true or false, a date as 2024-01-31, or its text.
-func (c *form) value(cell string) (value, error) {
+// value parses a cell as a number, a boolean or a date (normalized to 2024-01-31), or else keeps it as text.
+func (c *columnFormat) value(cell string) (value, error) {
 	v := textValue(cell)
 	if c.raw {
 		return v, nil
@@ -220,7 +221,7 @@ func plainNumber(text string) jsontext.Value {
 	return number(raw)
 }
 
-// dateLayouts are written by people and spreadsheets, beside those with the day or the month first.
+// dateLayouts are the unambiguous date formats. shortDate handles those with a numeric day or month first.
 var dateLayouts = []string{"2006/1/2", "2006-1-2", "2006.1.2", "2 Jan 2006", "2-Jan-2006", "Jan 2, 2006", "2 January 2006",
 	"January 2, 2006", "2. January 2006"}
 
@@ -230,7 +231,7 @@ var timeLayouts = []string{"", " 15:04", " 15:04:05", "T15:04", "T15:04:05", " 3
 var instants = []string{"2006-01-02T15:04:05Z07:00", "2006-01-02 15:04:05Z07:00", "2006-01-02T15:04:05Z0700", "2006-01-02 15:04:05Z0700"}
 
 // date returns a date in the form of RFC 3339; "" if the cell has none.
-func (c *form) date(cell string) (string, error) {
+func (c *columnFormat) date(cell string) (string, error) {
 	if len(cell) < len("1/1/2024") || len(cell) > len("September 30, 2024, 12:00:00 PM") {
 		return "", nil
 	}

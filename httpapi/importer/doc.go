@@ -1,10 +1,14 @@
 // Package importer turns files into documents.
 //
-// Open and Stream unpack the input and find out which kind of file it is (kinds.go). The reader of this kind yields
-// records: fields with names, or a text. One place (record.go) finds the id, the title and the text among the fields
-// and makes the rest metadata. Tables and JSON are read as they come, so a file may be larger than the memory.
+// Open and Stream decompress the input and detect its file format (kinds.go). The reader for that format yields
+// records, each either a set of named fields or a text. record.go then picks the id, the title and the text from the
+// fields, and makes the remaining fields metadata. Tables and JSON are streamed, so a file may be larger than memory.
 //
-// A Source yields documents in a fixed order, each with its number from 1: the line of a file with a document per
-// line, or the place in the input. After a failure the user continues from such a number, so the same input must
-// always give the same numbers.
+// A Source yields documents in a fixed order, numbered from 1: by line in a file with one document per line, otherwise
+// by position in the input. After a failure the user resumes from such a number, so the same input must always produce
+// the same numbers.
+//
+// Any number of imports may run concurrently, but each Source is for one goroutine. Package-level values are read-only.
+// Stateful objects, such as text decoders, decompressors and the HTML converter, are created for each file. The package
+// must stay free of cgo, because snipctl links it.
 package importer

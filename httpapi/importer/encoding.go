@@ -16,10 +16,10 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// DefaultEncoding is taken for text that is not Unicode. It has all characters of Latin-1.
+// DefaultEncoding is assumed for text that is not Unicode. It is a superset of Latin-1's printable characters.
 const DefaultEncoding = "windows-1252"
 
-// errDamaged is the error of text that is UTF-8 but for some bytes.
+// errDamaged is the error for text that is mostly UTF-8 but has some invalid bytes.
 var errDamaged = errors.New("UTF-8 with invalid bytes")
 
 // Decode converts text to UTF-8. It detects UTF-8 and UTF-16; anything else is read in the named encoding (those
@@ -50,7 +50,7 @@ func Decode(raw []byte, named string) (text, from string, err error) {
 	return string(decoded), from, nil
 }
 
-// Guessed says that text was read in the default encoding, if it was.
+// Guessed returns a warning if from is DefaultEncoding, which is only a guess; otherwise "".
 func Guessed(from string) string {
 	if from != DefaultEncoding {
 		return ""
@@ -58,7 +58,7 @@ func Guessed(from string) string {
 	return "not Unicode and was read as " + from + ": if letters are wrong, name its encoding with --encoding"
 }
 
-// UTF8 removes a byte order mark. If it is one of UTF-16, the text is converted.
+// UTF8 removes a byte order mark. If the mark indicates UTF-16, the text is converted to UTF-8.
 func UTF8(r io.Reader) io.Reader {
 	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
 }
@@ -95,7 +95,7 @@ func lookupEncoding(name string) (string, encoding.Encoding, error) {
 		name = DefaultEncoding
 	}
 	enc, err := htmlindex.Get(name)
-	if err != nil { // those of DOS, which spreadsheets still write
+	if err != nil { // IANA also has the DOS code pages, which spreadsheets still write
 		if enc, err := ianaindex.IANA.Encoding(name); err == nil && enc != nil {
 			return strings.ToLower(name), enc, nil
 		}
@@ -131,13 +131,13 @@ func isUTF16(raw []byte) encoding.Encoding {
 	return nil
 }
 
-// blank reports whether a file that begins like this has nothing but white space.
+// blank reports whether head is the whole file and contains only white space.
 func (in *input) blank(head []byte) bool {
 	text, _, err := Decode(head, in.Encoding)
 	return len(head) < headBytes && err == nil && strings.TrimSpace(text) == ""
 }
 
-// wholeRunes cuts off a character that is not complete at the end of the beginning of a file.
+// wholeRunes removes an incomplete last character from head, the first bytes of a file.
 func wholeRunes(head []byte) []byte {
 	if isUTF16(head) != nil {
 		return head[:len(head)/2*2]
@@ -153,8 +153,8 @@ func wholeRunes(head []byte) []byte {
 	return head
 }
 
-// text returns the input as UTF-8 with the line ends of Unix, however large it is. The first characters that aren't
-// ASCII tell the encoding. Later bytes that aren't UTF-8 stay, for checkText.
+// text streams the input as UTF-8 with Unix line endings. The encoding is detected at the first non-ASCII characters.
+// Invalid UTF-8 after that point is passed through, and checkText reports it.
 func (in *input) text() io.Reader { return &lineEndReader{r: &textReader{in: in}} }
 
 // textReader converts the encoding, see text.
@@ -240,7 +240,7 @@ func (l *lineEndReader) Read(b []byte) (int, error) {
 	}
 }
 
-// lines returns the text for readers that look ahead.
+// lines returns the text in a buffered reader, for callers that need to peek.
 func (in *input) lines(size int) *bufio.Reader { return bufio.NewReaderSize(in.text(), size) }
 
 // all returns the whole text of a file that is one document.
@@ -260,7 +260,7 @@ func (in *input) all(limit int64) (string, error) {
 	return text, nil
 }
 
-// checkText reports what a wrong encoding leaves in a text.
+// checkText returns an error if a text shows that it was decoded with the wrong encoding.
 func (in *input) checkText(text string) error {
 	switch {
 	case !utf8.ValidString(text):

@@ -13,14 +13,14 @@ import (
 	"golang.org/x/net/html/charset"
 )
 
-// maxMarkup is the largest HTML file or message. Saved pages have their pictures inside.
+// maxMarkup is the size limit of an HTML file or mail message, in bytes. Saved pages often have inline images.
 const maxMarkup = 64 << 20
 
 func readHTML(in *input, yield func(record) bool) error {
 	if in.Encoding == "" || in.Encoding == DefaultEncoding {
 		head, _ := in.raw.Peek(1 << 10) // an error comes again with the next read
 		own := *in.Options
-		_, own.Encoding, _ = charset.DetermineEncoding(head, "text/html") // what the page says
+		_, own.Encoding, _ = charset.DetermineEncoding(head, "text/html") // the charset that the page declares
 		in.Options = &own
 	}
 	page, err := in.all(maxMarkup)
@@ -38,11 +38,11 @@ func readHTML(in *input, yield func(record) bool) error {
 	return nil
 }
 
-// notText are the elements of a page that its text doesn't need.
+// notText lists the HTML elements that are dropped, because they hold navigation, controls or media.
 var notText = []string{"nav", "footer", "aside", "form", "button", "select", "svg", "iframe", "template", "noscript", "img", "picture", "video", "audio"}
 
-// fromHTML returns a page as Markdown, which keeps its headings, lists and tables, with its title and what its
-// meta elements say.
+// fromHTML converts a page to Markdown, which preserves headings, lists and tables. It also returns the page's title,
+// and its meta elements as fields.
 func fromHTML(page string) (text, title string, f fields, err error) {
 	root, err := html.Parse(strings.NewReader(page))
 	if err != nil {

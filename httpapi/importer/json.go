@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	// lineBytes is how long the first line of a file with a document per line usually is at most.
+	// lineBytes is how much input is examined to decide whether a file has one document per line.
 	lineBytes = 1 << 20
 	// maxValue bounds a document as JSON. It is enough for the largest one with vectors as numbers.
 	maxValue = 64 << 20
-	// maxColumns bounds an export that has a list of all ids, one of all texts and so on.
+	// maxColumns bounds each list of a columnar export (all ids, all texts and so on), in bytes.
 	maxColumns = 1 << 30
-	// maxNesting is how deep documents may be in the objects around them.
+	// maxNesting is how deeply documents may be nested in enclosing objects.
 	maxNesting = 12
 )
 
@@ -48,7 +48,7 @@ func beginsJSON(head []byte) bool {
 	return true
 }
 
-// readJSON reads a document per line, documents one after the other, an array, or an export that has them inside.
+// readJSON reads NDJSON, concatenated objects, an array, or an export with documents nested inside it.
 func readJSON(in *input, yield func(record) bool) error {
 	r := in.lines(lineBytes)
 	head, err := r.Peek(lineBytes)
@@ -61,7 +61,7 @@ func readJSON(in *input, yield func(record) bool) error {
 	return readValues(in, r, maxValue, yield)
 }
 
-// perLine reports whether a file has a value on each line, so that a mistake concerns one line only.
+// perLine reports whether a file has one value per line. A syntax error then affects only that line.
 func perLine(head []byte, extension string) bool {
 	head = bytes.TrimSpace(head)
 	if bytes.IndexByte(head, '\n') < 0 && (extension == ".json" || len(head) >= lineBytes-1) {
@@ -113,8 +113,8 @@ func readLines(in *input, r *bufio.Reader, yield func(record) bool) error {
 	}
 }
 
-// bulkAction returns the id in a line such as {"index": {"_id": "1"}}, which is before each document in files for the
-// bulk API of Elasticsearch.
+// bulkAction returns the id from an action line such as {"index": {"_id": "1"}}, which precedes each document in files
+// for Elasticsearch's bulk API.
 func bulkAction(line []byte) (id string, ok bool) {
 	if len(line) > 1<<10 || !bytes.Contains(line, []byte(`"index"`)) && !bytes.Contains(line, []byte(`"create"`)) {
 		return "", false
@@ -153,18 +153,18 @@ func readLine(in *bufio.Reader) ([]byte, error) {
 	}
 }
 
-// errLarge is the error of a value that doesn't fit into the memory for one.
+// errLarge is returned when a single value exceeds its size limit.
 var errLarge = errors.New("it is too large for a document")
 
-// bounded limits what is read for one value, which the decoder keeps in memory. What was read is also written to
-// replay, if that is not nil.
-type bounded struct {
+// limitedReader limits the bytes read for one value, because the decoder keeps the whole value in memory. If replay is
+// not nil, the bytes are also copied to it, so that they can be parsed again.
+type limitedReader struct {
 	r      io.Reader
 	left   int
 	replay *bytes.Buffer
 }
 
-func (b *bounded) Read(p []byte) (int, error) {
+func (b *limitedReader) Read(p []byte) (int, error) {
 	if b.left <= 0 {
 		return 0, errLarge
 	}
@@ -179,23 +179,25 @@ func (b *bounded) Read(p []byte) (int, error) {
 // values reads a file of JSON values. It never has more than one document in memory.
 type values struct {
 	in    *input
-	guard *bounded
+	guard *limitedReader
 	limit int // of a value, in bytes
 	dec   *jsontext.Decoder
 	yield func(record) bool
 	any   bool // there was a document
-	// held is the first value if it has no text. A file of settings has no other.
+	// held buffers the first value if it has no text. If no other value follows, the file is probably a configuration
+	// file and is reported as having no documents.
 	held []record
 }
 
 func newValues(in *input, r io.Reader, limit int, yield func(record) bool) *values {
-	v := &values{in: in, guard: &bounded{r: r, left: limit}, limit: limit, yield: yield}
-	// What is wrong in a document is found later, and then concerns only that one.
+	v := &values{in: in, guard: &limitedReader{r: r, left: limit}, limit: limit, yield: yield}
+	// The decoder is lenient. Each document is validated later, so that an error fails only that document.
 	v.dec = jsontext.NewDecoder(v.guard, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	return v
 }
 
-// readValues reads values of at most limit bytes, and larger objects that have them inside.
+// readValues reads values of at most limit bytes. If the first value is a larger object, it streams the documents
+// nested in that object.
 func readValues(in *input, r io.Reader, limit int, yield func(record) bool) error {
 	v := newValues(in, r, limit, yield)
 	v.guard.replay = &bytes.Buffer{}
@@ -220,7 +222,7 @@ func readValues(in *input, r io.Reader, limit int, yield func(record) bool) erro
 			return nil
 		}
 		if errors.Is(err, errLarge) && kind == '{' && v.guard.replay != nil {
-			// No document is as large, so the documents are inside.
+			// The object is too large to be a document, so it must be a container of documents.
 			v = newValues(in, io.MultiReader(v.guard.replay, r), limit, yield)
 			if err := v.object(record{}, 0); err != nil {
 				return v.explain(err)
@@ -232,7 +234,7 @@ func readValues(in *input, r io.Reader, limit int, yield func(record) bool) erro
 			return v.explain(err)
 		}
 		found := in.records(value, record{}, 0)
-		if !v.any && v.held == nil && len(found) == 1 && in.wordless(found[0]) {
+		if !v.any && v.held == nil && len(found) == 1 && in.lacksText(found[0]) {
 			v.held = found
 			continue
 		}
@@ -245,13 +247,13 @@ func readValues(in *input, r io.Reader, limit int, yield func(record) bool) erro
 	}
 }
 
-// wordless reports whether a record has nothing to search for.
-func (in *input) wordless(rec record) bool {
+// lacksText reports whether a record has no text, summary or title to search.
+func (in *input) lacksText(rec record) bool {
 	return rec.err == nil && rec.doc == nil && !in.findText(rec.fields, hasText) &&
 		rec.fields.find(summaryNames, hasText) == "" && rec.fields.find(titleNames, hasText) == ""
 }
 
-// explain says where the JSON is wrong.
+// explain adds the position and a hint to a JSON syntax error.
 func (v *values) explain(err error) error {
 	if errors.Is(err, errStopped) {
 		return nil
@@ -261,7 +263,7 @@ func (v *values) explain(err error) error {
 		err = fmt.Errorf("the JSON is wrong after byte %d, at %q: %w%s",
 			wrong.ByteOffset, wrong.JSONPointer, wrong.Err, advice)
 		if advice == noComments {
-			return settings{err}
+			return commentError{err}
 		}
 	}
 	return err
@@ -269,10 +271,11 @@ func (v *values) explain(err error) error {
 
 const noComments = "; JSON has no comments"
 
-// settings is the error of a file with comments, which programs put into their settings.
-type settings struct{ error }
+// commentError is the error for JSON with comments. Such a file is usually a configuration file, so it counts as having
+// no documents.
+type commentError struct{ error }
 
-func (settings) Is(target error) bool { return target == errNothing }
+func (commentError) Is(target error) bool { return target == errNothing }
 
 // hint says what to do about mistakes that programs and people often make.
 func hint(err error) string {
@@ -327,7 +330,7 @@ func (v *values) array(around record) error {
 	return err
 }
 
-// object reads the documents somewhere in an object that is too large to be one.
+// object streams the documents nested in an object that is too large to be a document itself.
 func (v *values) object(around record, depth int) error {
 	if depth > maxNesting {
 		return errors.New("its objects are nested too deep")
@@ -367,17 +370,17 @@ func (v *values) object(around record, depth int) error {
 	return err
 }
 
-// remember keeps the title and the id of what is around documents.
+// remember records the title or id of an enclosing object, such as a chat, for the documents inside it.
 func (r *record) remember(name string, v value) {
-	if slices.Contains(titleNames, simple(name)) && v.text != "" {
+	if slices.Contains(titleNames, normalizeName(name)) && v.text != "" {
 		r.title = v.text
 	}
-	if slices.Contains(idNames, simple(name)) && v.text != "" {
+	if slices.Contains(idNames, normalizeName(name)) && v.text != "" {
 		r.partOf = v.text
 	}
 }
 
-// columns are the lists of an export of Chroma: the ids, the texts and so on, each in the same order.
+// columns holds the parallel lists of a Chroma export: the ids, the texts and so on.
 type columns map[string][]jsontext.Value
 
 var columnNames = []string{"ids", "documents", "metadatas", "embeddings", "uris"}
@@ -413,13 +416,13 @@ func columnsOf(f fields) columns {
 	return lists
 }
 
-// records puts the lists together again.
+// records zips the parallel lists into one record per document.
 func (c columns) records() (out []record) {
 	ids, texts := c["ids"], c["documents"]
 	if len(ids) == 0 || len(texts) == 0 {
 		return nil
 	}
-	if ids[0].Kind() == '[' { // the answer to queries has a list for each
+	if ids[0].Kind() == '[' { // a query response has one list per query
 		for i := range ids {
 			inner := fields{}
 			for name, lists := range c {
@@ -446,7 +449,7 @@ func (c columns) records() (out []record) {
 	return out
 }
 
-// jsonValue returns a field. Numbers are written in one way only, so that 1.0 and 1e0 are the same.
+// jsonValue converts JSON to a field value. Numbers are canonicalized, so that 1.0 and 1e0 are equal.
 func jsonValue(raw jsontext.Value) value {
 	raw = bytes.TrimSpace(raw)
 	switch raw.Kind() {
@@ -478,14 +481,14 @@ func number(raw jsontext.Value) jsontext.Value {
 	return short
 }
 
-// maxDigits is how many characters of a number float64 has without loss.
+// maxDigits is the length of the longest number that is canonicalized. A longer one could lose precision in a float64.
 const maxDigits = 17
 
-// wrappers have the document in exports of other databases: Elasticsearch, Qdrant, Weaviate and its GraphQL,
-// LangChain, CouchDB.
+// wrappers are the fields that wrap the document in exports of Elasticsearch, Qdrant, Weaviate (REST and GraphQL),
+// LangChain and CouchDB.
 var wrappers = []string{"_source", "payload", "properties", "_additional", "kwargs", "doc"}
 
-// records returns the documents of a JSON value: itself, or those inside.
+// records returns the documents of a JSON value: the value itself, or the documents nested in it.
 func (in *input) records(raw jsontext.Value, around record, depth int) []record {
 	rec := record{title: around.title, partOf: around.partOf, optional: around.title != "" || around.partOf != ""}
 	fail := func(err error) []record {
@@ -529,10 +532,10 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		return fail(notDocument(err))
 	}
 	if _, ok := f["snippets"]; ok && nativeErr != nil && f.isNative() {
-		return fail(notDocument(nativeErr)) // its snippets are no documents
+		return fail(notDocument(nativeErr)) // don't import its snippets as separate documents
 	}
 	f.unwrap()
-	if in.ID == "" { // before the metadata has an id that is that of something else
+	if in.ID == "" { // take the id before flatten, which may add an unrelated id from the metadata
 		rec.id, rec.hasID = f.takeID(), true
 	}
 	f.flatten()
@@ -544,7 +547,7 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		return lists
 	}
 	if depth < maxNesting {
-		if f.find(titleNames, single) != "" { // a chat, not one of the objects inside
+		if f.find(titleNames, isScalar) != "" { // a chat, not one of the objects inside
 			around.partOf = cmp.Or(rec.id, around.partOf)
 		}
 		if inner := in.inside(f, around, depth); len(inner) > 0 {
@@ -567,7 +570,8 @@ func (o *Options) findText(f fields, ok func(value) bool) bool {
 	return len(o.Text) == 0 && f.find(textNames, ok) != ""
 }
 
-// isNative reports whether all fields are some of the HTTP API's, so that its error says best what is wrong.
+// isNative reports whether all fields belong to the HTTP API's document format. The error from parsing that format is
+// then the most helpful.
 func (f fields) isNative() bool {
 	for name := range f {
 		switch strings.ToLower(name) {
@@ -587,8 +591,8 @@ func notDocument(err error) error {
 	return fmt.Errorf("not a document: %w%s", err, hint(err))
 }
 
-// inside returns the documents in the lists and objects of an object, such as the messages of a chat. A list belongs
-// to something else if none of its objects has a text.
+// inside returns the documents nested in an object's lists and objects, such as the messages of a chat. A list is
+// ignored if none of its objects has a text field.
 func (in *input) inside(f fields, around record, depth int) (out []record) {
 	for name, v := range f {
 		around.remember(name, v)
@@ -599,7 +603,9 @@ func (in *input) inside(f fields, around record, depth int) (out []record) {
 			continue
 		}
 		all := in.records(v.json, around, depth+1)
-		found := slices.DeleteFunc(slices.Clone(all), func(rec record) bool { return rec.doc == nil && !in.maybe(rec) })
+		found := slices.DeleteFunc(slices.Clone(all), func(rec record) bool {
+			return rec.doc == nil && !in.hasTextField(rec)
+		})
 		if len(found) > 0 && v.json.Kind() == '[' {
 			found = all // so that those without a text are reported
 		}
@@ -608,12 +614,13 @@ func (in *input) inside(f fields, around record, depth int) (out []record) {
 	return out
 }
 
-// maybe reports whether a record has a field for the text, which may be empty.
-func (in *input) maybe(rec record) bool {
+// hasTextField reports whether a record has a text field, even an empty one.
+func (in *input) hasTextField(rec record) bool {
 	return rec.err == nil && in.findText(rec.fields, func(value) bool { return true })
 }
 
-// unwrap lifts up the fields of the document in an export of another database. Its id there wins.
+// unwrap moves the fields of a wrapped document (see wrappers) to the top level. The id in the enclosing object takes
+// precedence over an id in the document.
 func (f fields) unwrap() {
 	for _, name := range wrappers {
 		inner := f[name].json
@@ -627,7 +634,8 @@ func (f fields) unwrap() {
 		delete(f, name)
 		id := f.takeID()
 		for outer, v := range f { // scores and the like are not the document's
-			if name != "_additional" && (strings.HasPrefix(outer, "_") || v.text == "" && !strings.Contains(simple(outer), "vector")) {
+			if name != "_additional" &&
+				(strings.HasPrefix(outer, "_") || v.text == "" && !strings.Contains(normalizeName(outer), "vector")) {
 				delete(f, outer)
 			}
 		}
@@ -638,7 +646,7 @@ func (f fields) unwrap() {
 	}
 }
 
-// takeID takes the field out that has the id by its usual names.
+// takeID removes the field that has one of the common id names, and returns its value.
 func (f fields) takeID() string {
 	name := f.find(idNames, isID)
 	id := strings.TrimSpace(f[name].plain())
@@ -646,7 +654,7 @@ func (f fields) takeID() string {
 	return id
 }
 
-// flatten lifts up the fields of the metadata.
+// flatten moves the members of "metadata" and "meta" to the top level, without replacing existing fields.
 func (f fields) flatten() {
 	for _, name := range []string{"metadata", "meta"} {
 		if inner := f[name].json; inner != nil && inner.Kind() == '{' {

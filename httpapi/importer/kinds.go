@@ -18,11 +18,12 @@ type kind struct {
 	name       string
 	extensions []string
 	read       reader
-	// begins reports whether a file without a telling name is of this kind. It is only asked about text.
+	// begins reports whether a file's first bytes look like this format. It is called only for text, and only if the
+	// file name doesn't determine the format.
 	begins func(in *input, head []byte) bool
 }
 
-// kinds are asked in this order.
+// kinds lists the supported formats, in the order in which detection tries them.
 var kinds = []kind{
 	{"pdf", []string{".pdf"}, readPDF, func(_ *input, head []byte) bool { return isPDF(head) }},
 	{"json", []string{".json", ".ndjson", ".jsonl", ".geojson"}, readJSON,
@@ -40,14 +41,13 @@ var kinds = []kind{
 
 var (
 	beginsHTML = regexp.MustCompile(`(?i)^\s*(<\?xml[^>]*>\s*)?(<!--.*?-->\s*)*<(!doctype html|html|head|body)\b`)
-	// beginsMail matches the line before a message of a mailbox, or a field of a message with another one that
-	// only messages have.
+	// beginsMail matches an mbox "From " line, or a mail header followed by a second header that is specific to mail.
 	beginsMail = regexp.MustCompile(`(?m)\A(?:From \S+.* \d\d:\d\d|(?i:return-path|received|delivered-to|from|to|` +
 		`subject|date|message-id|mime-version|x-[\w-]+): [^\n]*\n(?s:.{0,900}?)` +
 		`^(?i:message-id|mime-version|received|subject|from):)`)
 )
 
-// unreadable are documents that others can convert, with what to do.
+// unreadable maps the extensions of unsupported document formats to advice on how to convert them.
 var unreadable = map[string]string{
 	".doc": asText, ".docx": asText, ".odt": asText, ".rtf": asText, ".pages": asText,
 	".ppt": asPDF, ".pptx": asPDF, ".odp": asPDF,
@@ -57,7 +57,8 @@ var unreadable = map[string]string{
 	".parquet": asRows, ".sqlite": asRows,
 }
 
-// maybeText are the extensions of single files that may hold another kind, such as JSON in a log.
+// maybeText has the extensions that don't determine the format when the input is a single file: a .log file may contain
+// JSON.
 var maybeText = map[string]bool{".txt": true, ".text": true, ".log": true}
 
 const (
@@ -89,10 +90,10 @@ func kindNamed(name string) *kind {
 
 func extension(name string) string { return strings.ToLower(path.Ext(name)) }
 
-// recognise returns the kind of a file: what the options say, what its name says, or what it begins with. Among the
-// files of a folder, one whose name says nothing is a PDF file, a mailbox or nothing to import: then kind is nil,
-// and why, too. If why is set, the file can't be read.
-func (in *input) recognise(head []byte, single bool) (found *kind, why error) {
+// detectKind returns a file's format: from the options, else from its name, else from its first bytes. In a folder or
+// archive, a file with an unknown name is imported only if it is a PDF or, without an extension, a mailbox. For any
+// other such file both results are nil, and the file is skipped. If why is not nil, the file can't be read.
+func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 	if in.Kind != "" {
 		return kindNamed(in.Kind), nil
 	}

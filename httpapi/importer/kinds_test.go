@@ -11,13 +11,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 	"github.com/ulikunitz/xz"
+	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/unicode/norm"
 )
 
 // read writes a file and returns what is read from it, one line per document: its id, title, texts and metadata, or
@@ -340,14 +343,14 @@ func TestCompressedFilesAndArchives(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, packed := range map[string]string{
+	for name, decompressor := range map[string]string{
 		"f.ndjson.gz":  gz(line),
 		"f.ndjson":     gz(line),
 		"f.ndjson.zst": compress(t, func(w io.Writer) (*zstd.Encoder, error) { return zstd.NewWriter(w) }, line),
 		"f.ndjson.xz":  compress(t, func(w io.Writer) (*xz.Writer, error) { return xz.NewWriter(w) }, line),
 		"f.ndjson.bz2": string(bz2),
 	} {
-		if got := read(t, name, packed, Options{}); got != "a||x|" {
+		if got := read(t, name, decompressor, Options{}); got != "a||x|" {
 			t.Errorf("%s: got %s", name, got)
 		}
 	}
@@ -394,8 +397,8 @@ func TestCompressedFilesAndArchives(t *testing.T) {
 		t.Errorf("an archive from macOS: got %s", got)
 	}
 	const want = `d/a.txt|a.txt|x|{"format":"text","path":"d/a.txt"}` + "\nc||y|"
-	for name, packed := range map[string]string{"f.tar": tarred, "f.tgz": gz(tarred), "f.zip": zipped} {
-		if got := read(t, name, packed, Options{}); got != want {
+	for name, decompressor := range map[string]string{"f.tar": tarred, "f.tgz": gz(tarred), "f.zip": zipped} {
+		if got := read(t, name, decompressor, Options{}); got != want {
 			t.Errorf("%s: got %s", name, got)
 		}
 	}
@@ -486,4 +489,67 @@ func TestLargeObject(t *testing.T) {
 	if !errors.Is(err, errLarge) {
 		t.Errorf("a document without an end: %v", err)
 	}
+}
+
+// Imports share no mutable state: not in this package, and not in the libraries that decode, decompress, normalize and
+// parse for it. Without the race detector, a shared decoder still shows as a crash or as garbled text.
+func TestConcurrentImports(t *testing.T) {
+	const text = "Grüße aus Köln"
+	encode := func(e encoding.Encoding, s string) string {
+		encoded, err := e.NewEncoder().String(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return encoded
+	}
+	compress := func(s string, open func(io.Writer) (io.WriteCloser, error)) string {
+		var b bytes.Buffer
+		w, err := open(&b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = io.WriteString(w, s)
+		if err = errors.Join(err, w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		return b.String()
+	}
+	decomposed := norm.NFD.String(text)
+	table := "id;text;preis;datum\n" + "a;" + decomposed + ";１,５;31.01.2024\n"
+	utf16 := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
+	inputs := map[string]string{
+		"JSON":   `{"id":"a","text":"` + decomposed + `","tags":["` + decomposed + `"]}`,
+		"table":  table,
+		"UTF-16": encode(utf16, table),
+		"text":   encode(charmap.Windows1252, text),
+		"YAML":   "---\ntitle: Tür\n---\n" + text,
+		"TOML":   "+++\ntitle = 'Tür'\n+++\n" + text,
+		"HTML":   encode(charmap.ISO8859_2, `<html><meta charset="iso-8859-2"><table><tr><td>`+text+"</table>"),
+		"mail": "From: =?iso-8859-15?q?J=F6rg?= <j@example.com>\nSubject: x\nMessage-Id: <a@example.com>\n" +
+			"Content-Type: text/html; charset=iso-8859-15\n\n<p>" + encode(charmap.ISO8859_15, text),
+		"gzip": compress(table, func(w io.Writer) (io.WriteCloser, error) { return gzip.NewWriter(w), nil }),
+		"zstd": compress(table, func(w io.Writer) (io.WriteCloser, error) { return zstd.NewWriter(w) }),
+		"xz":   compress(table, func(w io.Writer) (io.WriteCloser, error) { return xz.NewWriter(w) }),
+	}
+
+	// The first imports run concurrently too, so that caches which a library fills on first use are covered.
+	var wg sync.WaitGroup
+	for name, input := range inputs {
+		for range 4 {
+			wg.Go(func() {
+				for range 10 {
+					source, err := Stream(strings.NewReader(input), Options{Prefix: "p"})
+					if err != nil {
+						t.Errorf("%s: %v", name, err)
+						return
+					}
+					if got := describe(source); !strings.Contains(got, text) || strings.Contains(got, "error: ") {
+						t.Errorf("%s: got %s, want a document with %q", name, got, text)
+						return
+					}
+				}
+			})
+		}
+	}
+	wg.Wait()
 }

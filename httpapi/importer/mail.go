@@ -74,7 +74,7 @@ func readMail(in *input, yield func(record) bool) error {
 
 var (
 	errLargeMail = fmt.Errorf("the message has more than %d bytes", maxMarkup)
-	// betweenMails has a time, which sentences that begin with "From" don't.
+	// betweenMails matches the mbox separator line. Requiring a time rules out sentences that begin with "From".
 	betweenMails = regexp.MustCompile(`^From .*\d\d:\d\d`)
 	quoted       = regexp.MustCompile(`^>+From `)
 )
@@ -125,8 +125,7 @@ func (in *input) message(raw []byte) record {
 	return rec
 }
 
-// mailText returns the text of a message, and the names of the files that came with it. Plain text is taken before
-// HTML.
+// mailText returns the text of a message and the file names of its attachments. It prefers plain text to HTML.
 func mailText(r *mail.Reader) (text string, attached []string, err error) {
 	var page string
 	for {

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// pdfTime is how long one PDF file may take.
-	pdfTime = 2 * time.Minute
+	// pdfTimeout is how long pdftotext may take for one file.
+	pdfTimeout = 2 * time.Minute
 	// maxPDF bounds the file, which pdftotext needs on disk.
 	maxPDF = 1 << 30
 )
 
-// readPDF lets pdftotext of poppler read the file, with its title.
+// readPDF extracts the text and title of a PDF file with poppler's pdftotext.
 func readPDF(in *input, yield func(record) bool) error {
 	program, err := exec.LookPath("pdftotext")
 	if err != nil {
@@ -40,14 +40,14 @@ func readPDF(in *input, yield func(record) bool) error {
 	if n > maxPDF {
 		return fmt.Errorf("the file has more than %d bytes", maxPDF)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), pdfTime)
+	ctx, cancel := context.WithTimeout(context.Background(), pdfTimeout)
 	defer cancel()
 	var out, errOut bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, "-q", "-enc", "UTF-8", "-htmlmeta", file.Name(), "-")
 	cmd.Stdout, cmd.Stderr = &out, &errOut
 	if err := cmd.Run(); err != nil {
 		if ctx.Err() != nil {
-			return fmt.Errorf("pdftotext took longer than %s", pdfTime)
+			return fmt.Errorf("pdftotext took longer than %s", pdfTimeout)
 		}
 		return fmt.Errorf("pdftotext can't read it: %w %s", err, strings.TrimSpace(errOut.String()))
 	}

@@ -26,30 +26,30 @@ type record struct {
 	fields fields
 	// doc is set if it has the form of the HTTP API.
 	doc *wire.DocumentInput
-	// A text has its title and its id apart, so that no field is taken for them.
+	// isText marks a file that is one text. Its id and title are given here, and are not searched for among the fields.
 	isText          bool
 	id, title, text string
 	hasID           bool // the id is known, even if it is ""
-	// partOf is the id of the record around it, such as the chat of a message. title is then its title.
+	// partOf is the id of the enclosing record, such as the chat of a message. title is then that record's title.
 	partOf string
-	// optional is set if a record without a text is nothing special.
+	// optional makes a record without a text a silent skip instead of an error.
 	optional bool
 	err      error
 }
 
-// fields are what a record says, by name.
+// fields holds a record's values by name.
 type fields map[string]value
 
 // value is one field.
 type value struct {
 	text string         // as it was written, for ids, titles and texts; "" for lists and objects
-	json jsontext.Value // what it means, for the metadata; nil: the text
+	json jsontext.Value // the typed value for the metadata; if nil, text is used
 }
 
 func textValue(text string) value { return value{text: norm.NFC.String(text)} }
 
-// The usual names of fields, as simple returns them, the best first. Those in textNames are texts in any case;
-// those in summaryNames only if there is nothing longer.
+// The common field names, in the form that normalizeName returns and in order of preference. A field in summaryNames
+// becomes the text only if the record has no field in textNames.
 var (
 	idNames    = []string{"id", "uuid", "guid", "docid", "documentid", "messageid", "conversationid", "key"}
 	titleNames = []string{"title", "name", "subject", "headline", "heading", "titel", "titre", "título", "titulo",
@@ -61,8 +61,8 @@ var (
 		"descripción", "descripcion"}
 )
 
-// simple returns a name without what people spell differently: "page_content" and "Page Content" are the same.
-func simple(name string) string {
+// normalizeName lowercases a field name and removes separators, so that "page_content" equals "Page Content".
+func normalizeName(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '_' || r == '-' || r == ' ' || r == '.' {
 			return -1
@@ -75,7 +75,7 @@ func simple(name string) string {
 func (f fields) find(names []string, ok func(value) bool) string {
 	best, at := "", len(names)
 	for name, v := range f {
-		i := slices.Index(names[:min(at+1, len(names))], simple(name))
+		i := slices.Index(names[:min(at+1, len(names))], normalizeName(name))
 		if i >= 0 && (i < at || name < best) && ok(v) {
 			best, at = name, i
 		}
@@ -88,7 +88,7 @@ func (f fields) named(name, flag string) (string, error) {
 	if _, ok := f[name]; ok {
 		return name, nil
 	}
-	if found := f.find([]string{simple(name)}, func(value) bool { return true }); found != "" {
+	if found := f.find([]string{normalizeName(name)}, func(value) bool { return true }); found != "" {
 		return found, nil
 	}
 	return "", fmt.Errorf("there is no field %q for %s; the fields are %s", name, flag, f.names())
@@ -107,7 +107,7 @@ func (f fields) names() string {
 
 func hasText(v value) bool { return strings.TrimSpace(v.plain()) != "" }
 
-func single(v value) bool { return v.text != "" }
+func isScalar(v value) bool { return v.text != "" }
 
 // isID accepts a text, a number, and an object such as MongoDB's {"$oid": "…"}, but no list.
 func isID(v value) bool {
@@ -181,7 +181,7 @@ func (in *input) textNamesOf(f fields) (names []string, err error) {
 	return names, nil
 }
 
-// document makes a document of a record. number is the place among the records of the file.
+// document converts a record to a document. number is the record's position in its file.
 func (in *input) document(rec record, number int) (doc wire.DocumentInput, err error) {
 	switch {
 	case rec.err != nil:
@@ -219,12 +219,12 @@ func (in *input) document(rec record, number int) (doc wire.DocumentInput, err e
 	return doc, in.fill(&doc, rec.fields, rec.text)
 }
 
-// replace takes a field out, if there is one of this name.
+// replace moves the value of the named field into *by, if the field exists and is a scalar.
 func (in *input) replace(f fields, name string, by *string) {
 	if name == "" {
 		return
 	}
-	if found, err := f.named(name, ""); err == nil && single(f[found]) {
+	if found, err := f.named(name, ""); err == nil && isScalar(f[found]) {
 		*by = f[found].text
 		delete(f, found)
 	}
@@ -255,7 +255,7 @@ func (in *input) choose(rec *record) error {
 	for _, name := range append(texts, id, title) {
 		delete(f, name)
 	}
-	for name, v := range f { // some have the text twice
+	for name, v := range f { // some exports repeat the text in a second field
 		if v.text != "" && v.text == rec.text {
 			delete(f, name)
 		}
@@ -301,12 +301,13 @@ func (in *input) fill(doc *wire.DocumentInput, f fields, text string) error {
 	return err
 }
 
-// vector takes the vector out of the fields. With several there is none, because they are of other texts. drop takes
-// out all, and returns none.
+// vector removes the record's vector from the fields and returns it. If there are several vectors, it returns nil and
+// leaves them, because it can't tell which belongs to the text. With drop, it removes all vectors and returns nil.
 func (f fields) vector(drop bool) (vector wire.Floats) {
 	var found []string
 	for name, v := range f {
-		if s := simple(name); !strings.Contains(s, "vector") && !strings.Contains(s, "embedding") && s != "values" || len(v.json) < 2 {
+		s := normalizeName(name)
+		if !strings.Contains(s, "vector") && !strings.Contains(s, "embedding") && s != "values" || len(v.json) < 2 {
 			continue
 		}
 		all := map[string]jsontext.Value{"": v.json}
@@ -353,7 +354,7 @@ func (in *input) id(id string, number int) (string, error) {
 	return in.Prefix + id, nil
 }
 
-// record yields what a file has about one document.
+// record converts a record to an item and yields it. It returns false if the consumer has stopped.
 func (f *files) record(in *input, rec record) bool {
 	in.count++
 	f.number++
@@ -375,20 +376,21 @@ func (f *files) record(in *input, rec record) bool {
 	return !f.stopped
 }
 
-// repeats finds ids that occur twice. The second document would replace the first.
-type repeats map[uint64]int
+// seenIDs detects duplicate ids, where the second document would silently replace the first. It maps the hash of an id
+// to the number of its first document.
+type seenIDs map[uint64]int
 
-// maxRepeats bounds the memory: so many ids are compared.
-const maxRepeats = 2 << 20
+// maxSeenIDs bounds the memory: only the first so many ids are remembered.
+const maxSeenIDs = 2 << 20
 
 var seed = maphash.MakeSeed()
 
-func (r repeats) add(id string, number int) error {
+func (r seenIDs) add(id string, number int) error {
 	key := maphash.String(seed, id)
 	if first, ok := r[key]; ok {
 		return fmt.Errorf("document %d has this id, too; name a field with different values with --id", first)
 	}
-	if len(r) < maxRepeats {
+	if len(r) < maxSeenIDs {
 		r[key] = number
 	}
 	return nil

@@ -84,12 +84,12 @@ type Options struct {
 	Encoding string
 	// Kind is the kind of all files; "" recognises each by its name and content. See Kinds.
 	Kind string
-	// ID, Title and Text name the fields that have them; empty: their usual names.
+	// ID, Title and Text name the fields that hold the id, the title and the text. If empty, common names are tried.
 	ID, Title string
 	Text      []string
 	// DropVectors leaves out the vectors of exports of other databases.
 	DropVectors bool
-	// Separator is the one between the columns of a table; 0 finds it.
+	// Separator is the column separator of tables; 0 detects it.
 	Separator rune
 	// Dates is the order of ambiguous dates such as 01/02/2024: DayFirst, MonthFirst, or AsText to keep all dates
 	// as they are. Decimals is the decimal mark: Point, Comma, or AsText to keep all numbers as they are.
@@ -107,8 +107,8 @@ func (o *Options) check() error {
 	return nil
 }
 
-// Open yields the documents of a file, or of all files below a folder, sorted by path. Hidden files and those of
-// other kinds are passed over.
+// Open yields the documents of a file, or of all files below a folder, sorted by path. It skips hidden files and files
+// of unknown formats.
 func Open(name string, o Options) (Source, error) {
 	if err := o.check(); err != nil {
 		return Source{}, err
@@ -155,16 +155,17 @@ func Stream(r io.Reader, o Options) (Source, error) {
 	}
 	f := newFiles(o)
 	f.single = true
-	return f.source(func() error { return f.stream("", &ending{r: r}, 0) }), nil
+	return f.source(func() error { return f.stream("", &stickyEOFReader{r: r}, 0) }), nil
 }
 
-// ending ends once. A terminal goes on after the end that the user typed.
-type ending struct {
+// stickyEOFReader keeps returning the first error. A terminal would otherwise wait for more input after the user has
+// typed Ctrl-D.
+type stickyEOFReader struct {
 	r   io.Reader
 	err error
 }
 
-func (e *ending) Read(b []byte) (n int, err error) {
+func (e *stickyEOFReader) Read(b []byte) (n int, err error) {
 	if e.err == nil {
 		n, e.err = e.r.Read(b)
 	}
@@ -183,14 +184,14 @@ type files struct {
 	number int // of the last item
 	// stopped is set if nobody wants more items.
 	stopped bool
-	seen    repeats
+	seen    seenIDs
 }
 
 func newFiles(o Options) *files {
-	return &files{Options: o, passedOver: map[string]int{}, seen: repeats{}}
+	return &files{Options: o, passedOver: map[string]int{}, seen: seenIDs{}}
 }
 
-// source returns the source whose items read yields.
+// source returns a Source whose Items calls read, which passes each item to f.yield.
 func (f *files) source(read func() error) Source {
 	return Source{
 		PassedOver: f.passedOver,
@@ -225,7 +226,7 @@ func (f *files) reasons() string {
 	return "passed over: " + strings.Join(out, ", ")
 }
 
-// hidden reports whether people don't see a file, or see it only while a program has it open.
+// hidden reports whether a name is that of a hidden file, an Office lock file or macOS archive metadata.
 func hidden(base string) bool {
 	return strings.HasPrefix(base, ".") || strings.HasPrefix(base, "~$") || base == "__MACOSX"
 }
@@ -260,33 +261,33 @@ func (f *files) list(dir string) (found []string, err error) {
 func (f *files) disk(name, local string) error {
 	file, err := os.Open(local)
 	if err != nil {
-		return f.broken(name, err)
+		return f.fileError(name, err)
 	}
 	defer file.Close()
-	return f.stream(name, &counted{file, &f.done}, 0)
+	return f.stream(name, &countingFile{file, &f.done}, 0)
 }
 
-// counted counts the bytes read from a file.
-type counted struct {
+// countingFile counts the bytes read from a file, for the progress display.
+type countingFile struct {
 	*os.File
 	done *atomic.Int64
 }
 
-func (c *counted) Read(b []byte) (int, error) {
+func (c *countingFile) Read(b []byte) (int, error) {
 	n, err := c.File.Read(b)
 	c.done.Add(int64(n))
 	return n, err
 }
 
-// WriteTo hides that of the file, which would not count.
-func (c *counted) WriteTo(w io.Writer) (int64, error) {
+// WriteTo overrides os.File's WriteTo, which would bypass the counting Read.
+func (c *countingFile) WriteTo(w io.Writer) (int64, error) {
 	return io.Copy(w, struct{ io.Reader }{c})
 }
 
 const (
-	// headBytes is how much of a file tells its kind.
+	// headBytes is how much of a file is examined to detect its format.
 	headBytes = 16 << 10
-	// maxArchives is how many archives may be in each other.
+	// maxArchives is how deeply archives may be nested.
 	maxArchives = 3
 )
 
@@ -307,11 +308,11 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 	release, err := in.unpack()
 	defer release()
 	if err != nil {
-		return f.broken(name, err)
+		return f.fileError(name, err)
 	}
 	head, err := in.raw.Peek(headBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return f.broken(name, err)
+		return f.fileError(name, err)
 	}
 	switch {
 	case f.single && in.blank(head):
@@ -319,19 +320,19 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 	case isTar(head):
 		return f.tar(in, depth+1)
 	case bytes.HasPrefix(head, []byte("PK\x03\x04")) && unreadable[extension(in.path)] == "":
-		file, ok := r.(*counted)
+		file, ok := r.(*countingFile)
 		if !ok || in.pack != "" {
-			return f.broken(name, errors.New("a zip archive is read from a file only; unpack it first"))
+			return f.fileError(name, errors.New("a zip archive is read from a file only; unpack it first"))
 		}
 		return f.zip(in.path, file, depth+1)
 	}
-	kind, why := in.recognise(head, f.single)
+	kind, why := in.detectKind(head, f.single)
 	if kind == nil {
 		if !f.single && why == nil {
 			f.passedOver[orNone(extension(in.path))]++
 			return nil
 		}
-		return f.broken(in.path, why)
+		return f.fileError(in.path, why)
 	}
 	before := f.number
 	err = kind.read(in, func(rec record) bool { return f.record(in, rec) })
@@ -342,7 +343,7 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 		f.passedOver[fmt.Sprintf("%s without texts", extension(in.path))]++
 		return nil
 	case err != nil:
-		return f.broken(in.path, err)
+		return f.fileError(in.path, err)
 	}
 	return nil
 }
@@ -354,8 +355,9 @@ func orNone(extension string) string {
 	return extension
 }
 
-// broken reports a file that can't be read, or not further. In a folder the next one follows.
-func (f *files) broken(name string, err error) error {
+// fileError handles a file that can't be read to its end. In a folder or archive it yields a failed item and returns
+// nil, so that the import continues with the next file.
+func (f *files) fileError(name string, err error) error {
 	if errors.Is(err, errStopped) || f.single {
 		return err
 	}
@@ -379,15 +381,15 @@ func (f *files) inArchive(name string, regular bool, depth int, r io.Reader) err
 	case !regular:
 		f.passedOver["links and special files"]++
 	case depth > maxArchives:
-		return f.broken(name, fmt.Errorf("it is in more than %d archives", maxArchives))
+		return f.fileError(name, fmt.Errorf("it is in more than %d archives", maxArchives))
 	default:
 		return f.stream(name, r, depth)
 	}
 	return nil
 }
 
-// within returns the path of a file in an archive. The files of an archive that is the whole input have the
-// ids that they would have in a folder.
+// within returns the path of a file in an archive. If the archive is the whole input, its name is left out, so its
+// files get the same ids as in an unpacked folder.
 func (f *files) within(archive, name string) string {
 	if f.single {
 		return name
@@ -403,7 +405,7 @@ func (f *files) tar(in *input, depth int) error {
 			return nil
 		}
 		if err != nil {
-			return f.broken(in.path, fmt.Errorf("the archive is damaged: %w", err))
+			return f.fileError(in.path, fmt.Errorf("the archive is damaged: %w", err))
 		}
 		if entry.Typeflag == tar.TypeDir {
 			continue
@@ -419,14 +421,14 @@ func (f *files) tar(in *input, depth int) error {
 	}
 }
 
-func (f *files) zip(name string, file *counted, depth int) error {
+func (f *files) zip(name string, file *countingFile, depth int) error {
 	info, err := file.Stat()
 	if err != nil {
-		return f.broken(name, err)
+		return f.fileError(name, err)
 	}
 	archive, err := zip.NewReader(file, info.Size())
 	if err != nil {
-		return f.broken(name, fmt.Errorf("the archive is damaged: %w", err))
+		return f.fileError(name, fmt.Errorf("the archive is damaged: %w", err))
 	}
 	alone := f.single
 	f.single = false
@@ -446,7 +448,7 @@ func (f *files) zip(name string, file *counted, depth int) error {
 			err = f.inArchive(inside, entry.Mode().IsRegular(), depth, r)
 			r.Close()
 		} else {
-			err = f.broken(inside, err)
+			err = f.fileError(inside, err)
 		}
 		if err != nil {
 			return err

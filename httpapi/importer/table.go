@@ -12,18 +12,19 @@ import (
 )
 
 const (
-	// sampleBytes is how much of a table tells its form.
+	// sampleBytes is how much of a table is examined to detect its layout and column formats.
 	sampleBytes = 256 << 10
-	// maxAbove is how many rows may be above the column names.
-	maxAbove = 40
+	// maxPreambleRows is how many rows may precede the header row.
+	maxPreambleRows = 40
 )
 
-// separators between columns, the most common first. Only the first ones tell a table from other text.
+// separators are the candidate column separators, the most common first. Only commonSeparators identify a file with an
+// unknown name as a table.
 var separators = []rune(",;\t|^~:#*!/\x1f\x01 ")
 
 const commonSeparators = ",;\t|"
 
-// layout is the form of a table.
+// layout is the CSV dialect of a table, with its header and a sample of its rows.
 type layout struct {
 	separator rune
 	hint      bool // the first line tells Excel the separator
@@ -33,7 +34,7 @@ type layout struct {
 	sample    [][]string // rows below
 }
 
-// rows returns a reader of the rows. If it is lazy, a quotation mark inside a value is one.
+// rows returns a CSV reader. With lazy, a quotation mark inside a value is read literally.
 func rows(r io.Reader, separator rune, lazy bool) *csv.Reader {
 	table := csv.NewReader(r)
 	table.Comma = separator
@@ -60,7 +61,7 @@ func filled(row []string) (n int) {
 	return n
 }
 
-// findLayout finds the form of a table from its beginning. all says that there is no more.
+// findLayout detects the layout of a table from its first bytes. all means that head is the whole file.
 func (o *Options) findLayout(head []byte, all bool) *layout {
 	if separator, rest, ok := separatorLine(head); ok {
 		l := o.layoutWith(rest, separator, all)
@@ -73,7 +74,7 @@ func (o *Options) findLayout(head []byte, all bool) *layout {
 	var best *layout
 	for _, separator := range separators {
 		if !bytes.ContainsRune(head, separator) ||
-			separator == ' ' && best != nil && o.namesText(best.names) && len(best.names) > 1 {
+			separator == ' ' && best != nil && o.hasTextColumn(best.names) && len(best.names) > 1 {
 			continue
 		}
 		if l := o.layoutWith(head, separator, all); best == nil || l.score(o) > best.score(o) {
@@ -109,22 +110,23 @@ func (l *layout) score(o *Options) float64 {
 		}
 	}
 	score := float64(same) / float64(len(l.sample)+1)
-	if o.namesText(l.names) {
+	if o.hasTextColumn(l.names) {
 		score++
 	}
 	return score + float64(min(len(l.names), 100))/1000
 }
 
-// namesText reports whether one of the column names is that of a text.
-func (o *Options) namesText(names []string) bool {
+// hasTextColumn reports whether one of the column names denotes the document's text.
+func (o *Options) hasTextColumn(names []string) bool {
 	f := fields{}
 	for _, name := range names {
 		f[name] = value{text: name}
 	}
-	return o.findText(f, single) || len(o.Text) == 0 && f.find(summaryNames, single) != ""
+	return o.findText(f, isScalar) || len(o.Text) == 0 && f.find(summaryNames, isScalar) != ""
 }
 
-// layoutWith looks for the column names: in the first row that names a text and has the most values.
+// layoutWith returns the layout for a given separator. The header is the row with the most values, preferring rows that
+// name a text column, and the earliest of equal rows.
 func (o *Options) layoutWith(head []byte, separator rune, all bool) *layout {
 	l := &layout{separator: separator}
 	found, err := sampleRows(head, separator, false)
@@ -133,11 +135,11 @@ func (o *Options) layoutWith(head []byte, separator rune, all bool) *layout {
 		found, _ = sampleRows(head, separator, true)
 	}
 	if !all && len(found) > 1 {
-		found = found[:len(found)-1] // which is not complete
+		found = found[:len(found)-1] // the sample may end in the middle of its last row
 	}
 	widest, known := 0, false
-	for at, row := range found[:min(len(found), maxAbove)] {
-		names := o.namesText(row)
+	for at, row := range found[:min(len(found), maxPreambleRows)] {
+		names := o.hasTextColumn(row)
 		if n := filled(row); names && !known || n > widest && names == known {
 			l.above, widest, known = at, n, names
 		}
@@ -163,7 +165,8 @@ func sampleRows(head []byte, separator rune, lazy bool) (found [][]string, err e
 	}
 }
 
-// columnNamesOf returns different names in lower case with "_" for spaces, because people change both without a thought.
+// columnNamesOf returns unique column names, lowercased and with "_" for spaces, because case and spacing often vary
+// between exports of the same table.
 func columnNamesOf(row []string) []string {
 	names := make([]string, len(row))
 	for i, name := range row {
@@ -179,10 +182,11 @@ func columnNamesOf(row []string) []string {
 	return names
 }
 
-// beginsTable reports whether text without a telling name is a table with columns for the text and something else.
+// beginsTable reports whether a text looks like a table with a text column and at least one other column.
 func beginsTable(in *input, head []byte) bool {
 	l := in.findLayout(lineEndBytes(head), len(head) < headBytes)
-	return len(l.names) > 1 && strings.ContainsRune(commonSeparators, l.separator) && in.namesText(l.names) && l.score(in.Options) > 1.9 && len(l.sample) > 0
+	return len(l.names) > 1 && strings.ContainsRune(commonSeparators, l.separator) && in.hasTextColumn(l.names) &&
+		l.score(in.Options) > 1.9 && len(l.sample) > 0
 }
 
 func lineEndBytes(text []byte) []byte { return []byte(lineEnds.Replace(string(text))) }
@@ -200,7 +204,7 @@ func readTable(in *input, yield func(record) bool) error {
 	if len(l.names) == 0 {
 		return errNothing
 	}
-	if !in.namesText(l.names) {
+	if !in.hasTextColumn(l.names) {
 		guess := Guessed(in.from)
 		if guess != "" {
 			guess = ". It is " + guess
@@ -208,14 +212,14 @@ func readTable(in *input, yield func(record) bool) error {
 		return fmt.Errorf("no column has the usual name of a text; name it with --text "+
 			"(the first row of the table has %s)%s", strings.Join(l.names, ", "), guess)
 	}
-	forms, err := in.findForms(l)
+	formats, err := in.inferFormats(l)
 	if err != nil {
 		return err
 	}
-	return in.readRows(r, l, forms, yield)
+	return in.readRows(r, l, formats, yield)
 }
 
-func (in *input) readRows(r *bufio.Reader, l *layout, forms []form, yield func(record) bool) error {
+func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yield func(record) bool) error {
 	line := 0
 	if l.hint {
 		if _, err := r.ReadSlice('\n'); err != nil {
@@ -223,7 +227,7 @@ func (in *input) readRows(r *bufio.Reader, l *layout, forms []form, yield func(r
 		}
 		line++
 	}
-	guard := &bounded{r: r, left: maxValue}
+	guard := &limitedReader{r: r, left: maxValue}
 	table := rows(guard, l.separator, l.lazy)
 	for at := 0; ; at++ {
 		row, err := table.Read()
@@ -247,14 +251,14 @@ func (in *input) readRows(r *bufio.Reader, l *layout, forms []form, yield func(r
 			continue
 		}
 		first, _ := table.FieldPos(0)
-		if l.lazy && l.separator == '\t' && slices.ContainsFunc(row, severalRows) {
+		if l.lazy && l.separator == '\t' && slices.ContainsFunc(row, spansRows) {
 			last := first + strings.Count(strings.Join(row, ""), "\n")
 			if !yield(record{line: line + first, err: openQuote(line+first, line+last)}) {
 				return nil
 			}
 			continue
 		}
-		if !yield(l.record(row, line+first, forms)) {
+		if !yield(l.record(row, line+first, formats)) {
 			return nil
 		}
 	}
@@ -264,13 +268,13 @@ func openQuote(from, to int) error {
 	return fmt.Errorf("a quotation mark is not closed, or not doubled, so the row goes from line %d to %d", from, to)
 }
 
-// severalRows reports whether a value goes on over the next rows, with their tabs and quotation marks.
-func severalRows(cell string) bool {
+// spansRows reports whether an unclosed quotation mark has made a value swallow the following rows.
+func spansRows(cell string) bool {
 	return strings.Contains(cell, "\n") && strings.Contains(cell, "\t") && strings.Contains(cell, `"`)
 }
 
 // record makes a record of a row.
-func (l *layout) record(row []string, line int, forms []form) record {
+func (l *layout) record(row []string, line int, formats []columnFormat) record {
 	rec := record{fields: make(fields, len(row)), line: line}
 	for i, cell := range row {
 		if cell == "" {
@@ -281,7 +285,7 @@ func (l *layout) record(row []string, line int, forms []form) record {
 				len(row), len(l.names), l.separator)
 			return rec
 		}
-		v, err := forms[i].value(cell)
+		v, err := formats[i].value(cell)
 		if err != nil {
 			rec.err = fmt.Errorf("column %s: %w", l.names[i], err)
 			return rec

@@ -14,8 +14,8 @@ import (
 	"github.com/pelletier/go-toml/v2"
 )
 
-// maxTextFile is the largest text of one document: beyond it the document would have more snippets than one may
-// have. A larger file of plain text becomes several documents.
+// maxTextFile is the size limit of one document's text, in bytes. A longer text would exceed the limit on snippets per
+// document. A larger plain text file is split into several documents.
 const maxTextFile = 8 << 20
 
 // textRecord returns the record of a file that is one document. All such files have the same metadata.
@@ -72,7 +72,7 @@ func readMarkdown(in *input, yield func(record) bool) error {
 	text = lineEnds.Replace(text)
 	f := fields{}
 	if matter := frontMatter(text); matter != nil {
-		// What can't be read stays in the text, so that nothing is lost.
+		// Front matter that can't be parsed stays in the text, so that nothing is lost.
 		if found, err := matter.fields(); err == nil {
 			f, text = found, text[matter.size:]
 		}
@@ -105,7 +105,7 @@ func frontMatter(text string) *matter {
 			if end == fence || fence == "---" && end == "..." {
 				m := &matter{text: text[len(first)+1 : at], size: at + len(line), toml: fence == "+++"}
 				if !m.toml && !strings.Contains(m.text, ":") {
-					return nil // a rule, and a text below it
+					return nil // a horizontal rule, not front matter
 				}
 				return m
 			}

@@ -14,8 +14,8 @@ import (
 	"github.com/ulikunitz/xz"
 )
 
-// maxPacked is how many times a file may be compressed.
-const maxPacked = 3
+// maxCompressions is how many layers of compression are removed.
+const maxCompressions = 3
 
 // compression is a format of compressed files.
 type compression struct {
@@ -43,8 +43,8 @@ var compressions = []compression{
 		func(r io.Reader) (io.Reader, error) { return xz.NewReader(r) }},
 }
 
-// unpack replaces the input by what was compressed. The content tells whether it was, not the name. release
-// frees what that takes.
+// unpack replaces in.raw with a decompressing reader if the file is compressed, which it detects by magic bytes and not
+// by name. release frees the decompressors.
 func (in *input) unpack() (release func(), err error) {
 	var opened []io.Reader
 	release = func() {
@@ -54,7 +54,7 @@ func (in *input) unpack() (release func(), err error) {
 			}
 		}
 	}
-	for range maxPacked {
+	for range maxCompressions {
 		head, _ := in.raw.Peek(10) // an error comes again with the next read
 		at := slices.IndexFunc(compressions, func(c compression) bool { return c.begins(head) })
 		if at < 0 {
@@ -67,7 +67,7 @@ func (in *input) unpack() (release func(), err error) {
 		}
 		opened = append(opened, r)
 		in.pack = c.name
-		in.raw = bufio.NewReaderSize(&packed{r, c.name}, headBytes)
+		in.raw = bufio.NewReaderSize(&decompressor{r, c.name}, headBytes)
 		for _, extension := range c.extensions {
 			if n := len(in.path) - len(extension); n > 0 && strings.EqualFold(in.path[n:], extension) {
 				in.path = in.path[:n]
@@ -77,13 +77,13 @@ func (in *input) unpack() (release func(), err error) {
 	return release, nil
 }
 
-// packed names the compression in the errors of damaged files.
-type packed struct {
+// decompressor adds the name of the compression format to read errors.
+type decompressor struct {
 	io.Reader
 	name string
 }
 
-func (p *packed) Read(b []byte) (int, error) {
+func (p *decompressor) Read(b []byte) (int, error) {
 	n, err := p.Reader.Read(b)
 	if err != nil && err != io.EOF { //nolint:errorlint // readers return io.EOF itself
 		err = fmt.Errorf("the %s data is damaged or incomplete: %w", p.name, err)

@@ -15,8 +15,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Growth measures the same calls in collections of several sizes. What a call costs may grow with what it returns or
-// must rank, and with nothing else.
+// Growth measures the same calls in collections of several sizes. The cost of a call should grow only with the amount
+// that it returns or ranks.
 type Growth struct {
 	Search
 	Sizes []int // in documents
@@ -42,11 +42,11 @@ type GrowthRow struct {
 	Costs []GrowthCost `json:"costs"`
 }
 
-// GrowthCost is what one call, or one document of a call for many, costs.
+// GrowthCost is the cost of one call or, for a bulk call, of one document.
 type GrowthCost struct {
 	P50 float64 `json:"p50_ms"`
-	// CPU is the processor time of all nodes and this process in microseconds. It hardly depends on what else the
-	// machine does.
+	// CPU is the CPU time of all nodes and this process in microseconds. Unlike latency, it hardly depends on other
+	// load on the machine.
 	CPU float64 `json:"cpu_us"`
 }
 
@@ -133,7 +133,7 @@ func (r *growthRun) measure(ctx context.Context) error {
 	for _, call := range r.calls() {
 		r.repeatCall(ctx, call.what, func() error { return call.do(ctx, rand.IntN(r.size)) })
 	}
-	r.settle(ctx)
+	r.awaitCompactions(ctx)
 	r.once(ctx, "take a snapshot", func() error {
 		_, _, err := r.cl.Snapshot(ctx, r.node().Endpoint)
 		return err
@@ -143,7 +143,7 @@ func (r *growthRun) measure(ctx context.Context) error {
 			return err
 		}
 	}
-	return r.sweep(ctx)
+	return r.deleteByFilter(ctx)
 }
 
 // growthCall is a kind of call. It gets a random document.
@@ -163,7 +163,7 @@ func (r *growthRun) calls() []growthCall {
 	search := func(make func(doc int) wire.SearchInput) func(ctx context.Context, doc int) error {
 		return func(ctx context.Context, doc int) error { return r.find(ctx, make(doc)) }
 	}
-	// words are some of a document's own, which come after its number and two others.
+	// words returns a range of a document's words. Word 0 is unique to the document; the common words start at 3.
 	words := func(doc, from, to int) string { return strings.Join(strings.Fields(r.text(doc))[from:to], " ") }
 	return []growthCall{
 		{"get a document", func(ctx context.Context, doc int) error {
@@ -229,9 +229,9 @@ func (r *growthRun) add(what string, cost GrowthCost) {
 	r.rows = append(r.rows, GrowthRow{what, []GrowthCost{cost}})
 }
 
-// settle waits until the nodes have compacted what was written. Otherwise that would count for the next call.
-func (r *growthRun) settle(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, nodePatience)
+// awaitCompactions waits until no node is compacting. Otherwise that CPU time would be charged to the next call.
+func (r *growthRun) awaitCompactions(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	for _, node := range r.nodes {
 		for running := 1.0; running > 0 && ctx.Err() == nil; {
@@ -244,12 +244,12 @@ func (r *growthRun) settle(ctx context.Context) {
 	}
 }
 
-// nodePatience is how long the run waits for a node.
-const nodePatience = 10 * time.Minute
+// nodeTimeout is how long the run waits for a node.
+const nodeTimeout = 10 * time.Minute
 
 // repeatCall measures one kind of call.
 func (r *growthRun) repeatCall(ctx context.Context, what string, do func() error) {
-	r.settle(ctx)
+	r.awaitCompactions(ctx)
 	rec := NewRecorder()
 	stop := r.env.Live(func(time.Duration) string {
 		return fmt.Sprintf("%d documents, %s: %s", r.size, what, rec.Window("calls"))
@@ -280,13 +280,14 @@ func (r *growthRun) once(ctx context.Context, what string, do func() error) {
 	r.add(what, GrowthCost{time.Since(begin).Seconds() * 1000, r.cpuEach(ctx, start, 1)})
 }
 
-// restart measures until all nodes are ready, and the first search at once: it may wait for the vectors.
+// restart measures the time until all nodes are ready, and then the first search, which may have to wait for the
+// vectors to load.
 func (r *growthRun) restart(ctx context.Context) error {
 	begin := time.Now()
 	if out, err := exec.CommandContext(ctx, "sh", "-c", r.plan.Restart).CombinedOutput(); err != nil {
 		return fmt.Errorf("bench: %s: %w: %s", r.plan.Restart, err, out)
 	}
-	wait, cancel := context.WithTimeout(ctx, nodePatience)
+	wait, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	for _, node := range r.nodes {
 		for ready := false; !ready; {
@@ -298,7 +299,7 @@ func (r *growthRun) restart(ctx context.Context) error {
 			time.Sleep(time.Millisecond)
 		}
 	}
-	// The nodes count their processor time from their start.
+	// The nodes' CPU time counters started at zero with the restart.
 	r.add("restart", GrowthCost{time.Since(begin).Seconds() * 1000, (r.usage(ctx).cpu - ownCPU()) * 1e6})
 	r.once(ctx, "first search by vector after it", func() error {
 		return r.find(ctx, wire.SearchInput{Vector: r.vector(0)})
@@ -306,9 +307,9 @@ func (r *growthRun) restart(ctx context.Context) error {
 	return nil
 }
 
-// sweep deletes three in ten documents by a filter.
-func (r *growthRun) sweep(ctx context.Context) error {
-	r.settle(ctx)
+// deleteByFilter deletes three in ten documents by a filter.
+func (r *growthRun) deleteByFilter(ctx context.Context) error {
+	r.awaitCompactions(ctx)
 	start, begin, deleted := r.usage(ctx), time.Now(), 0
 	for more := true; more; {
 		result, _, err := r.session.DeleteDocuments(ctx, r.collection, client.Filter{Match: commonFilter})

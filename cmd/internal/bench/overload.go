@@ -91,10 +91,10 @@ const (
 	recoveryLatency = 100 * time.Millisecond
 	recoveryWindow  = 250 * time.Millisecond
 
-	patience  = time.Second // how late a write is still sent
-	readRate  = 60          // per second, for all nodes and levels: no load of their own
-	readKeys  = 100
-	watchEach = 500 * time.Millisecond
+	maxLateness = time.Second // how late a write is still sent
+	readRate    = 60          // per second, for all nodes and levels: no load of their own
+	readKeys    = 100
+	watchEach   = 500 * time.Millisecond
 )
 
 // overloadRun is the state of a run.
@@ -269,7 +269,7 @@ func (r *overloadRun) flood(ctx context.Context) []uint64 {
 	load := Load{Workers: r.Clients, Duration: r.Time, Rate: rate}
 	_, elapsed := load.Run(ctx, func(ctx context.Context, worker int, _ int64, due time.Time) {
 		begin := time.Now()
-		if begin.Sub(due) > patience {
+		if begin.Sub(due) > maxLateness {
 			notSent.Add(1)
 			return
 		}

@@ -198,16 +198,16 @@ const everybody = -1
 
 // measure searches all, and the owners of each group.
 func (r *vectorRun) measure(ctx context.Context, after string) {
-	questions := map[int][]*vectorQuestion{}
-	var all []*vectorQuestion
+	queries := map[int][]*vectorQuery{}
+	var all []*vectorQuery
 	for group := everybody; group < len(r.plan.Owners); group++ {
 		for n := range checkedSearches {
-			questions[group] = append(questions[group], r.question(group, n))
+			queries[group] = append(queries[group], r.query(group, n))
 		}
-		all = append(all, questions[group]...)
+		all = append(all, queries[group]...)
 	}
 	r.env.say("comparing %d searches with a full scan", len(all))
-	sizes := r.answer(all)
+	sizes := r.findNearest(all)
 	for group := everybody; group < len(r.plan.Owners) && ctx.Err() == nil; group++ {
 		kind := SearchSummary{After: after, What: "all", Snippets: sizes[everybody]}
 		if group != everybody {
@@ -215,16 +215,16 @@ func (r *vectorRun) measure(ctx context.Context, after string) {
 			kind.What = fmt.Sprintf("an owner of %d", g.Vectors)
 			kind.Snippets = sizes[group] / int64(g.Owners)
 		}
-		recall := r.recall(ctx, kind.What, questions[group])
+		recall := r.recall(ctx, kind.What, queries[group])
 		kind.Recall = &recall
 		r.repeat(ctx, kind, func(n int64) wire.SearchInput {
-			return questions[group][n%checkedSearches].input()
+			return queries[group][n%checkedSearches].input()
 		}, func(*wire.SearchResult) {})
 	}
 }
 
-// vectorQuestion is a search whose answer is known.
-type vectorQuestion struct {
+// vectorQuery is a query with its ground truth, the exact nearest vectors.
+type vectorQuery struct {
 	vector []float32
 	owner  *vectorOwner // nil for all
 	// best are the similarities of the nearest, the most similar first.
@@ -232,9 +232,9 @@ type vectorQuestion struct {
 	approximate bool
 }
 
-// question makes number n of a group. Its vector is like those that are stored.
-func (r *vectorRun) question(group, n int) *vectorQuestion {
-	q := &vectorQuestion{vector: make([]float32, r.plan.Dimension), approximate: r.plan.Approximate}
+// query generates query number n of a group. Its vector has the same distribution as the stored vectors.
+func (r *vectorRun) query(group, n int) *vectorQuery {
+	q := &vectorQuery{vector: make([]float32, r.plan.Dimension), approximate: r.plan.Approximate}
 	r.space.vector(q.vector, 1<<63|uint64(group+1)<<32|uint64(n))
 	if group != everybody {
 		first := slices.IndexFunc(r.owners, func(o vectorOwner) bool { return o.group == group })
@@ -243,7 +243,7 @@ func (r *vectorRun) question(group, n int) *vectorQuestion {
 	return q
 }
 
-func (q *vectorQuestion) input() wire.SearchInput {
+func (q *vectorQuery) input() wire.SearchInput {
 	in := wire.SearchInput{Vector: q.vector, Approximate: q.approximate}
 	if q.owner != nil {
 		in.Owners = []wire.Owner{q.owner.Owner}
@@ -252,7 +252,7 @@ func (q *vectorQuestion) input() wire.SearchInput {
 }
 
 // add offers a similarity to the best.
-func (q *vectorQuestion) add(similarity float32) {
+func (q *vectorQuery) add(similarity float32) {
 	if len(q.best) == hitsWanted {
 		if similarity <= q.best[hitsWanted-1] {
 			return
@@ -263,9 +263,8 @@ func (q *vectorQuestion) add(similarity float32) {
 	q.best = slices.Insert(q.best, at, similarity)
 }
 
-// answer compares the questions with all vectors, each of which is made once.
-// It returns how many vectors there are in each group.
-func (r *vectorRun) answer(questions []*vectorQuestion) map[int]int64 {
+// findNearest computes the ground truth by comparing the queries with all vectors, each of which is generated once.
+func (r *vectorRun) findNearest(queries []*vectorQuery) map[int]int64 {
 	var (
 		next  atomic.Int64
 		wait  sync.WaitGroup
@@ -274,9 +273,9 @@ func (r *vectorRun) answer(questions []*vectorQuestion) map[int]int64 {
 	)
 	for range runtime.GOMAXPROCS(0) {
 		wait.Go(func() {
-			mine := make([]vectorQuestion, len(questions))
-			for i, q := range questions {
-				mine[i] = vectorQuestion{vector: q.vector, owner: q.owner}
+			mine := make([]vectorQuery, len(queries))
+			for i, q := range queries {
+				mine[i] = vectorQuery{vector: q.vector, owner: q.owner}
 			}
 			v := make([]float32, r.plan.Dimension)
 			counts := map[int]int64{}
@@ -295,7 +294,7 @@ func (r *vectorRun) answer(questions []*vectorQuestion) map[int]int64 {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			for i, q := range questions {
+			for i, q := range queries {
 				for _, similarity := range mine[i].best {
 					q.add(similarity)
 				}
@@ -309,11 +308,11 @@ func (r *vectorRun) answer(questions []*vectorQuestion) map[int]int64 {
 	return sizes
 }
 
-// recall asks the questions once, and returns the share of the nearest that came.
-func (r *vectorRun) recall(ctx context.Context, what string, questions []*vectorQuestion) float64 {
-	r.env.say("%s: checking %d searches", what, len(questions))
+// recall runs each query once, and returns the share of the true nearest vectors that were found.
+func (r *vectorRun) recall(ctx context.Context, what string, queries []*vectorQuery) float64 {
+	r.env.say("%s: checking %d searches", what, len(queries))
 	var found, wanted int
-	for _, q := range questions {
+	for _, q := range queries {
 		wanted += len(q.best)
 		if got := r.ask(ctx, what, q.input(), NewRecorder()); got != nil {
 			right, err := r.check(q, got)
@@ -331,7 +330,7 @@ const rounding = 1e-5
 
 // check returns how many hits are among the nearest. The error says what can't be right: hits that are not
 // there, another similarity than that of the two vectors, or an "exact" answer that misses something.
-func (r *vectorRun) check(q *vectorQuestion, got *wire.SearchResult) (right int, err error) {
+func (r *vectorRun) check(q *vectorQuery, got *wire.SearchResult) (right int, err error) {
 	seen := map[string]bool{}
 	v := make([]float32, r.plan.Dimension)
 	for _, hit := range got.Hits {

@@ -39,8 +39,8 @@ const (
 	modelPause = 200 * time.Millisecond
 	// embeddedPoll is how often the run asks for the number of embedded snippets.
 	embeddedPoll = 500 * time.Millisecond
-	// embedderPatience is how long the run waits for the next vector from the database.
-	embedderPatience = time.Minute
+	// embedderTimeout is how long the run waits for the next vector from the database.
+	embedderTimeout = time.Minute
 )
 
 // WorkflowResult is the result of a run.
@@ -223,7 +223,7 @@ func (r *workflowRun) callModel(ctx context.Context, doc *wire.DocumentInput) ([
 // what is missing.
 func (r *workflowRun) waitEmbedded(ctx context.Context) {
 	var last uint64
-	for changed := time.Now(); time.Since(changed) < embedderPatience; {
+	for changed := time.Now(); time.Since(changed) < embedderTimeout; {
 		c, _, err := r.session.GetCollection(ctx, r.collection, client.WithConsistency(client.Linearizable()))
 		if err == nil && c.Embedded == c.Snippets {
 			return
@@ -237,7 +237,7 @@ func (r *workflowRun) waitEmbedded(ctx context.Context) {
 			return
 		}
 	}
-	r.env.say("the database has stored no vector for %v", embedderPatience)
+	r.env.say("the database has stored no vector for %v", embedderTimeout)
 }
 
 func (r *workflowRun) replay(meta client.Meta) {

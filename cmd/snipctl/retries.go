@@ -1,0 +1,79 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+)
+
+const (
+	// firstResponseTimeout is how long a command waits for the first response of any node, unless --timeout is given.
+	firstResponseTimeout = 10 * time.Second
+	// quietRetries is how long a request is retried before the user is told.
+	quietRetries = time.Second
+)
+
+// retryMonitor tells the user why a request takes long, and ends the command early if no node responds at all.
+type retryMonitor struct {
+	mu     sync.Mutex // guards what follows
+	begin  time.Time  // when the current request first failed
+	warned bool
+	// keepWaiting is set once a node has responded. From then on, only --timeout limits a request.
+	keepWaiting bool
+	// giveUp cancels the command. It is nil if the user has set --timeout.
+	giveUp context.CancelCauseFunc
+}
+
+// retrying is the client's OnRetry hook.
+func (a *app) retrying(e client.RetryEvent) {
+	p := &a.retries
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if e.Attempt == 1 {
+		p.begin, p.warned = time.Now(), false
+	}
+	var response *client.Error
+	if errors.As(e.Err, &response) && response.Status != 0 {
+		p.keepWaiting = true
+	}
+	waited := time.Since(p.begin)
+	if !p.warned && waited >= min(quietRetries, a.timeout/4) {
+		p.warned = true
+		limit := a.timeout
+		if !p.keepWaiting && p.giveUp != nil {
+			limit = min(limit, firstResponseTimeout)
+		}
+		fmt.Fprintf(a.stderr, "snipctl: %s: %s; trying again for up to %s\n", e.Endpoint, short(e.Err), limit)
+	}
+	if waited+e.Wait < firstResponseTimeout || p.keepWaiting || p.giveUp == nil {
+		return
+	}
+	if reasons := a.whyUnreachable(context.Background()); reasons != "" {
+		p.giveUp(&exitError{exitUnavailable, a.unreachableError(reasons)})
+	} else {
+		p.keepWaiting = true
+	}
+}
+
+// whyUnreachable returns the connection errors of all endpoints, or "" if any endpoint responds, even with an error.
+func (a *app) whyUnreachable(ctx context.Context) string {
+	var reasons []string
+	for _, v := range a.survey(ctx) {
+		var response *client.Error
+		if v.err == nil || errors.As(v.err, &response) && response.Status != 0 {
+			return ""
+		}
+		reasons = append(reasons, short(v.err))
+	}
+	return strings.Join(reasons, "; ")
+}
+
+func (a *app) unreachableError(reasons string) error {
+	return fmt.Errorf("no node answers at %s within %s (%s); start one, or name others with --endpoints",
+		strings.Join(a.endpoints, ", "), min(a.timeout, firstResponseTimeout), reasons)
+}
