@@ -12,7 +12,7 @@ import (
 var (
 	testFunc    = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
 	makeTarget  = regexp.MustCompile(`(?m)^([a-z-]+):`)
-	flagDefined = regexp.MustCompile(`VarP?\((?:\w+\([^)]*\)|[^,]+), "([a-z-]+)"`)
+	flagDefined = regexp.MustCompile(`VarP?\((?:\w+\(.*?\)|[^,]+), "([a-z-]+)"`)
 
 	// What a page mentions.
 	namedTest = regexp.MustCompile(`\b(?:Test|Fuzz|Benchmark)[A-Z]\w+`)
