@@ -230,7 +230,7 @@ upgrade: setup ## upgrade a cluster to these sources under load, from the last r
 	PROCTEST_SNIPDB=$$dir/from SNIPDB_UPGRADE_TO=$$dir/to $(GOTEST) -run '^TestUpgrade$$' $(E2E)
 
 # The golden files say what released versions read and write. No later release may change them.
-GOLDEN = fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata
+GOLDEN = cluster/shards/testdata fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata
 
 release: ## test and tag a release: VERSION=v0.1.0
 	@[[ "$(VERSION)" =~ ^v[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo "usage: make release VERSION=v0.1.0"; exit 1; }

@@ -104,7 +104,7 @@ func (s *service) noteWritten(index uint64) {
 // lastWrite returns the highest index of a write through this node. With several shards it returns 0: each shard has
 // its own indexes, and the backend tracks them itself.
 func (s *service) lastWrite() uint64 {
-	if s.opts.Shards != nil && s.opts.Shards() {
+	if s.sharded() {
 		return 0
 	}
 	return s.written.Load()

@@ -90,7 +90,8 @@ var sentinels = []struct {
 	{command.ErrLevel, wire.CodeNotReady, command.ErrLevel.Error()},
 	{contract.ErrNotReady, wire.CodeNotReady, "this node is starting, restoring, or not a member yet; ask another node"},
 	{contract.ErrOldRelease, wire.CodeNotReady,
-		"another node runs an older release, which doesn't support this request; finish the upgrade"},
+		"an upgrade is in progress: another node runs an older release, which doesn't support this request; " +
+			"try again when that node has been upgraded"},
 	{contract.ErrShutdown, wire.CodeNotReady, "this node is stopping; ask another node"},
 	{contract.ErrTooStale, wire.CodeTooStale, "this node's state is older than max_staleness, and did not catch up in time"},
 	{contract.ErrBehind, wire.CodeBehind,

@@ -46,6 +46,17 @@ func TestFollowerForwardsWrites(t *testing.T) {
 	}
 }
 
+// With several shards, the leader of a node's own shard is not where a write belongs. So a follower neither redirects
+// to that leader nor recommends it.
+func TestAShardedFollowerNamesNoLeader(t *testing.T) {
+	_, follower := startPair(t, func(s *settings) { s.Shards = func() bool { return true } })
+	a := follower.want(t, 201, nil, "PUT", "/v1/collections/c/docs/a?redirect=true", `{"content":"x"}`)
+	if h := a.header; h.Get(wire.HeaderLeader) != "" || h.Get(wire.HeaderForwardedBy) != "" ||
+		h.Get(wire.HeaderNode) != "n1" {
+		t.Errorf("the headers are %v", h)
+	}
+}
+
 // Reads through a node include every write that was answered through the same node.
 func TestReadsIncludeWritesThroughTheSameNode(t *testing.T) {
 	leader, follower := startPair(t, nil)

@@ -80,7 +80,7 @@ func (c *call) submit(ctx context.Context, p *proposal) (*command.Result, error)
 		}
 		result, err := s.backend.ProposeFor(ctx, c.origin(len(mutationsOf(p.command))), p.command)
 		s.noteWritten(result.GetIndex())
-		if !s.backend.Leader().Self {
+		if _, forwards := s.forwardsTo(); forwards {
 			s.metrics.forward(err)
 		}
 		if err != nil || result.GetOutcome() != command.Outcome_METRIC_CONFLICT || attempt > 0 {
@@ -89,6 +89,20 @@ func (c *call) submit(ctx context.Context, p *proposal) (*command.Result, error)
 		state = contract.Consistency{Level: contract.Session, MinIndex: result.GetIndex()}
 	}
 }
+
+// forwardsTo returns the leader to which this node forwards all writes, if there is such a node. The leader's fields
+// are empty during an election. forwards is false on the leader itself, and on every node of a cluster with several
+// shards: there each write has its own leader, or several, and any node is as good for a client as any other.
+func (s *service) forwardsTo() (leader contract.LeaderInfo, forwards bool) {
+	if s.sharded() {
+		return contract.LeaderInfo{}, false
+	}
+	leader = s.backend.Leader()
+	return leader, !leader.Self
+}
+
+// sharded reports whether the cluster has several shards.
+func (s *service) sharded() bool { return s.opts.Shards != nil && s.opts.Shards() }
 
 // mutationsOf returns what a command changes, in order.
 func mutationsOf(c *command.Command) []*command.Mutation {

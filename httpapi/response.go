@@ -126,7 +126,7 @@ func (c *call) setHeaders() {
 		c.index, c.term = c.s.backend.AppliedPosition()
 	}
 	h.Set(wire.HeaderNode, c.s.backend.NodeID())
-	if leader := c.s.backend.Leader(); c.begun && !leader.Self && leader.HTTPAddr != "" {
+	if leader, forwards := c.s.forwardsTo(); c.begun && forwards && leader.HTTPAddr != "" {
 		// Name the leader, so that clients can send their next writes there directly.
 		h.Set(wire.HeaderNode, leader.ID)
 		h.Set(wire.HeaderForwardedBy, c.s.backend.NodeID())

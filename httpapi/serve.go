@@ -144,8 +144,8 @@ func (x *exchange) write() (*reply, error) {
 
 // redirect sends the client to the leader if it asked for that and this node doesn't lead.
 func (x *exchange) redirect() (*reply, error) {
-	leader := x.s.backend.Leader()
-	if !x.query.redirect || leader.Self {
+	leader, forwards := x.s.forwardsTo()
+	if !x.query.redirect || !forwards {
 		return nil, nil
 	}
 	if leader.HTTPAddr == "" {

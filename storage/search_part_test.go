@@ -112,14 +112,14 @@ func TestASearchInSeveralDatabasesIsThatInOne(t *testing.T) {
 				t.Fatalf("%+v\nsome compared: %s\nall compared:  %s", q, a, b)
 			}
 		}
-		parts := make([]rank.Part, len(stores))
+		parts := make([]rank.Shard, len(stores))
 		for i, st := range stores {
 			part, err := st.Part(context.Background(), "c", &q)
 			must(t, err)
 			defer part.Close()
 			parts[i] = part
 		}
-		got, err := rank.Together(context.Background(), &q, snippet.Cosine, parts, nil)
+		got, err := rank.ScatterGather(context.Background(), &q, snippet.Cosine, parts, nil)
 		must(t, err)
 		if a, b := shownOf(t, got), shownOf(t, want); a != b {
 			t.Fatalf("%+v\nseveral: %s\none:     %s", q, a, b)
@@ -152,11 +152,11 @@ func TestAPartStaysInItsState(t *testing.T) {
 	must(t, err)
 	defer part.Close()
 	replaced := false
-	parts := []rank.Part{&changingPart{part, func() error {
+	parts := []rank.Shard{&changingPart{part, func() error {
 		replaced = true
 		return install(st, scratchOf(t, st, "new", Position{Index: 1000, Term: 1}))
 	}}}
-	got, err := rank.Together(context.Background(), q, snippet.Cosine, parts, func() (bool, error) {
+	got, err := rank.ScatterGather(context.Background(), q, snippet.Cosine, parts, func() (bool, error) {
 		db, release := st.DB()
 		defer release()
 		commit(t, db, func(b *Batch) {
@@ -178,7 +178,7 @@ type changingPart struct {
 	change func() error
 }
 
-func (p *changingPart) List(ctx context.Context, all *rank.Counts, match, near int) (*rank.Lists, error) {
+func (p *changingPart) List(ctx context.Context, all *rank.Counts, match, near int) (*rank.Candidates, error) {
 	if err := p.change(); err != nil {
 		return nil, err
 	}
@@ -216,14 +216,14 @@ func TestASearchShowsOneDocumentOfAnID(t *testing.T) {
 				OneADocument: limit == 10,
 			}
 			must(t, q.Normalize())
-			parts := make([]rank.Part, len(stores))
+			parts := make([]rank.Shard, len(stores))
 			for i, st := range stores {
 				part, err := st.Part(context.Background(), "c", q)
 				must(t, err)
 				defer part.Close()
 				parts[i] = part
 			}
-			got, err := rank.Together(context.Background(), q, snippet.Cosine, parts, nil)
+			got, err := rank.ScatterGather(context.Background(), q, snippet.Cosine, parts, nil)
 			must(t, err)
 			for _, hit := range got.Hits {
 				d := hit.Document

@@ -15,7 +15,7 @@ type countingPart struct {
 	most int
 }
 
-func (p *countingPart) List(ctx context.Context, all *rank.Counts, match, near int) (*rank.Lists, error) {
+func (p *countingPart) List(ctx context.Context, all *rank.Counts, match, near int) (*rank.Candidates, error) {
 	p.most = max(p.most, match, near)
 	return p.Part.List(ctx, all, match, near)
 }
@@ -46,7 +46,7 @@ func TestPagesOfVeryManyTiedHitsInSeveralDatabases(t *testing.T) {
 	for offset := 0; offset < 100; offset += 10 {
 		q := &snippet.Search{Text: "quorum", Mode: snippet.ByText, Limit: 10, Offset: offset}
 		must(t, q.Normalize())
-		counting, parts := make([]*countingPart, len(stores)), make([]rank.Part, len(stores))
+		counting, parts := make([]*countingPart, len(stores)), make([]rank.Shard, len(stores))
 		for i, st := range stores {
 			part, err := st.Part(context.Background(), "c", q)
 			must(t, err)
@@ -54,7 +54,7 @@ func TestPagesOfVeryManyTiedHitsInSeveralDatabases(t *testing.T) {
 			counting[i] = &countingPart{Part: part}
 			parts[i] = counting[i]
 		}
-		got, err := rank.Together(context.Background(), q, snippet.Cosine, parts, nil)
+		got, err := rank.ScatterGather(context.Background(), q, snippet.Cosine, parts, nil)
 		must(t, err)
 		for _, hit := range got.Hits {
 			if seen[hit.Document.ID] {

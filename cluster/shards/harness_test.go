@@ -345,8 +345,7 @@ func (n *node) ProposeHere(ctx context.Context, list []outbox.Received) error {
 	return nil
 }
 
-func (n *node) Answer(_ context.Context, question []byte) ([]byte, error) { return question, nil }
-func (n *node) CheckAdmission(context.Context, contract.Write) error      { return nil }
+func (n *node) CheckAdmission(context.Context, contract.Write) error { return nil }
 
 func (n *node) RaiseLevel(context.Context) error { return nil } // bootstrap has set the level
 
@@ -435,9 +434,9 @@ func (n *node) ReadView(ctx context.Context, c contract.Consistency) (View, erro
 func (n *node) view(level contract.Level) View {
 	n.tb.Helper()
 	c := contract.Consistency{Level: level}
-	own, err := n.ReadView(n.tb.Context(), n.shards.Consistency(c))
+	own, err := n.ReadView(n.tb.Context(), n.shards.localConsistency(c))
 	must(n.tb, err)
-	return n.shards.View(n.tb.Context(), c, own)
+	return n.shards.clusterView(n.tb.Context(), c, own)
 }
 
 // propose sends a mutation as a client of the node would.

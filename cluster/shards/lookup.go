@@ -56,10 +56,10 @@ func lookup(v View, collection string, slot byte, id string) (*lookupResult, err
 	return f, err
 }
 
-// Serves returns nil if this node can serve clients, given a view of its own shard. The error wraps
+// checkServing returns nil if this node can serve clients, given a view of its own shard. The error wraps
 // contract.ErrNotReady if the shard is excluded, drained or still joining. Requests take the collections from the
 // node's own shard, and a joining shard has them all only once it has been assigned slots.
-func (s *Shards) Serves(own View) error {
+func (s *Shards) checkServing(own View) error {
 	if err := s.Excluded(); err != nil {
 		return err
 	}

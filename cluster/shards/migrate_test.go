@@ -42,11 +42,11 @@ func readStable(ctx context.Context, all func() []*node) error {
 		if err != nil {
 			return err
 		}
-		if n.shards.Serves(own) != nil { // it is joining
+		if n.shards.checkServing(own) != nil { // it is joining
 			own.Close()
 			continue
 		}
-		v := n.shards.View(ctx, c, own)
+		v := n.shards.clusterView(ctx, c, own)
 		err = readOne(ctx, v, random)
 		v.Close()
 		if err != nil && ctx.Err() == nil {
@@ -163,7 +163,7 @@ func (n *node) serves() bool {
 	v, err := n.ReadView(n.tb.Context(), contract.Consistency{})
 	must(n.tb, err)
 	defer v.Close()
-	return n.shards.Serves(v) == nil
+	return n.shards.checkServing(v) == nil
 }
 
 // sameDocuments compares the documents of several shards with those of one.
@@ -229,7 +229,7 @@ func TestAStaleCatalogNeverGivesAPartialList(t *testing.T) {
 		defer cancel()
 		own, err := late.ReadView(ctx, contract.Consistency{})
 		must(t, err)
-		v := late.shards.View(ctx, contract.Consistency{Level: contract.Session}, own)
+		v := late.shards.clusterView(ctx, contract.Consistency{Level: contract.Session}, own)
 		defer v.Close()
 		coll, err := v.Collection("stable")
 		must(t, err)

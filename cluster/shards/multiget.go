@@ -26,7 +26,7 @@ func (v *view) Gather(ctx context.Context, ids []string) error {
 		names, err := v.gather(ctx, ids)
 		var behind map[string]uint64
 		switch {
-		case errors.Is(err, ErrMoved):
+		case errors.Is(err, errMoved):
 			behind, err = v.refreshAfterMove(ctx, v.positions(names))
 		case err == nil:
 			behind, err = v.s.catchUp(ctx, v.want.Level, v.collection, v.positions(names))
@@ -46,7 +46,7 @@ func (v *view) rereadConsistently(ctx context.Context, id string) (*snippet.Docu
 
 // gather is one attempt of Gather. It works in rounds, with one request per shard and round. Documents that an id index
 // entry or a migrating slot redirects are looked for in the next round. gather returns the shards that it has read,
-// even with ErrMoved.
+// even with errMoved.
 func (v *view) gather(ctx context.Context, ids []string) (names []string, err error) {
 	c := v.s.catalog()
 	v.locations, v.gathered = nil, map[string]*snippet.Document{}
@@ -83,7 +83,7 @@ func (v *view) gather(ctx context.Context, ids []string) (names []string, err er
 				case target != shard:
 					next[id] = probe{shard: target, slot: at.slot, leftIn: f.Slot.Leaving}
 				case v.want.Level != contract.Local:
-					return names, ErrMoved
+					return names, errMoved
 				}
 			}
 		}

@@ -25,7 +25,7 @@ func TestDocumentsAreGatheredAfterAMove(t *testing.T) {
 	want := contract.Consistency{Level: contract.Linearizable}
 	own, err := n.ReadView(ctx, want)
 	must(t, err)
-	v := n.shards.View(ctx, want, own)
+	v := n.shards.clusterView(ctx, want, own)
 	defer v.Close()
 	must(t, n.shards.Drain(ctx, "b"))
 	eventually(t, "b is empty", func() error {

@@ -22,9 +22,9 @@ import (
 //
 // Local reads check only the second condition.
 
-// ReadPosition describes a view of one shard well enough to check it against views of other shards.
+// readPosition describes a view of one shard well enough to check it against views of other shards.
 // The JSON name "joints" is the released name of the transaction state.
-type ReadPosition struct {
+type readPosition struct {
 	Index uint64            `json:"index"` // the view's applied log index
 	Txns  *command.TxnState `json:"joints,omitempty"`
 	// Slots are the slots that the shard owns and that are not leaving. Leaving and Arriving are migrating.
@@ -51,9 +51,9 @@ func (s slotSet) at(i int) byte {
 	return s[i]
 }
 
-// ReadPositionOf returns the read position of a view, with the transactions that change a collection.
-func ReadPositionOf(v View, collection string) ReadPosition {
-	m := ReadPosition{Txns: v.TxnState(collection)}
+// readPositionOf returns the read position of a view, with the transactions that change a collection.
+func readPositionOf(v View, collection string) readPosition {
+	m := readPosition{Txns: v.TxnState(collection)}
 	m.Index, _ = v.AppliedPosition()
 	for i := range slotCount {
 		slot := byte(i)
@@ -71,7 +71,7 @@ func ReadPositionOf(v View, collection string) ReadPosition {
 
 // coversSlots reports whether the views, given by shard name, cover the slots of the owners, or all slots if there are
 // no owners. If they don't, this node's catalog is stale, and documents have migrated to a shard that was not read.
-func coversSlots(positions map[string]ReadPosition, collection string, owners []snippet.Owner) bool {
+func coversSlots(positions map[string]readPosition, collection string, owners []snippet.Owner) bool {
 	all := bytes.Repeat([]byte{0xFF}, slotCount/8)
 	var here, leaving, arriving [slotCount / 8]byte
 	for name, s := range positions {
@@ -102,7 +102,7 @@ func coversSlots(positions map[string]ReadPosition, collection string, owners []
 //   - Another view depends on a later entry of this shard's log (TxnState.After).
 //   - The view has a part still prepared for which another view has the commit record. The index of the Finish is not
 //     known yet, so the reader polls from the view's own index.
-func laggingShards(positions map[string]ReadPosition) map[string]uint64 {
+func laggingShards(positions map[string]readPosition) map[string]uint64 {
 	behind, committed := map[string]uint64{}, map[string]bool{}
 	for _, s := range positions {
 		for _, e := range s.Txns.GetAfter() {
@@ -124,25 +124,25 @@ func laggingShards(positions map[string]ReadPosition) map[string]uint64 {
 	return behind
 }
 
-// CatchUp validates the views in which shards were read for some owners, or for a whole collection if there are no
-// owners. An empty result means that the views are consistent. Otherwise the caller must reopen the view of each
-// returned shard, at the given log index or later, and validate again; CatchUp has paused briefly for that. ErrMoved
-// means that the views don't cover all slots.
-func (s *Shards) CatchUp(
+// validatePositions validates the views in which shards were read for some owners, or for a whole collection if there
+// are no owners. An empty result means that the views are consistent. Otherwise the caller must reopen the view of each
+// returned shard, at the given log index or later, and validate again; validatePositions has paused briefly for that.
+// errMoved means that the views don't cover all slots.
+func (s *Shards) validatePositions(
 	ctx context.Context, level contract.Level, collection string, owners []snippet.Owner,
-	positions map[string]ReadPosition,
+	positions map[string]readPosition,
 ) (behind map[string]uint64, err error) {
 	if !coversSlots(positions, collection, owners) {
-		return nil, ErrMoved
+		return nil, errMoved
 	}
 	return s.catchUp(ctx, level, collection, positions)
 }
 
-// catchUp is CatchUp without the check of the slots. If a view has a prepared part whose commit-record shard was not
-// read, catchUp fetches that shard's position too, because the transaction may have committed and been acknowledged.
-// Only a linearizable read fails if that shard can't be reached.
+// catchUp is validatePositions without the check of the slots. If a view has a prepared part whose commit-record shard
+// was not read, catchUp fetches that shard's position too, because the transaction may have committed and been
+// acknowledged. Only a linearizable read fails if that shard can't be reached.
 func (s *Shards) catchUp(
-	ctx context.Context, level contract.Level, collection string, positions map[string]ReadPosition,
+	ctx context.Context, level contract.Level, collection string, positions map[string]readPosition,
 ) (behind map[string]uint64, err error) {
 	if level == contract.Local {
 		return nil, nil
@@ -173,11 +173,11 @@ func (s *Shards) catchUp(
 // fetchPosition returns the current read position of a shard, for a collection.
 func (s *Shards) fetchPosition(
 	ctx context.Context, shard, collection string, level contract.Level,
-) (ReadPosition, error) {
+) (readPosition, error) {
 	if level != contract.Linearizable {
 		level = contract.Session
 	}
-	want := s.ConsistencyIn(shard, contract.Consistency{Level: level})
+	want := s.consistencyIn(shard, contract.Consistency{Level: level})
 	if shard != s.o.Name {
 		f := &remoteView{shard: s.remote(shard), want: want}
 		defer f.close()
@@ -186,22 +186,23 @@ func (s *Shards) fetchPosition(
 	}
 	g, err := s.servingGroup()
 	if err != nil {
-		return ReadPosition{}, err
+		return readPosition{}, err
 	}
 	v, err := g.ReadView(ctx, want)
 	if err != nil {
-		return ReadPosition{}, err
+		return readPosition{}, err
 	}
 	defer v.Close()
-	return ReadPositionOf(v, collection), nil
+	return readPositionOf(v, collection), nil
 }
 
-// ErrMoved means that documents have migrated to a shard that was not read, because this node's catalog is stale. Call
-// Newer and start the read again.
-var ErrMoved = errors.New("documents have moved to another shard")
+// errMoved means that documents have migrated to a shard that was not read, because this node's catalog is stale. Call
+// awaitNewerCatalog and start the read again.
+var errMoved = errors.New("documents have moved to another shard")
 
-// Newer backs off and refreshes the catalog after ErrMoved. If ctx ends first, the error wraps contract.ErrBehind.
-func (s *Shards) Newer(ctx context.Context) error {
+// awaitNewerCatalog backs off and refreshes the catalog after errMoved. If ctx ends first, the error wraps
+// contract.ErrBehind.
+func (s *Shards) awaitNewerCatalog(ctx context.Context) error {
 	if s.refreshAfterPause(ctx) != nil {
 		return fmt.Errorf("%w: documents have moved to another shard, and no node of shard %s has told this one where",
 			contract.ErrBehind, Default)
@@ -209,38 +210,38 @@ func (s *Shards) Newer(ctx context.Context) error {
 	return nil
 }
 
-// ensureConsistent validates the views of the named shards, as CatchUp does, and reports whether they are consistent.
-// If they are not, it has reopened the views concerned. The caller must then repeat its read and choose the shards
-// again, because the catalog may have changed.
+// ensureConsistent validates the views of the named shards, as validatePositions does, and reports whether they are
+// consistent. If they are not, it has reopened the views concerned. The caller must then repeat its read and choose the
+// shards again, because the catalog may have changed.
 func (v *view) ensureConsistent(ctx context.Context, names []string, owners []snippet.Owner) (bool, error) {
 	positions := v.positions(names)
-	behind, err := v.s.CatchUp(ctx, v.want.Level, v.collection, owners, positions)
-	if errors.Is(err, ErrMoved) {
+	behind, err := v.s.validatePositions(ctx, v.want.Level, v.collection, owners, positions)
+	if errors.Is(err, errMoved) {
 		behind, err = v.refreshAfterMove(ctx, positions)
 	}
 	return v.reopenLagging(ctx, behind, err)
 }
 
-// refreshAfterMove refreshes the catalog after ErrMoved. It returns all shards as lagging, because any of the views may
+// refreshAfterMove refreshes the catalog after errMoved. It returns all shards as lagging, because any of the views may
 // predate the migration.
 func (v *view) refreshAfterMove(
-	ctx context.Context, positions map[string]ReadPosition,
+	ctx context.Context, positions map[string]readPosition,
 ) (behind map[string]uint64, err error) {
 	behind = map[string]uint64{}
 	for name, s := range positions {
 		behind[name] = s.Index
 	}
-	return behind, v.s.Newer(ctx)
+	return behind, v.s.awaitNewerCatalog(ctx)
 }
 
 // positions returns the read positions of the views of the named shards, which must have been read.
-func (v *view) positions(names []string) map[string]ReadPosition {
-	positions := map[string]ReadPosition{}
+func (v *view) positions(names []string) map[string]readPosition {
+	positions := map[string]readPosition{}
 	for _, name := range names {
 		if f := v.remote(name); f != nil {
 			positions[name] = f.position
 		} else {
-			positions[name] = ReadPositionOf(v.View, v.collection)
+			positions[name] = readPositionOf(v.View, v.collection)
 		}
 	}
 	return positions

@@ -77,7 +77,7 @@ type readRequest struct {
 // only the Index of the position is set.
 type readResponse struct {
 	View uint64 `json:"view,omitempty"`
-	ReadPosition
+	readPosition
 	Collection *snippet.Collection `json:"collection,omitempty"`
 	Found      *lookupResult       `json:"found,omitempty"`
 	Snippets   []snippet.Snippet   `json:"snippets,omitempty"`
@@ -113,10 +113,10 @@ type view struct {
 	extra []shardReader
 }
 
-// Consistency translates a client's consistency for a read of this node's shard. A client's MinIndex doesn't say which
-// shard's log it refers to, so such a read becomes linearizable, which satisfies any index. Other session reads wait
-// for this node's own writes.
-func (s *Shards) Consistency(c contract.Consistency) contract.Consistency {
+// localConsistency translates a client's consistency for a read of this node's shard. A client's MinIndex doesn't say
+// which shard's log it refers to, so such a read becomes linearizable, which satisfies any index. Other session reads
+// wait for this node's own writes.
+func (s *Shards) localConsistency(c contract.Consistency) contract.Consistency {
 	switch {
 	case c.Level != contract.Session:
 	case c.MinIndex > 0:
@@ -127,8 +127,26 @@ func (s *Shards) Consistency(c contract.Consistency) contract.Consistency {
 	return c
 }
 
-// View returns a view of all shards with consistency c. It takes ownership of own, a view of this node's shard.
-func (s *Shards) View(ctx context.Context, c contract.Consistency, own View) View {
+// consistencyIn translates a client's consistency for a read of any shard. Pass the index at which the shard is then
+// read to observeIndex.
+func (s *Shards) consistencyIn(shard string, c contract.Consistency) contract.Consistency {
+	c = s.localConsistency(c)
+	if shard != s.o.Name && c.Level == contract.Session {
+		c.MinIndex = s.remote(shard).seenIndex.Load()
+	}
+	return c
+}
+
+// observeIndex records that a client of this node has seen a shard at this log index. Later session reads through this
+// node see at least that index (monotonic reads).
+func (s *Shards) observeIndex(shard string, index uint64) {
+	if shard != s.o.Name {
+		s.remote(shard).observe(index)
+	}
+}
+
+// clusterView returns a view of all shards with consistency c. It takes ownership of own, a view of this node's shard.
+func (s *Shards) clusterView(ctx context.Context, c contract.Consistency, own View) View {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		deadline = time.Now().Add(readTimeout)
@@ -168,7 +186,7 @@ func (v *view) remote(name string) *remoteView {
 	defer v.mu.Unlock()
 	f := v.remotes[name]
 	if f == nil {
-		f = &remoteView{shard: v.s.remote(name), want: v.s.ConsistencyIn(name, v.want)}
+		f = &remoteView{shard: v.s.remote(name), want: v.s.consistencyIn(name, v.want)}
 		v.remotes[name] = f
 	}
 	return f
@@ -319,7 +337,7 @@ type remoteView struct {
 	mu       sync.Mutex
 	node     *command.Member // the node that keeps the view; nil before the first RPC
 	id       uint64          // the view's id at that node
-	position ReadPosition    // from the last response; incomplete after a request for a single document
+	position readPosition    // from the last response; incomplete after a request for a single document
 	// first caches the snippets that came with the last document that was looked up.
 	first struct {
 		document string
@@ -351,7 +369,7 @@ func (f *remoteView) call(ctx context.Context, in *readRequest) (*readResponse, 
 	if err := json.Unmarshal(response, out); err != nil {
 		return nil, fmt.Errorf("shards: decode the response to a read: %w", err)
 	}
-	f.node, f.id, f.position = node, out.View, out.ReadPosition
+	f.node, f.id, f.position = node, out.View, out.readPosition
 	f.shard.observe(out.Index)
 	return out, nil
 }

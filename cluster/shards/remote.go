@@ -37,6 +37,9 @@ type remoteShard struct {
 	leader atomic.Pointer[string]
 	// suspects maps the ids of nodes that failed an RPC to the time.Time until which they are tried last.
 	suspects sync.Map
+	// positionalUntil maps the ids of the nodes that lack routeSearch to the time until which searches don't try that
+	// route again.
+	positionalUntil sync.Map
 	// seenIndex is the highest log index of the shard that any response to this node has carried. Session reads wait
 	// for that index.
 	seenIndex atomic.Uint64
@@ -155,14 +158,19 @@ func (r *remoteShard) call(ctx context.Context, route string, body []byte, readO
 			return response, node, err
 		}
 	}
+	return nil, nil, r.unavailable(err)
+}
+
+// unavailable returns the error for an RPC that no node of the shard has served. err is that of the last node tried.
+func (r *remoteShard) unavailable(err error) error {
 	down := &contract.ShardError{Shard: r.name, Why: "of which no node answers"}
 	if awaited := findShard(r.s.catalog(), r.name).GetAwaitedMs(); awaited != 0 {
 		down.Why = "which must be restored to " + formatTime(awaited) + " first"
 	}
 	if err == nil { // no node is known
-		return nil, nil, down
+		return down
 	}
-	return nil, nil, fmt.Errorf("%w: %w", down, err)
+	return fmt.Errorf("%w: %w", down, err)
 }
 
 // classify interprets the error of an RPC to node n. accepted is false if the node certainly did not run the RPC.

@@ -30,7 +30,7 @@ func TestCandidateOrder(t *testing.T) {
 		s := &Shards{o: Options{Name: "b", NodeID: fmt.Sprint("b", i)}}
 		s.catalogCopy.Store(catalog)
 		f := &remoteShard{s: s, name: "a"}
-		if got := order(f, routeAsk); !slices.Equal(got, want) {
+		if got := order(f, routeSearch); !slices.Equal(got, want) {
 			t.Errorf("%s tries %v, want %v", s.o.NodeID, got, want)
 		}
 		f.leader.Store(new("a1"))
@@ -38,7 +38,7 @@ func TestCandidateOrder(t *testing.T) {
 			t.Errorf("%s writes to %v", s.o.NodeID, got)
 		}
 		f.suspects.Store("a1", time.Now().Add(time.Hour))
-		for _, route := range []string{routeAsk, routePropose} {
+		for _, route := range []string{routeSearch, routePropose} {
 			if got := order(f, route); got[2] != "a1" {
 				t.Errorf("%s sends %s to %v, though a1 is suspect", s.o.NodeID, route, got)
 			}

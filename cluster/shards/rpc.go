@@ -26,8 +26,11 @@ const (
 	routeCatalog    = "catalog" // returns the catalog; only nodes of the default shard serve it
 	routePropose    = "propose" // proposes commands in the node's shard, encoded as in package outbox
 	routeRead       = "read"    // reads from a view of the node's shard
-	routeAsk        = "ask"     // a question that Group.Answer answers
 	routeActiveTxns = "doing"   // returns the ids of the transactions that the node is coordinating
+
+	// One step of a distributed search, also over the multiplexed connection: see search_rpc.go.
+	routeSearch           = "search"
+	routeSearchPositional = "ask" // released nodes use this name
 )
 
 type empty struct{}
@@ -50,12 +53,13 @@ func (s *Shards) routes() *http.ServeMux {
 // muxHandlers returns the handlers of the RPCs on multiplexed connections, by route.
 func (s *Shards) muxHandlers() map[string]func(context.Context, []byte) ([]byte, error) {
 	return map[string]func(context.Context, []byte) ([]byte, error){
-		routeName:       peers.JSON(routeName, s.onName),
-		routeCatalog:    peers.JSON(routeCatalog, s.onCatalog),
-		routePropose:    s.onPropose,
-		routeRead:       s.onRead,
-		routeAsk:        s.onAsk,
-		routeActiveTxns: peers.JSON(routeActiveTxns, s.onActiveTxns),
+		routeName:             peers.JSON(routeName, s.onName),
+		routeCatalog:          peers.JSON(routeCatalog, s.onCatalog),
+		routePropose:          s.onPropose,
+		routeRead:             s.onRead,
+		routeSearch:           s.onSearch,
+		routeSearchPositional: s.onSearchPositional,
+		routeActiveTxns:       peers.JSON(routeActiveTxns, s.onActiveTxns),
 	}
 }
 

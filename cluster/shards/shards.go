@@ -97,8 +97,12 @@ type Group interface {
 	RaiseLevel(ctx context.Context) error
 	// ReadView opens a view of the shard with consistency c. The caller closes the view.
 	ReadView(ctx context.Context, c contract.Consistency) (View, error)
-	// Answer answers what another node has sent with Ask.
-	Answer(ctx context.Context, question []byte) (answer []byte, err error)
+	// AdmitWrite returns an error if this node is the leader and would refuse a write of about this size now. deletes
+	// says that the write may be one that only frees space.
+	AdmitWrite(w contract.Write, bytes int64, deletes bool) error
+	// Ready returns nil, or the reason why this node's replica can't serve.
+	Ready() error
+	Searcher
 }
 
 // Shards routes one node's requests to the shards that hold the documents, and serves the RPCs of other shards' nodes.
@@ -130,7 +134,8 @@ type Shards struct {
 	// assignedSlots is the slot assignment that this node, as leader, last had its shard apply; nil before the first.
 	assignedSlots atomic.Pointer[command.SetSlots]
 	migration     migrationState
-	// initialized becomes true once this node's state has been assigned slots. It saves Serves from checking again.
+	// initialized becomes true once this node's state has been assigned slots. It saves checkServing from checking
+	// again.
 	initialized atomic.Bool
 	// pendingTxns maps the ids of the unfinished transactions in this shard to the time when this leader first saw
 	// each. It is nil on followers, and only feeds a metric.
@@ -154,7 +159,7 @@ type Shards struct {
 func Open(ctx context.Context, o Options) (*Shards, error) {
 	o.orphanAfter, o.lockTimeout = cmp.Or(o.orphanAfter, orphanAfter), cmp.Or(o.lockTimeout, lockTimeout)
 	s := &Shards{o: o, log: o.Logger.With("component", "shards"), remotes: map[string]*remoteShard{}}
-	s.views.kept = map[uint64]keptView{}
+	s.views.pinned = map[uint64]pinnedView{}
 	// Other nodes may still hold the ids of views from before a restart. Those ids must not name the views of this run.
 	s.views.last = rand.Uint64N(1 << 52)
 	s.ctx, s.cancel = context.WithCancel(context.Background())

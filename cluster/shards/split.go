@@ -103,11 +103,11 @@ func (s *Shards) linearizableView(ctx context.Context) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Serves(own); err != nil {
+	if err := s.checkServing(own); err != nil {
 		own.Close()
 		return nil, err
 	}
-	return s.View(ctx, want, own).(*view), nil
+	return s.clusterView(ctx, want, own).(*view), nil
 }
 
 // ownerInOneShard reports whether all documents of an owner are in one shard, that is, whether the owner's slot is not

@@ -31,8 +31,8 @@ type statusResponse struct {
 	MovedBytes uint64            `json:"moved_bytes,omitempty"`
 }
 
-// Status returns the status of all shards. It queries all their nodes in parallel.
-func (s *Shards) Status(ctx context.Context) ([]wire.ShardStatus, error) {
+// shardStatuses returns the status of all shards. It queries all their nodes in parallel.
+func (s *Shards) shardStatuses(ctx context.Context) ([]wire.ShardStatus, error) {
 	g, err := s.startedGroup()
 	if err != nil {
 		return nil, err

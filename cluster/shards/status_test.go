@@ -21,7 +21,7 @@ func TestStatusOfAllShards(t *testing.T) {
 	}
 	check := func(n *node, want ...wire.ShardStatus) {
 		t.Helper()
-		got, err := n.shards.Status(t.Context())
+		got, err := n.shards.shardStatuses(t.Context())
 		must(t, err)
 		if len(got) != len(want) {
 			t.Fatalf("%s knows %+v", n.id, got)

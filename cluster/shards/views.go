@@ -15,47 +15,50 @@ import (
 )
 
 const (
-	// viewKept is how long a node keeps a state for another node that asks nothing. The client of an export may read
-	// slowly.
-	viewKept = 3 * time.Minute
-	// maxViews bounds the states that a node keeps. Requests that are served at once need one each.
+	// viewIdleTimeout is how long a node keeps a view pinned for another node that sends no RPC for it. It is long,
+	// because the client of an export may read slowly.
+	viewIdleTimeout = 3 * time.Minute
+	// maxViews bounds the views that a node pins for other nodes. Each concurrent read or search needs one.
 	maxViews = 4096
-	// releaseEvery is how often a node says which states it doesn't need any more.
-	releaseEvery = 100 * time.Millisecond
+	// releaseDelay is how long a node collects the ids of views that it has finished with, to release them in one RPC.
+	releaseDelay = 100 * time.Millisecond
 )
 
-// Kept is something that a node keeps for another one.
-type Kept interface{ Close() }
+// closer is a pinned View or an open LocalSearch.
+type closer interface{ Close() }
 
-// views are the states of this node's shard that other nodes read from, or search.
+// views holds the views and open searches that this node has pinned for nodes of other shards. A read or search takes
+// several RPCs, which must all see the same state, so each RPC names the view by its id.
 type views struct {
-	mu   sync.Mutex // guards what follows
-	last uint64
-	kept map[uint64]keptView
+	mu     sync.Mutex // guards what follows
+	last   uint64     // the last id that was assigned
+	pinned map[uint64]pinnedView
 }
 
-type keptView struct {
-	Kept
+type pinnedView struct {
+	closer
 	until time.Time
 }
 
-// take returns a state, which nobody else has until it is put back; nil: it is gone.
-func (vs *views) take(id uint64) Kept {
+// take removes a view from the table and returns it, so the caller has exclusive use of it until put. It returns nil if
+// the view has expired or was released.
+func (vs *views) take(id uint64) closer {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	v, ok := vs.kept[id]
+	v, ok := vs.pinned[id]
 	if !ok {
 		return nil
 	}
-	delete(vs.kept, id)
-	return v.Kept
+	delete(vs.pinned, id)
+	return v.closer
 }
 
-// put keeps a state, under a new id if that is 0.
-func (vs *views) put(id uint64, v Kept) (uint64, error) {
+// put adds a view to the table and returns its id. With id 0 it assigns a new one. If the table is full, put closes the
+// view and returns a *contract.OverloadError.
+func (vs *views) put(id uint64, v closer) (uint64, error) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	if len(vs.kept) >= maxViews {
+	if len(vs.pinned) >= maxViews {
 		v.Close()
 		return 0, &contract.OverloadError{
 			Reason:     contract.Concurrency,
@@ -67,29 +70,29 @@ func (vs *views) put(id uint64, v Kept) (uint64, error) {
 		vs.last++
 		id = vs.last
 	}
-	vs.kept[id] = keptView{v, time.Now().Add(viewKept)}
+	vs.pinned[id] = pinnedView{v, time.Now().Add(viewIdleTimeout)}
 	return id, nil
 }
 
-// drop closes the states that nobody has asked for lately; all: every one.
+// drop closes the views whose idle timeout has passed, or all views.
 func (vs *views) drop(all bool) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	for id, v := range vs.kept {
+	for id, v := range vs.pinned {
 		if all || time.Now().After(v.until) {
 			v.Close()
-			delete(vs.kept, id)
+			delete(vs.pinned, id)
 		}
 	}
 }
 
 func (vs *views) dropOld(ctx context.Context) {
-	for contract.Pause(ctx, viewKept/4) {
+	for contract.Pause(ctx, viewIdleTimeout/4) {
 		vs.drop(false)
 	}
 }
 
-// onRead answers a read of another shard's node.
+// onRead serves routeRead. It opens a view or continues in a pinned one, and pins the view for the next RPC.
 func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 	g, err := s.servingGroup()
 	if err != nil {
@@ -97,13 +100,13 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	in := new(readRequest)
 	if err := json.Unmarshal(body, in); err != nil {
-		return nil, fmt.Errorf("shards: a read: %w", err)
+		return nil, fmt.Errorf("shards: decode a read request: %w", err)
 	}
 	var v View
 	if in.View == 0 {
 		v, err = g.ReadView(ctx, in.Consistency)
 	} else if v, _ = s.views.take(in.View).(View); v == nil {
-		err = fmt.Errorf("%w: the state of an earlier read is gone", contract.ErrNotReady)
+		err = fmt.Errorf("%w: the view of an earlier read is no longer pinned", contract.ErrNotReady)
 	}
 	if err != nil {
 		return nil, err
@@ -116,7 +119,7 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	out := &readResponse{}
 	if in.Document == "" {
-		out.ReadPosition = ReadPositionOf(v, in.Collection)
+		out.readPosition = readPositionOf(v, in.Collection)
 	} else {
 		out.Index, _ = v.AppliedPosition()
 	}
@@ -124,7 +127,7 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 		v.Close()
 		return nil, err
 	}
-	if ctx.Err() != nil { // nobody would say that the state isn't needed any more
+	if ctx.Err() != nil { // a caller that has given up would never release the view
 		v.Close()
 		return nil, ctx.Err()
 	}
@@ -134,6 +137,7 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 	return json.Marshal(out)
 }
 
+// read fills in the response to one request.
 func (out *readResponse) read(ctx context.Context, v View, shard string, in *readRequest) (err error) {
 	switch {
 	case len(in.Locate) > 0:
@@ -170,6 +174,7 @@ type closeRequest struct {
 	Views []uint64 `json:"views"`
 }
 
+// onClose serves routeClose: it closes the views that another node has released.
 func (s *Shards) onClose(_ context.Context, in *closeRequest) (*empty, error) {
 	for _, id := range in.Views {
 		if v := s.views.take(id); v != nil {
@@ -179,34 +184,35 @@ func (s *Shards) onClose(_ context.Context, in *closeRequest) (*empty, error) {
 	return &empty{}, nil
 }
 
-// releases are the states that other nodes need not keep any more.
+// releases are the ids of the views that this node has finished with, by the remote node that has pinned them.
 type releases struct {
 	mu      sync.Mutex // guards what follows
 	waiting map[*command.Member][]uint64
 }
 
-// release tells a node, soon and together with others, that it need not keep a state any more.
-func (f *remoteShard) release(n *command.Member, id uint64) {
-	r := &f.released
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.waiting == nil {
-		r.waiting = map[*command.Member][]uint64{}
-		f.s.run(f.sendReleases)
+// release tells a node to close a view. The RPC is sent in the background, after releaseDelay.
+func (r *remoteShard) release(n *command.Member, id uint64) {
+	pending := &r.released
+	pending.mu.Lock()
+	defer pending.mu.Unlock()
+	if pending.waiting == nil {
+		pending.waiting = map[*command.Member][]uint64{}
+		r.s.run(r.sendReleases)
 	}
-	r.waiting[n] = append(r.waiting[n], id)
+	pending.waiting[n] = append(pending.waiting[n], id)
 }
 
-func (f *remoteShard) sendReleases(ctx context.Context) {
-	contract.Pause(ctx, releaseEvery)
-	f.released.mu.Lock()
-	waiting := f.released.waiting
-	f.released.waiting = nil
-	f.released.mu.Unlock()
+func (r *remoteShard) sendReleases(ctx context.Context) {
+	contract.Pause(ctx, releaseDelay)
+	r.released.mu.Lock()
+	waiting := r.released.waiting
+	r.released.waiting = nil
+	r.released.mu.Unlock()
 	for n, ids := range waiting {
 		ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
-		// Without an answer, the node drops them after viewKept.
-		_ = f.s.o.Endpoint.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), routeClose, &closeRequest{slices.Clip(ids)}, &empty{})
+		// If the RPC fails, the node closes the views after viewIdleTimeout.
+		_ = r.s.o.Endpoint.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), routeClose,
+			&closeRequest{slices.Clip(ids)}, &empty{})
 		cancel()
 	}
 }

@@ -17,7 +17,7 @@ func TestNoViewIsKeptForACancelledRead(t *testing.T) {
 	}
 	n.shards.views.mu.Lock()
 	defer n.shards.views.mu.Unlock()
-	if len(n.shards.views.kept) > 0 {
-		t.Errorf("%d states are kept", len(n.shards.views.kept))
+	if len(n.shards.views.pinned) > 0 {
+		t.Errorf("%d states are kept", len(n.shards.views.pinned))
 	}
 }

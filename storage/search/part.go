@@ -9,7 +9,7 @@ import (
 )
 
 // Part is a search in one state of a collection of which other databases have the other documents. It implements
-// rank.Part. Its methods must not be called at the same time.
+// rank.Shard. Its methods must not be called at the same time.
 type Part struct {
 	x      *searcher
 	cancel context.CancelFunc
@@ -58,7 +58,7 @@ func (p *Part) Search(ctx context.Context) (result *snippet.SearchResult, err er
 	return result, err
 }
 
-// Count implements rank.Part.
+// Count implements rank.Shard.
 func (p *Part) Count(ctx context.Context) (*rank.Counts, error) {
 	counts := &rank.Counts{}
 	err := p.step(ctx, func(x *searcher) (err error) {
@@ -71,15 +71,15 @@ func (p *Part) Count(ctx context.Context) (*rank.Counts, error) {
 	return counts, err
 }
 
-// List implements rank.Part.
-func (p *Part) List(ctx context.Context, all *rank.Counts, match, near int) (*rank.Lists, error) {
-	lists := &rank.Lists{Exact: true}
+// List implements rank.Shard.
+func (p *Part) List(ctx context.Context, all *rank.Counts, match, near int) (*rank.Candidates, error) {
+	lists := &rank.Candidates{Exact: true}
 	err := p.step(ctx, func(x *searcher) error { return x.lists(lists, all, match, near) })
 	return lists, err
 }
 
-// Show implements rank.Part.
-func (p *Part) Show(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, error) {
+// Fetch implements rank.Shard.
+func (p *Part) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, error) {
 	shown := make([]snippet.Hit, 0, len(hits))
 	err := p.step(ctx, func(x *searcher) error {
 		for _, hit := range hits {
@@ -94,8 +94,8 @@ func (p *Part) Show(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, err
 	return shown, err
 }
 
-func (x *searcher) lists(lists *rank.Lists, all *rank.Counts, match, near int) error {
-	*lists = rank.Lists{Exact: true, Snippets: x.counts.Snippets, Embedded: x.counts.Embedded}
+func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near int) error {
+	*lists = rank.Candidates{Exact: true, Snippets: x.counts.Snippets, Embedded: x.counts.Embedded}
 	x.merged = true
 	found, err := x.mayFind()
 	if err == nil && !found {
@@ -140,8 +140,8 @@ func (x *searcher) lists(lists *rank.Lists, all *rank.Counts, match, near int) e
 const fullLists = 32
 
 // listed returns what other databases must know of hits.
-func (x *searcher) listed(hits []rank.Scored) ([]rank.Listed, error) {
-	list := make([]rank.Listed, len(hits))
+func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
+	list := make([]rank.Candidate, len(hits))
 	for i, hit := range hits {
 		l := &list[i]
 		l.Number, l.Score = hit.Number, hit.Score
@@ -164,7 +164,7 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Listed, error) {
 }
 
 // brief reads only what the rank of a hit may depend on.
-func (x *searcher) brief(l *rank.Listed) error {
+func (x *searcher) brief(l *rank.Candidate) error {
 	t, err := x.text(l.Number)
 	if err != nil {
 		return err
@@ -183,7 +183,7 @@ func (x *searcher) brief(l *rank.Listed) error {
 
 // placeAll corrects the indexes of hits in the same document. Its snippets may have moved since their texts were
 // written.
-func (x *searcher) placeAll(sides ...[]rank.Listed) error {
+func (x *searcher) placeAll(sides ...[]rank.Candidate) error {
 	first, several := map[string]uint64{}, map[string]bool{}
 	for _, side := range sides {
 		for _, l := range side {

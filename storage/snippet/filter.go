@@ -69,6 +69,16 @@ func ParseFilter(field string, raw []byte) (*Filter, error) {
 	return &Filter{n, string(raw), []string{string(raw)}}, nil
 }
 
+// Parts returns the JSON objects that the filter was parsed from, which must all hold. Each is within the limits of
+// ParseFilter, which their combination may not be. It returns nil for a nil filter. The caller must not change the
+// slice.
+func (f *Filter) Parts() []string {
+	if f == nil {
+		return nil
+	}
+	return f.parts
+}
+
 // MarshalJSON returns a filter that ParseFilter parses.
 func (f *Filter) MarshalJSON() ([]byte, error) {
 	return []byte(`{"$and":[` + strings.Join(f.parts, ",") + `]}`), nil

@@ -30,7 +30,8 @@ import (
 const (
 	// taskLimit is how long a task on a backup store may take.
 	taskLimit = 24 * time.Hour
-	// resultKept is how long a scheduled backup waits for somebody to read the result of the task before it.
+	// resultKept is how long a scheduled backup waits for the client of the previous task to read that task's result,
+	// which the backup would replace.
 	resultKept = 5 * time.Second
 	// catchUpLimit is how long a backup waits for the newest writes.
 	catchUpLimit = 10 * time.Second
@@ -64,9 +65,9 @@ type Runner struct {
 	snapshots *snapshot.Store
 	group     *cluster.Group
 	shards    *shards.Shards
-	clock     func() time.Time // this node's
+	clock     func() time.Time // this node's wall clock
 	log       *slog.Logger
-	// behind is how far this node's clock is behind the cluster's: see clocks.
+	// behind is how far this node's clock is behind the cluster's, as a time.Duration: see clockOffsets.
 	behind atomic.Int64
 	// free returns the free bytes of the data directory's disk, of which reserve must stay.
 	free    func() (free, total uint64, err error)
@@ -83,7 +84,7 @@ type Runner struct {
 
 	mu     sync.Mutex // guards what follows
 	newest wire.BackupTask
-	unread bool // somebody has asked for that task, and hasn't seen its end
+	unread bool // a client requested the newest task, and has not read its result yet
 	closed bool
 }
 
@@ -107,7 +108,8 @@ func Start(o Options) *Runner {
 		}),
 		newestLog: metrics.NewGauge(prometheus.GaugeOpts{
 			Name: "snipdb_backup_log_timestamp_seconds",
-			Help: "Up to when any moment since the newest backup can be restored; 0 if this node doesn't archive the log.",
+			Help: "Latest point in time that can be restored from the newest backup and the log; " +
+				"0 if this node doesn't archive the log.",
 		}),
 		failures: metrics.NewCounter(prometheus.CounterOpts{
 			Name: "snipdb_backup_failures_total",
@@ -115,7 +117,7 @@ func Start(o Options) *Runner {
 		}),
 		idle: metrics.NewGauge(prometheus.GaugeOpts{
 			Name: "snipdb_backup_idle_clusters",
-			Help: "Other clusters in the store without a new backup for 30 days. Nothing prunes theirs.",
+			Help: "Other clusters in the store without a new backup for 30 days. Their backups are never pruned.",
 		}),
 		newest: wire.BackupTask{Node: o.NodeID, Status: wire.BackupNone},
 	}
@@ -153,19 +155,20 @@ func (b *Runner) StartBackup(in wire.BackupInput) (now wire.BackupTask, started 
 	return b.start(in, true, func(ctx context.Context) ([]backup.Backup, error) { return b.do(ctx, in) })
 }
 
-// start runs do in the background, which returns the backups that it is about. asked: it isn't scheduled.
+// start runs do in the background, unless a task is running. do returns the backups that the task concerns. requested
+// is true for a client's task and false for a scheduled one.
 func (b *Runner) start(
-	in wire.BackupInput, asked bool, do func(context.Context) ([]backup.Backup, error),
+	in wire.BackupInput, requested bool, do func(context.Context) ([]backup.Backup, error),
 ) (now wire.BackupTask, started bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.newest.Status == wire.BackupRunning || b.closed {
 		return b.newest, false
 	}
-	if !asked && b.unread && b.now().Sub(b.newest.Ended.Time).Abs() < resultKept {
+	if !requested && b.unread && b.now().Sub(b.newest.Ended.Time).Abs() < resultKept {
 		return b.newest, false
 	}
-	b.unread = asked
+	b.unread = requested
 	b.newest = wire.BackupTask{
 		Node:    b.node,
 		Status:  wire.BackupRunning,
@@ -209,24 +212,25 @@ func (b *Runner) progress(done, copied int64) {
 	b.newest.CopiedBytes = copied
 }
 
-// now is the time by the cluster's clock. The age of what is in a store decides what is pruned and restored, so
-// it must not come from one node whose clock is wrong.
+// now returns the time by the cluster's clock. The timestamps in a store decide what is pruned and what is restored, so
+// they must not depend on a single node whose clock may be wrong.
 func (b *Runner) now() time.Time { return b.clock().Add(time.Duration(b.behind.Load())) }
 
-// compareClocks looks at the clocks of all members, and returns how far the leader's is ahead of the cluster's.
+// compareClocks updates this node's offset from the cluster's clock, and returns how far the leader's clock is ahead of
+// the cluster's.
 func (b *Runner) compareClocks(status *wire.Status) (leaderAhead time.Duration) {
-	behind, leaderAhead := clocks(status, b.node)
+	behind, leaderAhead := clockOffsets(status, b.node)
 	b.behind.Store(int64(behind))
 	return leaderAhead
 }
 
-// clockNoise is how far two clocks seem to be apart although they agree, because nodes take up to a second to
-// answer.
+// clockNoise is the offset below which two clocks count as equal. A node takes up to a second to report its status, so
+// clocks that agree can seem that far apart.
 const clockNoise = 2 * time.Second
 
-// clocks returns how far a node's clock is behind the cluster's, which is the median of all, and how far the
-// leader's is ahead of it. Of two clocks, the earlier one counts.
-func clocks(status *wire.Status, node string) (behind, leaderAhead time.Duration) {
+// clockOffsets returns how far a node's clock is behind the cluster's clock, and how far the leader's clock is ahead of
+// it. The cluster's clock is the median of the members' clocks; with an even number of members, the lower median.
+func clockOffsets(status *wire.Status, node string) (behind, leaderAhead time.Duration) {
 	var all []int64
 	at := map[string]int64{}
 	for _, n := range status.Nodes {
@@ -274,7 +278,8 @@ func (b *Runner) do(ctx context.Context, in wire.BackupInput) (found []backup.Ba
 	return store.List(ctx)
 }
 
-// prune deletes old backups of this cluster, or of another one that is named, and returns what that has left.
+// prune deletes old backups of this cluster, or of the cluster that the request names, and returns that cluster's
+// remaining backups.
 func (b *Runner) prune(ctx context.Context, store *backup.Store, in wire.BackupInput) ([]backup.Backup, error) {
 	own := b.fsm.ClusterID()
 	cluster := cmp.Or(in.Cluster, own)
@@ -346,8 +351,9 @@ func (b *Runner) catchUp(ctx context.Context) error {
 	return err
 }
 
-// verify reads the whole store, restores the newest backup of this cluster into a temporary folder, and compares
-// the state there. If there is none, it takes another cluster's. With an id it looks at that backup only.
+// verify checks every file in the store. It then restores this cluster's newest backup into a temporary directory, and
+// compares the restored state with the manifest. If this cluster has no backup, it restores another cluster's. Given an
+// id, it checks only that backup.
 func (b *Runner) verify(ctx context.Context, store *backup.Store, id string) (found []backup.Backup, err error) {
 	all, err := store.List(ctx)
 	if err != nil && (id == "" || !errors.Is(err, backup.ErrDamaged)) {

@@ -11,21 +11,22 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Who has started a task asks for its result a moment after its end. A scheduled backup must not have taken its place.
+// A client reads its task's result shortly after the task has ended. A scheduled backup must not replace the result
+// before that.
 func TestAScheduledBackupWaitsUntilAResultIsRead(t *testing.T) {
 	for _, read := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			b := &Runner{clock: time.Now, log: slog.New(slog.DiscardHandler), ctx: t.Context()}
-			start := func(asked bool) bool {
+			start := func(requested bool) bool {
 				defer b.wait.Wait()
-				_, started := b.start(wire.BackupInput{}, asked, func(context.Context) ([]backup.Backup, error) {
+				_, started := b.start(wire.BackupInput{}, requested, func(context.Context) ([]backup.Backup, error) {
 					return nil, nil
 				})
 				return started
 			}
 			for i := range 2 {
 				if !start(true) {
-					t.Fatalf("task %d, which somebody asks for, didn't start", i)
+					t.Fatalf("task %d, which a client requested, didn't start", i)
 				}
 			}
 			if start(false) {

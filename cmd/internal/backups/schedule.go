@@ -70,11 +70,12 @@ type scheduler struct {
 	store *backup.Store // nil: not open yet
 	// archived has the log since the newest backup, and maybe more. nil: ask the store.
 	archived []backup.Part
-	// ahead is how many milliseconds the clocks of the leaders were ahead, by term, of the log that isn't archived yet.
+	// ahead maps each term of the log that isn't archived yet to how many milliseconds its leader's clock was ahead of
+	// the cluster's.
 	ahead  map[uint64]int64
 	newest string    // id of the newest backup
-	tried  time.Time // when this node last started one
-	// backedUp are the shards that the newest backup names, and wanted those that the next one is for.
+	tried  time.Time // when this node last started a backup
+	// backedUp is the list of shards in the newest backup. wanted is the list for which a backup was last requested.
 	backedUp, wanted []backup.Shard
 }
 
@@ -112,7 +113,7 @@ func (s *scheduler) round() error {
 		s.tasks.idle.Set(0)
 		return nil
 	}
-	s.noteClocks(status)
+	s.recordLeaderClock(status)
 	if s.store == nil {
 		if s.store, err = backup.Open(ctx, s.To, int64(s.MiBPerSecond)<<20, s.tasks.now); err != nil {
 			return err
@@ -145,8 +146,8 @@ func (s *scheduler) round() error {
 	until, _ := newest.Until()
 	s.tasks.newestBackup.Set(float64(newest.Taken.Unix()))
 	s.tasks.newestLog.Set(float64(until.Unix()))
-	// After a gap in the log, only a new backup makes later moments restorable. A backup from the future was
-	// made by a wrong clock.
+	// After a gap in the log, only a new backup makes later points in time restorable. A backup that is dated in the
+	// future was made by a node with a wrong clock.
 	age := s.tasks.now().Sub(newest.Taken)
 	if s.shardsChanged(ctx, cluster) || age >= s.Every || age < -time.Hour || resumes != 0 {
 		s.backUp()
@@ -154,19 +155,20 @@ func (s *scheduler) round() error {
 	return nil
 }
 
-// noteClocks notes how far the clock of the leader, which dates the entries, is ahead.
-func (s *scheduler) noteClocks(status *wire.Status) {
+// recordLeaderClock records how far the leader's clock, which dates the log entries, is ahead of the cluster's.
+func (s *scheduler) recordLeaderClock(status *wire.Status) {
 	ahead := s.tasks.compareClocks(status)
 	if s.tasks.shards.Several() && ahead.Abs() < shards.ClockSkew {
-		ahead = 0 // the times in the logs of all shards fit together
+		// The timestamps of all shards' logs are causally consistent. Correcting those of one shard would break that.
+		ahead = 0
 	}
 	s.ahead[status.Term] = ahead.Milliseconds()
 }
 
-// reached returns a moment before which nothing was acknowledged that this node hasn't applied.
-func (s *scheduler) reached(ctx context.Context) (time.Time, error) {
+// appliedUntil returns a point in time such that this node has applied every write that was acknowledged before it.
+func (s *scheduler) appliedUntil(ctx context.Context) (time.Time, error) {
 	if s.tasks.shards.Several() {
-		return s.tasks.reachedTogether(ctx, s.ahead)
+		return s.tasks.appliedUntilInLog(ctx, s.ahead)
 	}
 	clock := s.tasks.now()
 	return clock, s.tasks.catchUp(ctx)
@@ -180,7 +182,7 @@ func (s *scheduler) archive(ctx context.Context, cluster string) error {
 			last = p
 		}
 	}
-	clock, err := s.reached(ctx)
+	clock, err := s.appliedUntil(ctx)
 	if err != nil { // without a leader, nothing is acknowledged
 		clock = last.Clock
 	}
@@ -195,7 +197,8 @@ func (s *scheduler) archive(ctx context.Context, cluster string) error {
 		}
 		if segment.Skipped = first - last.Last - 1; segment.Skipped > 0 && last.Last > 0 {
 			s.tasks.log.Warn("the archive of the log has a gap: entries were dropped before they were archived; "+
-				"moments in it can't be restored, those after the next backup can", "after", last.Last, "before", first)
+				"no point in time can be restored from the gap until the next backup",
+				"after", last.Last, "before", first)
 		}
 		_, points := s.tasks.fsm.StateHash()
 		for _, p := range points {
@@ -226,8 +229,8 @@ func (s *scheduler) backUp() {
 		idle, err := s.store.Prune(ctx, made[0].ClusterID, s.Keep)
 		s.tasks.idle.Set(float64(len(idle)))
 		if len(idle) > 0 {
-			s.tasks.log.Info("the store has backups of other clusters that have made none for 30 days; nothing prunes them",
-				"to", s.To, "clusters", idle)
+			s.tasks.log.Info("the store has backups of other clusters that have made no backup for 30 days; "+
+				"they are never pruned", "to", s.To, "clusters", idle)
 		}
 		return made, err
 	})

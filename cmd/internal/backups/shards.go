@@ -12,10 +12,11 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file is about backups in a cluster of several shards. Each shard backs up by itself, as a cluster does. The
-// times in their logs fit together (R4 in cluster/shards), so all can be restored to one moment.
+// This file has what backups need in a cluster of several shards. Each shard makes its own backups, as a cluster of one
+// shard does. The timestamps in the shards' logs are causally consistent (R4 in cluster/shards), so restoring all
+// shards to the same point in time gives a consistent state.
 
-// allShards returns the shards as a manifest has them; nil: there is only this one.
+// allShards returns the list of the cluster's shards for a manifest; nil if the cluster has only one shard.
 func (b *Runner) allShards() (list []backup.Shard) {
 	if !b.shards.Several() {
 		return nil
@@ -27,18 +28,19 @@ func (b *Runner) allShards() (list []backup.Shard) {
 	return list
 }
 
-// describeShard says in the manifest which shard it is.
+// describeShard adds this shard's name and the list of all shards to a manifest.
 func (b *Runner) describeShard(m *backup.Manifest) {
 	if m.Shards = b.allShards(); m.Shards == nil {
 		return
 	}
 	m.Shard = b.shards.Name()
-	// Another node may have dated the newest entries, by a clock that is ahead. Restores count in whole milliseconds.
+	// The backup must not be dated before its newest entry, which a node with a faster clock may have dated. The time
+	// is rounded up, because restores compare whole milliseconds.
 	m.Taken = time.UnixMilli(max(m.Taken.UnixMilli()+1, b.fsm.NewestMs())).UTC()
 }
 
-// shardsChanged reports whether a shard has joined, left or got a new id since the newest backup of the default one.
-// A restore reads in that backup which shards must reach its moment.
+// shardsChanged reports whether a shard has joined, left or got a new id since the default shard's newest backup.
+// The default shard then needs a new backup, because a restore learns from its manifest which shards there are.
 func (s *scheduler) shardsChanged(ctx context.Context, cluster string) bool {
 	now := s.tasks.allShards()
 	if s.tasks.shards.Name() != shards.Default || slices.Equal(now, s.backedUp) {
@@ -47,40 +49,41 @@ func (s *scheduler) shardsChanged(ctx context.Context, cluster string) bool {
 	if newest, err := s.store.Find(ctx, backup.Target{Cluster: cluster, ID: s.newest}); err == nil {
 		s.backedUp = newest.Shards
 	}
-	if !slices.Equal(now, s.wanted) { // no backup with these has failed
+	if !slices.Equal(now, s.wanted) { // the first attempt for this list need not wait for backupRetry
 		s.wanted, s.tried = now, time.Time{}
 	}
 	return !slices.Equal(now, s.backedUp)
 }
 
-// reachedTogether returns a moment by the times in the log: no entry at or before it is missing here.
-func (b *Runner) reachedTogether(ctx context.Context, ahead map[uint64]int64) (time.Time, error) {
+// appliedUntilInLog is appliedUntil for a cluster of several shards, where the log's own timestamps count. It writes a
+// marker to the log and waits for it, so this node has every entry that is dated at or before the returned time.
+func (b *Runner) appliedUntilInLog(ctx context.Context, ahead map[uint64]int64) (time.Time, error) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
 	defer cancel()
 	r, err := b.shards.Mark(ctx)
 	if err == nil {
 		err = b.fsm.WaitApplied(ctx, r.GetIndex())
 	}
-	if r.GetMs() == 0 { // there is only this shard yet
+	if r.GetMs() == 0 { // the shard's state still has no other shards, so the result has no timestamp
 		return b.now(), errors.Join(err, b.catchUp(ctx))
 	}
 	return time.UnixMilli(r.GetMs() - 1 - ahead[r.GetTerm()]), err
 }
 
-// archiveNow archives the log behind this shard's backups, up to now. After the backups of all shards, it gives them a
-// moment that all reach.
+// archiveNow archives the log from this shard's newest backup up to now. snipctl runs it in every shard after it has
+// backed them all up, so that there is a point in time to which all shards can be restored.
 func (b *Runner) archiveNow(ctx context.Context, store *backup.Store, status *wire.Status) ([]backup.Backup, error) {
 	if !b.shards.Several() {
-		return nil, errors.New("only a cluster of several shards needs that")
+		return nil, errors.New("archiving the log on request is only for a cluster of several shards")
 	}
 	cluster := b.fsm.ClusterID()
 	s := &scheduler{tasks: b, store: store, ahead: map[uint64]int64{}}
-	s.noteClocks(status)
+	s.recordLeaderClock(status)
 	newest, err := store.Find(ctx, backup.Target{Cluster: cluster})
 	if err != nil {
 		return nil, err
 	}
-	if s.archived = newest.Log; len(s.archived) == 0 { // begin behind the backup
+	if s.archived = newest.Log; len(s.archived) == 0 { // start with the entry after the backup's last
 		s.archived = []backup.Part{{Last: newest.Index, Clock: newest.Taken}}
 	}
 	if err := s.archive(ctx, cluster); err != nil {

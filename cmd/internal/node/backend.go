@@ -1,19 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
-	"net"
-	"net/http"
-	"strings"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster"
-	"github.com/snipdb/snipdb/cluster/certs"
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/backups"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -22,123 +16,105 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// backend is what the API works on. It joins the consistency check (package
-// cluster) and the data (package fsm). A request can read data only through View
-// and Search, so no read gets around the check.
+// backend is what the API's data routes work on. Whatever concerns documents, tokens or limits goes to package shards,
+// which knows whether the cluster has one shard or several. The rest describes this node and its Raft group.
 type backend struct {
-	*cluster.Group
-	*backups.Runner
-	fsm *fsm.FSM
+	shards *shards.Shards
+	group  *cluster.Group
+	fsm    *fsm.FSM
 }
 
 var _ httpapi.Backend = (*backend)(nil)
 
-func (s *server) backend() *backend {
-	return &backend{Group: s.group, Runner: s.backups, fsm: s.fsm}
+func (b *backend) ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
+	return b.shards.ProposeFor(ctx, w, c)
 }
 
-// View waits until this node may answer a read with the given consistency, and pins
-// the state.
+func (b *backend) AdmitWrite(w contract.Write, bytes int64, deletes bool) error {
+	return b.shards.AdmitWrite(w, bytes, deletes)
+}
+
+func (b *backend) CheckAdmission(ctx context.Context, w contract.Write) error {
+	return b.group.CheckAdmission(ctx, w)
+}
+
 func (b *backend) View(ctx context.Context, c contract.Consistency) (httpapi.View, contract.ReadStamp, error) {
-	stamp, err := b.Group.ReadIndex(ctx, c)
+	v, err := b.shards.View(ctx, c)
 	if err != nil {
-		return nil, stamp, err
+		return nil, contract.ReadStamp{}, err
 	}
-	pinned, err := b.fsm.View(ctx, stamp.Index)
-	if err != nil {
-		return nil, stamp, waitError(err, stamp)
-	}
-	return view{pinned}, stamp, nil
+	index, term := v.AppliedPosition()
+	return v, contract.ReadStamp{Index: index, Term: term}, nil
 }
 
-// waitError translates a wait for the stamp's index that was cut short.
-func waitError(err error, stamp contract.ReadStamp) error {
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		return fmt.Errorf("%w: index %d", contract.ErrBehind, stamp.Index)
-	}
-	return err
-}
-
-// Search waits until this node may answer a read with the given consistency, and
-// searches its newest state.
 func (b *backend) Search(
 	ctx context.Context, c contract.Consistency, collection string, q *snippet.Search,
 ) (result *snippet.SearchResult, index, term uint64, err error) {
-	stamp, err := b.Group.ReadIndex(ctx, c)
-	if err != nil {
-		return nil, 0, 0, err
-	}
-	if err := b.fsm.WaitApplied(ctx, stamp.Index); err != nil {
-		return nil, 0, 0, waitError(err, stamp)
-	}
-	result, at, err := b.fsm.Search(ctx, collection, q)
-	if errors.Is(err, context.DeadlineExceeded) {
-		err = snippet.ErrSlow
-	}
-	return result, at.Index, at.Term, err
+	return b.shards.Search(ctx, c, collection, q)
 }
 
-// AppliedPosition returns the newest position that a local read sees.
+// RefreshTokens fetches the newest tokens from the default shard. The API calls it before it refuses an unknown token.
+func (b *backend) RefreshTokens(ctx context.Context) error { return b.shards.Refresh(ctx) }
+
+func (b *backend) Ready() error                          { return b.shards.Ready() }
+func (b *backend) ClusterID() string                     { return b.shards.ClusterID() }
+func (b *backend) Limits() []*command.RateLimit          { return b.shards.Limits() }
+func (b *backend) Tokens() []*command.Token              { return b.shards.Tokens() }
+func (b *backend) Leader() contract.LeaderInfo           { return b.group.Leader() }
+func (b *backend) Diverged() error                       { return b.group.Diverged() }
+func (b *backend) NodeID() string                        { return b.group.NodeID() }
 func (b *backend) AppliedPosition() (index, term uint64) { return b.fsm.Applied() }
+func (b *backend) Loading() int                          { return b.fsm.Loading() }
 
-// Loading returns how many collections are left whose vectors are loaded after the start.
-func (b *backend) Loading() int { return b.fsm.Loading() }
-
-// Limits returns the replicated rate limits.
-func (b *backend) Limits() []*command.RateLimit { return b.fsm.Limits() }
-
-// Tokens returns the replicated tokens.
-func (b *backend) Tokens() []*command.Token { return b.fsm.Tokens() }
-
-// view is a storage view that returns its position as two numbers, because package
-// httpapi doesn't know storage.Position.
-type view struct{ *fsm.View }
-
-// AppliedPosition is the position of the pinned state.
-func (v view) AppliedPosition() (index, term uint64) {
-	at := v.Position()
-	return at.Index, at.Term
+// admin is what the API's cluster routes work on. The members that it manages are those of this node's shard.
+type admin struct {
+	*cluster.Group
+	*backups.Runner
+	shards *shards.Shards
 }
 
-// Gather does nothing: the pinned state is one.
-func (view) Gather(context.Context, []string) error { return nil }
+var _ httpapi.Admin = (*admin)(nil)
 
-// Limits of a request for another node's identity.
-const (
-	discoverTimeout = 2 * time.Second
-	discoverBytes   = 64 << 10
-)
-
-// discoverer returns the function that asks the node at a base URL for its identity.
-// Without TLS, files is nil.
-func discoverer(files *certs.Files) func(ctx context.Context, base string) (wire.Identity, error) {
-	client := &http.Client{Timeout: discoverTimeout}
-	if files != nil {
-		client.Transport = &http.Transport{DialTLSContext: files.DialTLS(&net.Dialer{}), IdleConnTimeout: time.Minute}
-	}
-	return func(ctx context.Context, base string) (wire.Identity, error) {
-		id, err := fetchIdentity(ctx, client, base)
-		if err != nil {
-			err = fmt.Errorf("ask %s for its identity: %w", base, err)
-		}
-		return id, err
-	}
+func (a *admin) Status(ctx context.Context) (*wire.Status, error) {
+	return a.shards.Status(ctx, a.Group.Status)
 }
 
-func fetchIdentity(ctx context.Context, client *http.Client, base string) (id wire.Identity, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet,
-		strings.TrimRight(base, "/")+"/v1/cluster/identity", nil)
-	if err != nil {
-		return id, err
+func (a *admin) DrainShard(ctx context.Context, shard string) error {
+	return a.shards.Drain(ctx, shard)
+}
+
+func (a *admin) Identity() wire.Identity {
+	id := a.Group.Identity()
+	if name := a.shards.Name(); name != shards.Default {
+		id.Shard = name
 	}
-	response, err := client.Do(request)
-	if err != nil {
-		return id, err
+	return id
+}
+
+func (a *admin) AddMember(ctx context.Context, m contract.Member) error {
+	if err := a.shards.MayAdd(ctx, m); err != nil {
+		return err
 	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return id, fmt.Errorf("status %d", response.StatusCode)
+	return a.Group.AddMember(ctx, m)
+}
+
+func (a *admin) RemoveMember(ctx context.Context, id string, force bool) error {
+	return a.explainNotFound(id, a.Group.RemoveMember(ctx, id, force))
+}
+
+func (a *admin) PromoteMember(ctx context.Context, id string) error {
+	return a.explainNotFound(id, a.Group.PromoteMember(ctx, id))
+}
+
+func (a *admin) TransferLeadership(ctx context.Context, to string) error {
+	return a.explainNotFound(to, a.Group.TransferLeadership(ctx, to))
+}
+
+// explainNotFound replaces the error "not a member" with one that names the node's shard, if the node is a member of
+// another shard.
+func (a *admin) explainNotFound(id string, err error) error {
+	if refused, ok := errors.AsType[*contract.MembershipError](err); ok && refused.NotFound {
+		return cmp.Or(a.shards.Elsewhere(id), err)
 	}
-	err = json.NewDecoder(io.LimitReader(response.Body, discoverBytes)).Decode(&id)
-	return id, err
+	return err
 }

@@ -66,7 +66,7 @@ type Config struct {
 
 	// Embedders by name. They can only be set in the file, because they are nested.
 	Embedders map[string]*EmbedderConfig
-	// DefaultEmbedder is one of them.
+	// DefaultEmbedder names the embedder that new collections get unless their client chooses otherwise.
 	DefaultEmbedder string
 	// Backup is the schedule of backups; nil: none. It can only be set in the file.
 	Backup *backups.Schedule
@@ -104,7 +104,7 @@ func (c *Config) Register(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.Join, "join", nil, "base URLs of the cluster's nodes; may include this one")
 	f.BoolVar(&c.Learner, "learner", false, "never vote or lead; only replicate and serve reads")
 	f.StringVar(&c.Shard, "shard", shards.Default,
-		"shard of this node: another one than default has its own part of the data")
+		"shard that this node belongs to; each shard holds its own part of the data")
 	f.StringVar(&c.CertsDir, "certs-dir", "",
 		"directory with ca.crt, node.crt and node.key; turns TLS on for both addresses")
 	f.BoolVar(&c.Insecure, "insecure", false, "allow listening beyond loopback without TLS")

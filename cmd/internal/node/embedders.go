@@ -133,11 +133,11 @@ func (s *server) startEmbedders() {
 	for name, c := range s.config.Embedders {
 		options[name] = c.options
 	}
-	s.embedders = embedder.Start(embedderNode{s.backend()}, options, s.log, s.registry)
+	s.embedders = embedder.Start(embedderNode{s.localShard()}, options, s.log, s.registry)
 }
 
 // embedderNode is the node's interface for the embedders.
-type embedderNode struct{ *backend }
+type embedderNode struct{ *localShard }
 
 // State pins a state with all acknowledged writes, so that a new leader doesn't embed texts again.
 func (n embedderNode) State(ctx context.Context) (embedder.State, error) {
@@ -151,3 +151,6 @@ func (n embedderNode) State(ctx context.Context) (embedder.State, error) {
 	}
 	return view, nil
 }
+
+// AppliedPosition returns the newest position that a local read sees.
+func (n embedderNode) AppliedPosition() (index, term uint64) { return n.fsm.Applied() }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/snipdb/snipdb/cluster/certs"
 	"github.com/snipdb/snipdb/cmd/internal/datadir"
@@ -88,7 +89,7 @@ func (m *groupMetrics) Collect(to chan<- prometheus.Metric) {
 	if detail, err := m.store.Detail(); err == nil {
 		collectFiles(send, &detail)
 	}
-	unheld, _ := m.store.Unheld() // the store is closed
+	unheld, _ := m.store.Unheld() // fails only if the store is closed
 	for collection, bytes := range unheld {
 		send.labelled(prometheus.GaugeValue, "snipdb_storage_vector_unheld_bytes",
 			"Bytes of a collection's vectors for which --vector-memory has no room.", "collection", collection, bytes)
@@ -260,4 +261,15 @@ func collectCounters(send sender, c *storage.Counters) {
 		float64(c.StallMicros)/1e6)
 	counter("rate_limiter_drains_total", "Tenths of a second in which background work used its whole rate limit.",
 		c.RateLimiterDrains)
+}
+
+// registerReady adds the gauge that says what /readyz says.
+func registerReady(registerer prometheus.Registerer, ready func() error) {
+	o := prometheus.GaugeOpts{Name: "snipdb_cluster_ready", Help: "1 if this node is ready."}
+	promauto.With(registerer).NewGaugeFunc(o, func() float64 {
+		if ready() != nil {
+			return 0
+		}
+		return 1
+	})
 }

@@ -127,7 +127,7 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 		AllowedOrigins:   s.config.AllowedOrigins,
 		HostNames:        s.config.hostNames(),
 		RootToken:        rootToken,
-		Shards:           func() bool { return s.shards.Several() },
+		Shards:           s.shards.Several,
 	}
 	if s.certs != nil {
 		o.TLS = s.certs.Config

@@ -9,34 +9,35 @@ import (
 )
 
 const (
-	// reclaimEvery is how often a node looks whether its files have much deleted data.
-	reclaimEvery = 10 * time.Second
-	// reclaimAtLeast is how long it waits at most after attempts that have freed nothing.
-	reclaimAtLeast = time.Hour
+	// reclaimInterval is how often a node checks whether its files hold much deleted data.
+	reclaimInterval = 10 * time.Second
+	// maxReclaimBackoff bounds the exponential backoff after attempts that have freed nothing.
+	maxReclaimBackoff = time.Hour
 )
 
-// startReclaiming gives the space of deleted data back to the disk, until stop is called.
+// startReclaiming starts the loop that returns the space of deleted data to the file system. stop ends it.
 func (s *server) startReclaiming() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		for pause := reclaimEvery; contract.Pause(ctx, pause); {
+		for pause := reclaimInterval; contract.Pause(ctx, pause); {
 			begun := time.Now()
 			switch tried, freed := s.reclaim(ctx); {
 			case !tried:
-				pause = reclaimEvery
-			case freed: // so it takes at most half of the time
-				pause = max(reclaimEvery, time.Since(begun))
+				pause = reclaimInterval
+			case freed: // pause as long as the compaction took, so that it runs at most half of the time
+				pause = max(reclaimInterval, time.Since(begun))
 			default:
-				pause = max(min(2*pause, reclaimAtLeast), time.Since(begun))
+				pause = max(min(2*pause, maxReclaimBackoff), time.Since(begun))
 			}
 		}
 	}()
 	return func() { cancel(); <-ended }
 }
 
-// reclaim compacts if that is worth it, and replaces the snapshot, whose links keep the old files on the disk.
+// reclaim compacts the database if it holds enough deleted data. It then takes a new snapshot, because the old
+// snapshot's hard links would keep the replaced files on the disk.
 func (s *server) reclaim(ctx context.Context) (tried, freed bool) {
 	size := func() (data, snapshot uint64) {
 		stats, _ := s.store.Stats()
@@ -50,7 +51,7 @@ func (s *server) reclaim(ctx context.Context) (tried, freed bool) {
 		err = errors.Join(err, failed)
 	}
 	if err != nil && ctx.Err() == nil {
-		s.log.Warn("not all space of deleted data was given back; it is tried again", "error", err)
+		s.log.Warn("reclaiming the space of deleted data failed; it will be retried", "error", err)
 	}
 	dataNow, snapshotNow := size()
 	return tried, dataNow < data || snapshotNow < snapshot

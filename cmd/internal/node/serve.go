@@ -31,8 +31,8 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
-// shutdownTimeout is how long requests in progress and the hand-over of the
-// leadership may take. It is half of what Kubernetes waits before it kills.
+// shutdownTimeout is how long requests in progress and the leadership
+// transfer may take. It is half of what Kubernetes waits before it kills.
 const shutdownTimeout = 15 * time.Second
 
 // server is one running node. Its parts are in the order in which they start; nil
@@ -203,7 +203,7 @@ func (s *server) stop() error {
 	if s.shards != nil {
 		errs = append(errs, s.shards.Close(ctx))
 	}
-	// Hand over the leadership, so that the others need no election. Then stop Raft:
+	// Transfer the leadership, so that the others need no election. Then stop Raft:
 	// nothing is applied any more.
 	if s.group != nil {
 		errs = append(errs, s.group.Close(ctx))
@@ -306,14 +306,14 @@ func (s *server) openCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	options, err := s.apiOptions()
-	if err != nil {
-		return errors.Join(err, log.Close())
-	}
 	if s.host, err = cluster.NewHost(s.hostOptions()); err != nil {
 		return errors.Join(err, log.Close())
 	}
 	if err := s.openShards(ctx); err != nil {
+		return errors.Join(err, log.Close())
+	}
+	options, err := s.apiOptions()
+	if err != nil {
 		return errors.Join(err, log.Close())
 	}
 	parts := s.groupParts(log)
@@ -328,12 +328,13 @@ func (s *server) serveAPI() error {
 	if err != nil {
 		return err
 	}
-	backend := s.backend()
-	node := shardNode{backend, s.guard, s.shards}
-	s.shards.Start(node)
-	sharded := &shardedBackend{node, s.config.Shard}
-	sharded.showReady(cluster.GroupRegisterer(s.registry, s.config.Shard))
-	s.api, err = httpapi.New(sharded, &shardedAdmin{backend, s.shards}, options)
+	s.shards.Start(s.localShard())
+	registerReady(cluster.GroupRegisterer(s.registry, s.config.Shard), s.shards.Ready)
+	s.api, err = httpapi.New(
+		&backend{shards: s.shards, group: s.group, fsm: s.fsm},
+		&admin{Group: s.group, Runner: s.backups, shards: s.shards},
+		options,
+	)
 	if err != nil {
 		return err
 	}

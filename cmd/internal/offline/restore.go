@@ -25,7 +25,7 @@ import (
 type restoreFlags struct {
 	from, dataDir, nodeID string
 	target                backup.Target
-	alone                 bool // only with several shards: restore only this one
+	alone                 bool // restore only this shard of a cluster that has several
 }
 
 // RestoreCommand returns the command `snipdb restore`.
@@ -58,7 +58,8 @@ still in use, the restored node stops instead.`,
 	flags.Uint64Var(&f.target.Index, "to-index", 0, "leave out the log entries after this one")
 	flags.StringVar(&f.dataDir, "data-dir", "data", "empty or missing directory")
 	flags.StringVar(&f.nodeID, "node-id", "", "id of the node")
-	flags.BoolVar(&f.alone, "alone", false, "of a cluster of several shards, restore only this one: the others go on")
+	flags.BoolVar(&f.alone, "alone", false,
+		"restore only this shard of a cluster, while its other shards keep running")
 	for _, name := range []string{"from", "node-id"} {
 		_ = cmd.MarkFlagRequired(name)
 	}
@@ -76,7 +77,7 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 	}
 	found, err := store.Find(ctx, f.target)
 	if err == nil {
-		found, err = f.together(ctx, store, found)
+		found, err = f.alignWithShards(ctx, store, found)
 	}
 	if err != nil {
 		return err
@@ -116,7 +117,7 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 		return errors.Join(err, node.close())
 	}
 	options := cluster.RecoverOptions{NodeID: f.nodeID, DataDir: dir.Node(), Logger: logger}
-	others, err := f.renew(ctx, store, node.fsm, &options)
+	others, err := f.prepareShard(ctx, store, node.fsm, &options)
 	if err != nil {
 		return errors.Join(err, node.close())
 	}
@@ -130,13 +131,14 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 	if err == nil {
 		fmt.Fprintf(output, "done: the state is that of index %d, with hash %s. This node is the new cluster %s: start it, "+
 			"and let the others join it with empty data directories\n", last, state.Sum, node.fsm.ClusterID())
-		f.sayShards(output, node.fsm, others)
+		f.printShardSteps(output, node.fsm, others)
 		if len(node.fsm.Tokens()) > 0 {
 			fmt.Fprintln(output, "Tokens that were revoked after this state work again: look at `snipctl token list`, and "+
 				"revoke them again")
 		}
-		fmt.Fprintf(output, "The new cluster doesn't prune the backups of %s. If that one is gone for good, delete them when "+
-			"you need them no more: snipctl backup prune --to '%s' --cluster %s --keep 0\n", found.ClusterID, f.from, found.ClusterID)
+		fmt.Fprintf(output, "The new cluster doesn't prune the backups of %s. If that cluster is gone for good, "+
+			"delete them when you no longer need them: snipctl backup prune --to '%s' --cluster %s --keep 0\n",
+			found.ClusterID, f.from, found.ClusterID)
 	}
 	return errors.Join(err, node.close())
 }
@@ -149,8 +151,8 @@ func markRestoring(dir *datadir.Dir) error {
 	return backup.SyncDir(dir.Path())
 }
 
-// fetchLog writes the archived log behind a backup into the node's log, up to the target. It returns the state
-// hashes that the archive knows, by index.
+// fetchLog writes the archived log that follows a backup into the node's log, up to the target. It returns the
+// state hashes that the archive has recorded, by index.
 func fetchLog(
 	ctx context.Context, dir *datadir.Dir, store *backup.Store, found *backup.Backup, to backup.Target,
 ) (hashes map[uint64]string, err error) {
@@ -161,7 +163,7 @@ func fetchLog(
 	defer func() { err = errors.Join(err, log.Close()) }()
 	hashes = map[uint64]string{}
 	last := found.Index
-	inTime := last // the last entry that was proposed in time
+	inTime := last // the last entry that was proposed at or before the target time
 	for _, part := range found.Log {
 		segment, err := store.ReadSegment(ctx, part)
 		if errors.Is(err, backup.ErrDamaged) {

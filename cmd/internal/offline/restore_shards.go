@@ -14,15 +14,17 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// This file restores all shards of a cluster to one moment. The default one comes first: it finds a moment that all
-// reach, and then waits for the others to be restored to the same (shards.Renew).
+// This file has the point-in-time restore of a cluster of several shards. The operator restores the default shard
+// first, which picks a point in time that the backups of all shards cover. Its catalog then admits each other shard
+// only if that shard was restored to the same point in time (shards.RecoveryCommands).
 
-// farApart is how much later a shard's backups may end than those of another one without the operator being asked.
-const farApart = 10 * time.Minute
+// maxImplicitLoss bounds how much of this shard's log a restore discards on its own because another shard's backups end
+// earlier. To discard more, the operator must name the time.
+const maxImplicitLoss = 10 * time.Minute
 
-// together finds the backup for the moment to which all shards are restored. Without several shards, it is the one
-// found.
-func (f *restoreFlags) together(
+// alignWithShards sets the point in time to which all shards are restored, and returns this shard's backup for it. It
+// returns found unchanged if no other shard is to be restored.
+func (f *restoreFlags) alignWithShards(
 	ctx context.Context, store *backup.Store, found *backup.Backup,
 ) (*backup.Backup, error) {
 	if found.Shard == "" || f.alone ||
@@ -30,7 +32,7 @@ func (f *restoreFlags) together(
 		return found, nil
 	}
 	if f.target.ID != "" || f.target.Index != 0 {
-		return nil, errors.New("all shards are restored to one moment: name it with --to-time, " +
+		return nil, errors.New("all shards are restored to the same point in time: name it with --to-time, " +
 			"without --backup and --to-index; " +
 			"or restore only this shard with --alone")
 	}
@@ -39,9 +41,10 @@ func (f *restoreFlags) together(
 		if err != nil {
 			return nil, fmt.Errorf("%w\nTo restore only this shard, use --alone", err)
 		}
-		if until, _ := found.Until(); until.Sub(at) > farApart {
-			return nil, fmt.Errorf("the newest moment that all shards reach is %s, and this shard reaches %s. To restore all "+
-				"to that moment, use --to-time %[1]s", at.UTC().Format(time.RFC3339Nano), until.UTC().Format(time.RFC3339Nano))
+		if until, _ := found.Until(); until.Sub(at) > maxImplicitLoss {
+			return nil, fmt.Errorf("the newest moment that all shards reach is %s, and this shard reaches %s. "+
+				"To restore all shards to the earlier time, use --to-time %[1]s",
+				at.UTC().Format(time.RFC3339Nano), until.UTC().Format(time.RFC3339Nano))
 		}
 		f.target.Time = at
 	}
@@ -49,20 +52,20 @@ func (f *restoreFlags) together(
 	return store.Find(ctx, f.target)
 }
 
-// renew has the restored state say what it is now. It returns the other shards that must be restored too: their ids by
-// name.
-func (f *restoreFlags) renew(
+// prepareShard adds to o the commands that mark the state as that of a restored shard. It returns the cluster ids, by
+// name, of the other shards that must be restored too, and checks that their backups cover the point in time.
+func (f *restoreFlags) prepareShard(
 	ctx context.Context, store *backup.Store, state *fsm.FSM, o *cluster.RecoverOptions,
 ) (others map[string]string, err error) {
 	name, _ := state.Shard()
 	switch {
 	case name == "" && f.alone:
-		return nil, errors.New("--alone is for a cluster of several shards, and this state is of one without: " +
-			"leave it out, and restore into an empty directory")
+		return nil, errors.New("--alone is for a cluster of several shards, " +
+			"and this backup is of a cluster of one shard: leave it out, and restore into an empty directory")
 	case name == "":
 		return nil, nil
 	}
-	restored := max(1, f.target.Time.UnixMilli()) // without a time, it is no moment that others could have
+	restored := max(1, f.target.Time.UnixMilli()) // without a time, 1 stands for one that matches no other shard's
 	awaited := restored
 	if f.alone {
 		awaited = 0
@@ -76,13 +79,14 @@ func (f *restoreFlags) renew(
 	if len(all) > 0 && f.target.Time.IsZero() {
 		at, err := store.Together(ctx, all)
 		return nil, errors.Join(fmt.Errorf("other shards have joined after this backup. "+
-			"The newest moment that they reach is %s: restore all to it, or to an earlier one, with --to-time, "+
-			"into an empty directory", at.UTC().Format(time.RFC3339Nano)), err)
+			"The latest point in time that their backups cover is %s: restore all shards to it, "+
+			"or to an earlier time, with --to-time, into an empty directory", at.UTC().Format(time.RFC3339Nano)), err)
 	}
 	return others, store.Reaches(ctx, all, f.target.Time)
 }
 
-// recoveredShard returns what changes if a shard is made anew: see shards.Renew. It is nil in a cluster without shards.
+// recoveredShard returns what a recovery or restore changes in the state of a shard: see shards.RecoveryCommands. It
+// returns nil in a cluster of one shard.
 func recoveredShard(state *fsm.FSM, restoredMs, awaitedMs int64) *cluster.RecoveredShard {
 	if name, _ := state.Shard(); name == "" {
 		return nil
@@ -93,15 +97,16 @@ func recoveredShard(state *fsm.FSM, restoredMs, awaitedMs int64) *cluster.Recove
 	}
 }
 
-// sayShards says how to go on if there are several shards. They may have joined in the log after the backup.
-func (f *restoreFlags) sayShards(output io.Writer, state *fsm.FSM, others map[string]string) {
+// printShardSteps prints the operator's next steps in a cluster of several shards. It asks the restored state, not the
+// manifest, because shards may have joined in the log after the backup.
+func (f *restoreFlags) printShardSteps(output io.Writer, state *fsm.FSM, others map[string]string) {
 	shard, _ := state.Shard()
 	if shard == "" {
 		return
 	}
 	fmt.Fprintf(output, "It is shard %s: start its nodes with --shard %[1]s\n", shard)
 	for name, id := range others {
-		fmt.Fprintf(output, "Then restore shard %s to the same moment, "+
+		fmt.Fprintf(output, "Then restore shard %s to the same point in time, "+
 			"into an empty directory of its own, and start it with "+
 			"--shard %[1]s and this node in --join:\n  snipdb restore --from '%s' --cluster %s --to-time %s --data-dir DIR "+
 			"--node-id ID\n", name, f.from, id, f.target.Time.UTC().Format(time.RFC3339Nano))

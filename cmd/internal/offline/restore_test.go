@@ -14,8 +14,8 @@ import (
 )
 
 // Two leaders follow each other within one segment of the archive, and the clock of the first is three days ahead. A
-// moment between their writes has all of the first and none of the second.
-func TestMomentBetweenTwoLeaders(t *testing.T) {
+// restore to a point in time between their writes has all of the first leader's and none of the second's.
+func TestPointInTimeBetweenTwoLeaders(t *testing.T) {
 	start := time.Date(2026, 12, 18, 10, 0, 0, 0, time.UTC)
 	at := func(second int) time.Time { return start.Add(time.Duration(second) * time.Second) }
 	const days = 3 * 24 * time.Hour

@@ -75,17 +75,11 @@ func TestAnOldProgramNoticesNoShards(t *testing.T) {
 // buildOldClient builds testdata/oldclient with the Go client of the first release.
 func buildOldClient(t *testing.T) (program string) {
 	t.Helper()
-	dir := t.TempDir()
-	archive := filepath.Join(dir, "source.tar")
-	cmd := exec.Command("git", "-C", "../../../..", "archive", "-o", archive, firstRelease)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Skipf("the repository lacks commit %s: %v %s", firstRelease, err, out)
-	}
+	dir := proctest.Checkout(t, firstRelease)
 	source, err := os.ReadFile("testdata/oldclient/main.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	output(t, nil, "tar", "-xf", archive, "-C", dir)
 	if err := os.Mkdir(filepath.Join(dir, "cmd/oldclient"), 0o755); err != nil {
 		t.Fatal(err)
 	}

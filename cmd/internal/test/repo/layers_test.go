@@ -71,7 +71,9 @@ var mayImport = map[string][]string{
 	"cluster/shards": {
 		"cluster/contract", "cluster/internal/peers", "cluster/internal/outbox",
 		"fsm/command", "httpapi/wire", "storage/failpoint", "storage/snippet",
+		"cluster/internal/searchpb", "storage/rank", "storage/text",
 	},
+	"cluster/internal/searchpb": {"fsm/command"},
 	"cluster": {
 		"cluster/contract", "cluster/raftlog", "cluster/internal/peers", "cluster/admission", "cluster/internal/statecheck", "cluster/internal/bootstrap",
 		"cluster/internal/outbox",
@@ -110,7 +112,7 @@ var mayImport = map[string][]string{
 		"cmd/internal/backups", "cmd/internal/datadir", "cmd/internal/settings",
 	},
 	"cmd/internal/node": {
-		"storage", "storage/rank", "storage/text", "storage/failpoint", "storage/snippet",
+		"storage", "storage/failpoint", "storage/snippet",
 		"fsm", "fsm/snapshot", "fsm/command",
 		"cluster", "cluster/shards", "cluster/certs", "cluster/contract", "cluster/embedder", "cluster/raftlog",
 		"cluster/admission", "httpapi", "httpapi/wire",

@@ -1,0 +1,277 @@
+package shards
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// This file is the coordinator of a distributed search: the node that got the client's request. It chooses the shards,
+// keeps a search open on one node of each, and checks that their states are consistent with each other.
+// rank.ScatterGather runs the steps and merges the hits. search_rpc.go has the RPC and the remote node's side.
+
+// Searcher searches this node's shard.
+type Searcher interface {
+	// Search waits for consistency c and searches the newest state, whose position it returns. It is the whole search
+	// in a cluster of one shard. The result is nil if the collection doesn't exist.
+	Search(ctx context.Context, c contract.Consistency, collection string, q *snippet.Search) (
+		result *snippet.SearchResult, index, term uint64, err error)
+	// OpenSearch waits for consistency c and pins the newest state for the steps of a distributed search. The caller
+	// closes the search.
+	OpenSearch(ctx context.Context, c contract.Consistency, collection string, q *snippet.Search) (LocalSearch, error)
+}
+
+// LocalSearch is an open search in one pinned state of this node's shard. It is not safe for concurrent use.
+type LocalSearch interface {
+	rank.Shard
+	// Search runs the whole search in this shard alone. The result is nil if the collection doesn't exist.
+	Search(ctx context.Context) (*snippet.SearchResult, error)
+	// View returns the pinned state, which is closed with the search.
+	View() View
+	Close()
+}
+
+// searchAttempts bounds how often a search is started when nodes that hold its state keep failing.
+const searchAttempts = 3
+
+// errSearchLost means that the node which held an open search has failed or has dropped the search.
+var errSearchLost = errors.New("the node that ran the search's earlier steps no longer has it")
+
+// distributedSearch is Search in a cluster of several shards. It starts over if a node loses its part of the search, or
+// if documents have migrated to a shard that was not searched.
+func (s *Shards) distributedSearch(
+	ctx context.Context, g Group, c contract.Consistency, collection string, q *snippet.Search,
+) (result *snippet.SearchResult, index, term uint64, err error) {
+	for lost := 0; ; {
+		result, index, term, err = s.searchOnce(ctx, g, c, collection, q)
+		if errors.Is(err, errSearchLost) {
+			if lost++; lost < searchAttempts {
+				continue
+			}
+		}
+		if errors.Is(err, errMoved) {
+			if err = s.awaitNewerCatalog(ctx); err == nil {
+				continue
+			}
+		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = snippet.ErrSlow
+		}
+		return result, index, term, err
+	}
+}
+
+// searchOnce searches the shards that hold the documents according to this node's catalog.
+func (s *Shards) searchOnce(
+	ctx context.Context, g Group, c contract.Consistency, collection string, q *snippet.Search,
+) (result *snippet.SearchResult, index, term uint64, err error) {
+	names := s.shardsOfOwners(collection, q.Owners)
+	searches := make([]*shardSearch, len(names))
+	for i, name := range names {
+		searches[i] = &shardSearch{s: s, local: g, shard: name, query: searchQuery{
+			Consistency: s.consistencyIn(name, c), Collection: collection, Search: *q,
+		}}
+		defer searches[i].close()
+	}
+	// validate compares the states that the first step has pinned, and resets the searches whose state lacks a
+	// cross-shard transaction that another state has.
+	validate := func() (retry bool, err error) {
+		positions := make(map[string]readPosition, len(searches))
+		for _, search := range searches {
+			positions[search.shard] = *search.position
+		}
+		behind, err := s.validatePositions(ctx, c.Level, collection, q.Owners, positions)
+		for _, search := range searches {
+			if minIndex, isBehind := behind[search.shard]; isBehind {
+				search.reset(minIndex)
+			}
+		}
+		return len(behind) > 0, err
+	}
+	if len(searches) == 1 {
+		result, err = searches[0].searchAlone(ctx, validate)
+		index, term = s.o.State.Applied()
+		return result, index, term, err
+	}
+
+	own, err := s.servingView(ctx, g, c)
+	if err != nil {
+		return nil, 0, 0, err
+	}
+	coll, err := own.Collection(collection)
+	index, term = own.AppliedPosition()
+	own.Close()
+	if err != nil || coll == nil {
+		return nil, index, term, err
+	}
+	all := make([]rank.Shard, len(searches))
+	for i, search := range searches {
+		all[i] = search
+	}
+	result, err = rank.ScatterGather(ctx, q, coll.Metric, all, validate)
+	return result, index, term, err
+}
+
+// shardsOfOwners returns the shards that hold the documents of the owners, or all shards if there are no owners. While
+// an owner's slot migrates it also returns all shards, because a cross-shard transaction on the owner's documents may
+// have its commit record in a third shard.
+func (s *Shards) shardsOfOwners(collection string, owners []snippet.Owner) []string {
+	all := dataShards(s.catalog())
+	if len(owners) == 0 {
+		return all
+	}
+	var names []string
+	for _, o := range owners {
+		if !s.ownerInOneShard(collection, o) {
+			return all
+		}
+		name := shardOf(s.catalog(), command.Slot(collection, command.OwnerKey(o)))
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// shardSearch is the coordinator's handle for the search in one shard, local or remote. Its first step opens the search
+// and pins a state of the shard, and all later steps use that state. It implements rank.Shard.
+type shardSearch struct {
+	s     *Shards
+	local Searcher
+	shard string
+	query searchQuery
+	// position is that of the pinned state; nil until the first step has succeeded.
+	position *readPosition
+
+	// own is the open search if the shard is this node's.
+	own LocalSearch
+	// For a remote shard, node holds the open search under this id. The id is 0 if no search is open.
+	node *command.Member
+	id   uint64
+}
+
+// run runs one step.
+func (h *shardSearch) run(ctx context.Context, request *searchRequest) (response *searchResponse, err error) {
+	first := h.position == nil
+	if first {
+		request.Query = &h.query
+	}
+	if h.shard == h.s.o.Name {
+		response, err = h.runLocal(ctx, request)
+	} else {
+		response, err = h.runRemote(ctx, request)
+	}
+	if err != nil || !first {
+		return response, err
+	}
+	if response.Position == nil {
+		return nil, fmt.Errorf("shards: search: the response of shard %s has no read position", h.shard)
+	}
+	h.position = response.Position
+	h.s.observeIndex(h.shard, h.position.Index)
+	return response, nil
+}
+
+func (h *shardSearch) runLocal(ctx context.Context, request *searchRequest) (_ *searchResponse, err error) {
+	if h.own == nil {
+		if h.own, err = h.query.open(ctx, h.local); err != nil {
+			return nil, err
+		}
+	}
+	return runStep(ctx, h.own, request)
+}
+
+func (h *shardSearch) runRemote(ctx context.Context, request *searchRequest) (response *searchResponse, err error) {
+	remote := h.s.remote(h.shard)
+	client := searchClient{remote, remote.callNode}
+	node := h.node
+	if request.ID = h.id; node == nil {
+		response, node, err = client.open(ctx, remote.candidates(routeSearch), request)
+	} else {
+		response, err = client.resume(ctx, node, request)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if response.Error != nil {
+		h.id = 0 // the node has closed the search
+		return nil, response.Error.err()
+	}
+	h.node, h.id = node, response.ID
+	return response, nil
+}
+
+// close releases the pinned state.
+func (h *shardSearch) close() {
+	if h.own != nil {
+		h.own.Close()
+	}
+	if h.id != 0 {
+		h.s.remote(h.shard).release(h.node, h.id)
+	}
+	h.own, h.node, h.id, h.position = nil, nil, 0, nil
+}
+
+// reset closes the search. The next step opens it again, in a state that has applied minIndex.
+func (h *shardSearch) reset(minIndex uint64) {
+	h.close()
+	if h.query.Consistency.Level != contract.Local {
+		h.query.Consistency = contract.Consistency{Level: contract.Session, MinIndex: minIndex}
+	}
+}
+
+// searchAlone runs a search that concerns no other shard. That takes a single step, unless validate asks for a retry.
+func (h *shardSearch) searchAlone(ctx context.Context, validate func() (bool, error)) (*snippet.SearchResult, error) {
+	for {
+		response, err := h.run(ctx, &searchRequest{Step: stepSearch})
+		if err != nil {
+			return nil, err
+		}
+		switch retry, err := validate(); {
+		case err != nil:
+			return nil, err
+		case retry:
+			continue
+		case !response.Found:
+			return nil, nil
+		}
+		return &response.Result, nil
+	}
+}
+
+// Count implements rank.Shard.
+func (h *shardSearch) Count(ctx context.Context) (*rank.Counts, error) {
+	response, err := h.run(ctx, &searchRequest{Step: stepCount})
+	if err != nil {
+		return nil, err
+	}
+	return response.Counts, nil
+}
+
+// List implements rank.Shard.
+func (h *shardSearch) List(ctx context.Context, totals *rank.Counts, match, near int) (*rank.Candidates, error) {
+	response, err := h.run(ctx, &searchRequest{Step: stepList, Match: match, Near: near, Totals: totals})
+	if err != nil {
+		return nil, err
+	}
+	return response.Candidates, nil
+}
+
+// Fetch implements rank.Shard.
+func (h *shardSearch) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, error) {
+	response, err := h.run(ctx, &searchRequest{Step: stepFetch, Hits: hits})
+	if err != nil {
+		return nil, err
+	}
+	if got := len(response.Result.Hits); got != len(hits) {
+		return nil, fmt.Errorf("shards: search: shard %s returned %d hits instead of %d", h.shard, got, len(hits))
+	}
+	return response.Result.Hits, nil
+}

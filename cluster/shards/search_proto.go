@@ -1,0 +1,437 @@
+package shards
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/searchpb"
+	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+// This file converts the search RPC to and from its protobuf form. To add a search option, add a field to Search in
+// searchpb/search.proto, run `make proto`, and add a line each to searchToProto and searchFromProto.
+// TestProtobufCarriesEveryField fails until that is done. The positional format needs no change.
+
+func encodeSearchRequest(r *searchRequest) ([]byte, error) {
+	return marshalSearch(requestToProto(r))
+}
+
+// decodeSearchRequest returns an *unsupportedError if the request has a field or a value that this release doesn't
+// know.
+func decodeSearchRequest(body []byte) (*searchRequest, error) {
+	m := new(searchpb.Request)
+	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(body, m); err != nil {
+		return nil, fmt.Errorf("shards: decode a search request: %w", err)
+	}
+	// The sender's encoding is minimal, so the message is shorter than the body exactly if a field was discarded, at
+	// whatever depth. That is much cheaper than a walk through the message with reflection.
+	if proto.Size(m) != len(body) {
+		return nil, &unsupportedError{"a field of the search request"}
+	}
+	if _, known := searchpb.Step_name[int32(m.GetStep())]; !known {
+		return nil, &unsupportedError{fmt.Sprintf("step %d of a search", m.GetStep())}
+	}
+	r, err := requestFromProto(m)
+	if err == nil && r.Query != nil {
+		// The coordinator has checked the search. So whatever is invalid here, such as a mode or an operator of a
+		// filter, is newer than this release. The long lists have no such values, and are not checked again.
+		options := r.Query.Search
+		options.Owners, options.IDs = nil, nil
+		err = cmp.Or(options.Normalize(), checkLevel(r.Query.Consistency.Level))
+	}
+	if err != nil {
+		return nil, &unsupportedError{fmt.Sprintf("a value of the search: %q", err)}
+	}
+	return r, nil
+}
+
+func checkLevel(level contract.Level) error {
+	switch level {
+	case contract.Local, contract.Session, contract.Bounded, contract.Linearizable:
+		return nil
+	}
+	return fmt.Errorf("unknown consistency level %s", level)
+}
+
+func encodeSearchResponse(r *searchResponse) ([]byte, error) {
+	return marshalSearch(responseToProto(r))
+}
+
+// encodeUnsupported returns the response that refuses a request.
+func encodeUnsupported(e *unsupportedError) ([]byte, error) {
+	return marshalSearch(&searchpb.Response{Unsupported: e.what})
+}
+
+// decodeSearchResponse returns an *unsupportedError if the node has refused the request.
+func decodeSearchResponse(body []byte) (*searchResponse, error) {
+	m := new(searchpb.Response)
+	if err := proto.Unmarshal(body, m); err != nil {
+		return nil, fmt.Errorf("shards: decode a search response: %w", err)
+	}
+	if m.GetUnsupported() != "" {
+		return nil, &unsupportedError{m.GetUnsupported()}
+	}
+	return responseFromProto(m), nil
+}
+
+func marshalSearch(m proto.Message) ([]byte, error) {
+	body, err := proto.Marshal(m)
+	if err != nil {
+		return nil, fmt.Errorf("shards: encode %s: %w", proto.MessageName(m), err)
+	}
+	return body, nil
+}
+
+// convert returns f of each element; nil for an empty list.
+func convert[From, To any](all []From, f func(From) To) []To {
+	if len(all) == 0 {
+		return nil
+	}
+	out := make([]To, len(all))
+	for i := range all {
+		out[i] = f(all[i])
+	}
+	return out
+}
+
+func toBytes(s string) []byte  { return []byte(s) }
+func toString(b []byte) string { return string(b) }
+
+func requestToProto(r *searchRequest) *searchpb.Request {
+	m := &searchpb.Request{
+		SearchId: r.ID,
+		Step:     r.Step,
+		Match:    int64(r.Match),
+		Near:     int64(r.Near),
+		Totals:   countsToProto(r.Totals),
+		Hits: convert(r.Hits, func(hit rank.Scored) *searchpb.Scored {
+			return &searchpb.Scored{Number: hit.Number, Score: hit.Score}
+		}),
+	}
+	if q := r.Query; q != nil {
+		m.Query = &searchpb.Query{
+			Consistency:    string(q.Consistency.Level),
+			MaxStalenessNs: int64(q.Consistency.MaxStaleness),
+			MinIndex:       q.Consistency.MinIndex,
+			Collection:     q.Collection,
+			Search:         searchToProto(&q.Search),
+		}
+	}
+	return m
+}
+
+func requestFromProto(m *searchpb.Request) (r *searchRequest, err error) {
+	r = &searchRequest{
+		ID:     m.GetSearchId(),
+		Step:   m.GetStep(),
+		Match:  int(m.GetMatch()),
+		Near:   int(m.GetNear()),
+		Totals: countsFromProto(m.GetTotals()),
+		Hits: convert(m.GetHits(), func(hit *searchpb.Scored) rank.Scored {
+			return rank.Scored{Number: hit.GetNumber(), Score: hit.GetScore()}
+		}),
+	}
+	if q := m.GetQuery(); q.GetSearch() != nil {
+		r.Query = &searchQuery{
+			Consistency: contract.Consistency{
+				Level:        contract.Level(q.GetConsistency()),
+				MaxStaleness: time.Duration(q.GetMaxStalenessNs()),
+				MinIndex:     q.GetMinIndex(),
+			},
+			Collection: q.GetCollection(),
+		}
+		r.Query.Search, err = searchFromProto(q.GetSearch())
+	}
+	return r, err
+}
+
+func searchToProto(q *snippet.Search) *searchpb.Search {
+	return &searchpb.Search{
+		Mode:   string(q.Mode),
+		Text:   []byte(q.Text),
+		Syntax: string(q.Syntax),
+		Vector: q.Vector,
+		Owners: convert(q.Owners, func(o snippet.Owner) *searchpb.Owner {
+			return &searchpb.Owner{Type: []byte(o.Type), Id: []byte(o.ID)}
+		}),
+		Filters:         convert(q.Filter.Parts(), toBytes),
+		Ids:             convert(q.IDs, toBytes),
+		UpdatedSinceMs:  q.UpdatedSince,
+		UpdatedBeforeMs: q.UpdatedBefore,
+		NowMs:           q.NowMs,
+		Limit:           int64(q.Limit),
+		Offset:          int64(q.Offset),
+		Fusion:          string(q.Fusion),
+		Alpha:           q.Alpha,
+		MinSimilarity:   q.MinSimilarity,
+		Diversity:       q.Diversity,
+		OnePerDocument:  q.OneADocument,
+		Approximate:     q.Approximate,
+		Exact:           q.Exact,
+		WithEmbeddings:  q.WithEmbeddings,
+		Highlight:       q.Highlight,
+	}
+}
+
+// searchFromProto fails if a filter can't be parsed.
+func searchFromProto(m *searchpb.Search) (snippet.Search, error) {
+	var filter *snippet.Filter
+	for _, source := range m.Filters {
+		part, err := snippet.ParseFilter("filter", source)
+		if err != nil {
+			return snippet.Search{}, err
+		}
+		filter = filter.And(part)
+	}
+	return snippet.Search{
+		Mode:   snippet.Mode(m.Mode),
+		Text:   string(m.Text),
+		Syntax: snippet.Syntax(m.Syntax),
+		Vector: m.Vector,
+		Owners: convert(m.Owners, func(o *searchpb.Owner) snippet.Owner {
+			return snippet.Owner{Type: string(o.Type), ID: string(o.Id)}
+		}),
+		Filter:         filter,
+		IDs:            convert(m.Ids, toString),
+		UpdatedSince:   m.UpdatedSinceMs,
+		UpdatedBefore:  m.UpdatedBeforeMs,
+		NowMs:          m.NowMs,
+		Limit:          int(m.Limit),
+		Offset:         int(m.Offset),
+		Fusion:         snippet.Fusion(m.Fusion),
+		Alpha:          m.Alpha,
+		MinSimilarity:  m.MinSimilarity,
+		Diversity:      m.Diversity,
+		OneADocument:   m.OnePerDocument,
+		Approximate:    m.Approximate,
+		Exact:          m.Exact,
+		WithEmbeddings: m.WithEmbeddings,
+		Highlight:      m.Highlight,
+	}, nil
+}
+
+func countsToProto(c *rank.Counts) *searchpb.Counts {
+	if c == nil {
+		return nil
+	}
+	m := &searchpb.Counts{Snippets: c.Snippets, Embedded: c.Embedded}
+	if t := c.Text; t != nil {
+		m.Text = &searchpb.TextCounts{Snippets: t.Snippets, Tokens: t.Tokens}
+		m.Text.Terms = make([]*searchpb.Term, 0, len(t.DocFreq))
+		for term, snippets := range t.DocFreq {
+			m.Text.Terms = append(m.Text.Terms, &searchpb.Term{Term: []byte(term), Snippets: int64(snippets)})
+		}
+	}
+	return m
+}
+
+func countsFromProto(m *searchpb.Counts) *rank.Counts {
+	if m == nil {
+		return nil
+	}
+	c := &rank.Counts{Snippets: m.Snippets, Embedded: m.Embedded}
+	if t := m.Text; t != nil {
+		c.Text = &text.Counts{Snippets: t.Snippets, Tokens: t.Tokens, DocFreq: make(map[string]int, len(t.Terms))}
+		for _, term := range t.Terms {
+			c.Text.DocFreq[string(term.Term)] = int(term.Snippets)
+		}
+	}
+	return c
+}
+
+func responseToProto(r *searchResponse) *searchpb.Response {
+	m := &searchpb.Response{
+		SearchId:   r.ID,
+		Found:      r.Found,
+		Hits:       convert(r.Result.Hits, hitToProto),
+		Exact:      r.Result.Exact,
+		Unembedded: r.Result.Unembedded,
+		Warning:    []byte(r.Result.Warning),
+		Counts:     countsToProto(r.Counts),
+		Candidates: candidatesToProto(r.Candidates),
+		Error:      errorToProto(r.Error),
+	}
+	if p := r.Position; p != nil {
+		m.Position = &searchpb.ReadPosition{
+			Index: p.Index, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving, Txns: p.Txns,
+		}
+	}
+	return m
+}
+
+func responseFromProto(m *searchpb.Response) *searchResponse {
+	r := &searchResponse{
+		ID:    m.SearchId,
+		Found: m.Found,
+		Result: snippet.SearchResult{
+			Hits:       convert(m.Hits, hitFromProto),
+			Exact:      m.Exact,
+			Unembedded: m.Unembedded,
+			Warning:    string(m.Warning),
+		},
+		Counts:     countsFromProto(m.Counts),
+		Candidates: candidatesFromProto(m.Candidates),
+		Error:      errorFromProto(m.Error),
+	}
+	if p := m.Position; p != nil {
+		r.Position = &readPosition{
+			Index: p.Index, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving, Txns: p.Txns,
+		}
+	}
+	return r
+}
+
+func candidatesToProto(c *rank.Candidates) *searchpb.Candidates {
+	if c == nil {
+		return nil
+	}
+	return &searchpb.Candidates{
+		Near:     convert(c.Near, candidateToProto),
+		Match:    convert(c.Match, candidateToProto),
+		Snippets: c.Snippets,
+		Embedded: c.Embedded,
+		Highest:  c.Highest,
+		Perfect:  c.Perfect,
+		Exact:    c.Exact,
+		Warning:  []byte(c.Warning),
+	}
+}
+
+func candidatesFromProto(m *searchpb.Candidates) *rank.Candidates {
+	if m == nil {
+		return nil
+	}
+	return &rank.Candidates{
+		Near:     convert(m.Near, candidateFromProto),
+		Match:    convert(m.Match, candidateFromProto),
+		Snippets: m.Snippets,
+		Embedded: m.Embedded,
+		Highest:  m.Highest,
+		Perfect:  m.Perfect,
+		Exact:    m.Exact,
+		Warning:  string(m.Warning),
+	}
+}
+
+func candidateToProto(c rank.Candidate) *searchpb.Candidate {
+	m := &searchpb.Candidate{
+		Number:     c.Number,
+		Id:         c.ID,
+		Index:      int64(c.Index),
+		Score:      c.Score,
+		TextScore:  c.Text,
+		Similarity: c.Similarity,
+		Vector:     c.Vector,
+	}
+	if c.Hit != nil {
+		m.Hit = hitToProto(*c.Hit)
+	}
+	return m
+}
+
+func candidateFromProto(m *searchpb.Candidate) rank.Candidate {
+	c := rank.Candidate{
+		Number:     m.Number,
+		ID:         m.Id,
+		Index:      int(m.Index),
+		Score:      m.Score,
+		Text:       m.TextScore,
+		Similarity: m.Similarity,
+		Vector:     m.Vector,
+	}
+	if m.Hit != nil {
+		c.Hit = new(hitFromProto(m.Hit))
+	}
+	return c
+}
+
+func hitToProto(h snippet.Hit) *searchpb.Hit {
+	d := &h.Document
+	return &searchpb.Hit{
+		Id:            d.ID,
+		OwnerType:     d.Owner.Type,
+		OwnerId:       d.Owner.ID,
+		Ordinal:       d.Ordinal,
+		Title:         d.Title,
+		Metadata:      d.Metadata,
+		CreatedMs:     d.CreatedMs,
+		UpdatedMs:     d.UpdatedMs,
+		ExpiresMs:     d.ExpiresMs,
+		Revision:      d.Revision,
+		SnippetCount:  int64(d.SnippetCount),
+		EmbeddedCount: int64(d.EmbeddedCount),
+		Moved:         d.Moved,
+		SnippetsSumHi: d.SnippetsSum.Hi,
+		SnippetsSumLo: d.SnippetsSum.Lo,
+		Index:         int64(h.Index),
+		Content:       h.Content,
+		Vector:        h.Vector,
+		Score:         h.Score,
+		Similarity:    h.Similarity,
+		TextScore:     h.TextScore,
+		TitleMatched:  h.TitleMatched,
+		Highlights:    convert(h.Highlights, toBytes),
+	}
+}
+
+func hitFromProto(m *searchpb.Hit) snippet.Hit {
+	return snippet.Hit{
+		Document: snippet.Document{
+			ID:            m.Id,
+			Owner:         snippet.Owner{Type: m.OwnerType, ID: m.OwnerId},
+			Ordinal:       m.Ordinal,
+			Title:         m.Title,
+			Metadata:      m.Metadata,
+			CreatedMs:     m.CreatedMs,
+			UpdatedMs:     m.UpdatedMs,
+			ExpiresMs:     m.ExpiresMs,
+			Revision:      m.Revision,
+			SnippetCount:  int(m.SnippetCount),
+			EmbeddedCount: int(m.EmbeddedCount),
+			Moved:         m.Moved,
+			SnippetsSum:   snippet.Sum{Hi: m.SnippetsSumHi, Lo: m.SnippetsSumLo},
+		},
+		Index:        int(m.Index),
+		Content:      m.Content,
+		Vector:       m.Vector,
+		Score:        m.Score,
+		Similarity:   m.Similarity,
+		TextScore:    m.TextScore,
+		TitleMatched: m.TitleMatched,
+		Highlights:   convert(m.Highlights, toString),
+	}
+}
+
+func errorToProto(e *searchError) *searchpb.Error {
+	if e == nil {
+		return nil
+	}
+	m := &searchpb.Error{Indexing: e.Indexing, Slow: e.Slow}
+	if e.Field != nil {
+		m.Field = &searchpb.FieldError{Field: []byte(e.Field.Field), Reason: []byte(e.Field.Reason)}
+	}
+	if e.Dimension != nil {
+		m.Dimension = &searchpb.DimensionError{Have: int64(e.Dimension.Have), Want: int64(e.Dimension.Want)}
+	}
+	return m
+}
+
+func errorFromProto(m *searchpb.Error) *searchError {
+	if m == nil {
+		return nil
+	}
+	e := &searchError{Indexing: m.Indexing, Slow: m.Slow}
+	if m.Field != nil {
+		e.Field = &snippet.FieldError{Field: string(m.Field.Field), Reason: string(m.Field.Reason)}
+	}
+	if m.Dimension != nil {
+		e.Dimension = &snippet.DimensionError{Have: int(m.Dimension.Have), Want: int(m.Dimension.Want)}
+	}
+	return e
+}

@@ -1,0 +1,430 @@
+package rank
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+// This file merges the hits of a distributed search by scatter-gather. The coordinator runs up to three steps, each on
+// all shards in parallel (Elasticsearch calls the scheme "DFS query then fetch"):
+//
+//  1. Count collects the statistics that BM25 scores depend on, so that all shards score with the same global ones.
+//  2. List collects each shard's best candidates, which the coordinator merges and ranks.
+//  3. Fetch reads the hits of the requested page in full, unless step 2 has returned them already.
+
+// Shard is an open search in one pinned state of a shard, which holds some of a collection's documents.
+type Shard interface {
+	// Count returns the shard's statistics. It isn't called for a search by vector alone.
+	Count(ctx context.Context) (*Counts, error)
+	// List returns the shard's best candidates: at most match for the text, and at most near for the vector. totals are
+	// the sums of all shards' counts, from which the shard computes its text scores.
+	List(ctx context.Context, totals *Counts, match, near int) (*Candidates, error)
+	// Fetch returns the given hits in full, in the same order.
+	Fetch(ctx context.Context, hits []Scored) ([]snippet.Hit, error)
+}
+
+// Counts are the statistics of the searched snippets in one shard, or their sums over all shards.
+type Counts struct {
+	// Snippets is the number of searched snippets, and Embedded the number of those that have a vector.
+	Snippets, Embedded int64
+	// Text is nil for a search without a text.
+	Text *text.Counts
+}
+
+// Candidates are the best hits of one shard.
+type Candidates struct {
+	// Match are the best for the text, and Near the best for the vector, each in descending order of score.
+	Match, Near []Candidate
+	// Snippets and Embedded are as in Counts.
+	Snippets, Embedded int64
+	// Highest and Perfect are as in Facts.
+	Highest, Perfect float64
+	// Exact means that no hit was missed.
+	Exact bool
+	// Warning says why the shard may have found nothing.
+	Warning string
+}
+
+// Candidate is a hit of one shard, with what the coordinator needs to rank it.
+type Candidate struct {
+	Number uint64 // of the snippet in its shard
+	ID     string // of its document
+	Index  int    // in its document
+	// Score is what the candidate's list is sorted by.
+	Score float64
+	// Text and Similarity are its scores for the text and for the vector; nil if it has none.
+	Text, Similarity *float64
+	// Vector is set only for a search with diversity.
+	Vector snippet.Vector
+	// Hit is the hit in full. If it is nil, Shard.Fetch returns it.
+	Hit *snippet.Hit
+}
+
+// ScatterGather searches a collection whose documents are spread over several shards. The result is the same as that of
+// a single database with all the documents.
+//
+// Each shard pins a state in the first step. validate, if not nil, is called after that step to check that these states
+// are consistent with each other. If they are not, validate makes some shards give up their state and returns true.
+// The first step then runs again on all shards, and so does validate.
+func ScatterGather(
+	ctx context.Context, q *snippet.Search, metric snippet.Metric, shards []Shard,
+	validate func() (retry bool, err error),
+) (*snippet.SearchResult, error) {
+	c := &coordinator{ctx: ctx, q: q, shards: shards, validate: validate, hits: map[uint64]*Candidate{}}
+	return c.search(metric)
+}
+
+// coordinator is the Source that merges the candidates of all shards. It gives each hit a global number: the hit's
+// number in its shard, times the number of shards, plus the shard's position in the list.
+type coordinator struct {
+	ctx      context.Context // that of ScatterGather, which the coordinator doesn't outlive
+	q        *snippet.Search
+	shards   []Shard
+	validate func() (retry bool, err error) // nil once the shards' states are validated
+	totals   Counts
+	lists    []*Candidates         // the newest of each shard
+	depth    int                   // the lists contain this many of the globally best hits
+	hits     map[uint64]*Candidate // of these and all earlier lists, by global number
+}
+
+func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, error) {
+	if c.q.Mode != snippet.ByVector {
+		if err := c.count(); err != nil {
+			return nil, err
+		}
+	}
+	ranking := Ranking{Source: c, Search: c.q, Metric: metric}
+	end := c.q.Offset + c.q.Limit
+	hits, err := ranking.Best(end)
+	if err != nil {
+		return nil, err
+	}
+	result := &snippet.SearchResult{Exact: true}
+	warned := 0
+	for _, list := range c.lists {
+		if len(c.q.Vector) > 0 {
+			result.Unembedded += uint64(list.Snippets - list.Embedded)
+		}
+		result.Exact = result.Exact && list.Exact
+		if list.Warning != "" {
+			warned++
+		}
+	}
+	if warned == len(c.shards) && c.q.Offset == 0 {
+		result.Warning = c.lists[0].Warning
+	}
+	page := hits[min(c.q.Offset, len(hits)):min(end, len(hits))]
+	result.Hits, err = c.fetch(page)
+	return result, err
+}
+
+// scatter runs a step on all shards in parallel and waits for them. It repeats the first step until validate accepts
+// the shards' states.
+func (c *coordinator) scatter(fn func(i int, shard Shard) error) error {
+	for {
+		errs := make([]error, len(c.shards))
+		var wait sync.WaitGroup
+		for i, shard := range c.shards {
+			wait.Go(func() { errs[i] = fn(i, shard) })
+		}
+		wait.Wait()
+		if err := errors.Join(errs...); err != nil || c.validate == nil {
+			return err
+		}
+		if retry, err := c.validate(); err != nil {
+			return err
+		} else if !retry {
+			c.validate = nil // all later steps use the same states
+			return nil
+		}
+	}
+}
+
+// count sums up the statistics of all shards.
+func (c *coordinator) count() error {
+	counts := make([]*Counts, len(c.shards))
+	err := c.scatter(func(i int, shard Shard) (err error) {
+		counts[i], err = shard.Count(c.ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, n := range counts {
+		c.totals.Snippets += n.Snippets
+		c.totals.Embedded += n.Embedded
+		switch {
+		case n.Text == nil:
+		case c.totals.Text == nil:
+			c.totals.Text = n.Text
+		default:
+			c.totals.Text.Add(n.Text)
+		}
+	}
+	return nil
+}
+
+// list makes the shards' lists long enough to contain the globally best want hits. Asking every shard for want hits
+// would be wasteful. So each is first asked for its expected share plus about three standard deviations, and only a
+// shard that may have more among the best is asked again.
+func (c *coordinator) list(want int) error {
+	if c.depth == want {
+		return nil
+	}
+	c.depth, c.lists = want, make([]*Candidates, len(c.shards))
+	share := float64(want) / float64(len(c.shards))
+	depths := slices.Repeat([]int{min(want, 1+int(share+3*math.Sqrt(share)))}, len(c.shards))
+	full := make([][2]bool, len(c.shards)) // whether a shard's Near and Match lists reached their limit
+	for limits := depths; slices.Max(limits) > 0; {
+		err := c.scatter(func(i int, shard Shard) error {
+			if limits[i] == 0 {
+				return nil
+			}
+			match, near := limits[i], limits[i]
+			if c.q.Mode == snippet.ByVector {
+				match = 0
+			}
+			if c.q.Mode == snippet.ByText {
+				near = 0
+			}
+			list, err := shard.List(c.ctx, &c.totals, match, near)
+			if err == nil {
+				c.lists[i], full[i] = list, [2]bool{len(list.Near) == limits[i], len(list.Match) == limits[i]}
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if limits, err = c.gather(depths, full); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// gather adds the shards' lists to c.hits, and returns how many candidates to request from each shard next; 0 if its
+// lists are long enough. depths has the number last requested from each shard, and is updated. A list is too short if
+// it reached its limit (full) and all of its candidates are among the best, because the next one may be too.
+func (c *coordinator) gather(depths []int, full [][2]bool) (limits []int, err error) {
+	if err := c.dropOlder(); err != nil {
+		return nil, err
+	}
+	for i, list := range c.lists {
+		for _, side := range [][]Candidate{list.Near, list.Match} {
+			for k := range side {
+				c.hits[c.number(i, &side[k])] = &side[k]
+			}
+		}
+	}
+	limits = make([]int, len(c.lists))
+	for s, side := range []func(*Candidates) []Candidate{near, match} {
+		_, taken := c.merge(c.depth, side)
+		for i, list := range c.lists {
+			if full[i][s] && taken[i] == len(side(list)) && taken[i] < c.depth {
+				limits[i] = max(c.depth, 2*depths[i])
+			}
+		}
+	}
+	for i, more := range limits {
+		depths[i] = max(depths[i], more)
+	}
+	return limits, nil
+}
+
+func near(l *Candidates) []Candidate  { return l.Near }
+func match(l *Candidates) []Candidate { return l.Match }
+
+// dropOlder handles a document id that two shards both return. That happens if the document was deleted in one shard,
+// and its id reused in another, between the times at which the two shards pinned their states. Only the hits of the
+// document that was updated last are kept.
+func (c *coordinator) dropOlder() error {
+	type document struct {
+		shard int
+		hit   *Candidate
+	}
+	newest, twice := map[string]document{}, false
+	for i, list := range c.lists {
+		for _, side := range [][]Candidate{list.Near, list.Match} {
+			for k := range side {
+				this := document{i, &side[k]}
+				other, seen := newest[this.hit.ID]
+				if seen && other.shard != i {
+					twice = true
+					for _, d := range []document{this, other} {
+						if d.hit.Hit != nil {
+							continue
+						}
+						wanted := []Scored{{Number: d.hit.Number, Score: d.hit.Score}}
+						fetched, err := c.shards[d.shard].Fetch(c.ctx, wanted)
+						if err != nil {
+							return err
+						}
+						d.hit.Hit = &fetched[0]
+					}
+					seen = this.hit.Hit.Document.UpdatedMs <= other.hit.Hit.Document.UpdatedMs
+				}
+				if !seen {
+					newest[this.hit.ID] = this
+				}
+			}
+		}
+	}
+	if !twice {
+		return nil
+	}
+	for i, list := range c.lists {
+		older := func(hit Candidate) bool {
+			if newest[hit.ID].shard == i {
+				return false
+			}
+			delete(c.hits, c.number(i, &hit))
+			return true
+		}
+		list.Near, list.Match = slices.DeleteFunc(list.Near, older), slices.DeleteFunc(list.Match, older)
+	}
+	return nil
+}
+
+// number returns the global number of a shard's candidate.
+func (c *coordinator) number(shard int, hit *Candidate) uint64 {
+	return hit.Number*uint64(len(c.shards)) + uint64(shard)
+}
+
+// merge does a k-way merge of the shards' Near or Match lists. It returns the best want hits, and how many of them each
+// shard contributed. It never reorders one shard's list: a shard sorts a very long run of equal scores by age instead
+// of by id, and sorting such a run again would make the order depend on how many hits were requested.
+func (c *coordinator) merge(want int, side func(*Candidates) []Candidate) (best []Scored, taken []int) {
+	taken = make([]int, len(c.lists))
+	for len(best) < want {
+		var next *Candidate
+		shard := 0
+		for i, list := range c.lists {
+			if hits := side(list)[taken[i]:]; len(hits) > 0 && (next == nil || hits[0].before(next)) {
+				next, shard = &hits[0], i
+			}
+		}
+		if next == nil {
+			break
+		}
+		best = append(best, Scored{Number: c.number(shard, next), Score: next.Score})
+		taken[shard]++
+	}
+	return best, taken
+}
+
+func (l *Candidate) before(other *Candidate) bool {
+	return l.Score > other.Score || l.Score == other.Score && l.compare(other) < 0
+}
+
+// compare sorts hits with equal scores by document and index.
+func (l *Candidate) compare(other *Candidate) int {
+	return cmp.Or(strings.Compare(l.ID, other.ID), cmp.Compare(l.Index, other.Index))
+}
+
+func (c *coordinator) Near(want int) (best []Scored, all bool, err error) {
+	err = c.list(want)
+	if err != nil {
+		return nil, false, err
+	}
+	best, _ = c.merge(want, near)
+	return best, len(best) < want, nil
+}
+
+func (c *coordinator) Match(want int, _ []Scored) (best []Scored, all bool, err error) {
+	if err := c.list(want); err != nil {
+		return nil, false, err
+	}
+	best, _ = c.merge(want, match)
+	all = len(best) < want
+	if c.q.Mode == snippet.Hybrid && c.q.MinSimilarity != nil {
+		best = slices.DeleteFunc(best, func(hit Scored) bool {
+			similarity := c.hits[hit.Number].Similarity
+			return similarity != nil && *similarity < *c.q.MinSimilarity
+		})
+	}
+	return best, all, nil
+}
+
+func (c *coordinator) TextScore(number uint64) (float64, bool) { return value(c.hits[number].Text) }
+
+func (c *coordinator) Similarity(number uint64) (float64, bool) {
+	return value(c.hits[number].Similarity)
+}
+
+func value(score *float64) (float64, bool) {
+	if score == nil {
+		return 0, false
+	}
+	return *score, true
+}
+
+func (c *coordinator) Facts() Facts {
+	facts := Facts{Snippets: c.totals.Snippets, Embedded: c.totals.Embedded}
+	for _, list := range c.lists { // a shard without snippets reports 0
+		facts.Highest, facts.Perfect = max(facts.Highest, list.Highest), max(facts.Perfect, list.Perfect)
+	}
+	return facts
+}
+
+func (c *coordinator) First(hits []Scored, want int) ([]Scored, error) {
+	// Earlier, shorter lists may have had hits that dropOlder has removed since.
+	hits = slices.DeleteFunc(hits, func(hit Scored) bool { return c.hits[hit.Number] == nil })
+	slices.SortStableFunc(hits, func(a, b Scored) int {
+		if a.Score != b.Score {
+			return cmp.Compare(b.Score, a.Score)
+		}
+		return c.hits[a.Number].compare(c.hits[b.Number])
+	})
+	return hits[:min(len(hits), want)], nil
+}
+
+func (c *coordinator) Document(hit Scored) (string, error) { return c.hits[hit.Number].ID, nil }
+
+func (c *coordinator) Vector(hit Scored) (snippet.Vector, error) {
+	return c.hits[hit.Number].Vector, nil
+}
+
+// fetch returns the hits of a page in full, in the same order.
+func (c *coordinator) fetch(page []Scored) ([]snippet.Hit, error) {
+	count := uint64(len(c.shards))
+	wanted, missing := make([][]Scored, count), false
+	for _, hit := range page {
+		if c.hits[hit.Number].Hit == nil {
+			of := &wanted[hit.Number%count]
+			*of = append(*of, Scored{Number: hit.Number / count, Score: hit.Score})
+			missing = true
+		}
+	}
+	fetched := make([][]snippet.Hit, count)
+	if missing {
+		err := c.scatter(func(i int, shard Shard) (err error) {
+			if len(wanted[i]) > 0 {
+				fetched[i], err = shard.Fetch(c.ctx, wanted[i])
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	all := make([]snippet.Hit, len(page))
+	for i, hit := range page {
+		if full := c.hits[hit.Number].Hit; full != nil {
+			all[i] = *full
+			all[i].Score = hit.Score
+			continue
+		}
+		list := &fetched[hit.Number%count]
+		all[i], *list = (*list)[0], (*list)[1:]
+	}
+	return all, nil
+}
