@@ -48,11 +48,11 @@ const (
 	Relative Fusion = "relative"
 )
 
-// Syntax says how the text of a search is read.
+// Syntax says how the query text of a search is parsed.
 type Syntax string
 
-// The syntaxes. With Operators, the default, some words can be required or excluded (text.Parse). With Plain, all are
-// only words.
+// The syntaxes. With Operators, the default, a query can have required and excluded terms, phrases and prefixes
+// (text.Parse). With Plain, no character is an operator.
 const (
 	Operators Syntax = "operators"
 	Plain     Syntax = "plain"
@@ -86,7 +86,7 @@ type Search struct {
 	// UpdatedSince and UpdatedBefore keep documents by the time of their last change, like those of
 	// ListQuery.
 	UpdatedSince, UpdatedBefore *int64
-	// NowMs leaves out documents that have expired then.
+	// NowMs is the current time, in Unix milliseconds. Documents that have expired by then are left out.
 	NowMs int64
 
 	Limit  int
@@ -100,14 +100,14 @@ type Search struct {
 	Diversity float64
 	// OneADocument keeps the best hit of each document.
 	OneADocument bool
-	// Approximate allows a search that may miss some of the nearest vectors, and is faster if there are many. The
-	// collection may allow it for all searches. Exact wins over both.
+	// Approximate allows an approximate nearest-neighbour search, which may miss some of the nearest vectors and is
+	// faster in large collections. The collection may allow it for all searches. Exact overrides both.
 	Approximate, Exact bool
 	WithEmbeddings     bool
 	Highlight          bool
 }
 
-// Filtered reports whether the search keeps only some documents.
+// Filtered reports whether the search has a filter on metadata, ids or update times.
 func (s *Search) Filtered() bool {
 	return s.Filter != nil || len(s.IDs) > 0 || s.UpdatedSince != nil || s.UpdatedBefore != nil
 }
@@ -122,7 +122,7 @@ type Hit struct {
 	// Similarity is nil if the hit has no vector, and TextScore if it has none of the words.
 	Similarity *float64
 	TextScore  *float64
-	// TitleMatched means that words of the text are in the document's title.
+	// TitleMatched means that the document's title contains a term of the query.
 	TitleMatched bool
 	Highlights   []string
 }

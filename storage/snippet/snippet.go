@@ -66,7 +66,7 @@ type Collection struct {
 	Documents, Snippets, Embedded uint64
 	// LastOrdinal is the ordinal of the newest document; 0 if there was none.
 	LastOrdinal uint64
-	// Expiring is how many documents have a time at which they expire.
+	// Expiring is the number of documents with an expiry time.
 	Expiring uint64
 	// NextSnippet is the number of the next new snippet.
 	NextSnippet uint64
@@ -92,14 +92,14 @@ type Owner struct {
 // IsZero reports whether there is no owner.
 func (o Owner) IsZero() bool { return o.Type == "" && o.ID == "" }
 
-// AppendOwner appends an owner to a key. Type and id end with a zero byte, which they can't contain, so
-// no owner is a prefix of another one.
+// AppendOwner appends an owner to a key. Type and id each end with a zero byte, which they can't
+// contain, so no encoded owner is a prefix of another.
 func AppendOwner(key []byte, o Owner) []byte {
 	key = append(append(key, o.Type...), 0)
 	return append(append(key, o.ID...), 0)
 }
 
-// CutOwner splits an owner from the front of a part of a key.
+// CutOwner decodes the owner that AppendOwner wrote at the start of key, and returns the rest of the key.
 func CutOwner(key []byte) (o Owner, rest []byte, ok bool) {
 	typ, key, ok1 := bytes.Cut(key, []byte{0})
 	id, key, ok2 := bytes.Cut(key, []byte{0})
@@ -118,7 +118,7 @@ type Document struct {
 	Metadata []byte
 	// CreatedMs and UpdatedMs are Unix milliseconds, given by the leader.
 	CreatedMs, UpdatedMs int64
-	// ExpiresMs is from when on the document is gone, in Unix milliseconds; 0: never.
+	// ExpiresMs is the time at which the document expires, in Unix milliseconds; 0: never.
 	ExpiresMs int64
 	// Revision is the Raft index of the last mutation; it is the ETag.
 	Revision     uint64
@@ -132,7 +132,7 @@ type Document struct {
 	SnippetsSum Sum
 }
 
-// ExpiredAt reports whether the document is gone at that time, in Unix milliseconds, though it may still be stored.
+// ExpiredAt reports whether the document has expired by a time in Unix milliseconds. It may still be stored.
 func (d *Document) ExpiredAt(ms int64) bool { return d.ExpiresMs != 0 && d.ExpiresMs <= ms }
 
 // Snippet is one piece of a document.
@@ -189,7 +189,7 @@ type ListQuery struct {
 	// that time or later, and before it: Unix milliseconds, nil for no bound.
 	UpdatedSince, UpdatedBefore *int64
 	Order                       Order
-	// NowMs leaves out documents that have expired then; 0 keeps them.
+	// NowMs leaves out documents that have expired by that time; 0 keeps them.
 	NowMs int64
 	// Limit is the largest number of documents in the page, 1 to MaxPage.
 	Limit int

@@ -81,10 +81,10 @@ func ValidateContent(field, content string) error {
 	return ValidateText(field, content, MaxContentBytes)
 }
 
-// ValidateText checks a text of up to most bytes.
-func ValidateText(field, content string, most int) error {
-	if len(content) > most {
-		return fieldErrorf(field, "may have at most %d bytes, it has %d: split the snippet", most, len(content))
+// ValidateText checks a text whose length is limited to maxBytes.
+func ValidateText(field, content string, maxBytes int) error {
+	if len(content) > maxBytes {
+		return fieldErrorf(field, "may have at most %d bytes, it has %d: split the snippet", maxBytes, len(content))
 	}
 	if !utf8.ValidString(content) {
 		return fieldErrorf(field, "must be valid UTF-8")

@@ -20,8 +20,8 @@ type operand struct {
 	raw []byte
 	// float is the value of a number.
 	float float64
-	// time is that of a text, if isTime. Only values of filters have it: texts in documents are parsed
-	// when they are compared with a time.
+	// time is the parsed value of a string, if isTime. It is only set for the operands of filters: a string in a
+	// document is parsed when it is compared with a time.
 	time   time.Time
 	isTime bool
 }
@@ -76,7 +76,8 @@ func canonicalValue(raw []byte) operand {
 	return v
 }
 
-// compare compares a value with one of a filter. It returns false if they differ and neither is greater.
+// compare compares a document's value v with a filter's operand w. It returns false if the values are unequal and have
+// no order.
 func (v operand) compare(w operand) (int, bool) {
 	if v.kind != w.kind {
 		return 0, false
@@ -153,16 +154,16 @@ func (v operand) text() []byte {
 	return []byte(s)
 }
 
-// The clocks on Earth are between 12 hours behind and 14 hours ahead of UTC, by quarters of an hour.
+// UTC offsets in use range from -12 to +14 hours, in steps of 15 minutes.
 const (
 	earliestZone = -12 * time.Hour
 	latestZone   = 14 * time.Hour
 	zoneStep     = 15 * time.Minute
 )
 
-// parseTime parses a time in RFC 3339. That allows a space or a small t instead of the T, and a small z.
-// Texts with an offset that no clock on Earth has are no times, so that the index of fields can look up
-// a time in all its spellings.
+// parseTime parses an RFC 3339 time. The RFC allows a space or a lowercase t instead of the T, and a lowercase z. A
+// string with a UTC offset that isn't in use doesn't count as a time, so that the field index can enumerate all
+// spellings of an instant.
 func parseTime(text []byte) (time.Time, bool) {
 	const shortest = len("2006-01-02T15:04:05Z")
 	if len(text) < shortest || len(text) > 2*shortest || text[4] != '-' || text[13] != ':' || text[19] == ',' {
@@ -181,11 +182,11 @@ func parseTime(text []byte) (time.Time, bool) {
 	return t, zone >= earliestZone && zone <= latestZone && zone%zoneStep == 0
 }
 
-// pattern is one of SQL's LIKE: % stands for any characters, _ for one, and \ makes the next one
-// ordinary.
+// pattern is a pattern of SQL's LIKE: % matches any sequence of characters, _ matches one character, and \ escapes the
+// next character.
 type pattern struct {
 	items []patternItem
-	fold  bool // capital and small letters are the same
+	fold  bool // case-insensitive
 }
 
 type patternItem struct {
@@ -222,7 +223,7 @@ func (p pattern) folded(r rune) rune {
 	return r
 }
 
-// prefix returns the text with which everything that matches begins.
+// prefix returns the literal prefix with which every match begins.
 func (p pattern) prefix() []byte {
 	var text []byte
 	for _, item := range p.items {

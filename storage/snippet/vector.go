@@ -96,22 +96,23 @@ func (v Vector) Normalize() Vector {
 	return out
 }
 
-// OtherFormat returns "float16" or "float64" if the bytes look like a vector of such values, or "". It
-// can't be sure, so it is only for the first vector of a collection, which sets the dimension.
+// OtherFormat returns "float16" or "float64" if the bytes look like a vector of that type rather than of float32, or
+// "". It is a heuristic, so it is only applied to the first vector of a collection, which sets the dimension.
 //
-// In an embedding, the values have similar sizes, below 2. Two float16 values, read as one float32, are below
-// 2^-7. A float64 value, read as two, is one from 0.5 to 2 behind one of any size.
+// The components of an embedding have similar magnitudes, below 2. Two float16 components, read as one float32, give a
+// magnitude below 2^-7. A float64 component, read as two float32 values, gives an arbitrary value (the low half)
+// followed by a magnitude between 0.5 and 2 (the high half).
 func (v Vector) OtherFormat() string {
-	var most, half float64
+	var max32, max16 float64
 	for i := range v.Dimension() {
-		most = max(most, math.Abs(float64(v.At(i))))
+		max32 = max(max32, math.Abs(float64(v.At(i))))
 	}
 	var halves []float64
 	for i := 0; i < len(v); i += 2 {
 		halves = append(halves, math.Abs(float16(binary.LittleEndian.Uint16(v[i:]))))
-		half = max(half, halves[len(halves)-1])
+		max16 = max(max16, halves[len(halves)-1])
 	}
-	if most < 1.0/(1<<7) && half < 4 && share(halves, half/(1<<10), half) {
+	if max32 < 1.0/(1<<7) && max16 < 4 && mostlyWithin(halves, max16/(1<<10), max16) {
 		return "float16"
 	}
 	if v.Dimension() < 4 || v.Dimension()%2 != 0 {
@@ -126,14 +127,14 @@ func (v Vector) OtherFormat() string {
 			ones++
 		}
 	}
-	if ones < len(high) && share(high, 0.5, 1.999999) && !share(low, 1.0/(1<<20), 1<<20) {
+	if ones < len(high) && mostlyWithin(high, 0.5, 1.999999) && !mostlyWithin(low, 1.0/(1<<20), 1<<20) {
 		return "float64"
 	}
 	return ""
 }
 
-// share reports whether at least 7 of 8 values are in a range.
-func share(values []float64, low, high float64) bool {
+// mostlyWithin reports whether at least 7 in 8 of the values are in [low, high].
+func mostlyWithin(values []float64, low, high float64) bool {
 	inside := 0
 	for _, x := range values {
 		if x >= low && x <= high {
@@ -143,7 +144,7 @@ func share(values []float64, low, high float64) bool {
 	return 8*inside >= 7*len(values)
 }
 
-// float16 returns the value of an IEEE 754 number of 16 bits.
+// float16 decodes an IEEE 754 half-precision number.
 func float16(bits uint16) float64 {
 	sign, exponent, fraction := 1-2*float64(bits>>15), int(bits>>10&31), float64(bits&1023)/1024
 	switch exponent {

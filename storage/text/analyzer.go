@@ -76,59 +76,59 @@ func Analyzers() []string {
 	return names
 }
 
-// maxWordBytes is the maximum length of a word. Longer ones (base64, a hash) are cut into pieces,
-// in texts and in queries, so that they are still found.
+// maxTokenBytes is the maximum length of a token. Longer words (base64, a hash) are cut into several tokens, in texts
+// and in queries alike, so that they are still found.
 const maxTokenBytes = 128
 
-// maxStems limits the memory of an analyzer. After that many words it clears its caches.
+// maxCachedWords limits the memory of an analyzer: each of its caches is cleared when it has this many entries.
 const maxCachedWords = 1 << 16
 
-// Analyzer splits texts into words. It belongs to one goroutine.
+// Analyzer splits texts into tokens. It is not safe for concurrent use.
 //
-// A word is a sequence of letters, digits and marks, in lower case. Common words are indexed too,
-// because phrases need them and they hardly influence the ranking. Scripts without spaces between
-// words are split into characters or pairs of them (run). Names and numbers that are written in
-// one piece are found as a whole and by their parts (names.go).
+// A token is a sequence of letters, digits and marks, case-folded and, for most languages, stemmed. Stop words are
+// indexed too, because phrases need them and they hardly influence the ranking. Scripts without spaces between words
+// are split into unigrams or bigrams of characters (tokenizer.run). Compounds such as identifiers and version numbers
+// are indexed both as a whole and by their parts (compounds.go).
 type Analyzer struct {
 	name string
 	stem func(*snowballstem.Env) bool
 	env  *snowballstem.Env
 	// lowerTurkish is nil for other languages. A Caser has state, like env, so analyzers must not share one.
 	lowerTurkish *cases.Caser
-	// table has the ASCII characters that need no more than their lower case.
+	// table describes the ASCII characters that need no normalization other than lowercasing.
 	table *[256]uint16
 	// stems caches the results of the stemmer, and folded those of fold.
 	stems  map[string][]byte
 	folded map[string]string
-	// bare caches the results of withoutAccents.
+	// unaccented caches the results of withoutAccents.
 	unaccented map[string][]string
 
-	// title is the last one of AppendWords, with its words.
+	// title is the title in the last call of AppendTokens, and titleTokens caches its tokens.
 	title       string
 	titleTokens []byte
 }
 
-// Word is a word of a text, with its place there.
+// Token is one occurrence of a term in a text. From and To are byte offsets in the text.
 type Token struct {
 	Text     []byte // valid during the call
 	From, To int
 	Kind     Kind
 }
 
-// Kind says what a word is for.
+// Kind says why the analyzer emits a token.
 type Kind uint8
 
 const (
-	// Plain words follow each other in the text. Phrases and the length of the text are made of them.
+	// Plain tokens are the words of the text, in order. Only they count for phrases and for the length of the text.
 	Plain Kind = iota
-	// Also is another way to write what plain words say: "file" for "readFile", "readfile" for
-	// "read_file", "3.10" for the words 3 and 10, 東京 for 東 and 京. Emojis are also such words, because people
-	// leave them out.
+	// Variant is another spelling of one or more plain tokens: "file" for "readFile", "readfile" for "read_file",
+	// "3.10" for the tokens 3 and 10, 東京 for 東 and 京. Emojis are variants too, so that a phrase matches without them.
 	Variant
-	// Single is a character that is also in a pair. Only texts need it: a question has the pairs,
-	// or a character alone, which is a plain word.
+	// Unigram is a character that is also part of a bigram. Unigrams are indexed so that a query of a single character
+	// finds the text. The query parser ignores them, because a longer query has the bigrams.
 	Unigram
-	// Bare is the plain word before it without its accents, for people who don't type them. There may be several.
+	// Unaccented is the preceding plain token without its accents, for users who don't type them. One plain token may
+	// have several unaccented forms.
 	Unaccented
 )
 
@@ -151,14 +151,15 @@ func New(name string) (*Analyzer, error) {
 	return a, nil
 }
 
-// The kinds of ASCII characters in words.
+// The flags for the classes of ASCII characters in tokens.
 const (
 	lowercase = 1 << 8
 	uppercase = 2 << 8
 	digit     = 4 << 8
 )
 
-// ascii has the lower case of each ASCII letter and digit, with its kind. All other bytes are 0.
+// ascii maps each ASCII letter and digit to its lowercase form, combined with the flag of its class. All other bytes
+// map to 0.
 var ascii = func() (table [256]uint16) {
 	for c := range table {
 		switch {
@@ -173,14 +174,14 @@ var ascii = func() (table [256]uint16) {
 	return table
 }()
 
-// asciiTurkish lacks the I, whose lower case isn't ASCII.
+// asciiTurkish is ascii without the letter I, whose Turkish lowercase form isn't ASCII.
 var asciiTurkish = func() [256]uint16 {
 	table := ascii
 	table['I'] = 0
 	return table
 }()
 
-// Each calls fn for every word of s with its place there, plain words in order.
+// Each calls fn for every token of s. Plain tokens come in the order of the text.
 func (a *Analyzer) Each(s string, fn func(Token)) {
 	if a.name == None {
 		return
@@ -189,10 +190,10 @@ func (a *Analyzer) Each(s string, fn func(Token)) {
 	for i := 0; i < len(s); {
 		i = p.step(i)
 	}
-	p.endName()
+	p.endCompound()
 }
 
-// Count returns the length of a text: the number of its plain words.
+// Count returns the length of a text for BM25: the number of its plain tokens.
 func (a *Analyzer) Count(s string) (n int) {
 	a.Each(s, func(w Token) {
 		if w.Kind == Plain {
@@ -202,20 +203,21 @@ func (a *Analyzer) Count(s string) (n int) {
 	return n
 }
 
-// splitter is one call of Each.
+// tokenizer is the state of one pass over a text.
 type tokenizer struct {
 	*Analyzer
 	s    string
 	fn   func(Token)
 	word [maxTokenBytes]byte
 
-	// The latest plain words that are written in one piece: how many there are, where the first
-	// begins and the last ends.
+	// The current compound: the number of its plain tokens, the offset where the first begins, and the offset where the
+	// last ends.
 	joined      int
 	first, last int
 }
 
-// step splits off the word that begins at i, if one does, and returns where to go on.
+// step emits the tokens of the word that begins at offset i, if there is one, and returns the offset at which to
+// continue.
 func (p *tokenizer) step(i int) int {
 	if c := p.s[i]; c < utf8.RuneSelf && ascii[c] == 0 {
 		return i + 1
@@ -226,7 +228,8 @@ func (p *tokenizer) step(i int) int {
 	return p.next(i)
 }
 
-// simple splits off a word of small letters between two spaces, as most are, and returns its end, or 0.
+// simple is the fast path for the most common case, a word of lowercase ASCII letters between two spaces. It emits the
+// word and returns its end, or returns 0 if the fast path doesn't apply.
 func (p *tokenizer) simple(from int) int {
 	s, i := p.s, from
 	for i < len(s) && s[i] >= 'a' && s[i] <= 'z' && i-from < maxTokenBytes {
@@ -240,10 +243,10 @@ func (p *tokenizer) simple(from int) int {
 	return i
 }
 
-// next splits off the word or the run of characters that begins at i, and returns its end.
+// next emits the tokens of the word or run of characters that begins at i, and returns its end.
 func (p *tokenizer) next(i int) int {
 	s, from, n := p.s, i, 0
-	var head, tail uint16 // the kinds of the first character and of the others
+	var head, tail uint16 // the class flags of the first character and of the others
 	for i < len(s) && n < maxTokenBytes {
 		c := p.table[s[i]]
 		if c == 0 {
@@ -288,8 +291,8 @@ func (p *tokenizer) next(i int) int {
 	return i
 }
 
-// beyondASCII splits off the word that begins at from and has other characters than ASCII, the first
-// at i.
+// beyondASCII emits the tokens of the word that begins at from and has its first non-ASCII character at i. It returns
+// the end of the word.
 func (p *tokenizer) beyondASCII(from, i int) int {
 	s := p.s
 	for i < len(s) && i-from < maxTokenBytes {
@@ -312,14 +315,15 @@ func (p *tokenizer) beyondASCII(from, i int) int {
 	}
 	p.connect(from, i)
 	p.emitFolded(folded, Plain, from, i)
-	if p.name == turkishName && strings.Contains(s[from:i], "I") { // API isn't Turkish
+	if p.name == turkishName && strings.Contains(s[from:i], "I") { // "API" must also be found as "api"
 		p.emit([]byte(strings.ToLower(s[from:i])), Variant, from, i)
 	}
 	p.parts(from, i)
 	return i
 }
 
-// endFolded calls fn with the words of a folded text. It usually is one: "½" becomes two.
+// emitFolded emits the tokens of a folded word. Usually there is one, but normalization can split a word: "½" becomes
+// two tokens.
 func (p *tokenizer) emitFolded(folded string, kind Kind, from, to int) {
 	start := -1
 	for i, r := range folded {
@@ -337,7 +341,7 @@ func (p *tokenizer) emitFolded(folded string, kind Kind, from, to int) {
 	}
 }
 
-// endFoldedWord calls fn with a complete word, and if that is plain, also without its accents.
+// emitFoldedWord emits one token and, if the token is plain, its unaccented forms.
 func (p *tokenizer) emitFoldedWord(word string, kind Kind, from, to int) {
 	p.emit([]byte(word), kind, from, to)
 	if kind != Plain {
@@ -348,7 +352,7 @@ func (p *tokenizer) emitFoldedWord(word string, kind Kind, from, to int) {
 	}
 }
 
-// end calls fn with a complete word, stemmed if the language has a stemmer.
+// emit passes a token to fn, stemmed if the language has a stemmer.
 func (p *tokenizer) emit(word []byte, kind Kind, from, to int) {
 	if p.stem != nil {
 		word = p.stemmed(word)
@@ -371,8 +375,8 @@ func (a *Analyzer) stemmed(word []byte) []byte {
 	return stem
 }
 
-// shorten returns what the stemmer leaves of a word. It is asked again as long as that becomes shorter, because it
-// makes ciudad of ciudades, but ciud of ciudad.
+// stemFully returns the stem of a word. It applies the stemmer repeatedly while the result gets shorter, because
+// Snowball isn't idempotent: it stems "ciudades" to "ciudad", but "ciudad" to "ciud".
 func (a *Analyzer) stemFully(word string) string {
 	for _, ending := range endings[a.name] {
 		if begin, found := strings.CutSuffix(word, ending.from); found {
@@ -391,7 +395,8 @@ func (a *Analyzer) stemFully(word string) string {
 	}
 }
 
-// endings are replaced before the stemmer, which treats words with them as others: most are of plurals.
+// endings are suffixes that are rewritten before stemming, because the stemmer would give different stems to forms of
+// the same word. Most are plural endings.
 var endings = map[string][]struct{ from, to string }{
 	"arabic":     {{"ه", "ة"}}, // fold has done the reverse
 	"dutch":      {{"zen", "sen"}, {"ven", "fen"}},
@@ -400,13 +405,13 @@ var endings = map[string][]struct{ from, to string }{
 	"spanish":    {{"z", "c"}},
 }
 
-// run calls fn with the words of a run of characters whose script has no spaces between words, or
-// puts endings behind them without one (Korean), and returns its end.
+// run emits the tokens of a run of characters in a script that has no spaces between words, or that attaches particles
+// to words (Korean). It returns the end of the run.
 //
-// Chinese and Japanese characters are words, and pairs of neighbours say in which order they are. With the analyzer
-// cjk, and in all other scripts, only each pair is a word.
+// For Chinese and Japanese, each character is a plain token, and the bigrams are variants that reward the right order.
+// With the analyzer cjk, and in all other such scripts, the bigrams are the plain tokens.
 func (p *tokenizer) run(i int, class class) int {
-	p.endName()
+	p.endCompound()
 	before := -1 // the start of the previous character
 	pairs := 0
 	for i < len(p.s) {

@@ -27,7 +27,7 @@ func tokens(t testing.TB, analyzer, s string) []string {
 	return list
 }
 
-func TestTextsAreSplitIntoWords(t *testing.T) {
+func TestTextsAreTokenized(t *testing.T) {
 	long := strings.Repeat("x", maxTokenBytes)
 	for _, test := range []struct{ analyzer, text, want string }{
 		{Standard, "", ""},

@@ -7,14 +7,15 @@ import (
 	"unicode/utf8"
 )
 
-// Names in code and numbers are written in one piece: readFile, read_file, utf-8, 3.10, 10GB. Their
-// words are plain words, as everywhere. The words of this file are added to them, so that each way
-// to write a name finds the others, and 3.10 is not 10.3.
+// A compound is several words or numbers written without spaces: readFile, read_file, utf-8, 3.10, 10GB. The tokenizer
+// emits plain tokens for it as for any text. This file adds variants, like Lucene's word delimiter filter, so that each
+// spelling of a compound finds the others, and so that 3.10 is distinct from 10.3.
 
-// maxParts is how many parts of a name become words. What has more is rather an encoded value.
+// maxParts is the largest number of parts for which variants are added. A compound with more is probably an encoded
+// value.
 const maxParts = 8
 
-// connect takes note of a plain word.
+// connect adds the plain token at [from, to) to the current compound, or ends that compound and begins a new one.
 func (p *tokenizer) connect(from, to int) {
 	if p.joined > 0 && from-p.last <= maxConnection && p.s[p.last] != ' ' && p.connected(p.last, from) {
 		p.joined++
@@ -22,23 +23,23 @@ func (p *tokenizer) connect(from, to int) {
 		return
 	}
 	if p.joined > 1 {
-		p.addName()
+		p.addCompound()
 	}
 	p.joined, p.first, p.last = 1, from, to
 }
 
-// endName ends the words that are written in one piece.
-func (p *tokenizer) endName() {
+// endCompound ends the current compound, and emits its variants.
+func (p *tokenizer) endCompound() {
 	if p.joined > 1 {
-		p.addName()
+		p.addCompound()
 	}
 	p.joined = 0
 }
 
-// maxConnection is the length of the longest text that connects two words, a hyphen.
+// maxConnection is the length in bytes of the longest connector between two parts, a Unicode hyphen.
 const maxConnection = 3
 
-// connected reports whether the text between two words connects them.
+// connected reports whether the text between two tokens joins them into a compound.
 func (p *tokenizer) connected(from, to int) bool {
 	switch p.s[from:to] {
 	case ".", "-", "_", "'", "‐", "‑", "–", "’", "ʼ", "ʻ", "׳", "״":
@@ -51,15 +52,15 @@ func (p *tokenizer) connected(from, to int) bool {
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-// addName adds the words for the connected ones: all together without what connects them, if there is a letter, and
-// the first two numbers, the first three, and so on.
-func (p *tokenizer) addName() {
+// addCompound emits the variants of the current compound: the concatenation of its parts, if it contains a letter, and
+// the variants of each sequence of numbers in it.
+func (p *tokenizer) addCompound() {
 	s := p.s[p.first:p.last]
 	if len(s) > maxTokenBytes || p.joined > maxParts {
 		return
 	}
 	var numbers []string
-	var signs []rune // between the numbers
+	var separators []rune // between the numbers
 	start, letters := -1, false
 	end := func(i int) {
 		if start >= 0 {
@@ -68,7 +69,7 @@ func (p *tokenizer) addName() {
 		}
 	}
 	before := rune(0) // the last character that isn't a digit
-	between := 0      // how many there are since the last number
+	between := 0      // the number of characters since the last digit
 	whole := strings.Map(func(r rune) rune {
 		if classOf(r) == none {
 			return -1
@@ -80,11 +81,11 @@ func (p *tokenizer) addName() {
 			if start < 0 {
 				// A T separates date and time.
 				if len(numbers) > 0 && (between != 1 || classOf(before) != none && before != 'T') {
-					p.numbers(numbers, signs)
-					numbers, signs = nil, nil
+					p.numbers(numbers, separators)
+					numbers, separators = nil, nil
 				}
 				if len(numbers) > 0 {
-					signs = append(signs, before)
+					separators = append(separators, before)
 				}
 				start = i
 			}
@@ -97,27 +98,28 @@ func (p *tokenizer) addName() {
 		letters = letters || unicode.IsLetter(r)
 	}
 	end(len(s))
-	p.numbers(numbers, signs)
+	p.numbers(numbers, separators)
 	if letters {
 		p.addVariant(whole, p.first, p.last)
 	}
 }
 
-// numbers adds the words for numbers that are written in one piece, such as a version, a date or an
-// address. What is between them and zeros in front don't matter.
-func (p *tokenizer) numbers(list []string, signs []rune) {
+// numbers emits the variants of a sequence of numbers, such as a version, a date or an IP address: the first two
+// numbers, the first three, and so on. Separators and leading zeros are normalized. separators[i] stands between
+// list[i] and list[i+1].
+func (p *tokenizer) numbers(list []string, separators []rune) {
 	if len(list) < 2 {
 		return
 	}
 	add := func(word string) { p.fn(Token{Text: []byte(word), From: p.first, To: p.last, Kind: Variant}) }
-	last := len(signs) - 1
-	one := allSame(signs)
+	last := len(separators) - 1
+	uniform := allSame(separators)
 	switch {
-	case one && inThousands(list): // 1,000 or 1.000
+	case uniform && inThousands(list): // 1,000 or 1.000
 		add(strings.Join(list, ""))
-	case one && signs[0] == '-': // 555-0142, also typed without
+	case uniform && separators[0] == '-': // 555-0142, also typed without the hyphen
 		add(strings.Join(list, ""))
-	case !one && allSame(signs[:last]) && (signs[last] == '.' || signs[last] == ',') &&
+	case !uniform && allSame(separators[:last]) && (separators[last] == '.' || separators[last] == ',') &&
 		inThousands(list[:last+1]): // 1,000.50
 		whole := strings.Join(list[:last+1], "")
 		add(whole)
@@ -130,11 +132,11 @@ func (p *tokenizer) numbers(list []string, signs []rune) {
 	}
 }
 
-func allSame(signs []rune) bool {
-	return !slices.ContainsFunc(signs, func(r rune) bool { return r != signs[0] })
+func allSame(separators []rune) bool {
+	return !slices.ContainsFunc(separators, func(r rune) bool { return r != separators[0] })
 }
 
-// inThousands reports whether numbers are the parts of one with a sign before each three digits.
+// inThousands reports whether the numbers are the digit groups of one number with thousands separators.
 func inThousands(list []string) bool {
 	return len(list[0]) <= 3 && list[0][0] != '0' &&
 		!slices.ContainsFunc(list[1:], func(number string) bool { return len(number) != 3 })
@@ -147,35 +149,36 @@ func trimZeros(number string) string {
 	return "0"
 }
 
-// also adds another way to write the text from one place to another.
+// addVariant emits s as a variant of the text at [from, to).
 func (p *tokenizer) addVariant(s string, from, to int) {
 	p.emitFolded(p.fold(s), Variant, from, to)
 }
 
-// parts adds the parts of a single word: read and file for readFile, 10 and gb for 10GB.
+// parts splits a token at changes of case and between letters and digits, and emits the parts as variants: read and
+// file for readFile, 10 and gb for 10GB.
 func (p *tokenizer) parts(from, to int) {
 	s := p.s[from:to]
-	var starts [maxParts]int // of all parts but the first
-	n, digits := 0, 0        // how many there are, and how many of them begin or end a number
-	var two, one rune        // the last characters
-	at := 0                  // where the last one is
-	word := false            // whether the parts say something on their own
+	var starts [maxParts]int  // of all parts but the first
+	n, digits := 0, 0         // how many there are, and how many of them begin or end a number
+	var beforeLast, last rune // the two previous characters
+	at := 0                   // the offset of last
+	meaningful := false       // whether the parts are meaningful on their own
 	for i, r := range s {
 		if classOf(r) == joiner {
 			continue
 		}
 		cut := -1
 		switch {
-		case one == 0:
-		case unicode.IsDigit(r) != unicode.IsDigit(one):
+		case last == 0:
+		case unicode.IsDigit(r) != unicode.IsDigit(last):
 			cut = i
-			if digits++; (one == 'x' || one == 'X') && unicode.IsDigit(two) && s[0] != '0' { // 10x15cm
-				word = true
+			if digits++; (last == 'x' || last == 'X') && unicode.IsDigit(beforeLast) && s[0] != '0' { // 10x15cm
+				meaningful = true
 				digits -= 2
 			}
-		case unicode.IsUpper(r) && unicode.IsLower(one):
+		case unicode.IsUpper(r) && unicode.IsLower(last):
 			cut = i
-		case unicode.IsLower(r) && unicode.IsUpper(one) && unicode.IsUpper(two):
+		case unicode.IsLower(r) && unicode.IsUpper(last) && unicode.IsUpper(beforeLast):
 			if cut = at; s[i:] == "s" { // IDs
 				cut = i
 			}
@@ -187,7 +190,7 @@ func (p *tokenizer) parts(from, to int) {
 			starts[n] = cut
 			n++
 		}
-		two, one, at = one, r, i
+		beforeLast, last, at = last, r, i
 	}
 	if n == 0 || digits > 2 {
 		return
@@ -196,13 +199,13 @@ func (p *tokenizer) parts(from, to int) {
 	begin := 0
 	for _, end := range ends {
 		if isDigit(s[begin]) {
-			word = word || end-begin > 2 // 1080p and 1920x1080
+			meaningful = meaningful || end-begin > 2 // 1080p and 1920x1080
 		} else {
-			word = word || utf8.RuneCountInString(s[begin:end]) > 1
+			meaningful = meaningful || utf8.RuneCountInString(s[begin:end]) > 1
 		}
 		begin = end
 	}
-	if !word { // T7 and x86 aren't names with parts
+	if !meaningful { // T7 and x86 aren't compounds
 		return
 	}
 	begin = 0
@@ -220,8 +223,8 @@ func (p *tokenizer) parts(from, to int) {
 	}
 }
 
-// signs adds the word at a place with the sign before or behind it, which makes it another word:
-// -x, .net, c++, c#.
+// withSymbols emits the token at [from, to) together with an adjacent symbol that changes its meaning: -x, .net, c++,
+// c#.
 func (p *tokenizer) withSymbols(from, to int) {
 	s := p.s
 	if to < len(s) && (s[to] == '+' || s[to] == '#') {

@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// Counts are numbers from which scores follow. Several indexes that are searched together, each with its own part of
-// the snippets, give the scores of a single one if each gets the sums (Index.All).
+// Counts are the collection statistics of BM25. When a collection is split among shards, each shard reports its counts
+// and then ranks with their sum (Index.Global), so that the scores equal those of a single index.
 type Counts struct {
 	Snippets, Tokens uint64
-	// Having is how many snippets have each word, prefix and phrase.
+	// DocFreq is the document frequency of each term, prefix and phrase: the number of snippets that contain it.
 	DocFreq map[string]int
 }
 
@@ -49,7 +49,7 @@ func (c *Counts) Add(other *Counts) {
 	}
 }
 
-// name tells a term from the others of a query.
+// name is the key of a term in Counts.DocFreq. Shards exchange these keys.
 func (t *term) name() string {
 	name := strings.Join(t.Terms, " ")
 	if t.Prefix {
@@ -58,7 +58,7 @@ func (t *term) name() string {
 	return name
 }
 
-// total returns how many snippets have a term that n have in this index.
+// globalDocFreq returns the document frequency of a term across all shards, given that it is n in this index.
 func (s *search) globalDocFreq(t *term, n int) int {
 	if s.Global == nil {
 		return n

@@ -12,55 +12,54 @@ import (
 	"sync"
 )
 
-// Delta is the index of snippets that are in no segment yet. One goroutine adds snippets while
-// others read. A reader must only ask for snippets below a number that it knows to be complete.
+// Delta is the in-memory inverted index of the snippets that are in no segment yet. One goroutine adds snippets while
+// others read. A reader must limit itself to snippets below a number that it knows to be completely added.
 type Delta struct {
 	// First is the lowest possible snippet number.
 	First uint64
 
-	// mu guards the slices below. Existing snippets, words and entries never change, so readers only
-	// need mu to copy a slice header.
+	// mu guards the slices below. They are append-only, so readers only need mu to look up a term and to copy a slice
+	// header.
 	mu sync.RWMutex
-	// words are in order of their first appearance. places is a hash table: for each word, one more
-	// than its index in words; 0 is a free place. Its length is a power of two.
+	// terms are in order of their first appearance. slots is a hash table with linear probing: a slot holds an index in
+	// terms plus one, or 0 if it is free. Its length is a power of two.
 	terms []deltaTerm
 	slots []uint32
-	// snippets has an element for each number from First on. Numbers without a snippet have no
-	// words.
+	// snippets has an element for each number from First on. Numbers without a snippet have a zero element.
 	snippets   []snippet
 	entries    int
 	signatures PhraseSignatures
 
-	// Only Add uses what follows. title has the words of the last snippet's title, as in Words, and titleWords their
-	// indexes in words. seen are those of the snippet that is added, each once.
+	// The rest is scratch space for Add. title has the encoded tokens of the previous snippet's title, and titleTerms
+	// their indexes in terms. seen lists the distinct terms of the snippet that is being added.
 	title      []byte
 	titleTerms []uint32
 	seen       []uint32
 }
 
-// word fills one line of the processor's cache.
+// deltaTerm is a term with its posting list. It fills exactly one cache line.
 type deltaTerm struct {
 	key
 	text    string
 	entries []entry // ascending
-	// count is how often it is in the snippet that is added.
+	// count is the term's frequency in the snippet that is being added.
 	count     uint32
 	signature byte
 }
 
-// key has the bytes of a word and, in the last one, their number. Of a word that doesn't fit, it has a hash and
-// longWord.
+// key lets terms be compared as two integers. For a short term it holds the term's bytes, with the length in the last
+// byte. For a term that doesn't fit, it holds a hash and longTerm.
 type key struct{ low, high uint64 }
 
 const longTerm = 1 << 63
 
-// The seeds are random, so that no texts can be made whose words all have the same place.
+// The seeds are random, to prevent hash flooding. They are never changed after initialization.
 var (
 	seed  = maphash.MakeSeed()
 	seeds = key{rand.Uint64(), rand.Uint64()}
 )
 
-// masks keep the bytes of a short word, by its length.
+// masks[n] keeps the first n bytes of a key.
 var masks = func() (all [padding]key) {
 	for n := range all {
 		all[n] = key{1<<(8*n) - 1, 1<<(8*max(n-8, 0)) - 1}
@@ -68,7 +67,7 @@ var masks = func() (all [padding]key) {
 	return all
 }()
 
-// keyOf returns the key of a word with a capacity of padding or more.
+// keyOf returns the key of a term. The capacity of text must be at least padding.
 func keyOf(text []byte) key {
 	n := len(text)
 	if n >= padding {
@@ -86,7 +85,7 @@ func (k key) hash() uint32 {
 	return uint32((high ^ low) * 0x9e3779b97f4a7c15 >> 32)
 }
 
-// entry is a posting: an index into snippets, and how often the word is in that snippet.
+// entry is a posting: an index into snippets, and the term's frequency in that snippet.
 type entry struct{ at, count uint32 }
 
 type snippet struct{ owner, length uint32 }
@@ -96,32 +95,32 @@ func NewDelta(first uint64) *Delta {
 	return &Delta{First: first, slots: make([]uint32, 64), signatures: PhraseSignatures{First: first}}
 }
 
-// find returns the place of a word, or the free one where it belongs.
+// find returns the slot of a term, or the free slot where the term belongs.
 func (d *Delta) find(text []byte, k key) *uint32 {
 	for at := k.hash(); ; at++ {
-		place := &d.slots[at&uint32(len(d.slots)-1)]
-		if *place == 0 {
-			return place
+		slot := &d.slots[at&uint32(len(d.slots)-1)]
+		if *slot == 0 {
+			return slot
 		}
-		if w := &d.terms[*place-1]; w.key == k && (k.high != longTerm || w.text == string(text)) {
-			return place
+		if w := &d.terms[*slot-1]; w.key == k && (k.high != longTerm || w.text == string(text)) {
+			return slot
 		}
 	}
 }
 
-// word returns the index of a word from cutWord, and adds it if it is new.
+// intern returns the index in terms of a token from cutToken, and adds the term if it is new.
 func (d *Delta) intern(text []byte) uint32 {
 	k := keyOf(text)
-	place := d.find(text, k)
-	if *place == 0 {
+	slot := d.find(text, k)
+	if *slot == 0 {
 		d.terms = append(d.terms, deltaTerm{key: k, text: string(text), signature: termHash(text)})
-		*place = uint32(len(d.terms))
+		*slot = uint32(len(d.terms))
 		if 2*len(d.terms) > len(d.slots) {
 			d.grow()
 		}
 		return uint32(len(d.terms) - 1)
 	}
-	return *place - 1
+	return *slot - 1
 }
 
 // grow doubles the hash table.
@@ -133,17 +132,17 @@ func (d *Delta) grow() {
 }
 
 // Add indexes a snippet. The numbers must ascend.
-func (d *Delta) Add(number uint64, owner uint32, words Tokens) {
+func (d *Delta) Add(number uint64, owner uint32, tokens Tokens) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	at := uint32(number - d.First)
 	for uint32(len(d.snippets)) < at {
 		d.snippets = append(d.snippets, snippet{})
 	}
-	d.snippets = append(d.snippets, snippet{owner: owner, length: uint32(words.Count)})
-	if !bytes.Equal(words.title, d.title) {
-		d.title, d.titleTerms = append(d.title[:0], words.title...), d.titleTerms[:0]
-		for b := words.title; len(b) > padding; {
+	d.snippets = append(d.snippets, snippet{owner: owner, length: uint32(tokens.Count)})
+	if !bytes.Equal(tokens.title, d.title) {
+		d.title, d.titleTerms = append(d.title[:0], tokens.title...), d.titleTerms[:0]
+		for b := tokens.title; len(b) > padding; {
 			var text []byte
 			text, _, b = cutToken(b)
 			d.titleTerms = append(d.titleTerms, d.intern(text))
@@ -151,8 +150,8 @@ func (d *Delta) Add(number uint64, owner uint32, words Tokens) {
 	}
 	seen := d.seen[:0]
 	d.signatures.skipTo(number)
-	d.signatures.hashes = reserve(d.signatures.hashes, words.Count)
-	for b := words.b; len(b) > padding; {
+	d.signatures.hashes = reserve(d.signatures.hashes, tokens.Count)
+	for b := tokens.b; len(b) > padding; {
 		text, plain, rest := cutToken(b)
 		i := d.intern(text)
 		seen, b = d.terms[i].see(seen, i, 1), rest
@@ -162,7 +161,7 @@ func (d *Delta) Add(number uint64, owner uint32, words Tokens) {
 	}
 	d.signatures.skipTo(number + 1)
 	for _, i := range d.titleTerms {
-		seen = d.terms[i].see(seen, i, words.titleBoost)
+		seen = d.terms[i].see(seen, i, tokens.titleBoost)
 	}
 	for _, i := range seen {
 		w := &d.terms[i]
@@ -171,7 +170,8 @@ func (d *Delta) Add(number uint64, owner uint32, words Tokens) {
 	d.seen, d.entries = seen, d.entries+len(seen)
 }
 
-// room returns a list with room for n more. It doubles the capacity: append would copy a long list five times in all.
+// reserve returns the list with capacity for n more elements. It doubles the capacity, because append grows long slices
+// so slowly that it would copy each element five times in all.
 func reserve[T any](list []T, n int) []T {
 	if len(list)+n <= cap(list) {
 		return list
@@ -179,7 +179,8 @@ func reserve[T any](list []T, n int) []T {
 	return slices.Grow(list, max(len(list), n))
 }
 
-// see counts a word so many times, and appends its index the first time. It is written so that it needs no branch.
+// see adds times to the term's count, and appends the term's index to seen on its first occurrence in the snippet. It
+// is written to compile without a branch.
 func (w *deltaTerm) see(seen []uint32, index, times uint32) []uint32 {
 	n := len(seen)
 	seen = append(seen, index)
@@ -190,7 +191,7 @@ func (w *deltaTerm) see(seen []uint32, index, times uint32) []uint32 {
 	return seen[:n]
 }
 
-// Sketch returns the sketch of the texts so far.
+// Signatures returns the phrase signatures of the texts added so far.
 func (d *Delta) Signatures() *PhraseSignatures {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -208,17 +209,17 @@ func (d *Delta) Snippets() int {
 func (d *Delta) Bytes() int {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	const perWord = 100 // its places in the hash table, the word, the slice
-	return len(d.snippets)*8 + d.entries*12 + len(d.terms)*perWord + d.signatures.Bytes()
+	const perTerm = 100 // its slots, the deltaTerm, and the text
+	return len(d.snippets)*8 + d.entries*12 + len(d.terms)*perTerm + d.signatures.Bytes()
 }
 
-// Postings returns the postings of a word for the owners' snippets below a number.
-func (d *Delta) Postings(word string, owners *Owners, below uint64, memory *Arena) PostingList {
-	text := append(make([]byte, 0, padding), word...)
+// Postings returns the postings of a term for the owners' snippets below a number.
+func (d *Delta) Postings(term string, owners *Owners, below uint64, memory *Arena) PostingList {
+	text := append(make([]byte, 0, padding), term...)
 	d.mu.RLock()
 	var entries []entry
-	if place := *d.find(text, keyOf(text)); place > 0 {
-		entries = d.terms[place-1].entries
+	if slot := *d.find(text, keyOf(text)); slot > 0 {
+		entries = d.terms[slot-1].entries
 	}
 	snippets := d.snippets
 	d.mu.RUnlock()
@@ -235,51 +236,52 @@ func (d *Delta) Postings(word string, owners *Owners, below uint64, memory *Aren
 	return memory.since(before)
 }
 
-// WordsWith returns the words with a prefix, sorted.
+// TermsWithPrefix returns the terms that begin with a prefix, sorted.
 func (d *Delta) TermsWithPrefix(prefix string) []string {
 	d.mu.RLock()
-	words := d.terms
+	terms := d.terms
 	d.mu.RUnlock()
 	var list []string
-	for i := range words {
-		if strings.HasPrefix(words[i].text, prefix) {
-			list = append(list, words[i].text)
+	for i := range terms {
+		if strings.HasPrefix(terms[i].text, prefix) {
+			list = append(list, terms[i].text)
 		}
 	}
 	slices.Sort(list)
 	return list
 }
 
-// Each calls fn for each word, in order, with its postings grouped by owner. Nothing may be added
+// Each calls fn for each term, in order, with its postings grouped by owner. Nothing may be added to the delta
 // afterwards. fn must not keep the groups.
-func (d *Delta) Each(fn func(word string, groups []Group) error) error {
+func (d *Delta) Each(fn func(term string, groups []Group) error) error {
 	all := make([]*deltaTerm, len(d.terms))
 	for i := range all {
 		all[i] = &d.terms[i]
 	}
 	slices.SortFunc(all, func(a, b *deltaTerm) int { return strings.Compare(a.text, b.text) })
-	// The snippets are sorted by owner once. Then the postings of each word only need to follow that order.
-	var byOwner []uint32 // not the numbers without a snippet, which may be millions
-	turns := make([]uint32, len(d.snippets))
+	// Sort the snippets by owner once, and remember the rank of each. Sorting a term's postings by rank then groups
+	// them by owner.
+	var byOwner []uint32 // omits numbers without a snippet, of which there may be millions
+	ranks := make([]uint32, len(d.snippets))
 	for _, w := range all {
 		for _, e := range w.entries {
-			if turns[e.at] == 0 {
-				byOwner, turns[e.at] = append(byOwner, e.at), 1
+			if ranks[e.at] == 0 {
+				byOwner, ranks[e.at] = append(byOwner, e.at), 1
 			}
 		}
 	}
 	slices.SortFunc(byOwner, func(a, b uint32) int {
 		return cmp.Or(cmp.Compare(d.snippets[a].owner, d.snippets[b].owner), cmp.Compare(a, b))
 	})
-	for turn, at := range byOwner {
-		turns[at] = uint32(turn)
+	for rank, at := range byOwner {
+		ranks[at] = uint32(rank)
 	}
 	var flat []Posting
 	var groups []Group
 	for _, w := range all {
 		flat, groups = flat[:0], groups[:0]
 		for _, e := range w.entries {
-			flat = append(flat, Posting{Number: uint64(turns[e.at]), Count: e.count})
+			flat = append(flat, Posting{Number: uint64(ranks[e.at]), Count: e.count})
 		}
 		sorted, first := Sorted(flat, 0, uint64(len(byOwner))), 0
 		for i := range sorted {

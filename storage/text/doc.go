@@ -1,14 +1,27 @@
-// Package text splits texts into words, indexes them and ranks search results.
+// Package text is the core of full-text search: text analysis, the in-memory part of the inverted index, the encoding
+// of posting lists, query parsing, BM25 ranking and highlighting.
 //
-// It doesn't use the database. Package textindex stores the index, and package storage decides which snippets a
-// search may see.
+// It doesn't use the database. Package textindex stores the index, and the caller of Index.Search decides which
+// snippets a search may see.
 //
-//	analyzer.go   splitting texts into words, by language
-//	unicode.go    the same letter in other characters, and scripts without spaces
-//	names.go      names in code, versions, dates
-//	query.go      parsing queries: words, +required, -without, "a phrase", prefix*
-//	delta.go      the index of the newest snippets, in memory
-//	postings.go   the encoding of postings in segments
-//	bm25.go       the ranking
-//	highlight.go  the passages with the words of a query
+// A token is one occurrence of a word in a text, normalized and stemmed. A term is what equal tokens have in common:
+// the key of a posting list. A snippet is what the literature calls a document, so a term's document frequency is the
+// number of snippets that contain it.
+//
+//	analyzer.go    tokenizing and stemming, by language
+//	unicode.go     character classes, normalization, case folding and accent folding
+//	compounds.go   extra tokens for identifiers, versions and dates
+//	tokens.go      the tokens of a snippet, encoded for indexing
+//	query.go       parsing queries: word, +required, -excluded, "a phrase", prefix*
+//	stopwords.go   words that get less weight in a query
+//	delta.go       the in-memory inverted index of the newest snippets
+//	postings.go    the encoding of posting lists in segments
+//	list.go        posting lists as the ranking reads them
+//	tombstones.go  deleted snippets that posting lists still contain
+//	bm25.go        the terms of a query, their posting lists and their weights
+//	counts.go      BM25 statistics across shards
+//	rank.go        top-k retrieval with block-max MaxScore
+//	phrase.go      phrase queries without a positional index
+//	signatures.go  phrase signatures, which rule out most candidates for a phrase
+//	highlight.go   the passages that contain terms of a query
 package text

@@ -12,7 +12,7 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/bitset"
 )
 
-// plainSearch is a search that looks at each text.
+// fullScan is the reference for the ranking: it scores every text.
 type fullScan struct {
 	texts   []scannedText
 	average float64
@@ -52,7 +52,7 @@ func (t *scannedText) times(a *Analyzer, c Clause) (n uint32) {
 	return n
 }
 
-// plainTerm is a clause in one form.
+// scannedTerm is a clause in one form.
 type scannedTerm struct {
 	Clause
 	n      int
@@ -161,8 +161,8 @@ func (p *fullScan) search(a *Analyzer, q *Query) (hits []Hit) {
 	return hits
 }
 
-// What is skipped must not change the result: it is that of a search which looks at each text.
-func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
+// Pruning must not change the result: hits and scores equal those of a full scan, bit for bit.
+func TestTopHitsEqualAFullScan(t *testing.T) {
 	a, err := New(Standard)
 	if err != nil {
 		t.Fatal(err)
@@ -180,12 +180,12 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 			return strings.Join(words, " ")
 		}
 
-		// The parts have numbers from several pages, and some texts were removed.
+		// The parts have numbers from several blocks, and some texts were removed.
 		p := &fullScan{}
 		ix := &Index{Analyzer: a, Tombstones: NewTombstones(), Position: 10}
 		contents := map[uint64]string{}
 		number := r.Uint64N(3 * blockSize)
-		sketches := map[uint64]*PhraseSignatures{} // some texts have none
+		signatures := map[uint64]*PhraseSignatures{} // some texts have none
 		made := &PhraseSignatures{First: number}
 		spread := 1 + r.Uint64N(200)
 		words := 0
@@ -200,9 +200,9 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 				switch r.IntN(3) {
 				case 0:
 					made.Add(number, list)
-					sketches[number] = made
+					signatures[number] = made
 				case 1:
-					sketches[number] = d.Signatures()
+					signatures[number] = d.Signatures()
 				}
 				if r.IntN(5) == 0 {
 					ix.Tombstones.Mark(number, 5+r.Uint64N(10))
@@ -219,7 +219,7 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 			ix.Parts = append(ix.Parts, deltaPart{Delta: d, below: math.MaxUint64})
 		}
 		ix.Text = func(number uint64) (string, error) { return contents[number], nil }
-		ix.Signatures = func(number uint64) *PhraseSignatures { return sketches[number] }
+		ix.Signatures = func(number uint64) *PhraseSignatures { return signatures[number] }
 		ix.Snippets, ix.Tokens = uint64(len(p.texts)), uint64(words)
 		p.average = 1
 		if words > 0 {
@@ -227,7 +227,7 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 		}
 
 		for range 40 {
-			var question []string
+			var query []string
 			for range 1 + r.IntN(5) {
 				word := some(1)
 				switch r.IntN(12) {
@@ -242,11 +242,11 @@ func TestTheBestHitsAreThoseOfAPlainSearch(t *testing.T) {
 				case 4:
 					word = `-"` + some(3) + `"`
 				}
-				question = append(question, word)
+				query = append(query, word)
 			}
-			q := Parse(a, strings.Join(question, " "))
+			q := Parse(a, strings.Join(query, " "))
 			all := p.search(a, q)
-			checkSearch(t, r, ix, q, all, fmt.Sprintf("seed %d: %q", seed, question))
+			checkSearch(t, r, ix, q, all, fmt.Sprintf("seed %d: %q", seed, query))
 		}
 	}
 }

@@ -12,54 +12,54 @@ import (
 // The limits of highlights.
 const (
 	maxFragments    = 3
-	fragmentContext = 60  // bytes of text before and after the words
+	fragmentContext = 60  // bytes of text before and after the matches
 	fragmentBytes   = 240 // a fragment of this size doesn't grow
 )
 
-// place is the position of a word of the query in a text.
+// match is an occurrence of a query term in a text.
 type match struct {
 	from, to int
 	term     string
 }
 
-// Highlight returns up to three passages of a text that have words of the query, in order. They are
-// HTML, with the words in <em>.
+// Highlight returns up to three passages of a text that contain query terms, in order. They are HTML, with the matches
+// in <em>.
 func Highlight(a *Analyzer, q *Query, s string) []string {
-	places := q.matches(a, s)
-	if len(places) == 0 {
+	matches := q.matches(a, s)
+	if len(matches) == 0 {
 		return nil
 	}
 	type fragment struct {
-		places []match
-		words  int // different ones
+		matches []match
+		terms   int // distinct
 	}
 	var fragments []fragment
-	for i := 0; i < len(places); {
+	for i := 0; i < len(matches); {
 		end := i + 1
-		for end < len(places) && places[end].from-places[end-1].to <= 2*fragmentContext &&
-			places[end].to-places[i].from <= fragmentBytes {
+		for end < len(matches) && matches[end].from-matches[end-1].to <= 2*fragmentContext &&
+			matches[end].to-matches[i].from <= fragmentBytes {
 			end++
 		}
-		f := fragment{places: places[i:end]}
+		f := fragment{matches: matches[i:end]}
 		seen := make(map[string]bool)
-		for _, p := range f.places {
+		for _, p := range f.matches {
 			seen[p.term] = true
 		}
-		f.words = len(seen)
+		f.terms = len(seen)
 		fragments = append(fragments, f)
 		i = end
 	}
-	slices.SortStableFunc(fragments, func(a, b fragment) int { return cmp.Compare(b.words, a.words) })
+	slices.SortStableFunc(fragments, func(a, b fragment) int { return cmp.Compare(b.terms, a.terms) })
 	fragments = fragments[:min(len(fragments), maxFragments)]
-	slices.SortFunc(fragments, func(a, b fragment) int { return cmp.Compare(a.places[0].from, b.places[0].from) })
+	slices.SortFunc(fragments, func(a, b fragment) int { return cmp.Compare(a.matches[0].from, b.matches[0].from) })
 	var list []string
 	for _, f := range fragments {
-		list = append(list, mark(s, f.places))
+		list = append(list, mark(s, f.matches))
 	}
 	return list
 }
 
-// wanted are the words and prefixes of a query, except excluded ones.
+// queryTerms are the terms and prefixes of a query, except excluded ones.
 type queryTerms struct {
 	terms    map[string]bool
 	prefixes []string
@@ -76,13 +76,13 @@ func (q *Query) positiveTerms() *queryTerms {
 		case c.Prefix:
 			q.terms.prefixes = append(q.terms.prefixes, c.Terms[0])
 		default:
-			for _, word := range c.Terms {
-				q.terms.terms[word] = true
+			for _, term := range c.Terms {
+				q.terms.terms[term] = true
 			}
 		}
 		if !c.Not {
-			for _, word := range c.Unaccented {
-				q.terms.terms[word] = true
+			for _, term := range c.Unaccented {
+				q.terms.terms[term] = true
 			}
 			if c.Inflection != "" {
 				q.terms.terms[c.Inflection] = true
@@ -92,32 +92,32 @@ func (q *Query) positiveTerms() *queryTerms {
 	return q.terms
 }
 
-func (q *queryTerms) has(word []byte) bool {
-	return q.terms[string(word)] || slices.ContainsFunc(q.prefixes, func(prefix string) bool {
-		return strings.HasPrefix(string(word), prefix)
+func (q *queryTerms) has(term []byte) bool {
+	return q.terms[string(term)] || slices.ContainsFunc(q.prefixes, func(prefix string) bool {
+		return strings.HasPrefix(string(term), prefix)
 	})
 }
 
-// In reports whether a text has a word of the query.
+// In reports whether a text contains a term of the query.
 func (q *Query) In(a *Analyzer, s string) (found bool) {
-	wanted := q.positiveTerms()
-	a.Each(s, func(w Token) { found = found || wanted.has(w.Text) })
+	terms := q.positiveTerms()
+	a.Each(s, func(w Token) { found = found || terms.has(w.Text) })
 	return found
 }
 
-// places returns the positions of the query's words, except excluded ones.
+// matches returns the occurrences of the query's terms, except excluded ones.
 func (q *Query) matches(a *Analyzer, s string) []match {
-	var places []match
-	wanted := q.positiveTerms()
+	var matches []match
+	terms := q.positiveTerms()
 	a.Each(s, func(w Token) {
-		if wanted.has(w.Text) {
-			places = append(places, match{from: w.From, to: w.To, term: string(w.Text)})
+		if terms.has(w.Text) {
+			matches = append(matches, match{from: w.From, to: w.To, term: string(w.Text)})
 		}
 	})
-	// Two pairs share a character, and a name has parts.
-	slices.SortStableFunc(places, func(a, b match) int { return cmp.Compare(a.from, b.from) })
-	merged := places[:0]
-	for _, p := range places {
+	// Merge overlapping matches: adjacent bigrams share a character, and a compound contains its parts.
+	slices.SortStableFunc(matches, func(a, b match) int { return cmp.Compare(a.from, b.from) })
+	merged := matches[:0]
+	for _, p := range matches {
 		if n := len(merged); n > 0 && p.from < merged[n-1].to {
 			merged[n-1].to = max(merged[n-1].to, p.to)
 		} else {
@@ -127,15 +127,15 @@ func (q *Query) matches(a *Analyzer, s string) []match {
 	return merged
 }
 
-// mark returns a passage of s with its places marked.
-func mark(s string, places []match) string {
-	from := wordStart(s, places[0].from)
-	to := wordEnd(s, places[len(places)-1].to)
+// mark returns a passage of s with its matches marked.
+func mark(s string, matches []match) string {
+	from := wordStart(s, matches[0].from)
+	to := wordEnd(s, matches[len(matches)-1].to)
 	var b strings.Builder
 	if from > 0 {
 		b.WriteString("… ")
 	}
-	for _, p := range places {
+	for _, p := range matches {
 		b.WriteString(html.EscapeString(s[from:p.from]))
 		b.WriteString("<em>")
 		b.WriteString(html.EscapeString(s[p.from:p.to]))

@@ -6,32 +6,33 @@ import (
 	"slices"
 )
 
-// phrase returns the postings for a phrase. The index has no positions, so this reads the texts
-// that have all words, or the likeliest if there are too many.
+// phrase returns the postings of a phrase. The index has no positions, so the candidates are the snippets that contain
+// all terms of the phrase, and each candidate is verified against its text, unless its phrase signature rules it out.
+// If there are too many candidates, only the likeliest are verified.
 func (s *search) phrase(c Clause) ([]Posting, error) {
-	both, err := s.withAllTerms(c.Terms)
+	candidates, err := s.withAllTerms(c.Terms)
 	if err != nil {
 		return nil, err
 	}
-	if len(both) > maxPhraseRead-s.phraseTexts {
+	if len(candidates) > maxPhraseRead-s.phraseTexts {
 		if c.Not {
 			return nil, &TooBroadError{fmt.Sprintf(
 				"%d snippets have all the words of the excluded phrase %q, and a search reads at most %d for its "+
 					"phrases: use rarer words",
-				len(both), c.Terms, maxPhraseRead)}
+				len(candidates), c.Terms, maxPhraseRead)}
 		}
 		s.Partial = true
-		both = s.likeliest(both)
+		candidates = s.likeliest(candidates)
 	}
-	s.phraseTexts += len(both)
-	found, pattern, sketched := both[:0], newPattern(c.Terms), phraseSignature(c.Terms)
-	for _, p := range both {
+	s.phraseTexts += len(candidates)
+	found, pattern, signature := candidates[:0], newPattern(c.Terms), phraseSignature(c.Terms)
+	for _, p := range candidates {
 		if err := s.ctx.Err(); err != nil {
 			return nil, err
 		}
-		inTitle := s.Title != nil && p.Count >= titleBoost // perhaps
+		inTitle := s.Title != nil && p.Count >= titleBoost // necessary for a match in the title
 		if s.Signatures != nil && !inTitle {
-			if sketch := s.Signatures(p.Number); sketch != nil && sketch.lacks(p.Number, sketched) {
+			if signatures := s.Signatures(p.Number); signatures != nil && signatures.lacks(p.Number, signature) {
 				continue
 			}
 		}
@@ -58,8 +59,8 @@ func (s *search) phrase(c Clause) ([]Posting, error) {
 	return found, nil
 }
 
-// likeliest returns the snippets that have the words of a phrase most often for their length. They have the
-// phrase most often, too, and rank highest.
+// likeliest returns the candidates in which the terms of the phrase are most frequent relative to the length. These are
+// the likeliest to contain the phrase, and would rank highest.
 func (s *search) likeliest(all []Posting) []Posting {
 	slices.SortFunc(all, func(a, b Posting) int {
 		return cmp.Or(-cmp.Compare(uint64(a.Count)*uint64(b.Length), uint64(b.Count)*uint64(a.Length)), compare(a, b))
@@ -69,18 +70,19 @@ func (s *search) likeliest(all []Posting) []Posting {
 	return all
 }
 
-// withAll returns the snippets that have all words, in order. Their counts are those of the rarest word in each.
-func (s *search) withAllTerms(words []string) ([]Posting, error) {
-	distinct := slices.Clone(words)
+// withAllTerms intersects the posting lists of the terms. The result is sorted, and each posting has the lowest
+// frequency that any of the terms has in its snippet.
+func (s *search) withAllTerms(terms []string) ([]Posting, error) {
+	distinct := slices.Clone(terms)
 	slices.Sort(distinct)
 	distinct = slices.Compact(distinct)
 	var all []Posting
 	lists := make([]PostingList, len(distinct))
 	for _, part := range s.Parts {
 		before := s.arena.size()
-		for i, word := range distinct {
+		for i, term := range distinct {
 			var err error
-			if lists[i], err = s.read(part, word); err != nil {
+			if lists[i], err = s.read(part, term); err != nil {
 				return nil, err
 			}
 		}
@@ -97,27 +99,27 @@ func (s *search) withAllTerms(words []string) ([]Posting, error) {
 	return all, nil
 }
 
-// pattern is a phrase, for looking it up in texts.
+// pattern finds a phrase in a stream of tokens, with the Knuth-Morris-Pratt algorithm.
 type pattern struct {
 	terms []string
-	// back has, for each number of words that were found, how many of them begin the phrase again
-	// (Knuth, Morris and Pratt).
+	// failure is the failure function: for each number of matched terms, the length of the longest proper suffix of the
+	// match that is also a prefix of the phrase.
 	failure []int
 }
 
-func newPattern(words []string) *pattern {
-	p := &pattern{terms: words, failure: make([]int, len(words)+1)}
+func newPattern(terms []string) *pattern {
+	p := &pattern{terms: terms, failure: make([]int, len(terms)+1)}
 	found := 0
-	for i, word := range words[1:] {
-		found = p.after(found, []byte(word))
+	for i, term := range terms[1:] {
+		found = p.after(found, []byte(term))
 		p.failure[i+2] = found
 	}
 	return p
 }
 
-// after returns how many words of the phrase are found with the next word of a text, if so many were before it.
-func (p *pattern) after(found int, word []byte) int {
-	for found == len(p.terms) || p.terms[found] != string(word) {
+// after returns how many terms of the phrase are matched after the next token, if found terms were matched before it.
+func (p *pattern) after(found int, term []byte) int {
+	for found == len(p.terms) || p.terms[found] != string(term) {
 		if found == 0 {
 			return 0
 		}

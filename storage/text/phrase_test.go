@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// A phrase is looked for where it is likeliest if all its words are common. Only an excluded one is refused,
-// because its snippets would remain.
-func TestAPhraseOfCommonWords(t *testing.T) {
+// If all terms of a phrase are common, only the likeliest candidates are verified. An excluded phrase is refused
+// instead, because the unverified candidates would wrongly remain among the hits.
+func TestAPhraseOfCommonTerms(t *testing.T) {
 	a, err := New(Standard)
 	if err != nil {
 		t.Fatal(err)
@@ -24,8 +24,8 @@ func TestAPhraseOfCommonWords(t *testing.T) {
 	}
 	d := NewDelta(0)
 	for i := range uint64(snippets) {
-		_, words := a.AppendTokens(nil, "", content(i))
-		d.Add(i, 1, words)
+		_, tokens := a.AppendTokens(nil, "", content(i))
+		d.Add(i, 1, tokens)
 	}
 	read := 0
 	ix := &Index{
@@ -55,8 +55,8 @@ func TestAPhraseOfCommonWords(t *testing.T) {
 	}
 }
 
-// The texts that are read are those that have all words.
-func TestAPhraseIsLookedUpByItsRarestWord(t *testing.T) {
+// Only texts that contain all terms of the phrase are read.
+func TestAPhraseIsLookedUpByItsRarestTerm(t *testing.T) {
 	a, err := New(Standard)
 	if err != nil {
 		t.Fatal(err)
@@ -69,8 +69,8 @@ func TestAPhraseIsLookedUpByItsRarestWord(t *testing.T) {
 			s = fmt.Sprintf("word zebra common %d", i)
 		}
 		texts = append(texts, s)
-		_, words := a.AppendTokens(nil, "", s)
-		d.Add(i, 1, words)
+		_, tokens := a.AppendTokens(nil, "", s)
+		d.Add(i, 1, tokens)
 	}
 	s := search{Index: &Index{Analyzer: a, Tombstones: NewTombstones(),
 		Parts: []Part{deltaPart{Delta: d, below: 1000}},

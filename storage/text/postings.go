@@ -9,11 +9,11 @@ import (
 	"sync"
 )
 
-// Posting says that a word is in a snippet.
+// Posting is an entry of a posting list: it says that a term occurs in a snippet.
 type Posting struct {
 	Number uint64 // of the snippet
-	Count  uint32 // how often the word is in it
-	Length uint32 // how many words the snippet has
+	Count  uint32 // the term frequency
+	Length uint32 // the number of the snippet's plain tokens
 }
 
 // Group has the postings of one owner, in order.
@@ -22,7 +22,8 @@ type Group struct {
 	Postings []Posting
 }
 
-// In a segment, the postings of a word are stored in chunks, each a row of the database:
+// In a segment, the posting list of a term is grouped by owner, delta-encoded, and stored in chunks, each a row of the
+// database:
 //
 //	for each owner, ascending:
 //	  uvarint  owner
@@ -32,21 +33,21 @@ type Group struct {
 //	    uvarint  count, if it is not 1
 //	    uvarint  length
 //
-// The postings of an owner are only split if they are larger than a chunk. The key of the row has
-// the chunk's last owner and number, so one seek finds the first chunk for an owner.
+// The postings of the owner at the end of a chunk may continue in the next chunk. The key of the row has the chunk's
+// last owner and number, so one seek finds the first chunk for an owner.
 
-// chunkBytes is the size at which a chunk ends. Even for a very common word, a search for one owner
+// chunkBytes is the size at which a chunk ends. Even for a very common term, a search for one owner
 // reads only one or two chunks.
 const chunkBytes = 16 << 10
 
-// Chunk is one row of a word's postings.
+// Chunk is one row of a term's postings.
 type Chunk struct {
 	LastOwner  uint32
 	LastNumber uint64
 	Value      []byte
 }
 
-// EncodeChunks calls fn for the chunks of a word, in order. The groups must be sorted by owner. fn
+// EncodeChunks calls fn for the chunks of a term, in order. The groups must be sorted by owner. fn
 // must not keep the value.
 func EncodeChunks(groups []Group, fn func(Chunk)) {
 	buffers := chunkBuffers.Get().(*[2][chunkBytes + 64]byte)
@@ -83,7 +84,8 @@ func EncodeChunks(groups []Group, fn func(Chunk)) {
 	}
 }
 
-// chunkBuffers have room for a chunk with the posting that ends it. A segment may have a million words.
+// chunkBuffers have room for a chunk plus the posting that overflows it. They are pooled because a segment may have a
+// million terms.
 var chunkBuffers = sync.Pool{New: func() any { return new([2][chunkBytes + 64]byte) }}
 
 func appendPosting(b []byte, p Posting, before uint64) []byte {
@@ -140,7 +142,7 @@ func eachOwner(value []byte, fn func(owner uint32, body []byte) error) error {
 	return nil
 }
 
-// decodePostings appends the postings of one owner. Searches for common words spend most of their
+// decodePostings appends the postings of one owner. Searches for common terms spend most of their
 // time here.
 func decodePostings(b []byte, list []Posting) ([]Posting, error) {
 	list = slices.Grow(list, len(b)/2) // each has two bytes at least
@@ -199,8 +201,8 @@ func Sorted(list []Posting, from, to uint64) []Posting {
 		slices.SortFunc(list, compare)
 		return list
 	}
-	// No number is there twice, so a posting's place is the number of those with lower numbers. A large segment may
-	// have half a million postings.
+	// A large segment may have half a million postings, so sort in linear time. Numbers are distinct, so the index of a
+	// posting in the result is the rank of its number in a bitmap of all the numbers.
 	sorted := make([]Posting, len(list))
 	set, lower := make([]uint64, (to-from+63)/64), make([]int, (to-from+63)/64+1)
 	for i := range list {

@@ -9,44 +9,45 @@ import (
 	"unicode/utf8"
 )
 
-// maxClauses limits a query, because a search reads the postings of every word. Of more, it keeps the longest words,
-// which are usually the rarest.
+// maxClauses limits a query, because a search reads the posting list of every term. A longer query keeps its longest
+// terms, which are usually the rarest.
 const maxClauses = 2048
 
-// Query is a parsed query.
+// Query is a parsed query. It is not safe for concurrent use.
 type Query struct {
 	Clauses []Clause
-	terms   *queryTerms // made by wants
+	terms   *queryTerms // caches positiveTerms
 }
 
-// Clause is a word, a prefix or a phrase. It counts as one word in the ranking.
+// Clause is a term, a prefix or a phrase. BM25 scores each clause like a single term.
 type Clause struct {
-	// Words has a single word or prefix, or the words of a phrase.
+	// Terms has a single term or prefix, or the terms of a phrase.
 	Terms  []string
 	Prefix bool
-	// Bare has a single word without its accents, in each way to write that. For a prefix, these are words that match
-	// although they don't begin with it: "databases*" also finds the stem databas.
+	// Unaccented has the spellings of a single term without its accents. For a prefix, it has terms that match although
+	// they don't begin with the prefix: "databases*" also finds the stem "databas".
 	Unaccented []string
-	// Number is the plural of a single word, or its singular. It is empty if the analyzer has a stemmer, which makes the
-	// same of both.
+	// Inflection is the plural of a singular term, or the singular of a plural. It is empty if the analyzer has a
+	// stemmer, which maps both to the same term.
 	Inflection string
-	// Must means that a snippet must have it, Not that it must not.
+	// Must means that a hit must match the clause, and Not that it must not.
 	Must, Not bool
-	// Spares means that a snippet with it is a hit although it has an excluded word.
+	// OverridesNot means that the Not clauses after this clause don't exclude a snippet that matches it.
 	OverridesNot bool
-	// Function means that it is a function word, which counts less.
+	// StopWord means that the term is a stop word, which has less weight.
 	StopWord bool
-	// Times is how often the clause is in the query. Its score counts that many times.
+	// Times is how often the clause occurs in the query. Its score is multiplied by that.
 	Times int
 }
 
 // Parse parses a query that may have operators:
 //
-//	word   +required   -without   "a phrase"   prefix*
+//	word   +required   -excluded   "a phrase"   prefix*
 //
-// People put their own words into a search, so an operator is only what can hardly be anything else. A sign belongs to
-// the word behind it if that has another sign (--amend), or is a number (-40, +1) and no other word has an operator. In a
-// text of several lines there are no operators at all. "ls -la" excludes "la", but not where a text has exactly "-la".
+// Users paste arbitrary text into queries, so a character is an operator only where it can hardly be anything else. A +
+// or - is ordinary text if another sign follows (--amend), or if a number follows (-40, +1) and no word in the query
+// has an operator. A query of several lines has no operators at all. "ls -la" excludes "la", except in texts that
+// contain "-la" literally.
 func Parse(a *Analyzer, s string) *Query {
 	s = strings.TrimSpace(s)
 	if strings.ContainsAny(s, "\n\r") {
@@ -83,14 +84,14 @@ func Parse(a *Analyzer, s string) *Query {
 	return p.done()
 }
 
-// ParsePlain returns the query for a text without operators.
+// ParsePlain parses a query in which no character is an operator.
 func ParsePlain(a *Analyzer, s string) *Query {
 	p := newParser(a)
 	p.words(s)
 	return p.done()
 }
 
-// operand reports whether a sign before s is an operator. numbers says that it may be one before a number.
+// operand reports whether a + or - before s is an operator. If s begins with a number, the result is numbers.
 func operand(s string, numbers bool) bool {
 	if s == "" || s[0] == '+' || s[0] == '-' {
 		return false
@@ -108,7 +109,7 @@ func operand(s string, numbers bool) bool {
 	return false
 }
 
-// closing has the quotation marks that end a phrase, by the one that begins it.
+// closing maps each opening quotation mark to the marks that can close it.
 var closing = map[rune]string{
 	'"': `"`, '“': `”“"`, '„': `“”"`, '”': `”`, '«': `»`, '»': `«`, '「': `」`, '『': `』`,
 }
@@ -132,22 +133,22 @@ type parser struct {
 	analyzer   *Analyzer
 	query      Query
 	seen       map[string]int      // clause -> its index in the query
-	unaccented map[string][]string // words with accents -> without them
+	unaccented map[string][]string // accented term -> its unaccented spellings
 }
 
 func newParser(a *Analyzer) *parser {
 	return &parser{analyzer: a, seen: make(map[string]int), unaccented: make(map[string][]string)}
 }
 
-// split returns the words of a text: the plain ones, other ways to write them, and where the last plain one ends.
-func (p *parser) split(s string) (plain, also []string, last int) {
+// split tokenizes a text. It returns the plain tokens, the variants, and the offset where the last plain token ends.
+func (p *parser) split(s string) (plain, variants []string, last int) {
 	p.analyzer.Each(s, func(w Token) {
 		switch w.Kind {
 		case Plain:
 			plain = append(plain, string(w.Text))
 			last = w.To
 		case Variant:
-			also = append(also, string(w.Text))
+			variants = append(variants, string(w.Text))
 		case Unaccented:
 			word, bare := plain[len(plain)-1], string(w.Text)
 			if !slices.Contains(p.unaccented[word], bare) {
@@ -155,19 +156,19 @@ func (p *parser) split(s string) (plain, also []string, last int) {
 			}
 		}
 	})
-	return plain, also, last
+	return plain, variants, last
 }
 
-// words adds a text without operators.
+// words adds a clause for each token of a text without operators.
 func (p *parser) words(s string) {
-	plain, also, _ := p.split(s)
-	function := stopWords()[p.analyzer.name]
-	for _, word := range append(plain, also...) {
-		p.put(Clause{Terms: []string{word}, StopWord: function[word]})
+	plain, variants, _ := p.split(s)
+	isStopWord := stopWords()[p.analyzer.name]
+	for _, word := range append(plain, variants...) {
+		p.put(Clause{Terms: []string{word}, StopWord: isStopWord[word]})
 	}
 }
 
-// phrase adds the text between two quotation marks. The words of an optional phrase also count on their own.
+// phrase adds the text between two quotation marks. The terms of an optional phrase are also added individually.
 func (p *parser) phrase(c Clause, s string) {
 	plain, _, _ := p.split(s)
 	if len(plain) > 1 || c.Must || c.Not {
@@ -179,9 +180,9 @@ func (p *parser) phrase(c Clause, s string) {
 	}
 }
 
-// word adds the text between two spaces. It begins with an operator if sign is 1.
+// word adds a whitespace-delimited piece of the query. sign is 1 if the piece begins with an operator, otherwise 0.
 func (p *parser) word(c Clause, s string, sign int) {
-	plain, also, last := p.split(s)
+	plain, variants, last := p.split(s)
 	switch {
 	case len(plain) == 1 && s[last:] == "*":
 		c.Prefix = true
@@ -189,10 +190,10 @@ func (p *parser) word(c Clause, s string, sign int) {
 		p.put(c)
 		return
 	case sign == 0:
-		p.words(s) // "bufio.Scanner" is two words
+		p.words(s) // "bufio.Scanner" is two terms
 		return
 	}
-	for _, word := range also {
+	for _, word := range variants {
 		if c.Not && word[0] == '-' {
 			p.put(Clause{Terms: []string{word}, OverridesNot: true})
 		}
@@ -235,8 +236,8 @@ func (p *parser) put(c Clause) {
 	p.query.Clauses = append(p.query.Clauses, c)
 }
 
-// otherNumber returns the plural of a word, or its singular, or "" if the word is not in Latin letters. That is right
-// for most English words, and for many in French, Spanish, Portuguese and Dutch.
+// inflect returns the plural of a singular word or the singular of a plural, or "" if the word is not in Latin letters.
+// The rules are right for most English words, and for many in French, Spanish, Portuguese and Dutch.
 func inflect(word string) string {
 	if last, size := utf8.DecodeLastRuneInString(word); size == len(word) || !unicode.Is(unicode.Latin, last) {
 		return ""
@@ -259,7 +260,7 @@ func inflect(word string) string {
 	return word + "s"
 }
 
-// hisses reports whether a word ends with a sound after which the plural is es.
+// endsInSibilant reports whether a word ends in a sound after which the plural ending is "es".
 func endsInSibilant(word string) bool {
 	return slices.ContainsFunc([]string{"s", "x", "z", "ch", "sh"}, func(end string) bool {
 		return strings.HasSuffix(word, end)
@@ -275,7 +276,8 @@ func (p *parser) done() *Query {
 	return &p.query
 }
 
-// size is the length of a word. What has an operator is longer than any word.
+// size is the priority of a clause in a query that is too long: the length of its term, or more than any such length if
+// the clause has an operator.
 func (c *Clause) size() int {
 	if c.operator() {
 		return maxTokenBytes + 1
@@ -283,7 +285,7 @@ func (c *Clause) size() int {
 	return len(c.Terms[0])
 }
 
-// operator reports whether the clause is more than a word.
+// operator reports whether the clause is anything but an optional single term.
 func (c *Clause) operator() bool {
 	return c.Must || c.Not || c.Prefix || c.OverridesNot || len(c.Terms) > 1
 }

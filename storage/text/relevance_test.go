@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// ranked returns the indexes of the texts that a question finds, best first.
-func ranked(t *testing.T, analyzer, question string, texts ...string) []int {
+// ranked returns the indexes of the texts that a query finds, best first.
+func ranked(t *testing.T, analyzer, query string, texts ...string) []int {
 	t.Helper()
 	a, err := New(analyzer)
 	if err != nil {
@@ -16,9 +16,9 @@ func ranked(t *testing.T, analyzer, question string, texts ...string) []int {
 	d := NewDelta(0)
 	total := 0
 	for i, s := range texts {
-		_, words := a.AppendTokens(nil, "", s)
-		d.Add(uint64(i), 1, words)
-		total += words.Count
+		_, tokens := a.AppendTokens(nil, "", s)
+		d.Add(uint64(i), 1, tokens)
+		total += tokens.Count
 	}
 	ix := &Index{
 		Analyzer: a, Tombstones: NewTombstones(), Snippets: uint64(len(texts)), Tokens: uint64(total),
@@ -26,11 +26,11 @@ func ranked(t *testing.T, analyzer, question string, texts ...string) []int {
 		Text:  func(number uint64) (string, error) { return texts[number], nil },
 	}
 	var hits []Hit
-	if err := ix.Search(t.Context(), Parse(a, question), func(found []Hit) float64 {
+	if err := ix.Search(t.Context(), Parse(a, query), func(found []Hit) float64 {
 		hits = append(hits, found...)
 		return 0
 	}); err != nil {
-		t.Fatalf("%q: %v", question, err)
+		t.Fatalf("%q: %v", query, err)
 	}
 	slices.SortStableFunc(hits, func(a, b Hit) int { return cmp.Compare(b.Score, a.Score) })
 	var list []int
@@ -40,12 +40,12 @@ func ranked(t *testing.T, analyzer, question string, texts ...string) []int {
 	return list
 }
 
-// What people type must find what they mean, however text and question are written. Each row has a text and questions
+// What people type must find what they mean, however text and query are written. Each row has a text and queries
 // that find it.
-func TestQuestionsFindTheText(t *testing.T) {
+func TestQueriesFindTheText(t *testing.T) {
 	for _, test := range []struct {
 		analyzer, text string
-		questions      []string
+		queries        []string
 	}{
 		// Letters that look the same, or are the same to people.
 		{Standard, "Lebenslauf für Bewerber", []string{"fu\u0308r", "FÜR", "ｆüｒ"}},
@@ -125,7 +125,7 @@ func TestQuestionsFindTheText(t *testing.T) {
 		{Standard, "O'Reilly says it's fine", []string{"oreilly", "O’Reilly", "its"}},
 		{Standard, "on 2026-10-03T08:00", []string{"2026-10-03", "2026/10/03"}},
 
-		// Questions aren't syntax.
+		// Queries aren't syntax.
 		{Standard, "git commit --amend", []string{"what does --amend do", "-amend", "--amend"}},
 		{Standard, "from -40 to 85 degrees", []string{"-40", "at -40 °C", "+85"}},
 		{Standard, "written in C++", []string{"C++", "a C++ compiler", "c"}},
@@ -135,19 +135,19 @@ func TestQuestionsFindTheText(t *testing.T) {
 		{Standard, "hello\x00there o\x00ers", []string{"there", `"hello there"`}},
 		{Standard, "Dear John, the crane is late", []string{"the crane\n-John"}},
 	} {
-		for _, question := range test.questions {
-			if len(ranked(t, test.analyzer, question, test.text)) == 0 {
-				t.Errorf("%s: %q doesn't find %q", test.analyzer, question, test.text)
+		for _, query := range test.queries {
+			if len(ranked(t, test.analyzer, query, test.text)) == 0 {
+				t.Errorf("%s: %q doesn't find %q", test.analyzer, query, test.text)
 			}
 		}
 	}
 }
 
-// Each row has a question, the text that it means, and others that must not be before it.
+// Each row has a query, the text that it means, and others that must not be before it.
 func TestTheTextThatWasMeantIsFirst(t *testing.T) {
 	for _, test := range []struct {
-		question string
-		texts    []string
+		query string
+		texts []string
 	}{
 		{"release 3.10", []string{"notes about release 3.10 here", "notes about release 10.3 here", "notes about release 3.1 here"}},
 		{"release 1.10.1", []string{"release 1.10.1", "release 10.1.10", "release 1.1.10"}},
@@ -169,14 +169,14 @@ func TestTheTextThatWasMeantIsFirst(t *testing.T) {
 		{"refund", []string{"the refund is here", "the refunds are here", "the refusal is here"}},
 		{"iphone15", []string{"an iPhone 15", "an iPhone 14", "a phone 15"}},
 	} {
-		for _, turned := range []bool{false, true} { // equal scores must not pass by their order
+		for _, reversed := range []bool{false, true} { // equal scores must not pass by their order
 			texts, want := slices.Clone(test.texts), 0
-			if turned {
+			if reversed {
 				slices.Reverse(texts)
 				want = len(texts) - 1
 			}
-			if got := ranked(t, Standard, test.question, texts...); len(got) == 0 || got[0] != want {
-				t.Errorf("%q finds %v of %q, want %d first", test.question, got, texts, want)
+			if got := ranked(t, Standard, test.query, texts...); len(got) == 0 || got[0] != want {
+				t.Errorf("%q finds %v of %q, want %d first", test.query, got, texts, want)
 			}
 		}
 	}
@@ -185,9 +185,9 @@ func TestTheTextThatWasMeantIsFirst(t *testing.T) {
 // Some people type accents and some don't, so a collection has both.
 func TestTextsWithAndWithoutAccents(t *testing.T) {
 	texts := []string{"Jose Garcia pidio un cafe", "José García pidió un café", "Ana bebió té"}
-	for question, want := range map[string][]int{"José García": {1, 0}, "café": {1, 0}, "+café": {1}, "ana": {2}} {
-		if got := ranked(t, Standard, question, texts...); !slices.Equal(got, want) {
-			t.Errorf("%q finds %v, want %v", question, got, want)
+	for query, want := range map[string][]int{"José García": {1, 0}, "café": {1, 0}, "+café": {1}, "ana": {2}} {
+		if got := ranked(t, Standard, query, texts...); !slices.Equal(got, want) {
+			t.Errorf("%q finds %v, want %v", query, got, want)
 		}
 	}
 }
@@ -195,8 +195,8 @@ func TestTextsWithAndWithoutAccents(t *testing.T) {
 func TestOperators(t *testing.T) {
 	texts := []string{"coffee with sugar", "coffee with milk", "tea with milk", "run ls -la now", "la la land", "room 7", "room 8"}
 	for _, test := range []struct {
-		question string
-		want     []int
+		query string
+		want  []int
 	}{
 		{"coffee -sugar", []int{1}},
 		{"+coffee milk", []int{0, 1}},
@@ -208,10 +208,10 @@ func TestOperators(t *testing.T) {
 		{`"tea with"`, []int{0, 1, 2}},
 		{`+"tea with"`, []int{2}},
 	} {
-		got := ranked(t, Standard, test.question, texts...)
+		got := ranked(t, Standard, test.query, texts...)
 		slices.Sort(got)
 		if !slices.Equal(got, test.want) {
-			t.Errorf("%q finds %v, want %v", test.question, got, test.want)
+			t.Errorf("%q finds %v, want %v", test.query, got, test.want)
 		}
 	}
 	if got := ranked(t, CJK, "サーバー", "コーヒーのメニュー"); len(got) > 0 {
@@ -225,9 +225,9 @@ func TestTitles(t *testing.T) {
 	texts := []string{"Up to 14 months, seven weeks ahead.", "Trips for children: see parental leave.", "parental things", "nothing", "# Tea\n\nis green", "It is black here"}
 	d, total := NewDelta(0), 0
 	for i, s := range texts {
-		_, words := a.AppendTokens(nil, titles[i], s)
-		d.Add(uint64(i), 1, words)
-		total += words.Count
+		_, tokens := a.AppendTokens(nil, titles[i], s)
+		d.Add(uint64(i), 1, tokens)
+		total += tokens.Count
 	}
 	ix := &Index{
 		Analyzer: a, Tombstones: NewTombstones(), Snippets: uint64(len(texts)), Tokens: uint64(total),
@@ -236,8 +236,8 @@ func TestTitles(t *testing.T) {
 		Title: func(number uint64) (string, error) { return titles[number], nil },
 	}
 	for _, test := range []struct {
-		question string
-		want     []uint64
+		query string
+		want  []uint64
 	}{
 		{"leave", []uint64{3, 0, 1}},
 		{"tea", []uint64{4, 5}}, // the title is in one text already
@@ -246,7 +246,7 @@ func TestTitles(t *testing.T) {
 		{"paren* +ahead", []uint64{0}},
 	} {
 		var hits []Hit
-		q := Parse(a, test.question)
+		q := Parse(a, test.query)
 		err := ix.Search(t.Context(), q, func(found []Hit) float64 {
 			hits = append(hits, found...)
 			return 0
@@ -257,37 +257,37 @@ func TestTitles(t *testing.T) {
 			got = append(got, hit.Number)
 		}
 		if err != nil || !slices.Equal(got, test.want) {
-			t.Errorf("%s finds %v, %v; want %v", test.question, got, err, test.want)
+			t.Errorf("%s finds %v, %v; want %v", test.query, got, err, test.want)
 		}
 		if q.In(a, "Coffee") || !q.In(a, titles[test.want[0]]) {
-			t.Errorf("%s: matches are reported in the wrong titles", test.question)
+			t.Errorf("%s: matches are reported in the wrong titles", test.query)
 		}
 	}
 }
 
-func TestFunctionWords(t *testing.T) {
-	for _, test := range []struct{ analyzer, question, tells string }{
+func TestStopWords(t *testing.T) {
+	for _, test := range []struct{ analyzer, query, content string }{
 		{Standard, "When is the departure?", "departure"},
 		{"english", "what does the captain do", "captain"},
 		{"german", "Ist das die Abfahrt?", "abfahrt"},
 		{"arabic", "أين كانت المدرسة", "أين المدرسة"},
 	} {
 		a, _ := New(test.analyzer)
-		tells := ParsePlain(a, test.tells)
-		for _, c := range Parse(a, test.question).Clauses {
+		content := ParsePlain(a, test.content)
+		for _, c := range Parse(a, test.query).Clauses {
 			same := func(other Clause) bool { return other.Terms[0] == c.Terms[0] }
-			if c.StopWord == slices.ContainsFunc(tells.Clauses, same) {
+			if c.StopWord == slices.ContainsFunc(content.Clauses, same) {
 				t.Errorf("%s: %q is taken for the wrong kind of word", test.analyzer, c.Terms[0])
 			}
 		}
 	}
 	if got := ranked(t, Standard, "when is the departure?", "Departure: at nine from platform seven",
 		"When it rains, the tap drips", "the end is near", "this is the start"); got[0] != 0 {
-		t.Errorf("function words outvote the one that tells: %v", got)
+		t.Errorf("stop words outweigh the content word: %v", got)
 	}
 	for _, name := range Analyzers() {
 		if n := len(stopWords()[name]); n < 50 && name != None && name != "tamil" {
-			t.Errorf("%s has only %d function words", name, n)
+			t.Errorf("%s has only %d stop words", name, n)
 		}
 	}
 }
@@ -303,10 +303,10 @@ func FuzzTextsFindThemselves(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, words := a.AppendTokens(nil, title, s)
+		_, tokens := a.AppendTokens(nil, title, s)
 		d := NewDelta(0)
-		d.Add(0, 1, words)
-		ix := &Index{Analyzer: a, Tombstones: NewTombstones(), Snippets: 1, Tokens: uint64(words.Count),
+		d.Add(0, 1, tokens)
+		ix := &Index{Analyzer: a, Tombstones: NewTombstones(), Snippets: 1, Tokens: uint64(tokens.Count),
 			Parts: []Part{deltaPart{Delta: d, below: 1}},
 			Text:  func(uint64) (string, error) { return s, nil },
 			Title: func(uint64) (string, error) { return title, nil },
@@ -320,7 +320,7 @@ func FuzzTextsFindThemselves(f *testing.F) {
 		}
 		search(Parse(a, s)) // may exclude words
 		found = false
-		if search(ParsePlain(a, s)); !found && words.Count > 0 {
+		if search(ParsePlain(a, s)); !found && tokens.Count > 0 {
 			t.Fatalf("%s doesn't find %q", name, s)
 		}
 	})

@@ -5,35 +5,37 @@ import (
 	"slices"
 )
 
-// Sketch has a byte for each plain word of texts with successive numbers, in their order. It says of nearly all texts
-// without a phrase that they don't have it, so they needn't be read.
+// PhraseSignatures holds the phrase signatures of texts with consecutive numbers. The signature of a text is a one-byte
+// hash of each of its plain tokens, in order. A text can contain a phrase only if its signature contains the signature
+// of the phrase, so nearly all texts without the phrase are ruled out without being read.
 type PhraseSignatures struct {
 	// First is the number of the first text.
 	First  uint64
 	hashes []byte
-	ends   []uint32 // of each text, in words
+	ends   []uint32 // the end of each signature in hashes
 }
 
-// Add adds a text. The numbers must ascend.
-func (s *PhraseSignatures) Add(number uint64, words Tokens) {
+// Add adds the signature of a text. The numbers must ascend.
+func (s *PhraseSignatures) Add(number uint64, tokens Tokens) {
 	s.skipTo(number)
-	for b := words.b; len(b) > padding; {
-		word, plain, rest := cutToken(b)
+	for b := tokens.b; len(b) > padding; {
+		term, plain, rest := cutToken(b)
 		if b = rest; plain {
-			s.hashes = append(s.hashes, termHash(word))
+			s.hashes = append(s.hashes, termHash(term))
 		}
 	}
 	s.skipTo(number + 1)
 }
 
-// skipTo ends the texts before a number. Some of these numbers may have none.
+// skipTo closes the signatures of all texts before a number. Numbers without a text get an empty signature.
 func (s *PhraseSignatures) skipTo(number uint64) {
 	for s.End() < number {
 		s.ends = append(s.ends, uint32(len(s.hashes)))
 	}
 }
 
-// With returns a copy that goes on with the texts of another sketch, up to a number. The other one must have them all.
+// Extend returns a copy of s that continues with the signatures of other for the numbers [s.End(), end). other must
+// cover all of these numbers.
 func (s *PhraseSignatures) Extend(other *PhraseSignatures, end uint64) *PhraseSignatures {
 	first, last := s.End()-other.First, end-other.First
 	from := other.begin(first)
@@ -51,16 +53,16 @@ func (s *PhraseSignatures) Extend(other *PhraseSignatures, end uint64) *PhraseSi
 // Trim frees unused capacity.
 func (s *PhraseSignatures) Trim() { s.hashes, s.ends = slices.Clone(s.hashes), slices.Clone(s.ends) }
 
-// Bytes returns the memory of the sketch.
+// Bytes returns the memory that the signatures take.
 func (s *PhraseSignatures) Bytes() int { return len(s.hashes) + 4*len(s.ends) }
 
-// End returns the number behind the last text.
+// End returns the number after that of the last text.
 func (s *PhraseSignatures) End() uint64 { return s.First + uint64(len(s.ends)) }
 
-// Has reports whether a number is among those of the sketch.
+// Has reports whether a number is in the range that s covers.
 func (s *PhraseSignatures) Has(number uint64) bool { return number >= s.First && number < s.End() }
 
-// begin returns where a text begins in words, by its place in ends.
+// begin returns the offset in hashes of a signature, given its index in ends.
 func (s *PhraseSignatures) begin(at uint64) uint32 {
 	if at == 0 {
 		return 0
@@ -68,27 +70,28 @@ func (s *PhraseSignatures) begin(at uint64) uint32 {
 	return s.ends[at-1]
 }
 
-// lacks reports whether a text is there and doesn't have a phrase.
+// lacks reports whether a text certainly doesn't contain the phrase with the given signature. It is false if the text's
+// signature is unknown.
 func (s *PhraseSignatures) lacks(number uint64, phrase []byte) bool {
 	if !s.Has(number) {
 		return false
 	}
-	words := s.hashes[s.begin(number-s.First):s.ends[number-s.First]]
-	return len(words) > 0 && !bytes.Contains(words, phrase)
+	signature := s.hashes[s.begin(number-s.First):s.ends[number-s.First]]
+	return len(signature) > 0 && !bytes.Contains(signature, phrase)
 }
 
-func termHash[T string | []byte](word T) byte {
+func termHash[T string | []byte](term T) byte {
 	h := uint32(0)
-	for i := range len(word) {
-		h = (h ^ uint32(word[i])) * 16777619 // FNV-1a
+	for i := range len(term) {
+		h = (h ^ uint32(term[i])) * 16777619 // FNV-1a
 	}
 	return byte(h >> 24)
 }
 
-func phraseSignature(words []string) []byte {
+func phraseSignature(terms []string) []byte {
 	var phrase []byte
-	for _, word := range words {
-		phrase = append(phrase, termHash(word))
+	for _, term := range terms {
+		phrase = append(phrase, termHash(term))
 	}
 	return phrase
 }

@@ -6,20 +6,21 @@ import (
 	"sync"
 )
 
-// functionShare is how much a function word counts in a question.
+// stopWordWeight is the factor for the weight of a stop word in a query.
 const stopWordWeight = 0.5
 
 //go:embed stopwords.txt
 var stopWordsFile string
 
-// functionWords has the words of each analyzer that say little in a question: and, what, does. How common a word is
-// doesn't tell that in a small collection, or where texts are abstracts or code and nobody asks in them.
+// stopWords returns the stop words of each analyzer, such as "and", "what" and "does". They are indexed and searched,
+// but with less weight. IDF alone doesn't identify them in a small collection, or in abstracts or code, where question
+// words are rare. The maps are read-only.
 var stopWords = sync.OnceValue(func() map[string]map[string]bool {
 	all := make(map[string]map[string]bool)
 	add := func(name, list string) {
 		a, err := New(name)
 		if err != nil {
-			panic(err) // TestFunctionWords
+			panic(err) // TestStopWords
 		}
 		all[name] = make(map[string]bool)
 		a.Each(list, func(w Token) {

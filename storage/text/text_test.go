@@ -73,7 +73,7 @@ func describe(q *Query) string {
 	return strings.Join(list, " ")
 }
 
-func TestWordsOfTheQueryAreHighlighted(t *testing.T) {
+func TestQueryTermsAreHighlighted(t *testing.T) {
 	a, _ := New("english")
 	long := strings.Repeat("other words without meaning ", 20)
 	for _, test := range []struct {
@@ -144,7 +144,7 @@ func TestPostingsAreTheSameAfterEncodingAndDecoding(t *testing.T) {
 	}
 }
 
-func TestRemovedSnippetsAreRemembered(t *testing.T) {
+func TestTombstones(t *testing.T) {
 	r := NewTombstones()
 	for _, n := range []uint64{0, 5, 1023, 1024, 90_000} {
 		r.Mark(n, 10+n)
@@ -212,15 +212,15 @@ func FuzzDecodeChunk(f *testing.F) {
 	})
 }
 
-func TestDeltaFindsEachOfManyWords(t *testing.T) {
+func TestDeltaFindsEachOfManyTerms(t *testing.T) {
 	a, err := New(Standard)
 	if err != nil {
 		t.Fatal(err)
 	}
 	d := NewDelta(5)
 	for i := range 1000 {
-		_, words := a.AppendTokens(nil, "", fmt.Sprintf("w%d w%d all", i, i))
-		d.Add(uint64(5+i), 1, words)
+		_, tokens := a.AppendTokens(nil, "", fmt.Sprintf("w%d w%d all", i, i))
+		d.Add(uint64(5+i), 1, tokens)
 	}
 	for i := range 1000 {
 		want := []Posting{{Number: uint64(5 + i), Count: 2, Length: 3}}

@@ -7,57 +7,60 @@ import (
 	"strings"
 )
 
-// Words are the words of a snippet, encoded for Delta. Nobody changes them later.
+// Tokens are the tokens of a snippet, encoded for Delta.Add. They are immutable.
 type Tokens struct {
-	// b and title have the words of the text and of the title. Each begins with a uvarint: twice its length, plus one if
-	// it is plain. Behind the last one is padding, so that the first bytes of each can be read at once.
+	// b has the tokens of the text, and title those of the title. Each token is preceded by a uvarint: twice its
+	// length, plus one if it is plain. Padding follows the last token, so that the first 16 bytes of any token can be
+	// loaded without a check of its length.
 	b, title   []byte
-	titleBoost uint32 // how often those of the title count
-	// Count is the number of plain words of the text, without the title.
+	titleBoost uint32 // see the constant
+	// Count is the number of plain tokens of the text, without the title.
 	Count int
 }
 
-// padding is the length of two numbers, which have all of a short word.
+// padding is the size of two uint64 values, which hold a short token completely.
 const padding = 16
 
-// titleTimes is how often the words of a title count in each snippet of the document.
+// titleBoost is how much a token of the title adds to the term frequency in each snippet of the document.
 const titleBoost = 2
 
-// beginsWith reports whether a text begins with its title, perhaps as a heading. Then the title counts once less.
+// beginsWith reports whether a text begins with its title, perhaps as a Markdown heading. The title's boost is then one
+// less, because the text already contains the title once.
 func beginsWith(s, title string) bool {
 	rest, found := strings.CutPrefix(strings.TrimLeft(s, "#* \n"), title)
 	return found && (rest == "" || ascii[rest[0]] == 0)
 }
 
-// AppendWords appends the words of s to b, and returns b and the words of s and of its document's title.
+// AppendTokens tokenizes s, using b as the buffer. It returns the extended buffer, and the tokens of s and of its
+// document's title.
 func (a *Analyzer) AppendTokens(b []byte, title, s string) ([]byte, Tokens) {
-	if title != a.title { // most texts have that of the one before
+	if title != a.title { // consecutive texts usually have the same title
 		a.title = strings.Clone(title)
 		a.titleTokens, _ = a.appendTokens(nil, title)
 	}
-	words := Tokens{title: a.titleTokens, titleBoost: titleBoost}
+	tokens := Tokens{title: a.titleTokens, titleBoost: titleBoost}
 	if title != "" && beginsWith(s, title) {
-		words.titleBoost--
+		tokens.titleBoost--
 	}
 	from := len(b)
-	b, words.Count = a.appendTokens(b, s)
-	words.b = b[from:]
-	return b, words
+	b, tokens.Count = a.appendTokens(b, s)
+	tokens.b = b[from:]
+	return b, tokens
 }
 
-// appendWords appends the words that Each finds, and returns how many are plain.
+// appendTokens appends the tokens that Each would emit, and returns how many are plain.
 func (a *Analyzer) appendTokens(b []byte, s string) (_ []byte, count int) {
 	if a.name == None {
 		return b, 0
 	}
-	b = slices.Grow(b, len(s)+len(s)/8+padding) // some words have other forms, too
-	p := tokenizer{Analyzer: a, s: s, fn: func(word Token) {
-		head := uint64(len(word.Text)) << 1
-		if word.Kind == Plain {
+	b = slices.Grow(b, len(s)+len(s)/8+padding) // with room for some variants
+	p := tokenizer{Analyzer: a, s: s, fn: func(token Token) {
+		head := uint64(len(token.Text)) << 1
+		if token.Kind == Plain {
 			head++
 			count++
 		}
-		b = append(binary.AppendUvarint(b, head), word.Text...)
+		b = append(binary.AppendUvarint(b, head), token.Text...)
 	}}
 	for i := 0; i < len(s); i = p.step(i) {
 		if a.stem == nil && p.joined <= 1 && i > 0 && s[i-1] == ' ' {
@@ -67,63 +70,64 @@ func (a *Analyzer) appendTokens(b []byte, s string) (_ []byte, count int) {
 			}
 		}
 	}
-	p.endName()
+	p.endCompound()
 	return append(b, make([]byte, padding)...), count
 }
 
-// appendSimple appends the short words at the beginning of s that splitter.simple would split off, and returns how
-// many there are. Each takes as many bytes in b as it does in s with its space, and something of s is left. No branch
-// depends on the length of a word: guessing that wrong would take most of the time.
+// appendSimple appends the short words at the beginning of s that tokenizer.simple would accept, and returns their
+// number. Each takes as many bytes in b as it does in s with its space, and the end of s is never consumed. It examines
+// eight bytes at a time (SWAR), so that no branch depends on the length of a word: mispredicting such branches would
+// take most of the time.
 func appendSimple(b []byte, s string) (_ []byte, count int) {
 	at := len(b)
 	b = slices.Grow(b, len(s))[:at+len(s)]
 	for ; len(s) > padding; count++ {
-		low, high := eight(s), eight(s[8:])
-		n := smallLetters(low)
-		n += n >> 3 * smallLetters(high)
+		low, high := load64(s), load64(s[8:])
+		n := lowercaseRun(low)
+		n += n >> 3 * lowercaseRun(high)
 		if n == 0 || n == padding || s[n] != ' ' {
 			break
 		}
-		word := b[at : at+1+padding]
-		word[0] = byte(n<<1 | 1)
-		binary.LittleEndian.PutUint64(word[1:], low)
-		binary.LittleEndian.PutUint64(word[9:], high)
+		token := b[at : at+1+padding]
+		token[0] = byte(n<<1 | 1)
+		binary.LittleEndian.PutUint64(token[1:], low)
+		binary.LittleEndian.PutUint64(token[9:], high)
 		at, s = at+n+1, s[n+1:]
 	}
 	return b[:at], count
 }
 
-// eight returns the first bytes of s as a number, the first one lowest.
-func eight(s string) uint64 {
+// load64 returns the first eight bytes of s as a little-endian number.
+func load64(s string) uint64 {
 	_ = s[7]
 	return uint64(s[0]) | uint64(s[1])<<8 | uint64(s[2])<<16 | uint64(s[3])<<24 |
 		uint64(s[4])<<32 | uint64(s[5])<<40 | uint64(s[6])<<48 | uint64(s[7])<<56
 }
 
-// smallLetters returns how many of eight bytes are a to z before the first other one.
-func smallLetters(x uint64) int {
+// lowercaseRun returns how many of eight bytes are a to z before the first byte that isn't.
+func lowercaseRun(x uint64) int {
 	const each = 0x0101010101010101
 	low := x & (0x7f * each) // so that no sum carries into the next byte
 	letters := (low + (0x80-'a')*each) &^ (low + (0x7f-'z')*each) &^ x
 	return bits.TrailingZeros64(^letters&(0x80*each)) >> 3
 }
 
-// Each calls fn for each word, with how often it counts. fn must not keep it.
-func (w Tokens) Each(fn func(word []byte, times uint32)) {
+// Each calls fn for each token, with the amount that it adds to the term frequency. fn must not keep the token.
+func (w Tokens) Each(fn func(token []byte, times uint32)) {
 	for b := w.b; len(b) > padding; {
-		var word []byte
-		word, _, b = cutToken(b)
-		fn(word, 1)
+		var token []byte
+		token, _, b = cutToken(b)
+		fn(token, 1)
 	}
 	for b := w.title; len(b) > padding; {
-		var word []byte
-		word, _, b = cutToken(b)
-		fn(word, w.titleBoost)
+		var token []byte
+		token, _, b = cutToken(b)
+		fn(token, w.titleBoost)
 	}
 }
 
-// cutWord returns the first word of Words.b or Words.title. Its capacity is padding or more.
-func cutToken(b []byte) (word []byte, plain bool, rest []byte) {
+// cutToken splits off the first token of Tokens.b or Tokens.title. The token's capacity is at least padding.
+func cutToken(b []byte) (token []byte, plain bool, rest []byte) {
 	head, n := uvarint(b)
 	end := n + int(head>>1)
 	return b[n:end], head&1 == 1, b[end:]

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// sameWords checks that a text is indexed with the words that Each finds, and that each of them is found again.
+// checkIndexedTokens checks that a text is indexed with the tokens that Each emits, and that each of them is found again.
 func checkIndexedTokens(t *testing.T, a *Analyzer, s string) {
 	t.Helper()
 	var want, got, plain []string
@@ -20,25 +20,25 @@ func checkIndexedTokens(t *testing.T, a *Analyzer, s string) {
 			plain = append(plain, string(w.Text))
 		}
 	})
-	_, words := a.AppendTokens([]byte("before"), "", s)
-	words.Each(func(word []byte, _ uint32) { got = append(got, string(word)) })
-	if !slices.Equal(got, want) || words.Count != len(plain) {
-		t.Fatalf("%q: got %q with %d plain ones, want %q with %d", s, got, words.Count, want, len(plain))
+	_, tokens := a.AppendTokens([]byte("before"), "", s)
+	tokens.Each(func(word []byte, _ uint32) { got = append(got, string(word)) })
+	if !slices.Equal(got, want) || tokens.Count != len(plain) {
+		t.Fatalf("%q: got %q with %d plain ones, want %q with %d", s, got, tokens.Count, want, len(plain))
 	}
 	d := NewDelta(7)
-	d.Add(9, 1, words)
+	d.Add(9, 1, tokens)
 	for word, count := range counts {
 		list := d.Postings(word, nil, 10, new(Arena))
 		if all := list.appendTo(nil); !slices.Equal(all, []Posting{{9, count, uint32(len(plain))}}) {
 			t.Fatalf("%q: the postings of %q are %v, want a count of %d", s, word, all, count)
 		}
 	}
-	if sketch := d.Signatures(); string(sketch.hashes) != string(phraseSignature(plain)) || sketch.End() != 10 {
-		t.Fatalf("%q: the sketch is %v", s, sketch)
+	if signatures := d.Signatures(); string(signatures.hashes) != string(phraseSignature(plain)) || signatures.End() != 10 {
+		t.Fatalf("%q: the signatures are %v", s, signatures)
 	}
 }
 
-func TestTextsAreIndexedWithTheWordsOfEach(t *testing.T) {
+func TestTextsAreIndexedWithTheTokensOfEach(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	others := []string{"", " ", "A", "z", "`", "{", "@", "0", ".", "-", "_", "'", "é", "\xe1", "\x00", "字", "\n", "+"}
 	for _, name := range []string{Standard, "english", None} {
@@ -63,7 +63,7 @@ func TestTextsAreIndexedWithTheWordsOfEach(t *testing.T) {
 	}
 }
 
-func FuzzAppendWords(f *testing.F) {
+func FuzzAppendTokens(f *testing.F) {
 	f.Add("Read a file of many more lines, line by line and word_by_word until the end of it. 東京 É\xff")
 	f.Fuzz(func(t *testing.T, s string) {
 		a, err := New(Standard)
@@ -103,9 +103,9 @@ func BenchmarkIndex(b *testing.B) {
 			for b.Loop() {
 				d := NewDelta(0)
 				for i, s := range texts {
-					var words Tokens
-					buf, words = a.AppendTokens(buf[:0], "", s)
-					d.Add(uint64(i), r.Uint32N(owners), words)
+					var tokens Tokens
+					buf, tokens = a.AppendTokens(buf[:0], "", s)
+					d.Add(uint64(i), r.Uint32N(owners), tokens)
 				}
 				_ = d.Each(func(_ string, groups []Group) error { EncodeChunks(groups, func(Chunk) {}); return nil })
 			}

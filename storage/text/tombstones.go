@@ -5,15 +5,17 @@ import (
 	"sync/atomic"
 )
 
-// Removed has the removed snippets with the position of their removal, so that readers of an older
-// state still find them. One goroutine at a time changes it, while others read.
+// Tombstones records the deleted snippets that posting lists may still contain. Each tombstone has the position (the
+// Raft index) of the deletion, so that searches of an older state still find the snippet. One goroutine at a time
+// changes it, while others read.
 type Tombstones struct {
 	pages atomic.Pointer[[]atomic.Pointer[tombstonePage]]
-	// newest is the highest position.
+	// newest is the highest position of any tombstone.
 	newest atomic.Uint64
 }
 
-// removedPage has the position for each of 1,024 numbers, or 0, and a bit for each that has one.
+// tombstonePage covers 1,024 consecutive numbers. since has the position of each tombstone, or 0, and bits is a bitmap
+// of the numbers that have a tombstone.
 type tombstonePage struct {
 	since [tombstonePageLen]atomic.Uint64
 	bits  [tombstonePageLen / 64]atomic.Uint64
@@ -21,14 +23,14 @@ type tombstonePage struct {
 
 const tombstonePageLen = 1024
 
-// NewRemoved returns an empty Removed.
+// NewTombstones returns an empty set of tombstones.
 func NewTombstones() *Tombstones {
 	r := &Tombstones{}
 	r.pages.Store(new([]atomic.Pointer[tombstonePage]))
 	return r
 }
 
-// Mark marks a snippet as removed at a position, which must not be 0.
+// Mark records that a snippet was deleted at a position, which must not be 0.
 func (r *Tombstones) Mark(number, position uint64) {
 	r.newest.Store(max(r.newest.Load(), position)) // before In can see the bit
 	r.page(number).mark(number%tombstonePageLen, position)
@@ -59,7 +61,7 @@ func (r *Tombstones) page(number uint64) *tombstonePage {
 	return page
 }
 
-// Has reports whether a snippet is removed in the state at a position.
+// Has reports whether a snippet is deleted in the state at a position.
 func (r *Tombstones) Has(number, position uint64) bool {
 	pages := *r.pages.Load()
 	at := number / tombstonePageLen
@@ -106,8 +108,7 @@ func (r *Tombstones) Bitmap(from, to, position uint64) []uint64 {
 	return set
 }
 
-// Without returns a copy without the snippets in [from, to) that are removed at a position. r
-// doesn't change.
+// Without returns a copy without the tombstones in [from, to) that exist at a position. r doesn't change.
 func (r *Tombstones) Without(from, to, position uint64) *Tombstones {
 	old := *r.pages.Load()
 	pages := make([]atomic.Pointer[tombstonePage], len(old))
@@ -140,7 +141,7 @@ func (p *tombstonePage) without(first, from, to, position uint64) *tombstonePage
 	return left
 }
 
-// Count returns how many snippets in [from, to) are removed.
+// Count returns the number of tombstones in [from, to).
 func (r *Tombstones) Count(from, to uint64) (n uint64) {
 	pages := *r.pages.Load()
 	for i := from / tombstonePageLen; i < uint64(len(pages)) && i*tombstonePageLen < to; i++ {

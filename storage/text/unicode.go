@@ -10,7 +10,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// class says how a character takes part in words.
+// class says what role a character has in tokens.
 type class uint8
 
 const (
@@ -20,22 +20,22 @@ const (
 	letter
 	// ideograph is a Chinese or Japanese character.
 	ideograph
-	// paired is a character of another script without spaces between words, or of Korean, which
-	// has spaces, but puts endings behind its words.
+	// paired is a character that is indexed in bigrams: one of another script without spaces between words, or of
+	// Korean, which has spaces but attaches particles to its words.
 	paired
-	// joiner belongs to the character before it: a mark, or something invisible.
+	// joiner belongs to the preceding character: a combining mark, or an invisible format character.
 	joiner
-	// emoji is a picture. Each is a word.
+	// emoji is a pictograph. Each is a token of its own.
 	emoji
 )
 
-// pairedScripts are the scripts whose characters are paired.
+// pairedScripts are the scripts that are indexed in bigrams.
 var pairedScripts = []*unicode.RangeTable{
 	unicode.Hangul, unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar,
 	unicode.Tai_Le, unicode.New_Tai_Lue, unicode.Tai_Tham, unicode.Tai_Viet, unicode.Javanese, unicode.Balinese,
 }
 
-// classes has the classes of most characters.
+// classes is a lookup table for the Basic Multilingual Plane.
 var classes = func() (table [1 << 16]class) {
 	for r := range table {
 		table[r] = findClass(rune(r))
@@ -84,7 +84,7 @@ func secondJamo(r rune) bool { return r >= 0x1160 && r <= 0x11FF }
 // skinTone reports whether a character is the colour of the emoji before it.
 func skinTone(r rune) bool { return r >= 0x1F3FB && r <= 0x1F3FF }
 
-// cluster returns the end of the character at i with all that belongs to it.
+// clusterEnd returns the end of the character at i, including the joiners that follow it.
 func clusterEnd(s string, i int) int {
 	_, size := utf8.DecodeRuneInString(s[i:])
 	for i += size; i < len(s); i += size {
@@ -100,8 +100,8 @@ func clusterEnd(s string, i int) int {
 // each analyzer has its own (Analyzer.lowerTurkish).
 var foldCase = cases.Fold()
 
-// fold returns the form in which a word is compared, whatever the characters and the case it is
-// typed in. It keeps the accents of Latin letters.
+// fold returns the normalized form of a word, which doesn't depend on its case or on the choice among equivalent
+// Unicode characters. It keeps the accents of Latin letters.
 func (a *Analyzer) fold(s string) string {
 	if a.name != turkishName && isASCII(s) {
 		return strings.ToLower(s)
@@ -141,21 +141,22 @@ func fold(s string, lowerTurkish *cases.Caser) string {
 	return equivalentLetters.Replace(s)
 }
 
-// sameLetters has letters that people mistake for others, or replace by them. Romanian's have a comma, and its stemmer
-// knows those with a cedilla.
+// equivalentLetters merges letters that users type interchangeably. Romanian ș and ț have a comma, but the Romanian
+// stemmer expects the forms with a cedilla. Replacers are safe for concurrent use.
 var equivalentLetters = strings.NewReplacer("œ", "oe", "ș", "ş", "ț", "ţ")
 
-// unlike has the base letters of Latin letters that Unicode doesn't decompose.
+// undecomposable maps Latin letters that have no Unicode decomposition to their base letters.
 var undecomposable = strings.NewReplacer("ł", "l", "ø", "o", "đ", "d", "ð", "d", "ħ", "h", "æ", "ae", "þ", "th")
 
-// twoLetters has what people write where a keyboard or a system lacks these letters.
+// digraphs maps letters to the two-letter spellings that are used where a keyboard or a system lacks them.
 var digraphs = strings.NewReplacer("ä", "ae", "ö", "oe", "ü", "ue", "ø", "oe", "å", "aa")
 
-// withTwoLetters are the analyzers for languages in which that is usual, or for any language.
+// withDigraphs lists the analyzers that index these spellings: the languages in which they are usual, and the
+// language-neutral analyzer.
 var withDigraphs = []string{Standard, "german", "danish", "norwegian", "swedish"}
 
-// withoutAccents returns the words that people type for a folded word if they leave out its accents, stemmed. It is
-// empty if that makes no difference.
+// withoutAccents returns the stemmed spellings of a folded word without its accents. It leaves out spellings that have
+// the same stem as the word itself.
 func (a *Analyzer) withoutAccents(word string) []string {
 	bare, ok := a.unaccented[word]
 	if ok {
@@ -194,12 +195,13 @@ func baseLetters(word string) string {
 	return norm.NFC.String(b.String())
 }
 
-// withoutDotless replaces the Turkish ı by i. People type either in capitals and in other languages.
+// withoutDotless replaces the Turkish ı by i. The two are confused in uppercase text and on keyboards for other
+// languages.
 func withoutDotless(word []byte) []byte {
 	return []byte(strings.ReplaceAll(string(word), "ı", "i"))
 }
 
-// visible drops characters that can't be seen.
+// visible is a mapping for strings.Map that drops invisible characters.
 func visible(r rune) rune {
 	if r == 0xAD || r >= 0x300 && (unicode.In(r, unicode.Cf, unicode.Variation_Selector) || skinTone(r)) {
 		return -1
@@ -207,14 +209,14 @@ func visible(r rune) rune {
 	return r
 }
 
-// plain drops what people leave out as they like: the vowel signs of Arabic and Hebrew, the accents
-// of Greek, stress marks, and the dots of the Russian ё. Arabic letters that are mistaken for each other, or typed on a
-// Persian keyboard, become the same. Digits of all scripts become ASCII.
+// simplifyRune is a mapping for strings.Map that drops optional marks: the vowel signs of Arabic and Hebrew, the
+// accents of Greek, stress marks, and the dots of the Russian ё. It merges Arabic letters that are commonly confused or
+// typed on a Persian keyboard, and maps the digits of all scripts to ASCII.
 func simplifyRune(r rune) rune {
 	switch {
 	case r < 0x300:
 		return r
-	case r < 0x370, // what has no composed form with its letter
+	case r < 0x370, // combining marks that NFKC could not compose with their letter
 		r >= 0x591 && r <= 0x5C7, r >= 0x610 && r <= 0x61A, r == 0x640, r >= 0x64B && r <= 0x65F, r == 0x670,
 		r >= 0x6D6 && r <= 0x6ED && unicode.IsMark(r):
 		return -1
@@ -227,7 +229,7 @@ func simplifyRune(r rune) rune {
 		if same, ok := arabicLetters[r]; ok {
 			return same
 		}
-	case r >= 0x30A1 && r <= 0x30F6: // Katakana becomes Hiragana: people type either
+	case r >= 0x30A1 && r <= 0x30F6: // Katakana becomes Hiragana: users type either
 		return r - 0x60
 	case unicode.IsDigit(r):
 		return '0' + digitOf(r)
@@ -237,7 +239,7 @@ func simplifyRune(r rune) rune {
 
 var arabicLetters = map[rune]rune{'آ': 'ا', 'أ': 'ا', 'إ': 'ا', 'ٱ': 'ا', 'ى': 'ي', 'ی': 'ي', 'ک': 'ك', 'ة': 'ه'}
 
-// digitOf returns the value of a decimal digit. The ten digits of a script follow each other.
+// digitOf returns the value of a decimal digit. Unicode encodes the ten digits of a script consecutively.
 func digitOf(r rune) rune {
 	zero := r
 	for unicode.IsDigit(zero-1) && r-zero < 9 {

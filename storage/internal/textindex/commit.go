@@ -21,7 +21,7 @@ type Changes struct {
 	Retitled []uint32
 	// Dropped are the deleted collections.
 	Dropped []uint32
-	// Renewed says that from this commit on, a new title renews the texts.
+	// ReindexesTitles says that Options.ReindexesTitles holds from this commit on.
 	ReindexesTitles bool
 }
 
@@ -36,10 +36,10 @@ type Text struct {
 	Collection     uint32
 	Owner          snippet.Owner
 	Number         uint64
-	Title, Content string // the title is the document's; nobody needs that of a removed text
+	Title, Content string // Title is the document's, and may be empty in Changes.Removed
 }
 
-// Embedded says that an owner has more or fewer vectors.
+// Embedded is a change in the number of an owner's vectors.
 type Embedded struct {
 	Collection uint32
 	Owner      snippet.Owner
@@ -62,8 +62,8 @@ type ownerOfIndex struct {
 	o snippet.Owner
 }
 
-// Commit adds a commit's changes to the indexes, before it is written at the index at. It adds the indexes' rows to
-// rows, which the caller writes with the commit.
+// Commit applies a commit's changes to the indexes, before the commit is written at Raft index at (W1). It adds the
+// indexes' rows to rows, which the caller writes atomically with the commit.
 func (w *Indexes) Commit(changes *Changes, at uint64, rows Rows) error {
 	c := &commit{Indexes: w, Changes: changes, at: at, rows: rows, owned: map[ownerOfIndex]*Counts{}}
 	if err := c.collections(); err != nil {
@@ -94,7 +94,8 @@ func (w *Indexes) Commit(changes *Changes, at uint64, rows Rows) error {
 	return nil
 }
 
-// Committed ends a commit that is written. Until then, searches need the indexes of deleted collections.
+// Committed must be called after the commit is written. It drops the indexes of deleted collections, which searches
+// need until then.
 func (w *Indexes) Committed(changes *Changes) {
 	if changes.ReindexesTitles && !w.reindexesTitles.Swap(true) {
 		w.wake()
@@ -136,32 +137,33 @@ func (c *commit) collections() error {
 	return nil
 }
 
-// splitTexts is how many texts are split into words at a time.
+// tokenizeBatch is how many texts are tokenized at a time.
 const tokenizeBatch = 64
 
-// splitText is a text with its words for one index.
+// tokenizedText is a text with its tokens for one index.
 type tokenizedText struct {
 	*Text
 	index  *Index
 	tokens text.Tokens
 }
 
-// addTexts indexes the new texts. If they are many, as in an import, a goroutine splits the next ones into words while
-// the last ones are added.
+// addTexts indexes the new texts. If there are many, as in an import, the work is pipelined: a goroutine tokenizes the
+// next batch while this goroutine indexes the previous one. Only the tokenizing goroutine uses the analyzers until it
+// ends.
 func (c *commit) addTexts() error {
 	texts := c.Added
 	if len(texts) <= tokenizeBatch {
 		return c.add(c.tokenize(texts))
 	}
 	ready := make(chan []tokenizedText, len(texts)/tokenizeBatch+1) // room for all, so that the goroutine always ends
-	var splitting sync.WaitGroup
-	splitting.Go(func() {
+	var tokenizing sync.WaitGroup
+	tokenizing.Go(func() {
 		defer close(ready)
 		for some := range slices.Chunk(texts, tokenizeBatch) {
 			ready <- c.tokenize(some)
 		}
 	})
-	defer splitting.Wait()
+	defer tokenizing.Wait()
 	for list := range ready {
 		if err := c.add(list); err != nil {
 			return err
@@ -195,18 +197,18 @@ func (c *commit) add(texts []tokenizedText) error {
 	return nil
 }
 
-// add adds a text to the newest delta, and returns by how many bytes that grew.
-func (x *Index) add(number uint64, owner uint32, list text.Tokens) int {
+// add adds a text to the newest delta, and returns by how many bytes the delta grew.
+func (x *Index) add(number uint64, owner uint32, tokens text.Tokens) int {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	deltas := x.state.Load().deltas
 	delta := deltas[len(deltas)-1]
 	before := delta.Bytes()
-	delta.Add(number, owner, list)
+	delta.Add(number, owner, tokens)
 	return delta.Bytes() - before
 }
 
-// remove subtracts a text from the counts and marks it as removed.
+// remove subtracts a text from the counts and writes its tombstone.
 func (c *commit) remove(gone *Text) error {
 	for _, x := range c.of(gone.Collection) {
 		counts, err := c.counts(x, gone.Owner)
@@ -250,7 +252,7 @@ func (c *commit) counts(x *Index, o snippet.Owner) (*Counts, error) {
 	return counts, nil
 }
 
-// keepOldTitles takes note of the indexes in which texts keep an old title.
+// keepOldTitles marks the indexes in which snippets stay indexed with an old title.
 func (c *commit) keepOldTitles() {
 	for _, coll := range c.Retitled {
 		for _, x := range c.of(coll) {

@@ -1,19 +1,19 @@
-// Package textindex keeps the text index of a node: which words are in which snippets.
+// Package textindex maintains the inverted index of a node, as a log-structured set of immutable segments.
 //
-// Each node derives the index from the texts. So it isn't part of the replicated state, and the package writes rows of
-// its own, in a column family that nobody else writes. It can write no other: all that it gets of the database is a
-// Database.
+// Each node derives the index from the texts, so the index isn't part of the replicated state. Its rows are in a column
+// family of their own. The package reaches the database only through the interface Database, so it can't write any
+// other family.
 //
 // For each collection, the index has
 //
 //   - a delta in memory with the newest texts, which commits add to (commit.go);
-//   - segments in the database, with at least one row for each word. A goroutine writes full deltas as segments and
-//     merges small ones (segments.go);
-//   - the number of snippets and words of each owner, written in the same batch as the texts, so that the ranking has
-//     exact numbers at any position;
-//   - the snippets that were removed since their segment was written.
+//   - segments in the database, with at least one row for each term. A background goroutine flushes full deltas as
+//     segments and merges small segments (segments.go);
+//   - the number of snippets and tokens of each owner, written in the same batch as the texts, so that BM25 has exact
+//     statistics at any position;
+//   - tombstones for the snippets that were deleted since their segment was written.
 //
-// A restart makes the delta again from the texts that are in no segment.
+// A restart rebuilds the delta from the texts that are in no segment.
 //
 // Invariant W1: a commit is in the index before it is in the database. So the index has everything that a view has. It
 // may have newer snippets too, which a search skips by their numbers and positions.
@@ -29,7 +29,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Database is where the index is stored and what it is made from. Keys and rows are always those of the index.
+// Database stores the index and provides the texts from which it is built. All keys and rows are those of the index's
+// column family.
 type Database interface {
 	// View opens a view of the newest state.
 	View() (View, error)
@@ -37,18 +38,19 @@ type Database interface {
 	Get(key []byte) ([]byte, error)
 	// NewRows starts a write.
 	NewRows() Rows
-	// Hold keeps commits out until release is called. at is the index of the last one.
+	// Hold blocks commits until release is called. at is the Raft index of the last commit.
 	Hold() (at uint64, release func())
 }
 
-// Reader reads the rows of one state. What it returns is valid until the next call, and in a loop until the next row.
-// If a loop ends without all rows, failed is set.
+// Reader reads the rows of one state. A returned key or row is valid until the next call or, in a loop, until the next
+// iteration. If an error ends a loop, the error is stored in *failed.
 type Reader interface {
 	// Get returns a row, or nil.
 	Get(key []byte) ([]byte, error)
-	// Few yields the rows with keys in [lo, hi) to somebody who needs few of them, and reads nothing else meanwhile.
+	// Few yields the rows with keys in [lo, hi), without reading ahead. It is for callers that stop after a few rows.
+	// The caller must not use the Reader inside the loop.
 	Few(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
-	// All yields the rows with keys in [lo, hi), past the cache.
+	// All yields the rows with keys in [lo, hi), without filling the block cache.
 	All(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
 	// Keys yields the keys in [lo, hi).
 	Keys(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
@@ -57,7 +59,7 @@ type Reader interface {
 // View is one state of the database.
 type View interface {
 	Reader
-	// Index is the index of the last commit in it.
+	// Index is the Raft index of the view's last commit.
 	Index() uint64
 	Collections() ([]snippet.Collection, error)
 	// Texts yields the texts of a collection with numbers in [from, to), in order.
@@ -69,15 +71,15 @@ type View interface {
 	Close()
 }
 
-// Rows collects changes of the index's rows.
+// Rows is a write batch for the index's rows.
 type Rows interface {
-	// Put writes a row. Its value is in two pieces.
+	// Put writes a row whose value is head followed by tail.
 	Put(key, head, tail []byte)
 	Delete(key []byte)
 	// DeleteRange deletes the keys in [lo, hi).
 	DeleteRange(lo, hi []byte)
 	// Len is the size of the changes in bytes.
 	Len() int
-	// Write writes the changes at once. Rows can be used again afterwards.
+	// Write applies the batch atomically, and empties it for reuse.
 	Write() error
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// The kinds of rows. Their byte follows the numbers of the collection and the build.
+// The kinds of rows. In a key, the kind follows the collection's id and the build number.
 const (
 	rowRecord    = 'a' // WordsRecord
 	rowOldTitles = 'n' // exists if some texts are indexed with an old title
 	rowOwner     = 'o' // an owner's counts
-	rowTombstone = 'r' // a removed snippet's number -> the position
-	rowSegment   = 's' // segment, word, 0, last owner, last number -> postings
+	rowTombstone = 'r' // a deleted snippet's number -> the position of the deletion
+	rowSegment   = 's' // segment, term, 0, last owner, last number -> postings
 	rowTotal     = 't' // the counts of all owners
 )
 
@@ -50,15 +50,16 @@ func (x *Index) segmentKey(dst []byte, segment uint32) []byte {
 	return binary.BigEndian.AppendUint32(x.key(dst, rowSegment), segment)
 }
 
-// Counts are the numbers of one owner, or of all together.
+// Counts are the statistics of one owner, or of all owners together.
 type Counts struct {
-	// number identifies the owner in postings, starting at 1.
+	// number identifies the owner in posting lists, starting at 1. In the total, it is the highest number given to an
+	// owner.
 	number uint32
 	// These may be negative while the index is being built.
 	Snippets, tokens, Embedded int64
 }
 
-// Owners returns how many owners have ever had a document, if these are the numbers of all together.
+// Owners returns how many owners have ever had a document. It is only meaningful for the total.
 func (c *Counts) Owners() int64 { return int64(c.number) }
 
 func (c *Counts) append(dst []byte) []byte {
@@ -79,7 +80,7 @@ func parseCounts(row []byte) (c Counts, err error) {
 		at += n
 	}
 	if n <= 0 || at != len(row) || number > math.MaxUint32 {
-		return Counts{}, fmt.Errorf("textindex: read counts of words %x: %w", row, snippet.ErrCorrupt)
+		return Counts{}, fmt.Errorf("textindex: read the counts %x: %w", row, snippet.ErrCorrupt)
 	}
 	c.number = uint32(number)
 	return c, nil
@@ -98,9 +99,10 @@ type Options struct {
 	SegmentSnippets int
 	// DeltaBytes limits the deltas of all collections together; 0 means deltaBytes.
 	DeltaBytes int
-	// CacheBytes limits the cached postings and sketches.
+	// CacheBytes limits the cached posting lists and phrase signatures together.
 	CacheBytes int64
-	// Renewed says that a new title renews the texts.
+	// ReindexesTitles says that the database's format level gives a document's snippets new numbers when its title
+	// changes, so that they are indexed again with the new title.
 	ReindexesTitles bool
 }
 
@@ -111,30 +113,31 @@ type Indexes struct {
 	segmentSnippets int // see Options
 	deltaBytes      int
 	postings        *postingsCache
-	// renewed: a new title renews the texts. Before, an index keeps the old title.
+	// reindexesTitles is Options.ReindexesTitles. While it is false, snippets stay indexed with their old title.
 	reindexesTitles atomic.Bool
-	// grown is the approximate size of all deltas in bytes.
+	// totalDeltaBytes is the approximate size of all deltas.
 	totalDeltaBytes atomic.Int64
-	// swaps grows with each new state of an index. If it is the same before and after a view is
-	// made, the states belong to the view (W2).
+	// swaps counts the state changes of all indexes. If it has the same value before and after a view is opened, the
+	// current states match the view (W2).
 	swaps atomic.Uint64
 
 	mu    sync.RWMutex
 	colls map[uint32]*collectionIndexes
-	// dropped is true after a collection was deleted. The goroutine may have written rows for it
-	// since.
+	// dropped is true after a collection was deleted. The background goroutine may have written rows for the collection
+	// since, which it must sweep.
 	dropped bool
 
-	// work wakes the goroutine that writes segments.
+	// work wakes the background goroutine.
 	work chan struct{}
-	// sketching has the sketches that the goroutine will make, which take up to sketchLimit bytes.
+	// signatureRequests queues the blocks of phrase signatures for the background goroutine to build. All blocks
+	// together take at most signatureLimit bytes.
 	signatureRequests chan signatureRequest
 	signatureLimit    int64
 	stop              context.CancelFunc
 	done              chan struct{}
 }
 
-// collectionWords are the text indexes of a collection. Indexes.mu guards it.
+// collectionIndexes are the text indexes of a collection. Indexes.mu guards the fields.
 type collectionIndexes struct {
 	analyzer string // of the collection; an index may still have the previous one
 	// damaged is true if a verification found that current doesn't match the texts.
@@ -167,24 +170,24 @@ type Index struct {
 	oldTitles atomic.Bool
 	// building is true while old texts are missing and the counts are wrong.
 	building atomic.Bool
-	// The rebuild must index the texts with numbers below old, and has those below done.
+	// A rebuild must index the texts with numbers below old, and has indexed those below done.
 	old  uint64
 	done atomic.Uint64
 
 	signatures signatureCache
 
-	// mu is held to replace the state, and to change its last delta or removed.
+	// mu is held to replace the state, and to change its last delta or its tombstones.
 	mu    sync.Mutex
 	state atomic.Pointer[indexState]
 	// total and owners belong to the last commit. Only commits use them.
 	total  Counts
 	owners uint32 // the last number given to an owner
-	// segments is the last number given to a segment. Only the goroutine uses it.
+	// segments is the last id given to a segment. Only the background goroutine uses it.
 	segments uint32
 }
 
-// content is what an index has. Changes replace it, except those to the last delta and to
-// removed.
+// indexState lists the parts of an index. It is copy-on-write, except that commits add to the last delta and to the
+// tombstones.
 type indexState struct {
 	segments   []*SegmentRecord
 	deltas     []*text.Delta // new texts are added to the last one
@@ -194,15 +197,15 @@ type indexState struct {
 func newIndex(coll, build uint32, analyzer string, first uint64) (*Index, error) {
 	a, err := text.New(analyzer)
 	if err != nil {
-		return nil, fmt.Errorf("textindex: index the words of collection %d: %w", coll, err)
+		return nil, fmt.Errorf("textindex: create the index of collection %d: %w", coll, err)
 	}
 	x := &Index{coll: coll, build: build, analyzer: a, name: analyzer, version: text.Version}
 	x.state.Store(&indexState{deltas: []*text.Delta{text.NewDelta(first)}, tombstones: text.NewTombstones()})
 	return x, nil
 }
 
-// outdated reports whether another index must replace one. It may be that of another release, which splits some texts
-// into other words: searches use it meanwhile, and miss some of those.
+// outdated reports whether x is missing or must be rebuilt. x may come from another release, which tokenizes some texts
+// differently. Searches use it until the rebuild is complete, and may miss some of those texts.
 func (w *Indexes) outdated(x *Index, analyzer string) bool {
 	return x == nil || x.name != analyzer || x.version != text.Version || x.oldTitles.Load() && w.reindexesTitles.Load()
 }
@@ -244,9 +247,10 @@ func (w *Indexes) of(coll uint32) []*Index {
 
 // Stats are statistics of all text indexes.
 type Stats struct {
-	// WordSegments are the segments, and WordDeltaBytes the parts that are only in memory.
+	// WordSegments is the number of segments, and WordDeltaBytes the size of the deltas. The names follow the released
+	// metrics, which call the inverted index "words".
 	WordSegments, WordDeltaBytes uint64
-	// WordCacheBytes are cached postings and sketches.
+	// WordCacheBytes is the size of the cached posting lists and phrase signatures.
 	WordCacheBytes uint64
 	// Reindexing is the number of collections whose text index is being rebuilt.
 	Reindexing uint64

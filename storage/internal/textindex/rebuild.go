@@ -14,9 +14,9 @@ import (
 // ownersAtOnce is how many owners' counts are written at once, while commits wait.
 const ownersAtOnce = 500
 
-// rebuild creates a new text index for a collection, because the analyzer changed or because there
-// is no usable index. Searches use the old one until the new one is complete. Commits update both
-// from the moment at which the view is made, so the rebuild must add exactly the texts of the view.
+// rebuild creates a new text index for a collection, because the analyzer changed or because there is no usable index.
+// Searches use the old index until the new index is complete. Commits update both indexes from the moment at which the
+// rebuild opens its view, so the rebuild must add exactly the texts of that view.
 func (w *Indexes) rebuild(ctx context.Context, id uint32, c *collectionIndexes, analyzer string) error {
 	r, err := w.newRebuild(ctx, id, c, analyzer)
 	if err != nil || r == nil {
@@ -73,8 +73,8 @@ type rebuilding struct {
 	owners     map[snippet.Owner]*Counts
 }
 
-// newRebuild starts a new index, which commits update from now on, and makes a view of the texts
-// before. It returns nil if the collection was deleted.
+// newRebuild starts a new index, which commits update from now on, and opens a view of the texts committed so far. It
+// returns nil if the collection was deleted.
 func (w *Indexes) newRebuild(ctx context.Context, id uint32, c *collectionIndexes, analyzer string) (*rebuilding, error) {
 	_, release := w.db.Hold()
 	defer release()
@@ -119,7 +119,7 @@ func (r *rebuilding) run() error {
 		delta = nil
 		return r.segment(full)
 	}
-	err := r.texts(func(number uint64, owner uint32, list text.Tokens) error {
+	err := r.texts(func(number uint64, owner uint32, tokens text.Tokens) error {
 		// Between two texts there may be millions of unused numbers.
 		if delta != nil && (number-delta.First >= uint64(r.segmentSnippets) || delta.Bytes() >= deltaBytes) {
 			if err := write(); err != nil {
@@ -132,7 +132,7 @@ func (r *rebuilding) run() error {
 		if delta == nil {
 			delta = text.NewDelta(number)
 		}
-		delta.Add(number, owner, list)
+		delta.Add(number, owner, tokens)
 		return nil
 	})
 	if err != nil {
@@ -147,12 +147,12 @@ func (r *rebuilding) run() error {
 	return r.finish()
 }
 
-// texts calls fn with the words of each text of the view, and counts them.
-func (r *rebuilding) texts(fn func(number uint64, owner uint32, list text.Tokens) error) error {
-	count := func(t *Text, owner uint32, list text.Tokens) error {
-		r.owners[t.Owner].add(Counts{Snippets: 1, tokens: int64(list.Count)})
+// texts calls fn with the tokens of each text of the view, and adds the text to its owner's counts.
+func (r *rebuilding) texts(fn func(number uint64, owner uint32, tokens text.Tokens) error) error {
+	count := func(t *Text, owner uint32, tokens text.Tokens) error {
+		r.owners[t.Owner].add(Counts{Snippets: 1, tokens: int64(tokens.Count)})
 		r.x.done.Store(t.Number + 1)
-		return fn(t.Number, owner, list)
+		return fn(t.Number, owner, tokens)
 	}
 	return r.x.texts(r.ctx, r.view, 0, r.collection.NextSnippet, r.number, count)
 }
@@ -191,11 +191,11 @@ func (r *rebuilding) number(o snippet.Owner) (uint32, error) {
 func (r *rebuilding) segment(delta *text.Delta) error {
 	record := &SegmentRecord{From: delta.First, To: delta.First + uint64(delta.Snippets())}
 	out := r.newSegment(r.x, record)
-	err := delta.Each(func(word string, groups []text.Group) error {
+	err := delta.Each(func(term string, groups []text.Group) error {
 		if err := r.ctx.Err(); err != nil {
 			return err
 		}
-		return out.writeTerm(word, groups)
+		return out.writeTerm(term, groups)
 	})
 	if err != nil {
 		return err
@@ -220,9 +220,8 @@ func (r *rebuilding) countVectors() error {
 	return err
 }
 
-// finish adds the view's counts to those of later commits, and marks the index as complete. The
-// same write removes the record of the old one, so after a crash there is exactly one index, with
-// all commits.
+// finish adds the view's counts to those of later commits, and marks the index as complete. The same write removes the
+// record of the old index, so after a crash there is exactly one index, with all commits.
 func (r *rebuilding) finish() error {
 	for owners := range slices.Chunk(slices.Collect(maps.Keys(r.owners)), ownersAtOnce) {
 		if err := r.addCounts(owners); err != nil {

@@ -23,13 +23,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// WordsRecord describes an index of a collection's words. It belongs to one
+// WordsRecord describes the inverted index of a collection. It belongs to one
 // node: the state hash does not count it, and another node's may differ.
 type WordsRecord struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Analyzer string                 `protobuf:"bytes,1,opt,name=analyzer,proto3" json:"analyzer,omitempty"`
-	Version  uint32                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // text.Version of who built it
-	// complete: it has all texts. Else it is thrown away at the next start.
+	Version  uint32                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // text.Version of the release that built it
+	// complete means that all texts are indexed. A restart drops an incomplete index.
 	Complete bool `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
 	// covered is the first number that is in no segment: a start reads the texts
 	// from there on.
@@ -104,7 +104,7 @@ func (x *WordsRecord) GetSegments() []*SegmentRecord {
 	return nil
 }
 
-// SegmentRecord is a part of the index that does not change any more. It has
+// SegmentRecord describes a segment, an immutable part of the index. It has
 // the snippets with the numbers from..to-1 that were there when it was written.
 type SegmentRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`

@@ -21,8 +21,8 @@ const (
 	// deltaSnippets is the size at which a delta becomes a segment. Merging such segments twice,
 	// eight at a time, results in maxSegmentSnippets.
 	deltaSnippets = 1 << 14
-	// deltaBytes limits the deltas of all collections together, which a restart has to index again.
-	// Above it, the largest become segments.
+	// deltaBytes limits the deltas of all collections together, because a restart has to index their texts again. Above
+	// the limit, the largest deltas are flushed.
 	deltaBytes = 64 << 20
 	// mergeSegments is how many segments of similar size are merged into one.
 	mergeSegments = 8
@@ -152,13 +152,12 @@ func (w *Indexes) loadCollection(v View, c *snippet.Collection) error {
 	}
 }
 
-// damaged logs that an index must be rebuilt. Nothing is lost, because it is derived from the
-// texts.
+// logDamage logs that an index must be rebuilt. No data is lost, because the index is derived from the texts.
 func (w *Indexes) logDamage(c *snippet.Collection, err error) {
 	w.log.Error("the text index of a collection is damaged and will be rebuilt", "collection", c.Name, "err", err)
 }
 
-// drop deletes an index that nobody uses.
+// drop deletes the rows of an index that is no longer in use.
 func (w *Indexes) drop(coll, build uint32) error {
 	return w.deleteRows(appendRowKey(nil, coll, build, 0), appendRowKey(nil, coll, build+1, 0))
 }
@@ -216,19 +215,19 @@ func (w *Indexes) loadIndex(v View, c *snippet.Collection, build uint32, r *Word
 		return counts.number, nil
 	}
 	return x, x.texts(context.Background(), v, r.Covered, math.MaxUint64, numberOf,
-		func(t *Text, owner uint32, list text.Tokens) error {
-			state.deltas[0].Add(t.Number, owner, list)
+		func(t *Text, owner uint32, tokens text.Tokens) error {
+			state.deltas[0].Add(t.Number, owner, tokens)
 			return nil
 		})
 }
 
-// eachRemoved calls fn for the removed snippets with numbers in [from, to).
+// eachTombstone calls fn for the stored tombstones with numbers in [from, to).
 func (x *Index) eachTombstone(r Reader, from, to uint64, fn func(number, position uint64)) error {
 	lo, hi := x.tombstoneKey(nil, from), x.tombstoneKey(nil, to)
 	var err error
 	for key, row := range r.All(context.Background(), lo, hi, &err) {
 		if len(row) != 8 {
-			return fmt.Errorf("textindex: read a removed snippet: %d bytes: %w", len(row), snippet.ErrCorrupt)
+			return fmt.Errorf("textindex: read a tombstone: %d bytes: %w", len(row), snippet.ErrCorrupt)
 		}
 		fn(binary.BigEndian.Uint64(key[len(key)-8:]), binary.BigEndian.Uint64(row))
 	}
@@ -259,11 +258,11 @@ func (w *Indexes) dropSegments(v View, x *Index, live []*SegmentRecord) error {
 	return nil
 }
 
-// texts calls fn with the words of each text with a number in [from, to), in order. It calls numberOf once for each
+// texts calls fn with the tokens of each text with a number in [from, to), in order. It calls numberOf once for each
 // owner.
 func (x *Index) texts(
 	ctx context.Context, v View, from, to uint64, numberOf func(snippet.Owner) (uint32, error),
-	fn func(t *Text, owner uint32, list text.Tokens) error,
+	fn func(t *Text, owner uint32, tokens text.Tokens) error,
 ) error {
 	analyzer, err := text.New(x.name)
 	if err != nil {
@@ -279,16 +278,16 @@ func (x *Index) texts(
 			}
 			numbers[t.Owner] = owner
 		}
-		var list text.Tokens
-		buf, list = analyzer.AppendTokens(buf[:0], t.Title, t.Content)
-		if err := fn(t, owner, list); err != nil {
+		var tokens text.Tokens
+		buf, tokens = analyzer.AppendTokens(buf[:0], t.Title, t.Content)
+		if err := fn(t, owner, tokens); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-// run writes segments until the database is closed.
+// run is the background goroutine. It ends when the database is closed.
 func (w *Indexes) run(ctx context.Context) {
 	defer close(w.done)
 	for {
@@ -296,9 +295,9 @@ func (w *Indexes) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-w.work:
-		case wanted := <-w.signatureRequests:
-			if err := w.buildSignatureBlock(ctx, wanted); err != nil && ctx.Err() == nil {
-				w.log.Error("searches for phrases stay slow, because texts can't be read", "err", err)
+		case request := <-w.signatureRequests:
+			if err := w.buildSignatureBlock(ctx, request); err != nil && ctx.Err() == nil {
+				w.log.Error("phrase searches stay slow: the texts for their signatures can't be read", "err", err)
 			}
 			continue
 		}
@@ -310,8 +309,8 @@ func (w *Indexes) run(ctx context.Context) {
 	}
 }
 
-// tidy writes full deltas, merges segments, rebuilds indexes and deletes old rows, until nothing is
-// left to do.
+// maintain flushes full deltas, merges segments, rebuilds indexes and deletes obsolete rows, until nothing is left to
+// do.
 func (w *Indexes) maintain(ctx context.Context) error {
 	for again := true; again; {
 		if err := w.flushFull(ctx); err != nil {
@@ -376,11 +375,11 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 	segment := &SegmentRecord{From: delta.First, To: delta.First + uint64(delta.Snippets())}
 	out := w.newSegment(x, segment)
 	removed := x.state.Load().tombstones
-	err := delta.Each(func(word string, groups []text.Group) error {
+	err := delta.Each(func(term string, groups []text.Group) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		return out.writeTerm(word, withoutDeleted(groups, removed, at))
+		return out.writeTerm(term, withoutDeleted(groups, removed, at))
 	})
 	if err != nil {
 		return err
@@ -388,7 +387,7 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 	w.keepSignatures(x, delta.Signatures())
 	return w.install(x, out, at, func(s *indexState) {
 		s.deltas = s.deltas[1:]
-		if segment.Bytes > 0 { // otherwise all its snippets were removed
+		if segment.Bytes > 0 { // otherwise all its snippets were deleted
 			s.segments = append(slices.Clone(s.segments), segment)
 		}
 	})
@@ -436,7 +435,7 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 	return nil
 }
 
-// without drops the postings of snippets that are removed at a position.
+// withoutDeleted drops the postings of snippets that are deleted at a position.
 func withoutDeleted(groups []text.Group, removed *text.Tombstones, at uint64) []text.Group {
 	kept := groups[:0]
 	for _, g := range groups {
@@ -448,8 +447,9 @@ func withoutDeleted(groups []text.Group, removed *text.Tombstones, at uint64) []
 	return kept
 }
 
-// install makes a written segment part of the index: first in its record, which counts after a
-// crash, and then in the state for new searches (W2).
+// install makes a written segment part of the index: first in the stored record, which a restart reads, and then in the
+// state for new searches (W2). It drops the segment's tombstones up to position at, whose snippets the segment doesn't
+// contain.
 func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*indexState)) error {
 	if err := out.close(); err != nil {
 		return err
@@ -486,9 +486,9 @@ func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*
 	return nil
 }
 
-// mergeable returns the range of segments to merge, [from, to), which may be empty. It chooses
-// neighbours of similar size, so that each posting is rewritten only a few times, or a single
-// segment of which many snippets were removed.
+// mergeable is the merge policy. It returns the range of segments to merge, [from, to), which may be empty. It chooses
+// adjacent segments of similar size (a tiered policy), so that each posting is rewritten only a few times, or a single
+// segment with many tombstones.
 func (w *Indexes) mergeable(x *Index) (from, to int) {
 	state := x.state.Load()
 	level := func(s *SegmentRecord) int {
@@ -545,10 +545,10 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		word, ok := "", false
+		term, ok := "", false
 		for _, r := range readers {
-			if r.ok && (!ok || r.term < word) {
-				word, ok = r.term, true
+			if r.ok && (!ok || r.term < term) {
+				term, ok = r.term, true
 			}
 		}
 		if !ok {
@@ -556,13 +556,13 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 		}
 		groups = groups[:0]
 		for _, r := range readers {
-			for r.ok && r.term == word {
+			for r.ok && r.term == term {
 				if groups, err = r.take(groups); err != nil {
 					return err
 				}
 			}
 		}
-		if err := out.writeTerm(word, withoutDeleted(join(groups), state.tombstones, at)); err != nil {
+		if err := out.writeTerm(term, withoutDeleted(join(groups), state.tombstones, at)); err != nil {
 			return err
 		}
 		failpoint.Hit(failpoint.WordsMerge)
@@ -598,7 +598,7 @@ func join(groups []text.Group) []text.Group {
 	return joined
 }
 
-// wordReader reads a segment word by word.
+// termReader reads the rows of a segment in term order.
 type termReader struct {
 	row    func() (key, value []byte, ok bool)
 	stop   func()
@@ -614,11 +614,11 @@ func (r *termReader) next() error {
 	if r.ok = ok; !ok {
 		return r.failed
 	}
-	word, _, found := bytes.Cut(key[r.prefix:], []byte{0})
+	term, _, found := bytes.Cut(key[r.prefix:], []byte{0})
 	if !found || len(value) == 0 {
 		return fmt.Errorf("textindex: read the row %x of a segment: %w", key, snippet.ErrCorrupt)
 	}
-	r.term, r.value = string(word), value[1:]
+	r.term, r.value = string(term), value[1:]
 	return nil
 }
 
@@ -631,9 +631,9 @@ func (r *termReader) take(groups []text.Group) ([]text.Group, error) {
 	return groups, r.next()
 }
 
-// segmentWriter writes the rows of a segment. The key of a word's last row only depends on the
-// word. Most words have a single row, which a search can therefore read without a scan. The first
-// byte of the value says whether there are rows before it.
+// segmentWriter writes the rows of a segment. The key of a term's last row depends only on the term. Most terms have a
+// single row, which a search can therefore read with a point lookup. The first byte of the last row's value says
+// whether the term has other rows.
 type segmentWriter struct {
 	x      *Index
 	record *SegmentRecord
@@ -649,30 +649,30 @@ func (w *Indexes) newSegment(x *Index, record *SegmentRecord) *segmentWriter {
 }
 
 // appendChunkKey appends the key of a row with postings.
-func (x *Index) appendChunkKey(dst []byte, segment uint32, word string, owner uint32, number uint64) []byte {
-	dst = append(append(x.segmentKey(dst, segment), word...), 0)
+func (x *Index) appendChunkKey(dst []byte, segment uint32, term string, owner uint32, number uint64) []byte {
+	dst = append(append(x.segmentKey(dst, segment), term...), 0)
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(dst, owner), number)
 }
 
-func (out *segmentWriter) writeTerm(word string, groups []text.Group) error {
+func (out *segmentWriter) writeTerm(term string, groups []text.Group) error {
 	var waiting text.Chunk
 	flag := byte(0)
 	text.EncodeChunks(groups, func(c text.Chunk) {
 		if waiting.Value != nil {
-			out.put(word, waiting.LastOwner, waiting.LastNumber, 0, waiting.Value)
+			out.put(term, waiting.LastOwner, waiting.LastNumber, 0, waiting.Value)
 			flag = 1
 		}
 		waiting = c
 		waiting.Value = bytes.Clone(c.Value)
 	})
 	if waiting.Value != nil {
-		out.put(word, math.MaxUint32, math.MaxUint64, flag, waiting.Value)
+		out.put(term, math.MaxUint32, math.MaxUint64, flag, waiting.Value)
 	}
 	return out.err
 }
 
-func (out *segmentWriter) put(word string, owner uint32, number uint64, flag byte, value []byte) {
-	out.key = out.x.appendChunkKey(out.key[:0], out.record.Id, word, owner, number)
+func (out *segmentWriter) put(term string, owner uint32, number uint64, flag byte, value []byte) {
+	out.key = out.x.appendChunkKey(out.key[:0], out.record.Id, term, owner, number)
 	out.rows.Put(out.key, []byte{flag}, value)
 	out.record.Bytes += uint64(len(out.key) + len(value))
 	if out.rows.Len() >= segmentBatchBytes {

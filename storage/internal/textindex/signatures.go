@@ -9,46 +9,50 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// SketchSize is how many successive numbers a sketch of texts in segments has. The first one is divisible by it.
+// SignatureBlockSize is how many consecutive snippet numbers a block of phrase signatures covers. A block begins at a
+// multiple of it.
 const SignatureBlockSize = 1 << 14
 
-// sketches are those of the texts in an index's segments. They stay valid, because a number stands for one text
-// forever.
+// signatureCache has the phrase signatures of the texts in an index's segments, in blocks. They never become stale,
+// because a number stands for one text forever.
 //
-// They come from the deltas. Of texts that were there at the start, the goroutine of Indexes makes them. Both go on as
-// long as there is room. When searches for phrases have read sketchReads texts that would be in another one, it is
-// made as well, and those that no search has used for sketchIdle give way.
+// A delta hands its signatures to the cache when it is flushed. For texts that were in segments at startup, the
+// background goroutine builds the blocks. Both stop when the memory limit is reached. After that, a missing block is
+// built once phrase searches have had to read signatureReads of its texts, and blocks that no search has used for
+// signatureIdleTime are evicted to make room.
 type signatureCache struct {
 	mu     sync.Mutex
-	blocks map[uint64]*signatureBlock // by the number of the first text, divided by SketchSize
-	// reads is how many texts were read.
+	blocks map[uint64]*signatureBlock // by the number of the first text, divided by SignatureBlockSize
+	// reads counts, for each missing block, the texts that searches had to read.
 	reads map[uint64]int
 }
 
 type signatureBlock struct {
 	*text.PhraseSignatures
-	complete bool      // it has all its texts
-	used     time.Time // by a search; guarded by sketches.mu
+	complete bool      // it covers its whole range
+	used     time.Time // the last use by a search; guarded by signatureCache.mu
 }
 
-// sketchIdle is long, because making a sketch takes much more time than it saves a search. If there isn't room for all
-// that searches use, they would replace each other forever.
+// signatureIdleTime is long, because building a block costs much more than it saves a single search. With a short time,
+// the cache would thrash whenever the blocks in use don't all fit.
 const signatureIdleTime = 10 * time.Minute
 
-// sketchReads is after how many reads a sketch pays off: making it takes as long as some thousand.
+// signatureReads is the number of reads after which a block is likely to pay off. Building one takes as long as a few
+// thousand reads.
 const signatureReads = 500
 
-// sketchShare is the part of Options.CacheBytes for sketches, one in so many.
+// Phrase signatures get 1/signatureShare of Options.CacheBytes.
 const signatureShare = 4
 
-// sketchOf is a sketch that is wanted.
+// signatureRequest asks the background goroutine to build a block.
 type signatureRequest struct {
 	x        *Index
 	block    uint64
-	bySearch bool // by a search
+	bySearch bool // a search needs the block, so idle blocks may be evicted for it
 }
 
-// sketch returns the sketch that a text is in, or nil. Searches ask for ascending numbers.
+// signatures returns the phrase signatures that cover a text, or nil. It remembers the result, because searches call it
+// with ascending numbers.
 func (s *Search) signatures(deltas []*text.Delta, number uint64) *text.PhraseSignatures {
 	if s.lastSignatures != nil && s.lastSignatures.Has(number) {
 		return s.lastSignatures
@@ -59,43 +63,44 @@ func (s *Search) signatures(deltas []*text.Delta, number uint64) *text.PhraseSig
 			return s.lastSignatures
 		}
 	}
-	own, at := &s.x.signatures, number/SignatureBlockSize
-	own.mu.Lock()
-	defer own.mu.Unlock()
-	if made := own.blocks[at]; made != nil && made.Has(number) {
-		made.used = time.Now()
-		s.lastSignatures = made.PhraseSignatures
-		return made.PhraseSignatures
+	cache, at := &s.x.signatures, number/SignatureBlockSize
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if block := cache.blocks[at]; block != nil && block.Has(number) {
+		block.used = time.Now()
+		s.lastSignatures = block.PhraseSignatures
+		return block.PhraseSignatures
 	}
-	if own.reads == nil {
-		own.reads = map[uint64]int{}
+	if cache.reads == nil {
+		cache.reads = map[uint64]int{}
 	}
-	own.reads[at]++
-	if own.reads[at] >= signatureReads && (at+1)*SignatureBlockSize <= s.coll.NextSnippet &&
+	cache.reads[at]++
+	if cache.reads[at] >= signatureReads && (at+1)*SignatureBlockSize <= s.coll.NextSnippet &&
 		s.indexes.requestSignatures(signatureRequest{s.x, at, true}) {
-		own.reads[at] = 0
+		cache.reads[at] = 0
 	}
 	return nil
 }
 
-// want asks for a sketch. If too many are wanted, the answer is false, and searches ask again.
-func (w *Indexes) requestSignatures(one signatureRequest) bool {
+// requestSignatures queues a request. It returns false if the queue is full, in which case a later search repeats the
+// request.
+func (w *Indexes) requestSignatures(request signatureRequest) bool {
 	select {
-	case w.signatureRequests <- one:
+	case w.signatureRequests <- request:
 		return true
 	default:
 		return false
 	}
 }
 
-// wantAll asks for the sketches that end in a segment.
+// requestSegmentSignatures requests the blocks that end in a segment.
 func (w *Indexes) requestSegmentSignatures(x *Index, s *SegmentRecord) {
 	for at := s.From / SignatureBlockSize; at < s.To/SignatureBlockSize; at++ {
 		w.requestSignatures(signatureRequest{x, at, false})
 	}
 }
 
-// Sketch makes the sketches of texts that were there when the indexes were opened, in the background.
+// BuildSignatures builds the phrase signatures of the texts in existing segments, in the background.
 func (w *Indexes) BuildSignatures() {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
@@ -108,54 +113,55 @@ func (w *Indexes) BuildSignatures() {
 	}
 }
 
-// keepSketch adds the sketch of a delta that becomes a segment to those of the index, as far as there is room.
+// keepSignatures adds the signatures of a delta that is being flushed to the index's cache, as far as the memory limit
+// allows.
 func (w *Indexes) keepSignatures(x *Index, delta *text.PhraseSignatures) {
 	room := w.signatureLimit - w.signatureBytes(false)
-	own := &x.signatures
-	own.mu.Lock()
-	defer own.mu.Unlock()
+	cache := &x.signatures
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
 	for at := delta.First / SignatureBlockSize; at*SignatureBlockSize < delta.End(); at++ {
-		had := own.blocks[at]
-		if had == nil {
-			had = &signatureBlock{PhraseSignatures: &text.PhraseSignatures{First: at * SignatureBlockSize}}
+		old := cache.blocks[at]
+		if old == nil {
+			old = &signatureBlock{PhraseSignatures: &text.PhraseSignatures{First: at * SignatureBlockSize}}
 		}
 		end := min((at+1)*SignatureBlockSize, delta.End())
-		if !delta.Has(had.End()) || had.End() >= end {
-			continue // texts before those of the delta are missing, or none is
+		if !delta.Has(old.End()) || old.End() >= end {
+			continue // the block ends before the delta begins, or already covers the delta
 		}
-		longer := had.Extend(delta, end)
-		if room -= int64(longer.Bytes() - had.Bytes()); room < 0 {
+		longer := old.Extend(delta, end)
+		if room -= int64(longer.Bytes() - old.Bytes()); room < 0 {
 			return
 		}
-		own.put(at, &signatureBlock{PhraseSignatures: longer, complete: end%SignatureBlockSize == 0, used: had.used})
+		cache.put(at, &signatureBlock{PhraseSignatures: longer, complete: end%SignatureBlockSize == 0, used: old.used})
 	}
 }
 
-// put adds or replaces a sketch. The caller holds mu.
-func (s *signatureCache) put(at uint64, made *signatureBlock) {
+// put adds or replaces a block. The caller holds mu.
+func (s *signatureCache) put(at uint64, block *signatureBlock) {
 	if s.blocks == nil {
 		s.blocks = map[uint64]*signatureBlock{}
 	}
-	s.blocks[at] = made
+	s.blocks[at] = block
 }
 
-// makeSketch makes a sketch, of as many texts as there is room for.
-func (w *Indexes) buildSignatureBlock(ctx context.Context, wanted signatureRequest) error {
-	own := &wanted.x.signatures
-	own.mu.Lock()
-	had := own.blocks[wanted.block]
-	own.mu.Unlock()
-	if had != nil && (had.complete || !wanted.bySearch) {
+// buildSignatureBlock builds a block from the stored texts. The block is incomplete if it reaches the memory limit.
+func (w *Indexes) buildSignatureBlock(ctx context.Context, request signatureRequest) error {
+	cache := &request.x.signatures
+	cache.mu.Lock()
+	old := cache.blocks[request.block]
+	cache.mu.Unlock()
+	if old != nil && (old.complete || !request.bySearch) {
 		return nil
 	}
-	if w.signatureBytes(false) >= w.signatureLimit && (!wanted.bySearch || w.signatureBytes(true) >= w.signatureLimit) {
+	if w.signatureBytes(false) >= w.signatureLimit && (!request.bySearch || w.signatureBytes(true) >= w.signatureLimit) {
 		return nil
 	}
-	own.mu.Lock()
-	delete(own.blocks, wanted.block)
-	own.mu.Unlock()
+	cache.mu.Lock()
+	delete(cache.blocks, request.block)
+	cache.mu.Unlock()
 	room := w.signatureLimit - w.signatureBytes(false)
-	analyzer, err := text.New(wanted.x.name)
+	analyzer, err := text.New(request.x.name)
 	if err != nil {
 		return err
 	}
@@ -164,43 +170,43 @@ func (w *Indexes) buildSignatureBlock(ctx context.Context, wanted signatureReque
 		return err
 	}
 	defer v.Close()
-	first := wanted.block * SignatureBlockSize
-	made := &signatureBlock{PhraseSignatures: &text.PhraseSignatures{First: first}, complete: true}
+	first := request.block * SignatureBlockSize
+	block := &signatureBlock{PhraseSignatures: &text.PhraseSignatures{First: first}, complete: true}
 	var buf []byte
-	for number, content := range v.Contents(ctx, wanted.x.coll, first, first+SignatureBlockSize, &err) {
-		var words text.Tokens
-		buf, words = analyzer.AppendTokens(buf[:0], "", content)
-		if made.Add(number, words); int64(made.Bytes()) > room {
-			made.complete = false
+	for number, content := range v.Contents(ctx, request.x.coll, first, first+SignatureBlockSize, &err) {
+		var tokens text.Tokens
+		buf, tokens = analyzer.AppendTokens(buf[:0], "", content)
+		if block.Add(number, tokens); int64(block.Bytes()) > room {
+			block.complete = false
 			break
 		}
 	}
 	if err != nil {
 		return err
 	}
-	made.Trim()
-	if wanted.bySearch {
-		made.used = time.Now()
+	block.Trim()
+	if request.bySearch {
+		block.used = time.Now()
 	}
-	own.mu.Lock()
-	defer own.mu.Unlock()
-	own.put(wanted.block, made)
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	cache.put(request.block, block)
 	return nil
 }
 
-// sketchBytes returns the memory of all sketches. With drop, it first drops those that no search has used for long.
-func (w *Indexes) signatureBytes(drop bool) (sum int64) {
+// signatureBytes returns the memory of all cached blocks. If evict is true, it first evicts the idle blocks.
+func (w *Indexes) signatureBytes(evict bool) (sum int64) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	for _, c := range w.colls {
 		for _, x := range c.all() {
 			x.signatures.mu.Lock()
-			for at, sketch := range x.signatures.blocks {
-				if drop && time.Since(sketch.used) > signatureIdleTime {
+			for at, block := range x.signatures.blocks {
+				if evict && time.Since(block.used) > signatureIdleTime {
 					delete(x.signatures.blocks, at)
 					continue
 				}
-				sum += int64(sketch.Bytes())
+				sum += int64(block.Bytes())
 			}
 			x.signatures.mu.Unlock()
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// Distrust makes the goroutine rebuild the index of a collection.
+// MarkDamaged makes the background goroutine rebuild the index of a collection.
 func (w *Indexes) MarkDamaged(coll uint32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -31,11 +31,11 @@ type verifier struct {
 	read       func(bytes int) error
 	x          *Index
 	record     *WordsRecord
-	owners     map[snippet.Owner]*Counts // less the counts of the texts
+	owners     map[snippet.Owner]*Counts // the stored counts, minus the texts seen so far
 	tombstones *text.Tombstones
 	buf        []byte
-	// segments and texts are sums of hashes over all words in segments: as found in the segments,
-	// and in the texts.
+	// segments and texts are order-independent checksums of the postings of all segments: one computed from the stored
+	// posting lists, the other from the texts.
 	segments, texts uint64
 }
 
@@ -56,7 +56,7 @@ func Verify(ctx context.Context, view View, c *snippet.Collection, read func(byt
 		return err
 	}
 	if old, err := v.Get(v.x.key(nil, rowOldTitles)); err != nil || old != nil {
-		return err // the words aren't those of today's titles
+		return err // some postings come from old titles, so they can't be compared
 	}
 	if err := v.x.eachTombstone(v, 0, math.MaxUint64, v.tombstones.Mark); err != nil {
 		return err
@@ -131,23 +131,23 @@ func (v *verifier) counts() error {
 // segment reads the postings of one segment.
 func (v *verifier) segment(segment *SegmentRecord) error {
 	lo, hi := v.x.segmentKey(nil, segment.Id), v.x.segmentKey(nil, segment.Id+1)
-	var last []byte // the previous row's word, if more rows of it must follow
+	var last []byte // the previous row's term, if more rows of it must follow
 	var postings []text.Group
 	var err error
 	for key, row := range v.All(v.ctx, lo, hi, &err) {
 		if err := v.read(len(key) + len(row)); err != nil {
 			return err
 		}
-		word, place, found := bytes.Cut(key[len(lo):], []byte{0})
+		term, place, found := bytes.Cut(key[len(lo):], []byte{0})
 		if !found || len(place) != 12 || len(row) == 0 {
 			return damaged("the row %x of a segment", key)
 		}
-		// A search reads the last row of a word first, which says whether there are others.
+		// A search reads the last row of a term first, which says whether there are others.
 		end := binary.BigEndian.Uint64(place[4:]) == math.MaxUint64
-		if last != nil && !bytes.Equal(word, last) || end && (row[0] != 0) != (last != nil) {
-			return damaged("segment %d lacks rows of the word %q", segment.Id, word)
+		if last != nil && !bytes.Equal(term, last) || end && (row[0] != 0) != (last != nil) {
+			return damaged("segment %d lacks rows of the term %q", segment.Id, term)
 		}
-		if last = append(last[:0], word...); end {
+		if last = append(last[:0], term...); end {
 			last = nil
 		}
 		if postings, err = text.DecodeGroups(row[1:], postings[:0]); err != nil {
@@ -160,23 +160,23 @@ func (v *verifier) segment(segment *SegmentRecord) error {
 						segment.From, segment.To)
 				}
 				if !v.tombstones.Has(p.Number, math.MaxUint64) {
-					v.segments += uint64(p.Count) * v.hash(string(word), g.Owner, p.Number, p.Length)
+					v.segments += uint64(p.Count) * v.hash(string(term), g.Owner, p.Number, p.Length)
 				}
 			}
 		}
 	}
 	if err == nil && last != nil {
-		return damaged("segment %d lacks rows of the word %q", segment.Id, last)
+		return damaged("segment %d lacks rows of the term %q", segment.Id, last)
 	}
 	return err
 }
 
-// hash returns the hash of one word in one snippet.
-func (v *verifier) hash(word string, owner uint32, number uint64, length uint32) uint64 {
+// hash returns the hash of one occurrence of a term in a snippet.
+func (v *verifier) hash(term string, owner uint32, number uint64, length uint32) uint64 {
 	v.buf = binary.BigEndian.AppendUint32(v.buf[:0], owner)
 	v.buf = binary.BigEndian.AppendUint64(v.buf, number)
 	v.buf = binary.BigEndian.AppendUint32(v.buf, length)
-	v.buf = append(v.buf, word...)
+	v.buf = append(v.buf, term...)
 	return xxhash.Sum64(v.buf)
 }
 
@@ -188,17 +188,17 @@ func (v *verifier) compare(c *snippet.Collection) error {
 		}
 		return 0, damaged("the owner %v has texts and no number", o)
 	}
-	err := v.x.texts(v.ctx, v, 0, math.MaxUint64, numberOf, func(t *Text, owner uint32, list text.Tokens) error {
+	err := v.x.texts(v.ctx, v, 0, math.MaxUint64, numberOf, func(t *Text, owner uint32, tokens text.Tokens) error {
 		if v.tombstones.Has(t.Number, math.MaxUint64) {
 			return damaged("the snippet %d is there, and marked as removed", t.Number)
 		}
-		v.owners[t.Owner].add(Counts{Snippets: -1, tokens: -int64(list.Count)})
+		v.owners[t.Owner].add(Counts{Snippets: -1, tokens: -int64(tokens.Count)})
 		if t.Number < v.record.Covered {
-			list.Each(func(word []byte, times uint32) {
-				v.texts += uint64(times) * v.hash(string(word), owner, t.Number, uint32(list.Count))
+			tokens.Each(func(term []byte, times uint32) {
+				v.texts += uint64(times) * v.hash(string(term), owner, t.Number, uint32(tokens.Count))
 			})
 		}
-		return v.read(list.Count)
+		return v.read(tokens.Count)
 	})
 	if err != nil {
 		return err
@@ -218,7 +218,7 @@ func (v *verifier) compare(c *snippet.Collection) error {
 		}
 	}
 	if v.segments != v.texts {
-		return damaged("the words in the segments are not those of the texts")
+		return damaged("the terms in the segments are not those of the texts")
 	}
 	return nil
 }
