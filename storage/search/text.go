@@ -120,12 +120,11 @@ func (x *searcher) topTexts(want int) (hits []rank.Scored, cut bool, err error) 
 	}
 	top := rank.NewTop(want)
 	x.index.AlwaysScored = slices.Sorted(maps.Keys(x.textScores))
-	err = x.index.Search(x.ctx, x.textQuery, func(hits []text.Hit) (floor float64) {
+	err = x.index.Search(x.ctx, x.textQuery, want, func(hits []text.Hit) {
 		for _, hit := range hits {
 			top.Add(rank.Scored{Number: hit.Number, Score: hit.Score})
 			x.textScores.offer(hit.Number, hit.Score)
 		}
-		return top.Floor()
 	})
 	if broad, ok := errors.AsType[*text.TooBroadError](err); ok {
 		err = &snippet.FieldError{Field: "text", Reason: "can't be searched for: " + broad.Reason}

@@ -23,9 +23,9 @@ const (
 // the error reveals nothing about others.
 const (
 	maxGathered   = 1 << 20 // snippets with the phrase or prefix, which are held in memory
-	maxPhraseRead = 100_000 // texts to read, because they have all words of the phrase
-	likelyPhrases = 20_000  // texts that are read if there are more
-	maxPrefix     = 10_000  // words with the prefix
+	maxPhraseRead = 100_000 // candidates to verify, which have all terms of a phrase
+	likelyPhrases = 20_000  // candidates that are verified if there are more
+	maxPrefix     = 10_000  // terms with the prefix
 )
 
 // TooBroadError means that a clause exceeds a limit.
@@ -33,155 +33,149 @@ type TooBroadError struct{ Reason string }
 
 func (e *TooBroadError) Error() string { return e.Reason }
 
-// Part is a delta or a segment, limited to some owners. It may still have removed snippets.
+// Part is a segment or a range of a delta, limited to some owners. It may still contain deleted snippets.
 type Part interface {
 	// Numbers returns the range of its snippets' numbers, [from, to).
 	Numbers() (from, to uint64)
-	// Postings returns the postings of a word. They are shared with other searches, or made in memory.
-	Postings(word string, memory *Arena) (PostingList, error)
-	// WordsWith returns the words with a prefix.
+	// Postings returns the posting list of a term. The list is shared with other searches, or built in the arena.
+	Postings(term string, arena *Arena) (PostingList, error)
+	// TermsWithPrefix returns the terms that begin with a prefix. The caller must not change the result.
 	TermsWithPrefix(prefix string) ([]string, error)
 }
 
-// Index is the index at a position, limited to some owners.
+// Index is the inverted index as one search sees it: at a position, and limited to some owners.
 type Index struct {
-	Analyzer   *Analyzer
+	Analyzer *Analyzer
+	// Parts are sorted by their numbers, and don't overlap.
 	Parts      []Part
 	Tombstones *Tombstones
 	Position   uint64
-	// Snippets and Words are the numbers of these owners' snippets and words.
+	// Snippets and Tokens are the numbers of these owners' snippets and of their plain tokens.
 	Snippets, Tokens uint64
-	// All, if not nil, are the counts of all indexes that are searched together, which include this one. Scores follow
-	// from them.
+	// Global, if not nil, has the statistics of all shards that are searched together, including this index. BM25 then
+	// uses them instead of this index's own.
 	Global *Counts
 	// Text reads the text of a snippet.
 	Text func(number uint64) (string, error)
-	// Sketch, if not nil, returns the sketch that a text is in, or nil.
+	// Signatures, if not nil, returns the phrase signatures that cover a snippet, or nil.
 	Signatures func(number uint64) *PhraseSignatures
-	// Title reads the title of its document. It is nil if the index has no titles.
+	// Title reads the title of a snippet's document. It is nil if the index has no titles.
 	Title func(number uint64) (string, error)
-	// Only and Filter, if not nil, limit the hits to some snippets. Other snippets are skipped before they are scored.
-	// Only is a sorted list, for small or sparse sets. If both are set, a hit must be in both. Neither changes the BM25
-	// statistics, so a snippet has the same score with and without a filter.
+	// Only and Filter, if not nil, limit the hits to some snippets. Only is a sorted list of distinct numbers, for small
+	// or sparse sets. If both are set, a hit must be in both. Neither changes the BM25 statistics, so a snippet has the
+	// same score with and without a filter.
 	Only   []uint64
 	Filter *bitset.Set
 	// AlwaysScored are the sorted numbers of snippets that are reported however low their score is, provided that they
 	// match the query and pass the filter.
 	AlwaysScored []uint64
-	// Partial is set by Search: it has looked for a phrase of common words only where that is likeliest.
+	// Partial is set by Search if a phrase had so many candidates that only the likeliest were verified.
 	Partial bool
-	// Highest is set by Search: the score of a snippet that has each word of the query any number of times, in one form.
+	// Highest is set by Search. It is the limit of the score of a snippet that contains one form of every query term
+	// arbitrarily often.
 	Highest float64
 }
 
-// Hit is a found snippet.
+// Hit is a snippet that matches a query.
 type Hit struct {
 	Number uint64
 	Score  float64
 }
 
-// Search finds the snippets that match the query, and calls fn with them in any order. fn returns the
-// score below which it needs no more hits, so that Search can skip most of them. The score is the sum
-// over the query's clauses of
+// Search ranks the snippets that match the query with BM25. It passes to fn, in any order and in several calls, the k
+// best hits, all hits that tie with the k-th, and the hits in AlwaysScored. It may pass other hits too, but none twice.
+// fn must not keep the slice. The score is the sum over the query's clauses of
 //
 //	idf · f · (k1 + 1) / (f + k1 · (1 − b + b · length/average))
 //
-// halved for function words, where f is how often the clause is in the snippet and its title, idf is ln(1 + (N − n + 0.5)/(n + 0.5)), N is
-// the number of snippets, and n the number of those with the clause. The order of the additions
-// doesn't depend on the parts, so every node computes exactly the same scores. fn must not keep the
-// hits. Errors include *TooBroadError.
-func (ix *Index) Search(ctx context.Context, q *Query, fn func([]Hit) (floor float64)) error {
+// halved for stop words, where f is the clause's frequency in the snippet and its title, idf is
+// ln(1 + (N − n + 0.5)/(n + 0.5)), N is the number of snippets, and n the number of those that match the clause. The
+// order of the additions doesn't depend on the parts, so every node computes exactly the same scores. Errors include
+// *TooBroadError.
+func (ix *Index) Search(ctx context.Context, q *Query, k int, fn func([]Hit)) error {
 	s := ix.begin(ctx)
-	defer s.end()
-	return s.run(q, fn)
+	err := s.run(q, k, fn)
+	s.end() // not deferred: after a panic, the accumulators may not be zero, so the search must not be reused
+	return err
 }
 
-func (s *search) run(q *Query, fn func([]Hit) (floor float64)) error {
+func (s *search) run(q *Query, k int, fn func([]Hit)) error {
 	s.Highest = 0
-	for _, c := range q.Clauses {
-		terms, highest, err := s.alternatives(c)
+	for i := range q.Clauses {
+		first := len(s.terms)
+		highest, err := s.addForms(&q.Clauses[i])
 		if err != nil {
 			return err
 		}
 		s.Highest += highest
-		for _, t := range terms {
-			if t.docFreq > 0 || t.Must {
-				s.terms = append(s.terms, t)
-			}
-		}
+		kept := slices.DeleteFunc(s.terms[first:], func(t term) bool { return t.docFreq == 0 && !t.Must })
+		s.terms = s.terms[:first+len(kept)]
 	}
 	s.dropLightestTerms()
-	// Start with the rarest required clause, because snippets without it can be skipped. This is
-	// also the order of the additions, so it must only depend on the state.
-	slices.SortStableFunc(s.terms, func(a, b term) int { return cmp.Compare(a.order(), b.order()) })
-	for i := range s.terms {
-		if !s.terms[i].Not {
-			s.byWeight = append(s.byWeight, &s.terms[i])
-		}
+	// The rarest required clause comes first, because snippets without it can be skipped. This is also the order of the
+	// additions, so it must only depend on the replicated state.
+	if slices.ContainsFunc(s.terms, func(t term) bool { return t.Must }) {
+		slices.SortStableFunc(s.terms, func(a, b term) int { return cmp.Compare(a.order(), b.order()) })
 	}
-	if len(s.byWeight) == 0 {
-		return nil
-	}
-	slices.SortFunc(s.byWeight, func(a, b *term) int { return cmp.Compare(a.weight, b.weight) })
-	// The last parts are the smallest. They raise the floor for the others.
-	for i, part := range slices.Backward(s.Parts) {
-		if err := s.rank(i, part, fn); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.rank(k, fn)
 }
 
-// search is one call of Search or Count.
+// search is the state of one call of Search or Count. It is pooled, so that a search allocates next to nothing.
 type search struct {
 	*Index
 	ctx context.Context
-	// snippets is how many there are, and average how many words they have.
+	// snippets is N in BM25, and average is the average length of a snippet.
 	snippets, average float64
-	// removed has the removed snippets of each part, by page (Removed.In).
-	removed [][]uint64
-	terms   []term
-	// byWeight are the terms that snippets may have, the lightest first.
-	byWeight []*term
-	// floor is the score below which hits aren't needed.
-	floor float64
-	// phraseTexts is how many texts were read to find phrases.
+	// hasTombstones says for each part whether it may contain deleted snippets.
+	hasTombstones []bool
+	terms         []term
+	// lists is the storage for the terms' parts.
+	lists []partPostings
+	// phraseTexts is the number of candidates that were verified for phrases.
 	phraseTexts int
-	// memory has lists that belong to the search, and comes from the pool. keeps is how many postings it may have when
-	// the ranking begins.
-	arena   *Arena
+	// maxKept is how many postings the arena may hold when the ranking begins.
 	maxKept int
+
+	arena  Arena
+	ranker ranker
 }
 
+var searches = sync.Pool{New: func() any { return new(search) }}
+
 func (ix *Index) begin(ctx context.Context) *search {
-	s := &search{Index: ix, ctx: ctx, average: 1, floor: math.Inf(-1), arena: arenas.Get().(*Arena), maxKept: maxKept}
+	s := searches.Get().(*search)
+	s.Index, s.ctx, s.phraseTexts, s.maxKept = ix, ctx, 0, maxKept
+	s.hasTombstones = s.hasTombstones[:0]
 	for _, part := range ix.Parts {
-		from, to := part.Numbers()
-		s.removed = append(s.removed,
-			ix.Tombstones.Bitmap(from/blockSize*blockSize, (to+blockSize-1)/blockSize*blockSize, ix.Position))
+		s.hasTombstones = append(s.hasTombstones, ix.Tombstones.mayHave(part.Numbers()))
 	}
-	snippets, words := ix.Snippets, ix.Tokens
+	snippets, tokens := ix.Snippets, ix.Tokens
 	if ix.Global != nil {
-		snippets, words = ix.Global.Snippets, ix.Global.Tokens
+		snippets, tokens = ix.Global.Snippets, ix.Global.Tokens
 	}
-	s.snippets = float64(snippets)
-	if snippets > 0 && words > 0 {
-		s.average = float64(words) / s.snippets
+	s.snippets, s.average = float64(snippets), 1
+	if snippets > 0 && tokens > 0 {
+		s.average = float64(tokens) / s.snippets
 	}
 	return s
 }
 
+// end returns the search to the pool, without references to the index, unless its buffers have grown too large.
 func (s *search) end() {
 	s.arena.truncate(listSize{})
+	s.ranker.dropPending()
+	clear(s.terms)
+	clear(s.lists)
+	s.Index, s.ctx, s.ranker.rankerQuery, s.terms, s.lists = nil, nil, rankerQuery{}, s.terms[:0], s.lists[:0]
 	if cap(s.arena.made.postings) <= maxKept && cap(s.arena.Scratch) <= maxKept/4 {
-		arenas.Put(s.arena)
+		searches.Put(s)
 	}
 }
 
-// maxRanked is how many words of a query count. A page of text has more.
+// maxRanked is how many optional terms of a query count. A page of text has more.
 const maxRanked = 128
 
-// shorten drops the words that say least.
+// dropLightestTerms drops optional terms with the lowest weights, until at most maxRanked are left.
 func (s *search) dropLightestTerms() {
 	if len(s.terms) <= maxRanked {
 		return
@@ -203,30 +197,24 @@ func (s *search) dropLightestTerms() {
 	})
 }
 
-// maxKept is how many postings of its own a search keeps. Each has 4 bytes.
+// maxKept is how many postings a search keeps in its arena. Each takes 4 bytes.
 const maxKept = 1 << 22
 
-var arenas = sync.Pool{New: func() any { return new(Arena) }}
-
-// term is a clause with its postings.
+// term is one form of a clause, with its posting lists. Prefixes and phrases are terms too, with computed lists.
 type term struct {
 	Clause
-	docFreq int // the number of snippets that have it
-	// weight is what it adds to a score at most.
+	docFreq int // the number of snippets that match
+	// weight is the upper limit of what the term adds to a score: idf · (k1 + 1), times the clause's factors.
 	weight float64
-	// parts has the postings of each part.
+	// parts has the posting list of each part.
 	parts []partPostings
 
-	// list has those of the part that is ranked, or of some of its pages, and next is the index of the next page in it.
-	list PostingList
+	// list is the posting list that is being ranked, and next is the index of its next block.
+	list *PostingList
 	next int
-	// postings are those of the page that is ranked, and values what each of their kinds adds to a score: at most most.
-	postings []packed
-	values   []float64
-	most     float64
 }
 
-// turn is the sort key for the order in which terms are ranked.
+// order is the sort key of the terms: required terms by document frequency, and then the others.
 func (t *term) order() int {
 	if t.Must {
 		return t.docFreq
@@ -236,66 +224,75 @@ func (t *term) order() int {
 
 type partPostings struct {
 	PostingList
-	// again is how many there are, if these were too many to keep. Then they must be read again.
-	again int
+	// dropped is the length of the list if it was too large to keep. The ranking must then read it again.
+	dropped int
 }
 
-// alternatives returns the term of a clause, with others for texts that have its word in another form, and the highest
-// score that one form can have.
-func (s *search) alternatives(c Clause) (terms []term, highest float64, err error) {
-	t, err := s.term(c)
-	terms = []term{t}
+// addForms appends the term of a clause to s.terms, followed by terms for the clause's other forms: without accents,
+// and singular or plural. It returns the highest score that a single form can contribute.
+func (s *search) addForms(c *Clause) (highest float64, err error) {
+	t, err := s.term(*c)
+	if err != nil {
+		return 0, err
+	}
+	first := len(s.terms)
+	s.terms = append(s.terms, t)
 	if c.Not || c.OverridesNot {
-		return terms, 0, err
+		return 0, nil
 	}
-	if err != nil || c.operator() || c.StopWord {
-		return terms, t.weight, err
+	if c.operator() || c.StopWord {
+		return t.weight, nil
 	}
-	form := func(word string) (term, error) {
-		other := c
-		other.Terms, other.Unaccented = []string{word}, nil
+	form := func(spelling string) (term, error) {
+		other := *c
+		other.Terms, other.Unaccented = []string{spelling}, nil
 		return s.term(other)
 	}
-	// People type accents or not. A text with the accents has both words, so they share the weight.
-	for _, bare := range c.Unaccented {
-		also, err := form(bare)
+	// Some texts have the accents and some don't. A text with the accents is indexed under both forms, so the forms
+	// share the weight.
+	for _, spelling := range c.Unaccented {
+		unaccented, err := form(spelling)
 		if err != nil {
-			return nil, 0, err
+			return 0, err
 		}
-		if t.docFreq > 0 && also.docFreq > t.docFreq {
-			terms = append(terms, also)
+		if t.docFreq > 0 && unaccented.docFreq > t.docFreq {
+			s.terms = append(s.terms, unaccented)
 		}
 	}
-	highest = t.weight
-	for i := range terms {
-		terms[i].weight /= float64(len(terms))
+	forms := s.terms[first:]
+	for i := range forms {
+		forms[i].weight /= float64(len(forms))
 	}
 	if c.Inflection == "" {
-		return terms, highest, nil
+		return t.weight, nil
 	}
-	// Singular and plural are one word, which is as rare as both together.
-	also, err := form(c.Inflection)
-	if err != nil || also.docFreq == 0 {
-		return terms, highest, err
+	// Singular and plural are one word, whose document frequency is the sum of both.
+	inflected, err := form(c.Inflection)
+	if err != nil || inflected.docFreq == 0 {
+		return t.weight, err
 	}
-	s.weigh(&also, also.docFreq+t.docFreq)
+	s.weigh(&inflected, inflected.docFreq+t.docFreq)
+	highest = inflected.weight
 	if t.docFreq == 0 {
-		return []term{also}, also.weight, nil
+		s.terms = slices.Replace(s.terms, first, len(s.terms), inflected)
+		return highest, nil
 	}
-	for i := range terms {
-		terms[i].weight *= also.weight / highest
+	for i := range forms {
+		forms[i].weight *= inflected.weight / t.weight
 	}
-	highest = also.weight
-	also.weight *= inflectionWeight
-	return append(terms, also), highest, nil
+	inflected.weight *= inflectionWeight
+	s.terms = append(s.terms, inflected)
+	return highest, nil
 }
 
-// otherNumberShare is how much the plural counts if the question has the singular, and the reverse. Between 0.5 and
-// 0.75 there is little difference.
+// inflectionWeight is the factor for the plural of a singular query term, and the reverse. Between 0.5 and 0.75, the
+// quality of the ranking hardly differs.
 const inflectionWeight = 0.5
 
 func (s *search) term(c Clause) (term, error) {
-	t := term{Clause: c, parts: make([]partPostings, len(s.Parts))}
+	used := len(s.lists)
+	s.lists = append(s.lists, make([]partPostings, len(s.Parts))...)
+	t := term{Clause: c, parts: s.lists[used:]}
 	var gathered []Posting
 	var err error
 	switch {
@@ -304,11 +301,11 @@ func (s *search) term(c Clause) (term, error) {
 	case c.Prefix:
 		gathered, err = s.prefix(c.Terms[0], c.Unaccented)
 		if _, broad := errors.AsType[*TooBroadError](err); broad && !c.Must && !c.Not {
-			t.Prefix = false // it is too short for a prefix, but may be a word
-			return s.word(t)
+			t.Prefix = false // too short for a prefix, but it may be a term
+			return s.single(t)
 		}
 	default:
-		return s.word(t)
+		return s.single(t)
 	}
 	for i, part := range s.Parts {
 		from, to := part.Numbers()
@@ -322,9 +319,9 @@ func (s *search) term(c Clause) (term, error) {
 
 func byNumber(p Posting, number uint64) int { return cmp.Compare(p.Number, number) }
 
-// weigh sets the weight of a term that is in n snippets.
+// weigh sets the weight of a term with the document frequency n.
 func (s *search) weigh(t *term, n int) {
-	count := min(float64(n), s.snippets) // those with two forms of a word were counted twice
+	count := min(float64(n), s.snippets) // snippets with two forms of a word were counted twice
 	idf := math.Log(1 + (s.snippets-count+0.5)/(count+0.5))
 	t.docFreq, t.weight = n, idf*(k1+1)*float64(t.Times)
 	if t.StopWord {
@@ -332,8 +329,8 @@ func (s *search) weigh(t *term, n int) {
 	}
 }
 
-// word reads the postings of a single word.
-func (s *search) word(t term) (term, error) {
+// single reads the posting lists of a single term. If no snippet has the term, it tries the unaccented spellings.
+func (s *search) single(t term) (term, error) {
 	n := 0
 	for i, part := range s.Parts {
 		before := s.arena.size()
@@ -341,9 +338,9 @@ func (s *search) word(t term) (term, error) {
 		if err != nil {
 			return t, err
 		}
-		n += s.count(i, &list)
+		n += s.countLive(i, &list)
 		if s.arena.size().postings > s.maxKept {
-			t.parts[i] = partPostings{again: list.Len()}
+			t.parts[i] = partPostings{dropped: list.Len()}
 			s.arena.truncate(before)
 			continue
 		}
@@ -351,70 +348,75 @@ func (s *search) word(t term) (term, error) {
 	}
 	if n = s.globalDocFreq(&t, n); n == 0 && len(t.Unaccented) > 0 {
 		t.Terms, t.Unaccented = t.Unaccented[:1], t.Unaccented[1:]
-		return s.word(t)
+		return s.single(t)
 	}
 	s.weigh(&t, n)
 	return t, nil
 }
 
-// read returns the postings of a word in a part. They may be in s.memory.
-func (s *search) read(part Part, word string) (PostingList, error) {
+// read returns the posting list of a term in a part. The list may be in s.arena.
+func (s *search) read(part Part, term string) (PostingList, error) {
 	if err := s.ctx.Err(); err != nil {
 		return PostingList{}, err
 	}
-	return part.Postings(word, s.arena)
+	return part.Postings(term, &s.arena)
 }
 
-// count returns how many snippets of a list aren't removed.
-func (s *search) count(part int, list *PostingList) int {
-	removed := s.removed[part]
-	if removed == nil {
-		return list.Len()
+// countLive returns how many snippets of a part's posting list aren't deleted.
+func (s *search) countLive(part int, list *PostingList) int {
+	n := list.Len()
+	if !s.hasTombstones[part] {
+		return n
 	}
-	from, _ := s.Parts[part].Numbers()
-	gone := uint64(0)
 	for i := range list.blocks {
-		set := removed[(list.blocks[i].number-from/blockSize)*(blockSize/64):][:blockSize/64]
-		postings, _ := list.block(i)
-		for _, p := range postings {
-			gone += set[p.at/64%(blockSize/64)] >> (p.at % 64) & 1
+		base, block := list.blocks[i].number*blockSize, list.block(i)
+		if block.dense != nil {
+			n -= s.Tombstones.countAmong(base, &block.dense.bits, s.Position)
+			continue
+		}
+		for _, p := range block.postings {
+			if s.Tombstones.Has(base+uint64(p.at), s.Position) {
+				n--
+			}
 		}
 	}
-	return list.Len() - int(gone)
+	return n
 }
 
-// left drops the postings of removed snippets from a list.
+// withoutDeleted drops the postings of deleted snippets from a list.
 func (s *search) withoutDeleted(list []Posting) []Posting {
 	return slices.DeleteFunc(list, func(p Posting) bool { return s.Tombstones.Has(p.Number, s.Position) })
 }
 
-// prefix returns the postings for all words with a prefix, and for some others, together.
+// prefix returns the union of the posting lists of all terms with a prefix and of some other terms. The frequencies in
+// a snippet are added up.
 func (s *search) prefix(prefix string, others []string) ([]Posting, error) {
 	var all []Posting
-	had := map[string]struct{}{}
+	expansions := map[string]struct{}{}
 	for _, part := range s.Parts {
-		words, err := part.TermsWithPrefix(prefix)
+		terms, err := part.TermsWithPrefix(prefix)
 		if err != nil {
 			return nil, err
 		}
-		for _, word := range others {
-			if !strings.HasPrefix(word, prefix) {
-				words = append(words, word)
+		terms = slices.Clip(terms)
+		for _, term := range others {
+			if !strings.HasPrefix(term, prefix) {
+				terms = append(terms, term)
 			}
 		}
-		for _, word := range words {
-			memory, before := s.arena.size(), len(all)
-			list, err := s.read(part, word)
+		for _, term := range terms {
+			arenaSize, before := s.arena.size(), len(all)
+			list, err := s.read(part, term)
 			if err != nil {
 				return nil, err
 			}
 			all = list.appendTo(all)
 			all = all[:before+len(s.withoutDeleted(all[before:]))]
-			s.arena.truncate(memory)
+			s.arena.truncate(arenaSize)
 			if len(all) == before {
 				continue
 			}
-			if had[word] = struct{}{}; len(had) > maxPrefix {
+			if expansions[term] = struct{}{}; len(expansions) > maxPrefix {
 				return nil, &TooBroadError{fmt.Sprintf("more than %d words begin with %q: give more letters",
 					maxPrefix, prefix)}
 			}

@@ -213,27 +213,93 @@ func (d *Delta) Bytes() int {
 	return len(d.snippets)*8 + d.entries*12 + len(d.terms)*perTerm + d.signatures.Bytes()
 }
 
-// Postings returns the postings of a term for the owners' snippets below a number.
-func (d *Delta) Postings(term string, owners *Owners, below uint64, memory *Arena) PostingList {
+// DeltaRange is a Part that has some snippets of a delta. It belongs to one search.
+type DeltaRange struct {
+	*Delta
+	from, to uint64
+	owners   *Owners
+	// owned lists the owners' snippets in the range, as indexes into Delta.snippets. It is built on first use.
+	owned []uint32
+}
+
+// Range returns the owners' snippets with numbers in [from, to). These must be completely added, and
+// First <= from <= to <= First+Snippets().
+func (d *Delta) Range(from, to uint64, owners *Owners) *DeltaRange {
+	return &DeltaRange{Delta: d, from: from, to: to, owners: owners}
+}
+
+// Numbers implements Part.
+func (r *DeltaRange) Numbers() (from, to uint64) { return r.from, r.to }
+
+// Postings implements Part. The list is built in the arena.
+func (r *DeltaRange) Postings(term string, arena *Arena) (PostingList, error) {
 	text := append(make([]byte, 0, padding), term...)
-	d.mu.RLock()
+	r.mu.RLock()
 	var entries []entry
-	if slot := *d.find(text, keyOf(text)); slot > 0 {
-		entries = d.terms[slot-1].entries
+	if slot := *r.find(text, keyOf(text)); slot > 0 {
+		entries = r.terms[slot-1].entries
 	}
-	snippets := d.snippets
-	d.mu.RUnlock()
-	before := memory.size()
-	for _, e := range entries {
-		number := d.First + uint64(e.at)
-		if number >= below {
-			break
-		}
-		if s := snippets[e.at]; owners.Has(s.owner) {
-			memory.add(before, Posting{Number: number, Count: e.count, Length: s.length})
+	snippets := r.snippets
+	r.mu.RUnlock()
+	from, to := uint32(r.from-r.First), uint32(r.to-r.First)
+	if n := len(entries); n > 0 && entries[n-1].at >= to {
+		entries = entries[:seek(entries, to)]
+	}
+	entries = entries[seek(entries, from):]
+
+	postings := arena.Scratch[:0]
+	add := func(e entry) {
+		postings = append(postings, Posting{r.First + uint64(e.at), e.count, snippets[e.at].length})
+	}
+	// Finding the owners' snippets takes a pass over the range, which only a common term justifies.
+	if r.owners != nil && r.owned == nil && len(entries) > int(to-from)/8 {
+		r.owned = []uint32{}
+		for at, s := range snippets[from:to] {
+			if r.owners.Has(s.owner) {
+				r.owned = append(r.owned, from+uint32(at))
+			}
 		}
 	}
-	return memory.since(before)
+	if r.owned != nil && len(entries) > seekCost*len(r.owned) {
+		for _, at := range r.owned {
+			if entries = entries[seek(entries, at):]; len(entries) > 0 && entries[0].at == at {
+				add(entries[0])
+			}
+		}
+	} else {
+		for _, e := range entries {
+			if r.owners.Has(snippets[e.at].owner) {
+				add(e)
+			}
+		}
+	}
+	arena.Scratch = postings
+	return arena.List(postings), nil
+}
+
+// seekCost is how many entries can be scanned in the time of one seek.
+const seekCost = 16
+
+// seek returns the index of the first entry whose snippet is at or after the given one, by galloping search.
+func seek(entries []entry, at uint32) int {
+	end := 1
+	for end < len(entries) && entries[end].at < at {
+		end *= 2
+	}
+	low, high := end/2, min(end, len(entries))
+	for low < high {
+		if middle := (low + high) / 2; entries[middle].at < at {
+			low = middle + 1
+		} else {
+			high = middle
+		}
+	}
+	return low
+}
+
+// TermsWithPrefix implements Part. It may return terms that only occur outside the range.
+func (r *DeltaRange) TermsWithPrefix(prefix string) ([]string, error) {
+	return r.Delta.TermsWithPrefix(prefix), nil
 }
 
 // TermsWithPrefix returns the terms that begin with a prefix, sorted.

@@ -16,6 +16,7 @@
 //	stopwords.go   words that get less weight in a query
 //	delta.go       the in-memory inverted index of the newest snippets
 //	postings.go    the encoding of posting lists in segments
+//	spans.go       encoded postings as searches within owners read them
 //	list.go        posting lists as the ranking reads them
 //	tombstones.go  deleted snippets that posting lists still contain
 //	bm25.go        the terms of a query, their posting lists and their weights

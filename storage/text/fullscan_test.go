@@ -21,20 +21,16 @@ type fullScan struct {
 type scannedText struct {
 	number  uint64
 	content string
+	plain   []string // the plain tokens
 	words   map[string]uint32
 	length  int
 }
 
 // times returns how often a text has a clause, in one form.
-func (t *scannedText) times(a *Analyzer, c Clause) (n uint32) {
+func (t *scannedText) times(c Clause) (n uint32) {
 	switch {
 	case len(c.Terms) > 1:
-		var all []string
-		a.Each(t.content, func(w Token) {
-			if w.Kind == Plain {
-				all = append(all, string(w.Text))
-			}
-		})
+		all := t.plain
 		for i := range all {
 			if i+len(c.Terms) <= len(all) && slices.Equal(all[i:i+len(c.Terms)], c.Terms) {
 				n++
@@ -60,10 +56,10 @@ type scannedTerm struct {
 	times  []uint32 // in each text
 }
 
-func (p *fullScan) term(a *Analyzer, c Clause) scannedTerm {
+func (p *fullScan) term(c Clause) scannedTerm {
 	t := scannedTerm{Clause: c}
 	for i := range p.texts {
-		times := p.texts[i].times(a, c)
+		times := p.texts[i].times(c)
 		t.times = append(t.times, times)
 		if times > 0 {
 			t.n++
@@ -84,11 +80,11 @@ func (p *fullScan) weight(c Clause, n int) float64 {
 }
 
 // terms returns a clause in all forms that count.
-func (p *fullScan) terms(a *Analyzer, c Clause) []scannedTerm {
-	first := p.term(a, c)
+func (p *fullScan) terms(c Clause) []scannedTerm {
+	first := p.term(c)
 	for !c.Prefix && first.n == 0 && len(c.Unaccented) > 0 {
 		c.Terms, c.Unaccented = c.Unaccented[:1], c.Unaccented[1:]
-		first = p.term(a, c)
+		first = p.term(c)
 	}
 	terms := []scannedTerm{first}
 	if c.operator() || c.StopWord {
@@ -97,7 +93,7 @@ func (p *fullScan) terms(a *Analyzer, c Clause) []scannedTerm {
 	form := func(word string) scannedTerm {
 		other := c
 		other.Terms, other.Unaccented = []string{word}, nil
-		return p.term(a, other)
+		return p.term(other)
 	}
 	for _, bare := range c.Unaccented {
 		if also := form(bare); first.n > 0 && also.n > first.n {
@@ -126,10 +122,10 @@ func (p *fullScan) terms(a *Analyzer, c Clause) []scannedTerm {
 }
 
 // search returns all hits, by number.
-func (p *fullScan) search(a *Analyzer, q *Query) (hits []Hit) {
+func (p *fullScan) search(q *Query) (hits []Hit) {
 	var terms []scannedTerm
 	for _, c := range q.Clauses {
-		terms = append(terms, p.terms(a, c)...)
+		terms = append(terms, p.terms(c)...)
 	}
 	slices.SortStableFunc(terms, func(a, b scannedTerm) int {
 		turn := func(t scannedTerm) int {
@@ -187,11 +183,14 @@ func TestTopHitsEqualAFullScan(t *testing.T) {
 		number := r.Uint64N(3 * blockSize)
 		signatures := map[uint64]*PhraseSignatures{} // some texts have none
 		made := &PhraseSignatures{First: number}
-		spread := 1 + r.Uint64N(200)
+		spread, size := 1+r.Uint64N(200), 400
+		if seed%4 == 0 { // the common terms have dense blocks
+			spread, size = 1+r.Uint64N(16), 4000
+		}
 		words := 0
 		for range 1 + r.IntN(4) {
 			d := NewDelta(number)
-			for range r.IntN(400) {
+			for range r.IntN(size) {
 				number += 1 + r.Uint64N(spread)
 				text := scannedText{number: number, content: some(12), words: map[string]uint32{}}
 				_, list := a.AppendTokens(nil, "", text.content)
@@ -211,12 +210,17 @@ func TestTopHitsEqualAFullScan(t *testing.T) {
 					}
 				}
 				list.Each(func(word []byte, times uint32) { text.words[string(word)] += times })
+				a.Each(text.content, func(w Token) {
+					if w.Kind == Plain {
+						text.plain = append(text.plain, string(w.Text))
+					}
+				})
 				text.length = list.Count
 				words += list.Count
 				p.texts = append(p.texts, text)
 			}
 			number++
-			ix.Parts = append(ix.Parts, deltaPart{Delta: d, below: math.MaxUint64})
+			ix.Parts = append(ix.Parts, whole(d))
 		}
 		ix.Text = func(number uint64) (string, error) { return contents[number], nil }
 		ix.Signatures = func(number uint64) *PhraseSignatures { return signatures[number] }
@@ -245,7 +249,7 @@ func TestTopHitsEqualAFullScan(t *testing.T) {
 				query = append(query, word)
 			}
 			q := Parse(a, strings.Join(query, " "))
-			all := p.search(a, q)
+			all := p.search(q)
 			checkSearch(t, r, ix, q, all, fmt.Sprintf("seed %d: %q", seed, query))
 		}
 	}
@@ -296,26 +300,19 @@ func checkSearch(t *testing.T, r *rand.Rand, ix *Index, q *Query, all []Hit, wha
 		}
 	}
 
-	var scores []float64 // of the best so far
 	got := map[uint64]float64{}
 	s := ix.begin(t.Context())
 	defer s.end()
-	if r.IntN(2) == 0 {
+	if r.IntN(4) == 0 {
 		s.maxKept = 1 + r.IntN(300) // some lists are read again
 	}
-	err := s.run(q, func(hits []Hit) float64 {
+	err := s.run(q, want, func(hits []Hit) {
 		for _, h := range hits {
 			if _, twice := got[h.Number]; twice {
 				t.Fatalf("%s: the snippet %d is found twice", what, h.Number)
 			}
 			got[h.Number] = h.Score
-			scores = append(scores, h.Score)
 		}
-		slices.SortFunc(scores, func(a, b float64) int { return cmp.Compare(b, a) })
-		if len(scores) < want {
-			return math.Inf(-1)
-		}
-		return scores[want-1]
 	})
 	if err != nil {
 		t.Fatalf("%s: %v", what, err)
@@ -326,7 +323,7 @@ func checkSearch(t *testing.T, r *rand.Rand, ix *Index, q *Query, all []Hit, wha
 		}
 		delete(got, number)
 	}
-	for number, score := range got { // it was among the best before others were found
+	for number, score := range got { // other hits may be reported too
 		if i := slices.IndexFunc(all, func(h Hit) bool { return h.Number == number }); i < 0 || all[i].Score != score {
 			t.Fatalf("%s: the snippet %d is found with the score %v", what, number, score)
 		}

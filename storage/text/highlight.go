@@ -100,6 +100,9 @@ func (q *queryTerms) has(term []byte) bool {
 
 // In reports whether a text contains a term of the query.
 func (q *Query) In(a *Analyzer, s string) (found bool) {
+	if s == "" { // most documents have no title
+		return false
+	}
 	terms := q.positiveTerms()
 	a.Each(s, func(w Token) { found = found || terms.has(w.Text) })
 	return found

@@ -1,62 +1,154 @@
 package text
 
-import "slices"
+import (
+	"math/bits"
+	"slices"
+	"unsafe"
+)
 
-// List has the postings of a word in one part of an index, in the order of their numbers. It is made for the ranking:
-// a posting takes 4 bytes, and what postings add to a score is computed once for all of a page that have the same count
-// and length. Nobody changes a list.
+// PostingList is the decoded posting list of a term in one part of an index, sorted by snippet number. It is immutable.
+//
+// The list is divided into blocks of consecutive numbers. A posting takes 4 bytes: its offset in the block, and the
+// index of its impact. Postings share impacts, so the ranking computes a score once for each impact, not for each
+// posting.
 type PostingList struct {
 	blocks   []block
 	postings []packed
 	impacts  []impact
 }
 
-// A page has the postings of pageSize successive numbers: so few that their scores stay in the processor's cache.
+// A block covers blockSize consecutive snippet numbers: few enough that their score accumulators fit in the CPU cache.
 const (
 	blockBits = 14
 	blockSize = 1 << blockBits
 )
 
 type block struct {
-	number uint64 // those of its snippets, divided by pageSize
-	// Its postings and kinds begin here, and end where those of the next page begin.
+	number uint64 // the numbers of its snippets, divided by blockSize
+	// The block's postings and impacts begin at these indexes, and end where those of the next block begin.
 	postings, impacts uint32
+	// dense is nil if the block has fewer than densePostings postings.
+	dense *denseBlock
 }
 
-// packed is a posting: the snippet's place in the page, and the index of the kind among those of the page.
+// packed is a posting: the snippet's offset in the block, and an index into the block's impacts.
 type packed struct{ at, impact uint16 }
 
-// kind is the count and the length of postings. A page may have the same kind twice.
+// impact is all that a posting's score depends on (as in Lucene): the term frequency and the length of the snippet. A
+// block may list the same impact twice.
 type impact struct{ count, length uint32 }
+
+// densePostings is the number of postings from which a block is dense. A denseBlock then takes about as much memory as
+// the postings themselves, or less.
+const densePostings = 512
+
+// denseBlock lets the ranking look up single snippets in a long block, and bound its scores, without scanning it.
+type denseBlock struct {
+	// bits has a bit for each snippet with a posting. ranks[i] is the number of bits set before bits[i].
+	bits  blockBitmap
+	ranks [blockSize / 64]uint16
+	// peaks dominate all impacts of the block. They have the shortest length for the term frequencies 1, 2 and 3, and
+	// the shortest length and highest frequency among the remaining impacts.
+	peaks [4]impact
+}
+
+// blockBitmap has a bit for each snippet number of a block.
+type blockBitmap [blockSize / 64]uint64
+
+func newDenseBlock(postings []packed, impacts []impact) *denseBlock {
+	d := &denseBlock{}
+	for _, p := range postings {
+		d.bits[p.at%blockSize/64] |= 1 << (p.at % 64)
+	}
+	for i := 1; i < len(d.ranks); i++ {
+		d.ranks[i] = d.ranks[i-1] + uint16(bits.OnesCount64(d.bits[i-1]))
+	}
+	for _, k := range impacts {
+		peak := &d.peaks[min(k.count-1, uint32(len(d.peaks)-1))]
+		if peak.count == 0 {
+			*peak = k
+		}
+		*peak = impact{max(peak.count, k.count), min(peak.length, k.length)}
+	}
+	return d
+}
+
+// find returns the index of the posting at an offset, if there is one.
+func (d *denseBlock) find(at uint16) (index int, found bool) {
+	i := at % blockSize / 64
+	upTo := d.bits[i] << (63 - at%64) // the bit of at is now the highest
+	return int(d.ranks[i]) + bits.OnesCount64(upTo) - 1, int64(upTo) < 0
+}
+
+// blockPostings is one block of a posting list.
+type blockPostings struct {
+	postings []packed
+	impacts  []impact
+	dense    *denseBlock
+}
+
+// find returns the impact of the posting at an offset, if there is one.
+func (p *blockPostings) find(at uint16) (impact, bool) {
+	var i int
+	var found bool
+	if p.dense != nil {
+		i, found = p.dense.find(at)
+	} else {
+		for end := len(p.postings); i < end; {
+			if middle := (i + end) / 2; p.postings[middle].at < at {
+				i = middle + 1
+			} else {
+				end = middle
+			}
+		}
+		found = i < len(p.postings) && p.postings[i].at == at
+	}
+	if !found {
+		return impact{}, false
+	}
+	return p.impacts[p.postings[i].impact], true
+}
 
 // Len returns the number of postings.
 func (l *PostingList) Len() int { return len(l.postings) }
 
-// Bytes returns the memory of the postings.
-func (l *PostingList) Bytes() int { return 16*len(l.blocks) + 4*len(l.postings) + 8*len(l.impacts) }
+// Bytes returns the memory that the list takes.
+func (l *PostingList) Bytes() int {
+	n := int(unsafe.Sizeof(block{}))*len(l.blocks) + 4*len(l.postings) + 8*len(l.impacts)
+	for i := range l.blocks {
+		if l.blocks[i].dense != nil {
+			n += int(unsafe.Sizeof(denseBlock{}))
+		}
+	}
+	return n
+}
 
-// Clone returns a copy that doesn't belong to a Memory.
+// Clone returns a copy that doesn't belong to an Arena.
 func (l *PostingList) Clone() PostingList {
+	if l.Len() == 0 {
+		return PostingList{} // an empty slice of the arena would keep the arena alive
+	}
 	return PostingList{slices.Clone(l.blocks), slices.Clone(l.postings), slices.Clone(l.impacts)}
 }
 
-// page returns the page with an index.
-func (l *PostingList) block(i int) ([]packed, []impact) {
-	first, postings, kinds := l.blocks[i], len(l.postings), len(l.impacts)
+// block returns the list's i-th block.
+func (l *PostingList) block(i int) blockPostings {
+	first, postings, impacts := &l.blocks[i], len(l.postings), len(l.impacts)
 	if i+1 < len(l.blocks) {
-		postings, kinds = int(l.blocks[i+1].postings), int(l.blocks[i+1].impacts)
+		postings, impacts = int(l.blocks[i+1].postings), int(l.blocks[i+1].impacts)
 	}
-	return l.postings[first.postings:postings], l.impacts[first.impacts:kinds]
+	return blockPostings{l.postings[first.postings:postings], l.impacts[first.impacts:impacts], first.dense}
 }
 
-// between returns a copy of the pages with numbers in [first, last).
-func (l *PostingList) between(first, last uint64) PostingList {
+// between returns a copy of the blocks with numbers in [first, end).
+func (l *PostingList) between(first, end uint64) PostingList {
 	part := PostingList{}
 	for i := range l.blocks {
-		if number := l.blocks[i].number; number >= first && number < last {
-			postings, kinds := l.block(i)
-			part.blocks = append(part.blocks, block{number, uint32(len(part.postings)), uint32(len(part.impacts))})
-			part.postings, part.impacts = append(part.postings, postings...), append(part.impacts, kinds...)
+		if number := l.blocks[i].number; number >= first && number < end {
+			p := l.block(i)
+			part.blocks = append(part.blocks,
+				block{number, uint32(len(part.postings)), uint32(len(part.impacts)), p.dense})
+			part.postings, part.impacts = append(part.postings, p.postings...), append(part.impacts, p.impacts...)
 		}
 	}
 	return part
@@ -66,108 +158,84 @@ func (l *PostingList) between(first, last uint64) PostingList {
 func (l *PostingList) appendTo(all []Posting) []Posting {
 	all = slices.Grow(all, len(l.postings))
 	for i := range l.blocks {
-		from := l.blocks[i].number * blockSize
-		postings, kinds := l.block(i)
-		for _, p := range postings {
-			k := kinds[p.impact]
+		from, block := l.blocks[i].number*blockSize, l.block(i)
+		for _, p := range block.postings {
+			k := block.impacts[p.impact]
 			all = append(all, Posting{Number: from + uint64(p.at), Count: k.count, Length: k.length})
 		}
 	}
 	return all
 }
 
-// both keeps the sorted postings of snippets that are also in the list, with the lower of the two counts.
-func (l *PostingList) intersect(some []Posting) []Posting {
-	kept := some[:0]
-	var postings []packed
-	var kinds []impact
-	next, number := 0, uint64(0) // number is that of the page before next
-	for _, p := range some {
-		for next < len(l.blocks) && (next == 0 || number < p.Number/blockSize) {
-			number = l.blocks[next].number
-			postings, kinds = l.block(next)
-			next++
-		}
-		if number != p.Number/blockSize {
-			continue
-		}
-		at := uint16(p.Number % blockSize)
-		if postings = postings[seek(postings, at):]; len(postings) > 0 && postings[0].at == at {
-			p.Count = min(p.Count, kinds[postings[0].impact].count)
-			kept = append(kept, p)
+// intersect filters sorted postings in place. It keeps those whose snippets are also in the list, each with the lower
+// of the two term frequencies.
+func (l *PostingList) intersect(postings []Posting) []Posting {
+	kept := postings[:0]
+	for i := range l.blocks {
+		number, block := l.blocks[i].number, l.block(i)
+		for ; len(postings) > 0 && postings[0].Number/blockSize <= number; postings = postings[1:] {
+			p := postings[0]
+			if k, found := block.find(uint16(p.Number % blockSize)); found && p.Number/blockSize == number {
+				p.Count = min(p.Count, k.count)
+				kept = append(kept, p)
+			}
 		}
 	}
 	return kept
 }
 
-// seek returns the index of the first posting at a place or behind it. That should be near.
-func seek(list []packed, at uint16) int {
-	end := 1
-	for end < len(list) && list[end].at < at {
-		end *= 2
-	}
-	low, high := end/2, min(end, len(list))
-	for low < high {
-		if middle := (low + high) / 2; list[middle].at < at {
-			low = middle + 1
-		} else {
-			high = middle
-		}
-	}
-	return low
-}
-
-// Memory has the lists that one search makes.
+// Arena holds the posting lists that one search decodes. It is reused by later searches.
 type Arena struct {
-	// Postings are for those who decode postings and then make a list of them.
+	// Scratch is a buffer for postings on their way to List.
 	Scratch []Posting
 
+	// made has the lists, one after the other.
 	made PostingList
-	// recent has the index of a kind that was added lately, by a hash.
+	// recent is a direct-mapped cache that deduplicates impacts: it maps the hash of an impact to its index in the
+	// current block. Its entries may be stale, so they are verified.
 	recent [1 << 10]uint16
 }
 
-// List makes a list of sorted postings.
+// List builds a posting list in the arena, from postings that are sorted by number.
 func (m *Arena) List(postings []Posting) PostingList {
-	before := m.size()
-	for i := range postings {
-		m.add(before, postings[i])
+	if len(postings) == 0 {
+		return PostingList{}
 	}
-	return m.since(before)
+	l, before := &m.made, m.size()
+	l.postings = slices.Grow(l.postings, len(postings))
+	for len(postings) > 0 {
+		number, first, firstImpact := postings[0].Number/blockSize, len(l.postings), len(l.impacts)
+		out, n := l.postings[first:first+len(postings)], 0
+		for ; n < len(postings) && postings[n].Number/blockSize == number; n++ {
+			k := impact{postings[n].Count, postings[n].Length}
+			recent := &m.recent[(k.length<<2+k.count)%uint32(len(m.recent))]
+			if i := firstImpact + int(*recent); i >= len(l.impacts) || l.impacts[i] != k {
+				*recent = uint16(len(l.impacts) - firstImpact)
+				l.impacts = append(l.impacts, k)
+			}
+			out[n] = packed{uint16(postings[n].Number % blockSize), *recent}
+		}
+		l.postings, postings = l.postings[:first+n], postings[n:]
+		next := block{number, uint32(first - before.postings), uint32(firstImpact - before.impacts), nil}
+		if n >= densePostings {
+			next.dense = newDenseBlock(out[:n], l.impacts[firstImpact:])
+		}
+		l.blocks = append(l.blocks, next)
+	}
+	return PostingList{slices.Clip(l.blocks[before.blocks:]), slices.Clip(l.postings[before.postings:]),
+		slices.Clip(l.impacts[before.impacts:])}
 }
 
-// add adds a posting to the list that began at from. The numbers must ascend.
-func (m *Arena) add(from listSize, p Posting) {
-	l := &m.made
-	if n := len(l.blocks); n == from.blocks || l.blocks[n-1].number != p.Number/blockSize {
-		l.blocks = append(l.blocks, block{number: p.Number / blockSize, postings: uint32(len(l.postings) - from.postings),
-			impacts: uint32(len(l.impacts) - from.impacts)})
-	}
-	kinds := l.impacts[from.impacts+int(l.blocks[len(l.blocks)-1].impacts):]
-	k := impact{p.Count, p.Length}
-	recent := &m.recent[(k.length<<2+k.count)%uint32(len(m.recent))]
-	if int(*recent) >= len(kinds) || kinds[*recent] != k {
-		*recent = uint16(len(kinds))
-		l.impacts = append(l.impacts, k)
-	}
-	l.postings = append(l.postings, packed{uint16(p.Number % blockSize), *recent})
-}
-
-// listSize is the length of the slices of a list.
+// listSize has the lengths of the slices of a PostingList.
 type listSize struct{ blocks, postings, impacts int }
 
 func (m *Arena) size() listSize {
 	return listSize{len(m.made.blocks), len(m.made.postings), len(m.made.impacts)}
 }
 
-// since returns the list that was made since a size.
-func (m *Arena) since(s listSize) PostingList {
-	return PostingList{slices.Clip(m.made.blocks[s.blocks:]), slices.Clip(m.made.postings[s.postings:]),
-		slices.Clip(m.made.impacts[s.impacts:])}
-}
-
-// forget frees the memory of the lists that were made since a size.
+// truncate frees the lists that were built since the arena had the given size.
 func (m *Arena) truncate(s listSize) {
-	m.made.blocks, m.made.postings, m.made.impacts = m.made.blocks[:s.blocks], m.made.postings[:s.postings],
-		m.made.impacts[:s.impacts]
+	l := &m.made
+	clear(l.blocks[s.blocks:])
+	l.blocks, l.postings, l.impacts = l.blocks[:s.blocks], l.postings[:s.postings], l.impacts[:s.impacts]
 }

@@ -3,6 +3,7 @@ package text
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -30,7 +31,7 @@ func TestAPhraseOfCommonTerms(t *testing.T) {
 	read := 0
 	ix := &Index{
 		Analyzer: a, Tombstones: NewTombstones(), Snippets: snippets, Tokens: 2 * snippets,
-		Parts: []Part{deltaPart{Delta: d, below: snippets}},
+		Parts: []Part{whole(d)},
 		Text: func(i uint64) (string, error) {
 			read++
 			return content(i), nil
@@ -38,11 +39,10 @@ func TestAPhraseOfCommonTerms(t *testing.T) {
 	}
 	var found []uint64
 	search := func(c Clause) error {
-		return ix.Search(t.Context(), &Query{Clauses: []Clause{c}}, func(hits []Hit) float64 {
+		return ix.Search(t.Context(), &Query{Clauses: []Clause{c}}, math.MaxInt, func(hits []Hit) {
 			for _, h := range hits {
 				found = append(found, h.Number)
 			}
-			return 0
 		})
 	}
 	phrase := Clause{Terms: []string{"of", "the"}, Times: 1}
@@ -72,10 +72,10 @@ func TestAPhraseIsLookedUpByItsRarestTerm(t *testing.T) {
 		_, tokens := a.AppendTokens(nil, "", s)
 		d.Add(i, 1, tokens)
 	}
-	s := search{Index: &Index{Analyzer: a, Tombstones: NewTombstones(),
-		Parts: []Part{deltaPart{Delta: d, below: 1000}},
+	s := &search{Index: &Index{Analyzer: a, Tombstones: NewTombstones(),
+		Parts: []Part{whole(d)},
 		Text:  func(i uint64) (string, error) { return texts[i], nil },
-	}, ctx: t.Context(), arena: &Arena{}}
+	}, ctx: t.Context()}
 	found, err := s.phrase(Clause{Terms: []string{"zebra", "common"}})
 	if err != nil || len(found) != 10 || found[3].Number != 305 || s.phraseTexts != 10 {
 		t.Errorf("%d texts read, found %v, %v", s.phraseTexts, found, err)

@@ -100,13 +100,10 @@ func appendPosting(b []byte, p Posting, before uint64) []byte {
 
 var errPostings = errors.New("text: a chunk of postings is damaged")
 
-// DecodeChunk appends the postings of some owners in a chunk to list. If want is nil, it appends
-// all.
-func DecodeChunk(value []byte, want *Owners, list []Posting) ([]Posting, error) {
-	err := eachOwner(value, func(owner uint32, body []byte) (err error) {
-		if want.Has(owner) {
-			list, err = decodePostings(body, list)
-		}
+// DecodeChunk appends the postings of all owners in a chunk to list.
+func DecodeChunk(value []byte, list []Posting) ([]Posting, error) {
+	err := eachOwner(value, func(_ uint32, body []byte) (err error) {
+		list, err = decodePostings(body, list)
 		return err
 	})
 	return list, err
@@ -125,19 +122,14 @@ func DecodeGroups(value []byte, groups []Group) ([]Group, error) {
 // eachOwner calls fn for each owner in a chunk, with its encoded postings.
 func eachOwner(value []byte, fn func(owner uint32, body []byte) error) error {
 	for len(value) > 0 {
-		owner, n := binary.Uvarint(value)
-		if n <= 0 || owner > 1<<32-1 {
+		owner, body, rest, ok := cutOwner(value)
+		if !ok {
 			return errPostings
 		}
-		value = value[n:]
-		size, n := binary.Uvarint(value)
-		if n <= 0 || size > uint64(len(value)-n) {
-			return errPostings
-		}
-		if err := fn(uint32(owner), value[n:n+int(size)]); err != nil {
+		if err := fn(owner, body); err != nil {
 			return err
 		}
-		value = value[n+int(size):]
+		value = rest
 	}
 	return nil
 }
@@ -259,6 +251,13 @@ func (o *Owners) Has(owner uint32) bool {
 	if len(o.list) == 1 {
 		return o.list[0] == owner
 	}
+	return o.search(owner)
+}
+
+// search is the slow path of Has. It is separate so that Has can be inlined.
+//
+//go:noinline
+func (o *Owners) search(owner uint32) bool {
 	_, found := slices.BinarySearch(o.list, owner)
 	return found
 }

@@ -2,7 +2,6 @@ package text
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"unicode"
@@ -53,7 +52,7 @@ func Parse(a *Analyzer, s string) *Query {
 	if strings.ContainsAny(s, "\n\r") {
 		return ParsePlain(a, s)
 	}
-	p := newParser(a)
+	p := newParser(a, s)
 	numbers := slices.ContainsFunc(strings.Fields(s), func(word string) bool {
 		return (word[0] == '+' || word[0] == '-') && operand(word[1:], false)
 	})
@@ -86,7 +85,7 @@ func Parse(a *Analyzer, s string) *Query {
 
 // ParsePlain parses a query in which no character is an operator.
 func ParsePlain(a *Analyzer, s string) *Query {
-	p := newParser(a)
+	p := newParser(a, s)
 	p.words(s)
 	return p.done()
 }
@@ -132,16 +131,27 @@ func quoted(s string) (phrase string, size int) {
 type parser struct {
 	analyzer   *Analyzer
 	query      Query
-	seen       map[string]int      // clause -> its index in the query
+	seen       map[clauseKey]int   // clause -> its index in the query
 	unaccented map[string][]string // accented term -> its unaccented spellings
 }
 
-func newParser(a *Analyzer) *parser {
-	return &parser{analyzer: a, seen: make(map[string]int), unaccented: make(map[string][]string)}
+// clauseKey is equal for clauses that repeat each other.
+type clauseKey struct {
+	terms                           string
+	must, not, prefix, overridesNot bool
 }
+
+func newParser(a *Analyzer, s string) *parser {
+	n := estimateWords(s)
+	return &parser{analyzer: a, query: Query{Clauses: make([]Clause, 0, n)}, seen: make(map[clauseKey]int, n)}
+}
+
+// estimateWords returns a capacity for the words of a query.
+func estimateWords(s string) int { return min(strings.Count(s, " ")+1, maxRanked) }
 
 // split tokenizes a text. It returns the plain tokens, the variants, and the offset where the last plain token ends.
 func (p *parser) split(s string) (plain, variants []string, last int) {
+	plain = make([]string, 0, estimateWords(s))
 	p.analyzer.Each(s, func(w Token) {
 		switch w.Kind {
 		case Plain:
@@ -150,9 +160,12 @@ func (p *parser) split(s string) (plain, variants []string, last int) {
 		case Variant:
 			variants = append(variants, string(w.Text))
 		case Unaccented:
-			word, bare := plain[len(plain)-1], string(w.Text)
-			if !slices.Contains(p.unaccented[word], bare) {
-				p.unaccented[word] = append(p.unaccented[word], bare)
+			word, spelling := plain[len(plain)-1], string(w.Text)
+			if p.unaccented == nil {
+				p.unaccented = map[string][]string{}
+			}
+			if !slices.Contains(p.unaccented[word], spelling) {
+				p.unaccented[word] = append(p.unaccented[word], spelling)
 			}
 		}
 	})
@@ -162,9 +175,15 @@ func (p *parser) split(s string) (plain, variants []string, last int) {
 // words adds a clause for each token of a text without operators.
 func (p *parser) words(s string) {
 	plain, variants, _ := p.split(s)
+	p.optional(plain, variants)
+}
+
+// optional adds a clause for each of the terms.
+func (p *parser) optional(plain, variants []string) {
 	isStopWord := stopWords()[p.analyzer.name]
-	for _, word := range append(plain, variants...) {
-		p.put(Clause{Terms: []string{word}, StopWord: isStopWord[word]})
+	terms := append(plain, variants...)
+	for i, term := range terms {
+		p.put(Clause{Terms: terms[i : i+1 : i+1], StopWord: isStopWord[term]})
 	}
 }
 
@@ -190,7 +209,7 @@ func (p *parser) word(c Clause, s string, sign int) {
 		p.put(c)
 		return
 	case sign == 0:
-		p.words(s) // "bufio.Scanner" is two terms
+		p.optional(plain, variants) // "bufio.Scanner" is two terms
 		return
 	}
 	for _, word := range variants {
@@ -220,7 +239,7 @@ func (p *parser) put(c Clause) {
 	if len(c.Terms) == 0 {
 		return
 	}
-	key := fmt.Sprintf("%t%t%t%t%s", c.Must, c.Not, c.Prefix, c.OverridesNot, strings.Join(c.Terms, "\x00"))
+	key := clauseKey{strings.Join(c.Terms, "\x00"), c.Must, c.Not, c.Prefix, c.OverridesNot}
 	if at, ok := p.seen[key]; ok {
 		p.query.Clauses[at].Times++
 		return

@@ -2,6 +2,7 @@ package text
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"testing"
 )
@@ -22,13 +23,12 @@ func ranked(t *testing.T, analyzer, query string, texts ...string) []int {
 	}
 	ix := &Index{
 		Analyzer: a, Tombstones: NewTombstones(), Snippets: uint64(len(texts)), Tokens: uint64(total),
-		Parts: []Part{deltaPart{Delta: d, below: uint64(len(texts))}},
+		Parts: []Part{whole(d)},
 		Text:  func(number uint64) (string, error) { return texts[number], nil },
 	}
 	var hits []Hit
-	if err := ix.Search(t.Context(), Parse(a, query), func(found []Hit) float64 {
+	if err := ix.Search(t.Context(), Parse(a, query), math.MaxInt, func(found []Hit) {
 		hits = append(hits, found...)
-		return 0
 	}); err != nil {
 		t.Fatalf("%q: %v", query, err)
 	}
@@ -231,7 +231,7 @@ func TestTitles(t *testing.T) {
 	}
 	ix := &Index{
 		Analyzer: a, Tombstones: NewTombstones(), Snippets: uint64(len(texts)), Tokens: uint64(total),
-		Parts: []Part{deltaPart{Delta: d, below: uint64(len(texts))}},
+		Parts: []Part{whole(d)},
 		Text:  func(number uint64) (string, error) { return texts[number], nil },
 		Title: func(number uint64) (string, error) { return titles[number], nil },
 	}
@@ -247,9 +247,8 @@ func TestTitles(t *testing.T) {
 	} {
 		var hits []Hit
 		q := Parse(a, test.query)
-		err := ix.Search(t.Context(), q, func(found []Hit) float64 {
+		err := ix.Search(t.Context(), q, math.MaxInt, func(found []Hit) {
 			hits = append(hits, found...)
-			return 0
 		})
 		slices.SortFunc(hits, func(a, b Hit) int { return cmp.Compare(b.Score, a.Score) })
 		var got []uint64
@@ -307,13 +306,13 @@ func FuzzTextsFindThemselves(f *testing.F) {
 		d := NewDelta(0)
 		d.Add(0, 1, tokens)
 		ix := &Index{Analyzer: a, Tombstones: NewTombstones(), Snippets: 1, Tokens: uint64(tokens.Count),
-			Parts: []Part{deltaPart{Delta: d, below: 1}},
+			Parts: []Part{whole(d)},
 			Text:  func(uint64) (string, error) { return s, nil },
 			Title: func(uint64) (string, error) { return title, nil },
 		}
 		found := false
 		search := func(q *Query) {
-			if err := ix.Search(t.Context(), q, func([]Hit) float64 { found = true; return 0 }); err != nil {
+			if err := ix.Search(t.Context(), q, 1, func([]Hit) { found = true }); err != nil {
 				t.Fatal(err)
 			}
 			Highlight(a, q, s)

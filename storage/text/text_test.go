@@ -10,19 +10,17 @@ import (
 	"testing"
 )
 
-// deltaPart is a part of an index without a database.
-type deltaPart struct {
-	*Delta
-	owners *Owners
-	below  uint64
-}
+// whole returns all snippets of a delta as a part.
+func whole(d *Delta) Part { return d.Range(d.First, d.First+uint64(d.Snippets()), nil) }
 
-func (p deltaPart) Numbers() (from, to uint64) { return p.First, p.First + uint64(p.Snippets()) }
-func (p deltaPart) Postings(word string, memory *Arena) (PostingList, error) {
-	return p.Delta.Postings(word, p.owners, p.below, memory), nil
-}
-func (p deltaPart) TermsWithPrefix(prefix string) ([]string, error) {
-	return p.Delta.TermsWithPrefix(prefix), nil
+// postingsOf returns the postings of a term in a part.
+func postingsOf(t *testing.T, part Part, term string) []Posting {
+	t.Helper()
+	list, err := part.Postings(term, new(Arena))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return list.appendTo(nil)
 }
 
 func TestQueriesAreParsed(t *testing.T) {
@@ -160,12 +158,17 @@ func TestTombstones(t *testing.T) {
 		t.Error("Without changed the original")
 	}
 	for _, position := range []uint64{9, 14, 1034, 1 << 40} {
-		for _, from := range []uint64{0, 64, 1024, 99_968} {
-			set := next.Bitmap(from, 100_000, position)
-			for number := from; number < 100_000; number++ {
-				got := set != nil && set[(number-from)/64]>>(number%64)&1 == 1
-				if want := next.Has(number, position); got != want {
-					t.Fatalf("at %d, In(%d) says %v of snippet %d, want %v", position, from, got, number, want)
+		for _, word := range []uint64{^uint64(0), 0x5555555555555555} {
+			for base := uint64(0); base < 100_000; base += blockSize {
+				var snippets blockBitmap
+				want := 0
+				for at := range uint64(blockSize) {
+					if snippets[at/64] = word; word>>(at%64)&1 == 1 && next.Has(base+at, position) {
+						want++
+					}
+				}
+				if got := next.countAmong(base, &snippets, position); got != want {
+					t.Errorf("at %d, %d snippets of block %d are deleted, want %d", position, got, base/blockSize, want)
 				}
 			}
 		}
@@ -205,9 +208,14 @@ func FuzzDecodeChunk(f *testing.F) {
 	EncodeChunks([]Group{{Owner: 3, Postings: []Posting{{Number: 7, Count: 1, Length: 9}, {Number: 900, Count: 300, Length: 1000}}}},
 		func(c Chunk) { f.Add(c.Value) })
 	f.Fuzz(func(t *testing.T, value []byte) {
-		_, err := DecodeChunk(value, nil, nil)
-		if err != nil && !errors.Is(err, errPostings) {
-			t.Fatal(err)
+		_, whole := DecodeChunk(value, nil)
+		span := OwnerSpan{Chunks: value}
+		skips := span.AddSkips()
+		_, some := span.AppendPostings(nil, []uint32{3, 200})
+		for _, err := range []error{whole, skips, some} {
+			if err != nil && (whole == nil || !errors.Is(err, errPostings)) {
+				t.Fatal(err)
+			}
 		}
 	})
 }
@@ -224,15 +232,14 @@ func TestDeltaFindsEachOfManyTerms(t *testing.T) {
 	}
 	for i := range 1000 {
 		want := []Posting{{Number: uint64(5 + i), Count: 2, Length: 3}}
-		list := d.Postings(fmt.Sprint("w", i), nil, 2000, &Arena{})
-		if got := list.appendTo(nil); !slices.Equal(got, want) {
+		if got := postingsOf(t, whole(d), fmt.Sprint("w", i)); !slices.Equal(got, want) {
 			t.Fatalf("word %d: %v, want %v", i, got, want)
 		}
 	}
-	if got := d.Postings("none", nil, 2000, &Arena{}); got.Len() > 0 {
+	if got := postingsOf(t, whole(d), "none"); len(got) > 0 {
 		t.Errorf("a word that is in no snippet: %v", got)
 	}
-	if got := d.Postings("all", nil, 505, &Arena{}); got.Len() != 500 {
-		t.Errorf("a word of all snippets is in %d below 505, want 500", got.Len())
+	if got := postingsOf(t, d.Range(5, 505, nil), "all"); len(got) != 500 {
+		t.Errorf("a word of all snippets is in %d below 505, want 500", len(got))
 	}
 }

@@ -28,8 +28,7 @@ func checkIndexedTokens(t *testing.T, a *Analyzer, s string) {
 	d := NewDelta(7)
 	d.Add(9, 1, tokens)
 	for word, count := range counts {
-		list := d.Postings(word, nil, 10, new(Arena))
-		if all := list.appendTo(nil); !slices.Equal(all, []Posting{{9, count, uint32(len(plain))}}) {
+		if all := postingsOf(t, whole(d), word); !slices.Equal(all, []Posting{{9, count, uint32(len(plain))}}) {
 			t.Fatalf("%q: the postings of %q are %v, want a count of %d", s, word, all, count)
 		}
 	}

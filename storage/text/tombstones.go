@@ -32,7 +32,7 @@ func NewTombstones() *Tombstones {
 
 // Mark records that a snippet was deleted at a position, which must not be 0.
 func (r *Tombstones) Mark(number, position uint64) {
-	r.newest.Store(max(r.newest.Load(), position)) // before In can see the bit
+	r.newest.Store(max(r.newest.Load(), position)) // before countAmong can see the bit
 	r.page(number).mark(number%tombstonePageLen, position)
 }
 
@@ -63,49 +63,51 @@ func (r *Tombstones) page(number uint64) *tombstonePage {
 
 // Has reports whether a snippet is deleted in the state at a position.
 func (r *Tombstones) Has(number, position uint64) bool {
-	pages := *r.pages.Load()
-	at := number / tombstonePageLen
-	if at >= uint64(len(pages)) {
-		return false
-	}
-	page := pages[at].Load()
-	if page == nil {
-		return false
-	}
-	since := page.since[number%tombstonePageLen].Load()
-	return since != 0 && since <= position
+	page, at := r.existingPage(number), number%tombstonePageLen
+	return page != nil && page.bits[at/64].Load()>>(at%64)&1 == 1 && page.since[at].Load() <= position
 }
 
-// In returns a bit for each number in [from, to), and perhaps for some beyond: whether that snippet is removed in the
-// state at a position. from must be divisible by 64. The result is nil if none was ever removed.
-func (r *Tombstones) Bitmap(from, to, position uint64) []uint64 {
-	var set []uint64
+// existingPage returns the page of a number, or nil if no number of that page has a tombstone.
+func (r *Tombstones) existingPage(number uint64) *tombstonePage {
+	if pages, i := *r.pages.Load(), number/tombstonePageLen; i < uint64(len(pages)) {
+		return pages[i].Load()
+	}
+	return nil
+}
+
+// mayHave reports whether there may be a tombstone in [from, to).
+func (r *Tombstones) mayHave(from, to uint64) bool {
 	pages := *r.pages.Load()
 	for i := from / tombstonePageLen; i < uint64(len(pages)) && i*tombstonePageLen < to; i++ {
-		page := pages[i].Load()
+		if pages[i].Load() != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// countAmong returns how many snippets of a bitmap are deleted at a position. base is the first number of the bitmap's
+// block.
+func (r *Tombstones) countAmong(base uint64, snippets *blockBitmap, position uint64) (n int) {
+	for offset := uint64(0); offset < blockSize; offset += tombstonePageLen {
+		page := r.existingPage(base + offset)
 		if page == nil {
 			continue
 		}
-		if set == nil {
-			set = make([]uint64, (to-from+63)/64)
-		}
-		for k := range page.bits {
-			if at := (i*tombstonePageLen + uint64(k)*64 - from) / 64; at < uint64(len(set)) {
-				set[at] = page.bits[k].Load()
+		for i := range page.bits {
+			deleted := page.bits[i].Load() & snippets[offset/64+uint64(i)]
+			if r.newest.Load() <= position { // loaded after the bits, so it covers them
+				n += bits.OnesCount64(deleted)
+				continue
+			}
+			for ; deleted != 0; deleted &= deleted - 1 {
+				if page.since[64*i+bits.TrailingZeros64(deleted)].Load() <= position {
+					n++
+				}
 			}
 		}
 	}
-	if r.newest.Load() <= position {
-		return set
-	}
-	for word := range set {
-		for left := set[word]; left != 0; left &= left - 1 {
-			if at := bits.TrailingZeros64(left); !r.Has(from+uint64(word*64+at), position) {
-				set[word] &^= 1 << at
-			}
-		}
-	}
-	return set
+	return n
 }
 
 // Without returns a copy without the tombstones in [from, to) that exist at a position. r doesn't change.

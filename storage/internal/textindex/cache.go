@@ -3,105 +3,194 @@ package textindex
 import (
 	"math/rand/v2"
 	"runtime"
+	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// postingsCache has decoded postings for searches in whole collections, by segment and word. They stay valid, because
-// segments never change.
+// postingsCache caches postings by term, in three forms:
+//
+//   - the decoded posting lists of segments, for searches in a whole collection;
+//   - the encoded chunks of segments, for searches within owners. All owners in a chunk share it, so a term that one
+//     owner has searched for is usually cached for the others;
+//   - the long posting lists of deltas, up to some snippet number, for searches in a whole collection.
+//
+// Entries never become stale, because segments are immutable and deltas are append-only.
 type postingsCache struct {
 	limit int64 // in bytes
 
-	mu    sync.Mutex
-	lists map[segmentID]map[string]*cachedList
+	// mu guards the fields below, and those of all partCaches.
+	mu    sync.RWMutex
+	parts map[partID]*partCache
 	bytes int64
 }
 
-type cachedList struct {
-	text.PostingList
-	// used: a search needed it since it was cached, or since it was last spared.
-	used bool
+// partID identifies a segment or a delta with a form of its postings. Ids aren't reused while the database is open.
+type partID struct {
+	coll, build uint32
+	form        cachedForm
+	// id is the id of a segment, or the first number of a delta.
+	id uint64
 }
 
-// segmentOf is a segment of a collection's index. The numbers are not used again while the database is open.
-type segmentID struct{ coll, build, segment uint32 }
+type cachedForm uint64
+
+const (
+	segmentLists cachedForm = iota
+	segmentChunks
+	deltaLists
+)
+
+// partCache has the entries with one partID.
+type partCache struct {
+	cache *postingsCache
+	terms map[string]*cacheEntry // nil after the part was dropped
+}
+
+// cacheEntry has the postings of a term. It is immutable, except for used.
+type cacheEntry struct {
+	// used is the reference bit of the second-chance eviction policy.
+	used atomic.Bool
+	// spans are sorted by owner. None contains another. Most terms have one span, which is stored in inline.
+	spans  []text.OwnerSpan
+	inline [1]text.OwnerSpan
+	list   text.PostingList
+	// to is the snippet number at which the list of a delta ends.
+	to uint64
+}
 
 func newPostingsCache(limit int64) *postingsCache {
-	return &postingsCache{limit: limit, lists: map[segmentID]map[string]*cachedList{}}
+	return &postingsCache{limit: limit, parts: map[partID]*partCache{}}
 }
 
-// memory is the approximate memory of a list.
-func (l *cachedList) memory() int64 {
-	const place = 200 // in the map, with the word and the list's header
-	return int64(place + l.Bytes())
+// memory returns the approximate memory of an entry.
+func (e *cacheEntry) memory() int64 {
+	const overhead = 250 // the entry itself, its term, and its slot in the map
+	n := overhead + e.list.Bytes()
+	for i := range e.spans {
+		n += e.spans[i].Bytes()
+	}
+	return int64(n)
 }
 
-func (c *postingsCache) get(segment segmentID, word string) (list text.PostingList, ok bool) {
+// cacheOf returns the cache for a segment's record or a delta. The entries are dropped when that object is garbage,
+// because then no search can need them.
+func cacheOf[T any](c *postingsCache, id partID, object *T) *partCache {
+	c.mu.RLock()
+	part := c.parts[id]
+	c.mu.RUnlock()
+	if part != nil {
+		return part
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	found := c.lists[segment][word]
-	if found == nil {
-		return text.PostingList{}, false
+	if c.parts[id] == nil {
+		c.parts[id] = &partCache{cache: c, terms: map[string]*cacheEntry{}}
+		runtime.AddCleanup(object, c.drop, id)
 	}
-	found.used = true
-	return found.PostingList, true
+	return c.parts[id]
 }
 
-// put caches a copy of a list until the segment's record is garbage: then no search can need it. If the memory is
-// full, one list in four is cached, and others chosen at random go, but for those that were used lately. So frequent
-// words stay longer than rare ones.
-func (c *postingsCache) put(segment segmentID, record *SegmentRecord, word string, list text.PostingList) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.bytes > c.limit/10*9 && rand.IntN(4) > 0 {
+// get returns the entry of a term, or nil.
+func (p *partCache) get(term string) *cacheEntry {
+	p.cache.mu.RLock()
+	e := p.terms[term]
+	if e != nil && !e.used.Load() {
+		e.used.Store(true)
+	}
+	p.cache.mu.RUnlock()
+	return e
+}
+
+// admits decides whether to cache postings that a search has read. When the cache is nearly full, it admits one entry
+// in four, so that frequent terms are likelier to be cached than rare ones.
+func (p *partCache) admits() bool {
+	return int64(p.cache.size()) <= p.cache.limit/10*9 || rand.IntN(4) == 0
+}
+
+// putList caches a copy of a posting list. to is only needed for deltas.
+func (p *partCache) putList(term string, list text.PostingList, to uint64) {
+	e := &cacheEntry{list: list.Clone(), to: to}
+	p.cache.mu.Lock()
+	defer p.cache.mu.Unlock()
+	p.replace(term, e)
+}
+
+// putSpan adds a span to the entry of a term.
+func (p *partCache) putSpan(term string, span text.OwnerSpan) {
+	e := &cacheEntry{}
+	e.spans = e.inline[:0]
+	p.cache.mu.Lock()
+	defer p.cache.mu.Unlock()
+	at := 0
+	if old := p.terms[term]; old != nil {
+		for _, other := range old.spans {
+			if other.First <= span.First && other.Last >= span.Last {
+				return // another search was faster
+			}
+			if other.First < span.First {
+				at++
+			}
+			if other.First < span.First || other.Last > span.Last {
+				e.spans = append(e.spans, other)
+			}
+		}
+		e.used.Store(true)
+	}
+	if e.spans = slices.Insert(e.spans, at, span); len(e.spans) > len(e.inline) {
+		clear(e.inline[:])
+	}
+	p.replace(term, e)
+}
+
+// replace sets the entry of a term, and evicts entries if the cache is then too large. The caller holds mu.
+func (p *partCache) replace(term string, e *cacheEntry) {
+	c := p.cache
+	if p.terms == nil || e.memory() > c.limit {
 		return
 	}
-	words := c.lists[segment]
-	if words == nil {
-		words = map[string]*cachedList{}
-		c.lists[segment] = words
-		runtime.AddCleanup(record, c.drop, segment)
+	if old := p.terms[term]; old != nil {
+		c.bytes -= old.memory()
 	}
-	if words[word] != nil { // another search was faster
-		return
-	}
-	added := &cachedList{PostingList: list.Clone()}
-	words[word] = added
-	c.bytes += added.memory()
+	p.terms[strings.Clone(term)] = e
+	c.bytes += e.memory()
 	for c.bytes > c.limit {
 		c.evict()
 	}
 }
 
-// evict drops lists that weren't used lately until there is room.
+// evict visits entries in random order until the cache fits its limit. An entry that was used since the last visit gets
+// a second chance, and the others are dropped.
 func (c *postingsCache) evict() {
-	for _, words := range c.lists { // Go's order is random
-		for word, list := range words {
+	for _, part := range c.parts { // the order of a map is random
+		for term, e := range part.terms {
 			if c.bytes <= c.limit {
 				return
 			}
-			if list.used {
-				list.used = false
-				continue
+			if !e.used.Swap(false) {
+				delete(part.terms, term)
+				c.bytes -= e.memory()
 			}
-			delete(words, word)
-			c.bytes -= list.memory()
 		}
 	}
 }
 
-func (c *postingsCache) drop(segment segmentID) {
+func (c *postingsCache) drop(id partID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, list := range c.lists[segment] {
-		c.bytes -= list.memory()
+	part := c.parts[id]
+	for _, e := range part.terms {
+		c.bytes -= e.memory()
 	}
-	delete(c.lists, segment)
+	part.terms = nil
+	delete(c.parts, id)
 }
 
 func (c *postingsCache) size() uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.mu.RLock()
+	defer c.mu.RUnlock()
 	return uint64(c.bytes)
 }

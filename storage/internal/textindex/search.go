@@ -2,10 +2,12 @@ package textindex
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
-	"slices"
+	"math"
+	"sort"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
@@ -14,23 +16,24 @@ import (
 // ErrStale means that the indexes are newer than the view, so the search needs a newer one.
 var ErrStale = errors.New("the view is too old for the index")
 
-// Swaps grows with each new state of an index. If it is the same before a view is made and after Search and Text, these
-// belong to the view (W2).
+// Swaps counts the state changes of all indexes. If it has the same value before a view is opened and after the calls
+// of Search and Text, their results match the view (W2).
 func (w *Indexes) Swaps() uint64 { return w.swaps.Load() }
 
 // Search is the index of a collection as one search sees it.
 type Search struct {
 	// Counts are those of the searched owners together.
 	Counts
-	// Known are the searched owners that have ever had a document. It is nil if everybody's snippets are searched.
+	// Known are the searched owners that have ever had a document. It is nil if the whole collection is searched.
 	Known []snippet.Owner
 
 	indexes *Indexes
 	r       Reader
 	coll    *snippet.Collection
 	x       *Index
-	owners  *text.Owners // their numbers
-	// sketched is the last result of sketch.
+	owners  *text.Owners // the numbers of Known; nil for all owners
+	key     []byte       // scratch space
+	// lastSignatures caches the last result of signatures.
 	lastSignatures *text.PhraseSignatures
 }
 
@@ -43,7 +46,7 @@ func (w *Indexes) Search(r Reader, coll *snippet.Collection, owners []snippet.Ow
 		w.mu.RUnlock()
 		return nil, ErrStale
 	}
-	s := &Search{indexes: w, r: r, coll: coll, x: c.current}
+	s := &Search{indexes: w, r: r, coll: coll, x: c.current, key: make([]byte, 0, 64)}
 	w.mu.RUnlock()
 	if s.x == nil {
 		return nil, snippet.ErrIndexing
@@ -54,7 +57,7 @@ func (w *Indexes) Search(r Reader, coll *snippet.Collection, owners []snippet.Ow
 // count reads the counts of the searched owners.
 func (s *Search) count(owners []snippet.Owner) error {
 	if len(owners) == 0 {
-		row, err := s.r.Get(s.x.key(nil, rowTotal))
+		row, err := s.r.Get(s.x.key(s.key, rowTotal))
 		if err == nil && row != nil {
 			s.Counts, err = parseCounts(row)
 		}
@@ -62,11 +65,14 @@ func (s *Search) count(owners []snippet.Owner) error {
 	}
 	var numbers []uint32
 	s.Known = []snippet.Owner{}
+	seen := map[snippet.Owner]bool{}
 	for _, o := range owners {
-		if slices.Contains(s.Known, o) {
+		if seen[o] {
 			continue
 		}
-		row, err := s.r.Get(s.x.ownerKey(nil, o))
+		seen[o] = true
+		s.key = s.x.ownerKey(s.key[:0], o)
+		row, err := s.r.Get(s.key)
 		if err != nil {
 			return err
 		}
@@ -88,42 +94,89 @@ func (s *Search) count(owners []snippet.Owner) error {
 // Analyzer returns the name of the analyzer, which may not be the collection's while a new index is built.
 func (s *Search) Analyzer() string { return s.x.name }
 
-// Text returns the words of the view, whose last commit has the index at.
+// Text returns the inverted index as the search's view sees it. at is the Raft index of the view's last commit.
 func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.Index {
 	state := s.x.state.Load()
 	index := &text.Index{
 		Analyzer:   a,
+		Parts:      make([]text.Part, 0, len(state.segments)+2*len(state.deltas)),
 		Tombstones: state.tombstones,
 		Position:   at,
 		Snippets:   uint64(s.Snippets),
-		Tokens:     uint64(max(s.tokens, 0)), // see Indexes.outdated
+		Tokens:     uint64(max(s.tokens, 0)), // may be negative in an index of another text.Version
 		Signatures: func(number uint64) *text.PhraseSignatures { return s.signatures(state.deltas, number) },
 	}
-	for _, segment := range state.segments {
-		index.Parts = append(index.Parts, &segmentPart{Search: s, ctx: ctx, segment: segment})
+	form := segmentLists
+	if s.owners != nil {
+		form = segmentChunks
+	}
+	segments := make([]segmentPart, len(state.segments))
+	for i, segment := range state.segments {
+		cache := cacheOf(s.indexes.postings, partID{s.x.coll, s.x.build, form, uint64(segment.Id)}, segment)
+		segments[i] = segmentPart{Search: s, ctx: ctx, segment: segment, cache: cache}
+		index.Parts = append(index.Parts, &segments[i])
 	}
 	for _, delta := range state.deltas {
-		to := min(delta.First+uint64(delta.Snippets()), max(s.coll.NextSnippet, delta.First))
-		index.Parts = append(index.Parts, &deltaPart{Delta: delta, search: s, to: to})
+		index.Parts = s.appendDelta(index.Parts, delta)
 	}
 	return index
 }
 
-// deltaPart is a delta as a search sees it.
-type deltaPart struct {
-	*text.Delta
-	search *Search
-	to     uint64 // stays the same while commits add texts
+// A search in a whole collection splits a delta in two. The head is a multiple of deltaStep numbers, so it stays the
+// same for many commits, and its posting lists are cached if they have at least minCachedPostings postings. Only the
+// lists of the short tail are built for every search.
+const (
+	deltaStep         = 1 << 10
+	minCachedPostings = 32
+)
+
+// appendDelta appends the parts for the view's snippets in a delta. Their ranges stay the same while commits add texts.
+func (s *Search) appendDelta(parts []text.Part, delta *text.Delta) []text.Part {
+	to := min(delta.First+uint64(delta.Snippets()), max(s.coll.NextSnippet, delta.First))
+	split := to - (to-delta.First)%deltaStep
+	if s.owners != nil || split == delta.First {
+		return append(parts, delta.Range(delta.First, to, s.owners))
+	}
+	cache := cacheOf(s.indexes.postings, partID{s.x.coll, s.x.build, deltaLists, delta.First}, delta)
+	prefixes := &lastPrefix{}
+	return append(parts,
+		&deltaPart{delta.Range(delta.First, split, nil), cache, prefixes},
+		&deltaPart{delta.Range(split, to, nil), nil, prefixes})
 }
 
-func (p *deltaPart) Numbers() (from, to uint64) { return p.First, p.to }
+// deltaPart is the head or the tail of a delta.
+type deltaPart struct {
+	*text.DeltaRange
+	cache *partCache // nil for the tail
+	last  *lastPrefix
+}
 
-func (p *deltaPart) Postings(word string, memory *text.Arena) (text.PostingList, error) {
-	return p.Delta.Postings(word, p.search.owners, p.search.coll.NextSnippet, memory), nil
+// lastPrefix lets the head and the tail of a delta share one scan of its terms.
+type lastPrefix struct {
+	prefix string
+	terms  []string
+}
+
+func (p *deltaPart) Postings(term string, arena *text.Arena) (text.PostingList, error) {
+	if p.cache == nil {
+		return p.DeltaRange.Postings(term, arena)
+	}
+	_, to := p.Numbers()
+	if e := p.cache.get(term); e != nil && e.to == to {
+		return e.list, nil
+	}
+	list, err := p.DeltaRange.Postings(term, arena)
+	if err == nil && list.Len() >= minCachedPostings && p.cache.admits() {
+		p.cache.putList(term, list, to)
+	}
+	return list, err
 }
 
 func (p *deltaPart) TermsWithPrefix(prefix string) ([]string, error) {
-	return p.Delta.TermsWithPrefix(prefix), nil
+	if p.last.terms == nil || p.last.prefix != prefix {
+		*p.last = lastPrefix{prefix, p.Delta.TermsWithPrefix(prefix)}
+	}
+	return p.last.terms, nil
 }
 
 // segmentPart is a segment as a search sees it.
@@ -131,86 +184,163 @@ type segmentPart struct {
 	*Search
 	ctx     context.Context // the search's, which the part doesn't outlive
 	segment *SegmentRecord
-	key     []byte
+	cache   *partCache
 }
 
 func (p *segmentPart) Numbers() (from, to uint64) { return p.segment.From, p.segment.To }
 
-func (p *segmentPart) Postings(word string, memory *text.Arena) (text.PostingList, error) {
-	segment := segmentID{p.x.coll, p.x.build, p.segment.Id}
-	if p.owners == nil {
-		if list, ok := p.indexes.postings.get(segment, word); ok {
-			return list, nil
-		}
+func (p *segmentPart) Postings(term string, arena *text.Arena) (list text.PostingList, err error) {
+	cached := p.cache.get(term)
+	switch {
+	case p.owners != nil:
+		arena.Scratch, err = p.appendOwners(arena.Scratch[:0], term, cached)
+	case cached != nil:
+		return cached.list, nil
+	default:
+		arena.Scratch, err = p.appendAll(arena.Scratch[:0], term)
 	}
-	postings, err := p.read(word, memory.Scratch[:0])
 	if err != nil {
-		return text.PostingList{}, err
+		return list, err
 	}
-	memory.Scratch = postings
-	if p.owners == nil || len(p.owners.List()) > 1 {
-		postings = text.Sorted(postings, p.segment.From, p.segment.To)
-	}
-	list := memory.List(postings)
-	if p.owners == nil {
-		p.indexes.postings.put(segment, p.segment, word, list)
+	list = arena.List(text.Sorted(arena.Scratch, p.segment.From, p.segment.To))
+	if p.owners == nil && p.cache.admits() {
+		p.cache.putList(term, list, 0)
 	}
 	return list, nil
 }
 
-// fewOwners is up to how many owners are looked up one by one.
-const fewOwners = 16
-
-// read appends the postings of a word.
-func (p *segmentPart) read(word string, list []text.Posting) ([]text.Posting, error) {
-	p.key = p.x.appendChunkKey(p.key[:0], p.segment.Id, word, ^uint32(0), ^uint64(0))
+// lastChunk reads the last chunk of a term, which is empty if the segment doesn't have the term. only says that there
+// are no other chunks.
+func (p *segmentPart) lastChunk(term string) (chunk []byte, only bool, err error) {
+	p.key = p.x.appendChunkKey(p.key[:0], p.segment.Id, term, math.MaxUint32, math.MaxUint64)
 	row, err := p.r.Get(p.key)
 	if err != nil || len(row) == 0 {
+		return nil, true, err
+	}
+	return row[1:], row[0] == 0, nil
+}
+
+// eachChunk calls fn with the chunks of a term, beginning with the first that may have an owner, until fn returns
+// false. lastOwner is the last owner in the chunk, or MaxUint32 in the term's last chunk.
+func (p *segmentPart) eachChunk(term string, owner uint32, fn func(chunk []byte, lastOwner uint32) bool) (err error) {
+	lo := p.x.appendChunkKey(nil, p.segment.Id, term, owner, 0)
+	hi := append(append(p.x.segmentKey(nil, p.segment.Id), term...), 1)
+	for key, row := range p.r.Few(lo, hi, &err) {
+		if len(row) == 0 {
+			return damaged("the row %x of a segment is empty", key)
+		}
+		if !fn(row[1:], binary.BigEndian.Uint32(key[len(key)-12:])) {
+			break
+		}
+	}
+	return err
+}
+
+// corrupt marks an error from decoding postings as snippet.ErrCorrupt.
+func corrupt(err error) error {
+	if err == nil {
+		return nil
+	}
+	return errors.Join(err, snippet.ErrCorrupt)
+}
+
+// appendAll appends the postings of a term for all owners.
+func (p *segmentPart) appendAll(list []text.Posting, term string) ([]text.Posting, error) {
+	chunk, only, err := p.lastChunk(term)
+	if err != nil {
 		return list, err
 	}
-	if row[0] == 0 {
-		return p.chunk(row, list)
+	if only {
+		list, err = text.DecodeChunk(chunk, list)
+		return list, corrupt(err)
 	}
-	hi := append(append(p.x.segmentKey(nil, p.segment.Id), word...), 1)
-	if p.owners == nil || len(p.owners.List()) > fewOwners {
-		for _, row := range p.r.Few(p.x.appendChunkKey(nil, p.segment.Id, word, 0, 0), hi, &err) {
-			if list, err = p.chunk(row, list); err != nil {
-				return list, err
-			}
-		}
-		return list, err
+	var damage error
+	err = p.eachChunk(term, 0, func(chunk []byte, _ uint32) bool {
+		list, damage = text.DecodeChunk(chunk, list)
+		return damage == nil
+	})
+	return list, cmp.Or(err, corrupt(damage))
+}
+
+// appendOwners appends the postings of a term for the searched owners. It reads the spans that cached, which may be
+// nil, doesn't have.
+func (p *segmentPart) appendOwners(list []text.Posting, term string, cached *cacheEntry) ([]text.Posting, error) {
+	var spans []text.OwnerSpan
+	if cached != nil {
+		spans = cached.spans
 	}
-	// A chunk's key says the last owner in it, whose postings may go on in the
-	// next one. No chunk is read twice.
-	from, covered := []byte(nil), uint32(0)
-	for _, owner := range p.owners.List() {
-		if owner < covered {
-			continue
-		}
-		lo := p.x.appendChunkKey(nil, p.segment.Id, word, owner, 0)
-		if bytes.Compare(lo, from) < 0 {
-			lo = from
-		}
-		for key, row := range p.r.Few(lo, hi, &err) {
-			from = append(bytes.Clone(key), 0)
-			covered = binary.BigEndian.Uint32(key[len(key)-12:])
-			if list, err = p.chunk(row, list); err != nil || covered > owner {
-				break
-			}
-		}
-		if err != nil {
+	// If a span doesn't cover all owners, the term has several chunks.
+	several := len(spans) > 0
+	for owners := p.owners.List(); len(owners) > 0; several = true {
+		spans = spans[sort.Search(len(spans), func(i int) bool { return spans[i].Last >= owners[0] }):]
+		var span text.OwnerSpan
+		var err error
+		if len(spans) > 0 && spans[0].First <= owners[0] {
+			span = spans[0]
+		} else if span, err = p.loadSpan(term, owners, several); err != nil {
 			return list, err
 		}
+		n := sort.Search(len(owners), func(i int) bool { return owners[i] > span.Last })
+		if list, err = span.AppendPostings(list, owners[:n]); err != nil {
+			return list, corrupt(err)
+		}
+		owners = owners[n:]
 	}
 	return list, nil
 }
 
-func (p *segmentPart) chunk(row []byte, list []text.Posting) ([]text.Posting, error) {
-	list, err := text.DecodeChunk(row[1:], p.owners, list)
-	if err != nil {
-		return list, errors.Join(err, snippet.ErrCorrupt)
+// loadSpan reads a span that covers at least the first of the sorted owners, and offers it to the cache. several says
+// that the term is known to have several chunks.
+func (p *segmentPart) loadSpan(term string, owners []uint32, several bool) (span text.OwnerSpan, err error) {
+	if span, err = p.readSpan(term, owners, several); err != nil || !p.cache.admits() {
+		return span, err
 	}
-	return list, nil
+	if err := span.AddSkips(); err != nil {
+		return span, corrupt(err)
+	}
+	p.cache.putSpan(term, span)
+	return span, nil
+}
+
+// fewOwners is the largest number of owners for which a search seeks to each. For more, it scans the term's chunks.
+const fewOwners = 16
+
+func (p *segmentPart) readSpan(term string, owners []uint32, several bool) (span text.OwnerSpan, err error) {
+	if !several {
+		chunk, only, err := p.lastChunk(term)
+		if err != nil {
+			return span, err
+		}
+		if only {
+			return text.OwnerSpan{Last: math.MaxUint32, Chunks: bytes.Clone(chunk)}, nil
+		}
+		// The postings of a chunk's first owner may begin in the previous chunk.
+		if first, err := text.FirstOwner(chunk); err != nil || first < owners[0] {
+			return text.OwnerSpan{First: first + 1, Last: math.MaxUint32, Chunks: bytes.Clone(chunk)}, corrupt(err)
+		}
+	}
+	until := owners[0]
+	if len(owners) > fewOwners {
+		until = owners[len(owners)-1]
+	}
+	// The postings of a chunk's last owner may continue in the next chunk.
+	end := uint32(0)
+	err = p.eachChunk(term, owners[0], func(chunk []byte, lastOwner uint32) bool {
+		span.Chunks, end = append(span.Chunks, chunk...), lastOwner
+		return lastOwner <= until
+	})
+	if err != nil {
+		return span, err
+	}
+	if end <= until && end < math.MaxUint32 {
+		return span, damaged("segment %d lacks the last row of the term %q", p.segment.Id, term)
+	}
+	if span.Last = end; end < math.MaxUint32 {
+		span.Last--
+	}
+	first, err := text.FirstOwner(span.Chunks)
+	span.First = min(owners[0], first+1)
+	return span, corrupt(err)
 }
 
 func (p *segmentPart) TermsWithPrefix(prefix string) ([]string, error) {
@@ -218,10 +348,10 @@ func (p *segmentPart) TermsWithPrefix(prefix string) ([]string, error) {
 	skip := len(lo) - len(prefix)
 	var list []string
 	var err error
-	for key := range p.r.Keys(p.ctx, lo, append(bytes.Clone(lo), 0xFF), &err) { // no word has that byte
-		word := string(key[skip : len(key)-13])
-		if n := len(list); n == 0 || list[n-1] != word {
-			list = append(list, word)
+	for key := range p.r.Keys(p.ctx, lo, append(bytes.Clone(lo), 0xFF), &err) { // UTF-8 never has that byte
+		term := string(key[skip : len(key)-13])
+		if n := len(list); n == 0 || list[n-1] != term {
+			list = append(list, term)
 		}
 	}
 	return list, err

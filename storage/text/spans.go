@@ -1,0 +1,109 @@
+package text
+
+import (
+	"encoding/binary"
+	"math"
+	"sort"
+)
+
+// OwnerSpan is a piece of a term's encoded posting list in a segment, for searches within owners. It has all postings
+// of the owners in [First, Last], and may have some postings of the owners next to them.
+type OwnerSpan struct {
+	First, Last uint32
+	// Chunks are the values of consecutive chunks, concatenated.
+	Chunks []byte
+	// skips is a skip list, sorted by owner. It is empty until AddSkips.
+	skips []skip
+}
+
+// skip says at which offset the postings of an owner begin.
+type skip struct{ owner, offset uint32 }
+
+// skipInterval is the number of owners between two skips.
+const skipInterval = 16
+
+// cutOwner splits the first owner and its encoded postings off a chunk. ok is false if the chunk is damaged.
+func cutOwner(chunk []byte) (owner uint32, body, rest []byte, ok bool) {
+	var number, size uint64
+	var n int
+	switch { // the fast paths are for a size of one byte
+	case len(chunk) > 1 && chunk[0]|chunk[1] < 0x80:
+		number, size, n = uint64(chunk[0]), uint64(chunk[1]), 2
+	case len(chunk) > 2 && chunk[0] >= 0x80 && chunk[1]|chunk[2] < 0x80:
+		number, size, n = uint64(chunk[0]&0x7f)|uint64(chunk[1])<<7, uint64(chunk[2]), 3
+	case len(chunk) > 3 && chunk[0]&chunk[1] >= 0x80 && chunk[2]|chunk[3] < 0x80:
+		number, size, n = uint64(chunk[0]&0x7f)|uint64(chunk[1]&0x7f)<<7|uint64(chunk[2])<<14, uint64(chunk[3]), 4
+	default:
+		var m int
+		if number, n = binary.Uvarint(chunk); n <= 0 || number > math.MaxUint32 {
+			return 0, nil, nil, false
+		}
+		if size, m = binary.Uvarint(chunk[n:]); m <= 0 {
+			return 0, nil, nil, false
+		}
+		n += m
+	}
+	if size > uint64(len(chunk)-n) {
+		return 0, nil, nil, false
+	}
+	return uint32(number), chunk[n : n+int(size)], chunk[n+int(size):], true
+}
+
+// FirstOwner returns the first owner in a chunk.
+func FirstOwner(chunk []byte) (uint32, error) {
+	owner, _, _, ok := cutOwner(chunk)
+	if !ok {
+		return 0, errPostings
+	}
+	return owner, nil
+}
+
+// AddSkips builds the skip list, so that AppendPostings needn't scan the span from its start.
+func (s *OwnerSpan) AddSkips() error {
+	var buffer [256]skip
+	skips, previous, since := buffer[:0], uint32(0), 0
+	for rest := s.Chunks; len(rest) > 0; since++ {
+		owner, _, next, ok := cutOwner(rest)
+		if !ok {
+			return errPostings
+		}
+		if since >= skipInterval && owner != previous { // an owner may continue from the previous chunk
+			skips, since = append(skips, skip{owner, uint32(len(s.Chunks) - len(rest))}), 0
+		}
+		previous, rest = owner, next
+	}
+	s.skips = append([]skip(nil), skips...)
+	return nil
+}
+
+// AppendPostings decodes the postings of some owners, which must be sorted and in [First, Last]. The result is sorted
+// by owner, and then by number.
+func (s *OwnerSpan) AppendPostings(list []Posting, owners []uint32) ([]Posting, error) {
+	rest := s.Chunks
+	for _, wanted := range owners {
+		if i := sort.Search(len(s.skips), func(i int) bool { return s.skips[i].owner > wanted }); i > 0 {
+			if ahead := s.Chunks[s.skips[i-1].offset:]; len(ahead) < len(rest) {
+				rest = ahead
+			}
+		}
+		for len(rest) > 0 {
+			owner, body, next, ok := cutOwner(rest)
+			if !ok {
+				return nil, errPostings
+			}
+			if owner > wanted {
+				break
+			}
+			if rest = next; owner == wanted {
+				var err error
+				if list, err = decodePostings(body, list); err != nil {
+					return nil, err
+				}
+			}
+		}
+	}
+	return list, nil
+}
+
+// Bytes returns the memory that the span's slices take.
+func (s *OwnerSpan) Bytes() int { return cap(s.Chunks) + 8*cap(s.skips) }
