@@ -108,7 +108,7 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 	}
 	if err := node.restore(ctx, store, &found.Manifest); err != nil {
 		if errors.Is(err, backup.ErrDamaged) {
-			err = fmt.Errorf("%w\n%s, into an empty directory", err, found.Instead(f.target))
+			err = fmt.Errorf("%w\n%s\nAnother attempt needs an empty data directory", err, found.Instead(f.target))
 		}
 		return errors.Join(err, node.close())
 	}
