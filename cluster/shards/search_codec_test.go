@@ -148,8 +148,8 @@ func dump(v any) []byte {
 func withPositionalFilter(t *testing.T, r searchRequest) *searchRequest {
 	if r.Query != nil && r.Query.Search.Filter != nil {
 		r.Query = new(*r.Query)
-		filter, err := snippet.ParseFilter("filter", dump(r.Query.Search.Filter))
-		must(t, err)
+		filter := new(snippet.Filter)
+		must(t, json.Unmarshal(dump(r.Query.Search.Filter), filter))
 		r.Query.Search.Filter = filter
 	}
 	return &r
@@ -396,7 +396,8 @@ func TestProtobufCarriesUnusualSearches(t *testing.T) {
 	}
 }
 
-// BenchmarkSearchCodec encodes and decodes the request and the response of a search that finds ten hits.
+// BenchmarkSearchCodec encodes and decodes a request with its response: ten hits in full, or the candidates that one of
+// two shards lists for a hybrid search.
 func BenchmarkSearchCodec(b *testing.B) {
 	request := goldenRequests(b)["request-search"]
 	request.Query.Search.Filter = nil
@@ -405,18 +406,24 @@ func BenchmarkSearchCodec(b *testing.B) {
 	hit.Content, hit.Vector, hit.Highlights = strings.Repeat("word ", 40), nil, nil
 	response := &searchResponse{Position: &readPosition{Index: 1}, Found: true}
 	response.Result.Hits = slices.Repeat([]snippet.Hit{hit}, 10)
-	b.Run("protobuf", func(b *testing.B) {
-		for b.Loop() {
-			roundTrip(b, request, encodeSearchRequest, decodeSearchRequest)
-			roundTrip(b, response, encodeSearchResponse, decodeSearchResponse)
-		}
-	})
-	b.Run("positional", func(b *testing.B) {
-		for b.Loop() {
-			roundTrip(b, request, encodePositionalRequest, decodePositionalRequest)
-			roundTrip(b, response, encodePositionalResponse, decodePositionalResponse)
-		}
-	})
+	candidate := rank.Candidate{Number: 1000, ID: "document-1", Score: 0.3, Text: new(1.3), Similarity: new(0.3)}
+	list := slices.Repeat([]rank.Candidate{candidate}, 70)
+	for name, response := range map[string]*searchResponse{
+		"hits": response, "candidates": {ID: 1, Candidates: &rank.Candidates{Near: list, Match: list}},
+	} {
+		b.Run(name+"/protobuf", func(b *testing.B) {
+			for b.Loop() {
+				roundTrip(b, request, encodeSearchRequest, decodeSearchRequest)
+				roundTrip(b, response, encodeSearchResponse, decodeSearchResponse)
+			}
+		})
+		b.Run(name+"/positional", func(b *testing.B) {
+			for b.Loop() {
+				roundTrip(b, request, encodePositionalRequest, decodePositionalRequest)
+				roundTrip(b, response, encodePositionalResponse, decodePositionalResponse)
+			}
+		})
+	}
 }
 
 func roundTrip[T any](b *testing.B, v T, encode func(T) ([]byte, error), decode func([]byte) (T, error)) {

@@ -100,6 +100,16 @@ func convert[From, To any](all []From, f func(From) To) []To {
 	return out
 }
 
+// messages is convert for long lists of messages. It allocates them all at once, and lets fill set each.
+func messages[From, To any](all []From, fill func(*From, *To)) []*To {
+	block, out := make([]To, len(all)), make([]*To, len(all))
+	for i := range all {
+		out[i] = &block[i]
+		fill(&all[i], out[i])
+	}
+	return out
+}
+
 func toBytes(s string) []byte  { return []byte(s) }
 func toString(b []byte) string { return string(b) }
 
@@ -249,7 +259,7 @@ func responseToProto(r *searchResponse) *searchpb.Response {
 	m := &searchpb.Response{
 		SearchId:   r.ID,
 		Found:      r.Found,
-		Hits:       convert(r.Result.Hits, hitToProto),
+		Hits:       messages(r.Result.Hits, hitToProto),
 		Exact:      r.Result.Exact,
 		Unembedded: r.Result.Unembedded,
 		Warning:    []byte(r.Result.Warning),
@@ -292,8 +302,8 @@ func candidatesToProto(c *rank.Candidates) *searchpb.Candidates {
 		return nil
 	}
 	return &searchpb.Candidates{
-		Near:     convert(c.Near, candidateToProto),
-		Match:    convert(c.Match, candidateToProto),
+		Near:     messages(c.Near, candidateToProto),
+		Match:    messages(c.Match, candidateToProto),
 		Snippets: c.Snippets,
 		Embedded: c.Embedded,
 		Highest:  c.Highest,
@@ -319,8 +329,8 @@ func candidatesFromProto(m *searchpb.Candidates) *rank.Candidates {
 	}
 }
 
-func candidateToProto(c rank.Candidate) *searchpb.Candidate {
-	m := &searchpb.Candidate{
+func candidateToProto(c *rank.Candidate, m *searchpb.Candidate) {
+	*m = searchpb.Candidate{
 		Number:     c.Number,
 		Id:         c.ID,
 		Index:      int64(c.Index),
@@ -330,9 +340,9 @@ func candidateToProto(c rank.Candidate) *searchpb.Candidate {
 		Vector:     c.Vector,
 	}
 	if c.Hit != nil {
-		m.Hit = hitToProto(*c.Hit)
+		m.Hit = new(searchpb.Hit)
+		hitToProto(c.Hit, m.Hit)
 	}
-	return m
 }
 
 func candidateFromProto(m *searchpb.Candidate) rank.Candidate {
@@ -351,9 +361,9 @@ func candidateFromProto(m *searchpb.Candidate) rank.Candidate {
 	return c
 }
 
-func hitToProto(h snippet.Hit) *searchpb.Hit {
+func hitToProto(h *snippet.Hit, m *searchpb.Hit) {
 	d := &h.Document
-	return &searchpb.Hit{
+	*m = searchpb.Hit{
 		Id:            d.ID,
 		OwnerType:     d.Owner.Type,
 		OwnerId:       d.Owner.ID,
