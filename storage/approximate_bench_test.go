@@ -14,22 +14,11 @@ import (
 // reads of their ten hits, and the recall of the approximate ones.
 func BenchmarkVectorSearch(b *testing.B) {
 	const documents, dim, queries = 100_000, 384, 50
-	r := rand.New(rand.NewPCG(1, 1))
-	topics := make([]snippet.Vector, 2000)
-	for i := range topics {
-		topics[i] = randomVector(r, dim)
-	}
-	next := func(int) snippet.Vector {
-		first, second, noise := topics[r.IntN(len(topics))], topics[r.IntN(len(topics))], randomVector(r, dim)
-		values := make([]float32, dim)
-		for i := range values {
-			values[i] = first.At(i) + 0.6*second.At(i) + 0.8*noise.At(i)
-		}
-		return snippet.VectorOf(values).Normalize()
-	}
+	next := aroundTopics(rand.New(rand.NewPCG(1, 1)), dim, 2000)
 	db := openDB(b, b.TempDir(), Options{})
 	embedEach(b, db, "c", documents, next)
 	must(b, db.Flush())
+	awaitIndex(b, db, snippet.Search{Vector: next(0)})
 	var vectors [queries]snippet.Vector
 	found := 0
 	for i := range vectors {

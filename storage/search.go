@@ -68,11 +68,15 @@ func (db *DB) begin(ctx context.Context, coll string, q *snippet.Search) (search
 	if db.words == nil {
 		return search.Search{}, fmt.Errorf("storage: search: %w", ErrReadOnly)
 	}
-	s, err := search.Begin(ctx, search.Sources{Database: searchDB{db}, Text: db.words, Vectors: db.vectors}, coll, q)
+	s, err := search.Begin(ctx, db.searchSources(), coll, q)
 	if errors.Is(err, vectorcache.ErrClosed) {
 		err = fmt.Errorf("storage: search: %w", ErrClosed)
 	}
 	return s, err
+}
+
+func (db *DB) searchSources() search.Sources {
+	return search.Sources{Database: searchDB{db}, Text: db.words, Vectors: db.vectors}
 }
 
 // searchDB is a database as a search sees it.

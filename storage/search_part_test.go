@@ -15,7 +15,22 @@ import (
 )
 
 // storeNotes gives a store some of the notes, each with up to three snippets.
-func storeNotes(t *testing.T, notes []int) *Store {
+func storeNotes(t *testing.T, notes []int) *Store { return storeNotesWith(t, 4, notes) }
+
+// noteVector returns a vector that has some dimension, and is nearer to some such vectors than to others.
+func noteVector(r *rand.Rand, dim int) snippet.Vector {
+	values := make([]float32, dim)
+	for i := range values {
+		if values[i] = r.Float32() - .5; i >= 4 {
+			values[i] /= 4
+		}
+	}
+	values[3] += .5
+	return snippet.VectorOf(values).Normalize()
+}
+
+// storeNotesWith is storeNotes with vectors of some dimension.
+func storeNotesWith(t *testing.T, dim int, notes []int) *Store {
 	t.Helper()
 	o := small()
 	o.SegmentSnippets = 50
@@ -24,7 +39,7 @@ func storeNotes(t *testing.T, notes []int) *Store {
 	defer release()
 	commit(t, db, func(b *Batch) {
 		c := newCollection(t, b, "c")
-		c.Dimension = 4
+		c.Dimension = dim
 		for _, note := range notes {
 			r := rand.New(rand.NewPCG(uint64(note), 1))
 			word := func() string {
@@ -45,8 +60,7 @@ func storeNotes(t *testing.T, notes []int) *Store {
 					Revision: c.LastOrdinal}
 				if r.IntN(5) > 0 {
 					s.Embedded, s.Model = true, "m"
-					values := []float32{r.Float32() - .5, r.Float32() - .5, r.Float32() - .5, r.Float32()}
-					s.Vector = snippet.VectorOf(values).Normalize()
+					s.Vector = noteVector(r, dim)
 					d.EmbeddedCount++
 				}
 				c.NextSnippet++
@@ -60,6 +74,11 @@ func storeNotes(t *testing.T, notes []int) *Store {
 }
 
 func TestASearchInSeveralDatabasesIsThatInOne(t *testing.T) {
+	t.Run("exact fusion scores", func(t *testing.T) { compareSeveralWithOne(t, 4) })
+	t.Run("quantized fusion scores", func(t *testing.T) { compareSeveralWithOne(t, 64) })
+}
+
+func compareSeveralWithOne(t *testing.T, dim int) {
 	var all []int
 	split := make([][]int, 3)
 	for note := range 400 {
@@ -70,10 +89,10 @@ func TestASearchInSeveralDatabasesIsThatInOne(t *testing.T) {
 			split[2] = append(split[2], note)
 		}
 	}
-	one := storeNotes(t, all)
+	one := storeNotesWith(t, dim, all)
 	stores := make([]*Store, len(split))
 	for i, notes := range split {
-		stores[i] = storeNotes(t, notes)
+		stores[i] = storeNotesWith(t, dim, notes)
 	}
 	r := rand.New(rand.NewPCG(27, 1))
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
@@ -81,7 +100,7 @@ func TestASearchInSeveralDatabasesIsThatInOne(t *testing.T) {
 		q := snippet.Search{
 			Text: pick("quorum", "leader election", `"leader election"`, "caf*", "café", "cafè log", "+term -index",
 				"commit entry voter", "nothing", "the snapshot of a term"),
-			Vector:       snippet.VectorOf([]float32{r.Float32() - .5, r.Float32() - .5, r.Float32(), r.Float32()}),
+			Vector:       noteVector(r, dim),
 			Mode:         snippet.Mode(pick("text", "vector", "hybrid")),
 			Fusion:       snippet.Fusion(pick("relative", "rrf", "dbsf")),
 			Limit:        1 + r.IntN(30),

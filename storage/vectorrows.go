@@ -84,7 +84,7 @@ func (st *Store) Unheld() (map[string]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v.db.vectors.Unheld(colls), nil
+	return v.db.vectors.NotResident(colls), nil
 }
 
 // MakeRoom removes the spill files of the vector cache, which only save time. They are written again when the disk has

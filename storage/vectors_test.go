@@ -1,10 +1,12 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -12,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/search"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -110,109 +113,107 @@ func TestSplit(t *testing.T) {
 	}
 }
 
-// An approximate search misses few of the nearest vectors, and says so. Its pages have each hit once.
-func TestApproximateSearch(t *testing.T) {
-	const documents, dim = 9000, 256
-	db := searched(t, t.TempDir())
-	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom, o.LeastLikely = documents/2, documents/50 })
-	r := rand.New(rand.NewPCG(1, 1))
-	near := func(v snippet.Vector, noise float64) snippet.Vector {
+// aroundTopics returns a function that makes vectors near one of some random topics.
+func aroundTopics(r *rand.Rand, dim, topics int) func(int) snippet.Vector {
+	centres := make([]snippet.Vector, topics)
+	for i := range centres {
+		centres[i] = randomVector(r, dim)
+	}
+	return func(int) snippet.Vector {
+		first, second, noise := centres[r.IntN(topics)], centres[r.IntN(topics)], randomVector(r, dim)
 		values := make([]float32, dim)
 		for i := range values {
-			values[i] = float32(r.NormFloat64() * noise)
-			if v != nil {
-				values[i] += v.At(i)
-			}
+			values[i] = first.At(i) + 0.6*second.At(i) + 0.8*noise.At(i)
 		}
 		return snippet.VectorOf(values).Normalize()
 	}
-	centres := make([]snippet.Vector, 100)
-	for i := range centres {
-		centres[i] = near(nil, 1)
+}
+
+// awaitIndex waits until a search of the collection "c" is approximate.
+func awaitIndex(tb testing.TB, db *DB, q snippet.Search) {
+	tb.Helper()
+	q.Approximate = true
+	eventually(tb, "an approximate search", func() bool { return !mustSearch(tb, db, "c", q).Exact })
+}
+
+func idsOf(r *snippet.SearchResult) (ids []string) {
+	for _, hit := range r.Hits {
+		ids = append(ids, hit.Document.ID)
 	}
-	var c *snippet.Collection
-	store := func(b *Batch, i int) {
-		d := &snippet.Document{ID: fmt.Sprint("d", i), Owner: owner(i % 50), Ordinal: c.LastOrdinal + 1, SnippetCount: 1,
-			EmbeddedCount: 1, Metadata: fmt.Appendf(nil, `{"n":%d}`, i%10)}
-		c.LastOrdinal++
-		must(t, b.PutSnippet(c.ID, d, &snippet.Snippet{Number: c.NextSnippet, Content: d.ID, ContentHash: snippet.HashContent(d.ID),
-			Embedded: true, Vector: near(centres[r.IntN(len(centres))], 0.05)}, true))
-		c.NextSnippet++
-		must(t, b.PutDocument(c.ID, d, nil))
-	}
-	ids := func(q snippet.Search) (list []string) {
-		found := mustSearch(t, db, "c", q)
-		if found.Exact == q.Approximate {
-			t.Fatalf("approximate: %v, and the answer says exact: %v", q.Approximate, found.Exact)
-		}
-		for _, hit := range found.Hits {
-			list = append(list, hit.Document.ID)
-		}
-		return list
+	return ids
+}
+
+// An approximate search misses few of the nearest vectors, and says so. Its pages have each hit once.
+func TestApproximateSearch(t *testing.T) {
+	const documents, dim = 12_000, 256
+	db := openDB(t, t.TempDir(), small())
+	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom = documents / 2 })
+	next := aroundTopics(rand.New(rand.NewPCG(1, 1)), dim, 100)
+	c := embedEach(t, db, "c", documents, next)
+	if r := mustSearch(t, db, "c", snippet.Search{Vector: next(0), Approximate: true}); !r.Exact || len(r.Hits) != 10 {
+		t.Errorf("the first search waits for the index: it finds %d, exact: %v", len(r.Hits), r.Exact)
 	}
 	filter, err := snippet.ParseFilter("filter", []byte(`{"n":{"$ne":1}}`))
 	must(t, err)
 	check := func(when string) {
 		t.Helper()
-		found, all := 0, 0
-		for range 40 {
-			q := snippet.Search{Vector: near(centres[r.IntN(len(centres))], 0.05)}
-			exact := ids(q)
-			q.Approximate = true
-			some := ids(q)
-			for _, id := range exact {
-				all++
-				if slices.Contains(some, id) {
-					found++
+		for _, q := range []snippet.Search{{}, {Filter: filter}, {Text: "word3"}, {MinSimilarity: new(0.6)}} {
+			q.Vector = next(0)
+			awaitIndex(t, db, q)
+			found, all := 0, 0
+			for range 30 {
+				q.Vector, q.Approximate = next(0), false
+				exact := idsOf(mustSearch(t, db, "c", q))
+				q.Approximate = true
+				for _, id := range idsOf(mustSearch(t, db, "c", q)) {
+					if slices.Contains(exact, id) {
+						found++
+					}
 				}
+				all += len(exact)
 			}
-		}
-		if found*100 < all*99 {
-			t.Errorf("%s: %d of %d hits were found", when, found, all)
-		}
-		for _, filter := range []*snippet.Filter{nil, filter} {
-			q := snippet.Search{Vector: centres[1], Approximate: true, Limit: 1000, Filter: filter}
-			whole := ids(q)
+			if found*100 < all*99 || all == 0 {
+				t.Errorf("%s, %+v: %d of %d hits were found", when, q, found, all)
+			}
+			q.Limit = 1000
+			whole := mustSearch(t, db, "c", q)
 			var paged []string
-			for q.Limit = 100; q.Offset < 1000; q.Offset += q.Limit {
-				paged = append(paged, ids(q)...)
+			for _, limit := range []int{3, 7, 5, 85, 50, 850} {
+				q.Limit = limit
+				paged = append(paged, idsOf(mustSearch(t, db, "c", q))...)
+				q.Offset += limit
 			}
-			if len(whole) != 1000 || !slices.Equal(whole, paged) {
-				t.Errorf("%s: the pages have other hits than the whole result of %d", when, len(whole))
+			sorted := slices.IsSortedFunc(whole.Hits, func(a, b snippet.Hit) int { return cmp.Compare(b.Score, a.Score) })
+			distinct := len(slices.Compact(slices.Sorted(slices.Values(paged))))
+			if !sorted || !slices.Equal(idsOf(whole), paged) || distinct != len(paged) ||
+				q.MinSimilarity == nil && distinct != 1000 {
+				t.Errorf("%s: the pages have %d distinct hits, the whole result has %d or others; sorted: %v",
+					when, distinct, len(whole.Hits), sorted)
 			}
 		}
-	}
-	for i := 0; i < documents; i += 500 {
-		commit(t, db, func(b *Batch) {
-			if c == nil {
-				c = newCollection(t, b, "c")
-				c.Dimension = dim
-			}
-			for j := range 500 {
-				store(b, i+j)
-			}
-			must(t, b.PutCollection(c))
-		})
 	}
 	check("at first")
-	for i := 0; i < documents; i += 500 {
-		commit(t, db, func(b *Batch) {
-			for j := i; j < i+500; j++ {
-				if j%10 >= 6 {
-					continue
-				}
-				d, err := b.Document(c.ID, fmt.Sprint("d", j))
+	commit(t, db, func(b *Batch) {
+		for i := range documents {
+			if id := fmt.Sprint("d", i); i%7 < 2 {
+				replaceVector(t, b, c, id, next(i))
+			} else if i%7 < 4 {
+				d, err := b.Document(c.ID, id)
 				must(t, err)
 				must(t, b.DeleteDocument(c.ID, d))
-				if j%10 >= 3 {
-					store(b, j)
-				}
 			}
-			must(t, b.PutCollection(c))
-		})
+		}
+	})
+	mustSearch(t, db, "c", snippet.Search{Vector: next(0)}) // begins to load the set again
+	eventually(t, "the new set", func() bool { return db.vectors.Stats().FromDatabase > 0 })
+	check("after two in seven were deleted, and as many replaced")
+
+	fresh := next(0)
+	commit(t, db, func(b *Batch) { replaceVector(t, b, c, "d6", fresh) })
+	if r := mustSearch(t, db, "c", snippet.Search{Vector: fresh, Approximate: true}); r.Hits[0].Document.ID != "d6" {
+		t.Errorf("a new vector isn't found at once: %v", idsOf(r))
 	}
-	check("after 30 % were deleted and 30 % replaced")
-	q := snippet.Search{Vector: centres[1], Approximate: true, Owners: []snippet.Owner{owner(7)}}
+	q := snippet.Search{Vector: fresh, Approximate: true, Owners: []snippet.Owner{owner(2)}}
 	if found := mustSearch(t, db, "c", q); !found.Exact || len(found.Hits) != 10 {
 		t.Errorf("a search within an owner finds %d, exact: %v", len(found.Hits), found.Exact)
 	}
@@ -220,58 +221,143 @@ func TestApproximateSearch(t *testing.T) {
 
 // A collection may allow approximate searches, and each search may refuse them.
 func TestTheCollectionAllowsApproximateSearches(t *testing.T) {
-	db := searched(t, t.TempDir())
+	db := openDB(t, t.TempDir(), small())
 	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom = 1 })
-	c := embed(t, db, "c", 100, 1, 64)
+	r := rand.New(rand.NewPCG(1, 1))
+	next := aroundTopics(r, 256, 50)
+	c, query := embedEach(t, db, "c", 5000, next), next(0)
+	awaitIndex(t, db, snippet.Search{Vector: query})
 	for _, allowed := range []bool{false, true} {
 		c.Approximate = allowed
 		commit(t, db, func(b *Batch) { must(t, b.PutCollection(c)) })
 		for _, tt := range []struct{ approximate, exact, want bool }{
 			{false, false, !allowed}, {true, false, false}, {false, true, true}, {true, true, true},
 		} {
-			q := snippet.Search{Vector: testVector(64, 1), Approximate: tt.approximate, Exact: tt.exact}
+			q := snippet.Search{Vector: query, Approximate: tt.approximate, Exact: tt.exact}
 			if r := mustSearch(t, db, "c", q); r.Exact != tt.want {
 				t.Errorf("the collection allows it: %v; the search asks for %+v: exact is %v", allowed, tt, r.Exact)
 			}
 		}
 	}
 	embed(t, db, "short", 100, 1, 32)
-	if r := mustSearch(t, db, "short", snippet.Search{Vector: testVector(32, 1), Approximate: true}); !r.Exact {
-		t.Error("a search among short vectors is approximate")
+	before := db.vectors.Stats().Bytes
+	found := mustSearch(t, db, "short", snippet.Search{Vector: testVector(32, 1), Approximate: true})
+	if !found.Exact || db.vectors.Stats().Bytes != before {
+		t.Error("a search among short vectors is approximate, or has an index built")
 	}
 }
 
-// While the signs of very many vectors are made, searches compare all of them.
-func TestSearchesDoNotWaitForManySigns(t *testing.T) {
-	db := searched(t, t.TempDir())
-	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom, o.SignApartFrom = 1, 1 })
-	embed(t, db, "c", 100, 1, 64)
-	q := snippet.Search{Vector: testVector(64, 1), Approximate: true}
-	if r := mustSearch(t, db, "c", q); !r.Exact || len(r.Hits) != 10 {
-		t.Errorf("the first search finds %d, exact: %v", len(r.Hits), r.Exact)
-	}
-	eventually(t, "an approximate search", func() bool { return !mustSearch(t, db, "c", q).Exact })
-}
-
-// So many vectors may be equal that their signs don't say which are near. Then all are compared.
+// So many vectors may be equal that the index can't tell which are the nearest. Then the search is exact.
 func TestApproximateSearchAmongEqualVectors(t *testing.T) {
-	const documents = 1000
-	db := searched(t, t.TempDir())
-	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom, o.LeastLikely = documents, documents/20 })
-	embed(t, db, "c", documents, 3, 64)
-	q := snippet.Search{Vector: testVector(64, 1), Approximate: true, Limit: 100}
+	const documents, equal = 6000, 500
+	db := openDB(t, t.TempDir(), small())
+	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom = 1 })
+	next := aroundTopics(rand.New(rand.NewPCG(1, 1)), 256, 50)
+	same := randomVector(rand.New(rand.NewPCG(2, 2)), 256)
+	embedEach(t, db, "c", documents, func(i int) snippet.Vector {
+		if i < equal {
+			return same
+		}
+		return next(i)
+	})
+	awaitIndex(t, db, snippet.Search{Vector: next(0)})
 	found := map[string]bool{}
-	for ; q.Offset < documents; q.Offset += q.Limit {
+	for q := (snippet.Search{Vector: same, Approximate: true, Limit: 100}); q.Offset < equal; q.Offset += q.Limit {
 		r := mustSearch(t, db, "c", q)
 		if !r.Exact {
 			t.Fatal("it compared only some")
 		}
-		for _, hit := range r.Hits {
-			found[hit.Document.ID] = true
+		for _, id := range idsOf(r) {
+			found[id] = true
 		}
 	}
-	if len(found) != documents {
-		t.Errorf("the pages have %d documents, want %d", len(found), documents)
+	if len(found) != equal {
+		t.Errorf("the pages have %d documents, want %d", len(found), equal)
+	}
+}
+
+// countedView counts the stored vectors that a search reads one by one.
+type countedView struct {
+	search.View
+	reads *int
+}
+
+func (v countedView) Vector(coll uint32, o snippet.Owner, number uint64) (snippet.Vector, error) {
+	*v.reads++
+	return v.View.Vector(coll, o, number)
+}
+
+type countedDB struct {
+	searchDB
+	reads *int
+}
+
+func (d countedDB) View() (search.View, error) {
+	v, err := d.searchDB.View()
+	return countedView{v, d.reads}, err
+}
+
+// A hybrid search fuses on quantized scores, and reads the stored vectors only of the hits that it returns. Their
+// similarities and min_similarity stay exact, and the result is the same without a cache.
+func TestHybridSearchReadsOnlyTheVectorsOfItsHits(t *testing.T) {
+	const documents, dim = 2000, 96
+	db := openDB(t, t.TempDir(), small())
+	next := aroundTopics(rand.New(rand.NewPCG(1, 1)), dim, 10)
+	stored := map[string]snippet.Vector{}
+	c := embedEach(t, db, "c", documents, func(i int) snippet.Vector {
+		stored[fmt.Sprint("d", i)] = next(i)
+		return stored[fmt.Sprint("d", i)]
+	})
+	commit(t, db, func(b *Batch) { put(t, b, c, "word3", owner(1), 1, 0) }) // it has no vector
+	filter, err := snippet.ParseFilter("filter", []byte(`{"n":3}`))
+	must(t, err)
+	var queries []snippet.Search
+	for _, fusion := range []snippet.Fusion{snippet.Relative, snippet.RRF, snippet.DBSF} {
+		q := snippet.Search{Text: "word3", Vector: next(0), Fusion: fusion}
+		reads := 0
+		sources := db.searchSources()
+		sources.Database = countedDB{searchDB{db}, &reads}
+		must(t, q.Normalize())
+		s, err := search.Begin(t.Context(), sources, "c", &q)
+		must(t, err)
+		_, err = s.Result()
+		s.Close()
+		if err != nil || reads > q.Limit {
+			t.Errorf("%s: %d vectors are read for %d hits, %v", fusion, reads, q.Limit, err)
+		}
+		q.Limit = 300
+		queries = append(queries, q)
+		// A limit of exactly a hit's similarity keeps the hit, and the next higher one drops it.
+		for _, hit := range mustSearch(t, db, "c", snippet.Search{Vector: q.Vector, Offset: 20, Limit: 4}).Hits {
+			for _, least := range []float64{hit.Score, math.Nextafter(hit.Score, 2)} {
+				q.MinSimilarity = &least
+				if slices.Contains(idsOf(mustSearch(t, db, "c", q)), hit.Document.ID) != (least == hit.Score) {
+					t.Errorf("%s: min_similarity %v is wrong about a similarity of %v", fusion, least, hit.Score)
+				}
+			}
+		}
+		queries = append(queries, q)
+		q.MinSimilarity, q.Filter = nil, filter
+		queries = append(queries, q)
+		q.Owners = []snippet.Owner{owner(3), owner(1)}
+		queries = append(queries, q)
+	}
+	var want []string
+	for _, q := range queries {
+		r := mustSearch(t, db, "c", q)
+		for _, hit := range r.Hits {
+			v := stored[hit.Document.ID]
+			if v != nil && *hit.Similarity != vector.NewQuery(snippet.Cosine, q.Vector).Similarity(v) {
+				t.Fatalf("the similarity %v of %s isn't exact", *hit.Similarity, hit.Document.ID)
+			}
+		}
+		want = append(want, shownOf(t, r))
+	}
+	reopenVectors(db, func(o *vectorcache.Options) { o.LimitBytes = 0 })
+	for i, q := range queries {
+		if got := shownOf(t, mustSearch(t, db, "c", q)); got != want[i] {
+			t.Errorf("search %d has another result without a cache", i)
+		}
 	}
 }
 
@@ -317,28 +403,6 @@ func TestFilteredSearchAmongTooManyVectors(t *testing.T) {
 		}
 		if ids != nil && (err != nil || len(r.Hits) != 1) {
 			t.Errorf("a search for one document: %v, %v", r, err)
-		}
-	}
-}
-
-// An approximate search needs more memory. If that would throw out the vectors, it is exact.
-func TestApproximateSearchesStayBelowTheLimit(t *testing.T) {
-	db := searched(t, t.TempDir())
-	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom = 1 })
-	embed(t, db, "c", 500, 1, 64)
-	reopenVectors(db, func(*vectorcache.Options) {})
-	mustSearch(t, db, "c", snippet.Search{Vector: testVector(64, 1)})
-	loaded := int64(db.vectors.Stats().Bytes)
-	q := snippet.Search{Vector: testVector(64, 1), Approximate: true}
-	for _, full := range []bool{true, false} {
-		reopenVectors(db, func(o *vectorcache.Options) {
-			if o.ApproximateFrom = 1; full {
-				o.LimitBytes = loaded * 9 / 8
-			}
-		})
-		r := mustSearch(t, db, "c", q)
-		if s := db.vectors.Stats(); r.Exact != full || s.Bytes > s.LimitBytes || s.DiskSearches > 0 {
-			t.Errorf("memory full: %v: exact: %v, with %+v", full, r.Exact, s)
 		}
 	}
 }

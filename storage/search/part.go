@@ -150,9 +150,14 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
 			if l.Hit, err = x.hit(hit); err != nil {
 				return nil, err
 			}
-			l.ID, l.Index, l.Text, l.Similarity = l.Hit.Document.ID, l.Hit.Index, l.Hit.TextScore, l.Hit.Similarity
+			l.ID, l.Index, l.Text = l.Hit.Document.ID, l.Hit.Index, l.Hit.TextScore
 		} else if err = x.brief(l); err != nil {
 			return nil, err
+		}
+		if score, ok, err := x.fusionScore(hit.Number); err != nil {
+			return nil, err
+		} else if ok {
+			l.Similarity = &score
 		}
 		if x.q.Diversity > 0 {
 			if l.Vector, err = (ranked{x}).Vector(hit); err != nil {
@@ -170,11 +175,6 @@ func (x *searcher) brief(l *rank.Candidate) error {
 		return err
 	}
 	l.ID, l.Index = string(t.DocumentID), t.Index
-	if similarity, ok, err := x.matchSimilarity(l.Number); err != nil {
-		return err
-	} else if ok {
-		l.Similarity = &similarity
-	}
 	if score, ok := x.textScores.of(l.Number); ok {
 		l.Text = &score
 	}

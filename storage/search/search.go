@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/snipdb/snipdb/storage/internal/textindex"
-	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -57,7 +56,6 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search)
 		q:            q,
 		docs:         map[string]*foundDocument{},
 		docsByNumber: map[uint64]*foundDocument{},
-		similarities: map[uint64]float64{},
 		textScores:   textScores{},
 	}
 	if x.coll, err = v.Collection(coll); err == nil && x.coll != nil {
@@ -88,15 +86,7 @@ type searcher struct {
 	textQuery  *text.Query
 	textScores textScores
 
-	query *vector.Query
-	// cached are the cached vectors; nil: the search reads them from the database.
-	cached *vectorcache.Snapshot
-	// likely are the vectors that an approximate search compares. If it is empty, all are compared.
-	likely      []vectorcache.Part
-	likelyCount int
-	// approximated: a better hit may have been missed.
-	approximated bool
-	similarities map[uint64]float64 // by snippet number
+	vectorSide
 
 	// The documents read so far, by id and by the numbers of snippets.
 	docs         map[string]*foundDocument

@@ -32,6 +32,13 @@ func (s *selection) all() iter.Seq[uint64] {
 	return slices.Values(s.Only)
 }
 
+func (s *selection) len() int {
+	if s.Filter != nil {
+		return s.Filter.Len()
+	}
+	return len(s.Only)
+}
+
 func (s *selection) empty() bool {
 	for range s.all() {
 		return false

@@ -1,11 +1,10 @@
 package search
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
-	"runtime"
-	"sync"
-	"sync/atomic"
+	"math"
+	"slices"
 
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
@@ -13,24 +12,29 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// manyVectors is the number of vectors from which a search uses all processors, and manySigns that from which it does
-// so for their signs, which the background has made. Fewer take one processor about 2 ms. On a busy machine, waiting
-// for the others would take longer.
-const (
-	manyVectors = 20_000
-	manySigns   = 2_000_000
-)
-
-func workersFor(count, many int) int {
-	if count < many {
-		return 1
-	}
-	return runtime.GOMAXPROCS(0)
+// vectorSide is the state of a search's vector side.
+type vectorSide struct {
+	// query is nil if the search or the collection has no vector.
+	query *vector.Query
+	// cached searches the cached vectors, whose owners are in owners. It is nil if the cache has no room for them, and
+	// in a search by text.
+	cached *vector.Search
+	owners []snippet.Owner
+	// approximate: the search may use the approximate index. approximated: it did, so a better hit may be missing.
+	approximate, approximated bool
+	// quantized: hits are ranked by their quantized scores (fusion.go).
+	quantized bool
+	// similarities are the exact scores that are known so far, by snippet number. fusionScores are the scores that a
+	// hybrid search ranks by, where they differ from these.
+	similarities, fusionScores map[uint64]float64
 }
 
 // maxStoredBytes bounds the vectors that a search reads from disk if the cache has no room for them. That takes up to
 // ten seconds.
 const maxStoredBytes = 4 << 30
+
+// pointReadCost is how many stored vectors a scan reads in the time that it takes to find one by its snippet number.
+const pointReadCost = 8
 
 // prepareVectors takes the cached vectors of the searched owners. If they are not in the cache and there is room, it
 // loads them first.
@@ -42,69 +46,235 @@ func (x *searcher) prepareVectors() error {
 		return &snippet.DimensionError{Have: n, Want: x.coll.Dimension}
 	}
 	x.query = vector.NewQuery(x.coll.Metric, x.q.Vector)
+	x.similarities = make(map[uint64]float64, 2*x.q.Limit)
 	if x.q.Mode == snippet.ByText {
 		return nil // the vector only says how similar the hits are
 	}
-	owners := int64(len(x.known))
-	if x.known == nil {
-		owners = x.counts.Owners()
+	if x.q.Mode == snippet.Hybrid {
+		x.quantized = x.coll.Metric == snippet.Cosine && x.coll.Dimension >= minQuantizedDimension
+		x.fusionScores = make(map[uint64]float64, fusedHits)
 	}
-	need := x.counts.Embedded*vector.BytesPerVector(x.coll.Dimension) + min(owners, x.counts.Embedded)*vectorcache.BytesPerOwner
-	cached, err := x.sources.Vectors.Get(x.ctx, x.coll, x.known, need, x.view.Index())
-	if err != nil && !errors.Is(err, vectorcache.ErrStale) {
+	x.approximate = (x.q.Approximate || x.coll.Approximate) && !x.q.Exact && x.known == nil &&
+		vectorcache.CanApproximate(x.coll)
+	request := vectorcache.Request{Collection: x.coll, Owners: x.known, Vectors: x.counts.Embedded,
+		OwnerCount: int64(len(x.known)), Index: x.view.Index(), Approximate: x.approximate}
+	if x.known == nil {
+		request.OwnerCount = x.counts.Owners()
+	}
+	snapshot, err := x.sources.Vectors.Get(x.ctx, request)
+	if err != nil {
 		return fmt.Errorf("storage: load vectors: %w", err)
 	}
-	x.cached = cached
-	return err
+	if snapshot != nil {
+		x.owners = snapshot.Owners
+		x.cached = &vector.Search{Query: x.query, Scopes: snapshot.Scopes, MinBound: x.minSimilarity(),
+			ByScore: x.quantized, Stored: x.storedVector}
+	}
+	return nil
 }
 
-// nearest returns the want snippets with the nearest vectors, or all if there are fewer;
-// then all is true.
+func (x *searcher) storedVector(owner uint32, number uint64) (snippet.Vector, error) {
+	return x.view.Vector(x.coll.ID, x.owners[owner], number)
+}
+
+func (x *searcher) minSimilarity() float64 {
+	if x.q.MinSimilarity == nil {
+		return math.Inf(-1)
+	}
+	return *x.q.MinSimilarity
+}
+
+// nearest returns the want snippets with the nearest vectors, or all if there are fewer; then all is true.
 func (x *searcher) nearest(want int) (best []rank.Scored, all bool, err error) {
+	// A search that begins with post-filtering stays exact, or its order would change when the filter is resolved.
+	x.approximate = x.approximate && !x.unresolved()
 	switch {
 	case x.query == nil:
-		return nil, true, nil
-	case x.selected != nil && len(x.likely) == 0: // else the order would change in the middle of the search
-		best, err = x.nearestSelected(want)
 	case x.cached == nil:
-		best, err = x.nearestStored(want)
+		best, err = x.nearestUncached(want)
+	case !x.approximate:
+		best, err = x.nearestExact(want, nil)
+	case x.q.Mode == snippet.Hybrid:
+		best, err = x.nearestForFusion(want)
 	default:
-		best, err = x.nearestCached(want)
+		best, err = x.nearestInTiers(want)
 	}
 	return best, len(best) < want, err
 }
 
-// nearestSelected compares the vectors of all snippets that the filter keeps.
-func (x *searcher) nearestSelected(want int) ([]rank.Scored, error) {
-	top := rank.NewTop(want)
-	for number := range x.selected.all() {
-		if err := x.ctx.Err(); err != nil {
-			return nil, err
+// filteredCache returns x.cached, restricted to the current selection.
+func (x *searcher) filteredCache() *vector.Search {
+	if s := x.selected; s != nil {
+		x.cached.Filter, x.cached.Only = s.Filter, s.Only
+		if s.Filter == nil && s.Only == nil {
+			x.cached.Only = []uint64{}
 		}
-		score, ok, err := x.similarity(number)
+	}
+	return x.cached
+}
+
+// nearestExact scans the cached vectors, and returns the best want hits. If before is not nil, it returns those that
+// may follow these hits.
+func (x *searcher) nearestExact(want int, before []rank.Scored) ([]rank.Scored, error) {
+	// The scan returns more matches than are wanted, because their bounds overlap, or to show that none is tied.
+	depth := 4*(len(before)+want) + 24
+	if x.quantized {
+		depth = want + 8
+	}
+	for ; ; depth *= 8 {
+		if x.unresolved() {
+			depth = max(depth, maxPostFiltered)
+		}
+		matches, err := x.filteredCache().Best(x.ctx, depth)
 		if err != nil {
 			return nil, err
 		}
-		if ok && x.similarEnough(score) {
-			top.Add(rank.Scored{Number: number, Score: score})
+		top, done, err := x.rescore(matches, want, before)
+		if err != nil {
+			return nil, err
 		}
+		if done || len(matches) < depth {
+			return x.first(top, want)
+		}
+	}
+}
+
+// firstTier is the number of hits in the first tier of an approximate search. Each further tier ends at ten times as
+// many hits as the one before.
+const firstTier = 10
+
+// nearestInTiers is an approximate search by vector. Looking for more hits finds more of the nearest vectors, but pages
+// must neither repeat nor skip a hit. So the hits come in tiers that don't depend on want, each from a search of its
+// own. A tier drops what it finds of the vectors that an earlier tier has missed, so that the scores stay sorted.
+func (x *searcher) nearestInTiers(want int) (hits []rank.Scored, err error) {
+	for end := firstTier; len(hits) < want; end *= 10 {
+		k := end + (end-firstTier)/10 // some more, in place of those that are dropped
+		matches, ok, err := x.filteredCache().Approximate(x.ctx, k, vector.Thorough)
+		if err != nil {
+			return nil, err
+		}
+		if !ok {
+			rest, err := x.nearestExact(want-len(hits), hits)
+			return append(hits, rest...), err
+		}
+		x.approximated = true
+		slices.SortStableFunc(matches, func(a, b vector.Match) int { return cmp.Compare(b.Bound, a.Bound) })
+		tier, err := x.bestOf(matches, min(want, end)-len(hits), hits)
+		if hits = append(hits, tier...); err != nil || len(matches) < k {
+			return hits, err
+		}
+	}
+	return hits, nil
+}
+
+// nearestForFusion is the vector side of an approximate hybrid search. That needs no tiers, because the lengths of the
+// fused lists don't depend on the page.
+func (x *searcher) nearestForFusion(want int) ([]rank.Scored, error) {
+	matches, ok, err := x.filteredCache().Approximate(x.ctx, want, vector.Quick)
+	if err != nil {
+		return nil, err
+	}
+	if !ok {
+		return x.nearestExact(want, nil)
+	}
+	x.approximated = true
+	return x.bestOf(matches, want, nil)
+}
+
+// bestOf returns the best want hits among sorted matches, as nearestExact does among all.
+func (x *searcher) bestOf(matches []vector.Match, want int, before []rank.Scored) ([]rank.Scored, error) {
+	top, _, err := x.rescore(matches, want, before)
+	if err != nil {
+		return nil, err
 	}
 	return x.first(top, want)
 }
 
-// nearestStored compares all stored vectors, because there are too many for the cache.
-func (x *searcher) nearestStored(want int) ([]rank.Scored, error) {
-	if x.counts.Embedded*4*int64(x.coll.Dimension) > maxStoredBytes {
-		return nil, &snippet.FieldError{Field: "vector", Reason: fmt.Sprintf("would be compared with %d vectors, which don't "+
-			"fit into the memory for vectors of this node, and are too many to read from disk: search among owners, add a "+
-			"filter that few documents meet, or give the nodes more with --vector-memory", x.counts.Embedded)}
+// rescore determines the scores of sorted matches, as far as they can be among the best want hits after those before.
+// done says that no later match could be.
+func (x *searcher) rescore(matches []vector.Match, want int, before []rank.Scored) (
+	top *rank.Top, done bool, err error,
+) {
+	top = rank.NewTop(want)
+	ceiling, taken := math.Inf(1), make(map[uint64]bool, len(before))
+	for _, hit := range before {
+		ceiling, taken[hit.Number] = hit.Score, true
 	}
-	end, err := x.sources.Vectors.BeginDatabaseScan(x.ctx)
+	for _, m := range matches {
+		highest := m.Bound
+		if x.quantized {
+			highest = max(m.Score, x.minSimilarity())
+		}
+		if highest < top.Floor() {
+			return top, true, nil
+		}
+		if ok, err := x.keeps(m.Number); err != nil {
+			return nil, false, err
+		} else if !ok || taken[m.Number] {
+			continue
+		}
+		score, err := x.scoreMatch(m)
+		if err != nil {
+			return nil, false, err
+		}
+		if score != farther && score <= ceiling {
+			top.Add(rank.Scored{Number: m.Number, Score: score})
+		}
+	}
+	return top, false, nil
+}
+
+// nearestUncached reads the stored vectors, because the cache has no room for them.
+func (x *searcher) nearestUncached(want int) ([]rank.Scored, error) {
+	maxVectors := maxStoredBytes / (4 * int64(x.coll.Dimension))
+	if x.counts.Embedded > maxVectors {
+		if err := x.resolve(true); err != nil {
+			return nil, err
+		}
+	}
+	top := rank.NewTop(want)
+	var err error
+	switch {
+	case x.selected != nil && int64(x.selected.len())*pointReadCost <= min(x.counts.Embedded, maxVectors):
+		err = x.readSelected(top)
+	case x.counts.Embedded <= maxVectors:
+		err = x.scanStored(top)
+	default:
+		err = &snippet.FieldError{Field: "vector", Reason: fmt.Sprintf("would be compared with %d vectors, which "+
+			"don't fit into the memory for vectors of this node, and are too many to read from disk: search among "+
+			"owners, add a filter that few documents meet, or give the nodes more with --vector-memory",
+			x.counts.Embedded)}
+	}
 	if err != nil {
 		return nil, err
 	}
+	return x.first(top, want)
+}
+
+// readSelected offers the stored vectors of the selected snippets to top.
+func (x *searcher) readSelected(top *rank.Top) error {
+	for number := range x.selected.all() {
+		if err := x.ctx.Err(); err != nil {
+			return err
+		}
+		v, err := x.vectorOf(number)
+		if err == nil && v != nil {
+			err = x.offerStored(top, number, v)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scanStored offers all stored vectors of the searched owners to top.
+func (x *searcher) scanStored(top *rank.Top) error {
+	end, err := x.sources.Vectors.BeginDatabaseScan(x.ctx)
+	if err != nil {
+		return err
+	}
 	defer end()
-	top := rank.NewTop(want)
 	owners := []*snippet.Owner{nil}
 	if x.known != nil {
 		owners = nil
@@ -113,250 +283,61 @@ func (x *searcher) nearestStored(want int) ([]rank.Scored, error) {
 		}
 	}
 	for _, owner := range owners {
-		var err error
-		for at, v := range x.view.Vectors(x.ctx, x.coll.ID, owner, &err) {
-			score := x.query.Similarity(v)
-			if score < top.Floor() || !x.similarEnough(score) {
-				continue
-			}
-			ok, err := x.keeps(at.Number)
-			if err != nil {
-				return nil, err
-			}
-			if ok {
-				x.similarities[at.Number] = score
-				top.Add(rank.Scored{Number: at.Number, Score: score})
+		for key, v := range x.view.Vectors(x.ctx, x.coll.ID, owner, &err) {
+			if err := x.offerStored(top, key.Number, v); err != nil {
+				return err
 			}
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return x.first(top, want)
+	return nil
 }
 
-// nearestCached compares the cached vectors, which are rounded, and then the stored ones of those that may be among the
-// nearest.
-func (x *searcher) nearestCached(want int) ([]rank.Scored, error) {
-	parts, count := x.cached.Parts()
-	if x.likely == nil && x.approximate(count) {
-		x.likely = []vectorcache.Part{}
-		if x.sources.Vectors.Sign(x.coll.ID) {
-			x.likely, x.likelyCount = x.signed(parts, count)
-		}
+// offerStored offers a stored vector to top, if the filter keeps its snippet.
+func (x *searcher) offerStored(top *rank.Top, number uint64, v snippet.Vector) error {
+	score, exact := x.scoreStored(v)
+	if score == farther || score < top.Floor() {
+		return nil
 	}
-	if len(x.likely) == 0 {
-		best, _, err := x.nearestOf(parts, count, want, true)
-		return best, err
+	ok, err := x.keeps(number)
+	if ok {
+		x.remember(number, score, exact)
+		top.Add(rank.Scored{Number: number, Score: score})
 	}
-	x.approximated = true
-	best, done, err := x.nearestOf(x.likely, x.likelyCount, want, false)
-	if done || err != nil || len(best) == want {
-		return best, err
-	}
-	// The filter keeps few of them. The other hits follow, so that the order doesn't depend on want.
-	others, _, err := x.nearestOf(parts, count, want, true)
-	if err != nil {
-		return nil, err
-	}
-	found := map[uint64]bool{}
-	for _, hit := range best {
-		found[hit.Number] = true
-	}
-	for _, hit := range others {
-		if len(best) < want && !found[hit.Number] {
-			best = append(best, hit)
-		}
-	}
-	return best, nil
+	return err
 }
 
-// An approximate search compares only the vectors that are likely to be near: leastLikely, and one in likelyShare.
-// Of vectors of all-MiniLM-L6-v2, more than 99 % of the ten nearest are among them, and 97 % of the hundred nearest.
-const (
-	likelyShare = 2000
-	// leastNumbers is the dimension from which a search may be approximate: the signs of fewer numbers repeat each other,
-	// and comparing these vectors is quick.
-	leastNumbers = 64
-	// manyTied is how many times as many there may be, because they are equally far by their signs. If there are more, the
-	// search is exact.
-	manyTied = 8
-)
-
-// approximate reports whether the search may miss some of the vectors. Within owners, there are few. And the signs say
-// too little for another metric than the cosine.
-func (x *searcher) approximate(count int) bool {
-	return (x.q.Approximate || x.coll.Approximate) && !x.q.Exact && x.known == nil &&
-		x.coll.Metric == snippet.Cosine && x.coll.Dimension >= leastNumbers && count >= x.sources.Vectors.Options().ApproximateFrom
-}
-
-// signed returns the vectors that are likely to be near, by their signs, and how many there are.
-func (x *searcher) signed(parts []vectorcache.Part, count int) ([]vectorcache.Part, int) {
-	want := x.sources.Vectors.Options().LeastLikely + count/likelyShare
-	first := vector.NewNear(x.query, x.cached.Chunks(), want)
-	for again := true; again && x.ctx.Err() == nil; again = first.Again() {
-		searches := []*vector.Near{first}
-		for len(searches) < workersFor(count, manySigns) {
-			searches = append(searches, first.Fork())
-		}
-		x.spread(len(searches), (len(parts)+vector.ScanChunks-1)/vector.ScanChunks, func(worker, some int) {
-			from := some * vector.ScanChunks
-			searches[worker].Scan(from, min(from+vector.ScanChunks, len(parts)))
-		})
-		for _, search := range searches[1:] {
-			first.Join(search)
-		}
-	}
-	near := []vectorcache.Part{}
-	rows := make([]int32, 0, 2*want)
-	last, from := -1, 0
-	some := first.Rows(func(part, row int) { // those of a chunk follow each other
-		if part != last {
-			near = append(near, parts[part])
-			last, from = part, len(rows)
-		}
-		rows = append(rows, int32(row))
-		near[len(near)-1].Some = rows[from:]
-	})
-	if some > manyTied*want {
-		return []vectorcache.Part{}, 0
-	}
-	return near, some
-}
-
-// spread calls fn for each of n parts, in some goroutines, of which this is the first.
-func (x *searcher) spread(workers, n int, fn func(worker, part int)) {
-	var next atomic.Int64
-	work := func(worker int) {
-		for part := int(next.Add(1)) - 1; part < n && x.ctx.Err() == nil; part = int(next.Add(1)) - 1 {
-			fn(worker, part)
-		}
-	}
-	var wait sync.WaitGroup
-	for worker := 1; worker < workers; worker++ {
-		wait.Go(func() { work(worker) })
-	}
-	work(0)
-	wait.Wait()
-}
-
-// nearestOf returns the want nearest vectors of some parts, or of all. done says that no other can be among them.
-func (x *searcher) nearestOf(parts []vectorcache.Part, count, want int, all bool) (best []rank.Scored, done bool, err error) {
-	depth := 4*want + 24
-	if x.filtered() {
-		depth = max(depth, maxPostFiltered)
-	}
-	for ; ; depth *= 8 {
-		candidates := x.bounded(parts, count, depth)
-		if err := x.ctx.Err(); err != nil {
-			return nil, false, err
-		}
-		top, done, err := x.exact(candidates, want)
-		if err != nil {
-			return nil, false, err
-		}
-		if done || len(candidates) < depth {
-			best, err := x.first(top, want)
-			return best, done, err
-		}
-		if all && x.selected != nil { // keeps has asked the field index again
-			best, err := x.nearestSelected(want)
-			return best, true, err
-		}
-	}
-}
-
-// bounded returns the cached vectors with the highest bounds.
-func (x *searcher) bounded(parts []vectorcache.Part, count, depth int) []rank.Scored {
-	workers := workersFor(count, manyVectors)
-	tops := make([]*rank.Top, workers)
-	scanners := make([]*vector.Scanner, workers)
-	for i := range tops {
-		tops[i], scanners[i] = rank.NewTop(depth), vector.NewScanner(x.query)
-	}
-	x.spread(workers, len(parts), func(worker, part int) {
-		p, top := &parts[part], tops[worker]
-		for _, c := range p.Scan(scanners[worker], top.Floor()) {
-			number, owner := p.Owner(int(c.Row))
-			top.Add(rank.Scored{Number: number, Score: c.Bound, List: owner})
-		}
-	})
-	for _, top := range tops[1:] {
-		for _, hit := range top.Best() {
-			tops[0].Add(hit)
-		}
-	}
-	return tops[0].Best()
-}
-
-// exact compares the stored vectors of candidates, in the order of their bounds. done says
-// that no other vector can be among the nearest.
-func (x *searcher) exact(candidates []rank.Scored, want int) (top *rank.Top, done bool, err error) {
-	top = rank.NewTop(want)
-	seen := make(map[uint64]bool, 2*want)
-	for _, c := range candidates {
-		if c.Score < top.Floor() || !x.similarEnough(c.Score) {
-			return top, true, nil
-		}
-		owner, known := x.cached.Owner(c.List)
-		if !known {
-			continue // it was committed after the search began, and is the first of its owner
-		}
-		if seen[c.Number] {
-			continue // its vector was replaced, and both are cached
-		}
-		seen[c.Number] = true
-		ok, err := x.keeps(c.Number)
-		if err != nil {
-			return nil, false, err
-		}
+// vectorOf reads the stored vector of a snippet, or returns nil. It is valid until the next read.
+func (x *searcher) vectorOf(number uint64) (snippet.Vector, error) {
+	if x.cached != nil {
+		owner, ok := x.cached.Owner(number)
 		if !ok {
-			continue
+			return nil, nil
 		}
-		score, ok, err := x.compare(owner, c.Number)
-		if err != nil {
-			return nil, false, err
-		}
-		if ok && x.similarEnough(score) {
-			top.Add(rank.Scored{Number: c.Number, Score: score})
-		}
-	}
-	return top, false, nil
-}
-
-func (x *searcher) similarEnough(score float64) bool {
-	return x.q.MinSimilarity == nil || score >= *x.q.MinSimilarity
-}
-
-// similarity compares the vector of a snippet; ok is false if the snippet or the query has
-// none.
-func (x *searcher) similarity(number uint64) (score float64, ok bool, err error) {
-	if score, ok := x.similarities[number]; ok && score != farther {
-		return score, true, nil
-	}
-	if x.query == nil {
-		return 0, false, nil
+		return x.storedVector(owner, number)
 	}
 	if len(x.known) == 1 {
-		return x.compare(x.known[0], number)
+		return x.view.Vector(x.coll.ID, x.known[0], number)
 	}
 	d, err := x.document(number)
 	if err != nil || d == nil {
-		return 0, false, err
+		return nil, err
 	}
-	return x.compare(d.Owner, number)
+	return x.view.Vector(x.coll.ID, d.Owner, number)
 }
 
-// compare is similarity for a snippet whose owner is known.
-func (x *searcher) compare(o snippet.Owner, number uint64) (score float64, ok bool, err error) {
-	if score, ok := x.similarities[number]; ok && score != farther {
-		return score, true, nil
+// similarity returns the exact score of a snippet's vector; ok is false if the snippet or the query has none.
+func (x *searcher) similarity(number uint64) (score float64, ok bool, err error) {
+	if score, ok := x.similarities[number]; ok || x.query == nil {
+		return score, ok, nil
 	}
-	row, err := x.view.Vector(x.coll.ID, o, number)
-	if err != nil || row == nil {
+	v, err := x.vectorOf(number)
+	if err != nil || v == nil {
 		return 0, false, err
 	}
-	score = x.query.Similarity(row)
+	score = x.query.Similarity(v)
 	x.similarities[number] = score
 	return score, true, nil
 }

@@ -63,3 +63,7 @@ func (s *Set) CopyWords(dst []uint64, from uint64) {
 		copy(dst, s.words[min((from-s.base)/64, uint64(len(s.words))):])
 	}
 }
+
+// Words returns the bits of the window, lowest bit first, and the number that the first bit stands for. The caller
+// must not change them.
+func (s *Set) Words() (base uint64, words []uint64) { return s.base, s.words }

@@ -1,16 +1,19 @@
-// Package vector finds the nearest of many vectors. The result is exact, although a search reads
-// only a quarter of the bytes of most of them.
+// Package vector finds the nearest neighbours of a query among vectors in memory.
 //
-// A Set has each vector with one byte per value, and the rounding error. They give an upper bound
-// for the exact score. A search reads the stored vectors in the order of their bounds, and stops
-// when the next bound is below the scores that it has found.
+// A Set has the vectors scalar-quantized to int8, a quarter of their stored size. The quantization error of each row is
+// known, so a scan yields an upper bound on every exact score. An exact search reads the stored vectors in the order of
+// these bounds, and stops when the next bound is below the scores that it has found.
 //
-// If a search need not be exact, a Near chooses by a few signs which rows are worth a look.
+// An approximate search scans only the rows that an Index suggests: an inverted file (IVF) of binary-quantized vectors.
 //
-//	near.go    the search by signs, with near.c
-//	query.go   a query, and its exact score with a stored vector
-//	round.c    rounding a vector to one byte per value
-//	saved.go   a rounded vector as a file has it
-//	set.go     the vectors of a collection or an owner, one byte per value
-//	scan.c     the inner loop, for each instruction set
+//	query.go        a query, and its exact score with a stored vector
+//	set.go          the quantized vectors of a collection or an owner
+//	view.go         the rows that a log index sees, and the lookup by snippet number
+//	spill.go        the rows in a spill file
+//	search.go       the exact search, with or without a filter
+//	index.go        training and building the inverted lists
+//	approximate.go  the search of the inverted lists
+//	scalar.c        kernels: scalar quantization, exact scores
+//	scan.c          kernels: int8 dot products
+//	binary.c        kernels: rotation, binary quantization, fast scan
 package vector

@@ -10,10 +10,13 @@
 
 #define SLACK 1e-6
 
-// Each dot fetches the bytes from next on, which are compared soon.
+// A dot kernel returns the exact dot product of a row and a query, and
+// prefetches as many bytes from next on.
+typedef int64_t (*dot_kernel)(const int8_t* a, const int16_t* b, int dim,
+                              const int8_t* next);
 
-static int64_t dot_plain(const int8_t* a, const int16_t* b, int dim,
-                         const int8_t* next) {
+static int64_t dot_portable(const int8_t* a, const int16_t* b, int dim,
+                            const int8_t* next) {
   int64_t sum = 0;
   for (int i = 0; i < dim; i += 64) {
     __builtin_prefetch(next + i);
@@ -29,7 +32,7 @@ static int64_t dot_plain(const int8_t* a, const int16_t* b, int dim,
 #if defined(__x86_64__)
 #include <immintrin.h>
 
-// The sums of 32 bits hold because Query keeps its numbers small enough.
+// The 32-bit sums can't overflow, because the query's values are small enough.
 
 __attribute__((target("avx2"))) static int64_t dot_avx2(const int8_t* a,
                                                         const int16_t* b,
@@ -80,24 +83,21 @@ __attribute__((target("avx512f,avx512bw"))) static int64_t dot_avx512(
   return _mm512_reduce_add_epi64(low);
 }
 
-int snip_levels(void) {
-  if (__builtin_cpu_supports("avx512bw") &&
-      __builtin_cpu_supports("avx512f")) {
-    return 3;
+int snip_level(void) {
+  if (__builtin_cpu_supports("avx512bw") && __builtin_cpu_supports("avx512f")) {
+    return SNIP_AVX512;
   }
-  return __builtin_cpu_supports("avx2") ? 2 : 1;
+  return __builtin_cpu_supports("avx2") ? SNIP_AVX2 : SNIP_PORTABLE;
 }
 
-typedef int64_t (*dot_function)(const int8_t*, const int16_t*, int,
-                                const int8_t*);
-static dot_function dot_of(int level) {
-  return level >= 3 ? dot_avx512 : level == 2 ? dot_avx2 : dot_plain;
+static dot_kernel dot_of(int level) {
+  return level >= SNIP_AVX512 ? dot_avx512
+         : level == SNIP_AVX2 ? dot_avx2
+                              : dot_portable;
 }
 #else
-int snip_levels(void) { return 1; }
-#define dot_of(level) dot_plain
-typedef int64_t (*dot_function)(const int8_t*, const int16_t*, int,
-                                const int8_t*);
+int snip_level(void) { return SNIP_PORTABLE; }
+#define dot_of(level) dot_portable
 #endif
 
 void snip_huge_pages(const void* memory, size_t size) {
@@ -112,37 +112,75 @@ void snip_huge_pages(const void* memory, size_t size) {
 #endif
 }
 
-// Rows that follow each other are fetched this many bytes ahead. If they are
-// not in the processor's cache, a scan takes 55 us instead of 63 for a MB. With
-// more than 2,048 it takes longer.
-#define AHEAD 1024
+// A scan of consecutive rows prefetches so many bytes ahead, and a gather so
+// many, rounded up to whole rows.
+#define SCAN_AHEAD 1024
+#define GATHER_AHEAD 2048
 
-int snip_scan(int level, const int8_t* bytes, const snip_row* rows,
-              const int32_t* some, int from, int to, int dim,
-              const int16_t* query, const snip_query* q, double floor,
-              snip_candidate* found) {
-  dot_function dot = dot_of(level);
+// match fills in a row's match, and returns whether the scan keeps it.
+static inline int match(int at, int64_t dot, const snip_row* r,
+                        const snip_query* q, snip_match* m) {
+  double scale = r->scale, error = r->error, norm = r->norm;
+  double score = (double)dot * scale * q->scale;
+  // By Cauchy-Schwarz. The last term covers the rounding here and in the exact
+  // score.
+  double bound = score + q->norm * error + q->error * (norm + error) +
+                 SLACK * q->norm * norm;
+  if (q->euclidean) {
+    double squares = q->norm * q->norm + norm * norm;
+    double square = squares * (1 - SLACK) - 2 * bound;
+    bound = square > 0 ? -sqrt(square) : 0;
+  }
+  if (bound < q->min_bound || score < q->min_score) {
+    return 0;
+  }
+  *m = (snip_match){at, score, bound};
+  return 1;
+}
+
+int snip_scan(int level, const int8_t* bytes, const snip_row* rows, int n,
+              int dim, const int16_t* query, const snip_query* q,
+              snip_match* found) {
+  const dot_kernel dot = dot_of(level);
   int count = 0;
-  for (int at = from; at < to; at++) {
-    int i = some ? some[at] : at;
-    const int8_t* a = bytes + (size_t)i * dim;
-    const int8_t* next =
-        !some ? a + AHEAD : at + 1 < to ? bytes + (size_t)some[at + 1] * dim : a;
-    const snip_row* r = &rows[i];
-    double scale = r->scale, error = r->error, norm = r->norm;
-    double product =
-        (double)dot(a, query, dim, next) * scale * q->scale;
-    // The last term is for what is rounded here and in the exact score.
-    double bound = product + q->norm * error + q->error * (norm + error) +
-                   SLACK * q->norm * norm;
-    if (q->euclid) {
-      double squares = q->norm * q->norm + norm * norm;
-      double square = squares * (1 - SLACK) - 2 * bound;
-      bound = square > 0 ? -sqrt(square) : 0;
-    }
-    if (bound >= floor) {
-      found[count++] = (snip_candidate){i, bound};
-    }
+  for (int i = 0; i < n; i++, bytes += dim) {
+    count += match(i, dot(bytes, query, dim, bytes + SCAN_AHEAD), rows + i, q,
+                   found + count);
   }
   return count;
+}
+
+int snip_gather(int level, uintptr_t addresses, int n, int dim,
+                const int16_t* query, const snip_query* q, snip_match* found) {
+  const dot_kernel dot = dot_of(level);
+  const snip_address* rows = (const snip_address*)addresses;
+  const int ahead = (GATHER_AHEAD + dim - 1) / dim;
+  for (int i = 0; i < ahead && i < n; i++) {
+    __builtin_prefetch(rows[i].row);
+    for (int j = 0; j < dim; j += 64) {
+      __builtin_prefetch(rows[i].bytes + j);
+    }
+  }
+  int count = 0;
+  for (int i = 0; i < n; i++) {
+    const snip_address* next = &rows[i + ahead < n ? i + ahead : i];
+    __builtin_prefetch(next->row);
+    count += match(i, dot(rows[i].bytes, query, dim, next->bytes), rows[i].row,
+                   q, found + count);
+  }
+  return count;
+}
+
+void snip_dots(int level, const int8_t* bytes, const float* scales,
+               const int32_t* ids, int n, int dim, const int16_t* query,
+               float query_scale, float* dots) {
+  const dot_kernel dot = dot_of(level);
+  for (int i = 0; i < n; i++) {
+    const int id = ids ? ids[i] : i;
+    const int8_t* row = bytes + (size_t)id * dim;
+    const int8_t* next = !ids        ? row + SCAN_AHEAD
+                         : i + 2 < n ? bytes + (size_t)ids[i + 2] * dim
+                                     : row;
+    dots[i] = dot(row, query, dim, next) * scales[id] * query_scale;
+  }
 }

@@ -1,10 +1,10 @@
 package vector
 
-// #cgo CFLAGS: -O3
+// #cgo CFLAGS: -O3 -std=c11 -D_DEFAULT_SOURCE
 // #cgo LDFLAGS: -lm
-// #cgo noescape snip_scan
-// #cgo nocallback snip_scan
-// #include "scan.h"
+// #cgo noescape snip_quantize
+// #cgo nocallback snip_quantize
+// #include "scalar.h"
 import "C"
 
 import (
@@ -17,78 +17,102 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Set has vectors, rounded to one byte per value. One goroutine at a time adds vectors, while others
-// scan. Replaced and deleted vectors stay in the set, so a search must check the stored ones.
+// Set has vectors, scalar-quantized to int8. Its rows are only appended: a deleted or replaced vector keeps its row,
+// with the log index of its deletion, so that a View can show the set as of any log index since it was loaded.
+//
+// A set is loaded with Append, Copy, Join and AddSpilled, which BuildLookup concludes. From then on one goroutine at a
+// time, the writer, calls the set's methods, while any number of goroutines search views.
 type Set struct {
 	dim    int // of the rows, padded
 	chunks atomic.Pointer[[]*Chunk]
-	centre *centre
-	// count is that of all vectors, and size their memory. Only the goroutine that adds uses these and what follows.
-	count int
-	size  int64
-	// saved are how many of the first chunks are in the file, and away how many of these are not in memory.
-	saved, away int
+	lookup lookupTable
+	// rows is the number of all rows, deleted that of the deleted ones, and size their memory.
+	rows, deleted int
+	size          int64
+	// The first written chunks are in the spill file, and the first spilled of these are not resident in memory.
+	written, spilled int
 }
 
 // Chunk is a part of a set with a fixed capacity.
 type Chunk struct {
 	used atomic.Int32
-	dim  int // of the rows, padded
-	// bytes are those of all rows; nil while they are only in the file.
+	// hasDeleted spares searches a look at the states of most chunks.
+	hasDeleted atomic.Bool
+	dim        int // of the rows, padded
+	// bytes are the quantized values of all rows; nil while they are only in the spill file.
 	bytes   atomic.Pointer[int8]
-	saved   atomic.Pointer[savedBytes]
-	rows    []C.snip_row
-	numbers []uint64
-	sums    []uint64 // XXH64 of the stored vectors
-	owners  []uint32
-	centre  *centre // of the set
-	// signs are those of all rows, once a search needed them and the chunk is full.
-	signs atomic.Pointer[chunkSigns]
+	params  []C.snip_row
+	numbers []uint64 // of the snippets
+	digests []uint64 // XXH64 of the stored vectors
+	states  []rowState
+	inFile  atomic.Pointer[fileExtent]
 }
 
-// Len returns how many vectors the chunk has.
+// rowState says whose vector a row is, and when.
+type rowState struct {
+	// The row is visible at the log indexes in [added, deleted).
+	added   uint64
+	deleted atomic.Uint64
+	owner   uint32
+	// previous is the row that the snippet had before, or noRow.
+	previous Row
+}
+
+// never is rowState.deleted of a row that isn't deleted.
+const never = math.MaxUint64
+
+// Row identifies a row of a set: the chunk's index times ChunkRows, plus the index in the chunk. Later rows have higher
+// values, but not all values are used.
+type Row uint32
+
+const noRow = ^Row(0)
+
+// RowAt returns the row with an index in a chunk.
+func RowAt(chunk, i int) Row { return Row(chunk*ChunkRows + i) }
+
+// Split is the inverse of RowAt.
+func (r Row) Split() (chunk, i int) { return int(r / ChunkRows), int(r % ChunkRows) }
+
+// Len returns the number of rows.
 func (c *Chunk) Len() int { return int(c.used.Load()) }
 
-// Snippet returns the number of the snippet in a row, and that of its owner.
-func (c *Chunk) Snippet(row int) (number uint64, owner uint32) { return c.numbers[row], c.owners[row] }
-
 // Stored returns the number of the snippet in a row, and the XXH64 of its stored vector.
-func (c *Chunk) Stored(row int) (number, sum uint64) { return c.numbers[row], c.sums[row] }
+func (c *Chunk) Stored(i int) (number, digest uint64) { return c.numbers[i], c.digests[i] }
 
-// SetOwner changes the owner of a row. No search may use the set yet.
-func (c *Chunk) SetOwner(row int, owner uint32) { c.owners[row] = owner }
+// Owner returns the number of a row's owner. ok is false if the row is deleted.
+func (c *Chunk) Owner(i int) (owner uint32, ok bool) {
+	return c.states[i].owner, c.states[i].deleted.Load() == never
+}
 
-// firstChunk is how many rows the first chunk has: few, because most owners have few vectors. Each further one has
-// twice as many, up to LargeChunk.
+// The first chunk has firstChunkRows rows: few, because most owners have few vectors. Each further chunk has twice as
+// many, up to ChunkRows.
 const (
-	firstChunk = 8
-	LargeChunk = 1024
+	firstChunkRows = 8
+	ChunkRows      = 1024
 )
 
-// hugeBytes is the size from which a chunk uses huge pages. They reduce the time to scan 100 MB
-// from 5.7 ms to 3.7 ms.
+// hugeBytes is the size from which an allocation uses huge pages, which save a scan a third of its time.
 const hugeBytes = 64 << 10
 
-func newChunk(size, dim int, centre *centre) *Chunk {
-	c := newRows(size, dim, centre)
-	c.bytes.Store(&newBytes(size * dim)[0])
+func newChunk(rows, dim int) *Chunk {
+	c := newSpilledChunk(rows, dim)
+	c.bytes.Store(&allocate[int8](rows * dim)[0])
 	return c
 }
 
-// newRows returns a chunk without the bytes.
-func newRows(size, dim int, centre *centre) *Chunk {
+// newSpilledChunk returns a chunk without the quantized values.
+func newSpilledChunk(rows, dim int) *Chunk {
 	return &Chunk{
 		dim:     dim,
-		rows:    make([]C.snip_row, size),
-		numbers: make([]uint64, size),
-		sums:    make([]uint64, size),
-		owners:  make([]uint32, size),
-		centre:  centre,
+		params:  make([]C.snip_row, rows),
+		numbers: make([]uint64, rows),
+		digests: make([]uint64, rows),
+		states:  make([]rowState, rows),
 	}
 }
 
-func newBytes(size int) []int8 {
-	bytes := make([]int8, size)
+func allocate[T int8 | uint8](size int) []T {
+	bytes := make([]T, size)
 	if size >= hugeBytes {
 		C.snip_huge_pages(unsafe.Pointer(&bytes[0]), C.size_t(size))
 	}
@@ -97,159 +121,101 @@ func newBytes(size int) []int8 {
 
 // NewSet returns an empty set for vectors of a dimension.
 func NewSet(dimension int) *Set {
-	s := &Set{dim: padded(dimension), centre: new(centre)}
+	s := &Set{dim: padded(dimension)}
 	s.chunks.Store(new([]*Chunk))
 	return s
 }
 
-// Place is where a vector is in its set.
-type Place struct{ Chunk, Row int }
-
-// Add adds the vector of a snippet. owner is any number for its owner.
-func (s *Set) Add(number uint64, owner uint32, v snippet.Vector) Place {
-	return s.put(number, owner, xxhash.Sum64(v), func(bytes []int8) C.snip_row { return round(bytes, v) })
+// quantize writes the scalar quantization of a vector to bytes, which are zero behind its dimension.
+func quantize(bytes []int8, v snippet.Vector) C.snip_row {
+	return C.snip_quantize(unsafe.Pointer(unsafe.SliceData(v)), C.int(v.Dimension()), (*C.int8_t)(&bytes[0]))
 }
 
-// put adds a row, which fill writes.
-func (s *Set) put(number uint64, owner uint32, sum uint64, fill func(bytes []int8) C.snip_row) Place {
-	chunks := *s.chunks.Load()
+// Append loads the vector of a snippet. owner is any number for its owner.
+func (s *Set) Append(number uint64, owner uint32, v snippet.Vector) Row {
+	return s.appendRow(number, owner, xxhash.Sum64(v), func(bytes []int8) C.snip_row { return quantize(bytes, v) })
+}
+
+// appendRow adds a row that is visible at all log indexes. fill writes its values.
+func (s *Set) appendRow(number uint64, owner uint32, digest uint64, fill func(bytes []int8) C.snip_row) Row {
+	chunks := s.Chunks()
 	var c *Chunk
 	if n := len(chunks); n > 0 {
 		c = chunks[n-1]
 	}
-	if c == nil || int(c.used.Load()) == len(c.rows) {
-		size := firstChunk
+	if c == nil || c.Len() == len(c.params) {
+		rows := firstChunkRows
 		if c != nil {
-			size = max(firstChunk, min(2*len(c.rows), LargeChunk))
+			rows = max(firstChunkRows, min(2*len(c.params), ChunkRows))
 		}
-		c = newChunk(size, s.dim, s.centre)
-		chunks = append(chunks, c) // others don't see what is behind the end of their list
-		s.chunks.Store(&chunks)
-		s.size += int64(size) * BytesPerVector(s.dim)
+		c = newChunk(rows, s.dim)
+		chunks = append(chunks, c) // views don't look behind the end of their slice
+		s.chunks.Store(new(chunks))
+		s.size += int64(rows) * BytesPerVector(s.dim)
 	}
-	at := int(c.used.Load())
-	c.numbers[at] = number
-	c.sums[at] = sum
-	c.owners[at] = owner
-	c.rows[at] = fill(c.Read(nil)[at*s.dim : (at+1)*s.dim])
-	c.used.Store(int32(at + 1))
-	s.count++
-	return Place{len(chunks) - 1, at}
+	i := c.Len()
+	c.numbers[i], c.digests[i] = number, digest
+	c.states[i].owner, c.states[i].previous = owner, noRow
+	c.states[i].deleted.Store(never)
+	c.params[i] = fill(c.Read(nil)[i*s.dim : (i+1)*s.dim])
+	c.used.Store(int32(i + 1))
+	s.rows++
+	return RowAt(len(chunks)-1, i)
 }
 
-// Join moves the vectors of another set of the same dimension to the end of this one. Their owners get numbers that
-// are higher by owners. No other goroutine may use the sets yet.
-func (s *Set) Join(other *Set, owners uint32) {
+// Join loads the vectors of another set of the same dimension, by moving them to the end of this one. Their owners'
+// numbers are raised by firstOwner.
+func (s *Set) Join(other *Set, firstOwner uint32) {
 	for _, c := range other.Chunks() {
-		c.centre = s.centre
 		for i := range c.Len() {
-			c.owners[i] += owners
+			c.states[i].owner += firstOwner
 		}
 	}
 	s.chunks.Store(new(append(s.Chunks(), other.Chunks()...)))
-	s.count += other.count
+	s.rows += other.rows
 	s.size += other.size
+}
+
+// Trim frees the unused capacity of a set that is being loaded.
+func (s *Set) Trim() {
+	chunks := s.Chunks()
+	if len(chunks) == 0 {
+		return
+	}
+	old := chunks[len(chunks)-1]
+	used := old.Len()
+	if used == len(old.params) {
+		return
+	}
+	c := newChunk(used, s.dim)
+	copy(c.Read(nil), old.Read(nil))
+	copy(c.params, old.params)
+	copy(c.numbers, old.numbers)
+	copy(c.digests, old.digests)
+	copy(c.states, old.states)
+	c.used.Store(int32(used))
+	chunks[len(chunks)-1] = c
+	s.size -= int64(len(old.params)-used) * BytesPerVector(s.dim)
 }
 
 // Takes reports whether vectors of a dimension may be added and compared.
 func (s *Set) Takes(dimension int) bool { return s.dim == padded(dimension) }
 
-// Trim frees unused capacity. No other goroutine may use the set yet.
-func (s *Set) Trim() {
-	chunks := *s.chunks.Load()
-	if len(chunks) == 0 {
-		return
-	}
-	last := &chunks[len(chunks)-1]
-	c, used := *last, int((*last).used.Load())
-	if used == len(c.rows) {
-		return
-	}
-	*last = newChunk(used, s.dim, s.centre)
-	s.size -= int64(len(c.rows)-used) * BytesPerVector(s.dim)
-	copy((*last).Read(nil), c.Read(nil))
-	copy((*last).rows, c.rows)
-	copy((*last).numbers, c.numbers)
-	copy((*last).sums, c.sums)
-	copy((*last).owners, c.owners)
-	(*last).used.Store(int32(used))
-}
-
-// Chunks returns the parts of the set. The last one may grow.
+// Chunks returns the chunks of the set. The last one may grow.
 func (s *Set) Chunks() []*Chunk { return *s.chunks.Load() }
 
-// Len returns how many vectors were added. Like Bytes, it is for the goroutine that adds them.
-func (s *Set) Len() int { return s.count }
+// Len returns the number of rows, including the deleted ones.
+func (s *Set) Len() int { return s.rows }
+
+// Deleted returns the number of rows whose vector was deleted or replaced.
+func (s *Set) Deleted() int { return s.deleted }
 
 // Bytes returns the memory of the set.
 func (s *Set) Bytes() int64 { return s.size + 128 }
 
-// BytesPerVector returns the memory of one vector of a dimension.
-func BytesPerVector(dimension int) int64 { return int64(padded(dimension)) + 12 + 8 + 8 + 4 }
-
-// Candidate is a row with the upper bound of its score. In C it is snip_candidate.
-type Candidate struct {
-	Row   int64
-	Bound float64
-}
-
-// level is the best instruction set of this processor. Tests change it.
-var level = int(C.snip_levels())
-
-// Scanner compares a query with chunks. It belongs to one goroutine.
-type Scanner struct {
-	q     *Query
-	c     C.snip_query
-	found [LargeChunk]Candidate
-	// buffer is for chunks that are not in memory.
-	buffer []int8
-}
-
-// NewScanner returns a scanner for a query.
-func NewScanner(q *Query) *Scanner {
-	s := &Scanner{q: q, c: C.snip_query{scale: C.double(q.scale), error: C.double(q.error), norm: C.double(q.norm)}}
-	if q.metric == snippet.Euclidean {
-		s.c.euclid = 1
-	}
-	return s
-}
-
-// Scan returns the rows from one to another, if their score may be floor or more. They are valid until the next call.
-func (s *Scanner) Scan(c *Chunk, from, to int, floor float64) []Candidate {
-	return s.scan(c, nil, from, to, floor)
-}
-
-// ScanSome is Scan for some rows.
-func (s *Scanner) ScanSome(c *Chunk, rows []int32, floor float64) []Candidate {
-	return s.scan(c, rows, 0, len(rows), floor)
-}
-
-// fewRows is the number of rows up to which comparing the stored vectors is quicker than reading a whole chunk.
-const fewRows = 16
-
-func (s *Scanner) scan(c *Chunk, some []int32, from, to int, floor float64) []Candidate {
-	if from >= to {
-		return nil
-	}
-	var bytes []int8
-	if held := c.bytes.Load() != nil; held || to-from > fewRows {
-		if !held && s.buffer == nil {
-			s.buffer = make([]int8, LargeChunk*c.dim)
-		}
-		bytes = c.Read(s.buffer)
-	}
-	if bytes == nil { // nothing is known of the rows
-		found := s.found[:to-from]
-		for i := range found {
-			found[i] = Candidate{int64(from + i), math.Inf(1)}
-			if some != nil {
-				found[i].Row = int64(some[i])
-			}
-		}
-		return found
-	}
-	found := C.snip_scan(C.int(level), (*C.int8_t)(&bytes[0]), &c.rows[0], (*C.int32_t)(unsafe.SliceData(some)),
-		C.int(from), C.int(to), C.int(c.dim), (*C.int16_t)(&s.q.rounded[0]), &s.c, C.double(floor),
-		(*C.snip_candidate)(unsafe.Pointer(&s.found[0])))
-	return s.found[:found]
+// BytesPerVector returns the memory of one resident vector of a dimension.
+func BytesPerVector(dimension int) int64 {
+	const numberAndDigest = 8 + 8
+	return int64(padded(dimension)) + C.sizeof_snip_row + numberAndDigest + int64(unsafe.Sizeof(rowState{})) +
+		lookupBytesPerRow
 }

@@ -3,11 +3,15 @@ package vector
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
+	"github.com/snipdb/snipdb/storage/internal/bitset"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -37,16 +41,73 @@ func clustered(r *rand.Rand, n, dim, centres int, metric snippet.Metric) []snipp
 	return list
 }
 
-// scanAll returns the candidates with the snippet's number as row.
-func scanAll(q *Query, set *Set, floor float64) (all []Candidate) {
-	s := NewScanner(q)
-	for _, chunk := range set.Chunks() {
-		for _, c := range s.Scan(chunk, 0, chunk.Len(), floor) {
-			number, _ := chunk.Snippet(int(c.Row))
-			all = append(all, Candidate{int64(number), c.Bound})
+// setOf returns a set in which vector i has the snippet number i.
+func setOf(vectors []snippet.Vector) *Set {
+	set := NewSet(vectors[0].Dimension())
+	for i, v := range vectors {
+		set.Append(uint64(i), 0, v)
+	}
+	set.BuildLookup()
+	return set
+}
+
+// searchOf returns a search of all rows of a set as of a log index.
+func searchOf(q *Query, set *Set, index uint64) *Search {
+	return &Search{Query: q, Scopes: []Scope{{View: set.View(index), Rows: set.Len()}}, MinBound: math.Inf(-1)}
+}
+
+func best(tb testing.TB, s *Search, depth int) []Match {
+	tb.Helper()
+	matches, err := s.Best(tb.Context(), depth)
+	must(tb, err)
+	return matches
+}
+
+func must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// eachLevel calls fn with each instruction set of this CPU in use, the portable kernels first.
+func eachLevel(fn func()) {
+	highest := level
+	defer func() { level = highest }()
+	for level = 1; level <= highest; level++ {
+		fn()
+	}
+}
+
+// The order of the additions in an exact score is fixed, because clients see all of its bits.
+func TestExactScoresKeepTheirBits(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 1))
+	for _, dim := range []int{1, 7, 8, 9, 100, 384, 1027} {
+		for _, metric := range metrics {
+			vectors := clustered(r, 50, dim, 3, metric)
+			q := NewQuery(metric, vectors[0])
+			for _, v := range vectors {
+				var s [8]float64
+				for i, x := range q.values {
+					if y := float64(v.At(i)); metric == snippet.Euclidean {
+						s[i%8] += float64((x - y) * (x - y))
+					} else {
+						s[i%8] += float64(x * y)
+					}
+				}
+				want := ((s[0] + s[1]) + (s[2] + s[3])) + ((s[4] + s[5]) + (s[6] + s[7]))
+				switch metric {
+				case snippet.Euclidean:
+					want = -math.Sqrt(want)
+				case snippet.Cosine:
+					want = min(max(want, -1), 1)
+				}
+				if got := q.Similarity(v); got != want {
+					t.Fatalf("%s, %d dimensions: the score is %v, want %v", metric, dim, got, want)
+				}
+			}
 		}
 	}
-	return all
 }
 
 func TestAnEqualVectorIsPerfect(t *testing.T) {
@@ -63,11 +124,8 @@ func TestAnEqualVectorIsPerfect(t *testing.T) {
 	}
 }
 
-// plain is the level without special instructions.
-const plain = 1
-
-// The error says how far the rounded values are from the vector, also if that is as small as a float can be.
-func TestRoundedValuesAreWithinTheirError(t *testing.T) {
+// The error says how far the quantized values are from the vector, also if that is as small as a float can be.
+func TestQuantizedValuesAreWithinTheirError(t *testing.T) {
 	for _, size := range []float64{190 * math.SmallestNonzeroFloat32, 1e-30, 1, math.MaxFloat32 / 8} {
 		for _, dim := range []int{1, 8, 33, 100} {
 			values := make([]float32, dim)
@@ -75,7 +133,7 @@ func TestRoundedValuesAreWithinTheirError(t *testing.T) {
 				values[i] = float32(size * math.Cos(float64(i)))
 			}
 			bytes := make([]int8, padded(dim))
-			row := round(bytes, snippet.VectorOf(values))
+			row := quantize(bytes, snippet.VectorOf(values))
 			var square, lost float64
 			for i, x := range values {
 				rest := float64(x) - float64(row.scale)*float64(bytes[i])
@@ -84,17 +142,15 @@ func TestRoundedValuesAreWithinTheirError(t *testing.T) {
 			}
 			lost, norm := math.Sqrt(lost), math.Sqrt(square)
 			if lost > float64(row.error) || float64(row.error) > norm/50 || math.Abs(float64(row.norm)-norm) > norm/50 {
-				t.Errorf("%d values up to %g: rounding loses %g of %g, and the row says %+v", dim, size, lost, norm, row)
+				t.Errorf("%d values up to %g: quantization loses %g of %g, and the row says %+v", dim, size, lost, norm, row)
 			}
 		}
 	}
 }
 
-// This scans with each instruction set, and compares the bounds with the exact scores and with
-// those of plain C.
+// Each instruction set gives the same quantized scores and bounds, whether a row is scanned, gathered or quantized from
+// its stored vector. The bounds enclose the exact scores.
 func TestNoScoreIsAboveItsBound(t *testing.T) {
-	best := level
-	defer func() { level = best }()
 	for _, dim := range []int{1, 3, 64, 100, 1024, snippet.MaxDimension} {
 		for _, metric := range metrics {
 			r := rand.New(rand.NewPCG(uint64(dim), 1))
@@ -102,31 +158,27 @@ func TestNoScoreIsAboveItsBound(t *testing.T) {
 			vectors := clustered(r, n, dim, 10, metric)
 			vectors[1] = snippet.VectorOf(append(make([]float32, dim-1), 1))     // a single value
 			vectors[2] = snippet.VectorOf(append(make([]float32, dim-1), 1e-38)) // a tiny value
-			set := NewSet(dim)
-			for i, v := range vectors {
-				set.Add(uint64(i), 0, v)
-			}
-			q := NewQuery(metric, vectors[r.IntN(n)])
-			want := map[int64]float64{}
-			for level = plain; level <= best; level++ {
-				seen := 0
-				for _, c := range scanAll(q, set, math.Inf(-1)) {
-					seen++
-					if exact := q.Similarity(vectors[c.Row]); exact > c.Bound {
-						t.Fatalf("%s, dimension %d, level %d: the score of %d is %v, above its bound %v",
-							metric, dim, level, c.Row, exact, c.Bound)
-					}
-					if level == plain {
-						want[c.Row] = c.Bound
-					} else if math.Abs(want[c.Row]-c.Bound) > 1e-9*(1+math.Abs(c.Bound)) {
-						t.Fatalf("%s, dimension %d, level %d: the bound of %d is %v, in plain C it is %v", metric, dim,
-							level, c.Row, c.Bound, want[c.Row])
+			s := searchOf(NewQuery(metric, vectors[r.IntN(n)]), setOf(vectors), 0)
+			var portable []Match
+			eachLevel(func() {
+				matches := best(t, s, n+1)
+				if portable == nil {
+					portable = matches
+				}
+				if len(matches) != n || !slices.Equal(matches, portable) {
+					t.Fatalf("%s, %d dimensions, level %d: the %d matches differ from the portable ones",
+						metric, dim, level, len(matches))
+				}
+				for _, m := range matches {
+					exact := s.Query.Similarity(vectors[m.Number])
+					score, bound := s.Query.Quantized(vectors[m.Number])
+					below := metric == snippet.Cosine && exact < 2*m.Score-m.Bound
+					if exact > m.Bound || below || score != m.Score || bound != m.Bound {
+						t.Fatalf("%s, %d dimensions, level %d: %+v has the exact score %v; quantized again: %v, %v",
+							metric, dim, level, m, exact, score, bound)
 					}
 				}
-				if seen != n {
-					t.Fatalf("%s, dimension %d, level %d: %d of %d vectors were scanned", metric, dim, level, seen, n)
-				}
-			}
+			})
 		}
 	}
 }
@@ -136,16 +188,11 @@ func TestAnExactSearchReadsFewVectors(t *testing.T) {
 	const n, dim, k = 10_000, 256, 10
 	r := rand.New(rand.NewPCG(1, 1))
 	vectors := clustered(r, n, dim, 500, snippet.Cosine)
-	set := NewSet(dim)
-	for i, v := range vectors {
-		set.Add(uint64(i), 0, v)
-	}
 	q := NewQuery(snippet.Cosine, vectors[17])
-	all := scanAll(q, set, -1)
-	slices.SortFunc(all, func(a, b Candidate) int { return cmp.Compare(b.Bound, a.Bound) })
+	all := best(t, searchOf(q, setOf(vectors), 0), n)
 	var scores []float64
 	for i, c := range all {
-		scores = append(scores, q.Similarity(vectors[c.Row]))
+		scores = append(scores, q.Similarity(vectors[c.Number]))
 		slices.Sort(scores)
 		if len(scores) > k && scores[len(scores)-k] > all[i+1].Bound {
 			if i > 200 {
@@ -157,38 +204,122 @@ func TestAnExactSearchReadsFewVectors(t *testing.T) {
 	t.Error("all vectors must be read")
 }
 
-func BenchmarkScan(b *testing.B) {
-	best := level
-	defer func() { level = best }()
-	const dim = 1024
+// A search finds exactly the rows that its view sees and its filter keeps: for each form and size of filter, in all
+// rows and in some spans, and while the rows are resident, spilled, or in a damaged spill file.
+func TestSearchesEqualABruteForceScan(t *testing.T) {
+	const loaded, dim, commits, depth = parallelRows + 2000, 16, 30, 40
 	r := rand.New(rand.NewPCG(1, 1))
-	vectors := clustered(r, 2000, dim, 500, snippet.Cosine)
-	for _, n := range []int{1000, 10_000, 100_000} {
-		set := NewSet(dim)
-		for i := range n {
-			set.Add(uint64(i), 0, vectors[i%len(vectors)])
-		}
-		q := NewQuery(snippet.Cosine, vectors[17])
-		for level = best; level >= plain; level-- {
-			if level < best && n > 1000 {
-				break
+	pool := clustered(r, loaded+3000, dim, 10, snippet.Cosine)
+	set := setOf(pool[:loaded])
+	states := []map[uint64]snippet.Vector{{}}
+	for i, v := range pool[:loaded] {
+		states[0][uint64(i)] = v
+	}
+	// The commits change few enough snippets to change some of them several times.
+	next := loaded
+	var early View
+	for index := uint64(1); index <= commits; index++ {
+		state := maps.Clone(states[index-1])
+		for range 100 {
+			if number := uint64(loaded - 300 + r.IntN(600)); r.IntN(3) == 0 {
+				set.Delete(index, number)
+				delete(state, number)
+			} else {
+				set.Put(index, number, 0, pool[next])
+				state[number] = pool[next]
+				next++
 			}
-			b.Run(fmt.Sprintf("vectors=%d/level=%d", n, level), func(b *testing.B) {
-				b.SetBytes(int64(n * dim))
-				s := NewScanner(q)
-				for b.Loop() {
-					for _, c := range set.Chunks() {
-						s.Scan(c, 0, c.Len(), 0.9)
-					}
-				}
-			})
+		}
+		if states = append(states, state); index == 5 {
+			early = set.View(3)
 		}
 	}
-	level = best
-	b.Run("exact", func(b *testing.B) {
-		q := NewQuery(snippet.Cosine, vectors[17])
+	if live := set.Len() - set.Deleted(); live != len(states[commits]) {
+		t.Errorf("the set counts %d vectors, want %d", live, len(states[commits]))
+	}
+	q := NewQuery(snippet.Cosine, pool[loaded+5])
+	bounds := map[*byte]float64{}
+	for _, v := range pool {
+		_, bounds[&v[0]] = q.Quantized(v)
+	}
+	check := func(where string) {
+		for _, view := range []View{set.View(0), early, set.View(17), set.View(commits)} {
+			state := states[view.index]
+			for _, share := range []float64{0, 0.002, 0.05, 0.5, 0.95, 1} {
+				only, dense := []uint64{}, bitset.New(0, loaded+1000)
+				var want []Match
+				for number := range uint64(loaded + 1000) {
+					if r.Float64() < share || share > 0 && number >= loaded-300 && number%2 == 0 {
+						only = append(only, number)
+						dense.Add(number)
+						if v := state[number]; v != nil {
+							want = append(want, Match{Number: number, Bound: bounds[&v[0]]})
+						}
+					}
+				}
+				slices.SortStableFunc(want, func(a, b Match) int { return cmp.Compare(b.Bound, a.Bound) })
+				searches := []Search{{Only: only}, {Filter: dense}}
+				if share == 1 {
+					searches = append(searches, Search{})
+				}
+				for i, s := range searches {
+					s.Query, s.MinBound, s.Scopes = q, math.Inf(-1), []Scope{{View: view, Rows: set.Len()}}
+					s.Stored = func(_ uint32, number uint64) (snippet.Vector, error) { return state[number], nil }
+					if r.IntN(2) == 0 {
+						s.Scopes[0].Spans = [][]Span{slices.Collect(new(set.View(commits)).spans(0))}
+					}
+					n := []int{depth, loaded * 2}[r.IntN(2)]
+					same := func(a, b Match) bool { return a.Number == b.Number && a.Bound == b.Bound }
+					if got := best(t, &s, n); !slices.EqualFunc(got, want[:min(n, len(want))], same) {
+						t.Fatalf("%s, log index %d, share %v, form %d: the %d matches are wrong; %d pass the filter",
+							where, view.index, share, i, len(got), len(want))
+					}
+				}
+			}
+		}
+	}
+	check("resident")
+	file := spill(t, set)
+	check("spilled")
+	must(t, file.Truncate(100_000))
+	check("damaged")
+}
+
+// spill moves the full chunks of a set to a file.
+func spill(tb testing.TB, set *Set) *File {
+	tb.Helper()
+	f, err := os.Create(filepath.Join(tb.TempDir(), "spill"))
+	must(tb, err)
+	file, end := &File{File: f}, int64(0)
+	for _, c := range set.Unwritten() {
+		end, err = c.Write(file, end)
+		must(tb, err)
+		set.MarkWritten(1)
+	}
+	set.Spill(math.MaxInt64)
+	return file
+}
+
+func BenchmarkKernels(b *testing.B) {
+	const n, dim = 1000, 384
+	vectors := clustered(rand.New(rand.NewPCG(1, 1)), n, dim, 500, snippet.Cosine)
+	s := searchOf(NewQuery(snippet.Cosine, vectors[17]), setOf(vectors), 0)
+	eachLevel(func() {
+		b.Run(fmt.Sprintf("scan/level=%d", level), func(b *testing.B) {
+			b.SetBytes(n * dim)
+			for b.Loop() {
+				best(b, s, 1)
+			}
+		})
+	})
+	b.Run("NewQuery", func(b *testing.B) {
 		for b.Loop() {
-			q.Similarity(vectors[18])
+			NewQuery(snippet.Cosine, vectors[17])
+		}
+	})
+	b.Run("Similarity", func(b *testing.B) {
+		for b.Loop() {
+			s.Query.Similarity(vectors[18])
 		}
 	})
 }

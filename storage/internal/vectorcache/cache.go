@@ -5,7 +5,6 @@ import (
 	"container/list"
 	"context"
 	"iter"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,128 +13,100 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Cache caches vectors for searches, with one byte per value (package vector). A search uses them to
-// choose the stored vectors that it reads. So a set may have vectors that were deleted or replaced. If
-// it has too many of them, it is loaded again.
+// Cache has scalar-quantized copies of the stored vectors, from which a search learns which few stored vectors it has
+// to read. Its methods may be called from any goroutine.
 //
-// A collection has one set for everybody. What doesn't fit into the memory is searched in a file (vectors_saved.go). If
-// there is no room for one, single owners may have sets.
+// A collection has one set for all its owners. What doesn't fit into the memory is searched in a spill file (spill.go).
+// If there is no room for that either, single owners may have sets. Deleted vectors keep their rows until they are so
+// many that the set is loaded again.
 //
-// Invariant V1: a set has every vector that is visible at its position or later. Commits update it
-// before they are written, as with the text index (W1).
+// Invariant V1: for every log index since a set was loaded, the set knows exactly which vectors are visible. Commits
+// update it before they are written to the database, so it is never older than a view.
 type Cache struct {
-	db    Database
-	opts  Options
-	limit int64 // of the memory
-	now   func() time.Time
+	db   Database
+	opts Options
+	now  func() time.Time
 
-	ctx  context.Context // ends the loads
-	stop context.CancelFunc
-	wait sync.WaitGroup
+	ctx        context.Context // ends the background work
+	stop       context.CancelFunc
+	background sync.WaitGroup
 
+	// mu guards the following fields, and the sets and loads.
 	mu    sync.Mutex
-	sets  map[ownerOf]*vectorSet
-	loads map[ownerOf]*vectorLoad
-	// recent has the sets, the one that was searched last first.
-	recent *list.List
-	// seen are the collections that may have vectors in the database.
+	sets  map[setKey]*cachedSet
+	loads map[setKey]*load
+	// lru has the sets, the most recently searched first.
+	lru *list.List
+	// seen are the collections whose vectors a commit has changed since the start.
 	seen map[uint32]bool
-	// used is the memory of the sets and of running loads.
-	used  int64
-	reads uint64 // searches that had to load vectors
-	// warming are the collections that are still to be loaded after the start.
-	warming uint64
-	// misfits are searches that read vectors from disk, because there is no room in the cache.
-	misfits atomic.Uint64
-	// fromFile and fromDatabase count the vectors of all loads by where they were read.
-	fromFile, fromDatabase atomic.Uint64
-	// dropped are deleted collections whose files are still there.
+	// used is the memory of the sets, and that reserved for running loads and index builds.
+	used int64
+	// dropped are deleted collections whose spill files are still there.
 	dropped []uint32
-	// saving is for the files with cached vectors, and is taken before mu. It guards the sizes of all files, by path,
-	// spareBytes, which tests change, and unsavable: a file couldn't be written, so there are none until the next start.
-	saving     sync.Mutex
-	unsavable  bool
-	files      map[string]int64
-	spareBytes func() (int64, error)
-	// apartAfter is when collections may be written to files again, because that has failed.
-	apartAfter time.Time
-	// scans has room for the searches that may read all stored vectors at a time.
-	scans chan struct{}
+	// retrySpillAt is when a load may write a spill file again, after one has failed to.
+	retrySpillAt time.Time
+	// The counters of Stats.
+	loadWaits, warming                   uint64
+	diskSearches, fromFile, fromDatabase atomic.Uint64
+
+	// fileMu is held while spill files are written or removed, and is taken before mu. It guards the sizes of all files
+	// by path, and filesDisabled: a file couldn't be written, so there are none until the next start.
+	fileMu        sync.Mutex
+	files         map[string]int64
+	filesDisabled bool
+
+	// databaseScan admits one search at a time that reads all stored vectors, and training one index build.
+	databaseScan, training chan struct{}
 }
 
-// ownerOf is an owner in a collection or, with all, every owner in it.
-type ownerOf struct {
+// setKey names a set: that of an owner in a collection or, with all, that of the whole collection.
+type setKey struct {
 	coll  uint32
 	owner snippet.Owner
 	all   bool
 }
 
-type vectorSet struct {
-	ownerOf
-	*ownedVectors
-	// at is the position of V1.
-	at uint64
-	// gone counts the vectors that were deleted.
-	gone     int
+// cachedSet is a set in the cache.
+type cachedSet struct {
+	setKey
+	*ownedSet
+	// loadedAt is the first log index that the set knows (V1), and changedAt that of its last change.
+	loadedAt, changedAt uint64
+	// bytes is the set's part of Cache.used.
 	bytes    int64
 	searched time.Time
-	place    *list.Element // in vectors.recent
-	// filled is closed when no more chunks are read back into memory; nil: none are.
-	filled chan struct{}
-}
-
-// wasteful reports whether so many of a set's vectors are gone that it is worth a new one.
-func wasteful(gone, all int) bool { return gone > 100 && gone > all/3 }
-
-// vectorLoad is a running load.
-type vectorLoad struct {
-	done  chan struct{}
-	err   error
-	bytes int64 // that it will need, about
-	// apart: there is no room for all, so they stay in a file. slow is closed if that must be written first: no search
-	// waits for it.
-	apart bool
-	slow  chan struct{}
-	waits sync.Once // closes slow
-	// searched is when a search last asked for it; zero: none did.
-	searched time.Time
-	// missed are the vectors that were committed since it started.
-	missed      []missedVector
-	missedBytes int
-	// dropped: the collection was deleted meanwhile, or too much was missed.
-	dropped bool
-}
-
-// maxMissed limits vectorLoad.missedBytes while a file is written, which may take minutes.
-const maxMissed = 64 << 20
-
-type missedVector struct {
-	owner  snippet.Owner
-	number uint64
-	vector snippet.Vector // nil: one is gone
+	element  *list.Element // in Cache.lru
+	// pagingIn is closed when no more spilled chunks are being made resident. It is nil if none are.
+	pagingIn chan struct{}
+	indexState
 }
 
 // New returns an empty cache.
 func New(db Database, o Options) *Cache {
-	o.ApproximateFrom, o.LeastLikely = cmp.Or(o.ApproximateFrom, 100_000), cmp.Or(o.LeastLikely, 1000)
-	o.SignApartFrom = cmp.Or(o.SignApartFrom, 2_000_000)
-	c := &Cache{db: db, opts: o, limit: o.LimitBytes, now: time.Now, sets: map[ownerOf]*vectorSet{},
-		loads: map[ownerOf]*vectorLoad{}, recent: list.New(), seen: map[uint32]bool{}, scans: make(chan struct{}, 1),
-		files: map[string]int64{}, spareBytes: o.SpareBytes}
+	o.ApproximateFrom = cmp.Or(o.ApproximateFrom, defaultApproximateFrom)
+	c := &Cache{
+		db:           db,
+		opts:         o,
+		now:          time.Now,
+		sets:         map[setKey]*cachedSet{},
+		loads:        map[setKey]*load{},
+		lru:          list.New(),
+		seen:         map[uint32]bool{},
+		files:        map[string]int64{},
+		databaseScan: make(chan struct{}, 1),
+		training:     make(chan struct{}, 1),
+	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c
 }
 
-// Options returns the options, with their defaults.
-func (c *Cache) Options() Options { return c.opts }
-
 // Close frees the memory and waits for the background work to end.
 func (c *Cache) Close() {
 	c.Free()
-	c.wait.Wait()
+	c.background.Wait()
 }
 
-// Free gives up the memory. Searches that have begun to compare keep what they need, and others fail.
+// Free gives up the memory for good. Searches that have a Snapshot keep what they need, and others get ErrClosed.
 func (c *Cache) Free() {
 	c.stop()
 	c.mu.Lock()
@@ -145,104 +116,124 @@ func (c *Cache) Free() {
 	}
 }
 
-// Commit applies the changes of the commit at an index, before they are written to the database. dropped are the
-// collections that it deletes.
+// Commit applies the changes of the commit at a log index, before they are written to the database. dropped are the
+// collections that the commit deletes.
 func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	var indexed []*cachedSet
 	for change := range changes {
-		v := change.Vector
-		if err := c.see(change.Collection, v); err != nil {
+		if err := c.createIfFirst(change.Collection, change.Vector); err != nil {
 			return err
 		}
-		for _, key := range []ownerOf{{coll: change.Collection, all: true}, {coll: change.Collection, owner: change.Owner}} {
-			if load := c.loads[key]; load != nil && !load.dropped {
-				load.missed = append(load.missed,
-					missedVector{change.Owner, change.Number, append(snippet.Vector(nil), v...)})
-				if load.missedBytes += len(v); load.apart && load.missedBytes > maxMissed {
-					load.dropped, load.missed = true, nil // the next search begins again
-				}
+		for _, key := range []setKey{{coll: change.Collection, all: true}, {coll: change.Collection, owner: change.Owner}} {
+			if load := c.loads[key]; load != nil {
+				load.miss(index, change)
 			}
 			if set := c.sets[key]; set != nil {
-				c.add(set, change.Owner, change.Number, v)
+				if set.indexWanted && set.changedAt != index {
+					indexed = append(indexed, set)
+				}
+				c.apply(set, index, change)
 			}
 		}
 	}
 	c.dropped = append(c.dropped, dropped...)
-	for _, coll := range dropped { // sets of single owners are no longer searched, and make room sometime
-		if set := c.sets[ownerOf{coll: coll, all: true}]; set != nil {
+	for _, coll := range dropped { // the sets of single owners are no longer searched, and will be evicted
+		if set := c.sets[setKey{coll: coll, all: true}]; set != nil {
 			c.remove(set)
 		}
-		if load := c.loads[ownerOf{coll: coll, all: true}]; load != nil {
-			load.dropped = true
+		if load := c.loads[setKey{coll: coll, all: true}]; load != nil {
+			load.abandoned = true
 		}
 	}
 	c.shrink()
+	for _, set := range indexed {
+		c.maintainIndex(set, false)
+	}
 	return nil
 }
 
-// see makes an empty set for a collection that gets its first vector, so that it needn't be loaded.
-func (c *Cache) see(coll uint32, v snippet.Vector) error {
+// createIfFirst makes an empty set for a collection that gets its first vector, so that it needn't be loaded.
+func (c *Cache) createIfFirst(coll uint32, v snippet.Vector) error {
 	if c.seen[coll] {
 		return nil
 	}
 	c.seen[coll] = true
-	key := ownerOf{coll: coll, all: true}
+	key := setKey{coll: coll, all: true}
 	if v == nil || c.loads[key] != nil || c.sets[key] != nil {
 		return nil
 	}
 	if some, err := c.db.HasVectors(coll); some || err != nil {
 		return err
 	}
-	set := &vectorSet{ownerOf: key, ownedVectors: newOwnedVectors(v.Dimension()), at: c.db.Index()}
-	set.place = c.recent.PushBack(set)
+	set := &cachedSet{setKey: key, ownedSet: newOwnedSet(v.Dimension()), loadedAt: c.db.Index()}
+	set.element = c.lru.PushBack(set)
 	c.sets[key] = set
 	return nil
 }
 
-// add adds a vector to a set; nil: one is gone.
-func (c *Cache) add(set *vectorSet, o snippet.Owner, number uint64, v snippet.Vector) {
-	switch {
+// apply applies a change to a set. A vector of another dimension removes the set.
+func (c *Cache) apply(set *cachedSet, index uint64, change Change) {
+	set.changedAt = index
+	switch v := change.Vector; {
 	case v == nil:
-		set.gone++
+		set.Delete(index, change.Number)
 		return
-	case set.Len() == 0: // nothing said how long the vectors are
-		set.ownedVectors = newOwnedVectors(v.Dimension())
+	case set.Len() == 0: // the dimension wasn't known
+		set.ownedSet = newOwnedSet(v.Dimension())
 	case !set.Takes(v.Dimension()):
 		c.remove(set)
 		return
 	}
-	set.add(o, number, v)
-	c.resize(set)
+	rows := set.rowsOf(change.Owner)
+	rows.add(set.Put(index, change.Number, rows.number, change.Vector))
+	c.account(set)
 }
 
-// takes says whether a vector may be compared with those in the set. A
-// collection without vectors may get another dimension, and the old ones are
-// still in the set.
-func (s *vectorSet) takes(dimension int) bool { return s.Len() == 0 || s.Takes(dimension) }
-
-func (c *Cache) resize(set *vectorSet) {
-	now := set.memory()
-	c.used += now - set.bytes
-	set.bytes = now
+// account brings Cache.used up to date with a set.
+func (c *Cache) account(set *cachedSet) {
+	bytes := set.memory() + set.indexBytes()
+	c.used += bytes - set.bytes
+	set.bytes = bytes
 }
 
-func (c *Cache) remove(set *vectorSet) {
+func (c *Cache) remove(set *cachedSet) {
+	if set.stopIndexing != nil {
+		set.stopIndexing()
+	}
 	c.used -= set.bytes
 	set.bytes = 0
-	c.recent.Remove(set.place)
-	delete(c.sets, set.ownerOf)
+	c.lru.Remove(set.element)
+	delete(c.sets, set.setKey)
 }
 
-// Get returns the vectors of some owners, or of the whole collection if owners is nil, for a view at a position.
-// They need about so many bytes. If it has to load them, it waits, and returns ErrStale. If there is no room,
-// found is nil.
-func (c *Cache) Get(ctx context.Context, coll *snippet.Collection, owners []snippet.Owner, need int64, at uint64) (
-	found *Snapshot, err error,
-) {
-	found, loads, ok, err := c.find(coll, owners, need, at)
-	if !ok {
-		c.misfits.Add(1)
+// Request describes the vectors that a search needs.
+type Request struct {
+	Collection *snippet.Collection
+	// Owners are the searched owners, each once; nil means the whole collection.
+	Owners []snippet.Owner
+	// Vectors is the number of their vectors, and OwnerCount at least the number of the owners that have these.
+	Vectors, OwnerCount int64
+	// Index is the log index of the search's view.
+	Index uint64
+	// Approximate asks for the approximate index. If there is none yet, it is built in the background.
+	Approximate bool
+}
+
+// Snapshot is the cached vectors that one view sees. Taking it costs the same however many there are.
+type Snapshot struct {
+	Scopes []vector.Scope
+	// Owners are the owners by vector.Match.Owner.
+	Owners []snippet.Owner
+}
+
+// Get returns the vectors of a request, or nil if the cache has no room for them. If it has to load them, it waits for
+// that and returns ErrStale. Other errors are ErrClosed, ctx's and the database's.
+func (c *Cache) Get(ctx context.Context, r Request) (*Snapshot, error) {
+	snapshot, loads, err := c.find(r)
+	if snapshot == nil && err == nil {
+		c.diskSearches.Add(1)
 	}
 	for _, load := range loads {
 		select {
@@ -251,220 +242,101 @@ func (c *Cache) Get(ctx context.Context, coll *snippet.Collection, owners []snip
 				return nil, load.err
 			}
 		case <-load.slow:
-			c.misfits.Add(1)
+			c.diskSearches.Add(1)
 			return nil, nil
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
-	return found, err
+	return snapshot, err
 }
 
-// find is Get without the waiting.
-func (c *Cache) find(coll *snippet.Collection, owners []snippet.Owner, need int64, at uint64) (
-	found *Snapshot, loads []*vectorLoad, ok bool, err error,
-) {
+// find is Get without the waiting. It returns the loads to wait for.
+func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	found = &Snapshot{owners: owners}
-	all := ownerOf{coll: coll.ID, all: true}
-	whole := c.usable(all, coll.Dimension)
-	var missing []ownerOf
-	switch {
-	case whole != nil && whole.at > at:
-		return nil, nil, true, ErrStale
-	case whole != nil && owners == nil:
-		found.owners = whole.owners
-		found.rows = []cachedRows{{chunks: whole.Chunks(), owner: -1}}
-		if chunk, _ := whole.Away(); chunk != nil && whole.filled == nil {
-			c.misfits.Add(1)
+	all := setKey{coll: r.Collection.ID, all: true}
+	if whole := c.use(all, r.Collection.Dimension); whole != nil {
+		if whole.loadedAt > r.Index {
+			return nil, nil, ErrStale
 		}
-	case whole != nil:
-		for i := range owners {
-			found.addOwner(whole.ownedVectors, i)
-		}
-	case owners == nil:
-		missing = []ownerOf{all}
-	default:
-		for i, o := range owners {
-			set := c.usable(ownerOf{coll: coll.ID, owner: o}, coll.Dimension)
-			switch {
-			case set == nil:
-				missing = append(missing, ownerOf{coll: coll.ID, owner: o})
-			case set.at > at:
-				return nil, nil, true, ErrStale
-			default:
-				found.addOwner(set.ownedVectors, i)
-			}
+		return c.snapshotOf(whole, r), nil, nil
+	}
+	snapshot, missing := &Snapshot{}, []setKey(nil)
+	if r.Owners == nil {
+		missing = []setKey{all}
+	}
+	for _, o := range r.Owners {
+		key := setKey{coll: r.Collection.ID, owner: o}
+		switch set := c.use(key, r.Collection.Dimension); {
+		case set == nil:
+			missing = append(missing, key)
+		case set.loadedAt > r.Index:
+			return nil, nil, ErrStale
+		default:
+			snapshot.Scopes = append(snapshot.Scopes,
+				vector.Scope{View: set.View(r.Index), Rows: set.Len(), FirstOwner: uint32(len(snapshot.Owners))})
+			snapshot.Owners = append(snapshot.Owners, set.owners...)
 		}
 	}
 	if len(missing) == 0 {
-		return found, nil, true, nil
+		return snapshot, nil, nil
 	}
 	if c.ctx.Err() != nil {
-		return nil, nil, true, ErrClosed
+		return nil, nil, ErrClosed
 	}
+	var loads []*load
+	need := r.Vectors*vector.BytesPerVector(r.Collection.Dimension) + min(r.OwnerCount, r.Vectors)*bytesPerOwner
 	for _, key := range missing {
 		load := c.loads[key]
 		if load == nil {
-			if load = c.beginIfRoom(key, coll, need); load == nil {
-				return nil, nil, false, nil
+			if load = c.startLoadIfRoom(key, r.Collection, need); load == nil {
+				return nil, nil, nil
 			}
-			need = 0 // it is for all of them
+			need = 0 // the first load has reserved the memory of all
 		}
 		load.searched = c.now()
 		loads = append(loads, load)
 	}
-	c.reads++
-	return nil, loads, true, ErrStale
+	c.loadWaits++
+	return nil, loads, ErrStale
 }
 
-// Sign makes room for the signs of a collection's vectors, which an approximate search makes. It fails if there is
-// none, and while the signs of very many are made in the background: comparing the vectors takes less time.
-func (c *Cache) Sign(coll uint32) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	set := c.sets[ownerOf{coll: coll, all: true}]
-	if set == nil || set.signed {
-		return set == nil || !set.signing
+// snapshotOf returns the vectors of a request from the set of the whole collection.
+func (c *Cache) snapshotOf(set *cachedSet, r Request) *Snapshot {
+	scope := vector.Scope{View: set.View(r.Index)}
+	if r.Owners != nil {
+		scope.Spans, scope.Rows = set.spansOf(r.Owners)
+		return &Snapshot{Scopes: []vector.Scope{scope}, Owners: set.owners}
 	}
-	if over := c.used + set.signBytes() - c.limit; over > 0 {
-		set.Release(over)
-		c.resize(set)
+	scope.Rows = set.Len()
+	if r.Approximate && r.Vectors >= int64(c.opts.ApproximateFrom) {
+		set.indexWanted = true
+		c.maintainIndex(set, true)
+		scope.Index = set.index
 	}
-	if c.used+set.signBytes() > c.limit {
-		return false
+	if chunk, _ := set.NextSpilled(); chunk != nil && set.pagingIn == nil {
+		c.diskSearches.Add(1)
 	}
-	set.signed = true
-	c.resize(set)
-	if set.Len() >= c.opts.SignApartFrom {
-		set.signing = true
-		c.wait.Go(func() {
-			set.Sign(c.ctx)
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			set.signing = false
-		})
-	}
-	return !set.signing
+	return &Snapshot{Scopes: []vector.Scope{scope}, Owners: set.owners}
 }
 
-// usable returns a set for a search, or nil.
-func (c *Cache) usable(key ownerOf, dimension int) *vectorSet {
+// use returns a set for a search, or nil.
+func (c *Cache) use(key setKey, dimension int) *cachedSet {
 	set := c.sets[key]
 	if set == nil {
 		return nil
 	}
-	if !set.takes(dimension) {
+	// A collection whose vectors were all deleted may get another dimension.
+	if set.Len() > 0 && !set.Takes(dimension) {
 		c.remove(set)
 		return nil
 	}
 	set.searched = c.now()
-	c.recent.MoveToFront(set.place)
-	c.renew(set)
-	c.fill(set)
+	c.lru.MoveToFront(set.element)
+	c.reloadIfNeeded(set)
+	c.pageIn(set)
 	return c.sets[key]
-}
-
-// begin starts a load. The caller holds c.mu.
-func (c *Cache) begin(key ownerOf, bytes int64, apart bool) *vectorLoad {
-	load := &vectorLoad{done: make(chan struct{}), bytes: bytes, apart: apart, slow: make(chan struct{})}
-	c.loads[key] = load
-	c.used += bytes
-	c.wait.Go(func() {
-		read, at, err := c.read(key, load)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		delete(c.loads, key)
-		c.used -= bytes
-		if apart && err != nil { // until then, searches read the stored vectors
-			c.apartAfter, err = c.now().Add(inUse), nil
-		}
-		if load.err = cmp.Or(err, c.ctx.Err()); load.err == nil && read != nil {
-			c.install(key, load, read, at)
-		}
-		close(load.done)
-	})
-	return load
-}
-
-// install adds the loaded vectors to the cache, and those that were committed since.
-func (c *Cache) install(key ownerOf, load *vectorLoad, read *ownedVectors, at uint64) {
-	if load.dropped {
-		return
-	}
-	set := &vectorSet{ownerOf: key, ownedVectors: read, at: at, gone: read.waste, searched: load.searched}
-	if old := c.sets[key]; old != nil {
-		set.searched = old.searched
-		c.remove(old)
-	}
-	if set.searched.IsZero() {
-		set.place = c.recent.PushBack(set)
-	} else {
-		set.place = c.recent.PushFront(set)
-	}
-	c.sets[key] = set
-	c.resize(set)
-	set.Release(c.used - c.limit)
-	c.resize(set)
-	if c.used > c.limit { // it is larger than expected, and the others were first
-		c.remove(set)
-		return
-	}
-	for _, m := range load.missed {
-		if c.sets[key] == set {
-			c.add(set, m.owner, m.number, m.vector)
-		}
-	}
-	c.shrink()
-	c.fill(set)
-}
-
-// Warm loads the vectors of whole collections in the background, as far as there is room: the small ones first, so
-// that most are ready soon. Then it calls done. It also starts to write the files.
-func (c *Cache) Warm(colls []snippet.Collection, done func()) {
-	c.sweep(colls)
-	colls = slices.DeleteFunc(colls, func(c snippet.Collection) bool { return c.Embedded == 0 })
-	slices.SortFunc(colls, func(a, b snippet.Collection) int { return cmp.Compare(a.Embedded, b.Embedded) })
-	c.mu.Lock()
-	c.warming = uint64(len(colls))
-	c.mu.Unlock()
-	c.wait.Go(func() {
-		for i := range colls {
-			c.warmOne(&colls[i])
-		}
-		done()
-	})
-	c.wait.Go(c.save)
-}
-
-func (c *Cache) warmOne(coll *snippet.Collection) {
-	key := ownerOf{coll: coll.ID, all: true}
-	bytes := int64(coll.Embedded) * vector.BytesPerVector(coll.Dimension)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	load := c.loads[key]
-	if load == nil && c.sets[key] == nil && c.ctx.Err() == nil {
-		switch {
-		case c.used+bytes <= c.roomy():
-			load = c.begin(key, bytes, false)
-		case c.used+apart(coll, bytes) <= c.roomy():
-			load = c.begin(key, apart(coll, bytes), true)
-		}
-	}
-	for load != nil {
-		c.mu.Unlock()
-		<-load.done // a search that needs the vectors tells the error
-		c.mu.Lock()
-		if set := c.sets[key]; set != nil && set.filled != nil {
-			filled := set.filled
-			c.mu.Unlock()
-			<-filled
-			c.mu.Lock()
-		}
-		load = c.loads[key] // the file may be damaged
-	}
-	c.warming--
 }
 
 // Stats are the statistics of a cache.
@@ -483,16 +355,23 @@ type Stats struct {
 func (c *Cache) Stats() Stats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return Stats{Bytes: uint64(c.used), LimitBytes: uint64(c.limit), Loads: c.reads, DiskSearches: c.misfits.Load(),
-		Warming: c.warming, FromFile: c.fromFile.Load(), FromDatabase: c.fromDatabase.Load()}
+	return Stats{
+		Bytes:        uint64(c.used),
+		LimitBytes:   uint64(c.opts.LimitBytes),
+		Loads:        c.loadWaits,
+		DiskSearches: c.diskSearches.Load(),
+		Warming:      c.warming,
+		FromFile:     c.fromFile.Load(),
+		FromDatabase: c.fromDatabase.Load(),
+	}
 }
 
 // BeginDatabaseScan waits until no other search reads all stored vectors, so that such searches leave CPU time for
 // the others. The caller calls end afterwards.
 func (c *Cache) BeginDatabaseScan(ctx context.Context) (end func(), err error) {
 	select {
-	case c.scans <- struct{}{}:
-		return func() { <-c.scans }, nil
+	case c.databaseScan <- struct{}{}:
+		return func() { <-c.databaseScan }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

@@ -1,6 +1,8 @@
 package vectorcache
 
 import (
+	"math/rand/v2"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,13 +22,11 @@ func TestASearchDoesNotWalkOwners(t *testing.T) {
 				db.restart()
 			}
 			all, _ := db.snapshot(c)
-			if parts, count := all.Parts(); len(all.rows) != 1 || count != documents || len(parts) > 20 {
-				t.Errorf("%d owners, restarted %v: a search takes %d lists with %d vectors and scans %d parts",
-					owners, restarted, len(all.rows), count, len(parts))
+			if len(all.Scopes) != 1 || all.Scopes[0].Spans != nil || all.Scopes[0].Rows != documents {
+				t.Errorf("%d owners, restarted %v: a search has the scopes %+v", owners, restarted, all.Scopes)
 			}
-			one, _ := db.snapshot(c, owner(owners/2))
-			if _, count := one.Parts(); count != documents/owners {
-				t.Errorf("%d owners, restarted %v: a search within one compares %d vectors", owners, restarted, count)
+			if one, _ := db.snapshot(c, owner(owners/2)); one.Scopes[0].Rows != documents/owners {
+				t.Errorf("%d owners, restarted %v: a search within one has %d rows", owners, restarted, one.Scopes[0].Rows)
 			}
 		}
 	}
@@ -51,7 +51,7 @@ func TestCollectionsDoNotEvictEachOther(t *testing.T) {
 	if loads, fromDisk := round(); loads > 1 || fromDisk != 5 {
 		t.Errorf("10 searches cause %d loads and %d read from disk, want at most 1 and 5", loads, fromDisk)
 	}
-	db.setNow(now.Add(2 * inUse))
+	db.setNow(now.Add(2 * minResidency))
 	db.check(b) // nobody has used a for long
 	if loads, fromDisk := round(); loads != 0 || fromDisk != 5 {
 		t.Errorf("later, 10 searches cause %d loads and %d read from disk, want 0 and 5", loads, fromDisk)
@@ -83,13 +83,13 @@ func TestVectorsAreReadInSmallParts(t *testing.T) {
 		{Key: Key{snippet.Owner{Type: "zzz", ID: "z"}, 4001}, Vector: randomVector(64, 2)},
 	})
 	const most = 50_000
-	set := newOwnedVectors(0)
+	set := newOwnedSet(0)
 	for next := new(Key); next != nil; {
 		before := set.Bytes()
 		var err error
 		set, next, err = addVectors(t.Context(), set, db.state.Load().VectorsFrom(c.ID, *next), most)
 		must(t, err)
-		if grown := set.Bytes() - before; grown > most+vector.LargeChunk*vector.BytesPerVector(64) {
+		if grown := set.Bytes() - before; grown > most+vector.ChunkRows*vector.BytesPerVector(64) {
 			t.Errorf("a part has %d bytes", grown)
 		}
 	}
@@ -111,5 +111,50 @@ func TestManyOwnersNeedMemory(t *testing.T) {
 	db.warmOne(many)
 	if resident, _ := db.held(few); resident == 0 {
 		t.Error("after the start, it evicts another collection")
+	}
+}
+
+// Snapshots show exactly the vectors of their views while commits add, replace and delete vectors, and while sets are
+// evicted and loaded again: the set of the whole collection, and those of single owners.
+func TestSnapshotsDuringCommits(t *testing.T) {
+	const owners, numbers, dim = 6, 900, 32
+	for _, limit := range []int64{1 << 30, 40_000} {
+		db := newDB(t)
+		c := db.embed("c", numbers/2, owners, dim)
+		db.setLimit(limit)
+		searched := *c // commits change c
+		stop := make(chan struct{})
+		var writer sync.WaitGroup
+		writer.Go(func() {
+			r := rand.New(rand.NewPCG(1, 1))
+			for {
+				changes := make([]Change, 20)
+				for i := range changes {
+					number := r.IntN(numbers)
+					if changes[i].Key = (Key{owner(number % owners), uint64(number)}); r.IntN(3) > 0 {
+						changes[i].Vector = randomVector(dim, r.Uint64())
+					}
+				}
+				select {
+				case <-stop:
+					return
+				default:
+					db.commit(c, changes)
+				}
+			}
+		})
+		func() {
+			defer writer.Wait()
+			defer close(stop)
+			for checked := 0; checked < 100 || db.Index() < 300; {
+				among := [][]snippet.Owner{nil, {owner(1)}, {owner(1), owner(4)}}[rand.IntN(3)]
+				if db.check(&searched, among...) {
+					checked++
+				}
+			}
+		}()
+		if s := db.Stats(); s.FromDatabase == 0 {
+			t.Errorf("with a limit of %d bytes, nothing was loaded: %+v", limit, s)
+		}
 	}
 }

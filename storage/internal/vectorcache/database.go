@@ -1,6 +1,13 @@
 // Package vectorcache keeps the vectors of collections in memory, scalar-quantized to one byte per dimension (package
 // vector), within a memory limit. The package knows no keys or column families: all that it gets of the database is a
 // Database.
+//
+//	cache.go     commits, and the snapshots that searches take
+//	owners.go    the rows of each owner
+//	load.go      loading a set from the database
+//	spill.go     the spill files, and loading a set with their help
+//	eviction.go  which vectors are resident
+//	index.go     keeping the approximate index up to date
 package vectorcache
 
 import (
@@ -78,8 +85,4 @@ type Options struct {
 	Log        *slog.Logger
 	// ApproximateFrom is the number of vectors from which a search may be approximate; 0 means 100,000.
 	ApproximateFrom int
-	// LeastLikely is the least number of candidates of an approximate search; 0 means 1,000.
-	LeastLikely int
-	// SignApartFrom is the number of vectors from which bit codes are made in the background; 0 means two million.
-	SignApartFrom int
 }

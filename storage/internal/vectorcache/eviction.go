@@ -8,43 +8,55 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Which vectors are in memory. What is also in a file gives way first, because searches still find it there.
+// This file decides which vectors are resident in memory. Memory is freed in the order of least harm: first by spilling
+// rows that are also in a spill file, where searches still find them, then by dropping approximate indexes, and last by
+// evicting whole sets. Within each step, the least recently searched set goes first. All callers hold Cache.mu.
 
-// inUse is how long a set keeps its memory after a search. Otherwise two collections that don't both
-// fit would be loaded anew by each search.
-const inUse = time.Minute
+// minResidency is how long after a search a set doesn't give way to the loads of others. Otherwise two collections that
+// don't both fit would evict each other at each search.
+const minResidency = time.Minute
 
-// shrink frees memory until the rest fits.
+// loadLimit is how much of the memory loads and index builds may fill. The rest is for new vectors.
+func (c *Cache) loadLimit() int64 { return c.opts.LimitBytes / 10 * 9 }
+
+// shrink frees memory until the rest is within the limit.
 func (c *Cache) shrink() {
-	c.release(0, c.limit, c.now())
-	c.evict(0, c.limit, c.now())
+	if c.used <= c.opts.LimitBytes {
+		return
+	}
+	c.spillDownTo(c.opts.LimitBytes, c.now())
+	for e := c.lru.Back(); e != nil && c.used > c.opts.LimitBytes; e = e.Prev() {
+		set := e.Value.(*cachedSet)
+		set.index = nil
+		c.account(set)
+	}
+	c.evictDownTo(c.opts.LimitBytes, c.now())
 }
 
-// admit makes room for some bytes. It fails if the room is taken by sets in use.
+// admit makes room for some bytes. It fails if recently searched sets take the room.
 func (c *Cache) admit(bytes int64) bool {
-	idle := c.now().Add(-inUse)
-	c.release(bytes, c.roomy(), idle)
-	c.evict(bytes, c.roomy(), idle)
-	return c.used+bytes <= c.roomy()
+	target, idle := c.loadLimit()-bytes, c.now().Add(-minResidency)
+	c.spillDownTo(target, idle)
+	c.evictDownTo(target, idle)
+	return c.used <= target
 }
 
-// release frees what is also in files until so many bytes fit below a limit: first that of the sets that were not
-// searched for longest, and only if that was before a time.
-func (c *Cache) release(bytes, limit int64, before time.Time) {
-	for place := c.recent.Back(); place != nil && c.used+bytes > limit; place = place.Prev() {
-		set := place.Value.(*vectorSet)
+// spillDownTo spills rows until at most target bytes are used. It spares the sets that were searched after a time.
+func (c *Cache) spillDownTo(target int64, before time.Time) {
+	for e := c.lru.Back(); e != nil && c.used > target; e = e.Prev() {
+		set := e.Value.(*cachedSet)
 		if set.searched.After(before) {
 			return
 		}
-		set.Release(c.used + bytes - limit)
-		c.resize(set)
+		set.Spill(c.used - target)
+		c.account(set)
 	}
 }
 
-// evict is release for whole sets.
-func (c *Cache) evict(bytes, limit int64, before time.Time) {
-	for c.used+bytes > limit && c.recent.Len() > 0 {
-		set := c.recent.Back().Value.(*vectorSet)
+// evictDownTo is spillDownTo for whole sets.
+func (c *Cache) evictDownTo(target int64, before time.Time) {
+	for c.used > target && c.lru.Len() > 0 {
+		set := c.lru.Back().Value.(*cachedSet)
 		if set.searched.After(before) {
 			return
 		}
@@ -52,108 +64,112 @@ func (c *Cache) evict(bytes, limit int64, before time.Time) {
 	}
 }
 
-// roomy is how much of the memory loads may take. The rest is for new vectors.
-func (c *Cache) roomy() int64 { return c.limit / 10 * 9 }
-
-// beginIfRoom starts a load, unless there is no room. If there is none for a whole collection, it may stay in its file.
-func (c *Cache) beginIfRoom(key ownerOf, coll *snippet.Collection, need int64) *vectorLoad {
-	for place := c.recent.Back(); place != nil && need <= c.roomy() && c.used+need > c.roomy(); place = place.Prev() {
-		// A set that doesn't fit anyway gives way to one that does.
-		if set := place.Value.(*vectorSet); set.AwayBytes() > 0 {
-			set.Release(c.used + need - c.roomy())
-			c.resize(set)
+// startLoadIfRoom starts a load that needs some bytes, or returns nil if there is no room. A whole collection that
+// doesn't fit is loaded into its spill file.
+func (c *Cache) startLoadIfRoom(key setKey, coll *snippet.Collection, need int64) *load {
+	if need <= c.loadLimit() {
+		// A set that is partly spilled anyway gives way to one that fits.
+		for e := c.lru.Back(); e != nil && c.used+need > c.loadLimit(); e = e.Prev() {
+			if set := e.Value.(*cachedSet); set.SpilledBytes() > 0 {
+				set.Spill(c.used + need - c.loadLimit())
+				c.account(set)
+			}
+		}
+		if c.admit(need) {
+			return c.startLoad(key, need, false)
 		}
 	}
-	if need <= c.roomy() && c.admit(need) {
-		return c.begin(key, need, false)
-	}
-	need = apart(coll, need)
-	if !key.all || need > c.roomy() || c.now().Before(c.apartAfter) {
+	need = bytesIfSpilled(coll, need)
+	if !key.all || need > c.loadLimit() || c.now().Before(c.retrySpillAt) {
 		return nil
 	}
-	c.release(need, c.roomy(), c.now())
+	c.spillDownTo(c.loadLimit()-need, c.now())
 	if !c.admit(need) {
 		return nil
 	}
-	return c.begin(key, need, true)
+	return c.startLoad(key, need, true)
 }
 
-// apart returns what a collection needs in memory if its vectors stay in a file, and to write that. all is what it
-// needs otherwise.
-func apart(coll *snippet.Collection, all int64) int64 {
+// bytesIfSpilled returns the memory that a collection needs if its quantized values stay in the spill file, including
+// a buffer for writing that. resident is what it needs otherwise.
+func bytesIfSpilled(coll *snippet.Collection, resident int64) int64 {
 	inFile := int64(coll.Embedded) * (vector.BytesPerVector(coll.Dimension) - vector.BytesPerVector(0))
-	return all - inFile + inFile>>Splits
+	return resident - inFile + inFile>>Splits
 }
 
-// fill reads chunks of a set back into memory, in the background, as long as there is room. The caller holds c.mu.
-func (c *Cache) fill(set *vectorSet) {
-	if set.filled != nil || !c.fillable(set) {
+// pageIn makes the spilled chunks of a set resident, in the background, as long as there is room.
+func (c *Cache) pageIn(set *cachedSet) {
+	if set.pagingIn != nil || !c.mayPageIn(set) {
 		return
 	}
-	set.filled = make(chan struct{})
-	c.wait.Go(func() {
+	set.pagingIn = make(chan struct{})
+	c.background.Go(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		for c.ctx.Err() == nil && c.fillable(set) {
-			chunk, _ := set.Away()
+		for c.ctx.Err() == nil && c.mayPageIn(set) {
+			chunk, _ := set.NextSpilled()
 			c.mu.Unlock()
 			bytes := chunk.Read(nil)
 			c.mu.Lock()
-			if next, _ := set.Away(); bytes != nil && next == chunk {
-				set.Hold(bytes)
-				c.resize(set)
+			if next, _ := set.NextSpilled(); bytes != nil && next == chunk && c.sets[set.setKey] == set {
+				set.MakeResident(bytes)
+				c.account(set)
 			}
 		}
-		close(set.filled)
-		set.filled = nil
-		c.renew(set)
+		close(set.pagingIn)
+		set.pagingIn = nil
+		c.reloadIfNeeded(set)
 	})
 }
 
-// fillable reports whether there is room for another chunk of a set that is not in memory.
-func (c *Cache) fillable(set *vectorSet) bool {
-	chunk, bytes := set.Away()
-	if chunk == nil || c.sets[set.ownerOf] != set || set.file.Damaged() {
+// mayPageIn reports whether a set has a spilled chunk, and there is room for it.
+func (c *Cache) mayPageIn(set *cachedSet) bool {
+	chunk, bytes := set.NextSpilled()
+	if chunk == nil || c.sets[set.setKey] != set || set.file.damaged() {
 		return false
 	}
-	if c.used+bytes <= c.roomy() {
+	if c.used+bytes <= c.loadLimit() {
 		return true
 	}
-	// Others give way only to a set that fits as a whole then.
-	return !set.searched.Before(c.now().Add(-inUse)) && set.bytes+set.AwayBytes() <= c.roomy() && c.admit(bytes)
+	// Others give way only to a recently searched set that then fits as a whole.
+	return !set.searched.Before(c.now().Add(-minResidency)) && set.bytes+set.SpilledBytes() <= c.loadLimit() &&
+		c.admit(bytes)
 }
 
-// renew loads a set again if many of its vectors are gone, or if its file is damaged. Searches use the old one
+// wasteful reports whether so many rows of a set are deleted that it is worth loading the set again.
+func wasteful(deleted, rows int) bool { return deleted > 100 && deleted > rows/3 }
+
+// reloadIfNeeded loads a set again if it is wasteful, or if its spill file is damaged. Searches use the old set
 // meanwhile, if there is room for both.
-func (c *Cache) renew(set *vectorSet) {
-	damaged := set.file.File != nil && set.file.Damaged()
-	if c.sets[set.ownerOf] != set || c.loads[set.ownerOf] != nil || !damaged && !wasteful(set.gone, set.Len()) {
+func (c *Cache) reloadIfNeeded(set *cachedSet) {
+	damaged := set.file.damaged()
+	if !damaged && !wasteful(set.Deleted(), set.Len()) || c.sets[set.setKey] != set || c.loads[set.setKey] != nil {
 		return
 	}
 	if damaged {
-		_ = os.Remove(c.savedPath(set.coll)) // if that fails, this happens again
+		_ = os.Remove(c.spillPath(set.coll)) // if that fails, the next set is found damaged too
 	}
-	if whole := int64(set.Len()) * vector.BytesPerVector(set.dimension); whole <= c.roomy() && c.admit(whole) {
-		c.begin(set.ownerOf, whole, false)
-	} else if damaged || set.gone > set.Len()/2 {
+	if need := int64(set.Len()) * vector.BytesPerVector(set.dimension); need <= c.loadLimit() && c.admit(need) {
+		c.startLoad(set.setKey, need, false)
+	} else if (damaged || set.Deleted() > set.Len()/2) && c.sets[set.setKey] == set {
 		c.remove(set)
 	}
 }
 
-// Unheld returns how much memory the vectors of collections lack, by the collection's name. Searches in all of a
-// collection read these from disk.
-func (c *Cache) Unheld(colls []snippet.Collection) map[string]uint64 {
+// NotResident returns, by collection name, how many bytes of vectors are not resident in memory. A search of the whole
+// collection reads them from disk.
+func (c *Cache) NotResident(colls []snippet.Collection) map[string]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	lack := map[string]uint64{}
+	missing := map[string]uint64{}
 	for i := range colls {
-		coll, key := &colls[i], ownerOf{coll: colls[i].ID, all: true}
+		coll, key := &colls[i], setKey{coll: colls[i].ID, all: true}
 		switch set := c.sets[key]; {
-		case set != nil && set.filled == nil && set.AwayBytes() > 0:
-			lack[coll.Name] = uint64(set.AwayBytes())
+		case set != nil && set.pagingIn == nil && set.SpilledBytes() > 0:
+			missing[coll.Name] = uint64(set.SpilledBytes())
 		case set == nil && c.loads[key] == nil && c.warming == 0 && coll.Embedded > 0:
-			lack[coll.Name] = coll.Embedded * uint64(vector.BytesPerVector(coll.Dimension))
+			missing[coll.Name] = coll.Embedded * uint64(vector.BytesPerVector(coll.Dimension))
 		}
 	}
-	return lack
+	return missing
 }

@@ -98,7 +98,9 @@ func (db *memoryDB) commit(c *snippet.Collection, changes []Change, dropped ...u
 			delete(vectors, change.Key)
 		}
 	}
-	next.colls[c.ID], c.Embedded = vectors, uint64(len(vectors))
+	if next.colls[c.ID] = vectors; c.Embedded != uint64(len(vectors)) {
+		c.Embedded = uint64(len(vectors))
+	}
 	for _, id := range dropped {
 		delete(next.colls, id)
 	}
@@ -128,7 +130,7 @@ func (db *memoryDB) embedMore(c *snippet.Collection, n, owners int) {
 func (db *memoryDB) setLimit(limit int64) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
-	db.limit = limit
+	db.opts.LimitBytes = limit
 	db.shrink()
 }
 
@@ -143,8 +145,8 @@ func (db *memoryDB) setNow(now time.Time) {
 func (db *memoryDB) held(c *snippet.Collection) (resident, spilled int64) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
-	if set := db.sets[ownerOf{coll: c.ID, all: true}]; set != nil {
-		return set.bytes, set.AwayBytes()
+	if set := db.sets[setKey{coll: c.ID, all: true}]; set != nil {
+		return set.bytes, set.SpilledBytes()
 	}
 	return 0, 0
 }
@@ -154,14 +156,16 @@ func (db *memoryDB) snapshot(c *snippet.Collection, owners ...snippet.Owner) (*S
 	db.tb.Helper()
 	for {
 		v := db.state.Load()
-		need, seen := int64(0), map[snippet.Owner]bool{}
+		r := Request{Collection: c, Owners: owners, Index: v.index, Approximate: c.Approximate}
+		seen := map[snippet.Owner]bool{}
 		for key := range v.colls[c.ID] {
 			if owners == nil || slices.Contains(owners, key.Owner) {
-				need += vector.BytesPerVector(c.Dimension)
+				r.Vectors++
 				seen[key.Owner] = true
 			}
 		}
-		s, err := db.Get(db.tb.Context(), c, owners, need+int64(len(seen))*BytesPerOwner, v.index)
+		r.OwnerCount = int64(len(seen))
+		s, err := db.Get(db.tb.Context(), r)
 		if !errors.Is(err, ErrStale) {
 			must(db.tb, err)
 			return s, v
@@ -179,26 +183,35 @@ func (db *memoryDB) check(c *snippet.Collection, owners ...snippet.Owner) bool {
 	return s != nil
 }
 
-// checkSnapshot checks invariant V1: a scan finds each vector of the view, with its owner and a bound on its score.
+// searchOf returns a search of a snapshot.
+func searchOf(s *Snapshot, v *memoryView, c *snippet.Collection, query snippet.Vector) *vector.Search {
+	return &vector.Search{Query: vector.NewQuery(snippet.Cosine, query), Scopes: s.Scopes, MinBound: math.Inf(-1),
+		Stored: func(owner uint32, number uint64) (snippet.Vector, error) {
+			return v.Vector(c.ID, Key{s.Owners[owner], number})
+		}}
+}
+
+// checkSnapshot checks invariant V1: a scan finds exactly the vectors of the view, each once and with its owner.
 func checkSnapshot(tb testing.TB, s *Snapshot, v *memoryView, c *snippet.Collection, owners []snippet.Owner) {
 	tb.Helper()
-	q := vector.NewQuery(snippet.Cosine, randomVector(c.Dimension, 1<<40))
-	scanner, found := vector.NewScanner(q), map[Key]bool{}
-	parts, _ := s.Parts()
-	for _, part := range parts {
-		for _, candidate := range part.Scan(scanner, math.Inf(-1)) {
-			number, list := part.Owner(int(candidate.Row))
-			o, _ := s.Owner(list)
-			stored := v.colls[c.ID][Key{o, number}]
-			if _, sum := part.Stored(int(candidate.Row)); stored != nil && sum == xxhash.Sum64(stored) {
-				found[Key{o, number}] = candidate.Bound >= q.Similarity(stored)
-			}
+	search := searchOf(s, v, c, randomVector(c.Dimension, 1<<40))
+	matches, err := search.Best(tb.Context(), 1<<30)
+	must(tb, err)
+	want := maps.Clone(v.colls[c.ID])
+	maps.DeleteFunc(want, func(k Key, _ snippet.Vector) bool { return owners != nil && !slices.Contains(owners, k.Owner) })
+	for _, m := range matches {
+		key := Key{s.Owners[m.Owner], m.Number}
+		if want[key] == nil {
+			tb.Fatalf("at log index %d, the cache has vector %v, or has it twice", v.index, key)
 		}
+		score, _ := search.Query.Quantized(want[key])
+		if owner, ok := search.Owner(m.Number); !ok || owner != m.Owner || score != m.Score {
+			tb.Fatalf("at log index %d, the cache has %+v; the score is %v, and the lookup %v", v.index, m, score, ok)
+		}
+		delete(want, key)
 	}
-	for key := range v.colls[c.ID] {
-		if found[key] != (owners == nil || slices.Contains(owners, key.Owner)) {
-			tb.Fatalf("among the owners %v, the cache has vector %v: %v", owners, key, found[key])
-		}
+	if len(want) > 0 {
+		tb.Fatalf("at log index %d, the cache lacks %d vectors of the owners %v", v.index, len(want), owners)
 	}
 }
 

@@ -1,41 +1,216 @@
 package vectorcache
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"runtime"
+	"slices"
+	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// splitBytes is the size from which a set is loaded by several goroutines, and Splits how often the stored vectors are
-// halved for them.
+// splitBytes is the size from which a set is loaded by several goroutines, and Splits is how often the stored vectors
+// are halved for them.
 const (
 	splitBytes = 4 << 20
 	Splits     = 5
 )
 
-// read reads vectors from a view. It makes the view between two commits, and all later ones add their vectors to
-// vectorLoad.missed.
-func (c *Cache) read(key ownerOf, load *vectorLoad) (*ownedVectors, uint64, error) {
+// load is a set that is being loaded.
+type load struct {
+	// done is closed when the load has ended, with err.
+	done chan struct{}
+	err  error
+	// bytes is the memory that is reserved for it.
+	bytes int64
+	// spilled: the set doesn't fit into the memory, so it stays in its spill file. slow is closed if the file has to be
+	// written first, which no search waits for.
+	spilled  bool
+	slow     chan struct{}
+	markSlow sync.Once
+	// searched is when a search last asked for the set; zero if none did.
+	searched time.Time
+	// missed are the changes that were committed since the load began.
+	missed      []missedChange
+	missedBytes int
+	// abandoned: the collection was deleted meanwhile, or too many changes were missed.
+	abandoned bool
+}
+
+type missedChange struct {
+	Change
+	index uint64
+}
+
+// maxMissedBytes limits load.missedBytes while a spill file is written, which may take minutes.
+const maxMissedBytes = 64 << 20
+
+// miss keeps a change until the load has ended.
+func (l *load) miss(index uint64, change Change) {
+	if l.abandoned {
+		return
+	}
+	change.Vector = slices.Clone(change.Vector)
+	l.missed = append(l.missed, missedChange{change, index})
+	if l.missedBytes += len(change.Vector); l.spilled && l.missedBytes > maxMissedBytes {
+		l.abandoned, l.missed = true, nil // the next search begins again
+	}
+}
+
+// startLoad starts a load in the background. The caller holds c.mu.
+func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
+	load := &load{done: make(chan struct{}), bytes: bytes, spilled: spilled, slow: make(chan struct{})}
+	c.loads[key] = load
+	c.used += bytes
+	c.background.Go(func() {
+		read, at, err := c.read(key, load)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.loads, key)
+		c.used -= bytes
+		if spilled && err != nil { // until the next try, searches read the stored vectors
+			c.retrySpillAt, err = c.now().Add(minResidency), nil
+		}
+		if load.err = cmp.Or(err, c.ctx.Err()); load.err == nil && read != nil {
+			c.install(key, load, read, at)
+		}
+		close(load.done)
+	})
+	return load
+}
+
+// install adds a set that was read at a log index to the cache, and applies the changes that were committed since.
+func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
+	if load.abandoned {
+		return
+	}
+	set, old := &cachedSet{setKey: key, ownedSet: read, loadedAt: at, searched: load.searched}, c.sets[key]
+	if old != nil {
+		set.searched = old.searched
+		c.remove(old)
+	}
+	if set.searched.IsZero() {
+		set.element = c.lru.PushBack(set)
+	} else {
+		set.element = c.lru.PushFront(set)
+	}
+	c.sets[key] = set
+	c.account(set)
+	set.Spill(c.used - c.opts.LimitBytes)
+	c.account(set)
+	if c.used > c.opts.LimitBytes { // it is larger than expected, and the others were there first
+		c.remove(set)
+		return
+	}
+	for _, missed := range load.missed {
+		if missed.index > at && c.sets[key] == set {
+			c.apply(set, missed.index, missed.Change)
+		}
+	}
+	c.shrink()
+	if old != nil {
+		c.inheritIndex(set, old)
+	}
+	c.pageIn(set)
+}
+
+// Warm loads whole collections in the background, as far as there is room: the small ones first, so that most are ready
+// soon. Then it calls done. It also starts the goroutine that writes the spill files.
+func (c *Cache) Warm(colls []snippet.Collection, done func()) {
+	c.sweep(colls)
+	colls = slices.DeleteFunc(colls, func(c snippet.Collection) bool { return c.Embedded == 0 })
+	slices.SortFunc(colls, func(a, b snippet.Collection) int { return cmp.Compare(a.Embedded, b.Embedded) })
+	c.mu.Lock()
+	c.warming = uint64(len(colls))
+	c.mu.Unlock()
+	c.background.Go(func() {
+		for i := range colls {
+			c.warmOne(&colls[i])
+		}
+		c.warmIndexes(colls)
+		done()
+	})
+	c.background.Go(c.writeFiles)
+}
+
+// warmOne loads a collection if that evicts nothing, and waits until as much of it is resident as will be.
+func (c *Cache) warmOne(coll *snippet.Collection) {
+	key := setKey{coll: coll.ID, all: true}
+	bytes := int64(coll.Embedded) * vector.BytesPerVector(coll.Dimension)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	load := c.loads[key]
+	if load == nil && c.sets[key] == nil && c.ctx.Err() == nil {
+		switch {
+		case c.used+bytes <= c.loadLimit():
+			load = c.startLoad(key, bytes, false)
+		case c.used+bytesIfSpilled(coll, bytes) <= c.loadLimit():
+			load = c.startLoad(key, bytesIfSpilled(coll, bytes), true)
+		}
+	}
+	for load != nil {
+		c.mu.Unlock()
+		<-load.done // a search that needs the vectors reports the error
+		c.mu.Lock()
+		if set := c.sets[key]; set != nil && set.pagingIn != nil {
+			pagingIn := set.pagingIn
+			c.mu.Unlock()
+			<-pagingIn
+			c.mu.Lock()
+		}
+		load = c.loads[key] // there is another load if the spill file is damaged
+	}
+	c.warming--
+}
+
+// warmIndexes starts to build the indexes of the collections whose searches are approximate by default.
+func (c *Cache) warmIndexes(colls []snippet.Collection) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range colls {
+		set := c.sets[setKey{coll: colls[i].ID, all: true}]
+		if set != nil && colls[i].Approximate && CanApproximate(&colls[i]) {
+			set.indexWanted = true
+			c.maintainIndex(set, false)
+		}
+	}
+}
+
+// read reads a set from a view, and returns the view's log index. All later commits add their changes to load.missed.
+func (c *Cache) read(key setKey, load *load) (*ownedSet, uint64, error) {
 	v, err := c.db.View()
 	if err != nil {
 		return nil, 0, err
 	}
 	defer v.Close()
+	var set *ownedSet
 	if key.all {
-		if saved, err := c.readSaved(v, key.coll, load); !errors.Is(err, errNotSaved) {
-			return saved, v.Index(), err
-		}
+		set, err = c.readWithFile(v, key.coll, load)
 	}
-	all := newOwnedVectors(0)
-	if load.apart {
+	if !key.all || errors.Is(err, errFileUseless) {
+		set, err = c.readDatabase(v, key, load)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	set.BuildLookup()
+	return set, v.Index(), nil
+}
+
+// readDatabase reads all vectors of a set from the database.
+func (c *Cache) readDatabase(v View, key setKey, load *load) (_ *ownedSet, err error) {
+	all := newOwnedSet(0)
+	if load.spilled {
 		for next := new(Key); err == nil && next != nil; {
-			if all, next, err = addVectors(c.ctx, all, v.VectorsFrom(key.coll, *next), saveBytes); err == nil {
+			if all, next, err = addVectors(c.ctx, all, v.VectorsFrom(key.coll, *next), writeBytes); err == nil {
 				err = c.spill(all, key.coll, load)
 			}
 		}
@@ -45,7 +220,7 @@ func (c *Cache) read(key ownerOf, load *vectorLoad) (*ownedVectors, uint64, erro
 			owner = &key.owner
 		}
 		var scans []Scan[snippet.Vector]
-		var parts []*ownedVectors
+		var parts []*ownedSet
 		if scans, err = v.Vectors(key.coll, owner, load.bytes >= splitBytes); err == nil {
 			parts, err = inParallel(c.ctx, scans, readVectors)
 		}
@@ -54,13 +229,13 @@ func (c *Cache) read(key ownerOf, load *vectorLoad) (*ownedVectors, uint64, erro
 		}
 	}
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	c.fromDatabase.Add(uint64(all.Len()))
-	return all, v.Index(), nil
+	return all, nil
 }
 
-// inParallel calls fn for each part of some work, on all processors.
+// inParallel calls fn for each part of some work, on all CPUs.
 func inParallel[Part, Result any](
 	ctx context.Context, parts []Part, fn func(context.Context, Part) (Result, error),
 ) ([]Result, error) {
@@ -77,7 +252,7 @@ func inParallel[Part, Result any](
 }
 
 // joined returns the vectors of several sets, in order.
-func joined(parts []*ownedVectors) (*ownedVectors, error) {
+func joined(parts []*ownedSet) (*ownedSet, error) {
 	all := parts[0]
 	for _, part := range parts[1:] {
 		switch {
@@ -93,31 +268,32 @@ func joined(parts []*ownedVectors) (*ownedVectors, error) {
 	return all, nil
 }
 
-// errDimensions: the state machine sees to it that this can't be.
+// errDimensions is impossible in an intact database: the state machine checks the dimension of each vector.
 var errDimensions = fmt.Errorf("storage: a collection has vectors of several dimensions: %w", snippet.ErrCorrupt)
 
 // with returns the set with one more vector. Only an empty set may get another dimension.
-func (s *ownedVectors) with(at Key, v snippet.Vector) (*ownedVectors, error) {
+func (s *ownedSet) with(at Key, v snippet.Vector) (*ownedSet, error) {
 	if s.Len() == 0 {
-		s = newOwnedVectors(v.Dimension())
+		s = newOwnedSet(v.Dimension())
 	}
 	if v.Dimension() != s.dimension {
 		return nil, errDimensions
 	}
-	s.add(at.Owner, at.Number, v)
+	rows := s.rowsOf(at.Owner)
+	rows.add(s.Append(at.Number, rows.number, v))
 	return s, nil
 }
 
 // readVectors reads the vectors of a scan.
-func readVectors(ctx context.Context, scan Scan[snippet.Vector]) (*ownedVectors, error) {
-	set, _, err := addVectors(ctx, newOwnedVectors(0), scan, math.MaxInt64)
+func readVectors(ctx context.Context, scan Scan[snippet.Vector]) (*ownedSet, error) {
+	set, _, err := addVectors(ctx, newOwnedSet(0), scan, math.MaxInt64)
 	return set, err
 }
 
-// addVectors adds the vectors of a scan to a set, until that has grown by so many bytes. next is the key from which on
-// they are missing, or nil.
-func addVectors(ctx context.Context, set *ownedVectors, scan Scan[snippet.Vector], most int64) (
-	_ *ownedVectors, next *Key, err error,
+// addVectors adds the vectors of a scan to a set, until the set has grown by most bytes. next is the key of the
+// first vector that it left out, or nil.
+func addVectors(ctx context.Context, set *ownedSet, scan Scan[snippet.Vector], most int64) (
+	_ *ownedSet, next *Key, err error,
 ) {
 	before := set.Bytes()
 	for at, v := range scan(ctx, &err) {

@@ -20,84 +20,84 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The cached vectors of a large collection are also in a file beside the database: savedMagic, 4 bytes with the
-// dimension, and then chunks (vector.File). New ones are appended in the background. A start needn't read and round all
-// stored vectors again, and vectors that don't fit into the memory are searched in the file.
+// The set of a large collection is also in a spill file beside the database: fileMagic, 4 bytes with the dimension,
+// and then chunks (vector.File). New chunks are appended in the background. So a start needn't read and quantize all
+// stored vectors again, and rows that don't fit into the memory are searched in the file.
 //
-// A load compares the XXH64 of each vector with that in its snippet's row, so it doesn't matter how old or incomplete
-// the file is: what doesn't match is not used, and what is missing is read from the database. RocksDB ignores the file,
-// so it is in no checkpoint.
+// A load compares the digest of each vector in the file with the digest in the database. So it doesn't matter how old
+// or incomplete the file is: rows that don't match count as deleted, and missing vectors are read from the database.
+// RocksDB ignores the file, so it is in no checkpoint.
 const (
-	savedMagic  = "snipvec2"
-	savedHead   = len(savedMagic) + 4
-	savedPrefix = "vectors-"
-	savedSuffix = ".cache"
+	fileMagic       = "snipvec2"
+	fileHeaderBytes = len(fileMagic) + 4
+	filePrefix      = "vectors-"
+	fileSuffix      = ".cache"
 )
 
 const (
-	// saveEvery is how often new vectors are saved, and saveBytes how many at a time: slowly enough that the Raft log
-	// doesn't wait for the disk.
-	saveEvery = time.Second
-	saveBytes = 16 << 20
-	// savedRows is the number of new vectors from which they are saved.
-	savedRows = 1024
-	// savedShare limits all files together to one part in so many of the spare space of the disk.
-	savedShare = 2
+	// writeInterval is how often new chunks are written, and writeBytes how much at a time: slowly enough that the
+	// Raft log doesn't wait for the disk.
+	writeInterval = time.Second
+	writeBytes    = 16 << 20
+	// minWriteRows is the number of new rows from which they are written.
+	minWriteRows = 1024
+	// diskShare limits all files together to the disk's spare space divided by it.
+	diskShare = 2
 )
 
-func (c *Cache) savedPath(coll uint32) string {
-	return filepath.Join(c.opts.Dir, savedPrefix+strconv.FormatUint(uint64(coll), 10)+savedSuffix)
+func (c *Cache) spillPath(coll uint32) string {
+	return filepath.Join(c.opts.Dir, filePrefix+strconv.FormatUint(uint64(coll), 10)+fileSuffix)
 }
 
-// savedVectors are those of a file, by number and digest.
-type savedVectors struct {
-	*ownedVectors
-	// places has where a vector is, plus one. It is a hash table with a length of 1 << (64 - shift).
-	places []uint32
-	shift  int
-	mu     sync.Mutex // guards the owners
+// fileContents is a set that is being loaded from a spill file. It finds rows by snippet number and digest.
+type fileContents struct {
+	*ownedSet
+	// slots is a hash table of length 1 << (64 - shift). A slot has a row plus one, or 0 if it is free.
+	slots []uint32
+	shift int
+	mu    sync.Mutex // guards the owners
 }
 
-// openSaved reads a collection's file, but for the bytes. It ends where a crash has cut it off.
-func openSaved(path string) (*savedVectors, error) {
+// openSpillFile reads a spill file without the quantized values, up to where a crash may have truncated it.
+func openSpillFile(path string) (*fileContents, error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
 	}
-	head := make([]byte, savedHead)
-	if _, err := file.ReadAt(head, 0); err != nil || string(head[:len(savedMagic)]) != savedMagic {
+	head := make([]byte, fileHeaderBytes)
+	if _, err := file.ReadAt(head, 0); err != nil || string(head[:len(fileMagic)]) != fileMagic {
 		return nil, errors.Join(err, errors.New("it is of another release"), file.Close())
 	}
-	dimension := int(binary.LittleEndian.Uint32(head[len(savedMagic):]))
+	dimension := int(binary.LittleEndian.Uint32(head[len(fileMagic):]))
 	if dimension < 1 || dimension > snippet.MaxDimension {
-		return nil, errors.Join(fmt.Errorf("it has vectors of %d numbers", dimension), file.Close())
+		return nil, errors.Join(fmt.Errorf("it has vectors of %d dimensions", dimension), file.Close())
 	}
-	s := &savedVectors{ownedVectors: newOwnedVectors(dimension)}
-	s.file = savedFile{&vector.File{File: file}, int64(savedHead)}
+	s := &fileContents{ownedSet: newOwnedSet(dimension)}
+	s.file = spillFile{&vector.File{File: file}, int64(fileHeaderBytes)}
 	for {
-		end, err := s.AddSaved(s.file.File, s.file.end)
+		end, err := s.AddSpilled(s.file.File, s.file.end)
 		if err != nil {
 			break
 		}
 		s.file.end = end
 	}
 	s.shift = 64 - bits.Len(uint(2*s.Len()))
-	s.places = make([]uint32, 1<<(64-s.shift))
+	s.slots = make([]uint32, 1<<(64-s.shift))
 	for i, chunk := range s.Chunks() {
 		for row := range chunk.Len() {
 			if at, found := s.find(chunk.Stored(row)); !found {
-				s.places[at] = uint32(i*vector.LargeChunk+row) + 1
+				s.slots[at] = uint32(vector.RowAt(i, row)) + 1
 			}
 		}
 	}
 	return s, nil
 }
 
-// find returns where a vector is in places, or where it belongs.
-func (s *savedVectors) find(number, sum uint64) (at uint64, found bool) {
-	const golden = 0x9e3779b97f4a7c15 // the product's first bits depend on all bits
-	for at = (number + sum) * golden >> s.shift; s.places[at] != 0; at = (at + 1) % uint64(len(s.places)) {
-		chunk, row := s.place(at)
+// find returns the slot that a vector has or would get.
+func (s *fileContents) find(number, sum uint64) (at uint64, found bool) {
+	const golden = 0x9e3779b97f4a7c15 // the product's high bits depend on all bits
+	for at = (number + sum) * golden >> s.shift; s.slots[at] != 0; at = (at + 1) % uint64(len(s.slots)) {
+		chunk, row := s.rowIn(at)
 		if n, digest := chunk.Stored(row); n == number && digest == sum {
 			return at, true
 		}
@@ -105,35 +105,36 @@ func (s *savedVectors) find(number, sum uint64) (at uint64, found bool) {
 	return at, false
 }
 
-func (s *savedVectors) place(at uint64) (chunk *vector.Chunk, row int) {
-	place := int(s.places[at] - 1)
-	return s.Chunks()[place/vector.LargeChunk], place % vector.LargeChunk
+// rowIn returns the row in a slot.
+func (s *fileContents) rowIn(slot uint64) (*vector.Chunk, int) {
+	chunk, i := vector.Row(s.slots[slot] - 1).Split()
+	return s.Chunks()[chunk], i
 }
 
-// errNotSaved: reading all vectors from the database is quicker.
-var errNotSaved = errors.New("storage: most vectors are not in the file")
+// errFileUseless means that reading all vectors from the database is quicker.
+var errFileUseless = errors.New("vectorcache: most vectors are not in the file")
 
-// match gives the vectors that the database still has to their owners, and returns those that are not in the file.
-func (s *savedVectors) match(c *Cache, v View, coll uint32) (missing []Key, err error) {
+// match claims the rows whose vectors the database still has, and returns the vectors that are not in the file.
+func (s *fileContents) match(c *Cache, v View, coll uint32) (missing []Key, err error) {
 	scans, err := v.Digests(coll)
 	if err != nil {
 		return nil, err
 	}
 	parts, err := inParallel(c.ctx, scans, func(ctx context.Context, scan Scan[uint64]) (missing []Key, err error) {
 		var owner snippet.Owner // of the previous vector
-		owned := uint32(vector.Nobody)
+		var rows *ownerRows
 		for key, sum := range scan(ctx, &err) {
-			if owned == vector.Nobody || key.Owner != owner {
+			if rows == nil || key.Owner != owner {
 				owner = key.Owner
 				s.mu.Lock()
-				owned = s.rowsOf(owner).number
+				rows = s.rowsOf(owner)
 				s.mu.Unlock()
 			}
 			if at, found := s.find(key.Number, sum); found {
-				chunk, row := s.place(at)
-				chunk.SetOwner(row, owned)
+				chunk, row := s.rowIn(at)
+				chunk.Claim(row, rows.number)
 			} else if missing = append(missing, key); len(missing) > s.Len() {
-				return nil, errNotSaved
+				return nil, errFileUseless
 			}
 		}
 		return missing, err
@@ -141,35 +142,34 @@ func (s *savedVectors) match(c *Cache, v View, coll uint32) (missing []Key, err 
 	return slices.Concat(parts...), err
 }
 
-// list makes the lists of the owners' vectors. It returns how many belong to nobody.
-func (s *savedVectors) list() (waste int) {
+// groupByOwner gives the claimed rows to their owners, and returns their number.
+func (s *fileContents) groupByOwner() (claimed int) {
 	owners := make([]*ownerRows, len(s.owners))
 	for _, rows := range s.of {
 		owners[rows.number] = rows
 	}
 	for i, chunk := range s.Chunks() {
 		for row := range chunk.Len() {
-			if _, owner := chunk.Snippet(row); owner == vector.Nobody {
-				waste++
-			} else {
-				owners[owner].add(vector.Place{Chunk: i, Row: row})
+			if owner, ok := chunk.Owner(row); ok {
+				owners[owner].add(vector.RowAt(i, row))
+				claimed++
 			}
 		}
 	}
-	return waste
+	return claimed
 }
 
-// live returns a copy without the vectors that belong to nobody.
-func (s *savedVectors) live(c *Cache, coll uint32, load *vectorLoad) (*ownedVectors, error) {
-	live := newOwnedVectors(s.dimension)
-	buffer := make([]int8, vector.LargeChunk*vector.BytesPerVector(s.dimension))
+// compact returns a set with only the claimed rows.
+func (s *fileContents) compact(c *Cache, coll uint32, load *load) (*ownedSet, error) {
+	live := newOwnedSet(s.dimension)
+	buffer := make([]int8, vector.ChunkRows*vector.BytesPerVector(s.dimension))
 	for _, chunk := range s.Chunks() {
 		bytes := chunk.Read(buffer)
 		if bytes == nil {
-			return nil, errNotSaved
+			return nil, errFileUseless
 		}
 		for row := range chunk.Len() {
-			if _, owner := chunk.Snippet(row); owner != vector.Nobody {
+			if owner, ok := chunk.Owner(row); ok {
 				rows := live.rowsOf(s.owners[owner])
 				rows.add(live.Copy(chunk, bytes, row, rows.number))
 			}
@@ -182,39 +182,38 @@ func (s *savedVectors) live(c *Cache, coll uint32, load *vectorLoad) (*ownedVect
 	return live, nil
 }
 
-// readSaved loads a collection's vectors with the help of its file. Without one that helps, the error is errNotSaved.
-func (c *Cache) readSaved(v View, coll uint32, load *vectorLoad) (all *ownedVectors, err error) {
-	s, err := openSaved(c.savedPath(coll))
+// readWithFile loads a collection's vectors with the help of its file. The error is errFileUseless if the file is
+// missing or doesn't help.
+func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, err error) {
+	s, err := openSpillFile(c.spillPath(coll))
 	if err != nil {
-		return nil, errNotSaved // there is none yet, or it is of no use
+		return nil, errFileUseless // there is none yet, or it is of no use
 	}
 	missing, err := s.match(c, v, coll)
 	if err != nil {
 		return nil, err
 	}
-	waste := s.list()
-	if len(missing) >= s.Len()-waste {
-		return nil, errNotSaved
+	claimed := s.groupByOwner()
+	if len(missing) >= claimed {
+		return nil, errFileUseless
 	}
-	if all = s.ownedVectors; wasteful(waste, s.Len()) {
-		if all, err = s.live(c, coll, load); err != nil {
+	if all = s.ownedSet; wasteful(s.Len()-claimed, s.Len()) {
+		if all, err = s.compact(c, coll, load); err != nil {
 			return nil, err
 		}
-	} else {
-		all.waste = waste
 	}
-	c.fromFile.Add(uint64(s.Len() - waste))
+	c.fromFile.Add(uint64(claimed))
 	c.fromDatabase.Add(uint64(len(missing)))
-	for some := range slices.Chunk(missing, 64*savedRows) {
-		parts, err := inParallel(c.ctx, slices.Collect(slices.Chunk(some, savedRows)),
-			func(ctx context.Context, list []Key) (*ownedVectors, error) {
+	for some := range slices.Chunk(missing, 64*minWriteRows) {
+		parts, err := inParallel(c.ctx, slices.Collect(slices.Chunk(some, minWriteRows)),
+			func(ctx context.Context, list []Key) (*ownedSet, error) {
 				if err := ctx.Err(); err != nil {
 					return nil, err
 				}
-				return someVectors(v, coll, list)
+				return readEach(v, coll, list)
 			})
 		if err == nil {
-			all, err = joined(append([]*ownedVectors{all}, parts...))
+			all, err = joined(append([]*ownedSet{all}, parts...))
 		}
 		if err == nil {
 			err = c.spill(all, coll, load)
@@ -226,16 +225,16 @@ func (c *Cache) readSaved(v View, coll uint32, load *vectorLoad) (all *ownedVect
 	return all, nil
 }
 
-// someVectors reads vectors from the database.
-func someVectors(view View, coll uint32, list []Key) (*ownedVectors, error) {
-	set := newOwnedVectors(0)
+// readEach reads some vectors from the database, one by one.
+func readEach(view View, coll uint32, list []Key) (*ownedSet, error) {
+	set := newOwnedSet(0)
 	for _, one := range list {
 		v, err := view.Vector(coll, one)
 		if err != nil {
 			return nil, err
 		}
 		if v == nil {
-			continue // Verify reports it
+			continue // the database is damaged, which its verification reports
 		}
 		if set, err = set.with(one, v); err != nil {
 			return nil, err
@@ -245,9 +244,9 @@ func someVectors(view View, coll uint32, list []Key) (*ownedVectors, error) {
 	return set, nil
 }
 
-// save appends new vectors to the files until the database is closed.
-func (c *Cache) save() {
-	tick := time.NewTicker(saveEvery)
+// writeFiles appends new chunks to the spill files until the cache is closed.
+func (c *Cache) writeFiles() {
+	tick := time.NewTicker(writeInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -255,127 +254,130 @@ func (c *Cache) save() {
 			return
 		case <-tick.C:
 		}
-		if err := c.saveSome(); err != nil {
-			c.saving.Lock()
-			c.unsavable = true
-			err = errors.Join(err, c.removeFiles()) // nobody would when the disk is full
-			c.saving.Unlock()
-			c.opts.Log.Warn("can't save the vectors in memory, so they are loaded more slowly after the next start",
+		if err := c.writeSome(); err != nil {
+			c.fileMu.Lock()
+			c.filesDisabled = true
+			err = errors.Join(err, c.removeFiles()) // from now on, nobody would remove them on a full disk
+			c.fileMu.Unlock()
+			c.opts.Log.Warn("can't write a spill file, so vectors are loaded more slowly after the next start",
 				"err", err)
 			return
 		}
 	}
 }
 
-// saveSome appends at most saveBytes. It removes the files of deleted collections, and all if they take more than the
-// disk has left.
-func (c *Cache) saveSome() error {
-	c.saving.Lock()
-	defer c.saving.Unlock()
-	room, err := c.room()
+// writeSome appends at most writeBytes. It removes the files of deleted collections, and all files if they take more
+// space than the disk has left.
+func (c *Cache) writeSome() error {
+	c.fileMu.Lock()
+	defer c.fileMu.Unlock()
+	room, err := c.diskHasRoom()
 	if err != nil {
 		return err
 	}
-	type unsaved struct {
-		set    *vectorSet
-		file   savedFile
+	type unwritten struct {
+		set    *cachedSet
+		file   spillFile
 		chunks []*vector.Chunk
 	}
-	var list []unsaved
+	var list []unwritten
 	c.mu.Lock()
 	dropped := c.dropped
 	c.dropped = slices.DeleteFunc(slices.Clone(dropped), func(coll uint32) bool {
-		return c.loads[ownerOf{coll: coll, all: true}] == nil // else it may write the file once more
+		return c.loads[setKey{coll: coll, all: true}] == nil // a running load may write the file again
 	})
 	for key, set := range c.sets {
 		if !room || !key.all || c.loads[key] != nil {
 			continue
 		}
-		chunks, rows := set.Unsaved(), 0
+		chunks, rows := set.Unwritten(), 0
 		for _, chunk := range chunks {
 			rows += chunk.Len()
 		}
-		if rows >= savedRows {
-			list = append(list, unsaved{set, set.file, chunks})
+		if rows >= minWriteRows {
+			list = append(list, unwritten{set, set.file, chunks})
 		}
 	}
 	c.mu.Unlock()
 	for _, coll := range dropped {
-		if err := c.removeFile(c.savedPath(coll)); err != nil {
+		if err := c.removeFile(c.spillPath(coll)); err != nil {
 			return err
 		}
 	}
-	left := int64(saveBytes)
+	left := int64(writeBytes)
 	for _, u := range list {
-		saved, err := c.append(&u.file, u.set.coll, u.set.dimension, u.chunks, &left)
+		written, err := c.append(&u.file, u.set.coll, u.set.dimension, u.chunks, &left)
 		if err != nil {
 			return err
 		}
 		c.mu.Lock()
 		u.set.file = u.file
-		u.set.SetSaved(saved)
+		u.set.MarkWritten(written)
 		c.mu.Unlock()
 	}
 	return nil
 }
 
-// room reports whether there is room for saveBytes on the disk. If writes need that of the files, it removes them. The
-// caller holds c.saving.
-func (c *Cache) room() (bool, error) {
-	spare, err := c.spareBytes()
+// diskHasRoom reports whether there is room for writeBytes on the disk. If the database needs the space of the files,
+// it removes them. The caller holds c.fileMu.
+func (c *Cache) diskHasRoom() (bool, error) {
+	spare, err := c.opts.SpareBytes()
 	taken := int64(0)
 	for _, size := range c.files {
 		taken += size
 	}
-	full := c.opts.OutOfSpace() // a quota isn't in spare
+	full := c.opts.OutOfSpace() // spare doesn't reflect quotas
 	if err == nil && (full || taken > spare) {
 		err = c.removeFiles()
 	}
-	return !full && !c.unsavable && taken+saveBytes < spare/savedShare, err
+	return !full && !c.filesDisabled && taken+writeBytes < spare/diskShare, err
 }
 
-var errNoRoom = errors.New("storage: no room on the disk for vectors that don't fit into the memory")
+var errNoRoom = errors.New("vectorcache: no room on the disk for vectors that don't fit into the memory")
 
-// spill moves the full chunks of a set to its file if they don't fit into the memory, as slowly as new vectors. No
-// search may use the set yet.
-func (c *Cache) spill(set *ownedVectors, coll uint32, load *vectorLoad) error {
-	for chunks := set.Unsaved(); load.apart && len(chunks) > 0; chunks = set.Unsaved() {
-		load.waits.Do(func() { close(load.slow) })
-		left, saved := int64(saveBytes), 0
-		c.saving.Lock()
-		room, err := c.room()
+// spill moves the full chunks of a set to its file if the load has no memory for them, at the pace of
+// writeFiles. No search may use the set yet.
+func (c *Cache) spill(set *ownedSet, coll uint32, load *load) error {
+	for chunks := set.Unwritten(); load.spilled && len(chunks) > 0; chunks = set.Unwritten() {
+		load.markSlow.Do(func() { close(load.slow) })
+		left, written := int64(writeBytes), 0
+		c.fileMu.Lock()
+		room, err := c.diskHasRoom()
 		if err == nil && !room {
 			err = errNoRoom
 		}
 		if err == nil {
-			saved, err = c.append(&set.file, coll, set.dimension, chunks, &left)
+			written, err = c.append(&set.file, coll, set.dimension, chunks, &left)
 		}
-		c.saving.Unlock()
+		c.fileMu.Unlock()
 		if err != nil {
 			return err
 		}
-		set.SetSaved(saved)
-		set.Release(math.MaxInt64)
+		set.MarkWritten(written)
+		set.Spill(math.MaxInt64)
 		select {
 		case <-c.ctx.Done():
 			return c.ctx.Err()
-		case <-time.After(saveEvery * time.Duration(saveBytes-left) / saveBytes):
+		case <-time.After(writeInterval * time.Duration(writeBytes-left) / writeBytes):
 		}
 	}
 	return nil
 }
 
-// savedFile is the file of a set.
-type savedFile struct {
+// spillFile is the file of a set.
+type spillFile struct {
 	*vector.File // nil: there is none yet
 	end          int64
 }
 
-// append adds some chunks to a file, until so many bytes are used up, and returns how many. The caller holds c.saving.
+func (f spillFile) damaged() bool { return f.File != nil && f.Damaged() }
+
+// append writes chunks to the end of a file until left is used up, and returns how many it wrote. The caller holds
+// c.fileMu.
 func (c *Cache) append(
-	f *savedFile, coll uint32, dimension int, chunks []*vector.Chunk, left *int64,
-) (saved int, err error) {
-	path := c.savedPath(coll)
+	f *spillFile, coll uint32, dimension int, chunks []*vector.Chunk, left *int64,
+) (written int, err error) {
+	path := c.spillPath(coll)
 	if f.File == nil {
 		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) { // searches may still read it
 			return 0, err
@@ -384,7 +386,7 @@ func (c *Cache) append(
 		if err != nil {
 			return 0, err
 		}
-		head := binary.LittleEndian.AppendUint32([]byte(savedMagic), uint32(dimension))
+		head := binary.LittleEndian.AppendUint32([]byte(fileMagic), uint32(dimension))
 		if _, err := file.WriteAt(head, 0); err != nil {
 			return 0, errors.Join(err, file.Close())
 		}
@@ -394,31 +396,31 @@ func (c *Cache) append(
 		if *left <= 0 || c.ctx.Err() != nil {
 			break
 		}
-		end, err := chunk.Save(f.File, f.end)
+		end, err := chunk.Write(f.File, f.end)
 		if err != nil {
 			return 0, err
 		}
 		*left -= end - f.end
 		f.end = end
-		saved++
+		written++
 	}
 	c.files[path] = f.end
-	return saved, nil
+	return written, nil
 }
 
-// removeFiles removes all files, and what is only there from the memory. The caller holds c.saving.
+// removeFiles removes all files, and the sets that have spilled rows. The caller holds c.fileMu.
 func (c *Cache) removeFiles() error {
 	c.mu.Lock()
 	for _, set := range c.sets {
 		if set.file.File == nil {
 			continue
 		}
-		if chunk, _ := set.Away(); chunk != nil {
+		if chunk, _ := set.NextSpilled(); chunk != nil {
 			c.remove(set)
 		}
-		set.Forget()
-		_ = set.file.Close() // else it would take space until no search needs it
-		set.file = savedFile{}
+		set.ForgetFile()
+		_ = set.file.Close() // an open file would keep its space
+		set.file = spillFile{}
 	}
 	c.mu.Unlock()
 	for path := range maps.Clone(c.files) {
@@ -431,8 +433,8 @@ func (c *Cache) removeFiles() error {
 
 // RemoveFiles removes the files, which only save time. New ones follow when there is room again.
 func (c *Cache) RemoveFiles() error {
-	c.saving.Lock()
-	defer c.saving.Unlock()
+	c.fileMu.Lock()
+	defer c.fileMu.Unlock()
 	return c.removeFiles()
 }
 
@@ -448,7 +450,7 @@ func (c *Cache) removeFile(path string) error {
 // needs space.
 func MakeRoom(dir string, spareBytes func() (int64, error)) {
 	taken := int64(0)
-	paths := savedPaths(dir)
+	paths := spillPaths(dir)
 	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil {
 			taken += info.Size()
@@ -456,32 +458,32 @@ func MakeRoom(dir string, spareBytes func() (int64, error)) {
 	}
 	if spare, err := spareBytes(); err == nil && taken > spare {
 		for _, path := range paths {
-			_ = os.Remove(path) // else the start fails for want of space, and says so
+			_ = os.Remove(path) // if that fails, opening the database reports the lack of space
 		}
 	}
 }
 
-func savedPaths(dir string) []string {
-	names, _ := fs.Glob(os.DirFS(dir), savedPrefix+"*"+savedSuffix) // the pattern is right
+func spillPaths(dir string) []string {
+	names, _ := fs.Glob(os.DirFS(dir), filePrefix+"*"+fileSuffix) // the pattern is valid
 	for i := range names {
 		names[i] = filepath.Join(dir, names[i])
 	}
 	return names
 }
 
-// sweep removes the files of all other collections, and notes the sizes of these ones' files.
+// sweep removes the files of all collections but the given ones, and records the sizes of the remaining files.
 func (c *Cache) sweep(colls []snippet.Collection) {
-	c.saving.Lock()
-	defer c.saving.Unlock()
+	c.fileMu.Lock()
+	defer c.fileMu.Unlock()
 	keep := map[string]bool{}
 	for i := range colls {
-		keep[c.savedPath(colls[i].ID)] = true
+		keep[c.spillPath(colls[i].ID)] = true
 	}
-	for _, path := range savedPaths(c.opts.Dir) {
+	for _, path := range spillPaths(c.opts.Dir) {
 		if info, err := os.Stat(path); err == nil && keep[path] {
 			c.files[path] = info.Size()
 		} else if err := os.Remove(path); err != nil {
-			c.opts.Log.Warn("can't remove saved vectors that nobody needs", "err", err)
+			c.opts.Log.Warn("can't remove the spill file of a deleted collection", "err", err)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 func (db *memoryDB) writeAll() {
 	db.tb.Helper()
 	for range 20 {
-		must(db.tb, db.saveSome())
+		must(db.tb, db.writeSome())
 	}
 }
 
@@ -25,10 +25,10 @@ func (db *memoryDB) writeAll() {
 // file was written, and whatever has happened to the file.
 func TestVectorsAreTakenFromTheFile(t *testing.T) {
 	// So many may not be in the file yet: in chunks that aren't worth a write, and in one that isn't full.
-	const documents, owners, dim, newest = 5000, 70, 48, 2 * savedRows
+	const documents, owners, dim, newest = 5000, 70, 48, 2 * minWriteRows
 	db := newDB(t)
 	c := db.embed("c", documents, owners, dim)
-	key := ownerOf{coll: c.ID, all: true}
+	key := setKey{coll: c.ID, all: true}
 	change := func(from, to int, replace bool) {
 		var changes []Change
 		for i := from; i < to; i++ {
@@ -63,13 +63,13 @@ func TestVectorsAreTakenFromTheFile(t *testing.T) {
 	restart("when half are deleted", newest+300)
 	db.writeAll()
 	restart("then", newest)
-	if waste := db.sets[key].waste; waste > 0 {
+	if waste := db.sets[key].Deleted(); waste > 0 {
 		t.Errorf("the new file has %d deleted vectors", waste)
 	}
 
 	db.embedMore(c, 2000, 90)
 	db.writeAll()
-	path := db.savedPath(c.ID)
+	path := db.spillPath(c.ID)
 	whole, err := os.ReadFile(path)
 	must(t, err)
 	wrong := bytes.Clone(whole)
@@ -92,7 +92,7 @@ func TestVectorsAreTakenFromTheFile(t *testing.T) {
 	}
 
 	db.commit(c, nil, c.ID)
-	must(t, db.saveSome())
+	must(t, db.writeSome())
 	if _, err := os.Stat(path); !os.IsNotExist(err) {
 		t.Errorf("the collection is gone, and its file: %v", err)
 	}
@@ -120,13 +120,13 @@ func TestVectorsThatDoNotFitAreSearchedInTheFile(t *testing.T) {
 	both := db.used
 	db.check(a)
 	db.check(b) // so a gives way
-	db.setLimit(both * 3 / 4)
+	db.setLimit(both * 4 / 5)
 	check("without room for both")
 	if spilled(b) {
 		t.Error("b was searched last, and is spilled")
 	}
 
-	db.setNow(now.Add(2 * inUse))
+	db.setNow(now.Add(2 * minResidency))
 	db.check(a)
 	eventually(t, "a is resident", func() bool { return !spilled(a) })
 	if !db.check(a) || !spilled(b) {
@@ -135,14 +135,14 @@ func TestVectorsThatDoNotFitAreSearchedInTheFile(t *testing.T) {
 
 	// Without a file, it is written first.
 	db.setLimit(0)
-	must(t, os.Remove(db.savedPath(a.ID)))
+	must(t, os.Remove(db.spillPath(a.ID)))
 	db.setLimit(both / 3)
 	db.check(a)
 	eventually(t, "the file", func() bool {
 		db.mu.Lock()
 		defer db.mu.Unlock()
-		set := db.sets[ownerOf{coll: a.ID, all: true}]
-		return set != nil && set.filled == nil && set.AwayBytes() > 0
+		set := db.sets[setKey{coll: a.ID, all: true}]
+		return set != nil && set.pagingIn == nil && set.SpilledBytes() > 0
 	})
 	check("from the new file")
 }
@@ -157,7 +157,7 @@ func TestALargeCollectionLeavesRoomForOthers(t *testing.T) {
 	db.setLimit(db.used * 3 / 4)
 	small := db.embed("small", 1000, 5, 256)
 	db.mu.Lock()
-	db.remove(db.sets[ownerOf{coll: small.ID, all: true}])
+	db.remove(db.sets[setKey{coll: small.ID, all: true}])
 	db.mu.Unlock()
 	for range 3 {
 		for _, c := range []*snippet.Collection{large, small, large} {
@@ -169,7 +169,7 @@ func TestALargeCollectionLeavesRoomForOthers(t *testing.T) {
 		if resident, spilled := db.held(large); resident == 0 || spilled == 0 {
 			t.Errorf("%d bytes of the large collection are resident, and %d spilled", resident, spilled)
 		}
-		now = now.Add(2 * inUse)
+		now = now.Add(2 * minResidency)
 		db.setNow(now)
 	}
 }
@@ -178,60 +178,60 @@ func TestALargeCollectionLeavesRoomForOthers(t *testing.T) {
 func TestSpillFilesGiveWayOnAFullDisk(t *testing.T) {
 	db := newDB(t)
 	free, outOfSpace := int64(0), false
-	db.spareBytes = func() (int64, error) { return free, nil }
+	db.opts.SpareBytes = func() (int64, error) { return free, nil }
 	db.opts.OutOfSpace = func() bool { return outOfSpace }
-	a, b := db.embed("a", 2*savedRows, 3, 64), db.embed("b", 2*savedRows, 3, 64)
+	a, b := db.embed("a", 2*minWriteRows, 3, 64), db.embed("b", 2*minWriteRows, 3, 64)
 	check := func(room int64, want ...*snippet.Collection) {
 		t.Helper()
 		free = room
-		must(t, db.saveSome())
-		files, err := filepath.Glob(filepath.Join(db.dir, savedPrefix+"*"))
+		must(t, db.writeSome())
+		files, err := filepath.Glob(filepath.Join(db.dir, filePrefix+"*"))
 		must(t, err)
 		var paths []string
 		for _, coll := range want {
-			paths = append(paths, db.savedPath(coll.ID))
+			paths = append(paths, db.spillPath(coll.ID))
 		}
 		if !slices.Equal(files, paths) {
 			t.Errorf("with %d bytes free, the files are %q, want %q", room, files, paths)
 		}
 	}
-	const enough = 2 * savedShare * saveBytes
-	check(savedShare * saveBytes)
+	const enough = 2 * diskShare * writeBytes
+	check(diskShare * writeBytes)
 	check(enough, a, b)
-	db.remove(db.sets[ownerOf{coll: a.ID, all: true}])
+	db.remove(db.sets[setKey{coll: a.ID, all: true}])
 	check(1000)
-	db.embedMore(b, savedRows, 3)
+	db.embedMore(b, minWriteRows, 3)
 	check(enough, b)
 	outOfSpace = true
 	check(enough)
 	outOfSpace = false
 	check(enough, b)
-	file, err := openSaved(db.savedPath(b.ID))
+	file, err := openSpillFile(db.spillPath(b.ID))
 	must(t, err)
-	if file.Len() < 3*savedRows-vector.LargeChunk {
-		t.Errorf("the new file has %d of %d vectors", file.Len(), 3*savedRows)
+	if file.Len() < 3*minWriteRows-vector.ChunkRows {
+		t.Errorf("the new file has %d of %d vectors", file.Len(), 3*minWriteRows)
 	}
 }
 
 // A collection may be deleted while its vectors are loaded. Then neither the memory nor the disk keeps them.
 func TestVectorsOfADeletedCollectionAreNotKept(t *testing.T) {
 	db := newDB(t)
-	c := db.embed("c", savedRows, 3, 64)
-	key := ownerOf{coll: c.ID, all: true}
-	load := &vectorLoad{slow: make(chan struct{})}
+	c := db.embed("c", minWriteRows, 3, 64)
+	key := setKey{coll: c.ID, all: true}
+	load := &load{slow: make(chan struct{})}
 	db.loads[key] = load
 	read, at, err := db.read(key, load)
 	must(t, err)
 	db.commit(c, nil, c.ID)
-	must(t, db.saveSome())
-	must(t, os.WriteFile(db.savedPath(c.ID), nil, 0o600)) // as the load may do
+	must(t, db.writeSome())
+	must(t, os.WriteFile(db.spillPath(c.ID), nil, 0o600)) // as the load may do
 	delete(db.loads, key)
 	db.install(key, load, read, at)
 	if len(db.sets) > 0 {
 		t.Error("they are in memory")
 	}
-	must(t, db.saveSome())
-	if _, err := os.Stat(db.savedPath(c.ID)); !os.IsNotExist(err) {
+	must(t, db.writeSome())
+	if _, err := os.Stat(db.spillPath(c.ID)); !os.IsNotExist(err) {
 		t.Errorf("their file is on the disk: %v", err)
 	}
 }
@@ -239,17 +239,17 @@ func TestVectorsOfADeletedCollectionAreNotKept(t *testing.T) {
 // After a file couldn't be written, nobody watches the disk any more. So there must be no new files.
 func TestNoFilesAfterOneFailed(t *testing.T) {
 	db := newDB(t)
-	db.spareBytes = func() (int64, error) { return 0, os.ErrPermission }
+	db.opts.SpareBytes = func() (int64, error) { return 0, os.ErrPermission }
 	db.warm()
 	eventually(t, "the failure", func() bool {
-		db.saving.Lock()
-		defer db.saving.Unlock()
-		return db.unsavable
+		db.fileMu.Lock()
+		defer db.fileMu.Unlock()
+		return db.filesDisabled
 	})
-	db.saving.Lock()
-	defer db.saving.Unlock()
-	db.spareBytes = func() (int64, error) { return math.MaxInt64, nil }
-	if room, err := db.room(); room || err != nil {
+	db.fileMu.Lock()
+	defer db.fileMu.Unlock()
+	db.opts.SpareBytes = func() (int64, error) { return math.MaxInt64, nil }
+	if room, err := db.diskHasRoom(); room || err != nil {
 		t.Errorf("there is room for files: %v, %v", room, err)
 	}
 }
@@ -257,10 +257,10 @@ func TestNoFilesAfterOneFailed(t *testing.T) {
 // Without room for a file, searches read the stored vectors, also a search that waits for the load.
 func TestALoadWithoutRoomForAFileFailsNoSearch(t *testing.T) {
 	db := newDB(t)
-	c := db.embed("c", 2*savedRows, 3, 64)
-	db.spareBytes = func() (int64, error) { return 0, nil }
+	c := db.embed("c", 2*minWriteRows, 3, 64)
+	db.opts.SpareBytes = func() (int64, error) { return 0, nil }
 	db.mu.Lock()
-	load := db.begin(ownerOf{coll: c.ID, all: true}, 1, true)
+	load := db.startLoad(setKey{coll: c.ID, all: true}, 1, true)
 	db.mu.Unlock()
 	<-load.done
 	must(t, load.err)

@@ -1,0 +1,377 @@
+package vector
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/internal/bitset"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// corpus is a set with its stored vectors, its index and some queries.
+type corpus struct {
+	vector  func(number uint64) snippet.Vector
+	n       int
+	set     *Set
+	index   *Index
+	queries []*Query
+}
+
+// synthetic returns a function that makes vector i: a random topic, 0.6 times another one, and noise of some size. With
+// no topics it is only noise. shape may change each value.
+func synthetic(dim, topics int, noise float32, shape func(i int, x float32) float32) func(uint64) snippet.Vector {
+	r := rand.New(rand.NewPCG(1, 1))
+	normal := make([]float32, 1<<18+topics*dim)
+	for i := range normal {
+		normal[i] = float32(r.NormFloat64())
+	}
+	return func(number uint64) snippet.Vector {
+		r := rand.New(rand.NewPCG(number, 2))
+		values := make([]float32, dim)
+		first, second := normal[r.IntN(1<<18-dim):], normal[r.IntN(1<<18-dim):]
+		for i := range values {
+			values[i] = noise * (first[i] + second[dim-i]) / math.Sqrt2
+		}
+		if topics > 0 {
+			addTo(values, normal[1<<18+r.IntN(topics)*dim:], 1)
+			addTo(values, normal[1<<18+r.IntN(topics)*dim:], 0.6)
+		}
+		for i := 0; shape != nil && i < dim; i++ {
+			values[i] = shape(i, values[i])
+		}
+		return snippet.VectorOf(values).Normalize()
+	}
+}
+
+// newCorpus loads the first n vectors. The next ones are the queries.
+func newCorpus(vector func(uint64) snippet.Vector, n, queries int) *corpus {
+	c := &corpus{vector: vector, n: n, set: NewSet(vector(0).Dimension())}
+	for i := range uint64(n) {
+		c.set.Append(i, 0, vector(i))
+	}
+	c.set.BuildLookup()
+	for i := range queries {
+		c.queries = append(c.queries, NewQuery(snippet.Cosine, vector(uint64(n+i))))
+	}
+	return c
+}
+
+func (c *corpus) build(tb testing.TB) *corpus {
+	tb.Helper()
+	var err error
+	c.index, err = BuildIndex(tb.Context(), new(c.set.View(0)), c.n)
+	must(tb, err)
+	return c
+}
+
+func (c *corpus) search(q *Query, logIndex uint64, filter *bitset.Set) *Search {
+	s := searchOf(q, c.set, logIndex)
+	s.Scopes[0].Index, s.Filter = c.index, filter
+	s.Stored = func(_ uint32, number uint64) (snippet.Vector, error) { return c.vector(number), nil }
+	return s
+}
+
+// filter returns a filter that keeps a share of the vectors, or nil for all. An adverse filter keeps none of the
+// query's nearest vectors (a tenth of all, or as many as it drops), apart from a few strays among the farther of these.
+func (c *corpus) filter(tb testing.TB, q *Query, share float64, adverse bool, r *rand.Rand) *bitset.Set {
+	if share == 1 {
+		return nil
+	}
+	dropped := map[uint64]bool{}
+	if adverse {
+		near := best(tb, c.search(q, 0, nil), c.n/10)
+		for i, m := range near {
+			dropped[m.Number] = i < len(near)/2 || r.IntN(100) > 0
+		}
+		share /= 0.9
+	}
+	filter := bitset.New(0, uint64(c.n))
+	for number := range uint64(c.n) {
+		if r.Float64() < share && !dropped[number] {
+			filter.Add(number)
+		}
+	}
+	return filter
+}
+
+// nearest returns the numbers of the k matches with the highest exact scores.
+func (c *corpus) nearest(q *Query, matches []Match, k int) (numbers []uint64) {
+	matches = slices.Clone(matches)
+	for i := range matches {
+		matches[i].Score = q.Similarity(c.vector(matches[i].Number))
+	}
+	slices.SortFunc(matches, func(a, b Match) int { return cmp.Compare(b.Score, a.Score) })
+	for _, m := range matches[:min(k, len(matches))] {
+		numbers = append(numbers, m.Number)
+	}
+	return numbers
+}
+
+// approximate does the work of a search: a scan of all rows if the index declines.
+func approximate(tb testing.TB, s *Search, k int, effort Effort) (matches []Match, indexed bool) {
+	matches, indexed, err := s.Approximate(tb.Context(), k, effort)
+	must(tb, err)
+	if !indexed {
+		matches = best(tb, s, 4*k+24)
+	}
+	return matches, indexed
+}
+
+// recall returns the share of the head nearest vectors that searches for k find, and the share of the searches that
+// use the index.
+func (c *corpus) recall(tb testing.TB, searches []*Search, k, head int, effort Effort) (recall, indexed float64) {
+	found, all, used := 0, 0, 0
+	for _, s := range searches {
+		matches, ok := approximate(tb, s, k, effort)
+		if !ok { // the caller searches exactly
+			found, all = found+head, all+head
+			continue
+		}
+		used++
+		for _, m := range matches {
+			if _, visible := s.Owner(m.Number); !visible || !s.passes(m.Number) {
+				tb.Fatalf("%+v is invisible, or doesn't pass the filter", m)
+			}
+		}
+		exact := *s
+		exact.ByScore = true
+		for _, number := range c.nearest(s.Query, best(tb, &exact, 2*head+20), head) {
+			if all++; slices.ContainsFunc(matches, func(m Match) bool { return m.Number == number }) {
+				found++
+			}
+		}
+	}
+	return float64(found) / float64(all), float64(used) / float64(len(searches))
+}
+
+func (c *corpus) searches(tb testing.TB, share float64, adverse bool) (searches []*Search) {
+	r := rand.New(rand.NewPCG(1, 3))
+	for _, q := range c.queries {
+		searches = append(searches, c.search(q, 0, c.filter(tb, q, share, adverse, r)))
+	}
+	return searches
+}
+
+// Approximate searches find 99 % of the ten nearest vectors, whatever the data looks like and whatever the filter keeps.
+func TestRecall(t *testing.T) {
+	for _, data := range []struct {
+		name   string
+		vector func(uint64) snippet.Vector
+		// indexed is the least share of the unfiltered searches that must use the index.
+		indexed float64
+	}{
+		{"many topics", synthetic(192, 400, 0.8, nil), 1},
+		{"few topics, 64 dimensions", synthetic(64, 40, 0.8, nil), 1},
+		{"no topics", synthetic(128, 0, 1, nil), 0},
+		{"far from the origin", synthetic(100, 400, 0.8, func(i int, x float32) float32 { return x + float32(i*i%7-3) }), 1},
+		{"the first dimensions are larger", synthetic(128, 400, 0.8, func(i int, x float32) float32 {
+			return x / float32(math.Sqrt(float64(i+1)))
+		}), 1},
+		{"only the last dimensions differ", synthetic(256, 400, 0.8, func(i int, x float32) float32 {
+			return x * float32(i/192)
+		}), 1},
+	} {
+		t.Run(data.name, func(t *testing.T) {
+			c := newCorpus(data.vector, 30_000, 30).build(t)
+			if c.index.Bytes() > IndexBytes(c.n, c.set.dim) {
+				t.Errorf("the index has %d bytes, and %d were expected", c.index.Bytes(), IndexBytes(c.n, c.set.dim))
+			}
+			for _, share := range []float64{0.001, 0.1, 0.5, 0.9, 1} {
+				for _, adverse := range []bool{false, share < 1}[:2-int(share)] {
+					recall, indexed := c.recall(t, c.searches(t, share, adverse), 10, 10, Thorough)
+					if recall < 0.99 || share == 1 && indexed < data.indexed || share == 0.001 && indexed > 0 {
+						t.Errorf("a filter keeps %v, adverse: %v: the recall is %.3f, and %.2f of the searches use the index",
+							share, adverse, recall, indexed)
+					}
+				}
+			}
+		})
+	}
+}
+
+// All instruction sets build the same index and find the same matches, also in a spill file and with a sparse filter.
+func TestApproximateKernelsAgree(t *testing.T) {
+	for _, dim := range []int{64, 200, 4160 + 64} {
+		c := newCorpus(synthetic(dim, 50, 0.8, nil), min(12_000, 1_000_000/dim+200), 5)
+		var portable *Index
+		eachLevel(func() {
+			if c.build(t); portable == nil {
+				portable = c.index
+			}
+			same := func(a, b invertedList) bool { return a.entries == b.entries && bytes.Equal(a.blocks, b.blocks) }
+			if !slices.EqualFunc(c.index.lists, portable.lists, same) {
+				t.Errorf("%d dimensions, level %d: the index differs from the portable one", dim, level)
+			}
+		})
+		// Every estimate is within six standard deviations, and few are outside of two.
+		q, entries, outside := c.queries[0], 0, 0
+		eachLevel(func() {
+			p := new(prober)
+			p.begin(c.search(q, 0, nil), 1, Effort{deviations: 1})
+			for at := range p.order {
+				p.scanList(at)
+			}
+			for _, found := range p.candidates {
+				chunk, i := p.scope.at(found.row)
+				score, _ := q.Quantized(c.vector(chunk.numbers[i]))
+				deviations := math.Abs(float64(found.estimate)+p.base-score) / float64(found.upper-found.estimate+1e-4)
+				if entries++; deviations > 6 {
+					t.Fatalf("%d dimensions, level %d: an estimate is off by %.1f deviations", dim, level, deviations)
+				} else if deviations > 2 {
+					outside++
+				}
+			}
+		})
+		if entries < c.n || outside > entries*7/100 {
+			t.Errorf("%d dimensions: %d of %d estimates are off by more than two deviations", dim, outside, entries)
+		}
+	}
+
+	c := newCorpus(synthetic(128, 200, 0.5, nil), 20_000, 1).build(t)
+	s := c.searches(t, 0.7, false)[0]
+	want, indexed := approximate(t, s, 10, Thorough)
+	s.Only, s.Filter = slices.Collect(s.Filter.All()), nil
+	file := spill(t, c.set)
+	eachLevel(func() {
+		if got, _ := approximate(t, s, 10, Thorough); !indexed || !slices.Equal(got, want) {
+			t.Errorf("level %d finds %v, want %v; from the index: %v", level, got, want, indexed)
+		}
+	})
+	must(t, file.Truncate(100_000))
+	if _, err := BuildIndex(t.Context(), &s.Scopes[0].View, c.n); !errors.Is(err, ErrDamaged) {
+		t.Errorf("building an index from a damaged file returns %v", err)
+	}
+}
+
+// New vectors are found before and after they are indexed. Deleted ones are not, and don't hide the others.
+func TestTheIndexFollowsItsSet(t *testing.T) {
+	const n = 20_000
+	c := newCorpus(synthetic(128, 200, 0.6, nil), n, 20).build(t)
+	check := func(when string, logIndex uint64) {
+		t.Helper()
+		var searches []*Search
+		for _, q := range c.queries {
+			searches = append(searches, c.search(q, logIndex, nil))
+		}
+		if recall, indexed := c.recall(t, searches, 10, 10, Thorough); recall < 0.99 || indexed < 0.9 {
+			t.Errorf("%s, the recall is %.3f, and %.2f of the searches use the index", when, recall, indexed)
+		}
+	}
+	for number := uint64(n); number < n+3000; number++ { // the queries are among them
+		c.set.Put(1, number, 0, c.vector(number))
+	}
+	check("with new vectors", 1)
+	old := c.index
+	extended, err := old.Extend(t.Context(), new(c.set.View(1)))
+	must(t, err)
+	check("in the index that was extended", 1)
+	c.index = extended
+	check("in the extended index", 1)
+	if behind := c.index.Behind(new(c.set.View(1))); behind != 0 || c.index.Bytes() <= old.Bytes() {
+		t.Errorf("the extended index lacks %d rows, and has %d bytes instead of %d", behind, c.index.Bytes(), old.Bytes())
+	}
+	for _, q := range c.queries {
+		for _, m := range best(t, c.search(q, 1, nil), 200) {
+			c.set.Delete(2, m.Number)
+		}
+	}
+	check("without the nearest vectors", 2)
+	check("before their deletion", 1)
+
+	view := c.set.View(2)
+	assignments := c.index.Assignments(&view)
+	c.set = NewSet(128)
+	for number := uint64(n + 3100); number > 0; number-- { // in another order, and with 100 new ones
+		if number >= n+3000 || view.find(number) != noRow {
+			c.set.Append(number, 0, c.vector(number))
+		}
+	}
+	c.set.BuildLookup()
+	c.index, err = assignments.Rebuild(t.Context(), new(c.set.View(2)))
+	must(t, err)
+	check("after the set was loaded again", 2)
+	if c.index.added != 3101 || c.index.Outdated(n) || !c.index.Outdated(n/4) {
+		t.Errorf("%d vectors were assigned since the training, want 3101; outdated: %v", c.index.added, c.index.Outdated(n))
+	}
+}
+
+func cpuTime(b *testing.B) time.Duration {
+	var used syscall.Rusage
+	must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &used))
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
+}
+
+// BenchmarkApproximate reports the CPU time of building an index and of searching it, and the recall of the ten nearest
+// vectors. It doesn't include reading stored vectors. These environment variables change the data:
+//
+//	VECTORS       their number, 100,000 unless given
+//	DIMENSION     384 unless given
+//	TOPICS        of the synthetic vectors, 2,000 unless given
+//	VECTORS_FILE  real vectors as rows of float32, which may follow a .npy header; the remaining rows are the queries
+//	QUERIES       200 unless given
+func BenchmarkApproximate(b *testing.B) {
+	setting := func(name string, otherwise int) int {
+		if n, err := strconv.Atoi(os.Getenv(name)); err == nil {
+			return n
+		}
+		return otherwise
+	}
+	n, dim, queries := setting("VECTORS", 100_000), setting("DIMENSION", 384), setting("QUERIES", 200)
+	vector := synthetic(dim, setting("TOPICS", 2000), 0.8, nil)
+	if name := os.Getenv("VECTORS_FILE"); name != "" {
+		data, err := os.ReadFile(name)
+		must(b, err)
+		if bytes.HasPrefix(data, []byte("\x93NUMPY")) {
+			data = data[10+binary.LittleEndian.Uint16(data[8:]):]
+		}
+		vector = func(number uint64) snippet.Vector {
+			i := int(number)
+			if i >= n { // spread the queries over the remaining rows
+				i = n + (i-n)*(len(data)/(4*dim)-n)/queries
+			}
+			return data[4*dim*i : 4*dim*(i+1)]
+		}
+	}
+	c := newCorpus(vector, n, queries)
+	before := cpuTime(b)
+	c.build(b)
+	fmt.Printf("the index takes %v of CPU time and %d bytes per vector\n",
+		(cpuTime(b)-before)/time.Duration(n), c.index.Bytes()/int64(n))
+	run := func(name string, share float64, adverse bool, k int, effort Effort) {
+		b.Run(name, func(b *testing.B) {
+			searches := c.searches(b, share, adverse)
+			before := cpuTime(b)
+			for i := 0; b.Loop(); i++ {
+				if s := searches[i%queries]; effort == (Effort{}) {
+					best(b, s, 4*k+24)
+				} else {
+					approximate(b, s, k, effort)
+				}
+			}
+			b.ReportMetric(float64((cpuTime(b)-before).Microseconds())/float64(b.N), "cpu-µs/op")
+			if effort != (Effort{}) {
+				recall, indexed := c.recall(b, searches, k, 10, effort)
+				b.ReportMetric(recall, "recall@10")
+				b.ReportMetric(indexed, "indexed")
+			}
+		})
+	}
+	run("exact", 1, false, 10, Effort{})
+	run("unfiltered", 1, false, 10, Thorough)
+	run("hybrid", 1, false, 100, Quick)
+	for _, share := range []float64{0.001, 0.01, 0.05, 0.1, 0.5, 0.9} {
+		run(fmt.Sprint("filter=", share), share, false, 10, Thorough)
+		run(fmt.Sprint("adverse=", share), share, true, 10, Thorough)
+	}
+}

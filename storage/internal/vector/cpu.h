@@ -1,0 +1,21 @@
+// What the kernels share. All nodes must compute identical scores, so no
+// multiplication may be fused with an addition (FMA). GCC fuses none with
+// -std=c11; clang needs the pragma.
+#ifndef SNIPDB_VECTOR_CPU_H
+#define SNIPDB_VECTOR_CPU_H
+
+#if defined(__clang__)
+#pragma STDC FP_CONTRACT OFF
+#endif
+
+#if defined(__x86_64__)
+// The compiler makes two versions of the function, and the CPU decides at
+// start-up which one runs.
+#define MULTIVERSIONED __attribute__((target_clones("avx2", "default")))
+#else
+#define MULTIVERSIONED
+#endif
+
+// The instruction sets of hand-written kernels. Each includes those before it.
+enum { SNIP_PORTABLE = 1, SNIP_AVX2, SNIP_AVX512 };
+#endif

@@ -1,0 +1,467 @@
+package vector
+
+// #cgo noescape snip_dequantize
+// #cgo nocallback snip_dequantize
+// #cgo noescape snip_rotate
+// #cgo nocallback snip_rotate
+// #cgo noescape snip_prepare
+// #cgo nocallback snip_prepare
+// #cgo noescape snip_encode
+// #cgo nocallback snip_encode
+// #cgo noescape snip_shortlist
+// #cgo nocallback snip_shortlist
+// #cgo noescape snip_dots
+// #cgo nocallback snip_dots
+// #include "binary.h"
+// #include "scan.h"
+import "C"
+
+import (
+	"context"
+	"errors"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"unsafe"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Index is an inverted file (IVF) over the first rows of a set, for the metric cosine. Spherical k-means divides the
+// vectors into lists. Each vector is in the list of its nearest centroid and in a second one, chosen as in SOAR (Sun
+// and others, NeurIPS 2023). An entry has the binary quantization of the vector's residual (binary.h).
+//
+// An Index never changes. It has the rows that were visible when they were indexed, so a search checks each candidate
+// against its view, and scans the newer rows directly.
+type Index struct {
+	*codebook
+	lists []invertedList
+	// end is the first row that isn't indexed, and logIndex is that of the view whose rows were indexed last.
+	end      Row
+	logIndex uint64
+	// added counts the vectors that were assigned to lists since the training.
+	added int
+	bytes int64
+}
+
+// codebook is the result of training.
+type codebook struct {
+	dim int // padded
+	// mean is subtracted from all vectors, because those of some models are all on one side of the origin. signs
+	// define the random rotation that follows, which spreads a vector evenly over all dimensions.
+	mean, signs []float32
+	// centroids are scalar-quantized: scales[i] times row i has unit length, or is zero.
+	centroids []int8
+	scales    []float32
+	// codes has the binary quantization of the centroids, for finding the nearest ones quickly.
+	codes invertedList
+	// trainedOn is the number of vectors that the set had.
+	trainedOn int
+}
+
+// invertedList is an array of snip_block. An Index that extends another one appends to the same memory, behind the
+// entries that the older one uses.
+type invertedList struct {
+	blocks  []uint8
+	entries int
+}
+
+const (
+	// MinIndexDimension is the lowest dimension that can be indexed. The signs of fewer dimensions say too little, and
+	// scanning such vectors is quick.
+	MinIndexDimension = 64
+	// listVectors is the mean number of vectors whose nearest centroid is that of one list. maxLists bounds the time
+	// to assign a vector, and to rank the lists for a query.
+	listVectors = 100
+	maxLists    = 12_288
+	// soarLambda weighs the part of a vector's second residual that is parallel to the first.
+	soarLambda = 1.0
+	// retrainFactor is by how much a set may grow or shrink before its codebook is out of date.
+	retrainFactor = 3
+)
+
+// trainingPasses has, for each k-means iteration, the number of vectors per list that it samples.
+var trainingPasses = [...]int{8, 16, 32}
+
+// ErrDamaged means that rows could not be read from the spill file.
+var ErrDamaged = errors.New("vector: the spill file is damaged")
+
+func listCount(vectors int) int { return min(max(vectors/listVectors, 2), maxLists) }
+
+func blockBytes(dim int) int { return C.sizeof_snip_block + dim/8*C.SNIP_BLOCK }
+
+// listBytes returns the size of the blocks for some entries.
+func listBytes(entries, dim int) int {
+	return (entries + C.SNIP_BLOCK - 1) / C.SNIP_BLOCK * blockBytes(dim)
+}
+
+// IndexBytes returns the most memory that building the index of some vectors takes.
+func IndexBytes(vectors, dimension int) int64 {
+	dim, lists := padded(dimension), listCount(vectors)
+	entries := listBytes(2*vectors, dim) + lists*blockBytes(dim)
+	training := vectors*int(unsafe.Sizeof(assignment{})) + lists*dim*4
+	return int64(entries+training) + codebookBytes(lists, dim)
+}
+
+func codebookBytes(lists, dim int) int64 {
+	return int64(lists*(dim+4+int(unsafe.Sizeof(invertedList{}))) + listBytes(lists, dim) + (1+C.SNIP_ROUNDS)*dim*4)
+}
+
+// Bytes returns the memory of the index.
+func (x *Index) Bytes() int64 { return x.bytes }
+
+// Outdated reports whether a set that has so many vectors by now should get a newly trained index.
+func (x *Index) Outdated(vectors int) bool {
+	return x.trainedOn+x.added >= retrainFactor*x.trainedOn || vectors*retrainFactor <= x.trainedOn
+}
+
+// Behind returns about how many rows of a view are not indexed.
+func (x *Index) Behind(v *View) int { return max(int(v.end)-int(x.end), 0) }
+
+// BuildIndex trains and builds the index of a view that has so many vectors. The result depends only on the view's
+// rows. The error is ErrDamaged or ctx's.
+func BuildIndex(ctx context.Context, v *View, vectors int) (*Index, error) {
+	book, err := train(ctx, v, vectors)
+	if err != nil {
+		return nil, err
+	}
+	x, err := book.emptyIndex().extend(ctx, v, make([]assignment, v.end))
+	if err == nil {
+		x.added = 0
+	}
+	return x, err
+}
+
+func (b *codebook) emptyIndex() *Index {
+	return &Index{codebook: b, lists: make([]invertedList, len(b.scales)), bytes: codebookBytes(len(b.scales), b.dim)}
+}
+
+// Extend returns an index that also has the new rows of a later view of the same set. An index may be extended only
+// once. The errors are those of BuildIndex.
+func (x *Index) Extend(ctx context.Context, v *View) (*Index, error) {
+	return x.extend(ctx, v, make([]assignment, x.Behind(v)))
+}
+
+// Assignments are the lists of the vectors in an index, apart from the rows that the vectors have.
+type Assignments struct {
+	book    *codebook
+	added   int
+	numbers []uint64
+	digests []uint64
+	lists   []assignment
+}
+
+// Assignments returns what Rebuild needs of the index. v is a view of its set, not older than the index.
+func (x *Index) Assignments(v *View) *Assignments {
+	byRow := make([]assignment, x.end)
+	for id, list := range x.lists {
+		for entry := range list.entries {
+			block := (*C.snip_block)(unsafe.Pointer(&list.blocks[entry/C.SNIP_BLOCK*blockBytes(x.dim)]))
+			a := &byRow[block.rows[entry%C.SNIP_BLOCK]]
+			a[0], a[1] = uint16(id+1), a[0]
+		}
+	}
+	all := &Assignments{book: x.codebook, added: x.added}
+	for row, a := range byRow {
+		if a != (assignment{}) && v.sees(Row(row)) {
+			c, i := v.at(Row(row))
+			all.numbers, all.digests = append(all.numbers, c.numbers[i]), append(all.digests, c.digests[i])
+			all.lists = append(all.lists, a)
+		}
+	}
+	return all
+}
+
+// Rebuild builds the index of a set that was loaded again, with the codebook of the previous set. Vectors that both
+// sets have stay in their lists, which saves most of the time of BuildIndex.
+func (a *Assignments) Rebuild(ctx context.Context, v *View) (*Index, error) {
+	known := make([]assignment, v.end)
+	for i, number := range a.numbers {
+		if row := v.find(number); row != noRow {
+			if c, at := v.at(row); c.digests[at] == a.digests[i] {
+				known[row] = a.lists[i]
+			}
+		}
+	}
+	x := a.book.emptyIndex()
+	x.added = a.added
+	return x.extend(ctx, v, known)
+}
+
+// assignment has the ids of a vector's lists, plus one; 0 is none.
+type assignment [2]uint16
+
+// extend is Extend. assigned has an element for each new row, which is zero unless the row's lists are known.
+func (x *Index) extend(ctx context.Context, v *View, assigned []assignment) (*Index, error) {
+	next := *x
+	next.lists, next.end, next.logIndex = slices.Clone(x.lists), max(x.end, v.end), v.index
+	w := newWorkspace(x.codebook)
+	// The first pass assigns the rows, so that each list is allocated once.
+	err := w.eachRow(ctx, v, x.end, func(row Row) bool { return assigned[row-x.end] == assignment{} }, func(row Row) {
+		assigned[row-x.end] = w.assign()
+		next.added++
+	})
+	if err != nil {
+		return nil, err
+	}
+	growth := make([]int, len(x.lists)+1)
+	for _, a := range assigned {
+		growth[a[0]]++
+		growth[a[1]]++
+	}
+	next.reserve(growth[1:])
+	err = w.eachRow(ctx, v, x.end, func(Row) bool { return true }, func(row Row) {
+		c, i := v.at(row)
+		for _, id := range assigned[row-x.end] {
+			if id > 0 {
+				w.encode(&next.lists[id-1], int(id-1), row, c.numbers[i])
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &next, nil
+}
+
+// reserve makes room for more entries in each list.
+func (x *Index) reserve(growth []int) {
+	for id := range x.lists {
+		list := &x.lists[id]
+		if need := list.entries + growth[id]; listBytes(need, x.dim) > len(list.blocks) {
+			blocks := make([]uint8, listBytes(max(need, list.entries+list.entries/8), x.dim))
+			x.bytes += int64(len(blocks) - copy(blocks, list.blocks))
+			list.blocks = blocks
+		}
+	}
+}
+
+// train runs spherical k-means on samples of a view.
+func train(ctx context.Context, v *View, vectors int) (*codebook, error) {
+	dim, lists := v.set.dim, listCount(vectors)
+	b := &codebook{dim: dim, mean: make([]float32, dim), signs: make([]float32, C.SNIP_ROUNDS*dim),
+		centroids: allocate[int8](lists * dim), scales: make([]float32, lists), trainedOn: vectors}
+	random := rand.New(rand.NewPCG(1, 1))
+	for i := range b.signs {
+		b.signs[i] = float32(2*random.IntN(2) - 1)
+	}
+	// sample selects exactly n of the vectors (Knuth's algorithm S).
+	sample := func(n int) func(Row) bool {
+		left := vectors
+		return func(Row) bool {
+			selected := n > 0 && random.IntN(max(left, 1)) < n
+			if left--; selected {
+				n--
+			}
+			return selected
+		}
+	}
+	w := newWorkspace(b)
+
+	const meanSample = 4096
+	mean := make([]float32, dim)
+	err := w.eachQuantized(ctx, v, 0, sample(meanSample), func(Row) {
+		addTo(mean, w.x[:dim], 1/float32(min(meanSample, vectors)))
+	})
+	if err != nil {
+		return nil, err
+	}
+	b.mean = mean
+
+	sums, seeds := make([]float32, lists*dim), 0
+	err = w.eachRow(ctx, v, 0, sample(lists), func(Row) {
+		copy(sums[seeds*dim:], w.x[:dim])
+		seeds++
+	})
+	for _, perList := range trainingPasses {
+		if err != nil {
+			return nil, err
+		}
+		w.setCentroids(sums)
+		// The earlier samples keep a little weight, so that a centroid without new ones stays where it is.
+		for i := range sums {
+			sums[i] /= 4
+		}
+		err = w.eachRow(ctx, v, 0, sample(perList*lists), func(Row) {
+			nearest := int(w.ids[w.nearestCentroids()])
+			addTo(sums[nearest*dim:(nearest+1)*dim], w.x[:dim], 1)
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
+	w.setCentroids(sums)
+	return b, nil
+}
+
+func addTo(sum, x []float32, weight float32) {
+	for i := range sum {
+		sum[i] += weight * x[i]
+	}
+}
+
+func squaredNorm(x []float32) (sum float32) {
+	for _, value := range x {
+		sum += value * value
+	}
+	return sum
+}
+
+// maxShortlist is the most centroids that are compared with a vector by their scalar quantization.
+const maxShortlist = 96
+
+// workspace has one vector, centred and rotated, and the memory for comparing it with a codebook.
+type workspace struct {
+	*codebook
+	// x has the vector in its first half. offset is its snip_block.offset.
+	x      []float32
+	offset float32
+	// prepare sets these: the vector as a query for the fast scan, and for the int8 kernel.
+	tables    []uint8
+	probe     C.snip_probe
+	quantized []int16
+	scale     C.float
+	// scores has room for a score of each list.
+	scores []float32
+	// ids is the shortlist of centroids, and dots has their dot products with the vector.
+	ids  []int32
+	dots [maxShortlist]float32
+	// buffer is for chunks that are not resident.
+	buffer []int8
+}
+
+func newWorkspace(b *codebook) *workspace {
+	w := &workspace{ids: make([]int32, maxShortlist)}
+	w.use(b)
+	return w
+}
+
+// use sizes the workspace for a codebook.
+func (w *workspace) use(b *codebook) {
+	w.codebook = b
+	w.x, w.tables, w.quantized = resized(w.x, 2*b.dim), resized(w.tables, 16*b.dim), resized(w.quantized, b.dim)
+	w.scores = resized(w.scores, len(b.scales)+C.SNIP_BLOCK)
+}
+
+// resized returns a slice of a length, with any contents, in the memory of another if that is large enough.
+func resized[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }
+
+func floats(x []float32) *C.float { return (*C.float)(&x[0]) }
+
+// eachQuantized calls fn for the visible rows, from one on, that are wanted. w.x has the row's vector meanwhile.
+func (w *workspace) eachQuantized(ctx context.Context, v *View, from Row, wanted func(Row) bool, fn func(Row)) error {
+	for span := range v.spans(from) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		var bytes []int8
+		for row := span.From; row < span.To; row++ {
+			if !v.sees(row) || !wanted(row) {
+				continue
+			}
+			c, i := v.at(row)
+			if bytes == nil {
+				if w.buffer == nil && c.resident() == nil {
+					w.buffer = make([]int8, ChunkRows*w.dim)
+				}
+				if bytes = c.Read(w.buffer); bytes == nil {
+					return ErrDamaged
+				}
+			}
+			C.snip_dequantize((*C.int8_t)(&bytes[i*w.dim]), c.params[i].scale, C.int(w.dim), floats(w.x))
+			fn(row)
+		}
+	}
+	return nil
+}
+
+// eachRow is eachQuantized with the vectors centred and rotated.
+func (w *workspace) eachRow(ctx context.Context, v *View, from Row, wanted func(Row) bool, fn func(Row)) error {
+	return w.eachQuantized(ctx, v, from, wanted, func(row Row) {
+		w.rotate()
+		fn(row)
+	})
+}
+
+func (w *workspace) rotate() {
+	w.offset = float32(C.snip_rotate(floats(w.x), floats(w.mean), floats(w.signs), C.int(w.dim)))
+}
+
+// prepare makes the vector a query.
+func (w *workspace) prepare() {
+	w.scale = C.snip_prepare(floats(w.x), C.int(w.dim), (*C.uint8_t)(&w.tables[0]), &w.probe,
+		(*C.int16_t)(&w.quantized[0]))
+}
+
+// centroidDots writes the dot products of w.quantized with some centroids, or with all if ids is nil.
+func (w *workspace) centroidDots(ids []int32, dots []float32) {
+	C.snip_dots(level, (*C.int8_t)(&w.centroids[0]), floats(w.scales), (*C.int32_t)(unsafe.SliceData(ids)),
+		C.int(len(dots)), C.int(w.dim), (*C.int16_t)(&w.quantized[0]), w.scale, floats(dots))
+}
+
+// setCentroids makes the centroids point in the directions of some sums of vectors.
+func (w *workspace) setCentroids(sums []float32) {
+	w.codes = invertedList{blocks: make([]uint8, listBytes(len(w.scales), w.dim))}
+	for id := range w.scales {
+		centroid := w.centroids[id*w.dim : (id+1)*w.dim]
+		clear(centroid)
+		quantize(centroid, snippet.VectorOf(sums[id*w.dim:(id+1)*w.dim]))
+		C.snip_dequantize((*C.int8_t)(&centroid[0]), 1, C.int(w.dim), floats(w.x))
+		w.scales[id] = 0
+		if square := squaredNorm(w.x[:w.dim]); square > 0 {
+			w.scales[id] = float32(1 / math.Sqrt(float64(square)))
+		}
+		C.snip_dequantize((*C.int8_t)(&centroid[0]), C.float(w.scales[id]), C.int(w.dim), floats(w.x))
+		C.snip_encode(floats(w.x), 0, (*C.int8_t)(&centroid[0]), 0, C.int(w.dim), 0, 0,
+			(*C.uint8_t)(&w.codes.blocks[0]), C.int(id))
+	}
+	w.codes.entries = len(w.scales)
+}
+
+// nearestCentroids shortlists centroids by their bit codes, sets w.ids and w.dots, and returns the index of the
+// nearest centroid in these.
+func (w *workspace) nearestCentroids() (nearest int) {
+	w.prepare()
+	n := C.snip_shortlist(level, (*C.uint8_t)(&w.codes.blocks[0]), C.int(w.codes.entries), C.int(w.dim),
+		(*C.uint8_t)(&w.tables[0]), &w.probe, floats(w.scores), (*C.int32_t)(&w.ids[0]), maxShortlist)
+	w.ids = w.ids[:max(n, 1)]
+	w.centroidDots(w.ids, w.dots[:len(w.ids)])
+	for i := range w.ids {
+		if w.dots[i] > w.dots[nearest] {
+			nearest = i
+		}
+	}
+	return nearest
+}
+
+// assign returns the lists of the vector. A query misses a vector in its first list when the query is parallel to the
+// residual r there. So SOAR chooses the second list for a residual r' that is both short and orthogonal to r: it
+// minimizes |r'|² + λ·<r',r>²/|r|².
+func (w *workspace) assign() assignment {
+	nearest := w.nearestCentroids()
+	first, t := int(w.ids[nearest]), w.dots[nearest]
+	residual := max(squaredNorm(w.x[:w.dim])-t*t, 1e-12) // |r|²
+	for i, value := range w.centroids[first*w.dim : (first+1)*w.dim] {
+		w.quantized[i] = int16(value)
+	}
+	w.scale = C.float(w.scales[first])
+	cosines := w.scores[:len(w.ids)] // of the first centroid and the others
+	w.centroidDots(w.ids, cosines)
+	a, least := assignment{uint16(first + 1)}, float32(math.MaxFloat32)
+	for i, id := range w.ids {
+		along := w.dots[i]
+		overlap := residual - along*(along-t*cosines[i]) // <r',r>
+		if loss := soarLambda*overlap*overlap/residual - along*along; i != nearest && along > 0 && loss < least {
+			a[1], least = uint16(id+1), loss
+		}
+	}
+	return a
+}
+
+// encode appends the vector to a list that has room for it.
+func (w *workspace) encode(list *invertedList, id int, row Row, number uint64) {
+	_ = list.blocks[listBytes(list.entries+1, w.dim)-1] // the kernel doesn't check bounds
+	C.snip_encode(floats(w.x), C.float(w.offset), (*C.int8_t)(&w.centroids[id*w.dim]), C.float(w.scales[id]),
+		C.int(w.dim), C.uint32_t(row), C.uint32_t(number), (*C.uint8_t)(&list.blocks[0]), C.int(list.entries))
+	list.entries++
+}

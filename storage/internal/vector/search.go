@@ -1,0 +1,481 @@
+package vector
+
+// #cgo noescape snip_scan
+// #cgo nocallback snip_scan
+// #cgo noescape snip_gather
+// #cgo nocallback snip_gather
+// #include "scan.h"
+import "C"
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"math"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/snipdb/snipdb/storage/internal/bitset"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// level is the best instruction set of this CPU. Tests change it.
+var level = C.snip_level()
+
+// Scope is the rows of one set that a search covers.
+type Scope struct {
+	View
+	// Spans has the rows, or is nil for all rows of the set. Rows is their number, including the deleted ones.
+	Spans [][]Span
+	Rows  int
+	// FirstOwner is added to the owner numbers of the set, to tell them from those of other scopes.
+	FirstOwner uint32
+	// Index is the set's approximate index, or nil.
+	Index *Index
+}
+
+// Match is a visible vector and what its quantization says about its score.
+type Match struct {
+	Number uint64
+	Owner  uint32
+	// Score is the dot product of the quantized query and the quantized vector. It is a pure function of the query and
+	// the stored vector, on any CPU.
+	Score float64
+	// Bound is an upper bound on Query.Similarity. For the metric cosine, 2·Score − Bound is a lower bound.
+	Bound float64
+}
+
+// Search is a query in some scopes. It belongs to one goroutine.
+type Search struct {
+	Query  *Query
+	Scopes []Scope
+	// Filter or else Only, which is sorted, has the snippets that may match. If both are nil, all may. Neither has
+	// snippets that are in the set of a scope but outside its spans.
+	Filter *bitset.Set
+	Only   []uint64
+	// MinBound leaves out the matches with a lower bound.
+	MinBound float64
+	// ByScore ranks matches by Score instead of Bound.
+	ByScore bool
+	// Stored reads a stored vector. It is called for rows that are not resident, if that is cheaper than reading their
+	// chunk from the spill file, or if the file is damaged.
+	Stored func(owner uint32, number uint64) (snippet.Vector, error)
+}
+
+// parallelRows is the number of rows from which a scan uses all CPUs. Fewer take one CPU about a millisecond, and on a
+// busy machine waiting for the others would take longer.
+const parallelRows = 20_000
+
+// lookupCost is how many rows can be tested against a dense filter in the time of one lookup by snippet number.
+const lookupCost = 12
+
+// selected returns the number of snippets that may match, or math.MaxInt32 without a filter.
+func (s *Search) selected() int {
+	switch {
+	case s.Filter != nil:
+		return s.Filter.Len()
+	case s.Only != nil:
+		return len(s.Only)
+	}
+	return math.MaxInt32
+}
+
+func (s *Search) filtered() bool { return s.Filter != nil || s.Only != nil }
+
+func (s *Search) passes(number uint64) bool {
+	if s.Filter != nil {
+		return s.Filter.Has(number)
+	}
+	_, ok := slices.BinarySearch(s.Only, number)
+	return ok || s.Only == nil
+}
+
+// Best returns the best depth matches in order, or all if there are fewer. Equal ones are sorted by snippet number.
+func (s *Search) Best(ctx context.Context, depth int) ([]Match, error) {
+	sc := newScanner(s, depth)
+	defer sc.release()
+	rows, selected := 0, s.selected()
+	for i := range s.Scopes {
+		rows += s.Scopes[i].Rows
+	}
+	// A selective filter drives the scan: its snippets are looked up. Otherwise each row is tested against the filter.
+	switch lookups := selected * len(s.Scopes); {
+	case s.Filter != nil && lookups*lookupCost <= rows:
+		sc.scanNumbers(ctx, s.Filter.All())
+	case s.Filter == nil && s.Only != nil && lookups <= rows:
+		sc.scanNumbers(ctx, slices.Values(s.Only))
+	case min(rows, selected) < parallelRows:
+		for scope, span := range s.spans {
+			if span.To-span.From >= minRunRows && ctx.Err() != nil {
+				break
+			}
+			sc.scanSpan(scope, span)
+		}
+	default:
+		sc.scanInParallel(ctx)
+	}
+	if err := sc.finish(ctx); err != nil {
+		return nil, err
+	}
+	return sc.best.sorted(), nil
+}
+
+// spans yields the rows of all scopes.
+func (s *Search) spans(yield func(*Scope, Span) bool) {
+	for i := range s.Scopes {
+		scope := &s.Scopes[i]
+		if scope.Spans == nil {
+			for span := range scope.spans(0) {
+				if !yield(scope, span) {
+					return
+				}
+			}
+		}
+		for _, spans := range scope.Spans {
+			for _, span := range spans {
+				if span.To = min(span.To, scope.end); span.From < span.To && !yield(scope, span) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Matches returns the matches of those of some snippets that have a vector, whatever the filter and MinBound are.
+func (s *Search) Matches(ctx context.Context, numbers []uint64) ([]Match, error) {
+	sc := newScanner(s, len(numbers)+1)
+	defer sc.release()
+	sc.minBound = math.Inf(-1)
+	sc.scanNumbers(ctx, slices.Values(numbers))
+	if err := sc.finish(ctx); err != nil {
+		return nil, err
+	}
+	return slices.Clone(sc.best.matches), nil
+}
+
+// Owner returns the number of a snippet's owner. ok is false if the snippet has no vector.
+func (s *Search) Owner(number uint64) (owner uint32, ok bool) {
+	for i := range s.Scopes {
+		scope := &s.Scopes[i]
+		if row := scope.find(number); row != noRow {
+			c, i := scope.at(row)
+			return scope.FirstOwner + c.states[i].owner, true
+		}
+	}
+	return 0, false
+}
+
+// batchRows is the number of scattered rows that one call of the gather kernel compares.
+const batchRows = 128
+
+// minRunRows is the number of consecutive rows from which they are scanned instead of gathered.
+const minRunRows = 64
+
+// fewRows is the number of a spilled chunk's rows up to which reading their stored vectors is quicker than reading the
+// chunk.
+const fewRows = 16
+
+// scanner compares rows with a query and keeps the best. It belongs to one goroutine.
+type scanner struct {
+	search   *Search
+	minBound float64
+	best     topMatches
+	// nearest, if its depth is not 0, gets the same matches as best.
+	nearest topMatches
+
+	// scope is that of the rows in the batch and in spilled.
+	scope *Scope
+	// The batch has the rows for the next call of the gather kernel. The kernel gets the addresses as an integer,
+	// because cgo would otherwise want each of them pinned, at more than the cost of a dot product. They stay valid:
+	// the scanner keeps their memory alive, and Go doesn't move the heap.
+	batched   int
+	batch     [batchRows]Row
+	addresses [batchRows]C.snip_address
+	found     [ChunkRows]C.snip_match
+
+	// spilled are rows that wait for their chunks to be read into buffer, and unread those that need Search.Stored.
+	spilled []Row
+	buffer  []int8
+	unread  []Match
+}
+
+var scanners = sync.Pool{New: func() any { return new(scanner) }}
+
+func newScanner(s *Search, depth int) *scanner {
+	sc := scanners.Get().(*scanner)
+	sc.search, sc.minBound = s, s.MinBound
+	sc.best = topMatches{depth: depth, byScore: s.ByScore, matches: sc.best.matches[:0]}
+	sc.nearest = topMatches{byScore: true, matches: sc.nearest.matches[:0]}
+	return sc
+}
+
+func (sc *scanner) release() {
+	clear(sc.addresses[:])
+	sc.search, sc.scope, sc.batched = nil, nil, 0
+	sc.spilled, sc.buffer, sc.unread = nil, nil, nil
+	scanners.Put(sc)
+}
+
+// scanInParallel scans all rows of the search on all CPUs.
+func (sc *scanner) scanInParallel(ctx context.Context) {
+	const taskRows = 4 * ChunkRows
+	// Each worker walks all spans, and scans those of the tasks that it claims.
+	var claimed atomic.Int64
+	work := func(worker *scanner) {
+		task, rows := claimed.Add(1)-1, int64(0)
+		for scope, span := range sc.search.spans {
+			if rows/taskRows > task {
+				if task = claimed.Add(1) - 1; ctx.Err() != nil {
+					return
+				}
+			}
+			if rows/taskRows == task {
+				worker.scanSpan(scope, span)
+			}
+			rows += int64(span.To - span.From)
+		}
+		worker.flush()
+	}
+	var wait sync.WaitGroup
+	workers := make([]*scanner, runtime.GOMAXPROCS(0)-1)
+	for i := range workers {
+		workers[i] = newScanner(sc.search, sc.best.depth)
+		wait.Go(func() { work(workers[i]) })
+	}
+	work(sc)
+	wait.Wait()
+	for _, worker := range workers {
+		for _, m := range worker.best.matches {
+			sc.best.add(m)
+		}
+		sc.unread = append(sc.unread, worker.unread...)
+		worker.release()
+	}
+}
+
+// scanNumbers scans the rows of some snippets.
+func (sc *scanner) scanNumbers(ctx context.Context, numbers iter.Seq[uint64]) {
+	for i := range sc.search.Scopes {
+		scope, count := &sc.search.Scopes[i], 0
+		sc.enter(scope)
+		for number := range numbers {
+			if count++; count%ChunkRows == 0 && ctx.Err() != nil {
+				return
+			}
+			if row := scope.find(number); row != noRow {
+				sc.add(row)
+			}
+		}
+	}
+}
+
+// scanSpan scans the rows of a span that pass the filter.
+func (sc *scanner) scanSpan(scope *Scope, span Span) {
+	sc.enter(scope)
+	c, from := scope.at(span.From)
+	n := int(span.To - span.From)
+	if bytes := c.resident(); bytes != nil && n >= minRunRows && !sc.search.filtered() {
+		params := sc.params()
+		found := C.snip_scan(level, (*C.int8_t)(&bytes[from*c.dim]), &c.params[from], C.int(n), C.int(c.dim),
+			(*C.int16_t)(&sc.search.Query.quantized[0]), &params, &sc.found[0])
+		for _, m := range sc.found[:found] {
+			sc.offer(span.From+Row(m.at), m)
+		}
+		return
+	}
+	if len(sc.spilled) >= ChunkRows {
+		sc.flush()
+	}
+	filter := sc.search.Filter
+	for i, number := range c.numbers[from : from+n] {
+		if filter != nil && filter.Has(number) || filter == nil && sc.search.passes(number) {
+			sc.add(span.From + Row(i))
+		}
+	}
+}
+
+// enter makes a scope the one that rows are from.
+func (sc *scanner) enter(scope *Scope) {
+	if sc.scope != scope {
+		sc.flush()
+		sc.scope = scope
+	}
+}
+
+// add queues a row before the end of the scope's view.
+func (sc *scanner) add(row Row) {
+	c, i := sc.scope.at(row)
+	if bytes := c.bytes.Load(); bytes != nil {
+		sc.addAt(row, (*int8)(unsafe.Add(unsafe.Pointer(bytes), i*c.dim)), &c.params[i])
+	} else if sc.scope.sees(row) {
+		sc.spilled = append(sc.spilled, row)
+	}
+}
+
+func (sc *scanner) addAt(row Row, bytes *int8, params *C.snip_row) {
+	sc.batch[sc.batched], sc.addresses[sc.batched] = row, C.snip_address{bytes: (*C.int8_t)(bytes), row: params}
+	if sc.batched++; sc.batched == batchRows {
+		sc.gather()
+	}
+}
+
+// gather compares the rows of the batch.
+func (sc *scanner) gather() {
+	if sc.batched == 0 {
+		return
+	}
+	q, params := sc.search.Query, sc.params()
+	found := C.snip_gather(level, C.uintptr_t(uintptr(unsafe.Pointer(&sc.addresses))), C.int(sc.batched),
+		C.int(len(q.quantized)), (*C.int16_t)(&q.quantized[0]), &params, &sc.found[0])
+	sc.batched = 0
+	for _, m := range sc.found[:found] {
+		sc.offer(sc.batch[m.at], m)
+	}
+}
+
+// flush compares the queued rows, except those that need Search.Stored.
+func (sc *scanner) flush() {
+	sc.gather()
+	slices.Sort(sc.spilled)
+	for rows := sc.spilled; len(rows) > 0; {
+		c, first := sc.scope.at(rows[0])
+		n, _ := slices.BinarySearch(rows, rows[0]-Row(first)+ChunkRows)
+		var bytes []int8
+		if n > fewRows {
+			if sc.buffer == nil {
+				sc.buffer = make([]int8, ChunkRows*c.dim)
+			}
+			bytes = c.Read(sc.buffer)
+		}
+		for _, row := range rows[:n] {
+			if _, i := row.Split(); bytes != nil {
+				sc.addAt(row, &bytes[i*c.dim], &c.params[i])
+			} else {
+				sc.unread = append(sc.unread, Match{Number: c.numbers[i], Owner: sc.scope.FirstOwner + c.states[i].owner})
+			}
+		}
+		sc.gather() // before the buffer is used again
+		rows = rows[n:]
+	}
+	sc.spilled = sc.spilled[:0]
+}
+
+// finish compares all queued rows. It must be called by the goroutine that the search belongs to.
+func (sc *scanner) finish(ctx context.Context) error {
+	sc.flush()
+	for _, row := range sc.unread {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		v, err := sc.search.Stored(row.Owner, row.Number)
+		if err != nil {
+			return err
+		}
+		if v == nil {
+			continue // the database is damaged, which its verification reports
+		}
+		if row.Score, row.Bound = sc.search.Query.Quantized(v); row.Bound >= sc.minBound {
+			sc.keep(row)
+		}
+	}
+	sc.unread = sc.unread[:0]
+	return ctx.Err()
+}
+
+// params returns the kernels' parameters, with the floor that a row has to reach by now.
+func (sc *scanner) params() C.snip_query {
+	if sc.best.byScore {
+		return sc.search.Query.params(sc.minBound, sc.best.floor())
+	}
+	return sc.search.Query.params(max(sc.minBound, sc.best.floor()), math.Inf(-1))
+}
+
+// offer keeps what a kernel has found, if the row is visible and among the best.
+func (sc *scanner) offer(row Row, found C.snip_match) {
+	m := Match{Score: float64(found.score), Bound: float64(found.bound)}
+	if sc.best.key(&m) >= sc.best.floor() && sc.scope.sees(row) {
+		c, i := sc.scope.at(row)
+		m.Number, m.Owner = c.numbers[i], sc.scope.FirstOwner+c.states[i].owner
+		sc.keep(m)
+	}
+}
+
+func (sc *scanner) keep(m Match) {
+	sc.best.add(m)
+	if sc.nearest.depth > 0 {
+		sc.nearest.add(m)
+	}
+}
+
+// topMatches keeps the best depth matches.
+type topMatches struct {
+	depth   int
+	byScore bool
+	// matches becomes a heap, with the worst match first, as soon as it is full.
+	matches []Match
+}
+
+func (t *topMatches) key(m *Match) float64 {
+	if t.byScore {
+		return m.Score
+	}
+	return m.Bound
+}
+
+func (t *topMatches) full() bool { return len(t.matches) == t.depth }
+
+// floor returns the key below which matches are no longer kept.
+func (t *topMatches) floor() float64 {
+	if !t.full() {
+		return math.Inf(-1)
+	}
+	return t.key(&t.matches[0])
+}
+
+func (t *topMatches) worse(a, b *Match) bool {
+	x, y := t.key(a), t.key(b)
+	return x < y || x == y && a.Number > b.Number
+}
+
+func (t *topMatches) add(m Match) {
+	if !t.full() {
+		if t.matches = append(t.matches, m); t.full() {
+			for i := t.depth/2 - 1; i >= 0; i-- {
+				t.sink(i, t.matches[i])
+			}
+		}
+	} else if t.worse(&t.matches[0], &m) {
+		t.sink(0, m)
+	}
+}
+
+// sink puts a match at an index of the heap, or as far below as it belongs.
+func (t *topMatches) sink(at int, m Match) {
+	for {
+		child := 2*at + 1
+		if child+1 < len(t.matches) && t.worse(&t.matches[child+1], &t.matches[child]) {
+			child++
+		}
+		if child >= len(t.matches) || t.worse(&m, &t.matches[child]) {
+			break
+		}
+		t.matches[at] = t.matches[child]
+		at = child
+	}
+	t.matches[at] = m
+}
+
+// sorted returns a copy of the matches, the best first.
+func (t *topMatches) sorted() []Match {
+	matches := slices.Clone(t.matches)
+	slices.SortFunc(matches, func(a, b Match) int {
+		if x, y := t.key(&a), t.key(&b); x != y {
+			return cmp.Compare(y, x)
+		}
+		return cmp.Compare(a.Number, b.Number)
+	})
+	return matches
+}

@@ -1,0 +1,157 @@
+package vector
+
+import (
+	"iter"
+	"math/bits"
+	"sort"
+	"sync/atomic"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// lookupTable finds the newest row of a snippet by its number. It is a hash table with open addressing, whose length
+// is a power of two. A slot has a Row plus one, or 0 if it is free. The keys are in the chunks.
+type lookupTable []atomic.Uint32
+
+// lookupBytesPerRow is the most memory that the table needs for a row: it is one to two thirds full.
+const lookupBytesPerRow = 3 * 4
+
+// find returns the slot that a number has or would get, and its row or noRow. chunks may be out of date.
+func (t lookupTable) find(s *Set, chunks []*Chunk, number uint64) (slot uint64, row Row) {
+	if len(t) == 0 {
+		return 0, noRow
+	}
+	// A run of consecutive numbers shares a cache line. The probe step leaves the run, and is odd to reach all slots.
+	const run, step, golden = 16, 17, 0x9e3779b97f4a7c15
+	mask := uint64(len(t) - 1)
+	for slot = number/run*golden>>bits.LeadingZeros64(mask) + number%run; ; slot += step {
+		slot &= mask
+		if row = Row(t[slot].Load() - 1); row == noRow {
+			return slot, noRow
+		}
+		chunk, i := row.Split()
+		if chunk >= len(chunks) {
+			chunks = s.Chunks()
+		}
+		if chunks[chunk].numbers[i] == number {
+			return slot, row
+		}
+	}
+}
+
+// BuildLookup concludes the loading of a set, by building the table that finds rows by snippet number.
+func (s *Set) BuildLookup() {
+	table, chunks := make(lookupTable, 1<<bits.Len(uint(s.rows+s.rows/2+1))), s.Chunks()
+	s.deleted = 0
+	for chunk, c := range chunks {
+		for i := range c.Len() {
+			deleted := c.states[i].deleted.Load()
+			if deleted != never {
+				s.deleted++
+				c.hasDeleted.Store(true)
+			}
+			if deleted > 0 { // otherwise no view sees it
+				slot, _ := table.find(s, chunks, c.numbers[i])
+				table[slot].Store(uint32(RowAt(chunk, i)) + 1)
+			}
+		}
+	}
+	s.lookup = table
+}
+
+// Put gives a snippet a vector from a log index on, and deletes its previous one. The log index must not decrease from
+// call to call.
+func (s *Set) Put(index, number uint64, owner uint32, v snippet.Vector) Row {
+	if 3*(s.rows+1) > 2*len(s.lookup) {
+		s.BuildLookup()
+	}
+	slot, previous := s.lookup.find(s, s.Chunks(), number)
+	s.deleteRow(index, previous)
+	row := s.Append(number, owner, v)
+	chunk, i := row.Split()
+	state := &s.Chunks()[chunk].states[i]
+	state.added, state.previous = index, previous
+	s.lookup[slot].Store(uint32(row) + 1)
+	return row
+}
+
+// Delete deletes the vector of a snippet from a log index on.
+func (s *Set) Delete(index, number uint64) {
+	_, row := s.lookup.find(s, s.Chunks(), number)
+	s.deleteRow(index, row)
+}
+
+func (s *Set) deleteRow(index uint64, row Row) {
+	if row == noRow {
+		return
+	}
+	chunk, i := row.Split()
+	if c := s.Chunks()[chunk]; c.states[i].deleted.CompareAndSwap(never, index) {
+		c.hasDeleted.Store(true)
+		s.deleted++
+	}
+}
+
+// View is a set as of one log index. It has exactly the vectors that the database had then, whatever the writer does
+// to the set later.
+type View struct {
+	set    *Set
+	index  uint64
+	chunks []*Chunk
+	lookup lookupTable
+	// end is the first row that was added after the log index.
+	end Row
+}
+
+// View returns the set as of a log index. The set must have all changes up to that index.
+func (s *Set) View(index uint64) View {
+	v := View{set: s, index: index, chunks: s.Chunks(), lookup: s.lookup}
+	for len(v.chunks) > 0 && v.chunks[len(v.chunks)-1].states[0].added > index {
+		v.chunks = v.chunks[:len(v.chunks)-1]
+	}
+	if last := len(v.chunks) - 1; last >= 0 {
+		c := v.chunks[last]
+		v.end = RowAt(last, sort.Search(c.Len(), func(i int) bool { return c.states[i].added > index }))
+	}
+	return v
+}
+
+// sees reports whether a row is visible.
+func (v *View) sees(row Row) bool {
+	if row >= v.end {
+		return false
+	}
+	c, i := v.at(row)
+	return !c.hasDeleted.Load() || c.states[i].deleted.Load() > v.index
+}
+
+// at returns the chunk of a row before v.end, and the row's index in it.
+func (v *View) at(row Row) (c *Chunk, i int) { return v.chunks[row/ChunkRows], int(row % ChunkRows) }
+
+// find returns the visible row of a snippet, or noRow.
+func (v *View) find(number uint64) Row {
+	_, row := v.lookup.find(v.set, v.chunks, number)
+	for row != noRow && row >= v.end {
+		chunk, i := row.Split()
+		row = v.set.Chunks()[chunk].states[i].previous
+	}
+	if !v.sees(row) {
+		return noRow
+	}
+	return row
+}
+
+// Span is the consecutive rows [From, To) of one chunk.
+type Span struct{ From, To Row }
+
+// spans yields the rows that were added up to the view's log index, beginning with a row.
+func (v *View) spans(from Row) iter.Seq[Span] {
+	return func(yield func(Span) bool) {
+		for chunk, _ := from.Split(); chunk < len(v.chunks); chunk++ {
+			span := Span{max(from, RowAt(chunk, 0)), min(v.end, RowAt(chunk, v.chunks[chunk].Len()))}
+			if span.From < span.To && !yield(span) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,141 @@
+package vectorcache
+
+import (
+	"context"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The approximate index of a collection is built, extended and retrained in the background, once a search has asked for
+// it. No search waits for that: it is exact while there is no index, and scans the rows that the index still lacks.
+
+// defaultApproximateFrom is the default of Options.ApproximateFrom. An exact search of fewer vectors takes a few
+// milliseconds at most.
+const defaultApproximateFrom = 100_000
+
+// An index is extended when it lacks minUnindexed rows, and one in unindexedShare. Each search scans these rows, and
+// each extension copies the headers of all lists.
+const (
+	minUnindexed   = 512
+	unindexedShare = 512
+)
+
+// indexState is the approximate index of a cachedSet.
+type indexState struct {
+	// indexWanted: the collection is searched approximately.
+	indexWanted bool
+	index       *vector.Index
+	// stopIndexing ends the running build or extension; nil: there is none.
+	stopIndexing context.CancelFunc
+}
+
+func (s *indexState) indexBytes() int64 {
+	if s.index == nil {
+		return 0
+	}
+	return s.index.Bytes()
+}
+
+// CanApproximate reports whether the vectors of a collection can be searched approximately.
+func CanApproximate(c *snippet.Collection) bool {
+	return c.Metric == snippet.Cosine && c.Dimension >= vector.MinIndexDimension
+}
+
+// vectors returns the number of vectors that aren't deleted.
+func (s *cachedSet) vectors() int { return s.Len() - s.Deleted() }
+
+// newest returns the set's newest state.
+func (s *cachedSet) newest() *vector.View { return new(s.View(max(s.loadedAt, s.changedAt))) }
+
+// mayIndex reports whether work on the index of a set may begin.
+func (c *Cache) mayIndex(set *cachedSet) bool {
+	return set.indexWanted && set.stopIndexing == nil && c.sets[set.setKey] == set && c.ctx.Err() == nil &&
+		!set.file.damaged()
+}
+
+// maintainIndex starts what the index of a set needs, if anything. Other vectors give way to a new index only if a
+// search asks for it. The caller holds c.mu.
+func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
+	if !c.mayIndex(set) {
+		return
+	}
+	index, view, vectors := set.index, set.newest(), set.vectors()
+	outdated := index == nil || index.Outdated(vectors)
+	need := vector.IndexBytes(vectors, set.dimension)
+	switch {
+	case outdated && vectors < c.opts.ApproximateFrom:
+		set.index = nil
+		c.account(set)
+	case outdated && (c.used+need <= c.loadLimit() || searched && c.makeRoomForIndex(set, need)):
+		c.startIndexing(set, need, func(ctx context.Context) (*vector.Index, error) {
+			select {
+			case c.training <- struct{}{}: // training takes one CPU, however many collections need it
+				defer func() { <-c.training }()
+				return vector.BuildIndex(ctx, view, vectors)
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		})
+	case index != nil && index.Behind(view) >= max(minUnindexed, vectors/unindexedShare):
+		c.startIndexing(set, 0, func(ctx context.Context) (*vector.Index, error) { return index.Extend(ctx, view) })
+	}
+}
+
+// makeRoomForIndex frees memory for building the index of a set that is being searched. It takes that of idle sets, and
+// then spills the set's own rows, of which an approximate search needs few.
+func (c *Cache) makeRoomForIndex(set *cachedSet, need int64) bool {
+	if set.bytes-set.SpillableBytes()+need > c.loadLimit() {
+		return false
+	}
+	if c.admit(need) {
+		return true
+	}
+	excess := c.used + need - c.loadLimit()
+	if excess > set.SpillableBytes() {
+		return false
+	}
+	set.Spill(excess)
+	c.account(set)
+	return true
+}
+
+// inheritIndex gives a set that was loaded again an index like that of the set that it replaces.
+func (c *Cache) inheritIndex(set, old *cachedSet) {
+	set.indexWanted = old.indexWanted
+	need := vector.IndexBytes(set.vectors(), set.dimension)
+	if old.index == nil || old.index.Outdated(set.vectors()) || !old.Takes(set.dimension) || !c.mayIndex(set) ||
+		c.used+need > c.loadLimit() {
+		return
+	}
+	oldIndex, oldView, view := old.index, old.newest(), set.newest()
+	c.startIndexing(set, need, func(ctx context.Context) (*vector.Index, error) {
+		assignments := oldIndex.Assignments(oldView)
+		oldIndex, oldView = nil, nil // their memory no longer counts as used
+		return assignments.Rebuild(ctx, view)
+	})
+}
+
+// startIndexing calls build in the background, with some memory reserved, and makes the result the set's index.
+func (c *Cache) startIndexing(set *cachedSet, reserved int64, build func(context.Context) (*vector.Index, error)) {
+	ctx, stop := context.WithCancel(c.ctx)
+	set.stopIndexing = stop
+	c.used += reserved
+	c.background.Go(func() {
+		defer stop()
+		index, err := build(ctx)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.used -= reserved
+		set.stopIndexing = nil
+		if c.sets[set.setKey] != set {
+			return
+		}
+		// After an error, the index is nil: the cache was closed, or the next search reloads a set whose file is damaged.
+		set.index = index
+		c.account(set)
+		if c.shrink(); err == nil && set.index != nil {
+			c.maintainIndex(set, false)
+		}
+	})
+}

@@ -1,0 +1,109 @@
+package vectorcache
+
+import (
+	"testing"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// settledIndex waits for the background work on a collection, and returns its index and how many rows that lacks.
+func (db *memoryDB) settledIndex(c *snippet.Collection) (index *vector.Index, behind int) {
+	db.tb.Helper()
+	eventually(db.tb, "the end of the background work", func() bool {
+		db.mu.Lock()
+		defer db.mu.Unlock()
+		set := db.sets[setKey{coll: c.ID, all: true}]
+		if index = set.index; index != nil {
+			behind = index.Behind(set.newest())
+		}
+		return len(db.loads) == 0 && set.stopIndexing == nil && set.pagingIn == nil
+	})
+	return index, behind
+}
+
+// An index is built only for approximate searches, which don't wait for it. It then follows growth and deletions, and
+// counts as used memory.
+func TestTheIndexIsMaintainedInTheBackground(t *testing.T) {
+	const n = 4000
+	db := newDB(t)
+	db.opts.ApproximateFrom = n
+	c := db.embed("c", n, 3, 64)
+	db.check(c)
+	if index, _ := db.settledIndex(c); index != nil {
+		t.Fatal("an exact search has an index built")
+	}
+	before := db.Stats().Bytes
+	c.Approximate = true
+	db.training <- struct{}{} // the build can't begin
+	for range 2 {
+		if s, _ := db.snapshot(c); s.Scopes[0].Index != nil {
+			t.Fatal("a search has an index before it is built")
+		}
+	}
+	<-db.training
+	first, _ := db.settledIndex(c)
+	if s, _ := db.snapshot(c); first == nil || s.Scopes[0].Index != first ||
+		db.Stats().Bytes != before+uint64(first.Bytes()) {
+		t.Fatalf("the index is %p and a search gets %p; the memory was %d: %+v", first, s.Scopes[0].Index, before, db.Stats())
+	}
+
+	db.embedMore(c, 2*n-1000, 3)
+	if index, behind := db.settledIndex(c); behind > 0 || index == first {
+		t.Errorf("after the collection has grown, the index lacks %d rows", behind)
+	}
+	db.embedMore(c, 1000, 3)
+	if index, behind := db.settledIndex(c); behind > 0 || index.Outdated(3*n) || !index.Outdated(n) {
+		t.Errorf("after the collection has tripled, the index wasn't retrained, or lacks %d rows", behind)
+	}
+
+	remove := func(from, to int) {
+		var changes []Change
+		for i := from; i < to; i++ {
+			changes = append(changes, Change{Key: Key{owner(i % 3), uint64(i)}})
+		}
+		db.commit(c, changes)
+		db.check(c) // begins the reload
+	}
+	grown, _ := db.settledIndex(c)
+	remove(0, 3*n/2)
+	if index, behind := db.settledIndex(c); index == nil || behind > 0 || index.Bytes() > grown.Bytes()*2/3 {
+		t.Errorf("after half was deleted, the index is %p, and lacks %d rows", index, behind)
+	}
+	remove(3*n/2, 3*n-100)
+	if index, _ := db.settledIndex(c); index != nil {
+		t.Error("a small collection keeps its index")
+	}
+
+	db.embedMore(c, n, 3)
+	db.restart()
+	db.opts.ApproximateFrom = n
+	db.warm()
+	if index, _ := db.settledIndex(c); index == nil {
+		t.Error("after a start, a collection with the setting approximate has no index")
+	}
+}
+
+// An index gets the memory of rows that are also in the spill file, but never evicts its own set.
+func TestTheIndexStaysWithinTheLimit(t *testing.T) {
+	const n, dim = 6000, 256
+	db := newDB(t)
+	db.opts.ApproximateFrom = n
+	c := db.embed("c", n, 3, dim)
+	c.Approximate = true
+	limit := db.used * 9 / 8
+	check := func(when string, wantIndex bool) {
+		t.Helper()
+		cached := db.check(c)
+		index, _ := db.settledIndex(c)
+		if s := db.Stats(); !cached || (index != nil) != wantIndex || s.Bytes > s.LimitBytes || s.Loads > 0 {
+			t.Errorf("%s: cached: %v, index: %p, %+v", when, cached, index, s)
+		}
+	}
+	db.setLimit(limit)
+	check("without a spill file", false)
+	db.writeAll()
+	check("with a spill file", true)
+	db.setLimit(limit / 2)
+	check("with little memory", false)
+}
