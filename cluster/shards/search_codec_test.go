@@ -396,6 +396,19 @@ func TestProtobufCarriesUnusualSearches(t *testing.T) {
 	}
 }
 
+func TestCandidatesWithAShortColumnAreRefused(t *testing.T) {
+	columns := new(searchpb.CandidateList).ProtoReflect().Descriptor().Fields()
+	for i := range columns.Len() {
+		m := responseToProto(goldenResponses()["response-everything"])
+		m.Candidates.Near.ProtoReflect().Clear(columns.Get(i))
+		body, err := proto.Marshal(m)
+		must(t, err)
+		if _, err := decodeSearchResponse(body); err == nil {
+			t.Errorf("no error without the column %s", columns.Get(i).Name())
+		}
+	}
+}
+
 // BenchmarkSearchCodec encodes and decodes a request with its response: ten hits in full, or the candidates that one of
 // two shards lists for a hybrid search.
 func BenchmarkSearchCodec(b *testing.B) {

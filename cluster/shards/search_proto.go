@@ -2,6 +2,7 @@ package shards
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
@@ -77,6 +78,9 @@ func decodeSearchResponse(body []byte) (*searchResponse, error) {
 	if m.GetUnsupported() != "" {
 		return nil, &unsupportedError{m.GetUnsupported()}
 	}
+	if c := m.GetCandidates(); !columnsMatch(c.GetNear()) || !columnsMatch(c.GetMatch()) {
+		return nil, errors.New("shards: decode a search response: the columns of its candidates differ in length")
+	}
 	return responseFromProto(m), nil
 }
 
@@ -96,16 +100,6 @@ func convert[From, To any](all []From, f func(From) To) []To {
 	out := make([]To, len(all))
 	for i := range all {
 		out[i] = f(all[i])
-	}
-	return out
-}
-
-// messages is convert for long lists of messages. It allocates them all at once, and lets fill set each.
-func messages[From, To any](all []From, fill func(*From, *To)) []*To {
-	block, out := make([]To, len(all)), make([]*To, len(all))
-	for i := range all {
-		out[i] = &block[i]
-		fill(&all[i], out[i])
 	}
 	return out
 }
@@ -259,7 +253,7 @@ func responseToProto(r *searchResponse) *searchpb.Response {
 	m := &searchpb.Response{
 		SearchId:   r.ID,
 		Found:      r.Found,
-		Hits:       messages(r.Result.Hits, hitToProto),
+		Hits:       convert(r.Result.Hits, hitToProto),
 		Exact:      r.Result.Exact,
 		Unembedded: r.Result.Unembedded,
 		Warning:    []byte(r.Result.Warning),
@@ -302,8 +296,8 @@ func candidatesToProto(c *rank.Candidates) *searchpb.Candidates {
 		return nil
 	}
 	return &searchpb.Candidates{
-		Near:     messages(c.Near, candidateToProto),
-		Match:    messages(c.Match, candidateToProto),
+		Near:     candidateListToProto(c.Near),
+		Match:    candidateListToProto(c.Match),
 		Snippets: c.Snippets,
 		Embedded: c.Embedded,
 		Highest:  c.Highest,
@@ -318,8 +312,8 @@ func candidatesFromProto(m *searchpb.Candidates) *rank.Candidates {
 		return nil
 	}
 	return &rank.Candidates{
-		Near:     convert(m.Near, candidateFromProto),
-		Match:    convert(m.Match, candidateFromProto),
+		Near:     candidateListFromProto(m.Near),
+		Match:    candidateListFromProto(m.Match),
 		Snippets: m.Snippets,
 		Embedded: m.Embedded,
 		Highest:  m.Highest,
@@ -329,41 +323,96 @@ func candidatesFromProto(m *searchpb.Candidates) *rank.Candidates {
 	}
 }
 
-func candidateToProto(c *rank.Candidate, m *searchpb.Candidate) {
-	*m = searchpb.Candidate{
-		Number:     c.Number,
-		Id:         c.ID,
-		Index:      int64(c.Index),
-		Score:      c.Score,
-		TextScore:  c.Text,
-		Similarity: c.Similarity,
-		Vector:     c.Vector,
+// The bits of searchpb.CandidateList.Present.
+const (
+	hasTextScore = 1 << iota
+	hasSimilarity
+	hasVector
+	hasHit
+)
+
+func candidateListToProto(list []rank.Candidate) *searchpb.CandidateList {
+	n := len(list)
+	if n == 0 {
+		return nil
 	}
-	if c.Hit != nil {
-		m.Hit = new(searchpb.Hit)
-		hitToProto(c.Hit, m.Hit)
+	m := &searchpb.CandidateList{
+		Numbers:      make([]uint64, n),
+		Ids:          make([]string, n),
+		Indexes:      make([]int64, n),
+		Scores:       make([]float64, n),
+		Present:      make([]byte, n),
+		TextScores:   make([]float64, 0, n),
+		Similarities: make([]float64, 0, n),
 	}
+	for i := range list {
+		c := &list[i]
+		m.Numbers[i], m.Ids[i], m.Indexes[i], m.Scores[i] = c.Number, c.ID, int64(c.Index), c.Score
+		if c.Text != nil {
+			m.Present[i] |= hasTextScore
+			m.TextScores = append(m.TextScores, *c.Text)
+		}
+		if c.Similarity != nil {
+			m.Present[i] |= hasSimilarity
+			m.Similarities = append(m.Similarities, *c.Similarity)
+		}
+		if len(c.Vector) > 0 {
+			m.Present[i] |= hasVector
+			m.Vectors = append(m.Vectors, c.Vector)
+		}
+		if c.Hit != nil {
+			m.Present[i] |= hasHit
+			m.Hits = append(m.Hits, hitToProto(*c.Hit))
+		}
+	}
+	return m
 }
 
-func candidateFromProto(m *searchpb.Candidate) rank.Candidate {
-	c := rank.Candidate{
-		Number:     m.Number,
-		ID:         m.Id,
-		Index:      int(m.Index),
-		Score:      m.Score,
-		Text:       m.TextScore,
-		Similarity: m.Similarity,
-		Vector:     m.Vector,
+// columnsMatch reports whether each column of a list has as many elements as it should.
+func columnsMatch(m *searchpb.CandidateList) bool {
+	count := func(bit byte) (n int) {
+		for _, present := range m.Present {
+			if present&bit != 0 {
+				n++
+			}
+		}
+		return n
 	}
-	if m.Hit != nil {
-		c.Hit = new(hitFromProto(m.Hit))
-	}
-	return c
+	n := len(m.GetPresent())
+	return m == nil || len(m.Numbers) == n && len(m.Ids) == n && len(m.Indexes) == n && len(m.Scores) == n &&
+		len(m.TextScores) == count(hasTextScore) && len(m.Similarities) == count(hasSimilarity) &&
+		len(m.Vectors) == count(hasVector) && len(m.Hits) == count(hasHit)
 }
 
-func hitToProto(h *snippet.Hit, m *searchpb.Hit) {
+// candidateListFromProto requires columnsMatch(m).
+func candidateListFromProto(m *searchpb.CandidateList) []rank.Candidate {
+	if len(m.GetPresent()) == 0 {
+		return nil
+	}
+	list := make([]rank.Candidate, len(m.Present))
+	textScores, similarities, vectors, hits := m.TextScores, m.Similarities, m.Vectors, m.Hits
+	for i, present := range m.Present {
+		c := &list[i]
+		c.Number, c.ID, c.Index, c.Score = m.Numbers[i], m.Ids[i], int(m.Indexes[i]), m.Scores[i]
+		if present&hasTextScore != 0 {
+			c.Text, textScores = &textScores[0], textScores[1:]
+		}
+		if present&hasSimilarity != 0 {
+			c.Similarity, similarities = &similarities[0], similarities[1:]
+		}
+		if present&hasVector != 0 {
+			c.Vector, vectors = vectors[0], vectors[1:]
+		}
+		if present&hasHit != 0 {
+			c.Hit, hits = new(hitFromProto(hits[0])), hits[1:]
+		}
+	}
+	return list
+}
+
+func hitToProto(h snippet.Hit) *searchpb.Hit {
 	d := &h.Document
-	*m = searchpb.Hit{
+	return &searchpb.Hit{
 		Id:            d.ID,
 		OwnerType:     d.Owner.Type,
 		OwnerId:       d.Owner.ID,

@@ -955,8 +955,8 @@ func (x *ReadPosition) GetTxns() *command.TxnState {
 // Candidates is a rank.Candidates.
 type Candidates struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Near          []*Candidate           `protobuf:"bytes,1,rep,name=near,proto3" json:"near,omitempty"`
-	Match         []*Candidate           `protobuf:"bytes,2,rep,name=match,proto3" json:"match,omitempty"`
+	Near          *CandidateList         `protobuf:"bytes,1,opt,name=near,proto3" json:"near,omitempty"`
+	Match         *CandidateList         `protobuf:"bytes,2,opt,name=match,proto3" json:"match,omitempty"`
 	Snippets      int64                  `protobuf:"varint,3,opt,name=snippets,proto3" json:"snippets,omitempty"`
 	Embedded      int64                  `protobuf:"varint,4,opt,name=embedded,proto3" json:"embedded,omitempty"`
 	Highest       float64                `protobuf:"fixed64,5,opt,name=highest,proto3" json:"highest,omitempty"`
@@ -997,14 +997,14 @@ func (*Candidates) Descriptor() ([]byte, []int) {
 	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{10}
 }
 
-func (x *Candidates) GetNear() []*Candidate {
+func (x *Candidates) GetNear() *CandidateList {
 	if x != nil {
 		return x.Near
 	}
 	return nil
 }
 
-func (x *Candidates) GetMatch() []*Candidate {
+func (x *Candidates) GetMatch() *CandidateList {
 	if x != nil {
 		return x.Match
 	}
@@ -1053,35 +1053,39 @@ func (x *Candidates) GetWarning() []byte {
 	return nil
 }
 
-// Candidate is a rank.Candidate.
-type Candidate struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Index         int64                  `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	Score         float64                `protobuf:"fixed64,4,opt,name=score,proto3" json:"score,omitempty"`
-	TextScore     *float64               `protobuf:"fixed64,5,opt,name=text_score,json=textScore,proto3,oneof" json:"text_score,omitempty"`
-	Similarity    *float64               `protobuf:"fixed64,6,opt,name=similarity,proto3,oneof" json:"similarity,omitempty"`
-	Vector        []byte                 `protobuf:"bytes,7,opt,name=vector,proto3" json:"vector,omitempty"`
-	Hit           *Hit                   `protobuf:"bytes,8,opt,name=hit,proto3" json:"hit,omitempty"`
+// CandidateList is a list of rank.Candidate, stored by column. A hybrid search lists hundreds of candidates, and packed
+// columns are much cheaper to encode and decode than a message for each.
+type CandidateList struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// These have one element for each candidate.
+	Numbers []uint64  `protobuf:"varint,1,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
+	Ids     []string  `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
+	Indexes []int64   `protobuf:"varint,3,rep,packed,name=indexes,proto3" json:"indexes,omitempty"`
+	Scores  []float64 `protobuf:"fixed64,4,rep,packed,name=scores,proto3" json:"scores,omitempty"`
+	Present []byte    `protobuf:"bytes,5,opt,name=present,proto3" json:"present,omitempty"` // bits: 1 has a text score, 2 a similarity, 4 a vector, 8 a hit
+	// These have one element for each candidate whose bit is set.
+	TextScores    []float64 `protobuf:"fixed64,6,rep,packed,name=text_scores,json=textScores,proto3" json:"text_scores,omitempty"`
+	Similarities  []float64 `protobuf:"fixed64,7,rep,packed,name=similarities,proto3" json:"similarities,omitempty"`
+	Vectors       [][]byte  `protobuf:"bytes,8,rep,name=vectors,proto3" json:"vectors,omitempty"`
+	Hits          []*Hit    `protobuf:"bytes,9,rep,name=hits,proto3" json:"hits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Candidate) Reset() {
-	*x = Candidate{}
+func (x *CandidateList) Reset() {
+	*x = CandidateList{}
 	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Candidate) String() string {
+func (x *CandidateList) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Candidate) ProtoMessage() {}
+func (*CandidateList) ProtoMessage() {}
 
-func (x *Candidate) ProtoReflect() protoreflect.Message {
+func (x *CandidateList) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1093,63 +1097,70 @@ func (x *Candidate) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Candidate.ProtoReflect.Descriptor instead.
-func (*Candidate) Descriptor() ([]byte, []int) {
+// Deprecated: Use CandidateList.ProtoReflect.Descriptor instead.
+func (*CandidateList) Descriptor() ([]byte, []int) {
 	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{11}
 }
 
-func (x *Candidate) GetNumber() uint64 {
+func (x *CandidateList) GetNumbers() []uint64 {
 	if x != nil {
-		return x.Number
-	}
-	return 0
-}
-
-func (x *Candidate) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *Candidate) GetIndex() int64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
-func (x *Candidate) GetScore() float64 {
-	if x != nil {
-		return x.Score
-	}
-	return 0
-}
-
-func (x *Candidate) GetTextScore() float64 {
-	if x != nil && x.TextScore != nil {
-		return *x.TextScore
-	}
-	return 0
-}
-
-func (x *Candidate) GetSimilarity() float64 {
-	if x != nil && x.Similarity != nil {
-		return *x.Similarity
-	}
-	return 0
-}
-
-func (x *Candidate) GetVector() []byte {
-	if x != nil {
-		return x.Vector
+		return x.Numbers
 	}
 	return nil
 }
 
-func (x *Candidate) GetHit() *Hit {
+func (x *CandidateList) GetIds() []string {
 	if x != nil {
-		return x.Hit
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *CandidateList) GetIndexes() []int64 {
+	if x != nil {
+		return x.Indexes
+	}
+	return nil
+}
+
+func (x *CandidateList) GetScores() []float64 {
+	if x != nil {
+		return x.Scores
+	}
+	return nil
+}
+
+func (x *CandidateList) GetPresent() []byte {
+	if x != nil {
+		return x.Present
+	}
+	return nil
+}
+
+func (x *CandidateList) GetTextScores() []float64 {
+	if x != nil {
+		return x.TextScores
+	}
+	return nil
+}
+
+func (x *CandidateList) GetSimilarities() []float64 {
+	if x != nil {
+		return x.Similarities
+	}
+	return nil
+}
+
+func (x *CandidateList) GetVectors() [][]byte {
+	if x != nil {
+		return x.Vectors
+	}
+	return nil
+}
+
+func (x *CandidateList) GetHits() []*Hit {
+	if x != nil {
+		return x.Hits
 	}
 	return nil
 }
@@ -1636,31 +1647,28 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\x05slots\x18\x02 \x01(\fR\x05slots\x12\x18\n" +
 	"\aleaving\x18\x03 \x01(\fR\aleaving\x12\x1a\n" +
 	"\barriving\x18\x04 \x01(\fR\barriving\x12/\n" +
-	"\x04txns\x18\x05 \x01(\v2\x1b.snipdb.command.v1.TxnStateR\x04txns\"\x8c\x02\n" +
+	"\x04txns\x18\x05 \x01(\v2\x1b.snipdb.command.v1.TxnStateR\x04txns\"\x94\x02\n" +
 	"\n" +
-	"Candidates\x12/\n" +
-	"\x04near\x18\x01 \x03(\v2\x1b.snipdb.search.v1.CandidateR\x04near\x121\n" +
-	"\x05match\x18\x02 \x03(\v2\x1b.snipdb.search.v1.CandidateR\x05match\x12\x1a\n" +
+	"Candidates\x123\n" +
+	"\x04near\x18\x01 \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x04near\x125\n" +
+	"\x05match\x18\x02 \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x05match\x12\x1a\n" +
 	"\bsnippets\x18\x03 \x01(\x03R\bsnippets\x12\x1a\n" +
 	"\bembedded\x18\x04 \x01(\x03R\bembedded\x12\x18\n" +
 	"\ahighest\x18\x05 \x01(\x01R\ahighest\x12\x18\n" +
 	"\aperfect\x18\x06 \x01(\x01R\aperfect\x12\x14\n" +
 	"\x05exact\x18\a \x01(\bR\x05exact\x12\x18\n" +
-	"\awarning\x18\b \x01(\fR\awarning\"\x87\x02\n" +
-	"\tCandidate\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x03R\x05index\x12\x14\n" +
-	"\x05score\x18\x04 \x01(\x01R\x05score\x12\"\n" +
-	"\n" +
-	"text_score\x18\x05 \x01(\x01H\x00R\ttextScore\x88\x01\x01\x12#\n" +
-	"\n" +
-	"similarity\x18\x06 \x01(\x01H\x01R\n" +
-	"similarity\x88\x01\x01\x12\x16\n" +
-	"\x06vector\x18\a \x01(\fR\x06vector\x12'\n" +
-	"\x03hit\x18\b \x01(\v2\x15.snipdb.search.v1.HitR\x03hitB\r\n" +
-	"\v_text_scoreB\r\n" +
-	"\v_similarity\"\xd0\x05\n" +
+	"\awarning\x18\b \x01(\fR\awarning\"\x91\x02\n" +
+	"\rCandidateList\x12\x18\n" +
+	"\anumbers\x18\x01 \x03(\x04R\anumbers\x12\x10\n" +
+	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x18\n" +
+	"\aindexes\x18\x03 \x03(\x03R\aindexes\x12\x16\n" +
+	"\x06scores\x18\x04 \x03(\x01R\x06scores\x12\x18\n" +
+	"\apresent\x18\x05 \x01(\fR\apresent\x12\x1f\n" +
+	"\vtext_scores\x18\x06 \x03(\x01R\n" +
+	"textScores\x12\"\n" +
+	"\fsimilarities\x18\a \x03(\x01R\fsimilarities\x12\x18\n" +
+	"\avectors\x18\b \x03(\fR\avectors\x12)\n" +
+	"\x04hits\x18\t \x03(\v2\x15.snipdb.search.v1.HitR\x04hits\"\xd0\x05\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1745,7 +1753,7 @@ var file_cluster_internal_searchpb_search_proto_goTypes = []any{
 	(*Response)(nil),         // 9: snipdb.search.v1.Response
 	(*ReadPosition)(nil),     // 10: snipdb.search.v1.ReadPosition
 	(*Candidates)(nil),       // 11: snipdb.search.v1.Candidates
-	(*Candidate)(nil),        // 12: snipdb.search.v1.Candidate
+	(*CandidateList)(nil),    // 12: snipdb.search.v1.CandidateList
 	(*Hit)(nil),              // 13: snipdb.search.v1.Hit
 	(*Error)(nil),            // 14: snipdb.search.v1.Error
 	(*FieldError)(nil),       // 15: snipdb.search.v1.FieldError
@@ -1767,9 +1775,9 @@ var file_cluster_internal_searchpb_search_proto_depIdxs = []int32{
 	11, // 11: snipdb.search.v1.Response.candidates:type_name -> snipdb.search.v1.Candidates
 	14, // 12: snipdb.search.v1.Response.error:type_name -> snipdb.search.v1.Error
 	17, // 13: snipdb.search.v1.ReadPosition.txns:type_name -> snipdb.command.v1.TxnState
-	12, // 14: snipdb.search.v1.Candidates.near:type_name -> snipdb.search.v1.Candidate
-	12, // 15: snipdb.search.v1.Candidates.match:type_name -> snipdb.search.v1.Candidate
-	13, // 16: snipdb.search.v1.Candidate.hit:type_name -> snipdb.search.v1.Hit
+	12, // 14: snipdb.search.v1.Candidates.near:type_name -> snipdb.search.v1.CandidateList
+	12, // 15: snipdb.search.v1.Candidates.match:type_name -> snipdb.search.v1.CandidateList
+	13, // 16: snipdb.search.v1.CandidateList.hits:type_name -> snipdb.search.v1.Hit
 	15, // 17: snipdb.search.v1.Error.field:type_name -> snipdb.search.v1.FieldError
 	16, // 18: snipdb.search.v1.Error.dimension:type_name -> snipdb.search.v1.DimensionError
 	19, // [19:19] is the sub-list for method output_type
@@ -1785,7 +1793,6 @@ func file_cluster_internal_searchpb_search_proto_init() {
 		return
 	}
 	file_cluster_internal_searchpb_search_proto_msgTypes[2].OneofWrappers = []any{}
-	file_cluster_internal_searchpb_search_proto_msgTypes[11].OneofWrappers = []any{}
 	file_cluster_internal_searchpb_search_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
