@@ -11,7 +11,7 @@ import (
 
 // Soon after texts are stored, most of those without a phrase are no longer read for it. Nothing else changes, also for
 // texts that come and go later.
-func TestPhrasesAreFoundWithSketches(t *testing.T) {
+func TestPhrasesAreFoundWithSignatures(t *testing.T) {
 	db := searched(t, t.TempDir())
 	contents := []string{"one two three", "two one", "one, one two", "three two one", "one three two"}
 	const documents, apart = 1200, 30 // between their numbers
@@ -32,8 +32,8 @@ func TestPhrasesAreFoundWithSketches(t *testing.T) {
 		}
 		must(t, b.PutCollection(c))
 	})
-	sketches := func() bool { return db.words.Stats().WordCacheBytes > 2*4*textindex.SignatureBlockSize }
-	eventually(t, "two sketches", sketches)
+	signatures := func() bool { return db.words.Stats().WordCacheBytes > 2*4*textindex.SignatureBlockSize }
+	eventually(t, "two signature blocks", signatures)
 	phrase := snippet.Search{Text: `+"one two"`, Limit: 1000}
 	before := find(t, db, phrase)
 	if want := documents / len(contents) * 2; len(before) != want {
@@ -56,12 +56,12 @@ func TestPhrasesAreFoundWithSketches(t *testing.T) {
 	check()
 	reopenWords(t, db, wordsDB{db}, textindex.Options{CacheBytes: 1 << 20})
 	db.words.BuildSignatures()
-	eventually(t, "two sketches after a start", sketches)
+	eventually(t, "two signature blocks after a start", signatures)
 	check()
 }
 
-// Long texts don't take more memory than there is for sketches. Those without one are read.
-func TestSketchesOfLongTextsStayBelowTheirLimit(t *testing.T) {
+// Long texts don't take more memory than there is for signatures. Those without one are read.
+func TestSignaturesOfLongTextsStayBelowTheirLimit(t *testing.T) {
 	db := openDB(t, t.TempDir(), small())
 	const documents, limit = 600, 50_000
 	reopenWords(t, db, wordsDB{db}, textindex.Options{CacheBytes: 4 * limit, SegmentSnippets: documents})
@@ -81,7 +81,7 @@ func TestSketchesOfLongTextsStayBelowTheirLimit(t *testing.T) {
 		must(t, b.PutCollection(c))
 	})
 	held := uint64(0)
-	eventually(t, "a sketch", func() bool {
+	eventually(t, "a signature block", func() bool {
 		if got := find(t, db, snippet.Search{Text: `+"one two"`, Limit: 1000}); len(got) != documents/2 {
 			t.Fatalf("%d documents have the phrase, want %d", len(got), documents/2)
 		}
@@ -89,6 +89,6 @@ func TestSketchesOfLongTextsStayBelowTheirLimit(t *testing.T) {
 		return held > limit/2
 	})
 	if held > limit+20_000 { // with some postings, and the last text
-		t.Errorf("the sketches have %d bytes, and may have %d", held, limit)
+		t.Errorf("the signatures have %d bytes, and may have %d", held, limit)
 	}
 }

@@ -282,7 +282,8 @@ func (p *tokenizer) next(i int) int {
 	if s[from] == '0' && n > 2 && tail&(lowercase|uppercase) == 0 { // 000123
 		p.fn(Token{Text: []byte(trimZeros(s[from:i])), From: from, To: i, Kind: Variant})
 	}
-	if tail&uppercase != 0 && (head|tail)&lowercase != 0 || (head|tail)&digit != 0 && (head|tail)&(lowercase|uppercase) != 0 {
+	if all := head | tail; tail&uppercase != 0 && all&lowercase != 0 ||
+		all&digit != 0 && all&(lowercase|uppercase) != 0 {
 		p.parts(from, i)
 	}
 	if from > 0 && (s[from-1] == '-' || s[from-1] == '.') || i < len(s) && (s[i] == '+' || s[i] == '#') {
@@ -398,11 +399,12 @@ func (a *Analyzer) stemFully(word string) string {
 // endings are suffixes that are rewritten before stemming, because the stemmer would give different stems to forms of
 // the same word. Most are plural endings.
 var endings = map[string][]struct{ from, to string }{
-	"arabic":     {{"ه", "ة"}}, // fold has done the reverse
-	"dutch":      {{"zen", "sen"}, {"ven", "fen"}},
-	"portuguese": {{"ões", "ão"}, {"oes", "ao"}, {"ães", "ão"}, {"ais", "al"}, {"éis", "el"}, {"óis", "ol"}, {"ns", "m"}},
-	"romanian":   {{"ţi", "ti"}},
-	"spanish":    {{"z", "c"}},
+	"arabic": {{"ه", "ة"}}, // fold has done the reverse
+	"dutch":  {{"zen", "sen"}, {"ven", "fen"}},
+	"portuguese": {{"ões", "ão"}, {"oes", "ao"}, {"ães", "ão"},
+		{"ais", "al"}, {"éis", "el"}, {"óis", "ol"}, {"ns", "m"}},
+	"romanian": {{"ţi", "ti"}},
+	"spanish":  {{"z", "c"}},
 }
 
 // run emits the tokens of a run of characters in a script that has no spaces between words, or that attaches particles

@@ -61,9 +61,9 @@ type Index struct {
 	Signatures func(number uint64) *PhraseSignatures
 	// Title reads the title of a snippet's document. It is nil if the index has no titles.
 	Title func(number uint64) (string, error)
-	// Only and Filter, if not nil, limit the hits to some snippets. Only is a sorted list of distinct numbers, for small
-	// or sparse sets. If both are set, a hit must be in both. Neither changes the BM25 statistics, so a snippet has the
-	// same score with and without a filter.
+	// Only and Filter, if not nil, limit the hits to some snippets. Only is a sorted list of distinct numbers, for
+	// small or sparse sets. If both are set, a hit must be in both. Neither changes the BM25 statistics, so a snippet
+	// has the same score with and without a filter.
 	Only   []uint64
 	Filter *bitset.Set
 	// AlwaysScored are the sorted numbers of snippets that are reported however low their score is, provided that they

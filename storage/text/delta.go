@@ -252,13 +252,8 @@ func (r *DeltaRange) Postings(term string, arena *Arena) (PostingList, error) {
 		postings = append(postings, Posting{r.First + uint64(e.at), e.count, snippets[e.at].length})
 	}
 	// Finding the owners' snippets takes a pass over the range, which only a common term justifies.
-	if r.owners != nil && r.owned == nil && len(entries) > int(to-from)/8 {
-		r.owned = []uint32{}
-		for at, s := range snippets[from:to] {
-			if r.owners.Has(s.owner) {
-				r.owned = append(r.owned, from+uint32(at))
-			}
-		}
+	if r.owners != nil && r.owned == nil && len(entries) > int(to-from)/32 {
+		r.owned = ownedBy(r.owners, snippets[:to], from)
 	}
 	if r.owned != nil && len(entries) > seekCost*len(r.owned) {
 		for _, at := range r.owned {
@@ -275,6 +270,22 @@ func (r *DeltaRange) Postings(term string, arena *Arena) (PostingList, error) {
 	}
 	arena.Scratch = postings
 	return arena.List(postings), nil
+}
+
+// ownedBy returns the indexes of the owners' snippets, from an index on. The result is never nil.
+func ownedBy(owners *Owners, snippets []snippet, from uint32) []uint32 {
+	owned, list := make([]uint32, 0, 32), owners.List()
+	if len(list) == 0 {
+		return owned
+	}
+	lowest, width := list[0], list[len(list)-1]-list[0]
+	for at := int(from); at < len(snippets); at++ {
+		// With a single owner, the range check rejects all other snippets.
+		if owner := snippets[at].owner; owner-lowest <= width && owners.Has(owner) {
+			owned = append(owned, uint32(at))
+		}
+	}
+	return owned
 }
 
 // seekCost is how many entries can be scanned in the time of one seek.

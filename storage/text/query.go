@@ -205,7 +205,8 @@ func (p *parser) word(c Clause, s string, sign int) {
 	switch {
 	case len(plain) == 1 && s[last:] == "*":
 		c.Prefix = true
-		c.Terms, c.Unaccented = []string{p.prefix(s[:last], plain[0])}, append(slices.Clip(p.unaccented[plain[0]]), plain[0])
+		c.Terms = []string{p.prefix(s[:last], plain[0])}
+		c.Unaccented = append(slices.Clip(p.unaccented[plain[0]]), plain[0])
 		p.put(c)
 		return
 	case sign == 0:

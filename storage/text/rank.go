@@ -33,7 +33,7 @@ const (
 	maxPendingCandidates = 1 << 16
 )
 
-// ranker is the state of the ranking. All but its query is reused by later searches.
+// ranker is the state of the ranking. Later searches reuse its buffers.
 type ranker struct {
 	rankerQuery
 
@@ -355,7 +355,8 @@ func (r *ranker) accumulate(c *cursor) {
 // term's postings. So a snippet with several terms is collected once.
 func (r *ranker) collect(candidates []candidate, c *cursor, least float32) []candidate {
 	// Positive floats are ordered like their bits. Comparing integers lets the loop compile without a branch.
-	leastBits, n, accumulators := math.Float32bits(max(least, math.SmallestNonzeroFloat32)), len(candidates), &r.accumulators
+	leastBits := math.Float32bits(max(least, math.SmallestNonzeroFloat32))
+	n, accumulators := len(candidates), &r.accumulators
 	candidates = slices.Grow(candidates, len(c.postings))[:n+len(c.postings)]
 	for _, p := range c.postings {
 		estimate := accumulators[p.at%blockSize]
@@ -417,7 +418,7 @@ func (r *ranker) complete(block *pendingBlock, candidates []candidate, dense []*
 	}
 }
 
-// reaching keeps the candidates whose estimates are at least least.
+// reaching keeps the candidates whose estimates have reached least.
 func reaching(candidates []candidate, least float32) []candidate {
 	leastBits, n := math.Float32bits(max(least, 0)), 0
 	for _, c := range candidates {

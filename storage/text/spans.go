@@ -12,7 +12,7 @@ type OwnerSpan struct {
 	First, Last uint32
 	// Chunks are the values of consecutive chunks, concatenated.
 	Chunks []byte
-	// skips is a skip list, sorted by owner. It is empty until AddSkips.
+	// skips is a skip list, sorted by owner. It is nil until AddSkips.
 	skips []skip
 }
 
@@ -58,6 +58,12 @@ func FirstOwner(chunk []byte) (uint32, error) {
 	return owner, nil
 }
 
+// NeedsSkips reports whether AddSkips would speed up AppendPostings.
+func (s *OwnerSpan) NeedsSkips() bool {
+	const leastBytes = 5 * skipInterval // an owner takes about 5 bytes at least
+	return s.skips == nil && len(s.Chunks) > leastBytes
+}
+
 // AddSkips builds the skip list, so that AppendPostings needn't scan the span from its start.
 func (s *OwnerSpan) AddSkips() error {
 	var buffer [256]skip
@@ -72,7 +78,7 @@ func (s *OwnerSpan) AddSkips() error {
 		}
 		previous, rest = owner, next
 	}
-	s.skips = append([]skip(nil), skips...)
+	s.skips = append([]skip{}, skips...)
 	return nil
 }
 

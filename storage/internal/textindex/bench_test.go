@@ -78,7 +78,10 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 	search := func(i int) {
 		i %= len(s.queries)
 		if s.cold {
-			f.postings = newPostingsCache(f.postings.limit)
+			for _, part := range f.postings.parts {
+				clear(part.terms)
+			}
+			f.postings.bytes = 0
 		}
 		var owners []snippet.Owner
 		if s.owner != nil {
@@ -92,7 +95,7 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 			}
 		}))
 	}
-	for i := range s.queries {
+	for i := range 2 * len(s.queries) { // cached spans get their skip lists in the second round
 		search(i)
 	}
 	b.ReportAllocs()

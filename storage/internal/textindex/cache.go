@@ -119,7 +119,7 @@ func (p *partCache) putList(term string, list text.PostingList, to uint64) {
 	p.replace(term, e)
 }
 
-// putSpan adds a span to the entry of a term.
+// putSpan adds a span to the entry of a term. It replaces the spans that it contains or equals.
 func (p *partCache) putSpan(term string, span text.OwnerSpan) {
 	e := &cacheEntry{}
 	e.spans = e.inline[:0]
@@ -128,7 +128,8 @@ func (p *partCache) putSpan(term string, span text.OwnerSpan) {
 	at := 0
 	if old := p.terms[term]; old != nil {
 		for _, other := range old.spans {
-			if other.First <= span.First && other.Last >= span.Last {
+			equal := other.First == span.First && other.Last == span.Last
+			if !equal && other.First <= span.First && other.Last >= span.Last {
 				return // another search was faster
 			}
 			if other.First < span.First {

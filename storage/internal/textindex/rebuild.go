@@ -75,7 +75,9 @@ type rebuilding struct {
 
 // newRebuild starts a new index, which commits update from now on, and opens a view of the texts committed so far. It
 // returns nil if the collection was deleted.
-func (w *Indexes) newRebuild(ctx context.Context, id uint32, c *collectionIndexes, analyzer string) (*rebuilding, error) {
+func (w *Indexes) newRebuild(
+	ctx context.Context, id uint32, c *collectionIndexes, analyzer string,
+) (*rebuilding, error) {
 	_, release := w.db.Hold()
 	defer release()
 	v, err := w.db.View()

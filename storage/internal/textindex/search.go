@@ -276,8 +276,11 @@ func (p *segmentPart) appendOwners(list []text.Posting, term string, cached *cac
 		var span text.OwnerSpan
 		var err error
 		if len(spans) > 0 && spans[0].First <= owners[0] {
-			span = spans[0]
-		} else if span, err = p.loadSpan(term, owners, several); err != nil {
+			span, err = p.withSkips(term, spans[0])
+		} else if span, err = p.readSpan(term, owners, several); err == nil && p.cache.admits() {
+			p.cache.putSpan(term, span)
+		}
+		if err != nil {
 			return list, err
 		}
 		n := sort.Search(len(owners), func(i int) bool { return owners[i] > span.Last })
@@ -289,11 +292,11 @@ func (p *segmentPart) appendOwners(list []text.Posting, term string, cached *cac
 	return list, nil
 }
 
-// loadSpan reads a span that covers at least the first of the sorted owners, and offers it to the cache. several says
-// that the term is known to have several chunks.
-func (p *segmentPart) loadSpan(term string, owners []uint32, several bool) (span text.OwnerSpan, err error) {
-	if span, err = p.readSpan(term, owners, several); err != nil || !p.cache.admits() {
-		return span, err
+// withSkips returns a cached span with its skip list. The skip list is built on the second use of the span, so that a
+// cold search doesn't pay for it.
+func (p *segmentPart) withSkips(term string, span text.OwnerSpan) (text.OwnerSpan, error) {
+	if !span.NeedsSkips() {
+		return span, nil
 	}
 	if err := span.AddSkips(); err != nil {
 		return span, corrupt(err)
@@ -305,6 +308,8 @@ func (p *segmentPart) loadSpan(term string, owners []uint32, several bool) (span
 // fewOwners is the largest number of owners for which a search seeks to each. For more, it scans the term's chunks.
 const fewOwners = 16
 
+// readSpan reads a span that covers at least the first of the sorted owners. several says that the term is known to
+// have several chunks.
 func (p *segmentPart) readSpan(term string, owners []uint32, several bool) (span text.OwnerSpan, err error) {
 	if !several {
 		chunk, only, err := p.lastChunk(term)

@@ -126,9 +126,9 @@ func TestEveryOwnerFindsAllItsPostings(t *testing.T) {
 	for _, owner := range o.owners {
 		want[owner]++
 	}
-	warm := o.postings
+	cold, warm := newPostingsCache(0), o.postings
 	for _, owner := range o.r.Perm(smallOwners + 1) {
-		for _, o.postings = range []*postingsCache{newPostingsCache(0), warm} {
+		for _, o.postings = range []*postingsCache{cold, warm} {
 			if got := o.termFrequencies([]snippet.Owner{numberedOwner(owner)}, "all"); len(got) != want[owner] {
 				t.Fatalf("owner %d has %d postings, want %d", owner, len(got), want[owner])
 			}

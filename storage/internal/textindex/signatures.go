@@ -154,7 +154,8 @@ func (w *Indexes) buildSignatureBlock(ctx context.Context, request signatureRequ
 	if old != nil && (old.complete || !request.bySearch) {
 		return nil
 	}
-	if w.signatureBytes(false) >= w.signatureLimit && (!request.bySearch || w.signatureBytes(true) >= w.signatureLimit) {
+	if w.signatureBytes(false) >= w.signatureLimit &&
+		(!request.bySearch || w.signatureBytes(true) >= w.signatureLimit) {
 		return nil
 	}
 	cache.mu.Lock()
