@@ -20,8 +20,9 @@ import (
 //	n bytes  place: the last document's id, or its time and ordinal (16 bytes, as in the key)
 //	4 bytes  CRC-32C of all before, big-endian
 //
-// A list over several shards has the collection 0, because each has another id for it, and its cursors end with a dot
-// and the name of a shard. Either kind of list takes those of the other, because shards join while clients read.
+// In a listing over several shards, the binding has 0 for the collection, because each shard has its own id for it, and
+// the cursor ends with a dot and the name of a shard. A listing of one shard accepts the cursors of a listing of several,
+// and the reverse, because shards join and leave while clients read.
 const (
 	cursorVersion = 1
 	cursorBinding = 8
@@ -75,9 +76,10 @@ func decodeCursor(coll uint32, q *snippet.ListQuery) ([]byte, error) {
 	bad := func(reason string) ([]byte, error) {
 		return nil, &snippet.FieldError{Field: "cursor", Reason: reason}
 	}
-	text, _, ofShards := strings.Cut(q.Cursor, ".")
-	checked := ofShards || coll != 0 // else the id that it was made with isn't known
-	if ofShards {
+	text, _, sharded := strings.Cut(q.Cursor, ".")
+	// A listing of several shards can't check the binding of a cursor from one shard: it lacks that collection id.
+	checked := sharded || coll != 0
+	if sharded {
 		coll = 0
 	}
 	if len(text) > maxCursorText {
@@ -117,14 +119,9 @@ func (v *View) CursorPlace(coll uint32, q snippet.ListQuery) (*snippet.Document,
 	if err != nil {
 		return nil, err
 	}
-	return documentAt(q.Order, place), nil
-}
-
-// documentAt returns a document that has nothing but a place in a listing.
-func documentAt(order snippet.Order, place []byte) *snippet.Document {
-	if byID(order) {
-		return &snippet.Document{ID: string(place)}
+	if byID(q.Order) {
+		return &snippet.Document{ID: string(place)}, nil
 	}
 	ms := int64(binary.BigEndian.Uint64(place) ^ (1 << 63))
-	return &snippet.Document{CreatedMs: ms, UpdatedMs: ms, Ordinal: binary.BigEndian.Uint64(place[8:])}
+	return &snippet.Document{CreatedMs: ms, UpdatedMs: ms, Ordinal: binary.BigEndian.Uint64(place[8:])}, nil
 }

@@ -74,7 +74,7 @@ const (
 	listUpdated      = 'u' // all documents by time of the last change
 	listField        = 'm' // all documents by the values of their metadata
 	listExpires      = 'x' // documents that expire, by that time
-	listIDEntry      = 's' // where documents are, by id: only with several shards
+	listIDEntry      = 's' // the id index: only with several shards
 )
 
 // Keys of single rows. They must not be modified or appended to.

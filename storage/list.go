@@ -63,8 +63,6 @@ type listing struct {
 	coll     uint32
 	q        snippet.ListQuery
 	selector *snippet.Selector
-	// after has the place at which the previous page ended; nil on the first page.
-	after  *snippet.Document
 	cf     int
 	prefix []byte // of the keys of the scanned rows
 	lo, hi []byte
@@ -121,7 +119,6 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 	if len(place) == 0 {
 		return l, nil
 	}
-	l.after = documentAt(q.Order, place)
 	last := append(bytes.Clone(l.prefix), place...)
 	if l.flags&scanReverse != 0 {
 		l.hi = last // not included
@@ -131,19 +128,22 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 	return l, nil
 }
 
-// page reads the page.
+// page reads the page. It begins with a scan, which is the quickest way for a filter that keeps many documents. If the
+// filter keeps few, it goes on with the matches of an index.
 func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error) {
 	// The scan of a listing by the time of the last change begins and ends at the bounds of that time.
 	byUpdated := l.q.Order == snippet.ByUpdated || l.q.Order == snippet.ByUpdatedDesc
-	if l.q.Filter == nil && (byUpdated || !l.selector.Updated.Bounded()) {
-		return l.scan(ctx, s)
+	indexable := l.q.Filter != nil || !byUpdated && l.selector.Updated.Bounded()
+	p := l.newPager(ctx)
+	if done, err := p.scan(ctx, s, indexable); done || err != nil {
+		return &p.page, err
 	}
 	matches, err := s.matches(ctx, l.coll, l.selector)
 	if err != nil {
 		return nil, fmt.Errorf("storage: list documents: %w", err)
 	}
 	if matches != nil {
-		return l.pageOfMatches(ctx, s, matches)
+		return &p.page, p.offerMatches(ctx, s, matches)
 	}
 	ids, err := s.candidateIDs(ctx, l.coll, l.selector, fewDocuments)
 	if err != nil {
@@ -152,7 +152,9 @@ func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error
 	if ids != nil {
 		return l.pageOfIDs(ctx, s, ids)
 	}
-	return l.scan(ctx, s)
+	p = l.newPager(ctx)
+	_, err = p.scan(ctx, s, false)
+	return &p.page, err
 }
 
 // pager fills a page with documents that come in the order of the listing.
@@ -201,45 +203,53 @@ func (p *pager) offer(ctx context.Context, d *snippet.Document) error {
 	return nil
 }
 
-// scan reads the page by scanning the listing.
-func (l *listing) scan(ctx context.Context, s session) (_ *snippet.ListPage, err error) {
-	p := l.newPager(ctx)
-	for key, value := range s.rows(ctx, l.cf, l.lo, l.hi, l.flags, &err) {
+// A scan that may give up does so when more documents have not matched than missesAtFirst, plus missesPerMatch for each
+// that has.
+const (
+	missesAtFirst  = 24
+	missesPerMatch = 8
+)
+
+// scan fills the page by scanning the listing. done is false if it has given up.
+func (p *pager) scan(ctx context.Context, s session, mayGiveUp bool) (done bool, err error) {
+	for key, value := range s.rows(ctx, p.cf, p.lo, p.hi, p.flags, &err) {
+		if mayGiveUp && p.missed > missesAtFirst+missesPerMatch*len(p.page.Documents) {
+			return false, nil
+		}
 		if p.ends() {
 			break
 		}
-		d, err := l.document(s, key[len(l.prefix):], value)
+		d, err := p.document(s, key[len(p.prefix):], value)
 		if err == nil {
 			err = p.offer(ctx, d)
 		}
 		if err != nil {
-			return nil, err
+			return false, err
 		}
 	}
-	return &p.page, err
+	return true, err
 }
 
-// pageOfMatches returns the same page as a scan, from the matches of the filter index.
-func (l *listing) pageOfMatches(ctx context.Context, s session, m *docindex.Matches) (*snippet.ListPage, error) {
-	p := l.newPager(ctx)
+// offerMatches fills the rest of the page, behind the last document of a scan, from the matches of the filter index.
+func (p *pager) offerMatches(ctx context.Context, s session, m *docindex.Matches) error {
 	// One more than the limit shows whether there is another page. Undecided documents may not match, and then more
 	// are needed.
-	for after, want := l.after, l.q.Limit+1; ; after, want = p.last, 4*want {
-		ids := m.Page(l.q.Order, after, want)
+	for want := p.q.Limit + 1; ; want *= 4 {
+		ids := m.Page(p.q.Order, p.last, want)
 		for _, id := range ids {
 			if p.ends() {
-				return &p.page, nil
+				return nil
 			}
-			d, err := s.listedDocument(l.coll, id)
+			d, err := s.listedDocument(p.coll, id)
 			if err == nil {
 				err = p.offer(ctx, d)
 			}
 			if err != nil {
-				return nil, err
+				return err
 			}
 		}
 		if len(ids) < want {
-			return &p.page, nil
+			return nil
 		}
 	}
 }

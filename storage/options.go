@@ -72,7 +72,8 @@ type Options struct {
 	// ProfileSource, MemorySource and VectorSource say the same for Profile, MemoryBytes and
 	// VectorBytes.
 	ProfileSource, MemorySource, VectorSource string
-	// DiskLowBytes is the free disk space below which writes are refused. Files that only save time leave twice as much.
+	// DiskLowBytes is the free disk space below which writes are refused. Cache files are written only while
+	// twice as much is free.
 	DiskLowBytes int64
 	// Logger gets slow and rare events; nil discards them.
 	Logger *slog.Logger

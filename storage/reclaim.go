@@ -14,20 +14,20 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file gives the space of deleted data back. RocksDB does that only when new writes make it compact, and a node
-// that has given data away, or whose disk is low, may get none.
+// This file reclaims the disk space of deleted data by manual compactions. On its own, RocksDB compacts only when new
+// writes fill its levels, and a node that has moved data to another shard, or whose disk is low, may get no new writes.
 
 const (
-	// wasteShare is how much of the files may be of deleted data: one part in five. Levels that RocksDB keeps in shape
-	// have half of that.
+	// wasteShare is the share of the files that deleted data (waste) may take before they are compacted: one part in
+	// five. Leveled compaction under steady writes leaves about one part in ten.
 	wasteShare = 5
-	// urgency is how many times less waste is worth a compaction when the disk is nearly low.
+	// urgency is the factor by which that threshold drops when the disk is close to its low-water mark.
 	urgency = 10
 )
 
-// Reclaim compacts the live database if much of its files is of deleted data, which may take long. snapshot is the size
-// of the newest one. again says that the next one should be taken, also after an error: it has links to files that the
-// database needs no more.
+// Reclaim compacts the live database if deleted data takes much of its files. That may take minutes. snapshot is the
+// size of the newest Raft snapshot in bytes. again tells the caller to take a new snapshot, even after an error, because
+// the old one has hard links to files that the database no longer needs.
 func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err error) {
 	db, release := st.DB()
 	defer release()
@@ -59,19 +59,19 @@ func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err 
 	return true, nil
 }
 
-// worth reports whether so much waste in files of a size is worth removing.
-func (db *DB) worth(waste, of uint64) bool {
+// worth reports whether waste bytes of deleted data, in files of total bytes, justify a compaction.
+func (db *DB) worth(waste, total uint64) bool {
 	if spare, err := db.opts.spareBytes(db.dir); err == nil && spare < 0 {
 		waste *= urgency
 	}
 	least := db.limits.leastWaste
-	if mark := db.opts.DiskLowBytes; mark > 0 { // on a small disk, less counts
+	if mark := db.opts.DiskLowBytes; mark > 0 { // on a small disk, less waste matters
 		least = min(least, uint64(mark)/2)
 	}
-	return waste >= of/wasteShare && waste >= least
+	return waste >= total/wasteShare && waste >= least
 }
 
-// room returns how much a compaction may write without bringing the node near to refusing log entries.
+// room returns the bytes that a compaction may write. It leaves half of the low-water mark for the Raft log.
 func (db *DB) room() int64 {
 	free, _ := freeBytes(db.dir) // 0 if it isn't known
 	return free - db.opts.DiskLowBytes/2
@@ -81,8 +81,8 @@ func (db *DB) fileBytes(cf int) uint64 {
 	return db.familyProperty(cf, "live-sst-files-size") + db.familyProperty(cf, "live-blob-file-size")
 }
 
-// waste estimates which share of the files of documents, texts and vectors is of deleted ones, from how many more rows
-// RocksDB has than the collections. The other families grow with these.
+// waste estimates the share of deleted data in the files of documents, texts and vectors. It compares the number of rows
+// that RocksDB has with the number that the collections count. The other column families grow in proportion to these.
 func (db *DB) waste() (share float64, err error) {
 	colls, err := db.collections()
 	if err != nil {
@@ -94,16 +94,16 @@ func (db *DB) waste() (share float64, err error) {
 		alive[cfText] += c.Snippets
 		alive[cfVectors] += c.Embedded
 	}
-	var waste, of uint64
+	var waste, total uint64
 	for cf, alive := range alive {
 		bytes := db.fileBytes(cf)
 		known := min(bytes, db.familyProperty(cf, "live-blob-file-garbage-size"))
-		waste, of = waste+known, of+bytes
+		waste, total = waste+known, total+bytes
 		if rows := db.rows(cf); rows > alive {
 			waste += uint64(float64(bytes-known) * float64(rows-alive) / float64(rows))
 		}
 	}
-	return float64(waste) / float64(max(of, 1)), nil
+	return float64(waste) / float64(max(total, 1)), nil
 }
 
 // collections returns all collections of the present state.
@@ -118,7 +118,8 @@ func (db *DB) collections() ([]snippet.Collection, error) {
 
 var tableCounts = regexp.MustCompile(`# entries=(\d+); # deletions=(\d+);`)
 
-// rows returns how many rows a family has in files and memtables, also those that were replaced or deleted.
+// rows returns the number of rows in the files and memtables of a column family, including replaced and deleted rows
+// but not tombstones.
 func (db *DB) rows(cf int) uint64 {
 	var entries, deletions uint64
 	tables := db.n.db.GetPropertyCF("rocksdb.aggregated-table-properties", db.n.families[cf].h)
@@ -133,13 +134,14 @@ func (db *DB) rows(cf int) uint64 {
 	return entries - min(entries, deletions)
 }
 
-// compactAll compacts each family, and then copies the vectors out of blob files with much waste. RocksDB leaves those
-// out when it looks for room, so only the oldest files are taken for which there is enough.
+// compactAll compacts each column family, and then garbage-collects the blob files of the vectors. RocksDB's check for
+// free space before a compaction ignores blob files, so only as many of the oldest ones are rewritten as there is room
+// for.
 func (db *DB) compactAll() (first error) {
 	compact := func(cf int, blobs float64) {
 		var text *C.char
 		C.snip_compact(db.n.rocks(), db.n.cf(cf), C.double(blobs), &text)
-		if err := cError(text); first == nil { // if one is too large for the room, the others may make some
+		if err := cError(text); first == nil { // go on: compacting the other families may free space for this one
 			first = err
 		}
 	}
@@ -148,13 +150,14 @@ func (db *DB) compactAll() (first error) {
 	}
 	blobs := db.familyProperty(cfVectors, "live-blob-file-size")
 	waste := db.familyProperty(cfVectors, "live-blob-file-garbage-size")
-	if room := db.room(); room > 0 && db.worth(2*waste, blobs) { // or the next few deletions would start it all again
+	// With half the usual threshold, because otherwise the next few deletions would start all compactions again.
+	if room := db.room(); room > 0 && db.worth(2*waste, blobs) {
 		compact(cfVectors, min(1, float64(room)/2/float64(blobs)))
 	}
 	return first
 }
 
-// watchCompaction cancels compactions on request once they may not go on, until stop is called.
+// watchCompaction polls goOn until stop is called, and cancels manual compactions when goOn returns false.
 func (db *DB) watchCompaction(goOn func() bool) (stop func()) {
 	done, cancelled := make(chan struct{}), make(chan bool)
 	go func() {

@@ -9,19 +9,20 @@ import (
 	"github.com/linxGnu/grocksdb"
 )
 
-// This file removes the files of deleted collections without a compaction, for which RocksDB wants as much room as they
-// take.
+// This file deletes the SST files of deleted collections directly. A compaction would drop them too, but RocksDB starts
+// one only if there is as much free space as its input files take.
 
 const (
-	// lastLevel has nine tenths of the data. No older row can show again when one of its files goes.
+	// lastLevel has nine tenths of the data. Deleting a file there can't uncover an older version of a row.
 	lastLevel = Levels - 1
-	// viewPatience is how long views from before the deletion may take to end.
-	viewPatience = 3 * time.Second
+	// oldViewsTimeout is how long to wait for views that may still read a deleted collection.
+	oldViewsTimeout = 3 * time.Second
 )
 
 // removeDeadFiles removes the files that have nothing but rows of a deleted collection.
 func (db *DB) removeDeadFiles(ctx context.Context) error {
-	// The files come first. A collection with rows in one was created before the view, and ids are never used again.
+	// List the files before the collections. A collection with rows in a listed file was then created before the
+	// collections are read, so if it is missing there, it has been deleted, and its id is never reused.
 	files := db.n.db.GetLiveFilesMetaData()
 	colls, err := db.collections()
 	if err != nil {
@@ -38,17 +39,17 @@ func (db *DB) removeDeadFiles(ctx context.Context) error {
 	if len(files) == 0 || !db.viewsEnd(ctx) {
 		return nil
 	}
-	if err := db.n.flush(); err != nil { // so that no loss of power takes the deletion back
+	if err := db.n.flush(); err != nil { // so that a power failure can't undo the deletion of the collection
 		return err
 	}
 	for _, f := range files {
-		db.n.db.DeleteFile(f.Name) // RocksDB keeps one that it compacts, or has compacted
+		db.n.db.DeleteFile(f.Name) // does nothing if the file is being compacted, or is gone
 	}
 	return nil
 }
 
-// onlyCollection returns the collection of all rows in a file of the last level. Files of vectors are left out: they
-// are small, and only a compaction tells the blob files what is gone.
+// onlyCollection returns the collection to which all rows of a file belong, if the file is in the last level. It ignores
+// the SST files of vectors: they are small, and only a compaction accounts their blobs as garbage.
 func onlyCollection(f *grocksdb.LiveFileMetadata) (id uint32, ok bool) {
 	switch slices.Index(familyNames[:], f.ColumnFamilyName) {
 	case cfDocs, cfListing, cfSnippetMeta, cfText, cfWords:
@@ -62,9 +63,9 @@ func onlyCollection(f *grocksdb.LiveFileMetadata) (id uint32, ok bool) {
 	return id, id == binary.BigEndian.Uint32(f.LargestKey)
 }
 
-// viewsEnd waits until no view shows an older state than the present one, and reports whether that came in time.
+// viewsEnd waits until all views of older states are closed. It returns false after oldViewsTimeout.
 func (db *DB) viewsEnd(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, viewPatience)
+	ctx, cancel := context.WithTimeout(ctx, oldViewsTimeout)
 	defer cancel()
 	newest := db.n.db.GetLatestSequenceNumber()
 	for {
@@ -74,7 +75,7 @@ func (db *DB) viewsEnd(ctx context.Context) bool {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-time.After(viewPatience / 100):
+		case <-time.After(oldViewsTimeout / 100):
 		}
 	}
 }

@@ -468,12 +468,12 @@ func (st *Store) Close() error {
 	return errors.Join(wrapClose(st.dir, err), st.waitRetired())
 }
 
-// manyUnflushed is from how many bytes on memtables are flushed before the database is closed.
+// manyUnflushed is the size of the memtables, in bytes, from which they are flushed before the database is closed.
 const manyUnflushed = 8 << 20
 
-// flushLast begins to flush large memtables, if there is room on the disk. Otherwise the next start would have to
-// replay them from the write-ahead log, which takes several times as long. DB.Close waits for it, but no longer than
-// for readers: a slow disk may need minutes, and the process would be killed.
+// flushLast starts to flush large memtables, if there is room on the disk. Otherwise the next start would have to replay
+// them from the write-ahead log, which takes several times as long. DB.Close waits for the flush only up to its timeout
+// for readers, because a slow disk may need minutes, and a supervisor would kill the process meanwhile.
 func (st *Store) flushLast(db *DB) {
 	unflushed := db.Unflushed()
 	if free, err := freeBytes(db.dir); unflushed < manyUnflushed || err != nil || uint64(free) < 4*unflushed ||
