@@ -63,10 +63,10 @@ type listing struct {
 	coll     uint32
 	q        snippet.ListQuery
 	selector *snippet.Selector
-	cf     int
-	prefix []byte // of the keys of the scanned rows
-	lo, hi []byte
-	flags  int
+	cf       int
+	prefix   []byte // of the keys of the scanned rows
+	lo, hi   []byte
+	flags    int
 }
 
 // newListing checks the query and chooses the rows to scan.

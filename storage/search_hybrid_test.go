@@ -8,7 +8,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A hybrid search finds what only one side knows. Each note has the cosine of its vector and the question's, or NaN if it
+// A hybrid search finds what only one side knows. Each note has the cosine of its vector and the query's, or NaN if it
 // has no vector yet.
 func TestHybridSearchFollowsTheSideThatKnows(t *testing.T) {
 	type note struct {
@@ -16,8 +16,8 @@ func TestHybridSearchFollowsTheSideThatKnows(t *testing.T) {
 		cosine float64
 	}
 	for _, test := range []struct {
-		what, question string
-		notes          []note
+		what, query string
+		notes       []note
 	}{
 		{"a note just written, by its only rare word", "where is the zylinder key?", []note{
 			{"Zylinder: second drawer", math.NaN()},
@@ -26,7 +26,7 @@ func TestHybridSearchFollowsTheSideThatKnows(t *testing.T) {
 			{"The car key has a new battery", 0.3},
 			{"The drawer is stuck", 0.1},
 		}},
-		{"a question whose only telling word is in no note", "when is the departure?", []note{
+		{"a query whose only telling word is in no note", "when is the departure?", []note{
 			{"Our train leaves at nine", 0.5},
 			{"When the kettle whistles, the water is hot", 0.15},
 			{"Coffee: third shelf", 0.05},
@@ -57,7 +57,7 @@ func TestHybridSearchFollowsTheSideThatKnows(t *testing.T) {
 			}
 			must(t, b.PutCollection(c))
 		})
-		q := snippet.Search{Mode: "hybrid", Text: test.question, Vector: snippet.VectorOf([]float32{1, 0})}
+		q := snippet.Search{Mode: "hybrid", Text: test.query, Vector: snippet.VectorOf([]float32{1, 0})}
 		must(t, q.Normalize())
 		r, _, err := db.search(context.Background(), "c", &q)
 		must(t, err)

@@ -173,7 +173,7 @@ func TestSearchAfterTheDimensionChanged(t *testing.T) {
 }
 
 // A search keeps documents by id, by the time of their last change and by metadata. If a filter names a field
-// that no searched document has, the answer says so.
+// that no searched document has, the result says so.
 func TestSearchesKeepSomeDocuments(t *testing.T) {
 	db := openDB(t, t.TempDir(), small())
 	commit(t, db, func(b *Batch) {

@@ -58,7 +58,7 @@ const (
 const (
 	// An entry is ready, but not handed to Raft. The client gets an unknown outcome.
 	ProposeBefore Name = "propose.before"
-	// The entry is applied, and the client has no answer. A retry with the same key gets the first one.
+	// The entry is applied, and the client has no response. A retry with the same key gets the stored result.
 	ProposeAnswer Name = "propose.answer"
 	// A new leader has not proposed its Tick. The next leader does.
 	TickBefore Name = "tick.before"
@@ -94,7 +94,7 @@ const (
 const (
 	// Entries are in the write batch, and nothing is written. They are applied again.
 	CommitBefore Name = "fsm.commit.before"
-	// The batch is written, but not published, and nobody has an answer. The entries are delivered again and skipped.
+	// The batch is written, but not published, and no client has a response. The entries are delivered again and skipped.
 	CommitAfter Name = "fsm.commit.after"
 	// A Tick is in the batch.
 	ApplyTick Name = "fsm.tick"

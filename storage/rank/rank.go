@@ -1,5 +1,5 @@
-// Package rank sorts the hits of a search: it selects the best, combines two lists into one, and
-// diversifies the result.
+// Package rank orders the hits of a search: top-k selection, fusion of the text and vector results, and maximal marginal
+// relevance.
 package rank
 
 import (
@@ -137,26 +137,28 @@ type Side struct {
 	Best []Scored
 	// Score returns the score of any snippet, or false if it has none.
 	Score func(number uint64) (float64, bool)
-	// Floor is the score that says nothing, for the relative fusion.
+	// Floor is the score that the relative fusion maps to zero.
 	Floor float64
-	// Trust is how much the list counts in the relative fusion.
+	// Trust is the weight of the list in the relative fusion, which depends on the query.
 	Trust float64
 }
 
-// TrustText returns the trust in a list of texts. best is by how much its best score exceeds the floor, highest the score
-// of a text that has the whole question any number of times, and snippets how many were searched.
+// TrustText returns the weight of the text results for one query. best is the margin of their best score over the floor,
+// highest is the upper bound of BM25 for the query, and snippets is the number of searched snippets.
 //
-// best/highest says how much of the question the text has: a question in other words shares only some common ones. And a
-// score of BM25 is the logarithm of odds, of which it takes about ln(snippets) to single out one snippet. The trust is half
-// of the geometric mean of the two: 0.4 to 0.6 made little difference.
+// It combines two signals. best/highest says how much of the query the best text contains; it is low for a paraphrase,
+// which shares only common words. And a BM25 score is a log-odds ratio, so best/ln(snippets) says whether the score is
+// enough to single out one snippet. The weight is half of the geometric mean of the two; the ranking is not sensitive to
+// that factor.
 func TrustText(best, highest float64, snippets uint64) float64 {
 	return best / math.Sqrt(highest*math.Log(1+2*float64(snippets))) / 2
 }
 
-// TrustVector returns the trust in a list of vectors, 0 to 1. perfect is the score of a vector that equals the question's.
+// TrustVector returns the weight of the vector results for one query, 0 to 1. best and last are the scores at both ends
+// of the results, and perfect is the score of a vector that equals the query's.
 //
-// Some models find everything similar, and if they know little about a question, its nearest vectors hardly differ. So the
-// trust is full only if the best score is nearer to the perfect one than to the last.
+// If a model knows little about a query, the scores of the nearest vectors hardly differ, however high they are. So the
+// weight is 1 only if the best score is closer to the perfect score than to the last one.
 func TrustVector(best, last, perfect float64) float64 {
 	if best-last >= perfect-best {
 		return 1
@@ -220,9 +222,9 @@ func part(weight float64, list int) float64 {
 //
 //	(1 − weight)·trust·share + weight·trust·share
 //
-// of the text and the vector, divided by the highest. A list gives its hits shares of one, in proportion to the squares
-// of their scores above the floor. So if a few of them stand out, these get much, and if all are alike, each gets little.
-// The share of a snippet without a vector is unknown, and supposed to be that of its text.
+// of the text and the vector, divided by the highest result. The shares of a list's hits sum to one, in proportion to the
+// squares of their scores above the floor. So a few hits that stand out get large shares, and hits that are all alike get
+// small ones. A snippet without a vector is assumed to have the same share by vector as by text.
 func relative(hits []Scored, text, vector Side, weight float64) {
 	byText, byVector := text.shares(), vector.shares()
 	highest := 0.0

@@ -55,7 +55,7 @@ func TestRelativeFusionFollowsTheSideThatKnows(t *testing.T) {
 		embedded     float64
 		want         uint64
 	}{
-		{"the words are common, and most of the question is in no text", []float64{0.4, 0.2, none, none},
+		{"the words are common, and most of the query is in no text", []float64{0.4, 0.2, none, none},
 			[]float64{0.3, 0.35, 0.6, 0.45}, 20, 1, 2},
 		{"only one text has the rare word, which the model doesn't know", []float64{none, 8, none, none, none, none, none, none},
 			[]float64{0.31, 0.26, 0.3, 0.28, 0.3, 0.27, 0.25, 0.3}, 18, 1, 1},

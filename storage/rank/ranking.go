@@ -8,16 +8,16 @@ import (
 
 // Source has the snippets that a search ranks.
 type Source interface {
-	// Match returns the best want hits of the text, or all if there are fewer; then all is true. near are hits of the
-	// vector: their scores by text are needed, too.
+	// Match returns the best want hits by text. If there are fewer, it returns all of them, and all is true. near are the
+	// hits by vector, whose text scores the fusion needs as well.
 	Match(want int, near []Scored) (best []Scored, all bool, err error)
-	// Near does the same for the vector.
+	// Near returns the best want hits by vector, in the same way.
 	Near(want int) (best []Scored, all bool, err error)
 	// TextScore and Similarity return the scores of a hit, or false if it has none.
 	TextScore(number uint64) (float64, bool)
 	Similarity(number uint64) (float64, bool)
 	Facts() Facts
-	// First returns the first want hits of a sorted list, after those with equal scores were sorted by document and index.
+	// First returns the first want hits of a sorted list, with ties broken by document id and index.
 	First(hits []Scored, want int) ([]Scored, error)
 	// Document returns the id of a hit's document.
 	Document(hit Scored) (string, error)
@@ -25,12 +25,11 @@ type Source interface {
 	Vector(hit Scored) (snippet.Vector, error)
 }
 
-// Facts are what the trust in a list follows from, besides its scores.
+// Facts are the statistics of a search that TrustText and TrustVector need besides the scores.
 type Facts struct {
 	// Snippets are searched, and Embedded of them have a vector.
 	Snippets, Embedded int64
-	// Highest is the score of a text that has the whole question any number of times, and Perfect that of a vector which
-	// equals the question's.
+	// Highest is the upper bound of BM25 for the query. Perfect is the score of a vector that equals the query's.
 	Highest, Perfect float64
 }
 
@@ -49,7 +48,8 @@ type Ranking struct {
 
 // Best returns at least the first want hits, or all if there are fewer.
 //
-// Their order doesn't depend on want, here and in everything that Best calls. So pages neither repeat nor skip a hit.
+// Invariant: the order of hits doesn't depend on want, here and in everything that Best calls. That is why pages neither
+// repeat nor skip a hit.
 func (r *Ranking) Best(want int) ([]Scored, error) {
 	if r.Search.Diversity > 0 {
 		want = (want + diverseBlock - 1) / diverseBlock * diverseBlock
@@ -86,10 +86,9 @@ func (r *Ranking) find(want int) (hits []Scored, all bool, err error) {
 	}
 }
 
-// hybrid joins the best fusedDepth hits of each side. The scores depend on how long the
-// two lists are, so this is the same whatever is wanted. If more hits are wanted, those
-// that ten times longer lists add follow, and so on. Scores within a list are 0 to 1, and
-// each time they are lowered by one more.
+// hybrid fuses the best fusedDepth hits of each side. Fused scores depend on the length of the two lists, so that length
+// must not depend on want. If more hits are wanted, lists of ten times the length are fused, and their new hits follow,
+// and so on. The scores of one round are 0 to 1, and each round lowers them by one more, which keeps the result sorted.
 func (r *Ranking) hybrid(want int) (hits []Scored, all bool, err error) {
 	seen := map[uint64]bool{}
 	lower := 0.0
@@ -114,7 +113,7 @@ func (r *Ranking) hybrid(want int) (hits []Scored, all bool, err error) {
 	}
 }
 
-// fused joins the best hits of each side.
+// fused fuses the best depth hits of each side.
 func (r *Ranking) fused(depth int) (hits []Scored, all bool, err error) {
 	near, allNear, err := r.Near(depth)
 	if err != nil {
@@ -134,7 +133,7 @@ func (r *Ranking) fused(depth int) (hits []Scored, all bool, err error) {
 	}
 	if len(near) > 0 {
 		byVector.Floor = near[len(near)-1].Score
-		// The fewer vectors there are, the larger are their shares.
+		// When only some snippets have a vector, their shares are larger than they would be among all. Compensate.
 		byVector.Trust = TrustVector(near[0].Score, byVector.Floor, facts.Perfect) *
 			float64(facts.Embedded) / float64(facts.Snippets)
 	}
