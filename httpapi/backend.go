@@ -79,6 +79,9 @@ type View interface {
 		[]snippet.Snippet, error)
 	// Documents returns a *snippet.FieldError on "cursor" for a bad cursor.
 	Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error)
+	// Count counts the documents that Documents would list, grouped by a metadata field unless groupBy is empty. It
+	// returns nil, nil if no index can tell; the caller then counts the pages of Documents.
+	Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error)
 	Close()
 }
 

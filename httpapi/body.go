@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"mime"
@@ -31,7 +32,7 @@ func (x *exchange) readBody() error {
 	}
 	reserve := length
 	if reserve < 0 { // unknown until it has been read
-		reserve = limit
+		reserve = cmp.Or(x.route.Body.Usual, limit)
 	}
 	free, err := x.reserveMemory(reserve)
 	if err != nil {
@@ -41,7 +42,17 @@ func (x *exchange) readBody() error {
 	if length > 0 {
 		buf.Grow(int(length) + bytes.MinRead)
 	}
-	n, err := buf.ReadFrom(http.MaxBytesReader(x.g.Writer, x.g.Request.Body, limit))
+	source := http.MaxBytesReader(x.g.Writer, x.g.Request.Body, limit)
+	_, err = buf.ReadFrom(io.LimitReader(source, reserve+1))
+	if err == nil && int64(buf.Len()) > reserve { // longer than usual
+		var freeRest func()
+		if freeRest, err = x.reserveMemory(limit - reserve); err == nil {
+			freeFirst := free
+			free = func() { freeFirst(); freeRest() }
+			_, err = buf.ReadFrom(source)
+		}
+	}
+	n := int64(buf.Len())
 	x.received += n
 	x.bodyRead = err == nil
 	switch {

@@ -3,7 +3,9 @@ package httpapi
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"maps"
 	"net/http"
+	"path"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -37,17 +39,23 @@ func (c *call) idempotency() *command.Idempotency {
 }
 
 // requestHash distinguishes a retry from a different request under the same key. The hash is stored with the key, so
-// its computation must never change.
+// its computation must never change. A body form has the hash of its query form.
 func (c *call) requestHash() []byte {
 	r := c.g.Request
-	query := r.URL.Query()
+	method, target, query, media := r.Method, r.URL.EscapedPath(), r.URL.Query(), c.mediaType()
+	if form := c.route.BodyForm; form != nil {
+		method, target, query = form.method, path.Join(path.Dir(target), form.segment), maps.Clone(c.params)
+		if len(c.body) == 0 {
+			media = ""
+		}
+	}
 	query.Del(wire.ParamTimeout) // these don't change what is written
 	query.Del(wire.ParamRedirect)
 	query.Del(wire.ParamWait)
 	h := sha256.New()
 	for _, part := range []string{
-		r.Method, r.URL.EscapedPath(), query.Encode(),
-		r.Header.Get("If-Match"), r.Header.Get("If-None-Match"), c.mediaType(),
+		method, target, query.Encode(),
+		r.Header.Get("If-Match"), r.Header.Get("If-None-Match"), media,
 	} {
 		// With the length before each part, different requests never hash the same bytes.
 		var length [8]byte

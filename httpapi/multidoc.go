@@ -148,7 +148,7 @@ func (c *call) selects(q snippet.ListQuery) bool {
 }
 
 // countDocuments counts the documents that match a filter and, with group_by, how many of them have each value of a
-// field. If half of the request's time is used up, it stops and marks the count as inexact.
+// field. Without the filter index it reads the documents, and the count is inexact if that takes too long.
 func countDocuments(c *call, v View) (*reply, error) {
 	query, err := c.filter()
 	if err != nil {
@@ -165,7 +165,11 @@ func countDocuments(c *call, v View) (*reply, error) {
 	if field == "" && !c.selects(query) && c.scope.IsZero() && coll.Expiring == 0 {
 		return &reply{status: http.StatusOK, body: wire.CountResult{Documents: int(coll.Documents), Exact: true}}, nil
 	}
-	count, exact, err := c.countPages(v, coll, query, field)
+	exact := true
+	count, err := v.Count(c.ctx(), coll.ID, query, field)
+	if err == nil && count == nil {
+		count, exact, err = c.countPages(v, coll, query, field)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -71,6 +71,26 @@ var operations = map[string]operation{
 	"GET /readyz":                                                    {status: []int{200, 503}, out: wire.Ready{}},
 	"GET /metrics":                                                   {status: []int{200}, out: "", media: "text/plain"},
 	"GET /openapi.json":                                              {status: []int{200}, out: json.RawMessage{}},
+	"POST /v1/collections/{collection}/list": {
+		status: []int{200}, in: wire.SelectionInput{}, out: wire.DocumentList{},
+		codes: "not_found invalid_field",
+	},
+	"POST /v1/collections/{collection}/count": {
+		status: []int{200}, in: wire.FilterInput{}, out: wire.CountResult{},
+		codes: "not_found limit_exceeded",
+	},
+	"POST /v1/collections/{collection}/export": {
+		status: []int{200}, in: wire.FilterInput{}, out: wire.DocumentInput{}, media: wire.TypeNDJSON,
+		codes: "not_found",
+	},
+	"POST /v1/collections/{collection}/patch": {
+		status: []int{200}, in: wire.FilteredPatch{}, out: wire.PatchDocumentsResult{},
+		codes: "not_found invalid_field",
+	},
+	"POST /v1/collections/{collection}/delete": {
+		status: []int{200}, in: wire.SelectionInput{}, out: wire.DeleteDocumentsResult{},
+		codes: "not_found invalid_field",
+	},
 	"POST /v1/cluster/shards/{shard}/drain": {
 		status: []int{204}, codes: "not_found membership_conflict",
 	},

@@ -100,6 +100,9 @@ func codesOf(r *route) []wire.Code {
 	for _, code := range strings.Fields(operations[key(r)].codes) {
 		codes = append(codes, wire.Code(code))
 	}
+	if slices.Contains(r.Params, wire.ParamFilter) {
+		codes = append(codes, wire.CodeQueryTooLong)
+	}
 	if r.Class != classHealth {
 		codes = append(codes, wire.CodeOverloaded)
 	}

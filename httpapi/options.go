@@ -10,9 +10,6 @@ import (
 )
 
 const (
-	// maxHeaderBytes bounds a request's header. The query of a read may have 1,000 ids, such
-	// as UUIDs.
-	maxHeaderBytes = 64 << 10
 	// readHeaderTimeout ends connections that never finish their header.
 	readHeaderTimeout = 5 * time.Second
 	// idleTimeout closes unused connections.
@@ -39,8 +36,11 @@ const (
 const (
 	maxCommandBody = 16 << 20
 	maxAdminBody   = 64 << 10
-	// maxSearchBody has room for a vector of the largest dimension, a long text and a filter.
-	maxSearchBody = 1 << 20
+	// maxSearchBody has room for all limits of a search at once, which take 4 MiB, even if every character is escaped
+	// as an encoder for ASCII does. It also bounds the body forms (bodyform.go).
+	maxSearchBody = 16 << 20
+	// usualSearchBody has room for a vector of the largest dimension, a long text and a filter.
+	usualSearchBody = 1 << 20
 	// maxImportLine bounds one line of an import. The stream has no bound.
 	maxImportLine = maxCommandBody
 )

@@ -27,6 +27,8 @@ type route struct {
 	// Params are the query parameters, without those that all routes of the kind have. A name that
 	// ends in "." is a prefix.
 	Params []string
+	// BodyForm is set if the route is the body form of another route.
+	BodyForm *bodyForm
 
 	// Conditional writes accept If-Match and If-None-Match.
 	Conditional bool
@@ -81,13 +83,15 @@ func (r *route) writes() bool { return r.Kind >= byProposal }
 // mayOnlyDelete reports whether the request may only free space. For a batch that is unknown until
 // its body is parsed.
 func (r *route) mayOnlyDelete() bool {
-	return r.Method == http.MethodDelete || strings.HasSuffix(r.Path, "/batch")
+	return r.Method == http.MethodDelete || r.BodyForm == deleteForm || strings.HasSuffix(r.Path, "/batch")
 }
 
 // body describes the body of a route's requests. The zero value means that there is none.
 type body struct {
-	Types    []string // media types
-	Max      int64    // bytes
+	Types []string // media types
+	Max   int64    // bytes
+	// Usual is the memory that a body of unknown length gets at first; 0: Max.
+	Usual    int64
 	Optional bool
 }
 
@@ -95,7 +99,7 @@ var (
 	smallJSON    = body{Types: []string{wire.TypeJSON}, Max: maxAdminBody}
 	optionalJSON = body{Types: []string{wire.TypeJSON}, Max: maxAdminBody, Optional: true}
 	commandJSON  = body{Types: []string{wire.TypeJSON}, Max: maxCommandBody}
-	searchJSON   = body{Types: []string{wire.TypeJSON}, Max: maxSearchBody}
+	searchJSON   = body{Types: []string{wire.TypeJSON}, Max: maxSearchBody, Usual: usualSearchBody}
 	jsonOrVector = body{Types: []string{wire.TypeJSON, wire.TypeVector}, Max: maxCommandBody}
 	importLines  = body{Types: []string{wire.TypeNDJSON}, Max: maxImportLine}
 )

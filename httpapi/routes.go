@@ -42,6 +42,17 @@ var routes = []route{
 	{Method: "POST", Path: "/v1/collections/:collection/import", Kind: byStream, Class: classBulk, Role: roleWrite, Stream: importDocuments, Body: importLines, Params: importParams},
 	{Method: "GET", Path: "/v1/collections/:collection/export", Kind: onAnyNode, Class: classBulk, Role: roleRead, Read: exportDocuments, Params: exportParams, Endless: true},
 
+	{Method: "POST", Path: "/v1/collections/:collection/list", Kind: onAnyNode, Class: classRead, Role: roleRead,
+		Read: listDocuments, Body: searchJSON, BodyForm: listForm, Params: shortParams(listParams)},
+	{Method: "POST", Path: "/v1/collections/:collection/count", Kind: onAnyNode, Class: classRead, Role: roleRead,
+		Read: countDocuments, Body: searchJSON, BodyForm: countForm, Params: shortParams(countParams)},
+	{Method: "POST", Path: "/v1/collections/:collection/export", Kind: onAnyNode, Class: classBulk, Role: roleRead,
+		Read: exportDocuments, Body: searchJSON, BodyForm: exportForm, Params: shortParams(exportParams), Endless: true},
+	{Method: "POST", Path: "/v1/collections/:collection/patch", Kind: byProposal, Class: classWrite, Role: roleWrite,
+		Serve: patchDocuments, Body: searchJSON, BodyForm: patchForm, Params: shortParams(filterParams)},
+	{Method: "POST", Path: "/v1/collections/:collection/delete", Kind: byProposal, Class: classWrite, Role: roleWrite,
+		Serve: deleteDocuments, Body: searchJSON, BodyForm: deleteForm, Params: shortParams(deleteParams)},
+
 	{Method: "GET", Path: "/v1/cluster/identity", Kind: onThisNode, Class: classAdmin, Role: roleNone, Serve: getIdentity},
 	{Method: "GET", Path: "/v1/cluster/status", Kind: onThisNode, Class: classAdmin, Role: roleRead, Whole: true, Serve: getStatus},
 	{Method: "GET", Path: "/v1/cluster/members", Kind: onThisNode, Class: classAdmin, Role: roleRead, Serve: getMembers},

@@ -135,12 +135,8 @@ func newSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		return nil, wrongField("ids", "is empty: leave it out to search all documents")
 	}
 	q.IDs = in.IDs
-	if in.UpdatedSince != nil {
-		q.UpdatedSince = new(documentTime(in.UpdatedSince.Time))
-	}
-	if in.UpdatedBefore != nil {
-		q.UpdatedBefore = new(documentTime(in.UpdatedBefore.Time))
-	}
+	q.UpdatedSince, q.UpdatedBefore = timeBound(in.UpdatedSince), timeBound(in.UpdatedBefore)
+	q.CreatedSince, q.CreatedBefore = timeBound(in.CreatedSince), timeBound(in.CreatedBefore)
 	if in.Limit != nil {
 		q.Limit = *in.Limit
 		if q.Limit == 0 { // to Normalize, 0 is the default
@@ -155,6 +151,14 @@ func newSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		return nil, err
 	}
 	return q, nil
+}
+
+// timeBound converts an optional bound on the times of documents.
+func timeBound(t *wire.Time) *int64 {
+	if t == nil {
+		return nil
+	}
+	return new(documentTime(t.Time))
 }
 
 // searchVector returns the vector of either form, or nil.

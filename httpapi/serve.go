@@ -52,6 +52,7 @@ func (x *exchange) handle() {
 // checks are what a request must pass before it takes a place, cheapest first.
 var checks = []func(*exchange) error{
 	(*exchange).admitConnection,
+	(*exchange).checkHeaderSize,
 	(*exchange).authenticate,
 	(*exchange).parseQuery,
 	(*exchange).checkTimeout,
@@ -103,7 +104,7 @@ func (x *exchange) serve() (*reply, error) {
 	case byStream:
 		return x.route.Stream(x)
 	}
-	if err := x.readBody(); err != nil {
+	if err := x.readInput(); err != nil {
 		return nil, err
 	}
 	if x.route.Read == nil {
@@ -133,7 +134,7 @@ func (x *exchange) write() (*reply, error) {
 	if err := x.admitWrite(); err != nil {
 		return nil, err
 	}
-	if err := x.readBody(); err != nil {
+	if err := x.readInput(); err != nil {
 		return nil, err
 	}
 	x.begun = x.route.Kind == bySteps

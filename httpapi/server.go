@@ -25,7 +25,9 @@ type Server struct {
 	http   *http.Server
 	// conns counts the open connections.
 	conns atomic.Int64
-	stop  context.CancelFunc
+	// longHeaders is the semaphore of headerConn.
+	longHeaders chan struct{}
+	stop        context.CancelFunc
 }
 
 // New builds a server. It starts nothing.
@@ -54,6 +56,7 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 	}}
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.router = s.newRouter()
+	s.longHeaders = make(chan struct{}, longHeaderSlots)
 	s.http = &http.Server{
 		Handler:           s.router,
 		ReadHeaderTimeout: readHeaderTimeout,
@@ -61,7 +64,7 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		ReadTimeout:    o.MaxTimeout + responseGrace,
 		WriteTimeout:   o.MaxTimeout + 2*responseGrace,
 		IdleTimeout:    idleTimeout,
-		MaxHeaderBytes: maxHeaderBytes,
+		MaxHeaderBytes: maxHeaderRead,
 		ErrorLog:       slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		ConnState:      s.connState,
 		ConnContext:    s.connContext,
@@ -127,7 +130,7 @@ func (s *Server) Serve(l net.Listener) error {
 	if s.http.TLSConfig != nil {
 		serve = func(l net.Listener) error { return s.http.ServeTLS(l, "", "") }
 	}
-	err := serve(netutil.LimitListener(l, s.opts.MaxConnections))
+	err := serve(headerListener{netutil.LimitListener(l, s.opts.MaxConnections), s.longHeaders})
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}
@@ -155,7 +158,8 @@ func (s *Server) connContext(ctx context.Context, _ net.Conn) context.Context {
 
 // connState counts the open connections. net/http calls it with StateNew after
 // connContext, so a connection does not count itself there.
-func (s *Server) connState(_ net.Conn, state http.ConnState) {
+func (s *Server) connState(conn net.Conn, state http.ConnState) {
+	trackHeader(conn, state)
 	switch state {
 	case http.StateNew:
 		s.metrics.connections.Set(float64(s.conns.Add(1)))

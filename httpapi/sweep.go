@@ -90,7 +90,7 @@ func (c *call) findDocuments(query snippet.ListQuery, needs func(*snippet.Docume
 		return found, err
 	}
 	// Identical requests belong to the same sweep.
-	sweep := sha256.Sum256(fmt.Appendf(nil, "%d %q %q %s", coll.ID, query.Owner, c.g.Request.URL.RawQuery, c.body))
+	sweep := sha256.Sum256(fmt.Appendf(nil, "%d %q %x", coll.ID, query.Owner, c.requestHash()))
 	found.end = c.s.sweeps.take(sweep, time.Now())
 	query.Order, query.Cursor = snippet.ByUpdated, found.end.cursor
 	resumed := query.Cursor != "" && !found.end.secondPass

@@ -5,11 +5,13 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"html"
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -45,6 +47,11 @@ collection has an embedder, TEXT also searches by meaning.
 		"file with the vector to search for, as a JSON array or little-endian float32; - for standard input")
 	f.Var(&owners, "owner", "only snippets of this owner, as TYPE/ID; repeatable")
 	f.Var(&filter, "filter", `metadata filter, such as '{"lang":"en","year":{"$gte":2020}}'`)
+	f.Var(timeFlag{&in.CreatedSince}, "created-since",
+		"only documents created at or after this time, such as 2026-01-31T12:00:00Z")
+	f.Var(timeFlag{&in.CreatedBefore}, "created-before", "only documents created before this time")
+	f.Var(timeFlag{&in.UpdatedSince}, "updated-since", "only documents changed at or after this time")
+	f.Var(timeFlag{&in.UpdatedBefore}, "updated-before", "only documents changed before this time")
 	f.StringVar(&in.Mode, "mode", "", "text, vector or hybrid (default: depends on the input)")
 	f.IntVar(&limit, "limit", 10, "number of hits")
 	f.IntVar(&in.Offset, "offset", 0, "skip this many hits")
@@ -95,6 +102,27 @@ collection has an embedder, TEXT also searches by meaning.
 	})
 	return cmd
 }
+
+// timeFlag sets an optional time.
+type timeFlag struct{ value **wire.Time }
+
+func (f timeFlag) Set(text string) error {
+	t, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return errors.New("must be a time such as 2026-01-31T12:00:00Z")
+	}
+	*f.value = &wire.Time{Time: t}
+	return nil
+}
+
+func (f timeFlag) String() string {
+	if *f.value == nil {
+		return ""
+	}
+	return (*f.value).Format(time.RFC3339Nano)
+}
+
+func (timeFlag) Type() string { return "time" }
 
 // whyNoHits returns likely reasons why a search found nothing. The search itself has succeeded, so errors of these
 // extra requests are ignored.

@@ -309,8 +309,18 @@ func (c *core) attempt(ctx context.Context, ep *endpoint, r *request) (*answer, 
 }
 
 // open sends the request to one node and returns an accepted response with its body
-// unread.
+// unread. A long query is sent in the body form, unless the node is too old to have that.
 func (c *core) open(ctx context.Context, ep *endpoint, r *request) (*http.Response, *failure) {
+	if form := r.bodyForm(); form != nil {
+		if resp, fail := c.roundTrip(ctx, ep, form); !fail.lacksRoute() {
+			return resp, fail
+		}
+	}
+	return c.roundTrip(ctx, ep, r)
+}
+
+// roundTrip is open for one form of a request.
+func (c *core) roundTrip(ctx context.Context, ep *endpoint, r *request) (*http.Response, *failure) {
 	req, err := c.newRequest(ctx, ep, r)
 	if err != nil {
 		return nil, r.lost(ep, err, false)

@@ -110,19 +110,19 @@ export function collectionPage(name, params, tools) {
   async function browse(further, signal) {
     const owner = filters.owner(conditions);
     const filter = filters.filter(conditions);
+    const short = {
+      order: "-updated_at",
+      limit: perPage,
+      cursor: further ? cursor : undefined,
+      owner_type: owner?.type,
+      owner_id: owner?.id,
+    };
+    const whole = query({ ...short, filter: filter && JSON.stringify(filter) });
+    // Proxies refuse a request line of more than 8 KiB, so a long filter goes into the body.
     /** @type {import("./api.js").Page<Document>} */
-    const page = await ask(
-      at(name, "docs") +
-        query({
-          order: "-updated_at",
-          limit: perPage,
-          cursor: further ? cursor : undefined,
-          filter: filter && JSON.stringify(filter),
-          owner_type: owner?.type,
-          owner_id: owner?.id,
-        }),
-      { signal },
-    );
+    const page = await (whole.length <= 7000
+      ? ask(at(name, "docs") + whole, { signal })
+      : ask(at(name, "list") + query(short), { method: "POST", json: { filter }, signal }));
     result = undefined;
     cursor = page.next_cursor;
     more = cursor !== undefined;

@@ -36,6 +36,7 @@ const (
 	CodeInvalidVector      Code = "invalid_vector"
 	CodeDimensionMismatch  Code = "dimension_mismatch"
 	CodeBodyTooLarge       Code = "body_too_large"
+	CodeQueryTooLong       Code = "query_too_long"
 	CodeDocumentTooLarge   Code = "document_too_large"
 	CodeUnsupportedType    Code = "unsupported_media_type"
 	CodeNotFound           Code = "not_found"
@@ -135,6 +136,8 @@ var Codes = []CodeInfo{
 	{CodeLimitExceeded, 422, RetryNever, "The write would exceed a limit of the data model",
 		"Split the document, or delete something first."},
 	{CodeBodyTooLarge, 413, RetryNever, "The body is too large for this route", "Send less at once."},
+	{CodeQueryTooLong, 414, RetryNever, "The query string is too long",
+		"Send the ids or the filter in the body of POST list, count, export, patch or delete."},
 	{CodeDocumentTooLarge, 413, RetryNever, "The write does not fit into one log entry",
 		"Write the text first, then the embeddings in several requests; or split the document."},
 	{CodeUnsupportedType, 415, RetryNever, "This route does not accept the Content-Type of the body",

@@ -21,6 +21,10 @@ type SearchInput struct {
 	// UpdatedBefore.
 	UpdatedSince  *Time `json:"updated_since,omitempty"`
 	UpdatedBefore *Time `json:"updated_before,omitempty"`
+	// CreatedSince and CreatedBefore limit the search to documents created at or after CreatedSince, and before
+	// CreatedBefore.
+	CreatedSince  *Time `json:"created_since,omitempty"`
+	CreatedBefore *Time `json:"created_before,omitempty"`
 	// Limit is 1 to 1000, by default 10.
 	Limit  *int `json:"limit,omitempty"`
 	Offset int  `json:"offset,omitempty"`

@@ -86,6 +86,8 @@ type Search struct {
 	// UpdatedSince and UpdatedBefore keep documents by the time of their last change, like those of
 	// ListQuery.
 	UpdatedSince, UpdatedBefore *int64
+	// CreatedSince and CreatedBefore do the same by the time of creation.
+	CreatedSince, CreatedBefore *int64
 	// NowMs is the current time, in Unix milliseconds. Documents that have expired by then are left out.
 	NowMs int64
 
@@ -107,9 +109,10 @@ type Search struct {
 	Highlight          bool
 }
 
-// Filtered reports whether the search has a filter on metadata, ids or update times.
+// Filtered reports whether the search has a filter on metadata, ids or times.
 func (s *Search) Filtered() bool {
-	return s.Filter != nil || len(s.IDs) > 0 || s.UpdatedSince != nil || s.UpdatedBefore != nil
+	return s.Filter != nil || len(s.IDs) > 0 || s.UpdatedSince != nil || s.UpdatedBefore != nil ||
+		s.CreatedSince != nil || s.CreatedBefore != nil
 }
 
 // Hit is a found snippet with its document.

@@ -54,6 +54,7 @@ func (s *Search) Selector() *Selector {
 		Owners:  s.Owners,
 		IDs:     s.IDs,
 		Filter:  s.Filter,
+		Created: Period{s.CreatedSince, s.CreatedBefore},
 		Updated: Period{s.UpdatedSince, s.UpdatedBefore},
 		NowMs:   s.NowMs,
 	}

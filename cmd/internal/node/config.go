@@ -124,7 +124,8 @@ func (c *Config) Register(f *pflag.FlagSet) {
 	f.StringVar(&c.Profile, "profile", "default",
 		"RocksDB options for the size of the machine: small, default or large")
 	f.Var(&c.Memory, "memory", "memory for RocksDB's caches and write buffers (default: from the profile)")
-	f.Var(&c.VectorMemory, "vector-memory", "memory for cached vectors (default: a quarter of --memory-limit)")
+	f.Var(&c.VectorMemory, "vector-memory",
+		"memory for cached vectors; filter indexes get half as much in addition (default: a quarter of --memory-limit)")
 	f.StringArrayVar(&c.RocksDBOptions, "rocksdb-option", nil, "override a RocksDB option, as NAME=VALUE; repeatable")
 	f.Var(&c.DiskLowBytes, "disk-low-bytes",
 		"refuse writes when less than this is free on the disk (default: 5 % of it, 64MiB to 2GiB)")

@@ -245,6 +245,20 @@ def test_list(notes: Any) -> None:
     assert notes.count(updated_since=middle) + notes.count(updated_before=middle) == 5
 
 
+def test_longest_filter(notes: Any) -> None:
+    notes.put_many({"id": f"n{i}", "text": "text", "metadata": {"v": f"{i:040}"}} for i in range(3))
+    where = {"v": {"$in": [f"{i:040}" for i in range(1, 10_001)]}}
+    assert [doc.id for doc in notes.list(where=where)] == ["n1", "n2"]
+    assert notes.count(where=where) == 2
+    assert notes.delete(where=where) == 2
+
+
+def test_search_by_creation(notes: Any) -> None:
+    created = notes.put("n1", "text").created_at
+    assert len(notes.search("text", mode="text", created_since=created)) == 1
+    assert not notes.search("text", mode="text", created_before=created)
+
+
 def test_delete(notes: Any) -> None:
     notes.put_many({"id": f"n{i}", "text": "text", "metadata": {"i": i}} for i in range(1500))
     assert notes.delete("n0") == 1

@@ -267,6 +267,10 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   vector?: Vector;
   /** Only documents with these ids. */
   ids?: readonly string[];
+  /** Only documents that were created then or later. */
+  createdSince?: Date | string;
+  /** Only documents that were created before. */
+  createdBefore?: Date | string;
   mode?: "text" | "vector" | "hybrid";
   /** `plain`: `+required`, `-excluded`, `"a phrase"` and `prefix*` are plain words, not operators. */
   syntax?: "operators" | "plain";

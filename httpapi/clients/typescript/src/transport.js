@@ -95,6 +95,7 @@ export class Transport {
     const deadline = performance.now() + (request.timeout ?? this.#options.timeout);
     const left = () => deadline - performance.now();
     const init = this.#prepare(request);
+    const inBody = bodyForm(init);
     this.#budget.earn();
     /** @type {Set<Node>} */
     const tried = new Set(); // since the last delay
@@ -108,7 +109,10 @@ export class Transport {
       signal?.throwIfAborted();
       const node = this.#nodes.pick(write, tried);
       const began = left();
-      const reply = await this.#attempt(node, request, init, left());
+      let reply = await this.#attempt(node, request, inBody ?? init, left());
+      if (inBody && noRoute.includes(problemOf(reply)?.code ?? "") && !signal?.aborted) {
+        reply = await this.#attempt(node, request, init, left()); // a node of an older release
+      }
       attempts++;
       signal?.throwIfAborted();
       this.#observe(write || request.advancesSession, reply);
@@ -237,6 +241,33 @@ export class Transport {
     this.#index = cluster === this.#cluster ? Math.max(this.#index, index) : index;
     this.#cluster = cluster;
   }
+}
+
+const maxQueryChars = 7000; // proxies refuse a request line of more than 8 KiB
+const noRoute = ["route_not_found", "method_not_allowed"];
+/** The last path segment of each body form, by the method and the last path segment of its query form. */
+const bodyForms = new Map([["GET docs", "list"], ["GET count", "count"], ["DELETE docs", "delete"]]);
+
+/**
+ * Returns a request with its filter in the body, or undefined if the filter can stay in the query. The nodes treat both
+ * forms as the same request, also under one idempotency key.
+ *
+ * @param {Prepared} request
+ * @returns {Prepared | undefined}
+ */
+function bodyForm({ method, path, query, headers }) {
+  const cut = path.lastIndexOf("/") + 1;
+  const segment = bodyForms.get(`${method} ${path.slice(cut)}`);
+  if (!segment || !query.has("filter") || String(query).length <= maxQueryChars) return undefined;
+  const rest = new URLSearchParams(query);
+  rest.delete("filter");
+  return {
+    method: "POST",
+    path: path.slice(0, cut) + segment,
+    query: rest,
+    headers: { ...headers, "Content-Type": "application/json" },
+    body: `{"filter":${query.get("filter")}}`,
+  };
 }
 
 // The codes that are retried after a pause, whatever their status: see x-snipdb-retries in openapi.json.

@@ -55,6 +55,21 @@ withNotes("documents that were read can be put", async (notes) => {
   await assert.rejects(notes.put({ id: "n3", text: "x" }), /the content of document "n3" is not text/);
 });
 
+withNotes("the longest filter works everywhere", async (notes) => {
+  const value = (i) => String(i).padStart(40, "0");
+  await notes.putMany([0, 1, 2].map((i) => ({ id: `n${i}`, content: "text", metadata: { v: value(i) } })));
+  const where = { v: { $in: Array.from({ length: 10_000 }, (_, i) => value(i + 1)) } };
+  assert.deepEqual((await collect(notes.list({ where }))).map(({ id }) => id), ["n1", "n2"]);
+  assert.equal(await notes.count({ where }), 2);
+  assert.equal(await notes.delete({ where }), 2);
+});
+
+withNotes("a search selects by the time of creation", async (notes) => {
+  const { createdAt } = await notes.put({ id: "n1", content: "text" });
+  assert.equal((await notes.search("text", { mode: "text", createdSince: createdAt })).length, 1);
+  assert.equal((await notes.search("text", { mode: "text", createdBefore: createdAt })).length, 0);
+});
+
 withNotes("ids are made for documents without one", async (notes) => {
   const { id } = await notes.put({ content: "one" });
   const ids = await notes.putMany([{ content: "two" }, { id: "mine", content: "three" }]);

@@ -11,11 +11,16 @@ import os
 import time
 import uuid
 from collections.abc import Callable, Generator, Mapping
+from copy import copy
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias, TypeVar
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 T = TypeVar("T")
+
+MAX_QUERY_BYTES = 7000  # proxies refuse a request line of more than 8 KiB
+# The last path segment of each body form, by the method and the last path segment of its query form.
+BODY_FORMS = {("GET", "docs"): "list", ("GET", "count"): "count", ("DELETE", "docs"): "delete"}
 
 
 @dataclass(slots=True)
@@ -91,6 +96,21 @@ class Request:
         """An attempt may have been applied."""
         self.advances_session = write
         """Later reads must include the log index of the response."""
+
+    def body_form(self) -> Request | None:
+        """Return the request with its filter in the body, or None if the filter can stay in the query.
+
+        The nodes treat both forms as the same request, also under one idempotency key.
+        """
+        if "filter" not in self.query or len(urlencode(self.query, doseq=True)) <= MAX_QUERY_BYTES:
+            return None
+        collection, _, last = self.path.rpartition("/")
+        form = copy(self)
+        form.method, form.path = "POST", f"{collection}/{BODY_FORMS[self.method, last]}"
+        form.query = {name: value for name, value in self.query.items() if name != "filter"}
+        form.headers = self.headers | {"Content-Type": "application/json"}
+        form.body = b'{"filter":' + self.query["filter"] + b"}"
+        return form
 
     def received(self, reply: Reply) -> Reply:
         """Let a subclass inspect or replace a reply before the retry logic sees it."""

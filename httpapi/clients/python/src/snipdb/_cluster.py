@@ -34,6 +34,7 @@ RETRY = {
 }
 # The same for responses of proxies, and for codes of later releases.
 RETRY_STATUS = {429: "pause", 502: "node", 503: "node", 504: "node"}
+NO_ROUTE = ("route_not_found", "method_not_allowed")
 
 MAX_SPENT = 10  # failed attempts of one call, not counting free retries
 MAX_HOPS = 2  # leaders to follow without a pause: during an election, two nodes may each name the other
@@ -119,10 +120,13 @@ class Cluster:
         self.budget.earn()
         retries = _RetryState(self, request)
         stored: Reply | None = None  # but some texts have no vector yet
+        body_form = request.body_form()
         while True:
             node = self.nodes.pick(retries.tried, write=request.write)
             begin = monotonic()
-            reply: Reply = yield self._attempt(node, request, retries.deadline - begin)
+            reply: Reply = yield self._attempt(node, body_form or request, retries.deadline - begin)
+            if body_form and not reply.ok and _problem(reply).get("code") in NO_ROUTE:  # a node of an older release
+                reply = yield self._attempt(node, request, retries.deadline - monotonic())
             retries.attempts += 1
             reply = request.received(reply)
             if request.advances_session:

@@ -1,0 +1,88 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Each route that takes ids or a filter in its query has a body form: a POST route with these two in a JSON body, for
+// values that are too long for a URL. The body form is translated into the query form before the handler runs. So both
+// forms share their handler, their cursors, their sweeps and their idempotency hash, and a client may switch between
+// them in a retry.
+
+// bodyForm describes the query form that a route stands for.
+type bodyForm struct {
+	// method and segment, the last one of the path, name the route of the query form.
+	method, segment string
+	// translate moves the ids and the filter from c.body to c.params, and returns the body of the query form.
+	translate func(c *call) (body []byte, err error)
+}
+
+var (
+	listForm   = &bodyForm{http.MethodGet, "docs", translateSelection}
+	deleteForm = &bodyForm{http.MethodDelete, "docs", translateSelection}
+	patchForm  = &bodyForm{http.MethodPatch, "docs", translatePatch}
+	countForm  = &bodyForm{http.MethodGet, "count", translateFilter}
+	exportForm = &bodyForm{http.MethodGet, "export", translateFilter}
+)
+
+// shortParams returns the parameters that stay in the query of a body form.
+func shortParams(params []string) []string {
+	return slices.DeleteFunc(slices.Clone(params), func(name string) bool {
+		return name == wire.ParamID || name == wire.ParamFilter
+	})
+}
+
+// readInput reads the body, and translates a body form.
+func (x *exchange) readInput() (err error) {
+	if err = x.readBody(); err == nil && x.route.BodyForm != nil {
+		x.body, err = x.route.BodyForm.translate(&x.call)
+	}
+	return err
+}
+
+func translateSelection(c *call) ([]byte, error) {
+	var in wire.SelectionInput
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	if in.IDs != nil {
+		// An empty list must not select all documents.
+		if len(in.IDs) == 0 || len(in.IDs) > snippet.MaxPage {
+			return nil, wrongField("ids", "must have 1 to %d entries, it has %d", snippet.MaxPage, len(in.IDs))
+		}
+		c.params[wire.ParamID] = in.IDs
+	}
+	c.setFilter(in.Filter)
+	return nil, nil
+}
+
+func translateFilter(c *call) ([]byte, error) {
+	var in wire.FilterInput
+	err := c.decode(&in)
+	c.setFilter(in.Filter)
+	return nil, err
+}
+
+func translatePatch(c *call) ([]byte, error) {
+	var in wire.FilteredPatch
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	c.setFilter(in.Filter)
+	if in.Metadata == nil {
+		return nil, nil
+	}
+	return fmt.Appendf(nil, `{"metadata":%s}`, in.Metadata), nil
+}
+
+func (c *call) setFilter(filter json.RawMessage) {
+	if filter != nil {
+		c.params.Set(wire.ParamFilter, string(filter))
+	}
+}

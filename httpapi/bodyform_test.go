@@ -1,0 +1,157 @@
+package httpapi
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+const notesPath = "/v1/collections/notes"
+
+func startWithLanguages(t *testing.T) *node {
+	n := startNode(t, nil)
+	for id, lang := range map[string]string{"a": "en", "b": "de", "c": "en"} {
+		n.want(t, 201, nil, "PUT", notesPath+"/docs/"+id, fmt.Sprintf(`{"content":"x","metadata":{"lang":%q}}`, lang))
+	}
+	return n
+}
+
+func TestBodyFormsReadWhatQueryFormsRead(t *testing.T) {
+	n := startWithLanguages(t)
+	const filter = `{"lang": "en"}`
+	inQuery, inBody := "filter="+url.QueryEscape(filter), `{"filter":`+filter+`}`
+	for _, c := range []struct{ get, post, body string }{
+		{"/docs?id=c&id=b", "/list", `{"ids":["c","b"]}`},
+		{"/docs?limit=1&" + inQuery, "/list?limit=1", inBody}, // with the same cursor
+		{"/docs", "/list", `{}`},
+		{"/count?group_by=lang&" + inQuery, "/count?group_by=lang", inBody},
+		{"/export?after=a&" + inQuery, "/export?after=a", inBody},
+	} {
+		want, got := n.do(t, "GET", notesPath+c.get, ""), n.do(t, "POST", notesPath+c.post, c.body)
+		if got.status != 200 || string(got.body) != string(want.body) {
+			t.Errorf("%s %s: status %d: %s\nwant %s", c.post, c.body, got.status, got.body, want.body)
+		}
+	}
+}
+
+func TestBodyFormsRefuseUnclearSelections(t *testing.T) {
+	n := startWithLanguages(t)
+	for _, c := range []struct{ path, body string }{
+		{"/delete", `{}`},
+		{"/delete", `{"filter":{}}`},
+		{"/delete?metadata.lang=en", `{"filter":null}`},
+		{"/delete?metadata.lang=en", `{"ids":[]}`},
+		{"/delete", `{"ids":["a"],"filter":{"lang":"en"}}`},
+		{"/delete?id=a", `{"ids":["b"]}`},
+		{"/delete", `{"ids":[` + strings.Repeat(`"a",`, snippet.MaxPage) + `"a"]}`},
+		{"/patch", `{"metadata":{"x":1}}`},
+		{"/patch", `{"filter":{"lang":"en"}}`},
+		{"/patch", `{"ids":["a"],"filter":{},"metadata":{"x":1}}`},
+	} {
+		a := n.do(t, "POST", notesPath+c.path, c.body)
+		if a.status/100 != 4 || a.problem(t).Outcome != "not_applied" {
+			t.Errorf("%s %.60s: status %d: %s", c.path, c.body, a.status, a.body)
+		}
+	}
+}
+
+func TestBothFormsOfAWriteShareAnIdempotencyKey(t *testing.T) {
+	n := startWithLanguages(t)
+	english := "/docs?filter=" + url.QueryEscape(`{"lang":"en"}`)
+	for i, c := range []struct{ method, path, body, post, same, other string }{
+		{"PATCH", english, `{"metadata":{"x":1}}`, "/patch",
+			`{"filter":{"lang":"en"},"metadata":{"x":1}}`, `{"filter":{"lang":"en"},"metadata":{"x":2}}`},
+		{"DELETE", english, "", "/delete", `{"filter":{"lang":"en"}}`, `{"filter":{"lang":"de"}}`},
+		{"DELETE", "/docs?id=b&id=z", "", "/delete", `{"ids":["b","z"]}`, `{"ids":["b"]}`},
+	} {
+		key := []string{wire.HeaderIdempotencyKey, fmt.Sprint("key", i)}
+		first := n.do(t, "POST", notesPath+c.post, c.same, key...)
+		again := n.do(t, c.method, notesPath+c.path, c.body, key...)
+		if first.status != 200 || string(again.body) != string(first.body) || again.header.Get(wire.HeaderReplayed) == "" {
+			t.Errorf("%s %s: first %s, then %s", c.method, c.path, first.body, again.body)
+		}
+		if a := n.do(t, "POST", notesPath+c.post, c.other, key...); a.problem(t).Code != wire.CodeKeyReused {
+			t.Errorf("%s %s: %s", c.post, c.other, a.body)
+		}
+	}
+}
+
+func TestSweepsWithDifferentBodiesHaveTheirOwnCursors(t *testing.T) {
+	n := startNode(t, nil)
+	lines := strings.Repeat(`{"content":"x","metadata":{"lang":"en"}}`+"\n", snippet.MaxOwnerDelete+1)
+	n.want(t, 201, nil, "PUT", notesPath+"/docs/first", `{"content":"x","metadata":{"lang":"de"}}`)
+	n.do(t, "POST", notesPath+"/import?results=errors", lines, "Content-Type", wire.TypeNDJSON)
+	var result wire.DeleteDocumentsResult
+	if n.want(t, 200, &result, "POST", notesPath+"/delete", `{"filter":{"lang":"en"}}`); !result.More {
+		t.Fatalf("the first sweep has ended: %+v", result)
+	}
+	if n.want(t, 200, &result, "POST", notesPath+"/delete", `{"filter":{"lang":"de"}}`); result.Deleted != 1 {
+		t.Errorf("the second sweep: %+v", result)
+	}
+}
+
+func TestLongBodyOfUnknownLength(t *testing.T) {
+	n := startWithLanguages(t)
+	for size, status := range map[int]int{usualSearchBody: 200, usualSearchBody + 1: 200, maxSearchBody + 1: 413} {
+		body := pack([]byte("{" + strings.Repeat(" ", size-2) + "}"))
+		if a := n.do(t, "POST", notesPath+"/count", string(body), "Content-Encoding", "gzip"); a.status != status {
+			t.Errorf("%d bytes: status %d: %s", size, a.status, a.body)
+		}
+	}
+}
+
+func TestLongQueryIsExplained(t *testing.T) {
+	for name, change := range map[string]func(*settings){"HTTP/1": nil, "HTTP/2": http2(t)} {
+		n := startNode(t, change)
+		for i := range longHeaderSlots + 1 { // each request must give its slot back
+			size := 2 * longHeaderBytes / 3
+			if i == 0 {
+				size = snippet.MaxFilterBytes
+			}
+			p := n.do(t, "DELETE", notesPath+"/docs?filter="+strings.Repeat("%22", size), "").problem(t)
+			if p.Code != wire.CodeQueryTooLong || p.Outcome != "not_applied" ||
+				!strings.Contains(p.Detail, fmt.Sprint(wire.MaxQueryBytes)) || !strings.Contains(p.Detail, "/delete") {
+				t.Fatalf("%s: %+v", name, p)
+			}
+		}
+		p := n.do(t, "GET", "/livez", "", "X-Long", strings.Repeat("x", maxFieldBytes)).problem(t)
+		if p.Code != wire.CodeInvalidParameter {
+			t.Errorf("%s: a long header field: %+v", name, p)
+		}
+	}
+}
+
+func TestLongHeadersWaitForASlot(t *testing.T) {
+	n := startNode(t, nil)
+	for range longHeaderSlots {
+		n.server.longHeaders <- struct{}{}
+	}
+	n.want(t, 200, nil, "GET", "/livez", "") // a short header needs none
+	conn, err := net.Dial("tcp", strings.TrimPrefix(n.url, "http://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	go io.WriteString(conn, "GET /livez?"+strings.Repeat("x", 2*longHeaderBytes)+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
+	reader := bufio.NewReader(conn)
+	_ = conn.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
+	if _, err := reader.Peek(1); err == nil {
+		t.Fatal("the header was read without a slot")
+	}
+	<-n.server.longHeaders
+	_ = conn.SetReadDeadline(time.Now().Add(10 * time.Second))
+	response, err := http.ReadResponse(reader, nil)
+	if err != nil || response.StatusCode != http.StatusRequestURITooLong {
+		t.Fatalf("%v, %v", response, err)
+	}
+	response.Body.Close()
+}

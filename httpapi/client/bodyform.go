@@ -1,0 +1,64 @@
+package client
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// maxQueryBytes is the longest query that is sent in a URL if the route has a body form. Proxies refuse a request line
+// of more than 8 KiB.
+const maxQueryBytes = 7000
+
+// bodyForms has the last path segment of each body form, by the method and the last path segment of its query form.
+var bodyForms = map[string]string{
+	"GET docs": "list", "GET count": "count", "GET export": "export", "PATCH docs": "patch", "DELETE docs": "delete",
+}
+
+// bodyForm returns the request with its ids and its filter in the body, or nil if they can stay in the query. The
+// server treats both forms as the same request, also under one idempotency key.
+func (r *request) bodyForm() *request {
+	if !r.query.Has(wire.ParamID) && !r.query.Has(wire.ParamFilter) || len(r.query.Encode()) <= maxQueryBytes {
+		return nil
+	}
+	cut := strings.LastIndexByte(r.path, '/') + 1
+	segment := bodyForms[r.method+" "+r.path[cut:]]
+	// The members are joined as they are, because cursors and idempotency hashes depend on their bytes.
+	var members []string
+	if r.query.Has(wire.ParamID) {
+		ids, err := encode(r.query[wire.ParamID])
+		if err != nil {
+			return nil // the server explains what is wrong with the query
+		}
+		members = append(members, `"ids":`+string(ids))
+	}
+	if filter := r.query.Get(wire.ParamFilter); filter != "" {
+		if !json.Valid([]byte(filter)) {
+			return nil
+		}
+		members = append(members, `"filter":`+filter)
+	}
+	if len(r.body) > len("{}") {
+		members = append(members, string(r.body[1:len(r.body)-1]))
+	}
+	if segment == "" {
+		return nil
+	}
+	form := *r
+	form.method, form.path, form.query = http.MethodPost, r.path[:cut]+segment, url.Values{}
+	form.body, form.contentType = []byte("{"+strings.Join(members, ",")+"}"), wire.TypeJSON
+	for name, values := range r.query {
+		if name != wire.ParamID && name != wire.ParamFilter {
+			form.query[name] = values
+		}
+	}
+	return &form
+}
+
+// lacksRoute reports whether a node has refused a request because its release doesn't have the route.
+func (f *failure) lacksRoute() bool {
+	return f != nil && (f.err.Problem.Code == wire.CodeRouteNotFound || f.err.Problem.Code == wire.CodeMethodNotAllowed)
+}

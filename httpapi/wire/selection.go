@@ -1,0 +1,30 @@
+package wire
+
+import "encoding/json"
+
+// MaxQueryBytes bounds the query string of a request. Proxies often allow only 8 KiB. Longer lists of ids and longer
+// filters go into a body: SelectionInput, FilterInput or FilteredPatch.
+const MaxQueryBytes = 68 << 10
+
+// SelectionInput is the body of POST /v1/collections/{c}/list and /delete. It replaces the query parameters id and
+// filter.
+type SelectionInput struct {
+	// IDs names 1 to 1,000 documents. It excludes all other conditions.
+	IDs []string `json:"ids,omitempty"`
+	// Filter selects documents by their metadata, as in a search.
+	Filter json.RawMessage `json:"filter,omitempty"`
+}
+
+// FilterInput is the body of POST /v1/collections/{c}/count and /export. It replaces the query parameter filter.
+type FilterInput struct {
+	// Filter selects documents by their metadata, as in a search.
+	Filter json.RawMessage `json:"filter,omitempty"`
+}
+
+// FilteredPatch is the body of POST /v1/collections/{c}/patch: a MetadataPatch together with its filter.
+type FilteredPatch struct {
+	// Filter selects documents by their metadata, as in a search.
+	Filter json.RawMessage `json:"filter,omitempty"`
+	// Metadata is merged into the metadata of each document (RFC 7396): null removes a field.
+	Metadata json.RawMessage `json:"metadata"`
+}
