@@ -118,6 +118,12 @@ var foreignRequests = map[string]struct {
 	"POST /v1/collections/:collection/import": {"", `{"id":"theirs","content":"x"}`, 200},
 	"GET /v1/collections/:collection/export":  {"", "", 200},
 
+	"POST /v1/collections/:collection/list":   {"", `{"ids":["theirs"]}`, 200},
+	"POST /v1/collections/:collection/export": {"", `{"filter":{}}`, 200},
+	"POST /v1/collections/:collection/count":  {"?owner_type=agent&owner_id=bob", `{}`, 403},
+	"POST /v1/collections/:collection/patch":  {"?owner_type=agent&owner_id=bob", `{"metadata":{"x":1}}`, 403},
+	"POST /v1/collections/:collection/delete": {"?owner_type=agent&owner_id=bob", `{}`, 403},
+
 	"GET /v1/cluster/identity":               {"", "", 200},
 	"GET /v1/cluster/status":                 {"", "", 403},
 	"GET /v1/cluster/members":                {"", "", 200},

@@ -48,7 +48,7 @@ func TestBodyFormsRefuseUnclearSelections(t *testing.T) {
 	for _, c := range []struct{ path, body string }{
 		{"/delete", `{}`},
 		{"/delete", `{"filter":{}}`},
-		{"/delete?metadata.lang=en", `{"filter":null}`},
+		{"/delete?updated_since=2020-01-01T00:00:00Z", `{"filter":null}`},
 		{"/delete?metadata.lang=en", `{"ids":[]}`},
 		{"/delete", `{"ids":["a"],"filter":{"lang":"en"}}`},
 		{"/delete?id=a", `{"ids":["b"]}`},
@@ -87,9 +87,12 @@ func TestBothFormsOfAWriteShareAnIdempotencyKey(t *testing.T) {
 
 func TestSweepsWithDifferentBodiesHaveTheirOwnCursors(t *testing.T) {
 	n := startNode(t, nil)
-	lines := strings.Repeat(`{"content":"x","metadata":{"lang":"en"}}`+"\n", snippet.MaxOwnerDelete+1)
+	var lines strings.Builder
+	for i := range snippet.MaxOwnerDelete + 1 {
+		fmt.Fprintf(&lines, `{"id":"d%d","metadata":{"lang":"en"}}`+"\n", i)
+	}
 	n.want(t, 201, nil, "PUT", notesPath+"/docs/first", `{"content":"x","metadata":{"lang":"de"}}`)
-	n.do(t, "POST", notesPath+"/import?results=errors", lines, "Content-Type", wire.TypeNDJSON)
+	n.do(t, "POST", notesPath+"/import?results=errors", lines.String(), "Content-Type", wire.TypeNDJSON)
 	var result wire.DeleteDocumentsResult
 	if n.want(t, 200, &result, "POST", notesPath+"/delete", `{"filter":{"lang":"en"}}`); !result.More {
 		t.Fatalf("the first sweep has ended: %+v", result)

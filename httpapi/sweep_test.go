@@ -90,7 +90,7 @@ func TestLongSweepsEnd(t *testing.T) {
 	}
 	g, _ := gin.CreateTestContext(httptest.NewRecorder())
 	g.Request = httptest.NewRequest(http.MethodPatch, notes+"/docs", nil) // it has no deadline, so each page is the last
-	c := &call{s: &n.server.service, g: g, collection: "notes"}
+	c := &call{s: &n.server.service, g: g, route: &route{}, collection: "notes"}
 	for requests := 1; ; requests++ {
 		found, err := c.findDocuments(snippet.ListQuery{}, func(*snippet.Document) bool { return false })
 		if err != nil || requests > 10 {

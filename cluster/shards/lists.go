@@ -68,7 +68,9 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 		return nil, err
 	}
 	out := &listResponse{Documents: page.Documents}
-	if page.NextCursor != "" {
+	if n := fitting(page.Documents, func(d snippet.Document) int { return len(d.Metadata) }); n < len(page.Documents) {
+		out.Documents, out.End = page.Documents[:n], &listKey{page.Documents[n-1], shard}
+	} else if page.NextCursor != "" {
 		q.Cursor = page.NextCursor
 		end, err := v.CursorPlace(coll.ID, q)
 		if err != nil {

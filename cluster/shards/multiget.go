@@ -106,14 +106,27 @@ func (v *view) locate(
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out, err := f.call(ctx, &readRequest{Collection: v.collection, Locate: ids, Slots: slots})
-	if err == nil && len(out.Located) != len(ids) {
-		err = fmt.Errorf("shards: %d results for %d documents", len(out.Located), len(ids))
+	var located []*lookupResult
+	for done := 0; done < len(ids); done = len(located) {
+		out, err := f.call(ctx, &readRequest{
+			Collection: v.collection, Locate: ids[done:], Slots: slots[done:], Partial: true,
+		})
+		if err != nil {
+			return nil, err
+		}
+		if len(out.Located) == 0 || len(out.Located) > len(ids)-done {
+			return nil, fmt.Errorf("shards: %d results for %d documents", len(out.Located), len(ids)-done)
+		}
+		located = append(located, out.Located...)
 	}
-	if err != nil {
-		return nil, err
+	return located, nil
+}
+
+func (r *lookupResult) metadataBytes() int {
+	if r.Document == nil {
+		return 0
 	}
-	return out.Located, nil
+	return len(r.Document.Metadata)
 }
 
 // locate calls lookup for each id, with the slot at the same index.

@@ -28,6 +28,9 @@ type View interface {
 	Snippets(ctx context.Context, coll uint32, d *snippet.Document, from, limit int, withVectors bool) (
 		[]snippet.Snippet, error)
 	Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error)
+	// Count counts the documents that Documents would list, grouped by a metadata field unless groupBy is empty. It
+	// returns nil, nil if that takes a list.
+	Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error)
 	// IDEntry returns the owner that the id index entry of an id names, or the zero owner if there is no entry. The
 	// entry may be stale.
 	IDEntry(coll uint32, id string) (snippet.Owner, error)
@@ -51,8 +54,8 @@ type View interface {
 }
 
 // readRequest reads from a view of the receiving node's shard. The node keeps the view open, so that later requests can
-// read from the same snapshot. The fields that are set select the operation: Locate, List, Document, or with none of
-// them the collection itself.
+// read from the same snapshot. The fields that are set select the operation: Locate, List, Count, Document, or with
+// none of them the collection itself.
 type readRequest struct {
 	// View is the id from an earlier response. 0 opens a new view with Consistency.
 	View        uint64               `json:"view,omitempty"`
@@ -68,9 +71,12 @@ type readRequest struct {
 	Limit   int  `json:"limit,omitempty"`
 	Vectors bool `json:"vectors,omitempty"`
 	// Locate are the ids of a multi-get, and Slots the slot in which to look for each.
-	Locate []string     `json:"locate,omitempty"`
-	Slots  []byte       `json:"slots,omitempty"`
-	List   *listRequest `json:"list,omitempty"`
+	Locate []string `json:"locate,omitempty"`
+	Slots  []byte   `json:"slots,omitempty"`
+	// Partial allows a response with results for only the first ids of Locate.
+	Partial bool          `json:"partial,omitempty"`
+	List    *listRequest  `json:"list,omitempty"`
+	Count   *countRequest `json:"count,omitempty"`
 }
 
 // readResponse has the id of the view, its position, and the result of the operation. After a request for a Document,
@@ -83,6 +89,22 @@ type readResponse struct {
 	Snippets   []snippet.Snippet   `json:"snippets,omitempty"`
 	Located    []*lookupResult     `json:"located,omitempty"`
 	List       *listResponse       `json:"list,omitempty"`
+	Count      *countResponse      `json:"count,omitempty"`
+}
+
+// maxReadBytes bounds the metadata in one readResponse. With its encoding and the titles, the response then fits into
+// one RPC, which 1,000 documents with the largest metadata don't.
+const maxReadBytes = 16 << 20
+
+// fitting returns how many of the first items fit into maxReadBytes.
+func fitting[T any](items []T, size func(T) int) int {
+	total := 0
+	for i, item := range items {
+		if total += size(item); total > maxReadBytes {
+			return i
+		}
+	}
+	return len(items)
 }
 
 // firstSnippets is how many snippets are sent along with a document. Most documents have no more, so reading them takes

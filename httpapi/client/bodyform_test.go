@@ -62,7 +62,7 @@ func TestLongQueriesUseTheBodyFormIfTheNodeHasIt(t *testing.T) {
 					fmt.Fprint(w, `{"code":"route_not_found"}`)
 				}
 			}))
-			client, err := New(Options{Endpoints: []string{server.URL}})
+			client, err := New([]string{server.URL}, Options{})
 			if err != nil {
 				t.Fatal(err)
 			}

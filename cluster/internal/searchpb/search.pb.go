@@ -285,6 +285,8 @@ type Search struct {
 	Exact           bool                   `protobuf:"varint,19,opt,name=exact,proto3" json:"exact,omitempty"`
 	WithEmbeddings  bool                   `protobuf:"varint,20,opt,name=with_embeddings,json=withEmbeddings,proto3" json:"with_embeddings,omitempty"`
 	Highlight       bool                   `protobuf:"varint,21,opt,name=highlight,proto3" json:"highlight,omitempty"`
+	CreatedSinceMs  *int64                 `protobuf:"varint,22,opt,name=created_since_ms,json=createdSinceMs,proto3,oneof" json:"created_since_ms,omitempty"`
+	CreatedBeforeMs *int64                 `protobuf:"varint,23,opt,name=created_before_ms,json=createdBeforeMs,proto3,oneof" json:"created_before_ms,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -464,6 +466,20 @@ func (x *Search) GetHighlight() bool {
 		return x.Highlight
 	}
 	return false
+}
+
+func (x *Search) GetCreatedSinceMs() int64 {
+	if x != nil && x.CreatedSinceMs != nil {
+		return *x.CreatedSinceMs
+	}
+	return 0
+}
+
+func (x *Search) GetCreatedBeforeMs() int64 {
+	if x != nil && x.CreatedBeforeMs != nil {
+		return *x.CreatedBeforeMs
+	}
+	return 0
 }
 
 type Owner struct {
@@ -1579,7 +1595,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"collection\x18\x04 \x01(\tR\n" +
 	"collection\x120\n" +
-	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\xd0\x05\n" +
+	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\xdb\x06\n" +
 	"\x06Search\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\fR\x04text\x12\x16\n" +
@@ -1602,11 +1618,15 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\vapproximate\x18\x12 \x01(\bR\vapproximate\x12\x14\n" +
 	"\x05exact\x18\x13 \x01(\bR\x05exact\x12'\n" +
 	"\x0fwith_embeddings\x18\x14 \x01(\bR\x0ewithEmbeddings\x12\x1c\n" +
-	"\thighlight\x18\x15 \x01(\bR\thighlightB\x13\n" +
+	"\thighlight\x18\x15 \x01(\bR\thighlight\x12-\n" +
+	"\x10created_since_ms\x18\x16 \x01(\x03H\x04R\x0ecreatedSinceMs\x88\x01\x01\x12/\n" +
+	"\x11created_before_ms\x18\x17 \x01(\x03H\x05R\x0fcreatedBeforeMs\x88\x01\x01B\x13\n" +
 	"\x11_updated_since_msB\x14\n" +
 	"\x12_updated_before_msB\b\n" +
 	"\x06_alphaB\x11\n" +
-	"\x0f_min_similarity\"+\n" +
+	"\x0f_min_similarityB\x13\n" +
+	"\x11_created_since_msB\x14\n" +
+	"\x12_created_before_ms\"+\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\fR\x04type\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\"r\n" +

@@ -157,7 +157,9 @@ func oneOf[T any](m *filterModel, all ...T) T { return all[m.IntN(len(all))] }
 
 func (m *filterModel) node() *proctest.Node { return oneOf(m, m.nodes...) }
 func (m *filterModel) id() string           { return fmt.Sprint("d", m.IntN(modelIDs)) }
-func (m *filterModel) field() string        { return oneOf(m, "a", "a", "b", "b", "o", "o.a", "o.b", "absent") }
+func (m *filterModel) field() string {
+	return oneOf(m, "a", "a", "b", "b", "o", "o.a", "o.b", "absent")
+}
 
 func (m *filterModel) owner() wire.Owner {
 	return wire.Owner{Type: "agent", ID: fmt.Sprint(m.IntN(modelOwners))}

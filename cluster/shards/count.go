@@ -1,0 +1,103 @@
+package shards
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A count over several shards is a scatter-gather: each shard counts with its filter index, and the coordinator adds
+// up the results. If any shard can't, there is no result, and the caller counts the pages of a list.
+
+// countRequest asks one shard for its count.
+type countRequest struct {
+	Query   snippet.ListQuery `json:"query"`
+	GroupBy string            `json:"group_by,omitempty"`
+}
+
+// countResponse is one shard's count. A shard that can't count sends none. Neither does a node of a release without
+// counts, which takes the request for a read of the collection.
+type countResponse struct {
+	Documents int             `json:"documents"`
+	Groups    []snippet.Group `json:"groups,omitempty"`
+}
+
+// countShard returns the count of one shard from its view, or nil.
+func countShard(ctx context.Context, v View, collection string, in *countRequest) (*countResponse, error) {
+	coll, err := v.Collection(collection)
+	if err != nil || coll == nil {
+		return &countResponse{}, err
+	}
+	count, err := v.Count(ctx, coll.ID, in.Query, in.GroupBy)
+	if err != nil || count == nil {
+		return nil, err
+	}
+	groups := count.Groups()
+	groups = groups[:min(len(groups), snippet.MaxGroups+1)] // enough to show that there are too many
+	if fitting(groups, func(g snippet.Group) int { return len(g.Value) }) < len(groups) {
+		return nil, nil
+	}
+	return &countResponse{count.Documents, groups}, nil
+}
+
+// Count implements View.
+func (v *view) Count(ctx context.Context, _ uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error) {
+	in, owners := &countRequest{q, groupBy}, q.Selector().Owners
+	for {
+		names := v.s.shardsOfOwners(v.collection, owners)
+		counts, errs := make([]*countResponse, len(names)), make([]error, len(names))
+		var wait sync.WaitGroup
+		for i, name := range names {
+			wait.Go(func() { counts[i], errs[i] = v.count(ctx, name, in) })
+		}
+		wait.Wait()
+		if err := cmp.Or(errs...); err != nil || slices.Contains(counts, nil) {
+			return nil, err
+		}
+		if consistent, err := v.ensureConsistent(ctx, names, owners); err != nil {
+			return nil, err
+		} else if !consistent {
+			continue
+		}
+		if !disjoint(v.positions(names)) {
+			return nil, nil // only a list can drop duplicates
+		}
+		total := &snippet.Count{}
+		for _, count := range counts {
+			total.Merge(count.Documents, count.Groups)
+		}
+		return total, nil
+	}
+}
+
+func (v *view) count(ctx context.Context, shard string, in *countRequest) (*countResponse, error) {
+	f := v.remote(shard)
+	if f == nil {
+		return countShard(ctx, v.View, v.collection, in)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	out, err := f.call(ctx, &readRequest{Collection: v.collection, Count: in})
+	if err != nil {
+		return nil, err
+	}
+	return out.Count, nil
+}
+
+// disjoint reports whether no two views can have the same document because of a migration: no slot is migrating, and
+// no slot has migrated between the times of two views.
+func disjoint(positions map[string]readPosition) bool {
+	var owned [slotCount / 8]byte
+	for _, p := range positions {
+		for i := range owned {
+			if p.Leaving.at(i)|p.Arriving.at(i)|p.Slots.at(i)&owned[i] != 0 {
+				return false
+			}
+			owned[i] |= p.Slots.at(i)
+		}
+	}
+	return true
+}
