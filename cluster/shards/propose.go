@@ -255,8 +255,23 @@ func (s *Shards) refreshAfterPause(ctx context.Context) error {
 }
 
 // putCollection creates a collection in all shards, or sets its dimension, because a put needs that. This is a
-// transaction of its own, so the collection stays even if the put is refused later.
+// transaction of its own, so the collection stays even if the put is refused later. The caller must try its
+// write again, and may then still need the collection.
+//
+// A node runs one such transaction per collection at a time, and other callers only wait for it. Otherwise the first
+// thousand lines of an import would each start one, and all would conflict with each other until their deadlines.
 func (s *Shards) putCollection(ctx context.Context, w contract.Write, needed *command.ResultCollection) error {
+	done := make(chan struct{})
+	if other, running := s.creating.LoadOrStore(needed.GetName(), done); running {
+		select {
+		case <-other.(chan struct{}):
+			return nil
+		case <-ctx.Done():
+			return contract.ErrExpired
+		}
+	}
+	defer close(done)
+	defer s.creating.Delete(needed.GetName())
 	put := implicitCollection(needed.GetName(), needed.GetDimension())
 	r, err := s.ProposeFor(ctx, w, &command.Command{Op: &command.Command_Mutation{Mutation: put}})
 	if err == nil && !r.GetOutcome().Applied() {

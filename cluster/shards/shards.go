@@ -131,6 +131,9 @@ type Shards struct {
 	// lastPutCreated is true if the last put that could have needed an id index entry created a document. It is the
 	// prediction for the next such put: see likelyNew.
 	lastPutCreated atomic.Bool
+	// creating maps the name of each collection for which putCollection is running to a channel that is closed when it
+	// has finished.
+	creating sync.Map
 	// assignedSlots is the slot assignment that this node, as leader, last had its shard apply; nil before the first.
 	assignedSlots atomic.Pointer[command.SetSlots]
 	migration     migrationState
