@@ -25,14 +25,16 @@ import (
 // azureBucket is a container of Azure Blob Storage.
 type azureBucket struct{ client *container.Client }
 
-// azureAccount says where a container is. The names are those of the environment, AZURE_STORAGE_..., and of the URL.
+// azureAccount is the location of a container and its credentials. The fields come from the AZURE_STORAGE_ environment
+// variables and the URL's parameters.
 type azureAccount struct {
 	name, key, sasToken, connection string
 	domain, protocol                string
 	cdn, emulator                   bool
 }
 
-// azureDomains are where the machine's identity may be sent. A URL comes from whoever may make backups.
+// azureDomains are the only domains that may receive this machine's credentials. Anyone who may take a backup chooses
+// the URL, so it isn't trusted.
 var azureDomains = map[string]bool{
 	"blob.core.windows.net":       true,
 	"blob.core.usgovcloudapi.net": true,
@@ -52,7 +54,8 @@ func openAzure(_ context.Context, name string, query url.Values) (bucket, error)
 	for variable, value := range map[string]*bool{"IS_CDN cdn": &a.cdn, "IS_LOCAL_EMULATOR localemu": &a.emulator} {
 		variable, parameter, _ := strings.Cut(variable, " ")
 		var err error
-		if *value, err = strconv.ParseBool(cmp.Or(take(query, parameter), os.Getenv("AZURE_STORAGE_"+variable), "false")); err != nil {
+		setting := cmp.Or(take(query, parameter), os.Getenv("AZURE_STORAGE_"+variable), "false")
+		if *value, err = strconv.ParseBool(setting); err != nil {
 			return nil, fmt.Errorf("%s must be true or false", parameter)
 		}
 	}
@@ -73,7 +76,8 @@ func openAzure(_ context.Context, name string, query url.Values) (bucket, error)
 	return azureBucket{client}, nil
 }
 
-// open takes the first credentials of: key, token, connection string, and identity of the machine or user.
+// open uses the first credentials that are set: shared key, SAS token, connection string, or the identity of the
+// machine or user.
 func (a azureAccount) open(account, name string) (*container.Client, error) {
 	if a.connection != "" && (a.name == "" || a.key == "") && a.sasToken == "" {
 		return container.NewClientFromConnectionString(a.connection, name, nil)
@@ -81,7 +85,9 @@ func (a azureAccount) open(account, name string) (*container.Client, error) {
 	if account == "" {
 		return nil, errors.New("set AZURE_STORAGE_ACCOUNT to the name of the storage account")
 	}
-	location := url.URL{Scheme: a.protocol, Host: account + "." + a.domain, Path: name, RawQuery: strings.TrimPrefix(a.sasToken, "?")}
+	location := url.URL{
+		Scheme: a.protocol, Host: account + "." + a.domain, Path: name, RawQuery: strings.TrimPrefix(a.sasToken, "?"),
+	}
 	switch {
 	case a.emulator:
 		location.Host, location.Path = a.domain, account+"/"+name
@@ -127,10 +133,10 @@ func (b azureBucket) list(ctx context.Context, prefix string) ([]object, error) 
 	return all, nil
 }
 
-// open returns a reader that goes on where it was after an error.
+// open returns a reader that resumes at its offset after an error.
 func (b azureBucket) open(ctx context.Context, key string) (io.ReadCloser, error) {
 	got, err := b.client.NewBlobClient(key).DownloadStream(ctx, nil)
-	if gone(err) {
+	if azureNotFound(err) {
 		return nil, fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 	}
 	if err != nil {
@@ -139,8 +145,8 @@ func (b azureBucket) open(ctx context.Context, key string) (io.ReadCloser, error
 	return got.NewRetryReader(ctx, nil), nil
 }
 
-// gone reports whether there is no such object.
-func gone(err error) bool {
+// azureNotFound reports whether an error means that the object doesn't exist.
+func azureNotFound(err error) bool {
 	response := (*azcore.ResponseError)(nil)
 	return errors.As(err, &response) && response.StatusCode == http.StatusNotFound
 }
@@ -156,13 +162,13 @@ func (b azureBucket) put(ctx context.Context, key string, r io.Reader) error {
 }
 
 func (b azureBucket) remove(ctx context.Context, key string) error {
-	if _, err := b.client.NewBlobClient(key).Delete(ctx, nil); !gone(err) {
+	if _, err := b.client.NewBlobClient(key).Delete(ctx, nil); !azureNotFound(err) {
 		return err
 	}
 	return nil
 }
 
-// uploads returns none: the provider removes them by itself.
+// uploads returns none, because Azure removes unfinished uploads itself.
 func (b azureBucket) uploads(context.Context, string) ([]upload, error) { return nil, nil }
 
 func (b azureBucket) abort(context.Context, upload) error { return nil }

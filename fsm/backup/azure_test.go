@@ -75,17 +75,18 @@ func (f *fakeAzure) list(w http.ResponseWriter, prefix string) {
 		Name       string
 		Properties properties
 	}
-	var answer struct {
+	var response struct {
 		XMLName xml.Name `xml:"EnumerationResults"`
 		Blobs   []blob   `xml:"Blobs>Blob"`
 	}
 	for _, key := range slices.Sorted(maps.Keys(f.objects)) {
 		if strings.HasPrefix(key, prefix) {
-			answer.Blobs = append(answer.Blobs, blob{key, properties{time.Now().UTC().Format(http.TimeFormat), len(f.objects[key])}})
+			modified := time.Now().UTC().Format(http.TimeFormat)
+			response.Blobs = append(response.Blobs, blob{key, properties{modified, len(f.objects[key])}})
 		}
 	}
 	w.Header().Set("Content-Type", "application/xml")
-	_ = xml.NewEncoder(w).Encode(answer)
+	_ = xml.NewEncoder(w).Encode(response)
 }
 
 func TestAzure(t *testing.T) {
@@ -94,7 +95,8 @@ func TestAzure(t *testing.T) {
 	t.Cleanup(server.Close)
 	t.Setenv("AZURE_STORAGE_ACCOUNT", "account")
 	t.Setenv("AZURE_STORAGE_KEY", base64.StdEncoding.EncodeToString([]byte("a key")))
-	location := "azblob://backups/some/folder?protocol=http&localemu=true&domain=" + strings.TrimPrefix(server.URL, "http://")
+	location := "azblob://backups/some/folder?protocol=http&localemu=true&domain=" +
+		strings.TrimPrefix(server.URL, "http://")
 	s := open(t, location)
 	useStore(t, s)
 

@@ -29,7 +29,7 @@ type bucket interface {
 	put(ctx context.Context, key string, r io.Reader) error
 	// remove ignores an object that isn't there.
 	remove(ctx context.Context, key string) error
-	// uploads returns what interrupted calls of put have left and list doesn't show, and running ones.
+	// uploads returns the unfinished uploads, interrupted or still running, that list doesn't show.
 	uploads(ctx context.Context, prefix string) ([]upload, error)
 	// abort removes an upload. If it is running, put fails.
 	abort(ctx context.Context, u upload) error
@@ -41,20 +41,20 @@ type object struct {
 	modified time.Time
 }
 
-// upload is an object of which a part is stored.
+// upload is an unfinished multipart upload.
 type upload struct {
 	key, id string
 	started time.Time
 }
 
-// providers open a bucket by its name and the parameters of the URL, whose scheme is the key.
+// providers maps a URL scheme to the function that opens a bucket, given its name and the URL's parameters.
 var providers = map[string]func(ctx context.Context, name string, query url.Values) (bucket, error){
 	"s3":     openS3,
 	"gs":     openGoogle,
 	"azblob": openAzure,
 }
 
-// contentType is that of all objects.
+// contentType is the media type of all objects.
 const contentType = "application/octet-stream"
 
 // CheckURL returns an error if this can't be the URL of a store. It opens nothing.
@@ -136,8 +136,8 @@ func (p prefixed) abort(ctx context.Context, u upload) error {
 	return p.bucket.abort(ctx, u)
 }
 
-// folder is a bucket in a file system. What it can't read is an error of list: Prune would take
-// those files for unused.
+// folder is a bucket in a file system. list fails if it can't read something, because Prune would otherwise take files
+// that are in use for unused.
 type folder struct{ dir string }
 
 func (f folder) path(key string) string { return filepath.Join(f.dir, filepath.FromSlash(key)) }
@@ -192,7 +192,7 @@ func (f folder) remove(_ context.Context, key string) error {
 	return nil
 }
 
-// uploads returns none: list shows them.
+// uploads returns none, because list shows unfinished files.
 func (f folder) uploads(context.Context, string) ([]upload, error) { return nil, nil }
 
 func (f folder) abort(context.Context, upload) error { return nil }

@@ -6,7 +6,7 @@
 //	backups/<cluster>/<id>.pruned-<time> says that the backup is no longer one
 //	log/<cluster>/<first>-<last>-<ms>   a Segment of the log, with the replicated clock at its end
 //
-// A shard of a cluster that has several is a cluster of its own here. Its manifests name the others (Shard).
+// Each shard is backed up as if it were a cluster of its own. Its manifests name the other shards (see Shard).
 //
 // Objects are never changed. RocksDB doesn't change its data files either, so a backup copies only
 // what is new since the last one of the same node. The manifest is written last: what a killed

@@ -21,13 +21,13 @@ import (
 	"golang.org/x/oauth2/google"
 )
 
-// googleBucket is a bucket of Google Cloud Storage, used by its JSON API. Google's own package is as large as the
-// rest of snipdb.
+// googleBucket is a bucket of Google Cloud Storage, accessed through its JSON API. Google's client library would double
+// the size of the binary.
 type googleBucket struct {
 	client *http.Client
 	host   string // with the scheme
 	name   string
-	pause  time.Duration // before a request is sent again; it grows
+	pause  time.Duration // the first retry delay; later ones grow exponentially
 }
 
 const (
@@ -35,13 +35,13 @@ const (
 	// 256 KiB.
 	googleChunk = 16 << 20
 	googleTries = 6
-	// googleWait is how long an answer may take after a request is sent.
-	googleWait = time.Minute
+	// googleResponseTimeout is how long to wait for the response headers after a request is sent.
+	googleResponseTimeout = time.Minute
 )
 
 var googleTransport = func() *http.Transport {
 	t := http.DefaultTransport.(*http.Transport).Clone()
-	t.ResponseHeaderTimeout = googleWait
+	t.ResponseHeaderTimeout = googleResponseTimeout
 	return t
 }()
 
@@ -69,7 +69,7 @@ func openGoogle(ctx context.Context, name string, query url.Values) (bucket, err
 	}
 	anonymous = take(query, "access_id") == "-" || anonymous
 	query.Del("private_key_path") // it would sign URLs
-	query.Del("grpc")             // the answers are the same
+	query.Del("grpc")             // the JSON API gives the same results
 	for parameter := range query {
 		return nil, fmt.Errorf("unknown parameter %q", parameter)
 	}
@@ -77,20 +77,21 @@ func openGoogle(ctx context.Context, name string, query url.Values) (bucket, err
 		b.host = cmp.Or(b.host, "https://storage."+cmp.Or(universe, "googleapis.com"))
 		return b, nil
 	}
-	// Tokens are renewed for as long as the bucket is used.
+	// The context must outlive this call, because it refreshes the OAuth tokens.
 	ctx = context.WithoutCancel(ctx)
 	credentials, err := google.FindDefaultCredentials(ctx, "https://www.googleapis.com/auth/cloud-platform")
 	if err != nil {
 		return nil, err
 	}
-	home, err := credentials.GetUniverseDomain()
+	domain, err := credentials.GetUniverseDomain()
 	if err != nil {
 		return nil, err
 	}
-	if universe != "" && universe != home { // never send the token elsewhere: the URL comes from whoever may make backups
-		return nil, fmt.Errorf("universe_domain is %s, and the credentials are for %s", universe, home)
+	// The URL isn't trusted, so never send the token to a domain that it names.
+	if universe != "" && universe != domain {
+		return nil, fmt.Errorf("universe_domain is %s, and the credentials are for %s", universe, domain)
 	}
-	b.host = "https://storage." + home
+	b.host = "https://storage." + domain
 	b.client.Transport = &oauth2.Transport{Source: credentials.TokenSource, Base: googleTransport}
 	return b, nil
 }
@@ -100,8 +101,8 @@ func (b *googleBucket) object(key string) string {
 	return b.host + "/storage/v1/b/" + url.PathEscape(b.name) + "/o/" + url.PathEscape(key)
 }
 
-// call sends a request until it is answered, and returns an error unless the answer is a success or has one of the
-// statuses given. Every request may be sent twice.
+// call sends a request, and retries network errors and transient statuses with exponential backoff, so the request must
+// be idempotent. It returns an error unless the status is 2xx or one of accept.
 func (b *googleBucket) call(
 	ctx context.Context, method, url string, header http.Header, body []byte, accept ...int,
 ) (*http.Response, error) {
@@ -113,7 +114,7 @@ func (b *googleBucket) call(
 			return nil, backoff.Permanent(err)
 		}
 		if header != nil {
-			r.Header = header
+			r.Header = header.Clone()
 		}
 		response, err := b.client.Do(r)
 		if err != nil {
@@ -137,13 +138,14 @@ func (b *googleBucket) call(
 	}, backoff.WithMaxTries(googleTries), backoff.WithBackOff(pauses))
 }
 
-// refusal returns what an answer says went wrong, and closes it.
+// refusal turns an error response into an error, and closes its body.
 func refusal(response *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(response.Body, 4<<10))
 	_ = response.Body.Close()
-	var answer struct{ Error struct{ Message string } }
-	_ = json.Unmarshal(text, &answer)
-	err := fmt.Errorf("answer of Google Cloud Storage: %s: %s", response.Status, cmp.Or(answer.Error.Message, string(text)))
+	var body struct{ Error struct{ Message string } }
+	_ = json.Unmarshal(text, &body)
+	err := fmt.Errorf("response from Google Cloud Storage: %s: %s",
+		response.Status, cmp.Or(body.Error.Message, string(text)))
 	if response.StatusCode == http.StatusNotFound {
 		return fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 	}
@@ -185,7 +187,7 @@ func (b *googleBucket) open(ctx context.Context, key string) (io.ReadCloser, err
 	return r, r.reopen()
 }
 
-// googleReader reads an object. After an error it goes on where it was.
+// googleReader reads an object, and resumes at its offset after an error.
 type googleReader struct {
 	ctx    context.Context //nolint:containedctx // of open
 	bucket *googleBucket
@@ -222,8 +224,8 @@ func (r *googleReader) Read(p []byte) (int, error) {
 	return n, r.reopen()
 }
 
-// put sends the object in chunks. It appears when the last one has arrived; of an unfinished one, nothing is left
-// after a week.
+// put sends the object in chunks, as a resumable upload. The object appears when the last chunk has arrived. Google
+// removes an unfinished upload after a week.
 func (b *googleBucket) put(ctx context.Context, key string, r io.Reader) error {
 	query := url.Values{"uploadType": {"resumable"}, "name": {key}}
 	header := http.Header{"X-Upload-Content-Type": {contentType}}
@@ -235,9 +237,9 @@ func (b *googleBucket) put(ctx context.Context, key string, r io.Reader) error {
 	_ = response.Body.Close()
 	to = response.Header.Get("Location")
 
-	var chunk bytes.Buffer
+	chunk := new(bytes.Buffer)
 	for offset, stalled := int64(0), 0; ; {
-		_, err := io.CopyN(&chunk, r, googleChunk-int64(chunk.Len()))
+		_, err := io.CopyN(chunk, r, googleChunk-int64(chunk.Len()))
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
@@ -258,10 +260,11 @@ func (b *googleBucket) put(ctx context.Context, key string, r io.Reader) error {
 		if response.StatusCode != http.StatusPermanentRedirect {
 			return nil
 		}
-		stored := int64(0) // it may have kept only the beginning
+		stored := int64(0) // the server may have stored only a prefix of the chunk
 		if _, last, found := strings.Cut(response.Header.Get("Range"), "-"); found {
 			if stored, err = strconv.ParseInt(last, 10, 64); err != nil {
-				return fmt.Errorf("unknown range in the answer of Google Cloud Storage: %q", response.Header.Get("Range"))
+				return fmt.Errorf("unknown range in the response from Google Cloud Storage: %q",
+					response.Header.Get("Range"))
 			}
 			stored++
 		}
@@ -269,9 +272,12 @@ func (b *googleBucket) put(ctx context.Context, key string, r io.Reader) error {
 			stalled++
 		}
 		if stored < offset || stored > end || stalled == googleTries {
-			return fmt.Errorf("of %[2]s, Google Cloud Storage has %[1]d bytes, after %[3]d were sent", stored, key, end)
+			return fmt.Errorf("upload to Google Cloud Storage: it stored %d bytes of %s, but %d were sent", stored, key, end)
 		}
-		chunk.Next(int(stored - offset))
+		// net/http may still be reading a request's body after the response has arrived, so the next chunk gets a
+		// buffer of its own.
+		rest := chunk.Bytes()[stored-offset:]
+		chunk = bytes.NewBuffer(append(make([]byte, 0, googleChunk+bytes.MinRead), rest...))
 		offset = stored
 	}
 }
@@ -284,7 +290,7 @@ func (b *googleBucket) remove(ctx context.Context, key string) error {
 	return response.Body.Close()
 }
 
-// uploads returns none: the provider removes them by itself.
+// uploads returns none, because Google removes unfinished uploads itself.
 func (b *googleBucket) uploads(context.Context, string) ([]upload, error) { return nil, nil }
 
 func (b *googleBucket) abort(context.Context, upload) error { return nil }

@@ -18,8 +18,8 @@ import (
 	"time"
 )
 
-// fakeGoogle answers as Google documents its JSON API, for one bucket in memory. Every third request fails with 503,
-// and of each chunk but the last it keeps only whole pieces of 256 KiB, and sometimes not all of them.
+// fakeGoogle implements Google's documented JSON API for one bucket in memory. Every third request fails with 503. Of
+// each chunk but the last, it stores only whole pieces of 256 KiB, and sometimes not all of them.
 type fakeGoogle struct {
 	mu       sync.Mutex // guards what follows
 	requests int
@@ -54,7 +54,8 @@ func (f *fakeGoogle) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	key, isObject := strings.CutPrefix(r.URL.Path, "/storage/v1/b/backups/o/")
 	switch {
-	case r.Method == http.MethodPost && r.URL.Path == "/upload/storage/v1/b/backups/o" && query.Get("uploadType") == "resumable":
+	case r.Method == http.MethodPost && r.URL.Path == "/upload/storage/v1/b/backups/o" &&
+		query.Get("uploadType") == "resumable":
 		f.sessions[query.Get("name")] = []byte{}
 		w.Header().Set("Location", "http://"+r.Host+"/session?"+url.Values{"name": {query.Get("name")}}.Encode())
 	case r.Method == http.MethodPut && r.URL.Path == "/session":
@@ -144,7 +145,8 @@ func TestGoogle(t *testing.T) {
 		}
 		_ = r.Close()
 	}
-	if _, err := s.bucket.open(t.Context(), "none"); !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), "No such object") {
+	if _, err := s.bucket.open(t.Context(), "none"); !errors.Is(err, fs.ErrNotExist) ||
+		!strings.Contains(err.Error(), "No such object") {
 		t.Errorf("an object that isn't there: %v", err)
 	}
 }
@@ -154,8 +156,8 @@ func TestGoogleStore(t *testing.T) {
 	useStore(t, s)
 }
 
-// A request that gets no answer is sent again.
-func TestGoogleWithoutAnAnswer(t *testing.T) {
+// A request that gets no response is retried.
+func TestGoogleWithoutAResponse(t *testing.T) {
 	release := make(chan struct{})
 	var requests atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -171,8 +173,8 @@ func TestGoogleWithoutAnAnswer(t *testing.T) {
 	b.pause = time.Millisecond
 	transport := b.client.Transport.(*http.Transport).Clone()
 	t.Cleanup(transport.CloseIdleConnections)
-	if transport.ResponseHeaderTimeout != googleWait {
-		t.Errorf("an answer may take %s", transport.ResponseHeaderTimeout)
+	if transport.ResponseHeaderTimeout != googleResponseTimeout {
+		t.Errorf("a response may take %s", transport.ResponseHeaderTimeout)
 	}
 	transport.ResponseHeaderTimeout = 100 * time.Millisecond
 	b.client.Transport = transport
@@ -181,7 +183,7 @@ func TestGoogleWithoutAnAnswer(t *testing.T) {
 	}
 }
 
-// Whoever may make backups chooses the URL, but not who gets the credentials of the node.
+// Anyone who may take a backup chooses the URL. That must not let them choose who receives the node's credentials.
 func TestCredentialsGoNowhereElse(t *testing.T) {
 	t.Setenv("AZURE_STORAGE_ACCOUNT", "account")
 	for location, want := range map[string]string{ // none of them is contacted

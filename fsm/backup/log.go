@@ -18,9 +18,11 @@ type Segment struct {
 	// First is the index of the first record. The others follow without a gap.
 	First   uint64   `json:"first"`
 	Records [][]byte `json:"records"`
-	// Clock is a moment before which nothing was acknowledged that is neither in this segment nor before it.
+	// Clock is the time up to which the archive is complete: every write that was acknowledged before it is in this
+	// segment or an earlier one.
 	Clock time.Time `json:"clock"`
-	// Ahead is how many milliseconds the clock of a term's leader, which dates the entries, was ahead of Clock's.
+	// Ahead is the clock skew for each term: how many milliseconds the leader's clock, which dates the entries, was
+	// ahead of the clock that Clock was read from.
 	Ahead map[uint64]int64 `json:"ahead,omitempty"`
 	// Skipped is how many entries before First were dropped by the nodes before they could be archived.
 	Skipped uint64 `json:"skipped,omitempty"`
@@ -81,8 +83,8 @@ func (s *Store) Log(ctx context.Context, cluster string) ([]Part, error) {
 	return all, nil
 }
 
-// After returns the parts that continue the log after an index without a gap, and the first entry behind the gap
-// where they end; 0 if there is none.
+// After returns the parts that continue the log after an index without a gap. If a gap ends the chain, resumes is the
+// first archived entry after the gap; otherwise it is 0.
 func After(log []Part, index uint64) (chain []Part, resumes uint64) {
 	for _, p := range log {
 		if p.First > index+1 {
@@ -96,8 +98,8 @@ func After(log []Part, index uint64) (chain []Part, resumes uint64) {
 	return chain, 0
 }
 
-// verifyLog reads the archived log of a cluster. Pruning removes its beginning, but never what follows the
-// newest backup.
+// verifyLog reads the archived log of a cluster and checks it for gaps. newest is the index of the newest backup.
+// Pruning removes the beginning of the log, but never entries after newest.
 func (s *Store) verifyLog(ctx context.Context, cluster string, newest uint64) error {
 	log, err := s.Log(ctx, cluster)
 	if err != nil || len(log) == 0 {
@@ -111,7 +113,7 @@ func (s *Store) verifyLog(ctx context.Context, cluster string, newest uint64) er
 		}
 		if p.First > last+1+segment.Skipped {
 			return fmt.Errorf("backup: %w: the archived log of cluster %s lacks the entries %d to %d; "+
-				"the moments between them can't be restored", ErrDamaged, cluster, last+1, p.First-1)
+				"the points in time between them can't be restored", ErrDamaged, cluster, last+1, p.First-1)
 		}
 		last = max(last, p.Last)
 	}

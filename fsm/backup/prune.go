@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// Keep says which backups of a cluster stay: the last ones, at least one, and the first of each of so many
-// hours, days and weeks that have one. With the first, the log behind it covers the whole hour.
+// Keep is the retention policy for a cluster's backups. It keeps the last few, at least one, and the first backup in
+// each of the given number of hours, days and weeks that have any. Keeping the first of an hour lets the archived log
+// after it cover the whole hour.
 type Keep struct {
 	// None removes all, for a cluster that is gone.
 	None   bool `yaml:"-"`
@@ -66,12 +67,12 @@ func (k Keep) choose(entries []Entry) (kept map[string]bool, logFrom uint64) {
 // idleAfter is how old the newest backup of a cluster is when it counts as idle.
 const idleAfter = 30 * 24 * time.Hour
 
-// Prune removes the backups of a cluster that needn't be kept, the log before the oldest of the last and hourly
-// ones, and the files that no backup of any cluster needs. Space becomes free a day or two later; the package
+// Prune removes a cluster's backups that the policy doesn't keep, its archived log before the oldest of the last and
+// hourly backups, and the files that no backup of any cluster needs. Space becomes free a day or two later; the package
 // comment says why.
 //
-// Another cluster's backups stay, even if this one came from them: the other may still run. idle are the
-// clusters whose backups therefore stay for ever, as it seems.
+// Prune never removes another cluster's backups, even if this cluster was restored from them, because the other cluster
+// may still be running. idle lists the other clusters without a recent backup, whose backups probably nobody prunes.
 func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []string, err error) {
 	if cluster == "" || keep == (Keep{}) {
 		return nil, errors.New("backup: prune: say of which cluster, and how many to keep")
@@ -133,7 +134,7 @@ func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []st
 	return idle, errors.Join(s.pruneData(ctx, needed, now), s.pruneUploads(ctx, now))
 }
 
-// pruneUploads removes what killed backups have left of objects.
+// pruneUploads aborts the unfinished uploads that killed backups have left behind.
 func (s *Store) pruneUploads(ctx context.Context, now time.Time) error {
 	for _, prefix := range []string{dataPrefix, manifestPrefix, logPrefix} {
 		uploads, err := s.bucket.uploads(ctx, prefix)

@@ -28,7 +28,7 @@ type s3Bucket struct {
 	client   *s3.Client
 	name     string
 	uploader *transfermanager.Client
-	// How the server encrypts objects; empty: as the bucket says.
+	// The server-side encryption of new objects. If empty, the bucket's default applies.
 	encryption transfer.ServerSideEncryption
 	kmsKey     *string
 }
@@ -57,8 +57,8 @@ func openS3(ctx context.Context, name string, query url.Values) (bucket, error) 
 			return nil, fmt.Errorf("%s must be true or false", parameter)
 		}
 	}
-	// The SDK would send checksums behind the content, which some servers refuse, and print a line to stderr for
-	// each object whose checksum it doesn't know. All content has a SHA-256 of our own.
+	// By default the SDK sends trailing checksums, which some servers refuse, and prints a line to stderr for each
+	// object without a checksum that it knows. Backups verify all content with their own SHA-256 anyway.
 	for _, parameter := range []string{"request_checksum_calculation", "response_checksum_validation"} {
 		if !query.Has(parameter) {
 			query.Set(parameter, "when_required")
@@ -144,7 +144,7 @@ func (b *s3Bucket) remove(ctx context.Context, key string) error {
 	return err
 }
 
-// uploads returns none if the server doesn't know the question, or doesn't allow it.
+// uploads returns none if the server doesn't implement ListMultipartUploads, or doesn't permit it.
 func (b *s3Bucket) uploads(ctx context.Context, prefix string) ([]upload, error) {
 	var all []upload
 	in := &s3.ListMultipartUploadsInput{Bucket: &b.name, Prefix: &prefix}

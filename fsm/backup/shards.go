@@ -9,29 +9,30 @@ import (
 	"time"
 )
 
-// Shard is a shard of a cluster. Each has a Raft group with an id of its own, and backs up as a cluster of its own
-// does.
+// Shard identifies a shard of a cluster. Each shard is a Raft group with its own cluster id, and is backed up like a
+// cluster without shards.
 type Shard struct {
 	Name    string `json:"name"`
 	Cluster string `json:"cluster_id"`
 }
 
-// firstShard has the tokens and the catalog, so it is restored first. Package cluster/shards has its name too.
-const firstShard = "default"
+// defaultShard has the tokens and the catalog, so it is restored first. It repeats shards.Default.
+const defaultShard = "default"
 
-// Set returns the id by which the backups of all shards of a cluster belong together: that of the first one.
+// Set returns the id that groups the backups of all shards of a cluster: the default shard's cluster id. It is "" for a
+// cluster without shards.
 func (m *Manifest) Set() string {
 	for _, s := range m.Shards {
-		if s.Name == firstShard {
+		if s.Name == defaultShard {
 			return s.Cluster
 		}
 	}
 	return ""
 }
 
-// first returns the cluster with the first shard, if all clusters are shards of one set; else "". That one may have
-// backups from before there were others.
-func first(clusters []string, all []Backup) string {
+// defaultShardCluster returns the default shard's cluster id if all of the clusters are shards of one set, and ""
+// otherwise. The default shard may have backups from before it had other shards, which name no set.
+func defaultShardCluster(clusters []string, all []Backup) string {
 	set := ""
 	for _, b := range all {
 		of := cmp.Or(b.Set(), b.ClusterID)
@@ -46,7 +47,7 @@ func first(clusters []string, all []Backup) string {
 	return ""
 }
 
-// Together returns the newest moment to which all of these shards can be restored.
+// Together returns the latest point in time to which all of these shards can be restored.
 func (s *Store) Together(ctx context.Context, shards []Shard) (at time.Time, err error) {
 	for _, one := range shards {
 		until, err := s.until(ctx, one)
@@ -60,7 +61,7 @@ func (s *Store) Together(ctx context.Context, shards []Shard) (at time.Time, err
 	return at, nil
 }
 
-// Reaches returns an error unless all of these shards can be restored to a moment.
+// Reaches returns an error unless all of these shards can be restored to a point in time.
 func (s *Store) Reaches(ctx context.Context, shards []Shard, at time.Time) error {
 	var missing []string
 	for _, one := range shards {
@@ -75,7 +76,7 @@ func (s *Store) Reaches(ctx context.Context, shards []Shard, at time.Time) error
 		strings.Join(missing, "\n"))
 }
 
-// until returns up to when a shard can be restored.
+// until returns the latest point in time to which a shard can be restored.
 func (s *Store) until(ctx context.Context, shard Shard) (time.Time, error) {
 	b, err := s.Find(ctx, Target{Cluster: shard.Cluster})
 	if err != nil {

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Two shards back up into one store, together with another cluster. A moment that both reach is found.
+// Two shards and an unrelated cluster back up into one store. The store finds a point in time that both shards reach.
 func TestBackupsOfShardsBelongTogether(t *testing.T) {
 	s := open(t, "file://"+t.TempDir())
 	begin := time.Now().UTC().Truncate(time.Second)
 	s.now = func() time.Time { return begin }
-	both := []Shard{{"b", "id-b"}, {firstShard, "id-d"}}
+	both := []Shard{{"b", "id-b"}, {defaultShard, "id-d"}}
 	add := func(shard Shard, taken, until time.Time) {
 		t.Helper()
 		m := &Manifest{ClusterID: shard.Cluster, Node: "n", Index: 5, Term: 1, Taken: taken, Shard: shard.Name, Shards: both}
@@ -27,7 +27,7 @@ func TestBackupsOfShardsBelongTogether(t *testing.T) {
 	add(both[1], begin.Add(time.Second), begin.Add(10*time.Second))
 
 	found, err := s.Find(t.Context(), Target{})
-	if err != nil || found.Shard != firstShard || found.Set() != "id-d" {
+	if err != nil || found.Shard != defaultShard || found.Set() != "id-d" {
 		t.Fatalf("without a choice: %+v, %v", found, err)
 	}
 	at, err := s.Together(t.Context(), found.Shards)

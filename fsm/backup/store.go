@@ -65,7 +65,8 @@ type Manifest struct {
 	Term      uint64    `json:"term"`
 	StateHash string    `json:"state_hash"`
 	Files     []File    `json:"files"`
-	// Shard is the name of the shard, and Shards has all of the cluster. Only with several shards.
+	// Shard is the name of the shard that was backed up, and Shards lists all shards of the cluster. Both are empty for
+	// a cluster without shards.
 	Shard  string  `json:"shard,omitempty"`
 	Shards []Shard `json:"shards,omitempty"`
 }
@@ -86,9 +87,9 @@ type File struct {
 type Backup struct {
 	Manifest
 	Log []Part
-	// resumes is the first entry after the end of Log that the archive has; 0: none.
+	// resumes is the first archived entry after the gap at the end of Log, or 0 if there is no gap.
 	resumes uint64
-	// before is the backup before it; nil: none.
+	// before is the cluster's previous backup, or nil.
 	before *Backup
 }
 
@@ -171,7 +172,7 @@ func (s *Store) entries(ctx context.Context, cluster string) ([]Entry, error) {
 	for i := range all {
 		all[i].pruned = pruned[all[i].key]
 	}
-	// By index, because a clock may have been wrong.
+	// Sort by index, not by time, because a clock may have been wrong.
 	slices.SortFunc(all, func(a, b Entry) int {
 		return cmp.Or(cmp.Compare(a.ClusterID, b.ClusterID), cmp.Compare(b.Index, a.Index), b.Taken.Compare(a.Taken))
 	})
@@ -210,7 +211,7 @@ func (d damages) err() error {
 	return errors.Join(all...)
 }
 
-// load reads the manifests of entries, and finds the log behind them.
+// load reads the manifests of entries, and finds the archived log that follows each backup.
 func (s *Store) load(ctx context.Context, entries []Entry) (all []Backup, damaged damages, err error) {
 	logs := map[string][]Part{}
 	for _, e := range entries {
@@ -336,7 +337,7 @@ func (s *Store) Create(ctx context.Context, from string, m *Manifest, progress f
 type stored struct {
 	files   map[File]File   // from name, size and time to the file
 	sums    map[string]File // by SHA-256
-	uploads []upload        // of data, when the backup began
+	uploads []upload        // the unfinished uploads of data files when the backup began
 }
 
 func (s *Store) stored(ctx context.Context, node string, start time.Time) (*stored, error) {
@@ -397,7 +398,7 @@ func (s *Store) add(ctx context.Context, path string, have *stored, start time.T
 		f.Key = same.Key
 		return f, false, nil
 	}
-	for _, u := range have.uploads { // of a killed backup
+	for _, u := range have.uploads { // left by a killed backup
 		if strings.HasPrefix(u.key, dataPrefix+f.SHA256) {
 			if err := s.bucket.abort(ctx, u); err != nil {
 				return f, false, err

@@ -339,8 +339,8 @@ func TestPruneNeverTakesFilesFromABackup(t *testing.T) {
 	}
 }
 
-// Clusters may share a store, and a restored one came from another's backups. Each prunes its own only, and which
-// one to restore must be said.
+// Clusters may share a store, for example after one was restored from another's backups. Each prunes only its own
+// backups, and a restore must name the cluster.
 func TestClustersShareAStore(t *testing.T) {
 	s := open(t, "file://"+t.TempDir())
 	now := time.Now()
@@ -366,7 +366,8 @@ func TestClustersShareAStore(t *testing.T) {
 	count(map[string]int{"old": 3, "new": 1})
 
 	_, err := s.Find(t.Context(), Target{})
-	if err == nil || !strings.Contains(err.Error(), "--cluster new: until") || !strings.Contains(err.Error(), "--cluster old: until") {
+	if err == nil || !strings.Contains(err.Error(), "--cluster new: until") ||
+		!strings.Contains(err.Error(), "--cluster old: until") {
 		t.Errorf("a restore from a store of two clusters: %v", err)
 	}
 	if found, err := s.Find(t.Context(), Target{Cluster: "old"}); err != nil || found.Index != 3 {
@@ -514,9 +515,9 @@ func TestInstead(t *testing.T) {
 	}
 }
 
-// A leader's clock was days ahead for a while. Afterwards a moment is found where it really was, by the corrected
-// dates, or, in an archive without corrections, by the end of the wrong ones.
-func TestMomentsAfterAWrongClock(t *testing.T) {
+// A leader's clock was days ahead for a while. A restore still finds the right point in time: from the recorded clock
+// skew or, in an archive without it, from where the wrong dates end.
+func TestPointsInTimeAfterAWrongClock(t *testing.T) {
 	s := open(t, "file://"+t.TempDir())
 	start := time.Date(2026, 12, 18, 10, 0, 0, 0, time.UTC)
 	at := func(minute int) time.Time { return start.Add(time.Duration(minute) * time.Minute) }

@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// strictS3 is a server like S3, with one bucket in memory. Like some real ones, it refuses requests with a checksum
-// behind the content.
+// strictS3 is an S3-compatible server with one bucket in memory. Like some real ones, it refuses requests with a
+// trailing checksum.
 type strictS3 struct {
 	mu      sync.Mutex // guards what follows
 	objects map[string][]byte
@@ -54,7 +54,7 @@ type (
 		UploadId  string //nolint:revive // S3's name
 		Initiated string
 	}
-	s3Answer struct {
+	s3Response struct {
 		XMLName  xml.Name       `xml:"Answer"`
 		Code     string         `xml:",omitempty"`
 		UploadId string         `xml:",omitempty"` //nolint:revive // S3's name
@@ -66,7 +66,7 @@ type (
 func (f *strictS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	answer := func(status int, a s3Answer) {
+	respond := func(status int, a s3Response) {
 		w.Header().Set("Content-Type", "application/xml")
 		w.WriteHeader(status)
 		_ = xml.NewEncoder(w).Encode(a)
@@ -77,7 +77,7 @@ func (f *strictS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if r.Header.Get("X-Amz-Trailer") != "" || strings.HasPrefix(r.Header.Get("X-Amz-Content-Sha256"), "STREAMING-") {
 		f.refused++
-		answer(http.StatusNotImplemented, s3Answer{Code: "NotImplemented"})
+		respond(http.StatusNotImplemented, s3Response{Code: "NotImplemented"})
 		return
 	}
 	key := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/backups"), "/")
@@ -86,31 +86,31 @@ func (f *strictS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	now := time.Now().UTC().Format(time.RFC3339)
 	switch {
 	case r.Method == http.MethodGet && query.Has("uploads"):
-		var a s3Answer
+		var a s3Response
 		for _, id := range slices.Sorted(maps.Keys(f.uploads)) {
 			if key, id, _ := strings.Cut(id, " "); strings.HasPrefix(key, query.Get("prefix")) {
 				a.Upload = append(a.Upload, listedUpload{key, id, now})
 			}
 		}
-		answer(http.StatusOK, a)
+		respond(http.StatusOK, a)
 	case r.Method == http.MethodGet && key == "":
-		var a s3Answer
+		var a s3Response
 		for _, key := range slices.Sorted(maps.Keys(f.objects)) {
 			if strings.HasPrefix(key, query.Get("prefix")) {
 				a.Contents = append(a.Contents, listedObject{key, len(f.objects[key]), now})
 			}
 		}
-		answer(http.StatusOK, a)
+		respond(http.StatusOK, a)
 	case r.Method == http.MethodGet && f.objects[key] == nil:
-		answer(http.StatusNotFound, s3Answer{Code: "NoSuchKey"})
+		respond(http.StatusNotFound, s3Response{Code: "NoSuchKey"})
 	case r.Method == http.MethodGet:
 		_, _ = w.Write(f.objects[key])
 	case r.Method == http.MethodPost && query.Has("uploads"):
 		id := fmt.Sprint("u", len(f.uploads))
 		f.uploads[key+" "+id] = map[string][]byte{}
-		answer(http.StatusOK, s3Answer{UploadId: id})
+		respond(http.StatusOK, s3Response{UploadId: id})
 	case query.Has("uploadId") && f.uploads[id] == nil:
-		answer(http.StatusNotFound, s3Answer{Code: "NoSuchUpload"})
+		respond(http.StatusNotFound, s3Response{Code: "NoSuchUpload"})
 	case r.Method == http.MethodPut && query.Has("partNumber"):
 		f.uploads[id][fmt.Sprintf("%05s", query.Get("partNumber"))] = content
 		w.Header().Set("ETag", `"x"`)
@@ -121,7 +121,7 @@ func (f *strictS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		f.objects[key] = object
 		delete(f.uploads, id)
-		answer(http.StatusOK, s3Answer{})
+		respond(http.StatusOK, s3Response{})
 	case r.Method == http.MethodDelete && query.Has("uploadId"):
 		delete(f.uploads, id)
 		w.WriteHeader(http.StatusNoContent)

@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// Target is what `snipdb restore` restores, whose flags the errors of Find name. The zero value means everything
-// that the store has of its only cluster.
+// Target says what to restore. It mirrors the flags of `snipdb restore`, which the errors of Find mention. The zero
+// value means the latest state of the store's only cluster.
 type Target struct {
 	Cluster string // "" if the store has only one
-	// ID is the backup to begin with. Without a time or index, the log behind it is left out.
+	// ID is the backup to start from. Without Time or Index, no archived log is applied after it.
 	ID    string
 	Time  time.Time // the state at this time
 	Index uint64    // the state after this log entry
@@ -22,7 +22,8 @@ type Target struct {
 const (
 	// shownRanges is how many ranges an error lists.
 	shownRanges = 10
-	// maxLead is how long before a backup an entry may be dated that follows it. An older date is wrong.
+	// maxLead is how much earlier than a backup an entry that follows it may be dated. An earlier date comes from a
+	// wrong clock.
 	maxLead = time.Minute
 )
 
@@ -37,7 +38,7 @@ func (s *Store) Find(ctx context.Context, t Target) (*Backup, error) {
 		return nil, err
 	}
 	if t.Cluster == "" {
-		if t.Cluster = first(clustersOf(entries), all); t.Cluster != "" {
+		if t.Cluster = defaultShardCluster(clustersOf(entries), all); t.Cluster != "" {
 			return s.Find(ctx, t)
 		}
 	}
@@ -54,8 +55,8 @@ func (s *Store) Find(ctx context.Context, t Target) (*Backup, error) {
 	if t == (Target{Cluster: t.Cluster}) {
 		return newest(all, damaged)
 	}
-	if !t.Time.IsZero() { // a backup with a wrong time is passed over
-		all = slices.Clone(all) // they refer to each other
+	if !t.Time.IsZero() { // skip backups whose time is wrong
+		all = slices.Clone(all) // Backup.before points into the original slice
 		slices.SortStableFunc(all, func(a, b Backup) int { return b.Taken.Compare(a.Taken) })
 	}
 	for _, b := range all { // newest first
@@ -72,8 +73,8 @@ func (s *Store) Find(ctx context.Context, t Target) (*Backup, error) {
 		damaged.err())
 }
 
-// newest returns the newest backup of a cluster with all of its log, unless the store has something newer that
-// can't be restored.
+// newest returns a cluster's newest backup with all of its archived log. It fails if the store has newer data that
+// can't be restored, so that a restore never loses writes silently.
 func newest(all []Backup, damaged damages) (*Backup, error) {
 	if len(all) == 0 {
 		return nil, damaged.err()
@@ -94,8 +95,8 @@ func newest(all []Backup, damaged damages) (*Backup, error) {
 	return b, nil
 }
 
-// Instead says how to restore a target without a backup that Find returned for it and that turned out to be
-// damaged.
+// Instead returns advice on how to restore a target from the previous backup. It is for when b, which Find returned for
+// the target, turns out to be damaged.
 func (b *Backup) Instead(t Target) string {
 	if b.before == nil {
 		return "The store has no backup before it."
@@ -129,7 +130,7 @@ func (t Target) cut(b *Backup) (log []Part, covered bool) {
 		}
 		return nil, false
 	}
-	// The search begins at the end, because a clock may have been ahead, and then corrected.
+	// Search backwards, because a clock may have been ahead and then been corrected.
 	for i, p := range slices.Backward(b.Log) {
 		if !p.Clock.Before(t.Time) {
 			log, covered = b.Log[:i+1], true
@@ -140,8 +141,8 @@ func (t Target) cut(b *Backup) (log []Part, covered bool) {
 	return log, covered
 }
 
-// Dated reports whether an entry after the backup was proposed at or before a time. The date is by the leader's
-// clock, which was ahead of the cluster's by so much.
+// Dated reports whether an entry that follows the backup was proposed at or before until. proposed is by the leader's
+// clock, and ahead is that clock's skew.
 func (b *Backup) Dated(proposed time.Time, ahead time.Duration, until time.Time) bool {
 	proposed = proposed.Add(-ahead)
 	return !proposed.After(until) && proposed.After(b.Taken.Add(-maxLead))
