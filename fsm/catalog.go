@@ -17,8 +17,9 @@ const catalogKey = "catalog"
 // Catalog returns the catalog of the shards, or nil. The caller must not change it.
 func (f *FSM) Catalog() *command.Catalog { return f.now.Load().sys.catalog }
 
-// setCatalog replaces the catalog. What it says is the business of package cluster/shards. Of two changes of the same
-// version, the second is refused. After a recovery, the version may rise by more than one.
+// setCatalog replaces the catalog, whose content only package cluster/shards interprets. The version must rise, so of
+// two concurrent changes to the same version the second is refused. After a recovery the version may rise by more than
+// one.
 func (x *execution) setCatalog(c *command.Catalog) (*command.Result, error) {
 	if now := x.sys.catalog.GetVersion(); c.GetVersion() <= now {
 		return nil, refuse(command.Outcome_WRITE_CONFLICT, "the catalog has version %d now: retry", now)
@@ -27,13 +28,13 @@ func (x *execution) setCatalog(c *command.Catalog) (*command.Result, error) {
 	return done(), x.put(catalogKey, c)
 }
 
-// everywhere refuses a change of a collection if the node that sends it doesn't know all shards. others are those
-// besides this one that take part.
-func (x *execution) everywhere(m *command.Mutation, others []string) error {
+// requireAllShards refuses to change a collection unless every shard that isn't drained takes part. That catches a
+// coordinator with an outdated catalog. others are the participants besides this shard.
+func (x *execution) requireAllShards(m *command.Mutation, others []string) error {
 	if m.GetPutCollection() == nil && m.GetDeleteCollection() == nil {
 		return nil
 	}
-	for i, s := range x.sys.catalog.GetShards() { // the first is this one
+	for i, s := range x.sys.catalog.GetShards() { // only the default shard has a catalog, and it is first
 		if i > 0 && s.GetState() != command.ShardState_DRAINED && !slices.Contains(others, s.GetName()) {
 			return refuse(command.Outcome_WRONG_SHARD, "shard %q must have the collection, too", s.GetName())
 		}

@@ -39,7 +39,7 @@ func (c *change) createCollection() error {
 
 // putCollection creates a collection or changes its settings.
 func (c *change) putCollection(in *command.PutCollection) (*command.Result, error) {
-	if c.hasAlready(in) {
+	if c.changesNothing(in) {
 		err := cmp.Or(c.checkScope(snippet.Owner{}), c.checkCondition("collection", c.name, c.coll.Revision))
 		return &command.Result{Outcome: command.Outcome_UPDATED, Collection: collectionResult(c.coll)}, err
 	}
@@ -47,7 +47,7 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 		return nil, err
 	}
 	if in.GetReindex() || in.GetReembed() {
-		if c.joins() {
+		if c.lacksCollection() {
 			return done(), nil
 		}
 		if err := c.requireCollection(); err != nil {
@@ -80,9 +80,9 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 	return &command.Result{Outcome: outcome, Collection: collectionResult(c.coll)}, c.b.PutCollection(c.coll)
 }
 
-// hasAlready reports whether a command makes a collection in all shards, and changes nothing in this one. Then it
-// waits for no joint write here: where clients write all the time, it would wait for ever.
-func (c *change) hasAlready(in *command.PutCollection) bool {
+// changesNothing reports whether a PutCollection that the router sends to all shards would change nothing in this one.
+// Such a command skips the lock on the collection, which it might never get under constant writes.
+func (c *change) changesNothing(in *command.PutCollection) bool {
 	if c.where == nil || c.coll == nil || in.GetReindex() || in.GetReembed() {
 		return false
 	}
@@ -93,8 +93,9 @@ func (c *change) hasAlready(in *command.PutCollection) bool {
 	return err == nil && same
 }
 
-// joins reports whether this shard is so new that it doesn't have the collection yet. Another one decides.
-func (c *change) joins() bool { return c.part && c.coll == nil }
+// lacksCollection reports whether this shard is a participant that doesn't have the collection. It may have joined so
+// recently that the collection wasn't copied yet, so the commit-record shard decides whether the collection exists.
+func (c *change) lacksCollection() bool { return c.participant && c.coll == nil }
 
 // configure changes the given settings. Dimension and metric can't change while vectors are
 // stored. A new analyzer means that all texts are indexed again, so the command must ask for
@@ -169,7 +170,7 @@ func (c *change) configure(op *command.PutCollection) error {
 // deleteCollection deletes a collection with its contents.
 func (c *change) deleteCollection() (*command.Result, error) {
 	err := cmp.Or(c.checkScope(snippet.Owner{}), c.claimCollection(c.name))
-	if err == nil && c.joins() {
+	if err == nil && c.lacksCollection() {
 		return done(), nil
 	}
 	if err = cmp.Or(err, c.requireCollection()); err != nil {
@@ -179,7 +180,7 @@ func (c *change) deleteCollection() (*command.Result, error) {
 		return nil, err
 	}
 	r := &command.Result{Outcome: command.Outcome_DELETED, Collection: collectionResult(c.coll)}
-	c.dropped = c.handsOver()
+	c.collectionDeleted = c.atReassignmentLevel()
 	return r, c.b.DeleteCollection(c.coll)
 }
 
@@ -191,8 +192,9 @@ func (c *change) deleteOwner(owner snippet.Owner) (*command.Result, error) {
 	if owner.IsZero() || c.condition != nil {
 		return nil, refuse(command.Outcome_INVALID, "a deletion by owner needs an owner and takes no condition")
 	}
-	first, second := c.requireCollection, func() error { return c.elsewhereFor(owner) }
-	if c.handsOver() { // the shard to which the owner moves may have answered the request
+	first, second := c.requireCollection, func() error { return c.checkOwnerIsHere(owner) }
+	// Check the slot first: the owner's new shard may have a stored result for the request.
+	if c.atReassignmentLevel() {
 		first, second = second, first
 	}
 	if err := cmp.Or(c.checkScope(owner), first(), second()); err != nil {
@@ -220,7 +222,7 @@ func (c *change) deleteOwner(owner snippet.Owner) (*command.Result, error) {
 		}
 		deleted++
 	}
-	if c.part {
+	if c.participant {
 		c.byOwner = append(c.byOwner, ids[:deleted])
 	}
 	return c.documentsDeleted(deleted, more)
@@ -238,7 +240,7 @@ func (c *change) deleteDocuments(in *command.DeleteDocuments) (*command.Result, 
 	}
 	deleted, more := 0, in.GetMore()
 	remove := func(id string, revision uint64) error {
-		d, err := c.found(id)
+		d, err := c.readNamed(id)
 		if d == nil || err != nil {
 			return err
 		}
@@ -262,12 +264,13 @@ func (c *change) deleteDocuments(in *command.DeleteDocuments) (*command.Result, 
 	return c.documentsDeleted(deleted, more)
 }
 
-// found reads a document that the proposer has named; nil if the command may not know of it.
-func (c *change) found(id string) (*snippet.Document, error) {
+// readNamed reads a document that the proposer has named. It returns nil if the document is missing or out of the
+// command's scope.
+func (c *change) readNamed(id string) (*snippet.Document, error) {
 	if err := snippet.ValidateID("id", id); err != nil {
 		return nil, invalid(err)
 	}
-	if err := c.locked(target{collection: c.name, id: id}); err != nil {
+	if err := c.checkUnlocked(target{collection: c.name, id: id}); err != nil {
 		return nil, err
 	}
 	d, err := c.b.Document(c.coll.ID, id)
@@ -292,7 +295,7 @@ func (c *change) patchDocuments(in *command.PatchDocuments) (*command.Result, er
 	}
 	r := &command.Result{Outcome: command.Outcome_UPDATED, More: in.GetMore()}
 	for _, f := range in.GetDocuments() {
-		d, err := c.found(f.GetId())
+		d, err := c.readNamed(f.GetId())
 		if err != nil {
 			return nil, err
 		}

@@ -19,11 +19,11 @@ func (c *change) claimExisting(id string) (*snippet.Document, error) {
 		return nil, err
 	}
 	d, err := c.read(id)
-	if err = cmp.Or(err, c.arriving(d, c.scope)); err != nil {
+	if err = cmp.Or(err, c.checkArrivingDocument(d, c.scope)); err != nil {
 		return nil, err
 	}
 	if d == nil {
-		if err := c.elsewhere(id); err != nil {
+		if err := c.checkMissingDocument(id); err != nil {
 			return nil, err
 		}
 	}
@@ -33,7 +33,7 @@ func (c *change) claimExisting(id string) (*snippet.Document, error) {
 	return d, c.checkCondition("document", id, d.Revision)
 }
 
-// read reads the document that this mutation changes, or nil. One that has expired makes way.
+// read reads the document that this mutation changes, or nil. It removes an expired document, and returns nil for it.
 func (c *change) read(id string) (*snippet.Document, error) {
 	d, err := c.b.Document(c.coll.ID, id)
 	if d == nil || err != nil {
@@ -76,12 +76,12 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	var err error
 	if c.coll != nil {
 		d, err = c.read(in.GetId())
-		if err = cmp.Or(err, c.arriving(d, owner)); err != nil {
+		if err = cmp.Or(err, c.checkArrivingDocument(d, owner)); err != nil {
 			return nil, err
 		}
 	}
 	if d == nil {
-		if err := c.mayCreate(in.GetId(), owner); err != nil {
+		if err := c.checkCreation(in.GetId(), owner); err != nil {
 			return nil, err
 		}
 	}
@@ -96,7 +96,7 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 		return nil, err
 	}
 	if c.coll == nil {
-		c.needs(0)
+		c.needCollection(0)
 		if err := c.createCollection(); err != nil {
 			return nil, err
 		}
@@ -232,14 +232,16 @@ func (t *texts) take(index int, hash [32]byte) (from int, m *storage.SnippetMeta
 	return from, m
 }
 
-// retitled reports whether the text index and the embedder need the texts of a document again, because of its title.
+// retitled reports whether a document's title has changed. Its texts are indexed and embedded together with the title,
+// so both must then be redone.
 func (c *change) retitled(d *snippet.Document) bool {
 	return c.sys.level >= storage.TitlesLevel && c.stored != nil && c.stored.Title != d.Title
 }
 
-// renew gives a snippet a new number if its document gets a new title, so that it is indexed with that. The vector moves
-// with it, but for one of the embedder, which has to make it again. The caller writes m if the result is true.
-func (c *change) renew(d *snippet.Document, index int, m *storage.SnippetMeta) bool {
+// renumber gives a snippet a new number if its document has a new title, so that the snippet is indexed again. A
+// client's vector is kept. An embedder's vector is dropped, and the embedder computes a new one. If renumber returns
+// true, the caller must write m.
+func (c *change) renumber(d *snippet.Document, index int, m *storage.SnippetMeta) bool {
 	if !c.retitled(d) {
 		return false
 	}
@@ -247,14 +249,14 @@ func (c *change) renew(d *snippet.Document, index int, m *storage.SnippetMeta) b
 		c.countEmbedding(d, true, false)
 		c.b.DropVector(c.coll.ID, d, m)
 	}
-	c.work.visited += RenewedVisits
+	c.work.visited += RenumberVisits
 	c.b.RenewText(c.coll.ID, d, index, m, c.coll.NextSnippet)
 	c.coll.NextSnippet++
 	return true
 }
 
-// renewAll is renew for all snippets of a document.
-func (c *change) renewAll(d *snippet.Document) error {
+// renumberAll calls renumber for all snippets of a document.
+func (c *change) renumberAll(d *snippet.Document) error {
 	if !c.retitled(d) {
 		return nil
 	}
@@ -263,7 +265,7 @@ func (c *change) renewAll(d *snippet.Document) error {
 		if err != nil {
 			return err
 		}
-		if c.renew(d, i, m) {
+		if c.renumber(d, i, m) {
 			if err := c.b.PutSnippetMeta(c.coll.ID, d, i, m, false); err != nil {
 				return err
 			}
@@ -283,7 +285,7 @@ func (c *change) patchDocument(in *command.PatchDocument) (*command.Result, erro
 			return nil, invalid(err)
 		}
 		d.Title = in.GetTitle()
-		if err := c.renewAll(d); err != nil {
+		if err := c.renumberAll(d); err != nil {
 			return nil, err
 		}
 	}
@@ -316,7 +318,8 @@ func (c *change) deleteDocument(in *command.DeleteDocument) (*command.Result, er
 	d, err := c.claimExisting(in.GetId())
 	var refused *refusal
 	if in.GetMissingOk() && errors.As(err, &refused) && refused.outcome == command.Outcome_DOCUMENT_NOT_FOUND {
-		return &command.Result{Outcome: command.Outcome_DONE}, c.b.PutCollection(c.coll) // one that expired is gone
+		// Read may have removed an expired one.
+		return &command.Result{Outcome: command.Outcome_DONE}, c.b.PutCollection(c.coll)
 	}
 	if err != nil {
 		return nil, err

@@ -40,10 +40,10 @@ func (e *entry) once(c *command.Command, seq uint32) (*command.Result, error) {
 	r.RequestId = idem.GetRequestId()
 	kept := slim(r, c)
 	switch {
-	case leads(r):
+	case isRedirect(r):
 		kept = proto.CloneOf(r)
 		kept.IdEntries = r.GetIdEntries()[:1]
-	case e.handsOver() && passesOn(r) && e.idLeaves(c):
+	case e.atReassignmentLevel() && isMovedOn(r) && e.idSlotIsLeaving(c):
 		kept = proto.CloneOf(r)
 		kept.IdEntries = nil
 	case !r.GetOutcome().Kept():
@@ -57,32 +57,34 @@ func (e *entry) once(c *command.Command, seq uint32) (*command.Result, error) {
 	return r, e.b.PutIdempotency(key, e.sys.clockMs+e.f.rules.retentionMs, e.at.Index, seq, stored)
 }
 
-// leads reports whether a result leads to the shard that has the answer, because the document of the first operation is
-// there. That is kept too: another document may have the id when the request is repeated.
-func leads(r *command.Result) bool {
+// isRedirect reports whether a result redirects the first operation to the shard with its document, which then stores
+// the final result. The redirect is stored under the idempotency key as well. A retry thus goes to the same shard, even
+// if the id belongs to another document by then.
+func isRedirect(r *command.Result) bool {
 	return r.GetOutcome() == command.Outcome_REDIRECTED && r.GetFailedOperation() == 0 && len(r.GetIdEntries()) > 0
 }
 
-// passesOn reports whether a result leads to the shard that gets a slot, because this one has nothing of the first
-// operation's id any more. That is kept too: a document of an owner here may have the id when the request is repeated.
-func passesOn(r *command.Result) bool {
+// isMovedOn reports whether a result sends the first operation on to the new shard of a moving slot, because nothing of
+// the id is left here. Like a redirect, it is stored under the idempotency key: by the time of a retry, the id may
+// belong to a document of an owner in this shard.
+func isMovedOn(r *command.Result) bool {
 	return r.GetOutcome() == command.Outcome_WRONG_SHARD && r.GetFailedOperation() == 0 && r.GetMove() != 0
 }
 
-// idLeaves reports whether the first operation looks for a document in the slot of its id, and that leaves the shard.
-func (e *entry) idLeaves(c *command.Command) bool {
+// idSlotIsLeaving reports whether the first operation targets the slot of its id, and that slot is leaving this shard.
+func (e *entry) idSlotIsLeaving(c *command.Command) bool {
 	first := firstMutation(c)
-	own, where := command.Slot(first.GetCollection(), first.DocumentID()), first.GetPlace()
-	return first.DocumentID() != "" && (where == nil || byte(where.GetSlot()) == own) && e.sys.shard.leaving(own)
+	idSlot, place := command.Slot(first.GetCollection(), first.DocumentID()), first.GetPlace()
+	return first.DocumentID() != "" && (place == nil || byte(place.GetSlot()) == idSlot) && e.sys.shard.leaving(idSlot)
 }
 
-// rowIs asks something about the result in a row.
-func rowIs(row []byte, what func(*command.Result) bool) bool {
+// storedResultIs reports whether the result in an idempotency row satisfies a predicate.
+func storedResultIs(row []byte, what func(*command.Result) bool) bool {
 	_, r, err := decodeRow(row)
 	return err == nil && what(r)
 }
 
-// firstMutation returns that of the client's first operation, or nil.
+// firstMutation returns the mutation of the client's first operation, or nil.
 func firstMutation(c *command.Command) *command.Mutation {
 	if batch := c.GetBatch().GetMutations(); len(batch) > 0 {
 		return batch[0]
@@ -93,15 +95,16 @@ func firstMutation(c *command.Command) *command.Mutation {
 	return c.GetMutation()
 }
 
-// followed reports whether a command comes from where a signpost has led.
-func followed(r *command.Result, c *command.Command) bool {
+// followedRedirect reports whether the router has already acted on the stored redirect r: the command targets the slot
+// that r points at, or says that r's id index entry has been fenced.
+func followedRedirect(r *command.Result, c *command.Command) bool {
 	first := firstMutation(c)
-	to, where := r.GetIdEntries()[0], first.GetPlace()
-	home := command.Slot(first.GetCollection(), command.OwnerKey(ownerOf(to.GetOwner())))
-	return where != nil && (where.GetFencedVersion() >= to.GetVersion() || byte(where.GetSlot()) == home)
+	to, place := r.GetIdEntries()[0], first.GetPlace()
+	docSlot := command.Slot(first.GetCollection(), command.OwnerKey(ownerOf(to.GetOwner())))
+	return place != nil && (place.GetFencedVersion() >= to.GetVersion() || byte(place.GetSlot()) == docSlot)
 }
 
-// replay answers a command with the stored result of its key; nil: it must run.
+// replay returns the stored result for a command's idempotency key, or nil if the command must run.
 func (e *entry) replay(row []byte, c *command.Command) (*command.Result, error) {
 	hash, r, err := decodeRow(row)
 	if err != nil {
@@ -112,7 +115,8 @@ func (e *entry) replay(row []byte, c *command.Command) (*command.Result, error) 
 		reused.RequestId = r.GetRequestId()
 		return reused, nil
 	}
-	if leads(r) && followed(r, c) || passesOn(r) && (!e.idLeaves(c) || r.GetMove() != e.sys.shard.move()) {
+	if isRedirect(r) && followedRedirect(r, c) ||
+		isMovedOn(r) && (!e.idSlotIsLeaving(c) || r.GetMove() != e.sys.shard.move()) {
 		return nil, nil
 	}
 	e.f.metrics.idemReplayed.Inc()

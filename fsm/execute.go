@@ -15,10 +15,10 @@ type entry struct {
 	*pending
 
 	// touched is what earlier commands of this entry changed (invariant F6).
-	touched map[target]struct{}
-	work    work
-	ticked  bool   // the entry has a Tick
-	keys    uint32 // idempotency keys of other shards that the entry has brought
+	touched   map[target]struct{}
+	work      work
+	ticked    bool   // the entry has a Tick
+	movedKeys uint32 // how many idempotency keys the entry has copied from other shards
 }
 
 // work is how much of its limits an entry has used: MaxVisitedSnippets and
@@ -40,21 +40,22 @@ type target struct {
 type execution struct {
 	*entry
 	proposedMs int64
-	revision   uint64        // of what the command changes: its entry's index, unless there are several shards
+	revision   uint64        // of the command's changes: the entry's index plus the shard's revision base
 	scope      snippet.Owner // whose documents the command may touch; zero: everybody's
 	workBefore work          // of earlier commands of the entry
 	touching   []target
 
-	removed   map[target]snippet.Owner  // documents that the command has deleted in a shard
-	byOwner   [][]string                // in a part: the documents of each deletion by owner
-	dropped   bool                      // it has deleted the collection
-	part      bool                      // it is a part of a joint write that another shard decides
-	finishing bool                      // it is such a part, and can't be refused any more
-	needed    *command.ResultCollection // what other shards need before it can be applied; nil: nothing
-	neededBy  uint32                    // the operation of a batch that needs it
-	operation int                       // the operation of a batch that runs
-	settings  bool                      // it changes those of its collection, which may be reserved for that
-	waits     string                    // the collection that can't change, because others write to it; "": none
+	// The remaining fields are used only with several shards.
+	removed           map[target]snippet.Owner  // the documents that the command has deleted
+	byOwner           [][]string                // in a participant: the ids that each DeleteOwner found
+	collectionDeleted bool                      // the command has deleted the collection
+	participant       bool                      // the command is a Prepare or a Finish
+	finishing         bool                      // the command is a Finish, which must not be refused
+	needed            *command.ResultCollection // the collection that all shards need first, or nil
+	neededBy          uint32                    // the operation of the batch that needs that collection
+	operation         int                       // the operation of the batch that is running
+	changesSettings   bool                      // the command changes its collection's settings
+	blockedCollection string                    // the collection to reserve after a refusal, or ""
 }
 
 // refusal is the error of a command that the state machine refuses. It becomes a
@@ -64,11 +65,11 @@ type refusal struct {
 	detail  string
 	current uint64 // the current revision, for REVISION_MISMATCH and ALREADY_EXISTS
 
-	// What the node needs to know if there are several shards.
-	signposts  []*command.IDEntry
+	// With several shards, these tell the router what to do next. See the fields of command.Result.
+	idEntries  []*command.IDEntry
 	collection *command.ResultCollection
 	move       uint64
-	locked     int64 // for how long, in milliseconds
+	lockedMs   int64 // how long a transaction has held the lock
 }
 
 func (r *refusal) Error() string { return r.outcome.String() + ": " + r.detail }
@@ -108,7 +109,7 @@ func (e *entry) run(commands []*command.Command) ([]*command.Result, error) {
 		e.f.metrics.outcomes[r.GetOutcome()].Inc()
 	}
 	if e.sys.shard != nil {
-		e.date(commands, results)
+		e.stampResults(commands, results)
 	}
 	if e.sys.clockMs != clockBefore {
 		e.b.PutSystem(clockKey, encodeNumber(uint64(e.sys.clockMs)))
@@ -159,8 +160,8 @@ func (e *entry) execute(c *command.Command) (*command.Result, error) {
 	case errors.As(err, &refused):
 		e.b.Rollback(savepoint)
 		e.sys.shard = shard
-		if x.waits != "" && shard != nil {
-			if err := x.reserve(x.waits); err != nil {
+		if x.blockedCollection != "" && shard != nil {
+			if err := x.reserve(x.blockedCollection); err != nil {
 				return nil, err
 			}
 		}
@@ -172,10 +173,10 @@ func (e *entry) execute(c *command.Command) (*command.Result, error) {
 		r.Outcome = refused.outcome
 		r.Detail = refused.detail
 		r.CurrentRevision = refused.current
-		r.IdEntries = refused.signposts
+		r.IdEntries = refused.idEntries
 		r.Collection = refused.collection
 		r.Move = refused.move
-		r.LockedMs = refused.locked
+		r.LockedMs = refused.lockedMs
 	default:
 		return nil, err
 	}
@@ -188,7 +189,7 @@ func (e *entry) execute(c *command.Command) (*command.Result, error) {
 func (x *execution) command(c *command.Command) (*command.Result, error) {
 	switch op := c.GetOp().(type) {
 	case *command.Command_Mutation:
-		if err := x.everywhere(op.Mutation, nil); err != nil {
+		if err := x.requireAllShards(op.Mutation, nil); err != nil {
 			return nil, err
 		}
 		return x.mutate(op.Mutation)
@@ -219,15 +220,15 @@ func (x *execution) command(c *command.Command) (*command.Result, error) {
 	case *command.Command_MoveKeys:
 		return x.moveKeys(op.MoveKeys)
 	case *command.Command_SetIdEntries:
-		return x.signposts(op.SetIdEntries, x.setSignpost)
+		return x.eachIDEntry(op.SetIdEntries, x.setIDEntry)
 	case *command.Command_FenceIdEntries:
-		return x.signposts(op.FenceIdEntries, x.barSignpost)
+		return x.eachIDEntry(op.FenceIdEntries, x.fenceIDEntry)
 	case *command.Command_Prepare:
 		return x.prepare(c)
 	case *command.Command_Commit:
-		return x.decide(op.Commit)
+		return x.commit(op.Commit)
 	case *command.Command_Resolve:
-		return x.settle(op.Resolve.GetId())
+		return x.resolve(op.Resolve.GetId())
 	case *command.Command_Finish:
 		return x.finish(op.Finish)
 	case *command.Command_Forget:
@@ -240,19 +241,19 @@ func (x *execution) command(c *command.Command) (*command.Result, error) {
 // batch runs the mutations of an atomic batch. Each sees the effects of those before.
 func (x *execution) batch(op *command.Batch) (*command.Result, error) {
 	most := snippet.MaxBatch
-	if x.part && x.handsOver() {
-		most *= stepsOfAnOperation
+	if x.participant && x.atReassignmentLevel() {
+		most *= maxStepsPerOperation
 	}
 	if n := len(op.GetMutations()); n == 0 || n > most {
 		return nil, refuse(command.Outcome_INVALID, "a batch has 1 to %d operations, this one has %d", most, n)
 	}
-	x.noteSettings(op.GetMutations())
+	x.noteSettingsChange(op.GetMutations())
 	items := make([]*command.Result, len(op.GetMutations()))
 	for i, m := range op.GetMutations() {
 		x.operation = i
 		item, err := x.mutate(m)
 		if err != nil {
-			return &command.Result{FailedOperation: uint32(i)}, x.otherSignposts(err, op.GetMutations()[i+1:])
+			return &command.Result{FailedOperation: uint32(i)}, x.addRemainingIDEntries(err, op.GetMutations()[i+1:])
 		}
 		item.Index = x.at.Index
 		item.Term = x.at.Term
@@ -268,7 +269,7 @@ func (x *execution) claim(t target) error {
 	if _, taken := x.touched[t]; taken && !x.finishing {
 		return refuse(command.Outcome_WRITE_CONFLICT, "another command of the same log entry changes %s: retry", t)
 	}
-	if err := x.locked(t); err != nil {
+	if err := x.checkUnlocked(t); err != nil {
 		return err
 	}
 	x.touching = append(x.touching, t)
@@ -284,10 +285,10 @@ func (x *execution) claimDocument(collection, id string) error {
 // claimCollection claims a collection with all its documents.
 func (x *execution) claimCollection(name string) error {
 	if err := cmp.Or(x.claim(target{collection: name, all: true}), x.claim(target{collection: name})); err != nil {
-		x.waits = name
+		x.blockedCollection = name
 		return err
 	}
-	x.free(name)
+	x.unreserve(name)
 	return nil
 }
 

@@ -7,9 +7,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Expired returns a command that deletes documents which have expired at a time, in Unix milliseconds, or nil if
-// there are none. The leader proposes it. Those of other collections, and more than one command deletes, are left
-// for the next call.
+// Expired returns a command that deletes documents that have expired by a time, in Unix milliseconds, or nil if there
+// are none. The leader proposes it. The command covers one collection and at most snippet.MaxOwnerDelete documents;
+// later calls return the rest.
 func (f *FSM) Expired(ctx context.Context, ms int64) (*command.Command, error) {
 	v, err := f.View(ctx, 0)
 	if err != nil {

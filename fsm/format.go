@@ -34,9 +34,9 @@ const (
 	// a second of work. A small command may replace a document with snippet.MaxSnippets, and an
 	// entry has room for thousands of small commands.
 	MaxVisitedSnippets = 200_000
-	// RenewedVisits is how many of them a snippet counts for that is written and indexed again with a new title. So a
-	// document of snippet.MaxSnippets can get one, but not two in an entry.
-	RenewedVisits = 15
+	// RenumberVisits is how much a snippet counts against MaxVisitedSnippets when a new title makes it be rewritten and
+	// indexed again. With this weight, an entry can retitle one document of snippet.MaxSnippets, but not two.
+	RenumberVisits = 15
 	// MaxDropVectors limits the texts that one command looks at for vectors to remove, so that
 	// writes don't wait for more than some milliseconds.
 	MaxDropVectors = 256
@@ -49,7 +49,7 @@ const (
 	MaxMembers    = 128
 	MaxRateLimits = 10_000
 	MaxTokens     = 10_000
-	// MaxParts limits the joint writes that a shard has prepared. A change looks at the locks of all.
+	// MaxParts limits the prepared transactions in a shard, because every write checks the locks of all of them.
 	MaxParts = 1_000
 )
 

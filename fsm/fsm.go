@@ -64,7 +64,7 @@ type FSM struct {
 	// stopped is the first failure. Guarded by mu.
 	stopped error
 
-	// newestMs is the latest time of a command that was applied since the start. Only with several shards.
+	// newestMs is the latest proposal time applied since the process started. It is kept only with several shards.
 	newestMs atomic.Int64
 
 	// now is the last committed state. It is replaced, never changed. Invariant F5: it is

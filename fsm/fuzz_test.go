@@ -104,8 +104,8 @@ func FuzzShardEntry(f *testing.F) {
 // shardCommands returns commands that only shards get.
 func shardCommands() (all []*command.Command) {
 	owner := &command.Owner{Type: "agent", Id: "o"}
-	post := &command.IDEntry{Id: "d", Owner: owner, Version: 7}
-	posts := &command.IDEntries{Collection: "c", IdEntries: []*command.IDEntry{post}, Move: 2}
+	idEntry := &command.IDEntry{Id: "d", Owner: owner, Version: 7}
+	idEntries := &command.IDEntries{Collection: "c", IdEntries: []*command.IDEntry{idEntry}, Move: 2}
 	moved := &command.MovedDocument{
 		Document: &command.PutDocument{Id: "m", Owner: owner, CreatedMs: new(int64(t0))},
 		Revision: 1 << 40, UpdatedMs: t0,
@@ -117,28 +117,30 @@ func shardCommands() (all []*command.Command) {
 		{Op: &command.Mutation_MoveAway{MoveAway: &command.MoveAway{Ids: []*command.MovedID{{Id: "d", Revision: 3}}}}},
 		{Op: &command.Mutation_MoveAway{MoveAway: &command.MoveAway{Ids: []*command.MovedID{{Id: "d", IdEntryVersion: 3}}}}},
 		{Op: &command.Mutation_MoveHere{MoveHere: &command.MoveHere{
-			Documents: []*command.MovedDocument{moved, staged}, IdEntries: posts.GetIdEntries(),
+			Documents: []*command.MovedDocument{moved, staged}, IdEntries: idEntries.GetIdEntries(),
 		}}},
 		putDoc("new"), patchDoc("gone", "T", ""), deleteOwner("o"), deleteIDs("d"), deleteColl(),
 		putColl(&command.PutCollection{CreatedMs: 7}),
 	} {
 		m.Collection = "c"
-		for _, place := range []*command.Place{nil, {Slot: 77, IdEntryVersion: 7, FencedVersion: 7, Move: 2, Revision: 1 << 40}} {
+		for _, place := range []*command.Place{
+			nil, {Slot: 77, IdEntryVersion: 7, FencedVersion: 7, Move: 2, Revision: 1 << 40},
+		} {
 			m = proto.CloneOf(m)
 			m.Place = place
-			decide := &command.Commit{
+			commit := &command.Commit{
 				Id:         "k",
 				Operations: []*command.TxnOperation{{Mutation: m}, {Result: &command.Result{Outcome: updated}}},
 				Parts:      []*command.Position{{Shard: "b", Index: 3}},
 			}
-			joint := &command.Command{Op: &command.Command_Commit{Commit: decide}}
-			all = append(all, mutation(m), prepare("k", m), joint)
+			txn := &command.Command{Op: &command.Command_Commit{Commit: commit}}
+			all = append(all, mutation(m), prepare("k", m), txn)
 		}
 	}
 	parts := []*command.MovedSnippet{{Snippet: text("x")}}
 	return append(all, setSlots("s0", nil), setSlots("s0", make([]byte, 32)), finish("j", false), finish("j", true),
-		&command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: posts}},
-		&command.Command{Op: &command.Command_FenceIdEntries{FenceIdEntries: posts}},
+		&command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: idEntries}},
+		&command.Command{Op: &command.Command_FenceIdEntries{FenceIdEntries: idEntries}},
 		&command.Command{Op: &command.Command_StageSnippets{
 			StageSnippets: &command.StageSnippets{Collection: "c", Id: "m", Snippets: parts},
 		}},

@@ -77,7 +77,8 @@ func newEntries() [][]*command.Command {
 		{at(t0+2000, mutation(appendSnips("e", text("d"))))},
 		{at(t0+2000, keyed("k1", "r1", mutation(when(ifAbsent, putDoc("e", text("new"))))))},
 		{mutation(putDoc("f", text("x"))), mutation(putDoc("g"))},
-		{mutation(patchFound(`{"n":1}`, &command.FoundDocument{Id: "e", Revision: 5}, &command.FoundDocument{Id: "f", Revision: 8}))},
+		{mutation(patchFound(`{"n":1}`,
+			&command.FoundDocument{Id: "e", Revision: 5}, &command.FoundDocument{Id: "f", Revision: 8}))},
 		{mutation(optional)}, {keyed("k2", "r2", batchOf(optional, deleteDoc("g")))},
 		{scoped("a", deleteIDs("f")), mutation(deleteIDs("f", "nothing", "e"))},
 	}

@@ -28,11 +28,9 @@ import (
 // takes about ten seconds.
 const propertyRuns = "40"
 
-// runsChosen says that -rapid.checks is given.
-var runsChosen bool
-
 func TestMain(m *testing.M) {
 	flag.Parse()
+	runsChosen := false
 	flag.Visit(func(f *flag.Flag) { runsChosen = runsChosen || f.Name == "rapid.checks" })
 	if !runsChosen {
 		if err := flag.Set("rapid.checks", propertyRuns); err != nil {
@@ -40,15 +38,6 @@ func TestMain(m *testing.M) {
 		}
 	}
 	goleak.VerifyTestMain(m)
-}
-
-// fewerRuns is for a test with long logs.
-func fewerRuns(t *testing.T, runs string) {
-	t.Helper()
-	if !runsChosen {
-		must(t, flag.Set("rapid.checks", runs))
-		t.Cleanup(func() { must(t, flag.Set("rapid.checks", propertyRuns)) })
-	}
 }
 
 // t0 is when the tests' commands are proposed.
@@ -73,8 +62,7 @@ type machine struct {
 	f       *FSM
 	fatal   error // of the last call of Options.Fatal
 
-	index, term uint64      // of the last entry that apply made
-	log         []*raft.Log // those entries
+	index, term uint64 // of the last entry that apply made
 }
 
 // sharedFor returns the memory budget for all databases of a test.
@@ -153,8 +141,7 @@ func logOf(index, term uint64, data []byte) *raft.Log {
 func (m *machine) apply(commands ...*command.Command) []*command.Result {
 	m.tb.Helper()
 	m.index++
-	m.log = append(m.log, logOf(m.index, m.term, entryOf(m.tb, commands...)))
-	answer := m.f.Apply(m.log[len(m.log)-1])
+	answer := m.f.Apply(logOf(m.index, m.term, entryOf(m.tb, commands...)))
 	if m.fatal != nil {
 		m.tb.Fatalf("entry %d: Fatal: %v", m.index, m.fatal)
 	}

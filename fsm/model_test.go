@@ -518,7 +518,9 @@ func (t *trial) deleteOwner(name string, coll *modelColl, owner string) command.
 	return deleted
 }
 
-func (t *trial) deleteFound(name string, coll *modelColl, cond *command.Condition, p *command.DeleteDocuments) command.Outcome {
+func (t *trial) deleteFound(
+	name string, coll *modelColl, cond *command.Condition, p *command.DeleteDocuments,
+) command.Outcome {
 	switch {
 	case cond != nil:
 		return invalidOutcome
@@ -543,7 +545,9 @@ func (t *trial) deleteFound(name string, coll *modelColl, cond *command.Conditio
 	return deleted
 }
 
-func (t *trial) patchFound(name string, coll *modelColl, cond *command.Condition, p *command.PatchDocuments) command.Outcome {
+func (t *trial) patchFound(
+	name string, coll *modelColl, cond *command.Condition, p *command.PatchDocuments,
+) command.Outcome {
 	switch {
 	case cond != nil:
 		return invalidOutcome

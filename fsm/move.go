@@ -14,27 +14,28 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// stagedPrefix is followed by the collection, a byte 0, the document's id, a byte 0, 8 bytes with the copy, and 4 bytes
-// with the number: command.StageSnippets.
+// stagedPrefix begins the keys of command.StageSnippets rows. It is followed by the collection, a zero byte, the
+// document's id, a zero byte, the copy's id (8 bytes) and the chunk's number (4 bytes).
 const stagedPrefix = "staged/"
 
 func stagedKey(collection, id string) string { return stagedPrefix + collection + "\x00" + id + "\x00" }
 
-func stagedPart(key string, copied uint64, number uint32) string {
-	return string(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64([]byte(key), copied), number))
+func stagedChunkKey(key string, copyID uint64, number uint32) string {
+	return string(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64([]byte(key), copyID), number))
 }
 
-// betweenShards refuses a command that only the nodes of another shard send.
-func (x *execution) betweenShards() error {
+// requireShard refuses a command that is valid only in a cluster of several shards, if this shard has no slots row yet.
+func (x *execution) requireShard() error {
 	if x.sys.shard == nil {
 		return refuse(command.Outcome_INVALID, "this shard doesn't know its slots yet")
 	}
 	return nil
 }
 
-// moveAway takes documents and signposts out of the shard. They must be as they were when the mover read them.
+// moveAway removes documents and id index entries from the old shard of a slot move. It is refused if any of them has
+// changed since the mover read it.
 func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
-	if err := cmp.Or(c.betweenShards(), c.requireCollection()); err != nil {
+	if err := cmp.Or(c.requireShard(), c.requireCollection()); err != nil {
 		return nil, err
 	}
 	r := &command.Result{Outcome: command.Outcome_UPDATED}
@@ -42,15 +43,16 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 		if err := c.claimDocument(c.name, m.GetId()); err != nil {
 			return nil, err
 		}
-		here, err := c.signpost(m.GetId())
+		current, err := c.idEntry(m.GetId())
 		if err != nil {
 			return nil, err
 		}
 		if n := m.GetIdEntryVersion(); n != 0 {
-			if here.Owner.IsZero() || here.Version != n {
-				return nil, changed(m.GetId())
+			if current.Owner.IsZero() || current.Version != n {
+				return nil, changedSinceRead(m.GetId())
 			}
-			c.b.PutIDEntry(c.coll.ID, m.GetId(), storage.IDEntry{Version: n}) // an old one creates nothing here
+			// Leave a fence, so that a delayed creation with the old entry is refused.
+			c.b.PutIDEntry(c.coll.ID, m.GetId(), storage.IDEntry{Version: n})
 			continue
 		}
 		d, err := c.b.Document(c.coll.ID, m.GetId())
@@ -58,11 +60,12 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 			return nil, err
 		}
 		if d == nil || d.Revision != m.GetRevision() || string(d.SnippetsSum.Append(nil)) != string(m.GetSnippets()) {
-			return nil, changed(m.GetId())
+			return nil, changedSinceRead(m.GetId())
 		}
-		// Another document may have the id of one that has expired. The leader will delete it soon.
-		if !c.finishing && (d.ExpiredAt(c.proposedMs) || !c.sys.shard.moves(c.name, d, m)) {
-			return nil, changed(m.GetId())
+		// An expired document doesn't move, because its id may be in use again in the new shard. The leader will delete
+		// it soon.
+		if !c.finishing && (d.ExpiredAt(c.proposedMs) || !c.sys.shard.matchesMove(c.name, d, m)) {
+			return nil, changedSinceRead(m.GetId())
 		}
 		if m.GetDocumentStays() {
 			continue
@@ -71,34 +74,34 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 			return nil, err
 		}
 		if m.GetLeaveIdEntry() {
-			c.putSignpost(d.ID, d.Owner, here, 0)
+			c.putIDEntry(d.ID, d.Owner, current, 0)
 		}
 		r.Updated++
 	}
 	return r, c.b.PutCollection(c.coll)
 }
 
-func changed(id string) error {
+func changedSinceRead(id string) error {
 	return refuse(command.Outcome_WRITE_CONFLICT, "%q has changed since it was to be moved", id)
 }
 
-// moves reports whether a document moves as the mover says.
-func (s *shard) moves(collection string, d *snippet.Document, m *command.MovedID) bool {
-	own, home := command.Slot(collection, d.ID), command.DocumentSlot(collection, d.ID, d.Owner)
+// matchesMove reports whether the mover's plan for a document agrees with this shard's current slots.
+func (s *shard) matchesMove(collection string, d *snippet.Document, m *command.MovedID) bool {
+	idSlot, docSlot := command.Slot(collection, d.ID), command.DocumentSlot(collection, d.ID, d.Owner)
 	if m.GetDocumentStays() {
-		return s.leaving(own)
+		return s.leaving(idSlot)
 	}
-	return s.leaving(home) && m.GetLeaveIdEntry() == (own != home && s.has(own))
+	return s.leaving(docSlot) && m.GetLeaveIdEntry() == (idSlot != docSlot && s.owns(idSlot))
 }
 
-// moveHere puts documents and signposts into the shard, as they were in the old one. The result says how many weren't
-// here already.
+// moveHere stores documents and id index entries in the new shard of a slot move. Result.Updated counts those that
+// weren't here already.
 func (c *change) moveHere(in *command.MoveHere) (*command.Result, error) {
-	if err := c.betweenShards(); err != nil {
+	if err := c.requireShard(); err != nil {
 		return nil, err
 	}
 	if c.coll == nil {
-		c.needs(0)
+		c.needCollection(0)
 		return nil, c.collectionNeeded()
 	}
 	r := &command.Result{Outcome: command.Outcome_UPDATED}
@@ -118,44 +121,45 @@ func (c *change) moveHere(in *command.MoveHere) (*command.Result, error) {
 		if err := c.claimDocument(c.name, m.GetId()); err != nil {
 			return nil, err
 		}
-		here, err := c.signpost(m.GetId())
+		current, err := c.idEntry(m.GetId())
 		if err != nil {
 			return nil, err
 		}
-		if here.Owner.IsZero() { // else a recovery has brought the old one back
-			c.putSignpost(m.GetId(), ownerOf(m.GetOwner()), here, m.GetVersion())
+		if current.Owner.IsZero() { // otherwise the old shard was recovered and sends an outdated entry
+			c.putIDEntry(m.GetId(), ownerOf(m.GetOwner()), current, m.GetVersion())
 			r.Updated++
 		}
 	}
 	return r, c.b.PutCollection(c.coll)
 }
 
-// moveDocument stores a document that comes from another shard, with its revisions. Its snippets and its ordinal get
-// numbers of this one. isNew is false if it was here: then the other shard was recovered, and has an old one.
+// moveDocument stores a document from another shard. The document keeps its revisions, and gets this shard's snippet
+// numbers and ordinal. isNew is false if the document was here already, which means that the other shard was recovered.
+// The copy with the higher revision wins.
 func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) {
 	in := m.GetDocument()
 	owner := ownerOf(in.GetOwner())
 	if err := c.validateDocument(in); err != nil {
 		return false, err
 	}
-	if err := c.wrongShard(c.home(owner, in.GetId()), c.sys.shard.move()); err != nil {
+	if err := c.wrongShard(c.documentSlot(owner, in.GetId()), c.sys.shard.move()); err != nil {
 		return false, err
 	}
-	if err := cmp.Or(c.claimDocument(c.name, in.GetId()), c.locked(emptied(c.name, owner))); err != nil {
+	if err := cmp.Or(c.claimDocument(c.name, in.GetId()), c.checkUnlocked(ownerDeletionLock(c.name, owner))); err != nil {
 		return false, err
 	}
-	there, err := c.b.Document(c.coll.ID, in.GetId())
+	existing, err := c.b.Document(c.coll.ID, in.GetId())
 	switch {
 	case err != nil:
 		return false, err
-	case there != nil && there.Revision > m.GetRevision():
+	case existing != nil && existing.Revision > m.GetRevision():
 		return false, nil
-	case there != nil:
-		if err := c.remove(there); err != nil {
+	case existing != nil:
+		if err := c.remove(existing); err != nil {
 			return false, err
 		}
 	}
-	if err := c.riseAbove(m.GetRevision()); err != nil {
+	if err := c.raiseRevisionAbove(m.GetRevision()); err != nil {
 		return false, err
 	}
 	d := c.newDocument(in.GetId(), owner)
@@ -169,7 +173,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 	}
 	key := stagedKey(c.name, d.ID)
 	for n := range m.GetStaged() {
-		name := stagedPart(key, m.GetCopy(), n)
+		name := stagedChunkKey(key, m.GetCopy(), n)
 		row, err := c.b.System(name)
 		if err != nil {
 			return false, err
@@ -178,11 +182,11 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 			return false, refuse(command.Outcome_WRITE_CONFLICT,
 				"part %d of document %q is missing: send all again", n, d.ID)
 		}
-		var part command.StageSnippets
-		if err := proto.Unmarshal(row, &part); err != nil {
+		var chunk command.StageSnippets
+		if err := proto.Unmarshal(row, &chunk); err != nil {
 			return false, fmt.Errorf("fsm: decode row %q: %w: %v", name, storage.ErrCorrupt, err)
 		}
-		if err := c.moveSnippets(d, part.GetSnippets()); err != nil {
+		if err := c.moveSnippets(d, chunk.GetSnippets()); err != nil {
 			return false, err
 		}
 	}
@@ -191,7 +195,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 			return false, err
 		}
 	}
-	return there == nil, c.b.PutDocument(c.coll.ID, d, nil)
+	return existing == nil, c.b.PutDocument(c.coll.ID, d, nil)
 }
 
 // moveSnippets adds snippets that come from another shard to the end of a new document.
@@ -211,10 +215,11 @@ func (c *change) moveSnippets(d *snippet.Document, list []*command.MovedSnippet)
 		c.coll.NextSnippet++
 		if v := snippet.Vector(in.GetVector()); len(v) > 0 {
 			if c.coll.Dimension == 0 {
-				c.needs(v.Dimension())
+				c.needCollection(v.Dimension())
 				return c.collectionNeeded()
 			}
-			// Vectors of another dimension are to be made anew: see DropVectors.
+			// A vector of another dimension is dropped, because the collection is being embedded again: see
+			// DropVectors.
 			if v.Dimension() == c.coll.Dimension {
 				s.Model, s.Vector, s.ByEmbedder = in.GetModel(), v, m.GetByEmbedder()
 				c.countEmbedding(d, false, true)
@@ -228,12 +233,12 @@ func (c *change) moveSnippets(d *snippet.Document, list []*command.MovedSnippet)
 	return nil
 }
 
-// stageSnippets stores snippets of a large document until moveHere takes them.
+// stageSnippets stores a chunk of a large document's snippets until moveHere assembles the document.
 func (x *execution) stageSnippets(in *command.StageSnippets) (*command.Result, error) {
-	if err := cmp.Or(x.betweenShards(), invalid(snippet.ValidateID("id", in.GetId()))); err != nil {
+	if err := cmp.Or(x.requireShard(), invalid(snippet.ValidateID("id", in.GetId()))); err != nil {
 		return nil, err
 	}
-	if empty(x.sys.shard.row.GetArriving()) { // nobody would remove them
+	if empty(x.sys.shard.row.GetArriving()) { // only the end of a move removes staged chunks
 		return nil, refuse(command.Outcome_WRONG_SHARD, "no slots are moving to shard %q", x.sys.shard.row.GetShard())
 	}
 	key := stagedKey(in.GetCollection(), in.GetId())
@@ -242,12 +247,13 @@ func (x *execution) stageSnippets(in *command.StageSnippets) (*command.Result, e
 			return nil, err
 		}
 	}
-	return done(), x.put(stagedPart(key, in.GetCopy(), in.GetNumber()), in)
+	return done(), x.put(stagedChunkKey(key, in.GetCopy(), in.GetNumber()), in)
 }
 
-// moveKeys stores the answers that another shard has given under idempotency keys, unless this one has given one.
+// moveKeys stores idempotency rows from another shard. It skips expired rows, and keys for which this shard has a final
+// result of its own.
 func (x *execution) moveKeys(in *command.MoveKeys) (*command.Result, error) {
-	if err := x.betweenShards(); err != nil {
+	if err := x.requireShard(); err != nil {
 		return nil, err
 	}
 	for _, k := range in.GetKeys() {
@@ -260,10 +266,11 @@ func (x *execution) moveKeys(in *command.MoveKeys) (*command.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if here != nil && !rowIs(here, leads) && !rowIs(here, passesOn) || k.GetExpiresMs() <= x.sys.clockMs {
+		final := here != nil && !storedResultIs(here, isRedirect) && !storedResultIs(here, isMovedOn)
+		if final || k.GetExpiresMs() <= x.sys.clockMs {
 			continue
 		}
-		// The client reads on from this shard's log.
+		// Clients use the index for read-your-writes, so it must refer to this shard's log.
 		for _, r := range append(r.GetItems(), r) {
 			r.Index, r.Term = x.at.Index, x.at.Term
 		}
@@ -271,8 +278,8 @@ func (x *execution) moveKeys(in *command.MoveKeys) (*command.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		x.keys++ // the entry's own keys have low numbers
-		if err := x.b.PutIdempotency(hash, k.GetExpiresMs(), x.at.Index, math.MaxUint32-x.keys, row); err != nil {
+		x.movedKeys++ // count down from the top: the entry's own keys count up from 0
+		if err := x.b.PutIdempotency(hash, k.GetExpiresMs(), x.at.Index, math.MaxUint32-x.movedKeys, row); err != nil {
 			return nil, err
 		}
 	}

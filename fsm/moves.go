@@ -17,31 +17,32 @@ import (
 )
 
 const (
-	// pageFound is how many documents or signposts one call of View.Moves moves at most, and pageRead how many it
-	// reads.
-	pageFound = 256
-	pageRead  = 20_000
+	// maxMovedPerCall limits the documents, id index entries or idempotency keys that one call of View.Moves moves, and
+	// maxScannedPerCall limits the rows that it scans.
+	maxMovedPerCall   = 256
+	maxScannedPerCall = 20_000
 )
 
-// ErrPartsLeft means that joint writes which are older than the move aren't finished yet. They may still create
-// documents.
-var ErrPartsLeft = errors.New("fsm: joint writes from before the move are under way")
+// ErrPartsLeft means that transactions that were prepared before the move began are not finished yet. They may still
+// create documents in the leaving slots, which a scan could miss.
+var ErrPartsLeft = errors.New("fsm: cross-shard transactions from before the move are not finished")
 
-// MoveStep moves documents and signposts of one collection to another shard.
+// MoveStep moves some documents and id index entries of one collection to another shard.
 type MoveStep struct {
-	Shard string
-	// Stage are commands for that shard which come first: the snippets of a large document, or idempotency keys. They
-	// read the view.
+	Shard string // the destination
+	// Stage yields commands that the destination must apply first: the chunks of a large document, or idempotency keys.
+	// It reads the view, which must still be open.
 	Stage iter.Seq2[*command.Command, error]
-	// Here, in that shard, and Away, in this one, are a joint write, which that shard decides. nil: Stage is all.
+	// Here, in the destination, and Away, in this shard, form a cross-shard transaction whose commit record is in the
+	// destination. They are nil if the step consists of Stage alone.
 	Here, Away *command.Mutation
-	// Documents and Bytes are how much moves.
+	// Documents and Bytes count what the step moves.
 	Documents, Bytes int
 }
 
-// Moves returns the next steps of one pass over everything in the leaving slots, to be done in this order. The pass
-// begins after nil and ends when next is nil. Then the slots that were leaving when it began are empty. to says which
-// shard gets a slot. A step takes up to maxBytes.
+// Moves returns the next steps of a scan over all data in the leaving slots. The caller must run them in order. after
+// is the cursor: nil to begin, then the value of next. When next is nil, the slots that were leaving at the start of
+// the scan are empty. to returns the destination of a slot. A step moves up to maxBytes.
 func (v *View) Moves(
 	ctx context.Context, after []byte, maxBytes int, to func(slot byte) string,
 ) (steps []MoveStep, next []byte, err error) {
@@ -53,10 +54,10 @@ func (v *View) Moves(
 			return nil, nil, ErrPartsLeft
 		}
 	}
-	p := &pass{View: v, ctx: ctx, to: to, maxBytes: maxBytes, kind: signpostPass}
+	p := &pass{View: v, ctx: ctx, to: to, maxBytes: maxBytes, kind: idEntryPass}
 	var collection string
 	if len(after) > 0 {
-		name, id, _ := bytes.Cut(after[1:], []byte{0}) // the keys have another cursor
+		name, id, _ := bytes.Cut(after[1:], []byte{0}) // the cursor of keyPass has another format: see keys
 		p.kind, collection, p.after = after[0], string(name), string(id)
 	}
 	for ; p.kind < keyPass; p.kind++ {
@@ -69,7 +70,7 @@ func (v *View) Moves(
 			if c == nil {
 				break
 			}
-			more, err := p.one(c)
+			more, err := p.scanCollection(c)
 			if err != nil {
 				return nil, nil, err
 			}
@@ -77,7 +78,7 @@ func (v *View) Moves(
 			if more {
 				next = append(append(next, 0), p.after...)
 			}
-			if steps := append(p.posts, p.moved...); more || len(steps) > 0 || p.read == pageRead {
+			if steps := append(p.entrySteps, p.documentSteps...); more || len(steps) > 0 || p.read == maxScannedPerCall {
 				return steps, next, nil
 			}
 			collection, p.after = c.Name, ""
@@ -87,36 +88,37 @@ func (v *View) Moves(
 	return p.keys(after)
 }
 
-// The signposts come first: taking a document away leaves some, and they stay. The keys come last: this shard answers
-// about the documents until they have moved.
+// The phases of a scan. Id index entries move first, because moving a document away can leave an entry behind that must
+// stay. Idempotency keys move last, because this shard stores results until its documents have moved.
 const (
-	signpostPass = iota
+	idEntryPass = iota
 	documentPass
 	keyPass
 )
 
-// keys copies idempotency keys to all shards that get slots. Behind the kind, the cursor has the index of the newest
-// entry whose key moves, and the place of the last one.
+// keys returns steps that copy idempotency keys to every shard that receives slots. After the phase byte, the cursor
+// has the applied index at the start of this phase (8 bytes; newer keys are not copied) and the position of the last
+// key in the expiry queue.
 func (p *pass) keys(after []byte) (steps []MoveStep, next []byte, err error) {
 	if len(after) < 9 || after[0] != keyPass {
 		after = binary.BigEndian.AppendUint64([]byte{keyPass}, p.Position().Index)
 	}
 	newest := binary.BigEndian.Uint64(after[1:])
 	type found struct {
-		place []byte
-		hash  [32]byte
-		ms    int64
+		cursor []byte
+		hash   [32]byte
+		ms     int64
 	}
 	var list []found
 	more := false
-	err = p.EachIdempotency(p.ctx, after[9:], func(place []byte, hash [32]byte, expiresMs int64, index uint64) bool {
-		if more = len(list) == pageFound || p.read == pageRead; more {
+	err = p.EachIdempotency(p.ctx, after[9:], func(cursor []byte, hash [32]byte, expiresMs int64, index uint64) bool {
+		if more = len(list) == maxMovedPerCall || p.read == maxScannedPerCall; more {
 			return false
 		}
 		p.read++
-		next = append(after[:9:9], place...)
+		next = append(after[:9:9], cursor...)
 		if index <= newest {
-			list = append(list, found{place, hash, expiresMs})
+			list = append(list, found{cursor, hash, expiresMs})
 		}
 		return true
 	})
@@ -133,10 +135,10 @@ func (p *pass) keys(after []byte) (steps []MoveStep, next []byte, err error) {
 			return nil, nil, err
 		}
 		if size += len(row); i > 0 && size > p.maxBytes {
-			next = append(after[:9:9], list[i-1].place...)
+			next = append(after[:9:9], list[i-1].cursor...)
 			break
 		}
-		if !rowIs(row, passesOn) { // that is only true of this shard
+		if !storedResultIs(row, isMovedOn) { // "moved on" holds only for this shard
 			in.Keys = append(in.Keys, &command.MovedKey{Hash: f.hash[:], ExpiresMs: f.ms, Row: row})
 		}
 	}
@@ -152,7 +154,7 @@ func (p *pass) keys(after []byte) (steps []MoveStep, next []byte, err error) {
 	return steps, next, nil
 }
 
-// pass is one call of Moves.
+// pass is the state of one call of Moves.
 type pass struct {
 	*View
 	ctx      context.Context
@@ -161,11 +163,12 @@ type pass struct {
 	kind     byte
 	after    string // the last id that was looked at
 	read     int
-	// posts are the steps with signposts, one a shard. They come before those with documents.
-	posts, moved []MoveStep
+	// entrySteps move id index entries and documentSteps move documents. Each has at most one step for a destination,
+	// and entrySteps run first.
+	entrySteps, documentSteps []MoveStep
 }
 
-// collection returns the collection in which the pass goes on, or nil.
+// collection returns the collection to scan next, or nil after the last one.
 func (p *pass) collection(last string) (*snippet.Collection, error) {
 	if p.after != "" {
 		if c, err := p.View.Collection(last); c != nil || err != nil {
@@ -180,15 +183,15 @@ func (p *pass) collection(last string) (*snippet.Collection, error) {
 	return &list[0], nil
 }
 
-// one goes on in a collection, and says whether something may be left there.
-func (p *pass) one(c *snippet.Collection) (more bool, err error) {
-	if p.kind == signpostPass {
-		return p.signposts(c)
+// scanCollection continues the scan in a collection, and reports whether the collection may have more to move.
+func (p *pass) scanCollection(c *snippet.Collection) (more bool, err error) {
+	if p.kind == idEntryPass {
+		return p.idEntries(c)
 	}
 	return p.documents(c)
 }
 
-// stepTo returns the step for a shard. It adds one if there is none.
+// stepTo returns the step for a destination shard, which it adds to steps if necessary.
 func stepTo(steps *[]MoveStep, c *snippet.Collection, shard string) *MoveStep {
 	i := slices.IndexFunc(*steps, func(s MoveStep) bool { return s.Shard == shard })
 	if i < 0 {
@@ -209,23 +212,24 @@ func (s *MoveStep) add(m *command.MovedID) {
 	away.Ids = append(away.Ids, m)
 }
 
-func (s *MoveStep) addSignpost(id string, post *storage.IDEntry) {
+func (s *MoveStep) addIDEntry(id string, idEntry *storage.IDEntry) {
 	here := s.Here.GetMoveHere()
-	here.IdEntries = append(here.IdEntries, signpostOf(id, post))
+	here.IdEntries = append(here.IdEntries, idEntryMessage(id, idEntry))
 }
 
-func (p *pass) signposts(c *snippet.Collection) (more bool, err error) {
+// idEntries adds steps for the id index entries in the leaving slots. Fences stay behind.
+func (p *pass) idEntries(c *snippet.Collection) (more bool, err error) {
 	found := 0
 	err = p.EachIDEntry(p.ctx, c.ID, p.after, func(id string, s *storage.IDEntry) bool {
-		if more = found == pageFound || p.read == pageRead; more {
+		if more = found == maxMovedPerCall || p.read == maxScannedPerCall; more {
 			return false
 		}
 		p.read++
 		p.after = id
 		if slot := command.Slot(c.Name, id); !s.Owner.IsZero() && p.shard.leaving(slot) {
 			found++
-			step := stepTo(&p.posts, c, p.to(slot))
-			step.addSignpost(id, s)
+			step := stepTo(&p.entrySteps, c, p.to(slot))
+			step.addIDEntry(id, s)
 			step.add(&command.MovedID{Id: id, IdEntryVersion: s.Version})
 		}
 		return true
@@ -233,12 +237,13 @@ func (p *pass) signposts(c *snippet.Collection) (more bool, err error) {
 	return more, err
 }
 
-// documents moves documents, and the signposts of those that stay or go elsewhere than the slots of their ids.
+// documents adds steps for the documents in the leaving slots. If an id's slot leaves and its document stays, or goes
+// to another shard than the id's slot, it also adds a step that gives the slot's new shard an id index entry.
 func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 	var found []*snippet.Document
 	last := p.after
 	err = p.EachDocument(p.ctx, c.ID, p.after, func(d *snippet.Document) bool {
-		if more = len(found) == pageFound || p.read == pageRead; more {
+		if more = len(found) == maxMovedPerCall || p.read == maxScannedPerCall; more {
 			return false
 		}
 		p.read++
@@ -253,31 +258,31 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 	}
 	size := 0
 	for _, d := range found {
-		own, home := command.Slot(c.Name, d.ID), command.DocumentSlot(c.Name, d.ID, d.Owner)
+		idSlot, docSlot := command.Slot(c.Name, d.ID), command.DocumentSlot(c.Name, d.ID, d.Owner)
 		large := false
-		if p.shard.leaving(home) {
+		if p.shard.leaving(docSlot) {
 			var in *command.MovedDocument
 			if in, large, err = p.document(c, d); err != nil {
 				return false, err
 			}
 			n := proto.Size(in)
 			if size > 0 && (large || size+n > p.maxBytes) {
-				return true, nil // p.after is the document before
+				return true, nil // p.after is still the previous document
 			}
 			size += n
-			step := stepTo(&p.moved, c, p.to(home))
+			step := stepTo(&p.documentSteps, c, p.to(docSlot))
 			here := step.Here.GetMoveHere()
 			here.Documents = append(here.Documents, in)
-			step.add(movedID(d, false, own != home && p.shard.has(own)))
+			step.add(movedID(d, false, idSlot != docSlot && p.shard.owns(idSlot)))
 			step.Documents++
 			step.Bytes += n
 			if large {
 				step.Stage = p.stage(c, d, in)
 			}
 		}
-		if p.shard.leaving(own) && !(p.shard.leaving(home) && p.to(home) == p.to(own)) {
-			step := stepTo(&p.posts, c, p.to(own))
-			step.addSignpost(d.ID, &storage.IDEntry{Owner: d.Owner})
+		if p.shard.leaving(idSlot) && !(p.shard.leaving(docSlot) && p.to(docSlot) == p.to(idSlot)) {
+			step := stepTo(&p.entrySteps, c, p.to(idSlot))
+			step.addIDEntry(d.ID, &storage.IDEntry{Owner: d.Owner})
 			step.add(movedID(d, true, false))
 		}
 		if p.after = d.ID; large {
@@ -288,13 +293,15 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 	return more, nil
 }
 
-func movedID(d *snippet.Document, stays, signposted bool) *command.MovedID {
+func movedID(d *snippet.Document, documentStays, leaveIDEntry bool) *command.MovedID {
 	return &command.MovedID{
-		Id: d.ID, Revision: d.Revision, Snippets: d.SnippetsSum.Append(nil), DocumentStays: stays, LeaveIdEntry: signposted,
+		Id: d.ID, Revision: d.Revision, Snippets: d.SnippetsSum.Append(nil),
+		DocumentStays: documentStays, LeaveIdEntry: leaveIDEntry,
 	}
 }
 
-// document returns a document for the new shard. If it is large, its snippets are missing.
+// document returns a document in the form that moves. A document with more than maxBytes of snippets is large, and is
+// returned without them: see stage.
 func (p *pass) document(c *snippet.Collection, d *snippet.Document) (m *command.MovedDocument, large bool, err error) {
 	m = &command.MovedDocument{
 		Document: &command.PutDocument{
@@ -304,7 +311,7 @@ func (p *pass) document(c *snippet.Collection, d *snippet.Document) (m *command.
 		Revision:  d.Revision,
 	}
 	if !d.Owner.IsZero() {
-		m.Document.Owner = messageOf(d.Owner)
+		m.Document.Owner = ownerMessage(d.Owner)
 	}
 	size := 0
 	for s, err := range p.snippets(c, d) {
@@ -320,7 +327,7 @@ func (p *pass) document(c *snippet.Collection, d *snippet.Document) (m *command.
 	return m, false, nil
 }
 
-// snippets yields the snippets of a document, without vectors that are to be made anew.
+// snippets yields the snippets of a document. It omits stale vectors, which the embedder will replace.
 func (p *pass) snippets(c *snippet.Collection, d *snippet.Document) iter.Seq2[*command.MovedSnippet, error] {
 	const page = 16
 	return func(yield func(*command.MovedSnippet, error) bool) {
@@ -347,18 +354,18 @@ func (p *pass) snippets(c *snippet.Collection, d *snippet.Document) iter.Seq2[*c
 	}
 }
 
-// stage yields the parts of a large document, and counts them in m. They have a number of their own, because the leader
-// before this one may still send others, of an older state.
+// stage yields the chunks of a large document, and counts them in m. The chunks share a random copy id, because a
+// former leader may still be sending chunks of an older version of the document.
 func (p *pass) stage(
 	c *snippet.Collection, d *snippet.Document, m *command.MovedDocument,
 ) iter.Seq2[*command.Command, error] {
 	return func(yield func(*command.Command, error) bool) {
 		m.Staged, m.Copy = 0, rand.Uint64()
-		part, size := &command.StageSnippets{Collection: c.Name, Id: d.ID, Copy: m.Copy}, 0
+		chunk, size := &command.StageSnippets{Collection: c.Name, Id: d.ID, Copy: m.Copy}, 0
 		send := func() bool {
-			out := &command.Command{Op: &command.Command_StageSnippets{StageSnippets: part}}
+			out := &command.Command{Op: &command.Command_StageSnippets{StageSnippets: chunk}}
 			m.Staged++
-			part, size = &command.StageSnippets{Collection: c.Name, Id: d.ID, Number: m.Staged, Copy: m.Copy}, 0
+			chunk, size = &command.StageSnippets{Collection: c.Name, Id: d.ID, Number: m.Staged, Copy: m.Copy}, 0
 			return yield(out, nil)
 		}
 		for s, err := range p.snippets(c, d) {
@@ -370,7 +377,7 @@ func (p *pass) stage(
 			if size > 0 && size+n > p.maxBytes && !send() {
 				return
 			}
-			part.Snippets, size = append(part.Snippets, s), size+n
+			chunk.Snippets, size = append(chunk.Snippets, s), size+n
 		}
 		send()
 	}

@@ -1,9 +1,7 @@
 package fsm
 
 import (
-	"context"
 	"errors"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,213 +13,10 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// catalog says which machine has a slot, and which gets it: the same one if it doesn't move. It is never changed.
-type catalog struct {
-	owner, next   [256]int
-	version, move uint64
-	before        *catalog
-}
-
-// shardOf returns the machine that is asked for a document.
-func (c *catalog) shardOf(p *place) int {
-	if p.refused != nil {
-		return c.next[p.slot]
-	}
-	return c.owner[p.slot]
-}
-
-// slotsOf returns what a machine has to know.
-func (c *catalog) slotsOf(machine int) *command.Command {
-	in := &command.SetSlots{
-		Shard:    shardName(machine),
-		Slots:    make([]byte, 32),
-		Leaving:  make([]byte, 32),
-		Arriving: make([]byte, 32),
-		Move:     c.move,
-		Version:  c.version,
-	}
-	for slot := range c.owner {
-		bit := byte(1) << (slot % 8)
-		if c.owner[slot] == machine {
-			in.Slots[slot/8] |= bit
-			if c.next[slot] != machine {
-				in.Leaving[slot/8] |= bit
-			}
-		} else if c.next[slot] == machine {
-			in.Arriving[slot/8] |= bit
-		}
-	}
-	return toSlots(in)
-}
-
-// moving reports whether slots are moving.
-func (c *catalog) moving() bool { return c.owner != c.next }
-
-// mover moves slots. It has what it remembers between its steps.
-type mover struct {
-	random *rand.Rand
-	unset  []int // machines that don't know the newest catalog yet
-	left   []int // machines whose documents aren't moved yet
-	after  []byte
-	moved  int
-}
-
-// change begins with the next catalog.
-func (s *shards) change(next catalog) {
-	before := s.catalog
-	next.before, next.version = before, before.version+1
-	s.catalog = &next
-	s.mover.unset = s.mover.random.Perm(len(s.machines))
-}
-
-// setOne tells one machine of the newest catalog.
-func (s *shards) setOne() {
-	i := s.mover.unset[0]
-	s.attempt++
-	if r := s.send(i, s.catalog.slotsOf(i), false); r.GetOutcome() != doneOutcome {
-		s.t.Fatalf("set the slots: %s", show(r))
-	}
-	s.mover.unset = s.mover.unset[1:]
-}
-
-// slotsAreSet tells all machines of the newest catalog.
-func (s *shards) slotsAreSet() {
-	for len(s.mover.unset) > 0 {
-		s.setOne()
-	}
-}
-
-// anyCatalog returns the newest catalog, or an old one that a node still has.
-func (s *shards) anyCatalog() *catalog {
-	c := s.catalog
-	for c.before != nil && s.mover.random.IntN(3) == 0 {
-		c = c.before
-	}
-	return c
-}
-
-// moveOn does the next step of a move.
-func (s *shards) moveOn() {
-	s.t.Helper()
-	client := s.answered
-	defer func() { s.answered = client }()
-	s.answered = func(*command.Result) {}
-	m, now := &s.mover, s.catalog
-	switch {
-	case len(m.unset) > 0:
-		s.setOne()
-	case !now.moving():
-		next := *now
-		next.move = now.version + 1
-		for slot := range next.next {
-			if m.random.IntN(2) == 0 {
-				next.next[slot] = m.random.IntN(len(s.machines))
-			}
-		}
-		m.left, m.after = m.random.Perm(len(s.machines)), nil
-		s.change(next)
-	case len(m.left) > 0:
-		s.movePage(m.left[0])
-	default:
-		next := *now
-		next.owner = now.next
-		s.change(next)
-	}
-}
-
-// movePage moves the next documents of a machine.
-func (s *shards) movePage(from int) {
-	s.t.Helper()
-	v, err := s.machines[from].f.View(context.Background(), 0)
-	must(s.t, err)
-	defer v.Close()
-	m, now := &s.mover, s.catalog
-	steps, next, err := v.Moves(context.Background(), m.after, 1+m.random.IntN(100), func(slot byte) string {
-		return shardName(now.next[slot])
-	})
-	if errors.Is(err, ErrPartsLeft) {
-		s.recover()
-		return
-	}
-	must(s.t, err)
-	for _, step := range steps {
-		to := slices.IndexFunc(s.machines, func(m *machine) bool {
-			return m.f.now.Load().sys.shard.row.GetShard() == step.Shard
-		})
-		if step.Stage != nil {
-			for c, err := range step.Stage {
-				must(s.t, err)
-				s.attempt++
-				s.send(to, proposed(c), false)
-			}
-		}
-		if step.Here == nil {
-			continue
-		}
-		s.attempt++
-		c := proposed(&command.Command{})
-		r := s.all(c, []*command.Mutation{step.Here, step.Away}, []int{to, from})
-		switch r.GetOutcome() {
-		case writeConflict: // again, from the same place
-			s.recover()
-			return
-		case doneOutcome:
-			m.moved += step.Documents
-		default:
-			s.t.Fatalf("move %s: %s", step.Here, show(r))
-		}
-	}
-	if m.after = next; next == nil {
-		m.left = m.left[1:]
-	}
-}
-
-// owned returns the ids of an owner's documents.
-func (m *machine) owned(collection string, owner snippet.Owner) (ids []string) {
-	m.tb.Helper()
-	v := m.view()
-	defer v.Close()
-	c, err := v.Collection(collection)
-	must(m.tb, err)
-	if c == nil {
-		return nil
-	}
-	page, err := v.Documents(context.Background(), c.ID, snippet.ListQuery{Owner: owner})
-	must(m.tb, err)
-	for _, d := range page.Documents {
-		ids = append(ids, d.ID)
-	}
-	return ids
-}
-
-// moveAll moves all slots to a machine.
-func (s *shards) moveAll(to int) {
-	s.t.Helper()
-	s.beginAll(to)
-	for n := 0; s.catalog.moving() || len(s.mover.unset) > 0; n++ {
-		if n > 1000 {
-			s.t.Fatal("the move doesn't end")
-		}
-		s.moveOn()
-	}
-}
-
-func (s *shards) beginAll(to int) {
-	next := *s.catalog
-	next.move = next.version + 1
-	for slot := range next.next {
-		next.next[slot] = to
-	}
-	s.mover.left, s.mover.after = s.mover.random.Perm(len(s.machines)), nil
-	s.change(next)
-}
-
 // twoShards returns two shards with collection c. The first has all slots, and a log that is much longer.
 func twoShards(t *testing.T) (s *shards, old, next *machine) {
 	t.Helper()
-	s = newShards(t, t.TempDir(), sharedFor(t), 2, func() int { return 0 })
-	t.Cleanup(s.close)
-	s.mover.random = rand.New(rand.NewPCG(1, 2))
+	s = newShards(t, func(int) int { return 0 })
 	for _, m := range s.machines {
 		m.must(putColl(&command.PutCollection{Dimension: proto.Uint32(2), Embedder: proto.String("e")}))
 	}
@@ -229,8 +24,8 @@ func twoShards(t *testing.T) (s *shards, old, next *machine) {
 	return s, s.machines[0], s.machines[1]
 }
 
-// A document arrives with all that it had, whatever its size. Its revisions go on rising, and a repeated request gets
-// its first answer.
+// A moved document is unchanged, whatever its size. Its revisions keep rising, and a retried request gets its original
+// result.
 func TestAMovedDocumentIsTheSame(t *testing.T) {
 	s, old, next := twoShards(t)
 	d := ownedDoc("d", "o",
@@ -249,7 +44,7 @@ func TestAMovedDocumentIsTheSame(t *testing.T) {
 	if got == nil {
 		t.Fatal("it has not moved")
 	}
-	want.Ordinal, want.SnippetsSum = got.Ordinal, got.SnippetsSum // of the shard
+	want.Ordinal, want.SnippetsSum = got.Ordinal, got.SnippetsSum // each shard has its own
 	for i := range wantSnippets {
 		wantSnippets[i].Number = gotSnippets[i].Number
 	}
@@ -281,7 +76,7 @@ func TestAMovedDocumentIsTheSame(t *testing.T) {
 		v := m.view()
 		rows, err := v.SystemPrefix(stagedPrefix)
 		if must(t, err); len(rows) > 0 {
-			t.Errorf("%d parts are left", len(rows))
+			t.Errorf("%d staged chunks are left", len(rows))
 		}
 		v.Close()
 	}
@@ -294,19 +89,13 @@ func TestAMovedDocumentIsTheSame(t *testing.T) {
 	}
 }
 
-// What a new document or a late command may do while slots move.
+// While a slot moves, only one shard at a time accepts a creation in it, and delayed commands are refused.
 func TestOnlyOneShardCreatesWhileSlotsMove(t *testing.T) {
 	s, old, next := twoShards(t)
 	old.must(putDoc("here"))
-	late := proto.CloneOf(s.catalog.slotsOf(0))
-	moved := *s.catalog
-	moved.move = 2
-	for slot := range moved.next {
-		moved.next[slot] = 1
-	}
-	s.change(moved)
+	late := s.slotsOf(0)
 	part := old.one(prepare("j", putDoc("early"), patchDoc("here", "T", "")))
-	s.slotsAreSet()
+	s.beginMove(1)
 	old.one(late)
 
 	v, err := old.f.View(t.Context(), 0)
@@ -339,12 +128,12 @@ func TestOnlyOneShardCreatesWhileSlotsMove(t *testing.T) {
 		},
 		{"one that the batch makes anew", old, batchOf(deleteDoc("here"), putDoc("here")), doneOutcome},
 		{"one that isn't there", old, mutation(patchDoc("gone", "U", "")), wrongShard},
-		{"a new one without the old shard's answer", next, mutation(putDoc("new")), wrongShard},
+		{"a new one without the old shard's refusal", next, mutation(putDoc("new")), wrongShard},
 		{
-			"with the answer of an earlier move", next,
+			"with the refusal from an earlier move", next,
 			with(&command.Place{Slot: slot, Move: 1}, putDoc("new")), wrongShard,
 		},
-		{"with its answer", next, with(proof, putDoc("new")), created},
+		{"with the old shard's refusal", next, with(proof, putDoc("new")), created},
 		{"a deletion of the owner's documents", old, mutation(deleteOwner("o")), wrongShard},
 		{"a deletion by a node that knows of no move", old, mutation(deleteIDs("new")), wrongShard},
 		{"snippets where nothing arrives", old, proposed(&command.Command{Op: &command.Command_StageSnippets{
@@ -365,7 +154,8 @@ func TestOnlyOneShardCreatesWhileSlotsMove(t *testing.T) {
 	}
 }
 
-// A shard that joins later gets the collections one by one. Until then it may lack some that are changed.
+// The collections are copied to a new shard one by one. Meanwhile it must not refuse changes of those that it still
+// lacks.
 func TestAShardThatLacksACollectionStopsNoChange(t *testing.T) {
 	m := newShard(t)
 	for i, c := range []*command.Mutation{
@@ -386,17 +176,14 @@ func TestAShardThatLacksACollectionStopsNoChange(t *testing.T) {
 	}
 }
 
-// The new shard may know of another document with the id of an expired one, so that doesn't move.
+// An expired document doesn't move, because its id may be in use again in the new shard.
 func TestExpiredDocumentsDoNotMove(t *testing.T) {
 	s, old, next := twoShards(t)
 	gone := putDoc("d", text("old"))
 	gone.GetPutDocument().ExpiresMs = t0
 	old.must(gone)
-	s.beginAll(1)
-	for range 20 {
-		s.moveOn()
-	}
-	if next.has("c", "d") || !s.catalog.moving() {
+	s.beginMove(1)
+	if s.moveData(0) || next.has("c", "d") {
 		t.Fatal("it has moved")
 	}
 	c, err := old.f.Expired(t.Context(), t0)
@@ -404,48 +191,44 @@ func TestExpiredDocumentsDoNotMove(t *testing.T) {
 	if r := old.one(proposed(c)); r.GetUpdated() != 1 {
 		t.Fatal(show(r))
 	}
-	s.answered = func(*command.Result) {}
-	s.write(proposed(mutation(putDoc("d", text("new")))))
-	for range 20 {
-		s.moveOn()
+	refused := old.one(mutation(putDoc("d", text("new"))))
+	next.must(placed(putDoc("d", text("new")), &command.Place{
+		Slot: uint32(command.Slot("c", "d")), Move: refused.GetMove(), Revision: refused.GetCurrentRevision(),
+	}))
+	if !s.moveData(0) {
+		t.Error("the move doesn't end after the expired document is deleted")
 	}
 	if _, snippets := next.document("c", "d"); len(snippets) != 1 || snippets[0].Content != "new" || old.has("c", "d") {
 		t.Errorf("%+v", snippets)
 	}
 }
 
-// A node sees to each signpost of an answer once, also if a batch names the document twice.
-func TestABatchNeedsASignpostOnce(t *testing.T) {
+// A refusal lists each missing id index entry once, even if the batch names the document twice.
+func TestABatchRequestsAnIDEntryOnce(t *testing.T) {
 	m := newShard(t)
 	id, owner := "d", "o"
-	home := command.Slot("c", command.OwnerKey(snippet.Owner{Type: "agent", ID: owner}))
+	ownerSlot := command.Slot("c", command.OwnerKey(snippet.Owner{Type: "agent", ID: owner}))
 	slots := make([]byte, 32)
-	slots[home/8] = 1 << (home % 8)
+	slots[ownerSlot/8] = 1 << (ownerSlot % 8)
 	m.one(setSlots("s0", slots))
 	put := func() *command.Mutation {
 		put := ownedDoc(id, owner)
-		put.Place = &command.Place{Slot: uint32(home)}
+		put.Place = &command.Place{Slot: uint32(ownerSlot)}
 		return put
 	}
-	if r := m.one(batchOf(put(), put())); r.GetOutcome() != signpostNeeded || len(r.GetIdEntries()) != 1 {
+	if r := m.one(batchOf(put(), put())); r.GetOutcome() != idEntryNeeded || len(r.GetIdEntries()) != 1 {
 		t.Error(show(r))
 	}
 }
 
-// The leader before the mover's still sends parts of a large document, which has changed since.
-func TestPartsOfALargeDocumentFitTogether(t *testing.T) {
+// A former leader still sends chunks of a large document, which has changed since.
+func TestChunksOfDifferentCopiesAreNotMixed(t *testing.T) {
 	s, old, next := twoShards(t)
 	long := strings.Repeat("long ", 50)
-	moving := *s.catalog
-	moving.move = 2
-	for slot := range moving.next {
-		moving.next[slot] = 1
-	}
 	old.must(putDoc("d", text("first "+long), text("second "+long), text("third "+long)))
-	s.change(moving)
-	s.slotsAreSet()
-	// steps returns the parts, and the step that puts them together.
-	steps := func() (parts []*command.Command, here *command.Mutation) {
+	s.beginMove(1)
+	// steps returns the chunks, and the mutation that assembles them.
+	steps := func() (chunks []*command.Command, here *command.Mutation) {
 		v, err := old.f.View(t.Context(), 0)
 		must(t, err)
 		defer v.Close()
@@ -453,14 +236,14 @@ func TestPartsOfALargeDocumentFitTogether(t *testing.T) {
 		must(t, err)
 		for c, err := range all[0].Stage {
 			must(t, err)
-			parts = append(parts, proposed(c))
+			chunks = append(chunks, proposed(c))
 		}
-		return parts, all[0].Here
+		return chunks, all[0].Here
 	}
 	late, before := steps()
 	old.must(patchSnip(&command.PatchSnippet{Id: "d", Index: 1, Content: proto.String("new")}))
-	parts, here := steps()
-	for i, c := range parts {
+	chunks, here := steps()
+	for i, c := range chunks {
 		next.one(c)
 		if i+1 < len(late) {
 			next.one(late[i+1])
@@ -476,6 +259,6 @@ func TestPartsOfALargeDocumentFitTogether(t *testing.T) {
 		got = append(got, strings.Fields(s.Content)[0])
 	}
 	if !slices.Equal(got, []string{"first", "new", "third"}) || len(late) < 3 {
-		t.Errorf("%v, of %d parts", got, len(late))
+		t.Errorf("%v, of %d chunks", got, len(late))
 	}
 }

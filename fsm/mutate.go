@@ -19,13 +19,13 @@ type change struct {
 	stored    *snippet.Document   // the document before the change; nil if it is new
 }
 
-// change begins a mutation: it finds its collection.
+// change begins a mutation: it checks that the collection is available, and reads it.
 func (x *execution) change(m *command.Mutation) (*change, error) {
 	name := m.GetCollection()
 	if err := snippet.ValidateName("collection", name); err != nil {
 		return nil, invalid(err)
 	}
-	if err := cmp.Or(x.locked(target{collection: name}), x.isFree(m)); err != nil {
+	if err := cmp.Or(x.checkUnlocked(target{collection: name}), x.checkAvailable(m)); err != nil {
 		return nil, err
 	}
 	coll, err := x.b.Collection(name)
@@ -36,7 +36,7 @@ func (x *execution) change(m *command.Mutation) (*change, error) {
 func (x *execution) mutate(m *command.Mutation) (*command.Result, error) {
 	c, err := x.change(m)
 	if err == nil && x.sys.shard != nil {
-		err = c.misplaced(m)
+		err = c.checkTargetSlot(m)
 	}
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (x *execution) mutate(m *command.Mutation) (*command.Result, error) {
 	case *command.Mutation_ReleaseId:
 		return c.releaseID(op.ReleaseId)
 	case *command.Mutation_AssignId:
-		return c.giveID(op.AssignId)
+		return c.assignID(op.AssignId)
 	default:
 		return nil, fmt.Errorf("mutation %T: %w", op, command.ErrUnknown)
 	}
@@ -101,8 +101,9 @@ func (x *execution) checkScope(owner snippet.Owner) error {
 
 // requireCollection refuses if the collection doesn't exist.
 func (c *change) requireCollection() error {
-	if c.coll == nil && c.part && !c.finishing && !c.dropped { // another shard knows whether it exists
-		c.needs(0)
+	// Only the commit-record shard can tell whether the collection exists.
+	if c.coll == nil && c.participant && !c.finishing && !c.collectionDeleted {
+		c.needCollection(0)
 		return c.collectionNeeded()
 	}
 	if c.coll == nil {

@@ -73,7 +73,7 @@ func (f *FSM) replay(log raft.LogStore, next, end uint64) (entries uint64, err e
 		if err := log.GetLog(next, entry); err != nil {
 			return entries, fmt.Errorf("read entry %d: %w", next, err)
 		}
-		// Raft doesn't pass the others to a state machine: no-ops and barriers.
+		// Like Raft, skip no-ops and barriers.
 		if entry.Type == raft.LogCommand || entry.Type == raft.LogConfiguration {
 			slice = append(slice, entry)
 		}

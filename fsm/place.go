@@ -11,63 +11,74 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// What a shard answers if a document isn't here, or its id may be taken elsewhere. A state of a cluster without shards
-// refuses nothing here.
+// This file checks that a command has reached the right shard, and maintains the id index.
+//
+// A document with an owner is stored in the owner's slot, but ids are unique across all shards, and a request may name
+// only an id. The id index is the global secondary index that solves both: the shard with the id's slot maps the id to
+// the owner. Entries are written before their documents and are not removed with them, so an entry may be stale. Before
+// a stale entry is replaced, its version is fenced in the old owner's shard, so that a delayed creation can't use it.
+//
+// A shard that can't serve a command refuses it with an outcome that tells the router (package cluster/shards) what to
+// do next. In a cluster without shards, none of these checks refuses anything. Refusal texts are part of the stored
+// format, and say "signpost" for an id index entry.
 
-func (c *change) home(owner snippet.Owner, id string) byte {
+// documentSlot returns the slot that stores a document: the owner's slot, or the id's slot if there is no owner.
+func (c *change) documentSlot(owner snippet.Owner, id string) byte {
 	return command.DocumentSlot(c.name, id, owner)
 }
 
-// elsewhereFor refuses to change an owner's documents together if some may be in another shard, or a joint write makes
-// one.
-func (c *change) elsewhereFor(owner snippet.Owner) error {
+// checkOwnerIsHere refuses a change of all of an owner's documents if some of them may be in another shard, or if a
+// prepared transaction puts a document for the owner.
+func (c *change) checkOwnerIsHere(owner snippet.Owner) error {
 	if c.sys.shard == nil {
 		return nil
 	}
-	home, move := c.home(owner, ""), uint64(0)
-	if c.handsOver() { // while the home moves, a joint write may have a part in both shards
+	ownerSlot, move := c.documentSlot(owner, ""), uint64(0)
+	if c.atReassignmentLevel() { // while the owner's slot moves, a transaction may have a part in both shards
 		move = c.where.GetMove()
 	}
-	both := move != 0 && move == c.sys.shard.move() && c.sys.shard.leaving(home)
-	if err := c.wrongShard(home, move); err != nil && !both {
+	inBothShards := move != 0 && move == c.sys.shard.move() && c.sys.shard.leaving(ownerSlot)
+	if err := c.wrongShard(ownerSlot, move); err != nil && !inBothShards {
 		return err
 	}
-	return c.locked(target{collection: c.name, id: command.OwnerKey(owner)})
+	return c.checkUnlocked(target{collection: c.name, id: command.OwnerKey(owner)})
 }
 
-// asked returns the slot in which the node looks for a document.
-func (c *change) asked(id string) byte {
+// targetSlot returns the slot in which the router is looking for a document.
+func (c *change) targetSlot(id string) byte {
 	if c.where != nil {
 		return byte(c.where.GetSlot())
 	}
 	return command.Slot(c.name, id)
 }
 
-// elsewhere refuses to change a document that isn't here, if it may be in another shard.
-func (c *change) elsewhere(id string) error {
-	if c.sys.shard == nil || c.wasHere(id, nil) || c.where.GetIdReleased() { // misplaced has looked at the slot of a fresh one
+// checkMissingDocument is called when a command's document isn't in this shard. It returns nil if the document exists
+// nowhere. Otherwise it returns WRONG_SHARD, or REDIRECTED with the id index entry.
+func (c *change) checkMissingDocument(id string) error {
+	// For a released id, checkTargetSlot has checked the slot already.
+	if c.sys.shard == nil || c.wasHere(id, nil) || c.where.GetIdReleased() {
 		return nil
 	}
-	own, asked := command.Slot(c.name, id), c.asked(id)
-	wrong := c.wrongShard(asked, c.where.GetMove())
-	if asked != own && wrong == nil && !c.finishing {
-		return c.outdated(id)
+	idSlot, targetSlot := command.Slot(c.name, id), c.targetSlot(id)
+	wrong := c.wrongShard(targetSlot, c.where.GetMove())
+	if targetSlot != idSlot && wrong == nil && !c.finishing {
+		return c.checkNotReassigned(id)
 	}
-	if asked != own || wrong != nil && !c.sys.shard.leaving(own) {
+	if targetSlot != idSlot || wrong != nil && !c.sys.shard.leaving(idSlot) {
 		return wrong
 	}
 	if !c.scope.IsZero() {
-		return cmp.Or(wrong, c.notMine(c.home(c.scope, id)))
+		return cmp.Or(wrong, c.requireSlot(c.documentSlot(c.scope, id)))
 	}
-	s, err := c.signpost(id)
+	s, err := c.idEntry(id)
 	if err != nil || s.Owner.IsZero() {
 		return cmp.Or(err, wrong)
 	}
-	return signposted(id, s)
+	return redirect(id, s)
 }
 
-// noteRemoved remembers that a document was here when the command began. So this shard goes on answering for its id,
-// also if that leaves: if the command is refused, the document is still there.
+// noteRemoved remembers that the running command has deleted a document. This shard keeps serving the id for the rest
+// of the command, even if the slot is leaving: should the command be refused, the document will still be here.
 func (c *change) noteRemoved(d *snippet.Document) {
 	if c.sys.shard == nil {
 		return
@@ -78,72 +89,75 @@ func (c *change) noteRemoved(d *snippet.Document) {
 	c.removed[target{collection: c.name, id: d.ID}] = d.Owner
 }
 
-// wasHere reports whether the command has deleted a document while slots leave, of an owner unless that is nil.
+// wasHere reports whether slots are leaving this shard and the running command has deleted the document. If owner isn't
+// nil, the document must have had that owner.
 func (c *change) wasHere(id string, owner *snippet.Owner) bool {
 	of, removed := c.removed[target{collection: c.name, id: id}]
 	return removed && (owner == nil || of == *owner) && !empty(c.sys.shard.row.GetLeaving())
 }
 
-// misplaced refuses a command about a document if this shard doesn't have the slot in which the node looks for it, or
-// if that leaves and has nothing of the id any more. So the answer, and its idempotency key, are where they are looked
-// for later.
-func (c *change) misplaced(m *command.Mutation) error {
+// checkTargetSlot refuses a command about a document if this shard doesn't have the target slot, or if the slot is
+// leaving and neither the document nor its id index entry is still here. This way the result is stored, under its
+// idempotency key, in the shard where a retry will look for it.
+func (c *change) checkTargetSlot(m *command.Mutation) error {
 	id := m.DocumentID()
 	if id == "" || c.finishing || c.wasHere(id, nil) && !c.where.GetIdReleased() {
 		return nil
 	}
-	asked := c.asked(id)
-	wrong := c.wrongShard(asked, c.where.GetMove())
-	if wrong == nil || c.where.GetIdReleased() || !c.sys.shard.leaving(asked) || c.coll == nil {
+	targetSlot := c.targetSlot(id)
+	wrong := c.wrongShard(targetSlot, c.where.GetMove())
+	if wrong == nil || c.where.GetIdReleased() || !c.sys.shard.leaving(targetSlot) || c.coll == nil {
 		return wrong
 	}
-	// A joint write may be making the document. The new shard would make another one.
-	if err := c.locked(target{collection: c.name, id: id}); err != nil {
+	// A prepared transaction may be creating the document here. Sending the command on to the new shard could create a
+	// second one.
+	if err := c.checkUnlocked(target{collection: c.name, id: id}); err != nil {
 		return err
 	}
-	own := command.Slot(c.name, id)
+	idSlot := command.Slot(c.name, id)
 	d, err := c.b.Document(c.coll.ID, id)
-	if err != nil || d != nil && (asked == own || asked == c.home(d.Owner, id)) {
+	if err != nil || d != nil && (targetSlot == idSlot || targetSlot == c.documentSlot(d.Owner, id)) {
 		return err
 	}
-	s, err := c.signpost(id)
-	if err != nil || asked == own && !s.Owner.IsZero() {
+	s, err := c.idEntry(id)
+	if err != nil || targetSlot == idSlot && !s.Owner.IsZero() {
 		return err
 	}
 	return wrong
 }
 
-// arriving refuses to change a document whose slot still arrives, unless the shard that it leaves was asked before:
-// that one may have answered the command already, under its idempotency key. owner is whose document the command is
-// about.
-func (c *change) arriving(d *snippet.Document, owner snippet.Owner) error {
+// checkArrivingDocument refuses to change a document whose slot is still arriving, unless the command targets that
+// slot. The router then had to try the old shard first, which may have a stored result under the command's idempotency
+// key. owner is the owner that the command names.
+func (c *change) checkArrivingDocument(d *snippet.Document, owner snippet.Owner) error {
 	if d == nil || c.sys.shard == nil {
 		return nil
 	}
-	home := c.home(d.Owner, d.ID)
-	if !contains(c.sys.shard.row.GetArriving(), home) || c.asked(d.ID) == home {
+	docSlot := c.documentSlot(d.Owner, d.ID)
+	if !contains(c.sys.shard.row.GetArriving(), docSlot) || c.targetSlot(d.ID) == docSlot {
 		return nil
 	}
-	s, err := c.signpost(d.ID)
+	s, err := c.idEntry(d.ID)
 	switch {
 	case err != nil:
 		return err
-	case d.Owner.IsZero(): // the slot of the id leads to it
-		return c.signpostNeeded(d.ID, owner, s)
+	case d.Owner.IsZero(): // the document has no owner, so it is in the id's slot
+		return c.idEntryNeeded(d.ID, owner, s)
 	}
-	return signposted(d.ID, &storage.IDEntry{Version: s.Version, Owner: d.Owner})
+	return redirect(d.ID, &storage.IDEntry{Version: s.Version, Owner: d.Owner})
 }
 
-// notMine refuses a command that looked in another slot than that of the document's owner, unless this shard has both.
-func (c *change) notMine(home byte) error {
-	if c.finishing || c.sys.shard.has(home) {
+// requireSlot refuses a command unless this shard owns the slot. It is for commands that target another slot than the
+// one that stores the document.
+func (c *change) requireSlot(docSlot byte) error {
+	if c.finishing || c.sys.shard.owns(docSlot) {
 		return nil
 	}
-	return refuse(command.Outcome_WRONG_SHARD, "another shard than %q has slot %d", c.sys.shard.row.GetShard(), home)
+	return refuse(command.Outcome_WRONG_SHARD, "another shard than %q has slot %d", c.sys.shard.row.GetShard(), docSlot)
 }
 
-// signpost returns the signpost of an id, with the number 0 if there is none.
-func (c *change) signpost(id string) (*storage.IDEntry, error) {
+// idEntry returns the id index entry of an id. If there is none, the entry has version 0 and no owner.
+func (c *change) idEntry(id string) (*storage.IDEntry, error) {
 	s, err := c.b.IDEntry(c.coll.ID, id)
 	if s == nil {
 		s = &storage.IDEntry{}
@@ -151,76 +165,83 @@ func (c *change) signpost(id string) (*storage.IDEntry, error) {
 	return s, err
 }
 
-// mayCreate refuses to create a document whose place is in another shard, or whose id may be taken there.
-func (c *change) mayCreate(id string, owner snippet.Owner) error {
+// checkCreation refuses to create a document that belongs in another shard, or whose id may be in use in another shard
+// (invariant X1).
+func (c *change) checkCreation(id string, owner snippet.Owner) error {
 	s := c.sys.shard
 	if s == nil {
 		return nil
 	}
-	if err := c.locked(emptied(c.name, owner)); err != nil {
+	if err := c.checkUnlocked(ownerDeletionLock(c.name, owner)); err != nil {
 		return err
 	}
 	if c.where.GetIdReleased() {
-		return c.riseAbove(c.where.GetRevision())
+		return c.raiseRevisionAbove(c.where.GetRevision())
 	}
 	if c.wasHere(id, &owner) {
 		return nil
 	}
-	own, home, asked := command.Slot(c.name, id), c.home(owner, id), c.asked(id)
-	here, err := &storage.IDEntry{}, error(nil)
+	idSlot, docSlot, targetSlot := command.Slot(c.name, id), c.documentSlot(owner, id), c.targetSlot(id)
+	current, err := &storage.IDEntry{}, error(nil)
 	if c.coll != nil {
-		if here, err = c.signpost(id); err != nil {
+		if current, err = c.idEntry(id); err != nil {
 			return err
 		}
 	}
-	switch wrong := c.wrongShard(asked, c.where.GetMove()); {
+	switch wrong := c.wrongShard(targetSlot, c.where.GetMove()); {
 	case wrong == nil:
-	case asked != own || here.Owner.IsZero() || !s.leaving(own):
+	case targetSlot != idSlot || current.Owner.IsZero() || !s.leaving(idSlot):
 		return wrong
-	case here.Version > c.where.GetFencedVersion():
-		return signposted(id, here)
-	default: // the signpost must go before the new shard may create the document
-		return c.signpostNeeded(id, snippet.Owner{}, &storage.IDEntry{Version: here.Version})
+	case current.Version > c.where.GetFencedVersion():
+		return redirect(id, current)
+	default:
+		// The stale entry must be cleared here before the new shard may create the document.
+		return c.idEntryNeeded(id, snippet.Owner{}, &storage.IDEntry{Version: current.Version})
 	}
-	if asked != home {
-		err = c.notMine(home)
+	if targetSlot != docSlot {
+		err = c.requireSlot(docSlot)
 	}
 	if err != nil || c.coll == nil {
 		return err
 	}
-	if err := c.riseAbove(c.where.GetRevision()); err != nil {
+	if err := c.raiseRevisionAbove(c.where.GetRevision()); err != nil {
 		return err
 	}
-	number := c.where.GetIdEntryVersion()
-	there := c.home(here.Owner, id)
-	switch knows := s.has(own) || own == home; {
-	case knows && here.Owner.IsZero():
-	case knows && here.Version > c.where.GetFencedVersion() && there != asked && !s.has(there) && !c.finishing:
-		return signposted(id, here)
-	case knows:
-		c.b.PutIDEntry(c.coll.ID, id, storage.IDEntry{Version: here.Version})
-	case c.finishing || number > s.barred() && (number > here.Version || number == here.Version && here.Owner == owner):
+	version := c.where.GetIdEntryVersion()
+	entrySlot := c.documentSlot(current.Owner, id)
+	switch hasIndexEntry := s.owns(idSlot) || idSlot == docSlot; {
+	case hasIndexEntry && current.Owner.IsZero(): // the id is free
+	case hasIndexEntry && current.Version > c.where.GetFencedVersion() &&
+		entrySlot != targetSlot && !s.owns(entrySlot) && !c.finishing:
+		return redirect(id, current)
+	case hasIndexEntry: // the entry is fenced, or points at this shard, which has no such document: clear it
+		c.b.PutIDEntry(c.coll.ID, id, storage.IDEntry{Version: current.Version})
+	case c.finishing ||
+		version > s.moveFence() && (version > current.Version || version == current.Version && current.Owner == owner):
+		// The id's slot is in another shard, and the command carries an entry that isn't fenced here.
 	default:
-		return c.signpostNeeded(id, owner, here)
+		return c.idEntryNeeded(id, owner, current)
 	}
 	return nil
 }
 
-// signpostNeeded refuses to create a document until the shard with the id's slot knows of it.
-func (c *change) signpostNeeded(id string, owner snippet.Owner, here *storage.IDEntry) error {
-	needed := &command.IDEntry{Id: id, Owner: messageOf(owner), Above: max(here.Version, c.sys.shard.barred())}
-	if here.Owner.IsZero() {
-		needed.Version = here.Version
+// idEntryNeeded refuses to create a document until the router has written its id index entry in the shard with the id's
+// slot. The refusal says which version the entry must exceed.
+func (c *change) idEntryNeeded(id string, owner snippet.Owner, current *storage.IDEntry) error {
+	needed := &command.IDEntry{Id: id, Owner: ownerMessage(owner), Above: max(current.Version, c.sys.shard.moveFence())}
+	if current.Owner.IsZero() {
+		needed.Version = current.Version
 	}
 	return &refusal{
 		outcome:   command.Outcome_ID_ENTRY_NEEDED,
 		detail:    fmt.Sprintf("the shard with the id %q must know of the document first", id),
-		signposts: []*command.IDEntry{needed},
+		idEntries: []*command.IDEntry{needed},
 	}
 }
 
-// needs notes that a document creates its collection or gives it a dimension.
-func (c *change) needs(dimension int) {
+// needCollection notes that a document would create its collection, or set its dimension. With several shards, that
+// must happen in all of them first: see collectionNeeded.
+func (c *change) needCollection(dimension int) {
 	if c.sys.shard != nil && (c.needed == nil || c.needed.GetName() == c.name) {
 		if c.needed == nil {
 			c.neededBy = uint32(c.operation)
@@ -229,8 +250,8 @@ func (c *change) needs(dimension int) {
 	}
 }
 
-// collectionNeeded refuses a command that would otherwise be applied, because collections must be the same in all
-// shards.
+// collectionNeeded refuses a command that would otherwise be applied, because a collection must have the same settings
+// in all shards. The router creates or changes the collection everywhere and retries.
 func (x *execution) collectionNeeded() error {
 	return &refusal{
 		outcome:    command.Outcome_COLLECTION_NEEDED,
@@ -239,29 +260,30 @@ func (x *execution) collectionNeeded() error {
 	}
 }
 
-// signposted refuses a command about a document that is, or was, at the home of its owner.
-func signposted(id string, s *storage.IDEntry) error {
+// redirect refuses a command with the id index entry that points at the slot where the document is, or was.
+func redirect(id string, s *storage.IDEntry) error {
 	return &refusal{
 		outcome:   command.Outcome_REDIRECTED,
 		detail:    fmt.Sprintf("document %q is in another shard", id),
-		signposts: []*command.IDEntry{signpostOf(id, s)},
+		idEntries: []*command.IDEntry{idEntryMessage(id, s)},
 	}
 }
 
-func signpostOf(id string, s *storage.IDEntry) *command.IDEntry {
-	return &command.IDEntry{Id: id, Owner: messageOf(s.Owner), Version: s.Version}
+func idEntryMessage(id string, s *storage.IDEntry) *command.IDEntry {
+	return &command.IDEntry{Id: id, Owner: ownerMessage(s.Owner), Version: s.Version}
 }
 
-func messageOf(o snippet.Owner) *command.Owner { return &command.Owner{Type: o.Type, Id: o.ID} }
+func ownerMessage(o snippet.Owner) *command.Owner { return &command.Owner{Type: o.Type, Id: o.ID} }
 
-// otherSignposts adds to a refusal the signposts that the rest of the batch would be refused for, so that the node can
-// see to all of them at once. If the document is in the shard to which its slot moves, it adds the ids of others there.
-func (x *execution) otherSignposts(refused error, rest []*command.Mutation) error {
+// addRemainingIDEntries extends the refusal of one operation of a batch by the id index entries for which the remaining
+// operations would be refused in the same way. The router can then handle all of them in one round trip. If the refusal
+// says that a slot has moved on, the ids of the other documents that have moved on are added.
+func (x *execution) addRemainingIDEntries(refused error, rest []*command.Mutation) error {
 	var r *refusal
-	if !errors.As(refused, &r) || r.signposts == nil && r.move == 0 {
+	if !errors.As(refused, &r) || r.idEntries == nil && r.move == 0 {
 		return refused
 	}
-	if x.needed != nil && r.signposts != nil { // signposts are for a collection that exists
+	if x.needed != nil && r.idEntries != nil { // an id index entry needs an existing collection
 		return x.collectionNeeded()
 	}
 	for _, m := range rest {
@@ -270,7 +292,7 @@ func (x *execution) otherSignposts(refused error, rest []*command.Mutation) erro
 			return err
 		}
 		id := m.DocumentID()
-		named := slices.ContainsFunc(r.signposts, func(s *command.IDEntry) bool { return s.GetId() == id })
+		named := slices.ContainsFunc(r.idEntries, func(s *command.IDEntry) bool { return s.GetId() == id })
 		if id == "" || c.coll == nil || named || c.where.GetIdReleased() {
 			continue
 		}
@@ -282,9 +304,9 @@ func (x *execution) otherSignposts(refused error, rest []*command.Mutation) erro
 			continue
 		}
 		if put := m.GetPutDocument(); put != nil {
-			err = c.mayCreate(id, c.ownerFor(put))
+			err = c.checkCreation(id, c.ownerFor(put))
 		} else {
-			err = c.elsewhere(id)
+			err = c.checkMissingDocument(id)
 		}
 		var also *refusal
 		switch {
@@ -292,19 +314,19 @@ func (x *execution) otherSignposts(refused error, rest []*command.Mutation) erro
 		case !errors.As(err, &also):
 			return err
 		case also.outcome == r.outcome && also.move != 0:
-			r.signposts = append(r.signposts, &command.IDEntry{Id: id})
+			r.idEntries = append(r.idEntries, &command.IDEntry{Id: id})
 		case also.outcome == r.outcome:
-			r.signposts = append(r.signposts, also.signposts...)
+			r.idEntries = append(r.idEntries, also.idEntries...)
 		}
 	}
 	return r
 }
 
-// signposts checks a command about signposts and calls each for those whose id has no document here. Each signpost
-// has a result of its own.
-func (x *execution) signposts(
+// eachIDEntry validates a command that sets or fences id index entries, and calls each for every entry. Every entry
+// gets its own result. An entry whose id has a document in this shard is skipped with ALREADY_EXISTS.
+func (x *execution) eachIDEntry(
 	in *command.IDEntries,
-	each func(c *change, want *command.IDEntry, here *storage.IDEntry) (*command.Result, error),
+	each func(c *change, want *command.IDEntry, current *storage.IDEntry) (*command.Result, error),
 ) (*command.Result, error) {
 	if n := len(in.GetIdEntries()); x.sys.shard == nil || n == 0 || n > snippet.MaxBatch {
 		return nil, refuse(command.Outcome_INVALID, "a shard takes 1 to %d signposts at once, these are %d",
@@ -325,7 +347,7 @@ func (x *execution) signposts(
 		if err := cmp.Or(snippet.ValidateID("id", id), snippet.ValidateOwner("owner", owner)); err != nil {
 			return nil, invalid(err)
 		}
-		if err := x.locked(target{collection: c.name, id: id}); err != nil {
+		if err := x.checkUnlocked(target{collection: c.name, id: id}); err != nil {
 			return nil, err
 		}
 		d, err := c.read(id)
@@ -336,61 +358,64 @@ func (x *execution) signposts(
 			r.Items = append(r.Items, &command.Result{Outcome: command.Outcome_ALREADY_EXISTS})
 			continue
 		}
-		here, err := c.signpost(id)
+		current, err := c.idEntry(id)
 		if err != nil {
 			return nil, err
 		}
-		item, err := each(c, want, here)
+		item, err := each(c, want, current)
 		if err != nil {
 			return nil, err
 		}
 		r.Items = append(r.Items, item)
 	}
-	return r, c.b.PutCollection(c.coll) // a document that had expired is gone
+	return r, c.b.PutCollection(c.coll) // read may have removed expired documents
 }
 
-// setSignpost sets a signpost in the shard with the id's slot. It replaces one that leads to another owner only up to
-// the number that the sender has barred there. Without an owner, nothing is left but the number.
-func (x *execution) setSignpost(
-	c *change, want *command.IDEntry, here *storage.IDEntry,
+// setIDEntry writes an id index entry in the shard with the id's slot. An entry that points at another owner is
+// replaced only if the router has fenced its version; otherwise the result is REDIRECTED with that entry. Setting an
+// entry without an owner clears it, and keeps only a version.
+func (x *execution) setIDEntry(
+	c *change, want *command.IDEntry, current *storage.IDEntry,
 ) (*command.Result, error) {
-	own, owner := command.Slot(c.name, want.GetId()), ownerOf(want.GetOwner())
-	wrong := x.wrongShard(own, c.where.GetMove())
-	if wrong != nil && (here.Owner.IsZero() || !x.sys.shard.leaving(own)) {
+	idSlot, owner := command.Slot(c.name, want.GetId()), ownerOf(want.GetOwner())
+	wrong := x.wrongShard(idSlot, c.where.GetMove())
+	if wrong != nil && (current.Owner.IsZero() || !x.sys.shard.leaving(idSlot)) {
 		return nil, wrong
 	}
 	r := &command.Result{Outcome: command.Outcome_DONE}
 	switch {
-	case here.Owner.IsZero() || here.Version <= want.GetVersion(), here.Owner == owner && here.Version <= want.GetAbove():
-		here = c.putSignpost(want.GetId(), owner, here, max(want.GetVersion(), want.GetAbove()))
-	case here.Owner != owner:
+	case current.Owner.IsZero() || current.Version <= want.GetVersion(),
+		current.Owner == owner && current.Version <= want.GetAbove():
+		current = c.putIDEntry(want.GetId(), owner, current, max(want.GetVersion(), want.GetAbove()))
+	case current.Owner != owner:
 		r.Outcome = command.Outcome_REDIRECTED
 	}
-	r.IdEntries = []*command.IDEntry{signpostOf(want.GetId(), here)}
+	r.IdEntries = []*command.IDEntry{idEntryMessage(want.GetId(), current)}
 	return r, nil
 }
 
-// putSignpost writes a signpost with a higher number than the id ever had.
-func (c *change) putSignpost(id string, owner snippet.Owner, here *storage.IDEntry, above uint64) *storage.IDEntry {
-	next := &storage.IDEntry{Version: 1 + max(here.Version, above, c.sys.shard.barred()), Owner: owner}
+// putIDEntry writes an id index entry with a higher version than the id has ever had.
+func (c *change) putIDEntry(id string, owner snippet.Owner, current *storage.IDEntry, above uint64) *storage.IDEntry {
+	next := &storage.IDEntry{Version: 1 + max(current.Version, above, c.sys.shard.moveFence()), Owner: owner}
 	c.b.PutIDEntry(c.coll.ID, id, *next)
 	return next
 }
 
-// barSignpost makes sure that no signpost up to a number creates a document here any more.
-func (x *execution) barSignpost(
-	c *change, want *command.IDEntry, here *storage.IDEntry,
+// fenceIDEntry makes this shard refuse creations that carry an id index entry up to the given version.
+func (x *execution) fenceIDEntry(
+	c *change, want *command.IDEntry, current *storage.IDEntry,
 ) (*command.Result, error) {
-	if err := x.wrongShard(c.home(ownerOf(want.GetOwner()), want.GetId()), c.where.GetMove()); err != nil {
+	if err := x.wrongShard(c.documentSlot(ownerOf(want.GetOwner()), want.GetId()), c.where.GetMove()); err != nil {
 		return nil, err
 	}
-	c.bar(want.GetId(), here, want.GetVersion())
+	c.fence(want.GetId(), current, want.GetVersion())
 	return done(), nil
 }
 
-// bar writes that. In the shard with the id's slot, a creation looks at the signpost itself.
-func (c *change) bar(id string, here *storage.IDEntry, number uint64) {
-	if here.Version < number && !c.sys.shard.has(command.Slot(c.name, id)) {
-		c.b.PutIDEntry(c.coll.ID, id, storage.IDEntry{Version: number})
+// fence stores a fence: an id index entry with a version and no owner. The shard with the id's slot needs no fence,
+// because a creation there checks the entry itself.
+func (c *change) fence(id string, current *storage.IDEntry, version uint64) {
+	if current.Version < version && !c.sys.shard.owns(command.Slot(c.name, id)) {
+		c.b.PutIDEntry(c.coll.ID, id, storage.IDEntry{Version: version})
 	}
 }

@@ -9,31 +9,32 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// renewedKey is the row of LastRecovery.
-const renewedKey = "renewed"
+// lastRecoveryKey is the row with the command that LastRecovery returns. "renewed" is the stored name for "recovered".
+const lastRecoveryKey = "renewed"
 
-// LastRecovery returns the command by which a recovery or restore made this shard anew last; nil: none did. Only with
-// several shards. The caller must not change it.
-func (f *FSM) LastRecovery() *command.InitCluster { return f.now.Load().sys.renewed }
+// LastRecovery returns the InitCluster command of this shard's most recent recovery or restore. It is nil if there was
+// none, or if the cluster has a single shard. The caller must not change it.
+func (f *FSM) LastRecovery() *command.InitCluster { return f.now.Load().sys.lastRecovery }
 
-func loadRenewed(v *storage.View) (*command.InitCluster, error) {
-	row, err := v.System(renewedKey)
+func loadLastRecovery(v *storage.View) (*command.InitCluster, error) {
+	row, err := v.System(lastRecoveryKey)
 	if err != nil || row == nil {
 		return nil, err
 	}
 	in := new(command.InitCluster)
 	if err := proto.Unmarshal(row, in); err != nil {
-		return nil, fmt.Errorf("fsm: decode row %q: %w: %v", renewedKey, storage.ErrCorrupt, err)
+		return nil, fmt.Errorf("fsm: decode row %q: %w: %v", lastRecoveryKey, storage.ErrCorrupt, err)
 	}
 	return in, nil
 }
 
-// NewestMs returns a time before which nothing is proposed any more in this shard, in Unix milliseconds. It is 0
-// without shards, and until the first command after a start.
+// NewestMs returns the latest proposal time that this shard has applied, in Unix milliseconds. No later entry has an
+// earlier time. It is 0 without shards, and after a restart until the first command is applied.
 func (f *FSM) NewestMs() int64 { return f.newestMs.Load() }
 
-// date puts the latest time of the entry into all results, because a restore to a moment takes or leaves whole entries.
-func (e *entry) date(commands []*command.Command, results []*command.Result) {
+// stampResults sets Result.Ms of all results to the latest proposal time in the entry. A point-in-time restore keeps or
+// drops whole entries, so that is the time at which all of the entry's commands took effect.
+func (e *entry) stampResults(commands []*command.Command, results []*command.Result) {
 	var newest int64
 	for _, c := range commands {
 		newest = max(newest, c.GetProposedMs())

@@ -7,8 +7,8 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// All results of an entry have its latest time, also a refused one's: a restore to a moment takes or leaves whole
-// entries. Without shards, none has a time.
+// All results of an entry, including refusals, have the entry's latest proposal time, because a point-in-time restore
+// keeps or drops whole entries. Without shards, results have no time.
 func TestResultsHaveTheTimeOfTheirEntry(t *testing.T) {
 	for _, sharded := range []bool{false, true} {
 		m := machineIn(t, t.TempDir(), sharedFor(t))

@@ -530,7 +530,8 @@ func (m *model) compareColl(x *machine, c snippet.Collection) string {
 		c.Revision != want.Rev {
 		return fmt.Sprintf("%+v, want %+v", c, *want)
 	}
-	if listed, err := v.Expired(context.Background(), c.ID, math.MaxInt64-1, snippet.MaxPage); err != nil || len(listed) != int(expiring) {
+	listed, err := v.Expired(context.Background(), c.ID, math.MaxInt64-1, snippet.MaxPage)
+	if err != nil || len(listed) != int(expiring) {
 		return fmt.Sprintf("%d documents are listed as expiring, there are %d: %v", len(listed), expiring, err)
 	}
 	counts := []uint64{c.Documents, c.Snippets, c.Embedded, c.Expiring}

@@ -8,42 +8,46 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A batch may delete a document and give its id to a new one in another shard. Then the joint write itself does what
-// otherwise comes before a creation: it bars the old signpost and sets the new one. The new document is "fresh": no
-// signpost is looked at for it.
+// Id reassignment: a batch may delete a document and reuse its id for a new document in another shard. Normally the id
+// index entry is written before the document is created, but here the old document needs the old entry until the batch
+// commits. So the transaction itself fences the old entry (releaseID) and writes the new one (assignID). The creation
+// between them has Place.IdReleased set and skips the check of the id index.
 
-// stepsOfAnOperation is how many mutations of a joint write one operation of a batch may need: two releases, one for
-// the collection, the operation itself, and the signpost.
-const stepsOfAnOperation = 5
+// maxStepsPerOperation is how many mutations of a transaction one operation of a batch can expand to: two ReleaseID,
+// one PutCollection, the operation itself, and one AssignId.
+const maxStepsPerOperation = 5
 
-// handsOver reports whether the format level has that.
-func (e *entry) handsOver() bool { return e.sys.level >= storage.IDReassignmentLevel }
+// atReassignmentLevel reports whether the state has reached storage.IDReassignmentLevel. Besides id reassignment, that
+// level brought several smaller changes of behaviour, which callers must not apply below it.
+func (e *entry) atReassignmentLevel() bool { return e.sys.level >= storage.IDReassignmentLevel }
 
-// signpostFor claims an id for a step of a hand-over, and returns its signpost.
-func (c *change) signpostFor(id string) (*storage.IDEntry, error) {
-	if err := cmp.Or(c.betweenShards(), invalid(snippet.ValidateID("id", id))); err != nil {
+// claimIDEntry claims an id for a step of a reassignment, and returns its id index entry.
+func (c *change) claimIDEntry(id string) (*storage.IDEntry, error) {
+	if err := cmp.Or(c.requireShard(), invalid(snippet.ValidateID("id", id))); err != nil {
 		return nil, err
 	}
 	if err := c.claimDocument(c.name, id); err != nil || c.coll == nil {
 		return &storage.IDEntry{}, err
 	}
-	return c.signpost(id)
+	return c.idEntry(id)
 }
 
-// notForSignpost refuses a step of a hand-over in a slot that another shard answers for. A signpost that is still to
-// move is changed where it is.
-func (c *change) notForSignpost(id string, here *storage.IDEntry) error {
-	asked := c.asked(id)
-	if asked == command.Slot(c.name, id) && !here.Owner.IsZero() && c.sys.shard.leaving(asked) {
+// checkIDEntrySlot refuses a step of a reassignment if another shard serves the target slot. An id index entry whose
+// slot is leaving, but which has not moved yet, is still changed here.
+func (c *change) checkIDEntrySlot(id string, current *storage.IDEntry) error {
+	targetSlot := c.targetSlot(id)
+	if targetSlot == command.Slot(c.name, id) && !current.Owner.IsZero() && c.sys.shard.leaving(targetSlot) {
 		return nil
 	}
-	return c.wrongShard(asked, c.where.GetMove())
+	return c.wrongShard(targetSlot, c.where.GetMove())
 }
 
-// releaseID makes sure that a slot has no document with an id, and that no signpost from before can create one.
+// releaseID checks that the target slot has no document with the id. In the old owner's slot, it also fences the old id
+// index entry, so that a delayed creation that carries the entry is refused. In the id's slot, it checks that the entry
+// is the one that the coordinator saw.
 func (c *change) releaseID(in *command.ReleaseID) (*command.Result, error) {
 	id := in.GetId()
-	here, err := c.signpostFor(id)
+	current, err := c.claimIDEntry(id)
 	if err != nil {
 		return nil, err
 	}
@@ -56,54 +60,59 @@ func (c *change) releaseID(in *command.ReleaseID) (*command.Result, error) {
 			return nil, refuse(command.Outcome_WRONG_SHARD, "the id %q is still taken here", id)
 		}
 	}
-	if err := c.notForSignpost(id, here); err != nil || c.coll == nil {
+	if err := c.checkIDEntrySlot(id, current); err != nil || c.coll == nil {
 		return done(), err
 	}
-	own := command.Slot(c.name, id)
+	idSlot := command.Slot(c.name, id)
 	switch {
-	case c.asked(id) != own:
-		if here.Owner.IsZero() { // else this shard has the slot of the id, too, and the signpost is replaced
-			c.bar(id, here, in.GetIdEntryVersion())
+	case c.targetSlot(id) != idSlot:
+		if current.Owner.IsZero() { // otherwise the entry itself is here, and assignID replaces it
+			c.fence(id, current, in.GetIdEntryVersion())
 		}
 	case c.finishing: // slots may have begun to move since Prepare
-	case here.Owner.IsZero() || c.sys.shard.has(c.home(here.Owner, id)): // it leads to no other shard
-	case here.Version != in.GetIdEntryVersion() || uint32(c.home(here.Owner, id)) != in.GetOwnerSlot():
+	case current.Owner.IsZero() || c.sys.shard.owns(c.documentSlot(current.Owner, id)):
+		// It points to no other shard.
+	case current.Version != in.GetIdEntryVersion() || uint32(c.documentSlot(current.Owner, id)) != in.GetOwnerSlot():
 		return nil, &refusal{
 			outcome:   command.Outcome_WRONG_SHARD,
 			detail:    "the signpost is another one",
-			signposts: []*command.IDEntry{signpostOf(id, here)},
+			idEntries: []*command.IDEntry{idEntryMessage(id, current)},
 		}
 	}
 	return done(), nil
 }
 
-// giveID lets the signpost of a released id lead to its new document.
-func (c *change) giveID(in *command.IDEntry) (*command.Result, error) {
+// assignID points the id index entry of a released id at the new document's owner. A document in the id's own slot
+// needs no entry, so an old entry is only cleared.
+func (c *change) assignID(in *command.IDEntry) (*command.Result, error) {
 	id, owner := in.GetId(), ownerOf(in.GetOwner())
-	here, err := c.signpostFor(id)
+	current, err := c.claimIDEntry(id)
 	if err == nil {
-		err = cmp.Or(invalid(snippet.ValidateOwner("owner", owner)), c.notForSignpost(id, here), c.requireCollection())
+		err = cmp.Or(invalid(snippet.ValidateOwner("owner", owner)), c.checkIDEntrySlot(id, current), c.requireCollection())
 	}
 	if err != nil {
 		return nil, err
 	}
-	if c.home(owner, id) == command.Slot(c.name, id) {
+	if c.documentSlot(owner, id) == command.Slot(c.name, id) {
 		owner = snippet.Owner{}
 	}
-	if !owner.IsZero() || !here.Owner.IsZero() {
-		c.putSignpost(id, owner, here, in.GetAbove())
+	if !owner.IsZero() || !current.Owner.IsZero() {
+		c.putIDEntry(id, owner, current, in.GetAbove())
 	}
 	return done(), nil
 }
 
-// outdated refuses a command that a signpost has led to a home without the document, if the id may have been handed
-// over since. The node then reads the signpost again.
-func (c *change) outdated(id string) error {
-	if _, removed := c.removed[target{collection: c.name, id: id}]; removed || !c.handsOver() || !c.scope.IsZero() {
+// checkNotReassigned handles a command that followed an id index entry to the owner's slot and found no document. If
+// the entry has been fenced since, the id may now belong to a document in another shard, and "not found" would be
+// wrong. The command gets WRONG_SHARD, and the router reads the id index again.
+func (c *change) checkNotReassigned(id string) error {
+	_, removed := c.removed[target{collection: c.name, id: id}]
+	if removed || !c.atReassignmentLevel() || !c.scope.IsZero() {
 		return nil
 	}
-	here, err := c.signpost(id)
-	if err != nil || here.Version <= c.where.GetFencedVersion() || !here.Owner.IsZero() && c.home(here.Owner, id) == c.asked(id) {
+	current, err := c.idEntry(id)
+	if err != nil || current.Version <= c.where.GetFencedVersion() ||
+		!current.Owner.IsZero() && c.documentSlot(current.Owner, id) == c.targetSlot(id) {
 		return err
 	}
 	return refuse(command.Outcome_WRONG_SHARD, "another document may have got the id %q", id)

@@ -9,7 +9,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-func agentsHome(id string) byte {
+func ownerSlotOf(id string) byte {
 	return command.DocumentSlot("c", "", snippet.Owner{Type: "agent", ID: id})
 }
 
@@ -19,17 +19,17 @@ func placed(m *command.Mutation, where *command.Place) *command.Mutation {
 	return m
 }
 
-// handOver deletes all documents of an owner, and gives one of their ids to another owner. It returns the number of
-// the old signpost.
-func (s *shards) handOver(id, from, to string) uint64 {
+// reassign runs a transaction that deletes all documents of an owner, and gives one of their ids to another owner.
+func (s *shards) reassign(id, from, to string) {
 	s.t.Helper()
-	own, old, next := command.Slot("c", id), agentsHome(from), agentsHome(to)
-	r := s.machines[s.catalog.owner[own]].one(mutation(patchDoc(id, "", "")))
+	idSlot, old, next := command.Slot("c", id), ownerSlotOf(from), ownerSlotOf(to)
+	r := s.machines[s.owner[idSlot]].one(mutation(patchDoc(id, "", "")))
 	release := &command.ReleaseID{Id: id, OwnerSlot: uint32(old)}
-	for _, signpost := range r.GetIdEntries() {
-		release.IdEntryVersion = signpost.GetVersion()
+	for _, e := range r.GetIdEntries() {
+		release.IdEntryVersion = e.GetVersion()
 	}
-	give := &command.IDEntry{Id: id, Owner: &command.Owner{Type: "agent", Id: to}, Above: release.GetIdEntryVersion()}
+	owner := &command.Owner{Type: "agent", Id: to}
+	assign := &command.IDEntry{Id: id, Owner: owner, Above: release.GetIdEntryVersion()}
 	releases := &command.Mutation_ReleaseId{ReleaseId: release}
 	mutations := []*command.Mutation{
 		placed(deleteOwner(to), nil),
@@ -37,49 +37,51 @@ func (s *shards) handOver(id, from, to string) uint64 {
 		placed(&command.Mutation{Op: releases}, &command.Place{Slot: uint32(old)}),
 		placed(&command.Mutation{Op: releases}, nil),
 		placed(ownedDoc(id, to), &command.Place{Slot: uint32(next), IdReleased: true}),
-		placed(&command.Mutation{Op: &command.Mutation_AssignId{AssignId: give}}, nil),
+		placed(&command.Mutation{Op: &command.Mutation_AssignId{AssignId: assign}}, nil),
 	}
 	var in []int
-	for _, slot := range []byte{next, old, old, own, next, own} {
-		in = append(in, s.catalog.owner[slot])
+	for _, slot := range []byte{next, old, old, idSlot, next, idSlot} {
+		in = append(in, s.owner[slot])
 	}
-	s.attempt += 2
-	if r := s.all(batchOf(mutations...), mutations, in); r.GetOutcome() != doneOutcome {
-		s.t.Fatalf("%s\n%s", show(r), s.last())
+	if r := s.txn(mutations, in); r.GetOutcome() != doneOutcome {
+		s.t.Fatal(show(r))
 	}
-	return release.GetIdEntryVersion()
 }
 
-// Commands that the old signpost has sent on their way arrive after a hand-over. None makes a second document, or says
-// that there is none.
-func TestLateCommandsAfterAHandOver(t *testing.T) {
-	slot := -1
-	s := newShards(t, t.TempDir(), sharedFor(t), 2, func() int { slot++; return slot % 2 })
-	t.Cleanup(s.close)
-	s.answered = func(*command.Result) {}
+// Commands that followed the old id index entry arrive after the id was reassigned. None creates a second document, or
+// wrongly reports that there is none.
+func TestLateCommandsAfterAnIDReassignment(t *testing.T) {
+	s := newShards(t, func(slot int) int { return slot % 2 })
+	for _, m := range s.machines {
+		m.must(putColl(&command.PutCollection{}))
+	}
 	ownerIn := func(shard int) string {
 		for i := 0; ; i++ {
-			if id := fmt.Sprint("o", i); s.catalog.owner[agentsHome(id)] == shard {
+			if id := fmt.Sprint("o", i); s.owner[ownerSlotOf(id)] == shard {
 				return id
 			}
 		}
 	}
-	ofID := s.catalog.owner[command.Slot("c", "d")]
+	ofID := s.owner[command.Slot("c", "d")]
 	from, to := ownerIn(1-ofID), ownerIn(ofID)
-	s.client(mutation(ownedDoc("d", from)))
-	number := s.handOver("d", from, to)
+	old, oldSlot := s.machines[1-ofID], uint32(ownerSlotOf(from))
+	set := idEntryCommand("d", false)
+	set.GetSetIdEntries().GetIdEntries()[0].Owner.Id = from
+	version := s.machines[ofID].one(set).GetItems()[0].GetIdEntries()[0].GetVersion()
+	old.must(placed(ownedDoc("d", from), &command.Place{Slot: oldSlot, IdEntryVersion: version}))
+	s.reassign("d", from, to)
 
-	old, home := s.machines[1-ofID], uint32(agentsHome(from))
 	for _, test := range []struct {
 		what string
 		m    *command.Mutation
 		want command.Outcome
 	}{
-		{"a creation", placed(ownedDoc("d", from), &command.Place{Slot: home, IdEntryVersion: number}), signpostNeeded},
-		{"a change", placed(patchDoc("d", "T", ""), &command.Place{Slot: home}), wrongShard},
+		{"a creation", placed(ownedDoc("d", from), &command.Place{Slot: oldSlot, IdEntryVersion: version}), idEntryNeeded},
+		{"a change", placed(patchDoc("d", "T", ""), &command.Place{Slot: oldSlot}), wrongShard},
 		{
-			"a change whose node has read the signpost again",
-			placed(patchDoc("d", "T", ""), &command.Place{Slot: home, FencedVersion: number}), command.Outcome_DOCUMENT_NOT_FOUND,
+			"a change after the router has read the id index again",
+			placed(patchDoc("d", "T", ""), &command.Place{Slot: oldSlot, FencedVersion: version}),
+			command.Outcome_DOCUMENT_NOT_FOUND,
 		},
 	} {
 		if r := old.one(mutation(test.m)); r.GetOutcome() != test.want {
@@ -115,7 +117,7 @@ func TestAPartDeletesTheDocumentsOfAnOwner(t *testing.T) {
 	m.must(ownedDoc("new", "o"))
 }
 
-// The collection is reserved for a batch that changes its settings, not against it.
+// A reservation doesn't block the other operations of the batch that changes the settings.
 func TestAReservationLetsItsOwnBatchPass(t *testing.T) {
 	m := newShard(t)
 	m.one(prepare("j", putDoc("locked")))
@@ -132,13 +134,13 @@ func TestAReservationLetsItsOwnBatchPass(t *testing.T) {
 	}
 }
 
-// Slots begin to move between Prepare and Finish, which still does what Prepare has told.
+// Slots begin to move between Prepare and Finish. Finish still applies what Prepare reported.
 func TestAReleaseIsFinishedAfterAMoveHasBegun(t *testing.T) {
 	m := newShard(t)
-	post := &command.IDEntry{Id: "d", Owner: &command.Owner{Type: "agent", Id: "o"}}
-	give := placed(&command.Mutation{Op: &command.Mutation_AssignId{AssignId: post}}, nil)
+	idEntry := &command.IDEntry{Id: "d", Owner: &command.Owner{Type: "agent", Id: "o"}}
+	assign := placed(&command.Mutation{Op: &command.Mutation_AssignId{AssignId: idEntry}}, nil)
 	release := placed(&command.Mutation{Op: &command.Mutation_ReleaseId{ReleaseId: &command.ReleaseID{Id: "d"}}}, nil)
-	m.must(give)
+	m.must(assign)
 	if r := m.one(prepare("j", release, putDoc("d"))); r.GetOutcome() != doneOutcome {
 		t.Fatal(show(r))
 	}

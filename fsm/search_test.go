@@ -232,7 +232,8 @@ func (q *searchFor) rankText(scope []storedSnippet) ([]float64, []string) {
 				n++
 			}
 		}
-		if len(c.words) == 1 && !c.prefix && !c.must && !c.not && slices.Contains([]string{"the", "a", "by", "and"}, c.words[0]) {
+		if len(c.words) == 1 && !c.prefix && !c.must && !c.not &&
+			slices.Contains([]string{"the", "a", "by", "and"}, c.words[0]) {
 			c.times *= 0.5
 		}
 		idf := math.Log(1 + (float64(len(scope))-n+0.5)/(n+0.5))

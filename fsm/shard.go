@@ -13,15 +13,15 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// shard is this state's part of a cluster of several shards. It is replaced, never changed, because published copies
-// share it. A state of a cluster without shards has none, and none of this file's functions does anything then.
+// shard is the sharding state of this state machine: its slots, transactions and reservations. It is immutable (copy on
+// write), because readers share the published value. In a cluster without shards it is nil.
 type shard struct {
 	row   *command.SetSlots // as it is stored
-	parts []*part           // of joint writes, the oldest first
-	// decisions are about joint writes that other shards may not have finished yet, the oldest first.
-	decisions []*command.CommitRecord
-	joints    *command.TxnState
-	// reserved are the collections whose settings are to change.
+	parts []*part           // prepared parts of transactions, oldest first
+	// commitRecords are the commit and abort records that have not been forgotten, oldest first.
+	commitRecords []*command.CommitRecord
+	txns          *command.TxnState
+	// reserved are the collections that are reserved for a change of their settings.
 	reserved []*command.Reservation
 }
 
@@ -31,14 +31,15 @@ const (
 )
 
 const (
-	// slotsBytes is the length of a set of slots.
+	// slotsBytes is the size of a set of slots, which is a bitmap of 256 bits.
 	slotsBytes = 32
-	// baseStep is how far the revisions of a shard go above those of another one, so that they rarely need to do it
-	// again. Clients may read revisions as floating-point numbers, which are exact up to 2^53.
+	// baseStep is how far a shard raises its revision base above a revision that arrives from another shard. It is
+	// large so that the base rarely has to rise again, but not larger, because clients may parse revisions as
+	// floating-point numbers, which are exact only up to 2^53.
 	baseStep = 1 << 32
-	// signpostStep is how many signposts an id can have between two moves.
-	signpostStep = 1 << 32
-	// reservedMs is how long a collection is reserved for a change that doesn't come again.
+	// versionsPerMove is how many versions an id index entry can go through between two slot moves.
+	versionsPerMove = 1 << 32
+	// reservedMs is how long a reservation lasts if the change of settings is not retried.
 	reservedMs = 2000
 )
 
@@ -52,28 +53,28 @@ func empty(slots []byte) bool {
 	return !slices.ContainsFunc(slots, func(b byte) bool { return b != 0 })
 }
 
-// has reports whether the shard has a slot for itself: other shards have nothing of it.
-func (s *shard) has(slot byte) bool {
+// owns reports whether the shard has a slot that isn't leaving, so that no other shard has any of the slot's data.
+func (s *shard) owns(slot byte) bool {
 	return contains(s.row.GetSlots(), slot) && !contains(s.row.GetLeaving(), slot)
 }
 
 func (s *shard) leaving(slot byte) bool { return contains(s.row.GetLeaving(), slot) }
 
-// part returns the place of a joint write's part, or -1.
-func (s *shard) part(id string) int {
+// partIndex returns the index in parts of a transaction's prepared part, or -1.
+func (s *shard) partIndex(id string) int {
 	return slices.IndexFunc(s.parts, func(p *part) bool { return p.ID == id })
 }
 
-// with returns the shard with other parts.
-func (s *shard) with(parts []*part) *shard {
+// withParts returns a copy with the prepared parts replaced.
+func (s *shard) withParts(parts []*part) *shard {
 	next := *s
 	next.parts = parts
 	return &next
 }
 
-// told returns the shard with other slots.
-func (s *shard) told(row *command.SetSlots) *shard {
-	next := shard{joints: &command.TxnState{}}
+// withSlots returns a copy with the slots replaced. s may be nil.
+func (s *shard) withSlots(row *command.SetSlots) *shard {
+	next := shard{txns: &command.TxnState{}}
 	if s != nil {
 		next = *s
 	}
@@ -81,22 +82,22 @@ func (s *shard) told(row *command.SetSlots) *shard {
 	return &next
 }
 
-// decide returns the shard with other decisions.
-func (s *shard) decide(decisions []*command.CommitRecord) *shard {
+// withCommitRecords returns a copy with the commit records replaced.
+func (s *shard) withCommitRecords(commitRecords []*command.CommitRecord) *shard {
 	next := *s
-	next.decisions = decisions
+	next.commitRecords = commitRecords
 	return &next
 }
 
-// decision returns the decision about a joint write; nil: there is none.
-func (s *shard) decision(id string) *command.CommitRecord {
-	if i := slices.IndexFunc(s.decisions, func(d *command.CommitRecord) bool { return d.GetId() == id }); i >= 0 {
-		return s.decisions[i]
+// commitRecord returns the commit or abort record of a transaction, or nil.
+func (s *shard) commitRecord(id string) *command.CommitRecord {
+	if i := slices.IndexFunc(s.commitRecords, func(d *command.CommitRecord) bool { return d.GetId() == id }); i >= 0 {
+		return s.commitRecords[i]
 	}
 	return nil
 }
 
-// revision returns the revision of what an entry changes.
+// revision returns the revision of the changes in the log entry at an index.
 func (s *shard) revision(index uint64) uint64 {
 	if s == nil {
 		return index
@@ -109,11 +110,11 @@ func loadShard(v *storage.View) (*shard, error) {
 	if err != nil || row == nil {
 		return nil, err
 	}
-	s := &shard{row: &command.SetSlots{}, joints: &command.TxnState{}}
+	s := &shard{row: &command.SetSlots{}, txns: &command.TxnState{}}
 	if err := proto.Unmarshal(row, s.row); err != nil || len(s.row.GetSlots()) != slotsBytes {
 		return nil, fmt.Errorf("fsm: decode row %q: %w: %v", slotsKey, storage.ErrCorrupt, err)
 	}
-	rows, err := loadRows[command.PreparedPart](v, partPrefix)
+	rows, err := loadRows[command.PreparedPart](v, preparedPartPrefix)
 	if err != nil {
 		return nil, err
 	}
@@ -121,25 +122,25 @@ func loadShard(v *storage.View) (*shard, error) {
 	for _, row := range rows {
 		s.parts = append(s.parts, newPart(row))
 	}
-	if s.decisions, err = loadRows[command.CommitRecord](v, decisionPrefix); err != nil {
+	if s.commitRecords, err = loadRows[command.CommitRecord](v, commitRecordPrefix); err != nil {
 		return nil, err
 	}
-	slices.SortFunc(s.decisions, func(a, b *command.CommitRecord) int {
+	slices.SortFunc(s.commitRecords, func(a, b *command.CommitRecord) int {
 		return cmp.Or(cmp.Compare(a.GetMs(), b.GetMs()), cmp.Compare(a.GetId(), b.GetId()))
 	})
 	if s.reserved, err = loadRows[command.Reservation](v, reservedPrefix); err != nil {
 		return nil, err
 	}
-	if row, err = v.System(jointsKey); err == nil {
-		err = proto.Unmarshal(row, s.joints)
+	if row, err = v.System(txnStateKey); err == nil {
+		err = proto.Unmarshal(row, s.txns)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("fsm: read row %q: %w", jointsKey, err)
+		return nil, fmt.Errorf("fsm: read row %q: %w", txnStateKey, err)
 	}
 	return s, nil
 }
 
-// setSlots says which slots this shard has, and which are moving.
+// setSlots stores which slots this shard has, and which are leaving or arriving.
 func (x *execution) setSlots(in *command.SetSlots) (*command.Result, error) {
 	if err := snippet.ValidateName("shard", in.GetShard()); err != nil {
 		return nil, invalid(err)
@@ -158,7 +159,8 @@ func (x *execution) setSlots(in *command.SetSlots) (*command.Result, error) {
 	row := proto.CloneOf(in)
 	row.Base, row.Since, row.Open, row.Closed = 0, 0, false, false
 	s := x.sys.shard
-	if s == nil && len(x.sys.replaces) > 0 { // a recovery may have lost that there are other shards
+	// The recovery may have lost the entries that said that there are other shards.
+	if s == nil && len(x.sys.replaces) > 0 {
 		all := bytes.Repeat([]byte{0xFF}, slotsBytes)
 		s = &shard{row: &command.SetSlots{Shard: in.GetShard(), Slots: all, Closed: true}}
 	}
@@ -167,20 +169,20 @@ func (x *execution) setSlots(in *command.SetSlots) (*command.Result, error) {
 		case s.row.GetShard() != in.GetShard():
 			return nil, refuse(command.Outcome_INVALID, "this is shard %q", s.row.GetShard())
 		case in.GetVersion() < s.row.GetVersion():
-			return done(), nil // a late copy
+			return done(), nil // a delayed command from an older catalog
 		case in.GetMove() < s.row.GetMove():
 			return nil, refuse(command.Outcome_INVALID, "move %d began before move %d", in.GetMove(), s.row.GetMove())
 		}
 		row.Base, row.Since = s.row.GetBase(), s.row.GetSince()
 		if s.closed() && !in.GetOpen() {
 			row.Closed = true
-			s.keepLeft(row)
+			s.keepLostSlots(row)
 		}
 	}
 	if in.GetMove() != x.sys.shard.move() {
 		row.Since = x.revision
 	}
-	x.sys.shard = x.sys.shard.told(row)
+	x.sys.shard = x.sys.shard.withSlots(row)
 	if empty(in.GetArriving()) {
 		if err := x.b.DeleteSystemPrefix(stagedPrefix); err != nil {
 			return nil, err
@@ -189,27 +191,28 @@ func (x *execution) setSlots(in *command.SetSlots) (*command.Result, error) {
 	return done(), x.put(slotsKey, row)
 }
 
-// A shard that was recovered has lost the end of its log. So it may have documents again that have moved away, and are
-// in another shard. Until the mover has taken them out, the shard is closed: it serves nobody.
+// A recovered shard has lost the end of its log. Documents that had moved to another shard may therefore be back. Until
+// the mover has removed them, the shard is closed: it serves no reads or writes.
 
 func (s *shard) closed() bool { return s != nil && s.row.GetClosed() }
 
-// Closed reports whether the shard was recovered, and may have documents that are in another one.
+// Closed reports whether the shard was recovered and may still have documents that belong to another shard.
 func (f *FSM) Closed() bool { return f.now.Load().sys.shard.closed() }
 
-// close closes a shard that is recovered.
+// close marks a recovered shard as closed.
 func (x *execution) close() error {
 	if x.sys.shard == nil {
 		return nil
 	}
 	row := proto.CloneOf(x.sys.shard.row)
 	row.Closed = true
-	x.sys.shard = x.sys.shard.told(row)
+	x.sys.shard = x.sys.shard.withSlots(row)
 	return x.put(slotsKey, row)
 }
 
-// keepLeft keeps slots as leaving that the recovered state has, and another shard now.
-func (s *shard) keepLeft(row *command.SetSlots) {
+// keepLostSlots adds to row, as leaving, the slots that the recovered state still has and that the catalog has given to
+// another shard. The mover then removes their documents.
+func (s *shard) keepLostSlots(row *command.SetSlots) {
 	if len(row.GetLeaving()) == 0 {
 		row.Leaving = make([]byte, slotsBytes)
 	}
@@ -222,7 +225,7 @@ func (s *shard) keepLeft(row *command.SetSlots) {
 	}
 }
 
-// move returns the number of the newest move, also if that is over; 0: there was none.
+// move returns the number of the latest slot move, even if it has ended, or 0 if there was none.
 func (s *shard) move() uint64 {
 	if s == nil {
 		return 0
@@ -230,26 +233,30 @@ func (s *shard) move() uint64 {
 	return s.row.GetMove()
 }
 
-// barred returns the number up to which no signpost creates a document here: those from before the newest move.
-func (s *shard) barred() uint64 { return s.move() * signpostStep }
+// moveFence returns the version up to which all id index entries are fenced in this shard. Fences don't move with their
+// slots, so each move fences all entries from before it.
+func (s *shard) moveFence() uint64 { return s.move() * versionsPerMove }
 
-// riseAbove makes sure that what the command changes gets a higher revision than it had in another shard.
-func (x *execution) riseAbove(revision uint64) error {
+// raiseRevisionAbove makes the running command's revision higher than a revision from another shard, by raising this
+// shard's revision base if necessary.
+func (x *execution) raiseRevisionAbove(revision uint64) error {
 	if revision < x.revision || x.finishing {
 		return nil
 	}
 	row := proto.CloneOf(x.sys.shard.row)
 	row.Base = revision + baseStep
-	x.sys.shard = x.sys.shard.told(row)
+	x.sys.shard = x.sys.shard.withSlots(row)
 	x.revision = x.sys.shard.revision(x.at.Index)
 	return x.put(slotsKey, row)
 }
 
-// wrongShard refuses a command about something that isn't here, if another shard may have it. While a slot arrives, the
-// shard that it leaves must have said that it isn't there: move is from its answer.
+// wrongShard returns WRONG_SHARD unless this shard is authoritative for missing data in a slot. It is if it owns the
+// slot. For an arriving slot, it is only after the old shard has confirmed that it doesn't have the data: move is the
+// move number from that shard's refusal. For a leaving slot, the refusal carries the move number and this shard's
+// current revision.
 func (x *execution) wrongShard(slot byte, move uint64) error {
 	s := x.sys.shard
-	if s == nil || x.finishing || s.has(slot) ||
+	if s == nil || x.finishing || s.owns(slot) ||
 		contains(s.row.GetArriving(), slot) && move != 0 && move == s.row.GetMove() {
 		return nil
 	}
@@ -265,12 +272,13 @@ func (x *execution) wrongShard(slot byte, move uint64) error {
 
 // SlotState says what a shard has of a slot.
 type SlotState struct {
-	Here bool // also if it is leaving
-	// Leaving and Arriving are the number of the move, or 0.
+	Here bool // the shard has the slot, which may be leaving
+	// Leaving and Arriving are the number of the move in which the slot leaves or arrives, or 0.
 	Leaving, Arriving uint64
 }
 
-// Slot says what this shard has of a slot. It has all if there is only one shard, and none while it is closed.
+// Slot returns the state of a slot in this shard. The only shard of a cluster has all slots, and a closed shard has
+// none.
 func (v *View) Slot(slot byte) SlotState {
 	if v.shard == nil {
 		return SlotState{Here: true}
@@ -289,11 +297,11 @@ func (v *View) Slot(slot byte) SlotState {
 	return s
 }
 
-// The settings of a collection change only in an entry without other writes to it, and without joint writes under way.
-// If clients write all the time, there may never be one. So a refused change reserves the collection: all other writes
-// are refused until it comes again.
+// A collection's settings can change only in an entry without other writes to the collection, and while no prepared
+// transaction writes to it. Under constant writes, the change could starve. So a refused change reserves the
+// collection: all other writes to it are refused until the change is retried or the reservation expires.
 
-// reserve keeps other writes away from a collection.
+// reserve reserves a collection, and removes expired reservations.
 func (x *execution) reserve(collection string) error {
 	next := *x.sys.shard
 	next.reserved = nil
@@ -310,10 +318,10 @@ func (x *execution) reserve(collection string) error {
 	return x.put(reservedPrefix+collection, r)
 }
 
-// free ends that. A part of a joint write does it when it is finished.
-func (x *execution) free(collection string) {
+// unreserve ends a collection's reservation. A participant in a transaction ends it at Finish, not at Prepare.
+func (x *execution) unreserve(collection string) {
 	of := func(r *command.Reservation) bool { return r.GetCollection() == collection }
-	if x.sys.shard == nil || x.part && !x.finishing || !slices.ContainsFunc(x.sys.shard.reserved, of) {
+	if x.sys.shard == nil || x.participant && !x.finishing || !slices.ContainsFunc(x.sys.shard.reserved, of) {
 		return
 	}
 	next := *x.sys.shard
@@ -322,15 +330,16 @@ func (x *execution) free(collection string) {
 	x.b.DeleteSystem(reservedPrefix + collection)
 }
 
-// noteSettings lets a batch that changes the settings do the rest of its operations, too.
-func (x *execution) noteSettings(batch []*command.Mutation) {
-	x.settings = x.handsOver() && slices.ContainsFunc(batch, func(m *command.Mutation) bool {
+// noteSettingsChange notes whether a batch changes a collection's settings. If so, the reservation is for this batch,
+// and must not block the batch's other operations.
+func (x *execution) noteSettingsChange(batch []*command.Mutation) {
+	x.changesSettings = x.atReassignmentLevel() && slices.ContainsFunc(batch, func(m *command.Mutation) bool {
 		return m.GetPutCollection() != nil || m.GetDeleteCollection() != nil
 	})
 }
 
-// isFree refuses a mutation of a collection that is reserved for others, or of a shard that is closed.
-func (x *execution) isFree(m *command.Mutation) error {
+// checkAvailable refuses a mutation if its collection is reserved for another command, or if the shard is closed.
+func (x *execution) checkAvailable(m *command.Mutation) error {
 	if x.sys.shard == nil || x.finishing ||
 		m.GetPutCollection() != nil || m.GetDeleteCollection() != nil || m.GetDropVectors() != nil {
 		return nil
@@ -340,7 +349,7 @@ func (x *execution) isFree(m *command.Mutation) error {
 			"shard %q was recovered, and compares its documents with those of others: retry", x.sys.shard.row.GetShard())
 	}
 	for _, r := range x.sys.shard.reserved {
-		if r.GetCollection() == m.GetCollection() && r.GetUntilMs() > x.proposedMs && !x.settings {
+		if r.GetCollection() == m.GetCollection() && r.GetUntilMs() > x.proposedMs && !x.changesSettings {
 			return refuse(command.Outcome_WRITE_CONFLICT,
 				"the settings of collection %q are to change: retry", m.GetCollection())
 		}

@@ -55,7 +55,7 @@ func (c *change) checkVector(vector []byte, metric string) error {
 		if err := snippet.ValidateDimension("vector dimension", dimension); err != nil {
 			return invalid(err)
 		}
-		c.needs(dimension)
+		c.needCollection(dimension)
 		c.coll.Dimension = dimension
 	}
 	if dimension != c.coll.Dimension {
@@ -121,13 +121,13 @@ func (c *change) keepSnippet(
 	d *snippet.Document, from, to int, in *command.SnippetInput, m *storage.SnippetMeta,
 ) error {
 	d.Moved = d.Moved || from != to
-	renewed := c.renew(d, to, m)
+	renumbered := c.renumber(d, to, m)
 	switch {
 	case len(in.GetVector()) > 0:
 		return c.putEmbedding(d, to, in.GetModel(), in.GetVector(), m)
 	case from != to:
 		return c.putMeta(d, to, m)
-	case renewed:
+	case renumbered:
 		return c.b.PutSnippetMeta(c.coll.ID, d, to, m, false)
 	}
 	return nil

@@ -17,17 +17,17 @@ import (
 // system has the system rows, which callers read from memory. Its slices are replaced, never
 // changed, because published copies share them.
 type system struct {
-	clusterID string
-	replaces  []string          // clusters, newest first
-	members   []*command.Member // by node id
-	limits    []*command.RateLimit
-	tokens    []*command.Token // by id
-	clockMs   int64
-	tickTerm  uint64
-	level     uint32               // the format level
-	catalog   *command.Catalog     // nil: there is none
-	shard     *shard               // nil: there is only one
-	renewed   *command.InitCluster // see FSM.LastRecovery
+	clusterID    string
+	replaces     []string          // clusters, newest first
+	members      []*command.Member // by node id
+	limits       []*command.RateLimit
+	tokens       []*command.Token // by id
+	clockMs      int64
+	tickTerm     uint64
+	level        uint32               // the format level
+	catalog      *command.Catalog     // nil unless this is the default shard of several
+	shard        *shard               // nil in a cluster without shards
+	lastRecovery *command.InitCluster // see FSM.LastRecovery
 }
 
 func loadSystem(v *storage.View) (system, error) {
@@ -70,7 +70,7 @@ func loadSystem(v *storage.View) (system, error) {
 	if sys.catalog, err = loadCatalog(v); err != nil {
 		return sys, err
 	}
-	if sys.renewed, err = loadRenewed(v); err != nil {
+	if sys.lastRecovery, err = loadLastRecovery(v); err != nil {
 		return sys, err
 	}
 	sys.shard, err = loadShard(v)
@@ -141,11 +141,11 @@ func (x *execution) initCluster(in *command.InitCluster) (*command.Result, error
 		x.b.PutSystem(replacesKey, []byte(strings.Join(replaces, "\n")))
 	}
 	if in.GetEndIndex() != 0 {
-		x.sys.renewed = in
+		x.sys.lastRecovery = in
 		if err := x.close(); err != nil {
 			return nil, err
 		}
-		return done(), x.put(renewedKey, in)
+		return done(), x.put(lastRecoveryKey, in)
 	}
 	return done(), nil
 }

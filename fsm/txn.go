@@ -15,23 +15,37 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
+// This file is the state machine's side of cross-shard transactions, which use two-phase commit. The coordinator is
+// the node that received the client's write (package cluster/shards).
+//
+// Each participant shard prepares its part: it checks the mutations, stores them and takes locks. One shard, the
+// commit-record shard, does not prepare. It applies its own mutations and writes the commit record in a single log
+// entry, which is the commit point. The participants then finish their parts. A transaction without a commit record
+// counts as aborted (presumed abort). DESIGN.md has the states and transitions.
+//
+// Row keys and refusal texts are part of the stored format. They say "joint write" for a cross-shard transaction,
+// "decided" for committed and "dropped" for aborted.
+
 const (
-	partPrefix     = "joint/"   // + id of the joint write: command.PreparedPart
-	decisionPrefix = "decided/" // + id of the joint write: command.CommitRecord
-	jointsKey      = "joints"   // command.TxnState
+	preparedPartPrefix = "joint/"   // + transaction id: command.PreparedPart
+	commitRecordPrefix = "decided/" // + transaction id: command.CommitRecord
+	txnStateKey        = "joints"   // command.TxnState
 )
 
-// part is a prepared part of a joint write, without its mutations. Nobody else changes what it locks until it is
-// finished.
+// part is what a participant keeps in memory of a prepared part: its locks, but not its mutations. No other command may
+// change what the part has locked until the part is finished.
 type part struct {
 	PreparedPart
-	revision uint64 // of what it changes
-	// locks has the documents and the collections that the part changes. It also has the collections of the documents,
-	// with "all", and for new ones what command.OwnerKey gives for their owners.
+	revision uint64 // the revision that the changed documents get
+	// locks has an entry for each document and each collection that the part changes. It also has: an entry with
+	// target.all for each collection in which the part changes anything; an entry with command.OwnerKey as the id for
+	// the owner of each document that the part puts; and an ownerDeletionLock for each owner whose documents it
+	// deletes.
 	locks map[target]struct{}
 }
 
-// newPart returns a part with its locks. They follow from what the mutations name, whether it exists or not.
+// newPart computes the locks of a stored part. They depend only on what the mutations name, whether or not it exists,
+// so a restart computes the same locks.
 func newPart(in *command.PreparedPart) *part {
 	prepare := in.GetCommand().GetPrepare()
 	p := &part{
@@ -59,13 +73,14 @@ func newPart(in *command.PreparedPart) *part {
 		}
 	}
 	for _, m := range in.GetByOwner() {
-		p.locks[emptied(m.GetCollection(), ownerOf(m.GetDeleteOwner().GetOwner()))] = struct{}{}
+		p.locks[ownerDeletionLock(m.GetCollection(), ownerOf(m.GetDeleteOwner().GetOwner()))] = struct{}{}
 	}
 	return p
 }
 
-// emptied is what a part locks that deletes an owner's documents, so that the owner gets no new ones meanwhile.
-func emptied(collection string, owner snippet.Owner) target {
+// ownerDeletionLock is the lock of a part that deletes an owner's documents. It keeps other commands from creating
+// documents for that owner until the part is finished.
+func ownerDeletionLock(collection string, owner snippet.Owner) target {
 	return target{collection: collection, id: command.OwnerKey(owner), all: true}
 }
 
@@ -84,21 +99,22 @@ func documentsOf(m *command.Mutation) []string {
 	return ids
 }
 
-// locked refuses a command about what a prepared part changes. That may be decided already, so the command must see it.
-func (x *execution) locked(t target) error {
-	p := x.sys.shard.locked(t)
+// checkUnlocked refuses a command that reads or writes something that a prepared part has locked. The transaction may
+// have committed already, so the command must not run on the state from before it.
+func (x *execution) checkUnlocked(t target) error {
+	p := x.sys.shard.lockHolder(t)
 	if p == nil || x.finishing {
 		return nil
 	}
 	return &refusal{
-		outcome: command.Outcome_WRITE_CONFLICT,
-		detail:  fmt.Sprintf("a write in several shards changes %s, and waits for shard %q: retry", t, p.CommitShard),
-		locked:  max(1, x.proposedMs-p.Ms),
+		outcome:  command.Outcome_WRITE_CONFLICT,
+		detail:   fmt.Sprintf("a write in several shards changes %s, and waits for shard %q: retry", t, p.CommitShard),
+		lockedMs: max(1, x.proposedMs-p.Ms),
 	}
 }
 
-// locked returns the part that has locked something; nil: none has.
-func (s *shard) locked(t target) *part {
+// lockHolder returns the prepared part that holds a lock, or nil.
+func (s *shard) lockHolder(t target) *part {
 	if s == nil {
 		return nil
 	}
@@ -110,44 +126,45 @@ func (s *shard) locked(t target) *part {
 	return nil
 }
 
-// checkJoint refuses a step of a joint write that can't be right.
-func (x *execution) checkJoint(id string) error {
+// checkTxn refuses a transaction command if the cluster has no shards or the transaction id is invalid.
+func (x *execution) checkTxn(id string) error {
 	if x.sys.shard == nil {
 		return refuse(command.Outcome_INVALID, "a cluster without shards has no joint writes")
 	}
 	return invalid(snippet.ValidateID("id", id))
 }
 
-// prepare runs a part of a joint write, takes it back, and stores it.
+// prepare is the first phase of two-phase commit in a participant. It runs the part's mutations to get their results,
+// rolls them back, and stores the part with its locks. A successful result is the participant's vote to commit.
 func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 	in := c.GetPrepare()
-	if err := x.checkJoint(in.GetId()); err != nil {
+	if err := x.checkTxn(in.GetId()); err != nil {
 		return nil, err
 	}
 	parts := x.sys.shard.parts
 	switch {
 	case c.GetIdempotency() == nil:
 		return nil, refuse(command.Outcome_INVALID, "a part of a joint write needs an idempotency key")
-	case x.sys.shard.part(in.GetId()) >= 0:
+	case x.sys.shard.partIndex(in.GetId()) >= 0:
 		return nil, refuse(command.Outcome_INVALID, "joint write %q has a part here already", in.GetId())
 	case len(parts) >= MaxParts:
 		return nil, refuse(command.Outcome_WRITE_CONFLICT, "%d joint writes are under way: retry", MaxParts)
 	}
 	for _, m := range in.GetMutations() {
 		ids := documentsOf(m)
-		byOwner := m.GetDeleteOwner() != nil && x.handsOver()
+		byOwner := m.GetDeleteOwner() != nil && x.atReassignmentLevel()
 		if len(ids) == 0 && m.GetPutCollection() == nil && m.GetDeleteCollection() == nil && !byOwner {
 			return nil, refuse(command.Outcome_INVALID, "a joint write must name what it changes")
 		}
-		for _, id := range ids { // also those that don't exist, and so aren't claimed
-			if err := x.locked(target{collection: m.GetCollection(), id: id}); err != nil {
+		for _, id := range ids { // including missing documents, which the mutations don't claim
+			if err := x.checkUnlocked(target{collection: m.GetCollection(), id: id}); err != nil {
 				return nil, err
 			}
 		}
 	}
-	x.part = true
+	x.participant = true
 	savepoint, row := x.b.Savepoint(), x.sys.shard.row
-	r, err := x.alone(in.GetMutations())
+	r, err := x.runWithOwnLimits(in.GetMutations())
 	if err != nil {
 		return r, err
 	}
@@ -155,7 +172,9 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 		return &command.Result{FailedOperation: x.neededBy}, x.collectionNeeded()
 	}
 	x.b.Rollback(savepoint)
-	if x.sys.shard.row != row { // the revisions have risen, and the answer has one of them
+	// Running the part raised the shard's revision base, and the result has a revision above the new base. The rollback
+	// undid that write, so repeat it.
+	if x.sys.shard.row != row {
 		if err := x.put(slotsKey, x.sys.shard.row); err != nil {
 			return nil, err
 		}
@@ -164,15 +183,15 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 		Command: &command.Command{ProposedMs: c.GetProposedMs(), Scope: c.GetScope(), Op: c.GetOp()},
 		Index:   x.revision,
 	}
-	x.nameDeleted(p)
+	x.expandOwnerDeletions(p)
 	failpoint.Hit(failpoint.PartPrepare)
-	x.sys.shard = x.sys.shard.with(append(slices.Clone(parts), newPart(p)))
-	return r, x.put(partPrefix+in.GetId(), p)
+	x.sys.shard = x.sys.shard.withParts(append(slices.Clone(parts), newPart(p)))
+	return r, x.put(preparedPartPrefix+in.GetId(), p)
 }
 
-// nameDeleted replaces the deletions by owner in a part by those of the documents that they have found, so that these
-// are locked, and Finish deletes the same.
-func (x *execution) nameDeleted(p *command.PreparedPart) {
+// expandOwnerDeletions replaces each DeleteOwner in a part by a DeleteDocuments with the ids that it found. This locks
+// those documents, and makes Finish delete exactly the ones that Prepare reported.
+func (x *execution) expandOwnerDeletions(p *command.PreparedPart) {
 	if len(x.byOwner) == 0 {
 		return
 	}
@@ -189,9 +208,9 @@ func (x *execution) nameDeleted(p *command.PreparedPart) {
 	}
 }
 
-// alone runs mutations as if their entry had no others. Otherwise, its limits could let Finish do less or more than
-// Prepare has told.
-func (x *execution) alone(mutations []*command.Mutation) (*command.Result, error) {
+// runWithOwnLimits runs mutations as if they were alone in their log entry. If other commands counted against the
+// entry's work limits, Finish could do more or less than Prepare reported.
+func (x *execution) runWithOwnLimits(mutations []*command.Mutation) (*command.Result, error) {
 	before := x.workBefore
 	x.work, x.workBefore = work{}, work{}
 	r, err := x.batch(&command.Batch{Mutations: mutations})
@@ -201,98 +220,103 @@ func (x *execution) alone(mutations []*command.Mutation) (*command.Result, error
 	return r, err
 }
 
-// finish runs a prepared part, or drops it.
+// finish is the second phase in a participant. It applies or discards a prepared part and releases its locks. It is
+// idempotent: without the part it does nothing.
 func (x *execution) finish(in *command.Finish) (*command.Result, error) {
-	if err := x.checkJoint(in.GetId()); err != nil {
+	if err := x.checkTxn(in.GetId()); err != nil {
 		return nil, err
 	}
-	parts, i := x.sys.shard.parts, x.sys.shard.part(in.GetId())
+	parts, i := x.sys.shard.parts, x.sys.shard.partIndex(in.GetId())
 	if i < 0 {
 		return done(), nil
 	}
 	var p command.PreparedPart
-	row, err := x.b.System(partPrefix + in.GetId())
+	row, err := x.b.System(preparedPartPrefix + in.GetId())
 	if err == nil {
 		err = proto.Unmarshal(row, &p)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("fsm: read the part of joint write %q: %w", in.GetId(), err)
+		return nil, fmt.Errorf("fsm: read the prepared part of transaction %q: %w", in.GetId(), err)
 	}
-	decider := parts[i].CommitShard
-	x.sys.shard = x.sys.shard.with(slices.Delete(slices.Clone(parts), i, i+1))
-	x.b.DeleteSystem(partPrefix + in.GetId())
+	commitShard := parts[i].CommitShard
+	x.sys.shard = x.sys.shard.withParts(slices.Delete(slices.Clone(parts), i, i+1))
+	x.b.DeleteSystem(preparedPartPrefix + in.GetId())
 	if in.GetAbort() {
 		return done(), nil
 	}
-	if err := x.follow(&command.Position{Shard: decider, Index: in.GetCommitRecordIndex()}); err != nil {
+	if err := x.dependOn(&command.Position{Shard: commitShard, Index: in.GetCommitRecordIndex()}); err != nil {
 		return nil, err
 	}
-	x.part, x.finishing = true, true
+	x.participant, x.finishing = true, true
 	x.revision = p.GetIndex()
 	x.proposedMs = p.GetCommand().GetProposedMs()
 	x.scope = ownerOf(p.GetCommand().GetScope())
-	if _, err := x.alone(p.GetCommand().GetPrepare().GetMutations()); err != nil {
-		// Not %w: a refusal would let this node go on.
-		return nil, fmt.Errorf("J3 violated: the part of joint write %q can't be finished: %v", in.GetId(), err)
+	if _, err := x.runWithOwnLimits(p.GetCommand().GetPrepare().GetMutations()); err != nil {
+		// Not %w: the caller would treat a wrapped refusal as an ordinary result, and this node would keep running.
+		return nil, fmt.Errorf("X3 violated: the prepared part of transaction %q can't be finished: %v", in.GetId(), err)
 	}
 	failpoint.Hit(failpoint.PartFinish)
 	return done(), nil
 }
 
-// decide runs the part of the deciding shard, and stores that the joint write is done.
-func (x *execution) decide(in *command.Commit) (*command.Result, error) {
-	if err := x.checkJoint(in.GetId()); err != nil {
+// commit is the commit point of a transaction. It runs the commit-record shard's own mutations, merges the results that
+// the participants returned from Prepare, and writes the commit record. If any operation was refused, here or in a
+// participant, commit is refused with the first such refusal and writes no record.
+func (x *execution) commit(in *command.Commit) (*command.Result, error) {
+	if err := x.checkTxn(in.GetId()); err != nil {
 		return nil, err
 	}
-	switch now := x.sys.shard.decision(in.GetId()); {
-	case now.GetAbortIndex() != 0 || in.GetStartIndex() < x.sys.shard.joints.GetSettled():
+	switch now := x.sys.shard.commitRecord(in.GetId()); {
+	case now.GetAbortIndex() != 0 || in.GetStartIndex() < x.sys.shard.txns.GetSettled():
 		return nil, refuse(command.Outcome_WRITE_CONFLICT, "joint write %q was dropped: retry", in.GetId())
 	case now != nil:
 		return nil, refuse(command.Outcome_INVALID, "joint write %q was decided already", in.GetId())
 	}
-	decision := &command.CommitRecord{Id: in.GetId(), Ms: x.proposedMs, Coordinator: in.GetCoordinator()}
+	record := &command.CommitRecord{Id: in.GetId(), Ms: x.proposedMs, Coordinator: in.GetCoordinator()}
 	for _, part := range in.GetParts() {
-		decision.Participants = append(decision.Participants, part.GetShard())
+		record.Participants = append(record.Participants, part.GetShard())
 	}
-	var items []*command.Result // of the client's operations
-	answered := true
-	x.noteSettings(ownMutations(in.GetOperations()))
+	var items []*command.Result // one for each of the client's operations
+	complete := true
+	x.noteSettingsChange(ownMutations(in.GetOperations()))
 	for i, o := range in.GetOperations() {
 		x.operation = i
-		err := x.everywhere(o.GetMutation(), decision.GetParticipants())
+		err := x.requireAllShards(o.GetMutation(), record.GetParticipants())
 		var item *command.Result
 		if err == nil {
-			item, err = x.jointOperation(o)
+			item, err = x.txnOperation(o)
 		}
 		if err != nil {
-			if refused := (*refusal)(nil); errors.As(err, &refused) && refused.outcome.Kept() { // it is for the client
+			// The client will see this refusal, so number the failed operation as the client does.
+			if refused := (*refusal)(nil); errors.As(err, &refused) && refused.outcome.Kept() {
 				if i = len(items); o.GetSameOperation() && i > 0 {
 					i--
 				}
 				return &command.Result{FailedOperation: uint32(i)}, err
 			}
-			return &command.Result{FailedOperation: uint32(i)}, x.otherSignposts(err, ownMutations(in.GetOperations()[i+1:]))
+			rest := ownMutations(in.GetOperations()[i+1:])
+			return &command.Result{FailedOperation: uint32(i)}, x.addRemainingIDEntries(err, rest)
 		}
-		answered = answered && item != nil
+		complete = complete && item != nil
 		if o.GetSameOperation() && len(items) > 0 {
-			add(items[len(items)-1], item)
+			mergeResult(items[len(items)-1], item)
 		} else {
 			items = append(items, item)
 		}
 	}
 	failpoint.Hit(failpoint.PartCommit)
-	if n := len(items); n == 0 || n > snippet.MaxBatch || !answered {
+	if n := len(items); n == 0 || n > snippet.MaxBatch || !complete {
 		return nil, refuse(command.Outcome_INVALID,
 			"joint write %q has %d operations, or one without a result", in.GetId(), n)
 	}
-	if err := x.follow(in.GetParts()...); err != nil {
+	if err := x.dependOn(in.GetParts()...); err != nil {
 		return nil, err
 	}
-	return &command.Result{Outcome: command.Outcome_DONE, Items: items}, x.record(decision)
+	return &command.Result{Outcome: command.Outcome_DONE, Items: items}, x.putCommitRecord(record)
 }
 
-// add adds to a result what another shard has done of the same operation.
-func add(all, part *command.Result) {
+// mergeResult adds one shard's share of an operation to the operation's total result.
+func mergeResult(all, part *command.Result) {
 	if all == nil {
 		return
 	}
@@ -305,12 +329,13 @@ func add(all, part *command.Result) {
 	}
 }
 
-// record stores a decision.
-func (x *execution) record(d *command.CommitRecord) error {
-	x.sys.shard = x.sys.shard.decide(append(slices.Clone(x.sys.shard.decisions), d))
-	return x.put(decisionPrefix+d.GetId(), d)
+// putCommitRecord stores the record of a committed or aborted transaction.
+func (x *execution) putCommitRecord(d *command.CommitRecord) error {
+	x.sys.shard = x.sys.shard.withCommitRecords(append(slices.Clone(x.sys.shard.commitRecords), d))
+	return x.put(commitRecordPrefix+d.GetId(), d)
 }
 
+// ownMutations returns the mutations that the commit-record shard runs itself.
 func ownMutations(operations []*command.TxnOperation) (own []*command.Mutation) {
 	for _, o := range operations {
 		if o.GetMutation() != nil {
@@ -320,8 +345,9 @@ func ownMutations(operations []*command.TxnOperation) (own []*command.Mutation) 
 	return own
 }
 
-// jointOperation runs an operation of the deciding shard, or takes what another shard has answered; nil if it didn't.
-func (x *execution) jointOperation(o *command.TxnOperation) (*command.Result, error) {
+// txnOperation runs an operation of the commit-record shard, or returns a participant's result for it. The result is
+// nil if the participant never got to the operation.
+func (x *execution) txnOperation(o *command.TxnOperation) (*command.Result, error) {
 	if o.GetMutation() != nil {
 		item, err := x.mutate(o.GetMutation())
 		if err == nil {
@@ -334,14 +360,14 @@ func (x *execution) jointOperation(o *command.TxnOperation) (*command.Result, er
 	if r == nil || r.GetOutcome().Applied() {
 		return r, nil
 	}
-	if x.needed != nil { // the other shard couldn't know of the collection
+	if x.needed != nil { // the participant refused without the collection that this batch creates
 		return nil, x.collectionNeeded()
 	}
 	refused := &refusal{
 		outcome:    r.GetOutcome(),
 		detail:     r.GetDetail(),
 		current:    r.GetCurrentRevision(),
-		signposts:  r.GetIdEntries(),
+		idEntries:  r.GetIdEntries(),
 		collection: r.GetCollection(),
 		move:       r.GetMove(),
 	}
@@ -351,66 +377,71 @@ func (x *execution) jointOperation(o *command.TxnOperation) (*command.Result, er
 	return nil, refused
 }
 
-// settle says what became of a joint write. If it isn't decided, it is dropped.
-func (x *execution) settle(id string) (*command.Result, error) {
-	if err := x.checkJoint(id); err != nil {
+// resolve returns the outcome of a transaction: UPDATED if it committed, DELETED if it aborted. If there is no record
+// yet, resolve aborts the transaction by writing an abort record, which makes a late Commit fail.
+func (x *execution) resolve(id string) (*command.Result, error) {
+	if err := x.checkTxn(id); err != nil {
 		return nil, err
 	}
-	switch d := x.sys.shard.decision(id); {
+	switch d := x.sys.shard.commitRecord(id); {
 	case d == nil:
-		dropped := &command.CommitRecord{Id: id, Ms: x.proposedMs, AbortIndex: x.at.Index}
-		return &command.Result{Outcome: command.Outcome_DELETED}, x.record(dropped)
+		aborted := &command.CommitRecord{Id: id, Ms: x.proposedMs, AbortIndex: x.at.Index}
+		return &command.Result{Outcome: command.Outcome_DELETED}, x.putCommitRecord(aborted)
 	case d.GetAbortIndex() != 0:
 		return &command.Result{Outcome: command.Outcome_DELETED}, nil
 	}
 	return &command.Result{Outcome: command.Outcome_UPDATED}, nil
 }
 
-// forget removes decisions. A late Commit of a joint write that was dropped is still refused, because it began before.
+// forget removes commit and abort records. Removing an abort record raises the watermark TxnState.Settled to the
+// record's index. A late Commit of the aborted transaction is then still refused, because its start index is below the
+// watermark.
 func (x *execution) forget(in *command.Forget) (*command.Result, error) {
 	if len(in.GetIds()) == 0 {
 		return done(), nil
 	}
 	for _, id := range in.GetIds() {
-		if err := x.checkJoint(id); err != nil {
+		if err := x.checkTxn(id); err != nil {
 			return nil, err
 		}
 	}
-	joints := proto.CloneOf(x.sys.shard.joints)
+	txns := proto.CloneOf(x.sys.shard.txns)
 	for _, id := range in.GetIds() {
-		joints.Settled = max(joints.GetSettled(), x.sys.shard.decision(id).GetAbortIndex())
-		x.b.DeleteSystem(decisionPrefix + id)
+		txns.Settled = max(txns.GetSettled(), x.sys.shard.commitRecord(id).GetAbortIndex())
+		x.b.DeleteSystem(commitRecordPrefix + id)
 	}
-	x.sys.shard = x.sys.shard.decide(slices.DeleteFunc(slices.Clone(x.sys.shard.decisions),
+	x.sys.shard = x.sys.shard.withCommitRecords(slices.DeleteFunc(slices.Clone(x.sys.shard.commitRecords),
 		func(d *command.CommitRecord) bool { return slices.Contains(in.GetIds(), d.GetId()) }))
-	x.sys.shard.joints = joints // decide has made a copy of the shard
-	return done(), x.follow(in.GetAfter()...)
+	x.sys.shard.txns = txns // withCommitRecords has made a copy of the shard
+	return done(), x.dependOn(in.GetAfter()...)
 }
 
-// follow notes that this state comes after entries of other shards.
-func (x *execution) follow(entries ...*command.Position) error {
-	now := x.sys.shard.joints
-	joints := &command.TxnState{Settled: now.GetSettled(), After: slices.Clone(now.GetAfter())}
+// dependOn records that this state causally depends on log entries of other shards. It keeps the highest index for each
+// shard, like a vector clock. Readers of several shards use it to get a consistent cut.
+func (x *execution) dependOn(entries ...*command.Position) error {
+	now := x.sys.shard.txns
+	txns := &command.TxnState{Settled: now.GetSettled(), After: slices.Clone(now.GetAfter())}
 	for _, e := range entries {
-		at, found := slices.BinarySearchFunc(joints.After, e,
+		at, found := slices.BinarySearchFunc(txns.After, e,
 			func(a, b *command.Position) int { return cmp.Compare(a.GetShard(), b.GetShard()) })
 		switch {
 		case !found:
-			joints.After = slices.Insert(joints.After, at, e)
-		case joints.After[at].GetIndex() < e.GetIndex():
-			joints.After[at] = e
+			txns.After = slices.Insert(txns.After, at, e)
+		case txns.After[at].GetIndex() < e.GetIndex():
+			txns.After[at] = e
 		}
 	}
-	return x.putJoints(joints)
+	return x.putTxnState(txns)
 }
 
-func (x *execution) putJoints(joints *command.TxnState) error {
+func (x *execution) putTxnState(txns *command.TxnState) error {
 	next := *x.sys.shard
-	next.joints, x.sys.shard = joints, &next
-	return x.put(jointsKey, joints)
+	next.txns, x.sys.shard = txns, &next
+	return x.put(txnStateKey, txns)
 }
 
-// shardAt returns the shard as it is in a view.
+// shardAt returns the sharding state at a view's position: the published one if the positions match, else it reads the
+// view's rows.
 func shardAt(view *storage.View, now *published) (*shard, error) {
 	if view.Position() == now.at {
 		return now.sys.shard, nil
@@ -418,16 +449,16 @@ func shardAt(view *storage.View, now *published) (*shard, error) {
 	return loadShard(view)
 }
 
-// Locked returns the part of a joint write that changes a document, or its collection, and isn't finished here; nil:
-// there is none. It may be done already, so a reader that needs the newest state waits for its end.
-// In a closed shard, everything is locked, by nothing.
+// Locked returns the prepared part that has locked a document or its collection, or nil. The part's transaction may
+// have committed already, so a reader that needs the newest state must wait until the part is finished. In a closed
+// shard everything is locked, and the returned part has no id.
 func (v *View) Locked(collection, id string) *PreparedPart {
 	if v.shard.closed() {
 		return &PreparedPart{Ms: math.MaxInt64}
 	}
-	p := v.shard.locked(target{collection: collection})
+	p := v.shard.lockHolder(target{collection: collection})
 	if p == nil {
-		p = v.shard.locked(target{collection: collection, id: id})
+		p = v.shard.lockHolder(target{collection: collection, id: id})
 	}
 	if p == nil {
 		return nil
@@ -435,13 +466,14 @@ func (v *View) Locked(collection, id string) *PreparedPart {
 	return &p.PreparedPart
 }
 
-// TxnState returns what this state knows of joint writes that change a collection, so that a reader of several shards can
-// tell whether their states fit together.
+// TxnState returns this state's dependencies on other shards, its committed transactions, and the prepared ones that
+// change a collection. A reader of several shards compares them to check that it sees each transaction in all shards or
+// in none.
 func (v *View) TxnState(collection string) *command.TxnState {
 	if v.shard == nil {
 		return &command.TxnState{}
 	}
-	out := &command.TxnState{After: v.shard.joints.GetAfter()}
+	out := &command.TxnState{After: v.shard.txns.GetAfter()}
 	for _, p := range v.shard.parts {
 		if _, changes := p.locks[target{collection: collection, all: true}]; changes {
 			out.Waiting = append(out.Waiting, p.ID)
@@ -450,7 +482,7 @@ func (v *View) TxnState(collection string) *command.TxnState {
 			}
 		}
 	}
-	for _, d := range v.shard.decisions {
+	for _, d := range v.shard.commitRecords {
 		if d.GetAbortIndex() == 0 {
 			out.Decided = append(out.Decided, d.GetId())
 		}
@@ -458,15 +490,16 @@ func (v *View) TxnState(collection string) *command.TxnState {
 	return out
 }
 
-// PreparedPart is a part of a joint write that waits here for its end.
+// PreparedPart describes this shard's part of a cross-shard transaction that is prepared and not finished yet.
 type PreparedPart struct {
 	ID          string
-	CommitShard string // the shard that knows what became of the joint write
-	Coordinator string // that does its steps
+	CommitShard string // the shard with the commit record
+	Coordinator string // the id of the coordinating node
 	Ms          int64  // when it was proposed, in Unix milliseconds
 }
 
-// PreparedParts returns the parts that wait for their end, the oldest first. The leader asks about old ones.
+// PreparedParts returns the unfinished parts, oldest first. The shard's leader resolves those that their coordinators
+// have abandoned.
 func (f *FSM) PreparedParts() []PreparedPart {
 	s := f.now.Load().sys.shard
 	if s == nil {
@@ -479,11 +512,11 @@ func (f *FSM) PreparedParts() []PreparedPart {
 	return parts
 }
 
-// CommitRecords returns those that this shard has made and not forgotten, the oldest first, also about joint writes that
-// were dropped. The caller must not change them.
+// CommitRecords returns the commit and abort records that this shard has not forgotten yet, oldest first. The caller
+// must not change them.
 func (f *FSM) CommitRecords() []*command.CommitRecord {
 	if s := f.now.Load().sys.shard; s != nil {
-		return s.decisions
+		return s.commitRecords
 	}
 	return nil
 }

@@ -30,19 +30,19 @@ func prepare(id string, mutations ...*command.Mutation) *command.Command {
 	return keyed("prepare "+id, "", proposed(&command.Command{Op: &command.Command_Prepare{Prepare: in}}))
 }
 
-func finish(id string, drop bool) *command.Command {
-	return proposed(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: id, Abort: drop}}})
+func finish(id string, abort bool) *command.Command {
+	return proposed(&command.Command{Op: &command.Command_Finish{Finish: &command.Finish{Id: id, Abort: abort}}})
 }
 
-// decide is the decision about a joint write that has a part in shard s1, and began at an entry of this one.
-func decide(id string, began uint64, operations ...*command.TxnOperation) *command.Command {
+// commitTxn returns the Commit of a transaction with the participant s1.
+func commitTxn(id string, startIndex uint64, operations ...*command.TxnOperation) *command.Command {
 	in := &command.Commit{
-		Id: id, Operations: operations, Parts: []*command.Position{{Shard: "s1", Index: 3}}, StartIndex: began,
+		Id: id, Operations: operations, Parts: []*command.Position{{Shard: "s1", Index: 3}}, StartIndex: startIndex,
 	}
 	return proposed(&command.Command{Op: &command.Command_Commit{Commit: in}})
 }
 
-func settle(id string) *command.Command {
+func resolveTxn(id string) *command.Command {
 	return proposed(&command.Command{Op: &command.Command_Resolve{Resolve: &command.Resolve{Id: id}}})
 }
 
@@ -55,14 +55,14 @@ func (m *machine) locked(id string) *PreparedPart {
 	return v.Locked("c", id)
 }
 
-// What a prepared part depends on stays as it is, on each node, until Finish does what Prepare has told.
+// On every node, what a prepared part depends on stays unchanged until Finish applies what Prepare reported.
 func TestPreparedPartsAreLocked(t *testing.T) {
 	m := newShard(t)
 	m.must(putDoc("d", embedded("a", 2), text("b")), putDoc("free", text("c")))
 	before, _ := m.document("c", "d")
-	told := m.one(prepare("j", patchDoc("d", "T", ""), appendSnips("d", text("e")), deleteIDs("later")))
-	if told.GetOutcome() != doneOutcome || told.GetItems()[1].GetDocument().GetRevision() != m.index {
-		t.Fatal(show(told))
+	prepared := m.one(prepare("j", patchDoc("d", "T", ""), appendSnips("d", text("e")), deleteIDs("later")))
+	if prepared.GetOutcome() != doneOutcome || prepared.GetItems()[1].GetDocument().GetRevision() != m.index {
+		t.Fatal(show(prepared))
 	}
 	if now, _ := m.document("c", "d"); !reflect.DeepEqual(now, before) {
 		t.Errorf("Prepare has changed the document: %+v", now)
@@ -76,21 +76,21 @@ func TestPreparedPartsAreLocked(t *testing.T) {
 	for _, node := range []*machine{m, follower} {
 		r := node.one(mutation(patchDoc("d", "U", "")))
 		if r.GetLockedMs() == 0 || !strings.Contains(r.GetDetail(), `"s1"`) {
-			t.Errorf("it doesn't say why: %s", show(r))
+			t.Errorf("the refusal doesn't name the lock: %s", show(r))
 		}
 		for name, c := range map[string]*command.Command{
-			"a change":              mutation(patchDoc("d", "U", "")),
-			"a batch":               batchOf(putDoc("free"), deleteDoc("d")),
-			"a deletion by filter":  mutation(deleteFound(false, &command.FoundDocument{Id: "d", Revision: before.Revision})),
-			"a new document":        mutation(putDoc("later")),
-			"settings":              mutation(putColl(&command.PutCollection{Embedder: proto.String("e")})),
-			"deleting all":          mutation(deleteColl()),
-			"an embedder's vector":  mutation(setVectors(coll, 2, 1)),
-			"removing vectors":      mutation(&command.Mutation{Op: &command.Mutation_DropVectors{DropVectors: drop}}),
-			"another joint write":   prepare("k", deleteDoc("d")),
-			"one that names it":     prepare("l", deleteIDs("later")),
-			"a signpost of the id":  signpost("d", true),
-			"a signpost of another": signpost("later", false),
+			"a change":             mutation(patchDoc("d", "U", "")),
+			"a batch":              batchOf(putDoc("free"), deleteDoc("d")),
+			"a deletion by filter": mutation(deleteFound(false, &command.FoundDocument{Id: "d", Revision: before.Revision})),
+			"a new document":       mutation(putDoc("later")),
+			"settings":             mutation(putColl(&command.PutCollection{Embedder: proto.String("e")})),
+			"deleting all":         mutation(deleteColl()),
+			"an embedder's vector": mutation(setVectors(coll, 2, 1)),
+			"removing vectors":     mutation(&command.Mutation{Op: &command.Mutation_DropVectors{DropVectors: drop}}),
+			"another transaction":  prepare("k", deleteDoc("d")),
+			"one on a missing id":  prepare("l", deleteIDs("later")),
+			"fencing an id entry":  idEntryCommand("d", true),
+			"setting an id entry":  idEntryCommand("later", false),
 		} {
 			if r := node.one(c); r.GetOutcome() != writeConflict {
 				t.Errorf("%s: %s", name, show(r))
@@ -98,7 +98,7 @@ func TestPreparedPartsAreLocked(t *testing.T) {
 		}
 		for _, other := range []*command.Mutation{patchDoc("free", "T", ""), setVectors(coll, 2, 2)} {
 			c := mutation(other)
-			c.ProposedMs += reservedMs // until then, the settings are to change
+			c.ProposedMs += reservedMs // the refused change of settings has reserved the collection
 			if r := node.one(c); !r.GetOutcome().Applied() {
 				t.Errorf("%T: %s", other.GetOp(), show(r))
 			}
@@ -110,8 +110,8 @@ func TestPreparedPartsAreLocked(t *testing.T) {
 			t.Fatal(show(r))
 		}
 		d, _ := node.document("c", "d")
-		if d.Revision != told.GetItems()[1].GetDocument().GetRevision() || d.Title != "T" || d.SnippetCount != 3 {
-			t.Errorf("after Finish: %+v, told was %s", d, show(told))
+		if d.Revision != prepared.GetItems()[1].GetDocument().GetRevision() || d.Title != "T" || d.SnippetCount != 3 {
+			t.Errorf("after Finish: %+v, Prepare reported %s", d, show(prepared))
 		}
 		if node.one(finish("j", false)); node.locked("d") != nil || len(node.f.PreparedParts()) > 0 {
 			t.Error("it is still locked")
@@ -122,7 +122,8 @@ func TestPreparedPartsAreLocked(t *testing.T) {
 	}
 }
 
-// A new shard gets a collection while clients write into it all the time. The others, which have it, must not wait.
+// A collection is copied to a new shard while clients write to it constantly. The shards that have it already must not
+// wait for their prepared parts.
 func TestPuttingTheSameCollectionWaitsForNoPart(t *testing.T) {
 	m := newShard(t)
 	m.must(putDoc("d", text("a")))
@@ -144,26 +145,26 @@ func TestPuttingTheSameCollectionWaitsForNoPart(t *testing.T) {
 	m.verified()
 }
 
-func signpost(id string, bar bool) *command.Command {
+func idEntryCommand(id string, fence bool) *command.Command {
 	in := &command.IDEntries{Collection: "c", IdEntries: []*command.IDEntry{{
 		Id:      id,
 		Owner:   &command.Owner{Type: "agent", Id: "o"},
 		Version: 1,
 	}}}
-	if bar {
+	if fence {
 		return proposed(&command.Command{Op: &command.Command_FenceIdEntries{FenceIdEntries: in}})
 	}
 	return proposed(&command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: in}})
 }
 
-// The limits of an entry are for its other commands.
+// The other commands in Finish's log entry can neither use up its work limits nor conflict with it.
 func TestFinishIsNeverRefused(t *testing.T) {
 	m := newShard(t)
 	m.f.rules.maxVisited = 3
 	m.must(putDoc("d", text("a"), text("b")), putDoc("e", text("a"), text("b")))
 	m.must(patchDoc("d", "", `{"a":1}`))
-	told := m.one(prepare("j", deleteSnip("d", 0), putDoc("d", text("c"))))
-	want := told.GetItems()[1].GetDocument().GetRevision()
+	prepared := m.one(prepare("j", deleteSnip("d", 0), putDoc("d", text("c"))))
+	want := prepared.GetItems()[1].GetDocument().GetRevision()
 	r := m.apply(mutation(deleteSnip("e", 0)), mutation(patchDoc("d", "no", "")), finish("j", false),
 		mutation(patchDoc("d", "no", "")), prepare("k", patchDoc("e", "no", "")), prepare("l", patchDoc("d", "no", "")))
 	var got []command.Outcome
@@ -175,11 +176,11 @@ func TestFinishIsNeverRefused(t *testing.T) {
 		t.Error(got)
 	}
 	if d, snippets := m.document("c", "d"); d.Title != "" || d.Revision != want || snippets[0].Revision != want {
-		t.Errorf("%+v %+v, told was %s", d, snippets, show(told))
+		t.Errorf("%+v %+v, Prepare reported %s", d, snippets, show(prepared))
 	}
 }
 
-func TestAJointWriteIsDecidedOnce(t *testing.T) {
+func TestATransactionCommitsOrAbortsOnce(t *testing.T) {
 	m := newShard(t)
 	put := func(id string) *command.TxnOperation {
 		return &command.TxnOperation{Mutation: in("c", putDoc(id))}
@@ -193,15 +194,15 @@ func TestAJointWriteIsDecidedOnce(t *testing.T) {
 		do   *command.Command
 		want command.Outcome
 	}{
-		{decide("refused", before, put("late"), refused, &command.TxnOperation{}), alreadyExists},
-		{decide("unanswered", before, put("late"), &command.TxnOperation{}), invalidOutcome},
-		{decide("done", before, put("d"), there), doneOutcome},
-		{decide("done", before, put("late"), there), invalidOutcome},
-		{settle("done"), updated},
-		{settle("late"), deleted},
-		{settle("late"), deleted},
-		{decide("late", before, put("late"), there), writeConflict},
-		{decide("another", before, put("e"), there), doneOutcome},
+		{commitTxn("refused", before, put("late"), refused, &command.TxnOperation{}), alreadyExists},
+		{commitTxn("unanswered", before, put("late"), &command.TxnOperation{}), invalidOutcome},
+		{commitTxn("done", before, put("d"), there), doneOutcome},
+		{commitTxn("done", before, put("late"), there), invalidOutcome},
+		{resolveTxn("done"), updated},
+		{resolveTxn("late"), deleted},
+		{resolveTxn("late"), deleted},
+		{commitTxn("late", before, put("late"), there), writeConflict},
+		{commitTxn("another", before, put("e"), there), doneOutcome},
 		{prepare("x", deleteIDs()), invalidOutcome},
 		{proposed(&command.Command{Op: prepare("x", putDoc("late")).GetOp()}), invalidOutcome},
 	} {
@@ -210,27 +211,27 @@ func TestAJointWriteIsDecidedOnce(t *testing.T) {
 		}
 	}
 	if m.has("c", "late") || !m.has("c", "d") || !m.has("c", "e") {
-		t.Error("only d and e were decided")
+		t.Error("only d and e were committed")
 	}
-	if decisions := m.f.CommitRecords(); len(decisions) != 3 || decisions[0].GetParticipants()[0] != "s1" {
-		t.Errorf("%v", decisions)
+	if commitRecords := m.f.CommitRecords(); len(commitRecords) != 3 || commitRecords[0].GetParticipants()[0] != "s1" {
+		t.Errorf("%v", commitRecords)
 	}
 	m.restart()
 	forget := &command.Forget{Ids: []string{"done", "late", "another"}}
 	m.one(proposed(&command.Command{Op: &command.Command_Forget{Forget: forget}}))
-	if decisions := m.f.CommitRecords(); len(decisions) > 0 {
-		t.Errorf("%v are left", decisions)
+	if commitRecords := m.f.CommitRecords(); len(commitRecords) > 0 {
+		t.Errorf("%v are left", commitRecords)
 	}
-	if r := m.one(decide("late", before, put("late"), there)); r.GetOutcome() != writeConflict {
-		t.Errorf("long after it was dropped: %s", show(r))
+	if r := m.one(commitTxn("late", before, put("late"), there)); r.GetOutcome() != writeConflict {
+		t.Errorf("after its abort record was forgotten: %s", show(r))
 	}
-	if r := m.one(decide("newer", m.index, put("f"), there)); r.GetOutcome() != doneOutcome {
-		t.Errorf("one that began after that: %s", show(r))
+	if r := m.one(commitTxn("newer", m.index, put("f"), there)); r.GetOutcome() != doneOutcome {
+		t.Errorf("a transaction that started later: %s", show(r))
 	}
 }
 
-// Readers of several shards learn which states fit together.
-func TestAStateSaysWhatItFollowsFrom(t *testing.T) {
+// TxnState gives readers of several shards what they need to check for a consistent cut, also after a restart.
+func TestTxnStateNamesItsDependencies(t *testing.T) {
 	m := newShard(t)
 	check := func(want string) {
 		t.Helper()
@@ -253,7 +254,7 @@ func TestAStateSaysWhatItFollowsFrom(t *testing.T) {
 	m.one(end)
 	check(`after:{shard:"s1" index:7}`)
 	there := &command.TxnOperation{Result: &command.Result{Outcome: updated, Index: 3}}
-	m.one(decide("l", m.index, there))
+	m.one(commitTxn("l", m.index, there))
 	check(`after:{shard:"s1" index:7} decided:"l"`)
 	after := []*command.Position{{Shard: "s1", Index: 9}, {Shard: "a", Index: 1}}
 	forget := &command.Forget{Ids: []string{"l"}, After: after}
@@ -265,8 +266,8 @@ func TestWithoutSlotsThereIsOneShard(t *testing.T) {
 	m := newMachine(t)
 	m.must(putDoc("d"))
 	for _, c := range []*command.Command{
-		prepare("j", deleteDoc("d")), finish("j", false), decide("j", 0), settle("j"),
-		signpost("e", true), signpost("e", false),
+		prepare("j", deleteDoc("d")), finish("j", false), commitTxn("j", 0), resolveTxn("j"),
+		idEntryCommand("e", true), idEntryCommand("e", false),
 	} {
 		if r := m.one(c); r.GetOutcome() != invalidOutcome {
 			t.Errorf("%T: %s", c.GetOp(), show(r))
@@ -274,8 +275,8 @@ func TestWithoutSlotsThereIsOneShard(t *testing.T) {
 	}
 }
 
-// Clients write to a collection all the time, alone and in several shards. A change of its settings gets through, also
-// if it comes again only after a restart.
+// A change of settings doesn't starve while clients write to the collection, with and without transactions. The
+// reservation survives a restart.
 func TestSettingsChangeWhileClientsWrite(t *testing.T) {
 	for _, change := range []*command.Mutation{
 		putColl(&command.PutCollection{Approximate: proto.Bool(true)}),
@@ -297,7 +298,7 @@ func TestSettingsChangeWhileClientsWrite(t *testing.T) {
 		m.must(change, putColl(&command.PutCollection{}), putDoc("b"))
 	}
 
-	// It doesn't come again, or is for documents that need the collection.
+	// If the change is not retried, the reservation expires.
 	m := newShard(t)
 	m.one(prepare("j", putDoc("a")))
 	m.one(mutation(deleteColl()))

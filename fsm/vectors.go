@@ -58,11 +58,11 @@ func (c *change) dropVectors(in *command.DropVectors) (*command.Result, error) {
 	if err := snippet.ValidateDimension("dimension", int(in.GetDimension())); err != nil {
 		return nil, invalid(err)
 	}
-	if err := c.locked(target{collection: c.name, all: true}); err != nil {
-		c.waits = c.name
+	if err := c.checkUnlocked(target{collection: c.name, all: true}); err != nil {
+		c.blockedCollection = c.name
 		return nil, err
 	}
-	c.free(c.name)
+	c.unreserve(c.name)
 	r := &command.Result{Outcome: command.Outcome_UPDATED}
 	if c.coll.StaleBelow == 0 {
 		return r, nil // a retry of the last command
@@ -149,7 +149,7 @@ type embeddedDocument struct {
 }
 
 func (c *change) embeddedDocument(id string) (*embeddedDocument, error) {
-	if err := c.locked(target{collection: c.name, id: id}); err != nil {
+	if err := c.checkUnlocked(target{collection: c.name, id: id}); err != nil {
 		return nil, err
 	}
 	d, err := c.b.Document(c.coll.ID, id)

@@ -92,7 +92,7 @@ func TestReembeddingDropsOldVectorsOnly(t *testing.T) {
 }
 
 // Texts are indexed and embedded with the title of their document.
-func TestANewTitleRenewsWordsAndVectors(t *testing.T) {
+func TestANewTitleReindexesAndReembeds(t *testing.T) {
 	m := newMachine(t)
 	finds := func(word string) int {
 		t.Helper()
@@ -149,7 +149,8 @@ func TestANewTitleRenewsWordsAndVectors(t *testing.T) {
 	check("after a restart", "first", "made", "m", "")
 }
 
-// Small commands with new titles for large documents would keep all writes waiting.
+// Retitling a large document is a small command but a lot of work. It counts against the entry's limit, so that it
+// can't stall other writes.
 func TestNewTitlesAreWork(t *testing.T) {
 	m := newMachine(t)
 	m.apply(setLevel(storage.TitlesLevel))
@@ -161,7 +162,8 @@ func TestNewTitlesAreWork(t *testing.T) {
 		m.must(large)
 	}
 	results := m.apply(mutation(patchDoc("a", "new", "")), mutation(patchDoc("b", "new", "")))
-	if first, second := results[0].GetOutcome(), results[1].GetOutcome(); !first.Applied() || second != command.Outcome_WRITE_CONFLICT {
+	first, second := results[0].GetOutcome(), results[1].GetOutcome()
+	if !first.Applied() || second != command.Outcome_WRITE_CONFLICT {
 		t.Errorf("two titles in one entry: %s, %s", first, second)
 	}
 }
@@ -187,7 +189,8 @@ func TestNewTitlesAreIndexedWhenAllNodesCan(t *testing.T) {
 	m.restart()
 	m.verified()
 	m.apply(setLevel(storage.TitlesLevel))
-	for deadline := time.Now().Add(time.Minute); finds("second") != 2 || finds("first") != 0; time.Sleep(time.Millisecond) {
+	deadline := time.Now().Add(time.Minute)
+	for ; finds("second") != 2 || finds("first") != 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the new title is never indexed")
 		}

@@ -16,10 +16,10 @@ type View struct {
 	users atomic.Int64
 	// collection is the last one that was read. Most readers begin with the same one.
 	collection atomic.Pointer[snippet.Collection]
-	shard      *shard // nil: there is only one
+	shard      *shard // nil in a cluster without shards
 }
 
-// Loading returns how many collections are left whose vectors are loaded into memory after the start.
+// Loading returns how many collections are still waiting for their vectors to be loaded into memory after the start.
 func (f *FSM) Loading() int { return f.store.Loading() }
 
 // share adds a user. It returns false if the last one has left.

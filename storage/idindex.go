@@ -7,22 +7,25 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// IDEntry says where the document with an id is, in the shard that has the id's slot. Without an owner, it says up to
-// which number a signpost may not lead anywhere any more.
+// IDEntry is an entry of the id index, the global secondary index from a document's id to its owner in a cluster of
+// several shards. The entry is in the shard with the id's slot, and the owner determines the shard with the document.
+// An entry without an owner is a fence: no entry up to its version may create a document in this shard. fsm/DESIGN.md
+// has the protocol.
 type IDEntry struct {
 	Version uint64
 	Owner   snippet.Owner
 }
 
-// IDEntry returns the signpost of an id, or nil.
+// IDEntry returns the id index entry of an id, or nil.
 func (b *Batch) IDEntry(coll uint32, id string) (*IDEntry, error) { return readIDEntry(b, coll, id) }
 
-// IDEntry returns the signpost of an id, or nil.
+// IDEntry returns the id index entry of an id, or nil.
 func (v *View) IDEntry(coll uint32, id string) (*IDEntry, error) {
 	return read(v, func(s session) (*IDEntry, error) { return readIDEntry(s, coll, id) })
 }
 
-// PutIDEntry writes the signpost of an id: 8 bytes with the number, big-endian, and the owner as in keys.
+// PutIDEntry writes the id index entry of an id. The row has the version (8 bytes, big-endian), then the owner, if any,
+// encoded as in keys.
 func (b *Batch) PutIDEntry(coll uint32, id string, s IDEntry) {
 	row := binary.BigEndian.AppendUint64(nil, s.Version)
 	if !s.Owner.IsZero() {
@@ -53,7 +56,7 @@ func decodeIDEntry(id string, row []byte) (*IDEntry, error) {
 		s.Owner, _, ok = snippet.CutOwner(row[8:])
 	}
 	if !ok {
-		return nil, fmt.Errorf("storage: read signpost %q: %d bytes: %w", id, len(row), ErrCorrupt)
+		return nil, fmt.Errorf("storage: read id index entry %q: %d bytes: %w", id, len(row), ErrCorrupt)
 	}
 	return s, nil
 }

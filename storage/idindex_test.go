@@ -7,16 +7,16 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// With several shards, each new document looks for a signpost, and usually there is none.
-func TestLookingForAMissingSignpostReadsNoRows(t *testing.T) {
+// With several shards, each new document looks up its id index entry, and usually there is none.
+func TestLookingUpAMissingIDEntryReadsNoRows(t *testing.T) {
 	o := small()
 	shared := newShared(t, o)
 	db, err := Open(t.TempDir(), o, shared)
 	must(t, err)
 	defer func() { must(t, db.Close()) }()
-	const signposts = 1000
+	const entries = 1000
 	commit(t, db, func(b *Batch) {
-		for i := range signposts {
+		for i := range entries {
 			b.PutIDEntry(1, fmt.Sprint(2*i), IDEntry{Version: 1, Owner: snippet.Owner{Type: "user", ID: "u"}})
 		}
 	})
@@ -25,13 +25,13 @@ func TestLookingForAMissingSignpostReadsNoRows(t *testing.T) {
 	must(t, err)
 	defer v.Close()
 	before := shared.Stats().Counters
-	for i := range signposts {
+	for i := range entries {
 		if s, err := v.IDEntry(1, fmt.Sprint(2*i+1)); s != nil || err != nil {
 			t.Fatal(s, err)
 		}
 	}
 	after := shared.Stats().Counters
-	if blocks := after.DataHits + after.DataMisses - before.DataHits - before.DataMisses; blocks > signposts/20 {
-		t.Errorf("%d blocks were read for %d signposts", blocks, signposts)
+	if blocks := after.DataHits + after.DataMisses - before.DataHits - before.DataMisses; blocks > entries/20 {
+		t.Errorf("%d blocks were read for %d lookups", blocks, entries)
 	}
 }

@@ -217,7 +217,7 @@ var keyForms = [familyCount][]string{
 		"collection %i[o] owner %o created %t ordinal %n", "collection %i[v] owner %o updated %t ordinal %n",
 		"collection %i[t] created %t ordinal %n", "collection %i[u] updated %t ordinal %n",
 		"collection %i[m] field %x ordinal %n", "collection %i[x] expires %t ordinal %n",
-		"collection %i[s] signpost of document %q",
+		"collection %i[s] signpost of document %q", // an id index entry; a golden file has this text
 	},
 	cfIdempotency: {
 		"[n]number of idempotency rows", "[k]idempotency %h", "[q]idempotency expires %t index %n seq %i",

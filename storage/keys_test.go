@@ -127,7 +127,7 @@ func TestAnApproximateCollectionHasTheBytesOfTheGoldenFile(t *testing.T) {
 }
 
 // What came with format level 4.
-func TestSignpostsHaveTheBytesOfTheGoldenFile(t *testing.T) {
+func TestIDEntriesHaveTheBytesOfTheGoldenFile(t *testing.T) {
 	db := openDB(t, t.TempDir(), small())
 	b := db.NewBatch()
 	defer b.Destroy()

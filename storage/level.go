@@ -12,15 +12,15 @@ import (
 // everything is written as the older releases do. fsm/DESIGN.md says how to change a format.
 const FormatLevel = 3
 
-// TitlesLevel is the format level from which on a new title gives all snippets of its document new numbers
-// (Batch.RenewText), because they are indexed with it.
+// TitlesLevel is the format level at which texts began to be indexed together with their document's title. From this
+// level on, a new title gives all snippets of the document new numbers (Batch.RenewText).
 const TitlesLevel = 2
 
 // ShardsLevel is the format level of clusters of several shards. A cluster is raised to it when its second shard joins.
 const ShardsLevel = 4
 
-// IDReassignmentLevel follows ShardsLevel. From it on, batches in several shards can give the id of a deleted document to
-// another owner, delete any owner's documents, and write to a collection that they have deleted.
+// IDReassignmentLevel follows ShardsLevel. From this level on, a cross-shard batch can reuse the id of a deleted
+// document for another owner, delete any owner's documents, and write to a collection that it has deleted.
 const IDReassignmentLevel = 5
 
 // NewestLevel is the newest format level that this release knows. It also reads and writes all older ones.

@@ -8,7 +8,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// What moves between shards is found by reading everything: an index of it would cost every write something.
+// A slot move finds its data with the full scans in this file. An index by slot would add a cost to every write.
 
 // EachDocument calls fn for the documents of a collection whose ids sort after the given one, until fn returns false.
 // fn must not use the view.
@@ -21,7 +21,7 @@ func (v *View) EachDocument(
 	}
 	defer s.end()
 	prefix := appendCollectionPrefix(nil, coll)
-	for key, row := range s.rows(ctx, cfDocs, behind(prefix, after), prefixEnd(prefix), scanPast, &err) {
+	for key, row := range s.rows(ctx, cfDocs, keyAfter(prefix, after), prefixEnd(prefix), scanPast, &err) {
 		d, err := decodeDocument(string(key[len(prefix):]), row)
 		if err != nil {
 			return err
@@ -33,7 +33,7 @@ func (v *View) EachDocument(
 	return err
 }
 
-// EachIDEntry is EachDocument for the signposts of a collection.
+// EachIDEntry is EachDocument for the id index entries of a collection.
 func (v *View) EachIDEntry(
 	ctx context.Context, coll uint32, after string, fn func(id string, s *IDEntry) bool,
 ) error {
@@ -43,39 +43,40 @@ func (v *View) EachIDEntry(
 	}
 	defer s.end()
 	prefix := appendListingPrefix(nil, coll, listIDEntry)
-	for key, row := range s.rows(ctx, cfListing, behind(prefix, after), prefixEnd(prefix), scanPast, &err) {
+	for key, row := range s.rows(ctx, cfListing, keyAfter(prefix, after), prefixEnd(prefix), scanPast, &err) {
 		id := string(key[len(prefix):])
-		post, err := decodeIDEntry(id, row)
+		entry, err := decodeIDEntry(id, row)
 		if err != nil {
 			return err
 		}
-		if !fn(id, post) {
+		if !fn(id, entry) {
 			return nil
 		}
 	}
 	return err
 }
 
-// behind returns the first key with a prefix that sorts after an id; "": the first of all.
-func behind(prefix []byte, id string) []byte {
+// keyAfter returns the smallest key that sorts after prefix+id. For an empty id it returns the prefix.
+func keyAfter(prefix []byte, id string) []byte {
 	if id == "" {
 		return prefix
 	}
 	return append(append(prefix[:len(prefix):len(prefix)], id...), 0)
 }
 
-// EachIdempotency calls fn for the idempotency rows behind a place in the order in which they expire, until it returns
-// false; nil: from the beginning. index is that of the entry which has stored the row.
+// EachIdempotency calls fn for the idempotency rows in the order in which they expire, until fn returns false. It
+// starts after cursor, which is nil or a value that an earlier scan passed to fn. index is the log index of the entry
+// that stored the row.
 func (v *View) EachIdempotency(
-	ctx context.Context, place []byte, fn func(place []byte, keyHash [32]byte, expiresMs int64, index uint64) bool,
+	ctx context.Context, cursor []byte, fn func(cursor []byte, keyHash [32]byte, expiresMs int64, index uint64) bool,
 ) error {
 	s, err := v.begin()
 	if err != nil {
 		return err
 	}
 	defer s.end()
-	lo := append([]byte{idemQueue}, place...)
-	if len(place) > 0 {
+	lo := append([]byte{idemQueue}, cursor...)
+	if len(cursor) > 0 {
 		lo = append(lo, 0)
 	}
 	for key, value := range s.rows(ctx, cfIdempotency, lo, []byte{idemQueue + 1}, scanPast, &err) {

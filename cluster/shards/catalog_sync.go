@@ -242,7 +242,7 @@ func (s *Shards) fetchCatalog(ctx context.Context, n *command.Member, sendCopy b
 // syncCatalogLoop calls syncCatalog at jittered intervals until ctx ends.
 func (s *Shards) syncCatalogLoop(ctx context.Context) {
 	var logged time.Time
-	for contract.Pause(ctx, pollInterval/2+rand.N(pollInterval)) {
+	for contract.Pause(ctx, s.o.pollInterval/2+rand.N(s.o.pollInterval)) {
 		err := s.syncCatalog(ctx)
 		if err != nil && ctx.Err() == nil && time.Since(logged) >= logInterval {
 			logged = time.Now()

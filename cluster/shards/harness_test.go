@@ -55,10 +55,16 @@ type node struct {
 
 	// stepBytes caps the size of a migration step.
 	stepBytes int
+	// uncappedKeySteps exempts the steps that copy idempotency keys from stepBytes, for tests with many keys.
+	uncappedKeySteps bool
 	// orphanAfter is Options.orphanAfter. The default is so short that the search for orphans runs during most tests.
 	orphanAfter time.Duration
 	// lockTimeout is Options.lockTimeout.
 	lockTimeout time.Duration
+	// pollInterval is Options.pollInterval.
+	pollInterval time.Duration
+	// intercept, if it is set, handles all proposals instead of ProposeFor.
+	intercept func(n *node, w contract.Write, c *command.Command) (*command.Result, error)
 
 	// fault is the injected network fault, or nil.
 	fault atomic.Pointer[networkFault]
@@ -199,7 +205,7 @@ func (n *node) open() {
 		State:        testState{n.state},
 		Endpoint:     n.port.NewEndpoint("shards"),
 		Logger:       log,
-		orphanAfter:  n.orphanAfter, lockTimeout: n.lockTimeout,
+		orphanAfter:  n.orphanAfter, lockTimeout: n.lockTimeout, pollInterval: n.pollInterval,
 	})
 	must(tb, err)
 	n.shards.Start(n)
@@ -318,7 +324,10 @@ type networkFault struct {
 	stillApplies bool
 }
 
-func (n *node) ProposeFor(_ context.Context, _ contract.Write, c *command.Command) (*command.Result, error) {
+func (n *node) ProposeFor(_ context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
+	if n.intercept != nil {
+		return n.intercept(n, w, c)
+	}
 	c.ProposedMs = max(1, c.GetProposedMs()) // apply replaces any non-zero value with the time
 	if cut := n.fault.Load(); cut != nil && cut.allowed.Add(-1) < 0 {
 		if cut.stillApplies {
@@ -415,6 +424,9 @@ func (v testView) Moves(
 	ctx context.Context, after []byte, bytes int, to func(byte) string,
 ) (out []Step, next []byte, err error) {
 	steps, next, err := v.View.Moves(ctx, after, min(bytes, v.n.stepBytes), to)
+	if v.n.uncappedKeySteps && len(steps) > 0 && steps[0].Here == nil {
+		steps, next, err = v.View.Moves(ctx, after, bytes, to)
+	}
 	for _, step := range steps {
 		out = append(out, Step(step))
 	}

@@ -70,7 +70,7 @@ func (s *Shards) progress() (documents, remaining, bytes uint64) {
 // shard, starts new migrations.
 func (s *Shards) migrateLoop(ctx context.Context) {
 	quietSince := time.Now()
-	for contract.Pause(ctx, pollInterval) {
+	for contract.Pause(ctx, s.o.pollInterval) {
 		g, err := s.servingGroup()
 		if err != nil || !g.Leader().Self || s.catalog() == nil {
 			continue

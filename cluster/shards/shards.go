@@ -45,8 +45,8 @@ type Options struct {
 	// Registerer receives the metrics; nil registers nothing.
 	Registerer prometheus.Registerer
 
-	// orphanAfter and lockTimeout override the constants of the same names in tests; 0 keeps the constant.
-	orphanAfter, lockTimeout time.Duration
+	// These override the constants of the same names in tests; 0 keeps the constant.
+	orphanAfter, lockTimeout, pollInterval time.Duration
 }
 
 // State is what this package reads from the local replica of the shard's state machine. The methods don't wait for
@@ -161,6 +161,7 @@ type Shards struct {
 // blocks until it has fetched a copy or ctx ends: without a copy it would know no tokens.
 func Open(ctx context.Context, o Options) (*Shards, error) {
 	o.orphanAfter, o.lockTimeout = cmp.Or(o.orphanAfter, orphanAfter), cmp.Or(o.lockTimeout, lockTimeout)
+	o.pollInterval = cmp.Or(o.pollInterval, pollInterval)
 	s := &Shards{o: o, log: o.Logger.With("component", "shards"), remotes: map[string]*remoteShard{}}
 	s.views.pinned = map[uint64]pinnedView{}
 	// Other nodes may still hold the ids of views from before a restart. Those ids must not name the views of this run.
@@ -205,7 +206,7 @@ func (s *Shards) Start(g Group) {
 	s.registerMetrics()
 	s.run(func(ctx context.Context) {
 		for !s.Several() {
-			if !contract.Pause(ctx, pollInterval) {
+			if !contract.Pause(ctx, s.o.pollInterval) {
 				return
 			}
 		}

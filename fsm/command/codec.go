@@ -12,8 +12,7 @@ import (
 )
 
 const (
-	// MaxEntryBytes limits one Raft entry: a document with the vectors of 100 snippets of 3,072
-	// numbers fits into it.
+	// MaxEntryBytes limits one Raft entry. A document with 100 vectors of 3,072 dimensions fits.
 	MaxEntryBytes = 2 << 20
 	// GroupBytes is up to which size commands share an entry. hashicorp/raft recommends at most
 	// 512 KiB (SuggestedMaxDataSize), because larger entries delay heartbeats.
@@ -54,13 +53,13 @@ func AppendCommand(entry, encoded []byte) []byte {
 	return append(BeginCommand(entry, len(encoded)), encoded...)
 }
 
-// BeginCommand appends to an entry what comes before an encoded command of a size.
+// BeginCommand appends the protobuf tag and length that precede an encoded command of the given size.
 func BeginCommand(entry []byte, size int) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(entry, entryCommandsField, protowire.BytesType), uint64(size))
 }
 
-// AppendDated is AppendCommand for a command that gets a time. If it has one, the new one counts: in protobuf, that
-// is the last value of a field.
+// AppendDated is AppendCommand, and also sets the command's proposed_ms. It appends the field, which overrides an
+// earlier value, because in protobuf the last value of a field wins.
 func AppendDated(entry, encoded []byte, proposedMs int64) []byte {
 	var field [maxDateBytes]byte
 	date := protowire.AppendVarint(protowire.AppendTag(field[:0], 1, protowire.VarintType), uint64(proposedMs))
@@ -133,8 +132,8 @@ func (o Outcome) Applied() bool {
 	return false
 }
 
-// Kept reports whether the result is kept under the command's idempotency key. The others tell the client or the
-// node to retry, so the retry must run under the same key.
+// Kept reports whether the result is stored under the command's idempotency key. The other outcomes tell the client or
+// the router to retry, and the retry must be able to run under the same key.
 func (o Outcome) Kept() bool {
 	switch o {
 	case Outcome_WRITE_CONFLICT, Outcome_METRIC_CONFLICT:
@@ -143,7 +142,8 @@ func (o Outcome) Kept() bool {
 	return !o.OfShards()
 }
 
-// OfShards reports whether the result tells a node what to do first in other shards. Nothing was applied.
+// OfShards reports whether the outcome is a routing instruction: nothing was applied, and the router must go to another
+// shard or do something there first.
 func (o Outcome) OfShards() bool {
 	switch o {
 	case Outcome_WRONG_SHARD, Outcome_REDIRECTED, Outcome_ID_ENTRY_NEEDED, Outcome_COLLECTION_NEEDED:

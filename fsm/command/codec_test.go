@@ -117,8 +117,12 @@ func newCommands() []*Command {
 		{Op: &Mutation_PatchDocument{PatchDocument: &PatchDocument{Id: "d", ExpiresMs: proto.Int64(0)}}},
 		{Op: &Mutation_DeleteDocument{DeleteDocument: &DeleteDocument{Id: "d", MissingOk: true}}},
 		{Op: &Mutation_DeleteDocuments{DeleteDocuments: &DeleteDocuments{Ids: []string{"d", "e"}}}},
-		{Op: &Mutation_AppendSnippets{AppendSnippets: &AppendSnippets{Id: "d", Snippets: []*SnippetInput{in, in}, Metric: "dot"}}},
-		{Op: &Mutation_PatchDocuments{PatchDocuments: &PatchDocuments{Documents: found, More: true, MetadataPatch: []byte(`{"a":1}`)}}},
+		{Op: &Mutation_AppendSnippets{AppendSnippets: &AppendSnippets{
+			Id: "d", Snippets: []*SnippetInput{in, in}, Metric: "dot",
+		}}},
+		{Op: &Mutation_PatchDocuments{PatchDocuments: &PatchDocuments{
+			Documents: found, More: true, MetadataPatch: []byte(`{"a":1}`),
+		}}},
 	} {
 		m.Collection = "c"
 		out = append(out, &Command{ProposedMs: int64(i), Op: &Command_Mutation{Mutation: m}})
@@ -132,7 +136,7 @@ func TestEntriesHaveTheBytesOfTheGoldenFiles(t *testing.T) {
 	checkGolden(t, "entry-v2.bin", newCommands())
 	checkGolden(t, "entry-v3.bin", settingCommands())
 	checkGolden(t, "entry-v4.bin", shardCommands())
-	checkGolden(t, "entry-v5.bin", handOverCommands())
+	checkGolden(t, "entry-v5.bin", reassignmentCommands())
 }
 
 func checkGolden(t *testing.T, name string, commands []*Command) {
@@ -158,7 +162,7 @@ func checkGolden(t *testing.T, name string, commands []*Command) {
 // Nodes of an older release stop at a field that they don't know.
 func TestNewFieldsHaveAFormatLevel(t *testing.T) {
 	e := &Entry{Commands: slices.Concat(
-		goldenCommands(), newCommands(), settingCommands(), shardCommands(), handOverCommands(),
+		goldenCommands(), newCommands(), settingCommands(), shardCommands(), reassignmentCommands(),
 	)}
 	seen := map[protoreflect.FullName]bool{}
 	collectFields(e.ProtoReflect(), seen)

@@ -56,11 +56,11 @@ const (
 	Outcome_INVALID              Outcome = 34 // refused by the state machine's own check
 	Outcome_OUT_OF_SCOPE         Outcome = 35 // a change that a command with a scope may not make
 	Outcome_TOKEN_NOT_FOUND      Outcome = 36
-	// Only with several shards. They tell a node what to do next, and no client sees them.
-	Outcome_WRONG_SHARD       Outcome = 37 // the document's place is in another shard
-	Outcome_REDIRECTED        Outcome = 38 // the document isn't here: it is, or was, at the home of another owner; see signposts
-	Outcome_ID_ENTRY_NEEDED   Outcome = 39 // the document can be created once the signposts are set
-	Outcome_COLLECTION_NEEDED Outcome = 40 // the collection needs to be created in all shards, or to get a dimension there
+	// Only with several shards. These tell the router what to do next, and never reach a client.
+	Outcome_WRONG_SHARD       Outcome = 37 // the target slot is in another shard
+	Outcome_REDIRECTED        Outcome = 38 // the id index points at another owner's slot: see Result.id_entries
+	Outcome_ID_ENTRY_NEEDED   Outcome = 39 // the document can be created once its id index entry is set
+	Outcome_COLLECTION_NEEDED Outcome = 40 // all shards must first create the collection, or set its dimension
 )
 
 // Enum value maps for Outcome.
@@ -154,9 +154,9 @@ type ShardState int32
 
 const (
 	ShardState_ACTIVE   ShardState = 0
-	ShardState_JOINING  ShardState = 1 // it gets the collections, and then slots
-	ShardState_DRAINING ShardState = 2 // its slots move away
-	ShardState_DRAINED  ShardState = 3 // it has nothing any more, and its nodes can be stopped
+	ShardState_JOINING  ShardState = 1 // it receives the collections, and then slots
+	ShardState_DRAINING ShardState = 2 // its slots are moving away
+	ShardState_DRAINED  ShardState = 3 // it is empty, and its nodes can be stopped
 )
 
 // Enum value maps for ShardState.
@@ -1051,7 +1051,7 @@ type Mutation_PatchDocuments struct {
 }
 
 type Mutation_MoveAway struct {
-	// Only with several shards: the two parts of a joint write that moves documents.
+	// Only with several shards: the two parts of a transaction that moves documents.
 	MoveAway *MoveAway `protobuf:"bytes,25,opt,name=move_away,json=moveAway,proto3,oneof"`
 }
 
@@ -1060,12 +1060,12 @@ type Mutation_MoveHere struct {
 }
 
 type Mutation_ReleaseId struct {
-	// Only in joint writes: the batch gives the id of a document that it deletes to another one.
+	// Only in cross-shard transactions: the steps that reassign a deleted document's id to a new document.
 	ReleaseId *ReleaseID `protobuf:"bytes,27,opt,name=release_id,json=releaseId,proto3,oneof"`
 }
 
 type Mutation_AssignId struct {
-	AssignId *IDEntry `protobuf:"bytes,28,opt,name=assign_id,json=assignId,proto3,oneof"` // in the slot of the id: the signpost leads to this owner from now on
+	AssignId *IDEntry `protobuf:"bytes,28,opt,name=assign_id,json=assignId,proto3,oneof"` // in the id's slot: points the id index entry at the new owner
 }
 
 func (*Mutation_PutCollection) isMutation_Op() {}
@@ -1225,8 +1225,8 @@ type PutCollection struct {
 	// The collection must exist and have an embedder. Its vectors are dropped, by
 	// DropVectors, and made again.
 	Reembed       bool  `protobuf:"varint,6,opt,name=reembed,proto3" json:"reembed,omitempty"`
-	Approximate   *bool `protobuf:"varint,7,opt,name=approximate,proto3,oneof" json:"approximate,omitempty"`        // searches may miss some of the nearest vectors; absent: unchanged, or false on creation
-	CreatedMs     int64 `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // on creation, if other shards have the collection already; 0: now
+	Approximate   *bool `protobuf:"varint,7,opt,name=approximate,proto3,oneof" json:"approximate,omitempty"`        // allows approximate vector search; absent: unchanged, or false on creation
+	CreatedMs     int64 `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // on creation: the time at which other shards created it; 0: now
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1485,7 +1485,7 @@ type PutDocument struct {
 	Snippets      []*SnippetInput        `protobuf:"bytes,5,rep,name=snippets,proto3" json:"snippets,omitempty"`
 	Metric        string                 `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"`                               // the metric for which vectors were prepared (see Metric conflict in fsm); empty: no vectors
 	CreatedMs     *int64                 `protobuf:"varint,7,opt,name=created_ms,json=createdMs,proto3,oneof" json:"created_ms,omitempty"` // when it was created elsewhere; absent: now on creation, unchanged on replacement
-	ExpiresMs     int64                  `protobuf:"varint,8,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`       // from when on the document is gone; 0: never
+	ExpiresMs     int64                  `protobuf:"varint,8,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`       // when the document expires; 0: never
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2155,7 +2155,7 @@ type DeleteDocuments struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Documents     []*FoundDocument       `protobuf:"bytes,1,rep,name=documents,proto3" json:"documents,omitempty"`
 	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"` // the proposer has found more
-	Ids           []string               `protobuf:"bytes,3,rep,name=ids,proto3" json:"ids,omitempty"`    // of documents to delete whatever has changed
+	Ids           []string               `protobuf:"bytes,3,rep,name=ids,proto3" json:"ids,omitempty"`    // documents to delete regardless of their revision
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2263,8 +2263,8 @@ func (x *FoundDocument) GetRevision() uint64 {
 	return 0
 }
 
-// PatchDocuments changes the metadata of documents that the proposer has found by
-// a filter. One that has changed since stays as it is: it may not match any more.
+// PatchDocuments changes the metadata of the documents that the proposer has found with a filter. A document that has
+// changed since is skipped, because it may no longer match.
 type PatchDocuments struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Documents     []*FoundDocument       `protobuf:"bytes,1,rep,name=documents,proto3" json:"documents,omitempty"`
@@ -2567,8 +2567,8 @@ type InitCluster struct {
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The clusters that this one replaces, newest first. Only a recovery has any.
 	Replaces []string `protobuf:"bytes,2,rep,name=replaces,proto3" json:"replaces,omitempty"`
-	// Only with several shards: to which moment they are restored, in Unix milliseconds, and the last entry that this one
-	// had before.
+	// Only with several shards: the point in time to which all shards are restored, in Unix milliseconds, and the last
+	// index of this shard's log before the recovery.
 	RestoredMs    int64  `protobuf:"varint,3,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"`
 	EndIndex      uint64 `protobuf:"varint,4,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3167,10 +3167,10 @@ type Result struct {
 	Items           []*Result              `protobuf:"bytes,12,rep,name=items,proto3" json:"items,omitempty"`                                             // batch: one a mutation
 	FailedOperation uint32                 `protobuf:"varint,13,opt,name=failed_operation,json=failedOperation,proto3" json:"failed_operation,omitempty"` // batch: which mutation failed, when outcome says not applied
 	CurrentRevision uint64                 `protobuf:"varint,14,opt,name=current_revision,json=currentRevision,proto3" json:"current_revision,omitempty"` // REVISION_MISMATCH: what it is; 0 = absent
-	IdEntries       []*IDEntry             `protobuf:"bytes,15,rep,name=id_entries,json=idEntries,proto3" json:"id_entries,omitempty"`                    // REDIRECTED, ID_ENTRY_NEEDED, set or bar signposts
+	IdEntries       []*IDEntry             `protobuf:"bytes,15,rep,name=id_entries,json=idEntries,proto3" json:"id_entries,omitempty"`                    // REDIRECTED, ID_ENTRY_NEEDED, set_id_entries
 	Ms              int64                  `protobuf:"varint,16,opt,name=ms,proto3" json:"ms,omitempty"`                                                  // only with several shards: the latest proposed_ms of its entry
-	Move            uint64                 `protobuf:"varint,17,opt,name=move,proto3" json:"move,omitempty"`                                              // WRONG_SHARD: what was asked for isn't here and never will be in this move: see Place
-	LockedMs        int64                  `protobuf:"varint,18,opt,name=locked_ms,json=lockedMs,proto3" json:"locked_ms,omitempty"`                      // WRITE_CONFLICT: for how long a joint write has locked it
+	Move            uint64                 `protobuf:"varint,17,opt,name=move,proto3" json:"move,omitempty"`                                              // WRONG_SHARD: the data is gone from this leaving slot: see Place.move
+	LockedMs        int64                  `protobuf:"varint,18,opt,name=locked_ms,json=lockedMs,proto3" json:"locked_ms,omitempty"`                      // WRITE_CONFLICT: how long a transaction has held the lock
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3663,21 +3663,21 @@ func (x *ResultSnippet) GetRevision() uint64 {
 	return 0
 }
 
-// SetSlots says which slots this shard has. Before the first one, it has all documents. Sets of slots have 32
-// bytes: slot n is bit n%8 of byte n/8.
+// SetSlots says which hash slots this shard has. Until the first SetSlots, a shard has all documents. A set of slots
+// is a bitmap of 32 bytes: slot n is bit n%8 of byte n/8.
 type SetSlots struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
-	Shard    string                 `protobuf:"bytes,1,opt,name=shard,proto3" json:"shard,omitempty"`       // its name
-	Slots    []byte                 `protobuf:"bytes,2,opt,name=slots,proto3" json:"slots,omitempty"`       // that it has, also those that are leaving
-	Leaving  []byte                 `protobuf:"bytes,3,opt,name=leaving,proto3" json:"leaving,omitempty"`   // of slots: they are moving to other shards; empty: none
-	Arriving []byte                 `protobuf:"bytes,4,opt,name=arriving,proto3" json:"arriving,omitempty"` // not in slots: they are moving here from other shards; empty: none
-	Move     uint64                 `protobuf:"varint,5,opt,name=move,proto3" json:"move,omitempty"`        // the same in all shards, and higher whenever more slots begin to move
-	Version  uint64                 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`  // of the catalog: a lower one than before changes nothing
-	Open     bool                   `protobuf:"varint,7,opt,name=open,proto3" json:"open,omitempty"`        // a recovered shard has no documents any more that are in another one
-	// Only in the stored row.
-	Base          uint64 `protobuf:"varint,10,opt,name=base,proto3" json:"base,omitempty"`     // revisions are this plus the index of the entry
-	Since         uint64 `protobuf:"varint,11,opt,name=since,proto3" json:"since,omitempty"`   // the revision with which move rose
-	Closed        bool   `protobuf:"varint,12,opt,name=closed,proto3" json:"closed,omitempty"` // it was recovered, and isn't open yet
+	Shard    string                 `protobuf:"bytes,1,opt,name=shard,proto3" json:"shard,omitempty"`       // this shard's name
+	Slots    []byte                 `protobuf:"bytes,2,opt,name=slots,proto3" json:"slots,omitempty"`       // the slots that it has, including those that are leaving
+	Leaving  []byte                 `protobuf:"bytes,3,opt,name=leaving,proto3" json:"leaving,omitempty"`   // the subset of slots that is moving to other shards; empty: none
+	Arriving []byte                 `protobuf:"bytes,4,opt,name=arriving,proto3" json:"arriving,omitempty"` // the slots that are moving here, which are not in slots; empty: none
+	Move     uint64                 `protobuf:"varint,5,opt,name=move,proto3" json:"move,omitempty"`        // the move number: the same in all shards, and higher whenever more slots begin to move
+	Version  uint64                 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`  // the catalog's version; a command with a lower version than the stored one is ignored
+	Open     bool                   `protobuf:"varint,7,opt,name=open,proto3" json:"open,omitempty"`        // reopens a recovered shard, once it has no documents that belong to another shard
+	// The remaining fields are set only in the stored row.
+	Base          uint64 `protobuf:"varint,10,opt,name=base,proto3" json:"base,omitempty"`     // the revision base: a revision is base plus the index of the log entry
+	Since         uint64 `protobuf:"varint,11,opt,name=since,proto3" json:"since,omitempty"`   // the revision at which the current move began in this shard
+	Closed        bool   `protobuf:"varint,12,opt,name=closed,proto3" json:"closed,omitempty"` // the shard was recovered and has not been reopened
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3782,17 +3782,18 @@ func (x *SetSlots) GetClosed() bool {
 	return false
 }
 
-// Place says where the document of a mutation is, if not in the slot of its id. Creations find the slot
-// themselves. A PutCollection with a place is made for a document, and changes no revision.
+// Place tells a shard where the router is looking for a mutation's document, and what the router has learned on the
+// way. Without a Place, the target is the slot of the document's id. A PutCollection with a Place is the router's, not
+// a client's, and leaves the collection's revision unchanged.
 type Place struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
-	Slot           uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`                                             // the home of the document's owner
-	IdEntryVersion uint64                 `protobuf:"varint,2,opt,name=id_entry_version,json=idEntryVersion,proto3" json:"id_entry_version,omitempty"` // creation: the number of the signpost that leads here
-	FencedVersion  uint64                 `protobuf:"varint,5,opt,name=fenced_version,json=fencedVersion,proto3" json:"fenced_version,omitempty"`      // creation in the shard with the id's slot: it replaces a signpost up to this number
-	// While the slot arrives here, the shard that it leaves is asked first. These are from its answer WRONG_SHARD:
+	Slot           uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`                                             // the target slot, usually the owner's
+	IdEntryVersion uint64                 `protobuf:"varint,2,opt,name=id_entry_version,json=idEntryVersion,proto3" json:"id_entry_version,omitempty"` // for a creation: the version of the id index entry that points at this slot
+	FencedVersion  uint64                 `protobuf:"varint,5,opt,name=fenced_version,json=fencedVersion,proto3" json:"fenced_version,omitempty"`      // the id's index entries up to this version are fenced, and may be replaced
+	// While the slot is arriving here, the router tries the old shard first. These are from that shard's WRONG_SHARD.
 	Move          uint64 `protobuf:"varint,3,opt,name=move,proto3" json:"move,omitempty"`                               // Result.move
-	Revision      uint64 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`                       // Result.current_revision: a new document gets a higher one
-	IdReleased    bool   `protobuf:"varint,6,opt,name=id_released,json=idReleased,proto3" json:"id_released,omitempty"` // the joint write has released the id, or deleted the collection: no signpost is needed
+	Revision      uint64 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`                       // Result.current_revision: a new document gets a higher revision
+	IdReleased    bool   `protobuf:"varint,6,opt,name=id_released,json=idReleased,proto3" json:"id_released,omitempty"` // the transaction has released the id or deleted the collection: skip the id index check
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3869,13 +3870,13 @@ func (x *Place) GetIdReleased() bool {
 	return false
 }
 
-// ReleaseID is refused if the slot of its place still has a document with the id. At an owner's home, it bars the
-// signpost that has led there. In the slot of the id, it is refused if the signpost is another one than that.
+// ReleaseID is a step of an id reassignment. It is refused if the target slot still has a document with the id. In the
+// old owner's slot, it fences the id index entry. In the id's slot, it is refused if the entry is not the expected one.
 type ReleaseID struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	IdEntryVersion uint64                 `protobuf:"varint,2,opt,name=id_entry_version,json=idEntryVersion,proto3" json:"id_entry_version,omitempty"` // its number; 0: there was none
-	OwnerSlot      uint32                 `protobuf:"varint,3,opt,name=owner_slot,json=ownerSlot,proto3" json:"owner_slot,omitempty"`                  // the slot to which it has led
+	IdEntryVersion uint64                 `protobuf:"varint,2,opt,name=id_entry_version,json=idEntryVersion,proto3" json:"id_entry_version,omitempty"` // the expected entry's version; 0: there was no entry
+	OwnerSlot      uint32                 `protobuf:"varint,3,opt,name=owner_slot,json=ownerSlot,proto3" json:"owner_slot,omitempty"`                  // the slot at which the expected entry points
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3931,8 +3932,8 @@ func (x *ReleaseID) GetOwnerSlot() uint32 {
 	return 0
 }
 
-// Signposts are set in the shards that have the slots of the ids, and barred in those that have the homes
-// of the owners. Each gets a result of its own in Result.items: the others are set or barred in any case.
+// IDEntries is a list of id index entries to set, in the shard with the ids' slots, or to fence, in the shard with the
+// owners' slots. The list is not atomic: each entry gets its own result in Result.items.
 type IDEntries struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Collection    string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -3993,15 +3994,16 @@ func (x *IDEntries) GetMove() uint64 {
 	return 0
 }
 
-// Signpost leads from the slot of an id to the home of the owner whose document has it.
+// IDEntry is an entry of the id index, the global secondary index from a document's id to its owner.
 type IDEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Owner *Owner                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	// In a result: the signpost's number. To set one: up to which number another may be replaced, because
-	// it is barred. To bar: up to which number no signpost may create a document any more.
+	// In a result: the entry's version.
+	// In set_id_entries: an existing entry up to this version is fenced, and may be replaced.
+	// In fence_id_entries: entries up to this version may no longer create a document.
 	Version       uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
-	Above         uint64 `protobuf:"varint,4,opt,name=above,proto3" json:"above,omitempty"` // ID_ENTRY_NEEDED, and to set one: its number must be higher
+	Above         uint64 `protobuf:"varint,4,opt,name=above,proto3" json:"above,omitempty"` // in ID_ENTRY_NEEDED, set_id_entries and assign_id: the new entry's version must exceed this
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4064,15 +4066,16 @@ func (x *IDEntry) GetAbove() uint64 {
 	return 0
 }
 
-// Prepare runs this shard's part of a joint write, takes it back, and stores it until Finish. Meanwhile
-// nobody else changes its documents, or the settings of their collections. The result is that of a batch, as
-// Finish will make it. The command needs an idempotency key, or a late copy would prepare the part again.
+// Prepare is the first phase of two-phase commit in a participant. It runs the shard's part of a cross-shard
+// transaction, rolls it back, and stores it until Finish. Meanwhile the part's documents and the settings of their
+// collections are locked. The result is that of a batch, exactly as Finish will apply it. The command needs an
+// idempotency key, because a delayed duplicate would otherwise prepare the part again after Finish.
 type Prepare struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                      // of the joint write: random
-	CommitShard   string                 `protobuf:"bytes,2,opt,name=commit_shard,json=commitShard,proto3" json:"commit_shard,omitempty"` // the shard that decides
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                      // the transaction's id, which is random
+	CommitShard   string                 `protobuf:"bytes,2,opt,name=commit_shard,json=commitShard,proto3" json:"commit_shard,omitempty"` // the shard that will have the commit record
 	Mutations     []*Mutation            `protobuf:"bytes,3,rep,name=mutations,proto3" json:"mutations,omitempty"`
-	Coordinator   string                 `protobuf:"bytes,4,opt,name=coordinator,proto3" json:"coordinator,omitempty"` // that does the steps. As long as it does, the shards leave them to it
+	Coordinator   string                 `protobuf:"bytes,4,opt,name=coordinator,proto3" json:"coordinator,omitempty"` // the coordinating node. While it works on the transaction, the shards don't resolve it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4135,15 +4138,15 @@ func (x *Prepare) GetCoordinator() string {
 	return ""
 }
 
-// Decide runs the part of the deciding shard, and with that decides that the others are finished. Its result
-// is that of the whole batch, also if it is refused.
+// Commit is the commit point of a transaction. It runs the mutations of the commit-record shard and writes the commit
+// record. Its result is that of the whole batch, whether applied or refused.
 type Commit struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Operations []*TxnOperation        `protobuf:"bytes,2,rep,name=operations,proto3" json:"operations,omitempty"` // all of the batch, in order
-	Parts      []*Position            `protobuf:"bytes,3,rep,name=parts,proto3" json:"parts,omitempty"`           // the entries that have prepared the other parts
-	// An entry of this shard that is older than all of them. It tells whether the joint write may have been dropped so long
-	// ago that nothing is left of that.
+	Operations []*TxnOperation        `protobuf:"bytes,2,rep,name=operations,proto3" json:"operations,omitempty"` // all operations of the batch, in order
+	Parts      []*Position            `protobuf:"bytes,3,rep,name=parts,proto3" json:"parts,omitempty"`           // the Prepare entries of the participants
+	// An index of this shard's log from before the first Prepare. If it is below TxnState.settled, the transaction may
+	// have been aborted and its abort record forgotten, so Commit is refused.
 	StartIndex    uint64 `protobuf:"varint,4,opt,name=start_index,json=startIndex,proto3" json:"start_index,omitempty"`
 	Coordinator   string `protobuf:"bytes,5,opt,name=coordinator,proto3" json:"coordinator,omitempty"` // as in Prepare
 	unknownFields protoimpl.UnknownFields
@@ -4215,7 +4218,7 @@ func (x *Commit) GetCoordinator() string {
 	return ""
 }
 
-// Position is an entry of a shard's log.
+// Position identifies an entry of a shard's log. Nodes also exchange it as JSON, so its fields can't be renamed.
 type Position struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         string                 `protobuf:"bytes,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -4268,13 +4271,13 @@ func (x *Position) GetIndex() uint64 {
 	return 0
 }
 
-// JointOperation is an operation of the deciding shard, or what another shard has answered to one. It is empty
-// if there is no answer, because that shard has refused another operation.
+// TxnOperation is either a mutation for the commit-record shard to run, or the result that a participant returned from
+// Prepare. It has neither if the participant refused another of its operations.
 type TxnOperation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Mutation      *Mutation              `protobuf:"bytes,1,opt,name=mutation,proto3" json:"mutation,omitempty"`
 	Result        *Result                `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
-	SameOperation bool                   `protobuf:"varint,3,opt,name=same_operation,json=sameOperation,proto3" json:"same_operation,omitempty"` // it is a part of the client's operation before, and so is its result
+	SameOperation bool                   `protobuf:"varint,3,opt,name=same_operation,json=sameOperation,proto3" json:"same_operation,omitempty"` // it continues the same client operation as the previous one, and their results are merged
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4330,8 +4333,8 @@ func (x *TxnOperation) GetSameOperation() bool {
 	return false
 }
 
-// Settle asks the deciding shard what became of a joint write. The outcome is UPDATED if it was decided, and
-// DELETED if not: then it is dropped, and never will be.
+// Resolve asks the commit-record shard for the outcome of a transaction: UPDATED if it committed, DELETED if it
+// aborted. If the transaction has not committed yet, Resolve aborts it.
 type Resolve struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4376,12 +4379,13 @@ func (x *Resolve) GetId() string {
 	return ""
 }
 
-// Finish applies a prepared part, or drops it. Without such a part it does nothing.
+// Finish is the second phase in a participant: it applies or discards a prepared part. If there is no such part, it
+// does nothing.
 type Finish struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	Id                string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Abort             bool                   `protobuf:"varint,2,opt,name=abort,proto3" json:"abort,omitempty"`
-	CommitRecordIndex uint64                 `protobuf:"varint,3,opt,name=commit_record_index,json=commitRecordIndex,proto3" json:"commit_record_index,omitempty"` // an entry of the deciding shard that knows of the decision
+	CommitRecordIndex uint64                 `protobuf:"varint,3,opt,name=commit_record_index,json=commitRecordIndex,proto3" json:"commit_record_index,omitempty"` // an index of the commit-record shard's log at which the commit record exists
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -4437,12 +4441,12 @@ func (x *Finish) GetCommitRecordIndex() uint64 {
 	return 0
 }
 
-// Forget removes decisions that all shards have followed. After one that has dropped a joint write, no other that began
-// before can be decided any more.
+// Forget removes the commit records of transactions that all participants have finished, and old abort records.
+// Forgetting an abort record raises TxnState.settled.
 type Forget struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
-	After         []*Position            `protobuf:"bytes,2,rep,name=after,proto3" json:"after,omitempty"` // the entries that have finished the parts
+	After         []*Position            `protobuf:"bytes,2,rep,name=after,proto3" json:"after,omitempty"` // the Finish entries of the participants
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4491,15 +4495,16 @@ func (x *Forget) GetAfter() []*Position {
 	return nil
 }
 
-// Joints is what a shard's state knows of joint writes.
+// TxnState is what a shard's state says about cross-shard transactions. Nodes also exchange it as JSON, whose keys are
+// the field names. That is why the fields keep names that differ from the standard terms in their comments.
 type TxnState struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
-	Settled uint64                 `protobuf:"varint,1,opt,name=settled,proto3" json:"settled,omitempty"` // the newest entry of a dropped joint write that is forgotten
-	After   []*Position            `protobuf:"bytes,2,rep,name=after,proto3" json:"after,omitempty"`      // the newest entries of other shards that this state follows from
-	// Only in memory.
-	Waiting       []string `protobuf:"bytes,3,rep,name=waiting,proto3" json:"waiting,omitempty"`   // prepared here, and not finished
-	Decided       []string `protobuf:"bytes,4,rep,name=decided,proto3" json:"decided,omitempty"`   // decided here, and not forgotten
-	Deciders      []string `protobuf:"bytes,5,rep,name=deciders,proto3" json:"deciders,omitempty"` // the shards that decide about what waits
+	Settled uint64                 `protobuf:"varint,1,opt,name=settled,proto3" json:"settled,omitempty"` // the abort watermark: the highest index of an abort record that was forgotten
+	After   []*Position            `protobuf:"bytes,2,rep,name=after,proto3" json:"after,omitempty"`      // the dependencies: for each other shard, the newest entry that this state depends on
+	// The remaining fields are computed for readers, and not stored.
+	Waiting       []string `protobuf:"bytes,3,rep,name=waiting,proto3" json:"waiting,omitempty"`   // the transactions that are prepared here and not finished
+	Decided       []string `protobuf:"bytes,4,rep,name=decided,proto3" json:"decided,omitempty"`   // the transactions that have a commit record here
+	Deciders      []string `protobuf:"bytes,5,rep,name=deciders,proto3" json:"deciders,omitempty"` // the commit-record shards of the prepared transactions
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4569,7 +4574,8 @@ func (x *TxnState) GetDeciders() []string {
 	return nil
 }
 
-// Reserved keeps other writes away from a collection, because a change of its settings has met them and comes again.
+// Reservation blocks other writes to a collection, so that a change of its settings that conflicted with them succeeds
+// when it is retried.
 type Reservation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Collection    string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -4622,8 +4628,8 @@ func (x *Reservation) GetUntilMs() int64 {
 	return 0
 }
 
-// MoveAway takes documents and signposts out of the old shard. If something isn't as the mover has read it, the answer
-// is WRITE_CONFLICT.
+// MoveAway removes documents and id index entries from the old shard of a slot move. If any of them has changed since
+// the mover read it, the outcome is WRITE_CONFLICT.
 type MoveAway struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []*MovedID             `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
@@ -4668,15 +4674,15 @@ func (x *MoveAway) GetIds() []*MovedID {
 	return nil
 }
 
-// MovedID is an id with what the old shard has of it.
+// MovedID names a document or an id index entry that moves, with the state in which the mover read it.
 type MovedID struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	IdEntryVersion uint64                 `protobuf:"varint,2,opt,name=id_entry_version,json=idEntryVersion,proto3" json:"id_entry_version,omitempty"` // the number of the signpost that moves; 0: none. What follows is for documents
+	IdEntryVersion uint64                 `protobuf:"varint,2,opt,name=id_entry_version,json=idEntryVersion,proto3" json:"id_entry_version,omitempty"` // if not 0, the id index entry of this version moves, and the other fields are unused
 	Revision       uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
-	Snippets       []byte                 `protobuf:"bytes,4,opt,name=snippets,proto3" json:"snippets,omitempty"`                                 // the sum of its snippets: an embedder's vectors don't change the revision
-	DocumentStays  bool                   `protobuf:"varint,5,opt,name=document_stays,json=documentStays,proto3" json:"document_stays,omitempty"` // the slot of its id leaves, and not the document: the new shard gets a signpost
-	LeaveIdEntry   bool                   `protobuf:"varint,6,opt,name=leave_id_entry,json=leaveIdEntry,proto3" json:"leave_id_entry,omitempty"`  // the slot of its id stays, and not the document: so a signpost stays
+	Snippets       []byte                 `protobuf:"bytes,4,opt,name=snippets,proto3" json:"snippets,omitempty"`                                 // the checksum of the snippets, because an embedder's vectors don't change the revision
+	DocumentStays  bool                   `protobuf:"varint,5,opt,name=document_stays,json=documentStays,proto3" json:"document_stays,omitempty"` // only the id's slot leaves, so its new shard gets an id index entry
+	LeaveIdEntry   bool                   `protobuf:"varint,6,opt,name=leave_id_entry,json=leaveIdEntry,proto3" json:"leave_id_entry,omitempty"`  // only the document leaves, so this shard writes an id index entry for it
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4753,7 +4759,7 @@ func (x *MovedID) GetLeaveIdEntry() bool {
 	return false
 }
 
-// MoveHere puts them into the new shard.
+// MoveHere stores documents and id index entries in the new shard of a slot move.
 type MoveHere struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Documents     []*MovedDocument       `protobuf:"bytes,1,rep,name=documents,proto3" json:"documents,omitempty"`
@@ -4813,8 +4819,8 @@ type MovedDocument struct {
 	UpdatedMs     int64                  `protobuf:"varint,2,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`
 	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
 	Snippets      []*MovedSnippet        `protobuf:"bytes,4,rep,name=snippets,proto3" json:"snippets,omitempty"`
-	Staged        uint32                 `protobuf:"varint,5,opt,name=staged,proto3" json:"staged,omitempty"` // so many StageSnippets have the snippets instead
-	Copy          uint64                 `protobuf:"varint,6,opt,name=copy,proto3" json:"copy,omitempty"`     // those with this number
+	Staged        uint32                 `protobuf:"varint,5,opt,name=staged,proto3" json:"staged,omitempty"` // for a large document: the number of StageSnippets chunks that have its snippets
+	Copy          uint64                 `protobuf:"varint,6,opt,name=copy,proto3" json:"copy,omitempty"`     // StageSnippets.copy of those chunks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4951,14 +4957,15 @@ func (x *MovedSnippet) GetByEmbedder() bool {
 	return false
 }
 
-// StageSnippets brings snippets of a document that is too large for one command. Nobody sees them until MoveHere.
+// StageSnippets carries one chunk of the snippets of a document that is too large for one command. The chunks are
+// invisible until MoveHere assembles the document.
 type StageSnippets struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Collection    string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`          // of the document
-	Number        uint32                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"` // from 0 on: 0 forgets those of earlier copies
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`          // the document's id
+	Number        uint32                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"` // the chunk's number. Chunk 0 deletes the chunks of earlier copies
 	Snippets      []*MovedSnippet        `protobuf:"bytes,4,rep,name=snippets,proto3" json:"snippets,omitempty"`
-	Copy          uint64                 `protobuf:"varint,5,opt,name=copy,proto3" json:"copy,omitempty"` // the same for all parts that were read together, and another one for others
+	Copy          uint64                 `protobuf:"varint,5,opt,name=copy,proto3" json:"copy,omitempty"` // a random id, shared by all chunks that were read from the same view
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5028,7 +5035,7 @@ func (x *StageSnippets) GetCopy() uint64 {
 	return 0
 }
 
-// MoveKeys copies idempotency keys with their answers from a shard whose documents have moved here.
+// MoveKeys copies idempotency keys, with their stored results, from a shard whose documents have moved here.
 type MoveKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keys          []*MovedKey            `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
@@ -5077,7 +5084,7 @@ type MovedKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hash          []byte                 `protobuf:"bytes,1,opt,name=hash,proto3" json:"hash,omitempty"` // SHA-256 of the key
 	ExpiresMs     int64                  `protobuf:"varint,2,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
-	Row           []byte                 `protobuf:"bytes,3,opt,name=row,proto3" json:"row,omitempty"` // as it is stored
+	Row           []byte                 `protobuf:"bytes,3,opt,name=row,proto3" json:"row,omitempty"` // the idempotency row as it is stored
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5178,15 +5185,15 @@ func (x *SetCatalog) GetCatalog() *Catalog {
 	return nil
 }
 
-// Catalog says which shards there are, and which slots each has.
+// Catalog lists the shards and maps each slot to one of them.
 type Catalog struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
-	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // one above that of the catalog before
+	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // higher than that of the previous catalog
 	Shards  []*Shard               `protobuf:"bytes,2,rep,name=shards,proto3" json:"shards,omitempty"`    // "default" is the first
-	Slots   []byte                 `protobuf:"bytes,3,opt,name=slots,proto3" json:"slots,omitempty"`      // 256 bytes: for each slot, the number of its shard in shards
-	Next    []byte                 `protobuf:"bytes,7,opt,name=next,proto3" json:"next,omitempty"`        // the same for when the slots that are moving have moved
-	Move    uint64                 `protobuf:"varint,8,opt,name=move,proto3" json:"move,omitempty"`       // of the last slots that began to move: SetSlots.move
-	// Only in the copies on the nodes of other shards.
+	Slots   []byte                 `protobuf:"bytes,3,opt,name=slots,proto3" json:"slots,omitempty"`      // 256 bytes: for each slot, the index in shards of the shard that has it
+	Next    []byte                 `protobuf:"bytes,7,opt,name=next,proto3" json:"next,omitempty"`        // like slots, for when the current move has ended
+	Move    uint64                 `protobuf:"varint,8,opt,name=move,proto3" json:"move,omitempty"`       // the number of the latest move: see SetSlots.move
+	// The remaining fields are set only in the copies that nodes of other shards keep.
 	ClusterId     string       `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Tokens        []*Token     `protobuf:"bytes,5,rep,name=tokens,proto3" json:"tokens,omitempty"`
 	RateLimits    []*RateLimit `protobuf:"bytes,6,rep,name=rate_limits,json=rateLimits,proto3" json:"rate_limits,omitempty"`
@@ -5284,13 +5291,13 @@ func (x *Catalog) GetRateLimits() []*RateLimit {
 type Shard struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	ClusterId string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // of the group
+	ClusterId string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // the Raft group's id
 	Nodes     []*Member              `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	State     ShardState             `protobuf:"varint,4,opt,name=state,proto3,enum=snipdb.command.v1.ShardState" json:"state,omitempty"`
-	// The default shard was restored to this moment, in Unix milliseconds, and waits for this one to be restored to the
-	// same; 0: it takes part.
+	// If not 0, the default shard was restored to this point in time, in Unix milliseconds, and this shard takes no part
+	// in the cluster until it is restored to the same point.
 	AwaitedMs     int64  `protobuf:"varint,9,opt,name=awaited_ms,json=awaitedMs,proto3" json:"awaited_ms,omitempty"`
-	EndIndex      uint64 `protobuf:"varint,10,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"` // InitCluster.ended
+	EndIndex      uint64 `protobuf:"varint,10,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"` // InitCluster.end_index of the shard's last recovery
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5367,12 +5374,12 @@ func (x *Shard) GetEndIndex() uint64 {
 	return 0
 }
 
-// Part is a prepared part as it is stored.
+// PreparedPart is the row that a participant stores between Prepare and Finish.
 type PreparedPart struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
-	Command *Command               `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"` // with Prepare
-	Index   uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`    // of its entry: the revision of what it changes
-	// The deletions of owners' documents. In the command, each is replaced by one that names the documents.
+	Command *Command               `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"` // the Prepare command
+	Index   uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`    // the revision of the Prepare entry, which the changed documents get
+	// The original DeleteOwner mutations. In command, each is replaced by a DeleteDocuments with the ids that it found.
 	ByOwner       []*Mutation `protobuf:"bytes,3,rep,name=by_owner,json=byOwner,proto3" json:"by_owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5429,14 +5436,15 @@ func (x *PreparedPart) GetByOwner() []*Mutation {
 	return nil
 }
 
-// Decision is what the deciding shard stores about a joint write.
+// CommitRecord is the outcome of a transaction, as the commit-record shard stores it. With an abort_index, it is an
+// abort record.
 type CommitRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ms            int64                  `protobuf:"varint,1,opt,name=ms,proto3" json:"ms,omitempty"`                                   // when it was made, in Unix milliseconds
-	Participants  []string               `protobuf:"bytes,2,rep,name=participants,proto3" json:"participants,omitempty"`                // that have a part
-	Id            string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`                                    // of the joint write
+	Ms            int64                  `protobuf:"varint,1,opt,name=ms,proto3" json:"ms,omitempty"`                                   // when it was written, in Unix milliseconds
+	Participants  []string               `protobuf:"bytes,2,rep,name=participants,proto3" json:"participants,omitempty"`                // the shards that have prepared a part
+	Id            string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`                                    // the transaction's id
 	Coordinator   string                 `protobuf:"bytes,4,opt,name=coordinator,proto3" json:"coordinator,omitempty"`                  // as in Prepare
-	AbortIndex    uint64                 `protobuf:"varint,5,opt,name=abort_index,json=abortIndex,proto3" json:"abort_index,omitempty"` // the entry that has dropped the joint write; 0: it is done
+	AbortIndex    uint64                 `protobuf:"varint,5,opt,name=abort_index,json=abortIndex,proto3" json:"abort_index,omitempty"` // the index of the Resolve that aborted the transaction; 0: it committed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -45,7 +45,8 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.Place.id_released":   idReassignmentLevel,
 }
 
-// These are storage.ShardsLevel and storage.IDReassignmentLevel. Without a second shard, no cluster is at one of them.
+// These repeat storage.ShardsLevel and storage.IDReassignmentLevel. A cluster reaches them only once it has a second
+// shard.
 const (
 	shardsLevel         = 4
 	idReassignmentLevel = 5
@@ -62,8 +63,8 @@ var releasedLevel = func() uint32 {
 	return newest
 }()
 
-// needsCheck reports whether a command may have fields that a cluster at a format level doesn't know. It saves most
-// commands the check.
+// needsCheck reports whether a command may have fields that are newer than a format level. It is a fast path that
+// spares most commands the walk over their encoded bytes.
 func needsCheck(c *Command, level uint32) bool {
 	switch {
 	case level < releasedLevel:

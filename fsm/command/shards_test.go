@@ -10,8 +10,8 @@ import (
 // shardCommands returns the commands for clusters of several shards, with all fields set.
 func shardCommands() []*Command {
 	owner := &Owner{Type: "agent", Id: "a1"}
-	signpost := &IDEntry{Id: "d", Owner: owner, Version: 7, Above: 6}
-	signposts := &IDEntries{Collection: "c", IdEntries: []*IDEntry{signpost}, Move: 3}
+	idEntry := &IDEntry{Id: "d", Owner: owner, Version: 7, Above: 6}
+	idEntries := &IDEntries{Collection: "c", IdEntries: []*IDEntry{idEntry}, Move: 3}
 	m := &Mutation{
 		Collection: "c",
 		Place:      &Place{Slot: 200, IdEntryVersion: 7, FencedVersion: 7, Move: 3, Revision: 9},
@@ -58,7 +58,7 @@ func shardCommands() []*Command {
 		Items:           []*Result{{Outcome: Outcome_DONE}},
 		FailedOperation: 1,
 		CurrentRevision: 4,
-		IdEntries:       []*IDEntry{signpost},
+		IdEntries:       []*IDEntry{idEntry},
 		Move:            3,
 		Ms:              5,
 		LockedMs:        6,
@@ -76,7 +76,7 @@ func shardCommands() []*Command {
 			Document: &PutDocument{Id: "d", Owner: owner}, UpdatedMs: 2, Revision: 4,
 			Snippets: moved, Staged: 2, Copy: 3,
 		}},
-		IdEntries: []*IDEntry{signpost},
+		IdEntries: []*IDEntry{idEntry},
 	}
 	return []*Command{
 		{Op: &Command_SetSlots{SetSlots: &SetSlots{
@@ -103,8 +103,8 @@ func shardCommands() []*Command {
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_MoveAway{MoveAway: away}}}},
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_MoveHere{MoveHere: here}}}},
 		{Op: &Command_InitCluster{InitCluster: &InitCluster{ClusterId: "id", RestoredMs: 5, EndIndex: 6}}},
-		{Op: &Command_SetIdEntries{SetIdEntries: signposts}},
-		{Op: &Command_FenceIdEntries{FenceIdEntries: signposts}},
+		{Op: &Command_SetIdEntries{SetIdEntries: idEntries}},
+		{Op: &Command_FenceIdEntries{FenceIdEntries: idEntries}},
 		{Op: &Command_Prepare{Prepare: &Prepare{
 			Id: "j", CommitShard: "default", Mutations: []*Mutation{m}, Coordinator: "n1",
 		}}},
@@ -151,7 +151,7 @@ func TestOnlyShardsGetTheirCommands(t *testing.T) {
 	}
 }
 
-func TestMutationsOfJointWritesNeedAnOperation(t *testing.T) {
+func TestMutationsOfTransactionsNeedAnOperation(t *testing.T) {
 	none := &Mutation{Collection: "c"}
 	for _, c := range []*Command{
 		{Op: &Command_Prepare{Prepare: &Prepare{Mutations: []*Mutation{none}}}},
@@ -163,8 +163,8 @@ func TestMutationsOfJointWritesNeedAnOperation(t *testing.T) {
 	}
 }
 
-// handOverCommands has what came with format level 5.
-func handOverCommands() []*Command {
+// reassignmentCommands has the fields that came with format level 5.
+func reassignmentCommands() []*Command {
 	return []*Command{{Op: &Command_Prepare{Prepare: &Prepare{Id: "j", Mutations: []*Mutation{
 		{Op: &Mutation_ReleaseId{ReleaseId: &ReleaseID{Id: "d", IdEntryVersion: 7, OwnerSlot: 200}}},
 		{Place: &Place{IdReleased: true}, Op: &Mutation_PutDocument{PutDocument: &PutDocument{Id: "d"}}},
@@ -172,9 +172,9 @@ func handOverCommands() []*Command {
 	}}}}}
 }
 
-// A shard takes no step of a hand-over while one of its nodes may not know them.
-func TestHandOversWaitForTheirLevel(t *testing.T) {
-	for _, m := range handOverCommands()[0].GetPrepare().GetMutations() {
+// A shard accepts no step of an id reassignment while one of its nodes may run a release without them.
+func TestIDReassignmentsWaitForTheirLevel(t *testing.T) {
+	for _, m := range reassignmentCommands()[0].GetPrepare().GetMutations() {
 		c := &Command{Op: &Command_Mutation{Mutation: m}}
 		for level := uint32(1); level <= idReassignmentLevel; level++ {
 			if _, err := Encode(c, level); errors.Is(err, ErrLevel) != (level < idReassignmentLevel) {

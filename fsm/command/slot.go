@@ -6,19 +6,20 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Slot is the first byte of XXH64 over the collection, a byte 0 and a document's id. In a cluster of several shards,
-// each has some of the slots, so this never changes.
+// Slot returns the hash slot of an id: the top byte of XXH64 over the collection, a zero byte and the id. The slots are
+// divided among the shards and decide where data is stored, so this function must never change.
 func Slot(collection, id string) byte {
 	return byte(xxhash.Sum64String(collection+"\x00"+id) >> 56)
 }
 
-// SlotOf is Slot of the bytes that it hashes.
-func SlotOf(place []byte) byte { return byte(xxhash.Sum64(place) >> 56) }
+// SlotOf is Slot for a caller that has already concatenated the bytes to hash.
+func SlotOf(key []byte) byte { return byte(xxhash.Sum64(key) >> 56) }
 
-// OwnerKey is what takes the place of the id for documents that have an owner. So they are together.
+// OwnerKey returns the sharding key of an owner's documents. It is hashed instead of their ids, so that all of them are
+// in one slot.
 func OwnerKey(o snippet.Owner) string { return "\x01" + o.Type + "\x01" + o.ID }
 
-// DocumentSlot returns the slot with an owner's documents, or that of the id if there is no owner.
+// DocumentSlot returns the slot that stores a document: the owner's slot, or the id's slot if there is no owner.
 func DocumentSlot(collection, id string, owner snippet.Owner) byte {
 	if owner.IsZero() {
 		return Slot(collection, id)

@@ -55,7 +55,7 @@ func (r *receiver) cancel() {
 // receiveStream reads a stream. It doesn't trust the sender: memory grows with the bytes received, not
 // with the numbers in them.
 //
-// Invariant S3: each file is complete, verified and synced before the next one starts. The stream
+// Invariant P3: each file is complete, verified and synced before the next one starts. The stream
 // must have exactly the length given by the header.
 func receiveStream(from io.Reader, root *os.Root, accept func(*header) error) error {
 	start := make([]byte, 16)

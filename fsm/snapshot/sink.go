@@ -137,7 +137,7 @@ func (s *Store) checkSpace(h *header) error {
 // Close implements raft.SnapshotSink. It syncs the snapshot, makes it visible and removes older
 // ones. After an error nothing of the snapshot is left. Further calls return nil.
 //
-// Invariant S1: a visible snapshot is complete and durable. Only the rename at the end makes it
+// Invariant P1: a visible snapshot is complete and durable. Only the rename at the end makes it
 // visible.
 func (s *Sink) Close() error {
 	s.mu.Lock()

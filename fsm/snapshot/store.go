@@ -43,7 +43,7 @@ type Options struct {
 	Logger *slog.Logger
 	// Now is the clock for the names and ages of snapshots; nil means time.Now.
 	Now func() time.Time
-	// MakeRoom, if not nil, removes files that nobody needs, before a snapshot is refused for want of space.
+	// MakeRoom, if not nil, is called to delete unneeded files before a snapshot is refused for lack of disk space.
 	MakeRoom func() error
 }
 
@@ -70,7 +70,7 @@ type Store struct {
 	// mu guards the directory's visible entries and the fields below. It is held only for
 	// directory operations, never while files are read or written.
 	mu sync.Mutex
-	// pins counts the open readers of each snapshot. Invariant S5: a pinned
+	// pins counts the open readers of each snapshot. Invariant P5: a pinned
 	// directory is not removed.
 	pins map[string]int
 	// scratch is the last number used for a checkpoint's directory.

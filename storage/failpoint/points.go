@@ -72,13 +72,13 @@ const (
 	HandOverAfter Name = "handover.after"
 )
 
-// Joint writes of several shards (package cluster/shards). These kill the node that makes one.
+// Cross-shard transactions (package cluster/shards). These kill the coordinator.
 const (
-	// All other shards have prepared their parts, and nothing is decided. They drop them.
+	// All participants have prepared, and there is no commit record. The transaction is aborted.
 	TxnPrepared Name = "txn.prepared"
-	// It is decided, and the client has no answer. The other shards ask the deciding one.
+	// The commit record is written, and the client has no response. The participants resolve the transaction.
 	TxnCommitted Name = "txn.committed"
-	// All parts are finished. The leader of the deciding shard forgets the decision.
+	// All participants have finished. The leader of the commit-record shard forgets the commit record.
 	TxnFinished Name = "txn.finished"
 )
 
@@ -114,13 +114,14 @@ const (
 	RestoreAfter Name = "fsm.restore.after"
 )
 
-// Joint writes in the state machine (package fsm). Nothing of the entry is written yet, so it is applied again.
+// Cross-shard transactions in the state machine (package fsm). Nothing of the entry is written yet, so it is applied
+// again.
 const (
-	// A part is about to be stored.
+	// A prepared part is about to be stored.
 	PartPrepare Name = "part.prepare"
-	// The deciding shard has run its part.
+	// The commit-record shard has run its mutations.
 	PartCommit Name = "part.commit"
-	// The part is in the batch, and gone from the parts that wait.
+	// The part's changes are in the batch, and its locks are released.
 	PartFinish Name = "part.finish"
 )
 
