@@ -5,8 +5,10 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"math"
 	"math/bits"
 	"strconv"
+	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -31,11 +33,7 @@ func appendJSON(b []byte, v any) ([]byte, error) {
 func appendDocument(b []byte, d *wire.Document) []byte {
 	b = appendText(append(b, `{"collection":`...), d.Collection)
 	b = appendText(append(b, `,"id":`...), d.ID)
-	if d.Owner != nil {
-		b = appendText(append(b, `,"owner":{"type":`...), d.Owner.Type)
-		b = appendText(append(b, `,"id":`...), d.Owner.ID)
-		b = append(b, '}')
-	}
+	b = appendOwner(b, d.Owner)
 	b = appendText(append(b, `,"title":`...), d.Title)
 	b = append(append(b, `,"metadata":`...), d.Metadata...)
 	b = d.CreatedAt.AppendJSON(append(b, `,"created_at":`...))
@@ -57,13 +55,84 @@ func appendSnippet(b []byte, s *wire.Snippet) []byte {
 		b = appendText(append(b, `,"model":`...), s.Model)
 	}
 	b = strconv.AppendUint(append(b, `,"revision":`...), s.Revision, 10)
-	if len(s.Vector) > 0 {
-		b = s.Vector.AppendJSON(append(b, `,"vector":`...))
+	return append(appendVector(b, s.Vector, s.VectorBase64), '}')
+}
+
+// appendSearchResult appends the response of a search.
+func appendSearchResult(b []byte, r *wire.SearchResult) []byte {
+	b = append(b, `{"hits":[`...)
+	for i := range r.Hits {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = appendHit(b, &r.Hits[i])
 	}
-	if s.VectorBase64 != "" {
-		b = appendText(append(b, `,"vector_base64":`...), s.VectorBase64)
+	b = strconv.AppendBool(append(b, `],"exact":`...), r.Exact)
+	b = strconv.AppendUint(append(b, `,"unembedded":`...), r.Unembedded, 10)
+	b = appendFloat(append(b, `,"took_ms":`...), r.TookMS)
+	if r.Warning != "" { // it may quote an embedder, and so be invalid UTF-8
+		b = appendText(append(b, `,"warning":`...), strings.ToValidUTF8(r.Warning, "\ufffd"))
 	}
-	return append(b, '}')
+	return append(b, "}\n"...)
+}
+
+func appendHit(b []byte, h *wire.Hit) []byte {
+	b = appendText(append(b, `{"id":`...), h.ID)
+	b = strconv.AppendInt(append(b, `,"index":`...), int64(h.Index), 10)
+	b = appendFloat(append(b, `,"score":`...), h.Score)
+	if h.Similarity != nil {
+		b = appendFloat(append(b, `,"similarity":`...), *h.Similarity)
+	}
+	if h.TextScore != nil {
+		b = appendFloat(append(b, `,"text_score":`...), *h.TextScore)
+	}
+	if h.TitleMatched {
+		b = append(b, `,"title_matched":true`...)
+	}
+	b = appendText(append(b, `,"content":`...), h.Content)
+	if len(h.Highlights) > 0 {
+		b = append(b, `,"highlights":[`...)
+		for _, highlight := range h.Highlights {
+			b = append(appendText(b, highlight), ',')
+		}
+		b[len(b)-1] = ']'
+	}
+	b = appendOwner(appendText(append(b, `,"title":`...), h.Title), h.Owner)
+	b = append(append(b, `,"metadata":`...), h.Metadata...)
+	b = strconv.AppendUint(append(b, `,"revision":`...), h.Revision, 10)
+	return append(appendVector(b, h.Vector, h.VectorBase64), '}')
+}
+
+// appendOwner appends the field "owner" behind another field, unless there is no owner.
+func appendOwner(b []byte, o *wire.Owner) []byte {
+	if o == nil {
+		return b
+	}
+	b = appendText(append(b, `,"owner":{"type":`...), o.Type)
+	return append(appendText(append(b, `,"id":`...), o.ID), '}')
+}
+
+// appendVector appends the field of whichever form a vector has, behind another field.
+func appendVector(b []byte, numbers wire.Floats, base64 string) []byte {
+	if len(numbers) > 0 {
+		b = numbers.AppendJSON(append(b, `,"vector":`...))
+	}
+	if base64 != "" {
+		b = appendText(append(b, `,"vector_base64":`...), base64)
+	}
+	return b
+}
+
+// appendFloat appends a finite number as encoding/json does.
+func appendFloat(b []byte, x float64) []byte {
+	if size := math.Abs(x); size == 0 || size >= 1e-6 && size < 1e21 {
+		return strconv.AppendFloat(b, x, 'f', -1, 64)
+	}
+	text, err := appendJSON(b, x)
+	if err != nil { // scores are finite, and if one were not, the response must still be JSON
+		return append(b, "null"...)
+	}
+	return text
 }
 
 // appendText appends a text of the state, which is valid UTF-8, as a JSON string. This is most of the time that

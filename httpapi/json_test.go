@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"encoding/json"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -9,7 +11,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// TestDocumentsAndSnippetsAreTheSameJSON compares appendDocument and appendSnippet with encoding/json.
+// TestDocumentsAndSnippetsAreTheSameJSON compares appendDocument, appendSnippet and appendSearchResult with
+// encoding/json.
 func TestDocumentsAndSnippetsAreTheSameJSON(t *testing.T) {
 	// encoding/json also escapes the first two, for old JavaScript, and has a shorter form of the others.
 	text := rapid.String().Filter(func(s string) bool { return !strings.ContainsAny(s, "\u2028\u2029\b\f") })
@@ -40,6 +43,13 @@ func TestDocumentsAndSnippetsAreTheSameJSON(t *testing.T) {
 			VectorBase64: text.Draw(t, "base64"),
 		}
 		same(t, &sn, append(appendSnippet(nil, &sn), '\n'))
+		// The generator fills every field of the type, so a new field fails here until it is encoded.
+		result := rapid.MakeCustom[wire.SearchResult](rapid.MakeConfig{Types: map[reflect.Type]*rapid.Generator[any]{
+			reflect.TypeFor[string]():          text.AsAny(),
+			reflect.TypeFor[json.RawMessage](): rapid.Just(doc.Metadata).AsAny(),
+		}}).Draw(t, "result")
+		result.Hits = append([]wire.Hit{}, result.Hits...)
+		same(t, &result, appendSearchResult(nil, &result))
 	})
 }
 

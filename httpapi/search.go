@@ -31,7 +31,9 @@ func searchSnippets(c *call) (*reply, error) {
 	if in.EmbeddingsBase64 {
 		form = vectorsAsBase64
 	}
-	return &reply{status: http.StatusOK, body: renderSearch(result, took, form)}, nil
+	const typicalHitBytes = 512
+	raw := appendSearchResult(make([]byte, 0, (1+len(result.Hits))*typicalHitBytes), renderSearch(result, took, form))
+	return &reply{status: http.StatusOK, raw: raw, contentType: wire.TypeJSON}, nil
 }
 
 // search searches the collection of the request. The result is nil if there is none.

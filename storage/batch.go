@@ -329,8 +329,10 @@ func (b *Batch) deleteRange(cf int, lo, hi []byte) {
 }
 
 // writeRows writes the changed rows to rep: each once, and sorted, because RocksDB inserts a row
-// right behind the last one without a search.
-func (b *Batch) writeRows() {
+// right behind the last one without a search. It also invalidates them in the row cache (C1), for the commit
+// with the log index at. Range deletions needn't: in the cached families they only delete whole collections, and no
+// later view asks for the rows of a deleted collection.
+func (b *Batch) writeRows(at uint64) {
 	b.rep = newRep(b.rep.b)
 	for cf := range b.overlays {
 		o, id := &b.overlays[cf], b.db.n.families[cf].id
@@ -339,11 +341,16 @@ func (b *Batch) writeRows() {
 		}
 		for _, place := range o.between(nil, nil) {
 			r := &o.rows[place]
-			switch key := []byte(r.key); {
-			case r.know < written || o.covers(key, r.seq):
-			case r.know == written:
+			key := []byte(r.key)
+			if r.know < written || o.covers(key, r.seq) {
+				continue
+			}
+			if cf == cfDocs || cf == cfText || cf == cfVectors {
+				b.db.hitRows.Invalidate(cf, key, at)
+			}
+			if r.know == written {
 				b.rep.put(id, key, b.value(r))
-			default:
+			} else {
 				b.rep.delete(id, key)
 			}
 		}

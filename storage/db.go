@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/failpoint"
 	"github.com/snipdb/snipdb/storage/internal/docindex"
+	"github.com/snipdb/snipdb/storage/internal/rowcache"
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -41,11 +42,12 @@ type DB struct {
 	idem atomic.Pointer[idemState]
 	// hash is the state hash as of the last commit.
 	hash atomic.Pointer[hashState]
-	// words, vectors and filters are the in-memory parts of searches; nil if the database is
+	// words, vectors, filters and hitRows are the in-memory parts of searches; nil if the database is
 	// read-only.
 	words   *textindex.Indexes
 	vectors *vectorcache.Cache
 	filters *docindex.Indexes
+	hitRows *rowcache.Cache
 	// batches keeps the buffers of destroyed batches for reuse.
 	batches sync.Pool
 	closing sync.Once
@@ -96,8 +98,9 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		n.close()
 		return nil, fmt.Errorf("storage: open %s: %w", dir, err)
 	}
+	db.hitRows = rowcache.New(o.rowCacheBytes())
 	db.filters = docindex.New(filterDB{db}, docindex.Options{
-		LimitBytes: o.FilterBytes(),
+		LimitBytes: o.filterBytes(),
 		Log:        db.log.With("component", "storage"),
 	})
 	return db, nil
@@ -227,7 +230,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 		return fmt.Errorf("storage: commit %s after %s: %w", at, now, ErrPosition)
 	}
 	had := db.hash.Load()
-	b.writeRows()
+	b.writeRows(at.Index)
 	b.writeSums(had)
 	if b.failed != nil {
 		return fmt.Errorf("storage: commit: %w", b.failed)

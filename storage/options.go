@@ -118,9 +118,20 @@ func (o Options) Effective() map[string]OptionValue {
 	return out
 }
 
-// FilterBytes returns the memory limit of the filter indexes, which is in addition to VectorBytes. A document takes
-// about half as much there as its vector of 384 dimensions does in the cache, so both limits are reached together.
-func (o Options) FilterBytes() int64 { return o.vectorBytes() / 2 }
+// SearchBytes returns the most Go memory that the indexes and caches of searches take together.
+func (o Options) SearchBytes() int64 {
+	return o.vectorBytes() + o.filterBytes() + o.postingsBytes() + o.rowCacheBytes()
+}
+
+// filterBytes is the memory limit of the filter indexes. A document takes about half as much there as its vector of 384
+// dimensions does in the vector cache, so both limits are reached together.
+func (o Options) filterBytes() int64 { return o.vectorBytes() / 2 }
+
+// postingsBytes is the memory limit of the text index's caches.
+func (o Options) postingsBytes() int64 { return max(o.vectorBytes()/8, 16*mib) }
+
+// rowCacheBytes is the memory limit of the cached rows of hits.
+func (o Options) rowCacheBytes() int64 { return min(o.vectorBytes()/16, 128*mib) }
 
 func (o Options) vectorBytes() int64 {
 	if o.VectorBytes > 0 {

@@ -113,11 +113,28 @@ func (s *searchView) Collection(name string) (*snippet.Collection, error) {
 }
 
 func (s *searchView) Document(coll uint32, id string) (*snippet.Document, error) {
-	return readDocument(&s.session, coll, id)
+	row, err := s.cached(cfDocs, appendDocumentKey(s.key(), coll, id))
+	if err != nil || row == nil {
+		return nil, err
+	}
+	return decodeDocument(id, row)
+}
+
+// cached reads a row through the row cache. Batch.writeRows must invalidate the rows of its family.
+func (s *searchView) cached(cf int, key []byte) ([]byte, error) {
+	cache, at := s.v.db.hitRows, s.v.position.Index
+	if row := cache.Get(cf, key, at); row != nil {
+		return row, nil
+	}
+	row, err := s.get(cf, key)
+	if row != nil {
+		cache.Put(cf, key, row, at)
+	}
+	return row, err
 }
 
 func (s *searchView) Text(coll uint32, number uint64) (_ search.Text, ok bool, err error) {
-	row, err := s.get(cfText, appendTextKey(s.key(), coll, number))
+	row, err := s.cached(cfText, appendTextKey(s.key(), coll, number))
 	if err != nil || row == nil {
 		return search.Text{}, false, err
 	}
@@ -132,7 +149,7 @@ func (s *searchView) SnippetNumbers(
 }
 
 func (s *searchView) Vector(coll uint32, owner snippet.Owner, number uint64) (snippet.Vector, error) {
-	return s.get(cfVectors, appendVectorKey(s.key(), coll, owner, number))
+	return s.cached(cfVectors, appendVectorKey(s.key(), coll, owner, number))
 }
 
 func (s *searchView) Vectors(

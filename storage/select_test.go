@@ -122,6 +122,37 @@ func TestFiltersThatKeepOnlyTheWorstHits(t *testing.T) {
 	})
 }
 
+// A search shows the newest version of a hit that an earlier search has left in the row cache.
+func TestCachedHitsFollowCommits(t *testing.T) {
+	db := openDB(t, t.TempDir(), small())
+	var c *snippet.Collection
+	commit(t, db, func(b *Batch) {
+		c = newCollection(t, b, "c")
+		putNote(t, b, c, snippet.Document{ID: "d"}, "note", testVector(4, 0))
+		must(t, b.PutCollection(c))
+	})
+	for version := range 3 {
+		q := snippet.Search{Text: "note", Vector: testVector(4, 0), WithEmbeddings: true}
+		must(t, q.Normalize())
+		r, _, err := db.search(t.Context(), "c", &q)
+		must(t, err)
+		if hit := r.Hits[0]; hit.Document.UpdatedMs != int64(version) || !slices.Equal(hit.Vector, testVector(4, version)) {
+			t.Errorf("version %d: the hit is %+v", version, hit)
+		}
+		commit(t, db, func(b *Batch) {
+			before, err := b.Document(c.ID, "d")
+			must(t, err)
+			d := *before
+			d.UpdatedMs++
+			m, err := b.SnippetMeta(c.ID, &d, 0)
+			must(t, err)
+			b.PutVector(c.ID, &d, m, "m", testVector(4, version+1))
+			must(t, b.PutSnippetMeta(c.ID, &d, 0, m, false))
+			must(t, b.PutDocument(c.ID, &d, before))
+		})
+	}
+}
+
 // The filter index follows commits, but not what a batch has rolled back, and an old view keeps its own state.
 func TestFiltersSeeTheStateOfTheirView(t *testing.T) {
 	withAndWithoutFilterIndex(t, func(t *testing.T, db *DB, ready func(*snippet.Collection)) {

@@ -26,16 +26,10 @@ func (db *DB) openWords() (*textindex.Indexes, error) {
 	return textindex.Open(wordsDB{db}, textindex.Options{
 		Log:             db.log.With("component", "storage"),
 		SegmentSnippets: db.opts.SegmentSnippets,
-		CacheBytes:      max(db.opts.vectorBytes()/postingsShare, minPostingsBytes),
+		CacheBytes:      db.opts.postingsBytes(),
 		ReindexesTitles: level >= TitlesLevel,
 	})
 }
-
-// The memory for cached postings: a fraction of Options.VectorBytes, and at least so much.
-const (
-	postingsShare    = 8
-	minPostingsBytes = 16 << 20
-)
 
 // Indexing returns the progress of rebuilding a collection's text index on this node, or nil if it
 // is complete.

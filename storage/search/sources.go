@@ -27,7 +27,7 @@ type Database interface {
 }
 
 // View is one state of the database, read by one goroutine at a time. Byte slices and vectors that it returns are valid
-// until the next call.
+// until the next call, and must not be changed.
 type View interface {
 	// Index returns the log index of the last commit in the view.
 	Index() uint64

@@ -82,20 +82,20 @@ func parseStatm(statm []byte, pageSize uint64) uint64 {
 
 // goMemoryLimit returns the soft limit for the Go heap; 0 for none. Near it, Go
 // collects garbage more often, so that garbage doesn't close the memory gate. The
-// heap gets what RocksDB leaves, and at least the cached vectors, which are never
+// heap gets what RocksDB leaves, and at least the search indexes, which are never
 // garbage, plus minGoShare.
-func goMemoryLimit(limit uint64, rocksDB, vectors int64) int64 {
+func goMemoryLimit(limit uint64, rocksDB, indexes int64) int64 {
 	if limit == 0 {
 		return 0
 	}
 	left := int64(memoryShare*float64(limit)) - rocksDB
-	return max(left, vectors+int64(limit/minGoShare))
+	return max(left, indexes+int64(limit/minGoShare))
 }
 
 // tuneGoMemory sets goMemoryLimit and allocates spareHeap, unless GOMEMLIMIT is set. undo
 // reverts both.
-func tuneGoMemory(limit uint64, rocksDB, vectors int64) (undo func()) {
-	soft := goMemoryLimit(limit, rocksDB, vectors)
+func tuneGoMemory(limit uint64, rocksDB, indexes int64) (undo func()) {
+	soft := goMemoryLimit(limit, rocksDB, indexes)
 	if soft == 0 || os.Getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}

@@ -266,7 +266,7 @@ func (s *server) openStorage() (err error) {
 	if err != nil {
 		return err
 	}
-	s.resetGoMemory = tuneGoMemory(s.config.memoryLimit(), rocksDBMemory, options.VectorBytes+options.FilterBytes())
+	s.resetGoMemory = tuneGoMemory(s.config.memoryLimit(), rocksDBMemory, options.SearchBytes())
 	s.store, err = storage.OpenStore(s.dir.State(), options, s.shared)
 	return err
 }

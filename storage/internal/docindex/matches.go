@@ -48,8 +48,12 @@ func (m *Matches) Decide(matches func(id string) (bool, error)) error {
 	return nil
 }
 
-// Snippets returns the snippet numbers of the documents: in a bitset if that is smaller, otherwise in a sorted slice,
-// which is not nil even if it is empty. The other result is nil.
+// maxSpacing is the mean distance between snippet numbers up to which they go into a bitset. Clearing and scanning 512
+// bits costs less than sorting one number.
+const maxSpacing = 512
+
+// Snippets returns the snippet numbers of the documents: in a bitset if they are dense enough, otherwise in a sorted
+// slice, which is not nil even if it is empty. The other result is nil.
 func (m *Matches) Snippets() (sorted []uint64, set *bitset.Set) {
 	s := m.s
 	count, low, high := uint64(0), uint64(math.MaxUint64), uint64(0)
@@ -58,7 +62,7 @@ func (m *Matches) Snippets() (sorted []uint64, set *bitset.Set) {
 			count, low, high = count+run.count(), min(low, run.first()), max(high, run.end())
 		}
 	}
-	if count > 0 && (high-low)/64 < count {
+	if count > 0 && (high-low)/maxSpacing < count {
 		set = bitset.New(low, high)
 	} else {
 		sorted = make([]uint64, 0, count)

@@ -45,6 +45,7 @@ var mayImport = map[string][]string{
 
 	"storage/internal/vectorcache": {"storage/snippet", "storage/internal/vector"},
 	"storage/internal/docindex":    {"storage/snippet", "storage/internal/bitset"},
+	"storage/internal/rowcache":    {},
 	"storage/search": {
 		"storage/snippet", "storage/text", "storage/rank", "storage/internal/textindex", "storage/internal/vector",
 		"storage/internal/vectorcache", "storage/internal/bitset",
@@ -52,7 +53,7 @@ var mayImport = map[string][]string{
 
 	"storage": {
 		"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/textindex", "storage/search",
-		"storage/internal/vectorcache", "storage/internal/docindex",
+		"storage/internal/vectorcache", "storage/internal/docindex", "storage/internal/rowcache",
 		"storage/requires-gcc-and-rocksdb-7.8",
 	},
 	"storage/requires-gcc-and-rocksdb-7.8": {},
