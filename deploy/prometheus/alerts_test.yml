@@ -2,7 +2,8 @@
 # Run in this directory: promtool test rules alerts_test.yml
 rule_files:
   - alerts.yml
-evaluation_interval: 15s
+# The run time is proportional to the number of evaluations, so keep this interval long.
+evaluation_interval: 1m
 tests:
   - name: three healthy nodes under load
     interval: 15s
@@ -332,7 +333,7 @@ tests:
       - {series: 'snipdb_cluster_stray_members{instance="a",job="snipdb",cluster="c"}', values: '0x4 1x400'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 2m
+        eval_time: 3m
         exp_samples:
           - {labels: '{alertname="SnipdbSecondCluster"}', value: 1}
   - name: a node has another state than the majority
