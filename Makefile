@@ -14,7 +14,7 @@ FUZZ_TIME   ?= 10s
 
 # The last released version: the newest tag, or this commit as long as there is no tag. A cluster must be able to
 # upgrade from it, and its golden files must not change.
-LAST_RELEASE = $(or $(shell git describe --tags --abbrev=0 2>/dev/null),8bf4aba)
+LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 2>/dev/null),8bf4aba)
 
 # In the gate all seeds are fixed, so that a failure is due to the change. This is the seed of the property tests; the
 # other tests have a constant default. `make chaos`, `soak`, `crash-matrix` and `power-cut` pick a random SEED.
@@ -65,20 +65,21 @@ lint-and-test: setup ## lint, test and test-full with one summary, as in CI
 
 # With GOFLAGS, whatever a linter or a test compiles uses the packages that are compiled already. With PROCTEST_BIN, all
 # steps share one build of each variant of the server.
-$(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race upgrade: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL)
+$(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL)
 $(TEST_STEPS) $(FULL_STEPS): export PROCTEST_BIN := $(CURDIR)/bin/test
 
 # GOTEST is `go test` without the test cache, and with a report of the skipped tests.
 GOTEST := go run ./cmd/internal/test/gotest -timeout 15m
 
-# Every test runs in exactly one step, because what one step selects by package or by name, the others exclude. A new
-# package belongs to test-unit, and a new test in $(E2E) to test-e2e, unless its name matches one of these patterns.
-HARNESSES    := ./cmd/internal/test
-E2E          := $(HARNESSES)/e2e
-NOT_UNIT     := /cluster$$|/cluster/shards$$|/test/(e2e|chaos|crashmatrix|mutants)$$
-SMOKE_TESTS  := ^TestWriteAndReadAtEveryNode$$|^TestLeaderKilledUnderLoadLosesNothing$$
-SHARD_TESTS  := Shard
-CLIENT_TESTS := ^TestConsole|^TestGenerated|^TestPython|^TestTypeScript|^TestS3$$
+# Apart from the race run, every test runs in exactly one step: what one step selects by package or by name, the others
+# exclude. A new package belongs to test-unit, and a new test in $(E2E) to test-e2e, unless a pattern here matches it.
+HARNESSES     := ./cmd/internal/test
+E2E           := $(HARNESSES)/e2e
+NOT_UNIT      := /cluster$$|/cluster/shards$$|/test/(e2e|chaos|crashmatrix|mutants)$$
+SMOKE_TESTS   := ^TestWriteAndReadAtEveryNode$$|^TestLeaderKilledUnderLoadLosesNothing$$
+SHARD_TESTS   := Shard
+CLIENT_TESTS  := ^TestConsole|^TestGenerated|^TestPython|^TestTypeScript|^TestS3$$
+UPGRADE_TESTS := ^TestUpgrade
 
 # test-unit is bound by the CPU. The steps after it start Raft clusters, whose election timers would fire if other tests
 # took the CPU away. So they run one package at a time, and only tests that mostly wait run in parallel.
@@ -92,7 +93,7 @@ test-smoke:
 	$(GOTEST) -run '$(SMOKE_TESTS)' $(E2E)
 
 test-e2e:
-	$(GOTEST) -parallel 4 -skip '$(SMOKE_TESTS)|$(SHARD_TESTS)|$(CLIENT_TESTS)' $(E2E)
+	$(GOTEST) -parallel 4 -skip '$(SMOKE_TESTS)|$(SHARD_TESTS)|$(CLIENT_TESTS)|$(UPGRADE_TESTS)' $(E2E)
 
 test-shards:
 	$(GOTEST) -parallel 3 -run '$(SHARD_TESTS)' -skip '$(CLIENT_TESTS)' $(E2E)
@@ -109,14 +110,15 @@ test-crash:
 test-mutants:
 	$(GOTEST) $(HARNESSES)/mutants
 
-# The short race run has the concurrency tests of storage, and the packages that are mostly about concurrency. The race
-# detector needs its own build of every dependency, so the whole server is left to `make race`.
+# The short race run has the concurrency tests of storage and the importer, and the packages that are mostly about
+# concurrency. The race detector needs its own build of every dependency, so the server is left to `make race`.
 test-race race: export GORACE := suppressions=$(CURDIR)/cluster/testdata/races.txt
 test-race:
-	$(GOTEST) -race -run '^TestConcurrent' $(filter ./storage%,$(call packages-with,^TestConcurrent))
+	$(GOTEST) -race -run '^TestConcurrent' $(filter ./storage/% ./httpapi/importer/,$(call packages-with,^TestConcurrent))
 	$(GOTEST) -race -p 1 ./cluster/admission ./cluster/internal/...
 
-test-upgrade: upgrade
+test-upgrade:
+	$(GOTEST) -parallel 2 -run '$(UPGRADE_TESTS)' -skip '$(SHARD_TESTS)' $(E2E)
 
 # $(call packages-with,PATTERN) lists the packages that have a test whose name matches. Each alternative of the pattern
 # begins with ^. Naming only these packages saves linking the test binaries of all others.
@@ -221,13 +223,13 @@ mutants: setup ## check that the tests find deliberate bugs; MUTANT=name, SEED; 
 	SNIPDB_MUTANTS=1 SNIPDB_MUTANTS_SEED=$(SEED) \
 		go test $(GOFLAGS_ALL) -count 1 -v -timeout 90m -run '^TestMutants$$/$(if $(MUTANT),^$(MUTANT)$$)' $(HARNESSES)/mutants
 
-FROM ?= $(LAST_RELEASE)
 upgrade: setup ## upgrade a cluster to these sources under load, from the last release or FROM=v0.1.0
-	@dir=$$(mktemp -d); trap 'rm -rf $$dir' EXIT; set -ex -o pipefail; \
-	git archive --prefix=old/ $(FROM) | tar -x -C $$dir; \
-	go -C $$dir/old build -ldflags '-X main.version=$(FROM)' -o $$dir/from ./cmd/snipdb; \
-	go build -ldflags '$(LDFLAGS)' -o $$dir/to ./cmd/snipdb; \
-	PROCTEST_SNIPDB=$$dir/from SNIPDB_UPGRADE_TO=$$dir/to $(GOTEST) -run '^TestUpgrade$$' $(E2E)
+	LAST_RELEASE=$(or $(FROM),$(LAST_RELEASE)) \
+		go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m -run '^TestUpgradeFromTheLastRelease$$' $(E2E)
+
+# Package proctest reads the name of the last release from here.
+last-release:
+	@echo $(LAST_RELEASE)
 
 # The golden files say what released versions read and write. No later release may change them.
 GOLDEN = cluster/shards/testdata fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata
@@ -260,5 +262,5 @@ clean: ## delete bin
 	rm -rf bin
 
 .PHONY: help setup build package run lint test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
-.PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade release embed-workflows
+.PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: bench bench-compare bench-shards clean

@@ -21,6 +21,7 @@ import (
 
 func TestExportImportAndDocumentedExamples(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, newModelServer(t).cluster("local", "--default-embedder", "local")) // as make run
 	leader := c.Leader()
 	follower := c.Followers()[0]
@@ -82,6 +83,7 @@ func TestGeneratedJulepSDK(t *testing.T) {
 // stops answering and one when it is back. A normal start logs no warnings.
 func TestStatusAndLogShowADeadNode(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{})
 	put(c.Nodes[0], "one", "x")
 	for _, n := range c.Nodes {
@@ -142,6 +144,7 @@ func warnings(n *proctest.Node) []string {
 // leader, not for the request's deadline.
 func TestFollowersForwardWrites(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{})
 	put(c.Nodes[0], "one", "x")
 	leader := c.Leader()

@@ -48,6 +48,7 @@ func restoreInProcess(t *testing.T, args ...string) (string, error) {
 }
 
 func TestBackupAndRestore(t *testing.T) {
+	t.Parallel()
 	base, stop := nodetest.StartIn(t, t.TempDir())
 	nodes := []*proctest.Node{{URL: base}}
 	store := filepath.Join(t.TempDir(), "store")
@@ -140,6 +141,7 @@ func TestBackupAndRestore(t *testing.T) {
 // A node makes backups and archives its log by itself. During a stream of writes its state hash and the
 // time are noted; restored to that time, and to that index, the state has that hash.
 func TestRestoreToAMoment(t *testing.T) {
+	t.Parallel()
 	store := "file://" + filepath.Join(t.TempDir(), "store")
 	config, _, err := nodetest.LoadConfig(t, "backup: {to: '"+store+"', every: 1h, log_every: 1s}\n", nil, "--node-id", "n1",
 		"--data-dir", t.TempDir(), "--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--profile", "small",
@@ -232,6 +234,7 @@ func TestRestoreToAMoment(t *testing.T) {
 // The configuration and the commands in BACKUP.md work as they are written there, apart from the folders and the
 // point in time.
 func TestBackupPage(t *testing.T) {
+	t.Parallel()
 	const page = "../../../../deploy/BACKUP.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
@@ -304,6 +307,7 @@ func TestBackupPage(t *testing.T) {
 
 // A store that could never be reached has no newest backup whose age would alert somebody.
 func TestUnreachableStoreIsCounted(t *testing.T) {
+	t.Parallel()
 	config, _, err := nodetest.LoadConfig(t, "backup: {to: 'file:///dev/null/store', log_every: 1s}\n", nil, "--node-id", "n1",
 		"--data-dir", t.TempDir(), "--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--profile", "small",
 		"--log-level", "error")

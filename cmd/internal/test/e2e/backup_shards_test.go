@@ -129,6 +129,7 @@ func restoreShards(t *testing.T, store string, args ...string) []*proctest.Node 
 // Both shards are backed up by one command, and restored into new nodes.
 func TestBackupOfTwoShards(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	nodes := startBothShards(t)
 	for i := range 60 {
 		nodes[i%2].Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i),
@@ -196,6 +197,7 @@ func waitRestorable(t *testing.T, store string, target time.Time) {
 // A backup from before the second shard joined doesn't mention shards. A restore must still find all of them.
 func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	store, config := scheduledBackups(t)
 	n := startNodeOf(t, "n1", "default", "", "--config", config)
 	n.WaitReady()
@@ -237,6 +239,7 @@ func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 // completely or not at all.
 func TestRestoreShardsToAPointInTime(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	store, config := scheduledBackups(t)
 	nodes := startBothShards(t, "--config", config)
 	nodes[0].Must(http.StatusCreated, http.MethodPut, "/v1/collections/e2e", map[string]any{}, nil)
@@ -324,6 +327,7 @@ func restart(t *testing.T, n *proctest.Node, nodes []*proctest.Node) {
 // the shard a new cluster id, which the other shard must accept.
 func TestRecoverAndRestoreOneShard(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	nodes := startBothShards(t)
 	put := func(from, to int) {
 		t.Helper()
@@ -368,6 +372,7 @@ func TestRecoverAndRestoreOneShard(t *testing.T) {
 // Shards that weren't restored to the same point in time refuse to work together, and each error says what to do.
 func TestWrongOrdersOfRestoringShards(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	lone := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
 	put(lone, "old", "from a cluster without shards")
 	store := filepath.Join(t.TempDir(), "store")

@@ -17,6 +17,7 @@ import (
 // node of the old cluster joins the new one and must refuse to serve.
 func TestRestoreALostCluster(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{})
 	store := filepath.Join(t.TempDir(), "store")
 	written := fill(t, c.Nodes, "kept", 100)

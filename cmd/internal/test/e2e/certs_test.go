@@ -17,6 +17,7 @@ import (
 // Certificates of another CA are refused at both ports.
 func TestClusterWithCertificates(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{TLS: true, Args: steady}) // no write may fail
 	follower := c.Followers()[0]
 	written := put(follower, "first", "certificates prove names")

@@ -87,6 +87,7 @@ func TestLeaderKilledUnderLoadLosesNothing(t *testing.T) {
 
 func TestAllKilledAtOnceLosesNothing(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{})
 	load := startLoad(t, c)
 	for range 2 {
@@ -110,6 +111,7 @@ func TestAllKilledAtOnceLosesNothing(t *testing.T) {
 // election timeout.
 func TestSIGTERMTransfersTheLeadership(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{Args: steady})
 	put(c.Nodes[0], "before", "before")
 	leader := c.Leader()
@@ -137,6 +139,7 @@ func TestSIGTERMTransfersTheLeadership(t *testing.T) {
 
 func TestSecondProcessOnTheSameDirectoryIsRefused(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{Nodes: 1})
 	out, err := runSnipdb(t, append(c.Nodes[0].Args(), "--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0")...)
 	if err == nil {
@@ -148,6 +151,7 @@ func TestSecondProcessOnTheSameDirectoryIsRefused(t *testing.T) {
 
 // With --log-format json, the errors of a process that can't start are JSON too.
 func TestFatalErrorsAreJSON(t *testing.T) {
+	t.Parallel()
 	for name, args := range map[string][]string{
 		"data directory": {"serve", "--log-format", "json", "--data-dir", "/dev/null/x"},
 		"settings":       {"serve", "--log-format", "json", "--profile", "huge", "--config", "/nowhere"},

@@ -79,6 +79,7 @@ func waitCaughtUp(t *testing.T, c *proctest.Cluster, n *proctest.Node, written [
 // accept writes, and it catches up when there is space again.
 func TestFollowerOnAFullDisk(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c, disk := onSmallDisk(t, 96<<20, lowMark, "n1")
 	checkNoRestarts := noRestarts(t, c)
 	small := c.Nodes[0]
@@ -115,6 +116,7 @@ func TestFollowerOnAFullDisk(t *testing.T) {
 // As a follower it accepts no more entries, and it catches up when there is space again.
 func TestLeaderOnAFullDiskTransfersTheLeadership(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c, disk := onSmallDisk(t, 128<<20, lowMark, "n1")
 	checkNoRestarts := noRestarts(t, c)
 	small := c.Nodes[0]
@@ -158,6 +160,7 @@ func TestLeaderOnAFullDiskTransfersTheLeadership(t *testing.T) {
 // deletions. Writes work again as soon as there is space.
 func TestAllDisksFull(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c, disk := onSmallDisk(t, 192<<20, lowMark, "n1", "n2", "n3")
 	checkNoRestarts := noRestarts(t, c)
 	written := fill(t, c.Nodes, "before", 50)
@@ -286,6 +289,7 @@ func TestDeletionsMakeRoomOnAFullDisk(t *testing.T) {
 // Another node becomes the leader. The node without space keeps running and catches up later.
 func TestLeaderWhoseDiskFillsAtOnce(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c, disk := onSmallDisk(t, 96<<20, 4096, "n1")
 	checkNoRestarts := noRestarts(t, c)
 	small := c.Nodes[0]
@@ -312,6 +316,7 @@ func TestLeaderWhoseDiskFillsAtOnce(t *testing.T) {
 // waiting for space. When there is space again, it starts and has all its data.
 func TestStopOnAFullDisk(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c, disk := onSmallDisk(t, 96<<20, 4096, "n1")
 	small := c.Nodes[0]
 	makeLeader(t, small)

@@ -1,5 +1,8 @@
 // Package e2e tests snipdb as a whole, through its API and commands. Most tests start the real programs (package
 // proctest); some run nodes in the test's own process (package nodetest).
+//
+// A test that mostly waits for timers calls t.Parallel. A test that saturates the CPU, measures time or needs fixed
+// ports doesn't, and so runs alone. For the same reason, a test builds its programs before it calls t.Parallel.
 package e2e
 
 import (
@@ -20,12 +23,14 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
 
-// skipIfShort skips the tests that start processes.
+// skipIfShort skips a test that starts processes under -short. Otherwise it builds the two programs.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("starts processes")
 	}
+	proctest.Binary(t, "snipdb")
+	proctest.Binary(t, "snipctl")
 }
 
 const docs = "/v1/collections/e2e/docs"
@@ -150,6 +155,7 @@ func TestWriteAndReadAtEveryNode(t *testing.T) {
 // Two clients replace the same revision of a document through different nodes. One of them must fail.
 func TestConcurrentConditionalWrites(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{Args: steady})
 	for round := range 100 {
 		id := fmt.Sprintf("contended-%d", round)

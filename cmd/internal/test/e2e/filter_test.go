@@ -77,8 +77,8 @@ func TestCountsGroupEqualValuesOnOneShardAndTwo(t *testing.T) {
 // A shard of the released server can't count, and doesn't know created_since.
 func TestFiltersAcrossShardsOfTwoReleases(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	released := proctest.Released(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
 		if n.ID == "n1" {
 			n.Binary = released

@@ -238,6 +238,7 @@ func (g *growClients) check(t *testing.T, nodes []*proctest.Node) {
 // moving slots to a new shard.
 func TestDeletesAndShardMovesAreAdmittedOnALowDisk(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	n := startNodeOf(t, "n1", "default", "")
 	n.WaitReady()
 	const each = 10

@@ -14,6 +14,7 @@ import (
 // All nodes get new addresses. Then a copy of one node is started by mistake. Then that node is removed.
 func TestMovedCopiedAndRemovedMembers(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{})
 	written := put(c.Nodes[0], "before", "x")
 	for _, n := range c.Nodes {
@@ -93,6 +94,7 @@ func refused(t *testing.T, n *proctest.Node, why string) {
 // would lose its quorum for good.
 func TestDisksAreReplacedOneByOne(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{})
 	written := fill(t, c.Nodes, "before", 20)
 	for _, n := range c.Nodes {

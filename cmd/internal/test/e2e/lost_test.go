@@ -37,6 +37,7 @@ func waitFounded(t *testing.T, n *proctest.Node) {
 // last write it would be a majority, and that write would be lost. So it must not vote.
 func TestVoterWithoutItsLogDoesNotVote(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{})
 	for _, n := range c.Nodes {
 		waitFounded(t, n)
@@ -79,6 +80,7 @@ func runRecover(t *testing.T, n *proctest.Node, flags ...string) (out string) {
 // I5: the file with the node's votes is missing, but the log has entries.
 func TestMissingVotesAreRefused(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	n := startSingle(t)
 	written := put(n, "first", "first")
 	n.Stop()
@@ -112,6 +114,7 @@ func onlySnapshot(t *testing.T) (*proctest.Node, document) {
 // start, which creates an empty log, must not hide that.
 func TestSnapshotWithoutLogIsRefused(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	n, first := onlySnapshot(t)
 	if err := os.MkdirAll(filepath.Join(n.Dir, "log"), 0o700); err != nil {
 		t.Fatal(err)
@@ -139,6 +142,7 @@ func TestSnapshotWithoutLogIsRefused(t *testing.T) {
 // --join again, it must refuse to mix the two.
 func TestNodeWithItsOwnClusterCannotJoin(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{})
 	n := c.Nodes[2]
 	n.Stop()

@@ -89,6 +89,7 @@ func newToken(n *proctest.Node, in wire.TokenInput) string {
 // Agents remember, search and forget through snipctl mcp, over standard input and HTTP. Each sees what its token allows.
 func TestAgentsHaveAMemory(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{Nodes: 1, TLS: true})
 	n := c.Nodes[0]
 	first := newToken(n, wire.TokenInput{Role: "write", Owner: &wire.Owner{Type: "agent", ID: "a1"}})

@@ -219,6 +219,7 @@ func dashboardExpressions(t *testing.T) map[string][]string {
 // Every metric, label and label value in alerts, dashboard and documentation exists on a real node, and
 // every metric is used by an alert or panel.
 func TestMonitoringUsesMetricsThatExist(t *testing.T) {
+	t.Parallel()
 	shown := scrape(t)
 	used := map[string]bool{}
 	for _, a := range readAlerts(t, prometheusDir) {
@@ -452,6 +453,7 @@ func TestMonitoringFilesParse(t *testing.T) {
 // TestAlertsWithPromtool runs Prometheus's own checks and the tests of the alerts, if promtool is installed.
 func TestAlertsWithPromtool(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Skip("promtool is not installed (Debian: prometheus)")

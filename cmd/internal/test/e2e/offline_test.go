@@ -34,6 +34,7 @@ func runInspect(t *testing.T, n *proctest.Node) offline.Report {
 
 func TestInspect(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	n := startSingle(t)
 	written := fill(t, []*proctest.Node{n}, "seen", 100)
 	waitTruncated(t, n, 1)
@@ -85,6 +86,7 @@ func TestInspect(t *testing.T) {
 // are a majority of the old cluster, but must not continue it.
 func TestRecoverAfterTheMajorityIsLost(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{})
 	written := fill(t, c.Nodes, "kept", 50)
 	last := written[0].index

@@ -116,6 +116,7 @@ func replayAll(t *testing.T, when string, writes []*keyedWrite, nodes []*proctes
 // state comes from a snapshot.
 func TestRepeatedWritesGetTheFirstAnswer(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{Args: smallLog})
 	writes := keyedWrites(t, c.Nodes[0])
 	replayAll(t, "at once", writes, c.Nodes)
@@ -158,6 +159,7 @@ func TestRepeatedWritesGetTheFirstAnswer(t *testing.T) {
 // same answer.
 func TestConcurrentDuplicatesAreAppliedOnce(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{})
 	const rounds, duplicates = 30, 12
 	for round := range rounds {

@@ -35,6 +35,7 @@ var commandLine = regexp.MustCompile("(?m)(?:^ *|`)(?:bin/)?(snipdb|snipctl) ([a
 
 // The commands in the documentation exist, with all their flags.
 func TestReadmeCommandsExist(t *testing.T) {
+	t.Parallel()
 	pages, err := filepath.Glob("../../../../deploy/*.md")
 	if err != nil || len(pages) == 0 {
 		t.Fatal(pages, err)

@@ -20,6 +20,7 @@ const firstRelease = "bb483d4"
 func TestAnOldProgramNoticesNoShards(t *testing.T) {
 	skipIfShort(t)
 	program := buildOldClient(t)
+	t.Parallel()
 	one := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
 	c := proctest.Start(t, proctest.Options{})
 

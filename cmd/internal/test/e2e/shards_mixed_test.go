@@ -17,8 +17,8 @@ import (
 // it returns from a single node, whichever of the two coordinates it, and still does after the upgrade has finished.
 func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	released := proctest.Released(t)
+	t.Parallel()
 	single := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
 	mixed := proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
 		if n.ID == "n1" {

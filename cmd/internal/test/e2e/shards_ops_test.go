@@ -49,6 +49,7 @@ func statusAt(t *testing.T, node string) (s wire.Status) {
 
 // A node's status describes its own shard in the fields that a cluster without shards has, and also lists all shards.
 func TestStatusOfShards(t *testing.T) {
+	t.Parallel()
 	both := startTwoShards(t)
 	for i, want := range []struct{ node, shard string }{{"n1", "default"}, {"n2", "b"}} {
 		s := statusAt(t, both[i])
@@ -84,6 +85,7 @@ func TestStatusOfShards(t *testing.T) {
 
 // A node that was started for the wrong shard exits, and says what to do.
 func TestWrongShard(t *testing.T) {
+	t.Parallel()
 	fails := func(want string, args ...string) {
 		t.Helper()
 		config, _, err := nodetest.LoadConfig(t, "", nil, append([]string{"--node-id", "n9", "--http-addr", "127.0.0.1:0",
@@ -122,6 +124,7 @@ func TestWrongShard(t *testing.T) {
 
 // A rate limit applies to the sum of the writes to all shards.
 func TestRateLimitOverShards(t *testing.T) {
+	t.Parallel()
 	both := startTwoShards(t)
 	const burst = 400
 	limits := wire.Limits{RateLimits: []wire.RateLimit{
@@ -169,6 +172,7 @@ func TestRateLimitOverShards(t *testing.T) {
 // All data of a drained shard moves to the other one.
 func TestDrainAShard(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	both := startTwoShards(t)
 	drain := func(shard string, want int) {
 		t.Helper()
@@ -205,6 +209,7 @@ func TestDrainAShard(t *testing.T) {
 
 // The responses and metrics of a cluster with a single shard don't mention shards.
 func TestNoShards(t *testing.T) {
+	t.Parallel()
 	node := startShard(t, io.Discard, "n1")
 	for path, unknown := range map[string]string{
 		"/v1/cluster/status": `"shard`, "/v1/cluster/identity": `"shard`, "/metrics": "snipdb_backup_scheduled{",
@@ -222,6 +227,7 @@ func TestNoShards(t *testing.T) {
 // A node that is started with bootstrap flags for a shard that exists must not bootstrap the shard again: it would
 // acknowledge writes that the cluster never sees. Nor may a node join with the id of a node in another shard.
 func TestNodesThatMayNotTakePart(t *testing.T) {
+	t.Parallel()
 	both := startTwoShards(t)
 	waits := func(why string, args ...string) string {
 		t.Helper()

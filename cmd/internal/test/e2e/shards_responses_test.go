@@ -31,6 +31,7 @@ type shardRequest struct {
 
 // The same requests get the same responses from two shards, at any node, as from a cluster without shards.
 func TestTwoShardsRespondLikeOne(t *testing.T) {
+	t.Parallel()
 	one := startShard(t, io.Discard, "n1")
 	log := &lockedBuffer{}
 	first := startShard(t, log, "n1")

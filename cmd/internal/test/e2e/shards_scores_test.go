@@ -14,6 +14,7 @@ import (
 
 // While documents move to a new shard, searches of one owner and of the whole collection return the same hits with the same scores.
 func TestScoresStayWhileDocumentsChangeShards(t *testing.T) {
+	t.Parallel()
 	log := &lockedBuffer{}
 	first := startShard(t, log, "n1", "--shard", "default")
 	const owners, each = 12, 25

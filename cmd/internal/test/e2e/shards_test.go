@@ -15,6 +15,7 @@ import (
 
 // A search of several shards sees a cross-shard transaction completely or not at all, even between its two phases.
 func TestSearchesSeeCrossShardTransactionsAtomically(t *testing.T) {
+	t.Parallel()
 	nodes := startTwoShards(t)
 	const ids = 8 // in both shards
 	write := func(node, text string) error {
@@ -148,6 +149,8 @@ func titleOfAll(t *testing.T, n *proctest.Node) string {
 // none, and exactly once when the client retries it.
 func TestKillsInCrossShardTransactions(t *testing.T) {
 	skipIfShort(t)
+	proctest.Binary(t, "snipdb", "failpoints")
+	t.Parallel()
 	points := []failpoint.Name{
 		failpoint.TxnCommitted, failpoint.PartPrepare,
 		failpoint.TxnPrepared, failpoint.TxnFinished, failpoint.PartCommit, failpoint.PartFinish,

@@ -107,6 +107,7 @@ func TestReadsDuringASnapshotRestore(t *testing.T) {
 
 func TestLearnerServesReadsAndNeverVotes(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{Args: smallLog})
 	written := fill(t, c.Nodes, "learned", 200)
 	voters := append([]*proctest.Node(nil), c.Nodes...)

@@ -102,6 +102,7 @@ func aged(t *testing.T, truncated bool) (n *proctest.Node, old string, written [
 // a snapshot and restoring it. The node restores the snapshot and starts.
 func TestStateBehindTheSnapshotIsRestored(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	n, old, written := aged(t, true)
 	copyDir(t, filepath.Join(old, "state"), filepath.Join(n.Dir, "state"))
 	n.Start()
@@ -112,6 +113,7 @@ func TestStateBehindTheSnapshotIsRestored(t *testing.T) {
 // I2: the state ends before the log begins, and no snapshot covers the gap.
 func TestGapBetweenStateAndLogIsRefused(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	n, old, _ := aged(t, true)
 	copyDir(t, filepath.Join(old, "state"), filepath.Join(n.Dir, "state"))
 	removeData(t, n, "snapshots")
@@ -121,6 +123,7 @@ func TestGapBetweenStateAndLogIsRefused(t *testing.T) {
 // I3: the state is ahead of the log and of every snapshot: the log was lost.
 func TestStateAheadOfTheLogIsRefused(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	n, old, _ := aged(t, false)
 	copyDir(t, filepath.Join(old, "log"), filepath.Join(n.Dir, "log"))
 	wantText(t, refusedStart(t, n), "I3")
@@ -129,6 +132,7 @@ func TestStateAheadOfTheLogIsRefused(t *testing.T) {
 // I4: the state and the log have the same index, but with different terms.
 func TestStateOfAnotherHistoryIsRefused(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	n := startSingle(t)
 	put(n, "first", "first")
 	n.Stop()
@@ -160,6 +164,7 @@ func TestStateOfAnotherHistoryIsRefused(t *testing.T) {
 // A data directory belongs to one node of one cluster.
 func TestDataOfAnotherNodeOrClusterIsRefused(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	n := startSingle(t)
 	other := startSingle(t)
 	put(n, "mine", "mine")

@@ -138,10 +138,11 @@ func wantDiverged(t *testing.T, n *proctest.Node) {
 // snipctl runs a command with these nodes as endpoints, and returns its exit code and output.
 func snipctl(t *testing.T, nodes []*proctest.Node, args ...string) (int, string) {
 	t.Helper()
+	binary := proctest.Binary(t, "snipctl") // may take a while to build
 	ctx, cancel := context.WithTimeout(context.Background(), proctest.Timeout)
 	defer cancel()
 	args = append([]string{"--endpoints", strings.Join(proctest.URLs(nodes), ",")}, args...)
-	command := exec.CommandContext(ctx, proctest.Binary(t, "snipctl"), args...)
+	command := exec.CommandContext(ctx, binary, args...)
 	out, err := command.CombinedOutput()
 	if command.ProcessState == nil {
 		t.Fatal(err)
@@ -153,6 +154,7 @@ func snipctl(t *testing.T, nodes []*proctest.Node, args ...string) (int, string)
 // The other nodes go on. With an empty data directory the node recovers.
 func TestDivergedNodeStopsServing(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{Args: checkOften})
 	var written []document
 	for i := range 20 {
@@ -220,6 +222,7 @@ func TestDivergedNodeStopsServing(t *testing.T) {
 // one check command must not be able to stop a whole cluster.
 func TestDeepCheckFindsADamagedRow(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	c := proctest.Start(t, proctest.Options{Args: checkOften})
 	put(c.Nodes[0], "d0", "text")
 	last := put(c.Nodes[0], "d1", "text").index

@@ -136,22 +136,32 @@ func versionOf(t *testing.T, binary string) (release string, level uint32) {
 	return v.Version, v.FormatLevel
 }
 
-// TestUpgrade replaces the nodes by the next release, one after the other and once back again, while clients write.
-// Snapshots are small, so that the releases also send them to each other.
-//
-// `make upgrade` runs it from the last real release to this one, instead of from this one to an invented one.
-func TestUpgrade(t *testing.T) {
+func TestUpgradeFromTheLastRelease(t *testing.T) {
 	skipIfShort(t)
-	next := os.Getenv("SNIPDB_UPGRADE_TO")
-	newRow := ""
-	if next == "" {
-		next = buildNext(t)
-		newRow = "new row from the next release"
-	}
-	_, before := versionOf(t, proctest.Binary(t, "snipdb"))
+	old, next := proctest.Released(t), proctest.Binary(t, "snipdb")
+	t.Parallel()
+	upgrade(t, old, next, "")
+}
+
+// The invented release changes the format level, which a real one may not.
+func TestUpgradeToAnInventedRelease(t *testing.T) {
+	skipIfShort(t)
+	old, next := proctest.Binary(t, "snipdb"), buildNext(t)
+	t.Parallel()
+	upgrade(t, old, next, "new row from the next release")
+}
+
+// upgrade replaces the old server by the next one, node by node and once back again, while clients write. Snapshots are
+// small, so that the releases also send them to each other. In the end, the log of each node must contain newRow.
+func upgrade(t *testing.T, old, next, newRow string) {
+	_, before := versionOf(t, old)
 	nextVersion, after := versionOf(t, next)
 	c := proctest.Start(t, proctest.Options{
 		Args: []string{"--snapshot-log-bytes", "64KiB", "--trailing-log-bytes", "16KiB", "--tick-interval", "1s"},
+		NodeArgs: func(n *proctest.Node) []string {
+			n.Binary = old
+			return nil
+		},
 	})
 	load := workload.New(t, c.Nodes, workload.Options{Rate: 300, Mix: workload.OnceHeavy})
 	load.Start()
@@ -165,7 +175,7 @@ func TestUpgrade(t *testing.T) {
 		load.WaitWrites(50)
 	}
 	replace(c.Nodes[0], next)
-	replace(c.Nodes[0], "") // back to the old release
+	replace(c.Nodes[0], old)
 	replace(c.Nodes[0], next)
 	replace(c.Nodes[1], next)
 	for _, n := range c.Nodes {
@@ -200,7 +210,7 @@ func TestUpgrade(t *testing.T) {
 
 	back, joining := c.Nodes[1], c.AddNode("n4")
 	back.Stop()
-	back.Binary = ""
+	back.Binary = old
 	for _, n := range []*proctest.Node{back, joining} {
 		n.Start()
 		proctest.Eventually(t, n.ID+" says which release to install", func() error {

@@ -108,7 +108,7 @@ func Binary(tb testing.TB, name string, tags ...string) string {
 	if race {
 		file += "-race"
 	}
-	path, err := build(file, name, tags, race)
+	path, err := build(file, name, tags, "", fmt.Sprintf("-race=%v", race))
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -123,9 +123,10 @@ func BuildFlags(tags ...string) []string {
 	return []string{"-trimpath", "-buildvcs=false", "-tags=" + strings.Join(tags, ",")}
 }
 
-// build runs `go build` even if the shared folder has the binary already. The go command then links it again only if
-// a source has changed, so a shared binary is never stale.
-func build(file, name string, tags []string, race bool) (string, error) {
+// build builds a command from the sources in a folder; "" means these sources. It runs `go build` even if the shared
+// folder has the binary already. The go command links it again only if a source has changed, so a shared binary is
+// never stale.
+func build(file, name string, tags []string, sources string, flags ...string) (string, error) {
 	dir := os.Getenv(binVariable)
 	if dir == "" && built.dir == "" {
 		var err error
@@ -134,8 +135,9 @@ func build(file, name string, tags []string, race bool) (string, error) {
 		}
 	}
 	path := filepath.Join(cmp.Or(dir, built.dir), file)
-	cmd := exec.Command("go", slices.Concat([]string{"build"}, BuildFlags(tags...),
-		[]string{fmt.Sprintf("-race=%v", race), "-o", path, "github.com/snipdb/snipdb/cmd/" + name})...)
+	cmd := exec.Command("go", slices.Concat([]string{"build"}, BuildFlags(tags...), flags,
+		[]string{"-o", path, "github.com/snipdb/snipdb/cmd/" + name})...)
+	cmd.Dir = sources
 	cmd.Env = append(os.Environ(), commands[name])
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("proctest: build %s: %w\n%s", name, err, out)

@@ -1,50 +1,51 @@
 package proctest
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
 
-// ReleasedCommit is the release whose nodes must work in one cluster with nodes built from these sources.
-const ReleasedCommit = "8bf4aba"
-
-// releasedVariable names a server that was built from ReleasedCommit, which saves Released from building one.
-const releasedVariable = "PROCTEST_RELEASED"
-
-// Released returns the path of the server of ReleasedCommit, for Node.Binary. Unless PROCTEST_RELEASED names one, it
-// builds the server from the repository's history. It skips the test if the history lacks the commit, as in a shallow
-// clone.
+// Released builds the server of the last release from the repository's history, and returns its path for Node.Binary.
+// The Makefile's LAST_RELEASE names that release. The test is skipped if the history lacks it, as in a shallow clone.
 func Released(tb testing.TB) string {
 	tb.Helper()
-	if path := os.Getenv(releasedVariable); path != "" {
-		return path
+	out, err := exec.Command("make", "-s", "--no-print-directory", "-C", repository(tb), "last-release").Output()
+	if err != nil {
+		tb.Fatalf("proctest: make last-release: %v", err)
 	}
-	dir := Checkout(tb, ReleasedCommit)
-	path := filepath.Join(dir, "snipdb")
-	build := exec.Command("go", slices.Concat([]string{"build"}, BuildFlags(),
-		[]string{"-ldflags=-X main.version=" + ReleasedCommit, "-o", path, "./cmd/snipdb"})...)
-	build.Dir, build.Env = dir, append(os.Environ(), commands["snipdb"])
-	if out, err := build.CombinedOutput(); err != nil {
-		tb.Fatalf("proctest: build the server of %s: %v\n%s", ReleasedCommit, err, out)
+	release := strings.TrimSpace(string(out))
+	built.mu.Lock()
+	defer built.mu.Unlock()
+	const key = "snipdb-released"
+	if built.paths[key] == "" {
+		path, err := build(key, "snipdb", nil, Checkout(tb, release), "-ldflags=-X main.version="+release)
+		if err != nil {
+			tb.Fatal(err)
+		}
+		built.paths[key] = path
 	}
-	return path
+	return built.paths[key]
+}
+
+// repository returns the top folder of the git repository. It skips the test if the sources aren't in one.
+func repository(tb testing.TB) string {
+	tb.Helper()
+	top, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
+	if err != nil {
+		tb.Skipf("the sources are not in a git repository, so earlier commits are not available: %v", err)
+	}
+	return strings.TrimSpace(string(top))
 }
 
 // Checkout extracts the sources of a commit into a temporary directory, which is removed with the test. It skips the
 // test if the repository's history lacks the commit.
 func Checkout(tb testing.TB, commit string) (dir string) {
 	tb.Helper()
-	top, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
-	if err != nil {
-		tb.Skipf("the sources are not in a git repository, so commit %s is not available: %v", commit, err)
-	}
 	dir = tb.TempDir()
 	archive := filepath.Join(dir, "source.tar")
-	git := exec.Command("git", "-C", strings.TrimSpace(string(top)), "archive", "-o", archive, commit)
+	git := exec.Command("git", "-C", repository(tb), "archive", "-o", archive, commit)
 	if out, err := git.CombinedOutput(); err != nil {
 		tb.Skipf("the repository lacks commit %s: %v %s", commit, err, out)
 	}
