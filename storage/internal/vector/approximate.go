@@ -27,20 +27,27 @@ type Effort struct {
 
 var (
 	// Thorough finds more than 99 % of the k nearest vectors.
-	Thorough = Effort{deviations: 2.5, share: 0.05}
+	Thorough = Effort{deviations: 2.5, share: 0.11}
 	// Quick is for a list of about 100 of which mainly the head counts, as in a hybrid search. It finds nearly all of
 	// the ten nearest vectors, and most of the others.
-	Quick = Effort{deviations: 1.25, share: 0.1}
+	Quick = Effort{deviations: 1.25, share: 0.14}
 )
 
 const (
-	// minEligible is the least number of entries that pass the filter and are scanned.
-	minEligible = 3000
+	// A search scans at least minScanned entries, of which minEligible pass the filter. Before that, the candidates are
+	// too few to tell whether it may end.
+	minScanned  = 14_000
+	minEligible = 2000
 	// gatherCost is the cost of comparing a row out of order, relative to comparing it in a scan of all rows.
-	gatherCost = 3
-	// selectiveShare: a filter that keeps at most one vector in so many is quicker to search exactly.
-	selectiveShare = 32
+	gatherCost = 4
 )
+
+// selective reports whether a filter keeps so few of some rows that gathering these is quicker than probing lists. The
+// entries that a search scans grow about with the square root of the rows, and with that of rows/selected.
+func selective(selected, rows int) bool {
+	root := math.Cbrt(float64(rows))
+	return float64(selected) <= 2.5*root*root
+}
 
 // Approximate returns the k nearest vectors that it finds in the index of the only scope, and any others whose exact
 // scores may be as high, in the order of their quantized scores. The result has fewer than k only if it finds no more.
@@ -58,7 +65,7 @@ func (s *Search) Approximate(ctx context.Context, k int, effort Effort) (matches
 	}
 	scope, selected := &s.Scopes[0], s.selected()
 	// The index lacks the rows that were deleted before they were indexed, which an older view may still see.
-	if selected <= scope.Rows/selectiveShare || scope.index < scope.Index.logIndex {
+	if selective(selected, scope.Rows) || scope.index < scope.Index.logIndex {
 		return nil, false, nil
 	}
 	p := probers.Get().(*prober)
@@ -95,9 +102,13 @@ type prober struct {
 	// base is <query,mean>, which the estimates lack, and square is the squared norm of the centred query.
 	base   float64
 	square float32
-	// order has the ids of the lists that aren't empty, the most promising first.
-	order []uint16
-	found []C.snip_candidate
+	// order has the ids of the lists that aren't empty, the most promising first. The first refined of them are
+	// ranked by the int8 rows of their centroids, and the others by the bit codes. sorting is scratch space.
+	order   []int32
+	refined int
+	sorting []int32
+	dots    []float32
+	found   []C.snip_candidate
 	// candidates are those that still reach the floor, in the order in which they were found.
 	candidates []candidate
 	promising  []*candidate
@@ -178,31 +189,52 @@ func (p *prober) release() {
 	probers.Put(p)
 }
 
-// rankLists sets p.scores and p.order. A counting sort is exact enough, and much quicker than comparing.
+// rankLists sets p.scores and p.order from the bit codes of the centroids.
 func (p *prober) rankLists() {
-	lists := p.scope.Index.lists
-	scores := p.scores[:len(lists)]
-	p.centroidDots(nil, scores)
+	p.estimateCentroids()
+	p.order, p.refined = p.order[:0], 0
+	for id := range p.scope.Index.lists {
+		if p.scope.Index.lists[id].entries > 0 {
+			p.order = append(p.order, int32(id))
+		}
+	}
+	p.sortLists(p.order)
+}
+
+// refineLists makes the scores and the order of the lists exact well beyond those that are probed next, [from, to).
+func (p *prober) refineLists(from, to int) {
+	const minRefined = 256
+	if p.refined >= min(5*to/2, len(p.order)) {
+		return
+	}
+	ids := p.order[p.refined:min(max(minRefined, 7*to/2), len(p.order))]
+	p.dots = resized(p.dots, len(ids))
+	p.centroidDots(ids, p.dots)
+	for i, id := range ids {
+		p.scores[id] = p.dots[i]
+	}
+	p.refined += len(ids)
+	p.sortLists(p.order[from:p.refined])
+}
+
+// sortLists sorts lists by falling score. A counting sort is exact enough, and much quicker than comparing.
+func (p *prober) sortLists(ids []int32) {
 	const buckets = 1024
 	// The scores are within ± the norm of the query.
-	scale := float32(buckets / 2 / (math.Sqrt(float64(p.square)) + 1e-20))
-	bucket := func(score float32) int { return min(max(int(buckets/2-score*scale), 0), buckets-1) }
+	scale, scores := float32(buckets/2/(math.Sqrt(float64(p.square))+1e-20)), p.scores
+	bucket := func(id int32) int { return min(max(int(buckets/2-scores[id]*scale), 0), buckets-1) }
 	var starts [buckets + 1]uint16
-	for id, score := range scores {
-		if lists[id].entries > 0 {
-			starts[bucket(score)+1]++
-		}
+	for _, id := range ids {
+		starts[bucket(id)+1]++
 	}
 	for i := range buckets {
 		starts[i+1] += starts[i]
 	}
-	p.order = resized(p.order, int(starts[buckets]))
-	for id, score := range scores {
-		if lists[id].entries > 0 {
-			start := &starts[bucket(score)]
-			p.order[*start] = uint16(id)
-			*start++
-		}
+	p.sorting = append(p.sorting[:0], ids...)
+	for _, id := range p.sorting {
+		start := &starts[bucket(id)]
+		ids[*start] = id
+		*start++
 	}
 }
 
@@ -220,8 +252,11 @@ func (p *prober) floor() float64 {
 func (p *prober) run(ctx context.Context, budget int) (ok bool, err error) {
 	// Between two rounds, the likely candidates are rescored, which raises the floor.
 	for probed := 0; probed < len(p.order); {
-		from := len(p.candidates)
-		for end := min(probed+2+probed/8, len(p.order)); probed < end; probed++ {
+		from, end := len(p.candidates), min(probed+2+probed/6, len(p.order))
+		if probed == 0 {
+			end = 1 // without a floor, every entry is a candidate
+		}
+		for p.refineLists(probed, end); probed < end; probed++ {
 			p.scanList(probed)
 		}
 		if err := p.rescoreLikely(ctx, from); err != nil {
@@ -313,7 +348,11 @@ func (p *prober) rescoreLikely(ctx context.Context, from int) error {
 	for _, c := range p.promising {
 		p.rescore(c)
 	}
-	return p.sc.finish(ctx)
+	err := p.sc.finish(ctx)
+	if p.sc.nearest.full() {
+		p.sc.minScore = p.floor()
+	}
+	return err
 }
 
 // selectBest moves the n candidates with the highest estimates to the front, by quickselect.
@@ -350,6 +389,9 @@ func selectBest(list []*candidate, n int) {
 // is measured in entries that pass the filter, because lists without any say nothing about the remaining ones. For the
 // same reason, deleted rows only count against ending the search.
 func (p *prober) converged() (done bool, waiting int) {
+	if p.scanned < min(minScanned, p.scope.Rows/4) || p.eligible < minEligible || math.IsInf(p.floor(), -1) {
+		return false, 0
+	}
 	floor := float32(p.floor() - p.base)
 	kept, all, late := p.candidates[:0], 0, 0
 	for _, c := range p.candidates {
@@ -371,8 +413,5 @@ func (p *prober) converged() (done bool, waiting int) {
 		}
 	}
 	p.candidates = kept
-	if p.eligible < minEligible || math.IsInf(p.floor(), -1) {
-		return false, 0
-	}
 	return float64(late) <= p.effort.share*float64(all), waiting
 }

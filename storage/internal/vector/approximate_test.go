@@ -188,7 +188,10 @@ func TestRecall(t *testing.T) {
 				t.Errorf("the index has %d bytes, and %d were expected", c.index.Bytes(), IndexBytes(c.n, c.set.dim))
 			}
 			for _, share := range []float64{0.001, 0.1, 0.5, 0.9, 1} {
-				for _, adverse := range []bool{false, share < 1}[:2-int(share)] {
+				for _, adverse := range []bool{false, true} {
+					if adverse && share == 1 {
+						continue
+					}
 					recall, indexed := c.recall(t, c.searches(t, share, adverse), 10, 10, Thorough)
 					if recall < 0.99 || share == 1 && indexed < data.indexed || share == 0.001 && indexed > 0 {
 						t.Errorf("a filter keeps %v, adverse: %v: the recall is %.3f, and %.2f of the searches use the index",
@@ -219,6 +222,7 @@ func TestApproximateKernelsAgree(t *testing.T) {
 		eachLevel(func() {
 			p := new(prober)
 			p.begin(c.search(q, 0, nil), 1, Effort{deviations: 1})
+			p.refineLists(0, len(p.order))
 			for at := range p.order {
 				p.scanList(at)
 			}

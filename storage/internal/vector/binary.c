@@ -315,14 +315,9 @@ int snip_fast_scan(int level, const uint8_t* list, int n, const uint8_t* next,
   return count;
 }
 
-// The shortlist has at least so many entries, if the list has.
-#define SHORTLIST 24
-
-MULTIVERSIONED int snip_shortlist(int level, const uint8_t* list, int n,
-                                  int dim, const uint8_t* tables,
-                                  const snip_probe* probe,
-                                  float* restrict estimates, int32_t* ids,
-                                  int max_ids) {
+void snip_estimate(int level, const uint8_t* list, int n, int dim,
+                   const uint8_t* tables, const snip_probe* probe,
+                   float* estimates) {
   const block_kernel kernel = kernel_of(level);
   const int padded = (n + SNIP_BLOCK - 1) / SNIP_BLOCK * SNIP_BLOCK;
   for (int i = 0; i < n; i += SNIP_BLOCK, list += block_bytes(dim)) {
@@ -332,6 +327,13 @@ MULTIVERSIONED int snip_shortlist(int level, const uint8_t* list, int n,
   for (int i = n; i < padded; i++) {
     estimates[i] = -INFINITY;
   }
+}
+
+// A shortlist has at least so many entries, if the list has.
+#define SHORTLIST 24
+
+MULTIVERSIONED int snip_shortlist(const float* restrict estimates, int n,
+                                  int32_t* restrict ids, int max_ids) {
   // The threshold is the SHORTLIST-th highest of the maxima of the SIMD lanes.
   // That avoids a heap, and its mispredicted branches.
   float maxima[SNIP_BLOCK], threshold = INFINITY;

@@ -80,10 +80,13 @@ int snip_fast_scan(int level, const uint8_t* list, int n, const uint8_t* next,
                    int dim, const uint8_t* tables, snip_probe* probe,
                    const uint64_t* filter, snip_candidate* found);
 
-// snip_shortlist writes the indexes of the entries with the highest estimates
-// to ids, typically 40 and at most max_ids, and returns their number. estimates
-// is scratch space for whole blocks.
-int snip_shortlist(int level, const uint8_t* list, int n, int dim,
+// snip_estimate writes the estimates of all n entries of a list, and -infinity
+// for the rest of the last block.
+void snip_estimate(int level, const uint8_t* list, int n, int dim,
                    const uint8_t* tables, const snip_probe* probe,
-                   float* estimates, int32_t* ids, int max_ids);
+                   float* estimates);
+
+// snip_shortlist writes the indexes of the highest of n such estimates to ids,
+// typically 40 and at most max_ids, and returns their number.
+int snip_shortlist(const float* estimates, int n, int32_t* ids, int max_ids);
 #endif

@@ -8,6 +8,8 @@ package vector
 // #cgo nocallback snip_prepare
 // #cgo noescape snip_encode
 // #cgo nocallback snip_encode
+// #cgo noescape snip_estimate
+// #cgo nocallback snip_estimate
 // #cgo noescape snip_shortlist
 // #cgo nocallback snip_shortlist
 // #cgo noescape snip_dots
@@ -75,7 +77,7 @@ const (
 	listVectors = 100
 	maxLists    = 12_288
 	// soarLambda weighs the part of a vector's second residual that is parallel to the first.
-	soarLambda = 1.0
+	soarLambda = 2.0
 	// retrainFactor is by how much a set may grow or shrink before its codebook is out of date.
 	retrainFactor = 3
 )
@@ -226,13 +228,23 @@ func (x *Index) extend(ctx context.Context, v *View, assigned []assignment) (*In
 
 // reserve makes room for more entries in each list.
 func (x *Index) reserve(growth []int) {
+	const hugePageBytes = 2 << 20
+	var lastPage uintptr
 	for id := range x.lists {
 		list := &x.lists[id]
-		if need := list.entries + growth[id]; listBytes(need, x.dim) > len(list.blocks) {
-			blocks := make([]uint8, listBytes(max(need, list.entries+list.entries/8), x.dim))
-			x.bytes += int64(len(blocks) - copy(blocks, list.blocks))
-			list.blocks = blocks
+		need := list.entries + growth[id]
+		if listBytes(need, x.dim) <= len(list.blocks) {
+			continue
 		}
+		blocks := slices.Grow([]uint8(nil), listBytes(max(need, list.entries+list.entries/8), x.dim))
+		blocks = blocks[:cap(blocks)] // the allocator has rounded the size up
+		// Lists are probed in random order, so with small pages most of them would miss the TLB.
+		if page := uintptr(unsafe.Pointer(&blocks[0])) / hugePageBytes; page != lastPage && need >= listVectors {
+			C.snip_huge_pages(unsafe.Pointer(&blocks[0]), C.size_t(len(blocks)))
+			lastPage = page
+		}
+		x.bytes += int64(len(blocks) - copy(blocks, list.blocks))
+		list.blocks = blocks
 	}
 }
 
@@ -393,10 +405,16 @@ func (w *workspace) prepare() {
 		(*C.int16_t)(&w.quantized[0]))
 }
 
-// centroidDots writes the dot products of w.quantized with some centroids, or with all if ids is nil.
+// estimateCentroids sets w.scores to the estimated dot products of the query with all centroids.
+func (w *workspace) estimateCentroids() {
+	C.snip_estimate(level, (*C.uint8_t)(&w.codes.blocks[0]), C.int(w.codes.entries), C.int(w.dim),
+		(*C.uint8_t)(&w.tables[0]), &w.probe, floats(w.scores))
+}
+
+// centroidDots writes the dot products of w.quantized with some centroids.
 func (w *workspace) centroidDots(ids []int32, dots []float32) {
-	C.snip_dots(level, (*C.int8_t)(&w.centroids[0]), floats(w.scales), (*C.int32_t)(unsafe.SliceData(ids)),
-		C.int(len(dots)), C.int(w.dim), (*C.int16_t)(&w.quantized[0]), w.scale, floats(dots))
+	C.snip_dots(level, (*C.int8_t)(&w.centroids[0]), floats(w.scales), (*C.int32_t)(&ids[0]),
+		C.int(len(ids)), C.int(w.dim), (*C.int16_t)(&w.quantized[0]), w.scale, floats(dots))
 }
 
 // setCentroids makes the centroids point in the directions of some sums of vectors.
@@ -422,10 +440,10 @@ func (w *workspace) setCentroids(sums []float32) {
 // nearest centroid in these.
 func (w *workspace) nearestCentroids() (nearest int) {
 	w.prepare()
-	n := C.snip_shortlist(level, (*C.uint8_t)(&w.codes.blocks[0]), C.int(w.codes.entries), C.int(w.dim),
-		(*C.uint8_t)(&w.tables[0]), &w.probe, floats(w.scores), (*C.int32_t)(&w.ids[0]), maxShortlist)
+	w.estimateCentroids()
+	n := C.snip_shortlist(floats(w.scores), C.int(w.codes.entries), (*C.int32_t)(&w.ids[0]), maxShortlist)
 	w.ids = w.ids[:max(n, 1)]
-	w.centroidDots(w.ids, w.dots[:len(w.ids)])
+	w.centroidDots(w.ids, w.dots[:])
 	for i := range w.ids {
 		if w.dots[i] > w.dots[nearest] {
 			nearest = i

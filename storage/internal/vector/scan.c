@@ -176,11 +176,8 @@ void snip_dots(int level, const int8_t* bytes, const float* scales,
                float query_scale, float* dots) {
   const dot_kernel dot = dot_of(level);
   for (int i = 0; i < n; i++) {
-    const int id = ids ? ids[i] : i;
-    const int8_t* row = bytes + (size_t)id * dim;
-    const int8_t* next = !ids        ? row + SCAN_AHEAD
-                         : i + 2 < n ? bytes + (size_t)ids[i + 2] * dim
-                                     : row;
-    dots[i] = dot(row, query, dim, next) * scales[id] * query_scale;
+    const int8_t* row = bytes + (size_t)ids[i] * dim;
+    const int8_t* next = i + 4 < n ? bytes + (size_t)ids[i + 4] * dim : row;
+    dots[i] = dot(row, query, dim, next) * scales[ids[i]] * query_scale;
   }
 }

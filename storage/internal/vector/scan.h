@@ -55,9 +55,8 @@ int snip_scan(int level, const int8_t* bytes, const snip_row* rows, int n,
 int snip_gather(int level, uintptr_t addresses, int n, int dim,
                 const int16_t* query, const snip_query* q, snip_match* found);
 
-// snip_dots writes the dot products of a query with n rows: those that ids
-// lists, or the first n if ids is NULL. Each is multiplied by its row's scale
-// and by query_scale.
+// snip_dots writes the dot products of a query with the n rows that ids lists.
+// Each is multiplied by its row's scale and by query_scale.
 void snip_dots(int level, const int8_t* bytes, const float* scales,
                const int32_t* ids, int n, int dim, const int16_t* query,
                float query_scale, float* dots);

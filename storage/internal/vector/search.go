@@ -180,9 +180,10 @@ const fewRows = 16
 
 // scanner compares rows with a query and keeps the best. It belongs to one goroutine.
 type scanner struct {
-	search   *Search
-	minBound float64
-	best     topMatches
+	search *Search
+	// The kernels drop the rows that are below minBound or minScore.
+	minBound, minScore float64
+	best               topMatches
 	// nearest, if its depth is not 0, gets the same matches as best.
 	nearest topMatches
 
@@ -206,7 +207,7 @@ var scanners = sync.Pool{New: func() any { return new(scanner) }}
 
 func newScanner(s *Search, depth int) *scanner {
 	sc := scanners.Get().(*scanner)
-	sc.search, sc.minBound = s, s.MinBound
+	sc.search, sc.minBound, sc.minScore = s, s.MinBound, math.Inf(-1)
 	sc.best = topMatches{depth: depth, byScore: s.ByScore, matches: sc.best.matches[:0]}
 	sc.nearest = topMatches{byScore: true, matches: sc.nearest.matches[:0]}
 	return sc
@@ -258,17 +259,31 @@ func (sc *scanner) scanInParallel(ctx context.Context) {
 
 // scanNumbers scans the rows of some snippets.
 func (sc *scanner) scanNumbers(ctx context.Context, numbers iter.Seq[uint64]) {
-	for i := range sc.search.Scopes {
-		scope, count := &sc.search.Scopes[i], 0
-		sc.enter(scope)
-		for number := range numbers {
-			if count++; count%ChunkRows == 0 && ctx.Err() != nil {
-				return
-			}
-			if row := scope.find(number); row != noRow {
+	var batch [batchRows]uint64
+	var rows [batchRows]Row
+	scan := func(numbers []uint64) {
+		sc.scope.findAll(numbers, rows[:])
+		for _, row := range rows[:len(numbers)] {
+			if row != noRow {
 				sc.add(row)
 			}
 		}
+	}
+	for i := range sc.search.Scopes {
+		sc.enter(&sc.search.Scopes[i])
+		n := 0
+		for number := range numbers {
+			batch[n] = number
+			if n++; n < len(batch) {
+				continue
+			}
+			if ctx.Err() != nil {
+				return
+			}
+			scan(batch[:])
+			n = 0
+		}
+		scan(batch[:n])
 	}
 }
 
@@ -388,9 +403,9 @@ func (sc *scanner) finish(ctx context.Context) error {
 // params returns the kernels' parameters, with the floor that a row has to reach by now.
 func (sc *scanner) params() C.snip_query {
 	if sc.best.byScore {
-		return sc.search.Query.params(sc.minBound, sc.best.floor())
+		return sc.search.Query.params(sc.minBound, max(sc.minScore, sc.best.floor()))
 	}
-	return sc.search.Query.params(max(sc.minBound, sc.best.floor()), math.Inf(-1))
+	return sc.search.Query.params(max(sc.minBound, sc.best.floor()), sc.minScore)
 }
 
 // offer keeps what a kernel has found, if the row is visible and among the best.

@@ -16,16 +16,22 @@ type lookupTable []atomic.Uint32
 // lookupBytesPerRow is the most memory that the table needs for a row: it is one to two thirds full.
 const lookupBytesPerRow = 3 * 4
 
+// lookupRun is how many consecutive numbers get consecutive slots, so that they share a cache line.
+const lookupRun = 16
+
+// home returns the first slot that a number may have.
+func (t lookupTable) home(number uint64) uint64 {
+	const golden = 0x9e3779b97f4a7c15 // the product's high bits depend on all bits
+	mask := uint64(len(t) - 1)
+	return (number/lookupRun*golden>>bits.LeadingZeros64(mask) + number%lookupRun) & mask
+}
+
 // find returns the slot that a number has or would get, and its row or noRow. chunks may be out of date.
 func (t lookupTable) find(s *Set, chunks []*Chunk, number uint64) (slot uint64, row Row) {
 	if len(t) == 0 {
 		return 0, noRow
 	}
-	// A run of consecutive numbers shares a cache line. The probe step leaves the run, and is odd to reach all slots.
-	const run, step, golden = 16, 17, 0x9e3779b97f4a7c15
-	mask := uint64(len(t) - 1)
-	for slot = number/run*golden>>bits.LeadingZeros64(mask) + number%run; ; slot += step {
-		slot &= mask
+	for slot = t.home(number); ; slot = (slot + lookupRun + 1) & uint64(len(t)-1) { // an odd step reaches all slots
 		if row = Row(t[slot].Load() - 1); row == noRow {
 			return slot, noRow
 		}
@@ -139,6 +145,28 @@ func (v *View) find(number uint64) Row {
 		return noRow
 	}
 	return row
+}
+
+// findAll sets rows[i] to find(numbers[i]), for up to batchRows numbers. In its first two loops no load waits for an
+// earlier iteration, so the CPU overlaps their cache misses.
+func (v *View) findAll(numbers []uint64, rows []Row) {
+	for i, number := range numbers {
+		if rows[i] = noRow; len(v.lookup) > 0 {
+			rows[i] = Row(v.lookup[v.lookup.home(number)].Load() - 1)
+		}
+	}
+	var found [batchRows]uint64
+	for i, row := range rows[:len(numbers)] {
+		if row < v.end {
+			c, at := v.at(row)
+			found[i] = c.numbers[at]
+		}
+	}
+	for i, number := range numbers {
+		if rows[i] != noRow && (found[i] != number || !v.sees(rows[i])) {
+			rows[i] = v.find(number)
+		}
+	}
 }
 
 // Span is the consecutive rows [From, To) of one chunk.
