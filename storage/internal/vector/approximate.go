@@ -262,11 +262,13 @@ func (p *prober) run(ctx context.Context, budget int) (ok bool, err error) {
 		if err := p.rescoreLikely(ctx, from); err != nil {
 			return false, err
 		}
-		done, waiting := p.converged()
-		if p.scanned*blockBytes(p.dim)/(C.SNIP_BLOCK*p.dim)+gatherCost*(p.rescored+waiting) > budget {
+		late, waiting := p.progress()
+		cost := p.scanned*blockBytes(p.dim)/(C.SNIP_BLOCK*p.dim) + gatherCost*(p.rescored+waiting)
+		// If new candidates come at an undiminished rate, the search would use up its budget in vain.
+		if cost > budget || cost > budget/3 && late >= 0.5 {
 			return false, nil
 		}
-		if done {
+		if late <= p.effort.share {
 			break
 		}
 	}
@@ -382,15 +384,15 @@ func selectBest(list []*candidate, n int) {
 	}
 }
 
-// converged drops the candidates that no longer reach the floor, and reports whether the search may end. waiting is
-// the number of vectors that are yet to be rescored, or 0 as long as the floor may still rise a lot.
+// progress drops the candidates that no longer reach the floor. It returns the share of the candidates that were found
+// in the later half of the search, and how many are yet to be rescored; NaN and 0 if it is too early to tell.
 //
 // Candidates are many more than hits, so their rate is a usable sign of how many hits the remaining lists hold. Progress
 // is measured in entries that pass the filter, because lists without any say nothing about the remaining ones. For the
 // same reason, deleted rows only count against ending the search.
-func (p *prober) converged() (done bool, waiting int) {
+func (p *prober) progress() (lateShare float64, waiting int) {
 	if p.scanned < min(minScanned, p.scope.Rows/4) || p.eligible < minEligible || math.IsInf(p.floor(), -1) {
-		return false, 0
+		return math.NaN(), 0
 	}
 	floor := float32(p.floor() - p.base)
 	kept, all, late := p.candidates[:0], 0, 0
@@ -413,5 +415,5 @@ func (p *prober) converged() (done bool, waiting int) {
 		}
 	}
 	p.candidates = kept
-	return float64(late) <= p.effort.share*float64(all), waiting
+	return float64(late) / float64(max(all, 1)), waiting
 }

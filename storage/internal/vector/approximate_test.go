@@ -82,19 +82,19 @@ func (c *corpus) search(q *Query, logIndex uint64, filter *bitset.Set) *Search {
 	return s
 }
 
-// filter returns a filter that keeps a share of the vectors, or nil for all. An adverse filter keeps none of the
-// query's nearest vectors (a tenth of all, or as many as it drops), apart from a few strays among the farther of these.
-func (c *corpus) filter(tb testing.TB, q *Query, share float64, adverse bool, r *rand.Rand) *bitset.Set {
+// filter returns a filter that keeps a share of the vectors, or nil for all. The filter goes against the query's
+// topic: it drops the share adverse of all vectors that is nearest to the query, except a few of the farther ones.
+func (c *corpus) filter(tb testing.TB, q *Query, share, adverse float64, r *rand.Rand) *bitset.Set {
 	if share == 1 {
 		return nil
 	}
 	dropped := map[uint64]bool{}
-	if adverse {
-		near := best(tb, c.search(q, 0, nil), c.n/10)
+	if adverse > 0 {
+		near := best(tb, c.search(q, 0, nil), int(adverse*float64(c.n)))
 		for i, m := range near {
 			dropped[m.Number] = i < len(near)/2 || r.IntN(100) > 0
 		}
-		share /= 0.9
+		share /= 1 - adverse
 	}
 	filter := bitset.New(0, uint64(c.n))
 	for number := range uint64(c.n) {
@@ -155,7 +155,7 @@ func (c *corpus) recall(tb testing.TB, searches []*Search, k, head int, effort E
 	return float64(found) / float64(all), float64(used) / float64(len(searches))
 }
 
-func (c *corpus) searches(tb testing.TB, share float64, adverse bool) (searches []*Search) {
+func (c *corpus) searches(tb testing.TB, share, adverse float64) (searches []*Search) {
 	r := rand.New(rand.NewPCG(1, 3))
 	for _, q := range c.queries {
 		searches = append(searches, c.search(q, 0, c.filter(tb, q, share, adverse, r)))
@@ -168,35 +168,35 @@ func TestRecall(t *testing.T) {
 	for _, data := range []struct {
 		name   string
 		vector func(uint64) snippet.Vector
-		// indexed is the least share of the unfiltered searches that must use the index.
-		indexed float64
+		// clustered: at least the share indexed of the searches with a filter must use the index.
+		clustered bool
 	}{
-		{"many topics", synthetic(192, 400, 0.8, nil), 1},
-		{"few topics, 64 dimensions", synthetic(64, 40, 0.8, nil), 1},
-		{"no topics", synthetic(128, 0, 1, nil), 0},
-		{"far from the origin", synthetic(100, 400, 0.8, func(i int, x float32) float32 { return x + float32(i*i%7-3) }), 1},
+		{"many topics", synthetic(192, 400, 0.8, nil), true},
+		{"few topics, 64 dimensions", synthetic(64, 40, 0.8, nil), true},
+		{"no topics", synthetic(128, 0, 1, nil), false},
+		{"far from the origin", synthetic(100, 400, 0.8, func(i int, x float32) float32 {
+			return x + float32(i*i%7-3)
+		}), true},
 		{"the first dimensions are larger", synthetic(128, 400, 0.8, func(i int, x float32) float32 {
 			return x / float32(math.Sqrt(float64(i+1)))
-		}), 1},
+		}), true},
 		{"only the last dimensions differ", synthetic(256, 400, 0.8, func(i int, x float32) float32 {
 			return x * float32(i/192)
-		}), 1},
+		}), true},
 	} {
 		t.Run(data.name, func(t *testing.T) {
 			c := newCorpus(data.vector, 30_000, 30).build(t)
 			if c.index.Bytes() > IndexBytes(c.n, c.set.dim) {
 				t.Errorf("the index has %d bytes, and %d were expected", c.index.Bytes(), IndexBytes(c.n, c.set.dim))
 			}
-			for _, share := range []float64{0.001, 0.1, 0.5, 0.9, 1} {
-				for _, adverse := range []bool{false, true} {
-					if adverse && share == 1 {
-						continue
-					}
-					recall, indexed := c.recall(t, c.searches(t, share, adverse), 10, 10, Thorough)
-					if recall < 0.99 || share == 1 && indexed < data.indexed || share == 0.001 && indexed > 0 {
-						t.Errorf("a filter keeps %v, adverse: %v: the recall is %.3f, and %.2f of the searches use the index",
-							share, adverse, recall, indexed)
-					}
+			for _, filter := range []struct{ share, adverse, indexed float64 }{
+				{1, 0, 1}, {0.9, 0, 1}, {0.5, 0, 0.9}, {0.1, 0, 0}, {0.001, 0, 0},
+				{0.9, 0.003, 0.3}, {0.5, 0.003, 0}, {0.9, 0.1, 0}, {0.1, 0.1, 0},
+			} {
+				recall, indexed := c.recall(t, c.searches(t, filter.share, filter.adverse), 10, 10, Thorough)
+				t.Logf("filter %+v: the recall is %.3f, and %.2f of the searches use the index", filter, recall, indexed)
+				if recall < 0.99 || data.clustered && indexed < filter.indexed || filter.share < 0.01 && indexed > 0 {
+					t.Errorf("filter %+v: the recall is too low, or the wrong searches use the index", filter)
 				}
 			}
 		})
@@ -243,7 +243,7 @@ func TestApproximateKernelsAgree(t *testing.T) {
 	}
 
 	c := newCorpus(synthetic(128, 200, 0.5, nil), 20_000, 1).build(t)
-	s := c.searches(t, 0.7, false)[0]
+	s := c.searches(t, 0.7, 0)[0]
 	want, indexed := approximate(t, s, 10, Thorough)
 	s.Only, s.Filter = slices.Collect(s.Filter.All()), nil
 	file := spill(t, c.set)
@@ -352,7 +352,7 @@ func BenchmarkApproximate(b *testing.B) {
 	c.build(b)
 	fmt.Printf("the index takes %v of CPU time and %d bytes per vector\n",
 		(cpuTime(b)-before)/time.Duration(n), c.index.Bytes()/int64(n))
-	run := func(name string, share float64, adverse bool, k int, effort Effort) {
+	run := func(name string, share, adverse float64, k int, effort Effort) {
 		b.Run(name, func(b *testing.B) {
 			searches := c.searches(b, share, adverse)
 			before := cpuTime(b)
@@ -371,11 +371,13 @@ func BenchmarkApproximate(b *testing.B) {
 			}
 		})
 	}
-	run("exact", 1, false, 10, Effort{})
-	run("unfiltered", 1, false, 10, Thorough)
-	run("hybrid", 1, false, 100, Quick)
+	run("exact", 1, 0, 10, Effort{})
+	run("unfiltered", 1, 0, 10, Thorough)
+	run("hybrid", 1, 0, 100, Quick)
 	for _, share := range []float64{0.001, 0.01, 0.05, 0.1, 0.5, 0.9} {
-		run(fmt.Sprint("filter=", share), share, false, 10, Thorough)
-		run(fmt.Sprint("adverse=", share), share, true, 10, Thorough)
+		run(fmt.Sprint("filter=", share), share, 0, 10, Thorough)
+		for _, adverse := range []float64{0.002, 0.1} {
+			run(fmt.Sprint("adverse=", adverse, ",filter=", share), share, adverse, 10, Thorough)
+		}
 	}
 }

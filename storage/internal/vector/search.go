@@ -63,6 +63,9 @@ type Search struct {
 	// Stored reads a stored vector. It is called for rows that are not resident, if that is cheaper than reading their
 	// chunk from the spill file, or if the file is damaged.
 	Stored func(owner uint32, number uint64) (snippet.Vector, error)
+
+	// broad: the filter keeps most rows. Then it is quicker to compare all rows, and test only the good ones.
+	broad bool
 }
 
 // parallelRows is the number of rows from which a scan uses all CPUs. Fewer take one CPU about a millisecond, and on a
@@ -101,6 +104,7 @@ func (s *Search) Best(ctx context.Context, depth int) ([]Match, error) {
 	for i := range s.Scopes {
 		rows += s.Scopes[i].Rows
 	}
+	s.broad = s.filtered() && 3*selected >= 2*rows
 	// A selective filter drives the scan: its snippets are looked up. Otherwise each row is tested against the filter.
 	switch lookups := selected * len(s.Scopes); {
 	case s.Filter != nil && lookups*lookupCost <= rows:
@@ -291,22 +295,24 @@ func (sc *scanner) scanNumbers(ctx context.Context, numbers iter.Seq[uint64]) {
 func (sc *scanner) scanSpan(scope *Scope, span Span) {
 	sc.enter(scope)
 	c, from := scope.at(span.From)
-	n := int(span.To - span.From)
-	if bytes := c.resident(); bytes != nil && n >= minRunRows && !sc.search.filtered() {
+	s, n := sc.search, int(span.To-span.From)
+	if bytes := c.resident(); bytes != nil && n >= minRunRows && (s.broad || !s.filtered()) {
 		params := sc.params()
 		found := C.snip_scan(level, (*C.int8_t)(&bytes[from*c.dim]), &c.params[from], C.int(n), C.int(c.dim),
-			(*C.int16_t)(&sc.search.Query.quantized[0]), &params, &sc.found[0])
+			(*C.int16_t)(&s.Query.quantized[0]), &params, &sc.found[0])
 		for _, m := range sc.found[:found] {
-			sc.offer(span.From+Row(m.at), m)
+			if !s.broad || s.passes(c.numbers[from+int(m.at)]) {
+				sc.offer(span.From+Row(m.at), m)
+			}
 		}
 		return
 	}
 	if len(sc.spilled) >= ChunkRows {
 		sc.flush()
 	}
-	filter := sc.search.Filter
+	filter := s.Filter
 	for i, number := range c.numbers[from : from+n] {
-		if filter != nil && filter.Has(number) || filter == nil && sc.search.passes(number) {
+		if filter != nil && filter.Has(number) || filter == nil && s.passes(number) { // Has is inlined
 			sc.add(span.From + Row(i))
 		}
 	}
