@@ -49,6 +49,9 @@ func selective(selected, rows int) bool {
 	return float64(selected) <= 2.5*root*root
 }
 
+// scanCost returns the cost of scanning entries, as a number of int8 rows.
+func scanCost(entries, dim int) int { return entries * blockBytes(dim) / (C.SNIP_BLOCK * dim) }
+
 // Approximate returns the k nearest vectors that it finds in the index of the only scope, and any others whose exact
 // scores may be as high, in the order of their quantized scores. The result has fewer than k only if it finds no more.
 //
@@ -68,16 +71,23 @@ func (s *Search) Approximate(ctx context.Context, k int, effort Effort) (matches
 	if selective(selected, scope.Rows) || scope.index < scope.Index.logIndex {
 		return nil, false, nil
 	}
+	// An exact search costs as much as comparing this many rows in order.
+	budget := min(scope.Rows, gatherCost*selected)
+	// The hits of a filtered search are farther from the query, so more of them are in distant lists.
+	rows := float64(scope.Rows)
+	calibrated := int(min(scope.Index.minShare*math.Sqrt(max(rows/float64(selected), 1)), 2) * rows)
+	if scanCost(calibrated, scope.Index.dim) > budget {
+		return nil, false, nil
+	}
 	p := probers.Get().(*prober)
 	defer p.release()
 	if !p.begin(s, k, effort) {
 		return nil, false, nil
 	}
+	p.minScanned = max(p.minScanned, calibrated)
 	for span := range scope.spans(scope.Index.end) {
 		p.sc.scanSpan(scope, span)
 	}
-	// An exact search would compare this many rows in order.
-	budget := min(scope.Rows, gatherCost*selected)
 	if ok, err = p.run(ctx, budget); !ok || err != nil {
 		return nil, false, err
 	}
@@ -117,6 +127,8 @@ type prober struct {
 	marked []Row
 	// eligible is about how many scanned entries pass the filter, scanned counts all, and rescored the rescored rows.
 	eligible, scanned, rescored int
+	// probed is the number of scanned lists, and minScanned the least number of entries to scan.
+	probed, minScanned int
 }
 
 // candidate is an entry whose vector may be among the nearest.
@@ -140,6 +152,7 @@ var probers = sync.Pool{New: func() any { return new(prober) }}
 // begin prepares the search. It returns false if the filter is too wide for the kernel.
 func (p *prober) begin(s *Search, k int, effort Effort) bool {
 	p.scope, p.effort = &s.Scopes[0], effort
+	p.minScanned = min(minScanned, p.scope.Rows/4)
 	p.sc = newScanner(s, 4*k+24)
 	p.sc.best.byScore, p.sc.nearest.depth = true, k
 	p.sc.enter(p.scope)
@@ -185,7 +198,7 @@ func (p *prober) release() {
 	p.sc.release()
 	p.sc, p.scope, p.codebook, p.filter = nil, nil, nil, nil
 	p.candidates, p.marked = p.candidates[:0], p.marked[:0]
-	p.eligible, p.scanned, p.rescored = 0, 0, 0
+	p.eligible, p.scanned, p.rescored, p.probed = 0, 0, 0, 0
 	probers.Put(p)
 }
 
@@ -251,19 +264,19 @@ func (p *prober) floor() float64 {
 // run probes lists until the search may end. It returns false if that would cost more than comparing budget rows.
 func (p *prober) run(ctx context.Context, budget int) (ok bool, err error) {
 	// Between two rounds, the likely candidates are rescored, which raises the floor.
-	for probed := 0; probed < len(p.order); {
-		from, end := len(p.candidates), min(probed+2+probed/6, len(p.order))
-		if probed == 0 {
+	for p.probed < len(p.order) {
+		from, end := len(p.candidates), min(p.probed+2+p.probed/6, len(p.order))
+		if p.probed == 0 {
 			end = 1 // without a floor, every entry is a candidate
 		}
-		for p.refineLists(probed, end); probed < end; probed++ {
-			p.scanList(probed)
+		for p.refineLists(p.probed, end); p.probed < end; p.probed++ {
+			p.scanList(p.probed)
 		}
 		if err := p.rescoreLikely(ctx, from); err != nil {
 			return false, err
 		}
 		late, waiting := p.progress()
-		cost := p.scanned*blockBytes(p.dim)/(C.SNIP_BLOCK*p.dim) + gatherCost*(p.rescored+waiting)
+		cost := scanCost(p.scanned, p.dim) + gatherCost*(p.rescored+waiting)
 		// If new candidates come at an undiminished rate, the search would use up its budget in vain.
 		if cost > budget || cost > budget/3 && late >= 0.5 {
 			return false, nil
@@ -391,7 +404,7 @@ func selectBest(list []*candidate, n int) {
 // is measured in entries that pass the filter, because lists without any say nothing about the remaining ones. For the
 // same reason, deleted rows only count against ending the search.
 func (p *prober) progress() (lateShare float64, waiting int) {
-	if p.scanned < min(minScanned, p.scope.Rows/4) || p.eligible < minEligible || math.IsInf(p.floor(), -1) {
+	if p.scanned < p.minScanned || p.eligible < minEligible || math.IsInf(p.floor(), -1) {
 		return math.NaN(), 0
 	}
 	floor := float32(p.floor() - p.base)

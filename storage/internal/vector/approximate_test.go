@@ -67,10 +67,14 @@ func newCorpus(vector func(uint64) snippet.Vector, n, queries int) *corpus {
 	return c
 }
 
+func (c *corpus) stored(_ uint32, number uint64) (snippet.Vector, error) {
+	return c.vector(number), nil
+}
+
 func (c *corpus) build(tb testing.TB) *corpus {
 	tb.Helper()
 	var err error
-	c.index, err = BuildIndex(tb.Context(), new(c.set.View(0)), c.n)
+	c.index, err = BuildIndex(tb.Context(), new(c.set.View(0)), c.n, c.stored)
 	must(tb, err)
 	return c
 }
@@ -78,7 +82,7 @@ func (c *corpus) build(tb testing.TB) *corpus {
 func (c *corpus) search(q *Query, logIndex uint64, filter *bitset.Set) *Search {
 	s := searchOf(q, c.set, logIndex)
 	s.Scopes[0].Index, s.Filter = c.index, filter
-	s.Stored = func(_ uint32, number uint64) (snippet.Vector, error) { return c.vector(number), nil }
+	s.Stored = c.stored
 	return s
 }
 
@@ -171,8 +175,9 @@ func TestRecall(t *testing.T) {
 		// clustered: at least the share indexed of the searches with a filter must use the index.
 		clustered bool
 	}{
-		{"many topics", synthetic(192, 400, 0.8, nil), true},
+		{"many topics", synthetic(192, 200, 0.8, nil), true},
 		{"few topics, 64 dimensions", synthetic(64, 40, 0.8, nil), true},
+		{"more topics than lists", synthetic(256, 3000, 0.8, nil), false},
 		{"no topics", synthetic(128, 0, 1, nil), false},
 		{"far from the origin", synthetic(100, 400, 0.8, func(i int, x float32) float32 {
 			return x + float32(i*i%7-3)
@@ -253,7 +258,7 @@ func TestApproximateKernelsAgree(t *testing.T) {
 		}
 	})
 	must(t, file.Truncate(100_000))
-	if _, err := BuildIndex(t.Context(), &s.Scopes[0].View, c.n); !errors.Is(err, ErrDamaged) {
+	if _, err := BuildIndex(t.Context(), &s.Scopes[0].View, c.n, c.stored); !errors.Is(err, ErrDamaged) {
 		t.Errorf("building an index from a damaged file returns %v", err)
 	}
 }
@@ -350,8 +355,8 @@ func BenchmarkApproximate(b *testing.B) {
 	c := newCorpus(vector, n, queries)
 	before := cpuTime(b)
 	c.build(b)
-	fmt.Printf("the index takes %v of CPU time and %d bytes per vector\n",
-		(cpuTime(b)-before)/time.Duration(n), c.index.Bytes()/int64(n))
+	fmt.Printf("per vector, the index takes %v of CPU time and %d bytes, and a search scans at least %.2f entries\n",
+		(cpuTime(b)-before)/time.Duration(n), c.index.Bytes()/int64(n), c.index.minShare)
 	run := func(name string, share, adverse float64, k int, effort Effort) {
 		b.Run(name, func(b *testing.B) {
 			searches := c.searches(b, share, adverse)

@@ -13,6 +13,7 @@
 //	search.go       the exact search, with or without a filter
 //	index.go        training and building the inverted lists
 //	approximate.go  the search of the inverted lists
+//	calibrate.go    measuring how many lists a search must probe at least
 //	scalar.c        kernels: scalar quantization, exact scores
 //	scan.c          kernels: int8 dot products
 //	binary.c        kernels: rotation, binary quantization, fast scan

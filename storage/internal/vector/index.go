@@ -59,6 +59,8 @@ type codebook struct {
 	codes invertedList
 	// trainedOn is the number of vectors that the set had.
 	trainedOn int
+	// minShare is the least number of entries that a search scans, as a share of the number of vectors (calibrate.go).
+	minShare float64
 }
 
 // invertedList is an array of snip_block. An Index that extends another one appends to the same memory, behind the
@@ -120,18 +122,22 @@ func (x *Index) Outdated(vectors int) bool {
 // Behind returns about how many rows of a view are not indexed.
 func (x *Index) Behind(v *View) int { return max(int(v.end)-int(x.end), 0) }
 
-// BuildIndex trains and builds the index of a view that has so many vectors. The result depends only on the view's
-// rows. The error is ErrDamaged or ctx's.
-func BuildIndex(ctx context.Context, v *View, vectors int) (*Index, error) {
+// BuildIndex trains, builds and calibrates the index of a view that has so many vectors. stored may read a later state
+// than the view. The error is ErrDamaged, stored's or ctx's.
+func BuildIndex(ctx context.Context, v *View, vectors int, stored StoredVectors) (*Index, error) {
 	book, err := train(ctx, v, vectors)
 	if err != nil {
 		return nil, err
 	}
 	x, err := book.emptyIndex().extend(ctx, v, make([]assignment, v.end))
-	if err == nil {
-		x.added = 0
+	if err != nil {
+		return nil, err
 	}
-	return x, err
+	x.added = 0
+	if book.minShare, err = x.calibrate(ctx, v, vectors, stored); err != nil {
+		return nil, err
+	}
+	return x, nil
 }
 
 func (b *codebook) emptyIndex() *Index {
@@ -139,7 +145,7 @@ func (b *codebook) emptyIndex() *Index {
 }
 
 // Extend returns an index that also has the new rows of a later view of the same set. An index may be extended only
-// once. The errors are those of BuildIndex.
+// once. The error is ErrDamaged or ctx's.
 func (x *Index) Extend(ctx context.Context, v *View) (*Index, error) {
 	return x.extend(ctx, v, make([]assignment, x.Behind(v)))
 }

@@ -48,6 +48,9 @@ type Match struct {
 	Bound float64
 }
 
+// StoredVectors reads the stored vector of a snippet, or returns nil. The vector is valid until the next call.
+type StoredVectors func(owner uint32, number uint64) (snippet.Vector, error)
+
 // Search is a query in some scopes. It belongs to one goroutine.
 type Search struct {
 	Query  *Query
@@ -60,9 +63,9 @@ type Search struct {
 	MinBound float64
 	// ByScore ranks matches by Score instead of Bound.
 	ByScore bool
-	// Stored reads a stored vector. It is called for rows that are not resident, if that is cheaper than reading their
+	// Stored is called for rows that are not resident, if that is cheaper than reading their
 	// chunk from the spill file, or if the file is damaged.
-	Stored func(owner uint32, number uint64) (snippet.Vector, error)
+	Stored StoredVectors
 
 	// broad: the filter keeps most rows. Then it is quicker to compare all rows, and test only the good ones.
 	broad bool
@@ -395,8 +398,8 @@ func (sc *scanner) finish(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if v == nil {
-			continue // the database is damaged, which its verification reports
+		if v.Dimension() != len(sc.search.Query.values) {
+			continue // it is missing from a damaged database, or has changed during a calibration
 		}
 		if row.Score, row.Bound = sc.search.Query.Quantized(v); row.Bound >= sc.minBound {
 			sc.keep(row)

@@ -2,6 +2,7 @@ package vectorcache
 
 import (
 	"context"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -28,6 +29,8 @@ type indexState struct {
 	index       *vector.Index
 	// stopIndexing ends the running build or extension; nil: there is none.
 	stopIndexing context.CancelFunc
+	// retryIndexAt is when a build may begin again, after one has failed.
+	retryIndexAt time.Time
 }
 
 func (s *indexState) indexBytes() int64 {
@@ -51,7 +54,7 @@ func (s *cachedSet) newest() *vector.View { return new(s.View(max(s.loadedAt, s.
 // mayIndex reports whether work on the index of a set may begin.
 func (c *Cache) mayIndex(set *cachedSet) bool {
 	return set.indexWanted && set.stopIndexing == nil && c.sets[set.setKey] == set && c.ctx.Err() == nil &&
-		!set.file.damaged()
+		!set.file.damaged() && !c.now().Before(set.retryIndexAt)
 }
 
 // maintainIndex starts what the index of a set needs, if anything. Other vectors give way to a new index only if a
@@ -68,18 +71,40 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 		set.index = nil
 		c.account(set)
 	case outdated && (c.used+need <= c.loadLimit() || searched && c.makeRoomForIndex(set, need)):
+		coll, owners := set.coll, set.owners
 		c.startIndexing(set, need, func(ctx context.Context) (*vector.Index, error) {
-			select {
-			case c.training <- struct{}{}: // training takes one CPU, however many collections need it
-				defer func() { <-c.training }()
-				return vector.BuildIndex(ctx, view, vectors)
-			case <-ctx.Done():
-				return nil, ctx.Err()
-			}
+			return c.buildIndex(ctx, coll, owners, view, vectors)
 		})
 	case index != nil && index.Behind(view) >= max(minUnindexed, vectors/unindexedShare):
 		c.startIndexing(set, 0, func(ctx context.Context) (*vector.Index, error) { return index.Extend(ctx, view) })
 	}
+}
+
+// buildIndex trains a new index. That takes one CPU at a time, however many collections need it.
+func (c *Cache) buildIndex(
+	ctx context.Context, coll uint32, owners []snippet.Owner, rows *vector.View, vectors int,
+) (*vector.Index, error) {
+	select {
+	case c.training <- struct{}{}:
+		defer func() { <-c.training }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	// The view is opened late, because only the last step needs it, and it keeps deleted data on disk.
+	var view View
+	defer func() {
+		if view != nil {
+			view.Close()
+		}
+	}()
+	return vector.BuildIndex(ctx, rows, vectors, func(owner uint32, number uint64) (_ snippet.Vector, err error) {
+		if view == nil {
+			if view, err = c.db.View(); err != nil {
+				return nil, err
+			}
+		}
+		return view.Vector(coll, Key{owners[owner], number})
+	})
 }
 
 // makeRoomForIndex frees memory for building the index of a set that is being searched. It takes that of idle sets, and
@@ -131,10 +156,13 @@ func (c *Cache) startIndexing(set *cachedSet, reserved int64, build func(context
 		if c.sets[set.setKey] != set {
 			return
 		}
-		// After an error, the index is nil: the cache was closed, or the next search reloads a set whose file is damaged.
-		set.index = index
+		if err != nil && ctx.Err() == nil {
+			c.opts.Log.Warn("can't build the approximate index, so searches are exact for now", "err", err)
+			set.retryIndexAt = c.now().Add(minResidency)
+		}
+		set.index = index // nil after an error
 		c.account(set)
-		if c.shrink(); err == nil && set.index != nil {
+		if c.shrink(); set.index != nil {
 			c.maintainIndex(set, false)
 		}
 	})
