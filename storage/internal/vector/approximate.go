@@ -400,9 +400,9 @@ func selectBest(list []*candidate, n int) {
 // progress drops the candidates that no longer reach the floor. It returns the share of the candidates that were found
 // in the later half of the search, and how many are yet to be rescored; NaN and 0 if it is too early to tell.
 //
-// Candidates are many more than hits, so their rate is a usable sign of how many hits the remaining lists hold. Progress
-// is measured in entries that pass the filter, because lists without any say nothing about the remaining ones. For the
-// same reason, deleted rows only count against ending the search.
+// Candidates are many more than hits, so their rate is a usable sign of how many hits the remaining lists hold.
+// Progress is measured in entries that pass the filter, because lists without any say nothing about the remaining ones.
+// For the same reason, deleted rows only count against ending the search.
 func (p *prober) progress() (lateShare float64, waiting int) {
 	if p.scanned < p.minScanned || p.eligible < minEligible || math.IsInf(p.floor(), -1) {
 		return math.NaN(), 0

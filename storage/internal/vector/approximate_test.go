@@ -167,7 +167,7 @@ func (c *corpus) searches(tb testing.TB, share, adverse float64) (searches []*Se
 	return searches
 }
 
-// Approximate searches find 99 % of the ten nearest vectors, whatever the data looks like and whatever the filter keeps.
+// Approximate searches find 99 % of the ten nearest vectors, whatever the data and the filter are.
 func TestRecall(t *testing.T) {
 	for _, data := range []struct {
 		name   string
