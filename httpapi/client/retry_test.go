@@ -226,7 +226,7 @@ func TestRetriedCodes(t *testing.T) {
 		wire.CodeBodyTooLarge, wire.CodeDocumentTooLarge, wire.CodeUnsupportedType, wire.CodeNotFound, wire.CodeRouteNotFound,
 		wire.CodeMethodNotAllowed, wire.CodeAlreadyExists, wire.CodeRevisionMismatch, wire.CodeOwnerConflict, wire.CodeCollectionConflict,
 		wire.CodeLimitExceeded, wire.CodeSnippetGap, wire.CodeEmbeddingIndex, wire.CodeKeyReused, wire.CodeWrongCluster, wire.CodeMembership,
-		wire.CodeCrossSite, wire.CodeUnauthorized, wire.CodeForbidden, wire.CodeNoEmbedder,
+		wire.CodeCrossSite, wire.CodeUnauthorized, wire.CodeForbidden, wire.CodeNoEmbedder, wire.CodeQueryTooLong,
 	}
 	isFinal := map[wire.Code]bool{}
 	for _, code := range final {

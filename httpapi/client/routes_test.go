@@ -214,6 +214,9 @@ func TestEveryRouteHasAMethod(t *testing.T) {
 		t.Fatal(err)
 	}
 	called := []string{"POST /v1/collections/c/import", "GET /v1/collections/c/export"} // these have their own tests
+	for _, segment := range bodyForms {
+		called = append(called, "POST /v1/collections/c/"+segment)
+	}
 	for _, tc := range routeCalls(t.Context(), nil, "") {
 		parts := strings.SplitN(tc.want, " ", 3)
 		target, _, _ := strings.Cut(parts[1], "?")
