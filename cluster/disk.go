@@ -18,7 +18,7 @@ const (
 	// election first.
 	lowDiskFactor = 3
 	// A leader with a low disk hands over at once. If it is elected again, it waits for
-	// firstTransferWait election timeouts before the next hand-over, then twice as long, up to
+	// firstTransferWait election timeouts before the next transfer, then twice as long, up to
 	// longestTransferWait. When the disk has had space for that long, the wait starts from 0.
 	firstTransferWait   = 10
 	longestTransferWait = 5 * time.Minute
@@ -43,7 +43,7 @@ type diskRole struct {
 	gate       *admission.Gate
 
 	// Only run uses the fields below.
-	notBefore time.Time     // the earliest time of the next hand-over
+	notBefore time.Time     // the earliest time of the next transfer
 	wait      time.Duration // until the one after that
 	logged    bool          // whether the log says that no other node can lead
 }

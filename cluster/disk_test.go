@@ -143,7 +143,7 @@ func TestALeaderWithALowDiskHandsOver(t *testing.T) {
 }
 
 // A node with a low disk may be elected again and again.
-func TestHandOversBecomeRarer(t *testing.T) {
+func TestLeadershipTransfersBecomeRarer(t *testing.T) {
 	c, d := onDisks(t)
 	n := c.leader()
 	d.set(lowish, n.id)
@@ -164,7 +164,7 @@ func TestHandOversBecomeRarer(t *testing.T) {
 	later := now.Add(2 * time.Minute)
 	h.look(t.Context(), true, later)
 	if h.notBefore != later.Add(time.Minute) || h.wait != 2*time.Minute {
-		t.Errorf("the next hand-over is in %v, the one after that %v later", h.notBefore.Sub(later), h.wait)
+		t.Errorf("the next leadership transfer is in %v, the one after that %v later", h.notBefore.Sub(later), h.wait)
 	}
 	h.look(t.Context(), false, later.Add(30*time.Second))
 	if h.wait != 2*time.Minute {

@@ -14,8 +14,8 @@
 #include <memory>
 
 // These repeat the definitions in RocksDB's db/c.cc, which are hidden from
-// users of the C API. The major version is checked in native_shared.cc, and at
-// start against the linked library.
+// users of the C API. The package requires-gcc-and-rocksdb-7.8 checks the major
+// version at compile time.
 struct rocksdb_options_t {
   ROCKSDB_NAMESPACE::Options rep;
 };

@@ -2,7 +2,7 @@ package main
 
 // Go's scheduler wakes up every few microseconds while threads are in RocksDB. With a
 // timer slack of 1 ms the kernel joins these wake-ups, and a write costs 7 to 20 % less
-// processor time. Threads inherit the slack, so it is set before Go starts any.
+// CPU time. Threads inherit the slack, so it is set before Go starts any.
 
 /*
 #include <sys/prctl.h>

@@ -46,7 +46,7 @@ type Writing struct {
 	// Seconds end when the last write is durable, and searches find it.
 	Seconds   float64 `json:"seconds"`
 	PerSecond float64 `json:"snippets_per_second"`
-	// CPU is the processor time of all nodes and this process per snippet, in microseconds.
+	// CPU is the CPU time of all nodes and this process per snippet, in microseconds.
 	CPU float64 `json:"cpu_us_per_snippet"`
 }
 
@@ -60,7 +60,7 @@ type SearchSummary struct {
 	// said of all answers that they miss nothing.
 	Recall *float64 `json:"recall,omitempty"`
 	Exact  bool     `json:"exact"`
-	// CPU is the processor time of all nodes and this process per search, in microseconds. Unlike the latency,
+	// CPU is the CPU time of all nodes and this process per search, in microseconds. Unlike the latency,
 	// it hardly depends on what else the machine does.
 	CPU float64 `json:"cpu_us_per_search"`
 	Summary
