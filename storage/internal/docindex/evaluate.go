@@ -107,6 +107,8 @@ type predicate struct {
 	field    uint32
 	// terms are, in ascending order, those that OpLookup accepts or those that OpScan must be asked about.
 	terms []uint32
+	// keys are field.keys if the Range of an OpScan applies to them, and otherwise nil.
+	keys []float32
 	// cost is the number of terms that an evaluation scans.
 	cost int
 }
@@ -115,12 +117,15 @@ func (s *Snapshot) compile(c *snippet.Condition) *predicate {
 	p := &predicate{Condition: c}
 	switch c.Op {
 	case snippet.OpScan:
-		p.field, p.terms, _ = s.field(c.Field)
-		p.cost = len(p.terms)
+		f, _ := s.field(c.Field)
+		p.field, p.terms, p.cost = f.id, f.terms, len(f.terms)
+		if f.scale != snippet.NoScale && f.scale == c.Range.Scale {
+			p.keys = f.keys
+		}
 	case snippet.OpLookup:
-		if field, _, ok := s.field(c.Field); ok {
+		if f, ok := s.field(c.Field); ok {
 			for _, value := range c.Terms {
-				if t, ok := s.find(field, value); ok {
+				if t, ok := s.find(f.id, value); ok {
 					p.terms = append(p.terms, t)
 				}
 			}
@@ -220,7 +225,7 @@ func (s *Snapshot) evaluate(ctx context.Context, p *predicate, within rowSet) ou
 		return outcome{possible: slices.Clone(within), sure: s.newSet()}
 	}
 	var yes, maybe []uint32
-	for i, t := range p.terms {
+	for i, t := range p.inRange() {
 		if i%checkEvery == 0 && ctx.Err() != nil {
 			break
 		}
@@ -238,6 +243,20 @@ func (s *Snapshot) evaluate(ctx context.Context, p *predicate, within rowSet) ou
 	possible := s.union(maybe, within)
 	possible.or(sure)
 	return outcome{possible: possible, sure: sure}
+}
+
+// inRange returns the terms of a leaf, without most of those that are outside its Range.
+func (p *predicate) inRange() (terms []uint32) {
+	if p.keys == nil {
+		return p.terms
+	}
+	low, high := roundKey(p.Range.Low), roundKey(p.Range.High)
+	for i, key := range p.keys {
+		if outside := key < low || key > high; !outside { // NaN is not outside
+			terms = append(terms, p.terms[i])
+		}
+	}
+	return terms
 }
 
 // combine folds the outcomes of some operands into start, which is the neutral element of op.

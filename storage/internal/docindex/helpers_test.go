@@ -69,6 +69,7 @@ type database struct {
 	state               state
 	changes             Changes
 	ordinal, nextNumber uint64
+	gap                 uint64 // between the snippet numbers of successive versions
 }
 
 func newDatabase(tb testing.TB, limitBytes int64) *database {
@@ -121,6 +122,7 @@ func (db *database) put(coll uint32, d snippet.Document, drop, add int) {
 		numbers = append(numbers, db.nextNumber)
 		db.nextNumber++
 	}
+	db.nextNumber += db.gap
 	db.changes.Put(coll, &d, before)
 	db.state.documents[d.ID] = stored{d, coll, numbers}
 }

@@ -2,7 +2,9 @@ package docindex
 
 import (
 	"bytes"
+	"cmp"
 	"hash/maphash"
+	"math"
 	"sync"
 	"unsafe"
 
@@ -48,6 +50,8 @@ type columns struct {
 	spanLists [][]span
 	terms     []term
 	values    []byte // of all terms
+	// All snippet numbers are in [firstSnippet, endSnippet).
+	firstSnippet, endSnippet uint64
 	// firstExpiry is the earliest time at which a row expires, or 0 if none does.
 	firstExpiry int64
 }
@@ -65,6 +69,10 @@ type term struct {
 type field struct {
 	id    uint32
 	terms []uint32
+	// keys has the sort key of each of terms, rounded, so that a range rejects most terms in one sequential pass over
+	// little memory. It has NaN for the terms that are not on scale, which is that of the first term with a sort key.
+	keys  []float32
+	scale snippet.Scale
 }
 
 // The fields that are not in the metadata, and the id of the first field that is.
@@ -89,7 +97,7 @@ type death struct {
 // Estimates of memory that unsafe.Sizeof can't tell.
 const (
 	bytesPerIndex      = 1024
-	bytesPerField      = 100
+	bytesPerField      = 120
 	bytesPerDictionary = 16 // an entry of index.dictionary, with the free slots of the map
 	bytesPerRow        = 5*8 + int64(unsafe.Sizeof(span(0))) + 4
 	bytesPerEntry      = 4 + 4 // in columns.entries and in a posting list
@@ -198,12 +206,19 @@ func (x *index) appendRow(d *snippet.Document, snippets span, at uint64) {
 			x.indirectBytes += bytesPerField + int64(len(name))
 		}
 		if t, isNew := x.addTerm(row, f.id, value); isNew {
-			x.terms[t].sortKey, x.terms[t].scale = value.SortKey()
-			f.terms = appendCounted(x, f.terms, t)
+			key, scale := value.SortKey()
+			x.terms[t].sortKey, x.terms[t].scale = key, scale
+			if f.scale = cmp.Or(f.scale, scale); scale != f.scale {
+				key = math.NaN()
+			}
+			f.terms, f.keys = appendCounted(x, f.terms, t), appendCounted(x, f.keys, roundKey(key))
 		}
 	}
 	x.entryEnds = append(x.entryEnds, uint32(len(x.entries)))
 }
+
+// roundKey rounds a sort key. A greater key never becomes a smaller one.
+func roundKey(key float64) float32 { return float32(min(max(key, -math.MaxFloat32), math.MaxFloat32)) }
 
 // addTerm adds a value to the newest row, in both directions.
 func (x *index) addTerm(row, field uint32, value []byte) (t uint32, isNew bool) {

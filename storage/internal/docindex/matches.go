@@ -56,30 +56,48 @@ const maxSpacing = 512
 // slice, which is not nil even if it is empty. The other result is nil.
 func (m *Matches) Snippets() (sorted []uint64, set *bitset.Set) {
 	s := m.s
-	count, low, high := uint64(0), uint64(math.MaxUint64), uint64(0)
-	for _, row := range m.rows {
-		for _, run := range s.spansOf(s.snippets[row : row+1]) {
+	count, low, high := uint64(len(m.rows)), s.firstSnippet, s.endSnippet
+	if (high-low)/maxSpacing >= count { // few documents, but they may have many snippets, or adjacent ones
+		count, low, high = 0, math.MaxUint64, 0
+		for run := range m.spans {
 			count, low, high = count+run.count(), min(low, run.first()), max(high, run.end())
 		}
 	}
-	if count > 0 && (high-low)/maxSpacing < count {
-		set = bitset.New(low, high)
-	} else {
+	if count == 0 || (high-low)/maxSpacing >= count {
 		sorted = make([]uint64, 0, count)
-	}
-	for _, row := range m.rows {
-		for _, run := range s.spansOf(s.snippets[row : row+1]) {
+		for run := range m.spans {
 			for number := run.first(); number < run.end(); number++ {
-				if set != nil {
-					set.Add(number)
-				} else {
-					sorted = append(sorted, number)
-				}
+				sorted = append(sorted, number)
+			}
+		}
+		slices.Sort(sorted)
+		return sorted, nil
+	}
+	set = bitset.New(low, high)
+	snippets := s.snippets
+	for _, row := range m.rows {
+		if run := snippets[row]; run.count() == 1 { // this loop is most of the cost of a broad filter
+			set.Add(run.first())
+			continue
+		}
+		for _, run := range s.spansOf(snippets[row : row+1]) {
+			for number := run.first(); number < run.end(); number++ {
+				set.Add(number)
 			}
 		}
 	}
-	slices.Sort(sorted)
-	return sorted, set
+	return nil, set
+}
+
+// spans yields the snippets of all rows.
+func (m *Matches) spans(yield func(span) bool) {
+	for _, row := range m.rows {
+		for _, run := range m.s.spansOf(m.s.snippets[row : row+1]) {
+			if !yield(run) {
+				return
+			}
+		}
+	}
 }
 
 // Page returns the ids of the first limit documents in an order, including undecided ones. If after is not nil, the page
@@ -156,7 +174,7 @@ func (m *Matches) Count(ctx context.Context, field string, maxUnknown int) (
 ) {
 	s := m.s
 	name, indexed := snippet.TermField(field)
-	id, _, exists := s.field(name)
+	f, exists := s.field(name)
 	if field == "" || indexed && !exists {
 		return &snippet.Count{Documents: len(m.rows)}, nil, nil
 	}
@@ -170,7 +188,7 @@ func (m *Matches) Count(ctx context.Context, field string, maxUnknown int) (
 		known := indexed
 		ofRow = ofRow[:0]
 		for _, t := range s.termsOf(m.rows[i])[1:] {
-			if !known || s.terms[t].field != id {
+			if !known || s.terms[t].field != f.id {
 				continue
 			}
 			g, seen := groups[t]

@@ -137,6 +137,7 @@ func (g generator) change(t *testing.T, db *database) {
 func TestSnapshotsEqualAScan(t *testing.T) {
 	for seed := range uint64(4) {
 		g, db := generator{rand.New(rand.NewPCG(seed, 1))}, newDatabase(t, math.MaxInt64)
+		db.gap = seed % 2 * 100 // makes sparse selections
 		var states []state
 		var snapshots []*Snapshot
 		for round := range 40 {

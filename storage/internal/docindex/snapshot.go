@@ -77,15 +77,17 @@ func (s *Snapshot) visibleOf(rows []uint32) []uint32 {
 	})
 }
 
-// field returns the id and the terms of a metadata field. ok is false if no document has had the field.
-func (s *Snapshot) field(name string) (id uint32, terms []uint32, ok bool) {
+// field returns a metadata field with the terms that the snapshot has. ok is false if no document has had the field.
+func (s *Snapshot) field(name string) (f field, ok bool) {
 	s.x.mu.RLock()
-	f, ok := s.x.fields[name]
+	current, ok := s.x.fields[name]
 	if ok {
-		id, terms = f.id, f.terms
+		f = *current
 	}
 	s.x.mu.RUnlock()
-	return id, below(terms, uint32(len(s.terms))), ok
+	f.terms = below(f.terms, uint32(len(s.terms)))
+	f.keys = f.keys[:len(f.terms)]
+	return f, ok
 }
 
 // below returns the elements of an ascending list that are less than end.

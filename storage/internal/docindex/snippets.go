@@ -51,6 +51,7 @@ func (x *index) changeSnippets(before span, added, removed []uint64) span {
 		return before
 	}
 	if before.count() == listed && len(removed) == 0 {
+		x.cover(added)
 		// The versions of a document that only grows, such as a conversation, share one array.
 		return x.list(appendCounted(x, x.spanLists[before.first()], appendSpans(nil, added)...))
 	}
@@ -72,6 +73,7 @@ func (x *index) changeSnippets(before span, added, removed []uint64) span {
 
 // snippetsOf returns the element of columns.snippets for ascending numbers.
 func (x *index) snippetsOf(numbers []uint64) span {
+	x.cover(numbers)
 	n := uint64(len(numbers))
 	switch {
 	case n == 0:
@@ -80,6 +82,17 @@ func (x *index) snippetsOf(numbers []uint64) span {
 		return newSpan(numbers[0], n)
 	}
 	return x.list(appendCounted(x, nil, appendSpans(nil, numbers)...))
+}
+
+// cover widens the range of all snippet numbers to include some ascending ones.
+func (x *index) cover(numbers []uint64) {
+	if len(numbers) == 0 {
+		return
+	}
+	if x.endSnippet == 0 || numbers[0] < x.firstSnippet {
+		x.firstSnippet = numbers[0]
+	}
+	x.endSnippet = max(x.endSnippet, numbers[len(numbers)-1]+1)
 }
 
 func (x *index) list(spans []span) span {
