@@ -130,6 +130,9 @@ func (r *growthRun) measure(ctx context.Context) error {
 	imported := r.result.Writes[0]
 	r.add("import, each document", GrowthCost{imported.Seconds * 1000 / float64(r.size), imported.CPU})
 
+	if err := r.buildIndexes(ctx); err != nil {
+		return err
+	}
 	for _, call := range r.calls() {
 		r.repeatCall(ctx, call.what, func() error { return call.do(ctx, rand.IntN(r.size)) })
 	}
@@ -144,6 +147,34 @@ func (r *growthRun) measure(ctx context.Context) error {
 		}
 	}
 	return r.deleteByFilter(ctx)
+}
+
+// buildIndexes makes each node build the filter index and the approximate index, which it does in the background after
+// the first query that needs them. It waits until the nodes are idle, or that work would be charged to other calls.
+func (r *growthRun) buildIndexes(ctx context.Context) error {
+	const (
+		interval = time.Second
+		busy     = 0.3 // of one CPU; an index build takes a whole one
+	)
+	r.awaitCompactions(ctx)
+	start, begin := r.usage(ctx), time.Now()
+	for range r.nodes {
+		in := wire.SearchInput{Vector: r.vector(0), Approximate: true, Filter: json.RawMessage(commonFilter)}
+		if err := r.find(ctx, in); err != nil {
+			return fmt.Errorf("bench: build the indexes: %w", err)
+		}
+	}
+	for last := start; ctx.Err() == nil && time.Since(begin) < nodeTimeout; {
+		time.Sleep(interval)
+		now := r.usage(ctx)
+		if now.cpu-last.cpu < busy*interval.Seconds() {
+			break
+		}
+		last = now
+	}
+	each := time.Since(begin).Seconds() * 1000 / float64(r.size)
+	r.add("build the indexes, each document", GrowthCost{each, r.cpuEach(ctx, start, int64(r.size))})
+	return nil
 }
 
 // growthCall is a kind of call. It gets a random document.
