@@ -29,6 +29,7 @@ type shardRun struct {
 	load    *workload.Workload
 	random  *rand.Rand
 	grown   int // number of shards that were added and drained
+	overlap int // the most faults while a shard is added, and again while it is drained
 }
 
 // shardFault is a kind of fault.
@@ -54,7 +55,8 @@ func shardFaults() []shardFault {
 	}
 }
 
-// runShards runs faults against n shards for the duration, and checks everything.
+// runShards runs faults against n shards for the duration, and checks everything. It always completes the first round,
+// so that even a short run has every kind of fault, however slow the machine is.
 func runShards(t *testing.T, o Options, n int) {
 	faults := slices.DeleteFunc(shardFaults(), func(f shardFault) bool {
 		return len(o.Faults) > 0 && !slices.Contains(o.Faults, f.name)
@@ -62,7 +64,10 @@ func runShards(t *testing.T, o Options, n int) {
 	if len(faults) < max(1, len(o.Faults)) {
 		t.Fatalf("some of these faults do not exist with shards: %v", o.Faults)
 	}
-	r := &shardRun{tb: t, network: newClusterNetwork(t), random: rand.New(rand.NewPCG(o.Seed, 2))}
+	r := &shardRun{tb: t, network: newClusterNetwork(t), random: rand.New(rand.NewPCG(o.Seed, 2)), overlap: 8}
+	if o.Duration < time.Minute {
+		r.overlap = 2
+	}
 	r.cluster = proctest.Start(t, proctest.Options{
 		Args:     smallLimits(o.Seed, o.Duration),
 		NodeArgs: func(n *proctest.Node) []string { return append(r.network.advertise(n), "--shard", "default") },
@@ -84,10 +89,10 @@ func runShards(t *testing.T, o Options, n int) {
 	})
 	r.load.Start()
 	r.load.WaitWrites(5 * phaseOps) // collections can't be made while a shard is cut off
-	for start := time.Now(); time.Since(start) < o.Duration && !t.Failed(); {
+	for start, round := time.Now(), 0; time.Since(start) < o.Duration && !t.Failed(); round++ {
 		r.random.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 		for _, f := range faults {
-			if time.Since(start) >= o.Duration {
+			if round > 0 && time.Since(start) >= o.Duration {
 				break
 			}
 			t.Logf("%v: %s", time.Since(start).Round(time.Millisecond), f.name)
@@ -247,7 +252,7 @@ func (r *shardRun) withFaults(do func()) {
 	}()
 	go func() {
 		defer close(ended)
-		for range 8 {
+		for range r.overlap {
 			select {
 			case <-stop:
 				return
