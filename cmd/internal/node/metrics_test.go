@@ -72,6 +72,13 @@ func TestEveryNumberInStatsIsAMetric(t *testing.T) {
 		"WriteStopped": true, // the condition "stop"
 		"Families":     true, // below
 		"Options":      true, // in the status
+		"Filters":      true, // below
+	}
+	for i := range reflect.TypeOf(storage.Stats{}.Filters).NumField() {
+		var stats storage.Stats
+		if filters := reflect.ValueOf(&stats.Filters).Elem(); !shown(t, &stats, filters.Field(i)) {
+			t.Errorf("no metric shows storage.Stats.Filters.%s", filters.Type().Field(i).Name)
+		}
 	}
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[storage.Stats]()) {
 		var stats storage.Stats

@@ -7,7 +7,6 @@ type rowSet []uint64
 
 func (s rowSet) has(row uint32) bool { return s[row/64]>>(row%64)&1 != 0 }
 func (s rowSet) add(row uint32)      { s[row/64] |= 1 << (row % 64) }
-func (s rowSet) remove(row uint32)   { s[row/64] &^= 1 << (row % 64) }
 
 func (s rowSet) and(other rowSet) {
 	for i := range s {
