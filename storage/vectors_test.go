@@ -542,3 +542,25 @@ func TestSpillFilesGiveWayToAStart(t *testing.T) {
 		t.Errorf("the file is still there: %v", err)
 	}
 }
+
+// A load may turn out larger than its estimate, or evict the set of another searched owner. Whatever the memory limit
+// is, a search gets its hits instead of loading for ever.
+func TestSearchesAtAnyMemoryLimit(t *testing.T) {
+	db := openDB(t, t.TempDir(), small())
+	commit(t, db, func(b *Batch) {
+		c := newCollection(t, b, "c")
+		for i := range 3 {
+			put(t, b, c, fmt.Sprint("d", i), owner(i), 9, 8)
+		}
+	})
+	for limit := int64(100); limit < 8000; limit += 100 {
+		for _, owners := range [][]snippet.Owner{nil, {owner(0)}, {owner(1), owner(2)}} {
+			reopenVectors(db, func(o *vectorcache.Options) { o.LimitBytes = limit })
+			q := snippet.Search{Vector: testVector(8, 1), Owners: owners, Limit: 9}
+			must(t, q.Normalize())
+			if r, _, err := db.search(t.Context(), "c", &q); err != nil || len(r.Hits) != 9 {
+				t.Fatalf("with %d bytes, among %v: %+v, %v", limit, owners, r, err)
+			}
+		}
+	}
+}

@@ -16,18 +16,25 @@ import (
 // in memory no longer fits its view. It rarely takes more than two.
 const searchTries = 50
 
+// vectorCacheTries is how often a search waits for its vectors to be loaded before it reads them from the database
+// instead. Close to the cache's memory limit, a loaded set may be evicted before the search can use it.
+const vectorCacheTries = 4
+
 // Search is a search that has opened its view and taken what the indexes have in memory for that view.
 type Search struct{ x *searcher }
 
 // Begin begins a search of a collection in the newest state. q is normalized (snippet.Search). The caller closes the
 // search. The error is a *snippet.FieldError if the query can't be answered, snippet.ErrIndexing, or ctx's.
 func Begin(ctx context.Context, from Sources, coll string, q *snippet.Search) (Search, error) {
+	staleVectors := 0
 	for range searchTries {
 		if err := ctx.Err(); err != nil {
 			return Search{}, err
 		}
-		x, err := tryBegin(ctx, from, coll, q)
-		if !errors.Is(err, textindex.ErrStale) && !errors.Is(err, vectorcache.ErrStale) {
+		x, err := tryBegin(ctx, from, coll, q, staleVectors >= vectorCacheTries)
+		if errors.Is(err, vectorcache.ErrStale) {
+			staleVectors++
+		} else if !errors.Is(err, textindex.ErrStale) {
 			return Search{x}, err
 		}
 	}
@@ -43,7 +50,7 @@ func (s Search) View() View { return s.x.view }
 // Close closes the view.
 func (s Search) Close() { s.x.close() }
 
-func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search) (*searcher, error) {
+func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search, uncached bool) (*searcher, error) {
 	swaps := from.Text.Swaps()
 	v, err := from.Database.View()
 	if err != nil {
@@ -58,6 +65,7 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search)
 		docsByNumber: map[uint64]*foundDocument{},
 		textScores:   textScores{},
 	}
+	x.uncached = uncached
 	if x.coll, err = v.Collection(coll); err == nil && x.coll != nil {
 		if err = x.prepare(); err == nil && from.Text.Swaps() != swaps {
 			err = textindex.ErrStale

@@ -20,6 +20,8 @@ type vectorSide struct {
 	// in a search by text.
 	cached *vector.Search
 	owners []snippet.Owner
+	// uncached: the search doesn't use the cache (vectorCacheTries).
+	uncached bool
 	// approximate: the search may use the approximate index. approximated: it did, so a better hit may be missing.
 	approximate, approximated bool
 	// quantized: hits are ranked by their quantized scores (fusion.go).
@@ -53,6 +55,9 @@ func (x *searcher) prepareVectors() error {
 	if x.q.Mode == snippet.Hybrid {
 		x.quantized = x.coll.Metric == snippet.Cosine && x.coll.Dimension >= minQuantizedDimension
 		x.fusionScores = make(map[uint64]float64, fusedHits)
+	}
+	if x.uncached {
+		return nil
 	}
 	x.approximate = (x.q.Approximate || x.coll.Approximate) && !x.q.Exact && x.known == nil &&
 		vectorcache.CanApproximate(x.coll)

@@ -9,7 +9,7 @@ func TestGrowth(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(result.Errors) > 0 || len(result.Rows) != 19 || n.sweeps != 6 {
+	if len(result.Errors) > 0 || len(result.Rows) != 20 || n.sweeps != 6 {
 		t.Errorf("%d deletions, got %+v", n.sweeps, result)
 	}
 	for _, row := range result.Rows {
