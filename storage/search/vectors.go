@@ -213,6 +213,9 @@ func (x *searcher) rescore(matches []vector.Match, want int, before []rank.Score
 		if highest < top.Floor() {
 			return top, true, nil
 		}
+		if err := x.ctx.Err(); err != nil { // if very many vectors are tied, all of them are read
+			return nil, false, err
+		}
 		if ok, err := x.keeps(m.Number); err != nil {
 			return nil, false, err
 		} else if !ok || taken[m.Number] {

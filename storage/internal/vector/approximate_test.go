@@ -386,3 +386,20 @@ func BenchmarkApproximate(b *testing.B) {
 		}
 	}
 }
+
+// The first chunks of a set are small, so not every row number below the end is a row. A build must not mistake those
+// numbers for rows when it looks for deletions.
+func TestAnIndexIsBuiltAfterEarlyVectorsWereDeleted(t *testing.T) {
+	c := newCorpus(synthetic(64, 20, 0.5, nil), 3000, 1)
+	for number := uint64(0); number < 1000; number += 5 {
+		c.set.Delete(1, number)
+	}
+	index, err := BuildIndex(t.Context(), new(c.set.View(1)), c.n-200, c.stored)
+	must(t, err)
+	c.index = index
+	matches, _ := approximate(t, c.search(c.queries[0], 1, nil), 10, Thorough)
+	deleted := func(m Match) bool { return m.Number < 1000 && m.Number%5 == 0 }
+	if len(matches) < 10 || slices.ContainsFunc(matches, deleted) {
+		t.Errorf("a search finds %v", matches)
+	}
+}

@@ -29,11 +29,11 @@ func (x *Index) calibrate(ctx context.Context, v *View, vectors int, stored Stor
 	// If most searches decline to use the index, it isn't worth the time that they take.
 	for draw := 0; draw < 100*calibrationQueries && tried < calibrationQueries && declined < 10+tried/2; draw++ {
 		row := Row(random.Uint32N(uint32(max(v.end, 1))))
-		if !v.sees(row) {
+		if row >= v.end {
 			continue
 		}
 		c, i := v.at(row)
-		if i >= c.Len() {
+		if i >= c.Len() || !v.sees(row) { // a small chunk leaves a gap in the row numbers
 			continue
 		}
 		query, err := stored(c.states[i].owner, c.numbers[i])
