@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/big"
 	"reflect"
 	"slices"
 	"strings"
@@ -364,5 +365,26 @@ func TestAPatternChecksItsContext(t *testing.T) {
 	p, text := newPattern("%"+strings.Repeat("-", 200)+"x", false), []byte(strings.Repeat("-", 1000)+"x")
 	if !p.matches(t.Context(), text) || p.matches(&countedContext{Context: t.Context()}, text) {
 		t.Error("the pattern must match, but not once its context has ended")
+	}
+}
+
+// Numbers that a float64 can't tell apart compare as exact fractions do, and equal ones have one normalized form.
+func TestLargeNumbersCompareExactly(t *testing.T) {
+	var numbers []string
+	for _, n := range []string{
+		"9007199254740992", "9007199254740993", "9.007199254740993e15", "0.009007199254740993E+18", "9007199254740992.50",
+		"900719925474099250e-2", "9007199254740992.05", "1e20", "100000000000000000000.0", "99999999999999999999.9", "1e300",
+	} {
+		numbers = append(numbers, n, "-"+n)
+	}
+	for _, a := range numbers {
+		for _, b := range numbers {
+			x, _ := new(big.Rat).SetString(a)
+			y, _ := new(big.Rat).SetString(b)
+			v, w := canonicalValue([]byte(a)), filterValue([]byte(b))
+			if got, _ := v.compare(w); got != x.Cmp(y) || (v.equalityKey() == w.equalityKey()) != (got == 0) {
+				t.Errorf("%s and %s compare as %d, with the keys %s and %s", a, b, got, v.equalityKey(), w.equalityKey())
+			}
+		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"math"
-	"math/big"
+	"slices"
 	"strconv"
 	"time"
 	"unicode"
@@ -20,6 +20,8 @@ type operand struct {
 	raw []byte
 	// float is the value of a number.
 	float float64
+	// digits caches exactDigits. Like time, it is only set for the operands of filters.
+	digits []byte
 	// time is the parsed value of a string, if isTime. It is only set for the operands of filters: a string in a
 	// document is parsed when it is compared with a time.
 	time   time.Time
@@ -50,6 +52,9 @@ func filterValue(raw []byte) operand {
 	v := canonicalValue(raw)
 	if v.kind == kindText {
 		v.time, v.isTime = parseTime(v.text())
+	}
+	if v.isLarge() {
+		v.digits = v.exactDigits()
 	}
 	return v
 }
@@ -84,8 +89,8 @@ func (v operand) compare(w operand) (int, bool) {
 	}
 	switch v.kind {
 	case kindNumber:
-		if v.float == w.float && !bytes.Equal(v.raw, w.raw) && math.Abs(v.float) >= 1<<53 && !math.IsInf(v.float, 0) {
-			return exact(v.raw).Cmp(exact(w.raw)), true // a float64 doesn't have all digits of such numbers
+		if v.float == w.float && v.isLarge() {
+			return compareDigits(v.exactDigits(), w.exactDigits()) * cmp.Compare(v.float, 0), true
 		}
 		return cmp.Compare(v.float, w.float), true
 	case kindText:
@@ -126,10 +131,10 @@ func (v operand) appendNormalized(dst []byte) []byte {
 		return append(dst, "1e999"...)
 	case math.IsInf(v.float, -1):
 		return append(dst, "-1e999"...)
-	case math.Abs(v.float) >= 1<<53:
-		n := exact(v.raw)
-		decimals, _ := n.FloatPrec()
-		return append(dst, n.FloatString(decimals)...)
+	case v.isLarge() && v.float < 0:
+		return append(append(dst, '-'), v.exactDigits()...)
+	case v.isLarge():
+		return append(dst, v.exactDigits()...)
 	case v.float == math.Trunc(v.float):
 		return strconv.AppendInt(dst, int64(v.float), 10)
 	case math.Abs(v.float) < 1e-6:
@@ -138,10 +143,38 @@ func (v operand) appendNormalized(dst []byte) []byte {
 	return strconv.AppendFloat(dst, v.float, 'f', -1, 64)
 }
 
-// exact parses a JSON number that is finite as a float64.
-func exact(raw []byte) *big.Rat {
-	n, _ := new(big.Rat).SetString(string(raw))
-	return n
+// isLarge reports whether v is a finite number of which a float64 may not even have all digits before the point.
+func (v operand) isLarge() bool {
+	return v.kind == kindNumber && math.Abs(v.float) >= 1<<53 && !math.IsInf(v.float, 0)
+}
+
+// exactDigits returns a large number without its sign, in decimal notation without an exponent or needless zeros. It
+// takes linear time, which math/big doesn't for numbers with many thousands of digits.
+func (v operand) exactDigits() []byte {
+	if v.digits != nil {
+		return v.digits
+	}
+	mantissa, exponent := bytes.TrimPrefix(v.raw, []byte("-")), 0
+	if e := bytes.IndexAny(mantissa, "eE"); e >= 0 {
+		exponent, _ = strconv.Atoi(string(mantissa[e+1:]))
+		mantissa = mantissa[:e]
+	}
+	whole, fraction, _ := bytes.Cut(mantissa, []byte("."))
+	digits := bytes.TrimLeft(slices.Concat(whole, fraction), "0")
+	// point is the number of digits before it. strconv.ParseFloat doesn't read all of an absurdly long exponent, so a
+	// number that it takes for large may be outside these bounds.
+	point := min(max(len(digits)-len(fraction)+exponent, 16), 309)
+	if digits = bytes.TrimRight(digits, "0"); len(digits) > point {
+		return slices.Insert(digits, point, '.')
+	}
+	return append(digits, bytes.Repeat([]byte("0"), point-len(digits))...)
+}
+
+// compareDigits compares two results of exactDigits.
+func compareDigits(a, b []byte) int {
+	wholeA, _, _ := bytes.Cut(a, []byte("."))
+	wholeB, _, _ := bytes.Cut(b, []byte("."))
+	return cmp.Or(cmp.Compare(len(wholeA), len(wholeB)), bytes.Compare(a, b))
 }
 
 // text returns the value of a kindText.
