@@ -49,10 +49,16 @@ func (x *exchange) secured() bool {
 
 // authenticate identifies the sender of the request.
 func (x *exchange) authenticate() error {
-	token := x.bearerToken()
-	switch {
-	case x.route.Role == roleNone:
+	if x.route.Role == roleNone {
 		return nil
+	}
+	token := x.bearerToken()
+	if id, _, ok := strings.Cut(token, "."); ok && len(id) == tokenIDLength && !x.secured() {
+		// The cluster's first tokens may be so new that this node knows of none, and would let an owner's token read
+		// everything. If the node can't find out, it goes by what it knows: without tokens, any request may do that.
+		_ = x.awaitTokens()
+	}
+	switch {
 	case !x.secured():
 		x.who = principal{role: roleAdmin} // without authentication, every client is an administrator
 		return nil
@@ -77,12 +83,21 @@ func (x *exchange) authenticate() error {
 		}
 	}
 	// The token may be so new that this node has not applied its creation yet.
+	if err := x.awaitTokens(); err != nil {
+		return err
+	}
+	x.who, err = x.s.identify(token)
+	return err
+}
+
+// awaitTokens waits until this node knows all tokens that have been created.
+func (x *exchange) awaitTokens() error {
 	ctx, cancel := context.WithTimeout(x.ctx(), authWait)
 	defer cancel()
 	newest := contract.Consistency{Level: contract.Linearizable}
-	v, _, waitErr := x.s.backend.View(ctx, newest)
-	if waitErr != nil {
-		return waited(newest, waitErr)
+	v, _, err := x.s.backend.View(ctx, newest)
+	if err != nil {
+		return waited(newest, err)
 	}
 	v.Close()
 	if far, ok := x.s.backend.(interface{ RefreshTokens(context.Context) error }); ok { // tokens live in another shard
@@ -90,8 +105,7 @@ func (x *exchange) authenticate() error {
 			return waited(newest, err)
 		}
 	}
-	x.who, err = x.s.identify(token)
-	return err
+	return nil
 }
 
 // identify returns the owner of a token. A slow hash is not necessary, because tokens have 32 random bytes.
