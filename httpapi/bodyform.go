@@ -1,10 +1,14 @@
 package httpapi
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -40,19 +44,49 @@ func shortParams(params []string) []string {
 
 // readInput reads the body, and translates a body form.
 func (x *exchange) readInput() (err error) {
-	if err = x.readBody(); err == nil && x.route.BodyForm != nil {
-		x.body, err = x.route.BodyForm.translate(&x.call)
+	if err = x.readBody(); err != nil {
+		return err
+	}
+	if usual := x.route.Body.Usual; usual > 0 && int64(len(x.body)) > usual && hasTooManyTokens(x.body) {
+		return badRequest(wire.CodeInvalidJSON, "", "the body has more than %d JSON tokens: shorten its lists", maxTokens)
+	}
+	if x.route.BodyForm == nil {
+		return nil
+	}
+	if x.body, err = x.route.BodyForm.translate(&x.call); x.body == nil && x.freeBody != nil {
+		// An export may go on for hours, and must not keep memory that the bodies of writes need.
+		x.freeBody()
+		x.freeBody = func() {}
 	}
 	return err
 }
 
+// maxTokens bounds the JSON tokens in a long body of a read. Lists are checked against their limits only after they are
+// decoded, and 16 MiB of empty objects would decode to hundreds of megabytes. A valid body has fewer tokens: most are
+// those of its filter, at most one for each byte.
+const maxTokens = 2 * snippet.MaxFilterBytes
+
+func hasTooManyTokens(body []byte) bool {
+	d := jsontext.NewDecoder(bytes.NewBuffer(bytes.TrimPrefix(body, []byte("\uFEFF"))), jsontext.AllowDuplicateNames(true))
+	for range maxTokens + 1 {
+		if _, err := d.ReadToken(); err != nil { // the end, or an error that decoding reports
+			return false
+		}
+	}
+	return true
+}
+
 func translateSelection(c *call) ([]byte, error) {
 	var in wire.SelectionInput
-	if err := c.decode(&in); err != nil {
+	var fields struct {
+		IDs    json.RawMessage `json:"ids"`
+		Filter json.RawMessage `json:"filter"`
+	}
+	if err := cmp.Or(c.decode(&in), c.decode(&fields)); err != nil {
 		return nil, err
 	}
-	if in.IDs != nil {
-		// An empty list must not select all documents.
+	if fields.IDs != nil {
+		// Neither an empty list nor null may select all documents.
 		if len(in.IDs) == 0 || len(in.IDs) > snippet.MaxPage {
 			return nil, wrongField("ids", "must have 1 to %d entries, it has %d", snippet.MaxPage, len(in.IDs))
 		}

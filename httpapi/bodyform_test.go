@@ -50,6 +50,7 @@ func TestBodyFormsRefuseUnclearSelections(t *testing.T) {
 		{"/delete", `{"filter":{}}`},
 		{"/delete?updated_since=2020-01-01T00:00:00Z", `{"filter":null}`},
 		{"/delete?metadata.lang=en", `{"ids":[]}`},
+		{"/delete?metadata.lang=en", `{"ids":null}`},
 		{"/delete", `{"ids":["a"],"filter":{"lang":"en"}}`},
 		{"/delete?id=a", `{"ids":["b"]}`},
 		{"/delete", `{"ids":[` + strings.Repeat(`"a",`, snippet.MaxPage) + `"a"]}`},
@@ -109,6 +110,14 @@ func TestLongBodyOfUnknownLength(t *testing.T) {
 		if a := n.do(t, "POST", notesPath+"/count", string(body), "Content-Encoding", "gzip"); a.status != status {
 			t.Errorf("%d bytes: status %d: %s", size, a.status, a.body)
 		}
+	}
+}
+
+func TestLongListsAreRefusedBeforeTheyAreDecoded(t *testing.T) {
+	n := startWithLanguages(t)
+	a := n.do(t, "POST", notesPath+"/search", `{"text":"x","owners":[{}`+strings.Repeat(",{}", maxTokens/2)+`]}`)
+	if a.status != 400 || !strings.Contains(a.problem(t).Detail, "JSON tokens") {
+		t.Errorf("status %d: %s", a.status, a.body)
 	}
 }
 
