@@ -170,6 +170,11 @@ func TestMutantsNameExistingCheckers(t *testing.T) {
 				t.Errorf("%s: %s has no list of checkers", r.name, c.name)
 			}
 			text := source(t, c.pkg) + source(t, "cmd/internal/test/workload")
+			for _, test := range regexp.MustCompile(`Test\w+`).FindAllString(c.run, -1) {
+				if !strings.Contains(text, "func "+test) {
+					t.Errorf("%s: %s has no test %s", r.name, c.pkg, test)
+				}
+			}
 			for _, name := range c.by {
 				ours := c.pkg == "cmd/internal/test/crashmatrix" && (name == "start" || name == "ready")
 				if !ours && !strings.Contains(text, `"`+name+`"`) {

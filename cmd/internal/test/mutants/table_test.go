@@ -107,7 +107,7 @@ var mutants = []mutant{
 		edits:  []edit{replace("fsm/execute.go", "proposedMs: c.GetProposedMs()", "proposedMs: nodeClockMs()")},
 		checks: []check{
 			chaos("kill_leader", "equal_hash", "equal_state"),
-			unit("fsm", "TestDatesComeFromTheCommand"),
+			unit("fsm", "TestSameLogSameState"),
 		},
 	},
 	{
