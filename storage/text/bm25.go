@@ -180,20 +180,30 @@ func (s *search) dropLightestTerms() {
 	if len(s.terms) <= maxRanked {
 		return
 	}
-	weights := make([]float64, len(s.terms))
+	var weights []float64
 	for i := range s.terms {
-		weights[i] = s.terms[i].weight
+		if !s.terms[i].operator() {
+			weights = append(weights, s.terms[i].weight)
+		}
+	}
+	if len(weights) <= maxRanked {
+		return
 	}
 	slices.Sort(weights)
-	least, left := weights[len(weights)-maxRanked], maxRanked
+	kept := weights[len(weights)-maxRanked:]
+	// Of the terms that tie with the lightest kept one, the first in the query stay.
+	least, ties := kept[0], 0
+	for ties < len(kept) && kept[ties] == least {
+		ties++
+	}
 	s.terms = slices.DeleteFunc(s.terms, func(t term) bool {
-		if t.operator() {
+		if t.operator() || t.weight > least {
 			return false
 		}
-		if t.weight >= least {
-			left--
+		if t.weight == least {
+			ties--
 		}
-		return t.weight < least || left < 0
+		return t.weight < least || ties < 0
 	})
 }
 

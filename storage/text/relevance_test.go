@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -323,4 +324,20 @@ func FuzzTextsFindThemselves(f *testing.F) {
 			t.Fatalf("%s doesn't find %q", name, s)
 		}
 	})
+}
+
+// A query with more than maxRanked optional terms keeps the rarest, wherever they are. Other terms don't count.
+func TestLongQueriesKeepTheirRarestTerms(t *testing.T) {
+	var words []string
+	for i := range maxRanked {
+		words = append(words, "w"+string(rune('a'+i/26))+string(rune('a'+i%26))+"x")
+	}
+	many := strings.Join(words, " ")
+	if got := ranked(t, Standard, many+" zebra", many, many, "zebra"); !slices.Contains(got, 2) {
+		t.Errorf("the rarest word comes last, and the query finds %v", got)
+	}
+	excluded := "common -" + strings.Join(words, " -")
+	if got := ranked(t, Standard, excluded, many, "common", "common"); len(got) != 2 {
+		t.Errorf("with many excluded words, the query finds %v", got)
+	}
 }
