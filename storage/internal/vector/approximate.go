@@ -27,7 +27,7 @@ type Effort struct {
 
 var (
 	// Thorough finds more than 99 % of the k nearest vectors.
-	Thorough = Effort{deviations: 2.5, share: 0.11}
+	Thorough = Effort{deviations: 2.75, share: 0.08}
 	// Quick is for a list of about 100 of which mainly the head counts, as in a hybrid search. It finds nearly all of
 	// the ten nearest vectors, and most of the others.
 	Quick = Effort{deviations: 1.25, share: 0.14}

@@ -18,7 +18,7 @@ const (
 	calibrationHits    = 10
 	// maxMissed is the share of the hits that the calibration may miss. It is well below 1 %, because it is measured
 	// with few queries, and real queries differ from the indexed vectors.
-	maxMissed = 0.004
+	maxMissed = 0.002
 )
 
 // calibrate returns codebook.minShare for a new index of a view that has so many vectors.
