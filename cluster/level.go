@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/hashicorp/raft"
@@ -9,20 +8,18 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// raiseLevel raises the format level to Parts.Level once all members support that level. If RaiseLevel has already
-// put the level above Parts.Level, the target is the highest level that all members support.
+// raiseLevel raises the format level to the highest one that all members support. While a member has an older release
+// than this node, the level stops at Parts.Level, unless RaiseLevel has already put it above that.
 func (l *leadership) raiseLevel(ctx context.Context) {
 	now, highest := l.state.Level()
-	wanted := l.level
-	if now > wanted {
-		wanted = 0
-	}
-	if now >= cmp.Or(wanted, highest) || l.membership.ready() != nil {
+	if now >= highest || l.membership.ready() != nil {
 		return
 	}
-	known, _ := l.roster.knownLevel(ctx, l.replica.servers())
-	level := cmp.Or(wanted, known)
-	if level <= now || level > known {
+	level, _ := l.roster.knownLevel(ctx, l.replica.servers())
+	if level < highest && now <= l.level {
+		level = min(level, l.level)
+	}
+	if level <= now {
 		return
 	}
 	_, err := l.proposals.system(ctx, "raise the format level", l.roster.setLevel(level))

@@ -123,8 +123,8 @@ type Parts struct {
 	// VerifyState reads the whole state and computes its hash.
 	VerifyState statecheck.VerifyState
 
-	// Level is the format level to which the leader raises the state once all members support it. 0 means the highest
-	// level that they all support.
+	// Level is the format level beyond which the leader doesn't raise the state as long as a member has an older
+	// release. 0 means no such limit.
 	Level uint32
 
 	// The functions below may be nil.

@@ -155,8 +155,18 @@ func (c *change) configure(op *command.PutCollection) error {
 	if op.Approximate != nil {
 		c.coll.Approximate = op.GetApproximate()
 	}
+	if op.Alpha != nil {
+		if err := snippet.ValidateAlpha("alpha", op.GetAlpha()); err != nil {
+			return invalid(err)
+		}
+		c.coll.Alpha = op.GetAlpha()
+	}
+	if op.Rerank != nil {
+		c.coll.Rerank = op.GetRerank()
+	}
 	if op.GetReembed() {
 		c.coll.StaleBelow = c.coll.NextSnippet
+		c.coll.Model = ""
 	}
 	if c.coll.Embedder == "" {
 		if op.GetReembed() {
@@ -364,5 +374,7 @@ func collectionResult(c *snippet.Collection) *command.ResultCollection {
 		Embedded:    c.Embedded,
 		Embedder:    c.Embedder,
 		Approximate: c.Approximate,
+		Alpha:       c.Alpha,
+		Rerank:      c.Rerank,
 	}
 }

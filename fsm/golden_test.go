@@ -95,9 +95,23 @@ func settingEntries() [][]*command.Command {
 	}
 }
 
+// level6Entries is a small log with what came with format level 6.
+func level6Entries() [][]*command.Command {
+	settings := &command.PutCollection{Alpha: proto.Float64(0.3), Rerank: proto.Bool(true)}
+	return [][]*command.Command{
+		{setLevel(6)},
+		{keyed("k1", "r1", mutation(putColl(settings)))},
+		{keyed("k2", "r2", mutation(putColl(&command.PutCollection{Dimension: proto.Uint32(2)})))},
+		{mutation(putColl(&command.PutCollection{Alpha: proto.Float64(1.5)}))},
+		{mutation(putColl(&command.PutCollection{Alpha: proto.Float64(0), Rerank: proto.Bool(false)}))},
+		{keyed("k1", "r1", mutation(putColl(settings)))},
+	}
+}
+
 func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 	for name, log := range map[string][][]*command.Command{
 		"golden-v1.txt": goldenEntries(), "golden-v2.txt": newEntries(), "golden-v3.txt": settingEntries(),
+		"golden-v6.txt": level6Entries(),
 	} {
 		t.Run(name, func(t *testing.T) { checkGolden(t, name, log) })
 	}

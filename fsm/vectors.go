@@ -46,6 +46,10 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 	if r.Updated == 0 {
 		return r, nil
 	}
+	// While the old vectors are being dropped, a late batch may still come from the old model.
+	if c.sys.level >= storage.ModelsLevel && c.coll.StaleBelow == 0 {
+		c.coll.Model = in.GetModel()
+	}
 	return r, c.storeEmbedded(docs)
 }
 

@@ -202,6 +202,12 @@ func (b *builder) addVector(field string, v snippet.Vector, packed bool, place *
 func (b *builder) putCollection(in *wire.CollectionInput) (*command.Mutation, error) {
 	put := &command.PutCollection{
 		Metric: in.Metric, Analyzer: in.Analyzer, Embedder: in.Embedder, Approximate: in.Approximate,
+		Alpha: in.Alpha, Rerank: in.Rerank,
+	}
+	if in.Alpha != nil {
+		if err := snippet.ValidateAlpha(b.field("alpha"), *in.Alpha); err != nil {
+			return nil, err
+		}
 	}
 	if in.Dimension != nil {
 		if err := snippet.ValidateDimension(b.field("dimension"), *in.Dimension); err != nil {

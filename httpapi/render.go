@@ -120,6 +120,8 @@ func (s *service) renderCollection(v View, c *snippet.Collection) wire.Collectio
 		Dimension:   c.Dimension,
 		Metric:      string(c.Metric),
 		Approximate: c.Approximate,
+		Alpha:       c.Alpha,
+		Rerank:      c.Rerank,
 		Analyzer:    string(c.Analyzer),
 		CreatedAt:   timeOf(c.CreatedMs),
 		UpdatedAt:   timeOf(c.UpdatedMs),
@@ -145,6 +147,8 @@ func renderResultCollection(c *command.ResultCollection) wire.Collection {
 	return wire.Collection{
 		Name:        c.GetName(),
 		Approximate: c.GetApproximate(),
+		Alpha:       c.GetAlpha(),
+		Rerank:      c.GetRerank(),
 		Dimension:   int(c.GetDimension()),
 		Metric:      c.GetMetric(),
 		Analyzer:    c.GetAnalyzer(),

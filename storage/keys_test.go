@@ -126,6 +126,15 @@ func TestAnApproximateCollectionHasTheBytesOfTheGoldenFile(t *testing.T) {
 	golden(t, "encodings-v3.golden", fmt.Sprintf("value  CollectionRecord  %s\n", hex.EncodeToString(row)))
 }
 
+// What came with format level 6.
+func TestRankingSettingsHaveTheBytesOfTheGoldenFile(t *testing.T) {
+	var coll CollectionRecord
+	coll.set(&snippet.Collection{Name: "docs", ID: 5, Alpha: 0.3, Rerank: true, Model: "m"})
+	row, err := marshalRecord(nil, "record", &coll)
+	must(t, err)
+	golden(t, "encodings-v6.golden", fmt.Sprintf("value  CollectionRecord  %s\n", hex.EncodeToString(row)))
+}
+
 // What came with format level 4.
 func TestIDEntriesHaveTheBytesOfTheGoldenFile(t *testing.T) {
 	db := openDB(t, t.TempDir(), small())

@@ -10,21 +10,30 @@ import (
 //
 // Every state has a level. The leader raises it by a command once all members know the next one; until then,
 // everything is written as the older releases do. fsm/DESIGN.md says how to change a format.
-const FormatLevel = 3
+const FormatLevel = 6
 
 // TitlesLevel is the format level at which texts began to be indexed together with their document's title. From this
 // level on, a new title gives all snippets of the document new numbers (Batch.RenewText).
 const TitlesLevel = 2
 
-// ShardsLevel is the format level of clusters of several shards. A cluster is raised to it when its second shard joins.
+// UnshardedLevel is the last format level before those for shards. A cluster with one shard stays at this level as long
+// as a member doesn't know FormatLevel.
+const UnshardedLevel = 3
+
+// ShardsLevel is the lowest format level of a cluster of several shards. A cluster that is below it is raised when its
+// second shard joins.
 const ShardsLevel = 4
 
 // IDReassignmentLevel follows ShardsLevel. From this level on, a cross-shard batch can reuse the id of a deleted
 // document for another owner, delete any owner's documents, and write to a collection that it has deleted.
 const IDReassignmentLevel = 5
 
+// ModelsLevel is the format level from which a collection records the model of its vectors, and has the settings alpha
+// and rerank. It includes the levels for shards, also in a cluster with one shard.
+const ModelsLevel = 6
+
 // NewestLevel is the newest format level that this release knows. It also reads and writes all older ones.
-const NewestLevel = max(FormatLevel, IDReassignmentLevel)
+const NewestLevel = FormatLevel
 
 // CheckLevel returns ErrLevel if this release doesn't know a level. release is the one that raised the state to it.
 func CheckLevel(level uint32, release string) error {

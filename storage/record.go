@@ -80,6 +80,9 @@ func (r *CollectionRecord) set(c *snippet.Collection) {
 	r.LastOrdinal = c.LastOrdinal
 	r.Expiring = c.Expiring
 	r.Approximate = c.Approximate
+	r.Alpha = c.Alpha
+	r.Rerank = c.Rerank
+	r.Model = c.Model
 }
 
 func decodeCollection(name string, b []byte) (*snippet.Collection, error) {
@@ -105,6 +108,9 @@ func decodeCollection(name string, b []byte) (*snippet.Collection, error) {
 		LastOrdinal: r.LastOrdinal,
 		Expiring:    r.Expiring,
 		Approximate: r.Approximate,
+		Alpha:       r.Alpha,
+		Rerank:      r.Rerank,
+		Model:       r.Model,
 	}, nil
 }
 

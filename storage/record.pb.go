@@ -45,6 +45,9 @@ type CollectionRecord struct {
 	LastOrdinal   uint64                 `protobuf:"varint,14,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"` // of the newest document
 	Expiring      uint64                 `protobuf:"varint,15,opt,name=expiring,proto3" json:"expiring,omitempty"`                          // documents with a time at which they expire
 	Approximate   bool                   `protobuf:"varint,16,opt,name=approximate,proto3" json:"approximate,omitempty"`                    // searches may miss some of the nearest vectors
+	Alpha         float64                `protobuf:"fixed64,17,opt,name=alpha,proto3" json:"alpha,omitempty"`                               // of hybrid searches that give none; 0: the default
+	Rerank        bool                   `protobuf:"varint,18,opt,name=rerank,proto3" json:"rerank,omitempty"`                              // searches are reranked unless they opt out
+	Model         string                 `protobuf:"bytes,19,opt,name=model,proto3" json:"model,omitempty"`                                 // with which the embedder made the stored vectors; empty: unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -189,6 +192,27 @@ func (x *CollectionRecord) GetApproximate() bool {
 		return x.Approximate
 	}
 	return false
+}
+
+func (x *CollectionRecord) GetAlpha() float64 {
+	if x != nil {
+		return x.Alpha
+	}
+	return 0
+}
+
+func (x *CollectionRecord) GetRerank() bool {
+	if x != nil {
+		return x.Rerank
+	}
+	return false
+}
+
+func (x *CollectionRecord) GetModel() string {
+	if x != nil {
+		return x.Model
+	}
+	return ""
 }
 
 // DocumentRecord is the value of a row of docs; the key has the id.
@@ -449,7 +473,7 @@ var File_storage_record_proto protoreflect.FileDescriptor
 
 const file_storage_record_proto_rawDesc = "" +
 	"\n" +
-	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xe5\x03\n" +
+	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xa9\x04\n" +
 	"\x10CollectionRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -470,7 +494,10 @@ const file_storage_record_proto_rawDesc = "" +
 	"staleBelow\x12!\n" +
 	"\flast_ordinal\x18\x0e \x01(\x04R\vlastOrdinal\x12\x1a\n" +
 	"\bexpiring\x18\x0f \x01(\x04R\bexpiring\x12 \n" +
-	"\vapproximate\x18\x10 \x01(\bR\vapproximate\"\x94\x03\n" +
+	"\vapproximate\x18\x10 \x01(\bR\vapproximate\x12\x14\n" +
+	"\x05alpha\x18\x11 \x01(\x01R\x05alpha\x12\x16\n" +
+	"\x06rerank\x18\x12 \x01(\bR\x06rerank\x12\x14\n" +
+	"\x05model\x18\x13 \x01(\tR\x05model\"\x94\x03\n" +
 	"\x0eDocumentRecord\x12\x1d\n" +
 	"\n" +
 	"owner_type\x18\x01 \x01(\tR\townerType\x12\x19\n" +

@@ -356,6 +356,9 @@ func (s *Shards) copyCollection(ctx context.Context, g Group, name string) error
 			Metric: (*string)(&c.Metric), Analyzer: (*string)(&c.Analyzer), Embedder: &c.Embedder,
 			Approximate: &c.Approximate, CreatedMs: c.CreatedMs,
 		}
+		if c.Alpha != 0 || c.Rerank { // otherwise they are left out, because the new shard may have an older release
+			put.Alpha, put.Rerank = &c.Alpha, &c.Rerank
+		}
 		if c.Dimension > 0 {
 			put.Dimension = proto.Uint32(uint32(c.Dimension))
 		}

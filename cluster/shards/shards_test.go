@@ -49,7 +49,7 @@ func TestOneShardWritesWhatOtherNodesUnderstand(t *testing.T) {
 	p, err := s.newPlan(t.Context(), &command.Command{Op: &command.Command_Mutation{Mutation: put("d", "text", "a1")}})
 	must(t, err)
 	m, _ := p.routed(s.catalog(), 0)
-	_, err = command.Encode(p.command([]*command.Mutation{m}), storage.FormatLevel)
+	_, err = command.Encode(p.command([]*command.Mutation{m}), storage.UnshardedLevel)
 	must(t, err)
 }
 

@@ -41,7 +41,7 @@ func Encode(c *Command, level uint32) ([]byte, error) {
 
 // Check returns the error of Encode for a command that is encoded already.
 func Check(c *Command, encoded []byte, level uint32) error {
-	if !needsCheck(c, level) {
+	if !needsCheck(level) {
 		return nil
 	}
 	return checkLevel(encoded, level)

@@ -33,7 +33,7 @@ func must(tb testing.TB, err error) {
 func encode(tb testing.TB, commands ...*Command) (entry []byte) {
 	tb.Helper()
 	for _, c := range commands {
-		b, err := Encode(c, idReassignmentLevel)
+		b, err := Encode(c, newestLevel)
 		must(tb, err)
 		entry = AppendCommand(entry, b)
 	}
@@ -106,6 +106,16 @@ func settingCommands() []*Command {
 	return []*Command{{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: put}}}}
 }
 
+// level6Commands has what came with format level 6.
+func level6Commands() []*Command {
+	put := &Mutation_PutCollection{PutCollection: &PutCollection{Alpha: proto.Float64(0.3), Rerank: proto.Bool(true)}}
+	prepared := &TxnOperation{Result: &Result{Collection: &ResultCollection{Alpha: 0.3, Rerank: true}}}
+	return []*Command{
+		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: put}}},
+		{Op: &Command_Commit{Commit: &Commit{Operations: []*TxnOperation{prepared}}}},
+	}
+}
+
 // newCommands has what came with format level 2.
 func newCommands() []*Command {
 	hash := bytes.Repeat([]byte{0xab}, 32)
@@ -137,6 +147,7 @@ func TestEntriesHaveTheBytesOfTheGoldenFiles(t *testing.T) {
 	checkGolden(t, "entry-v3.bin", settingCommands())
 	checkGolden(t, "entry-v4.bin", shardCommands())
 	checkGolden(t, "entry-v5.bin", reassignmentCommands())
+	checkGolden(t, "entry-v6.bin", level6Commands())
 }
 
 func checkGolden(t *testing.T, name string, commands []*Command) {
@@ -162,7 +173,7 @@ func checkGolden(t *testing.T, name string, commands []*Command) {
 // Nodes of an older release stop at a field that they don't know.
 func TestNewFieldsHaveAFormatLevel(t *testing.T) {
 	e := &Entry{Commands: slices.Concat(
-		goldenCommands(), newCommands(), settingCommands(), shardCommands(), reassignmentCommands(),
+		goldenCommands(), newCommands(), settingCommands(), shardCommands(), reassignmentCommands(), level6Commands(),
 	)}
 	seen := map[protoreflect.FullName]bool{}
 	collectFields(e.ProtoReflect(), seen)

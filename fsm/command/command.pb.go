@@ -1224,9 +1224,11 @@ type PutCollection struct {
 	Reindex bool `protobuf:"varint,5,opt,name=reindex,proto3" json:"reindex,omitempty"`
 	// The collection must exist and have an embedder. Its vectors are dropped, by
 	// DropVectors, and made again.
-	Reembed       bool  `protobuf:"varint,6,opt,name=reembed,proto3" json:"reembed,omitempty"`
-	Approximate   *bool `protobuf:"varint,7,opt,name=approximate,proto3,oneof" json:"approximate,omitempty"`        // allows approximate vector search; absent: unchanged, or false on creation
-	CreatedMs     int64 `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // on creation: the time at which other shards created it; 0: now
+	Reembed       bool     `protobuf:"varint,6,opt,name=reembed,proto3" json:"reembed,omitempty"`
+	Approximate   *bool    `protobuf:"varint,7,opt,name=approximate,proto3,oneof" json:"approximate,omitempty"`        // allows approximate vector search; absent: unchanged, or false on creation
+	CreatedMs     int64    `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // on creation: the time at which other shards created it; 0: now
+	Alpha         *float64 `protobuf:"fixed64,9,opt,name=alpha,proto3,oneof" json:"alpha,omitempty"`                   // of hybrid searches that give none; 0: the default; absent: unchanged
+	Rerank        *bool    `protobuf:"varint,10,opt,name=rerank,proto3,oneof" json:"rerank,omitempty"`                 // searches are reranked unless they opt out; absent: unchanged, or false on creation
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1315,6 +1317,20 @@ func (x *PutCollection) GetCreatedMs() int64 {
 		return x.CreatedMs
 	}
 	return 0
+}
+
+func (x *PutCollection) GetAlpha() float64 {
+	if x != nil && x.Alpha != nil {
+		return *x.Alpha
+	}
+	return 0
+}
+
+func (x *PutCollection) GetRerank() bool {
+	if x != nil && x.Rerank != nil {
+		return *x.Rerank
+	}
+	return false
 }
 
 type DeleteCollection struct {
@@ -3461,6 +3477,8 @@ type ResultCollection struct {
 	Embedded      uint64                 `protobuf:"varint,10,opt,name=embedded,proto3" json:"embedded,omitempty"`
 	Embedder      string                 `protobuf:"bytes,11,opt,name=embedder,proto3" json:"embedder,omitempty"`
 	Approximate   bool                   `protobuf:"varint,12,opt,name=approximate,proto3" json:"approximate,omitempty"`
+	Alpha         float64                `protobuf:"fixed64,13,opt,name=alpha,proto3" json:"alpha,omitempty"`
+	Rerank        bool                   `protobuf:"varint,14,opt,name=rerank,proto3" json:"rerank,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3575,6 +3593,20 @@ func (x *ResultCollection) GetEmbedder() string {
 func (x *ResultCollection) GetApproximate() bool {
 	if x != nil {
 		return x.Approximate
+	}
+	return false
+}
+
+func (x *ResultCollection) GetAlpha() float64 {
+	if x != nil {
+		return x.Alpha
+	}
+	return 0
+}
+
+func (x *ResultCollection) GetRerank() bool {
+	if x != nil {
+		return x.Rerank
 	}
 	return false
 }
@@ -5594,7 +5626,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\vif_revision\x18\x03 \x01(\x04R\n" +
 	"ifRevision\"B\n" +
 	"\x05Batch\x129\n" +
-	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\xce\x02\n" +
+	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\x9b\x03\n" +
 	"\rPutCollection\x12!\n" +
 	"\tdimension\x18\x01 \x01(\rH\x00R\tdimension\x88\x01\x01\x12\x1b\n" +
 	"\x06metric\x18\x02 \x01(\tH\x01R\x06metric\x88\x01\x01\x12\x1f\n" +
@@ -5604,13 +5636,18 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\areembed\x18\x06 \x01(\bR\areembed\x12%\n" +
 	"\vapproximate\x18\a \x01(\bH\x04R\vapproximate\x88\x01\x01\x12\x1d\n" +
 	"\n" +
-	"created_ms\x18\b \x01(\x03R\tcreatedMsB\f\n" +
+	"created_ms\x18\b \x01(\x03R\tcreatedMs\x12\x19\n" +
+	"\x05alpha\x18\t \x01(\x01H\x05R\x05alpha\x88\x01\x01\x12\x1b\n" +
+	"\x06rerank\x18\n" +
+	" \x01(\bH\x06R\x06rerank\x88\x01\x01B\f\n" +
 	"\n" +
 	"_dimensionB\t\n" +
 	"\a_metricB\v\n" +
 	"\t_analyzerB\v\n" +
 	"\t_embedderB\x0e\n" +
-	"\f_approximate\"\x12\n" +
+	"\f_approximateB\b\n" +
+	"\x06_alphaB\t\n" +
+	"\a_rerank\"\x12\n" +
 	"\x10DeleteCollection\"+\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x0e\n" +
@@ -5789,7 +5826,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\rsnippet_count\x18\t \x01(\rR\fsnippetCount\x12\x1d\n" +
 	"\n" +
 	"expires_ms\x18\n" +
-	" \x01(\x03R\texpiresMs\"\xe6\x02\n" +
+	" \x01(\x03R\texpiresMs\"\x94\x03\n" +
 	"\x10ResultCollection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -5805,7 +5842,9 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\bembedded\x18\n" +
 	" \x01(\x04R\bembedded\x12\x1a\n" +
 	"\bembedder\x18\v \x01(\tR\bembedder\x12 \n" +
-	"\vapproximate\x18\f \x01(\bR\vapproximate\"\xb0\x01\n" +
+	"\vapproximate\x18\f \x01(\bR\vapproximate\x12\x14\n" +
+	"\x05alpha\x18\r \x01(\x01R\x05alpha\x12\x16\n" +
+	"\x06rerank\x18\x0e \x01(\bR\x06rerank\"\xb0\x01\n" +
 	"\rResultSnippet\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x18\n" +
 	"\acontent\x18\x02 \x01(\tR\acontent\x12!\n" +

@@ -3,6 +3,7 @@ package command
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -43,52 +44,25 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.Mutation.release_id": idReassignmentLevel,
 	"snipdb.command.v1.Mutation.assign_id":  idReassignmentLevel,
 	"snipdb.command.v1.Place.id_released":   idReassignmentLevel,
+
+	"snipdb.command.v1.PutCollection.alpha":     6,
+	"snipdb.command.v1.PutCollection.rerank":    6,
+	"snipdb.command.v1.ResultCollection.alpha":  6,
+	"snipdb.command.v1.ResultCollection.rerank": 6,
 }
 
-// These repeat storage.ShardsLevel and storage.IDReassignmentLevel. A cluster reaches them only once it has a second
-// shard.
+// These repeat storage.ShardsLevel and storage.IDReassignmentLevel.
 const (
 	shardsLevel         = 4
 	idReassignmentLevel = 5
 )
 
-// releasedLevel is the level at which all fields may be used, except those for shards.
-var releasedLevel = func() uint32 {
-	newest := uint32(1)
-	for _, level := range newFields {
-		if level != shardsLevel && level != idReassignmentLevel {
-			newest = max(newest, level)
-		}
-	}
-	return newest
-}()
+// newestLevel is the level at which all fields may be used.
+var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))
 
-// needsCheck reports whether a command may have fields that are newer than a format level. It is a fast path that
-// spares most commands the walk over their encoded bytes.
-func needsCheck(c *Command, level uint32) bool {
-	switch {
-	case level < releasedLevel:
-		return true
-	case level >= idReassignmentLevel:
-		return false
-	}
-	switch op := c.GetOp().(type) {
-	case *Command_Mutation:
-		return forShards(op.Mutation)
-	case *Command_Batch:
-		return slices.ContainsFunc(op.Batch.GetMutations(), forShards)
-	}
-	return true
-}
-
-// forShards reports whether a mutation has fields that only shards know.
-func forShards(m *Mutation) bool {
-	switch m.GetOp().(type) {
-	case *Mutation_MoveAway, *Mutation_MoveHere, *Mutation_ReleaseId, *Mutation_AssignId:
-		return true
-	}
-	return m.GetPlace() != nil
-}
+// needsCheck reports whether a command may have fields that are newer than a format level. Once an upgrade is finished,
+// that spares commands the walk over their encoded bytes.
+func needsCheck(level uint32) bool { return level < newestLevel }
 
 // levelOf returns the level that brought a field.
 func levelOf(field protoreflect.FieldDescriptor) uint32 { return max(1, newFields[field.FullName()]) }

@@ -53,6 +53,10 @@ type CollectionInput struct {
 	// except those with "exact": true. It is faster with millions of vectors. It has no effect below 100,000 vectors,
 	// within owners, or with metrics other than cosine. The default is false.
 	Approximate *bool `json:"approximate,omitempty"`
+	// Alpha is the weight of the vector, up to 1, in hybrid searches that give no alpha. 0 restores the default.
+	Alpha *float64 `json:"alpha,omitempty"`
+	// Rerank has all searches with a text reranked, except those with "rerank": false. The default is false.
+	Rerank *bool `json:"rerank,omitempty"`
 }
 
 // Collection is the response for a collection.
@@ -70,6 +74,10 @@ type Collection struct {
 	Embedder  string `json:"embedder,omitempty"`
 	// Approximate: searches may miss some of the nearest vectors.
 	Approximate bool `json:"approximate,omitempty"`
+	// Alpha is the weight of the vector in hybrid searches that give no alpha; absent for the default.
+	Alpha float64 `json:"alpha,omitempty"`
+	// Rerank: searches with a text are reranked, unless they opt out.
+	Rerank bool `json:"rerank,omitempty"`
 	// Normalized: vectors are returned with length 1, as the metric cosine stores them.
 	Normalized bool `json:"normalized,omitempty"`
 	// Embedding is the progress of the embedder, if there is one.

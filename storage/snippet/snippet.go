@@ -56,6 +56,13 @@ type Collection struct {
 	Embedder string
 	// Approximate allows searches to miss some of the nearest vectors, unless they ask for an exact result.
 	Approximate bool
+	// Alpha is the weight of the vector in hybrid searches that give none; 0 for the default.
+	Alpha float64
+	// Rerank has searches reranked, unless they opt out.
+	Rerank bool
+	// Model is the model with which the embedder made the stored vectors. It is empty if that is unknown, and has no
+	// meaning while Embedded is 0. Each shard records it when its embedder stores vectors.
+	Model string
 	// CreatedMs and UpdatedMs are Unix milliseconds, given by the leader.
 	CreatedMs, UpdatedMs int64
 	// Revision is the Raft index of the last change of the collection itself,

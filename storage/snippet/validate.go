@@ -125,6 +125,14 @@ func ValidateDimension(field string, d int) error {
 	return nil
 }
 
+// ValidateAlpha checks the weight of the vector in a hybrid search.
+func ValidateAlpha(field string, alpha float64) error {
+	if !(alpha >= 0 && alpha <= 1) {
+		return fieldErrorf(field, "must be 0 to 1, it is %v", alpha)
+	}
+	return nil
+}
+
 // ValidateOrder checks a listing's order.
 func ValidateOrder(field string, o Order) error {
 	switch o {

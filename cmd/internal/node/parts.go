@@ -87,7 +87,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		// them before keeps that pause short.
 		BeforeSnapshot: s.store.Flush,
 		Expired:        s.fsm.Expired,
-		Level:          storage.FormatLevel,
+		Level:          storage.UnshardedLevel,
 	}
 }
 
