@@ -70,6 +70,9 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search,
 		if err = x.prepare(); err == nil && from.Text.Swaps() != swaps {
 			err = textindex.ErrStale
 		}
+		if err == nil && x.index != nil {
+			err = x.parse(q.Text)
+		}
 	}
 	if err != nil {
 		x.close()

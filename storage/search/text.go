@@ -12,7 +12,7 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// prepareText parses the query and takes the state of the text index.
+// prepareText takes the state of the text index.
 func (x *searcher) prepareText(words *textindex.Search) error {
 	if words.Analyzer() == text.None {
 		return &snippet.FieldError{Field: "text",
@@ -22,14 +22,19 @@ func (x *searcher) prepareText(words *textindex.Search) error {
 	if err != nil {
 		return err
 	}
-	if x.q.Syntax == snippet.Plain {
-		x.textQuery = text.ParsePlain(a, x.q.Text)
-	} else {
-		x.textQuery = text.Parse(a, x.q.Text)
-	}
 	x.index = words.Text(x.ctx, a, x.view.Index())
 	x.index.Text, x.index.Title = x.content, x.title
 	return nil
+}
+
+// parse sets the text query. It may read the index, so the index must be known to match the view.
+func (x *searcher) parse(query string) error {
+	if x.q.Syntax == snippet.Plain {
+		x.textQuery = text.ParsePlain(x.index.Analyzer, query)
+	} else {
+		x.textQuery = text.Parse(x.index.Analyzer, query)
+	}
+	return x.index.AddForms(x.textQuery)
 }
 
 // content reads a text for a phrase.

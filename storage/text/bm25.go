@@ -37,7 +37,8 @@ func (e *TooBroadError) Error() string { return e.Reason }
 type Part interface {
 	// Numbers returns the range of its snippets' numbers, [from, to).
 	Numbers() (from, to uint64)
-	// Postings returns the posting list of a term. The list is shared with other searches, or built in the arena.
+	// Postings returns the posting list of a term or of a union. The list is shared with other searches, or built in
+	// the arena (Arena.Read).
 	Postings(term string, arena *Arena) (PostingList, error)
 	// TermsWithPrefix returns the terms that begin with a prefix. The caller must not change the result.
 	TermsWithPrefix(prefix string) ([]string, error)
@@ -55,6 +56,8 @@ type Index struct {
 	// Global, if not nil, has the statistics of all shards that are searched together, including this index. BM25 then
 	// uses them instead of this index's own.
 	Global *Counts
+	// Vocabulary returns a vocabulary with all words of the parts. AddForms and UnknownWords need it.
+	Vocabulary func() (*Vocabulary, error)
 	// Text reads the text of a snippet.
 	Text func(number uint64) (string, error)
 	// Signatures, if not nil, returns the phrase signatures that cover a snippet, or nil.
@@ -167,7 +170,7 @@ func (s *search) end() {
 	clear(s.terms)
 	clear(s.lists)
 	s.Index, s.ctx, s.ranker.rankerQuery, s.terms, s.lists = nil, nil, rankerQuery{}, s.terms[:0], s.lists[:0]
-	if cap(s.arena.made.postings) <= maxKept && cap(s.arena.Scratch) <= maxKept/4 {
+	if cap(s.arena.made.postings) <= maxKept && cap(s.arena.Scratch)+cap(s.arena.merged) <= maxKept/4 {
 		searches.Put(s)
 	}
 }
@@ -238,8 +241,8 @@ type partPostings struct {
 	dropped int
 }
 
-// addForms appends the term of a clause to s.terms, followed by terms for the clause's other forms: without accents,
-// and singular or plural. It returns the highest score that a single form can contribute.
+// addForms appends the term of a clause to s.terms, followed by a term for each of its spellings without accents, and
+// one for the union of its other forms. It returns the highest score that a single form can contribute.
 func (s *search) addForms(c *Clause) (highest float64, err error) {
 	t, err := s.term(*c)
 	if err != nil {
@@ -276,8 +279,8 @@ func (s *search) addForms(c *Clause) (highest float64, err error) {
 	if c.Inflection == "" {
 		return t.weight, nil
 	}
-	// Singular and plural are one word, whose document frequency is the sum of both.
-	inflected, err := form(c.Inflection)
+	// All forms are one word, whose document frequency is the sum of both terms'.
+	inflected, err := s.otherForms(c)
 	if err != nil || inflected.docFreq == 0 {
 		return t.weight, err
 	}
@@ -295,14 +298,36 @@ func (s *search) addForms(c *Clause) (highest float64, err error) {
 	return highest, nil
 }
 
-// inflectionWeight is the factor for the plural of a singular query term, and the reverse. Between 0.5 and 0.75, the
-// quality of the ranking hardly differs.
+// inflectionWeight is the factor for the other forms of a query term. Between 0.5 and 0.75, the quality of the ranking
+// hardly differs.
 const inflectionWeight = 0.5
 
-func (s *search) term(c Clause) (term, error) {
+// otherForms returns the term for the other forms of a clause.
+func (s *search) otherForms(c *Clause) (term, error) {
+	t := s.newTerm(Clause{Terms: []string{c.OtherForms}, Times: c.Times})
+	n := 0
+	if c.OtherForms != "" {
+		var err error
+		if n, err = s.readLists(&t); err != nil {
+			return t, err
+		}
+	}
+	if s.Global != nil { // shards of the previous release count only the inflection
+		n = max(s.Global.DocFreq[c.otherFormsName()], s.Global.DocFreq[c.Inflection])
+	}
+	s.weigh(&t, n)
+	return t, nil
+}
+
+// newTerm returns a term with empty posting lists.
+func (s *search) newTerm(c Clause) term {
 	used := len(s.lists)
 	s.lists = append(s.lists, make([]partPostings, len(s.Parts))...)
-	t := term{Clause: c, parts: s.lists[used:]}
+	return term{Clause: c, parts: s.lists[used:]}
+}
+
+func (s *search) term(c Clause) (term, error) {
+	t := s.newTerm(c)
 	var gathered []Posting
 	var err error
 	switch {
@@ -341,12 +366,25 @@ func (s *search) weigh(t *term, n int) {
 
 // single reads the posting lists of a single term. If no snippet has the term, it tries the unaccented spellings.
 func (s *search) single(t term) (term, error) {
-	n := 0
+	n, err := s.readLists(&t)
+	if err != nil {
+		return t, err
+	}
+	if n = s.globalDocFreq(&t, n); n == 0 && len(t.Unaccented) > 0 {
+		t.Terms, t.Unaccented = t.Unaccented[:1], t.Unaccented[1:]
+		return s.single(t)
+	}
+	s.weigh(&t, n)
+	return t, nil
+}
+
+// readLists reads the posting lists of a single term or a union, and returns its document frequency in this index.
+func (s *search) readLists(t *term) (n int, err error) {
 	for i, part := range s.Parts {
 		before := s.arena.size()
 		list, err := s.read(part, t.Terms[0])
 		if err != nil {
-			return t, err
+			return 0, err
 		}
 		n += s.countLive(i, &list)
 		if s.arena.size().postings > s.maxKept {
@@ -356,12 +394,7 @@ func (s *search) single(t term) (term, error) {
 		}
 		t.parts[i] = partPostings{PostingList: list}
 	}
-	if n = s.globalDocFreq(&t, n); n == 0 && len(t.Unaccented) > 0 {
-		t.Terms, t.Unaccented = t.Unaccented[:1], t.Unaccented[1:]
-		return s.single(t)
-	}
-	s.weigh(&t, n)
-	return t, nil
+	return n, nil
 }
 
 // read returns the posting list of a term in a part. The list may be in s.arena.

@@ -2,6 +2,7 @@ package text
 
 import (
 	"context"
+	"math"
 	"strings"
 )
 
@@ -25,8 +26,17 @@ func (ix *Index) Count(ctx context.Context, q *Query) (*Counts, error) {
 			for _, bare := range c.Unaccented {
 				forms = append(forms, Clause{Terms: []string{bare}})
 			}
-			if c.Inflection != "" {
+			if c.Inflection != "" { // shards of the previous release search only this form
 				forms = append(forms, Clause{Terms: []string{c.Inflection}})
+			}
+		}
+		if c.OtherForms != "" {
+			n, err := s.docFreq(c.OtherForms, math.MaxInt)
+			if err != nil {
+				return nil, err
+			}
+			if n > 0 {
+				counts.DocFreq[c.otherFormsName()] = n
 			}
 		}
 		for _, form := range forms {
@@ -38,6 +48,19 @@ func (ix *Index) Count(ctx context.Context, q *Query) (*Counts, error) {
 		}
 	}
 	return counts, nil
+}
+
+// docFreq returns the number of snippets that have a term or a union. It may stop counting at enough.
+func (s *search) docFreq(term string, enough int) (n int, err error) {
+	defer s.arena.truncate(s.arena.size())
+	for i := 0; i < len(s.Parts) && n < enough && term != ""; i++ {
+		list, err := s.read(s.Parts[i], term)
+		if err != nil {
+			return 0, err
+		}
+		n += s.countLive(i, &list)
+	}
+	return n, nil
 }
 
 // Add adds the counts of another index for the same query.
@@ -57,6 +80,10 @@ func (t *term) name() string {
 	}
 	return name
 }
+
+// otherFormsName is the key of a clause's other forms in Counts.DocFreq. It doesn't list them, because each shard
+// knows only its own.
+func (c *Clause) otherFormsName() string { return c.Terms[0] + "~" }
 
 // globalDocFreq returns the document frequency of a term across all shards, given that it is n in this index.
 func (s *search) globalDocFreq(t *term, n int) int {

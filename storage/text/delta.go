@@ -233,6 +233,11 @@ func (r *DeltaRange) Numbers() (from, to uint64) { return r.from, r.to }
 
 // Postings implements Part. The list is built in the arena.
 func (r *DeltaRange) Postings(term string, arena *Arena) (PostingList, error) {
+	return arena.Read(term, r.appendPostings)
+}
+
+// appendPostings appends the postings of a single term.
+func (r *DeltaRange) appendPostings(postings []Posting, term string) ([]Posting, error) {
 	text := append(make([]byte, 0, padding), term...)
 	r.mu.RLock()
 	var entries []entry
@@ -247,7 +252,6 @@ func (r *DeltaRange) Postings(term string, arena *Arena) (PostingList, error) {
 	}
 	entries = entries[seek(entries, from):]
 
-	postings := arena.Scratch[:0]
 	add := func(e entry) {
 		postings = append(postings, Posting{r.First + uint64(e.at), e.count, snippets[e.at].length})
 	}
@@ -268,8 +272,7 @@ func (r *DeltaRange) Postings(term string, arena *Arena) (PostingList, error) {
 			}
 		}
 	}
-	arena.Scratch = postings
-	return arena.List(postings), nil
+	return postings, nil
 }
 
 // ownedBy returns the indexes of the owners' snippets, from an index on. The result is never nil.

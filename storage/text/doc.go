@@ -13,11 +13,15 @@
 //	compounds.go   extra tokens for identifiers, versions and dates
 //	tokens.go      the tokens of a snippet, encoded for indexing
 //	query.go       parsing queries: word, +required, -excluded, "a phrase", prefix*
+//	forms.go       expanding the words of a query to their other forms
+//	typos.go       correcting the words of a query that no snippet has
+//	vocabulary.go  the words of an index, by stem and by spelling
 //	stopwords.go   words that get less weight in a query
 //	delta.go       the in-memory inverted index of the newest snippets
 //	postings.go    the encoding of posting lists in segments
 //	spans.go       encoded postings as searches within owners read them
 //	list.go        posting lists as the ranking reads them
+//	union.go       one posting list for several terms
 //	tombstones.go  deleted snippets that posting lists still contain
 //	bm25.go        the terms of a query, their posting lists and their weights
 //	counts.go      BM25 statistics across shards

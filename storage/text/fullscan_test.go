@@ -43,7 +43,9 @@ func (t *scannedText) times(c Clause) (n uint32) {
 			}
 		}
 	default:
-		n = t.words[c.Terms[0]]
+		for term := range strings.SplitSeq(c.Terms[0], unionSeparator) {
+			n += t.words[term]
+		}
 	}
 	return n
 }
@@ -106,7 +108,7 @@ func (p *fullScan) terms(c Clause) []scannedTerm {
 	if c.Inflection == "" {
 		return terms
 	}
-	also := form(c.Inflection)
+	also := form(c.OtherForms)
 	if also.n == 0 {
 		return terms
 	}
@@ -164,7 +166,7 @@ func TestTopHitsEqualAFullScan(t *testing.T) {
 		t.Fatal(err)
 	}
 	vocabulary := strings.Fields(`the and cat cats dog dogs café cafe naïve read-only 10 v1.2 snippet snippets index
-		snip ls -la x y z fish bird birds tree trees stone river`)
+		snip ls -la x y z fish bird birds tree trees stone river fishing fished fishes indexed`)
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		some := func(most int) string {
@@ -187,7 +189,8 @@ func TestTopHitsEqualAFullScan(t *testing.T) {
 		if seed%4 == 0 { // the common terms have dense blocks
 			spread, size = 1+r.Uint64N(16), 4000
 		}
-		words := 0
+		words, known := 0, NewVocabulary(Standard)
+		ix.Vocabulary = func() (*Vocabulary, error) { return known, nil }
 		for range 1 + r.IntN(4) {
 			d := NewDelta(number)
 			for range r.IntN(size) {
@@ -221,6 +224,7 @@ func TestTopHitsEqualAFullScan(t *testing.T) {
 			}
 			number++
 			ix.Parts = append(ix.Parts, whole(d))
+			known.AddDelta(d, 0)
 		}
 		ix.Text = func(number uint64) (string, error) { return contents[number], nil }
 		ix.Signatures = func(number uint64) *PhraseSignatures { return signatures[number] }
@@ -248,7 +252,7 @@ func TestTopHitsEqualAFullScan(t *testing.T) {
 				}
 				query = append(query, word)
 			}
-			q := Parse(a, strings.Join(query, " "))
+			q := parsed(t, ix, strings.Join(query, " "))
 			all := p.search(q)
 			checkSearch(t, r, ix, q, all, fmt.Sprintf("seed %d: %q", seed, query))
 		}

@@ -84,8 +84,8 @@ func (q *Query) positiveTerms() *queryTerms {
 			for _, term := range c.Unaccented {
 				q.terms.terms[term] = true
 			}
-			if c.Inflection != "" {
-				q.terms.terms[c.Inflection] = true
+			for term := range strings.SplitSeq(c.OtherForms, unionSeparator) {
+				q.terms.terms[term] = term != ""
 			}
 		}
 	}

@@ -188,6 +188,8 @@ func (l *PostingList) intersect(postings []Posting) []Posting {
 type Arena struct {
 	// Scratch is a buffer for postings on their way to List.
 	Scratch []Posting
+	// merged is the other buffer of Read.
+	merged []Posting
 
 	// made has the lists, one after the other.
 	made PostingList

@@ -29,6 +29,8 @@ type Clause struct {
 	// Inflection is the plural of a singular term, or the singular of a plural. It is empty if the analyzer has a
 	// stemmer, which maps both to the same term.
 	Inflection string
+	// OtherForms is the union (union.go) of the term's other forms. It is Inflection until Index.AddForms is called.
+	OtherForms string
 	// Must means that a hit must match the clause, and Not that it must not.
 	Must, Not bool
 	// OverridesNot means that the Not clauses after this clause don't exclude a snippet that matches it.
@@ -251,6 +253,7 @@ func (p *parser) put(c Clause) {
 		c.Unaccented = p.unaccented[c.Terms[0]]
 		if p.analyzer.stem == nil && !c.operator() && !c.StopWord {
 			c.Inflection = inflect(c.Terms[0])
+			c.OtherForms = c.Inflection
 		}
 	}
 	p.query.Clauses = append(p.query.Clauses, c)

@@ -11,24 +11,9 @@ import (
 // ranked returns the indexes of the texts that a query finds, best first.
 func ranked(t *testing.T, analyzer, query string, texts ...string) []int {
 	t.Helper()
-	a, err := New(analyzer)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := NewDelta(0)
-	total := 0
-	for i, s := range texts {
-		_, tokens := a.AppendTokens(nil, "", s)
-		d.Add(uint64(i), 1, tokens)
-		total += tokens.Count
-	}
-	ix := &Index{
-		Analyzer: a, Tombstones: NewTombstones(), Snippets: uint64(len(texts)), Tokens: uint64(total),
-		Parts: []Part{whole(d)},
-		Text:  func(number uint64) (string, error) { return texts[number], nil },
-	}
+	ix := indexOf(t, analyzer, texts...)
 	var hits []Hit
-	if err := ix.Search(t.Context(), Parse(a, query), math.MaxInt, func(found []Hit) {
+	if err := ix.Search(t.Context(), parsed(t, ix, query), math.MaxInt, func(found []Hit) {
 		hits = append(hits, found...)
 	}); err != nil {
 		t.Fatalf("%q: %v", query, err)

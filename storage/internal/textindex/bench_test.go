@@ -89,7 +89,9 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 		}
 		ix, top := f.open(owners), rank.NewTop(s.k)
 		ix.Filter = s.filter
-		f.must(ix.Search(b.Context(), text.ParsePlain(ix.Analyzer, s.queries[i]), s.k, func(hits []text.Hit) {
+		q := text.ParsePlain(ix.Analyzer, s.queries[i])
+		f.must(ix.AddForms(q))
+		f.must(ix.Search(b.Context(), q, s.k, func(hits []text.Hit) {
 			for _, hit := range hits {
 				top.Add(rank.Scored{Number: hit.Number, Score: hit.Score})
 			}

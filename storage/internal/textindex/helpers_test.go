@@ -62,6 +62,10 @@ func (v memoryView) All(_ context.Context, lo, hi []byte, _ *error) iter.Seq2[[]
 	}
 }
 
+func (v memoryView) Keys(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
+	return v.Few(lo, hi, failed)
+}
+
 // memoryRows applies each change at once.
 type memoryRows struct{ db *memoryDB }
 

@@ -133,8 +133,12 @@ type Indexes struct {
 	// together take at most signatureLimit bytes.
 	signatureRequests chan signatureRequest
 	signatureLimit    int64
-	stop              context.CancelFunc
-	done              chan struct{}
+	// vocabularyLimit and vocabulariesChecked, a time in Unix seconds, are for dropIdleVocabularies.
+	vocabularyLimit     int64
+	vocabulariesChecked atomic.Int64
+
+	stop context.CancelFunc
+	done chan struct{}
 }
 
 // collectionIndexes are the text indexes of a collection. Indexes.mu guards the fields.
@@ -175,6 +179,7 @@ type Index struct {
 	done atomic.Uint64
 
 	signatures signatureCache
+	vocabulary atomic.Pointer[vocabulary] // nil until a search needs it
 
 	// mu is held to replace the state, and to change its last delta or its tombstones.
 	mu    sync.Mutex

@@ -94,7 +94,8 @@ func (s *Search) count(owners []snippet.Owner) error {
 // Analyzer returns the name of the analyzer, which may not be the collection's while a new index is built.
 func (s *Search) Analyzer() string { return s.x.name }
 
-// Text returns the inverted index as the search's view sees it. at is the Raft index of the view's last commit.
+// Text returns the inverted index as the search's view sees it. at is the Raft index of the view's last commit. The
+// caller must compare Swaps before it uses the index.
 func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.Index {
 	state := s.x.state.Load()
 	index := &text.Index{
@@ -105,6 +106,13 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 		Snippets:   uint64(s.Snippets),
 		Tokens:     uint64(max(s.tokens, 0)), // may be negative in an index of another text.Version
 		Signatures: func(number uint64) *text.PhraseSignatures { return s.signatures(state.deltas, number) },
+	}
+	var vocabulary *text.Vocabulary
+	index.Vocabulary = func() (_ *text.Vocabulary, err error) {
+		if vocabulary == nil {
+			vocabulary, err = s.vocabulary(ctx, state)
+		}
+		return vocabulary, err
 	}
 	form := segmentLists
 	if s.owners != nil {
@@ -189,22 +197,33 @@ type segmentPart struct {
 
 func (p *segmentPart) Numbers() (from, to uint64) { return p.segment.From, p.segment.To }
 
-func (p *segmentPart) Postings(term string, arena *text.Arena) (list text.PostingList, err error) {
-	cached := p.cache.get(term)
-	switch {
-	case p.owners != nil:
-		arena.Scratch, err = p.appendOwners(arena.Scratch[:0], term, cached)
-	case cached != nil:
+func (p *segmentPart) Postings(term string, arena *text.Arena) (text.PostingList, error) {
+	if p.owners != nil {
+		return arena.Read(term, p.appendPostings)
+	}
+	if cached := p.cache.get(term); cached != nil {
 		return cached.list, nil
-	default:
-		arena.Scratch, err = p.appendAll(arena.Scratch[:0], term)
+	}
+	list, err := arena.Read(term, p.appendPostings)
+	if err == nil && p.cache.admits() {
+		p.cache.putList(term, list, 0)
+	}
+	return list, err
+}
+
+// appendPostings appends the postings of a single term, sorted by number.
+func (p *segmentPart) appendPostings(list []text.Posting, term string) (_ []text.Posting, err error) {
+	n := len(list)
+	if p.owners != nil {
+		list, err = p.appendOwners(list, term, p.cache.get(term))
+	} else {
+		list, err = p.appendAll(list, term)
 	}
 	if err != nil {
-		return list, err
+		return nil, err
 	}
-	list = arena.List(text.Sorted(arena.Scratch, p.segment.From, p.segment.To))
-	if p.owners == nil && p.cache.admits() {
-		p.cache.putList(term, list, 0)
+	if sorted := text.Sorted(list[n:], p.segment.From, p.segment.To); len(sorted) > 0 && &sorted[0] != &list[n] {
+		copy(list[n:], sorted)
 	}
 	return list, nil
 }
@@ -348,16 +367,23 @@ func (p *segmentPart) readSpan(term string, owners []uint32, several bool) (span
 	return span, corrupt(err)
 }
 
-func (p *segmentPart) TermsWithPrefix(prefix string) ([]string, error) {
+func (p *segmentPart) TermsWithPrefix(prefix string) (list []string, err error) {
+	err = p.eachTerm(prefix, func(term string) { list = append(list, term) })
+	return list, err
+}
+
+// eachTerm calls fn for each term with a prefix, in order.
+func (p *segmentPart) eachTerm(prefix string, fn func(term string)) (err error) {
 	lo := append(p.x.segmentKey(nil, p.segment.Id), prefix...)
-	skip := len(lo) - len(prefix)
-	var list []string
-	var err error
+	skip, last := len(lo)-len(prefix), ""
 	for key := range p.r.Keys(p.ctx, lo, append(bytes.Clone(lo), 0xFF), &err) { // UTF-8 never has that byte
-		term := string(key[skip : len(key)-13])
-		if n := len(list); n == 0 || list[n-1] != term {
-			list = append(list, term)
+		if len(key) < skip+13 {
+			return damaged("the key %x of a segment is too short", key)
+		}
+		if term := key[skip : len(key)-13]; string(term) != last {
+			last = string(term)
+			fn(last)
 		}
 	}
-	return list, err
+	return err
 }

@@ -50,6 +50,7 @@ func Open(db Database, o Options) (*Indexes, error) {
 		work:            make(chan struct{}, 1), stop: stop, done: make(chan struct{}),
 		postings:          newPostingsCache(o.CacheBytes - o.CacheBytes/signatureShare),
 		signatureRequests: make(chan signatureRequest, 1024), signatureLimit: o.CacheBytes / signatureShare,
+		vocabularyLimit: o.CacheBytes / vocabularyShare,
 	}
 	w.reindexesTitles.Store(o.ReindexesTitles)
 	if err := w.load(); err != nil {
@@ -385,6 +386,7 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 		return err
 	}
 	w.keepSignatures(x, delta.Signatures())
+	x.keepVocabularyOfFlush(delta, segment)
 	return w.install(x, out, at, func(s *indexState) {
 		s.deltas = s.deltas[1:]
 		if segment.Bytes > 0 { // otherwise all its snippets were deleted
@@ -483,6 +485,7 @@ func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*
 	failpoint.Hit(failpoint.WordsInstalled)
 	w.swap(x, &next)
 	w.requestSegmentSignatures(x, out.record)
+	x.dropStaleVocabulary(&next)
 	return nil
 }
 
@@ -567,6 +570,7 @@ func (w *Indexes) merge(ctx context.Context, x *Index, from, to int) error {
 		}
 		failpoint.Hit(failpoint.WordsMerge)
 	}
+	x.keepVocabularyOfMerge(old, segment)
 	err = w.install(x, out, at, func(s *indexState) {
 		s.segments = slices.Delete(slices.Clone(s.segments), from, to)
 		if segment.Bytes > 0 {

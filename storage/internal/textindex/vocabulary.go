@@ -1,0 +1,165 @@
+package textindex
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+// vocabulary has the words of an index, in which queries look up word forms and typos. The first search that needs it
+// loads it from the keys of the segments, so an index that nobody searches has none. Later searches only add the terms
+// that the deltas have got since.
+//
+// Invariant W3: before a search uses the vocabulary, it has the words of all of that search's parts. So results don't
+// depend on when it was loaded.
+type vocabulary struct {
+	*text.Vocabulary
+	// loading is a semaphore that a search holds while it reads a segment, so that others wait instead of reading it too.
+	loading chan struct{}
+	// used is the time of the last use, in Unix seconds.
+	used atomic.Int64
+
+	mu sync.Mutex
+	// segments has the ids of the segments whose words were added.
+	segments map[uint32]bool
+	// deltas says how many terms of each delta were added, by the delta's first number.
+	deltas map[uint64]int
+}
+
+// When all vocabularies together take more than 1/vocabularyShare of Options.CacheBytes, those that no search has used
+// for vocabularyIdleTime are dropped. The others stay whatever they take, because each search would load them again.
+const (
+	vocabularyShare    = 4
+	vocabularyIdleTime = time.Minute
+)
+
+// vocabulary returns the vocabulary with all words of a state. The state must be known to match the search's view (W2).
+func (s *Search) vocabulary(ctx context.Context, state *indexState) (*text.Vocabulary, error) {
+	v := s.x.vocabulary.Load()
+	for ; v == nil; v = s.x.vocabulary.Load() {
+		s.indexes.dropIdleVocabularies(time.Now())
+		fresh := &vocabulary{Vocabulary: text.NewVocabulary(s.x.name), loading: make(chan struct{}, 1),
+			segments: map[uint32]bool{}, deltas: map[uint64]int{}}
+		fresh.used.Store(time.Now().Unix())
+		s.x.vocabulary.CompareAndSwap(nil, fresh)
+	}
+	v.used.Store(time.Now().Unix())
+	if !v.hasSegments(state.segments) {
+		if err := s.loadSegments(ctx, v, state.segments); err != nil {
+			return nil, err
+		}
+	}
+	for _, delta := range state.deltas {
+		v.addDelta(delta)
+	}
+	return v.Vocabulary, nil
+}
+
+// loadSegments adds the words of the segments that the vocabulary doesn't have yet.
+func (s *Search) loadSegments(ctx context.Context, v *vocabulary, segments []*SegmentRecord) error {
+	select {
+	case v.loading <- struct{}{}:
+		defer func() { <-v.loading }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	for i, segment := range segments {
+		if v.hasSegments(segments[i : i+1]) {
+			continue
+		}
+		part := segmentPart{Search: s, ctx: ctx, segment: segment}
+		if err := part.eachTerm("", v.Add); err != nil {
+			return err
+		}
+		v.markSegment(segment)
+	}
+	return nil
+}
+
+func (v *vocabulary) hasSegments(segments []*SegmentRecord) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return !slices.ContainsFunc(segments, func(s *SegmentRecord) bool { return !v.segments[s.Id] })
+}
+
+func (v *vocabulary) markSegment(segment *SegmentRecord) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.segments[segment.Id] = true
+}
+
+// addDelta adds the terms that a delta has got since the last call.
+func (v *vocabulary) addDelta(delta *text.Delta) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.deltas[delta.First] = v.AddDelta(delta, v.deltas[delta.First])
+}
+
+// keepVocabularyOfFlush spares the next search from reading the segment that a delta has become.
+func (x *Index) keepVocabularyOfFlush(delta *text.Delta, segment *SegmentRecord) {
+	if v := x.vocabulary.Load(); v != nil {
+		v.addDelta(delta)
+		v.markSegment(segment)
+	}
+}
+
+// keepVocabularyOfMerge spares the next search from reading the result of a merge.
+func (x *Index) keepVocabularyOfMerge(merged []*SegmentRecord, segment *SegmentRecord) {
+	if v := x.vocabulary.Load(); v != nil && v.hasSegments(merged) {
+		v.markSegment(segment)
+	}
+}
+
+// dropStaleVocabulary drops a vocabulary in which most words must be those of deleted snippets, because it is much
+// larger than the index. A word takes less than four times as much in the vocabulary as its row does in a segment.
+func (x *Index) dropStaleVocabulary(state *indexState) {
+	const factor, least = 8, 1 << 20
+	indexBytes := 0
+	for _, segment := range state.segments {
+		indexBytes += int(segment.Bytes)
+	}
+	for _, delta := range state.deltas {
+		indexBytes += delta.Bytes()
+	}
+	if v := x.vocabulary.Load(); v != nil && v.Bytes() > max(factor*indexBytes, least) {
+		x.vocabulary.CompareAndSwap(v, nil)
+	}
+}
+
+// dropIdleVocabularies drops the idle vocabularies if all together are above their limit. It visits every collection,
+// so it does nothing if it has run in the same second.
+func (w *Indexes) dropIdleVocabularies(now time.Time) {
+	if w.vocabulariesChecked.Swap(now.Unix()) == now.Unix() {
+		return
+	}
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	if w.vocabularyBytes() <= w.vocabularyLimit {
+		return
+	}
+	for _, c := range w.colls {
+		if c.current == nil {
+			continue
+		}
+		if v := c.current.vocabulary.Load(); v != nil && v.used.Load() < now.Add(-vocabularyIdleTime).Unix() {
+			c.current.vocabulary.CompareAndSwap(v, nil)
+		}
+	}
+}
+
+// vocabularyBytes returns the memory of all vocabularies. The caller holds w.mu.
+func (w *Indexes) vocabularyBytes() (sum int64) {
+	for _, c := range w.colls {
+		if c.current == nil {
+			continue
+		}
+		if v := c.current.vocabulary.Load(); v != nil {
+			sum += int64(v.Bytes())
+		}
+	}
+	return sum
+}

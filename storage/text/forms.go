@@ -1,0 +1,96 @@
+package text
+
+import (
+	_ "embed"
+	"hash/maphash"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/blevesearch/snowballstem"
+	"github.com/blevesearch/snowballstem/english"
+)
+
+// An analyzer without a language indexes words as they are written. A query finds their other forms by query-time
+// stemming: each optional word is expanded to the words of the index that have the same English stem. Compared with an
+// index of stems, the form in the query ranks above the others, operators and phrases stay exact, texts in other
+// languages lose nothing, and writes don't pay for the stemmer.
+
+// AddForms expands the optional words of a query to their other forms in the index.
+func (ix *Index) AddForms(q *Query) error {
+	if !slices.ContainsFunc(q.Clauses, func(c Clause) bool { return c.Inflection != "" }) {
+		return nil
+	}
+	v, err := ix.Vocabulary()
+	if err != nil {
+		return err
+	}
+	for i := range q.Clauses {
+		if c := &q.Clauses[i]; c.Inflection != "" {
+			c.OtherForms = v.otherForms(c.Terms[0], c.Inflection)
+		}
+	}
+	q.terms = nil
+	return nil
+}
+
+// otherForms returns the union of a word's inflection and of the other words with the same stem.
+func (v *Vocabulary) otherForms(word, inflection string) string {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	var stem uint64
+	if id, found := v.find(word); found {
+		stem = v.stems[id]
+	} else {
+		stem = newStemmer().stemHash(word)
+	}
+	forms := make([]string, 0, 16)
+	for id := range v.byStem.with(uint32(stem)) {
+		if form := v.word(id); v.stems[id] == stem && string(form) != word {
+			forms = append(forms, string(form))
+		}
+	}
+	if _, found := v.find(inflection); found || wordLength(inflection) == 0 {
+		forms = append(forms, inflection)
+	}
+	slices.Sort(forms)
+	return strings.Join(slices.Compact(forms), unionSeparator)
+}
+
+// stemmer is Snowball's English stemmer with a list of irregular forms. It is not safe for concurrent use.
+type stemmer struct{ env *snowballstem.Env }
+
+func newStemmer() *stemmer { return &stemmer{snowballstem.NewEnv("")} }
+
+// stemHash returns a 64-bit hash of a word's stem. A word with other letters than a to z isn't English, and is its own
+// stem. A stop word is no form of any other word: "owned" must not find "own".
+func (s *stemmer) stemHash(word string) uint64 {
+	if stopWords()[Standard][word] {
+		return ^maphash.String(seed, word)
+	}
+	if !isASCII(word) {
+		return maphash.String(seed, word)
+	}
+	if base, ok := irregularForms()[word]; ok {
+		word = base
+	}
+	s.env.SetCurrent(word)
+	english.Stem(s.env)
+	return maphash.String(seed, s.env.Current())
+}
+
+//go:embed irregular.txt
+var irregularFile string
+
+// irregularForms maps the English word forms that no stemmer recognizes to their base forms. The map is read-only.
+var irregularForms = sync.OnceValue(func() map[string]string {
+	bases := map[string]string{}
+	for line := range strings.Lines(irregularFile) {
+		if words := strings.Fields(line); len(words) > 0 && words[0] != "#" {
+			for _, form := range words[1:] {
+				bases[form] = words[0]
+			}
+		}
+	}
+	return bases
+})
