@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"net/http"
 	"slices"
@@ -8,13 +9,14 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // vectorPollInterval is how often a write with wait=embedded checks whether its texts have their vectors.
 const vectorPollInterval = 20 * time.Millisecond
 
-// awaitVectors delays the response to a write until the written documents have all their vectors, so that vector
-// searches find them. If the deadline comes first, or the collection has no embedder, the status is 202.
+// awaitVectors delays the response to a write until the written texts have their vectors, so that vector searches find
+// them. If the deadline comes first, or the collection has no embedder, the status is 202.
 func (c *call) awaitVectors(rep *reply) {
 	deadline, _ := c.ctx().Deadline()
 	ctx, cancel := context.WithTimeout(c.ctx(), time.Until(deadline)*9/10) // the rest is for the response
@@ -39,25 +41,25 @@ func (c *call) awaitVectors(rep *reply) {
 	}
 }
 
-// unembedded returns those of the documents that still lack a vector. If none does, it advances c.index to the state
-// that it has read.
-func (c *call) unembedded(ctx context.Context, ids []string) (waiting []string, hasEmbedder bool, err error) {
+// unembedded returns those of the texts that still lack a vector. If none does, it advances c.index to the state that
+// it has read.
+func (c *call) unembedded(ctx context.Context, all []writtenTexts) (waiting []writtenTexts, hasEmbedder bool, err error) {
 	v, _, err := c.s.backend.View(ctx, contract.Consistency{Level: contract.Session, MinIndex: c.index})
 	if err != nil {
-		return ids, false, err
+		return all, false, err
 	}
 	defer v.Close()
 	coll, err := v.Collection(c.collection)
 	if err != nil || coll == nil {
 		return nil, false, err
 	}
-	for _, id := range ids {
-		doc, err := v.Document(coll.ID, id)
+	for _, texts := range all {
+		embedded, err := texts.embedded(ctx, v, coll.ID)
 		if err != nil {
-			return ids, false, err
+			return all, false, err
 		}
-		if doc != nil && doc.EmbeddedCount < doc.SnippetCount {
-			waiting = append(waiting, id)
+		if !embedded {
+			waiting = append(waiting, texts)
 		}
 	}
 	if len(waiting) == 0 {
@@ -66,20 +68,66 @@ func (c *call) unembedded(ctx context.Context, ids []string) (waiting []string, 
 	return waiting, coll.Embedder != "", nil
 }
 
-// textsOf returns the ids of the documents whose texts a command writes.
-func textsOf(c *command.Command) (ids []string) {
-	for _, m := range mutationsOf(c) {
-		switch op := m.GetOp().(type) {
-		case *command.Mutation_PutDocument:
-			ids = append(ids, op.PutDocument.GetId())
-		case *command.Mutation_AppendSnippets:
-			ids = append(ids, op.AppendSnippets.GetId())
-		case *command.Mutation_PutSnippet:
-			ids = append(ids, op.PutSnippet.GetId())
-		case *command.Mutation_PatchSnippet:
-			ids = append(ids, op.PatchSnippet.GetId())
+// writtenTexts are the texts that one mutation has written to a document.
+type writtenTexts struct {
+	id string
+	// hashes has the content hashes of the texts. They were written to consecutive snippets, of which from is the first.
+	hashes [][]byte
+	from   int
+}
+
+// embedded reports whether each of the texts has its vector or is gone.
+func (w writtenTexts) embedded(ctx context.Context, v View, coll uint32) (bool, error) {
+	doc, err := v.Document(coll, w.id)
+	if err != nil || doc == nil || doc.EmbeddedCount == doc.SnippetCount {
+		return true, err
+	}
+	if doc.EmbeddedCount == 0 && len(w.hashes) == doc.SnippetCount {
+		return false, nil
+	}
+	snippets, err := v.Snippets(ctx, coll, doc, min(w.from, doc.SnippetCount), len(w.hashes), false)
+	same := func(s snippet.Snippet, hash []byte) bool { return bytes.Equal(s.ContentHash[:], hash) }
+	if err == nil && !slices.EqualFunc(snippets, w.hashes, same) {
+		// Later writes have moved or replaced some of them.
+		snippets, err = v.Snippets(ctx, coll, doc, 0, doc.SnippetCount, false)
+	}
+	written := map[string]bool{}
+	for _, hash := range w.hashes {
+		written[string(hash)] = true
+	}
+	pending := func(s snippet.Snippet) bool { return !s.Embedded && written[string(s.ContentHash[:])] }
+	return !slices.ContainsFunc(snippets, pending), err
+}
+
+// textsOf returns the texts that a command has written.
+func textsOf(c *command.Command, result *command.Result) (all []writtenTexts) {
+	add := func(id string, from int, snippets ...*command.SnippetInput) {
+		texts := writtenTexts{id: id, from: max(from, 0)}
+		for _, s := range snippets {
+			texts.hashes = append(texts.hashes, s.GetContentHash())
+		}
+		if len(texts.hashes) > 0 {
+			all = append(all, texts)
 		}
 	}
-	slices.Sort(ids)
-	return slices.Compact(ids)
+	for i, m := range mutationsOf(c) {
+		r := result
+		if i < len(result.GetItems()) {
+			r = result.GetItems()[i]
+		}
+		switch op := m.GetOp().(type) {
+		case *command.Mutation_PutDocument:
+			add(op.PutDocument.GetId(), 0, op.PutDocument.GetSnippets()...)
+		case *command.Mutation_AppendSnippets:
+			appended := op.AppendSnippets.GetSnippets()
+			add(op.AppendSnippets.GetId(), int(r.GetDocument().GetSnippetCount())-len(appended), appended...)
+		case *command.Mutation_PutSnippet:
+			add(op.PutSnippet.GetId(), int(op.PutSnippet.GetIndex()), op.PutSnippet.GetSnippet())
+		case *command.Mutation_PatchSnippet:
+			if patch := op.PatchSnippet; patch.Content != nil {
+				add(patch.GetId(), int(patch.GetIndex()), &command.SnippetInput{ContentHash: patch.GetContentHash()})
+			}
+		}
+	}
+	return all
 }

@@ -54,6 +54,9 @@ type Embedders interface {
 	Names() []string
 	// Dimensions returns the length of an embedder's vectors; 0: no such embedder.
 	Dimensions(name string) int
+	// CheckModel returns an error, written for clients, if an embedder has another model than the one with which stored
+	// vectors were made.
+	CheckModel(name, stored string) error
 	// Query returns the vector of a search text, for a collection with an embedder. The
 	// error is written for clients.
 	Query(ctx context.Context, c *snippet.Collection, text string) (snippet.Vector, error)

@@ -40,8 +40,8 @@ type call struct {
 	// begun is set before a write may reach the log. An error before that means
 	// not_applied; after it, the error itself must say so.
 	begun bool
-	// texts has the ids of the documents whose vectors the response waits for (wait=embedded).
-	texts []string
+	// texts are those whose vectors the response waits for (wait=embedded).
+	texts []writtenTexts
 	// index and term are the position that the response names; 0: the newest that
 	// this node has applied.
 	index, term uint64

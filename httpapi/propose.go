@@ -47,7 +47,7 @@ func (c *call) proposeCommand(p *proposal) (*command.Result, error) {
 	}
 	c.index, c.term = result.GetIndex(), result.GetTerm()
 	if c.query.wait {
-		c.texts = textsOf(p.command)
+		c.texts = textsOf(p.command, result)
 	}
 	if result.GetReplayed() {
 		c.g.Writer.Header().Set(wire.HeaderReplayed, "true")
@@ -67,6 +67,9 @@ func (c *call) submit(ctx context.Context, p *proposal) (*command.Result, error)
 		p.command.Scope = &command.Owner{Type: c.scope.Type, Id: c.scope.ID}
 	}
 	if err := c.applyDefaultEmbedder(ctx, p); err != nil {
+		return nil, &contract.NotAppliedError{Cause: err}
+	}
+	if err := c.checkEmbedderChange(ctx, p); err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	state := contract.Consistency{Level: contract.Local}

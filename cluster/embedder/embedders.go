@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -42,8 +43,11 @@ type Embedders struct {
 	log    *slog.Logger
 	met    *metrics
 
-	stop context.CancelFunc
-	done chan struct{}
+	// ctx ends with Close. done is closed when the leader's work has ended, and calls counts the calls for queries.
+	ctx   context.Context
+	stop  context.CancelFunc
+	done  chan struct{}
+	calls sync.WaitGroup
 
 	mu sync.Mutex
 	// progress maps a collection's id to what was done in the current term as leader.
@@ -70,16 +74,18 @@ func newEmbedders(node Node, options map[string]Options, log *slog.Logger, reg p
 }
 
 func (e *Embedders) start() {
-	ctx, cancel := context.WithCancel(context.Background())
-	e.stop = cancel
-	go e.run(ctx)
+	e.ctx, e.stop = context.WithCancel(context.Background())
+	go e.run(e.ctx)
 }
 
 // Close cancels all calls. The next leader embeds what they were for. It is safe
 // to call Close more than once.
 func (e *Embedders) Close() {
+	e.mu.Lock() // so that spawn starts no call after the wait below has begun
 	e.stop()
+	e.mu.Unlock()
 	<-e.done
+	e.calls.Wait()
 	for _, m := range e.models {
 		m.client.CloseIdleConnections()
 	}
@@ -106,7 +112,7 @@ func (e *Embedders) Query(ctx context.Context, c *snippet.Collection, text strin
 	err := m.fits(c)
 	if err == nil {
 		var v snippet.Vector
-		if v, err = m.query(ctx, text); err == nil {
+		if v, err = e.query(ctx, m, text); err == nil {
 			return v, nil
 		}
 	}
@@ -117,12 +123,38 @@ func (e *Embedders) unknown(name string) error {
 	return fmt.Errorf("the configuration of this node has no embedder %q, only %s", name, strings.Join(e.Names(), ", "))
 }
 
-// fits returns an error if the collection has vectors of another length than the model's.
-func (m *model) fits(c *snippet.Collection) error {
-	if c.Dimension == 0 || c.Dimension == m.Dimensions {
+// CheckModel returns an error if an embedder has another model than the one with which stored vectors were made. The
+// error is meant to be shown to clients.
+func (e *Embedders) CheckModel(name, stored string) error {
+	if m := e.models[name]; m != nil {
+		return m.checkModel(stored)
+	}
+	return e.unknown(name)
+}
+
+func (m *model) checkModel(stored string) error {
+	if stored == "" || baseName(stored) == baseName(m.Model) {
 		return nil
 	}
-	return fmt.Errorf("its vectors have %d dimensions, and those of the collection have %d", m.Dimensions, c.Dimension)
+	return fmt.Errorf("its model is %q, and the stored vectors were made by %q; to replace them: POST …/reembed, "+
+		"or snipctl collection reembed", m.Model, stored)
+}
+
+// baseName returns the part of a model's name on which servers agree: without the publisher and Ollama's default tag.
+func baseName(model string) string {
+	return strings.TrimSuffix(strings.ToLower(path.Base(model)), ":latest")
+}
+
+// fits returns an error if the collection has vectors that can't be compared with the model's. That happens when the
+// configuration gives an embedder another model.
+func (m *model) fits(c *snippet.Collection) error {
+	if c.Dimension != 0 && c.Dimension != m.Dimensions {
+		return fmt.Errorf("its vectors have %d dimensions, and those of the collection have %d", m.Dimensions, c.Dimension)
+	}
+	if c.Embedded == 0 {
+		return nil
+	}
+	return m.checkModel(c.Model)
 }
 
 // These errors restart the work of a term from the state; errSettings does so at once.

@@ -76,3 +76,26 @@ func TestFewFailuresDoNotPauseParallelCalls(t *testing.T) {
 		}
 	})
 }
+
+func TestErrorBodiesAreExplained(t *testing.T) {
+	for body, want := range map[string]string{
+		`{"error":{"message":"no such model","type":"x"}}`:              "no such model",
+		`{"error":"no such model"}`:                                     "no such model",
+		`{"object":"error","message":"no such model"}`:                  "no such model",
+		`{"statusCode":404,"error":"Not Found","message":"no route"}`:   "no route",
+		`{"detail":"no such model"}`:                                    "no such model",
+		`{"detail":[{"msg":"too short","input":"secret"},{"msg":"b"}]}`: "too short; b",
+		`[{"error":{"code":400,"message":"no such model"}}]`:            "no such model",
+		`{"errors":[{"code":7,"message":"no such model"}]}`:             "no such model",
+		`{"error":["a","b"]}`:                                           "a; b",
+		"404 page\x1b not found\n":                                      "404 page not found",
+		`{"other":1}`:                                                   "",
+	} {
+		if got := explanation("text/plain; charset=utf-8", []byte(body)); got != want {
+			t.Errorf("%s is explained as %q, want %q", body, got, want)
+		}
+	}
+	if got := explanation("text/html", []byte("<html>Bad Gateway</html>")); got != "" {
+		t.Errorf("a page is explained as %q", got)
+	}
+}

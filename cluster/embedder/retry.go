@@ -34,6 +34,8 @@ type group struct {
 	fails int       // failures that were not the server's fault
 	// successes is model.successes at the time of the last failure.
 	successes uint64
+	// limitedAt is when a call for the group first got status 429; zero if none did.
+	limitedAt time.Time
 	// slow means that the last call timed out.
 	slow bool
 	// bytes is the length to which the text is shortened; 0 for the model's limit.
@@ -99,7 +101,7 @@ func (t *term) failed(b *batch, err error) {
 	g.slow = slow
 	switch {
 	case isLimited(err):
-		b.place.retryLater(g)
+		t.rateLimited(b, g)
 		return
 	case slow && len(b.texts) > 1:
 		b.place.retryLater(b.halves(slow)...) // to get below the timeout
@@ -122,6 +124,19 @@ func (t *term) failed(b *batch, err error) {
 		return
 	}
 	t.singleFailed(b, g, err, refused || slow)
+}
+
+// rateLimited handles a call that got status 429. Rate limits are per minute, so a batch that is still refused after
+// a whole minute may be above the limit by itself, and is halved.
+func (t *term) rateLimited(b *batch, g group) {
+	if g.limitedAt.IsZero() {
+		g.limitedAt = time.Now()
+	}
+	if time.Since(g.limitedAt) > longestLimited && len(b.texts) > 1 {
+		b.place.retryLater(b.halves(false)...)
+		return
+	}
+	b.place.retryLater(g)
 }
 
 // singleFailed handles a text that has failed in a call of its own while the server was healthy: it is retried, then

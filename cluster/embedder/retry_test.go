@@ -419,3 +419,25 @@ func TestRateLimits(t *testing.T) {
 		})
 	})
 }
+
+// Such a batch gets status 429 however long it waits.
+func TestABatchAboveTheTokensPerMinuteIsHalved(t *testing.T) {
+	for message, within := range map[string]time.Duration{
+		"Request too large for m on tokens per min (TPM): Limit 40000, Requested 56000.": 5 * time.Second,
+		"Rate limit reached": 20 * time.Minute,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &memory{}
+			for i := range 64 {
+				n.add(0, fmt.Sprintf("text %d", i))
+			}
+			embedding(t, n, &fakeModel{fault: func(texts []string, w http.ResponseWriter) bool {
+				return len(texts) > 10 && status(w, 429, message)
+			}}, Options{})
+			time.Sleep(within)
+			if got := n.embedded(0); got != 64 {
+				t.Errorf("%q: %d of 64 texts have a vector", message, got)
+			}
+		})
+	}
+}

@@ -1,0 +1,215 @@
+package embedder
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+)
+
+// messageBytes limits how much of a server's error message is shown.
+const messageBytes = 200
+
+// endpoint is the HTTP API of a model server. key is sent as a bearer token, unless it is empty.
+type endpoint struct {
+	client   *http.Client
+	url, key string
+}
+
+func newClient(idleConnections int) *http.Client {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.MaxIdleConnsPerHost = idleConnections
+	return &http.Client{
+		Transport: transport,
+		// A key must not follow a redirect.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+// callError is why a call failed. It contains no key and no URL.
+type callError struct {
+	text string
+	// refused means that the server rejected the input.
+	refused bool
+	// slow means that the call timed out.
+	slow bool
+	// limited means that the server has rate-limited the call. after is how long the server asks to be left alone; 0
+	// if it doesn't say.
+	limited bool
+	after   time.Duration
+}
+
+func (e *callError) Error() string { return e.text }
+
+func isRefused(err error) bool {
+	var e *callError
+	return errors.As(err, &e) && e.refused
+}
+
+func isLimited(err error) bool {
+	var e *callError
+	return errors.As(err, &e) && e.limited
+}
+
+func isSlow(err error) bool {
+	var e *callError
+	return errors.As(err, &e) && e.slow
+}
+
+// post sends a request as JSON, and returns up to limit bytes of the response. The error is a *callError.
+func (p endpoint) post(ctx context.Context, timeout time.Duration, in any, limit int) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	body, err := json.Marshal(in)
+	if err != nil {
+		return nil, &callError{text: "the texts can't be sent", refused: true}
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url, bytes.NewReader(body))
+	if err != nil {
+		return nil, &callError{text: "its url is invalid"}
+	}
+	request.Header.Set("Content-Type", "application/json")
+	if p.key != "" {
+		request.Header.Set("Authorization", "Bearer "+p.key)
+	}
+	response, err := p.client.Do(request)
+	if err != nil {
+		return nil, unreachable(ctx, timeout, err)
+	}
+	defer response.Body.Close()
+	content, err := io.ReadAll(io.LimitReader(response.Body, int64(limit)))
+	if err != nil {
+		return nil, unreachable(ctx, timeout, err)
+	}
+	if response.StatusCode != http.StatusOK {
+		return nil, p.failure(response, content)
+	}
+	return content, nil
+}
+
+func timedOut(timeout time.Duration) error {
+	return &callError{text: fmt.Sprintf("it did not answer within %v", timeout), slow: true}
+}
+
+// unreachable explains why there was no response.
+func unreachable(ctx context.Context, timeout time.Duration, err error) error {
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return timedOut(timeout)
+	}
+	var outer *url.Error
+	if errors.As(err, &outer) {
+		err = outer.Err // without the URL
+	}
+	return &callError{text: "it can't be reached: " + err.Error()}
+}
+
+var (
+	// tooLong matches what servers say about a text that is too long for them, also with status 500.
+	tooLong = regexp.MustCompile(`(?i)too (long|large)|exceed|maximum context`)
+	// aboveRateLimit matches what providers say with status 429 about a single request that has more tokens than the
+	// account may use in a minute. Waiting doesn't help with that.
+	aboveRateLimit = regexp.MustCompile(`(?i)too (long|large)|must be reduced|reduce (the|your) (input|message|batch)`)
+)
+
+// failure explains a response with another status than 200.
+func (p endpoint) failure(response *http.Response, content []byte) error {
+	e := &callError{text: fmt.Sprintf("it answers with status %d", response.StatusCode)}
+	message := explanation(response.Header.Get("Content-Type"), content)
+	switch response.StatusCode {
+	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
+		e.refused = true
+	case http.StatusInternalServerError:
+		e.refused = tooLong.MatchString(message)
+	case http.StatusTooManyRequests:
+		e.refused = aboveRateLimit.MatchString(message)
+		e.limited = !e.refused
+	}
+	e.after = retryAfter(response.Header, e.limited)
+	if response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden {
+		e.text += ": check the key" // its own words may repeat the key
+		return e
+	}
+	if message != "" && (p.key == "" || !strings.Contains(message, p.key)) {
+		e.text += ": " + cut(message, messageBytes)
+	}
+	return e
+}
+
+// explanation returns the message in the body of an error, on one line. It returns nothing for an HTML page.
+func explanation(contentType string, content []byte) string {
+	var body any
+	message := ""
+	if json.Unmarshal(content, &body) == nil {
+		message = messageIn(body)
+	} else if strings.HasPrefix(contentType, "text/plain") {
+		message = strings.ToValidUTF8(string(content), "")
+	}
+	return strings.Join(strings.FieldsFunc(message, func(r rune) bool { return r == ' ' || unicode.IsControl(r) }), " ")
+}
+
+// messageIn finds the message in decoded JSON. OpenAI, TEI, Ollama and vLLM use "error" and "message", FastAPI uses
+// "detail" and "msg", and Cloudflare uses "errors". Any of them may be in a list. Other fields are ignored, because they
+// may repeat the texts of the request.
+func messageIn(value any) (message string) {
+	switch v := value.(type) {
+	case string:
+		return v
+	case []any:
+		var all []string
+		for _, element := range v {
+			if message := messageIn(element); message != "" {
+				all = append(all, message)
+			}
+		}
+		return strings.Join(all, "; ")
+	case map[string]any:
+		for _, key := range []string{"message", "msg", "Message", "error", "errors", "detail", "title"} {
+			message = cmp.Or(message, messageIn(v[key]))
+		}
+	}
+	return message
+}
+
+// retryAfter returns how long the server asks to be left alone. Some providers send no Retry-After with a 429, only
+// the reset time of each of their limits. They don't say which limit was hit, so the longest time counts.
+func retryAfter(header http.Header, limited bool) time.Duration {
+	if after := duration(header.Get("Retry-After-Ms"), time.Millisecond); after > 0 {
+		return after
+	}
+	text := header.Get("Retry-After")
+	if after := duration(text, time.Second); after > 0 {
+		return after
+	}
+	if at, err := http.ParseTime(text); err == nil {
+		return max(time.Until(at), 0)
+	}
+	var longest time.Duration
+	for name, values := range header {
+		if limited && strings.HasPrefix(name, "X-Ratelimit-Reset-") {
+			longest = max(longest, duration(values[0], time.Second))
+		}
+	}
+	return min(longest, longestLimited)
+}
+
+// duration parses a number of units, or a text such as 6m0s. It returns 0 for anything else.
+func duration(text string, unit time.Duration) time.Duration {
+	if n, err := strconv.ParseFloat(text, 64); err == nil && n > 0 {
+		return time.Duration(min(n, float64(longestAfter/unit)) * float64(unit))
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		return 0
+	}
+	return max(d, 0)
+}

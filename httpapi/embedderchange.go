@@ -1,0 +1,78 @@
+package httpapi
+
+import (
+	"context"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// checkEmbedderChange refuses to give a collection an embedder whose model didn't make the stored vectors, because
+// vectors of two models can't be compared. The state machine knows only the names of embedders, so it can't check this.
+// If vectors are stored between this check and the command, the embedder notices, and searches carry a warning.
+func (c *call) checkEmbedderChange(ctx context.Context, p *proposal) error {
+	for _, m := range mutationsOf(p.command) {
+		put := m.GetPutCollection()
+		if m.GetDeleteCollection() != nil || put.GetReembed() {
+			return nil
+		}
+		if put.GetEmbedder() != "" && c.scope.IsZero() {
+			if err := c.checkEmbedder(ctx, p.collection, put.GetEmbedder()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c *call) checkEmbedder(ctx context.Context, collection, embedder string) error {
+	v, _, err := c.s.backend.View(ctx, contract.Consistency{Level: contract.Linearizable})
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	coll, err := v.Collection(collection)
+	// The state machine refuses another dimension. Vectors that are being replaced don't count.
+	if err != nil || coll == nil || coll.Embedder == embedder || coll.StaleBelow > 0 ||
+		coll.Dimension != c.s.opts.Embedders.Dimensions(embedder) {
+		return err
+	}
+	stored, err := storedModel(ctx, v, coll)
+	if err != nil {
+		return err
+	}
+	if err := c.s.opts.Embedders.CheckModel(embedder, stored); err != nil {
+		return badRequest(wire.CodeCollectionConflict, "embedder", "the embedder can't become %q: %v", embedder, err)
+	}
+	return nil
+}
+
+// storedModel returns the model with which an embedder made the vectors of a collection, or "" if that is unknown.
+// Models that clients name with their own vectors are free text, and don't count unless the collection has an embedder.
+func storedModel(ctx context.Context, v View, coll *snippet.Collection) (string, error) {
+	if coll.Model != "" && coll.Embedded > 0 {
+		return coll.Model, nil
+	}
+	// The vectors are older than format level 6, or in other shards. A sample of the documents tells.
+	const sampleDocuments, sampleSnippets = 100, 10
+	page, err := v.Documents(ctx, coll.ID, snippet.ListQuery{Order: snippet.ByID, Limit: sampleDocuments})
+	if err != nil {
+		return "", err
+	}
+	for i := range page.Documents {
+		if page.Documents[i].EmbeddedCount == 0 {
+			continue
+		}
+		snippets, err := v.Snippets(ctx, coll.ID, &page.Documents[i], 0, sampleSnippets, false)
+		if err != nil {
+			return "", err
+		}
+		for _, s := range snippets {
+			if s.Embedded && s.Model != "" && (s.ByEmbedder || coll.Embedder != "") {
+				return s.Model, nil
+			}
+		}
+	}
+	return "", nil
+}
