@@ -34,9 +34,14 @@ var (
 	commaNumber = regexp.MustCompile(`^[-+]?(\d+|\d{1,3}([. \x{202f}']\d{3})+)(,\d+)?([eE][-+]?\d+)?$`)
 	// oneSeparator matches 1,234 and 1.234, where the separator may be a decimal mark or group thousands.
 	oneSeparator = regexp.MustCompile(`^[-+]?[1-9]\d{0,2}[.,]\d{3}$`)
-	// codes matches values that would lose leading zeros, a plus sign or digits if they were converted to numbers.
-	codes      = regexp.MustCompile(`^\+|^0\d|^\d+\.\d+\.\d+$|\d{20}`)
-	codeColumn = regexp.MustCompile(`(?i)version|release|\bzip|postal|\bplz|phone|telefon|\btel\b|code|isbn|sku`)
+	// codes matches values that look like numbers, but would lose leading zeros, a plus sign or digits as such: phone
+	// numbers, versions, IP addresses, and article numbers such as 12E3.
+	codes = regexp.MustCompile(`^\+|^-?0\d|^\d+\.\d+\.\d+$|^(\d{1,3}\.){3}\d{1,3}$|^\d{20}|^\d+[eE]\d+$`)
+	// mixedCode matches a value such as 12a or A-7. The numbers in its column are codes too.
+	mixedCode  = regexp.MustCompile(`^(\d+-?[A-Za-z]|[A-Za-z]+-?\d)[A-Za-z\d-]*$`)
+	codeColumn = regexp.MustCompile(
+		`(?i)version|release|\bzip|postal|\bplz|phone|telefon|\btel\b|code|isbn|sku|^(section|chapter|clause)$`)
+	versionColumn = regexp.MustCompile(`(?i)version$`)
 
 	shortDate  = regexp.MustCompile(`^(\d{1,2})([./-])(\d{1,2})[./-](\d{4})\b`)
 	dateColumn = regexp.MustCompile(`(^|_)(date|datum|fecha|created|updated|modified)(_at|_on)?$`)
@@ -92,7 +97,7 @@ func (in *input) inferFormats(l *layout) ([]columnFormat, error) {
 	found := make([]evidence, len(l.names))
 	var all evidence
 	for i, name := range l.names {
-		if in.isRaw(name) {
+		if in.isRaw(name) || versionColumn.MatchString(name) {
 			formats[i].raw = true
 			continue
 		}
@@ -106,7 +111,7 @@ func (in *input) inferFormats(l *layout) ([]columnFormat, error) {
 			if dayNumber.MatchString(cell) {
 				days++
 			}
-			if codes.MatchString(cell) {
+			if codes.MatchString(cell) || mixedCode.MatchString(cell) {
 				formats[i].decimals = AsText
 			}
 			found[i].observe(cell, fmt.Sprintf("row %d below the column names, column %s", at+1, name))
@@ -181,10 +186,16 @@ func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator ru
 	return err
 }
 
+// longestTyped is the length of the longest cell that may be a number or a date.
+const longestTyped = 100
+
 // value parses a cell as a number, a boolean or a date (normalized to 2024-01-31), or else keeps it as text.
 func (c *columnFormat) value(cell string) (value, error) {
 	v := textValue(cell)
 	if c.raw {
+		return v, nil
+	}
+	if len(cell) > longestTyped {
 		return v, nil
 	}
 	cell = width.Fold.String(cell)
@@ -212,13 +223,23 @@ func (c *columnFormat) value(cell string) (value, error) {
 	return v, nil
 }
 
-// plainNumber returns a number as JSON; nil if it would lose digits.
+// maxDigits is the length of the longest number that is shortened. A longer one could lose precision in a float64.
+const maxDigits = 16
+
+// plainNumber returns a number as JSON, in its shortest form unless that loses digits; nil if it is a code.
 func plainNumber(text string) jsontext.Value {
 	raw := jsontext.Value(strings.TrimPrefix(text, "+"))
 	if !raw.IsValid() || codes.MatchString(text) {
 		return nil
 	}
-	return number(raw)
+	// An exponent of three digits may be beyond the range of a float64.
+	_, exponent, _ := strings.Cut(strings.ToLower(text), "e")
+	short := raw.Clone()
+	if len(raw) > maxDigits || len(strings.TrimLeft(exponent, "+-")) > 2 ||
+		short.Canonicalize(jsontext.CanonicalizeRawInts(false)) != nil {
+		return raw
+	}
+	return short
 }
 
 // dateLayouts are the unambiguous date formats. shortDate handles those with a numeric day or month first.

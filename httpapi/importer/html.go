@@ -27,7 +27,7 @@ func readHTML(in *input, yield func(record) bool) error {
 	if err != nil {
 		return err
 	}
-	text, title, f, err := fromHTML(page)
+	text, title, f, err := fromHTML(page, in.remarks)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ var notText = []string{"nav", "footer", "aside", "form", "button", "select", "sv
 
 // fromHTML converts a page to Markdown, which preserves headings, lists and tables. It also returns the page's title,
 // and its meta elements as fields.
-func fromHTML(page string) (text, title string, f fields, err error) {
+func fromHTML(page string, _ remarks) (text, title string, f fields, err error) {
 	root, err := html.Parse(strings.NewReader(page))
 	if err != nil {
 		return "", "", nil, err

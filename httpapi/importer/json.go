@@ -7,15 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/text/unicode/norm"
-
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 const (
@@ -27,6 +24,8 @@ const (
 	maxColumns = 1 << 30
 	// maxNesting is how deeply documents may be nested in enclosing objects.
 	maxNesting = 12
+	// maxDepth is how deeply lists and objects may be nested in a value. Each level is parsed once more.
+	maxDepth = 40
 )
 
 // beginsJSON reports whether a text begins like JSON.
@@ -91,21 +90,20 @@ func readLines(in *input, r *bufio.Reader, yield func(record) bool) error {
 			return fmt.Errorf("line %d: %w", number, err)
 		}
 		text := bytes.TrimSpace(line)
-		if id, ok := bulkAction(text); ok {
-			bulkID = id
+		if action, id := bulkAction(text); action == "delete" {
+			in.leaveOut("delete actions of a bulk file", 1)
 			text = nil
+		} else if action != "" {
+			bulkID, text = id, nil
 		}
 		if len(text) > 0 {
-			for _, rec := range in.records(text, record{}, 0) {
+			for _, rec := range in.topRecords(text, record{id: bulkID}) {
 				rec.line = number
-				if rec.doc != nil {
-					rec.doc.ID = cmp.Or(rec.doc.ID, bulkID)
-				}
-				rec.id, bulkID = cmp.Or(rec.id, bulkID), ""
 				if !yield(rec) {
 					return nil
 				}
 			}
+			bulkID = ""
 		}
 		if err != nil {
 			return nil
@@ -113,29 +111,31 @@ func readLines(in *input, r *bufio.Reader, yield func(record) bool) error {
 	}
 }
 
-// bulkAction returns the id from an action line such as {"index": {"_id": "1"}}, which precedes each document in files
-// for Elasticsearch's bulk API.
-func bulkAction(line []byte) (id string, ok bool) {
-	if len(line) > 1<<10 || !bytes.Contains(line, []byte(`"index"`)) && !bytes.Contains(line, []byte(`"create"`)) {
-		return "", false
+// bulkParameters are the members of an action in Elasticsearch's bulk API, other than those that begin with "_".
+var bulkParameters = []string{"routing", "pipeline", "version", "version_type", "if_seq_no", "if_primary_term",
+	"retry_on_conflict", "require_alias", "require_data_stream", "dynamic_templates", "list_executed_pipelines", "parent"}
+
+// bulkAction parses an action line such as {"index": {"_id": "1"}}, which precedes each document in files for
+// Elasticsearch's bulk API. action is "" for any other line.
+func bulkAction(line []byte) (action, id string) {
+	const longest = 4 << 10
+	start := line[:min(len(line), 16)]
+	for _, name := range []string{"index", "create", "update", "delete"} {
+		if bytes.Contains(start, []byte(`"`+name+`"`)) {
+			action = name
+		}
 	}
-	type target struct {
-		ID    jsontext.Value `json:"_id"`
-		Index string         `json:"_index"`
-		Type  string         `json:"_type"`
+	var members map[string]map[string]jsontext.Value
+	if action == "" || len(line) > longest || json.Unmarshal(line, &members) != nil || len(members) != 1 ||
+		members[action] == nil {
+		return "", ""
 	}
-	var action struct {
-		Index  *target `json:"index"`
-		Create *target `json:"create"`
+	for name := range members[action] {
+		if !strings.HasPrefix(name, "_") && !slices.Contains(bulkParameters, name) {
+			return "", ""
+		}
 	}
-	if json.Unmarshal(line, &action, json.RejectUnknownMembers(true)) != nil {
-		return "", false
-	}
-	one := cmp.Or(action.Index, action.Create)
-	if one == nil {
-		return "", false
-	}
-	return jsonValue(one.ID).text, true
+	return action, jsonValue(members[action]["_id"]).text
 }
 
 // readLine returns the next line; io.EOF may come with the last one.
@@ -233,7 +233,7 @@ func readValues(in *input, r io.Reader, limit int, yield func(record) bool) erro
 		if err != nil {
 			return v.explain(err)
 		}
-		found := in.records(value, record{}, 0)
+		found := in.topRecords(value, record{})
 		if !v.any && v.held == nil && len(found) == 1 && in.lacksText(found[0]) {
 			v.held = found
 			continue
@@ -247,10 +247,14 @@ func readValues(in *input, r io.Reader, limit int, yield func(record) bool) erro
 	}
 }
 
-// lacksText reports whether a record has no text, summary or title to search.
+// sentenceWords is how many words make a text of a value that would otherwise be left out, such as a setting.
+const sentenceWords = 8
+
+// lacksText reports whether a record has no text, summary, title or sentence to search.
 func (in *input) lacksText(rec record) bool {
 	return rec.err == nil && rec.doc == nil && !in.findText(rec.fields, hasText) &&
-		rec.fields.find(summaryNames, hasText) == "" && rec.fields.find(titleNames, hasText) == ""
+		rec.fields.find(summaryNames, hasText) == "" && rec.fields.find(titleNames, hasText) == "" &&
+		len(rec.fields.prose(sentenceWords)) == 0
 }
 
 // explain adds the position and a hint to a JSON syntax error.
@@ -322,7 +326,7 @@ func (v *values) array(around record) error {
 		if err != nil {
 			return err
 		}
-		if !v.emit(v.in.records(value, around, 0)) {
+		if !v.emit(v.in.topRecords(value, around)) {
 			return errStopped
 		}
 	}
@@ -395,6 +399,9 @@ func (v *values) column(lists columns, name string) error {
 		if err != nil {
 			return err
 		}
+		if tooDeep(value) {
+			return errTooDeep
+		}
 		if size += len(value); size > maxColumns {
 			return fmt.Errorf("the list %q has more than %d bytes; export fewer documents at a time", name, maxColumns)
 		}
@@ -419,7 +426,7 @@ func columnsOf(f fields) columns {
 // records zips the parallel lists into one record per document.
 func (c columns) records() (out []record) {
 	ids, texts := c["ids"], c["documents"]
-	if len(ids) == 0 || len(texts) == 0 {
+	if len(ids) == 0 || len(texts)+len(c["metadatas"]) == 0 {
 		return nil
 	}
 	if ids[0].Kind() == '[' { // a query response has one list per query
@@ -443,229 +450,55 @@ func (c columns) records() (out []record) {
 				f[one] = jsonValue(c[name][i])
 			}
 		}
+		rec := record{fields: f, nested: true}
+		if isID(f["id"]) {
+			rec.idField = "id"
+		}
+		if hasText(f["document"]) {
+			rec.textField = "document"
+		}
 		f.flatten()
-		out = append(out, record{fields: f})
+		f.unwrapNode()
+		out = append(out, rec)
 	}
 	return out
 }
 
-// jsonValue converts JSON to a field value. Numbers are canonicalized, so that 1.0 and 1e0 are equal.
+// jsonValue converts JSON to a field value. Numbers stay as they are written.
 func jsonValue(raw jsontext.Value) value {
 	raw = bytes.TrimSpace(raw)
 	switch raw.Kind() {
 	case '"':
 		var text string
-		if json.Unmarshal(raw, &text, jsontext.AllowInvalidUTF8(true)) == nil {
-			return textValue(text)
+		if json.Unmarshal(raw, &text, jsontext.AllowInvalidUTF8(true)) != nil {
+			return value{}
 		}
-		return value{}
+		if text == "" {
+			return value{json: jsontext.Value(`""`), empty: true}
+		}
+		return textValue(text)
 	case 'n':
-		return value{}
+		return value{json: jsontext.Value("null"), empty: true}
 	case '{', '[':
 		raw = raw.Clone()
-		if raw.Canonicalize(jsontext.CanonicalizeRawInts(false)) == nil {
+		if raw.Canonicalize(jsontext.CanonicalizeRawInts(false), jsontext.CanonicalizeRawFloats(false)) == nil {
 			raw = norm.NFC.Bytes(raw)
 		}
 		return value{json: raw}
 	default:
-		return value{text: string(raw), json: number(raw)}
+		return value{text: string(raw), json: raw.Clone()}
 	}
 }
 
-// number returns a number in its shortest form, or as it is if that loses digits.
-func number(raw jsontext.Value) jsontext.Value {
-	short := raw.Clone()
-	if short.Canonicalize(jsontext.CanonicalizeRawInts(false)) != nil || len(raw) > maxDigits {
-		return raw.Clone()
+// jsonFields returns the members of a JSON object.
+func jsonFields(object jsontext.Value) (fields, error) {
+	var members map[string]jsontext.Value
+	if err := json.Unmarshal(object, &members); err != nil {
+		return nil, err
 	}
-	return short
-}
-
-// maxDigits is the length of the longest number that is canonicalized. A longer one could lose precision in a float64.
-const maxDigits = 17
-
-// wrappers are the fields that wrap the document in exports of Elasticsearch, Qdrant, Weaviate (REST and GraphQL),
-// LangChain and CouchDB.
-var wrappers = []string{"_source", "payload", "properties", "_additional", "kwargs", "doc"}
-
-// records returns the documents of a JSON value: the value itself, or the documents nested in it.
-func (in *input) records(raw jsontext.Value, around record, depth int) []record {
-	rec := record{title: around.title, partOf: around.partOf, optional: around.title != "" || around.partOf != ""}
-	fail := func(err error) []record {
-		rec.err = err
-		return []record{rec}
+	f := make(fields, len(members))
+	for name, member := range members {
+		f[name] = jsonValue(member)
 	}
-	switch raw.Kind() {
-	case '[':
-		var out []record
-		var list []jsontext.Value
-		if err := json.Unmarshal(raw, &list); err != nil {
-			return fail(notDocument(err))
-		}
-		for _, one := range list {
-			out = append(out, in.records(one, around, depth+1)...)
-		}
-		return out
-	case '"':
-		if depth > 0 {
-			return nil // a tag or the like
-		}
-		rec.fields = fields{"text": jsonValue(raw)}
-		return []record{rec}
-	case '{':
-	default:
-		if !raw.IsValid() {
-			return fail(notDocument(json.Unmarshal(raw, new(any))))
-		}
-		return fail(errors.New("not a document: it must be a JSON object"))
-	}
-	var native wire.DocumentInput
-	var nativeErr error
-	if in.ID == "" && in.Title == "" && len(in.Text) == 0 {
-		nativeErr = json.Unmarshal(raw, &native, json.RejectUnknownMembers(true), json.MatchCaseInsensitiveNames(true))
-		if nativeErr == nil && (depth == 0 || len(native.Content)+len(native.Snippets) > 0) {
-			return []record{{doc: &native}}
-		}
-	}
-	f, err := jsonFields(raw)
-	if err != nil {
-		return fail(notDocument(err))
-	}
-	if _, ok := f["snippets"]; ok && nativeErr != nil && f.isNative() {
-		return fail(notDocument(nativeErr)) // don't import its snippets as separate documents
-	}
-	f.unwrap()
-	if in.ID == "" { // take the id before flatten, which may add an unrelated id from the metadata
-		rec.id, rec.hasID = f.takeID(), true
-	}
-	f.flatten()
-	rec.fields = f
-	if in.findText(f, hasText) {
-		return []record{rec}
-	}
-	if lists := columnsOf(f).records(); len(lists) > 0 {
-		return lists
-	}
-	if depth < maxNesting {
-		if f.find(titleNames, isScalar) != "" { // a chat, not one of the objects inside
-			around.partOf = cmp.Or(rec.id, around.partOf)
-		}
-		if inner := in.inside(f, around, depth); len(inner) > 0 {
-			return inner
-		}
-	}
-	if depth == 0 && nativeErr != nil && f.isNative() {
-		return fail(notDocument(nativeErr))
-	}
-	return []record{rec}
-}
-
-// findText reports whether the fields have a text, and not only a summary.
-func (o *Options) findText(f fields, ok func(value) bool) bool {
-	for _, name := range o.Text {
-		if found, err := f.named(name, ""); err == nil && ok(f[found]) {
-			return true
-		}
-	}
-	return len(o.Text) == 0 && f.find(textNames, ok) != ""
-}
-
-// isNative reports whether all fields belong to the HTTP API's document format. The error from parsing that format is
-// then the most helpful.
-func (f fields) isNative() bool {
-	for name := range f {
-		switch strings.ToLower(name) {
-		case "id", "owner", "title", "metadata", "snippets", "content", "created_at", "expires_at":
-		default:
-			return false
-		}
-	}
-	return true
-}
-
-// notDocument explains an error of the JSON library to people who don't know our types.
-func notDocument(err error) error {
-	if semantic, ok := errors.AsType[*json.SemanticError](err); ok {
-		semantic.GoType = nil
-	}
-	return fmt.Errorf("not a document: %w%s", err, hint(err))
-}
-
-// inside returns the documents nested in an object's lists and objects, such as the messages of a chat. A list is
-// ignored if none of its objects has a text field.
-func (in *input) inside(f fields, around record, depth int) (out []record) {
-	for name, v := range f {
-		around.remember(name, v)
-	}
-	for _, name := range slices.Sorted(maps.Keys(f)) {
-		v := f[name]
-		if v.json == nil || v.json.Kind() != '{' && v.json.Kind() != '[' {
-			continue
-		}
-		all := in.records(v.json, around, depth+1)
-		found := slices.DeleteFunc(slices.Clone(all), func(rec record) bool {
-			return rec.doc == nil && !in.hasTextField(rec)
-		})
-		if len(found) > 0 && v.json.Kind() == '[' {
-			found = all // so that those without a text are reported
-		}
-		out = append(out, found...)
-	}
-	return out
-}
-
-// hasTextField reports whether a record has a text field, even an empty one.
-func (in *input) hasTextField(rec record) bool {
-	return rec.err == nil && in.findText(rec.fields, func(value) bool { return true })
-}
-
-// unwrap moves the fields of a wrapped document (see wrappers) to the top level. The id in the enclosing object takes
-// precedence over an id in the document.
-func (f fields) unwrap() {
-	for _, name := range wrappers {
-		inner := f[name].json
-		if inner == nil || inner.Kind() != '{' || name != "_additional" && f.find(textNames, hasText) != "" {
-			continue
-		}
-		members, err := jsonFields(inner)
-		if err != nil {
-			continue
-		}
-		delete(f, name)
-		id := f.takeID()
-		for outer, v := range f { // scores and the like are not the document's
-			if name != "_additional" &&
-				(strings.HasPrefix(outer, "_") || v.text == "" && !strings.Contains(normalizeName(outer), "vector")) {
-				delete(f, outer)
-			}
-		}
-		maps.Copy(f, members)
-		if id != "" {
-			f["_id"] = value{text: id}
-		}
-	}
-}
-
-// takeID removes the field that has one of the common id names, and returns its value.
-func (f fields) takeID() string {
-	name := f.find(idNames, isID)
-	id := strings.TrimSpace(f[name].plain())
-	delete(f, name)
-	return id
-}
-
-// flatten moves the members of "metadata" and "meta" to the top level, without replacing existing fields.
-func (f fields) flatten() {
-	for _, name := range []string{"metadata", "meta"} {
-		if inner := f[name].json; inner != nil && inner.Kind() == '{' {
-			if members, err := jsonFields(inner); err == nil {
-				delete(f, name)
-				for key, v := range members {
-					if _, ok := f[key]; !ok {
-						f[key] = v
-					}
-				}
-			}
-		}
-	}
+	return f, nil
 }

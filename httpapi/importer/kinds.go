@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -19,25 +20,31 @@ type kind struct {
 	extensions []string
 	read       reader
 	// begins reports whether a file's first bytes look like this format. It is called only for text, and only if the
-	// file name doesn't determine the format.
+	// file name doesn't determine the format. It may be nil.
 	begins func(in *input, head []byte) bool
+	// whole means that a file is one document.
+	whole bool
 }
 
 // kinds lists the supported formats, in the order in which detection tries them.
 var kinds = []kind{
-	{"pdf", []string{".pdf"}, readPDF, func(_ *input, head []byte) bool { return isPDF(head) }},
-	{"json", []string{".json", ".ndjson", ".jsonl", ".geojson"}, readJSON,
-		func(_ *input, head []byte) bool { return beginsJSON(head) }},
-	{"html", []string{".html", ".htm", ".xhtml"}, readHTML,
-		func(_ *input, head []byte) bool { return beginsHTML.Match(head) }},
-	{"mail", []string{".eml", ".mbox", ".mbx"}, readMail,
-		func(_ *input, head []byte) bool { return beginsMail.Match(head) }},
-	{"markdown", []string{".md", ".markdown", ".mdown", ".mdx"}, readMarkdown,
-		func(_ *input, head []byte) bool { return frontMatter(string(head)) != nil }},
-	{"table", []string{".csv", ".tsv", ".tab", ".psv"}, readTable, beginsTable},
-	{"text", []string{".txt", ".text", ".rst", ".adoc", ".asciidoc", ".org", ".tex", ".log"}, readText,
-		func(*input, []byte) bool { return true }},
+	{name: "pdf", extensions: []string{".pdf"}, read: readPDF, whole: true},
+	{name: "json", extensions: []string{".json", ".ndjson", ".jsonl", ".geojson"}, read: readJSON,
+		begins: func(_ *input, head []byte) bool { return beginsJSON(head) }},
+	{name: "html", extensions: []string{".html", ".htm", ".xhtml"}, read: readHTML, whole: true,
+		begins: func(_ *input, head []byte) bool { return beginsHTML.Match(head) }},
+	{name: "mail", extensions: []string{".eml", ".mbox", ".mbx"}, read: readMail,
+		begins: func(_ *input, head []byte) bool { return beginsMail.Match(head) }},
+	{name: "markdown", extensions: []string{".md", ".markdown", ".mdown", ".mdx"}, read: readMarkdown, whole: true,
+		begins: func(_ *input, head []byte) bool { return frontMatter(string(head)) != nil }},
+	{name: "table", extensions: []string{".csv", ".tsv", ".tab", ".psv"}, read: readTable, begins: beginsTable},
+	{name: "text", extensions: []string{".txt", ".text", ".rst", ".adoc", ".asciidoc", ".org", ".tex", ".log"},
+		read: readText, begins: func(*input, []byte) bool { return true }},
+	{name: "code", read: readCode, whole: true},
 }
+
+// archiveKind is a zip archive of other files.
+var archiveKind = &kind{name: "zip"}
 
 var (
 	beginsHTML = regexp.MustCompile(`(?i)^\s*(<\?xml[^>]*>\s*)?(<!--.*?-->\s*)*<(!doctype html|html|head|body)\b`)
@@ -88,28 +95,45 @@ func kindNamed(name string) *kind {
 	return nil
 }
 
+// kindOfName returns the format that a file's name stands for, or nil.
+func kindOfName(name string) *kind {
+	if languageOf(name) != "" {
+		return kindNamed("code")
+	}
+	if strings.EqualFold(path.Base(name), "README") {
+		return kindNamed("text")
+	}
+	for i := range kinds {
+		if slices.Contains(kinds[i].extensions, extension(name)) {
+			return &kinds[i]
+		}
+	}
+	return nil
+}
+
+func isZip(head []byte) bool { return bytes.HasPrefix(head, []byte("PK\x03\x04")) }
+
 func extension(name string) string { return strings.ToLower(path.Ext(name)) }
 
 // detectKind returns a file's format: from the options, else from its name, else from its first bytes. In a folder or
 // archive, a file with an unknown name is imported only if it is a PDF or, without an extension, a mailbox. For any
 // other such file both results are nil, and the file is skipped. If why is not nil, the file can't be read.
 func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
+	ext := extension(in.path)
+	if isZip(head) && unreadable[ext] == "" {
+		return archiveKind, nil
+	}
 	if in.Kind != "" {
 		return kindNamed(in.Kind), nil
 	}
-	ext := extension(in.path)
 	if isPDF(head) {
 		return kindNamed("pdf"), nil
 	}
 	if advice := unreadable[ext]; advice != "" {
 		return nil, fmt.Errorf("%s files can't be read; %s", ext, advice)
 	}
-	for i := range kinds {
-		for _, one := range kinds[i].extensions {
-			if one == ext && !(single && maybeText[ext]) {
-				return &kinds[i], nil
-			}
-		}
+	if found := kindOfName(in.path); found != nil && !(single && maybeText[ext]) {
+		return found, nil
 	}
 	if !single && ext != "" {
 		return nil, nil
@@ -134,7 +158,7 @@ func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 		return kindNamed("text"), nil
 	}
 	for i := range kinds {
-		if kinds[i].begins(in, []byte(text)) {
+		if kinds[i].begins != nil && kinds[i].begins(in, []byte(text)) {
 			return &kinds[i], nil
 		}
 	}

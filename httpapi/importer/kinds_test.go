@@ -62,7 +62,7 @@ func TestKindsOfFiles(t *testing.T) {
 	const two = "a|A|x|{\"n\":1}\nb||y|"
 	for _, c := range []struct{ name, file, content, want string }{
 		{"a document per line", "f.ndjson", `{"id":"a","title":"A","text":"x","n":1}` + "\n" + `{"id":"b","text":"y"}`, two},
-		{"an array", "f.json", `[{"id":"a","name":"A","body":"x","n":1.0},
+		{"an array", "f.json", `[{"id":"a","name":"A","body":"x","n":1},
 			{"_id":"b","page_content":"y"}]`, two},
 		{"objects one after the other", "f.json", "{\n\"id\":\"a\",\"title\":\"A\",\"text\":\"x\",\"n\":1\n}\n{\n\"id\":\"b\",\"text\":\"y\"}", two},
 		{"the form of the HTTP API", "f.json", `[{"id":"a","title":"A","content":"x","metadata":{"n":1}},{"id":"b","content":"y"}]`, two},
@@ -157,8 +157,8 @@ func TestKindsOfFiles(t *testing.T) {
 		{"Markdown with front matter", "f.md", "---\ntitle: Crane\ntags: [a, b]\ndate: 2024-01-31\nid: 7\n---\nx\n",
 			`f.md|Crane|x|{"date":"2024-01-31","format":"markdown","id":7,"path":"f.md","tags":["a","b"]}`},
 		{"Markdown with TOML", "f.md", "+++\ntitle = \"Crane\"\nn = 1\n+++\nx\n", `f.md|Crane|x|{"format":"markdown","n":1,"path":"f.md"}`},
-		{"Markdown with a rule", "f.md", "---\nx\n---\n", `f.md|f.md|---⏎x⏎---|{"format":"markdown","path":"f.md"}`},
-		{"Markdown with front matter that is no YAML", "f.md", "---\ntitle: A: b\n---\nx\n", `f.md|f.md|---⏎title: A: b⏎---⏎x|{"format":"markdown","path":"f.md"}`},
+		{"Markdown with a rule", "f.md", "---\nx\n\n---\n", `f.md|f.md|x|{"format":"markdown","path":"f.md"}`},
+		{"Markdown with front matter that is no YAML", "f.md", "---\ntitle: A: b\n---\nx\n", `f.md|f.md|title: A: b⏎⏎x|{"format":"markdown","path":"f.md"}`},
 		{"HTML", "f.html", "<title> Crane\n test</title><meta name=author content=Ann><nav>menu</nav><script>x()</script><h1>One</h1><p>a <b>b</b><ul><li>c</ul>",
 			`f.html|Crane test|# One⏎⏎a **b**⏎⏎- c|{"author":"Ann","format":"html","path":"f.html"}`},
 		{"HTML that names its encoding", "f.html", "<meta charset=koi8-r><title>\xfa\xd2\xc9</title>\xfa\xd2\xc9",

@@ -72,6 +72,13 @@ func readMail(in *input, yield func(record) bool) error {
 	}
 }
 
+// maxMailParts bounds the parts of a message, and maxMultiparts the parts that consist of others. Each level of those
+// reads all that is inside it again.
+const (
+	maxMailParts  = 1000
+	maxMultiparts = 100
+)
+
 var (
 	errLargeMail = fmt.Errorf("the message has more than %d bytes", maxMarkup)
 	// betweenMails matches the mbox separator line. Requiring a time rules out sentences that begin with "From".
@@ -83,6 +90,9 @@ var (
 func (in *input) message(raw []byte) record {
 	if bytes.IndexByte(raw, '\n') < 0 { // old Macs
 		raw = bytes.ReplaceAll(raw, []byte("\r"), []byte("\n"))
+	}
+	if bytes.Count(bytes.ToLower(raw), []byte("multipart/")) > maxMultiparts {
+		return record{err: fmt.Errorf("the message has more than %d groups of parts", maxMultiparts)}
 	}
 	r, err := mail.CreateReader(bytes.NewReader(raw))
 	if err != nil && !message.IsUnknownCharset(err) && !message.IsUnknownEncoding(err) || r == nil {
@@ -106,13 +116,14 @@ func (in *input) message(raw []byte) record {
 	if date, err := r.Header.Date(); err == nil && !date.IsZero() {
 		f["date"] = value{text: date.UTC().Format(time.RFC3339)}
 	}
-	text, attached, err := mailText(r)
+	text, attached, err := in.mailText(r)
 	if err != nil {
 		return record{err: fmt.Errorf("the message is damaged: %w", err)}
 	}
 	if len(attached) > 0 {
 		list, _ := json.Marshal(attached)
 		f["attachments"] = value{json: list}
+		in.leaveOut("attachments", len(attached))
 	}
 	subject, err := r.Header.Subject()
 	if err != nil {
@@ -121,14 +132,17 @@ func (in *input) message(raw []byte) record {
 	id, _ := r.Header.MessageID()
 	id = cmp.Or(id, strings.Trim(r.Header.Get("Message-Id"), "<> "))
 	rec := in.textRecord("mail", cmp.Or(strings.TrimSpace(subject), path.Base(in.path)), text, f)
-	rec.id = id
+	rec.id, rec.isFile = id, false
 	return rec
 }
 
 // mailText returns the text of a message and the file names of its attachments. It prefers plain text to HTML.
-func mailText(r *mail.Reader) (text string, attached []string, err error) {
+func (in *input) mailText(r *mail.Reader) (text string, attached []string, err error) {
 	var page string
-	for {
+	for parts := 0; ; parts++ {
+		if parts > maxMailParts {
+			return "", nil, fmt.Errorf("it has more than %d parts", maxMailParts)
+		}
 		part, err := r.NextPart()
 		if errors.Is(err, io.EOF) {
 			break
@@ -146,6 +160,7 @@ func mailText(r *mail.Reader) (text string, attached []string, err error) {
 		}
 		kind, _, _ := part.Header.(*mail.InlineHeader).ContentType()
 		if !strings.HasPrefix(kind, "text/") && kind != "" {
+			in.leaveOut("attachments", 1)
 			continue
 		}
 		raw, err := io.ReadAll(part.Body)
@@ -158,7 +173,7 @@ func mailText(r *mail.Reader) (text string, attached []string, err error) {
 		}
 		switch {
 		case kind == "text/html":
-			page = cmp.Or(page, body)
+			page += body
 		case strings.TrimSpace(text) == "":
 			text = body
 		case strings.TrimSpace(body) != "":
@@ -166,7 +181,7 @@ func mailText(r *mail.Reader) (text string, attached []string, err error) {
 		}
 	}
 	if strings.TrimSpace(text) == "" && page != "" {
-		text, _, _, err = fromHTML(page)
+		text, _, _, err = fromHTML(page, in.remarks)
 	}
 	return lineEnds.Replace(text), attached, err
 }

@@ -52,7 +52,7 @@ func readPDF(in *input, yield func(record) bool) error {
 		return fmt.Errorf("pdftotext can't read it: %w %s", err, strings.TrimSpace(errOut.String()))
 	}
 	page := out.String()
-	_, title, f, err := fromHTML(page[:max(strings.Index(page, "<body"), 0)])
+	_, title, f, err := fromHTML(page[:max(strings.Index(page, "<body"), 0)], remarks{})
 	if err != nil {
 		return err
 	}

@@ -1,10 +1,10 @@
 package importer
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"maps"
 	"path"
 	"slices"
@@ -30,6 +30,20 @@ type record struct {
 	isText          bool
 	id, title, text string
 	hasID           bool // the id is known, even if it is ""
+	// isFile marks the record that a search for the name of its file must find.
+	isFile bool
+	// sections divides the text; nil means that it is Markdown.
+	sections func(text string, o SplitOptions) []section
+	// exported marks a line of snipdb's own export, which is imported unchanged.
+	exported bool
+	// idField and textField are the fields with the id and the text, if the format says so.
+	idField, textField string
+	// nested marks a record inside another one. Its id may be unique only there.
+	nested bool
+	// listed marks a nested record that is a document although no field has the usual name of a text.
+	listed bool
+	// enclosing marks a record that has others inside it. It has no number of its own.
+	enclosing bool
 	// partOf is the id of the enclosing record, such as the chat of a message. title is then that record's title.
 	partOf string
 	// optional makes a record without a text a silent skip instead of an error.
@@ -44,6 +58,8 @@ type fields map[string]value
 type value struct {
 	text string         // as it was written, for ids, titles and texts; "" for lists and objects
 	json jsontext.Value // the typed value for the metadata; if nil, text is used
+	// empty marks an empty string or a null, which json has for the metadata.
+	empty bool
 }
 
 func textValue(text string) value { return value{text: norm.NFC.String(text)} }
@@ -151,7 +167,7 @@ func (v value) plain() string {
 			}
 		}
 		if page, ok := object["rendered"]; ok { // of WordPress
-			text, _, _, _ := fromHTML(jsonValue(page).text)
+			text, _, _, _ := fromHTML(jsonValue(page).text, remarks{})
 			return text
 		}
 	}
@@ -166,8 +182,9 @@ func (f fields) nameOf(wanted, flag string, usual []string, ok func(value) bool)
 	return f.find(usual, ok), nil
 }
 
-// textNamesOf returns the names of the fields with the text.
-func (in *input) textNamesOf(f fields) (names []string, err error) {
+// textNamesOf returns the names of the fields with the text; none if no field has a usual name.
+func (in *input) textNamesOf(rec *record) (names []string, err error) {
+	f := rec.fields
 	for _, wanted := range in.Text {
 		name, err := f.named(wanted, "--text")
 		if err != nil {
@@ -176,47 +193,150 @@ func (in *input) textNamesOf(f fields) (names []string, err error) {
 		names = append(names, name)
 	}
 	if len(names) == 0 {
-		names = []string{cmp.Or(f.find(textNames, hasText), f.find(summaryNames, hasText))}
+		if name := cmp.Or(rec.textField, f.find(textNames, hasText), f.find(summaryNames, hasText)); name != "" {
+			names = []string{name}
+		}
 	}
 	return names, nil
 }
 
-// document converts a record to a document. number is the record's position in its file.
-func (in *input) document(rec record, number int) (doc wire.DocumentInput, err error) {
+// proseWords is how many words make the value of an unknown field a text.
+const proseWords = 3
+
+// isProse reports whether a text has at least so many words. In scripts without spaces, two characters count as a word.
+func isProse(text string, words int) bool {
+	halves := 0
+	for word := range strings.FieldsSeq(text) {
+		letters, unspaced := 0, 0
+		for _, r := range word {
+			if unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai) {
+				unspaced++
+			} else if unicode.IsLetter(r) {
+				letters++
+			}
+		}
+		if halves += unspaced + min(letters/2, 1)*2; halves >= 2*words {
+			return true
+		}
+	}
+	return false
+}
+
+// prose returns the names of the fields whose values have at least so many words, in alphabetical order.
+func (f fields) prose(words int) (names []string) {
+	for name, v := range f {
+		if isProse(v.plain(), words) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+const titleAsText = "the title is stored as the text, because there is no other"
+
+// document converts a record to a document. Its id is not final yet, see files.uniqueID.
+func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 	switch {
 	case rec.err != nil:
 		return doc, rec.err
 	case rec.doc != nil:
-		doc = *rec.doc
-		doc.ID, err = in.id(doc.ID, number)
+		doc = in.splitContent(rec)
+		doc.ID, err = in.id(doc.ID, rec)
 		return doc, err
 	case rec.isText:
 		in.replace(rec.fields, in.ID, &rec.id)
 		in.replace(rec.fields, cmp.Or(in.Title, "title"), &rec.title)
 	default:
-		err = in.choose(&rec)
+		err = in.choose(rec)
 	}
 	if err != nil {
 		return doc, err
 	}
-	switch empty := strings.TrimSpace(rec.text) == ""; {
-	case empty && rec.optional:
-		return doc, ErrSkip
-	case empty && rec.title == "":
-		return doc, fmt.Errorf("it has no text; name the field that has it with --text (there are %s)",
-			cmp.Or(rec.fields.names(), "no others"))
+	doc.Title = cutTitle(rec.title)
+	if strings.TrimSpace(rec.text) == "" {
+		switch {
+		case rec.optional:
+			return doc, ErrSkip
+		case doc.Title == "":
+			return doc, fmt.Errorf("it has no text; name the field that has it with --text (there are %s)",
+				cmp.Or(rec.fields.names(), "no others"))
+		}
+		// Searches find only snippets.
+		rec.text, rec.sections = rec.title, plainSections
+		if rec.isFile && rec.title == path.Base(in.path) {
+			rec.text = stem(in.path)
+		}
+		in.note(titleAsText)
 	}
-	if doc.ID, err = in.id(rec.id, number); err != nil {
+	if doc.ID, err = in.id(rec.id, rec); err != nil {
 		return doc, err
 	}
-	doc.Title = cutTitle(rec.title)
 	if err := errors.Join(in.checkText(rec.text), in.checkText(doc.Title)); err != nil {
 		return doc, err
 	}
 	if rec.partOf != "" {
 		rec.fields["part_of"] = value{text: rec.partOf}
 	}
-	return doc, in.fill(&doc, rec.fields, rec.text)
+	if len(doc.ID) > snippet.MaxIDBytes && !rec.isFile && rec.id != "" {
+		rec.fields.keep("id", textValue(rec.id))
+	}
+	return doc, in.fill(&doc, rec)
+}
+
+// splitContent returns a document that has the form of the HTTP API. Unless it is from an export, each text in its
+// "content" that is too long for a snippet is split. Its "snippets" stay as they are.
+func (in *input) splitContent(rec *record) wire.DocumentInput {
+	doc := *rec.doc
+	o := in.splitOptions(doc.Title)
+	_, largest := o.limits()
+	doc.Content = nil
+	for _, text := range rec.doc.Content {
+		if largest.holds(text) {
+			doc.Content = append(doc.Content, text)
+		} else {
+			doc.Content = append(doc.Content, SplitText(in.withoutPictures(text), o)...)
+		}
+	}
+	return doc
+}
+
+func (o *Options) splitOptions(title string) SplitOptions {
+	return SplitOptions{Target: o.Target, Window: o.Window, Title: title}
+}
+
+// stem returns a file's name without folder and extension.
+func stem(name string) string {
+	base := path.Base(name)
+	return cmp.Or(strings.TrimSuffix(base, path.Ext(base)), base)
+}
+
+// nameIsMissing reports whether a file's name has a word that neither its title nor its text has.
+func nameIsMissing(name, title, text string) bool {
+	var lower string
+	for word := range strings.FieldsFuncSeq(strings.ToLower(norm.NFC.String(stem(name))), isSeparator) {
+		if len(word) < len("abc") || word == "readme" || word == "index" || strings.Contains(strings.ToLower(title), word) {
+			continue
+		}
+		if lower == "" {
+			lower = strings.ToLower(text)
+		}
+		if !containsWord(lower, word) {
+			return true
+		}
+	}
+	return false
+}
+
+func isSeparator(r rune) bool { return !unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark) }
+
+func containsWord(text, word string) bool {
+	for one := range strings.FieldsFuncSeq(text, isSeparator) {
+		if one == word {
+			return true
+		}
+	}
+	return false
 }
 
 // replace moves the value of the named field into *by, if the field exists and is a scalar.
@@ -237,23 +357,23 @@ func (in *input) choose(rec *record) error {
 	if rec.hasID {
 		usual = nil
 	}
-	id, idErr := f.nameOf(in.ID, "--id", usual, isID)
+	id, idErr := f.nameOf(cmp.Or(in.ID, rec.idField), "--id", usual, isID)
 	title, titleErr := f.nameOf(in.Title, "--title", titleNames, hasText)
-	texts, textErr := in.textNamesOf(f)
+	texts, textErr := in.textNamesOf(rec)
 	if err := cmp.Or(idErr, titleErr, textErr); err != nil {
 		return err
 	}
 	rec.id = cmp.Or(strings.TrimSpace(f[id].plain()), rec.id)
 	rec.title = cmp.Or(strings.TrimSpace(f[title].plain()), rec.title)
-	var parts []string
-	for _, name := range texts {
-		if text := f[name].plain(); strings.TrimSpace(text) != "" {
-			parts = append(parts, text)
+	rec.text = f.join(texts)
+	for _, name := range append(texts, id, title) {
+		if name != "" {
+			delete(f, name)
 		}
 	}
-	rec.text = strings.Join(parts, "\n\n")
-	for _, name := range append(texts, id, title) {
-		delete(f, name)
+	if len(texts) == 0 && !rec.optional {
+		in.guessText(rec)
+		return nil
 	}
 	for name, v := range f { // some exports repeat the text in a second field
 		if v.text != "" && v.text == rec.text {
@@ -261,6 +381,46 @@ func (in *input) choose(rec *record) error {
 		}
 	}
 	return nil
+}
+
+// join returns the texts of the named fields as paragraphs.
+func (f fields) join(names []string) string {
+	var parts []string
+	for _, name := range names {
+		if text := f[name].plain(); strings.TrimSpace(text) != "" {
+			parts = append(parts, text)
+		}
+	}
+	return strings.Join(parts, "\n\n")
+}
+
+// guessText takes the text of a record from all fields that read like one. Short ones stay in the metadata too, where
+// filters can use them.
+func (in *input) guessText(rec *record) {
+	const short = 256
+	names := rec.fields.prose(proseWords)
+	rec.text = rec.fields.join(names)
+	for _, name := range names {
+		in.note(fmt.Sprintf("the field %.60q is taken as text, because none has a usual name; --text names others", name))
+		if v := rec.fields[name]; len(v.text)+len(v.json) > short {
+			delete(rec.fields, name)
+		}
+	}
+}
+
+// keep adds a field. If the name is taken by another value, the field gets "_2" or a higher number after it.
+func (f fields) keep(name string, v value) {
+	for n, free := 2, name; ; n++ {
+		old, taken := f[free]
+		if !taken || old.empty {
+			f[free] = v
+			return
+		}
+		if v.empty || old.text == v.text && bytes.Equal(old.json, v.json) {
+			return
+		}
+		free = name + "_" + strconv.Itoa(n)
+	}
 }
 
 // cutTitle makes a title one line that is not too long.
@@ -273,12 +433,16 @@ func cutTitle(title string) string {
 }
 
 // fill sets the snippets and the metadata. A text with a vector stays in one piece.
-func (in *input) fill(doc *wire.DocumentInput, f fields, text string) error {
-	vector, owner := f.vector(in.DropVectors), f["owner"]
-	if vector != nil && len(text) <= snippet.MaxContentBytes && strings.TrimSpace(text) != "" {
+func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
+	f := rec.fields
+	text, vector, owner := in.withoutPictures(rec.text), in.vector(f), f["owner"]
+	if vector != nil && len(text) <= snippet.MaxContentBytes {
 		doc.Snippets = []wire.SnippetInput{{Content: text, Vector: vector}}
 	} else {
-		doc.Content = Split(text, in.Target)
+		if vector != nil {
+			in.leaveOut("vectors of texts that are too long for one snippet", 1)
+		}
+		doc.Content = in.split(rec, text, doc.Title)
 	}
 	if owner.json != nil && owner.json.Kind() == '{' &&
 		json.Unmarshal(owner.json, &doc.Owner, json.RejectUnknownMembers(true)) == nil {
@@ -287,6 +451,7 @@ func (in *input) fill(doc *wire.DocumentInput, f fields, text string) error {
 	metadata := make(map[string]any, len(f))
 	for name, v := range f {
 		switch {
+		case v.empty && isRole(name):
 		case v.json != nil:
 			metadata[name] = v.json
 		case v.text != "":
@@ -301,13 +466,40 @@ func (in *input) fill(doc *wire.DocumentInput, f fields, text string) error {
 	return err
 }
 
+// isRole reports whether a field would be the id, the title, the text or the vector if it weren't empty.
+func isRole(name string) bool {
+	name = normalizeName(name)
+	return slices.Contains(idNames, name) || slices.Contains(titleNames, name) || slices.Contains(textNames, name) ||
+		name == "vector" || name == "embedding"
+}
+
+// split returns the snippets of a record's text.
+func (in *input) split(rec *record, text, title string) []string {
+	o := in.splitOptions(title)
+	var sections []section
+	if rec.sections != nil {
+		sections = rec.sections(text, o)
+	} else {
+		sections = markdownSections(text)
+	}
+	if len(sections) == 0 { // the text is only markup
+		sections = plainSections(text, o)
+	}
+	if rec.isFile && in.path != "" && nameIsMissing(in.path, title, text) {
+		first := &sections[0]
+		first.blocks = append(first.blocks, block{kind: headingBlock, text: "File: " + stem(in.path)})
+	}
+	return o.snippets(sections)
+}
+
 // vector removes the record's vector from the fields and returns it. If there are several vectors, it returns nil and
-// leaves them, because it can't tell which belongs to the text. With drop, it removes all vectors and returns nil.
-func (f fields) vector(drop bool) (vector wire.Floats) {
+// leaves them, because it can't tell which belongs to the text. With DropVectors, it removes all vectors and returns nil.
+func (in *input) vector(f fields) (vector wire.Floats) {
 	var found []string
+	drop := in.DropVectors
 	for name, v := range f {
 		s := normalizeName(name)
-		if !strings.Contains(s, "vector") && !strings.Contains(s, "embedding") && s != "values" || len(v.json) < 2 {
+		if !strings.Contains(s, "vector") && !strings.Contains(s, "embedding") || len(v.json) < 2 {
 			continue
 		}
 		all := map[string]jsontext.Value{"": v.json}
@@ -331,40 +523,24 @@ func (f fields) vector(drop bool) (vector wire.Floats) {
 		delete(f, name)
 	}
 	if drop {
+		in.leaveOut("vectors", len(found))
 		return nil
 	}
 	return vector
 }
 
-// id returns the id of a document, or one made of its path and its place in the file. number is 0 for a file that
-// is one document.
-func (in *input) id(id string, number int) (string, error) {
-	switch {
-	case id != "":
-	case in.path == "" && in.Prefix == "":
-		return "", errors.New(`the document has no "id"; without one a retry would make a second document. ` +
-			"Name the field that has it with --id, or let them be numbered with --prefix NAME")
-	case in.path == "":
-		id = strconv.Itoa(max(number, 1))
-	case number == 0:
-		id = in.path
-	default:
-		id = in.path + ":" + strconv.Itoa(number)
-	}
-	return in.Prefix + id, nil
-}
-
 // record converts a record to an item and yields it. It returns false if the consumer has stopped.
 func (f *files) record(in *input, rec record) bool {
-	in.count++
-	f.number++
-	if f.single {
-		f.number = max(f.number, rec.line)
+	if !rec.enclosing {
+		in.count++
 	}
-	item := Item{Number: f.number, From: in.from}
-	item.Doc, item.Err = in.document(rec, in.count)
-	if item.Err == nil && rec.doc == nil {
-		item.Err = f.seen.add(item.Doc.ID, item.Number)
+	item := Item{Number: f.number + 1, From: in.from, Hash: in.hash, Exported: rec.exported}
+	if f.single {
+		item.Number = max(item.Number, rec.line)
+	}
+	item.Doc, item.Err = in.document(&rec)
+	if item.Err == nil {
+		item.Doc.ID, item.Err = f.uniqueID(in, &rec, item.Doc.ID, item.Number)
 	}
 	if item.Err != nil && !errors.Is(item.Err, ErrSkip) && rec.line > 0 && !f.single {
 		item.Err = fmt.Errorf("line %d: %w", rec.line, item.Err)
@@ -372,26 +548,15 @@ func (f *files) record(in *input, rec record) bool {
 	if item.Err != nil && item.Doc.ID == "" && !f.single {
 		item.Doc.ID = path.Join(f.Prefix, in.path)
 	}
-	f.stopped = !f.yield(item)
-	return !f.stopped
-}
-
-// seenIDs detects duplicate ids, where the second document would silently replace the first. It maps the hash of an id
-// to the number of its first document.
-type seenIDs map[uint64]int
-
-// maxSeenIDs bounds the memory: only the first so many ids are remembered.
-const maxSeenIDs = 2 << 20
-
-var seed = maphash.MakeSeed()
-
-func (r seenIDs) add(id string, number int) error {
-	key := maphash.String(seed, id)
-	if first, ok := r[key]; ok {
-		return fmt.Errorf("document %d has this id, too; name a field with different values with --id", first)
+	// A text with more snippets than a document may have is continued in further documents.
+	for id, part := item.Doc.ID, 2; item.Err == nil && len(item.Doc.Content) > snippet.MaxSnippets; part++ {
+		item.Hash = ""
+		first := item
+		first.Doc.Content = item.Doc.Content[:snippet.MaxSnippets]
+		if !f.emit(first) {
+			return false
+		}
+		item.Doc.ID, item.Doc.Content = FitID(id+"#"+strconv.Itoa(part)), item.Doc.Content[snippet.MaxSnippets:]
 	}
-	if len(r) < maxSeenIDs {
-		r[key] = number
-	}
-	return nil
+	return f.emit(item)
 }

@@ -5,10 +5,10 @@ import (
 	"archive/zip"
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"iter"
 	"maps"
 	"os"
@@ -32,6 +32,12 @@ type Item struct {
 	Doc wire.DocumentInput
 	// From is the encoding that the text was converted from, "" if it was UTF-8.
 	From string
+	// File is the path below the folder of the file or archive that has the document.
+	File string
+	// Hash identifies the content of File and the options, if the file is this one document. See Previous.
+	Hash string
+	// Exported is set if the document is a line of an export of snipdb.
+	Exported bool
 	// Err is set if this document could not be read. Others may follow.
 	Err error
 }
@@ -45,6 +51,9 @@ type Source struct {
 	Share func(items int) float64
 	// PassedOver counts the files that hold no documents, by reason. It grows while Items is read.
 	PassedOver map[string]int
+	// LeftOut counts the parts of files that are in no document, such as "pictures". Notes counts the documents that
+	// needed a decision which the user may want to know of. Both grow while Items is read.
+	LeftOut, Notes map[string]int
 }
 
 // listed returns the source of a list of inputs.
@@ -68,18 +77,23 @@ var (
 	ErrInput = errors.New("reading stopped")
 	// ErrSkip is the error of an item that has nothing to import.
 	ErrSkip = errors.New("nothing to import")
+	// ErrUnchanged is the error of the item for a file that Options.Previous calls unchanged.
+	ErrUnchanged = errors.New("unchanged")
 	// errNothing is the error of a file that has no documents at all.
 	errNothing = errors.New("it has no documents")
 	// errStopped ends the reading because nobody wants more items.
 	errStopped = errors.New("stopped")
+	// errSkipArchive ends the reading of an archive whose failure has been reported.
+	errSkipArchive = errors.New("the rest of the archive is skipped")
 )
 
 // Options say how files are read. The zero value works for most.
 type Options struct {
 	// Prefix is put in front of every id.
 	Prefix string
-	// Target is the size of snippets, see Split.
-	Target int
+	// Target is the size of snippets in bytes, and Window the number of tokens that the collection's model reads. See
+	// SplitOptions.
+	Target, Window int
 	// Encoding is that of files that are not Unicode, see Decode.
 	Encoding string
 	// Kind is the kind of all files; "" recognises each by its name and content. See Kinds.
@@ -94,6 +108,10 @@ type Options struct {
 	// Dates is the order of ambiguous dates such as 01/02/2024: DayFirst, MonthFirst, or AsText to keep all dates
 	// as they are. Decimals is the decimal mark: Point, Comma, or AsText to keep all numbers as they are.
 	Dates, Decimals string
+	// NoIgnore also reads the files of a folder that .gitignore names.
+	NoIgnore bool
+	// Previous is what an earlier import of the same folder has stored; nil if that is not known.
+	Previous Previous
 }
 
 // check reports a mistake in the options.
@@ -127,20 +145,15 @@ func Open(name string, o Options) (Source, error) {
 		}
 		return f.source(func() error { return f.disk(base, name) }), nil
 	}
-	if name, err = filepath.EvalSymlinks(name); err != nil {
+	if f.folder, err = listFolder(name, &o, f.passedOver); err != nil {
 		return Source{}, err
 	}
-	found, err := f.list(name)
-	if err != nil {
-		return Source{}, fmt.Errorf("importer: walk %s: %w", name, err)
+	for _, file := range f.folder {
+		f.total += file.Size
 	}
 	return f.source(func() error {
-		for _, file := range found {
-			rel, err := filepath.Rel(name, file)
-			if err == nil {
-				err = f.disk(filepath.ToSlash(rel), file)
-			}
-			if err != nil {
+		for _, file := range f.folder {
+			if err := f.disk(file.Path, file.local); err != nil && !errors.Is(err, errSkipArchive) {
 				return err
 			}
 		}
@@ -155,7 +168,7 @@ func Stream(r io.Reader, o Options) (Source, error) {
 	}
 	f := newFiles(o)
 	f.single = true
-	return f.source(func() error { return f.stream("", &stickyEOFReader{r: r}, 0) }), nil
+	return f.source(func() error { return f.stream("", &countingReader{&stickyEOFReader{r: r}, &f.done}, 0) }), nil
 }
 
 // stickyEOFReader keeps returning the first error. A terminal would otherwise wait for more input after the user has
@@ -175,26 +188,57 @@ func (e *stickyEOFReader) Read(b []byte) (n int, err error) {
 // files reads one input, which may have several files.
 type files struct {
 	Options
-	single     bool // the input is one file, and no archive
+	single     bool   // the input is one file, and no archive
+	folder     []File // nil if the input is no folder
 	passedOver map[string]int
+	remarks    remarks
 	total      int64        // bytes; 0 if that is not known
 	done       atomic.Int64 // bytes
 
+	// These describe the current file on disk, which may be an archive.
+	file, hash string
+	unpacked   unpackBudget
+
 	yield  func(Item) bool
 	number int // of the last item
+	inputs int // how many files have been begun
 	// stopped is set if nobody wants more items.
 	stopped bool
 	seen    seenIDs
 }
 
 func newFiles(o Options) *files {
-	return &files{Options: o, passedOver: map[string]int{}, seen: seenIDs{}}
+	f := &files{Options: o, passedOver: map[string]int{}, seen: seenIDs{}}
+	f.remarks = remarks{leftOut: map[string]int{}, notes: map[string]int{}}
+	f.unpacked.read = &f.done
+	return f
+}
+
+// remarks counts what Source.LeftOut and Source.Notes report.
+type remarks struct{ leftOut, notes map[string]int }
+
+// maxNotes bounds the number of different notes, which may contain names from the input.
+const maxNotes = 20
+
+// leaveOut counts n parts of the input that are in no document. what is a noun in the plural.
+func (r remarks) leaveOut(what string, n int) {
+	if n > 0 && r.leftOut != nil {
+		r.leftOut[what] += n
+	}
+}
+
+func (r remarks) note(text string) {
+	if r.notes != nil && (len(r.notes) < maxNotes || r.notes[text] > 0) {
+		r.notes[text]++
+	}
 }
 
 // source returns a Source whose Items calls read, which passes each item to f.yield.
 func (f *files) source(read func() error) Source {
 	return Source{
 		PassedOver: f.passedOver,
+		LeftOut:    f.remarks.leftOut,
+		Notes:      f.remarks.notes,
 		Share: func(int) float64 {
 			if f.total == 0 {
 				return 0
@@ -204,11 +248,11 @@ func (f *files) source(read func() error) Source {
 		Items: func(yield func(Item) bool) {
 			f.yield = yield
 			err := read()
-			if err == nil && f.number == 0 && !f.single {
+			if err == nil && f.number == 0 && !f.single && f.Previous == nil {
 				err = fmt.Errorf("there is no file that can be imported (%s)", f.reasons())
 			}
-			if err != nil && !errors.Is(err, errStopped) {
-				yield(Item{Number: f.number + 1, Err: fmt.Errorf("%w: %w", ErrInput, err)})
+			if err != nil && !errors.Is(err, errStopped) && !errors.Is(err, errSkipArchive) {
+				yield(Item{Number: f.number + 1, Err: &inputError{err}})
 			}
 		},
 	}
@@ -231,57 +275,62 @@ func hidden(base string) bool {
 	return strings.HasPrefix(base, ".") || strings.HasPrefix(base, "~$") || base == "__MACOSX"
 }
 
-// list returns the files below dir, sorted by path.
-func (f *files) list(dir string) (found []string, err error) {
-	err = filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case name == dir:
-			return err
-		case hidden(entry.Name()):
-			f.passedOver["hidden"]++
-			if entry.IsDir() {
-				return filepath.SkipDir
-			}
-		case entry.IsDir() && err == nil:
-		case !entry.Type().IsRegular() && err == nil:
-			f.passedOver["links and special files"]++
-		default: // a folder that can't be read gets the error of a file
-			found = append(found, name)
-			if info, err := entry.Info(); err == nil {
-				f.total += info.Size()
-			}
-		}
-		return nil
-	})
-	slices.Sort(found)
-	return found, err
-}
-
 // disk reads a file on disk. name is its path below the folder.
 func (f *files) disk(name, local string) error {
+	f.file, f.hash = name, ""
+	if f.folder != nil && f.skipUnchanged(local) {
+		if !f.emit(Item{Err: ErrUnchanged}) {
+			return errStopped
+		}
+		return nil
+	}
 	file, err := os.Open(local)
 	if err != nil {
 		return f.fileError(name, err)
 	}
 	defer file.Close()
-	return f.stream(name, &countingFile{file, &f.done}, 0)
+	info, err := file.Stat()
+	if err != nil {
+		return f.fileError(name, err)
+	}
+	if !info.Mode().IsRegular() {
+		return f.stream(name, &countingReader{file, &f.done}, 0)
+	}
+	return f.seekable(name, io.NewSectionReader(file, 0, info.Size()))
 }
 
-// countingFile counts the bytes read from a file, for the progress display.
-type countingFile struct {
-	*os.File
+// seekable reads a file that allows random access.
+func (f *files) seekable(name string, file *io.SectionReader) error {
+	before := f.done.Load()
+	f.unpacked = unpackBudget{size: file.Size()}
+	defer f.done.Store(before + file.Size())
+	return f.stream(name, &seekableReader{countingReader{file, &f.done}, file}, 0)
+}
+
+// countingReader counts the bytes read, for the progress display.
+type countingReader struct {
+	r    io.Reader
 	done *atomic.Int64
 }
 
-func (c *countingFile) Read(b []byte) (int, error) {
-	n, err := c.File.Read(b)
+func (c *countingReader) Read(b []byte) (int, error) {
+	n, err := c.r.Read(b)
 	c.done.Add(int64(n))
 	return n, err
 }
 
-// WriteTo overrides os.File's WriteTo, which would bypass the counting Read.
-func (c *countingFile) WriteTo(w io.Writer) (int64, error) {
-	return io.Copy(w, struct{ io.Reader }{c})
+// seekableReader is a countingReader of a file that also allows random access.
+type seekableReader struct {
+	countingReader
+	file *io.SectionReader
+}
+
+// emit numbers an item and yields it. It returns false if the consumer has stopped.
+func (f *files) emit(item Item) bool {
+	f.number = max(f.number+1, item.Number)
+	item.Number, item.File = f.number, f.file
+	f.stopped = !f.yield(item)
+	return !f.stopped
 }
 
 const (
@@ -289,26 +338,58 @@ const (
 	headBytes = 16 << 10
 	// maxArchives is how deeply archives may be nested.
 	maxArchives = 3
+	// maxInMemory is the size limit of a zip, Office or Parquet file that is compressed, in an archive or on standard
+	// input, in bytes.
+	maxInMemory = 256 << 20
 )
 
 // input is one file that is being read, after it was unpacked.
 type input struct {
 	*Options
+	remarks
 	path string // below the folder or in the archive; "" for a stream without a name
 	raw  *bufio.Reader
 	from string // the encoding that was converted, as in Item
 	pack string // the name of the compression, "" if there is none
 	// count is the number of records so far.
 	count int
+	// serial tells the files of one import apart.
+	serial int
+	// hash is that of Item, if the file is one document.
+	hash     string
+	file     *io.SectionReader // nil if the file can only be read in order
+	unpacked *unpackBudget
+}
+
+// randomAccess returns the file for a format that isn't read in order. A stream is read into memory for that.
+func (in *input) randomAccess() (*io.SectionReader, error) {
+	if in.file == nil {
+		data, err := io.ReadAll(io.LimitReader(in.raw, maxInMemory+1))
+		if err != nil {
+			return nil, err
+		}
+		if len(data) > maxInMemory {
+			return nil, fmt.Errorf("it has more than %d bytes, so it must be a file of its own; unpack it first", maxInMemory)
+		}
+		in.file = io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data)))
+	}
+	return in.file, nil
 }
 
 // stream reads one file. depth is the number of archives that it is in.
 func (f *files) stream(name string, r io.Reader, depth int) error {
-	in := &input{Options: &f.Options, path: name, raw: bufio.NewReaderSize(r, headBytes)}
+	f.inputs++
+	in := &input{
+		Options: &f.Options, remarks: f.remarks, path: validName(name), raw: bufio.NewReaderSize(r, headBytes),
+		serial: f.inputs, unpacked: &f.unpacked,
+	}
 	release, err := in.unpack()
 	defer release()
 	if err != nil {
 		return f.fileError(name, err)
+	}
+	if seekable, ok := r.(*seekableReader); ok && in.pack == "" {
+		in.file = seekable.file
 	}
 	head, err := in.raw.Peek(headBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -319,14 +400,11 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 		return nil // the export of an empty collection
 	case isTar(head):
 		return f.tar(in, depth+1)
-	case bytes.HasPrefix(head, []byte("PK\x03\x04")) && unreadable[extension(in.path)] == "":
-		file, ok := r.(*countingFile)
-		if !ok || in.pack != "" {
-			return f.fileError(name, errors.New("a zip archive is read from a file only; unpack it first"))
-		}
-		return f.zip(in.path, file, depth+1)
 	}
 	kind, why := in.detectKind(head, f.single)
+	if kind == archiveKind {
+		return f.zip(in, depth+1)
+	}
 	if kind == nil {
 		if !f.single && why == nil {
 			f.passedOver[orNone(extension(in.path))]++
@@ -334,13 +412,19 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 		}
 		return f.fileError(in.path, why)
 	}
+	if kind.whole && depth == 0 {
+		in.hash = f.hash
+	}
 	before := f.number
 	err = kind.read(in, func(rec record) bool { return f.record(in, rec) })
 	switch {
 	case f.stopped:
 		return errStopped
+	case errors.Is(err, errGenerated) && !f.single:
+		f.passedOver["generated or minified"]++
+		return nil
 	case errors.Is(err, errNothing) && !f.single && f.number == before:
-		f.passedOver[fmt.Sprintf("%s without texts", extension(in.path))]++
+		f.passedOver[fmt.Sprintf("%s without texts", cmp.Or(extension(in.path), path.Base(in.path)))]++
 		return nil
 	case err != nil:
 		return f.fileError(in.path, err)
@@ -358,14 +442,16 @@ func orNone(extension string) string {
 // fileError handles a file that can't be read to its end. In a folder or archive it yields a failed item and returns
 // nil, so that the import continues with the next file.
 func (f *files) fileError(name string, err error) error {
-	if errors.Is(err, errStopped) || f.single {
+	if errors.Is(err, errStopped) || errors.Is(err, errSkipArchive) || f.single {
 		return err
 	}
-	f.number++
-	item := Item{Number: f.number, Err: err}
-	item.Doc.ID = f.Prefix + name
-	if !f.yield(item) {
+	item := Item{Err: err}
+	item.Doc.ID = f.Prefix + validName(name)
+	if !f.emit(item) {
 		return errStopped
+	}
+	if f.unpacked.exceeded() && name != f.file {
+		return errSkipArchive
 	}
 	return nil
 }
@@ -415,20 +501,32 @@ func (f *files) tar(in *input, depth int) error {
 			name = f.within(in.path, name)
 		}
 		f.single = false
-		if err := f.inArchive(name, entry.Typeflag == tar.TypeReg, depth, archive); err != nil {
+		// The holes of a sparse file aren't stored, so it may have any size.
+		sparse := entry.PAXRecords["GNU.sparse.major"]+entry.PAXRecords["GNU.sparse.map"] != ""
+		if err := f.inArchive(name, entry.Typeflag == tar.TypeReg && !sparse, depth, archive); err != nil {
 			return err
 		}
 	}
 }
 
-func (f *files) zip(name string, file *countingFile, depth int) error {
-	info, err := file.Stat()
+// openZip opens the input as a zip archive.
+func (in *input) openZip() (*zip.Reader, error) {
+	file, err := in.randomAccess()
+	if err != nil {
+		return nil, err
+	}
+	archive, err := zip.NewReader(file, file.Size())
+	if err != nil {
+		return nil, fmt.Errorf("the archive is damaged: %w", err)
+	}
+	return archive, nil
+}
+
+func (f *files) zip(in *input, depth int) error {
+	name := in.path
+	archive, err := in.openZip()
 	if err != nil {
 		return f.fileError(name, err)
-	}
-	archive, err := zip.NewReader(file, info.Size())
-	if err != nil {
-		return f.fileError(name, fmt.Errorf("the archive is damaged: %w", err))
 	}
 	alone := f.single
 	f.single = false
@@ -445,7 +543,7 @@ func (f *files) zip(name string, file *countingFile, depth int) error {
 		}
 		r, err := entry.Open()
 		if err == nil {
-			err = f.inArchive(inside, entry.Mode().IsRegular(), depth, r)
+			err = f.inArchive(inside, entry.Mode().IsRegular(), depth, f.unpacked.limit(r))
 			r.Close()
 		} else {
 			err = f.fileError(inside, err)
@@ -453,7 +551,17 @@ func (f *files) zip(name string, file *countingFile, depth int) error {
 		if err != nil {
 			return err
 		}
-		f.done.Add(int64(entry.CompressedSize64))
+		if depth == 1 && f.unpacked.size > 0 {
+			f.done.Add(int64(entry.CompressedSize64))
+		}
 	}
 	return nil
+}
+
+// validName returns a file's name as UTF-8. Old shares and archives have names in the encoding of Windows.
+func validName(name string) string {
+	if !utf8.ValidString(name) {
+		name, _ = charmap.Windows1252.NewDecoder().String(name) // it replaces what it doesn't know
+	}
+	return name
 }

@@ -147,7 +147,7 @@ func TestFolderConvertsEncodings(t *testing.T) {
 		"7-other.txt":   "\x81\x8d\xff",
 		"8-cut.txt":     "Zürich – Genf\xc3",
 		"9-french.txt":  "\xab caf\xe9\xa0\xbb, \xe9t\xe9", // é, a no-break space and » look like a rune
-		"a.PNG":         "", "b.png": "", ".hidden.txt": "", "Makefile": "",
+		"a.PNG":         "", "b.png": "", ".hidden.txt": "", "LICENSE": "",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

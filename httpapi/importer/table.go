@@ -16,6 +16,8 @@ const (
 	sampleBytes = 256 << 10
 	// maxPreambleRows is how many rows may precede the header row.
 	maxPreambleRows = 40
+	// maxTableColumns bounds the columns of a table. Their names alone would exceed the size of a document's metadata.
+	maxTableColumns = 16384
 )
 
 // separators are the candidate column separators, the most common first. Only commonSeparators identify a file with an
@@ -30,6 +32,7 @@ type layout struct {
 	hint      bool // the first line tells Excel the separator
 	lazy      bool // quotation marks inside of values, such as 5", are not doubled
 	above     int  // rows above the column names
+	preamble  int  // those of them that aren't empty
 	names     []string
 	sample    [][]string // rows below
 }
@@ -137,6 +140,15 @@ func (o *Options) layoutWith(head []byte, separator rune, all bool) *layout {
 	if !all && len(found) > 1 {
 		found = found[:len(found)-1] // the sample may end in the middle of its last row
 	}
+	o.findHeader(l, found)
+	return l
+}
+
+// rowsAboveHeader names a table's preamble in Source.LeftOut.
+const rowsAboveHeader = "rows above the header of a table"
+
+// findHeader divides the first rows of a table into preamble, header and sample.
+func (o *Options) findHeader(l *layout, found [][]string) {
 	widest, known := 0, false
 	for at, row := range found[:min(len(found), maxPreambleRows)] {
 		names := o.hasTextColumn(row)
@@ -144,10 +156,28 @@ func (o *Options) layoutWith(head []byte, separator rune, all bool) *layout {
 			l.above, widest, known = at, n, names
 		}
 	}
-	if len(found) > 0 {
-		l.names, l.sample = columnNamesOf(found[l.above]), found[l.above+1:]
+	if len(found) == 0 {
+		return
 	}
-	return l
+	l.names, l.sample = columnNamesOf(found[l.above]), found[l.above+1:]
+	for _, row := range found[:l.above] {
+		l.preamble += min(filled(row), 1)
+	}
+}
+
+// canGuessText reports whether a table without a text column can be imported all the same: it has a title column, or
+// an id column and sentences in another. Without one of these names, its first row may be no header at all.
+func (o *Options) canGuessText(l *layout) bool {
+	f := fields{}
+	for _, name := range l.names {
+		f[name] = value{text: name}
+	}
+	title, _ := f.nameOf(o.Title, "", titleNames, isScalar)
+	id, _ := f.nameOf(o.ID, "", idNames, isScalar)
+	hasProse := func(row []string) bool {
+		return slices.ContainsFunc(row, func(cell string) bool { return isProse(cell, proseWords) })
+	}
+	return len(o.Text) == 0 && (title != "" || id != "" && slices.ContainsFunc(l.sample, hasProse))
 }
 
 // sampleRows returns the rows of the sample, and the first bare quotation mark as an error.
@@ -169,15 +199,17 @@ func sampleRows(head []byte, separator rune, lazy bool) (found [][]string, err e
 // between exports of the same table.
 func columnNamesOf(row []string) []string {
 	names := make([]string, len(row))
+	last := map[string]int{} // the number that a name got when it last occurred
 	for i, name := range row {
 		name = strings.ToLower(strings.Join(strings.Fields(textValue(name).text), "_"))
 		if name == "" {
 			name = fmt.Sprintf("column_%d", i+1)
 		}
-		for again, first := 2, name; slices.Contains(names[:i], name); again++ {
-			name = fmt.Sprintf("%s_%d", first, again)
+		for first := name; last[name] > 0; {
+			last[first]++
+			name = fmt.Sprintf("%s_%d", first, last[first])
 		}
-		names[i] = name
+		names[i], last[name] = name, 1
 	}
 	return names
 }
@@ -204,7 +236,10 @@ func readTable(in *input, yield func(record) bool) error {
 	if len(l.names) == 0 {
 		return errNothing
 	}
-	if !in.hasTextColumn(l.names) {
+	if len(l.names) > maxTableColumns {
+		return fmt.Errorf("the table has more than %d columns", maxTableColumns)
+	}
+	if !in.hasTextColumn(l.names) && !in.canGuessText(l) {
 		guess := Guessed(in.from)
 		if guess != "" {
 			guess = ". It is " + guess
@@ -216,6 +251,7 @@ func readTable(in *input, yield func(record) bool) error {
 	if err != nil {
 		return err
 	}
+	in.leaveOut(rowsAboveHeader, l.preamble)
 	return in.readRows(r, l, formats, yield)
 }
 
@@ -275,7 +311,7 @@ func spansRows(cell string) bool {
 
 // record makes a record of a row.
 func (l *layout) record(row []string, line int, formats []columnFormat) record {
-	rec := record{fields: make(fields, len(row)), line: line}
+	rec := record{fields: make(fields, min(len(row), len(l.names))), line: line}
 	for i, cell := range row {
 		if cell == "" {
 			continue

@@ -1,0 +1,224 @@
+package importer
+
+import (
+	"cmp"
+	"errors"
+	"path"
+	"regexp"
+	"strings"
+)
+
+// languages maps the extensions and names of source files to the names that Markdown gives their languages.
+var languages = map[string]string{
+	".c": "c", ".h": "c", ".cc": "cpp", ".cpp": "cpp", ".cxx": "cpp", ".hh": "cpp", ".hpp": "cpp", ".cu": "cpp",
+	".cs": "csharp", ".clj": "clojure", ".css": "css", ".scss": "scss", ".dart": "dart", ".ex": "elixir",
+	".exs": "elixir", ".erl": "erlang", ".fs": "fsharp", ".go": "go", ".graphql": "graphql", ".groovy": "groovy",
+	".gradle": "groovy", ".hs": "haskell", ".java": "java", ".js": "javascript", ".cjs": "javascript",
+	".mjs": "javascript", ".jsx": "jsx", ".jl": "julia", ".kt": "kotlin", ".kts": "kotlin", ".lua": "lua",
+	".m": "objectivec", ".mm": "objectivec", ".ml": "ocaml", ".pl": "perl", ".pm": "perl", ".php": "php",
+	".ps1": "powershell", ".proto": "protobuf", ".py": "python", ".pyi": "python", ".r": "r", ".rb": "ruby",
+	".rs": "rust", ".scala": "scala", ".sh": "sh", ".bash": "sh", ".zsh": "sh", ".bat": "bat", ".sql": "sql",
+	".svelte": "svelte", ".swift": "swift", ".tf": "terraform", ".ts": "typescript", ".mts": "typescript",
+	".tsx": "tsx", ".vb": "vbnet", ".vue": "vue", ".zig": "zig", "makefile": "make", "dockerfile": "dockerfile",
+}
+
+func languageOf(name string) string {
+	if ext := extension(name); ext != "" {
+		return languages[ext]
+	}
+	return languages[strings.ToLower(path.Base(name))]
+}
+
+// errGenerated is the error of source code that nobody wrote. A folder's import passes over it.
+var errGenerated = errors.New("it is generated or minified code; to import it all the same, say --kind text")
+
+// generatedCode matches the comments by which generators mark their output.
+var generatedCode = regexp.MustCompile(`(?m)^\W*(Code generated .* DO NOT EDIT|@generated\b)`)
+
+// minifiedLine is the average length of the lines of minified code, at least.
+const minifiedLine = 500
+
+func readCode(in *input, yield func(record) bool) error {
+	text, err := in.all(maxTextFile)
+	if err != nil {
+		return err
+	}
+	text = lineEnds.Replace(text)
+	if strings.TrimSpace(text) == "" {
+		return errNothing
+	}
+	if len(text) > minifiedLine*(strings.Count(text, "\n")+4) || generatedCode.MatchString(text[:min(len(text), 1<<10)]) {
+		return errGenerated
+	}
+	language := languageOf(in.path)
+	rec := in.textRecord("code", in.path, text, fields{"language": {text: language}})
+	rec.sections = func(text string, o SplitOptions) []section { return codeSections(text, language, o) }
+	yield(rec)
+	return nil
+}
+
+// codeSplitter splits source code at its definitions. It knows no grammar: a definition is a line at the outermost
+// indentation, with the comments and annotations above it and the indented lines below it. That holds for formatted
+// code in all common languages.
+type codeSplitter struct {
+	head, foot      string // the fences
+	target, largest size   // for the code itself
+	out             []section
+}
+
+// maxCodeNesting is how many enclosing definitions a snippet names.
+const maxCodeNesting = 4
+
+// codeSections returns a section for each definition. Small ones are joined. One that is too large is split at the
+// definitions inside it, which get its first line as their heading.
+func codeSections(text, language string, o SplitOptions) []section {
+	fence := "```"
+	for len(fence) < 10 && strings.Contains(text, fence) {
+		fence += "`"
+	}
+	s := codeSplitter{head: fence + language + "\n", foot: "\n" + fence}
+	s.target, s.largest = o.limits()
+	s.split(text, nil)
+	return s.out
+}
+
+// split adds the definitions of text, which is inside those of path.
+func (s *codeSplitter) split(text string, path []string) {
+	frame := sizeOf(s.head + s.foot)
+	if len(path) > 0 {
+		frame = frame.plus(sizeOf("# " + strings.Join(path, " > ")))
+	}
+	target, largest := s.target.minus(frame), s.largest.minus(frame)
+	from, at := 0, 0 // text[from:at] has the definitions that wait to be joined with others
+	flush := func() {
+		s.add(text[from:at], path)
+		from = at
+	}
+	all := definitions(text, len(path) > 0)
+	for _, d := range all {
+		switch {
+		case !largest.holds(d.text):
+			flush()
+			inner := path
+			if len(all) > 1 || len(path) == 0 {
+				inner = append(path[:len(path):len(path)], d.name)
+			}
+			if len(inner) > len(path) && len(inner) <= maxCodeNesting {
+				s.split(d.text, inner)
+			} else {
+				s.add(d.text, path)
+			}
+			from += len(d.text)
+		case !target.holds(text[from : at+len(d.text)]), d.declares && at-from > target.bytes/4:
+			flush()
+		}
+		at += len(d.text)
+	}
+	flush()
+}
+
+func (s *codeSplitter) add(code string, path []string) {
+	if code = strings.Trim(strings.TrimRight(code, " \t\n"), "\n"); strings.TrimSpace(code) == "" {
+		return
+	}
+	b := block{kind: codeBlock, text: s.head + code + s.foot, head: s.head, foot: s.foot}
+	s.out = append(s.out, section{path: path, level: 1, shown: len(path), blocks: []block{b}})
+}
+
+// definition is a part of source code.
+type definition struct {
+	text string
+	name string // its first line that is no comment, shortened
+	// declares is set if it has a body, and is no mere statement.
+	declares bool
+}
+
+// definitions divides code without gaps. With inside, the code is one definition, and is divided at the indentation of
+// its body.
+func definitions(code string, inside bool) (out []definition) {
+	level := outerIndent(code, -1)
+	if inside {
+		level = outerIndent(code, level)
+	}
+	var now definition
+	start, at := 0, 0
+	comments := -1 // where the comments above the next line begin
+	for line := range strings.Lines(code) {
+		indent, text := indentOf(line)
+		switch {
+		case text == "":
+			if comments >= 0 && now.name != "" && !now.declares {
+				comments = -1
+			}
+		case indent > level:
+			now.declares = now.declares || comments < 0
+		case indent < level && !inside, continues(text):
+			comments = -1
+		case precedes(text):
+			if comments < 0 {
+				comments = at
+			}
+		case indent == level:
+			begin := at
+			if comments >= 0 {
+				begin = comments
+			}
+			if now.name != "" {
+				now.text = code[start:begin]
+				out, start = append(out, now), begin
+			}
+			now, comments = definition{name: definitionName(text)}, -1
+		default:
+			comments = -1
+		}
+		at += len(line)
+	}
+	now.text, now.name = code[start:], cmp.Or(now.name, "…")
+	return append(out, now)
+}
+
+// outerIndent returns the least indentation of a statement that is above the given one.
+func outerIndent(code string, above int) int {
+	least := len(code)
+	for line := range strings.Lines(code) {
+		if indent, text := indentOf(line); indent > above && text != "" && !continues(text) && !precedes(text) {
+			least = min(least, indent)
+		}
+	}
+	return least
+}
+
+func indentOf(line string) (indent int, text string) {
+	text = strings.TrimLeft(line, " \t")
+	return len(line) - len(text), strings.TrimSpace(text)
+}
+
+// continues reports whether a line belongs to the statement before it, although it isn't indented.
+func continues(line string) bool {
+	word := line[:wordLength(line)]
+	switch word {
+	case "end", "else", "elif", "elsif", "except", "catch", "finally", "rescue", "fi", "done", "esac", "then", "do",
+		"where", "begin":
+		return !strings.HasPrefix(line[len(word):], "_")
+	}
+	return strings.IndexByte(")]}{", line[0]) >= 0
+}
+
+// precedes reports whether a line is a comment or an annotation, which belongs to the statement after it.
+func precedes(line string) bool {
+	for _, prefix := range []string{"//", "/*", "* ", "*/", "#", "--", ";;", "%", "@", "[", "template"} {
+		if strings.HasPrefix(line, prefix) {
+			return !strings.HasPrefix(line, "#define") && !strings.HasPrefix(line, "#include")
+		}
+	}
+	return line == "*"
+}
+
+// definitionName shortens the first line of a definition for a heading.
+func definitionName(line string) string {
+	const longest = 80
+	if len(line) > longest {
+		line = line[:cutPoint(line, longest)]
+	}
+	return cmp.Or(strings.TrimRight(line, " {(:=,"), line)
+}

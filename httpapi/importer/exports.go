@@ -1,0 +1,346 @@
+package importer
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// This file finds the documents in a JSON value, which may be the export of a chat or of another database.
+
+// wrappers are the fields that wrap the document in exports of Elasticsearch, Qdrant, Weaviate (REST and GraphQL),
+// LangChain and CouchDB.
+var wrappers = []string{"_source", "payload", "properties", "_additional", "kwargs", "doc"}
+
+var errTooDeep = fmt.Errorf("its lists and objects are nested more than %d levels deep", maxDepth)
+
+// tooDeep reports whether JSON is nested more than maxDepth levels deep.
+func tooDeep(raw []byte) bool {
+	if bytes.Count(raw, []byte("["))+bytes.Count(raw, []byte("{")) <= maxDepth {
+		return false
+	}
+	dec := jsontext.NewDecoder(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	for dec.StackDepth() <= maxDepth {
+		if _, err := dec.ReadToken(); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// topRecords returns the documents of a JSON value that has been read from a file.
+func (in *input) topRecords(raw jsontext.Value, around record) []record {
+	if tooDeep(raw) {
+		return []record{{err: errTooDeep}}
+	}
+	return in.records(raw, around, 0)
+}
+
+// records returns the documents of a JSON value: the value itself, or the documents nested in it. around has the title
+// and id of the enclosing record, and as its own id the one that the file gives the value.
+func (in *input) records(raw jsontext.Value, around record, depth int) []record {
+	rec := record{
+		title: around.title, partOf: around.partOf, optional: around.title != "" || around.partOf != "", nested: depth > 0,
+	}
+	givenID := around.id
+	around.id = ""
+	fail := func(err error) []record {
+		rec.err = err
+		return []record{rec}
+	}
+	switch raw.Kind() {
+	case '[':
+		var out []record
+		var list []jsontext.Value
+		if err := json.Unmarshal(raw, &list); err != nil {
+			return fail(notDocument(err))
+		}
+		for _, one := range list {
+			out = append(out, in.records(one, around, depth+1)...)
+		}
+		return out
+	case '"':
+		if depth > 0 {
+			return nil // a tag or the like
+		}
+		rec.fields = fields{"text": jsonValue(raw)}
+		return []record{rec}
+	case '{':
+	default:
+		if !raw.IsValid() {
+			return fail(notDocument(json.Unmarshal(raw, new(any))))
+		}
+		return fail(errors.New("not a document: it must be a JSON object"))
+	}
+	native, nativeErr := in.nativeRecord(raw, givenID, depth)
+	if native != nil {
+		return []record{*native}
+	}
+	f, err := jsonFields(raw)
+	if err != nil {
+		return fail(notDocument(err))
+	}
+	if v, ok := f["snippets"]; ok && !v.empty && nativeErr != nil && f.isNative() {
+		return fail(notDocument(nativeErr)) // don't import its snippets as separate documents
+	}
+	wrapped := f.unwrap()
+	if in.ID == "" { // take the id before flatten, which may add an unrelated id from the metadata
+		rec.id, rec.hasID = givenID, true
+		if givenID == "" {
+			rec.id = f.takeID()
+		}
+	}
+	rec.textField = f.find(textNames, hasText) // likewise
+	f.flatten()
+	f.unwrapNode()
+	rec.fields = f
+	if in.findText(f, hasText) {
+		return []record{rec}
+	}
+	if lists := columnsOf(f).records(); len(lists) > 0 {
+		return lists
+	}
+	if depth < maxNesting {
+		if f.find(titleNames, isScalar) != "" { // a chat, not one of the objects inside
+			around.partOf = cmp.Or(rec.id, around.partOf)
+		}
+		if inner := in.inside(f, around, depth); len(inner) > 0 {
+			return in.withEnclosing(rec, inner, wrapped || givenID != "")
+		}
+	}
+	if depth == 0 && nativeErr != nil && f.isNative() && f.find(titleNames, hasText) == "" {
+		return fail(notDocument(nativeErr))
+	}
+	return []record{rec}
+}
+
+// nativeRecord returns the record of an object that has the form of the HTTP API and a text, or else nil. err says why
+// it doesn't have that form. A line of an export needs no text.
+func (in *input) nativeRecord(raw jsontext.Value, givenID string, depth int) (_ *record, err error) {
+	if in.ID != "" || in.Title != "" || len(in.Text) > 0 {
+		return nil, nil
+	}
+	var doc wire.DocumentInput
+	if err := json.Unmarshal(raw, &doc, json.RejectUnknownMembers(true), json.MatchCaseInsensitiveNames(true)); err != nil {
+		return nil, err
+	}
+	exported := depth == 0 && doc.Snippets != nil
+	hasContent := slices.ContainsFunc(doc.Content, func(text string) bool { return strings.TrimSpace(text) != "" })
+	if !exported && !hasContent && len(doc.Snippets) == 0 {
+		if doc.Title == "" || depth > 0 || len(doc.Metadata) > 0 && doc.CreatedAt == nil && doc.ExpiresAt == nil {
+			return nil, nil // its text may be in the metadata
+		}
+		doc.Content = wire.Content{doc.Title}
+		in.note(titleAsText)
+	}
+	if givenID != "" && doc.ID != "" && doc.ID != givenID {
+		return nil, nil // its own id becomes metadata
+	}
+	doc.ID = cmp.Or(doc.ID, givenID)
+	return &record{doc: &doc, exported: exported, nested: depth > 0}, nil
+}
+
+// withEnclosing returns the records inside of outer, and outer itself if it has a text of its own. If outer is one
+// document of another database, and only its text is nested, the result is that document.
+func (in *input) withEnclosing(outer record, inner []record, isDocument bool) []record {
+	if only := &inner[0]; isDocument && len(inner) == 1 && only.id == "" && only.doc == nil && only.err == nil {
+		only.id, only.partOf = outer.id, outer.partOf
+		for name, v := range outer.fields {
+			if v.text != only.title || v.text == "" {
+				only.fields.keep(name, v)
+			}
+		}
+		return inner
+	}
+	own := fields{}
+	for name, v := range outer.fields {
+		if isScalar(v) && !slices.Contains(titleNames, normalizeName(name)) {
+			own[name] = v
+		}
+	}
+	if len(in.Text) > 0 || len(own.prose(sentenceWords)) == 0 {
+		in.leaveOut("fields of objects that enclose documents", len(own))
+		return inner
+	}
+	outer.enclosing, outer.optional = true, false
+	return append(inner, outer)
+}
+
+// findText reports whether the fields have a text, and not only a summary.
+func (o *Options) findText(f fields, ok func(value) bool) bool {
+	for _, name := range o.Text {
+		if found, err := f.named(name, ""); err == nil && ok(f[found]) {
+			return true
+		}
+	}
+	return len(o.Text) == 0 && f.find(textNames, ok) != ""
+}
+
+// isNative reports whether all fields belong to the HTTP API's document format. The error from parsing that format is
+// then the most helpful.
+func (f fields) isNative() bool {
+	for name := range f {
+		switch strings.ToLower(name) {
+		case "id", "owner", "title", "metadata", "snippets", "content", "created_at", "expires_at":
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// notDocument explains an error of the JSON library to people who don't know our types.
+func notDocument(err error) error {
+	if semantic, ok := errors.AsType[*json.SemanticError](err); ok {
+		semantic.GoType = nil
+	}
+	return fmt.Errorf("not a document: %w%s", err, hint(err))
+}
+
+// inside returns the documents nested in an object's lists and objects, such as the messages of a chat, and removes
+// these from its fields. A list is ignored if none of its objects has a text.
+func (in *input) inside(f fields, around record, depth int) (out []record) {
+	names := slices.Sorted(maps.Keys(f))
+	for _, name := range slices.Backward(names) {
+		around.remember(name, f[name])
+	}
+	var guessed []record // their texts have no usual name
+	var guessedIn []string
+	for _, name := range names {
+		v := f[name]
+		if v.json == nil || v.json.Kind() != '{' && v.json.Kind() != '[' {
+			continue
+		}
+		all := in.records(v.json, around, depth+1)
+		found := slices.DeleteFunc(slices.Clone(all), func(rec record) bool {
+			return rec.doc == nil && !rec.enclosing && !rec.listed && !in.hasTextField(rec)
+		})
+		if len(found) > 0 && v.json.Kind() == '[' {
+			found = all // so that those without a text are reported
+		}
+		if len(found) > 0 {
+			out = append(out, found...)
+			delete(f, name)
+		} else if v.json.Kind() == '[' && len(in.Text) == 0 && slices.ContainsFunc(all, isEntry) {
+			guessed, guessedIn = append(guessed, all...), append(guessedIn, name)
+		}
+	}
+	if len(out) > 0 || around.title != "" || len(f.prose(sentenceWords)) > 0 {
+		return out // without nested documents, the object itself is the document
+	}
+	for i := range guessed {
+		guessed[i].listed, guessed[i].optional = true, false
+	}
+	for _, name := range guessedIn {
+		delete(f, name)
+	}
+	return guessed
+}
+
+// isEntry reports whether a record without a known text field is worth a document: it has a sentence, or a title of the
+// kind that settings don't have.
+func isEntry(rec record) bool {
+	return rec.err == nil && (len(rec.fields.prose(sentenceWords-2)) > 0 || hasText(rec.fields["title"]))
+}
+
+// hasTextField reports whether a record has a text field, even an empty one.
+func (in *input) hasTextField(rec record) bool {
+	return rec.err == nil && in.findText(rec.fields, func(v value) bool { return string(v.json) != "null" })
+}
+
+// unwrap moves the fields of a wrapped document (see wrappers) to the top level, and reports whether there was one. The
+// id in the enclosing object takes precedence over an id in the document.
+func (f fields) unwrap() (wrapped bool) {
+	if v := f["values"]; f["metadata"].json != nil && v.json != nil && v.json.Kind() == '[' { // Pinecone's vector
+		delete(f, "values")
+		if len(v.json) > len("[]") {
+			f.keep("vector", v)
+		}
+	}
+	for _, name := range wrappers {
+		inner := f[name].json
+		if inner == nil || inner.Kind() != '{' || name != "_additional" && f.find(textNames, hasText) != "" {
+			continue
+		}
+		members, err := jsonFields(inner)
+		if err != nil {
+			continue
+		}
+		wrapped = true
+		delete(f, name)
+		id := f.takeID()
+		for outer, v := range f { // scores and the like are not the document's
+			if name != "_additional" && (strings.HasPrefix(outer, "_") || v.empty || outer == "sort" || outer == "id") {
+				delete(f, outer)
+			}
+		}
+		outer := maps.Clone(f)
+		clear(f)
+		maps.Copy(f, members)
+		for _, name := range slices.Sorted(maps.Keys(outer)) {
+			f.keep(name, outer[name])
+		}
+		if id != "" {
+			f["_id"] = value{text: id}
+		}
+	}
+	return wrapped
+}
+
+// unwrapNode takes the text out of "_node_content", the string of JSON in which LlamaIndex stores a node. Its other
+// members repeat the record's own fields.
+func (f fields) unwrapNode() {
+	var node struct {
+		Text     string `json:"text"`
+		Resource struct {
+			Text string `json:"text"`
+		} `json:"text_resource"`
+	}
+	if json.Unmarshal([]byte(f["_node_content"].text), &node) != nil {
+		return
+	}
+	if text := cmp.Or(node.Text, node.Resource.Text); text != "" {
+		old, had := f["content"]
+		f["content"] = textValue(text)
+		if had {
+			f.keep("content", old)
+		}
+		delete(f, "_node_content")
+	}
+}
+
+// takeID removes the field that has one of the common id names, and returns its value.
+func (f fields) takeID() string {
+	name := f.find(idNames, isID)
+	id := strings.TrimSpace(f[name].plain())
+	if name != "" {
+		delete(f, name)
+	}
+	return id
+}
+
+// flatten moves the members of "metadata" and "meta" to the top level, without replacing existing fields.
+func (f fields) flatten() {
+	for _, name := range []string{"metadata", "meta"} {
+		inner := f[name].json
+		if f[name].empty {
+			delete(f, name)
+		} else if inner != nil && inner.Kind() == '{' {
+			if members, err := jsonFields(inner); err == nil {
+				delete(f, name)
+				for _, key := range slices.Sorted(maps.Keys(members)) {
+					f.keep(key, members[key])
+				}
+			}
+		}
+	}
+}

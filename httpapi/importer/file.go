@@ -1,0 +1,105 @@
+package importer
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// Result is what ReadFile makes of a file. It can be encoded as JSON.
+type Result struct {
+	// Documents have their texts in Content, or in Snippets if they have vectors. A document may be too large for one
+	// write; see Item.Divide.
+	Documents []wire.DocumentInput `json:"documents"`
+	// Failures are the records, or the files of an archive, that could not be read.
+	Failures []Failure `json:"failures,omitempty"`
+	// LeftOut is what the file has and the documents don't, sorted by What.
+	LeftOut []Omission `json:"left_out,omitempty"`
+	// Notes are sentences about decisions that the user may want to know of, such as a guessed encoding.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// Failure is a part of a file that could not be read.
+type Failure struct {
+	// Number is that of Item.
+	Number int    `json:"number"`
+	ID     string `json:"id,omitempty"`
+	Detail string `json:"detail"`
+}
+
+// Omission counts the parts of one kind that were left out: 3 "pictures".
+type Omission struct {
+	What  string `json:"what"`
+	Count int    `json:"count"`
+}
+
+const (
+	// maxResultBytes bounds the documents that ReadFile holds in memory.
+	maxResultBytes = 256 << 20
+	// maxFailures is how many failures ReadFile lists. It counts the others in LeftOut.
+	maxFailures = 1000
+)
+
+// ReadFile returns the documents of one file or archive. name determines the format and the ids, and may have folders in
+// it. An error means that the file is damaged, of an unknown format or beyond a limit. Its text is for the user.
+func ReadFile(name string, data []byte, o Options) (*Result, error) {
+	if err := o.check(); err != nil {
+		return nil, err
+	}
+	f := newFiles(o)
+	f.single, f.file = true, name
+	source := f.source(func() error {
+		return f.seekable(name, io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))))
+	})
+	result, held := &Result{Documents: []wire.DocumentInput{}}, 0
+	for item := range source.Items {
+		var stopped *inputError
+		switch {
+		case errors.As(item.Err, &stopped):
+			return nil, stopped.error
+		case errors.Is(item.Err, ErrSkip):
+			f.remarks.leaveOut("records without a text", 1)
+		case item.Err != nil && len(result.Failures) == maxFailures:
+			f.remarks.leaveOut("further records that can't be read", 1)
+		case item.Err != nil:
+			result.Failures = append(result.Failures, Failure{item.Number, item.Doc.ID, item.Err.Error()})
+		default:
+			if held += documentBytes(&item.Doc); held > maxResultBytes {
+				return nil, fmt.Errorf("its documents have more than %d MiB; split the file", maxResultBytes>>20)
+			}
+			if guess := Guessed(item.From); guess != "" {
+				f.remarks.note("some text is " + guess)
+			}
+			result.Documents = append(result.Documents, item.Doc)
+		}
+	}
+	for reason, n := range source.PassedOver {
+		f.remarks.leaveOut("files: "+reason, n)
+	}
+	for _, what := range slices.Sorted(maps.Keys(source.LeftOut)) {
+		result.LeftOut = append(result.LeftOut, Omission{what, source.LeftOut[what]})
+	}
+	result.Notes = slices.Sorted(maps.Keys(source.Notes))
+	return result, nil
+}
+
+// documentBytes estimates the memory that a document takes.
+func documentBytes(doc *wire.DocumentInput) int {
+	const overhead = 256
+	n := overhead + len(doc.ID) + len(doc.Title) + len(doc.Metadata) + length(doc.Content)
+	for _, s := range doc.Snippets {
+		n += snippetOverhead + len(s.Content) + 4*len(s.Vector) + len(s.VectorBase64)
+	}
+	return n
+}
+
+// inputError is an ErrInput with its cause.
+type inputError struct{ error }
+
+func (e *inputError) Error() string   { return ErrInput.Error() + ": " + e.error.Error() }
+func (e *inputError) Unwrap() []error { return []error{ErrInput, e.error} }

@@ -1,0 +1,40 @@
+package importer
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestReadFile(t *testing.T) {
+	archive := zipOf(t, "a.md", "x ![](data:image/png;base64,"+strings.Repeat("A", 100)+")", "logo.png", "png",
+		"b.csv", "id,text\n1,caf\xe9\n2,y,z\n")
+	got, err := ReadFile("all.zip", []byte(archive), Options{Prefix: "p/"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(got.Documents) != 2 || got.Documents[0].ID != "p/a.md" || got.Documents[1].Content[0] != "café" ||
+		len(got.Failures) != 1 || fmt.Sprint(got.LeftOut) != "[{files: .png 1} {pictures 1}]" ||
+		len(got.Notes) != 1 || !strings.Contains(got.Notes[0], "windows-1252") {
+		t.Errorf("got %+v", got)
+	}
+	if _, err := ReadFile("a.odt", []byte(archive), Options{}); err == nil || !strings.HasPrefix(err.Error(), ".odt files") {
+		t.Errorf("an unknown format: %v", err)
+	}
+}
+
+func TestSnippetsFitTheWindow(t *testing.T) {
+	const title = "The title takes a part of the window too"
+	for _, words := range []string{"The pump was tested. ", "Größenordnung ", "港湾管理部", "0a1b2c3d4e5f", "| a | b |\n"} {
+		text := "# " + title + "\n\n## Part\n\n" + strings.Repeat(words, 500)
+		got, err := ReadFile("a.md", []byte(text), Options{Window: 128})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, s := range got.Documents[0].Content {
+			if n := estimateTokens(title + "\n" + s); n > 128-2 || !strings.Contains(s, "Part\n\n") {
+				t.Fatalf("%d tokens in %q", n, s)
+			}
+		}
+	}
+}

@@ -1,0 +1,147 @@
+package importer
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// File is a file in a folder.
+type File struct {
+	// Path is below the folder, with slashes.
+	Path     string
+	Size     int64
+	Modified time.Time
+
+	local string // its name on disk
+}
+
+// List returns the files that Open examines in a folder, sorted by path.
+func List(dir string, o Options) ([]File, error) { return listFolder(dir, &o, map[string]int{}) }
+
+// listFolder returns the files below dir, sorted by path, and counts those that it skips. The result is not nil.
+func listFolder(dir string, o *Options, passedOver map[string]int) ([]File, error) {
+	dir, err := filepath.EvalSymlinks(dir)
+	if err == nil {
+		dir, err = filepath.Abs(dir)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var ignored ignoreRules
+	if !o.NoIgnore {
+		ignored = rulesAbove(dir)
+	}
+	found := []File{}
+	err = filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
+		skip := func(reason string) error {
+			passedOver[reason]++
+			if entry.IsDir() {
+				return filepath.SkipDir
+			}
+			return nil
+		}
+		switch {
+		case name == dir && err != nil:
+			return err
+		case name != dir && hidden(entry.Name()):
+			return skip("hidden")
+		case name != dir && ignored.match(name, entry.IsDir()):
+			return skip("named in .gitignore")
+		case entry.IsDir() && err == nil:
+			if !o.NoIgnore {
+				ignored.read(name, ".gitignore")
+			}
+		case !entry.Type().IsRegular() && err == nil:
+			return skip("links and special files")
+		default: // a folder that can't be read gets the error of a file
+			rel, err := filepath.Rel(dir, name)
+			if err != nil {
+				return err
+			}
+			file := File{Path: validName(filepath.ToSlash(rel)), local: name}
+			if info, err := entry.Info(); err == nil {
+				file.Size, file.Modified = info.Size(), info.ModTime()
+			}
+			found = append(found, file)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("importer: walk %s: %w", dir, err)
+	}
+	slices.SortFunc(found, func(a, b File) int { return strings.Compare(a.Path, b.Path) })
+	return found, nil
+}
+
+// Previous is what an earlier import of a folder has stored.
+type Previous interface {
+	// Unchanged reports whether a file needn't be read, and returns the ids of its documents. hash is what Item.Hash
+	// would be; calling it reads the file.
+	Unchanged(file string, hash func() string) (ids []string, ok bool)
+	// FileOf returns the file that the document with this id came from, or "".
+	FileOf(id string) string
+}
+
+// version is part of Item.Hash. Increase it when the same file becomes a different document, so that folders are read
+// again.
+const version = 1
+
+// skipUnchanged sets the hash of the current file, and reports whether the file needn't be read.
+func (f *files) skipUnchanged(local string) bool {
+	hash := func() string {
+		if k := kindOfName(f.file); f.hash == "" && k != nil && k.whole {
+			f.hash = f.hashFile(local)
+		}
+		return f.hash
+	}
+	if f.Previous != nil {
+		if ids, ok := f.Previous.Unchanged(f.file, hash); ok {
+			f.inputs++
+			for _, id := range ids {
+				f.seen.add(id, origin{f.number + 1, f.inputs})
+			}
+			return true
+		}
+	}
+	hash()
+	return false
+}
+
+// hashFile returns a hash of a file and of the options that shape its document; "" if it can't be read.
+func (o *Options) hashFile(name string) string {
+	file, err := os.Open(name)
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	h := sha256.New()
+	fmt.Fprintf(h, "%d %d %d %q %q %q %q\n", version, o.Target, o.Window, o.Encoding, o.Kind, o.ID, o.Title)
+	if _, err := io.Copy(h, file); err != nil {
+		return ""
+	}
+	return hex.EncodeToString(h.Sum(nil)[:16])
+}
+
+// reserved reports whether a document that wants id must take the id qualified with its path, so that the documents of
+// an earlier import keep theirs: it had the qualified id then, or id belongs to a file that is yet to be read.
+func (f *files) reserved(id, qualified string) bool {
+	if f.Previous == nil {
+		return false
+	}
+	holder := f.Previous.FileOf(id)
+	if holder == f.file {
+		return false
+	}
+	_, exists := slices.BinarySearchFunc(f.folder, holder, func(a File, path string) int {
+		return strings.Compare(a.Path, path)
+	})
+	return exists && holder > f.file || f.Previous.FileOf(qualified) == f.file
+}

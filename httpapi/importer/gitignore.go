@@ -1,0 +1,103 @@
+package importer
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/bmatcuk/doublestar/v4"
+)
+
+// ignoreRules has the patterns of .gitignore files, by the absolute path of their folder. See gitignore(5).
+type ignoreRules map[string][]ignoreRule
+
+type ignoreRule struct {
+	pattern     string // in the syntax of doublestar
+	anchored    bool   // the pattern is for the path below the folder, not for the name
+	negated     bool
+	foldersOnly bool
+}
+
+// rulesAbove returns the rules that a folder inherits from the repository that it is in.
+func rulesAbove(dir string) ignoreRules {
+	rules := ignoreRules{}
+	for at := dir; ; at = filepath.Dir(at) {
+		_, err := os.Lstat(filepath.Join(at, ".git"))
+		if err == nil {
+			rules.read(at, ".git/info/exclude")
+		}
+		if at != dir {
+			rules.read(at, ".gitignore")
+		}
+		if err == nil {
+			return rules
+		}
+		if at == filepath.Dir(at) {
+			return ignoreRules{} // it is in no repository
+		}
+	}
+}
+
+// maxIgnoreFile is the size of the largest .gitignore that is read, in bytes.
+const maxIgnoreFile = 1 << 20
+
+// read adds the rules of a file in dir, if there is one.
+func (r ignoreRules) read(dir, name string) {
+	name = filepath.Join(dir, name)
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > maxIgnoreFile {
+		return
+	}
+	raw, _ := os.ReadFile(name) // like git, go on without a file that can't be read
+	text, _, _ := Decode(raw, "")
+	for line := range strings.Lines(lineEnds.Replace(text)) {
+		if rule, ok := parseIgnoreRule(strings.TrimSuffix(line, "\n")); ok {
+			r[dir] = append(r[dir], rule)
+		}
+	}
+}
+
+// literalBraces escapes what only doublestar gives a meaning to.
+var literalBraces = strings.NewReplacer(`\\`, `\\`, `\{`, `\{`, `\}`, `\}`, "{", `\{`, "}", `\}`)
+
+func parseIgnoreRule(line string) (rule ignoreRule, ok bool) {
+	trimmed := strings.TrimRight(line, " ")
+	if strings.HasSuffix(trimmed, `\`) && trimmed != line {
+		trimmed += " "
+	}
+	if trimmed == "" || trimmed[0] == '#' {
+		return rule, false
+	}
+	line, rule.negated = strings.CutPrefix(trimmed, "!")
+	line, rule.foldersOnly = strings.CutSuffix(line, "/")
+	rule.anchored = strings.Contains(line, "/")
+	if strings.HasSuffix(line, "/**") {
+		line += "/*" // for git it means what is inside the folder, without the folder
+	}
+	rule.pattern = literalBraces.Replace(strings.TrimPrefix(line, "/"))
+	return rule, doublestar.ValidatePattern(rule.pattern)
+}
+
+// match reports whether the file or folder with this absolute path is ignored. The last rule of the nearest folder
+// decides.
+func (r ignoreRules) match(name string, isFolder bool) bool {
+	if len(r) == 0 {
+		return false
+	}
+	base := filepath.Base(name)
+	for dir := filepath.Dir(name); ; dir = filepath.Dir(dir) {
+		below := strings.TrimPrefix(filepath.ToSlash(name[len(dir):]), "/")
+		for _, rule := range slices.Backward(r[dir]) {
+			subject := base
+			if rule.anchored {
+				subject = below
+			}
+			if (isFolder || !rule.foldersOnly) && doublestar.MatchUnvalidated(rule.pattern, subject) {
+				return !rule.negated
+			}
+		}
+		if dir == filepath.Dir(dir) {
+			return false
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package importer
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// id returns the id of a document: its own, or one made of its file's path and its number in the file.
+func (in *input) id(own string, rec *record) (string, error) {
+	switch {
+	case own != "":
+		return in.Prefix + own, nil
+	case in.path == "" && in.Prefix == "":
+		return "", errors.New(`the document has no "id"; without one a retry would make a second document. ` +
+			"Name the field that has it with --id, or let them be numbered with --prefix NAME")
+	}
+	return in.numberedID(rec), nil
+}
+
+// numberedID returns the id that the current record has by its place in the file.
+func (in *input) numberedID(rec *record) string {
+	id := strconv.Itoa(in.count)
+	if rec.enclosing {
+		id += ":parent"
+	}
+	if in.path != "" {
+		id = in.path + ":" + id
+	}
+	return in.Prefix + id
+}
+
+// FitID returns id if a document may have it. If it is too long or has control characters, FitID returns its beginning
+// followed by a hash of the whole.
+func FitID(id string) string {
+	if snippet.ValidateID("id", id) == nil {
+		return id
+	}
+	sum := sha256.Sum256([]byte(id))
+	hash := "~" + hex.EncodeToString(sum[:8])
+	id = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, id)
+	return strings.ToValidUTF8(id[:min(len(id), snippet.MaxIDBytes-len(hash))], "") + hash
+}
+
+// uniqueID returns the id under which a document is stored, so that it replaces no other document of the import. If
+// another file has the id, it becomes "PATH#ID".
+func (f *files) uniqueID(in *input, rec *record, id string, number int) (string, error) {
+	qualified := FitID(in.Prefix + in.path + "#" + strings.TrimPrefix(id, in.Prefix))
+	if rec.doc == nil || len(id) > snippet.MaxIDBytes {
+		id = FitID(id)
+	}
+	first, taken := f.seen.find(id)
+	if taken && first.input != in.serial || !taken && f.reserved(id, qualified) {
+		in.note(`the id is "PATH#ID", because another file has the same id`)
+		id = qualified
+		first, taken = f.seen.find(id)
+	}
+	switch {
+	case !taken:
+	case rec.nested && (in.path != "" || in.Prefix != ""):
+		in.note(`the id is "PATH:NUMBER", because another part of the file has the same id`)
+		id = FitID(in.numberedID(rec))
+	case rec.doc != nil: // as in the HTTP API, the last line wins
+		in.leaveOut("documents that a later one with the same id replaces", 1)
+	default:
+		return id, fmt.Errorf("document %d has this id, too; name a field with different values with --id", first.number)
+	}
+	f.seen.add(id, origin{number, in.serial})
+	return id, nil
+}
+
+// seenIDs detects duplicate ids, where the second document would silently replace the first. It maps the hash of an id
+// to its first document.
+type seenIDs map[uint64]origin
+
+// origin is the number of a document, and the serial number of its file.
+type origin struct{ number, input int }
+
+// maxSeenIDs bounds the memory: only the first so many ids are remembered.
+const maxSeenIDs = 2 << 20
+
+var seed = maphash.MakeSeed()
+
+func (s seenIDs) find(id string) (origin, bool) {
+	first, ok := s[maphash.String(seed, id)]
+	return first, ok
+}
+
+func (s seenIDs) add(id string, first origin) {
+	if len(s) < maxSeenIDs {
+		s[maphash.String(seed, id)] = first
+	}
+}
