@@ -86,6 +86,9 @@ func appendHit(b []byte, h *wire.Hit) []byte {
 	if h.TextScore != nil {
 		b = appendFloat(append(b, `,"text_score":`...), *h.TextScore)
 	}
+	if h.RerankScore != nil {
+		b = appendFloat(append(b, `,"rerank_score":`...), *h.RerankScore)
+	}
 	if h.TitleMatched {
 		b = append(b, `,"title_matched":true`...)
 	}

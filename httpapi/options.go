@@ -65,6 +65,8 @@ type Options struct {
 	Embedders Embedders
 	// DefaultEmbedder is the embedder of new collections whose clients choose no other; empty: none.
 	DefaultEmbedder string
+	// Reranker orders the best hits of a search again; nil: the node has none.
+	Reranker Reranker
 	// Shards reports whether the backend has several shards, each with its own log indexes. If so, the backend itself
 	// tracks the writes that session reads must see. nil means a single shard.
 	Shards func() bool

@@ -43,7 +43,15 @@ func (c *call) search(q *snippet.Search) (*snippet.SearchResult, time.Duration, 
 	if err != nil {
 		return nil, 0, err
 	}
-	warning, err := c.embedText(want, q)
+	coll, err := c.searchSettings(want, q)
+	if err != nil {
+		return nil, 0, err
+	}
+	reranked, err := c.wantsRerank(q, coll)
+	if err != nil {
+		return nil, 0, err
+	}
+	warning, err := c.embedText(coll, q)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -59,7 +67,11 @@ func (c *call) search(q *snippet.Search) (*snippet.SearchResult, time.Duration, 
 	if err := q.Normalize(); err != nil {
 		return nil, 0, err
 	}
-	result, index, term, err := c.s.backend.Search(c.ctx(), want, c.collection, q)
+	first := q
+	if reranked {
+		first = firstStage(q)
+	}
+	result, index, term, err := c.s.backend.Search(c.ctx(), want, c.collection, first)
 	if err != nil {
 		return nil, 0, waited(want, err)
 	}
@@ -70,28 +82,40 @@ func (c *call) search(q *snippet.Search) (*snippet.SearchResult, time.Duration, 
 	if warning != "" {
 		result.Warning = warning
 	}
+	if reranked {
+		c.rerank(q, result)
+	}
 	took := time.Since(start)
 	c.s.metrics.search.WithLabelValues(string(q.Mode)).Observe(took.Seconds())
 	return result, took, nil
 }
 
-// embedText adds the vector of the text to a search without one, if the collection
-// has an embedder. If the embedder fails, only the text is searched, and the
-// warning says why.
-func (c *call) embedText(want contract.Consistency, q *snippet.Search) (warning string, err error) {
-	embedders := c.s.opts.Embedders
-	hasText := q.Text != "" && len(q.Text) <= snippet.MaxSearchText
-	if embedders == nil || !hasText || len(q.Vector) > 0 || q.Mode == snippet.ByText {
-		return "", nil
+// searchSettings returns the collection of a search, and gives the search the collection's alpha unless it has its own.
+// The result is nil if there is no such collection, or if the search has no text, to which all these settings apply.
+func (c *call) searchSettings(want contract.Consistency, q *snippet.Search) (*snippet.Collection, error) {
+	if q.Text == "" {
+		return nil, nil
 	}
 	v, _, err := c.s.backend.View(c.ctx(), want)
 	if err != nil {
-		return "", waited(want, err)
+		return nil, waited(want, err)
 	}
+	defer v.Close()
 	coll, err := v.Collection(c.collection)
-	v.Close()
-	if err != nil || coll == nil || coll.Embedder == "" {
-		return "", err
+	if coll != nil && coll.Alpha != 0 && q.Alpha == nil {
+		q.Alpha = new(coll.Alpha)
+	}
+	return coll, err
+}
+
+// embedText adds the vector of the text to a search without one, if the collection
+// has an embedder. If the embedder fails, only the text is searched, and the
+// warning says why.
+func (c *call) embedText(coll *snippet.Collection, q *snippet.Search) (warning string, err error) {
+	embedders := c.s.opts.Embedders
+	if embedders == nil || coll == nil || coll.Embedder == "" ||
+		len(q.Text) > snippet.MaxSearchText || len(q.Vector) > 0 || q.Mode == snippet.ByText {
+		return "", nil
 	}
 	if coll.Analyzer == snippet.AnalyzerNone && q.Mode == "" {
 		q.Mode = snippet.ByVector // its text is not indexed
@@ -118,6 +142,7 @@ func newSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		Alpha:          in.Alpha,
 		MinSimilarity:  in.MinSimilarity,
 		Diversity:      in.Diversity,
+		Rerank:         in.Rerank,
 		Approximate:    in.Approximate,
 		Exact:          in.Exact,
 		WithEmbeddings: in.WithEmbeddings || in.EmbeddingsBase64,
@@ -202,6 +227,7 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 			Score:        h.Score,
 			Similarity:   h.Similarity,
 			TextScore:    h.TextScore,
+			RerankScore:  h.RerankScore,
 			TitleMatched: h.TitleMatched,
 			Content:      h.Content,
 			Highlights:   h.Highlights,

@@ -72,21 +72,7 @@ var secretParameter = regexp.MustCompile(`(?i)key|token|secret|password|sig`)
 
 // Validate returns all problems. Call it after WithDefaults.
 func (o Options) Validate() error {
-	var errs []error
-	u, err := url.Parse(o.URL)
-	switch {
-	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
-		errs = append(errs, errors.New(
-			"url must be the address that takes the requests, such as http://127.0.0.1:8090/v1/embeddings"))
-	case u.User != nil:
-		errs = append(errs, errors.New("url holds a password: give the key by api_key_env or api_key_file"))
-	default:
-		for name := range u.Query() {
-			if secretParameter.MatchString(name) {
-				errs = append(errs, fmt.Errorf("url holds %q: give the key by api_key_env or api_key_file", name))
-			}
-		}
-	}
+	errs := []error{CheckURL(o.URL, "/v1/embeddings", "api_key_env or api_key_file")}
 	if o.Model == "" {
 		errs = append(errs, errors.New("model is missing"))
 	}
@@ -106,6 +92,25 @@ func (o Options) Validate() error {
 	bound("the length of query_prefix", len(o.QueryPrefix), 0, maxPrefix)
 	if o.Timeout < 10*time.Millisecond {
 		errs = append(errs, fmt.Errorf("timeout is %v; at least 10ms", o.Timeout))
+	}
+	return errors.Join(errs...)
+}
+
+// CheckURL checks the address of a model's API. path is an example for the message, and keySetting says where a key
+// belongs.
+func CheckURL(address, path, keySetting string) error {
+	u, err := url.Parse(address)
+	switch {
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
+		return errors.New("url must be the address that takes the requests, such as http://127.0.0.1:8090" + path)
+	case u.User != nil:
+		return errors.New("url holds a password: give the key by " + keySetting)
+	}
+	var errs []error
+	for name := range u.Query() {
+		if secretParameter.MatchString(name) {
+			errs = append(errs, fmt.Errorf("url holds %q: give the key by %s", name, keySetting))
+		}
 	}
 	return errors.Join(errs...)
 }

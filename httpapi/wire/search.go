@@ -39,6 +39,9 @@ type SearchInput struct {
 	Diversity float64 `json:"diversity,omitempty"`
 	// GroupBy may be "document": at most one hit per document.
 	GroupBy string `json:"group_by,omitempty"`
+	// Rerank has the node's reranker order the best 30 hits again. It needs a text. If the reranker fails, the first
+	// order stands, with a warning. The default is the collection's setting.
+	Rerank *bool `json:"rerank,omitempty"`
 	// Approximate allows an approximate nearest-neighbour search, with a recall@10 of about 99 %. It is faster with
 	// millions of vectors. It has no effect below 100,000 vectors, within owners, or with metrics other than cosine.
 	// A collection's setting approximate turns it on for all searches.
@@ -73,6 +76,8 @@ type Hit struct {
 	// the BM25 score. Each is absent if the hit has none.
 	Similarity *float64 `json:"similarity,omitempty"`
 	TextScore  *float64 `json:"text_score,omitempty"`
+	// RerankScore is the reranker's score, from 0 to 1. It is absent if the hit wasn't reranked.
+	RerankScore *float64 `json:"rerank_score,omitempty"`
 	// TitleMatched means that words of the query are in the document's title.
 	TitleMatched bool   `json:"title_matched,omitempty"`
 	Content      string `json:"content"`

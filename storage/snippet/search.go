@@ -100,6 +100,9 @@ type Search struct {
 	MinSimilarity *float64
 	// Diversity is 0 (off) to 1.
 	Diversity float64
+	// Rerank asks for reranking or opts out; nil leaves it to the collection. The API reranks, so storage and the other
+	// shards ignore this field.
+	Rerank *bool
 	// OneADocument keeps the best hit of each document.
 	OneADocument bool
 	// Approximate allows an approximate nearest-neighbour search, which may miss some of the nearest vectors and is
@@ -125,6 +128,8 @@ type Hit struct {
 	// Similarity is nil if the hit has no vector, and TextScore if it has none of the words.
 	Similarity *float64
 	TextScore  *float64
+	// RerankScore is the reranker's score from 0 to 1; nil if the hit wasn't reranked.
+	RerankScore *float64
 	// TitleMatched means that the document's title contains a term of the query.
 	TitleMatched bool
 	Highlights   []string

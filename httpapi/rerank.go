@@ -1,0 +1,130 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+const (
+	// rerankDepth is how many hits are reranked. It doesn't depend on limit and offset, so that pages fit together.
+	rerankDepth = 30
+	// rerankTimeout limits the wait for the reranker. It is enough for rerankDepth full snippets on one core.
+	rerankTimeout = 8 * time.Second
+	// firstStageWeight is the weight of the logarithm of a hit's first score, which is added to the reranker's logit.
+	// A cross-encoder alone knows nothing of neighbouring snippets, rare words or time, and ranks worse than the mix.
+	firstStageWeight = 2
+	// minScoreRatio stands for any lower ratio of a first score to the best one, also for a negative similarity.
+	minScoreRatio = 0.01
+
+	noReranker = "this node has no reranker: start each node with --reranker cross-encoder/ms-marco-MiniLM-L6-v2"
+)
+
+// Reranker is a model that scores a query together with each of some texts.
+type Reranker interface {
+	// Score returns a finite logit for each text. The error is written for clients.
+	Score(ctx context.Context, query string, texts []string) ([]float32, error)
+}
+
+// wantsRerank reports whether a search is to be reranked. coll may be nil. The collection's setting applies only to
+// searches that can be reranked, but a search that asks for it in vain is an error.
+func (c *call) wantsRerank(q *snippet.Search, coll *snippet.Collection) (bool, error) {
+	switch {
+	case q.Rerank == nil:
+		return coll != nil && coll.Rerank && q.Text != "" && q.Diversity == 0, nil
+	case !*q.Rerank:
+		return false, nil
+	case q.Text == "":
+		return false, wrongField("rerank", "needs a text, which the reranker compares with the hits")
+	case q.Diversity != 0:
+		return false, wrongField("rerank", "can't be combined with diversity, whose order it would undo")
+	case c.s.opts.Reranker == nil:
+		return false, wrongField("rerank", "is true, and %s", noReranker)
+	}
+	return true, nil
+}
+
+// firstStage returns the search whose hits rerank needs for the page that q asks for. That is q itself if the page
+// begins behind the reranked hits.
+func firstStage(q *snippet.Search) *snippet.Search {
+	if q.Offset >= rerankDepth {
+		return q
+	}
+	first := *q
+	first.Offset, first.Limit = 0, max(rerankDepth, q.Offset+q.Limit)
+	return &first
+}
+
+// rerank turns the result of firstStage(q) into that of q. If the reranker fails, the order stays, with a warning.
+func (c *call) rerank(q *snippet.Search, result *snippet.SearchResult) {
+	if q.Offset >= rerankDepth {
+		return
+	}
+	if err := c.reorder(q.Text, result.Hits[:min(rerankDepth, len(result.Hits))]); err != nil {
+		if result.Warning != "" {
+			result.Warning += "; "
+		}
+		result.Warning += "the hits were not reranked: " + err.Error()
+	}
+	result.Hits = result.Hits[min(q.Offset, len(result.Hits)):min(q.Offset+q.Limit, len(result.Hits))]
+}
+
+// reorder calls the reranker and sorts the hits. After an error they are unchanged.
+func (c *call) reorder(query string, hits []snippet.Hit) error {
+	if c.s.opts.Reranker == nil {
+		return fmt.Errorf("the collection asks for it, and %s", noReranker)
+	}
+	if len(hits) == 0 {
+		return nil
+	}
+	texts := make([]string, len(hits))
+	for i := range hits {
+		if texts[i] = hits[i].Content; hits[i].Document.Title != "" {
+			texts[i] = hits[i].Document.Title + "\n" + hits[i].Content
+		}
+	}
+	timeout := rerankTimeout
+	if deadline, ok := c.ctx().Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)*8/10) // the rest is for the response
+	}
+	ctx, cancel := context.WithTimeout(c.ctx(), timeout)
+	defer cancel()
+	logits, err := c.s.opts.Reranker.Score(ctx, query, texts)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return fmt.Errorf("the reranker took more than %v", timeout.Round(time.Millisecond))
+	case err != nil:
+		return fmt.Errorf("the reranker failed: %w", err)
+	}
+	mixScores(hits, logits)
+	return nil
+}
+
+// mixScores sorts hits by a mix of their logits and their first scores. The new scores span the same range as the first
+// ones, so that scores still fall from one page to the next.
+func mixScores(hits []snippet.Hit, logits []float32) {
+	best, worst := hits[0].Score, hits[len(hits)-1].Score
+	for i := range hits {
+		h, logit := &hits[i], float64(logits[i])
+		ratio := 1.0
+		if best > 0 {
+			ratio = max(h.Score/best, minScoreRatio)
+		}
+		h.Score = logit + firstStageWeight*math.Log(ratio)
+		h.RerankScore = new(1 / (1 + math.Exp(-logit)))
+	}
+	slices.SortStableFunc(hits, func(a, b snippet.Hit) int { return cmp.Compare(b.Score, a.Score) })
+	highest, lowest := hits[0].Score, hits[len(hits)-1].Score
+	for i := range hits {
+		below := 0.0
+		if highest > lowest {
+			below = (highest - hits[i].Score) / (highest - lowest)
+		}
+		hits[i].Score = max(best-below*(best-worst), worst)
+	}
+}
