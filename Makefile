@@ -49,7 +49,7 @@ run: build ## start three nodes with some data; DIR=dir keeps it
 # Each step is also a target of its own. cluster/TESTING.md describes them.
 LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-python lint-typescript
 TEST_STEPS := test-unit test-cluster test-smoke
-FULL_STEPS := test-e2e test-shards test-clients test-chaos test-crash test-mutants test-race test-upgrade
+FULL_STEPS := test-e2e test-shards test-clients test-models test-chaos test-crash test-mutants test-race test-upgrade
 
 lint: setup ## check Go, Python and TypeScript
 	@.ci/steps $(LINT_STEPS)
@@ -79,12 +79,13 @@ NOT_UNIT      := /cluster$$|/cluster/shards$$|/test/(e2e|chaos|crashmatrix|mutan
 SMOKE_TESTS   := ^TestWriteAndReadAtEveryNode$$|^TestLeaderKilledUnderLoadLosesNothing$$
 SHARD_TESTS   := Shard
 CLIENT_TESTS  := ^TestConsole|^TestGenerated|^TestPython|^TestTypeScript|^TestS3$$
+MODEL_TESTS   := ^TestPublished
 UPGRADE_TESTS := ^TestUpgrade
 
 # test-unit is bound by the CPU. The steps after it start Raft clusters, whose election timers would fire if other tests
 # took the CPU away. So they run one package at a time, and only tests that mostly wait run in parallel.
 test-unit:
-	$(GOTEST) -skip '$(CLIENT_TESTS)' $$(go list ./... | grep -vE '$(NOT_UNIT)')
+	$(GOTEST) -skip '$(CLIENT_TESTS)|$(MODEL_TESTS)' $$(go list ./... | grep -vE '$(NOT_UNIT)')
 
 test-cluster:
 	$(GOTEST) -p 1 -parallel 6 ./cluster ./cluster/shards
@@ -100,6 +101,9 @@ test-shards:
 
 test-clients:
 	$(GOTEST) -p 1 -parallel 2 -run '$(CLIENT_TESTS)' $(call packages-with,$(CLIENT_TESTS))
+
+test-models:
+	$(GOTEST) -run '$(MODEL_TESTS)' ./cluster/embedder/bert
 
 test-chaos:
 	$(GOTEST) $(HARNESSES)/chaos

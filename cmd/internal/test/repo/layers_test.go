@@ -84,6 +84,12 @@ var mayImport = map[string][]string{
 	"httpapi/console":  {},
 	"httpapi":          {"httpapi/wire", "httpapi/console", "cluster/contract", "fsm/command", "storage/snippet"},
 
+	// Models that run in the server.
+	"cluster/embedder/hub":                {},
+	"cluster/embedder/internal/tokenizer": {},
+	"cluster/embedder/bert":               {"cluster/embedder/hub", "cluster/embedder/internal/tokenizer"},
+	"cluster/embedder/bert/berttest":      {},
+
 	"httpapi/client": {"httpapi/wire", "cluster/certs"},
 
 	// Only for tests.

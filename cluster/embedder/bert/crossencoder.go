@@ -1,0 +1,92 @@
+package bert
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/snipdb/snipdb/cluster/embedder/hub"
+	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
+)
+
+// CrossEncoder is a model that reads a query and a text together, and scores the text's relevance. It is safe for
+// concurrent use.
+type CrossEncoder struct {
+	model
+	pooler, classifier linear
+}
+
+// linear is a layer of the classification head. It runs once for each text, so it needs no kernel.
+type linear struct{ weights, bias []float32 }
+
+func (l *linear) read(file *safetensors, name string, inputs, outputs int) error {
+	if _, err := file.find(name+".weight", []int{outputs, inputs}); err != nil {
+		return err
+	}
+	l.weights, l.bias = make([]float32, outputs*inputs), make([]float32, outputs)
+	return cmp.Or(
+		file.read(l.weights, name+".weight", []int{outputs, inputs}),
+		file.read(l.bias, name+".bias", []int{outputs}))
+}
+
+func (l *linear) output(i int, x []float32) float64 {
+	return dot(x, l.weights[i*len(x):]) + float64(l.bias[i])
+}
+
+// LoadCrossEncoder loads a reranking model. The error says why a model can't be had or can't run.
+func LoadCrossEncoder(ctx context.Context, source *hub.Source) (*CrossEncoder, error) {
+	e, err := loadCrossEncoder(ctx, source, bestKernel())
+	if err != nil {
+		return nil, fmt.Errorf("model %s: %w", source, err)
+	}
+	return e, nil
+}
+
+func loadCrossEncoder(ctx context.Context, source *hub.Source, k kernel) (*CrossEncoder, error) {
+	c, err := readConfig(ctx, source)
+	switch {
+	case err != nil:
+		return nil, err
+	case !c.isCrossEncoder():
+		return nil, errors.New("it is not a cross-encoder; for reranking, take one such as " +
+			"cross-encoder/ms-marco-MiniLM-L6-v2")
+	case len(c.Labels) > 1:
+		return nil, fmt.Errorf("it is a classifier with %d labels, and a reranker has a single score", len(c.Labels))
+	}
+	e := &CrossEncoder{}
+	err = e.load(ctx, source, c, 0, k, func(file *safetensors) error {
+		return cmp.Or(
+			e.pooler.read(file, "pooler.dense", c.Hidden, c.Hidden),
+			e.classifier.read(file, "classifier", c.Hidden, 1))
+	})
+	if err != nil {
+		return nil, err
+	}
+	return e, nil
+}
+
+// Score returns a logit for each text: the higher, the better the text answers the query. If the two have more than
+// MaxTokens tokens, the longer one is truncated. The work is Interactive, and fails only if the context ends.
+func (e *CrossEncoder) Score(ctx context.Context, query string, texts []string) ([]float32, error) {
+	inputs := make([]tokenizer.Encoding, len(texts))
+	for i, text := range texts {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		inputs[i] = e.tokenizer.EncodePair(query, text, e.maxTokens)
+	}
+	logits := make([]float32, len(texts))
+	err := e.network.run(ctx, Interactive, inputs, true, func(text int, s states) {
+		pooled := make([]float32, s.width)
+		for i := range pooled {
+			pooled[i] = float32(math.Tanh(e.pooler.output(i, s.token(0))))
+		}
+		logits[text] = float32(e.classifier.output(0, pooled))
+	})
+	if err != nil {
+		return nil, err
+	}
+	return logits, nil
+}

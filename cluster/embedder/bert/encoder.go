@@ -1,0 +1,206 @@
+package bert
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/cluster/embedder/hub"
+	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
+)
+
+// Encoder is a sentence-transformers model. It is safe for concurrent use.
+type Encoder struct {
+	model
+	pooling              string // one of poolings
+	normalize, lowerCase bool
+
+	queryPrefix, documentPrefix string
+}
+
+// poolings are the supported ways to make one vector of the states of a text's tokens.
+var poolings = []string{"mean", "cls", "max", "mean_sqrt_len"}
+
+// LoadEncoder loads an embedding model with the pooling, token limit and prefixes of its files. A plain BERT model
+// gets mean pooling, as in sentence-transformers. The error says why a model can't be had or can't run.
+func LoadEncoder(ctx context.Context, source *hub.Source) (*Encoder, error) {
+	e, err := loadEncoder(ctx, source, bestKernel())
+	if err != nil {
+		return nil, fmt.Errorf("model %s: %w", source, err)
+	}
+	return e, nil
+}
+
+func loadEncoder(ctx context.Context, source *hub.Source, k kernel) (*Encoder, error) {
+	c, err := readConfig(ctx, source)
+	if err != nil {
+		return nil, err
+	}
+	if c.isCrossEncoder() {
+		return nil, errors.New("it is a cross-encoder, which reranks hits and makes no vectors")
+	}
+	e := &Encoder{pooling: "mean"}
+	if err := e.readModules(ctx, source); err != nil {
+		return nil, err
+	}
+	var settings struct {
+		MaxTokens int  `json:"max_seq_length"`
+		LowerCase bool `json:"do_lower_case"`
+	}
+	if err := readOptionalJSON(ctx, source, "sentence_bert_config.json", &settings); err != nil {
+		return nil, err
+	}
+	e.lowerCase = settings.LowerCase
+	var prompts prompts
+	if err := readOptionalJSON(ctx, source, "config_sentence_transformers.json", &prompts); err != nil {
+		return nil, err
+	}
+	if err := e.load(ctx, source, c, settings.MaxTokens, k, nil); err != nil {
+		return nil, err
+	}
+	e.queryPrefix, e.documentPrefix = prompts.prefixes(e.name, e.digest)
+	return e, nil
+}
+
+// readModules reads the steps that follow the transformer.
+func (e *Encoder) readModules(ctx context.Context, source *hub.Source) error {
+	var modules []struct{ Path, Type string }
+	if err := readOptionalJSON(ctx, source, "modules.json", &modules); err != nil {
+		return err
+	}
+	for _, module := range modules {
+		switch kind := path.Ext(module.Type); {
+		case kind == ".Transformer" && module.Path == "":
+		case kind == ".Normalize":
+			e.normalize = true
+		case kind == ".Pooling" && fs.ValidPath(module.Path):
+			if err := e.readPooling(ctx, source, path.Join(module.Path, "config.json")); err != nil {
+				return err
+			}
+		default:
+			return unsupported("its module %q in the folder %q is not supported", module.Type, module.Path)
+		}
+	}
+	return nil
+}
+
+func (e *Encoder) readPooling(ctx context.Context, source *hub.Source, name string) error {
+	var settings map[string]any
+	if err := readJSON(ctx, source, name, &settings); err != nil {
+		return err
+	}
+	// The mode is either the value of pooling_mode, or part of a key, as in "pooling_mode_cls_token": true.
+	var modes []string
+	for key, value := range settings {
+		if mode, ok := strings.CutPrefix(key, "pooling_mode_"); ok && value == true {
+			modes = append(modes, mode)
+		} else if key == "pooling_mode" && value != nil {
+			modes = append(modes, fmt.Sprint(value))
+		}
+	}
+	slices.Sort(modes)
+	if len(modes) == 1 {
+		e.pooling = strings.TrimSuffix(strings.TrimSuffix(modes[0], "_tokens"), "_token")
+	}
+	switch {
+	case len(modes) != 1 || !slices.Contains(poolings, e.pooling):
+		return unsupported("its pooling is %q, and only one of %q is supported", modes, poolings)
+	case settings["include_prompt"] == false && e.pooling != "cls":
+		return unsupported("its pooling leaves out the prompt, which is not supported")
+	}
+	return nil
+}
+
+// prompts is the part of config_sentence_transformers.json that has the prefixes.
+type prompts struct {
+	ByName  map[string]string `json:"prompts"`
+	Default string            `json:"default_prompt_name"`
+}
+
+// The E5 models need prefixes that only their model cards mention. They are recognized by their names, and
+// e5-small-v2 also by its weights, in a folder of any name.
+var e5Name = regexp.MustCompile(`(?i)(^|[/_-])e5-(small|base|large)`)
+
+const e5SmallV2 = "45bfa60070649aae2244fbc9d508537779b93b6f353c17b0f95ceccb1c5116c1"
+
+func (p prompts) prefixes(name, digest string) (query, document string) {
+	query = cmp.Or(p.ByName["query"], p.ByName[p.Default])
+	document = cmp.Or(p.ByName["document"], p.ByName["passage"], p.ByName["corpus"], p.ByName[p.Default])
+	if query == "" && document == "" && (e5Name.MatchString(name) || digest == e5SmallV2) {
+		return "query: ", "passage: "
+	}
+	return query, document
+}
+
+// Dimensions returns the length of the vectors.
+func (e *Encoder) Dimensions() int { return e.network.hidden }
+
+// Prefixes returns what the model expects before a query and before a document. Embed doesn't add them.
+func (e *Encoder) Prefixes() (query, document string) { return e.queryPrefix, e.documentPrefix }
+
+// CountTokens returns the number of a text's tokens, including the special tokens. The model reads all of the text
+// if that is at most MaxTokens.
+func (e *Encoder) CountTokens(text string) int { return len(e.encode(text, math.MaxInt).IDs) }
+
+func (e *Encoder) encode(text string, limit int) tokenizer.Encoding {
+	if text = strings.TrimSpace(text); e.lowerCase {
+		text = strings.ToLower(text)
+	}
+	return e.tokenizer.Encode(text, limit)
+}
+
+// Embed returns a vector for each text, made of its first MaxTokens tokens. It fails if the context ends, or if the
+// system has no thread left for Background work.
+func (e *Encoder) Embed(ctx context.Context, priority Priority, texts []string) ([][]float32, error) {
+	inputs := make([]tokenizer.Encoding, len(texts))
+	for i, text := range texts {
+		inputs[i] = e.encode(text, e.maxTokens)
+	}
+	vectors := make([][]float32, len(texts))
+	err := e.network.run(ctx, priority, inputs, e.pooling == "cls", func(i int, s states) { vectors[i] = e.pool(s) })
+	if err != nil {
+		return nil, err
+	}
+	return vectors, nil
+}
+
+// pool makes a text's vector. With cls pooling, s has only the first token.
+func (e *Encoder) pool(s states) []float32 {
+	vector := slices.Clone(s.token(0))
+	for t := 1; t < s.tokens; t++ {
+		for i, v := range s.token(t) {
+			if e.pooling == "max" {
+				vector[i] = max(vector[i], v)
+			} else {
+				vector[i] += v
+			}
+		}
+	}
+	divisor := 1.0
+	switch {
+	case e.normalize:
+		divisor = max(math.Sqrt(dot(vector, vector)), 1e-12)
+	case e.pooling == "mean":
+		divisor = float64(s.tokens)
+	case e.pooling == "mean_sqrt_len":
+		divisor = math.Sqrt(float64(s.tokens))
+	}
+	for i := range vector {
+		vector[i] /= float32(divisor)
+	}
+	return vector
+}
+
+func dot(a, b []float32) (sum float64) {
+	for i, v := range a {
+		sum += float64(v) * float64(b[i])
+	}
+	return sum
+}

@@ -1,0 +1,226 @@
+#include "forward.h"
+
+#include <math.h>
+#include <pthread.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/resource.h>
+
+enum {
+  // The input of a matrix product is processed in blocks of this many floats,
+  // which stay in the L2 cache while the weights stream through it.
+  BLOCK_FLOATS = 96 << 10,
+  // Attention scores are computed for this many tokens at a time.
+  QUERY_ROWS = 48,
+};
+
+// Rows of floats that begin stride floats apart.
+typedef struct {
+  float* values;
+  size_t stride;
+} matrix;
+
+static inline float* row(matrix m, int r) { return m.values + r * m.stride; }
+
+static inline matrix part(matrix m, int r, int column) {
+  return (matrix){row(m, r) + column, m.stride};
+}
+
+static inline int round_up(int n, int to) { return (n + to - 1) / to * to; }
+static inline int smaller(int a, int b) { return a < b ? a : b; }
+static inline int larger(int a, int b) { return a > b ? a : b; }
+
+// The scratch memory of a pass.
+typedef struct {
+  // One row for each token. wide has the queries, keys and values first, and
+  // then the intermediate layer.
+  matrix wide, context, residual;
+  // For one attention head.
+  matrix scores, head;
+  float *keys, *values, *mask, *zeros;
+} buffers;
+
+typedef struct {
+  int panel;
+  void (*linear)(matrix y, matrix x, int rows, const snip_bert_linear* l);
+  void (*activate)(matrix x, int rows, int width);
+  void (*normalize)(matrix x, matrix residual, int rows,
+                    const snip_bert_model* m, snip_bert_norm norm);
+  void (*attend)(matrix y, matrix qkv, int tokens, int queries,
+                 const snip_bert_model* m, const buffers* b);
+} kernels;
+
+// A tile has as many sums as the registers can hold beside its weights.
+#define NAME(f) f##_portable
+#define TARGET
+#define LANES 4
+#if defined(__aarch64__)  // NEON: 32 registers
+#define VECTORS 4
+#define ROWS 5
+#else
+#define VECTORS 2
+#define ROWS 4
+#endif
+#include "kernels.h"
+
+#if defined(__x86_64__)
+#define NAME(f) f##_avx2
+#define TARGET __attribute__((target("avx2,fma")))
+#define LANES 8
+#define VECTORS 2
+#define ROWS 6
+#include "kernels.h"
+
+#define NAME(f) f##_avx512
+#define TARGET __attribute__((target("avx512f,avx512dq,fma")))
+#define LANES 16
+#define VECTORS 2
+#define ROWS 12
+#include "kernels.h"
+#endif
+
+static const kernels* const all_kernels[] = {
+    [SNIP_BERT_PORTABLE] = &kernels_portable,
+#if defined(__x86_64__)
+    [SNIP_BERT_AVX2] = &kernels_avx2,
+    [SNIP_BERT_AVX512] = &kernels_avx512,
+#endif
+};
+
+int snip_bert_best_kernel(void) {
+#if defined(__x86_64__)
+  if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma")) {
+    const int avx512 =
+        __builtin_cpu_supports("avx512f") && __builtin_cpu_supports("avx512dq");
+    return avx512 ? SNIP_BERT_AVX512 : SNIP_BERT_AVX2;
+  }
+#endif
+  return SNIP_BERT_PORTABLE;
+}
+
+int snip_bert_panel(int kernel) { return all_kernels[kernel]->panel; }
+
+// The extra cache line keeps the rows of a tile out of each other's cache sets.
+int snip_bert_stride(int width) { return round_up(width, SNIP_BERT_PAD) + 16; }
+
+// Hands out scratch memory. Without memory it only counts.
+typedef struct {
+  float* memory;
+  size_t used;
+} arena;
+
+static matrix take(arena* a, int rows, int width) {
+  matrix m = {a->memory ? a->memory + a->used : NULL, snip_bert_stride(width)};
+  a->used += rows * m.stride;
+  return m;
+}
+
+static buffers take_buffers(arena* a, const snip_bert_model* m,
+                            const snip_bert_pass* pass) {
+  const int size = m->hidden / m->heads;
+  buffers b;
+  b.wide = take(a, pass->tokens, larger(3 * m->hidden, m->intermediate));
+  b.context = take(a, pass->tokens, m->hidden);
+  b.residual = take(a, pass->tokens, m->hidden);
+  b.scores = take(a, QUERY_ROWS, pass->longest);
+  b.head = take(a, QUERY_ROWS, size);
+  b.keys = take(a, size, pass->longest).values;
+  b.values = take(a, pass->longest, size).values;
+  b.mask = take(a, 1, pass->longest).values;
+  b.zeros = take(a, 1, size).values;
+  return b;
+}
+
+size_t snip_bert_scratch(const snip_bert_model* model,
+                         const snip_bert_pass* pass) {
+  arena counter = {0};
+  take_buffers(&counter, model, pass);
+  return counter.used;
+}
+
+typedef struct {
+  const snip_bert_model* model;
+  const snip_bert_layer* layers;
+  const snip_bert_pass* pass;
+  const int32_t* lengths;
+  matrix states;
+  buffers buffers;
+} job;
+
+// With first_only, everything after the keys and values is computed for each
+// text's first token alone, which moves to the row with the text's index.
+static void run_layer(const job* j, const snip_bert_layer* l, int first_only) {
+  const snip_bert_model* m = j->model;
+  const kernels* k = all_kernels[m->kernel];
+  const buffers* b = &j->buffers;
+  const matrix x = j->states;
+  const int rows = first_only ? j->pass->texts : j->pass->tokens;
+
+  k->linear(b->wide, x, j->pass->tokens, &l->qkv);
+  for (int text = 0, first = 0; text < j->pass->texts; text++) {
+    const int tokens = j->lengths[text];
+    k->attend(part(b->context, first_only ? text : first, 0),
+              part(b->wide, first, 0), tokens, first_only ? 1 : tokens, m, b);
+    if (first_only) {
+      memmove(row(x, text), row(x, first), sizeof(float) * m->hidden);
+    }
+    first += tokens;
+  }
+  k->linear(b->residual, b->context, rows, &l->attention_output);
+  k->normalize(x, b->residual, rows, m, l->attention_norm);
+
+  k->linear(b->wide, x, rows, &l->intermediate);
+  k->activate(b->wide, rows, m->intermediate);
+  k->linear(b->residual, b->wide, rows, &l->output);
+  k->normalize(x, b->residual, rows, m, l->output_norm);
+}
+
+static void run(const job* j) {
+  const snip_bert_model* m = j->model;
+  memset(j->buffers.zeros, 0, sizeof(float) * j->buffers.head.stride);
+  all_kernels[m->kernel]->normalize(j->states, (matrix){0}, j->pass->tokens, m,
+                                    m->embedding_norm);
+  for (int i = 0; i < m->layers; i++) {
+    run_layer(j, &j->layers[i], j->pass->first_only && i == m->layers - 1);
+  }
+}
+
+static void* run_niced(void* argument) {
+  const job* j = argument;
+  // On Linux each thread has its own nice value. If a sandbox forbids the call,
+  // the pass runs at the usual priority.
+  setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + j->pass->nice);
+  run(j);
+  return NULL;
+}
+
+// The thread with the low priority is not one of Go's. The garbage collector
+// and the holders of the runtime's locks would have to wait for such a thread
+// to get the CPU, which is a priority inversion. For the same reason the thread
+// takes no signals. Starting it costs far less than the smallest pass.
+static int run_in_thread(job* j) {
+  sigset_t all, previous;
+  sigfillset(&all);
+  pthread_sigmask(SIG_SETMASK, &all, &previous);
+  pthread_t thread;
+  const int error = pthread_create(&thread, NULL, run_niced, j);
+  pthread_sigmask(SIG_SETMASK, &previous, NULL);
+  return error ? error : pthread_join(thread, NULL);
+}
+
+int snip_bert_forward(const snip_bert_model* model,
+                      const snip_bert_layer* layers, const snip_bert_pass* pass,
+                      const int32_t* lengths, float* states, float* scratch) {
+  arena memory = {scratch, 0};
+  job j = {
+      .model = model,
+      .layers = layers,
+      .pass = pass,
+      .lengths = lengths,
+      .states = {states, snip_bert_stride(model->hidden)},
+      .buffers = take_buffers(&memory, model, pass),
+  };
+  if (pass->nice > 0) return run_in_thread(&j);
+  run(&j);
+  return 0;
+}

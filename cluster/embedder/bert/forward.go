@@ -1,0 +1,225 @@
+package bert
+
+// #cgo CFLAGS: -O3 -std=gnu11
+// #cgo LDFLAGS: -lm
+// #include "forward.h"
+import "C"
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"syscall"
+
+	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
+)
+
+// A kernel is an instruction set for which the forward pass is compiled.
+type kernel int
+
+// bestKernel returns the fastest kernel of this CPU, which also runs all lower ones.
+func bestKernel() kernel { return kernel(C.snip_bert_best_kernel()) }
+
+func (k kernel) String() string {
+	switch {
+	case k == C.SNIP_BERT_AVX512:
+		return "AVX-512"
+	case k == C.SNIP_BERT_AVX2:
+		return "AVX2"
+	case runtime.GOARCH == "arm64":
+		return "NEON"
+	}
+	return "portable"
+}
+
+// network is a BERT encoder with its weights. It never changes after loadNetwork.
+type network struct {
+	model  C.snip_bert_model
+	layers []C.snip_bert_layer
+	hidden int
+	// The embedding tables have one row of hidden values for each id.
+	words, positions, types []float32
+	// memory holds all weights. It is unmapped when the network is garbage, so the network must be kept alive while
+	// they are read.
+	memory *arena
+}
+
+// loadNetwork reads an encoder's weights and packs them for a kernel.
+func loadNetwork(c *config, file *safetensors, k kernel) (*network, error) {
+	n := &network{hidden: c.Hidden, memory: &arena{}}
+	runtime.AddCleanup(n, (*arena).free, n.memory)
+	p := packer{file: file, memory: n.memory, panel: int(C.snip_bert_panel(C.int(k)))}
+	n.words = p.table("embeddings.word_embeddings.weight", c.Vocabulary, c.Hidden)
+	n.positions = p.table("embeddings.position_embeddings.weight", c.Positions, c.Hidden)
+	n.types = p.table("embeddings.token_type_embeddings.weight", c.Types, c.Hidden)
+	n.model = C.snip_bert_model{
+		kernel: C.int(k), layers: C.int(c.Layers), hidden: C.int(c.Hidden), heads: C.int(c.Heads),
+		intermediate: C.int(c.Intermediate), epsilon: C.float(c.Epsilon),
+		embedding_norm: p.norm(c.Hidden, "embeddings.LayerNorm"),
+	}
+	for i := 0; i < c.Layers && p.err == nil; i++ {
+		layer := fmt.Sprintf("encoder.layer.%d.", i)
+		self := layer + "attention.self."
+		n.layers = append(n.layers, C.snip_bert_layer{
+			qkv:              p.linear(c.Hidden, c.Hidden, self+"query", self+"key", self+"value"),
+			attention_output: p.linear(c.Hidden, c.Hidden, layer+"attention.output.dense"),
+			attention_norm:   p.norm(c.Hidden, layer+"attention.output.LayerNorm"),
+			intermediate:     p.linear(c.Hidden, c.Intermediate, layer+"intermediate.dense"),
+			output:           p.linear(c.Intermediate, c.Hidden, layer+"output.dense"),
+			output_norm:      p.norm(c.Hidden, layer+"output.LayerNorm"),
+		})
+	}
+	if p.err != nil {
+		return nil, p.err
+	}
+	return n, nil
+}
+
+// packer copies tensors into an arena, in the layout of forward.h. After the first error it does nothing.
+type packer struct {
+	file   *safetensors
+	memory *arena
+	panel  int
+	buffer []float32
+	err    error
+}
+
+func padded(n int) int { return (n + C.SNIP_BERT_PAD - 1) / C.SNIP_BERT_PAD * C.SNIP_BERT_PAD }
+
+// allocate returns zeroed memory, once it has checked that the file has the tensors that will fill it.
+func (p *packer) allocate(floats int, names []string, shape ...int) (memory []float32) {
+	for _, name := range names {
+		if p.err == nil {
+			_, p.err = p.file.find(name, shape)
+		}
+	}
+	if p.err == nil {
+		memory, p.err = p.memory.allocate(floats)
+	}
+	return memory
+}
+
+func (p *packer) read(to []float32, name string, shape ...int) {
+	if p.err == nil {
+		p.err = p.file.read(to, name, shape)
+	}
+}
+
+func (p *packer) table(name string, rows, width int) []float32 {
+	table := p.allocate(rows*width, []string{name}, rows, width)
+	p.read(table, name, rows, width)
+	return table
+}
+
+// vector concatenates tensors of one dimension.
+func (p *packer) vector(length int, names ...string) *C.float {
+	vector := p.allocate(padded(len(names)*length), names, length)
+	if p.err != nil {
+		return nil
+	}
+	for i, name := range names {
+		p.read(vector[i*length:], name, length)
+	}
+	return (*C.float)(&vector[0])
+}
+
+func (p *packer) norm(width int, name string) C.snip_bert_norm {
+	return C.snip_bert_norm{gain: p.vector(width, name+".weight"), bias: p.vector(width, name+".bias")}
+}
+
+// linear packs linear layers with the same input as one, whose outputs are theirs in order.
+func (p *packer) linear(inputs, outputs int, layers ...string) C.snip_bert_linear {
+	var weights, biases []string
+	for _, layer := range layers {
+		weights, biases = append(weights, layer+".weight"), append(biases, layer+".bias")
+	}
+	total := len(layers) * outputs
+	packed := p.allocate(padded(total)*inputs, weights, outputs, inputs)
+	if p.err != nil {
+		return C.snip_bert_linear{}
+	}
+	p.buffer = slices.Grow(p.buffer[:0], total*inputs)[:total*inputs]
+	for i, name := range weights {
+		p.read(p.buffer[i*outputs*inputs:], name, outputs, inputs)
+	}
+	for o := range total {
+		column := packed[o/p.panel*p.panel*inputs+o%p.panel:]
+		for i, weight := range p.buffer[o*inputs:][:inputs] {
+			column[i*p.panel] = weight
+		}
+	}
+	return C.snip_bert_linear{
+		weights: (*C.float)(&packed[0]), bias: p.vector(outputs, biases...),
+		inputs: C.int(inputs), outputs: C.int(total),
+	}
+}
+
+// states are the last hidden states of one text's tokens.
+type states struct {
+	values        []float32
+	tokens        int
+	width, stride int
+}
+
+func (s states) token(i int) []float32 { return s.values[i*s.stride:][:s.width] }
+
+// scratchMemory holds the memory of finished passes, as *[]float32.
+var scratchMemory sync.Pool
+
+// forward runs texts through the network in one pass, and calls use with the states of each, which are valid during
+// that call. With firstOnly, only the state of each text's first token is computed. If nice is positive, the pass
+// runs at a priority that is lower by that much.
+func (n *network) forward(texts []tokenizer.Encoding, firstOnly bool, nice int, use func(text int, s states)) error {
+	defer runtime.KeepAlive(n)
+	pass := C.snip_bert_pass{texts: C.int(len(texts)), nice: C.int(nice)}
+	if firstOnly {
+		pass.first_only = 1
+	}
+	lengths := make([]C.int32_t, len(texts))
+	for i, text := range texts {
+		lengths[i] = C.int32_t(len(text.IDs))
+		pass.tokens += C.int(len(text.IDs))
+		pass.longest = max(pass.longest, C.int(len(text.IDs)))
+	}
+	model, stride := n.model, int(C.snip_bert_stride(C.int(n.hidden)))
+	size := int(pass.tokens) * stride
+	need := size + int(C.snip_bert_scratch(&model, &pass))
+	memory, _ := scratchMemory.Get().(*[]float32)
+	if memory == nil || len(*memory) < need {
+		memory = new(make([]float32, need))
+	}
+	defer scratchMemory.Put(memory)
+	rows, scratch := (*memory)[:size], (*memory)[size:]
+
+	n.lookUp(rows, stride, texts)
+	errno := C.snip_bert_forward(&model, &n.layers[0], &pass, &lengths[0], (*C.float)(&rows[0]), (*C.float)(&scratch[0]))
+	if errno != 0 {
+		return fmt.Errorf("start a thread for the model: %w", syscall.Errno(errno))
+	}
+	for i, text := range texts {
+		s := states{values: rows, tokens: len(text.IDs), width: n.hidden, stride: stride}
+		if firstOnly {
+			s.tokens = 1
+		}
+		use(i, s)
+		rows = rows[s.tokens*stride:]
+	}
+	return nil
+}
+
+// lookUp writes the input embedding of each token into a row.
+func (n *network) lookUp(rows []float32, stride int, texts []tokenizer.Encoding) {
+	for _, text := range texts {
+		for i, id := range text.IDs {
+			word := n.words[int(id)*n.hidden:][:n.hidden]
+			position := n.positions[i*n.hidden:][:n.hidden]
+			segment := n.types[int(text.Types[i])*n.hidden:][:n.hidden]
+			for j := range word {
+				rows[j] = word[j] + segment[j] + position[j]
+			}
+			clear(rows[n.hidden:stride])
+			rows = rows[stride:]
+		}
+	}
+}

@@ -1,0 +1,75 @@
+// The forward pass of a BERT encoder. forward.go is its only caller.
+#ifndef SNIPDB_BERT_FORWARD_H
+#define SNIPDB_BERT_FORWARD_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+// The instruction sets for which kernels.h is compiled. On arm64, where every
+// CPU has NEON, the portable kernels are the NEON kernels.
+enum { SNIP_BERT_PORTABLE, SNIP_BERT_AVX2, SNIP_BERT_AVX512 };
+
+// Weights and rows are padded with zeros to a multiple of this many values,
+// which is a multiple of every kernel's panel width.
+enum { SNIP_BERT_PAD = 32 };
+
+// A linear layer: y = x * transpose(W) + bias. W is packed in panels of P
+// outputs, where P is snip_bert_panel, so that the kernel reads it in order:
+// W[o][i] is weights[(o / P * inputs + i) * P + o % P].
+typedef struct {
+  const float* weights;
+  const float* bias;
+  int inputs, outputs;
+} snip_bert_linear;
+
+// A layer normalization.
+typedef struct {
+  const float* gain;
+  const float* bias;
+} snip_bert_norm;
+
+typedef struct {
+  snip_bert_linear qkv;  // the query, key and value projections, concatenated
+  snip_bert_linear attention_output, intermediate, output;
+  snip_bert_norm attention_norm, output_norm;
+} snip_bert_layer;
+
+typedef struct {
+  int kernel;
+  int layers, hidden, heads, intermediate;
+  float epsilon;
+  snip_bert_norm embedding_norm;
+} snip_bert_model;
+
+// The size of one forward pass. The tokens of its texts follow each other
+// without padding.
+typedef struct {
+  int texts, tokens;
+  int longest;  // the tokens of the longest text
+  // Only each text's first token is wanted. Its state is returned in the row
+  // with the text's index.
+  int first_only;
+  // If positive, the pass runs in a thread whose nice value is higher by this.
+  int nice;
+} snip_bert_pass;
+
+// Returns the fastest kernel that this CPU runs. It also runs those before it.
+int snip_bert_best_kernel(void);
+
+// Returns the number of outputs in a panel of a kernel's weights.
+int snip_bert_panel(int kernel);
+
+// Returns the distance between rows of the given width, in floats.
+int snip_bert_stride(int width);
+
+// Returns how many floats of scratch memory a pass needs.
+size_t snip_bert_scratch(const snip_bert_model* model,
+                         const snip_bert_pass* pass);
+
+// Replaces the tokens' input embeddings in states, one row each and padded with
+// zeros, by their last hidden states. lengths has the tokens of each text.
+// Returns 0, or the error number if no thread could be started.
+int snip_bert_forward(const snip_bert_model* model,
+                      const snip_bert_layer* layers, const snip_bert_pass* pass,
+                      const int32_t* lengths, float* states, float* scratch);
+#endif

@@ -1,0 +1,225 @@
+package bert
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cluster/embedder/bert/berttest"
+	"github.com/snipdb/snipdb/cluster/embedder/hub"
+	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
+)
+
+// naive computes a model as the BERT paper describes it, in float64 and without any of the package's code.
+type naive struct {
+	*berttest.Model
+	prefix string
+}
+
+func (n naive) linear(name string, x []float64) []float64 {
+	weights, bias := n.Tensors[name+".weight"].Values, n.Tensors[name+".bias"].Values
+	y := make([]float64, len(bias))
+	for o := range y {
+		y[o] = float64(bias[o])
+		for i, v := range x {
+			y[o] += v * float64(weights[o*len(x)+i])
+		}
+	}
+	return y
+}
+
+// addAndNormalize adds y to x, and normalizes x.
+func (n naive) addAndNormalize(name string, x, y []float64) {
+	var mean, variance float64
+	for i := range x {
+		x[i] += y[i]
+		mean += x[i] / float64(len(x))
+	}
+	for _, v := range x {
+		variance += (v - mean) * (v - mean) / float64(len(x))
+	}
+	gain, bias := n.Tensors[name+".weight"].Values, n.Tensors[name+".bias"].Values
+	for i, v := range x {
+		x[i] = (v-mean)/math.Sqrt(variance+1e-12)*float64(gain[i]) + float64(bias[i])
+	}
+}
+
+func attend(query []float64, keys, values [][]float64) []float64 {
+	const size = berttest.Hidden / berttest.Heads
+	context := make([]float64, berttest.Hidden)
+	for head := 0; head < berttest.Hidden; head += size {
+		weights, sum := make([]float64, len(keys)), 0.0
+		for t, key := range keys {
+			for i := head; i < head+size; i++ {
+				weights[t] += query[i] * key[i] / math.Sqrt(size)
+			}
+			weights[t] = math.Exp(weights[t])
+			sum += weights[t]
+		}
+		for t, value := range values {
+			for i := head; i < head+size; i++ {
+				context[i] += weights[t] / sum * value[i]
+			}
+		}
+	}
+	return context
+}
+
+func (n naive) states(input tokenizer.Encoding) (x [][]float64) {
+	row := func(table string, r int) (values []float64) {
+		all := n.Tensors[n.prefix+"embeddings."+table+"_embeddings.weight"].Values
+		for _, v := range all[r*berttest.Hidden:][:berttest.Hidden] {
+			values = append(values, float64(v))
+		}
+		return values
+	}
+	for t, id := range input.IDs {
+		x = append(x, row("word", int(id)))
+		for i, v := range row("position", t) {
+			x[t][i] += v
+		}
+		n.addAndNormalize(n.prefix+"embeddings.LayerNorm", x[t], row("token_type", int(input.Types[t])))
+	}
+	for l := range berttest.Layers {
+		layer := fmt.Sprintf("%sencoder.layer.%d.", n.prefix, l)
+		var keys, values [][]float64
+		for _, state := range x {
+			keys = append(keys, n.linear(layer+"attention.self.key", state))
+			values = append(values, n.linear(layer+"attention.self.value", state))
+		}
+		for _, state := range x {
+			context := attend(n.linear(layer+"attention.self.query", state), keys, values)
+			n.addAndNormalize(layer+"attention.output.LayerNorm", state, n.linear(layer+"attention.output.dense", context))
+			wide := n.linear(layer+"intermediate.dense", state)
+			for i, v := range wide {
+				wide[i] = v * (1 + math.Erf(v/math.Sqrt2)) / 2
+			}
+			n.addAndNormalize(layer+"output.LayerNorm", state, n.linear(layer+"output.dense", wide))
+		}
+	}
+	return x
+}
+
+func open(tb testing.TB, folder string) *hub.Source {
+	tb.Helper()
+	source, err := hub.Open(folder, hub.Options{})
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return source
+}
+
+func forEachKernel(t *testing.T, test func(t *testing.T, k kernel)) {
+	for k := range bestKernel() + 1 {
+		t.Run(k.String(), func(t *testing.T) { test(t, k) })
+	}
+}
+
+// letters returns a random text for each number of tokens.
+func letters(tokens ...int) (texts []string) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for _, n := range tokens {
+		var text strings.Builder
+		for range n {
+			text.WriteString(string(rune('a'+random.IntN(26))) + " ")
+		}
+		texts = append(texts, text.String())
+	}
+	return texts
+}
+
+// tolerance is the largest error of a value that float32 explains.
+const tolerance = 2e-5
+
+func TestVectorsEqualANaiveComputation(t *testing.T) {
+	// The lengths are around the sizes of tiles, panels, blocks of queries and passes.
+	texts := letters(0, 1, 3, 9, 10, 11, 14, 30, 31, 47, 95, 290, 2)
+	model := berttest.Encoder(1)
+	model.Files["modules.json"] = model.Files["modules.json"].([]berttest.Object)[:2] // without normalization
+	delete(model.Files, "sentence_bert_config.json")
+	var want [][][]float64
+	forEachKernel(t, func(t *testing.T, k kernel) {
+		for _, pooling := range []string{"mean_tokens", "cls_token", "max_tokens", "mean_sqrt_len_tokens"} {
+			model.Files["1_Pooling/config.json"] = berttest.Object{"pooling_mode_" + pooling: true}
+			e, err := loadEncoder(t.Context(), open(t, model.Write(t)), k)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, text := range texts[len(want):] {
+				want = append(want, naive{Model: model}.states(e.encode(text, berttest.Positions)))
+			}
+			vectors, err := e.Embed(t.Context(), Background, texts)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for text, states := range want {
+				for i, got := range vectors[text] {
+					sum, largest, n := 0.0, math.Inf(-1), float64(len(states))
+					for _, state := range states {
+						sum, largest = sum+state[i], max(largest, state[i])
+					}
+					want := map[string]float64{
+						"mean_tokens": sum / n, "cls_token": states[0][i], "max_tokens": largest,
+						"mean_sqrt_len_tokens": sum / math.Sqrt(n),
+					}[pooling]
+					if !(math.Abs(float64(got)-want) < tolerance) {
+						t.Fatalf("%s of %d tokens: value %d is %v, want %v", pooling, len(states), i, got, want)
+					}
+				}
+			}
+		}
+	})
+}
+
+func TestScoresEqualANaiveComputation(t *testing.T) {
+	model, query, texts := berttest.CrossEncoder(2), "why", letters(0, 5, 40, 1, 400, 17, 100, 120)
+	forEachKernel(t, func(t *testing.T, k kernel) {
+		e, err := loadCrossEncoder(t.Context(), open(t, model.Write(t)), k)
+		if err != nil {
+			t.Fatal(err)
+		}
+		logits, err := e.Score(t.Context(), query, texts)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := naive{model, "bert."}
+		for i, text := range texts {
+			pooled := n.linear("bert.pooler.dense", n.states(e.tokenizer.EncodePair(query, text, berttest.Positions))[0])
+			for j, v := range pooled {
+				pooled[j] = math.Tanh(v)
+			}
+			if want := n.linear("classifier", pooled)[0]; !(math.Abs(float64(logits[i])-want) < tolerance) {
+				t.Errorf("text %d has the logit %v, want %v", i, logits[i], want)
+			}
+		}
+	})
+}
+
+func TestAVectorDoesNotDependOnItsBatch(t *testing.T) {
+	texts := letters(7, 0, 33, 62, 200, 1, 12, 13, 50, 50, 50)
+	forEachKernel(t, func(t *testing.T, k kernel) {
+		e, err := loadEncoder(t.Context(), open(t, berttest.Encoder(3).Write(t)), k)
+		if err != nil {
+			t.Fatal(err)
+		}
+		together, err := e.Embed(t.Context(), Background, texts)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, text := range texts {
+			// Whatever an earlier pass has left in the scratch memory must not matter either.
+			scratchMemory.Get()
+			scratchMemory.Put(new(slices.Repeat([]float32{float32(math.NaN())}, 1<<17)))
+			alone, err := e.Embed(t.Context(), Interactive, []string{text})
+			if err != nil || !slices.Equal(alone[0], together[i]) {
+				t.Errorf("text %d has another vector alone than in a batch (%v)", i, err)
+			}
+			if length := dot(together[i], together[i]); math.Abs(length-1) > tolerance {
+				t.Errorf("the vector of text %d has the squared length %v", i, length)
+			}
+		}
+	})
+}

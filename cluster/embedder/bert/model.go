@@ -1,0 +1,196 @@
+// Package bert runs BERT models on the CPU, from the files that they are published in: sentence-transformers, which
+// embed texts (Encoder), and cross-encoders, which score how well a text answers a query (CrossEncoder).
+// ../DESIGN.md explains how.
+package bert
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/snipdb/snipdb/cluster/embedder/hub"
+	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
+)
+
+const (
+	weightsFile = "model.safetensors"
+	// fingerprintDigits of the weights' SHA-256 tell models apart.
+	fingerprintDigits = 16
+	// maxSize bounds each size in config.json, so that products of two can't overflow.
+	maxSize = 1 << 22
+	// minTokens is the lowest token limit, which leaves room for text beside the special tokens.
+	minTokens = 8
+)
+
+// config is a model's config.json.
+type config struct {
+	Type          string   `json:"model_type"`
+	Architectures []string `json:"architectures"`
+	Activation    string   `json:"hidden_act"`
+	PositionType  string   `json:"position_embedding_type"`
+	Decoder       bool     `json:"is_decoder"`
+	Vocabulary    int      `json:"vocab_size"`
+	Positions     int      `json:"max_position_embeddings"`
+	Types         int      `json:"type_vocab_size"`
+	Layers        int      `json:"num_hidden_layers"`
+	Hidden        int      `json:"hidden_size"`
+	Heads         int      `json:"num_attention_heads"`
+	Intermediate  int      `json:"intermediate_size"`
+	Epsilon       float64  `json:"layer_norm_eps"`
+
+	Labels map[string]string `json:"id2label"`
+}
+
+// readJSON decodes one of a model's files. If the file doesn't exist, the error is fs.ErrNotExist.
+func readJSON(ctx context.Context, source *hub.Source, name string, to any) error {
+	file, err := source.File(ctx, name)
+	if err != nil {
+		return err
+	}
+	text, err := os.ReadFile(file.Path)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(text, to); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+// readOptionalJSON is readJSON for a file that a model may lack.
+func readOptionalJSON(ctx context.Context, source *hub.Source, name string, to any) error {
+	if err := readJSON(ctx, source, name, to); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// readConfig reads config.json, and refuses what this package would compute wrongly.
+func readConfig(ctx context.Context, source *hub.Source) (*config, error) {
+	c := &config{Activation: "gelu", PositionType: "absolute", Types: 2, Epsilon: 1e-12}
+	if err := readJSON(ctx, source, "config.json", c); err != nil {
+		return nil, err
+	}
+	switch {
+	case c.Type != "bert":
+		return nil, unsupported("its architecture is %q %q, and only BERT models run in the server",
+			c.Type, c.Architectures)
+	case c.Decoder:
+		return nil, unsupported("it is a decoder, and only encoders run in the server")
+	case c.Activation != "gelu":
+		return nil, unsupported("its activation function is %q, and only gelu is supported", c.Activation)
+	case c.PositionType != "absolute":
+		return nil, unsupported("its position embeddings are %q, and only absolute ones are supported", c.PositionType)
+	}
+	for _, size := range []int{c.Vocabulary, c.Positions, c.Types, c.Layers, c.Hidden, c.Heads, c.Intermediate} {
+		if size < 1 || size > maxSize {
+			return nil, fmt.Errorf("config.json: one of the model's sizes is %d; each must be 1 to %d", size, maxSize)
+		}
+	}
+	if c.Hidden%c.Heads != 0 || c.Epsilon <= 0 {
+		return nil, errors.New(
+			"config.json: hidden_size must be a multiple of num_attention_heads, and layer_norm_eps must be positive")
+	}
+	return c, nil
+}
+
+// unsupported returns the error for a valid model that this package can't run.
+func unsupported(format string, a ...any) error {
+	return fmt.Errorf(format+". Choose another model, or run this one in a model server and configure its URL", a...)
+}
+
+func (c *config) isCrossEncoder() bool {
+	return len(c.Architectures) > 0 && strings.HasSuffix(c.Architectures[0], "ForSequenceClassification")
+}
+
+// IsCrossEncoder reports whether a model is one for LoadCrossEncoder, and not for LoadEncoder.
+func IsCrossEncoder(ctx context.Context, source *hub.Source) (bool, error) {
+	c, err := readConfig(ctx, source)
+	if err != nil {
+		return false, fmt.Errorf("model %s: %w", source, err)
+	}
+	return c.isCrossEncoder(), nil
+}
+
+// model is what encoders and cross-encoders share.
+type model struct {
+	network   *network
+	tokenizer *tokenizer.Tokenizer
+	name      string
+	digest    string // the SHA-256 of the weights file
+	maxTokens int
+}
+
+// Name returns the model's name on the hub, or that of its folder.
+func (m *model) Name() string { return m.name }
+
+// Fingerprint identifies the weights. It is the beginning of the SHA-256 of model.safetensors.
+func (m *model) Fingerprint() string { return m.digest[:fingerprintDigits] }
+
+// MaxTokens returns how many tokens of an input the model reads, including its special tokens.
+func (m *model) MaxTokens() int { return m.maxTokens }
+
+// Kernel names the instruction set that the model runs on.
+func (m *model) Kernel() string { return kernel(m.network.model.kernel).String() }
+
+// load reads the tokenizer, and then the weights, so that nothing large is downloaded for a model that can't run.
+// maxTokens is the model's own limit, or 0 for that of its tokenizer. head, if not nil, reads further tensors.
+func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxTokens int, k kernel,
+	head func(*safetensors) error,
+) error {
+	m.name = source.Name()
+	if err := m.loadTokenizer(ctx, source, c, maxTokens); err != nil {
+		return err
+	}
+	weights, err := source.File(ctx, weightsFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w; weights in PyTorch's or ONNX's format can't be read", err)
+	} else if err != nil {
+		return err
+	}
+	m.digest = weights.SHA256
+	file, err := os.Open(weights.Path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	tensors, err := openSafetensors(file, weights.Size)
+	if err == nil && head != nil {
+		err = head(tensors)
+	}
+	if err == nil {
+		m.network, err = loadNetwork(c, tensors, k)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", weightsFile, err)
+	}
+	return nil
+}
+
+func (m *model) loadTokenizer(ctx context.Context, source *hub.Source, c *config, maxTokens int) error {
+	if maxTokens == 0 {
+		settings := struct {
+			MaxTokens float64 `json:"model_max_length"` // 1e30 stands for no limit
+		}{maxSize}
+		if err := readOptionalJSON(ctx, source, "tokenizer_config.json", &settings); err != nil {
+			return err
+		}
+		maxTokens = int(min(settings.MaxTokens, maxSize))
+	}
+	if m.maxTokens = min(maxTokens, c.Positions); m.maxTokens < minTokens {
+		return fmt.Errorf("its token limit is %d; it must be at least %d", m.maxTokens, minTokens)
+	}
+	var definition tokenizer.Definition
+	err := readJSON(ctx, source, "tokenizer.json", &definition)
+	if err != nil {
+		return err
+	}
+	if m.tokenizer, err = tokenizer.New(&definition, c.Vocabulary, c.Types); err != nil {
+		return fmt.Errorf("tokenizer.json: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,160 @@
+package bert
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"hash/crc32"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/embedder/hub"
+)
+
+// reference is what testdata/reference.py has computed with sentence-transformers.
+type reference struct {
+	// Each text is Text repeated Times times.
+	Texts []struct {
+		Text  string
+		Times int
+	}
+	Encoders map[string]struct {
+		Fingerprint string
+		MaxTokens   int      `json:"max_tokens"`
+		Tokens      []uint32 // the CRC-32 of each text's token ids
+		Vectors     [][]byte // in half precision
+	}
+	CrossEncoders map[string]struct {
+		// Logits are those of each text as the query, with the text after it.
+		Logits []float64
+	} `json:"cross_encoders"`
+}
+
+func readReference(t *testing.T) (r reference, texts []string) {
+	t.Helper()
+	content, err := os.ReadFile("testdata/reference.json")
+	if err == nil {
+		err = json.Unmarshal(content, &r)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range r.Texts {
+		texts = append(texts, strings.Repeat(text.Text, text.Times))
+	}
+	return r, texts
+}
+
+// published returns the source of a model on Hugging Face, and skips the test if that can't be reached.
+func published(tb testing.TB, name string) *hub.Source {
+	tb.Helper()
+	source, err := hub.Open(name, hub.FromEnvironment(os.Environ()))
+	if err == nil {
+		_, err = source.File(tb.Context(), "config.json")
+	}
+	if err != nil {
+		tb.Skipf("%s can't be downloaded: %v", name, err)
+	}
+	return source
+}
+
+func TestPublishedEncoders(t *testing.T) {
+	r, texts := readReference(t)
+	for name, want := range r.Encoders {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			e, err := LoadEncoder(t.Context(), published(t, name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if e.Fingerprint() != want.Fingerprint || e.MaxTokens() != want.MaxTokens {
+				t.Fatalf("fingerprint %s and %d tokens, want %s and %d. If the model was updated, run reference.py",
+					e.Fingerprint(), e.MaxTokens(), want.Fingerprint, want.MaxTokens)
+			}
+			vectors, err := e.Embed(t.Context(), Interactive, texts)
+			if err != nil {
+				t.Fatal(err)
+			}
+			lowest := 1.0
+			for i, got := range vectors {
+				ids := e.encode(texts[i], e.MaxTokens()).IDs
+				if encoded, _ := binary.Append(nil, binary.LittleEndian, ids); crc32.ChecksumIEEE(encoded) != want.Tokens[i] {
+					t.Errorf("%.60q has other tokens than the reference: %v", texts[i], ids)
+				}
+				vector := make([]float32, e.Dimensions())
+				decodeFloats(vector, want.Vectors[i], "F16")
+				cosine := dot(got, vector) / math.Sqrt(dot(got, got)*dot(vector, vector))
+				if ratio := dot(got, got) / dot(vector, vector); !(cosine >= 0.99999) || math.Abs(ratio-1) > 0.001 {
+					t.Errorf("%.60q: cosine %.7f, ratio of the squared lengths %.4f", texts[i], cosine, ratio)
+				}
+				lowest = min(lowest, cosine)
+			}
+			t.Logf("%s: the lowest cosine of %d texts is %.7f", e.Kernel(), len(texts), lowest)
+		})
+	}
+}
+
+func TestPublishedCrossEncoders(t *testing.T) {
+	r, texts := readReference(t)
+	for name, want := range r.CrossEncoders {
+		e, err := LoadCrossEncoder(t.Context(), published(t, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		largest := 0.0
+		for i, logit := range want.Logits {
+			got, err := e.Score(t.Context(), texts[i], texts[i+1:i+2])
+			if err != nil {
+				t.Fatal(err)
+			}
+			difference := math.Abs(float64(got[0]) - logit)
+			if !(difference < 0.001) {
+				t.Errorf("%s: %.40q and %.40q have the logit %v, want %v", name, texts[i], texts[i+1], got[0], logit)
+			}
+			largest = max(largest, difference)
+		}
+		t.Logf("%s: the largest difference of %d logits is %.6f", name, len(want.Logits), largest)
+	}
+}
+
+// BenchmarkEmbed reports how many texts all-MiniLM-L6-v2 embeds in a second of CPU time. The texts are the lines of
+// the file that BERT_TEXTS names. testdata/speed.py runs it beside ONNX Runtime.
+func BenchmarkEmbed(b *testing.B) {
+	content, err := os.ReadFile(os.Getenv("BERT_TEXTS"))
+	if err != nil {
+		b.Skipf("BERT_TEXTS: %v", err)
+	}
+	texts := slices.Collect(strings.Lines(string(content)))
+	for k := range bestKernel() + 1 {
+		for name, batch := range map[string]int{"single": 1, "batch": 32} {
+			b.Run(k.String()+"/"+name, func(b *testing.B) {
+				e, err := loadEncoder(b.Context(), published(b, "sentence-transformers/all-MiniLM-L6-v2"), k)
+				if err != nil {
+					b.Fatal(err)
+				}
+				priority := map[string]Priority{"single": Interactive, "batch": Background}[name]
+				start := cpuTime(b)
+				for b.Loop() {
+					for part := range slices.Chunk(texts, batch) {
+						if _, err := e.Embed(b.Context(), priority, part); err != nil {
+							b.Fatal(err)
+						}
+					}
+				}
+				b.ReportMetric(float64(b.N*len(texts))/(cpuTime(b)-start).Seconds(), "texts/cpu-s")
+			})
+		}
+	}
+}
+
+func cpuTime(b *testing.B) time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		b.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
