@@ -117,6 +117,10 @@ type Admin interface {
 	StartVerification(bytesPerSecond int64) (now wire.Verification, started bool, err error)
 	Verification() wire.Verification
 	StopVerification()
+	// StartIDIndexCheck compares the documents of all shards with the id index in the background, unless this node is
+	// doing that already: then started is false.
+	StartIDIndexCheck(repair bool) (now wire.IDIndexCheck, started bool)
+	IDIndexCheck() wire.IDIndexCheck
 	Identity() wire.Identity
 	// StartBackup starts a task on a backup store in the background, unless one is running:
 	// then started is false.

@@ -174,6 +174,14 @@ func (f *fakeCluster) Verification() wire.Verification {
 	return f.verification
 }
 
+func (f *fakeCluster) StartIDIndexCheck(bool) (wire.IDIndexCheck, bool) {
+	return wire.IDIndexCheck{Status: wire.VerifyRunning}, true
+}
+
+func (f *fakeCluster) IDIndexCheck() wire.IDIndexCheck {
+	return wire.IDIndexCheck{Status: wire.VerifyNone}
+}
+
 func (f *fakeCluster) StopVerification() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -60,6 +60,8 @@ var operations = map[string]operation{
 	"GET /v1/cluster/verification":                                   {status: []int{200}, out: wire.Verification{}},
 	"POST /v1/cluster/verification":                                  {status: []int{202, 200}, out: wire.Verification{}},
 	"DELETE /v1/cluster/verification":                                {status: []int{200}, out: wire.Verification{}},
+	"GET /v1/cluster/id-index":                                       {status: []int{200}, out: wire.IDIndexCheck{}},
+	"POST /v1/cluster/id-index":                                      {status: []int{202, 200}, in: wire.IDIndexInput{}, out: wire.IDIndexCheck{}},
 	"GET /v1/cluster/backup":                                         {status: []int{200}, out: wire.BackupTask{}},
 	"POST /v1/cluster/backup":                                        {status: []int{202, 200}, in: wire.BackupInput{}, out: wire.BackupTask{}, codes: "invalid_field"},
 	"GET /v1/cluster/limits":                                         {status: []int{200}, out: wire.Limits{}},

@@ -150,10 +150,16 @@ func (s *Shards) fenceStaleEntry(ctx context.Context, w contract.Write, p *plan,
 		return err
 	}
 	if item.GetOutcome() == command.Outcome_DONE {
+		if at.fencedVersion == at.followed.GetVersion() {
+			// The route has followed this entry again after fencing it. A restore has brought the entry back, and the
+			// owner's shard refuses it because of a later fence. Clear it, or the route would follow it forever.
+			_, err = s.writeIDEntry(ctx, w, p.collection, at.idSlot, false,
+				&command.IDEntry{Id: at.followed.GetId(), Version: at.fencedVersion})
+		}
 		at.fencedVersion = at.followed.GetVersion()
 	}
 	at.reset()
-	return nil
+	return err
 }
 
 // writeIDEntry sets or, with fence, fences an id index entry in the shard that owns a slot, and returns the entry's

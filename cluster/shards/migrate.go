@@ -14,6 +14,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Live slot migration. The leader of the default shard starts a migration by writing each slot's target into the
@@ -139,7 +140,7 @@ func (s *Shards) migrate(ctx context.Context, g Group) error {
 			return err
 		}
 		if p.closed && (end || p.pastDuplicates && !s.holdsForeignSlots(assigned)) {
-			if err := s.reopen(ctx); err != nil {
+			if err := s.reopenWithIDIndex(ctx); err != nil {
 				return err
 			}
 			p.closed = false
@@ -352,22 +353,12 @@ func (s *Shards) copyCollection(ctx context.Context, g Group, name string) error
 		if err != nil || c == nil {
 			return err
 		}
-		put := &command.PutCollection{
-			Metric: (*string)(&c.Metric), Analyzer: (*string)(&c.Analyzer), Embedder: &c.Embedder,
-			Approximate: &c.Approximate, CreatedMs: c.CreatedMs,
-		}
-		if c.Alpha != 0 || c.Rerank { // otherwise they are left out, because the new shard may have an older release
-			put.Alpha, put.Rerank = &c.Alpha, &c.Rerank
-		}
-		if c.Dimension > 0 {
-			put.Dimension = proto.Uint32(uint32(c.Dimension))
-		}
 		r, err := s.ProposeFor(ctx, contract.Write{Authenticated: true}, &command.Command{
 			Op: &command.Command_Mutation{Mutation: &command.Mutation{
 				Collection: name,
 				Condition:  &command.Condition{IfRevision: c.Revision},
 				Place:      &command.Place{}, // marks the change as implicit: the collection keeps its revision
-				Op:         &command.Mutation_PutCollection{PutCollection: put},
+				Op:         &command.Mutation_PutCollection{PutCollection: settingsOf(c)},
 			}},
 		})
 		switch {
@@ -377,4 +368,19 @@ func (s *Shards) copyCollection(ctx context.Context, g Group, name string) error
 			return errors.New(r.GetDetail())
 		}
 	}
+}
+
+// settingsOf returns the command that gives a collection the settings of c in another shard.
+func settingsOf(c *snippet.Collection) *command.PutCollection {
+	put := &command.PutCollection{
+		Metric: (*string)(&c.Metric), Analyzer: (*string)(&c.Analyzer), Embedder: &c.Embedder,
+		Approximate: &c.Approximate, CreatedMs: c.CreatedMs,
+	}
+	if c.Alpha != 0 || c.Rerank { // otherwise they are left out, because the new shard may have an older release
+		put.Alpha, put.Rerank = &c.Alpha, &c.Rerank
+	}
+	if c.Dimension > 0 {
+		put.Dimension = proto.Uint32(uint32(c.Dimension))
+	}
+	return put
 }

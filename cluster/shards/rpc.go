@@ -28,6 +28,9 @@ const (
 	routeRead       = "read"    // reads from a view of the node's shard
 	routeActiveTxns = "doing"   // returns the ids of the transactions that the node is coordinating
 
+	// routeCollections returns a page of the names of the shard's collections, also over the multiplexed connection.
+	routeCollections = "collections"
+
 	// One step of a distributed search, also over the multiplexed connection: see search_rpc.go.
 	routeSearch           = "search"
 	routeSearchPositional = "ask" // released nodes use this name
@@ -60,6 +63,7 @@ func (s *Shards) muxHandlers() map[string]func(context.Context, []byte) ([]byte,
 		routeSearch:           s.onSearch,
 		routeSearchPositional: s.onSearchPositional,
 		routeActiveTxns:       peers.JSON(routeActiveTxns, s.onActiveTxns),
+		routeCollections:      peers.JSON(routeCollections, s.onCollections),
 	}
 }
 

@@ -137,6 +137,7 @@ type Shards struct {
 	// assignedSlots is the slot assignment that this node, as leader, last had its shard apply; nil before the first.
 	assignedSlots atomic.Pointer[command.SetSlots]
 	migration     migrationState
+	idCheck       idCheckState
 	// initialized becomes true once this node's state has been assigned slots. It saves checkServing from checking
 	// again.
 	initialized atomic.Bool
@@ -212,7 +213,7 @@ func (s *Shards) Start(g Group) {
 		}
 		for _, loop := range []func(context.Context){
 			s.syncCatalogLoop, s.reportLossesLoop, s.resolveOrphansLoop, s.migrateLoop, s.shareUsageLoop,
-			s.views.dropOld,
+			s.views.dropOld, s.rebuildIDIndexLoop,
 		} {
 			s.run(loop)
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,14 +22,15 @@ const verifyPoll = 500 * time.Millisecond
 
 func (a *app) checkCommand() *cobra.Command {
 	var (
-		deep, noMark bool
-		rate         int
+		deep, noMark, repair bool
+		rate                 int
 	)
 	cmd := &cobra.Command{
 		Use:   "consistency",
 		Short: "Check that all nodes have the same data",
 		Long: `Compares checksums of all nodes' data at the same log entry. Nodes do this all the time;
 --deep also makes each node read all its data and verify it, which finds bit rot.
+With several shards, it also checks that every document is found by its id (the id index).
 
 VERDICT is agreed, diverged (a majority has other data, and the node stops serving),
 disputed (no majority) or unchecked. SCAN, with --deep, is ok, failed or stopped.
@@ -36,12 +38,17 @@ disputed (no majority) or unchecked. SCAN, with --deep, is ok, failed or stopped
 Exit codes: 0 if all nodes agree, 1 if one differs, 5 if one can't be reached.`,
 	}
 	cmd.Flags().BoolVar(&deep, "deep", false, "make every node read and verify all its data")
+	cmd.Flags().BoolVar(&repair, "repair", false,
+		"with --deep: repair the id index; of two documents with the same id, delete the older one")
 	cmd.Flags().IntVar(&rate, "mib-per-second", 64, "with --deep: how fast a node may read; 0: no limit")
 	cmd.Flags().BoolVar(&noMark, "no-write", false,
 		"don't write a log entry to compare at; use the latest one for which all nodes have a checksum")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, _ []string) error {
 		if rate < 0 {
 			return usagef("--mib-per-second must not be below 0")
+		}
+		if repair && !deep {
+			return usagef("--repair needs --deep")
 		}
 		views := a.survey(ctx)
 		if len(a.endpoints) > 1 {
@@ -54,11 +61,14 @@ Exit codes: 0 if all nodes agree, 1 if one differs, 5 if one can't be reached.`,
 		if err != nil {
 			return err
 		}
-		var scans map[string]*wire.Verification
+		out := consistencyOutput{Consistency: report}
 		if deep {
-			scans = a.verifyAll(ctx, report, rate)
+			out.Scans = a.verifyAll(ctx, report, rate)
+			if out.IDIndex, err = a.checkIDIndex(ctx, views, repair); err != nil {
+				out.IDIndex = &wire.IDIndexCheck{Status: wire.VerifyStopped, Error: short(err)}
+			}
 		}
-		return a.printConsistency(report, scans)
+		return a.printConsistency(out)
 	})
 	return group("check", "Check the data of the cluster", cmd)
 }
@@ -141,15 +151,15 @@ func (a *app) verify(ctx context.Context, endpoint string, rate int) (v *wire.Ve
 // consistencyOutput is the JSON of the command.
 type consistencyOutput struct {
 	*wire.Consistency
-	Scans map[string]*wire.Verification `json:"scans,omitempty"`
+	Scans   map[string]*wire.Verification `json:"scans,omitempty"`
+	IDIndex *wire.IDIndexCheck            `json:"id_index,omitempty"`
 }
 
-func (a *app) printConsistency(report *wire.Consistency, scans map[string]*wire.Verification) error {
-	err := a.print(consistencyOutput{report, scans}, consistencyTable(report, scans))
-	if err != nil {
+func (a *app) printConsistency(out consistencyOutput) error {
+	if err := a.print(out, consistencyTable(out.Consistency, out.Scans)); err != nil {
 		return err
 	}
-	return judgeConsistency(report, scans)
+	return cmp.Or(judgeConsistency(out.Consistency, out.Scans), a.printIDIndex(out.IDIndex))
 }
 
 func consistencyTable(report *wire.Consistency, scans map[string]*wire.Verification) *table {

@@ -117,6 +117,26 @@ func (c *Client) StopVerification(ctx context.Context, endpoint string) (*wire.V
 	return call[wire.Verification](ctx, c, r)
 }
 
+// StartIDIndexCheck has one node compare the documents of all shards with the id index, in the background. If a check
+// is already running there, it is returned, and Meta.Status is 200 instead of 202.
+func (c *Client) StartIDIndexCheck(
+	ctx context.Context, endpoint string, in wire.IDIndexInput,
+) (*wire.IDIndexCheck, Meta, error) {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return nil, Meta{}, err
+	}
+	r := &request{method: http.MethodPost, path: path("cluster", "id-index"), kind: kindNode, pin: endpoint,
+		body: body, contentType: wire.TypeJSON}
+	return call[wire.IDIndexCheck](ctx, c, r)
+}
+
+// IDIndexCheck returns one node's latest check of the id index.
+func (c *Client) IDIndexCheck(ctx context.Context, endpoint string) (*wire.IDIndexCheck, Meta, error) {
+	r := &request{method: http.MethodGet, path: path("cluster", "id-index"), kind: kindNode, pin: endpoint}
+	return call[wire.IDIndexCheck](ctx, c, r)
+}
+
 // StartBackup starts a task on a backup store, which one node runs in the background. If a task is
 // already running there, it is returned, and Meta.Status is 200 instead of 202.
 func (c *Client) StartBackup(

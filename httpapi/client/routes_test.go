@@ -132,6 +132,10 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 		{`GET /v1/cluster/verification `, false, func() (Meta, error) { return metaOnly(cl.Verification(ctx, node)) }},
 		{`POST /v1/cluster/verification?mib_per_second=5 `, false, func() (Meta, error) { return metaOnly(cl.StartVerification(ctx, node, 5)) }},
 		{`DELETE /v1/cluster/verification `, false, func() (Meta, error) { return metaOnly(cl.StopVerification(ctx, node)) }},
+		{`GET /v1/cluster/id-index `, false, func() (Meta, error) { return metaOnly(cl.IDIndexCheck(ctx, node)) }},
+		{`POST /v1/cluster/id-index {"repair":true}`, false, func() (Meta, error) {
+			return metaOnly(cl.StartIDIndexCheck(ctx, node, wire.IDIndexInput{Repair: true}))
+		}},
 		{`POST /v1/cluster/backup {"to":"file:///b"}`, false, func() (Meta, error) {
 			return metaOnly(cl.StartBackup(ctx, node, wire.BackupInput{To: "file:///b"}))
 		}},

@@ -22,6 +22,7 @@ import (
 //	RESTORING   there while a backup is restored; the node doesn't start
 //	snapshots/  checkpoints of the state (package fsm/snapshot)
 //	catalog     only with several shards: a copy of the catalog (package cluster/shards)
+//	catalog.ids only in the shard default: what this node's last rebuild of the id index has covered
 //
 // state and snapshots must be on the same file system, because snapshots are hard links.
 type Dir struct {

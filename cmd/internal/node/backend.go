@@ -83,6 +83,12 @@ func (a *admin) DrainShard(ctx context.Context, shard string) error {
 	return a.shards.Drain(ctx, shard)
 }
 
+func (a *admin) StartIDIndexCheck(repair bool) (now wire.IDIndexCheck, started bool) {
+	return a.shards.StartIDIndexCheck(repair)
+}
+
+func (a *admin) IDIndexCheck() wire.IDIndexCheck { return a.shards.IDIndexCheck() }
+
 func (a *admin) Identity() wire.Identity {
 	id := a.Group.Identity()
 	if name := a.shards.Name(); name != shards.Default {

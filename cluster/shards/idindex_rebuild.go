@@ -1,0 +1,324 @@
+package shards
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// A shard that loses data also loses id index entries of documents in other shards. Those documents are then not found
+// by their ids, and the ids can be taken again. The index is rebuilt from the documents in three situations:
+//
+//   - A recovered or restored shard writes its missing entries before it reopens (reopenWithIDIndex), so that clients
+//     never see the damage.
+//   - The leader of the default shard rebuilds the whole index in the background whenever the catalog shows a new loss
+//     (rebuildIDIndexLoop). That covers what the first step could not do, and shards that never reopen.
+//   - An operator compares the index with the documents, and may repair it (StartIDIndexCheck).
+
+const (
+	// repairConcurrency is how many suspects are examined at once. Their reads and writes are batched.
+	repairConcurrency = 256
+	// maxProblems bounds the problems that a check describes.
+	maxProblems = 20
+	// maxDeferred bounds the suspects that a closed shard remembers for after it has reopened. The others are left to
+	// rebuildIDIndexLoop.
+	maxDeferred = 100_000
+	// rebuiltSuffix is appended to Options.File, for the file with the idIndexLosses of this node's last rebuild.
+	rebuiltSuffix = ".ids"
+)
+
+// idIndexLosses describes the events in a catalog after which id index entries may be missing. The index is rebuilt
+// whenever the result changes, so a new reason for a rebuild only needs a case here.
+func idIndexLosses(c *command.Catalog) string {
+	var losses strings.Builder
+	for _, one := range c.GetShards() {
+		switch {
+		case !slices.Contains(liveShards(c), one.GetName()): // it may have left without handing over its entries
+			fmt.Fprintf(&losses, "%s has left\n", one.GetName())
+		case one.GetEndIndex() != 0:
+			fmt.Fprintf(&losses, "%s was recovered as %s\n", one.GetName(), one.GetClusterId())
+		}
+	}
+	return losses.String()
+}
+
+// awaitsRestore reports whether all shards are being restored, and one of them is still missing.
+func awaitsRestore(c *command.Catalog) bool {
+	return slices.ContainsFunc(c.GetShards(), func(s *command.Shard) bool {
+		return s.GetAwaitedMs() != 0 && slices.Contains(liveShards(c), s.GetName())
+	})
+}
+
+// rebuildIDIndexLoop runs on every node, and acts on the leader of the default shard. Each node records its own last
+// rebuild, so a new leader may repeat one. That costs a scan, and needs no replicated state.
+func (s *Shards) rebuildIDIndexLoop(ctx context.Context) {
+	file := s.o.File + rebuiltSuffix
+	recorded, _ := os.ReadFile(file) // without the file, the rebuild is repeated
+	rebuilt := string(recorded)
+	for s.o.Name == Default && contract.Pause(ctx, s.o.pollInterval) {
+		c := s.catalog()
+		losses := idIndexLosses(c)
+		g, err := s.servingGroup()
+		if losses == rebuilt || err != nil || !g.Leader().Self || migrating(c) || awaitsRestore(c) {
+			continue
+		}
+		if s.checkOpen(ctx, dataShards(c)) != nil {
+			contract.Pause(ctx, s.o.orphanAfter/4)
+			continue
+		}
+		if _, started := s.idCheck.begin(s.o.NodeID, true); !started {
+			continue
+		}
+		result := s.checkIDIndex(ctx, repairEntries)
+		if result.Status == wire.VerifyStopped || result.Moving {
+			contract.Pause(ctx, scanPatience*s.o.orphanAfter)
+			continue
+		}
+		rebuilt = losses
+		if err := replaceFile(file, []byte(losses)); err != nil {
+			s.log.Warn("can't record that the id index was rebuilt; a restart repeats the rebuild", "error", err)
+		}
+	}
+}
+
+// checkOpen returns an error if one of the shards is closed or doesn't respond.
+func (s *Shards) checkOpen(ctx context.Context, shards []string) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	for _, shard := range shards {
+		at, err := s.fetchPosition(ctx, shard, "", contract.Linearizable)
+		if err != nil {
+			return err
+		}
+		if at.Slots == nil && at.Leaving == nil && at.Arriving == nil {
+			return fmt.Errorf("shard %s was recovered or has just joined, and doesn't serve yet", shard)
+		}
+	}
+	return nil
+}
+
+// idCheckState is this node's running or last comparison of the id index with the documents.
+type idCheckState struct {
+	mu     sync.Mutex // guards newest
+	newest wire.IDIndexCheck
+}
+
+// update changes the check, and returns a copy of it.
+func (c *idCheckState) update(change func(*wire.IDIndexCheck)) wire.IDIndexCheck {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change(&c.newest)
+	out := c.newest
+	out.Problems = slices.Clone(out.Problems)
+	return out
+}
+
+// begin records the start of a check, unless one is running.
+func (c *idCheckState) begin(node string, rebuild bool) (now wire.IDIndexCheck, started bool) {
+	now = c.update(func(check *wire.IDIndexCheck) {
+		if started = check.Status != wire.VerifyRunning; started {
+			*check = wire.IDIndexCheck{
+				Node: node, Status: wire.VerifyRunning, Rebuild: rebuild, Started: &wire.Time{Time: time.Now()},
+			}
+		}
+	})
+	return now, started
+}
+
+// add counts findings.
+func (c *idCheckState) add(findings []finding) {
+	c.update(func(check *wire.IDIndexCheck) {
+		for _, f := range findings {
+			if f.duplicate {
+				check.Duplicates++
+			} else {
+				check.Missing++
+			}
+			if f.repaired {
+				check.Repaired++
+			} else if len(check.Problems) < maxProblems {
+				check.Problems = append(check.Problems, f.problem)
+			}
+		}
+	})
+}
+
+// IDIndexCheck returns this node's running or last check of the id index.
+func (s *Shards) IDIndexCheck() wire.IDIndexCheck {
+	return s.idCheck.update(func(check *wire.IDIndexCheck) {
+		check.Node, check.Status = s.o.NodeID, cmp.Or(check.Status, wire.VerifyNone)
+	})
+}
+
+// StartIDIndexCheck compares the documents of all shards with the id index in the background, unless this node is doing
+// that already. With repair, it writes the missing entries, and deletes the older of two documents with the same id.
+func (s *Shards) StartIDIndexCheck(repair bool) (now wire.IDIndexCheck, started bool) {
+	mode := reportOnly
+	if repair {
+		mode = repairAll
+	}
+	if now, started = s.idCheck.begin(s.o.NodeID, false); started {
+		s.run(func(ctx context.Context) { s.checkIDIndex(ctx, mode) })
+	}
+	return now, started
+}
+
+// checkIDIndex runs the check that the caller has begun, and returns its result.
+func (s *Shards) checkIDIndex(ctx context.Context, mode repairMode) wire.IDIndexCheck {
+	before := s.catalog()
+	var err error
+	if before != nil { // a cluster without shards has no id index
+		err = s.scanAllIDs(ctx, dataShards(before), mode)
+	}
+	result := s.idCheck.update(func(check *wire.IDIndexCheck) {
+		check.Ended = &wire.Time{Time: time.Now()}
+		check.Moving = migrating(before) || s.catalog().GetMove() != before.GetMove()
+		switch {
+		case err != nil:
+			check.Status, check.Error = wire.VerifyStopped, err.Error()
+		case len(check.Problems) > 0:
+			check.Status = wire.VerifyFailed
+		default:
+			check.Status = wire.VerifyOK
+		}
+	})
+	switch {
+	case err != nil:
+		s.log.Warn("the check of the id index did not finish", "error", err)
+	case result.Status == wire.VerifyFailed:
+		s.log.Error("the id index differs from the documents: see `snipctl check consistency --deep`",
+			"missing", result.Missing, "duplicates", result.Duplicates, "problems", result.Problems)
+	default:
+		s.log.Info("the id index matches the documents", "documents", result.Documents, "repaired", result.Repaired)
+	}
+	return result
+}
+
+func (s *Shards) scanAllIDs(ctx context.Context, shards []string, mode repairMode) error {
+	if err := s.retry(ctx, func(ctx context.Context) error { return s.checkOpen(ctx, shards) }); err != nil {
+		return err
+	}
+	collections, err := s.allCollections(ctx, shards, mode != reportOnly)
+	if err != nil {
+		return err
+	}
+	scan := &idScan{
+		s: s, throttled: true,
+		visit: func(ctx context.Context, suspects []suspect) error {
+			findings, err := s.examineAll(ctx, suspects, mode)
+			if err != nil { // the page is scanned again, and then has only the findings that are left
+				findings = slices.DeleteFunc(findings, func(f finding) bool { return !f.repaired })
+			}
+			s.idCheck.add(findings)
+			return err
+		},
+		pageDone: func(documents int) {
+			s.idCheck.update(func(check *wire.IDIndexCheck) { check.Documents += int64(documents) })
+		},
+	}
+	return scan.run(ctx, shards, collections)
+}
+
+// examineAll examines suspects concurrently. It returns the findings even with an error.
+func (s *Shards) examineAll(ctx context.Context, suspects []suspect, mode repairMode) ([]finding, error) {
+	findings := make([]finding, len(suspects))
+	var all errgroup.Group
+	all.SetLimit(repairConcurrency)
+	for i := range suspects {
+		all.Go(func() error {
+			found, err := s.examine(ctx, &suspects[i], mode)
+			if err == nil {
+				findings[i] = found
+			}
+			return err
+		})
+	}
+	err := all.Wait()
+	return slices.DeleteFunc(findings, func(f finding) bool { return f.problem == "" }), err
+}
+
+// reopenWithIDIndex rebuilds the id index entries of this node's closed shard, and then reopens the shard. If another
+// shard can't be read, it reopens anyway: one shard's outage must not keep another closed.
+//
+// A closed shard accepts new entries, but neither replaces entries nor deletes documents. That is needed only for ids
+// that were deleted and used again in the lost part of its log, and is done right after the shard has reopened.
+func (s *Shards) reopenWithIDIndex(ctx context.Context) error {
+	if awaitsRestore(s.catalog()) { // all shards are restored to one point in time, so they agree
+		return s.reopen(ctx)
+	}
+	s.log.Info("the recovered shard rebuilds its id index from the documents of all shards")
+	deferred, err := s.refillIDIndex(ctx)
+	if err != nil {
+		s.log.Warn("the id index is rebuilt later, once all shards respond; until then, some documents of other "+
+			"shards may not be found by their ids", "error", err)
+	}
+	if err := s.reopen(ctx); err != nil {
+		return err
+	}
+	s.run(func(ctx context.Context) { // not in migrateLoop, whose migration must go on
+		for page := range slices.Chunk(deferred, repairConcurrency) {
+			err := s.retry(ctx, func(ctx context.Context) error {
+				_, err := s.examineAll(ctx, page, repairResurrected)
+				return err
+			})
+			if err != nil {
+				s.log.Warn("some entries of the id index are repaired later", "error", err)
+				return
+			}
+		}
+	})
+	return nil
+}
+
+// refillIDIndex writes the missing id index entries of this node's closed shard. It returns the suspects that can't be
+// repaired while the shard is closed.
+func (s *Shards) refillIDIndex(ctx context.Context) (deferred []suspect, err error) {
+	c := s.catalog()
+	hasEntry := func(idSlot byte) bool { return targetOf(c, idSlot) == s.o.Name }
+	scan := &idScan{
+		s: s,
+		wanted: func(shard string, idSlot byte) bool {
+			return shard == s.o.Name || hasEntry(idSlot) || shardOf(c, idSlot) == s.o.Name
+		},
+		visit: func(ctx context.Context, suspects []suspect) error {
+			// MoveHere is the only command with which a closed shard stores entries.
+			missing := &command.MoveHere{}
+			for _, one := range suspects {
+				d := &one.doc
+				if one.noEntry && one.shard != s.o.Name && hasEntry(command.Slot(one.collection, d.ID)) {
+					owner := &command.Owner{Type: d.Owner.Type, Id: d.Owner.ID}
+					missing.IdEntries = append(missing.IdEntries, &command.IDEntry{Id: d.ID, Owner: owner})
+				} else if len(deferred) < maxDeferred {
+					deferred = append(deferred, one)
+				}
+			}
+			if len(missing.IdEntries) == 0 {
+				return nil
+			}
+			m := &command.Mutation{Collection: suspects[0].collection, Op: &command.Mutation_MoveHere{MoveHere: missing}}
+			_, err := s.proposeApplied(ctx, s.o.Name, &command.Command{Op: &command.Command_Mutation{Mutation: m}})
+			return err
+		},
+		pageDone: func(int) {},
+	}
+	shards := dataShards(c)
+	collections, err := s.allCollections(ctx, shards, true)
+	if down, ok := errors.AsType[*contract.ShardError](err); ok { // don't wait for it a second time
+		shards = slices.DeleteFunc(shards, func(name string) bool { return name == down.Shard })
+		scan.wanted = func(shard string, idSlot byte) bool { return hasEntry(idSlot) && shardOf(c, idSlot) == s.o.Name }
+	}
+	err = errors.Join(err, scan.run(ctx, shards, collections))
+	return deferred, err
+}

@@ -1,0 +1,299 @@
+package shards
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The id index is derived from the documents, so it can be compared with them and rebuilt. This file has the scan that
+// finds the documents to which the index doesn't lead. idindex_repair.go repairs one such document, and
+// idindex_rebuild.go decides when to do both.
+
+// scanPatience is how long a step of the scan is retried, as a multiple of orphanAfter. It allows for an election, for
+// the locks of an orphaned transaction, and for the other shards to find a recovered one.
+const scanPatience = 10
+
+var linearizable = contract.Consistency{Level: contract.Linearizable}
+
+// suspect is a document to which the id index did not lead. The document and the index were read at different times, so
+// a concurrent write may be the reason.
+type suspect struct {
+	collection string
+	shard      string // which has the document
+	doc        snippet.Document
+	// noEntry is true if the id's shard has nothing for the id. Otherwise it has another document, or an entry for
+	// another owner.
+	noEntry bool
+}
+
+// idScan compares documents with the id index, a page at a time. It reads through the RPCs of lists and multi-gets, but
+// without their validation, so it also works on a closed shard. No view stays open between pages.
+type idScan struct {
+	s *Shards
+	// wanted selects the documents to compare, by their shard and the slot of their id; nil selects all.
+	wanted func(shard string, idSlot byte) bool
+	// visit is called with the suspects of each page, and is retried if it fails.
+	visit func(ctx context.Context, suspects []suspect) error
+	// pageDone is called after each page, with the number of its documents.
+	pageDone func(documents int)
+	// throttled makes the scan pause after each page, like a migration.
+	throttled bool
+}
+
+// run scans collections in shards. If one shard fails, it continues with the others.
+func (sc *idScan) run(ctx context.Context, shards, collections []string) error {
+	var errs []error
+	for _, shard := range shards {
+		for _, collection := range collections {
+			if err := sc.scanCollection(ctx, shard, collection); err != nil {
+				errs = append(errs, fmt.Errorf("collection %q in shard %s: %w", collection, shard, err))
+				break
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (sc *idScan) scanCollection(ctx context.Context, shard, collection string) error {
+	in := &listRequest{ListQuery: snippet.ListQuery{Order: snippet.ByID, Limit: snippet.MaxPage}}
+	for {
+		begun := time.Now()
+		in.NowMs = begun.UnixMilli()
+		var page *listResponse
+		err := sc.s.retry(ctx, func(ctx context.Context) error {
+			err := sc.s.withView(ctx, collection, func(v *view) (err error) {
+				page, err = v.list(ctx, shard, in)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			suspects, err := sc.suspects(ctx, shard, collection, page.Documents)
+			if err != nil || len(suspects) == 0 {
+				return err
+			}
+			return sc.visit(ctx, suspects)
+		})
+		if err != nil {
+			return err
+		}
+		sc.pageDone(len(page.Documents))
+		if in.From = page.End; in.From == nil {
+			return nil
+		}
+		if sc.throttled {
+			contract.Pause(ctx, pauseFactor*time.Since(begun))
+		}
+	}
+}
+
+// suspects looks up the ids of a shard's documents in the id index. Like view.lookup, it reads the source of a
+// migrating slot first, and then a newer view of the target.
+func (sc *idScan) suspects(
+	ctx context.Context, shard, collection string, documents []snippet.Document,
+) (suspects []suspect, err error) {
+	c := sc.s.catalog()
+	open := map[string]snippet.Document{} // those whose id no shard has known so far
+	probes := map[string]probe{}
+	for _, d := range documents {
+		slot := command.Slot(collection, d.ID)
+		if shardOf(c, slot) != shard && (sc.wanted == nil || sc.wanted(shard, slot)) {
+			d.Title, d.Metadata = "", nil
+			open[d.ID], probes[d.ID] = d, probe{slot: slot}
+		}
+	}
+	for round, shardFor := range []func(*command.Catalog, byte) string{shardOf, targetOf} {
+		byShard := map[string][]string{}
+		for id := range open {
+			if name := shardFor(c, probes[id].slot); round == 0 || name != shardOf(c, probes[id].slot) {
+				byShard[name] = append(byShard[name], id)
+			}
+		}
+		for name, ids := range byShard {
+			var found []*lookupResult
+			err := sc.s.withView(ctx, collection, func(v *view) (err error) {
+				found, err = v.locate(ctx, name, ids, probes)
+				return err
+			})
+			if err != nil {
+				return nil, err
+			}
+			for i, f := range found {
+				if f.empty() {
+					continue
+				}
+				if d := open[ids[i]]; !f.leadsTo(d.Owner) {
+					suspects = append(suspects, suspect{collection: collection, shard: shard, doc: d})
+				}
+				delete(open, ids[i])
+			}
+		}
+	}
+	for _, d := range open {
+		suspects = append(suspects, suspect{collection: collection, shard: shard, doc: d, noEntry: true})
+	}
+	return suspects, nil
+}
+
+// leadsTo reports whether the result from an id's slot is a document of the owner, or an entry for that owner.
+func (f *lookupResult) leadsTo(owner snippet.Owner) bool {
+	if f.Document != nil {
+		return f.Document.Owner == owner
+	}
+	return !f.IDEntry.IsZero() && f.IDEntry == owner
+}
+
+// withView calls f with a new linearizable view of a collection in all shards.
+func (s *Shards) withView(ctx context.Context, collection string, f func(*view) error) error {
+	g, err := s.servingGroup()
+	if err != nil {
+		return err
+	}
+	own, err := g.ReadView(ctx, linearizable)
+	if err != nil {
+		return err
+	}
+	v := s.clusterView(ctx, linearizable, own).(*view)
+	defer v.Close()
+	v.collection = collection
+	return f(v)
+}
+
+// retry runs an idempotent step until it succeeds, or until scanPatience is over.
+func (s *Shards) retry(ctx context.Context, step func(context.Context) error) error {
+	for begun := time.Now(); ; {
+		attempt, cancel := context.WithTimeout(ctx, moveTimeout)
+		err := step(attempt)
+		cancel()
+		if err == nil || time.Since(begun) > scanPatience*s.o.orphanAfter || !contract.Pause(ctx, s.o.pollInterval) {
+			return err
+		}
+	}
+}
+
+type collectionsRequest struct {
+	After string `json:"after,omitempty"`
+}
+
+type collectionsResponse struct {
+	Names []string `json:"names"`
+}
+
+// onCollections serves routeCollections.
+func (s *Shards) onCollections(ctx context.Context, in *collectionsRequest) (*collectionsResponse, error) {
+	out := &collectionsResponse{}
+	return out, s.withView(ctx, "", func(v *view) error {
+		page, err := v.View.Collections(in.After, collectionsPage)
+		for _, c := range page {
+			out.Names = append(out.Names, c.Name)
+		}
+		return err
+	})
+}
+
+// callJSON is call for a read-only RPC with JSON bodies.
+func (r *remoteShard) callJSON(ctx context.Context, route string, in, out any) error {
+	body, err := json.Marshal(in)
+	if err == nil {
+		body, _, err = r.call(ctx, route, body, true)
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, out)
+}
+
+// collectionsIn returns the names of a shard's collections.
+func (s *Shards) collectionsIn(ctx context.Context, shard string) (names []string, err error) {
+	for in := (&collectionsRequest{}); ; in.After = names[len(names)-1] {
+		out := &collectionsResponse{}
+		if shard == s.o.Name {
+			out, err = s.onCollections(ctx, in)
+		} else {
+			err = s.remote(shard).callJSON(ctx, routeCollections, in, out)
+		}
+		if err != nil || len(out.Names) == 0 {
+			return names, err
+		}
+		names = append(names, out.Names...)
+	}
+}
+
+// allCollections returns the names of the collections that any of the shards has. These differ only if a shard has lost
+// the creation or deletion of a collection. With repair, such a collection is created where it is missing, so that no
+// document is lost. After an error, the names are those of the shards that have responded.
+func (s *Shards) allCollections(ctx context.Context, shards []string, repair bool) ([]string, error) {
+	holders := map[string][]string{} // the shards that have each collection
+	var errs []error
+	responded := 0
+	for _, shard := range shards {
+		err := s.retry(ctx, func(ctx context.Context) error {
+			names, err := s.collectionsIn(ctx, shard)
+			if errors.Is(err, contract.ErrOldRelease) {
+				return nil // assume that it has the same collections
+			}
+			if err == nil {
+				responded++
+				for _, name := range names {
+					holders[name] = append(holders[name], shard)
+				}
+			}
+			return err
+		})
+		errs = append(errs, err)
+	}
+	names := slices.Sorted(maps.Keys(holders))
+	if err := cmp.Or(errs...); err != nil || !repair {
+		return names, err // a change of a collection needs all shards
+	}
+	for _, name := range names {
+		if len(holders[name]) == responded {
+			continue
+		}
+		err := s.retry(ctx, func(ctx context.Context) error { return s.recreateCollection(ctx, name, holders[name][0]) })
+		if err != nil {
+			return names, fmt.Errorf("create collection %q in all shards: %w", name, err)
+		}
+	}
+	return names, nil
+}
+
+// recreateCollection writes the settings that a collection has in one shard to all shards.
+func (s *Shards) recreateCollection(ctx context.Context, name, from string) error {
+	var c *snippet.Collection
+	err := s.withView(ctx, name, func(v *view) (err error) {
+		if f := v.remote(from); f != nil {
+			c, err = f.collection(ctx, name)
+		} else {
+			c, err = v.View.Collection(name)
+		}
+		if err == nil && len(v.positions([]string{from})[from].Txns.GetWaiting()) > 0 {
+			err = errors.New("a cross-shard transaction may be deleting it")
+		}
+		return err
+	})
+	if err != nil || c == nil {
+		return err
+	}
+	r, err := s.ProposeFor(ctx, contract.Write{Authenticated: true}, &command.Command{
+		Op: &command.Command_Mutation{Mutation: &command.Mutation{
+			Collection: name,
+			Place:      &command.Place{}, // marks the change as implicit: the collection keeps its revision
+			Op:         &command.Mutation_PutCollection{PutCollection: settingsOf(c)},
+		}},
+	})
+	if err == nil && !r.GetOutcome().Applied() {
+		err = errors.New(r.GetDetail())
+	}
+	return err
+}
