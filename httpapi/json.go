@@ -70,6 +70,14 @@ func appendSearchResult(b []byte, r *wire.SearchResult) []byte {
 	b = strconv.AppendBool(append(b, `],"exact":`...), r.Exact)
 	b = strconv.AppendUint(append(b, `,"unembedded":`...), r.Unembedded, 10)
 	b = appendFloat(append(b, `,"took_ms":`...), r.TookMS)
+	if len(r.Corrections) > 0 {
+		b = append(b, `,"corrections":[`...)
+		for _, c := range r.Corrections {
+			b = appendText(append(b, `{"from":`...), c.From)
+			b = append(appendText(append(b, `,"to":`...), c.To), '}', ',')
+		}
+		b[len(b)-1] = ']'
+	}
 	if r.Warning != "" { // it may quote an embedder, and so be invalid UTF-8
 		b = appendText(append(b, `,"warning":`...), strings.ToValidUTF8(r.Warning, "\ufffd"))
 	}

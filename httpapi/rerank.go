@@ -66,10 +66,7 @@ func (c *call) rerank(q *snippet.Search, result *snippet.SearchResult) {
 		return
 	}
 	if err := c.reorder(q.Text, result.Hits[:min(rerankDepth, len(result.Hits))]); err != nil {
-		if result.Warning != "" {
-			result.Warning += "; "
-		}
-		result.Warning += "the hits were not reranked: " + err.Error()
+		result.Warn("the hits were not reranked: " + err.Error())
 	}
 	result.Hits = result.Hits[min(q.Offset, len(result.Hits)):min(q.Offset+q.Limit, len(result.Hits))]
 }

@@ -79,9 +79,7 @@ func (c *call) search(q *snippet.Search) (*snippet.SearchResult, time.Duration, 
 	if result == nil {
 		return nil, 0, nil
 	}
-	if warning != "" {
-		result.Warning = warning
-	}
+	result.Warn(warning)
 	if reranked {
 		c.rerank(q, result)
 	}
@@ -137,6 +135,7 @@ func newSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		Mode:           snippet.Mode(in.Mode),
 		Text:           in.Text,
 		Syntax:         snippet.Syntax(in.Syntax),
+		Typos:          in.Typos == nil || *in.Typos,
 		Offset:         in.Offset,
 		Fusion:         snippet.Fusion(in.Fusion),
 		Alpha:          in.Alpha,
@@ -218,6 +217,9 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 		Unembedded: r.Unembedded,
 		Warning:    r.Warning,
 		TookMS:     float64(took.Microseconds()) / 1000,
+	}
+	for _, c := range r.Corrections {
+		out.Corrections = append(out.Corrections, wire.Correction{From: c.From, To: c.To})
 	}
 	for i := range r.Hits {
 		h := &r.Hits[i]

@@ -247,8 +247,8 @@ func (h *shardSearch) searchAlone(ctx context.Context, validate func() (bool, er
 }
 
 // Count implements rank.Shard.
-func (h *shardSearch) Count(ctx context.Context) (*rank.Counts, error) {
-	response, err := h.run(ctx, &searchRequest{Step: stepCount})
+func (h *shardSearch) Count(ctx context.Context, corrected string) (*rank.Counts, error) {
+	response, err := h.run(ctx, &searchRequest{Step: stepCount, Corrected: corrected})
 	if err != nil {
 		return nil, err
 	}

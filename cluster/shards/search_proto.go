@@ -117,6 +117,7 @@ func requestToProto(r *searchRequest) *searchpb.Request {
 		Hits: convert(r.Hits, func(hit rank.Scored) *searchpb.Scored {
 			return &searchpb.Scored{Number: hit.Number, Score: hit.Score}
 		}),
+		Corrected: []byte(r.Corrected),
 	}
 	if q := r.Query; q != nil {
 		m.Query = &searchpb.Query{
@@ -140,6 +141,7 @@ func requestFromProto(m *searchpb.Request) (r *searchRequest, err error) {
 		Hits: convert(m.GetHits(), func(hit *searchpb.Scored) rank.Scored {
 			return rank.Scored{Number: hit.GetNumber(), Score: hit.GetScore()}
 		}),
+		Corrected: string(m.GetCorrected()),
 	}
 	if q := m.GetQuery(); q.GetSearch() != nil {
 		r.Query = &searchQuery{
@@ -160,6 +162,7 @@ func searchToProto(q *snippet.Search) *searchpb.Search {
 		Mode:   string(q.Mode),
 		Text:   []byte(q.Text),
 		Syntax: string(q.Syntax),
+		Typos:  q.Typos,
 		Vector: q.Vector,
 		Owners: convert(q.Owners, func(o snippet.Owner) *searchpb.Owner {
 			return &searchpb.Owner{Type: []byte(o.Type), Id: []byte(o.ID)}
@@ -199,6 +202,7 @@ func searchFromProto(m *searchpb.Search) (snippet.Search, error) {
 		Mode:   snippet.Mode(m.Mode),
 		Text:   string(m.Text),
 		Syntax: snippet.Syntax(m.Syntax),
+		Typos:  m.Typos,
 		Vector: m.Vector,
 		Owners: convert(m.Owners, func(o *searchpb.Owner) snippet.Owner {
 			return snippet.Owner{Type: string(o.Type), ID: string(o.Id)}
@@ -228,7 +232,7 @@ func countsToProto(c *rank.Counts) *searchpb.Counts {
 	if c == nil {
 		return nil
 	}
-	m := &searchpb.Counts{Snippets: c.Snippets, Embedded: c.Embedded}
+	m := &searchpb.Counts{Snippets: c.Snippets, Embedded: c.Embedded, Unknown: convert(c.Unknown, unknownWordToProto)}
 	if t := c.Text; t != nil {
 		m.Text = &searchpb.TextCounts{Snippets: t.Snippets, Tokens: t.Tokens}
 		m.Text.Terms = make([]*searchpb.Term, 0, len(t.DocFreq))
@@ -243,7 +247,7 @@ func countsFromProto(m *searchpb.Counts) *rank.Counts {
 	if m == nil {
 		return nil
 	}
-	c := &rank.Counts{Snippets: m.Snippets, Embedded: m.Embedded}
+	c := &rank.Counts{Snippets: m.Snippets, Embedded: m.Embedded, Unknown: convert(m.Unknown, unknownWordFromProto)}
 	if t := m.Text; t != nil {
 		c.Text = &text.Counts{Snippets: t.Snippets, Tokens: t.Tokens, DocFreq: make(map[string]int, len(t.Terms))}
 		for _, term := range t.Terms {
@@ -265,6 +269,7 @@ func responseToProto(r *searchResponse) *searchpb.Response {
 		Candidates: candidatesToProto(r.Candidates),
 		Error:      errorToProto(r.Error),
 	}
+	m.Corrections = convert(r.Result.Corrections, correctionToProto)
 	if p := r.Position; p != nil {
 		m.Position = &searchpb.ReadPosition{
 			Index: p.Index, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving, Txns: p.Txns,
@@ -287,6 +292,7 @@ func responseFromProto(m *searchpb.Response) *searchResponse {
 		Candidates: candidatesFromProto(m.Candidates),
 		Error:      errorFromProto(m.Error),
 	}
+	r.Result.Corrections = convert(m.Corrections, correctionFromProto)
 	if p := m.Position; p != nil {
 		r.Position = &readPosition{
 			Index: p.Index, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving, Txns: p.Txns,
@@ -307,6 +313,7 @@ func candidatesToProto(c *rank.Candidates) *searchpb.Candidates {
 		Highest:  c.Highest,
 		Perfect:  c.Perfect,
 		Exact:    c.Exact,
+		Outdated: c.Outdated,
 		Warning:  []byte(c.Warning),
 	}
 }
@@ -323,6 +330,7 @@ func candidatesFromProto(m *searchpb.Candidates) *rank.Candidates {
 		Highest:  m.Highest,
 		Perfect:  m.Perfect,
 		Exact:    m.Exact,
+		Outdated: m.Outdated,
 		Warning:  string(m.Warning),
 	}
 }

@@ -19,7 +19,8 @@ import (
 //
 // Invariant: a node never runs a search with an option left out. The encoder of the positional format refuses an option
 // that the format can't carry, and the decoder of protobuf refuses an option that this release doesn't know. Both end
-// in contract.ErrOldRelease, which tells the client to retry after the upgrade.
+// in contract.ErrOldRelease, which tells the client to retry after the upgrade. The one exception is in
+// withoutTypos.
 
 // searchStep is what a searchRequest asks for: the whole search, or one method of rank.Shard.
 type searchStep = searchpb.Step
@@ -41,6 +42,8 @@ type searchRequest struct {
 	Match, Near int
 	Totals      *rank.Counts
 	Hits        []rank.Scored
+	// Corrected is the argument of stepCount.
+	Corrected string
 }
 
 // searchQuery says what to search, and how fresh the shard's state must be.
@@ -128,7 +131,7 @@ func runStep(ctx context.Context, search LocalSearch, request *searchRequest) (r
 			response.Found, response.Result = true, *result
 		}
 	case stepCount:
-		response.Counts, err = search.Count(ctx)
+		response.Counts, err = search.Count(ctx, request.Corrected)
 	case stepList:
 		response.Candidates, err = search.List(ctx, request.Totals, request.Match, request.Near)
 	case stepFetch:
@@ -279,7 +282,7 @@ func (c searchClient) send(ctx context.Context, n *command.Member, request *sear
 func (c searchClient) sendPositional(
 	ctx context.Context, n *command.Member, request *searchRequest,
 ) (*searchResponse, error) {
-	body, err := encodePositionalRequest(request)
+	body, err := encodePositionalRequest(withoutTypos(request))
 	if err != nil {
 		return nil, err
 	}

@@ -258,6 +258,25 @@ func TestWaitForVotes(t *testing.T) {
 	}
 }
 
+// After an upgrade a node is ready while it rebuilds its text indexes, but its searches may miss hits.
+func TestWaitForTextIndexes(t *testing.T) {
+	for reindexing, want := range []int{exitOK, exitUnavailable} {
+		status := sampleStatus()
+		status.Nodes[1].Storage.Reindexing = uint64(reindexing)
+		node := fakeNode(t, "n1", func(_ http.ResponseWriter, r *http.Request) any {
+			if r.URL.Path == "/readyz" {
+				return wire.Ready{Status: "ok", Node: "n1"}
+			}
+			return status
+		})
+		timeout := []string{"20s", "300ms"}[reindexing]
+		if got := snipctl(t, node, "", "wait", "--timeout", timeout); got.code != want ||
+			want != exitOK && !strings.Contains(got.errOut, "still being rebuilt on n2") {
+			t.Errorf("with %d indexes to rebuild: %+v", reindexing, got)
+		}
+	}
+}
+
 func TestSizesAndAges(t *testing.T) {
 	for n, want := range map[uint64]string{0: "0B", 1023: "1023B", 1024: "1.0KiB", 3 << 30: "3.0GiB"} {
 		if got := size(n); got != want {

@@ -25,9 +25,9 @@ func (a *app) waitCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "wait",
 		Short: "Wait until the cluster is ready",
-		Long: `Waits until all endpoints are ready, there is a leader, and no node still has to get its vote. After
-that, the next node may be stopped or get a new disk. The exit code is 5 if it takes longer than
---timeout.
+		Long: `Waits until all endpoints are ready, there is a leader, and no node still has to get its vote or to
+rebuild a text index. After that, the next node may be stopped or get a new disk. The exit code is 5
+if it takes longer than --timeout.
 
   snipctl wait --nodes 3 --timeout 2m`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.wait(cmd.Context(), nodes, quiet) },
@@ -101,7 +101,22 @@ func (a *app) complete(ctx context.Context, nodes int) (*wire.Status, error) {
 	case len(without) > 0:
 		return nil, fmt.Errorf("%s has no vote yet, until it has caught up", strings.Join(without, ", "))
 	}
-	return status, nil
+	return status, checkTextIndexes(status)
+}
+
+// checkTextIndexes returns an error while a node rebuilds a text index. After an upgrade, its searches may miss hits
+// until then.
+func checkTextIndexes(status *wire.Status) error {
+	var rebuilding []string
+	for _, n := range status.Nodes {
+		if n.Storage.Reindexing > 0 {
+			rebuilding = append(rebuilding, n.ID)
+		}
+	}
+	if len(rebuilding) > 0 {
+		return fmt.Errorf("text indexes are still being rebuilt on %s", strings.Join(rebuilding, ", "))
+	}
+	return nil
 }
 
 // allReady asks all endpoints in parallel.

@@ -139,6 +139,8 @@ type StorageStatus struct {
 	LiveSSTBytes     uint64                 `json:"live_sst_bytes"`
 	BackgroundErrors uint64                 `json:"background_errors"`
 	Options          map[string]OptionValue `json:"options,omitempty"`
+	// Reindexing is the number of collections whose text index the node is rebuilding.
+	Reindexing uint64 `json:"reindexing,omitempty"`
 }
 
 // OptionValue is an effective storage option and its source.

@@ -10,6 +10,10 @@ type SearchInput struct {
 	// Syntax is operators (the default) or plain. With operators, the text may have +required and -excluded words, "a
 	// phrase" and prefix*. With plain, it is only words.
 	Syntax string `json:"syntax,omitempty"`
+	// Typos is true by default: a word of five or more letters that the searched owners' snippets don't have is replaced
+	// by their most frequent word that is one edit away. Numbers, identifiers, quoted text and words with an operator
+	// are never corrected.
+	Typos *bool `json:"typos,omitempty"`
 	// Mode is text, vector or hybrid. Absent: it follows from the request.
 	Mode string `json:"mode,omitempty"`
 	// Owners limits the search to their snippets. Absent: all snippets.
@@ -62,9 +66,19 @@ type SearchResult struct {
 	// Unembedded is how many of the searched snippets have no vector; 0 without a vector search.
 	Unembedded uint64  `json:"unembedded"`
 	TookMS     float64 `json:"took_ms"`
-	// Warning says why only the text was searched although the collection has an embedder, or that no
-	// document has a field of the filter.
+	// Corrections are the words of the text that were taken for typos, in order.
+	Corrections []Correction `json:"corrections,omitempty"`
+	// Warning says why only the text was searched although the collection has an embedder, that no
+	// document has a field of the filter, or that the text index is being rebuilt after an upgrade.
 	Warning string `json:"warning,omitempty"`
+}
+
+// Correction is a word of a query that was replaced.
+type Correction struct {
+	// From is the word as the query has it.
+	From string `json:"from"`
+	// To is the word that was searched for instead, in lower case.
+	To string `json:"to"`
 }
 
 // Hit is a snippet that was found, with fields of its document.

@@ -22,8 +22,9 @@ import (
 
 // Shard is an open search in one pinned state of a shard, which holds some of a collection's documents.
 type Shard interface {
-	// Count returns the shard's statistics. It isn't called for a search by vector alone.
-	Count(ctx context.Context) (*Counts, error)
+	// Count returns the shard's statistics. It isn't called for a search by vector alone. If the query has typos, it is
+	// called again with the corrected text, which replaces the query's from then on. corrected is empty the first time.
+	Count(ctx context.Context, corrected string) (*Counts, error)
 	// List returns the shard's best candidates: at most match for the text, and at most near for the vector. totals are
 	// the sums of all shards' counts, from which the shard computes its text scores.
 	List(ctx context.Context, totals *Counts, match, near int) (*Candidates, error)
@@ -37,6 +38,8 @@ type Counts struct {
 	Snippets, Embedded int64
 	// Text is nil for a search without a text.
 	Text *text.Counts
+	// Unknown are the words of the text that the shard doesn't have, if the search allows typos. The sums have none.
+	Unknown []text.UnknownWord
 }
 
 // Candidates are the best hits of one shard.
@@ -49,6 +52,8 @@ type Candidates struct {
 	Highest, Perfect float64
 	// Exact means that no hit was missed.
 	Exact bool
+	// Outdated means that the shard's text index is outdated (snippet.WarningOutdatedIndex).
+	Outdated bool
 	// Warning says why the shard may have found nothing.
 	Warning string
 }
@@ -93,6 +98,8 @@ type coordinator struct {
 	lists    []*Candidates         // the newest of each shard
 	depth    int                   // the lists contain this many of the globally best hits
 	hits     map[uint64]*Candidate // of these and all earlier lists, by global number
+
+	corrections []snippet.Correction
 }
 
 func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, error) {
@@ -107,7 +114,7 @@ func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, erro
 	if err != nil {
 		return nil, err
 	}
-	result := &snippet.SearchResult{Exact: true}
+	result := &snippet.SearchResult{Exact: true, Corrections: c.corrections}
 	warned := 0
 	for _, list := range c.lists {
 		if len(c.q.Vector) > 0 {
@@ -120,6 +127,9 @@ func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, erro
 	}
 	if warned == len(c.shards) && c.q.Offset == 0 {
 		result.Warning = c.lists[0].Warning
+	}
+	if slices.ContainsFunc(c.lists, func(l *Candidates) bool { return l.Outdated }) {
+		result.Warn(snippet.WarningOutdatedIndex)
 	}
 	page := hits[min(c.q.Offset, len(hits)):min(end, len(hits))]
 	result.Hits, err = c.fetch(page)
@@ -150,11 +160,10 @@ func (c *coordinator) scatter(fn func(i int, shard Shard) error) error {
 
 // count sums up the statistics of all shards.
 func (c *coordinator) count() error {
-	counts := make([]*Counts, len(c.shards))
-	err := c.scatter(func(i int, shard Shard) (err error) {
-		counts[i], err = shard.Count(c.ctx)
-		return err
-	})
+	counts, err := c.countAll("")
+	if err == nil {
+		counts, err = c.correct(counts)
+	}
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 // fakeShard lists its documents in the order in which they rank, for both the text and the vector.
 type fakeShard []snippet.Document
 
-func (p fakeShard) Count(context.Context) (*Counts, error) {
+func (p fakeShard) Count(context.Context, string) (*Counts, error) {
 	return &Counts{Snippets: int64(len(p)), Embedded: int64(len(p))}, nil
 }
 

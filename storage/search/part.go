@@ -59,12 +59,12 @@ func (p *Part) Search(ctx context.Context) (result *snippet.SearchResult, err er
 }
 
 // Count implements rank.Shard.
-func (p *Part) Count(ctx context.Context) (*rank.Counts, error) {
+func (p *Part) Count(ctx context.Context, corrected string) (*rank.Counts, error) {
 	counts := &rank.Counts{}
 	err := p.step(ctx, func(x *searcher) (err error) {
 		counts.Snippets, counts.Embedded = x.counts.Snippets, x.counts.Embedded
 		if x.index != nil {
-			counts.Text, err = x.index.Count(ctx, x.textQuery)
+			err = x.countText(counts, corrected)
 		}
 		return err
 	})
@@ -96,6 +96,7 @@ func (p *Part) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, er
 
 func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near int) error {
 	*lists = rank.Candidates{Exact: true, Snippets: x.counts.Snippets, Embedded: x.counts.Embedded}
+	lists.Outdated, lists.Exact = x.outdated, x.exactly()
 	x.merged = true
 	found, err := x.mayFind()
 	if err == nil && !found {

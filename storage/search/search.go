@@ -96,6 +96,8 @@ type searcher struct {
 	index      *text.Index
 	textQuery  *text.Query
 	textScores textScores
+	// outdated means that the text is searched in an index that may lack some of its terms.
+	outdated bool
 
 	vectorSide
 
@@ -145,6 +147,10 @@ func (x *searcher) result() (*snippet.SearchResult, error) {
 	if x.coll == nil {
 		return nil, nil
 	}
+	corrections, err := x.correct()
+	if err != nil {
+		return nil, err
+	}
 	result, err := x.run()
 	if err == nil && len(result.Hits) == 0 && x.q.Offset == 0 {
 		result.Warning, err = x.warning()
@@ -152,12 +158,16 @@ func (x *searcher) result() (*snippet.SearchResult, error) {
 	if err != nil {
 		return nil, err
 	}
+	result.Corrections = corrections
+	if x.outdated {
+		result.Warn(snippet.WarningOutdatedIndex)
+	}
 	return result, nil
 }
 
 // run ranks the snippets and reads what the hits of the page show.
 func (x *searcher) run() (*snippet.SearchResult, error) {
-	result := &snippet.SearchResult{Exact: true}
+	result := &snippet.SearchResult{Exact: x.exactly()}
 	if len(x.q.Vector) > 0 {
 		result.Unembedded = uint64(x.counts.Snippets - x.counts.Embedded)
 	}
@@ -184,4 +194,6 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 }
 
 // exactly reports whether no hit was missed.
-func (x *searcher) exactly() bool { return !x.approximated && (x.index == nil || !x.index.Partial) }
+func (x *searcher) exactly() bool {
+	return !x.approximated && !x.outdated && (x.index == nil || !x.index.Partial)
+}

@@ -24,6 +24,7 @@ func (x *searcher) prepareText(words *textindex.Search) error {
 	}
 	x.index = words.Text(x.ctx, a, x.view.Index())
 	x.index.Text, x.index.Title = x.content, x.title
+	x.outdated = words.Outdated()
 	return nil
 }
 
@@ -35,6 +36,37 @@ func (x *searcher) parse(query string) error {
 		x.textQuery = text.Parse(x.index.Analyzer, query)
 	}
 	return x.index.AddForms(x.textQuery)
+}
+
+// unknownWords returns the words of the query that may be typos, if the search allows correcting them.
+func (x *searcher) unknownWords() ([]text.UnknownWord, error) {
+	if x.index == nil || !x.q.Typos {
+		return nil, nil
+	}
+	return x.index.UnknownWords(x.ctx, x.q.Text)
+}
+
+// correct corrects the typos of a search in this database alone.
+func (x *searcher) correct() ([]snippet.Correction, error) {
+	unknown, err := x.unknownWords()
+	corrections := rank.Corrections(unknown)
+	if err != nil || len(corrections) == 0 {
+		return nil, err
+	}
+	return corrections, x.parse(text.Correct(x.q.Text, unknown))
+}
+
+// countText is the text's part of rank.Shard.Count.
+func (x *searcher) countText(counts *rank.Counts, corrected string) (err error) {
+	if corrected != "" {
+		err = x.parse(corrected)
+	} else {
+		counts.Unknown, err = x.unknownWords()
+	}
+	if err == nil {
+		counts.Text, err = x.index.Count(x.ctx, x.textQuery)
+	}
+	return err
 }
 
 // content reads a text for a phrase.

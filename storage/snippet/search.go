@@ -77,6 +77,8 @@ type Search struct {
 	Mode   Mode
 	Text   string
 	Syntax Syntax
+	// Typos allows correcting the words of the text that the searched owners' snippets don't have.
+	Typos  bool
 	Vector Vector
 	// Owners limits the search to their snippets. Empty means all.
 	Owners []Owner
@@ -143,9 +145,26 @@ type SearchResult struct {
 	// Unembedded is how many of the searched snippets have no vector. It is 0 for a search without
 	// a vector.
 	Unembedded uint64
-	// Warning says why only the text was searched although the search asked for vectors, or why a
-	// filter finds nothing.
+	// Corrections are the words of the text that were replaced, in order.
+	Corrections []Correction
+	// Warning says why only the text was searched although the search asked for vectors, why a
+	// filter finds nothing, or that the text index is outdated.
 	Warning string
+}
+
+// Correction is a word of a query, as it was written, and the word that was searched for instead.
+type Correction struct{ From, To string }
+
+// WarningOutdatedIndex is the warning of a search in a text index that another release has built.
+const WarningOutdatedIndex = "the text index is being rebuilt after an upgrade, and hits may be missing until then; " +
+	"snipctl wait returns when it is complete"
+
+// Warn adds a warning to those that the result has. It ignores an empty one.
+func (r *SearchResult) Warn(warning string) {
+	if r.Warning != "" && warning != "" {
+		r.Warning += "; "
+	}
+	r.Warning += warning
 }
 
 // Normalize checks a search and sets the defaults. The error is a *FieldError.

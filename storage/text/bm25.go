@@ -77,6 +77,10 @@ type Index struct {
 	// Highest is set by Search. It is the limit of the score of a snippet that contains one form of every query term
 	// arbitrarily often.
 	Highest float64
+
+	// emptyParts says for some terms how many of the first parts lack them. UnknownWords has found that out, and Search
+	// needn't look again.
+	emptyParts map[string]int
 }
 
 // Hit is a snippet that matches a query.
@@ -380,9 +384,9 @@ func (s *search) single(t term) (term, error) {
 
 // readLists reads the posting lists of a single term or a union, and returns its document frequency in this index.
 func (s *search) readLists(t *term) (n int, err error) {
-	for i, part := range s.Parts {
+	for i := s.emptyParts[t.Terms[0]]; i < len(s.Parts); i++ {
 		before := s.arena.size()
-		list, err := s.read(part, t.Terms[0])
+		list, err := s.read(s.Parts[i], t.Terms[0])
 		if err != nil {
 			return 0, err
 		}

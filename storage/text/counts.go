@@ -2,7 +2,6 @@ package text
 
 import (
 	"context"
-	"math"
 	"strings"
 )
 
@@ -31,7 +30,7 @@ func (ix *Index) Count(ctx context.Context, q *Query) (*Counts, error) {
 			}
 		}
 		if c.OtherForms != "" {
-			n, err := s.docFreq(c.OtherForms, math.MaxInt)
+			n, err := s.docFreq(c.OtherForms)
 			if err != nil {
 				return nil, err
 			}
@@ -50,17 +49,23 @@ func (ix *Index) Count(ctx context.Context, q *Query) (*Counts, error) {
 	return counts, nil
 }
 
-// docFreq returns the number of snippets that have a term or a union. It may stop counting at enough.
-func (s *search) docFreq(term string, enough int) (n int, err error) {
-	defer s.arena.truncate(s.arena.size())
-	for i := 0; i < len(s.Parts) && n < enough && term != ""; i++ {
-		list, err := s.read(s.Parts[i], term)
+// docFreq returns the number of snippets that have a term or a union.
+func (s *search) docFreq(term string) (n int, err error) {
+	for i := s.emptyParts[term]; i < len(s.Parts); i++ {
+		inPart, err := s.docFreqIn(i, term)
 		if err != nil {
 			return 0, err
 		}
-		n += s.countLive(i, &list)
+		n += inPart
 	}
 	return n, nil
+}
+
+// docFreqIn is docFreq for one part.
+func (s *search) docFreqIn(part int, term string) (int, error) {
+	defer s.arena.truncate(s.arena.size())
+	list, err := s.read(s.Parts[part], term)
+	return s.countLive(part, &list), err
 }
 
 // Add adds the counts of another index for the same query.

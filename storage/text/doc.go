@@ -16,6 +16,7 @@
 //	forms.go       expanding the words of a query to their other forms
 //	typos.go       correcting the words of a query that no snippet has
 //	vocabulary.go  the words of an index, by stem and by spelling
+//	hashchains.go  the hash table of the vocabulary
 //	stopwords.go   words that get less weight in a query
 //	delta.go       the in-memory inverted index of the newest snippets
 //	postings.go    the encoding of posting lists in segments

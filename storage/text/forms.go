@@ -44,17 +44,16 @@ func (v *Vocabulary) otherForms(word, inflection string) string {
 	} else {
 		stem = newStemmer().stemHash(word)
 	}
-	forms := make([]string, 0, 16)
+	union := make([]byte, 0, 256)
+	if _, found := v.find(inflection); found || wordLength(inflection) == 0 {
+		union = append(append(union, unionSeparator...), inflection...)
+	}
 	for id := range v.byStem.with(uint32(stem)) {
-		if form := v.word(id); v.stems[id] == stem && string(form) != word {
-			forms = append(forms, string(form))
+		if form := v.word(id); v.stems[id] == stem && string(form) != word && string(form) != inflection {
+			union = append(append(union, unionSeparator...), form...)
 		}
 	}
-	if _, found := v.find(inflection); found || wordLength(inflection) == 0 {
-		forms = append(forms, inflection)
-	}
-	slices.Sort(forms)
-	return strings.Join(slices.Compact(forms), unionSeparator)
+	return strings.TrimPrefix(string(union), unionSeparator)
 }
 
 // stemmer is Snowball's English stemmer with a list of irregular forms. It is not safe for concurrent use.

@@ -1,9 +1,8 @@
 package text
 
 import (
-	"hash/maphash"
-	"iter"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"unicode"
@@ -16,7 +15,7 @@ import (
 // It only proposes terms. It may have words that no snippet has any more, and it has the words of all owners, so
 // nothing that a search returns may depend on a word that isn't in the posting lists of the searched owners.
 //
-// It has no pointers for the garbage collector to follow, and takes about 80 bytes a word.
+// It has no pointers for the garbage collector to follow, and takes about 60 bytes a word.
 type Vocabulary struct {
 	mu sync.RWMutex
 	// text has all words, one after the other, and ends the end of each. A word's id is its index in ends.
@@ -27,8 +26,8 @@ type Vocabulary struct {
 	stemmer *stemmer
 
 	byWord, byStem hashChains
-	// A word is also indexed by its length with its first half, and by its length with its second half (see halves).
-	byHalf [2]hashChains
+	// alphabet has the letters of all words, sorted.
+	alphabet []rune
 }
 
 // NewVocabulary returns an empty vocabulary for the terms of an analyzer.
@@ -62,8 +61,7 @@ func wordLength(term string) (letters int) {
 
 // Add adds a term, unless it is no word or is there already.
 func (v *Vocabulary) Add(term string) {
-	letters := wordLength(term)
-	if letters == 0 {
+	if wordLength(term) == 0 {
 		return
 	}
 	v.mu.Lock()
@@ -73,9 +71,11 @@ func (v *Vocabulary) Add(term string) {
 	}
 	v.text = append(v.text, term...)
 	v.ends = append(v.ends, uint32(len(v.text)))
-	v.byWord.add(hashOf(term, 0))
-	for side, half := range halves(term, letters) {
-		v.byHalf[side].add(hashOf(half, letters))
+	v.byWord.add(wordHash(term))
+	for _, r := range term {
+		if at, found := slices.BinarySearch(v.alphabet, r); !found {
+			v.alphabet = slices.Insert(v.alphabet, at, r)
+		}
 	}
 	if v.stemmer != nil {
 		stem := v.stemmer.stemHash(term)
@@ -100,8 +100,7 @@ func (v *Vocabulary) AddDelta(d *Delta, skip int) int {
 func (v *Vocabulary) Bytes() int {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	return cap(v.text) + 4*cap(v.ends) + 8*cap(v.stems) +
-		v.byWord.bytes() + v.byStem.bytes() + v.byHalf[0].bytes() + v.byHalf[1].bytes()
+	return cap(v.text) + 4*cap(v.ends) + 8*cap(v.stems) + v.byWord.bytes() + v.byStem.bytes()
 }
 
 // word returns the word with an id. The caller holds mu.
@@ -114,7 +113,7 @@ func (v *Vocabulary) word(id uint32) []byte {
 
 // find returns the id of a word. The caller holds mu.
 func (v *Vocabulary) find(word string) (id uint32, found bool) {
-	for id := range v.byWord.with(hashOf(word, 0)) {
+	for id := range v.byWord.with(wordHash(word)) {
 		if string(v.word(id)) == word {
 			return id, true
 		}
@@ -129,18 +128,52 @@ func (v *Vocabulary) has(word string) bool {
 	return found
 }
 
-// neighbours returns the words that are one edit away from a word, sorted.
+// neighbours returns the words that are one edit away from a word, sorted. It looks up every spelling with one edit,
+// which are about 500. That takes only microseconds, because the hash of each follows from those of the word's prefixes
+// and suffixes, and a Bloom filter rules out nearly all.
 func (v *Vocabulary) neighbours(word string) []string {
+	letters := []rune(word)
+	n := len(letters)
+	if n > maxWordLetters {
+		return nil
+	}
+	var suffixes [maxWordLetters + 2]uint64 // suffixes[i] is the hash of letters[i:]
+	for i := n - 1; i >= 0; i-- {
+		suffixes[i] = (uint64(letters[i]) + suffixes[i+1]) * hashBase
+	}
 	v.mu.RLock()
 	defer v.mu.RUnlock()
+	if len(v.ends) == 0 {
+		return nil
+	}
+	hashes := make([]uint32, 0, 64)
+	try := func(hash uint64) {
+		if v.byWord.mayHave(uint32(hash >> 32)) {
+			hashes = append(hashes, uint32(hash>>32))
+		}
+	}
+	// prefix is the hash of letters[:i], and factor is the factor of the letter at i.
+	for i, prefix, factor := 0, uint64(0), hashBase; i <= n; i++ {
+		inserted, replaced := prefix+factor*suffixes[i], prefix+factor*suffixes[i+1]
+		for _, r := range v.alphabet {
+			try(inserted + factor*uint64(r))
+			try(replaced + factor*uint64(r))
+		}
+		if i+1 < n {
+			try(prefix + factor*(uint64(letters[i+1])+hashBase*(uint64(letters[i])+suffixes[i+2]))) // transposed
+			try(prefix + factor*(uint64(letters[i+1])+suffixes[i+2]))                               // deleted
+		} else {
+			try(prefix) // without the last letter
+		}
+		if i < n {
+			prefix, factor = prefix+factor*uint64(letters[i]), factor*hashBase
+		}
+	}
 	var list []string
-	n := utf8.RuneCountInString(word)
-	for letters := n - 1; letters <= n+1; letters++ {
-		for side, half := range halves(word, letters) {
-			for id := range v.byHalf[side].with(hashOf(half, letters)) {
-				if other := v.word(id); oneEditApart(word, other) {
-					list = append(list, string(other))
-				}
+	for _, hash := range hashes {
+		for id := range v.byWord.with(hash) {
+			if other := v.word(id); oneEditApart(word, other) {
+				list = append(list, string(other))
 			}
 		}
 	}
@@ -148,62 +181,18 @@ func (v *Vocabulary) neighbours(word string) []string {
 	return slices.Compact(list)
 }
 
-// halves returns as many letters from the beginning and from the end of s as the two halves of a word with the given
-// length have. One letter of such a word lies between its halves, so that no edit changes both, not even a
-// transposition. A word that is one edit away from s therefore has one of the results as its half.
-func halves(s string, letters int) [2]string {
-	head, tail := 0, len(s)
-	for range letters / 2 {
-		_, size := utf8.DecodeRuneInString(s[head:])
-		head += size
+// hashBase is random, to prevent hash flooding.
+var hashBase = rand.Uint64() | 1
+
+// wordHash is a polynomial hash, as in the Rabin-Karp algorithm: the sum of each letter times hashBase to the power of
+// its position, which starts at 1. The result is the upper half, whose bits are mixed better.
+func wordHash(word string) uint32 {
+	sum, factor := uint64(0), hashBase
+	for _, r := range word {
+		sum, factor = sum+factor*uint64(r), factor*hashBase
 	}
-	for range (letters - 1) / 2 {
-		_, size := utf8.DecodeLastRuneInString(s[:tail])
-		tail -= size
-	}
-	return [2]string{s[:head], s[tail:]}
+	return uint32(sum >> 32)
 }
-
-// hashOf hashes a string together with a number.
-func hashOf(s string, n int) uint32 { return uint32(maphash.String(seed, s)) + uint32(n)*0x9e3779b9 }
-
-// hashChains is a hash table with chaining that maps a hash to the ids with that hash. Ids count up from 0.
-type hashChains struct {
-	// heads and link.next hold an id plus one, or 0 at the end of a chain. The length of heads is a power of two.
-	heads []uint32
-	links []link // by id
-}
-
-type link struct{ hash, next uint32 }
-
-// add adds the next id.
-func (c *hashChains) add(hash uint32) {
-	c.links = append(c.links, link{hash: hash})
-	first := len(c.links) - 1
-	if len(c.links) > len(c.heads) {
-		c.heads, first = make([]uint32, max(2*len(c.heads), 16)), 0
-	}
-	for id := first; id < len(c.links); id++ {
-		head := &c.heads[c.links[id].hash&uint32(len(c.heads)-1)]
-		c.links[id].next, *head = *head, uint32(id+1)
-	}
-}
-
-// with yields the ids with a hash.
-func (c *hashChains) with(hash uint32) iter.Seq[uint32] {
-	return func(yield func(uint32) bool) {
-		if len(c.heads) == 0 {
-			return
-		}
-		for next := c.heads[hash&uint32(len(c.heads)-1)]; next != 0; next = c.links[next-1].next {
-			if c.links[next-1].hash == hash && !yield(next-1) {
-				return
-			}
-		}
-	}
-}
-
-func (c *hashChains) bytes() int { return 4*cap(c.heads) + 8*cap(c.links) }
 
 // oneEditApart reports whether exactly one edit turns a into b.
 func oneEditApart(a string, b []byte) bool {

@@ -100,7 +100,9 @@ type Request struct {
 	Near   int64   `protobuf:"varint,5,opt,name=near,proto3" json:"near,omitempty"`
 	Totals *Counts `protobuf:"bytes,6,opt,name=totals,proto3" json:"totals,omitempty"`
 	// For STEP_FETCH.
-	Hits          []*Scored `protobuf:"bytes,7,rep,name=hits,proto3" json:"hits,omitempty"`
+	Hits []*Scored `protobuf:"bytes,7,rep,name=hits,proto3" json:"hits,omitempty"`
+	// For a second STEP_COUNT: the text with its typos corrected. Only nodes that have reported unknown words get it.
+	Corrected     []byte `protobuf:"bytes,8,opt,name=corrected,proto3" json:"corrected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,6 +182,13 @@ func (x *Request) GetTotals() *Counts {
 func (x *Request) GetHits() []*Scored {
 	if x != nil {
 		return x.Hits
+	}
+	return nil
+}
+
+func (x *Request) GetCorrected() []byte {
+	if x != nil {
+		return x.Corrected
 	}
 	return nil
 }
@@ -287,6 +296,7 @@ type Search struct {
 	Highlight       bool                   `protobuf:"varint,21,opt,name=highlight,proto3" json:"highlight,omitempty"`
 	CreatedSinceMs  *int64                 `protobuf:"varint,22,opt,name=created_since_ms,json=createdSinceMs,proto3,oneof" json:"created_since_ms,omitempty"`
 	CreatedBeforeMs *int64                 `protobuf:"varint,23,opt,name=created_before_ms,json=createdBeforeMs,proto3,oneof" json:"created_before_ms,omitempty"`
+	Typos           bool                   `protobuf:"varint,24,opt,name=typos,proto3" json:"typos,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -482,6 +492,13 @@ func (x *Search) GetCreatedBeforeMs() int64 {
 	return 0
 }
 
+func (x *Search) GetTypos() bool {
+	if x != nil {
+		return x.Typos
+	}
+	return false
+}
+
 type Owner struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Type          []byte                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
@@ -540,6 +557,7 @@ type Counts struct {
 	Snippets      int64                  `protobuf:"varint,1,opt,name=snippets,proto3" json:"snippets,omitempty"`
 	Embedded      int64                  `protobuf:"varint,2,opt,name=embedded,proto3" json:"embedded,omitempty"`
 	Text          *TextCounts            `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	Unknown       []*UnknownWord         `protobuf:"bytes,4,rep,name=unknown,proto3" json:"unknown,omitempty"` // only in a Response
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -595,6 +613,119 @@ func (x *Counts) GetText() *TextCounts {
 	return nil
 }
 
+func (x *Counts) GetUnknown() []*UnknownWord {
+	if x != nil {
+		return x.Unknown
+	}
+	return nil
+}
+
+// UnknownWord is a text.UnknownWord.
+type UnknownWord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Word          []byte                 `protobuf:"bytes,1,opt,name=word,proto3" json:"word,omitempty"`
+	Candidates    []*Term                `protobuf:"bytes,2,rep,name=candidates,proto3" json:"candidates,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnknownWord) Reset() {
+	*x = UnknownWord{}
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnknownWord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnknownWord) ProtoMessage() {}
+
+func (x *UnknownWord) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnknownWord.ProtoReflect.Descriptor instead.
+func (*UnknownWord) Descriptor() ([]byte, []int) {
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *UnknownWord) GetWord() []byte {
+	if x != nil {
+		return x.Word
+	}
+	return nil
+}
+
+func (x *UnknownWord) GetCandidates() []*Term {
+	if x != nil {
+		return x.Candidates
+	}
+	return nil
+}
+
+// Correction is a snippet.Correction.
+type Correction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          []byte                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            []byte                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Correction) Reset() {
+	*x = Correction{}
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Correction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Correction) ProtoMessage() {}
+
+func (x *Correction) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Correction.ProtoReflect.Descriptor instead.
+func (*Correction) Descriptor() ([]byte, []int) {
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Correction) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Correction) GetTo() []byte {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
 // TextCounts is a text.Counts: the collection statistics of BM25.
 type TextCounts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -607,7 +738,7 @@ type TextCounts struct {
 
 func (x *TextCounts) Reset() {
 	*x = TextCounts{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[5]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -619,7 +750,7 @@ func (x *TextCounts) String() string {
 func (*TextCounts) ProtoMessage() {}
 
 func (x *TextCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[5]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -632,7 +763,7 @@ func (x *TextCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextCounts.ProtoReflect.Descriptor instead.
 func (*TextCounts) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{5}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TextCounts) GetSnippets() uint64 {
@@ -667,7 +798,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[6]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -679,7 +810,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[6]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -692,7 +823,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{6}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Term) GetTerm() []byte {
@@ -720,7 +851,7 @@ type Scored struct {
 
 func (x *Scored) Reset() {
 	*x = Scored{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[7]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -732,7 +863,7 @@ func (x *Scored) String() string {
 func (*Scored) ProtoMessage() {}
 
 func (x *Scored) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[7]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -745,7 +876,7 @@ func (x *Scored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scored.ProtoReflect.Descriptor instead.
 func (*Scored) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{7}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Scored) GetNumber() uint64 {
@@ -779,14 +910,15 @@ type Response struct {
 	// An error for the client. The search is closed.
 	Error *Error `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
 	// If set, the node has refused the request, because it runs an older release. The text says what it doesn't know.
-	Unsupported   string `protobuf:"bytes,11,opt,name=unsupported,proto3" json:"unsupported,omitempty"`
+	Unsupported   string        `protobuf:"bytes,11,opt,name=unsupported,proto3" json:"unsupported,omitempty"`
+	Corrections   []*Correction `protobuf:"bytes,12,rep,name=corrections,proto3" json:"corrections,omitempty"` // for STEP_SEARCH
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Response) Reset() {
 	*x = Response{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[8]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -798,7 +930,7 @@ func (x *Response) String() string {
 func (*Response) ProtoMessage() {}
 
 func (x *Response) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[8]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -811,7 +943,7 @@ func (x *Response) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Response.ProtoReflect.Descriptor instead.
 func (*Response) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{8}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Response) GetSearchId() uint64 {
@@ -891,6 +1023,13 @@ func (x *Response) GetUnsupported() string {
 	return ""
 }
 
+func (x *Response) GetCorrections() []*Correction {
+	if x != nil {
+		return x.Corrections
+	}
+	return nil
+}
+
 // ReadPosition is the read position of package shards.
 type ReadPosition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -905,7 +1044,7 @@ type ReadPosition struct {
 
 func (x *ReadPosition) Reset() {
 	*x = ReadPosition{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[9]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -917,7 +1056,7 @@ func (x *ReadPosition) String() string {
 func (*ReadPosition) ProtoMessage() {}
 
 func (x *ReadPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[9]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -930,7 +1069,7 @@ func (x *ReadPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPosition.ProtoReflect.Descriptor instead.
 func (*ReadPosition) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{9}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReadPosition) GetIndex() uint64 {
@@ -979,13 +1118,14 @@ type Candidates struct {
 	Perfect       float64                `protobuf:"fixed64,6,opt,name=perfect,proto3" json:"perfect,omitempty"`
 	Exact         bool                   `protobuf:"varint,7,opt,name=exact,proto3" json:"exact,omitempty"`
 	Warning       []byte                 `protobuf:"bytes,8,opt,name=warning,proto3" json:"warning,omitempty"`
+	Outdated      bool                   `protobuf:"varint,9,opt,name=outdated,proto3" json:"outdated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Candidates) Reset() {
 	*x = Candidates{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[10]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1137,7 @@ func (x *Candidates) String() string {
 func (*Candidates) ProtoMessage() {}
 
 func (x *Candidates) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[10]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1150,7 @@ func (x *Candidates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Candidates.ProtoReflect.Descriptor instead.
 func (*Candidates) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{10}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Candidates) GetNear() *CandidateList {
@@ -1069,6 +1209,13 @@ func (x *Candidates) GetWarning() []byte {
 	return nil
 }
 
+func (x *Candidates) GetOutdated() bool {
+	if x != nil {
+		return x.Outdated
+	}
+	return false
+}
+
 // CandidateList is a list of rank.Candidate, stored by column. A hybrid search lists hundreds of candidates, and packed
 // columns are much cheaper to encode and decode than a message for each.
 type CandidateList struct {
@@ -1090,7 +1237,7 @@ type CandidateList struct {
 
 func (x *CandidateList) Reset() {
 	*x = CandidateList{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1249,7 @@ func (x *CandidateList) String() string {
 func (*CandidateList) ProtoMessage() {}
 
 func (x *CandidateList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1262,7 @@ func (x *CandidateList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CandidateList.ProtoReflect.Descriptor instead.
 func (*CandidateList) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{11}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CandidateList) GetNumbers() []uint64 {
@@ -1213,7 +1360,7 @@ type Hit struct {
 
 func (x *Hit) Reset() {
 	*x = Hit{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[12]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1372,7 @@ func (x *Hit) String() string {
 func (*Hit) ProtoMessage() {}
 
 func (x *Hit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[12]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1385,7 @@ func (x *Hit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hit.ProtoReflect.Descriptor instead.
 func (*Hit) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{12}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Hit) GetId() string {
@@ -1415,7 +1562,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[13]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1427,7 +1574,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[13]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1440,7 +1587,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{13}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Error) GetField() *FieldError {
@@ -1481,7 +1628,7 @@ type FieldError struct {
 
 func (x *FieldError) Reset() {
 	*x = FieldError{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[14]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1640,7 @@ func (x *FieldError) String() string {
 func (*FieldError) ProtoMessage() {}
 
 func (x *FieldError) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[14]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1653,7 @@ func (x *FieldError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldError.ProtoReflect.Descriptor instead.
 func (*FieldError) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{14}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FieldError) GetField() []byte {
@@ -1533,7 +1680,7 @@ type DimensionError struct {
 
 func (x *DimensionError) Reset() {
 	*x = DimensionError{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[15]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1545,7 +1692,7 @@ func (x *DimensionError) String() string {
 func (*DimensionError) ProtoMessage() {}
 
 func (x *DimensionError) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[15]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1558,7 +1705,7 @@ func (x *DimensionError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DimensionError.ProtoReflect.Descriptor instead.
 func (*DimensionError) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{15}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DimensionError) GetHave() int64 {
@@ -1579,7 +1726,7 @@ var File_cluster_internal_searchpb_search_proto protoreflect.FileDescriptor
 
 const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
-	"&cluster/internal/searchpb/search.proto\x12\x10snipdb.search.v1\x1a\x19fsm/command/command.proto\"\x8b\x02\n" +
+	"&cluster/internal/searchpb/search.proto\x12\x10snipdb.search.v1\x1a\x19fsm/command/command.proto\"\xa9\x02\n" +
 	"\aRequest\x12\x1b\n" +
 	"\tsearch_id\x18\x01 \x01(\x04R\bsearchId\x12*\n" +
 	"\x04step\x18\x02 \x01(\x0e2\x16.snipdb.search.v1.StepR\x04step\x12-\n" +
@@ -1587,7 +1734,8 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\x05match\x18\x04 \x01(\x03R\x05match\x12\x12\n" +
 	"\x04near\x18\x05 \x01(\x03R\x04near\x120\n" +
 	"\x06totals\x18\x06 \x01(\v2\x18.snipdb.search.v1.CountsR\x06totals\x12,\n" +
-	"\x04hits\x18\a \x03(\v2\x18.snipdb.search.v1.ScoredR\x04hits\"\xc2\x01\n" +
+	"\x04hits\x18\a \x03(\v2\x18.snipdb.search.v1.ScoredR\x04hits\x12\x1c\n" +
+	"\tcorrected\x18\b \x01(\fR\tcorrected\"\xc2\x01\n" +
 	"\x05Query\x12 \n" +
 	"\vconsistency\x18\x01 \x01(\tR\vconsistency\x12(\n" +
 	"\x10max_staleness_ns\x18\x02 \x01(\x03R\x0emaxStalenessNs\x12\x1b\n" +
@@ -1595,7 +1743,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"collection\x18\x04 \x01(\tR\n" +
 	"collection\x120\n" +
-	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\xdb\x06\n" +
+	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\xf1\x06\n" +
 	"\x06Search\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\fR\x04text\x12\x16\n" +
@@ -1620,7 +1768,8 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\x0fwith_embeddings\x18\x14 \x01(\bR\x0ewithEmbeddings\x12\x1c\n" +
 	"\thighlight\x18\x15 \x01(\bR\thighlight\x12-\n" +
 	"\x10created_since_ms\x18\x16 \x01(\x03H\x04R\x0ecreatedSinceMs\x88\x01\x01\x12/\n" +
-	"\x11created_before_ms\x18\x17 \x01(\x03H\x05R\x0fcreatedBeforeMs\x88\x01\x01B\x13\n" +
+	"\x11created_before_ms\x18\x17 \x01(\x03H\x05R\x0fcreatedBeforeMs\x88\x01\x01\x12\x14\n" +
+	"\x05typos\x18\x18 \x01(\bR\x05typosB\x13\n" +
 	"\x11_updated_since_msB\x14\n" +
 	"\x12_updated_before_msB\b\n" +
 	"\x06_alphaB\x11\n" +
@@ -1629,11 +1778,21 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\x12_created_before_ms\"+\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\fR\x04type\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\fR\x02id\"r\n" +
+	"\x02id\x18\x02 \x01(\fR\x02id\"\xab\x01\n" +
 	"\x06Counts\x12\x1a\n" +
 	"\bsnippets\x18\x01 \x01(\x03R\bsnippets\x12\x1a\n" +
 	"\bembedded\x18\x02 \x01(\x03R\bembedded\x120\n" +
-	"\x04text\x18\x03 \x01(\v2\x1c.snipdb.search.v1.TextCountsR\x04text\"n\n" +
+	"\x04text\x18\x03 \x01(\v2\x1c.snipdb.search.v1.TextCountsR\x04text\x127\n" +
+	"\aunknown\x18\x04 \x03(\v2\x1d.snipdb.search.v1.UnknownWordR\aunknown\"Y\n" +
+	"\vUnknownWord\x12\x12\n" +
+	"\x04word\x18\x01 \x01(\fR\x04word\x126\n" +
+	"\n" +
+	"candidates\x18\x02 \x03(\v2\x16.snipdb.search.v1.TermR\n" +
+	"candidates\"0\n" +
+	"\n" +
+	"Correction\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\fR\x02to\"n\n" +
 	"\n" +
 	"TextCounts\x12\x1a\n" +
 	"\bsnippets\x18\x01 \x01(\x04R\bsnippets\x12\x16\n" +
@@ -1644,7 +1803,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\bsnippets\x18\x02 \x01(\x03R\bsnippets\"6\n" +
 	"\x06Scored\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
-	"\x05score\x18\x02 \x01(\x01R\x05score\"\xb5\x03\n" +
+	"\x05score\x18\x02 \x01(\x01R\x05score\"\xf5\x03\n" +
 	"\bResponse\x12\x1b\n" +
 	"\tsearch_id\x18\x01 \x01(\x04R\bsearchId\x12:\n" +
 	"\bposition\x18\x02 \x01(\v2\x1e.snipdb.search.v1.ReadPositionR\bposition\x12\x14\n" +
@@ -1661,13 +1820,14 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"candidates\x12-\n" +
 	"\x05error\x18\n" +
 	" \x01(\v2\x17.snipdb.search.v1.ErrorR\x05error\x12 \n" +
-	"\vunsupported\x18\v \x01(\tR\vunsupported\"\xa1\x01\n" +
+	"\vunsupported\x18\v \x01(\tR\vunsupported\x12>\n" +
+	"\vcorrections\x18\f \x03(\v2\x1c.snipdb.search.v1.CorrectionR\vcorrections\"\xa1\x01\n" +
 	"\fReadPosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05slots\x18\x02 \x01(\fR\x05slots\x12\x18\n" +
 	"\aleaving\x18\x03 \x01(\fR\aleaving\x12\x1a\n" +
 	"\barriving\x18\x04 \x01(\fR\barriving\x12/\n" +
-	"\x04txns\x18\x05 \x01(\v2\x1b.snipdb.command.v1.TxnStateR\x04txns\"\x94\x02\n" +
+	"\x04txns\x18\x05 \x01(\v2\x1b.snipdb.command.v1.TxnStateR\x04txns\"\xb0\x02\n" +
 	"\n" +
 	"Candidates\x123\n" +
 	"\x04near\x18\x01 \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x04near\x125\n" +
@@ -1677,7 +1837,8 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\ahighest\x18\x05 \x01(\x01R\ahighest\x12\x18\n" +
 	"\aperfect\x18\x06 \x01(\x01R\aperfect\x12\x14\n" +
 	"\x05exact\x18\a \x01(\bR\x05exact\x12\x18\n" +
-	"\awarning\x18\b \x01(\fR\awarning\"\x91\x02\n" +
+	"\awarning\x18\b \x01(\fR\awarning\x12\x1a\n" +
+	"\boutdated\x18\t \x01(\bR\boutdated\"\x91\x02\n" +
 	"\rCandidateList\x12\x18\n" +
 	"\anumbers\x18\x01 \x03(\x04R\anumbers\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x18\n" +
@@ -1759,7 +1920,7 @@ func file_cluster_internal_searchpb_search_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_internal_searchpb_search_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_internal_searchpb_search_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_cluster_internal_searchpb_search_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_cluster_internal_searchpb_search_proto_goTypes = []any{
 	(Step)(0),                // 0: snipdb.search.v1.Step
 	(*Request)(nil),          // 1: snipdb.search.v1.Request
@@ -1767,44 +1928,49 @@ var file_cluster_internal_searchpb_search_proto_goTypes = []any{
 	(*Search)(nil),           // 3: snipdb.search.v1.Search
 	(*Owner)(nil),            // 4: snipdb.search.v1.Owner
 	(*Counts)(nil),           // 5: snipdb.search.v1.Counts
-	(*TextCounts)(nil),       // 6: snipdb.search.v1.TextCounts
-	(*Term)(nil),             // 7: snipdb.search.v1.Term
-	(*Scored)(nil),           // 8: snipdb.search.v1.Scored
-	(*Response)(nil),         // 9: snipdb.search.v1.Response
-	(*ReadPosition)(nil),     // 10: snipdb.search.v1.ReadPosition
-	(*Candidates)(nil),       // 11: snipdb.search.v1.Candidates
-	(*CandidateList)(nil),    // 12: snipdb.search.v1.CandidateList
-	(*Hit)(nil),              // 13: snipdb.search.v1.Hit
-	(*Error)(nil),            // 14: snipdb.search.v1.Error
-	(*FieldError)(nil),       // 15: snipdb.search.v1.FieldError
-	(*DimensionError)(nil),   // 16: snipdb.search.v1.DimensionError
-	(*command.TxnState)(nil), // 17: snipdb.command.v1.TxnState
+	(*UnknownWord)(nil),      // 6: snipdb.search.v1.UnknownWord
+	(*Correction)(nil),       // 7: snipdb.search.v1.Correction
+	(*TextCounts)(nil),       // 8: snipdb.search.v1.TextCounts
+	(*Term)(nil),             // 9: snipdb.search.v1.Term
+	(*Scored)(nil),           // 10: snipdb.search.v1.Scored
+	(*Response)(nil),         // 11: snipdb.search.v1.Response
+	(*ReadPosition)(nil),     // 12: snipdb.search.v1.ReadPosition
+	(*Candidates)(nil),       // 13: snipdb.search.v1.Candidates
+	(*CandidateList)(nil),    // 14: snipdb.search.v1.CandidateList
+	(*Hit)(nil),              // 15: snipdb.search.v1.Hit
+	(*Error)(nil),            // 16: snipdb.search.v1.Error
+	(*FieldError)(nil),       // 17: snipdb.search.v1.FieldError
+	(*DimensionError)(nil),   // 18: snipdb.search.v1.DimensionError
+	(*command.TxnState)(nil), // 19: snipdb.command.v1.TxnState
 }
 var file_cluster_internal_searchpb_search_proto_depIdxs = []int32{
 	0,  // 0: snipdb.search.v1.Request.step:type_name -> snipdb.search.v1.Step
 	2,  // 1: snipdb.search.v1.Request.query:type_name -> snipdb.search.v1.Query
 	5,  // 2: snipdb.search.v1.Request.totals:type_name -> snipdb.search.v1.Counts
-	8,  // 3: snipdb.search.v1.Request.hits:type_name -> snipdb.search.v1.Scored
+	10, // 3: snipdb.search.v1.Request.hits:type_name -> snipdb.search.v1.Scored
 	3,  // 4: snipdb.search.v1.Query.search:type_name -> snipdb.search.v1.Search
 	4,  // 5: snipdb.search.v1.Search.owners:type_name -> snipdb.search.v1.Owner
-	6,  // 6: snipdb.search.v1.Counts.text:type_name -> snipdb.search.v1.TextCounts
-	7,  // 7: snipdb.search.v1.TextCounts.terms:type_name -> snipdb.search.v1.Term
-	10, // 8: snipdb.search.v1.Response.position:type_name -> snipdb.search.v1.ReadPosition
-	13, // 9: snipdb.search.v1.Response.hits:type_name -> snipdb.search.v1.Hit
-	5,  // 10: snipdb.search.v1.Response.counts:type_name -> snipdb.search.v1.Counts
-	11, // 11: snipdb.search.v1.Response.candidates:type_name -> snipdb.search.v1.Candidates
-	14, // 12: snipdb.search.v1.Response.error:type_name -> snipdb.search.v1.Error
-	17, // 13: snipdb.search.v1.ReadPosition.txns:type_name -> snipdb.command.v1.TxnState
-	12, // 14: snipdb.search.v1.Candidates.near:type_name -> snipdb.search.v1.CandidateList
-	12, // 15: snipdb.search.v1.Candidates.match:type_name -> snipdb.search.v1.CandidateList
-	13, // 16: snipdb.search.v1.CandidateList.hits:type_name -> snipdb.search.v1.Hit
-	15, // 17: snipdb.search.v1.Error.field:type_name -> snipdb.search.v1.FieldError
-	16, // 18: snipdb.search.v1.Error.dimension:type_name -> snipdb.search.v1.DimensionError
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	8,  // 6: snipdb.search.v1.Counts.text:type_name -> snipdb.search.v1.TextCounts
+	6,  // 7: snipdb.search.v1.Counts.unknown:type_name -> snipdb.search.v1.UnknownWord
+	9,  // 8: snipdb.search.v1.UnknownWord.candidates:type_name -> snipdb.search.v1.Term
+	9,  // 9: snipdb.search.v1.TextCounts.terms:type_name -> snipdb.search.v1.Term
+	12, // 10: snipdb.search.v1.Response.position:type_name -> snipdb.search.v1.ReadPosition
+	15, // 11: snipdb.search.v1.Response.hits:type_name -> snipdb.search.v1.Hit
+	5,  // 12: snipdb.search.v1.Response.counts:type_name -> snipdb.search.v1.Counts
+	13, // 13: snipdb.search.v1.Response.candidates:type_name -> snipdb.search.v1.Candidates
+	16, // 14: snipdb.search.v1.Response.error:type_name -> snipdb.search.v1.Error
+	7,  // 15: snipdb.search.v1.Response.corrections:type_name -> snipdb.search.v1.Correction
+	19, // 16: snipdb.search.v1.ReadPosition.txns:type_name -> snipdb.command.v1.TxnState
+	14, // 17: snipdb.search.v1.Candidates.near:type_name -> snipdb.search.v1.CandidateList
+	14, // 18: snipdb.search.v1.Candidates.match:type_name -> snipdb.search.v1.CandidateList
+	15, // 19: snipdb.search.v1.CandidateList.hits:type_name -> snipdb.search.v1.Hit
+	17, // 20: snipdb.search.v1.Error.field:type_name -> snipdb.search.v1.FieldError
+	18, // 21: snipdb.search.v1.Error.dimension:type_name -> snipdb.search.v1.DimensionError
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_cluster_internal_searchpb_search_proto_init() }
@@ -1813,14 +1979,14 @@ func file_cluster_internal_searchpb_search_proto_init() {
 		return
 	}
 	file_cluster_internal_searchpb_search_proto_msgTypes[2].OneofWrappers = []any{}
-	file_cluster_internal_searchpb_search_proto_msgTypes[12].OneofWrappers = []any{}
+	file_cluster_internal_searchpb_search_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_internal_searchpb_search_proto_rawDesc), len(file_cluster_internal_searchpb_search_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

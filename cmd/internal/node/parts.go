@@ -174,6 +174,7 @@ func (s *server) storageStatus() (status wire.StorageStatus, dbBytes uint64, err
 		BlobBytes:        stats.BlobBytes,
 		LiveSSTBytes:     stats.LiveSSTBytes,
 		BackgroundErrors: stats.BackgroundErrors,
+		Reindexing:       stats.Reindexing,
 		Options:          map[string]wire.OptionValue{},
 	}
 	for name, option := range stats.Options {

@@ -89,7 +89,9 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 		}
 		ix, top := f.open(owners), rank.NewTop(s.k)
 		ix.Filter = s.filter
-		q := text.ParsePlain(ix.Analyzer, s.queries[i])
+		unknown, err := ix.UnknownWords(b.Context(), s.queries[i])
+		f.must(err)
+		q := text.ParsePlain(ix.Analyzer, text.Correct(s.queries[i], unknown))
 		f.must(ix.AddForms(q))
 		f.must(ix.Search(b.Context(), q, s.k, func(hits []text.Hit) {
 			for _, hit := range hits {

@@ -210,7 +210,7 @@ func newIndex(coll, build uint32, analyzer string, first uint64) (*Index, error)
 }
 
 // outdated reports whether x is missing or must be rebuilt. x may come from another release, which tokenizes some texts
-// differently. Searches use it until the rebuild is complete, and may miss some of those texts.
+// differently. Searches use it until the rebuild is complete, and warn that they may miss such texts.
 func (w *Indexes) outdated(x *Index, analyzer string) bool {
 	return x == nil || x.name != analyzer || x.version != text.Version || x.oldTitles.Load() && w.reindexesTitles.Load()
 }

@@ -94,6 +94,10 @@ func (s *Search) count(owners []snippet.Owner) error {
 // Analyzer returns the name of the analyzer, which may not be the collection's while a new index is built.
 func (s *Search) Analyzer() string { return s.x.name }
 
+// Outdated reports whether the index may lack terms that the analyzer finds in the texts today, until it is rebuilt. An
+// index with the collection's previous analyzer isn't outdated in this sense, because queries get that analyzer too.
+func (s *Search) Outdated() bool { return s.indexes.outdated(s.x, s.x.name) }
+
 // Text returns the inverted index as the search's view sees it. at is the Raft index of the view's last commit. The
 // caller must compare Swaps before it uses the index.
 func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.Index {

@@ -1,0 +1,46 @@
+package shards
+
+import (
+	"github.com/snipdb/snipdb/cluster/internal/searchpb"
+	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+// This file has the parts of the search RPC that correct typos.
+
+// withoutTypos returns the request for a node of the release that doesn't correct typos. Nearly every search allows
+// corrections, so refusing the option would stop all searches during an upgrade. The search stays correct without it,
+// and its response lists no corrections.
+func withoutTypos(r *searchRequest) *searchRequest {
+	if r.Query == nil || !r.Query.Search.Typos {
+		return r
+	}
+	r = new(*r)
+	r.Query = new(*r.Query)
+	r.Query.Search.Typos = false
+	return r
+}
+
+func unknownWordToProto(u text.UnknownWord) *searchpb.UnknownWord {
+	m := &searchpb.UnknownWord{Word: []byte(u.Word)}
+	for word, snippets := range u.Candidates {
+		m.Candidates = append(m.Candidates, &searchpb.Term{Term: []byte(word), Snippets: int64(snippets)})
+	}
+	return m
+}
+
+func unknownWordFromProto(m *searchpb.UnknownWord) text.UnknownWord {
+	u := text.UnknownWord{Word: string(m.GetWord()), Candidates: make(map[string]int, len(m.GetCandidates()))}
+	for _, candidate := range m.GetCandidates() {
+		u.Candidates[string(candidate.GetTerm())] = int(candidate.GetSnippets())
+	}
+	return u
+}
+
+func correctionToProto(c snippet.Correction) *searchpb.Correction {
+	return &searchpb.Correction{From: []byte(c.From), To: []byte(c.To)}
+}
+
+func correctionFromProto(m *searchpb.Correction) snippet.Correction {
+	return snippet.Correction{From: string(m.GetFrom()), To: string(m.GetTo())}
+}

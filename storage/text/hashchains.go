@@ -1,0 +1,54 @@
+package text
+
+import "iter"
+
+// hashChains is a hash table with chaining that maps a hash to the ids with that hash. Ids count up from 0.
+type hashChains struct {
+	// heads and link.next hold an id plus one, or 0 at the end of a chain. The length of heads is a power of two.
+	heads []uint32
+	links []link // by id
+	// filter is a blocked Bloom filter of the hashes, with 16 bits for each head.
+	filter []uint64
+}
+
+type link struct{ hash, next uint32 }
+
+// add adds the next id.
+func (c *hashChains) add(hash uint32) {
+	c.links = append(c.links, link{hash: hash})
+	first := len(c.links) - 1
+	if len(c.links) > len(c.heads) {
+		c.heads, first = make([]uint32, max(2*len(c.heads), 16)), 0
+		c.filter = make([]uint64, len(c.heads)/4)
+	}
+	for id := first; id < len(c.links); id++ {
+		hash := c.links[id].hash
+		c.filter[hash&uint32(len(c.filter)-1)] |= filterBits(hash)
+		head := &c.heads[hash&uint32(len(c.heads)-1)]
+		c.links[id].next, *head = *head, uint32(id+1)
+	}
+}
+
+func filterBits(hash uint32) uint64 { return 1<<(hash>>26) | 1<<(hash>>20&63) }
+
+// mayHave is true if an id has a hash, and for about 2 % of the other hashes. The table must not be empty.
+func (c *hashChains) mayHave(hash uint32) bool {
+	bits := filterBits(hash)
+	return c.filter[hash&uint32(len(c.filter)-1)]&bits == bits
+}
+
+// with yields the ids with a hash.
+func (c *hashChains) with(hash uint32) iter.Seq[uint32] {
+	return func(yield func(uint32) bool) {
+		if len(c.heads) == 0 {
+			return
+		}
+		for next := c.heads[hash&uint32(len(c.heads)-1)]; next != 0; next = c.links[next-1].next {
+			if c.links[next-1].hash == hash && !yield(next-1) {
+				return
+			}
+		}
+	}
+}
+
+func (c *hashChains) bytes() int { return 4*cap(c.heads) + 8*cap(c.links) + 8*cap(c.filter) }

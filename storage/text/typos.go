@@ -1,0 +1,323 @@
+package text
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Typos are corrected by rewriting the query: a word that the searched snippets don't have in any form is replaced by
+// the most frequent of their words that is one edit away. An edit inserts, deletes or replaces a letter, or transposes
+// two adjacent letters (a Damerau-Levenshtein distance of 1).
+
+const (
+	// minTypoLetters is the length of the shortest word that is corrected. Nearly every shorter word is one edit away
+	// from an unrelated word.
+	minTypoLetters = 5
+	// maxTypoWords is how many words at the beginning of a query are checked. It bounds the work for a pasted text.
+	maxTypoWords = 32
+)
+
+// UnknownWord is a word of a query that the searched snippets don't have.
+type UnknownWord struct {
+	// Word is spelled as in the query.
+	Word string
+	// Candidates has the document frequency of each word of the snippets that is one edit away.
+	Candidates map[string]int
+}
+
+// Correction returns the candidate with the highest document frequency, the first in the alphabet if several tie, or ""
+// if there is none.
+func (u *UnknownWord) Correction() (best string) {
+	for word, n := range u.Candidates {
+		if cmp.Or(cmp.Compare(u.Candidates[best], n), strings.Compare(word, best)) < 0 {
+			best = word
+		}
+	}
+	return best
+}
+
+// UnknownToBoth combines the unknown words that two indexes have found in the same query.
+func UnknownToBoth(a, b []UnknownWord) []UnknownWord {
+	var both []UnknownWord
+	for _, word := range a {
+		i := slices.IndexFunc(b, func(other UnknownWord) bool { return other.Word == word.Word })
+		if i < 0 {
+			continue
+		}
+		sums := map[string]int{}
+		for _, candidates := range []map[string]int{word.Candidates, b[i].Candidates} {
+			for candidate, n := range candidates {
+				sums[candidate] += n
+			}
+		}
+		both = append(both, UnknownWord{word.Word, sums})
+	}
+	return both
+}
+
+// Correct returns a query in which the unknown words are replaced by their corrections.
+func Correct(query string, unknown []UnknownWord) string {
+	corrections := map[string]string{}
+	for i := range unknown {
+		corrections[unknown[i].Word] = unknown[i].Correction()
+	}
+	var corrected strings.Builder
+	copied := 0
+	for at, word := range correctableWords(query) {
+		if correction := corrections[word]; correction != "" {
+			corrected.WriteString(query[copied:at])
+			corrected.WriteString(correction)
+			copied = at + len(word)
+		}
+	}
+	return corrected.String() + query[copied:]
+}
+
+// UnknownWords returns the words of a query that may be typos, in order.
+func (ix *Index) UnknownWords(ctx context.Context, query string) ([]UnknownWord, error) {
+	s := ix.begin(ctx)
+	defer s.end()
+	var unknown []UnknownWord
+	checked := make([]string, 0, maxTypoWords)
+	for _, word := range correctableWords(query) {
+		if len(checked) == maxTypoWords {
+			break
+		}
+		if slices.Contains(checked, word) {
+			continue
+		}
+		checked = append(checked, word)
+		known, err := s.knows(word)
+		if err != nil {
+			return nil, err
+		}
+		if !known {
+			candidates, err := s.candidates(s.Analyzer.fold(word))
+			if err != nil {
+				return nil, err
+			}
+			unknown = append(unknown, UnknownWord{word, candidates})
+		}
+	}
+	return unknown, nil
+}
+
+// correctableWords yields the words of a query that may be corrected, with their offsets. These are ordinary words of
+// a sentence. Whatever is quoted, has an operator or looks like a name in a program was probably typed with care, and
+// a similar name is another thing.
+func correctableWords(query string) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		for at := 0; at < len(query); {
+			rest := query[at:]
+			if r, size := utf8.DecodeRuneInString(rest); unicode.IsSpace(r) || strings.ContainsRune("([¿¡'‘", r) {
+				at += size
+				continue
+			}
+			if size := quotedSize(rest); size > 0 {
+				at += size
+				continue
+			}
+			if end := strings.IndexFunc(rest, unicode.IsSpace); end >= 0 {
+				rest = rest[:end]
+			}
+			word := strings.TrimRight(rest, ".,;:!?…)]'’")
+			word = strings.TrimSuffix(strings.TrimSuffix(word, "'s"), "’s")
+			if isOrdinaryWord(word) && !yield(at, word) {
+				return
+			}
+			at += len(rest)
+		}
+	}
+}
+
+// quotedSize returns the length of the phrase, with its operator, or of the `code` with which s begins, or 0.
+func quotedSize(s string) int {
+	switch s[0] {
+	case '`':
+		return strings.IndexByte(s[1:], '`') + 2
+	case '+', '-':
+		if _, size := quoted(s[1:]); size > 0 {
+			return 1 + size
+		}
+	}
+	_, size := quoted(s)
+	return size
+}
+
+// isOrdinaryWord reports whether s has enough letters and nothing else, and no capital letter but the first.
+func isOrdinaryWord(s string) bool {
+	_, first := utf8.DecodeRuneInString(s)
+	if len(s) < minTypoLetters || strings.ContainsFunc(s[first:], unicode.IsUpper) {
+		return false
+	}
+	return wordLength(s) >= minTypoLetters
+}
+
+// knows reports whether a word of the query needs no correction: it is a stop word, or a snippet has it in some form.
+func (s *search) knows(word string) (bool, error) {
+	if s.Analyzer.stem == nil && isASCII(word) { // most words are found without being parsed
+		if found, err := s.has(strings.ToLower(word)); found || err != nil {
+			return found, err
+		}
+	}
+	q := ParsePlain(s.Analyzer, word)
+	if len(q.Clauses) == 0 || q.Clauses[0].StopWord {
+		return true, nil
+	}
+	if err := s.AddForms(q); err != nil {
+		return false, err
+	}
+	for _, c := range q.Clauses {
+		for _, term := range slices.Concat(c.Terms, c.Unaccented, []string{c.OtherForms}) {
+			if found, err := s.has(term); found || err != nil {
+				return found, err
+			}
+		}
+	}
+	return false, nil
+}
+
+// has reports whether a snippet has a term.
+func (s *search) has(term string) (bool, error) {
+	if term == "" {
+		return false, nil
+	}
+	part := s.emptyParts[term]
+	for ; part < len(s.Parts); part++ {
+		if n, err := s.docFreqIn(part, term); err != nil {
+			return false, err
+		} else if n > 0 {
+			break
+		}
+	}
+	if part > 0 {
+		if s.emptyParts == nil {
+			s.emptyParts = map[string]int{}
+		}
+		s.emptyParts[term] = part
+	}
+	return part < len(s.Parts), nil
+}
+
+// candidates returns the document frequencies of the snippets' words that are one edit away from a folded word.
+func (s *search) candidates(word string) (map[string]int, error) {
+	v, err := s.Vocabulary()
+	if err != nil {
+		return nil, err
+	}
+	if wordLength(word) == 0 { // folding has split it, or left nothing
+		return nil, nil
+	}
+	if s.Analyzer.stem != nil {
+		return s.stemmedCandidates(v, word)
+	}
+	found := map[string]int{}
+	for _, candidate := range v.neighbours(word) {
+		n, err := s.docFreq(candidate)
+		if err != nil {
+			return nil, err
+		}
+		if n > 0 {
+			found[candidate] = n
+		}
+	}
+	return found, nil
+}
+
+// A stemmer removes at most about maxEnding letters from a word. minStem is the shortest stem after which a typo is
+// looked for.
+const (
+	maxEnding = 6
+	minStem   = 4
+)
+
+// stemmedCandidates is candidates for an index of stems, which doesn't know the words themselves. A candidate is a
+// spelling that is one edit away from the word, and whose stem a snippet has. Stemming all such spellings would take
+// longer than the search, so the vocabulary narrows them down. That misses some typos where stem and ending meet.
+func (s *search) stemmedCandidates(v *Vocabulary, word string) (map[string]int, error) {
+	found := map[string]int{}
+	// try adds the first of the spellings that has a given stem.
+	try := func(stem string, spellings iter.Seq[string]) error {
+		n, err := s.docFreq(stem)
+		if err != nil || n == 0 {
+			return err
+		}
+		for spelling := range spellings {
+			if oneEditApart(word, []byte(spelling)) && string(s.Analyzer.stemmed([]byte(spelling))) == stem {
+				found[spelling] = n
+				break
+			}
+		}
+		return nil
+	}
+	// A typo in the stem leaves the ending as it is: "pianting" has the stem "piant", which is close to "paint".
+	own, letters := string(s.Analyzer.stemmed([]byte(word))), []rune(word)
+	for _, stem := range v.neighbours(own) {
+		spellings := append(transpositions(letters), stem)
+		for changed := range 2 { // the stemmer may have changed the last letter, as from y to i
+			if same := len(own) - changed; strings.HasPrefix(word, own[:same]) {
+				spellings = append(spellings, stem[:len(stem)-changed]+word[same:])
+			}
+		}
+		if err := try(stem, slices.Values(spellings)); err != nil {
+			return nil, err
+		}
+	}
+	// A typo in the ending leaves the stem as it is: "paintnig" begins with "paint".
+	for n := max(minStem, len(letters)-maxEnding); n <= len(letters); n++ {
+		if stem := string(letters[:n]); v.has(stem) {
+			if err := try(stem, edits(letters, n)); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return found, nil
+}
+
+// transpositions returns the spellings with two adjacent letters swapped, from left to right.
+func transpositions(word []rune) (list []string) {
+	for i := 1; i < len(word); i++ {
+		word[i-1], word[i] = word[i], word[i-1]
+		list = append(list, string(word))
+		word[i-1], word[i] = word[i], word[i-1]
+	}
+	return list
+}
+
+// edits yields the spellings with one edit after the first keep letters of a word, the likelier kinds first. New
+// letters are a to z, or letters of the word.
+func edits(word []rune, keep int) iter.Seq[string] {
+	alphabet := []rune("abcdefghijklmnopqrstuvwxyz")
+	for _, r := range word {
+		if !slices.Contains(alphabet, r) {
+			alphabet = append(alphabet, r)
+		}
+	}
+	return func(yield func(string) bool) {
+		replace := func(from, to int, letters ...rune) bool {
+			return to > len(word) || yield(string(slices.Concat(word[:from], letters, word[to:])))
+		}
+		for _, spelling := range transpositions(word)[min(keep, len(word)-1):] {
+			if !yield(spelling) {
+				return
+			}
+		}
+		for i := keep; i < len(word); i++ {
+			if !replace(i, i+1) {
+				return
+			}
+		}
+		for i := keep; i <= len(word); i++ {
+			for _, r := range alphabet {
+				if !replace(i, i, r) || !replace(i, i+1, r) {
+					return
+				}
+			}
+		}
+	}
+}
