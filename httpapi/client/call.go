@@ -364,6 +364,9 @@ func (c *core) newRequest(ctx context.Context, ep *endpoint, r *request) (*http.
 	if err != nil {
 		return nil, err
 	}
+	for name, values := range c.opts.Header {
+		req.Header[http.CanonicalHeaderKey(name)] = values
+	}
 	for name, values := range r.header {
 		req.Header[name] = values
 	}

@@ -40,6 +40,7 @@ func New(endpoints []string, o Options) (*Client, error) {
 		return nil, err
 	}
 	o = o.withDefaults()
+	o.Header = o.Header.Clone()
 	p, err := newPool(endpoints, !o.NoDiscovery)
 	if err != nil {
 		return nil, err
@@ -51,6 +52,7 @@ func New(endpoints []string, o Options) (*Client, error) {
 	} else {
 		dialer := &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second}
 		c.own = &http.Transport{
+			Proxy:                 http.ProxyFromEnvironment,
 			DialContext:           dialer.DialContext,
 			TLSClientConfig:       o.TLS,
 			TLSHandshakeTimeout:   2 * dialTimeout,
@@ -68,6 +70,7 @@ func New(endpoints []string, o Options) (*Client, error) {
 				return nil, fmt.Errorf("client: load the certificates: %w", err)
 			}
 			c.own.DialTLSContext = files.DialTLS(dialer)
+			c.own.TLSClientConfig = files.Config() // for tunnels through a proxy, which don't use DialTLSContext
 		}
 		c.http = &http.Client{Transport: c.own}
 	}

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // The defaults and limits of Options.
@@ -33,8 +36,9 @@ const (
 type Options struct {
 	// Token is the bearer token, empty for none.
 	Token string
-	// HTTPClient sends the requests; nil means a suitable default. The client never
-	// follows redirects, whatever its CheckRedirect says.
+	// HTTPClient sends the requests; nil means a suitable default, which honors
+	// HTTPS_PROXY, HTTP_PROXY and NO_PROXY. The client never follows redirects,
+	// whatever its CheckRedirect says.
 	HTTPClient *http.Client
 	// CertsDir is a directory with the cluster's ca.crt and, if the client has a
 	// certificate, client.crt and client.key. Changed files are reloaded. Ignored if
@@ -63,6 +67,9 @@ type Options struct {
 	Budget RetryBudget
 	// UserAgent is the User-Agent header; empty means "snipdb-go".
 	UserAgent string
+	// Header is sent with every request, for example for a gateway. Token and UserAgent
+	// take precedence.
+	Header http.Header
 	// MaxAnswerBytes bounds a response; see ErrAnswerTooLarge. 0 means
 	// DefaultMaxAnswerBytes.
 	MaxAnswerBytes int64
@@ -163,5 +170,9 @@ func (o Options) Validate() error {
 	bad(o.Budget.Ratio < 0 || o.Budget.Ratio > 1, "Budget.Ratio is %g, it must be from 0 to 1", o.Budget.Ratio)
 	bad(o.Budget.Burst < 1, "Budget.Burst is %g, it must be at least 1", o.Budget.Burst)
 	bad(o.Budget.PerSecond < 0, "Budget.PerSecond is %g, it must not be negative", o.Budget.PerSecond)
+	for name := range o.Header {
+		perCall := []string{wire.HeaderIdempotencyKey, "If-Match", "If-None-Match"}
+		bad(slices.Contains(perCall, http.CanonicalHeaderKey(name)), "Header has %s, which is set for each call", name)
+	}
 	return errors.Join(problems...)
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"math/rand/v2"
 	"net/http"
@@ -35,6 +36,8 @@ type trial struct {
 	hops  int
 	// delays counts them.
 	delays int
+	// untrusted are the nodes with which TLS can't succeed.
+	untrusted map[*endpoint]bool
 	// lost is set after the first lost connection or unknown outcome. Retrying that
 	// one is free: if a leader fails, all its calls fail at the same time.
 	lost bool
@@ -157,6 +160,9 @@ func (t *trial) again(ctx context.Context, ep *endpoint, f *failure) bool {
 		t.answered = f
 	}
 	t.learn(ctx, ep, f, v)
+	if t.noneTrusted(ep, f) {
+		return false
+	}
 	if !v.again || t.r.once || t.c.isClosed() {
 		if v.maybe && !t.r.repeatable() && !t.r.once {
 			t.gaveUp = GaveUpNoKey
@@ -194,6 +200,21 @@ func (t *trial) again(ctx context.Context, ep *endpoint, f *failure) bool {
 		return false
 	}
 	return true
+}
+
+// noneTrusted reports whether the TLS handshake has now failed with every node, for a
+// reason that waiting doesn't cure: its certificate, or that it doesn't speak TLS.
+func (t *trial) noneTrusted(ep *endpoint, f *failure) bool {
+	_, certificate := errors.AsType[*tls.CertificateVerificationError](f.err.Cause)
+	_, notTLS := errors.AsType[tls.RecordHeaderError](f.err.Cause)
+	if !certificate && !notTLS && !errors.Is(f.err.Cause, http.ErrSchemeMismatch) {
+		return false
+	}
+	if t.untrusted == nil {
+		t.untrusted = map[*endpoint]bool{}
+	}
+	t.untrusted[ep] = true
+	return t.r.pin != "" || len(t.untrusted) >= len(t.c.pool.urls())
 }
 
 // learn updates the pool from a failed attempt.
