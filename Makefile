@@ -39,7 +39,7 @@ build: setup ## build bin/snipdb and bin/snipctl
 	go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS) $(STATIC)' -o bin/snipdb ./cmd/snipdb
 	CGO_ENABLED=0 go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o bin/snipctl ./cmd/snipctl
 
-package: build ## make a .deb, an .rpm, a tarball and a container image in bin/packages
+package: build ## make a .deb, an .rpm, a tarball, an image, the wheels and the npm package in bin/packages
 	@deploy/package/build.sh '$(VERSION)'
 
 run: build ## start three nodes with some data; DIR=dir keeps it

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# `make package`: packs bin/snipdb and bin/snipctl as a .deb, an .rpm, a tarball and a container image.
+# `make package`: packs bin/snipdb and bin/snipctl as a .deb, an .rpm, a tarball, a container image and a wheel, and
+# makes the packages of the Python and TypeScript clients.
 #
 #   deploy/package/build.sh VERSION
 #
@@ -77,6 +78,24 @@ image() {
   archive -C "$root" --owner=0 --group=0 -cf "$to" manifest.json "$config" layer.tar.gz
 }
 
+# wheels makes the wheel with the staged programs, and those of the Python client and the frameworks.
+wheels() {
+  if ! python3 -m venv "$dir/venv" >/dev/null 2>&1; then
+    echo "deploy/package/build.sh: no wheels were made; they need python3 and python3-venv" >&2
+    return
+  fi
+  python3 deploy/package/server_wheel.py "$release" "$arch" "$1/usr/bin" "$out"
+  SOURCE_DATE_EPOCH=$time "$dir/venv/bin/pip" wheel --quiet --no-deps --wheel-dir "$out" ./httpapi/clients/python*
+}
+
+# npm_package makes what `npm pack` would, without needing Node.js.
+npm_package() {
+  local from=httpapi/clients/typescript number
+  number=$(sed -n 's/^  "version": "\(.*\)",$/\1/p' $from/package.json)
+  archive -C $from --owner=0 --group=0 --transform 's,^,package/,' -czf "$out/snipdb-$number.tgz" \
+    package.json README.md cjs src
+}
+
 main() {
   local format folder
   dir=$(mktemp -d)
@@ -97,6 +116,8 @@ main() {
   cp -r "$dir"/stage/{etc,usr} "$dir/$folder/"
   archive -C "$dir" --owner=0 --group=0 -czf "$out/$folder.tar.gz" "$folder"
   image "$dir/stage" "$dir/image" "$out/snipdb-$release-linux-$arch.image.tar"
+  wheels "$dir/stage"
+  npm_package
   ls -sh "$out"
 }
 

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,10 @@ import (
 	"github.com/snipdb/snipdb/httpapi/apitest"
 )
 
-const pythonClient = "../../../../httpapi/clients/python"
+const (
+	pythonClient = "../../../../httpapi/clients/python"
+	serverWheel  = "../../../../deploy/package/server_wheel.py"
+)
 
 // pythonCommand returns a command with the addresses of the nodes in its environment. It writes no caches.
 func pythonCommand(t *testing.T, c *proctest.Cluster, dir string, command ...string) *exec.Cmd {
@@ -57,24 +61,39 @@ func TestPythonLlamaIndex(t *testing.T) {
 func testPython(t *testing.T, folder, unchecked string, flags ...string) {
 	python := apitest.Python(t, filepath.Join(folder, "requirements-dev.txt"), unchecked)
 	c := proctest.Start(t, newModelServer(t).cluster("local", flags...))
-	t.Log(mustRun(t, pythonCommand(t, c, folder, python, "-m", "pytest", "-q", "-p", "no:cacheprovider")))
+	cmd := pythonCommand(t, c, folder, python, "-m", "pytest", "-q", "-p", "no:cacheprovider")
+	cmd.Env = append(cmd.Env, "PATH="+programs(t)+":"+os.Getenv("PATH")) // for snipdb.local()
+	t.Log(mustRun(t, cmd))
+}
+
+// programs returns a directory with snipdb and snipctl.
+func programs(t *testing.T) string {
+	dir := t.TempDir()
+	for _, name := range []string{"snipdb", "snipctl"} {
+		if err := os.Symlink(proctest.Binary(t, name), filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
 }
 
 func TestPythonClientWithCertificates(t *testing.T) {
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "certificates with the Python client")
 	c := proctest.Start(t, proctest.Options{Nodes: 1, TLS: true})
 	_, token := c.Nodes[0].Credentials()
-	const program = `import sys, snipdb
+	const program = `import os, sys, snipdb
 url, token, certs = sys.argv[1:]
 notes = snipdb.Client(url, token, certs_dir=certs).collection("notes")
 notes.put("n1", "text")
 assert notes.get("n1").text == "text"
 try:
-    snipdb.Client(url, token, timeout=1).collection("notes").get("n1")
+    snipdb.Client(url, token).collection("notes").get("n1")
 except snipdb.Error as error:
-    assert "certificate verify failed" in error.detail, error
+    assert "certificate verify failed" in error.detail and error.attempts == 1, error
 else:
-    raise AssertionError("the client trusted a certificate that nobody vouches for")`
+    raise AssertionError("the client trusted a certificate that nobody vouches for")
+os.environ["SSL_CERT_FILE"] = certs + "/ca.crt"
+assert snipdb.Client(url, token).collection("notes").count() == 1`
 	cmd := pythonCommand(t, nil, pythonClient, python, "-c", program, c.Nodes[0].URL, token, c.CertsDir())
 	cmd.Env = append(cmd.Env, "PYTHONPATH=src")
 	mustRun(t, cmd)
@@ -90,17 +109,32 @@ func TestPythonClientInstalled(t *testing.T) {
 	}
 	dist := t.TempDir()
 	pip(t, dist, python, "wheel", "--no-deps", source)
-	wheels, err := filepath.Glob(filepath.Join(dist, "snipdb-*.whl"))
-	if err != nil || len(wheels) != 1 {
-		t.Fatalf("pip made the wheels %q, %v", wheels, err)
+	mustRun(t, pythonCommand(t, nil, ".", python, serverWheel, "0.0.0", runtime.GOARCH, programs(t), dist))
+	wheels, err := filepath.Glob(filepath.Join(dist, "snipdb*.whl"))
+	if err != nil || len(wheels) != 2 {
+		t.Fatalf("the wheels are %q, %v", wheels, err)
 	}
 	examples := examplesOf(t, filepath.Join(pythonClient, "README.md"), "python", "", c)
-	if output := runInstalled(t, python, wheels[0], examples); !strings.HasPrefix(output, "coffee Ana drinks") {
+	examples = regexp.MustCompile(`, model="sentence-transformers/.*"`).ReplaceAllString(examples, "") // no download
+	dir, output := runInstalled(t, python, examples, wheels...)
+	if !strings.Contains(output, "coffee Ana drinks") {
 		t.Errorf("the example printed %s", output)
 	}
+	t.Run("the fixture and the commands", func(t *testing.T) {
+		test := regexp.MustCompile(`def test_.*\n(    .*\n)+`).FindString(examples)
+		if err := os.WriteFile(filepath.Join(dir, "test_readme.py"), []byte(test), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		pytest := []string{python, "-m", "pytest", "-q", "test_readme.py"}
+		for _, command := range [][]string{pytest, {"packages/bin/snipctl", "--help"}} {
+			cmd := pythonCommand(t, nil, dir, command...)
+			cmd.Env = append(cmd.Env, "PYTHONPATH=packages")
+			mustRun(t, cmd)
+		}
+	})
 	t.Run("from a repository", func(t *testing.T) {
 		from := "git+" + repositoryURL(t) + "#subdirectory=httpapi/clients/python"
-		runInstalled(t, python, from, "import snipdb; snipdb.Client('http://127.0.0.1:8001').close()")
+		runInstalled(t, python, "import snipdb; snipdb.Client('http://127.0.0.1:8001').close()", from)
 	})
 }
 
@@ -122,14 +156,14 @@ func pip(t *testing.T, dir, python, command string, args ...string) {
 	}
 }
 
-// runInstalled installs a package in an empty folder, and runs a program there.
-func runInstalled(t *testing.T, python, from, program string) string {
+// runInstalled installs packages in an empty folder, and runs a program there.
+func runInstalled(t *testing.T, python, program string, from ...string) (dir, output string) {
 	t.Helper()
-	dir := t.TempDir()
-	pip(t, dir, python, "install", "--target", "packages", from)
+	dir = t.TempDir()
+	pip(t, dir, python, "install", append([]string{"--target", "packages"}, from...)...)
 	cmd := pythonCommand(t, nil, dir, python, "-S", "-c", program) // -S: without the packages of the tools
 	cmd.Env = append(cmd.Env, "PYTHONPATH=packages")
-	return mustRun(t, cmd)
+	return dir, mustRun(t, cmd)
 }
 
 // Twelve writers add notes and count them in one document, while the leader is killed. Each note is there once, and

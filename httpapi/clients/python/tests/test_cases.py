@@ -14,7 +14,7 @@ import pytest
 
 import snipdb
 from snipdb._cluster import retry_of
-from snipdb._http import AsyncConnections
+from snipdb._http import AsyncConnections, Connections
 
 CLIENTS = Path(__file__).parents[2]
 PROBLEMS = json.loads((CLIENTS.parent / "openapi.json").read_text())["x-snipdb-problems"]
@@ -171,7 +171,7 @@ def arguments(call: str, args: dict[str, Any]) -> tuple[list[Any], dict[str, Any
 
 def blocking(nodes: Nodes, timeout: float) -> Callable[[dict[str, Any]], Any]:
     db = snipdb.Client(NODES, timeout=timeout)
-    db._http = httpx.Client(transport=httpx.MockTransport(nodes), verify=False)
+    db._http = Connections(transport=httpx.MockTransport(nodes), verify=False)
     notes = db.collection("notes")
 
     def run(call: dict[str, Any]) -> Any:
@@ -256,7 +256,7 @@ def test_slow_vectors(last: int, embedded: bool, monkeypatch: pytest.MonkeyPatch
         return httpx.Response(202 if len(keys) == 1 else last, json={"id": "n1", "revision": 7})
 
     db = snipdb.Client(NODES)
-    db._http = httpx.Client(transport=httpx.MockTransport(answer), verify=False)
+    db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
     assert db.collection("notes").put("n1", "text", wait="embedded").embedded == embedded
     assert len(keys) == 2
     assert len(set(keys)) == 1
@@ -295,7 +295,7 @@ def test_failed_update_holds_up_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
     nodes = Nodes()
     use_clock(nodes, monkeypatch)
     db = snipdb.Client(NODES)
-    db._http = httpx.Client(transport=httpx.MockTransport(nodes), verify=False)
+    db._http = Connections(transport=httpx.MockTransport(nodes), verify=False)
     notes = db.collection("notes")
     read = {"answer": {"status": 200, "body": {"id": "n1", "revision": 5, "metadata": {}}}}
     refuse = {"answer": {"status": 412, "body": {"code": "revision_mismatch", "outcome": "not_applied"}}}

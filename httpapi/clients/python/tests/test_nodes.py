@@ -67,8 +67,10 @@ def test_vectors(notes: Any, vector: Any) -> None:
         ({"text": "x", "vectors": [[1], [2]]}, "1 texts and 2 vectors"),
         ({"text": "x", "vectors": ["1"]}, "numbers"),
         ({"text": 5}, "neither a text nor several"),
+        ({"text": {"a": "b"}}, "neither a text nor several"),
+        ({"text": ["a", None]}, "is not a text"),
         ({"text": "x", "owner": "a1"}, 'such as .*"agent", "a1"'),
-        ({"text": "x", "metadata": {"a": float("nan")}}, "not JSON compliant"),
+        ({"text": "x", "metadata": {"a": float("inf")}}, "metadata.a: JSON has no inf"),
         ({"text": "x", "metadata": {"a": object()}}, "JSON has no object"),
         ({"text": "half \ud83d"}, "a surrogate"),
     ],
@@ -101,7 +103,7 @@ def test_put_many(notes: Any) -> None:
     for one in wrong:
         with pytest.raises(ValueError, match="a document is"):
             notes.put_many(one)
-    for document, message in (({"id": ""}, "one character"), ({"id": 5}, "not 5"), ({"txt": "a"}, "has no txt")):
+    for document, message in (({"id": ""}, "one character"), ({"id": 5.5}, "not 5.5"), ({"txt": "a"}, "has no txt")):
         with pytest.raises(ValueError, match=message):
             notes.put_many([document])
 

@@ -1,16 +1,24 @@
 """Client for snipdb, a replicated database for the memory of AI agents."""
 
+import logging
+
 from ._calls import new_id
 from ._client import AsyncClient, AsyncCollection, Client, Collection
 from ._cluster import __version__
-from ._data import Document, Hit, Hits, Owner
+from ._data import CollectionInfo, Correction, Document, Hit, Hits, Owner
 from ._errors import Error, PutManyError
+from ._local import local
+from ._values import json_value
+
+logging.getLogger(__name__).addHandler(logging.NullHandler())
 
 __all__ = [
     "AsyncClient",
     "AsyncCollection",
     "Client",
     "Collection",
+    "CollectionInfo",
+    "Correction",
     "Document",
     "Error",
     "Hit",
@@ -18,5 +26,7 @@ __all__ = [
     "Owner",
     "PutManyError",
     "__version__",
+    "json_value",
+    "local",
     "new_id",
 ]

@@ -16,6 +16,8 @@ from dataclasses import dataclass, field
 from typing import Any, TypeAlias, TypeVar
 from urllib.parse import quote, urlencode
 
+from ._values import json_value
+
 T = TypeVar("T")
 
 MAX_QUERY_BYTES = 7000  # proxies refuse a request line of more than 8 KiB
@@ -64,6 +66,8 @@ class Reply:
     sent: bool = True
     """The node may have received the request."""
     timeout: bool = False
+    tls_refused: bool = False
+    """The TLS handshake failed for a reason that lasts, such as an untrusted certificate."""
 
     @property
     def ok(self) -> bool:
@@ -96,6 +100,8 @@ class Request:
         """An attempt may have been applied."""
         self.advances_session = write
         """Later reads must include the log index of the response."""
+        self.waits_for_vectors = "wait" in self.query
+        """The status 202 means that the wait timed out."""
 
     def body_form(self) -> Request | None:
         """Return the request with its filter in the body, or None if the filter can stay in the query.
@@ -117,17 +123,7 @@ class Request:
         return reply
 
 
-def _default(value: Any) -> Any:
-    if hasattr(value, "isoformat"):
-        if getattr(value, "tzinfo", value) is None:
-            value = value.astimezone()  # a time without a zone is local, as everywhere in Python
-        return value.isoformat()
-    if hasattr(value, "item"):  # a number of NumPy's
-        return value.item()
-    raise TypeError(f"JSON has no {type(value).__name__}: {value!r:.100}")
-
-
-_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_default).encode
+_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=json_value).encode
 
 
 def to_json(value: object) -> bytes:

@@ -6,19 +6,18 @@ import functools
 import inspect
 import re
 from asyncio import sleep as async_sleep
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
 from contextlib import aclosing, closing
 from pathlib import Path
 from time import sleep
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 
-import httpx
-
 from ._calls import Callback, Reply, Send, Steps
 from ._cluster import Cluster
-from ._collection import Calls, Consistency, Documents
-from ._data import Document, as_list
-from ._http import AsyncConnections, ResponseReader, options, request
+from ._collection import Calls, Consistency, Documents, OwnerPair
+from ._data import CollectionInfo, Document, Id
+from ._http import AsyncConnections, Connections, ResponseReader, options, request
+from ._settings import list_collections
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -82,15 +81,30 @@ def _async_iterator(
     return call
 
 
-class Collection:
-    """The documents of a collection, or of one owner in it."""
+class _Collection(Generic[C]):
+    """The base class of Collection and AsyncCollection."""
 
-    def __init__(self, client: Client, calls: Calls) -> None:
+    def __init__(self, client: C, calls: Calls) -> None:
         self._client = client
         self._calls = calls
+        self.name = calls.name
         self.owner = calls.owner
 
+    def __repr__(self) -> str:
+        owner = f", owner={tuple(self.owner)!r}" if self.owner else ""
+        return f"{self._client!r}.collection({self.name!r}{owner})"
+
+
+class Collection(_Collection["Client"]):
+    """The documents of a collection, or of one owner in it."""
+
     create = _blocking(Calls.create)
+    open = _blocking(Calls.open)
+    info = _blocking(Calls.info)
+    configure = _blocking(Calls.configure)
+    reindex = _blocking(Calls.reindex)
+    reembed = _blocking(Calls.reembed)
+    drop = _blocking(Calls.drop)
     put = _blocking(Calls.put)
     append = _blocking(Calls.append)
     put_many = _blocking(Calls.put_many)
@@ -98,32 +112,46 @@ class Collection:
     search = _blocking(Calls.search)
     update = _blocking(Calls.update)
     count = _blocking(Calls.count)
+    count_by = _blocking(Calls.count_by)
     list = _iterator(Calls.list)
 
     @overload
     def get(  # type: ignore[overload-overlap]  # one id is a sequence of ids, too
-        self, ids: str, *, vectors: bool = ..., consistency: Consistency | None = ...
+        self, ids: Id, *, texts: bool = ..., vectors: bool = ..., consistency: Consistency | None = ...
     ) -> Document | None: ...
     @overload
-    def get(self, ids: Iterable[str], *, vectors: bool = ..., consistency: Consistency | None = ...) -> Documents: ...
+    def get(
+        self, ids: Iterable[Id], *, texts: bool = ..., vectors: bool = ..., consistency: Consistency | None = ...
+    ) -> Documents: ...
 
     def get(
-        self, ids: str | Iterable[str], *, vectors: bool = False, consistency: Consistency | None = None
+        self,
+        ids: Id | Iterable[Id],
+        *,
+        texts: bool = True,
+        vectors: bool = False,
+        consistency: Consistency | None = None,
     ) -> Document | Documents | None:
-        """Return a document, or None. For several ids, a list of those that exist, in that order."""
-        found: Document | Documents | None = self._client._run(self._calls.get(ids, vectors, consistency))
+        """Return a document, or None. For several ids, a list of those that exist, in that order.
+
+        texts=False leaves the texts out of such a list, which is quicker.
+        """
+        found: Document | Documents | None = self._client._run(
+            self._calls.get(ids, texts=texts, vectors=vectors, consistency=consistency)
+        )
         return found
 
 
-class AsyncCollection:
+class AsyncCollection(_Collection["AsyncClient"]):
     """The documents of a collection, or of one owner in it."""
 
-    def __init__(self, client: AsyncClient, calls: Calls) -> None:
-        self._client = client
-        self._calls = calls
-        self.owner = calls.owner
-
     create = _awaitable(Calls.create)
+    open = _awaitable(Calls.open)
+    info = _awaitable(Calls.info)
+    configure = _awaitable(Calls.configure)
+    reindex = _awaitable(Calls.reindex)
+    reembed = _awaitable(Calls.reembed)
+    drop = _awaitable(Calls.drop)
     put = _awaitable(Calls.put)
     append = _awaitable(Calls.append)
     put_many = _awaitable(Calls.put_many)
@@ -131,22 +159,33 @@ class AsyncCollection:
     search = _awaitable(Calls.search)
     update = _awaitable(Calls.update)
     count = _awaitable(Calls.count)
+    count_by = _awaitable(Calls.count_by)
     list = _async_iterator(Calls.list)
 
     @overload
     async def get(  # type: ignore[overload-overlap]  # one id is a sequence of ids, too
-        self, ids: str, *, vectors: bool = ..., consistency: Consistency | None = ...
+        self, ids: Id, *, texts: bool = ..., vectors: bool = ..., consistency: Consistency | None = ...
     ) -> Document | None: ...
     @overload
     async def get(
-        self, ids: Iterable[str], *, vectors: bool = ..., consistency: Consistency | None = ...
+        self, ids: Iterable[Id], *, texts: bool = ..., vectors: bool = ..., consistency: Consistency | None = ...
     ) -> Documents: ...
 
     async def get(
-        self, ids: str | Iterable[str], *, vectors: bool = False, consistency: Consistency | None = None
+        self,
+        ids: Id | Iterable[Id],
+        *,
+        texts: bool = True,
+        vectors: bool = False,
+        consistency: Consistency | None = None,
     ) -> Document | Documents | None:
-        """Return a document, or None. For several ids, a list of those that exist, in that order."""
-        found: Document | Documents | None = await self._client._run(self._calls.get(ids, vectors, consistency))
+        """Return a document, or None. For several ids, a list of those that exist, in that order.
+
+        texts=False leaves the texts out of such a list, which is quicker.
+        """
+        found: Document | Documents | None = await self._client._run(
+            self._calls.get(ids, texts=texts, vectors=vectors, consistency=consistency)
+        )
         return found
 
 
@@ -163,29 +202,55 @@ class _Client(Generic[H, C]):
         *,
         timeout: float = 30,
         certs_dir: str | Path | None = None,
+        headers: Mapping[str, str] | None = None,
     ) -> None:
         """Give the addresses of several nodes: then a call succeeds although one of them is down.
 
         A call ends after `timeout` seconds, with all its retries. `certs_dir` has the cluster's ca.crt, and
-        client.crt and client.key if the client has a certificate.
+        client.crt and client.key if the client has a certificate. `headers` are sent with every request.
         """
-        self._cluster = Cluster(as_list(endpoints), token, timeout)
-        self._http = self._http_type(**options(self._cluster.nodes.schemes, certs_dir))
+        self._cluster = Cluster(
+            [endpoints] if isinstance(endpoints, str) else [*endpoints], token, timeout, headers or {}
+        )
+        self._certs_dir = None if certs_dir is None else Path(certs_dir).absolute()
+        self._connect()
+
+    def _connect(self) -> None:
+        self._http = self._http_type(**options(self.endpoints, self._certs_dir))
+
+    @property
+    def endpoints(self) -> list[str]:
+        """The addresses that the client was given."""
+        return [*self._cluster.nodes.endpoints]
+
+    def __repr__(self) -> str:
+        return f"snipdb.{'AsyncClient' if isinstance(self, AsyncClient) else 'Client'}({self.endpoints!r})"
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Return all but the connections. A copy has the token, and reads what this client has written so far."""
+        return {"_cluster": self._cluster, "_certs_dir": self._certs_dir}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        self._connect()
 
     def collection(
         self,
         name: str,
         *,
-        owner: Sequence[str] | None = None,
+        owner: OwnerPair | None = None,
         embedder: str | None = None,
         analyzer: str | None = None,
         metric: str | None = None,
         dimension: int | None = None,
         approximate: bool | None = None,
+        alpha: float | None = None,
+        rerank: bool | None = None,
     ) -> C:
         """Return a collection, which the first write creates. With an owner: only the owner's documents.
 
-        The first write also gives it the settings, if there are any. An embedder is one that the nodes know.
+        The first write also gives it the settings, if there are any, but never removes or replaces its embedder. An
+        embedder is one that the nodes know.
         """
         settings = {
             "embedder": embedder,
@@ -193,15 +258,21 @@ class _Client(Generic[H, C]):
             "metric": metric,
             "dimension": dimension,
             "approximate": approximate,
+            "alpha": alpha,
+            "rerank": rerank,
         }
         return self._collection_type(self, Calls(self._cluster, name, owner, settings))
 
 
-class Client(_Client[httpx.Client, Collection]):
-    """A client of one cluster, for any number of threads."""
+class Client(_Client[Connections, Collection]):
+    """A client of one cluster, for any number of threads and forked processes."""
 
-    _http_type = httpx.Client
+    _http_type = Connections
     _collection_type = Collection
+
+    def collections(self) -> list[CollectionInfo]:
+        """Return all collections, ordered by name."""
+        return self._run(list_collections(self._cluster))
 
     def close(self) -> None:
         self._http.close()
@@ -241,6 +312,10 @@ class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
 
     _http_type = AsyncConnections
     _collection_type = AsyncCollection
+
+    async def collections(self) -> list[CollectionInfo]:
+        """Return all collections, ordered by name."""
+        return await self._run(list_collections(self._cluster))
 
     async def close(self) -> None:
         await self._http.aclose()

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
+import logging
 import random
-import threading
+from collections.abc import Mapping
 from time import monotonic
 from typing import Any
 from urllib.parse import urlencode
@@ -12,8 +13,11 @@ from urllib.parse import urlencode
 from ._calls import Reply, Request, Send, Sleep, Steps
 from ._errors import Error, Outcome
 from ._nodes import Node, Nodes
+from ._process import PerProcess, new_lock
 
 __version__ = "0.1.0"
+
+log = logging.getLogger("snipdb")
 
 # The errors after which a request is repeated: at another node, or after a pause. openapi.json has the same, as
 # x-snipdb-problems.
@@ -35,6 +39,7 @@ RETRY = {
 # The same for responses of proxies, and for codes of later releases.
 RETRY_STATUS = {429: "pause", 502: "node", 503: "node", 504: "node"}
 NO_ROUTE = ("route_not_found", "method_not_allowed")
+CALL_HEADERS = ("content-length", "content-type", "idempotency-key", "if-match", "if-none-match", "x-snipdb-timeout")
 
 MAX_SPENT = 10  # failed attempts of one call, not counting free retries
 MAX_HOPS = 2  # leaders to follow without a pause: during an election, two nodes may each name the other
@@ -53,7 +58,7 @@ class Session:
     """The log index that reads must include, so that this client reads its own writes."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = PerProcess(new_lock)
         self._seen = ("", 0)
 
     def query(self) -> dict[str, Any]:
@@ -69,7 +74,7 @@ class Session:
             return
         cluster, index = reply.headers.get("x-snipdb-cluster"), reply.headers.get("x-snipdb-index", "")
         if cluster and index.isdecimal():
-            with self._lock:
+            with self._lock.get():
                 before = self._seen[1] if self._seen[0] == cluster else 0
                 self._seen = (cluster, max(before, int(index)))
 
@@ -82,17 +87,17 @@ class Budget:
     MOST = 100.0
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = PerProcess(new_lock)
         self._tokens = self.MOST
         self._at = monotonic()
 
     def earn(self) -> None:
-        with self._lock:
+        with self._lock.get():
             self._tokens = min(self._tokens + self.PER_CALL, self.MOST)
 
     def take(self) -> float:
         """Take a token, and return the seconds until it is there."""
-        with self._lock:
+        with self._lock.get():
             now = monotonic()
             self._tokens = min(self._tokens + (now - self._at) * self.PER_SECOND, self.MOST) - 1
             self._at = now
@@ -102,17 +107,24 @@ class Budget:
 class Cluster:
     """What all calls of a client share."""
 
-    def __init__(self, endpoints: list[str], token: str | None, timeout: float) -> None:
+    def __init__(self, endpoints: list[str], token: str | None, timeout: float, headers: Mapping[str, str]) -> None:
         if not timeout > 0:
             raise ValueError(f"the timeout must be more than 0 seconds, not {timeout}")
         self.nodes = Nodes(endpoints)
         self.session = Session()
         self.budget = Budget()
         self.timeout = timeout
-        self.headers = {"User-Agent": f"snipdb-python/{__version__}", "Accept-Encoding": "identity"}
+        self.headers = {"user-agent": f"snipdb-python/{__version__}"}
+        self.headers |= {name.lower(): value for name, value in headers.items()}
+        self.headers["accept-encoding"] = "identity"
         if token:
-            self.headers["Authorization"] = f"Bearer {token.strip()}"  # files with a token end with a line break
-        self.prepared: set[str] = set()
+            self.headers["authorization"] = f"Bearer {token.strip()}"  # files with a token end with a line break
+        for name, value in self.headers.items():
+            if name in CALL_HEADERS:
+                raise ValueError(f"the client sets the header {name} itself, for each call")
+            if not (isinstance(value, str) and value.isascii() and value.isprintable() and value == value.strip()):
+                raise ValueError(f"the header {name} must be printable ASCII text")  # httpx's error would show it
+        self.prepared: set[tuple[str, str]] = set()
         """The collections that have the settings which this client wants."""
 
     def call(self, request: Request) -> Steps[Reply]:
@@ -134,7 +146,8 @@ class Cluster:
             if reply.ok:
                 self._learn(node, request, reply)
                 now = monotonic()
-                if reply.status != 202 or min(now - begin, retries.deadline - now) < SHORTEST_WAIT:
+                waiting = reply.status == 202 and request.waits_for_vectors
+                if not waiting or min(now - begin, retries.deadline - now) < SHORTEST_WAIT:
                     return reply
                 stored = reply  # the wait for vectors timed out; a retry waits again, and writes nothing twice
                 continue
@@ -175,6 +188,7 @@ class _RetryState:
         self.deadline = monotonic() + cluster.timeout
         self.attempts = 0
         self.tried: set[Node] = set()  # since the last pause
+        self.untrusted: set[str] = set()  # the addresses with which TLS can't succeed
         self.hops = 0  # since the last pause
         self.pauses = 0
         self.spent = 0
@@ -199,12 +213,15 @@ class _RetryState:
             self.best_error, self.rank = error, rank
         if not free:
             self.spent += 1
-        if not retry or self.spent == MAX_SPENT:
-            raise error
+        if reply.tls_refused:
+            self.untrusted.add(node.url)
+        if not retry or self.spent == MAX_SPENT or self.untrusted.issuperset(self.cluster.nodes.endpoints):
+            raise error from reply.error
         pause = self._pause(node, reply, problem.get("leader", ""), retry, election=free)
         if not free:
             pause += self.cluster.budget.take()
         if monotonic() + pause < self.deadline:
+            log.info("retrying %s %s in %.2f s: %s", self.request.method, self.request.path, pause, error)
             return pause
         self.best_error.outcome, self.best_error.attempts = error.outcome, error.attempts
         raise self.best_error from reply.error
@@ -252,7 +269,9 @@ class _RetryState:
 
     def _error(self, node: Node, reply: Reply, problem: dict[str, Any]) -> Error:
         code = problem.get("code", "")
-        if reply.error:
+        if reply.tls_refused:
+            detail = f"no TLS connection to {node.url}: {reply.error}. Check the address, certs_dir and SSL_CERT_FILE"
+        elif reply.error:
             detail = f"{node.url} did not answer: {reply.error or type(reply.error).__name__}"
         else:
             detail = problem.get("detail") or f"{node.url} answered with status {reply.status}: {reply.body[:200]!r}"

@@ -6,22 +6,40 @@ import json
 import math
 import random
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from time import monotonic
 from typing import Any, Literal, TypeAlias
 
 from ._calls import Callback, Reply, Request, Sleep, Steps, new_id, quoted, to_json
-from ._cluster import Cluster
-from ._data import Document, Hits, Owner, Vector, as_list, document, hit, owner_json, snippets, to_base64
+from ._cluster import Cluster, log
+from ._data import (
+    CollectionInfo,
+    Document,
+    Hits,
+    Id,
+    Owner,
+    Vector,
+    as_ids,
+    as_texts,
+    document,
+    hits,
+    is_one_id,
+    owner_json,
+    snippets,
+    to_base64,
+)
 from ._errors import Error, PutManyError
 from ._import import TOO_LARGE, Import
+from ._settings import Settings, given
 from ._update_queue import UpdateTicket
+from ._values import as_mapping, identifier, json_value
 
 Documents: TypeAlias = list[Document]
 Where: TypeAlias = Mapping[str, Any]
 Consistency: TypeAlias = Literal["session", "local", "linearizable"]
 Vectors: TypeAlias = Vector | Sequence[Vector | None]
-Given: TypeAlias = Mapping[str, Any] | Document | tuple[str, str]
+Given: TypeAlias = Mapping[str, Any] | Document | tuple[Id, str]
+OwnerPair: TypeAlias = Sequence[Id]
 
 PUT_FIELDS = {"text", "title", "metadata", "vectors", "model", "owner", "created_at", "expires_at"}
 
@@ -38,28 +56,80 @@ PART_BYTES = 1 << 20
 class Calls:
     """The calls of a collection."""
 
-    def __init__(
-        self, cluster: Cluster, name: str, owner: Sequence[str] | None, settings: Mapping[str, object]
-    ) -> None:
+    def __init__(self, cluster: Cluster, name: str, owner: OwnerPair | None, settings: Mapping[str, object]) -> None:
         self._cluster = cluster
-        self._path = f"/v1/collections/{quoted(name)}"
-        self._settings = {key: value for key, value in settings.items() if value is not None}
-        self.owner = Owner(*owner_json(owner).values()) if owner else None
+        self._settings = Settings(cluster, name, settings)
+        self._path = self._settings.path
+        self.name = name
+        self.owner = None if owner is None or owner == () else Owner(**owner_json(owner))
 
     def create(self) -> Steps[None]:
-        """Create the collection if there is none, or give it the settings. The first write does that, too."""
-        yield from self._settle()
+        """Create the collection if there is none, or give it the settings, even if that replaces its embedder."""
+        yield from self._settings.create()
+
+    def open(self, *, embedder: str | None = None, analyzer: str | None = None) -> Steps[CollectionInfo | None]:
+        """Make sure that the collection exists and has the settings, as the first write does, and describe it.
+
+        Unlike create, this never removes or replaces an embedder: the error is then "collection_conflict". If the token
+        may not create or change the collection, it is left as it is. The result is None if the token may not even see
+        its settings. `embedder` and `analyzer` are defaults for a collection that doesn't exist yet.
+        """
+        for steps in (self._settings.open(given({"embedder": embedder, "analyzer": analyzer})), self._settings.info()):
+            try:
+                return (yield from steps)
+            except Error as error:  # noqa: PERF203
+                if error.code not in ("forbidden", "not_found"):
+                    raise
+        return None
+
+    def info(self) -> Steps[CollectionInfo]:
+        """Return the settings and the size of the whole collection. The error is "not_found" if there is none."""
+        return (yield from self._settings.info())
+
+    def configure(
+        self,
+        *,
+        embedder: str | None = None,
+        analyzer: str | None = None,
+        metric: str | None = None,
+        dimension: int | None = None,
+        approximate: bool | None = None,
+        alpha: float | None = None,
+        rerank: bool | None = None,
+    ) -> Steps[CollectionInfo]:
+        """Change these settings for all programs. If documents are in the way, use reindex or reembed."""
+        self._whole("configure")
+        settings = {
+            "embedder": embedder, "analyzer": analyzer, "metric": metric, "dimension": dimension,
+            "approximate": approximate, "alpha": alpha, "rerank": rerank,
+        }  # fmt: skip
+        return (yield from self._settings.change(given(settings)))
+
+    def reindex(self, analyzer: str) -> Steps[CollectionInfo]:
+        """Change the analyzer. The nodes rebuild their text indexes in the background."""
+        self._whole("reindex")
+        return (yield from self._settings.change({"analyzer": analyzer}, "reindex"))
+
+    def reembed(self, embedder: str | None = None) -> Steps[CollectionInfo]:
+        """Replace all vectors in the background, by those of the collection's embedder or of another one."""
+        self._whole("reembed")
+        return (yield from self._settings.change(given({"embedder": embedder}), "reembed"))
+
+    def drop(self) -> Steps[bool]:
+        """Delete the collection with all its documents, and return whether there was one."""
+        self._whole("drop")
+        return (yield from self._settings.drop())
 
     def put(
         self,
-        id: str | None,
+        id: Id | None,
         text: str | Iterable[str],
         *,
         title: str | None = None,
         metadata: Mapping[str, Any] | None = None,
         vectors: Vectors | None = None,
         model: str | None = None,
-        owner: Sequence[str] | None = None,
+        owner: OwnerPair | None = None,
         created_at: datetime | None = None,
         expires_at: datetime | None = None,
         wait: Literal["embedded"] | None = None,
@@ -76,11 +146,11 @@ class Calls:
             created_at=created_at, expires_at=expires_at,
         )  # fmt: skip
         query = {"wait": wait} if wait else None
-        return (yield from self._put(new_id() if id is None else id, body, query=query, new=new))
+        return (yield from self._put(new_id() if id is None else identifier(id), body, query=query, new=new))
 
     def append(
         self,
-        id: str,
+        id: Id,
         text: str | Iterable[str],
         *,
         vectors: Vectors | None = None,
@@ -88,9 +158,10 @@ class Calls:
         wait: Literal["embedded"] | None = None,
     ) -> Steps[None]:
         """Add texts to the end of a document. Concurrent appends are safe: none is lost."""
-        if self.owner and (yield from self.get(id, vectors=False, consistency=None)) is None:
+        id = identifier(id)
+        if self.owner and (yield from self.get(id)) is None:
             raise _missing(id)
-        body = {"snippets": snippets(as_list(text), vectors, model)}
+        body = {"snippets": snippets(as_texts(text), vectors, model)}
         yield from self._write("POST", f"{_doc(id)}/snippets", body, query={"wait": wait} if wait else None)
 
     def put_many(
@@ -102,14 +173,14 @@ class Calls:
         Document, or an id and a text. A refused document doesn't stop the others: PutManyError lists it after
         they are stored. AsyncClient also takes an asynchronous iterable.
         """
-        yield from self._prepare()
+        yield from self._settings.prepare()
         embedder = wait and (yield from self._embedder())
         request = Import(self._path)
         ids: list[str] = []
 
         def add(some: Iterable[Given]) -> Steps[None]:
-            for given in some:
-                id, line = self._line(given)
+            for one in some:
+                id, line = self._line(one)
                 if request.full(line):
                     yield from self._send(request, embedder)
                 request.add(id, line)
@@ -126,20 +197,27 @@ class Calls:
             raise PutManyError(request.refused)
         return ids
 
-    def get(self, ids: str | Iterable[str], vectors: bool, consistency: Consistency | None) -> Steps[Any]:  # noqa: FBT001
+    def get(
+        self,
+        ids: Id | Iterable[Id],
+        *,
+        texts: bool = True,
+        vectors: bool = False,
+        consistency: Consistency | None = None,
+    ) -> Steps[Any]:
         """Return the document with an id, or None; of several ids, a list of the documents that exist."""
         query = {**_vectors(vectors), **_level(consistency)}
-        if isinstance(ids, str):
+        if is_one_id(ids):
             try:
-                found = document((yield from self._read(_doc(ids), query)))
+                found = document((yield from self._read(_doc(identifier(ids)), query)))
             except Error as error:
                 if error.code == "not_found":
                     return None
                 raise
             return found if self.owner in (None, found.owner) else None
         documents: list[Document] = []
-        for some in _portions(as_list(ids)):
-            portion = query | {"id": some, "with_snippets": "true"}
+        for some in _portions(as_ids(ids)):
+            portion = query | {"id": some} | ({"with_snippets": "true"} if texts or vectors else {})
             while True:
                 page = yield from self._read("/docs", portion)
                 documents += map(document, page["items"])
@@ -150,10 +228,10 @@ class Calls:
 
     def delete(
         self,
-        ids: str | Iterable[str] | None = None,
+        ids: Id | Iterable[Id] | None = None,
         *,
         where: Where | None = None,
-        owner: Sequence[str] | None = None,
+        owner: OwnerPair | None = None,
     ) -> Steps[int]:
         """Delete documents by their ids, or all that match a filter, and return how many there were.
 
@@ -164,10 +242,10 @@ class Calls:
         if ids is None:
             query = self._filter(where, owner)
             if where is not None:
-                query["filter"] = to_json(where)  # the nodes refuse an empty one
+                query["filter"] = to_json(_where(where))  # the nodes refuse an empty one
             return (yield from self._delete(query))
         deleted = 0
-        for some in _portions(as_list(ids)):
+        for some in _portions(as_ids(ids)):
             if self.owner:  # don't delete other owners' documents
                 query = {"id": some, **_level("linearizable")}
                 page = yield from self._read("/docs", query)
@@ -184,9 +262,10 @@ class Calls:
         where: Where | None = None,
         limit: int | None = None,
         offset: int | None = None,
+        min_relevance: float | None = None,
         min_similarity: float | None = None,
-        owners: Iterable[Sequence[str]] | None = None,
-        ids: Iterable[str] | None = None,
+        owners: Iterable[OwnerPair] | None = None,
+        ids: Iterable[Id] | None = None,
         updated_since: datetime | None = None,
         updated_before: datetime | None = None,
         created_since: datetime | None = None,
@@ -197,26 +276,36 @@ class Calls:
         alpha: float | None = None,
         diversity: float | None = None,
         group_by: Literal["document"] | None = None,
+        rerank: bool | None = None,
+        typos: bool | None = None,
+        recency: timedelta | str | None = None,
+        around: tuple[datetime | str, datetime | str] | None = None,
+        partial: bool = False,
         approximate: bool = False,
         exact: bool = False,
         highlight: bool = False,
         vectors: bool = False,
         consistency: Consistency | None = None,
     ) -> Steps[Hits]:
-        """Find texts by words, by meaning, or by both, best first. openapi.json explains each parameter."""
+        """Find texts by words, by meaning, or by both, best first. openapi.json explains each parameter.
+
+        `recency` is a half-life, and `around` the beginning and the end of a period.
+        """
         if not isinstance(text, str | None):
             raise TypeError(f"search for a text, or for vector=…, not for {type(text).__name__}")
-        if owners is None and self.owner:
+        owners = None if owners is None else [*owners]
+        if not owners and self.owner:  # to the nodes, no owners means all
             owners = [self.owner]
         body: dict[str, Any] = {
             "text": text,
             "vector_base64": None if vector is None else to_base64(vector),
-            "filter": where or None,
+            "filter": None if where is None else _where(where) or None,
             "limit": limit,
             "offset": offset,
+            "min_relevance": min_relevance,
             "min_similarity": min_similarity,
             "owners": None if owners is None else [owner_json(owner) for owner in owners],
-            "ids": None if ids is None else as_list(ids),
+            "ids": None if ids is None else as_ids(ids),
             "updated_since": updated_since,
             "updated_before": updated_before,
             "created_since": created_since,
@@ -227,33 +316,38 @@ class Calls:
             "alpha": alpha,
             "diversity": diversity,
             "group_by": group_by,
+            "rerank": rerank,
+            "typos": typos,
+            "recency": f"{recency.total_seconds():f}s" if isinstance(recency, timedelta) else recency,
+            "around": None if around is None else dict(zip(("from", "to"), around, strict=True)),
+            "partial": partial or None,
             "approximate": approximate or None,
             "exact": exact or None,
             "highlight": highlight or None,
             "with_embeddings": vectors or None,
             "embeddings_base64": vectors or None,
         }
-        body = {name: value for name, value in body.items() if value is not None}
-        result = yield from self._read("/search", _level(consistency), body)
-        hits = Hits(map(hit, result["hits"]))
-        hits.warning = result.get("warning", "")
-        hits.exact = result.get("exact", True)
-        return hits
+        body = {name: json_value(value, name, allow_missing=False) for name, value in given(body).items()}
+        found = hits((yield from self._read("/search", _level(consistency), body)))
+        if found.warning:
+            log.warning("search in %s: %s", self.name, found.warning)
+        return found
 
-    def update(self, id: str, change: Callable[[Document], Any]) -> Steps[Document]:
+    def update(self, id: Id, change: Callable[[Document], Any]) -> Steps[Document]:
         """Change a document with a function, which is called again after a concurrent change.
 
         The function gets the document and returns what to change: {"metadata": {…}}, which is merged into the old
         one (a None removes a field), or "title", "text", "vectors", "expires_at". None: leave it as it is. What the
         function changes in its own copy isn't stored.
         """
+        id = identifier(id)
         deadline = monotonic() + self._cluster.timeout
         ticket = UpdateTicket(self._path + _doc(id), deadline)
         pause = 0.001
         try:
             while True:
                 yield from ticket.wait()
-                old: Document | None = yield from self.get(id, vectors=False, consistency=None)
+                old: Document | None = yield from self.get(id)
                 if old is None:
                     raise _missing(id)
                 changes = yield Callback(change, old)
@@ -277,7 +371,7 @@ class Calls:
         where: Where | None = None,
         *,
         order: Literal["id", "-id", "created_at", "-created_at", "updated_at", "-updated_at"] | None = None,
-        owner: Sequence[str] | None = None,
+        owner: OwnerPair | None = None,
         updated_since: datetime | None = None,
         updated_before: datetime | None = None,
         limit: int | None = None,
@@ -310,22 +404,44 @@ class Calls:
         self,
         where: Where | None = None,
         *,
-        owner: Sequence[str] | None = None,
+        owner: OwnerPair | None = None,
         updated_since: datetime | None = None,
         updated_before: datetime | None = None,
         consistency: Consistency | None = None,
     ) -> Steps[int]:
         """Count the documents that match a filter."""
         query = self._filter(where, owner, updated_since, updated_before) | _level(consistency)
+        return int((yield from self._count(query))["documents"])
+
+    def count_by(
+        self,
+        field: str,
+        where: Where | None = None,
+        *,
+        owner: OwnerPair | None = None,
+        consistency: Consistency | None = None,
+    ) -> Steps[Sequence[tuple[Any, int]]]:
+        """Return each value of a metadata field with the number of its documents, the most frequent first.
+
+        With more than 1,000 values, the error is "limit_exceeded".
+        """
+        result = yield from self._count(self._filter(where, owner) | {"group_by": field} | _level(consistency))
+        return [(group["value"], group["documents"]) for group in result.get("groups", ())]
+
+    # Helpers of the operations above.
+
+    def _whole(self, call: str) -> None:
+        if self.owner:
+            raise ValueError(f"{call} affects all owners. Call it on the collection without an owner")
+
+    def _count(self, query: dict[str, Any]) -> Steps[Any]:
         result = yield from self._read("/count", query)
         if not result["exact"]:
             raise Error(
                 f"only {result['documents']} documents could be counted in time. Give the client a longer timeout.",
                 code="timeout",
             )
-        return int(result["documents"])
-
-    # Helpers of the operations above.
+        return result
 
     def _read(self, path: str, query: dict[str, Any], body: object = None) -> Steps[Any]:
         request = Request("GET" if body is None else "POST", self._path + path, query=query, body=body)
@@ -347,23 +463,12 @@ class Calls:
             request.headers["If-Match"] = f'"{revision}"'
         if new:
             request.headers["If-None-Match"] = "*"
-        yield from self._prepare()
+        yield from self._settings.prepare()
         return (yield from self._cluster.call(request))
-
-    def _settle(self) -> Steps[Reply]:
-        return self._cluster.call(Request("PUT", self._path, body=self._settings, write=True))
-
-    def _prepare(self) -> Steps[None]:
-        """Before the first write, create the collection with its settings, or apply them if it exists."""
-        key = repr((self._path, self._settings))
-        if self._settings and key not in self._cluster.prepared:
-            yield from self._settle()
-            self._cluster.prepared.add(key)
 
     def _embedder(self) -> Steps[str]:
         """Return the name of the collection's embedder. This request is allowed to every token that may write."""
-        reply = yield from self._settle()
-        return json.loads(reply.body).get("embedder", "")  # type: ignore[no-any-return]
+        return (yield from self._settings.put({})).embedder
 
     def _put(
         self,
@@ -413,7 +518,7 @@ class Calls:
     def _until_embedded(self, ids: Iterable[str]) -> Steps[None]:
         deadline = monotonic() + self._cluster.timeout
         while monotonic() < deadline:
-            found = yield from self.get(ids, vectors=False, consistency=None)
+            found = yield from self.get(ids)
             ids = [one.id for one in found if one.texts and not one.embedded]
             if not ids:
                 # Other nodes may not have the vectors yet. Later reads must.
@@ -427,6 +532,8 @@ class Calls:
         unknown = changes.keys() - {"metadata", "title", "text", "vectors", "model", "expires_at"}
         if unknown:
             raise ValueError(f"an update can't change {', '.join(sorted(unknown))}")
+        for name in changes.keys() & {"metadata", "title", "expires_at"}:
+            changes[name] = json_value(changes[name], name)
         if "text" not in changes and "vectors" not in changes:
             reply = yield from self._write("PATCH", _doc(old.id), changes, revision=old.revision)
             new = document(json.loads(reply.body))
@@ -445,44 +552,41 @@ class Calls:
         metadata: Mapping[str, Any] | None = None,
         vectors: Vectors | None = None,
         model: str | None = None,
-        owner: Sequence[str] | None = None,
+        owner: OwnerPair | None = None,
         created_at: datetime | None = None,
         expires_at: datetime | None = None,
     ) -> dict[str, Any]:
         owner = owner or self.owner
-        fields = {
-            "title": title,
-            "metadata": metadata,
-            "snippets": snippets(as_list(text), vectors, model),
-            "owner": owner_json(owner) if owner else None,
-            "created_at": created_at,
-            "expires_at": expires_at,
-        }
-        return {name: value for name, value in fields.items() if value is not None}
+        fields = {"title": title, "metadata": metadata, "created_at": created_at, "expires_at": expires_at}
+        body = {name: json_value(value, name) for name, value in fields.items()}
+        body |= {"snippets": snippets(as_texts(text), vectors, model), "owner": owner_json(owner) if owner else None}
+        return given(body)
 
-    def _line(self, given: Given) -> tuple[str, bytes]:
-        if isinstance(given, Document):
+    def _line(self, source: Given) -> tuple[str, bytes]:
+        if isinstance(source, Document):
             fields: dict[str, Any] = {
-                "id": given.id,
-                "text": given.texts,
-                "title": given.title,
-                "metadata": given.metadata,
-                "vectors": given.vectors,
-                "owner": given.owner,
-                "created_at": given.created_at,
-                "expires_at": given.expires_at,
+                "id": source.id,
+                "text": source.texts,
+                "title": source.title,
+                "metadata": source.metadata,
+                "vectors": source.vectors,
+                "owner": source.owner,
+                "created_at": source.created_at,
+                "expires_at": source.expires_at,
             }
-        elif isinstance(given, Mapping):
-            fields = dict(given)
-        elif isinstance(given, str) or len(pair := tuple(given)) != 2:
-            raise ValueError(f'a document is {{"id": …, "text": …}}, or an id and a text, not {given!r}')
+        elif (named := as_mapping(source)) is not None:
+            fields = dict(named)
+        elif isinstance(source, str) or not isinstance(source, Iterable) or len(pair := tuple(source)) != 2:
+            raise ValueError(f'a document is {{"id": …, "text": …}}, or an id and a text, not {source!r}')
         else:
             fields = dict(zip(("id", "text"), pair, strict=True))
         id = fields.pop("id", None)
-        id = new_id() if id is None else _checked(id)
+        id = new_id() if id is None else identifier(id)
         try:
             if "snippets" in fields:  # the API's own form
                 owner = {"owner": owner_json(self.owner)} if self.owner else {}
+                if "metadata" in fields:
+                    fields["metadata"] = json_value(fields["metadata"], "metadata")
                 return id, to_json({"id": id, **owner, **fields})
             for name, same in (("content", "text"), ("vector", "vectors")):  # what the API calls them
                 if name in fields:
@@ -505,7 +609,7 @@ class Calls:
     def _filter(
         self,
         where: Where | None,
-        owner: Sequence[str] | None,
+        owner: OwnerPair | None,
         updated_since: datetime | None = None,
         updated_before: datetime | None = None,
     ) -> dict[str, Any]:
@@ -513,22 +617,20 @@ class Calls:
         owner = owner or self.owner
         if owner:
             query = {f"owner_{name}": value for name, value in owner_json(owner).items()}
-        if where:
-            query["filter"] = to_json(where)
+        if where is not None and (conditions := _where(where)):
+            query["filter"] = to_json(conditions)
         for name, time in (("updated_since", updated_since), ("updated_before", updated_before)):
             if time:
-                query[name] = time.astimezone().isoformat()
+                query[name] = json_value(time, name, allow_missing=False)
         return query
 
 
-def _checked(id: str) -> str:
-    if not isinstance(id, str) or not id:
-        raise ValueError(f"the id of a document is a text with at least one character, not {id!r}")
-    return id
+def _where(where: Where) -> Any:
+    return json_value(where, "where", allow_missing=False)
 
 
 def _doc(id: str) -> str:
-    return f"/docs/{quoted(_checked(id))}"
+    return f"/docs/{quoted(id)}"
 
 
 async def _some(documents: AsyncIterator[Given]) -> list[Given]:

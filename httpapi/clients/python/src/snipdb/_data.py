@@ -4,13 +4,17 @@ import base64
 import sys
 from array import array
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Set as AbstractSet
+from dataclasses import dataclass, field, fields
 from datetime import datetime
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple, TypeAlias
+from uuid import UUID
+
+from ._values import identifier
 
 Metadata: TypeAlias = dict[str, Any]
 Vector: TypeAlias = Sequence[float]
-T = TypeVar("T")
+Id: TypeAlias = str | int | UUID
 
 
 class Owner(NamedTuple):
@@ -28,7 +32,7 @@ class Document:
     title: str = ""
     metadata: Metadata = field(default_factory=dict)
     owner: Owner | None = None
-    vectors: list[list[float] | None] | None = None
+    vectors: list[list[float] | None] | None = field(default=None, repr=False)
     """One for each text, if the call asked for them."""
     embedded: bool = False
     """All texts are known to have their vectors, so that a search by meaning finds them."""
@@ -63,7 +67,19 @@ class Hit:
     """The title has words of the query."""
     highlights: list[str]
     """HTML, with the found words in <em>."""
-    vector: list[float] | None
+    vector: list[float] | None = field(repr=False)
+    relevance: float | None = None
+    """From 0 to 1, with the same meaning in every search. `score` only orders the hits of one search.
+
+    None if the node is of a release without it.
+    """
+
+
+class Correction(NamedTuple):
+    """A word of the query that no text has, and the word that was searched instead."""
+
+    typed: str
+    searched: str
 
 
 class Hits(list[Hit]):
@@ -73,21 +89,63 @@ class Hits(list[Hit]):
     """Why only words were searched, or that no document has a field of the filter."""
     exact: bool = True
     """No better hit was missed."""
+    corrections: Sequence[Correction] = ()
+    missing_shards: Sequence[str] = ()
+    """With partial=True: the shards that didn't respond, whose documents are missing."""
 
 
-def as_list(value: T | Iterable[T]) -> list[T]:
-    """Take one text or id, or several."""
+@dataclass(slots=True)
+class CollectionInfo:
+    """The settings of a collection, and how much it holds."""
+
+    name: str
+    embedder: str = ""
+    analyzer: str = ""
+    metric: str = ""
+    dimension: int = 0
+    approximate: bool = False
+    alpha: float | None = None
+    rerank: bool = False
+    documents: int = 0
+    snippets: int = 0
+    embedded: int = 0
+    """How many of the snippets have a vector."""
+    embedding: dict[str, Any] | None = None
+    """The progress of the embedder, if there is one."""
+    indexing: dict[str, Any] | None = None
+    """The progress of a reindex, while it runs."""
+    created_at: datetime | None = None
+    updated_at: datetime | None = None
+
+
+def as_texts(value: object) -> list[str]:
+    """Take one text, or several."""
     if isinstance(value, str):
         return [value]
-    if isinstance(value, Iterable):
-        return list(value)
-    raise TypeError(f"this is neither a text nor several: {value!r:.100}")
+    if not isinstance(value, Iterable) or isinstance(value, Mapping | bytes | bytearray):
+        raise TypeError(f"text is neither a text nor several: {value!r:.100}")
+    texts = list(value)
+    for i, text in enumerate(texts):
+        if not isinstance(text, str):
+            raise TypeError(f"text[{i}] is not a text: {text!r:.100}")
+    return texts
+
+
+def is_one_id(ids: object) -> bool:
+    return isinstance(ids, str | bytes) or not isinstance(ids, Iterable)
+
+
+def as_ids(ids: Any) -> list[str]:
+    """Take one id, or several."""
+    return [identifier(id) for id in ([ids] if is_one_id(ids) else ids)]
 
 
 def to_base64(vector: Any) -> str:
     """Encode a vector as little-endian float32: half the size of JSON numbers, and quicker to read."""
     if hasattr(vector, "tolist"):  # NumPy's or PyTorch's
         vector = vector.tolist()
+    if isinstance(vector, Mapping | AbstractSet):
+        raise TypeError(f"a vector is a sequence of numbers, not a {type(vector).__name__}")
     try:
         numbers = array("f", vector)
     except TypeError as error:
@@ -108,6 +166,8 @@ def snippets(texts: list[str], vectors: Any, model: str | None) -> list[dict[str
     """Return the texts as the API takes them. A single text may have its vector without a list around it."""
     if vectors is None:
         return [{"content": text} for text in texts]
+    if isinstance(vectors, Mapping | AbstractSet):
+        raise TypeError(f"vectors are sequences of numbers, not a {type(vectors).__name__}")
     vectors = vectors.tolist() if hasattr(vectors, "tolist") else list(vectors)
     if len(texts) == 1 and vectors and not hasattr(vectors[0], "__len__") and vectors[0] is not None:
         vectors = [vectors]
@@ -124,10 +184,13 @@ def snippets(texts: list[str], vectors: Any, model: str | None) -> list[dict[str
     return found
 
 
-def owner_json(owner: Sequence[str]) -> dict[str, str]:
-    if isinstance(owner, str) or len(owner) != 2:
+def owner_json(owner: Any) -> dict[str, str]:
+    if isinstance(owner, Mapping) and owner.keys() == {"type", "id"}:  # as the API has it
+        owner = owner["type"], owner["id"]
+    if isinstance(owner, str) or not isinstance(owner, Sequence) or len(owner) != 2:
         raise ValueError(f'an owner is a type and an id, such as ("agent", "a1"), not {owner!r}')
-    return {"type": owner[0], "id": owner[1]}
+    kind, id = owner
+    return {"type": identifier(kind, "owner.type"), "id": identifier(id, "owner.id")}
 
 
 def _time(text: str | None) -> datetime | None:
@@ -171,4 +234,20 @@ def hit(raw: Mapping[str, Any]) -> Hit:
         title_matched=raw.get("title_matched", False),
         highlights=raw.get("highlights", []),
         vector=from_base64(vector) if vector else None,
+        relevance=raw.get("relevance"),
     )
+
+
+def hits(raw: Mapping[str, Any]) -> Hits:
+    found = Hits(map(hit, raw["hits"]))
+    found.warning = raw.get("warning", "")
+    found.exact = raw.get("exact", True)
+    found.corrections = [Correction(one["from"], one["to"]) for one in raw.get("corrections", ())]
+    found.missing_shards = raw.get("missing_shards", [])
+    return found
+
+
+def collection_info(raw: Mapping[str, Any]) -> CollectionInfo:
+    info = CollectionInfo(**{known.name: raw[known.name] for known in fields(CollectionInfo) if known.name in raw})
+    info.created_at, info.updated_at = _time(raw.get("created_at")), _time(raw.get("updated_at"))
+    return info

@@ -46,6 +46,12 @@ class Error(Exception):
             text += "; the write may have been applied"
         return f"{text}; request {self.request_id}" if self.request_id else text
 
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({str(self)!r})"
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Exception.__new__, (type(self), *self.args), vars(self)  # subclasses have other parameters
+
 
 class PutManyError(Error):
     """put_many stored all documents but these. It has the code and the id of the first."""

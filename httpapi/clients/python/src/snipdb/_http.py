@@ -1,30 +1,53 @@
 from __future__ import annotations
 
+import ipaddress
 import ssl
 from asyncio import AbstractEventLoop, get_running_loop
-from functools import lru_cache
+from collections.abc import Sequence
+from functools import lru_cache, partial
 from pathlib import Path
 from time import monotonic
 from typing import Any
+from urllib.parse import urlsplit
 
 import httpx
 
 from ._calls import Reply, Send
+from ._process import PerProcess
 
 CONNECT_TIMEOUT = 2.0
 LIMITS = httpx.Limits(max_connections=None, max_keepalive_connections=100, keepalive_expiry=60)
-NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.UnsupportedProtocol)
+NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError, httpx.UnsupportedProtocol)
+# Parts of OpenSSL's reasons for a handshake that would fail again: either side refused the other's certificate, or the
+# node doesn't speak TLS.
+TLS_REFUSALS = ("CERTIFICATE", "UNKNOWN_CA", "WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
 
 
-def options(schemes: set[str], certs_dir: str | Path | None) -> dict[str, Any]:
-    """Return the options of httpx's clients. Nodes are reached without a proxy."""
-    verify: ssl.SSLContext | bool = "https" in schemes  # or it would load certificates that nothing needs
+def options(endpoints: Sequence[str], certs_dir: str | Path | None) -> dict[str, Any]:
+    """Return the options of httpx's clients, which follow the environment's certificates and proxies."""
+    verify: ssl.SSLContext | bool = False  # without https, loading certificates would only take time
     if certs_dir is not None:
         folder = Path(certs_dir)
         verify = ssl.create_default_context(cafile=folder / "ca.crt")
         if (folder / "client.crt").exists():
             verify.load_cert_chain(folder / "client.crt", folder / "client.key")
-    return {"limits": LIMITS, "trust_env": False, "verify": verify}
+    elif any(urlsplit(url).scheme == "https" for url in endpoints):
+        verify = httpx.create_ssl_context(trust_env=True)
+    # A proxy can't reach this machine's loopback addresses.
+    direct = [url for url in map(urlsplit, endpoints) if _is_loopback(url.hostname or "")]
+    return {
+        "limits": LIMITS,
+        "verify": verify,
+        "trust_env": len(direct) < len(endpoints),
+        "mounts": {f"all://{url.netloc}": None for url in direct},
+    }
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
 
 
 _url = lru_cache(maxsize=256)(httpx.URL)  # parsing a URL costs httpx as much as sending the request
@@ -38,20 +61,33 @@ def request(send: Send) -> httpx.Request:
     )
 
 
+class Connections:
+    """An httpx.Client for each process."""
+
+    def __init__(self, **options: Any) -> None:
+        self._client = PerProcess(partial(httpx.Client, **options))
+
+    def send(self, request: httpx.Request, *, stream: bool) -> httpx.Response:
+        return self._client.get().send(request, stream=stream)
+
+    def close(self) -> None:
+        self._client.get().close()
+
+
 class AsyncConnections:
-    """An httpx.AsyncClient for each event loop, because none can use the connections of another."""
+    """An httpx.AsyncClient for each process and event loop, because none can use the connections of another."""
 
     def __init__(self, **options: Any) -> None:
         self._options = options
-        self._clients: dict[AbstractEventLoop, httpx.AsyncClient] = {}
+        self._clients: PerProcess[dict[AbstractEventLoop, httpx.AsyncClient]] = PerProcess(dict)
 
     def _client(self) -> httpx.AsyncClient:
-        loop = get_running_loop()
-        if loop not in self._clients:
-            for ended in [old for old in list(self._clients) if old.is_closed()]:
-                self._clients.pop(ended, None)
-            self._clients[loop] = httpx.AsyncClient(**self._options)
-        return self._clients[loop]
+        loop, clients = get_running_loop(), self._clients.get()
+        if loop not in clients:
+            for ended in [old for old in list(clients) if old.is_closed()]:
+                clients.pop(ended, None)
+            clients[loop] = httpx.AsyncClient(**self._options)
+        return clients[loop]
 
     async def send(self, request: httpx.Request, *, stream: bool) -> httpx.Response:
         return await self._client().send(request, stream=stream)
@@ -86,5 +122,14 @@ class ResponseReader:
             return False
         self.reply.error = error
         self.reply.sent = not isinstance(error, NOT_SENT)
+        self.reply.tls_refused = _tls_refused(error)
         self.reply.timeout = isinstance(error, httpx.TimeoutException)
         return True
+
+
+def _tls_refused(error: BaseException | None) -> bool:
+    while error is not None:
+        if isinstance(error, ssl.SSLError):
+            return any(part in (getattr(error, "reason", None) or "") for part in TLS_REFUSALS)
+        error = error.__cause__ or error.__context__
+    return False

@@ -1,9 +1,10 @@
 from __future__ import annotations
 
 import random
-import threading
 from time import monotonic
 from urllib.parse import urlsplit
+
+from ._process import PerProcess, new_lock
 
 # After a failure, a node is avoided for a time that doubles with each consecutive failure. Then a single call
 # tries it before others use it again.
@@ -33,10 +34,11 @@ class Nodes:
     """The known nodes, and which of them leads. No method waits."""
 
     def __init__(self, endpoints: list[str]) -> None:
-        self._lock = threading.Lock()
+        self._lock = PerProcess(new_lock)
         self._list = [Node(url) for url in dict.fromkeys(map(_base_url, endpoints))]
         if not self._list:
             raise ValueError("give the address of at least one node, such as http://10.0.0.1:8001")
+        self.endpoints = [node.url for node in self._list]
         # Only addresses with these schemes are learned, so that an https client never sends its token unencrypted.
         self.schemes = {urlsplit(node.url).scheme for node in self._list}
         self._leader: Node | None = None
@@ -44,7 +46,7 @@ class Nodes:
 
     def pick(self, tried: set[Node], *, write: bool) -> Node:
         """Return the leader for a write, if it is known, or the next node that is up and not yet tried."""
-        with self._lock:
+        with self._lock.get():
             now = monotonic()
             leader = self._leader
             if write and leader and leader not in tried and leader.down_until <= now:
@@ -64,14 +66,14 @@ class Nodes:
             return min(nodes or self._list, key=lambda node: node.down_until)
 
     def untried(self, tried: set[Node], *, write: bool) -> bool:
-        with self._lock:
+        with self._lock.get():
             now = monotonic()
             return any(
                 node not in tried and (write or not node.learned) and node.down_until <= now for node in self._list
             )
 
     def down(self, node: Node) -> None:
-        with self._lock:
+        with self._lock.get():
             now = monotonic()
             if node.probing or node.down_until <= now:  # calls that fail together are one failure
                 node.fails += 1
@@ -82,7 +84,7 @@ class Nodes:
 
     def up(self, node: Node, id: str) -> None:
         if node.fails or node.id != id:
-            with self._lock:
+            with self._lock.get():
                 node.fails, node.down_until, node.probing = 0, 0.0, False
                 node.id = id or node.id
 
@@ -90,13 +92,13 @@ class Nodes:
         self._leader = node
 
     def follows(self, node: Node) -> None:
-        with self._lock:
+        with self._lock.get():
             if self._leader is node:
                 self._leader = None
 
     def leader_is(self, id: str, url: str) -> Node | None:
         """Record the leader that a response names, by its id or else by its address."""
-        with self._lock:
+        with self._lock.get():
             found = next((node for node in self._list if id and node.id == id), None)
             if not found and url:
                 url = url.rstrip("/")

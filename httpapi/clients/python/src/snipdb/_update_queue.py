@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import os
 from time import monotonic
 
 from ._calls import Sleep, Steps
@@ -16,7 +17,7 @@ class UpdateTicket:
     """
 
     def __init__(self, document: str, deadline: float) -> None:
-        self.document = document
+        self.document = (os.getpid(), document)  # a forked child doesn't wait for its parent's updates
         self.deadline = deadline
         self.until = 0.0
         """When the lease ends. After that, the other updates no longer wait for this one."""

@@ -1,0 +1,153 @@
+"""What ordinary programs do to a client: fork, pickle, share collections, and run behind proxies."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import logging
+import multiprocessing
+import pickle
+import ssl
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Thread
+from typing import Any
+from uuid import UUID, uuid4
+
+import httpx
+import pytest
+
+import snipdb
+from snipdb._http import Connections
+
+
+class Recorder(ThreadingHTTPServer):
+    """Answers every request with a count of 1, and records it with the port that it came from."""
+
+    def __init__(self) -> None:
+        requests = self.requests = list[tuple[int, str, Any]]()
+
+        class Handler(BaseHTTPRequestHandler):
+            protocol_version = "HTTP/1.1"
+
+            def do_GET(self) -> None:
+                requests.append((self.client_address[1], self.path, self.headers))
+                body = b'{"documents": 1, "exact": true}'
+                self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.url = f"http://127.0.0.1:{self.server_port}"
+
+
+@pytest.fixture
+def recorder() -> Iterator[Recorder]:
+    server = Recorder()
+    Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+    yield server
+    server.shutdown()
+    server.socket.close()
+
+
+def test_forked_child_has_connections_and_locks_of_its_own(recorder: Recorder) -> None:
+    with snipdb.Client(recorder.url) as db:
+        notes = db.collection("notes")
+        notes.count()
+        child = multiprocessing.get_context("fork").Process(target=notes.count, daemon=True)
+        with db._cluster.nodes._lock.get():  # as if another thread were in a call
+            child.start()
+        child.join(30)
+        assert child.exitcode == 0
+        notes.count()
+    before, of_child, after = (port for port, _, _ in recorder.requests)
+    assert before == after != of_child
+
+
+def test_pickle(endpoints: list[str]) -> None:
+    notes = snipdb.Client(endpoints).collection(f"notes-{uuid4()}", owner=("agent", "a1"))
+    with pytest.raises(snipdb.PutManyError) as caught:
+        notes.put_many([("n1", "text"), ("n2", "")])
+    copied, error, asynchronous = pickle.loads(  # noqa: S301
+        pickle.dumps((notes, caught.value, snipdb.AsyncClient(endpoints)))
+    )
+    assert copied.get("n1").owner == copy.deepcopy(notes).owner == ("agent", "a1")
+    assert (repr(error), error.errors[0].id) == (repr(caught.value), "n2")
+    assert asyncio.run(asynchronous.collection(notes.name).count(consistency="linearizable")) == 1
+
+
+def test_proxy_variables(recorder: Recorder, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("http_proxy", recorder.url)
+    monkeypatch.setenv("no_proxy", "")
+    snipdb.Client("http://node.invalid:8001").collection("notes").count()
+    snipdb.Client(recorder.url).collection("notes").count()  # loopback is reached directly
+    paths = [path for _, path, _ in recorder.requests]
+    assert paths == ["http://node.invalid:8001/v1/collections/notes/count", "/v1/collections/notes/count"]
+
+
+def test_headers_and_repr(recorder: Recorder) -> None:
+    db = snipdb.Client(recorder.url, "secret", headers={"X-Tenant": "harbour", "User-Agent": "crane"})
+    notes = db.collection("notes", owner=("agent", 7))
+    notes.count()
+    headers = recorder.requests[0][2]
+    assert (headers["X-Tenant"], headers.get_all("User-Agent")) == ("harbour", ["crane"])
+    assert repr(notes) == f"snipdb.Client(['{recorder.url}']).collection('notes', owner=('agent', '7'))"
+    with pytest.raises(ValueError, match="sets the header idempotency-key itself"):
+        snipdb.Client(recorder.url, headers={"Idempotency-Key": "k"})
+
+
+def test_untrusted_certificate_is_tried_once_at_each_node(caplog: pytest.LogCaptureFixture) -> None:
+    def refuse(_: httpx.Request) -> httpx.Response:
+        cause = ssl.SSLCertVerificationError()
+        cause.reason = "CERTIFICATE_VERIFY_FAILED"
+        raise httpx.ConnectError("certificate verify failed") from cause
+
+    db = snipdb.Client(["http://n1:8001", "http://n2:8001"])
+    db._http = Connections(transport=httpx.MockTransport(refuse), verify=False)
+    with caplog.at_level(logging.INFO, "snipdb"), pytest.raises(snipdb.Error, match="SSL_CERT_FILE") as caught:
+        db.collection("notes").put("n1", "text")
+    assert (caught.value.attempts, caught.value.outcome) == (2, "not_applied")
+    assert "retrying PUT /v1/collections/notes/docs/n1" in caplog.text
+
+
+def test_opening_keeps_the_embedder(db: Any) -> None:
+    name = f"notes-{uuid4()}"
+    db.collection(name).put("n1", "text")
+    assert db.collection(name, embedder="local").open().embedder == "local"  # it had none
+    for other in ("", "another"):
+        with pytest.raises(snipdb.Error, match="would change that for all programs") as caught:
+            db.collection(name, embedder=other).put("n2", "text")
+        assert (caught.value.code, caught.value.outcome) == ("collection_conflict", "not_applied")
+    assert db.collection(name).open(embedder="").embedder == "local"
+    db.collection(name, embedder="").create()
+    assert db.collection(name).info().embedder == ""
+
+
+def test_collections(db: Any) -> None:
+    name = f"notes-{uuid4()}"
+    notes = db.collection(name, analyzer="english", alpha=0.7)
+    with pytest.raises(snipdb.Error, match="not_found"):
+        notes.configure(approximate=True)
+    notes.put_many({"text": "text", "metadata": {"lang": lang}} for lang in ("de", "en", "en"))
+    assert notes.count_by("lang") == [("en", 2), ("de", 1)]
+    info = notes.configure(approximate=True)
+    assert (info.name, info.analyzer, info.alpha, info.approximate, info.documents) == (name, "english", 0.7, True, 3)
+    assert name in [one.name for one in db.collections()]
+    assert notes.reindex("german").analyzer == "german"
+    assert notes.reembed("local").embedder == "local"
+    with pytest.raises(ValueError, match="all owners"):
+        db.collection(name, owner=("agent", "a1")).drop()
+    assert (notes.drop(), notes.drop()) == (True, False)
+    notes.put("n1", "text")
+    assert notes.info().analyzer == "german"
+
+
+def test_numbers_and_uuids_as_ids(notes: Any) -> None:
+    id = UUID(int=7)
+    notes.put(7, "seven", owner=("user", id))
+    assert notes.put_many([(id, "uuid"), {"id": 8.0, "text": "eight"}]) == [str(id), "8"]
+    assert notes.get(7).owner == ("user", str(id))
+    assert [doc.text for doc in notes.get([id, 8])] == ["uuid", "eight"]
+    assert notes.update(8, lambda _: {"metadata": {"of": id}}).metadata == {"of": str(id)}
+    assert notes.count({"of": {"$in": {id}}}) == 1
+    with pytest.raises(ValueError, match=r"where\.of is nan"):
+        notes.delete(where={"of": float("nan")})
+    assert notes.delete(7) == 1
