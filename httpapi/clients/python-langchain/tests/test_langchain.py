@@ -1,12 +1,27 @@
 from __future__ import annotations
 
+import json
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import httpx
 import pytest
 import snipdb
 from langchain_core.documents import Document
+from langchain_core.embeddings import DeterministicFakeEmbedding
 from langchain_core.indexing import IndexingResult, index
 from langchain_core.messages import AIMessage, HumanMessage, SystemMessage, ToolMessage
+from langchain_core.structured_query import Comparator, Comparison, Operation, Operator, StructuredQuery
+from langchain_core.vectorstores import InMemoryVectorStore
 
-from langchain_snipdb import SnipdbChatMessageHistory, SnipdbRecordManager, SnipdbVectorStore
+from langchain_snipdb import (
+    SnipdbByteStore,
+    SnipdbChatMessageHistory,
+    SnipdbRecordManager,
+    SnipdbTranslator,
+    SnipdbVectorStore,
+)
 
 
 def test_embedder_of_the_nodes(db: snipdb.Client, name: str) -> None:
@@ -27,13 +42,27 @@ def test_embedder_of_the_nodes(db: snipdb.Client, name: str) -> None:
     assert store.similarity_search("apples") == []
 
 
-def test_token_that_only_reads(db: snipdb.Client, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    def forbidden(_: snipdb.Collection) -> None:
-        raise snipdb.Error("the token's role does not allow this", code="forbidden")
-
-    db.collection(name).put("n1", "red apples")
-    monkeypatch.setattr(snipdb.Collection, "create", forbidden)
-    assert [doc.id for doc in SnipdbVectorStore(db.collection(name)).similarity_search("apples")] == ["n1"]
+@pytest.mark.parametrize("scope", [{}, {"owner": {"type": "user", "id": "ida"}}])
+def test_token_that_only_reads(tmp_path: Path, scope: dict[str, Any]) -> None:
+    root = "r" * 40
+    (tmp_path / "token").write_text(root)
+    with snipdb.local(flags=[f"--root-token-file={tmp_path / 'token'}"]) as node:
+        (url,) = node.endpoints
+        created = httpx.post(
+            f"{url}/v1/tokens", json={"role": "read", **scope}, headers={"Authorization": f"Bearer {root}"}
+        )
+        for token in (root, created.json()["token"]):
+            pages, chats, values, records = (
+                snipdb.Client(url, token).collection(name, owner=("user", "ida"), embedder="") for name in "pcvr"
+            )
+            store, history = SnipdbVectorStore(pages), SnipdbChatMessageHistory("main", chats)
+            cache, manager = SnipdbByteStore(values), SnipdbRecordManager("n", records)
+            manager.create_schema()
+            if token == root:
+                store.add_texts(["red apples"])
+                history.add_user_message("Hello")
+                cache.mset([("k", b"v")])
+            assert (len(store.similarity_search("apples")), len(history.messages), cache.mget(["k"])) == (1, 1, [b"v"])
 
 
 def test_indexing(db: snipdb.Client, name: str) -> None:
@@ -92,3 +121,98 @@ async def test_chat_history(db: snipdb.Client, name: str) -> None:
     assert [hit.text for hit in db.collection(name).search("penguin")] == ["A penguin.\n\nAt the pole."]
     history.clear()
     assert (len(history.messages), len(other.messages)) == (0, 1)
+
+
+def test_turn_is_stored_whole(db: snipdb.Client, name: str) -> None:
+    history = SnipdbChatMessageHistory("s1", db.collection(name))
+    deep = json.loads("[" * 20 + "]" * 20)
+    turns = [
+        [AIMessage("Wait.", tool_calls=[{"name": "f", "args": {"a": a}, "id": "1"}]), ToolMessage("", tool_call_id="1")]
+        for a in ("long " * 20_000, deep)
+    ]
+    for turn in turns:
+        history.add_messages(turn)
+    assert history.messages == turns[0] + turns[1]
+    history.collection.delete(list(history.collection.list())[-1].id)  # as if the program had ended before this write
+    assert history.messages == turns[0]
+
+
+def test_owners(db: snipdb.Client, name: str) -> None:
+    def of(user: str, suffix: str) -> snipdb.Collection:
+        return db.collection(name + suffix, owner=("user", user))
+
+    for user in ("ida", "ole"):
+        history, records = SnipdbChatMessageHistory("main", of(user, "")), SnipdbRecordManager("n", of(user, "-r"))
+        values = SnipdbByteStore(of(user, "-b"))
+        records.create_schema()
+        assert (history.messages, records.list_keys(), values.mget(["k"])) == ([], [], [None])
+        history.add_user_message(user)
+        SnipdbChatMessageHistory("other", of(user, "")).clear()
+        records.update(["k"])
+        values.mset([("k", user.encode())])
+        assert (history.messages, records.list_keys(), records.exists(["k"])) == ([HumanMessage(user)], ["k"], [True])
+        assert (values.mget(["k"]), list(values.yield_keys())) == ([user.encode()], ["k"])
+    assert db.collection(name).delete(owner=("user", "ida")) == 1
+
+
+def test_owners_value_under_its_key(db: snipdb.Client, name: str) -> None:
+    docs = db.collection(name, owner=("user", "ida"))
+    docs.put("k", "b2xk")
+    values = SnipdbByteStore(docs)
+    assert values.mget(["k"]) == [b"old"]
+    values.mset([("k", b"new")])
+    assert (values.mget(["k"]), list(values.yield_keys())) == ([b"new"], ["k"])
+    values.mdelete(["k"])
+    assert docs.count() == 0
+
+
+def test_asynchronous_collection_is_refused() -> None:
+    collection: Any = snipdb.AsyncClient("n1").collection("notes")
+    for make in (
+        SnipdbVectorStore,
+        SnipdbByteStore,
+        partial(SnipdbRecordManager, "n"),
+        partial(SnipdbChatMessageHistory, "s"),
+    ):
+        with pytest.raises(TypeError, match=r"snipdb\.Client"):
+            make(collection)
+
+
+def test_blank_page(db: snipdb.Client, name: str) -> None:
+    store = SnipdbVectorStore(db.collection(name), DeterministicFakeEmbedding(size=8))
+    pages = [Document(text, id=str(n), metadata={"page": n}) for n, text in enumerate(["one", "", "two"])]
+    assert store.get_by_ids(store.add_documents(pages)) == pages
+    assert store.similarity_search("two", k=1) == pages[2:]
+
+
+@pytest.mark.parametrize("options", [{}, {"fetch_k": 6, "lambda_mult": 0.1}, {"fetch_k": 40, "lambda_mult": 0.8}])
+def test_mmr_as_in_langchains_own_store(db: snipdb.Client, name: str, options: dict[str, Any]) -> None:
+    embedding = DeterministicFakeEmbedding(size=8)
+    texts = [str(n) for n in range(50)]
+    ours = SnipdbVectorStore.from_texts(texts, embedding, ids=texts, collection=db.collection(name))
+    theirs = InMemoryVectorStore.from_texts(texts, embedding, ids=texts)
+    assert ours.max_marginal_relevance_search("q", **options) == theirs.max_marginal_relevance_search("q", **options)
+
+
+@pytest.mark.parametrize(
+    ("where", "ids"),
+    [
+        (Comparison(Comparator.GT, "at", {"date": "2025-06-01", "type": "date"}), "b"),
+        (Comparison(Comparator.LT, "at", {"datetime": "2025-06-01T00:00:00", "type": "datetime"}), "a"),
+        (Comparison(Comparator.LIKE, "by", "ann"), "a"),
+        (Comparison(Comparator.LIKE, "by", "%le"), "b"),
+        (Comparison(Comparator.CONTAIN, "tags", "x"), "ab"),
+        (Comparison(Comparator.NIN, "by", "Ole"), "a"),
+        (Operation(Operator.NOT, [Comparison(Comparator.EQ, "by", "Ole")]), "a"),
+        (Operation(Operator.OR, [Comparison(Comparator.IN, "by", [by]) for by in ("Ole", "Hanna")]), "ab"),
+        (None, "ab"),
+    ],
+)
+def test_self_query(db: snipdb.Client, name: str, where: Any, ids: str) -> None:
+    store = SnipdbVectorStore(db.collection(name))
+    about = [
+        {"by": by, "at": f"{year}-01-01T00:00:00Z", "tags": ["x"]} for by, year in (("Hanna", 2025), ("Ole", 2026))
+    ]
+    store.add_texts(["crane", "crane"], about, ids=["a", "b"])
+    query, options = SnipdbTranslator().visit_structured_query(StructuredQuery("crane", where))
+    assert {doc.id for doc in store.similarity_search(query, **options)} == set(ids)

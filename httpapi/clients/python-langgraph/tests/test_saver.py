@@ -3,15 +3,18 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import AsyncIterator
-from typing import Any
+from itertools import chain
+from typing import Annotated, Any, TypedDict
 from unittest.mock import Mock
 
 import httpx
 import pytest
 import snipdb
 from langchain_core.messages import AIMessage
-from langgraph.checkpoint.base import empty_checkpoint
+from langgraph.channels.delta import DeltaChannel
+from langgraph.checkpoint.base import BaseCheckpointSaver, empty_checkpoint
 from langgraph.checkpoint.conformance import checkpointer_test, validate
+from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.graph import END, START, MessagesState, StateGraph
 from langgraph.types import Command, interrupt
 
@@ -33,12 +36,13 @@ def values(saver: SnipdbSaver, config: Any = THREAD) -> Any:
     return found and found["channel_values"]
 
 
-def test_conformance(db: snipdb.Client, name: str) -> None:
+@pytest.mark.parametrize("owner", [None, ("user", "ida")])
+def test_conformance(db: snipdb.Client, name: str, owner: tuple[str, str] | None) -> None:
     """LangGraph's own suite."""
 
     @checkpointer_test(name="SnipdbSaver")
     async def saver() -> AsyncIterator[SnipdbSaver]:
-        yield SnipdbSaver(db, name)
+        yield SnipdbSaver(db.collection(name, owner=owner)) if owner else SnipdbSaver(db, name)
 
     report = asyncio.run(validate(saver))
     assert {name: result.failures for name, result in report.results.items() if not result.passed} == {}
@@ -102,7 +106,7 @@ def test_failure_while_saving(db: snipdb.Client, name: str, monkeypatch: pytest.
     monkeypatch.setattr(saver._docs, "put", fail)  # after the parts of the value
     with pytest.raises(ConnectionError):
         save(saver, config, state=random.Random(1).randbytes(1_600_000))
-    assert db.collection(name).count() == 3
+    assert db.collection(name).count() == 4
     assert values(saver) == {"state": "old"}
     monkeypatch.undo()
     save(saver, config, state="new")
@@ -168,3 +172,60 @@ def test_prune_keeps_what_is_needed(db: snipdb.Client, name: str) -> None:
     assert [found.config for found in saver.list(THREAD)][-1] == snapshot
     with pytest.raises(ValueError, match="strategy"):
         saver.prune(["t1"], strategy="all")
+
+
+class State(TypedDict, total=False):
+    lines: Annotated[list[str], DeltaChannel(lambda old, writes: [*old, *chain(*writes)], snapshot_frequency=25)]
+    manual: str
+
+
+def noting(saver: BaseCheckpointSaver[Any]) -> Any:
+    return StateGraph(State).add_node("n", lambda _: {"lines": ["Noted."]}).set_entry_point("n").compile(saver)
+
+
+def test_turn_costs_what_it_changes(db: snipdb.Client, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    saver = SnipdbSaver(db, name)
+    graph, reference = noting(saver), noting(InMemorySaver())
+    manual = random.Random(1).randbytes(100_000).hex()
+    for one in (graph, reference):
+        one.invoke({"manual": manual}, THREAD)
+    send = Mock(side_effect=db._send)
+    monkeypatch.setattr(db, "_send", send)
+    for turn in range(15):
+        send.reset_mock()
+        assert graph.invoke({"lines": [str(turn)]}, THREAD) == reference.invoke({"lines": [str(turn)]}, THREAD)
+        assert send.call_count < 20
+        assert sum(len(call.args[0].body or b"") for call in send.call_args_list) < 20_000
+
+    def fork(one: Any) -> Any:
+        return one.invoke({"lines": ["fork"]}, list(one.get_state_history(THREAD))[30].config)
+
+    state = fork(graph)
+    assert state == fork(reference)
+    saver.prune(["t1"])
+    assert graph.get_state(THREAD).values == state
+
+
+def test_blobs_go_with_their_last_checkpoint(db: snipdb.Client, name: str) -> None:
+    saver = SnipdbSaver(db, name)
+    config = THREAD
+    for changed in "abc":
+        config = save(saver, config, kept="k" * 5000, changed=changed * 5000)
+    assert db.collection(name).count() == 3 + 1 + 3
+    assert [found.checkpoint["channel_values"]["changed"][0] for found in saver.list(THREAD)] == ["c", "b", "a"]
+    saver.prune(["t1"])
+    assert db.collection(name).count() == 1 + 2
+    assert values(saver) == {"kept": "k" * 5000, "changed": "c" * 5000}
+
+
+def test_owners(db: snipdb.Client, name: str) -> None:
+    ida, ole = (SnipdbSaver(db.collection(name, owner=("user", user))) for user in ("ida", "ole"))
+    save(ida, state="i" * 5000)
+    assert values(ole) is None
+    save(ole, state="ole")
+    assert (len(list(ole.list(None))), list(SnipdbSaver(db, name).list(None))) == (1, [])
+    ole.delete_thread("t1")
+    assert values(ida) == {"state": "i" * 5000}
+    asynchronous: Any = snipdb.AsyncClient("n1")
+    with pytest.raises(TypeError, match=r"snipdb\.Client"):
+        SnipdbSaver(asynchronous)

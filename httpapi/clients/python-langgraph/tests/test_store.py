@@ -1,12 +1,15 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
+from uuid import UUID
 
 import pytest
 import snipdb
-from langgraph.store.base import GetOp, InvalidNamespaceError, PutOp, SearchOp
+from langgraph.store.base import BaseStore, GetOp, InvalidNamespaceError, PutOp, SearchOp
+from langgraph.store.memory import InMemoryStore
 
 from langgraph_snipdb import SnipdbStore
 
@@ -142,3 +145,54 @@ def test_time_to_live(db: snipdb.Client, name: str) -> None:
     assert store.get(("a",), "k") == written  # reading it is no change
     store.put(("a",), "k", {"n": 1}, ttl=-1)
     assert store.get(("a",), "k") is None
+
+
+def test_many_namespaces(db: snipdb.Client, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    store, reference = SnipdbStore(db.collection(name, embedder="")), InMemoryStore()
+    names = [("users", f"u{n}", "notes") for n in range(1500)] + [
+        ("users",),
+        ("users-old", "é"),
+        ("a\x01",),
+        ("z", "y"),
+    ]
+    for one in (store, reference):
+        one.batch([PutOp(namespace, "k", {"text": "x" * 500}, index=False) for namespace in names])
+    options: dict[str, Any]
+    for options in (
+        {"limit": 2000},
+        {"offset": 1200, "limit": 3},
+        {"max_depth": 1},
+        {"prefix": ("users", "*"), "max_depth": 2, "offset": 700},
+        {"suffix": ("y",)},
+    ):
+        assert store.list_namespaces(**options) == reference.list_namespaces(**options)
+    received, send = [], db._send
+
+    def counting(request: Any) -> Any:
+        reply = send(request)
+        received.append(len(reply.body))
+        return reply
+
+    monkeypatch.setattr(db, "_send", counting)
+    assert store.list_namespaces(limit=2) == [("a\x01",), ("users",)]
+    assert sum(received) < 100_000
+
+
+def test_index_with_own_embeddings(db: snipdb.Client, name: str) -> None:
+    async def embed(texts: Sequence[str]) -> list[list[float]]:
+        return [[text.count("a"), text.count("b"), 1] for text in texts]
+
+    async def search(store: BaseStore) -> list[tuple[str, Any, float]]:
+        await store.aput(("n",), "a", {"text": "aaa", "other": "bbb"})
+        await store.aput(("n",), "b", {"text": "abb", "long": "x" * 60_000})
+        return [(item.key, item.value, round(item.score or 0, 4)) for item in await store.asearch(("n",), query="b")]
+
+    index: Any = {"embed": embed, "dims": 3, "fields": ["text"]}
+    ours, theirs = SnipdbStore(db.collection(name), index=index), InMemoryStore(index=index)
+    assert asyncio.run(search(ours)) == asyncio.run(search(theirs))
+
+
+def test_values_become_json(store: SnipdbStore) -> None:
+    store.put(("a",), "k", {"id": UUID(int=7), "at": datetime(2025, 3, 4, tzinfo=UTC)}, index=["$"])
+    (item,) = store.search(("a",), filter={"id": UUID(int=7)})
+    assert item.value == {"id": str(UUID(int=7)), "at": "2025-03-04T00:00:00+00:00"}

@@ -141,3 +141,15 @@ def test_readme() -> None:
     names: dict[str, Any] = {"embed_model": MockEmbedding(embed_dim=3)}
     exec(program, names)  # noqa: S102
     assert len(names["found"]) == 2
+
+
+def test_options_of_mmr(store: SnipdbVectorStore) -> None:
+    query = VectorStoreQuery([1.0, 0.0], similarity_top_k=2, mode=VectorStoreQueryMode.MMR)
+    assert store.query(query, mmr_threshold=0.9).ids == ["apple", "pear"]
+    assert store.query(query, mmr_threshold=0.1).ids == ["apple", "lemon"]
+    assert store.query(query, mmr_threshold=0.1, mmr_prefetch_k=2).ids == ["apple", "pear"]
+    with pytest.raises(TypeError, match="unknown"):
+        store.query(query, unknown=1)
+    asynchronous: Any = snipdb.AsyncClient(NODES).collection("fruits")
+    with pytest.raises(TypeError, match=r"snipdb\.Client"):
+        SnipdbVectorStore(asynchronous)

@@ -8,22 +8,26 @@ import snipdb
 from langchain_core.indexing import RecordManager
 from langchain_core.runnables import run_in_executor
 
+from ._collections import blocking, owned_id
+
 
 class SnipdbRecordManager(RecordManager):
     """Remembers for LangChain's indexing API what is in a vector store, and since when.
 
-    Several namespaces can share a collection, but not with other documents.
+    Several namespaces and owners can share a collection, but not with other documents.
     """
 
     def __init__(self, namespace: str, collection: snipdb.Collection) -> None:
         super().__init__(namespace)
-        self.collection = collection
-        self._owner = ("namespace", namespace)
-        self._clock = f"clock/{namespace}"
+        self.collection = blocking(collection)
+        owner = collection.owner
+        self._owner = owner or ("namespace", namespace)
+        self._where = {"namespace": namespace} if owner else {}
+        self._clock = owned_id(owner, "clock", namespace) if owner else f"clock/{namespace}"
 
     def create_schema(self) -> None:
         """Create the namespace. Call this once before anything else."""
-        self.collection.create()
+        self.collection.open()
         if self.collection.get(self._clock) is None:
             self.collection.put(self._clock, [], metadata={"time": 0})
 
@@ -49,7 +53,7 @@ class SnipdbRecordManager(RecordManager):
                 "id": self._id(key),
                 "text": [],
                 "owner": self._owner,
-                "metadata": {"key": key, "time": now} | ({"group": group} if group is not None else {}),
+                "metadata": {"key": key, "time": now, **self._where} | ({"group": group} if group is not None else {}),
             }
             for key, group in zip(keys, groups, strict=True)
         )
@@ -67,7 +71,7 @@ class SnipdbRecordManager(RecordManager):
         limit: int | None = None,
     ) -> list[str]:
         times = {name: value for name, value in (("$lt", before), ("$gt", after)) if value}
-        where: dict[str, Any] = {"time": times} if times else {}
+        where: dict[str, Any] = self._where | ({"time": times} if times else {})
         if group_ids:
             where["group"] = {"$in": list(group_ids)}
         found = self.collection.list(where, owner=self._owner, limit=limit, texts=False)
@@ -77,7 +81,8 @@ class SnipdbRecordManager(RecordManager):
         self.collection.delete([self._id(key) for key in keys])
 
     def _id(self, key: str) -> str:
-        return f"record/{self.namespace}/{key}"
+        owner = self.collection.owner
+        return owned_id(owner, "record", self.namespace, key) if owner else f"record/{self.namespace}/{key}"
 
     async def acreate_schema(self) -> None:
         await run_in_executor(None, self.create_schema)

@@ -1,34 +1,48 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Any
 
 import snipdb
 from langchain_core.stores import ByteStore
 
 from ._bytes import from_texts, to_texts
+from ._collections import blocking, owned_id
 
 
 class SnipdbByteStore(ByteStore):
     """Values of any size by their keys, for example for LangChain's CacheBackedEmbeddings.
 
-    Use a collection of its own, made with analyzer="none" and embedder="": nobody searches for bytes.
+    Use a collection of its own. Each of its owners has keys of its own.
     """
 
     def __init__(self, collection: snipdb.Collection) -> None:
-        self.collection = collection
-        collection.create()
+        self.collection = blocking(collection)
+        collection.open(analyzer="none", embedder="")  # nobody searches for bytes
 
     def mget(self, keys: Sequence[str]) -> list[bytes | None]:
-        found = {doc.id: from_texts(doc.texts) for doc in self.collection.get(list(keys))}
+        found = {_key(doc): from_texts(doc.texts) for doc in self.collection.get(self._ids(keys))}
         return [found.get(key) for key in keys]
 
     def mset(self, key_value_pairs: Sequence[tuple[str, bytes]]) -> None:
-        self.collection.put_many({"id": key, "text": to_texts(value)} for key, value in key_value_pairs)
+        self.collection.put_many({**self._name(key), "text": to_texts(value)} for key, value in key_value_pairs)
 
     def mdelete(self, keys: Sequence[str]) -> None:
-        self.collection.delete(list(keys))
+        self.collection.delete(self._ids(keys))
 
     def yield_keys(self, *, prefix: str | None = None) -> Iterator[str]:
-        for doc in self.collection.list(texts=False):
-            if doc.id.startswith(prefix or ""):
-                yield doc.id
+        keys = dict.fromkeys(map(_key, self.collection.list(texts=False)))
+        yield from (key for key in keys if key.startswith(prefix or ""))
+
+    def _name(self, key: str) -> dict[str, Any]:
+        owner = self.collection.owner
+        return {"id": owned_id(owner, key), "metadata": {"key": key}} if owner else {"id": key}
+
+    def _ids(self, keys: Sequence[str]) -> list[str]:
+        """Return the ids that keys may have, in rising priority. Older stores used an owner's key as its id."""
+        owner = self.collection.owner
+        return [*keys, *(owned_id(owner, key) for key in keys if owner)]
+
+
+def _key(doc: snipdb.Document) -> str:
+    return str(doc.metadata.get("key", doc.id))

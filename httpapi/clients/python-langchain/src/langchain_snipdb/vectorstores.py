@@ -1,12 +1,17 @@
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
+from itertools import zip_longest
 from typing import Any
 
 import snipdb
 from langchain_core.documents import Document
 from langchain_core.embeddings import Embeddings
+from langchain_core.runnables import run_in_executor
 from langchain_core.vectorstores import VectorStore
+
+from . import _mmr
+from ._collections import blocking
 
 
 class SnipdbVectorStore(VectorStore):
@@ -15,18 +20,15 @@ class SnipdbVectorStore(VectorStore):
     With `embedding`, this program makes the vectors. Without, the collection's embedder does, and searches compare
     words, too.
 
-    A search takes snipdb's `filter`, and any other parameter of `snipdb.Collection.search`. Scores are similarities:
-    the higher, the better.
+    A search takes snipdb's `filter`, a `score_threshold` for the relevance, and any other parameter of
+    `snipdb.Collection.search`. The higher a score, the better.
     """
 
     def __init__(self, collection: snipdb.Collection, embedding: Embeddings | None = None) -> None:
-        self.collection = collection
+        self.collection = blocking(collection)
         self._embedding = embedding
-        try:
-            collection.create()
-        except snipdb.Error as error:
-            if error.code != "forbidden":  # a token that may only read can search what others have added
-                raise
+        info = collection.open(embedder="" if embedding else None)
+        self._cosine = info is not None and info.metric == "cosine"
 
     @property
     def embeddings(self) -> Embeddings | None:
@@ -40,16 +42,25 @@ class SnipdbVectorStore(VectorStore):
         ids: Sequence[str | None] | None = None,
         **_: Any,
     ) -> list[str]:
-        """Add texts, or replace those with the same ids. Searches find them when this returns."""
+        """Add texts, or replace those with the same ids. Searches find them when this returns.
+
+        An empty text, such as a blank page, is stored with its metadata, but no search finds it.
+        """
         texts = list(texts)
         if not texts:
             return []
-        vectors = self._embedding.embed_documents(texts) if self._embedding else [None] * len(texts)
-        rows = zip(ids or [None] * len(texts), texts, metadatas or [{}] * len(texts), vectors, strict=True)
+        for name, values in (("ids", ids), ("metadatas", metadatas)):
+            if values is not None and len(values) not in (0, len(texts)):
+                raise ValueError(f"there are {len(texts)} texts and {len(values)} {name}")
+        filled = [text for text in texts if text != ""]
+        vectors = self._embedding.embed_documents(filled) if self._embedding and filled else [None] * len(filled)
+        if len(vectors) != len(filled):
+            raise ValueError(f"the embedding made {len(vectors)} vectors for {len(filled)} texts")
+        left = iter(vectors)
         return self.collection.put_many(
             (
-                {"id": id, "text": text, "metadata": metadata, "vectors": [vector]}
-                for id, text, metadata, vector in rows
+                {"id": id, "metadata": metadata} | ({"text": text, "vectors": [next(left)]} if text != "" else {})
+                for text, id, metadata in zip_longest(texts, () if ids is None else ids, metadatas or ())
             ),
             wait=None if self._embedding else "embedded",
         )
@@ -72,32 +83,55 @@ class SnipdbVectorStore(VectorStore):
         return [doc for doc, _ in self.similarity_search_with_score(query, k, **kwargs)]
 
     def similarity_search_with_score(self, query: str, k: int = 4, **kwargs: Any) -> list[tuple[Document, float]]:
-        if self._embedding:
-            return self._search(k, vector=self._embedding.embed_query(query), **kwargs)
-        return self._search(k, text=query, **kwargs)
+        """Return documents with their similarity by the collection's metric, or without `embedding` their relevance."""
+        hits = self._search(k, **self._query(query), **kwargs)
+        return [(_document(hit), hit.score if self._embedding else _relevance(hit)) for hit in hits]
+
+    def _similarity_search_with_relevance_scores(
+        self, query: str, k: int = 4, **kwargs: Any
+    ) -> list[tuple[Document, float]]:
+        return [(_document(hit), _relevance(hit)) for hit in self._search(k, **self._query(query), **kwargs)]
+
+    async def _asimilarity_search_with_relevance_scores(
+        self, query: str, k: int = 4, **kwargs: Any
+    ) -> list[tuple[Document, float]]:
+        return await run_in_executor(None, self._similarity_search_with_relevance_scores, query, k, **kwargs)
 
     def similarity_search_by_vector(self, embedding: list[float], k: int = 4, **kwargs: Any) -> list[Document]:
-        return [doc for doc, _ in self._search(k, vector=embedding, **kwargs)]
+        return [_document(hit) for hit in self._search(k, vector=embedding, **kwargs)]
 
     def max_marginal_relevance_search(
         self, query: str, k: int = 4, fetch_k: int = 20, lambda_mult: float = 0.5, **kwargs: Any
     ) -> list[Document]:
-        """Find documents that are similar to the query, and not to each other. snipdb itself decides on `fetch_k`."""
-        del fetch_k
-        return self.similarity_search(query, k, diversity=1 - lambda_mult, **kwargs)
+        """Of the best `fetch_k` documents, choose k that are similar to the query, and not to each other."""
+        return self._diverse(k, fetch_k, lambda_mult, **self._query(query), **kwargs)
 
     def max_marginal_relevance_search_by_vector(
         self, embedding: list[float], k: int = 4, fetch_k: int = 20, lambda_mult: float = 0.5, **kwargs: Any
     ) -> list[Document]:
-        del fetch_k
-        return self.similarity_search_by_vector(embedding, k, diversity=1 - lambda_mult, **kwargs)
+        return self._diverse(k, fetch_k, lambda_mult, vector=embedding, **kwargs)
 
-    def _search(self, k: int, filter: dict[str, Any] | None = None, **kwargs: Any) -> list[tuple[Document, float]]:
-        hits = self.collection.search(where=filter, limit=k, **kwargs)
-        return [(Document(id=hit.id, page_content=hit.text, metadata=hit.metadata), hit.score) for hit in hits]
+    def _diverse(self, k: int, fetch_k: int, lambda_mult: float, **kwargs: Any) -> list[Document]:
+        if not 0 <= lambda_mult <= 1:
+            raise ValueError(f"lambda_mult must be from 0 to 1, not {lambda_mult}")
 
-    def _select_relevance_score_fn(self) -> Callable[[float], float]:
-        return lambda score: min(max(score, 0.0), 1.0)
+        def similarity(hit: snipdb.Hit) -> float:
+            if "vector" in kwargs:
+                return _mmr.cosine(kwargs["vector"], hit.vector)
+            return hit.similarity if self._cosine and hit.similarity is not None else _relevance(hit)
+
+        hits = self._search(max(k, fetch_k), vectors=True, **kwargs)
+        return [_document(hit) for hit in _mmr.choose(hits, [*map(similarity, hits)], k, lambda_mult)]
+
+    def _query(self, query: str) -> dict[str, Any]:
+        return {"vector": self._embedding.embed_query(query)} if self._embedding else {"text": query}
+
+    def _search(
+        self, k: int, filter: dict[str, Any] | None = None, score_threshold: float | None = None, **kwargs: Any
+    ) -> list[snipdb.Hit]:
+        if score_threshold:
+            kwargs["min_relevance"] = score_threshold
+        return self.collection.search(where=filter, limit=k, **kwargs) if k else []
 
     @classmethod
     def from_texts(  # type: ignore[override]  # a vector store is in a collection
@@ -113,3 +147,11 @@ class SnipdbVectorStore(VectorStore):
         store = cls(collection, embedding)
         store.add_texts(texts, metadatas, ids=ids)
         return store
+
+
+def _document(hit: snipdb.Hit) -> Document:
+    return Document(id=hit.id, page_content=hit.text, metadata=hit.metadata)
+
+
+def _relevance(hit: snipdb.Hit) -> float:
+    return min(max(hit.score, 0.0), 1.0) if hit.relevance is None else hit.relevance  # older nodes send none

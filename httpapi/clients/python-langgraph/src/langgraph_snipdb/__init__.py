@@ -1,5 +1,14 @@
 """LangGraph with snipdb: a checkpointer for the state of graphs, and a store for what agents remember."""
 
+from importlib.util import find_spec
+
+if find_spec("snipdb") is None:  # it is no declared dependency, because pip would take whatever has that name on PyPI
+    raise ModuleNotFoundError(
+        "the client of snipdb is missing, and is not on PyPI. Install it with: pip install "
+        '"git+https://github.com/snipdb/snipdb#subdirectory=httpapi/clients/python"',
+        name="snipdb",
+    )
+
 from ._saver import SnipdbSaver
 from ._store import SnipdbStore
 

@@ -4,6 +4,9 @@ A checkpoint is a document: its first text has the state, and each call of put_w
 thread, with its pending writes, is the thread's last document. A value that is too long for one text continues in
 extra documents, which are written first. So after any failure, a checkpoint exists completely or not at all.
 
+A large channel value is in extra documents of its own. The checkpoint's metadata refers to them under "blobs", and its
+descendants share them for as long as the value doesn't change. They are deleted with the last checkpoint that does.
+
 LangGraph saves in the background, so writes can arrive before their checkpoint. They then create its document.
 """
 
@@ -11,11 +14,11 @@ from __future__ import annotations
 
 import zlib
 from base64 import b64decode, b64encode
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 from itertools import islice
 from operator import itemgetter
-from typing import Any
+from typing import Any, NamedTuple
 
 import snipdb
 from langchain_core.runnables import RunnableConfig, run_in_executor
@@ -26,43 +29,66 @@ from langgraph.checkpoint.base import (
     Checkpoint,
     CheckpointMetadata,
     CheckpointTuple,
+    DeltaChannelHistory,
+    PendingWrite,
     get_checkpoint_id,
     get_serializable_checkpoint_metadata,
     writes_sort_key,
 )
 from langgraph.checkpoint.serde.base import SerializerProtocol
 
+from ._collections import refuse_asynchronous
+
 PART = 1_000_000  # characters of a text, which has at most 1 MiB
 MAX_FILTERED = 1000  # characters of metadata that the nodes filter by
+BLOB_BYTES = 4096  # a channel value of this size is worth documents of its own
+MAX_BLOBS = 200  # of a checkpoint, so that they fit into its metadata
+MIN_HISTORY_PAGE = 16  # checkpoints
+
+
+class _Blob(NamedTuple):
+    """A reference to a channel's value."""
+
+    channel: str
+    version: str
+    digest: str
+    text: str
+    """The encoded value, which has all its data in continuation documents."""
+
+
+class _State(NamedTuple):
+    """A checkpoint without the values that are in blobs."""
+
+    checkpoint: Checkpoint
+    metadata: CheckpointMetadata
+    parent: str | None
 
 
 class SnipdbSaver(BaseCheckpointSaver[int]):
     """Keeps the state of graphs in a collection of its own.
 
     Reads have the latest state, whichever process saved it, through whichever node. The asynchronous methods work in
-    threads.
+    threads. Instead of a client and a name, it takes a collection, and then keeps to that collection's owner.
     """
 
     def __init__(
-        self, client: snipdb.Client, collection: str = "checkpoints", *, serde: SerializerProtocol | None = None
+        self,
+        client: snipdb.Client | snipdb.Collection,
+        collection: str = "checkpoints",
+        *,
+        serde: SerializerProtocol | None = None,
     ) -> None:
+        refuse_asynchronous(client)
         super().__init__(serde=serde)
-        self._docs = client.collection(collection, analyzer="none", embedder="")  # nobody searches for bytes
-        self._docs.create()
+        if not isinstance(client, snipdb.Collection):
+            client = client.collection(collection, analyzer="none", embedder="")
+        self._docs = client
+        self._docs.open(analyzer="none", embedder="")  # nobody searches for bytes
 
     def get_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
         """Return the checkpoint that the config names, or the latest."""
-        thread, namespace = _place(config)
-        if name := get_checkpoint_id(config):
-            doc = self._docs.get(_id(name, thread, namespace), consistency="linearizable")
-            return self._tuple(doc) if doc and _saved(doc) else None
-        if not namespace:
-            last = next(self._list(thread, limit=1), None)
-            if last is None:
-                return None
-            if _saved(last):
-                return self._tuple(last)
-        return next(self.list(_config(thread, namespace), limit=1), None)
+        doc = self._find(config)
+        return self._tuple(doc, {}) if doc else None
 
     def list(
         self,
@@ -87,7 +113,8 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
         if "checkpoint_ns" in place:
             where["namespace"] = place["checkpoint_ns"]
         docs = self._list(place.get("thread_id"), where, limit=limit if filtered == metadata else None)
-        found = (saved for saved in map(self._tuple, docs) if metadata.items() <= saved.metadata.items())
+        loaded: dict[str, tuple[str, bytes]] = {}
+        found = (saved for doc in docs if metadata.items() <= (saved := self._tuple(doc, loaded)).metadata.items())
         return islice(found, limit)
 
     def put(
@@ -98,15 +125,24 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
         """Save a checkpoint. The config names its parent."""
-        del new_versions  # each checkpoint has all values, so it can be deleted without harm to others
         thread, namespace = _place(config)
         name = checkpoint["id"]
         metadata = get_serializable_checkpoint_metadata(config, metadata)
-        state = self._to_text(thread, (checkpoint, metadata, get_checkpoint_id(config)))
+        parent = get_checkpoint_id(config)
         about = {"saved": True, "name": name, "namespace": namespace, "metadata": _filtered(metadata)}
-        id = _id(name, thread, namespace)
+        if blobs := self._put_blobs(config, checkpoint, new_versions):
+            about["blobs"] = blobs
+            outside = [blob.channel for blob in blobs]
+            small = {
+                channel: value for channel, value in checkpoint["channel_values"].items() if channel not in outside
+            }
+            # The fourth element makes a release that knows no blobs fail, instead of loading a part of the state.
+            state = self._to_text(thread, ({**checkpoint, "channel_values": small}, metadata, parent, outside))
+        else:
+            state = self._to_text(thread, (checkpoint, metadata, parent))
+        id = self._id(name, thread, namespace)
         if not self._create(id, thread, state, about):
-            self._docs.update(id, lambda doc: {"text": [state, *_writes(doc)], "metadata": about})
+            self._docs.update(id, lambda doc: {"text": [state, *_writes(doc)], "metadata": {"blobs": None} | about})
         return _config(thread, namespace, name)
 
     def put_writes(
@@ -114,7 +150,7 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
     ) -> None:
         """Add what a task wrote to a checkpoint."""
         thread, namespace = _place(config)
-        id = _id(config["configurable"]["checkpoint_id"], thread, namespace)
+        id = self._id(config["configurable"]["checkpoint_id"], thread, namespace)
         numbered = [(WRITES_IDX_MAP.get(channel, i), channel, value) for i, (channel, value) in enumerate(writes)]
         text = self._to_text(thread, (task_id, task_path, numbered))
         try:
@@ -126,27 +162,49 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
                 self._docs.append(id, text)
 
     def delete_thread(self, thread_id: str) -> None:
-        self._docs.delete(owner=_owner(thread_id))
+        self._docs.delete(where=self._tag(thread_id) or None, owner=self._owner(thread_id))
 
     def delete_for_runs(self, run_ids: Sequence[str]) -> None:
         self._delete(self._list(None, {"metadata.run_id": {"$in": [*run_ids]}}))
 
     def copy_thread(self, source_thread_id: str, target_thread_id: str) -> None:
+        source, target = str(source_thread_id), str(target_thread_id)
         self._docs.put_many(
             {
-                "id": _moved(doc, target_thread_id),
+                "id": f"{doc.id.rpartition('/')[0]}/{self._hash(target, doc.metadata.get('namespace', ''))}",
                 "text": doc.texts,
-                "metadata": doc.metadata,
-                "owner": _owner(target_thread_id),
+                "metadata": doc.metadata | self._tag(target),
+                "owner": self._owner(target),
             }
-            for doc in self._docs.list(owner=_owner(source_thread_id), consistency="linearizable")
+            # In the order of the ids, so that the data is there before the checkpoints that refer to it.
+            for doc in self._docs.list(self._tag(source), owner=self._owner(source), consistency="linearizable")
         )
+
+    def get_delta_channel_history(
+        self, *, config: RunnableConfig, channels: Sequence[str]
+    ) -> Mapping[str, DeltaChannelHistory]:
+        """Return the last stored value of each channel before a checkpoint, and the writes since then."""
+        history: dict[str, DeltaChannelHistory] = {channel: {"writes": []} for channel in channels}
+        missing = set(channels)
+        for doc, state in islice(self._lineage(config), 1, None) if missing else ():
+            for write in reversed(self._pending_writes(doc)):
+                if write[1] in missing:
+                    history[write[1]]["writes"].append(write)
+            values = state.checkpoint["channel_values"] | self._get_blobs(doc, {}, only=missing)
+            for channel in missing & values.keys():
+                history[channel]["seed"] = values[channel]
+            missing -= values.keys()
+            if not missing:
+                break
+        for entry in history.values():
+            entry["writes"].reverse()
+        return history
 
     def prune(self, thread_ids: Sequence[str], *, strategy: str = "keep_latest") -> None:
         """Delete all checkpoints, or with "keep_latest" those that the latest of each namespace doesn't need."""
         if strategy not in ("keep_latest", "delete"):
             raise ValueError(f'the strategy is "keep_latest" or "delete", not {strategy!r}')
-        for thread in thread_ids:
+        for thread in map(str, thread_ids):
             if strategy == "delete":
                 self.delete_thread(thread)
                 continue
@@ -157,25 +215,73 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
 
     def _needed(self, thread: str, namespace: str) -> Iterator[str]:
         """Return the latest checkpoint, and those from which LangGraph rebuilds its DeltaChannels."""
-        config: RunnableConfig | None = _config(thread, namespace)
         missing = None
-        while config and missing != set() and (found := self.get_tuple(config)):
-            yield _id(found.checkpoint["id"], thread, namespace)
+        for doc, state in self._lineage(_config(thread, namespace)):
+            yield doc.id
             if missing is None:
-                missing = set(found.metadata.get("counters_since_delta_snapshot") or ())
-            missing -= found.checkpoint["channel_values"].keys()
-            config = found.parent_config
+                missing = set(state.metadata.get("counters_since_delta_snapshot") or ())
+            missing -= {*state.checkpoint["channel_values"], *(blob.channel for blob in _blobs(doc))}
+            if not missing:
+                return
 
-    # Documents.
+    def _lineage(self, config: RunnableConfig) -> Iterator[tuple[snipdb.Document, _State]]:
+        """Go through a checkpoint and its ancestors. These are read in pages, which may also have other branches."""
+        thread, namespace = _place(config)
+        doc = self._find(config)
+        page: dict[str, snipdb.Document] = {}
+        size = 0
+        while doc:
+            state = self._state(doc)
+            yield doc, state
+            if not state.parent:
+                return
+            if state.parent not in page:
+                # The first page reaches back to the oldest snapshot that a DeltaChannel needs.
+                counters = state.metadata.get("counters_since_delta_snapshot") or {}
+                size = max(2 * size, MIN_HISTORY_PAGE, *(steps + 1 for _, steps in counters.values()))
+                where = {"saved": True, "namespace": namespace, "name": {"$lte": state.parent}}
+                page = {found.metadata["name"]: found for found in self._list(thread, where, limit=size)}
+            doc = page.get(state.parent) or self._find(_config(thread, namespace, state.parent))
+
+    # Documents. Their owner is the thread, unless the collection has an owner: then the thread is in their metadata.
+
+    def _owner(self, thread: str) -> tuple[str, str]:
+        return self._docs.owner or ("thread", str(thread))
+
+    def _tag(self, thread: str) -> dict[str, Any]:
+        return {"thread": str(thread)} if self._docs.owner else {}
+
+    # The ids sort by time, and those of a thread without a namespace after all its others.
+
+    def _id(self, name: str, thread: str, namespace: str) -> str:
+        return f"{'nested' if namespace else 'root'}/{name}/{self._hash(thread, namespace)}"
+
+    def _part(self, name: str, thread: str) -> str:
+        return f"data/{name}/{self._hash(thread, '')}"
+
+    def _hash(self, thread: str, namespace: str) -> str:
+        return blake2b("\0".join((thread, namespace, *(self._docs.owner or ()))).encode(), digest_size=16).hexdigest()
+
+    def _find(self, config: RunnableConfig) -> snipdb.Document | None:
+        thread, namespace = _place(config)
+        if name := get_checkpoint_id(config):
+            doc = self._docs.get(self._id(name, thread, namespace), consistency="linearizable")
+            return doc if doc and _saved(doc) else None
+        if not namespace:  # without a filter it is quicker
+            last = next(self._list(thread, limit=1), None)
+            if last is None or (_saved(last) and not last.metadata["namespace"]):
+                return last
+        return next(self._list(thread, {"saved": True, "namespace": namespace}, limit=1), None)
 
     def _list(self, thread: str | None, where: dict[str, Any] | None = None, **more: Any) -> Iterator[snipdb.Document]:
-        owner = None if thread is None else _owner(thread)
-        return self._docs.list(where, owner=owner, order="-id", consistency="linearizable", **more)
+        scope = {"thread": {"$exists": bool(self._docs.owner)}} if thread is None else self._tag(thread)
+        owner = None if thread is None else self._owner(thread)
+        return self._docs.list((where or {}) | scope, owner=owner, order="-id", consistency="linearizable", **more)
 
     def _create(self, id: str, thread: str, text: str, metadata: dict[str, Any]) -> bool:
         """Create a document, or return False if there is one."""
         try:
-            self._docs.put(id, text, owner=_owner(thread), metadata=metadata, new=True)
+            self._docs.put(id, text, owner=self._owner(thread), metadata=metadata | self._tag(thread), new=True)
         except snipdb.Error as error:
             if error.code == "already_exists":
                 return False
@@ -183,48 +289,114 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
         return True
 
     def _delete(self, docs: Iterable[snipdb.Document]) -> None:
+        """Delete checkpoints, and then the continuation documents that no other checkpoint refers to."""
         ids: list[str] = []
-        parts: list[str] = []
+        parts: dict[str, set[str]] = {}  # by thread
         for doc in docs:
             ids.append(doc.id)
-            parts += (_part(name, doc.owner.id) for text in doc.texts for name in text.split(" ")[2:] if doc.owner)
-        self._docs.delete(ids + parts)
+            if names := _names([*doc.texts, *(blob.text for blob in _blobs(doc))]):
+                parts.setdefault(_thread(doc), set()).update(names)
+        self._docs.delete(ids)
+        for thread, unused in parts.items():
+            for doc in self._list(thread, {"blobs": {"$exists": True}}, texts=False):
+                unused.difference_update(_names(blob.text for blob in _blobs(doc)))
+            self._docs.delete([self._part(name, thread) for name in unused])
 
-    def _tuple(self, doc: snipdb.Document) -> CheckpointTuple:
-        thread, namespace = doc.owner.id if doc.owner else "", doc.metadata["namespace"]
-        checkpoint, metadata, parent = self._from_text(thread, doc.texts[0])
-        writes: dict[tuple[str, int], tuple[Any, tuple[str, str, Any]]] = {}
-        for text in _writes(doc):
-            task, path, numbered = self._from_text(thread, text)
-            for number, channel, value in numbered:
-                if number < 0 or (task, number) not in writes:  # a task that is repeated keeps what it wrote first
-                    writes[task, number] = writes_sort_key(path, task, number), (task, channel, value)
+    def _state(self, doc: snipdb.Document) -> _State:
+        return _State(*self._from_text(_thread(doc), doc.texts[0])[:3])
+
+    def _tuple(self, doc: snipdb.Document, loaded: dict[str, tuple[str, bytes]]) -> CheckpointTuple:
+        thread, namespace = _thread(doc), doc.metadata["namespace"]
+        checkpoint, metadata, parent = self._state(doc)
+        checkpoint["channel_values"] |= self._get_blobs(doc, loaded)
         return CheckpointTuple(
             config=_config(thread, namespace, checkpoint["id"]),
             checkpoint=checkpoint,
             metadata=metadata,
             parent_config=_config(thread, namespace, parent) if parent else None,
-            pending_writes=[write for _, write in sorted(writes.values(), key=itemgetter(0))],
+            pending_writes=[*self._pending_writes(doc)],
         )
+
+    def _pending_writes(self, doc: snipdb.Document) -> Sequence[PendingWrite]:
+        writes: dict[tuple[str, int], tuple[Any, PendingWrite]] = {}
+        for text in _writes(doc):
+            task, path, numbered = self._from_text(_thread(doc), text)
+            for number, channel, value in numbered:
+                if number < 0 or (task, number) not in writes:  # a task that is repeated keeps what it wrote first
+                    writes[task, number] = writes_sort_key(path, task, number), (task, channel, value)
+        return [write for _, write in sorted(writes.values(), key=itemgetter(0))]
+
+    # Blobs.
+
+    def _put_blobs(self, config: RunnableConfig, checkpoint: Checkpoint, changed: ChannelVersions) -> Sequence[_Blob]:
+        """Store the large values that the parent doesn't have, and return references to all large values."""
+        thread, namespace = _place(config)
+        encoded = ((channel, self.serde.dumps_typed(value)) for channel, value in checkpoint["channel_values"].items())
+        large = sorted((one for one in encoded if len(one[1][1]) >= BLOB_BYTES), key=lambda one: -len(one[1][1]))
+        inherited: dict[str, _Blob] = {}
+        if large and (parent := get_checkpoint_id(config)):
+            docs = self._docs.get([self._id(parent, thread, namespace)], texts=False, consistency="linearizable")
+            inherited = {blob.channel: blob for doc in docs for blob in _blobs(doc)}
+        blobs = []
+        parts: dict[str, str] = {}
+        for channel, (kind, data) in large[:MAX_BLOBS]:
+            version = str(checkpoint["channel_versions"].get(channel, ""))
+            digest = blake2b(kind.encode() + b" " + data, digest_size=16).hexdigest()
+            old = inherited.get(channel)
+            # The digest alone won't do: an encrypting serializer returns other bytes each time.
+            if old and (old.digest == digest or (version and old.version == version and channel not in changed)):
+                blobs.append(old._replace(version=version))
+                continue
+            text, more = _encode(kind, data, inline=0)
+            blobs.append(_Blob(channel, version, digest, text))
+            parts |= more
+        self._put_parts(thread, parts)
+        return blobs
+
+    def _get_blobs(
+        self, doc: snipdb.Document, loaded: dict[str, tuple[str, bytes]], only: set[str] | None = None
+    ) -> dict[str, Any]:
+        """Return values by channel. `loaded` keeps their bytes for the next checkpoint of a listing."""
+        blobs = [blob for blob in _blobs(doc) if only is None or blob.channel in only]
+        texts = {blob.text for blob in blobs}
+        for text in loaded.keys() - texts:
+            del loaded[text]
+        loaded |= self._decode(_thread(doc), texts - loaded.keys())
+        return {blob.channel: self.serde.loads_typed(loaded[blob.text]) for blob in blobs}
 
     # Encoding of values. A text holds the name of the encoding, the value, and the ids of its continuation documents.
 
     def _to_text(self, thread: str, value: object) -> str:
-        kind, data = self.serde.dumps_typed(value)
-        text = b64encode(zlib.compress(data, 1)).decode()
-        parts = {snipdb.new_id(): text[i : i + PART] for i in range(PART, len(text), PART)}
+        text, parts = _encode(*self.serde.dumps_typed(value), inline=PART)
+        self._put_parts(thread, parts)
+        return text
+
+    def _put_parts(self, thread: str, parts: Mapping[str, str]) -> None:
         if parts:
             self._docs.put_many(
-                {"id": _part(name, thread), "text": part, "owner": _owner(thread)} for name, part in parts.items()
+                {
+                    "id": self._part(name, thread),
+                    "text": part,
+                    "owner": self._owner(thread),
+                    "metadata": self._tag(thread),
+                }
+                for name, part in parts.items()
             )
-        return " ".join([kind, text[:PART], *parts])
 
     def _from_text(self, thread: str, text: str) -> Any:
-        kind, first, *names = text.split(" ")
-        parts = self._docs.get([_part(name, thread) for name in names], consistency="linearizable") if names else []
-        if len(parts) < len(names):
+        return self.serde.loads_typed(self._decode(thread, {text})[text])
+
+    def _decode(self, thread: str, texts: set[str]) -> dict[str, tuple[str, bytes]]:
+        ids = {self._part(name, thread) for name in _names(texts)}
+        parts = {doc.id: doc.text for doc in self._docs.get(ids, consistency="linearizable")}
+        if len(parts) < len(ids):
             raise snipdb.Error(f"a part of a checkpoint of thread {thread!r} is gone", code="not_found")
-        return self.serde.loads_typed((kind, zlib.decompress(b64decode(first + "".join(part.text for part in parts)))))
+        decoded = {}
+        for text in texts:
+            kind, first, *names = text.split(" ")
+            data = first + "".join(parts[self._part(name, thread)] for name in names)
+            decoded[text] = kind, zlib.decompress(b64decode(data))
+        return decoded
 
     # The same for asyncio.
 
@@ -257,6 +429,11 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
     ) -> None:
         await run_in_executor(None, self.put_writes, config, writes, task_id, task_path)
 
+    async def aget_delta_channel_history(
+        self, *, config: RunnableConfig, channels: Sequence[str]
+    ) -> Mapping[str, DeltaChannelHistory]:
+        return await run_in_executor(None, self.get_delta_channel_history, config=config, channels=channels)
+
     async def adelete_thread(self, thread_id: str) -> None:
         await run_in_executor(None, self.delete_thread, thread_id)
 
@@ -280,27 +457,24 @@ def _config(thread: str, namespace: str, name: str | None = None) -> RunnableCon
     return {"configurable": place | ({"checkpoint_id": name} if name else {})}
 
 
-def _owner(thread: str) -> tuple[str, str]:
-    return "thread", str(thread)
+def _thread(doc: snipdb.Document) -> str:
+    return str(doc.metadata.get("thread", doc.owner.id if doc.owner else ""))
 
 
-# The ids sort by time, and those of a thread without a namespace after all its others.
+def _blobs(doc: snipdb.Document) -> Sequence[_Blob]:
+    return [_Blob(*blob) for blob in doc.metadata.get("blobs", ())]
 
 
-def _id(name: str, thread: str, namespace: str) -> str:
-    return f"{'nested' if namespace else 'root'}/{name}/{_hash(thread, namespace)}"
+def _encode(kind: str, data: bytes, *, inline: int) -> tuple[str, dict[str, str]]:
+    """Return a text with the first `inline` characters of the data, and the continuation documents by name."""
+    text = b64encode(zlib.compress(data, 1)).decode()
+    parts = {snipdb.new_id(): text[i : i + PART] for i in range(inline, len(text), PART)}
+    return " ".join([kind, text[:inline], *parts]), parts
 
 
-def _part(name: str, thread: str) -> str:
-    return f"data/{name}/{_hash(thread, '')}"
-
-
-def _moved(doc: snipdb.Document, thread: str) -> str:
-    return f"{doc.id.rpartition('/')[0]}/{_hash(thread, doc.metadata.get('namespace', ''))}"
-
-
-def _hash(thread: str, namespace: str) -> str:
-    return blake2b(f"{thread}\0{namespace}".encode(), digest_size=16).hexdigest()
+def _names(texts: Iterable[str]) -> set[str]:
+    """Return the names of the continuation documents."""
+    return {name for text in texts for name in text.split(" ")[2:]}
 
 
 def _saved(doc: snipdb.Document) -> bool:

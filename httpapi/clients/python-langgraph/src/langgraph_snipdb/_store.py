@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from hashlib import blake2b
+from itertools import takewhile
 from typing import Any
 from urllib.parse import quote
 
@@ -14,6 +16,7 @@ from langchain_core.runnables import run_in_executor
 from langgraph.store.base import (
     BaseStore,
     GetOp,
+    IndexConfig,
     Item,
     ListNamespacesOp,
     MatchCondition,
@@ -23,15 +26,31 @@ from langgraph.store.base import (
     SearchItem,
     SearchOp,
     TTLConfig,
+    ensure_embeddings,
     get_text_at_path,
     validate_op_namespace,
 )
+
+from ._collections import refuse_asynchronous
+from ._namespaces import Namespaces, has_path, path_of
 
 MAX_ID = 256  # bytes
 MAX_VALUE = 1_500_000  # bytes of an item as JSON, so that it fits into one write
 LONG = 50_000  # bytes; a larger value doesn't fit into the metadata
 PART = 250_000  # characters of a text, which has at most 1 MiB
+EXCERPT = 200  # characters of an embedded text that a long item stores with the vector
 REFRESH = 0.99  # a read extends an item's TTL only if less than this share of it is left, which saves writes
+
+
+@dataclass
+class _Batch:
+    """Operations, and the texts among them that this program embeds."""
+
+    ops: list[Op]
+    puts: dict[str, PutOp]
+    """The last write of each id, with a value as JSON has it."""
+    texts: list[str]
+    queries: list[str]
 
 
 class SnipdbStore(BaseStore):
@@ -39,6 +58,8 @@ class SnipdbStore(BaseStore):
 
     Searches compare words, and if the collection has an embedder, also the meaning. `fields` are the parts of a value
     that are searched: all of it, or for example ["text", "notes[*].title"].
+
+    With LangGraph's `index={"embed": …}`, this program makes the vectors, and searches compare only them.
     """
 
     supports_ttl = True
@@ -49,72 +70,110 @@ class SnipdbStore(BaseStore):
         *,
         fields: Sequence[str] = ("$",),
         ttl: TTLConfig | None = None,
+        index: IndexConfig | None = None,
     ) -> None:
+        refuse_asynchronous(collection)
+        self.index_config = index
+        self.embeddings = ensure_embeddings(index.get("embed")) if index else None
         self.ttl_config = ttl
         self._docs = collection
         owner = collection.owner
         self._prefix = f".{quote(owner.type, safe='')}/{quote(owner.id, safe='')}/" if owner else ""
-        self._fields = fields
-        collection.create()
+        self._fields = (index.get("fields") if index else None) or fields
+        info = collection.open(embedder="" if index else None)
+        self._cosine = info is not None and info.metric == "cosine"
 
     def batch(self, ops: Iterable[Op]) -> list[Result]:
         """Run several operations. All reads see the state from before the batch's writes."""
-        ops = list(ops)
+        batch, model = self._prepare(ops), self.embeddings
+        vectors = model.embed_documents(batch.texts) if model and batch.texts else []
+        return self._run(batch, vectors, [model.embed_query(query) for query in batch.queries if model])
+
+    async def abatch(self, ops: Iterable[Op]) -> list[Result]:
+        """Do the same in a thread. Only the embeddings are awaited, because they may have no blocking form."""
+        batch, model = self._prepare(ops), self.embeddings
+        vectors = await model.aembed_documents(batch.texts) if model and batch.texts else []
+        queries = [await model.aembed_query(query) for query in batch.queries if model]
+        return await run_in_executor(None, self._run, batch, vectors, queries)
+
+    def _prepare(self, given: Iterable[Op]) -> _Batch:
+        ops = list(given)
         for op in ops:
             validate_op_namespace(op)
+        puts = {
+            self._id(op.namespace, op.key): op._replace(value=snipdb.json_value(op.value))
+            for op in ops
+            if isinstance(op, PutOp)
+        }
+        if not self.embeddings:
+            return _Batch(ops, puts, [], [])
+        texts = dict.fromkeys(text for op in puts.values() if op.value is not None for text in self._texts(op))
+        queries = dict.fromkeys(op.query for op in ops if isinstance(op, SearchOp) and op.query)
+        return _Batch(ops, puts, [*texts], [*queries])
+
+    def _run(self, batch: _Batch, of_texts: list[list[float]], of_queries: list[list[float]]) -> list[Result]:
+        ops, queries = batch.ops, dict(zip(batch.queries, of_queries, strict=True))
         results: list[Result] = [None] * len(ops)
         gets = {i: op for i, op in enumerate(ops) if isinstance(op, GetOp)}
         found = {doc.id: doc for doc in self._docs.get([self._id(op.namespace, op.key) for op in gets.values()])}
-        for i, op in gets.items():
-            if doc := found.get(self._id(op.namespace, op.key)):
-                results[i] = Item(**self._fields_of(doc, refresh=op.refresh_ttl))
+        for i, get in gets.items():
+            if doc := found.get(self._id(get.namespace, get.key)):
+                results[i] = Item(**self._fields_of(doc, refresh=get.refresh_ttl))
         for i, op in enumerate(ops):
             if isinstance(op, SearchOp):
-                results[i] = self._search(op)
+                results[i] = self._search(op, queries.get(op.query or ""))
             elif isinstance(op, ListNamespacesOp):
                 results[i] = self._namespaces(op)
-        self._put({self._id(op.namespace, op.key): op for op in ops if isinstance(op, PutOp)})
+        self._put(batch.puts, dict(zip(batch.texts, of_texts, strict=True)))
         return results
-
-    async def abatch(self, ops: Iterable[Op]) -> list[Result]:
-        """Do the same in a thread."""
-        return await run_in_executor(None, self.batch, ops)
 
     def _id(self, namespace: tuple[str, ...], key: str) -> str:
         """Return an id that no other item has, nor one of another owner. No label is empty or has a dot."""
         id = f"{self._prefix}{'.'.join(namespace)}..{key}"
         return id if len(id.encode()) <= MAX_ID and id.isprintable() else blake2b(id.encode()).hexdigest()
 
-    def _put(self, ops: Mapping[str, PutOp]) -> None:
+    def _put(self, ops: Mapping[str, PutOp], vectors: Mapping[str, list[float]]) -> None:
+        docs = [self._document(id, op, vectors) for id, op in ops.items() if op.value is not None]
         self._docs.delete([id for id, op in ops.items() if op.value is None])
-        docs = [self._document(id, op) for id, op in ops.items() if op.value is not None]
         if len(docs) == 1:
-            self._docs.put(**docs[0], wait="embedded")
+            self._docs.put(**docs[0], wait=None if self.embeddings else "embedded")
         elif docs:
-            self._docs.put_many(docs, wait="embedded")
+            self._docs.put_many(docs, wait=None if self.embeddings else "embedded")
 
-    def _document(self, id: str, op: PutOp) -> dict[str, Any]:
-        value = dict(op.value or {})
+    def _texts(self, op: PutOp) -> list[str]:
+        """Return the parts of a value that are searched."""
         paths = self._fields if op.index is None else op.index or ()
+        return [text for path in paths for text in get_text_at_path(op.value, path) if text]
+
+    def _document(self, id: str, op: PutOp, embedded: Mapping[str, list[float]]) -> dict[str, Any]:
+        value = dict(op.value or {})
         metadata: dict[str, Any] = {
             # All prefixes of the namespace, so that a search under any of them finds the item.
             "namespaces": [".".join(op.namespace[: i + 1]) for i in range(len(op.namespace))],
             "key": op.key,
             "value": value,
         }
-        texts = [text for path in paths for text in get_text_at_path(value, path) if text]
+        if has_path(op.namespace):
+            metadata["path"] = path_of(op.namespace)
+        texts = self._texts(op)
+        vectors = [embedded.get(text) for text in texts]
         whole = json.dumps(value, ensure_ascii=False)
         size = len(whole.encode())
         if size > MAX_VALUE:
             raise ValueError(f"the item {op.key!r} has {size} bytes, and may have {MAX_VALUE}. Split it.")
         if size > LONG:
             metadata |= {"value": _short(value), "long": True} | ({} if texts else {"hidden": True})
-            texts = [whole[i : i + PART] for i in range(0, len(whole), PART)]
+            parts = [whole[i : i + PART] for i in range(0, len(whole), PART)]
+            if self.embeddings:  # the value's texts come first, and then one for each vector
+                metadata["parts"] = len(parts)
+                texts, vectors = parts + [text[:EXCERPT] for text in texts], [*(None for _ in parts), *vectors]
+            else:
+                texts, vectors = parts, [None for _ in parts]
         expires = None
         if op.ttl is not None:
             metadata["ttl"] = op.ttl
             expires = _in(op.ttl)
-        return {"id": id, "text": texts, "metadata": metadata, "expires_at": expires}
+        return {"id": id, "text": texts, "vectors": vectors, "metadata": metadata, "expires_at": expires}
 
     def _fields_of(self, doc: snipdb.Document, *, refresh: bool) -> dict[str, Any]:
         """Return the fields of an item, and extend its TTL if it was read."""
@@ -124,28 +183,30 @@ class SnipdbStore(BaseStore):
             try:
                 self._docs.update(doc.id, _refreshed)
             except snipdb.Error as error:
-                if error.code != "not_found":  # it has expired
+                if error.code not in ("not_found", "forbidden"):  # it has expired, or the token only reads
                     raise
         return {
             "namespace": tuple(about["namespaces"][-1].split(".")),
             "key": about["key"],
-            "value": json.loads("".join(doc.texts)) if "long" in about else about["value"],
+            "value": json.loads("".join(doc.texts[: about.get("parts")])) if "long" in about else about["value"],
             "created_at": doc.created_at,
             "updated_at": written,
         }
 
-    def _search(self, op: SearchOp) -> list[SearchItem]:
-        where = _conditions("value", op.filter or {})
+    def _search(self, op: SearchOp, vector: list[float] | None) -> list[SearchItem]:
+        if op.limit == 0:
+            return []
+        where = _conditions("value", snipdb.json_value(op.filter or {}, "filter", allow_missing=False))
         if op.namespace_prefix:
             where["namespaces"] = ".".join(op.namespace_prefix)
         if not op.query:
             docs = list(self._docs.list(where, order="-updated_at", limit=op.offset + op.limit))[op.offset :]
             return [SearchItem(**self._fields_of(doc, refresh=op.refresh_ttl)) for doc in docs]
         where["hidden"] = {"$exists": False}
-        hits = self._docs.search(
-            op.query, where=where, limit=op.limit, offset=op.offset, group_by="document", syntax="plain"
-        )
-        scores = {hit.id: hit.score for hit in hits}
+        query: dict[str, Any] = {"text": op.query, "syntax": "plain"} if vector is None else {"vector": vector}
+        hits = self._docs.search(**query, where=where, limit=op.limit, offset=op.offset, group_by="document")
+        cosine = self._cosine and vector is not None  # which LangGraph's own stores return
+        scores = {hit.id: hit.score if cosine or hit.relevance is None else hit.relevance for hit in hits}
         return [
             SearchItem(**self._fields_of(doc, refresh=op.refresh_ttl), score=scores[doc.id])
             for doc in self._docs.get(scores)
@@ -153,12 +214,24 @@ class SnipdbStore(BaseStore):
 
     def _namespaces(self, op: ListNamespacesOp) -> list[tuple[str, ...]]:
         conditions = op.match_conditions or ()
-        prefixes = [".".join(c.path) for c in conditions if c.match_type == "prefix" and "*" not in c.path]
-        where = {"$and": [{"namespaces": prefix} for prefix in prefixes]} if prefixes else None
-        names = {doc.metadata["namespaces"][-1] for doc in self._docs.list(where, texts=False)}
-        namespaces = (tuple(name.split(".")) for name in names)
-        matching = {name[: op.max_depth] for name in namespaces if all(_matches(name, c) for c in conditions)}
-        return sorted(matching)[op.offset : op.offset + op.limit]
+        prefixes = [tuple(takewhile("*".__ne__, c.path)) for c in conditions if c.match_type == "prefix"]
+        prefix = max(prefixes, key=len, default=())
+        where = {"namespaces": ".".join(prefix)} if prefix else {}
+
+        found: set[tuple[str, ...]] = set()
+        with_path = Namespaces(self._docs, where)
+        for namespace in with_path:
+            if all(_matches(namespace, c) for c in conditions):
+                found.add(namespace[: op.max_depth])
+                if len(found) >= op.offset + op.limit:
+                    break
+                if op.max_depth is not None and len(namespace) >= op.max_depth:
+                    with_path.skip(namespace[: op.max_depth])
+        for doc in self._docs.list({**where, "key": {"$exists": True}, "path": {"$exists": False}}, texts=False):
+            namespace = tuple(doc.metadata["namespaces"][-1].split("."))
+            if all(_matches(namespace, c) for c in conditions):
+                found.add(namespace[: op.max_depth])
+        return sorted(found)[op.offset : op.offset + op.limit]
 
 
 def _in(minutes: float) -> datetime:

@@ -5,10 +5,19 @@ from __future__ import annotations
 import re
 from asyncio import to_thread
 from collections.abc import Sequence
+from importlib.util import find_spec
 from typing import Any
+
+if find_spec("snipdb") is None:  # it is no declared dependency, because pip would take whatever has that name on PyPI
+    raise ModuleNotFoundError(
+        "the client of snipdb is missing, and is not on PyPI. Install it with: pip install "
+        '"git+https://github.com/snipdb/snipdb#subdirectory=httpapi/clients/python"',
+        name="snipdb",
+    )
 
 import snipdb
 from llama_index.core.bridge.pydantic import PrivateAttr
+from llama_index.core.indices.query.embedding_utils import get_top_k_mmr_embeddings
 from llama_index.core.schema import BaseNode, MetadataMode
 from llama_index.core.vector_stores.types import (
     BasePydanticVectorStore,
@@ -37,6 +46,9 @@ OPERATORS = {
     FilterOperator.CONTAINS: "$contains",
     FilterOperator.TEXT_MATCH: "$contains",
 }
+MAX_HITS = 1000  # of a search
+MMR_CANDIDATES = 100  # at least, unless the query says how many
+MMR_PREFETCH_FACTOR = 4  # candidates for each hit, as in LlamaIndex's other stores
 NO_TEXT = " "  # of a node without one, such as an image
 BY_WORDS = (VectorStoreQueryMode.TEXT_SEARCH, VectorStoreQueryMode.SPARSE)
 BY_BOTH = (VectorStoreQueryMode.HYBRID, VectorStoreQueryMode.SEMANTIC_HYBRID)
@@ -48,15 +60,15 @@ class SnipdbVectorStore(BasePydanticVectorStore):
 
     stores_text: bool = True
     _collection: snipdb.Collection = PrivateAttr()
+    _cosine: bool = PrivateAttr()
 
     def __init__(self, collection: snipdb.Collection) -> None:
+        if isinstance(collection, snipdb.AsyncCollection):  # nobody would await its calls, and nothing would be stored
+            raise TypeError(f"use snipdb.Client, not {collection!r}. The asynchronous methods work with it, too")
         super().__init__(stores_text=True)
         self._collection = collection
-        try:
-            collection.create()
-        except snipdb.Error as error:
-            if error.code != "forbidden":  # a token that may only read can search what others have added
-                raise
+        info = collection.open(embedder="")  # LlamaIndex makes the vectors
+        self._cosine = info is not None and info.metric == "cosine"
 
     @classmethod
     def class_name(cls) -> str:
@@ -92,8 +104,12 @@ class SnipdbVectorStore(BasePydanticVectorStore):
     def clear(self) -> None:
         self.delete_nodes()
 
-    def query(self, query: VectorStoreQuery, **_: Any) -> VectorStoreQueryResult:
+    def query(self, query: VectorStoreQuery, **options: Any) -> VectorStoreQueryResult:
+        """Search. The options are those of LlamaIndex's MMR, and the parameters of `snipdb.Collection.search`."""
         limit = query.similarity_top_k
+        threshold = options.pop("mmr_threshold", query.mmr_threshold)
+        candidates = _candidates(limit, options.pop("mmr_prefetch_k", None), options.pop("mmr_prefetch_factor", None))
+        diverse = query.mode == VectorStoreQueryMode.MMR
         more: dict[str, Any] = {}
         if query.mode in BY_WORDS:
             more = {"text": query.query_str, "mode": "text"}
@@ -103,18 +119,29 @@ class SnipdbVectorStore(BasePydanticVectorStore):
             limit = query.hybrid_top_k or limit
         elif query.mode in BY_VECTOR:
             more = {"vector": query.query_embedding}
-            if query.mode == VectorStoreQueryMode.MMR:
-                more["diversity"] = 1 - (0.5 if query.mmr_threshold is None else query.mmr_threshold)
+            if diverse:
+                more["vectors"], limit = True, candidates
         else:
             raise ValueError(f"snipdb has no queries of the mode {query.mode.value}")
         where = _where(query.filters)
         if query.doc_ids:
             where = {"$and": [where, {"ref_doc_id": {"$in": query.doc_ids}}]}
         ids = query.node_ids or None  # an index has none if its store has the texts
-        hits = self._collection.search(where=where, ids=ids, limit=limit, syntax="plain", **more)
+        more = {"syntax": "plain"} | more | options
+        hits: list[snipdb.Hit] = self._collection.search(where=where, ids=ids, limit=limit, **more)
+        if diverse and hits:
+            _, chosen = get_top_k_mmr_embeddings(
+                query.query_embedding or [],
+                [hit.vector or [] for hit in hits],
+                similarity_top_k=query.similarity_top_k,
+                mmr_threshold=threshold,
+            )
+            hits = [hits[i] for i in chosen]
+        # Cutoffs expect a cosine, or at least a number up to 1 that means the same in every query.
+        cosine = self._cosine and query.mode in BY_VECTOR
         return VectorStoreQueryResult(
             nodes=[_node(hit.metadata, hit.text) for hit in hits],
-            similarities=[hit.score for hit in hits],
+            similarities=[hit.score if cosine or hit.relevance is None else hit.relevance for hit in hits],
             ids=[hit.id for hit in hits],
         )
 
@@ -146,7 +173,16 @@ class SnipdbVectorStore(BasePydanticVectorStore):
         if node_ids is not None and filters is None:
             return node_ids
         found = [doc.id for doc in self._collection.list(where=_where(filters), texts=False)]
-        return found if node_ids is None else [id for id in found if id in set(node_ids)]
+        return found if node_ids is None else sorted(set(found).intersection(node_ids))
+
+
+def _candidates(k: int, prefetch_k: int | None, prefetch_factor: float | None) -> int:
+    """Return how many hits MMR chooses from."""
+    if prefetch_k is not None and prefetch_factor is not None:
+        raise ValueError("give mmr_prefetch_k or mmr_prefetch_factor, not both")
+    if prefetch_k is None and prefetch_factor is None:
+        prefetch_k = min(max(k * MMR_PREFETCH_FACTOR, MMR_CANDIDATES), MAX_HITS)
+    return max(k, prefetch_k or int(k * (prefetch_factor or 1)))
 
 
 def _node(metadata: dict[str, Any], text: str) -> BaseNode:

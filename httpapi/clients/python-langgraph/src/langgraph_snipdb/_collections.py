@@ -1,0 +1,9 @@
+from __future__ import annotations
+
+import snipdb
+
+
+def refuse_asynchronous(given: object) -> None:
+    """Refuse an asynchronous client or collection: nobody would await its calls, and nothing would be stored."""
+    if isinstance(given, snipdb.AsyncClient | snipdb.AsyncCollection):
+        raise TypeError(f"use snipdb.Client, not {given!r}. The asynchronous methods work with it, too")
