@@ -62,6 +62,9 @@ func installTypeScriptClient(t *testing.T, client *apitest.Program, c *proctest.
 	user.Run(t, "sh", "-c", install+"snipdb-*.tgz")
 	user.Run(t, tsc, "--strict", "--target", "es2022", "--module", "nodenext", "agent.ts")
 	user.Run(t, "sh", "-c", `node agent.js >output && grep '^coffee Ana drinks her coffee' output`)
+	user.Run(t, "sh", "-c", "(head -n 1 agent.ts; echo 'new Snipdb({ endpoints: \"x\" })') >required.cts")
+	user.Run(t, tsc, "--strict", "--target", "es2022", "--module", "node16", "required.cts")
+	user.Run(t, "node", "required.cjs")
 
 	t.Run("from a repository", func(t *testing.T) {
 		user.Run(t, "git", "clone", "--quiet", "--depth", "1", repositoryURL(t), "snipdb")

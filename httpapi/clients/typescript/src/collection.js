@@ -1,13 +1,15 @@
 import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
 import { PutManyError, SnipdbError } from "./errors.js";
+import { Settings } from "./settings.js";
 import { sleep } from "./transport.js";
 import { UpdateTicket } from "./update-queue.js";
+import { idOf, idsOf, isList, jsonOf } from "./values.js";
 import { encodeVector } from "./vectors.js";
 
 /**
  * @import {
- *   AppendOptions, CallOptions, Change, CollectionOptions, CountOptions, DeleteOptions, Document, DocumentInput,
- *   FilterOptions, GetOptions, Hits, ListOptions, Owner, PutOptions, SearchOptions, Stored, Vector
+ *   AppendOptions, CallOptions, Change, CollectionOptions, CollectionSettings, CountOptions, DeleteOptions, Document,
+ *   DocumentInput, FilterOptions, GetOptions, Hits, ID, ListOptions, Owner, PutOptions, SearchOptions, Stored, Vector
  * } from "./index.js"
  * @import { Request, Transport } from "./transport.js"
  */
@@ -28,11 +30,10 @@ const maxPause = 100; // milliseconds between two attempts to update a document
  */
 export class Collection {
   #transport;
+  #name;
   #path;
   #owner;
   #settings;
-  /** @type {Promise<unknown> | undefined} */
-  #prepared;
 
   /**
    * @param {Transport} transport
@@ -43,22 +44,66 @@ export class Collection {
     this.#transport = transport;
     this.#path = `/v1/collections/${inPath(name)}`;
     this.#owner = ownerOf(owner);
-    this.#settings = settings;
+    this.#name = name;
+    this.#settings = new Settings(transport, this.#path, settings);
+  }
+
+  get name() {
+    return this.#name;
+  }
+
+  get owner() {
+    return this.#owner && { ...this.#owner };
+  }
+
+  /** What console.log shows in Node.js. */
+  [Symbol.for("nodejs.util.inspect.custom")]() {
+    return `Collection ${JSON.stringify({ name: this.#name, owner: this.#owner })}`;
   }
 
   /** @param {CallOptions} [options] */
-  async create(options) {
-    await this.#create(options);
+  create(options) {
+    return this.#settings.create(options);
+  }
+
+  /** @param {CallOptions} [options] */
+  info(options) {
+    return this.#settings.info(options);
   }
 
   /**
-   * Creates the collection, or applies the settings if it exists.
-   *
+   * @param {CollectionSettings} settings
    * @param {CallOptions} [options]
    */
-  async #create({ timeout, signal } = {}) {
-    const call = { write: true, timeout, signal };
-    return (await this.#call({ method: "PUT", path: "", body: this.#settings, ...call })).body;
+  async configure(settings, options) {
+    return await this.#whole("configure").change(settings, undefined, options);
+  }
+
+  /**
+   * @param {string} analyzer
+   * @param {CallOptions} [options]
+   */
+  async reindex(analyzer, options) {
+    return await this.#whole("reindex").change({ analyzer }, "reindex", options);
+  }
+
+  /**
+   * @param {string} [embedder]
+   * @param {CallOptions} [options]
+   */
+  async reembed(embedder, options) {
+    return await this.#whole("reembed").change({ embedder }, "reembed", options);
+  }
+
+  /** @param {CallOptions} [options] */
+  async drop(options) {
+    return await this.#whole("drop").drop(options);
+  }
+
+  /** @param {string} call */
+  #whole(call) {
+    if (this.#owner) throw new TypeError(`snipdb: ${call} affects all owners; call it on the collection without one`);
+    return this.#settings;
   }
 
   /**
@@ -75,7 +120,7 @@ export class Collection {
    */
   async #put(doc, { revision, new: absent, ...options } = {}) {
     const { id, fields, more } = inputOf(doc, this.#owner);
-    await this.#prepare();
+    await this.#settings.prepare();
     const path = `/docs/${inPath(id)}`;
     const stored = await this.#store({ method: "PUT", path, body: fields, revision, absent, ...options });
     return this.#putRest(stored, more, options);
@@ -98,11 +143,12 @@ export class Collection {
   }
 
   /**
-   * @param {string} id
+   * @param {ID} id
    * @param {string | readonly string[]} content
    * @param {AppendOptions} [options]
    */
   async append(id, content, { vector, vectors, model, ...options } = {}) {
+    id = idOf(id);
     if (this.#owner && !(await this.#get(id))) throw missing(id);
     const { fields, more } = inputOf({ id, content, vector, vectors, model }, undefined);
     const body = { snippets: fields.snippets };
@@ -136,8 +182,8 @@ export class Collection {
     let waiting = [];
     let size = 0;
     let revision = 0; // of the last document
-    await this.#prepare();
-    const embedder = wait && (await this.#create(options)).embedder;
+    await this.#settings.prepare();
+    const embedder = wait && (await this.#settings.put({}, options)).embedder; // every token that may write may ask so
     const flush = async () => {
       const sent = waiting.map(({ id }) => id);
       while (waiting.length > 0) {
@@ -204,22 +250,22 @@ export class Collection {
 
   /**
    * @overload
-   * @param {string} ids
+   * @param {ID} ids
    * @param {GetOptions} [options]
    * @returns {Promise<Document<Meta> | null>}
    */
   /**
    * @overload
-   * @param {readonly string[]} ids
+   * @param {readonly ID[]} ids
    * @param {GetOptions} [options]
    * @returns {Promise<Document<Meta>[]>}
    */
   /**
-   * @param {string | readonly string[]} ids
+   * @param {ID | readonly ID[]} ids
    * @param {GetOptions} [options]
    */
-  get(ids, options) {
-    return typeof ids === "string" ? this.#get(ids, options) : this.#getMany(ids, options);
+  async get(ids, options) {
+    return await (isList(ids) ? this.#getMany(idsOf(ids), options) : this.#get(idOf(ids), options));
   }
 
   /**
@@ -288,10 +334,28 @@ export class Collection {
   }
 
   /** @param {CountOptions<Meta>} [options] */
-  async count({ where, owner, updatedSince, updatedBefore, ...call } = {}) {
+  async count(options) {
+    return /** @type {number} */ ((await this.#count(undefined, options)).documents);
+  }
+
+  /**
+   * @param {string} field
+   * @param {CountOptions<Meta>} [options]
+   * @returns {Promise<{ value: unknown, documents: number }[]>}
+   */
+  async countBy(field, options) {
+    return (await this.#count(field, options)).groups ?? [];
+  }
+
+  /**
+   * @param {string | undefined} field
+   * @param {CountOptions<Meta>} [options]
+   */
+  async #count(field, { where, owner, updatedSince, updatedBefore, ...call } = {}) {
     const query = this.#filter({ where, owner, updatedSince, updatedBefore });
+    if (field !== undefined) query.set("group_by", field);
     const { body } = await this.#call({ method: "GET", path: "/count", query, ...call });
-    if (body.exact) return /** @type {number} */ (body.documents);
+    if (body.exact) return body;
     const detail = `only ${body.documents} documents could be counted in time; give the call a longer timeout`;
     throw new SnipdbError(detail, { code: "timeout" });
   }
@@ -301,11 +365,13 @@ export class Collection {
    *
    * @param {FilterOptions<Meta>} options
    */
-  #filter({ where, owner = this.#owner, ...times }) {
+  #filter({ where, owner, ...times }) {
     const query = new URLSearchParams();
     if (where) query.set("filter", filterOf(where));
     for (const [name, time] of Object.entries(toJSON(times))) if (time) query.set(name, new Date(time).toISOString());
-    for (const [name, value] of Object.entries(ownerOf(owner) ?? {})) query.set(`owner_${name}`, value);
+    for (const [name, value] of Object.entries(ownerOf(owner) ?? this.#owner ?? {})) {
+      query.set(`owner_${name}`, value);
+    }
     return query;
   }
 
@@ -317,9 +383,9 @@ export class Collection {
     let queries = [this.#filter({ where, owner, updatedSince, updatedBefore })];
     if (ids && this.#owner) {
       // Don't delete other owners' documents.
-      const own = await this.#getMany(ids, { consistency: "linearizable", texts: false, ...call });
+      const own = await this.#getMany(idsOf(ids), { consistency: "linearizable", texts: false, ...call });
       queries = inURLs(own.map(({ id }) => id));
-    } else if (ids) queries = inURLs(ids);
+    } else if (ids) queries = inURLs(idsOf(ids));
     let deleted = 0;
     for (const query of queries) {
       for (let more = true; more; ) {
@@ -332,12 +398,13 @@ export class Collection {
   }
 
   /**
-   * @param {string} id
+   * @param {ID} id
    * @param {(doc: Document<Meta>) => Change<Meta> | null | undefined | Promise<Change<Meta> | null | undefined>} change
    * @param {CallOptions} [options]
    * @returns {Promise<Stored<Meta>>}
    */
   async update(id, change, options = {}) {
+    id = idOf(id);
     const end = performance.now() + (options.timeout ?? this.#transport.timeout);
     const ticket = new UpdateTicket(`${this.#path}/${id}`, end);
     try {
@@ -372,7 +439,7 @@ export class Collection {
       const path = `/docs/${inPath(id)}`;
       return this.#store({ method: "PATCH", path, body: toJSON(changes), revision, ...options });
     }
-    const metadata = merge(doc.metadata, changes.metadata ?? {});
+    const metadata = merge(doc.metadata, jsonOf(changes.metadata ?? {}, "metadata"));
     const input = /** @type {DocumentInput} */ ({ title, expiresAt, ...changes, id, metadata });
     return this.#put(input, { revision, ...options });
   }
@@ -382,37 +449,26 @@ export class Collection {
    * @param {SearchOptions<Meta>} [options]
    * @returns {Promise<Hits<Meta>>}
    */
-  async search(query, { where, owners, vector, vectors, timeout, signal, consistency, ...options } = {}) {
+  async search(query, { where, owners, ids, recency, vector, vectors, timeout, signal, consistency, ...options } = {}) {
     const call = { timeout, signal };
-    await this.#prepare();
+    await this.#settings.prepare();
     const numbers = typeof query === "string" ? vector : query;
     const body = {
       text: typeof query === "string" ? query : undefined,
       vector_base64: numbers && encodeVector(numbers),
-      owners: (owners ?? (this.#owner && [this.#owner]))?.map(ownerOf),
+      owners: owners?.length ? owners.map(ownerOf) : this.#owner && [this.#owner], // to the nodes, none means all
+      ids: ids && idsOf(ids),
+      recency: typeof recency === "number" ? `${recency}ms` : recency,
       filter: where && JSON.parse(filterOf(where)),
       with_embeddings: vectors,
       embeddings_base64: vectors,
       ...toJSON(options),
     };
     const reply = await this.#call({ method: "POST", path: "/search", body, consistency, ...call });
-    const { hits, exact = true, warning } = reply.body;
+    const { hits, exact = true, warning, corrections = [], missing_shards: missingShards = [] } = reply.body;
     // Not enumerable, because the result is compared and copied as a list.
-    return Object.defineProperties(hits.map(fromJSON), { exact: { value: exact }, warning: { value: warning } });
-  }
-
-  /** Creates the collection with its settings, or applies them if it exists, before the first call that needs them. */
-  async #prepare() {
-    if (Object.values(this.#settings).every((value) => value === undefined)) return;
-    this.#prepared ??= this.#create(); // shared by all waiting calls, so none of them may abort it
-    try {
-      await this.#prepared;
-    } catch (error) {
-      // A read-only token can't create the collection, but may still use it.
-      if (error instanceof SnipdbError && error.code === "forbidden") return;
-      this.#prepared = undefined; // the next call tries it again
-      throw error;
-    }
+    const about = Object.entries({ exact, warning, corrections, missingShards });
+    return Object.defineProperties(hits.map(fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
   }
 
   /** @param {Omit<Request, "body"> & { body?: object | string }} request */
@@ -431,20 +487,21 @@ const missing = (id) => new SnipdbError("there is no such document", { code: "no
  * @param {string} name
  */
 function inPath(name) {
+  idOf(name, "a name");
   if (/^\.{1,2}$/.test(name)) throw new TypeError(`snipdb: "${name}" can't be a part of a URL; choose another name`);
   return encodeURIComponent(name);
 }
 
 /**
- * Splits ids into query strings that each fit into a URL. A single id may be passed without a list.
+ * Splits ids into query strings that each fit into a URL.
  *
- * @param {string | readonly string[]} ids
+ * @param {readonly string[]} ids
  */
 function inURLs(ids) {
   /** @type {URLSearchParams[]} */
   const queries = [];
   let size = Infinity;
-  for (const id of typeof ids === "string" ? [ids] : ids) {
+  for (const id of ids) {
     const length = encodeURIComponent(id).length + "&id=".length;
     size += length;
     if (size > maxIDChars) {

@@ -1,7 +1,8 @@
 import { newID } from "./ids.js";
+import { idOf, jsonOf } from "./values.js";
 import { decodeVector, encodeVector } from "./vectors.js";
 
-/** @import { DocumentInput, Owner, Snippet } from "./index.js" */
+/** @import { DocumentInput, Owner, OwnerInput, Snippet } from "./index.js" */
 
 // One write has up to 2 MiB as stored. This leaves room for the metadata.
 const maxWriteBytes = 1_900_000; // bytes
@@ -17,10 +18,13 @@ const results = ["collection", "revision", "updated_at", "snippet_count", "embed
  * @param {DocumentInput<object> & { snippets?: Snippet[] }} input may have been read from a collection
  * @param {Owner | undefined} owner of documents that name none
  */
-export function inputOf({ id = newID(), content, vector, vectors, model, snippets: read = [], ...rest }, owner) {
+export function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner) {
+  const id = idOf(givenID ?? newID());
   const unchanged = read.length > 0 && content === contentOf(read);
   const texts = unchanged ? read.map((snippet) => snippet.content) : typeof content === "string" ? [content] : content;
-  if (!Array.isArray(texts)) throw new TypeError(`snipdb: the content of document "${id}" is not text`);
+  if (!Array.isArray(texts) || texts.some((text) => typeof text !== "string")) {
+    throw new TypeError(`snipdb: the content of document "${id}" is not text`);
+  }
   const given = vector ? [vector] : (vectors ?? (unchanged ? read.map((snippet) => snippet.vector) : undefined));
   if (given && given.length !== texts.length) {
     throw new TypeError(`snipdb: document "${id}" has ${texts.length} texts and ${given.length} vectors`);
@@ -29,7 +33,7 @@ export function inputOf({ id = newID(), content, vector, vectors, model, snippet
   const more = [];
   /** @type {object[]} */
   let snippets = [];
-  const fields = { ...toJSON(rest), owner: ownerOf(rest.owner) ?? owner, snippets };
+  const fields = { ...toJSON({ ...rest, owner: undefined }), owner: ownerOf(rest.owner) ?? owner, snippets };
   for (const name of results) delete (/** @type {Record<string, unknown>} */ (fields)[name]);
   let size = 0;
   for (const [i, text] of texts.entries()) {
@@ -48,7 +52,7 @@ export function inputOf({ id = newID(), content, vector, vectors, model, snippet
 }
 
 /**
- * Returns a document, a snippet or a hit as the client shows it.
+ * Returns a collection, a document, a snippet or a hit as the client shows it.
  *
  * @param {Record<string, any>} json
  * @returns {any}
@@ -59,7 +63,7 @@ export function fromJSON(json) {
   for (const [name, value] of Object.entries(json)) {
     if (name === "vector_base64") shown["vector"] = decodeVector(value);
     else if (name.endsWith("_at")) shown[camel(name)] = new Date(value);
-    else if (name === "snippets") shown[name] = value.map(fromJSON);
+    else if (name === "snippets" && Array.isArray(value)) shown[name] = value.map(fromJSON);
     else shown[camel(name)] = value;
   }
   return shown;
@@ -83,37 +87,32 @@ const contentOf = (snippets) => snippets.map(({ content }) => content).join("\n\
 const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
 
 /**
- * Returns options under the API's names.
+ * Returns options under the API's names, with values that JSON can hold.
  *
  * @param {object} options
  */
 export function toJSON(options) {
   const snake = (/** @type {string} */ name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-  return Object.fromEntries(Object.entries(options).map(([name, value]) => [snake(name), value]));
+  return Object.fromEntries(Object.entries(options).map(([name, value]) => [snake(name), jsonOf(value, name)]));
 }
 
 /**
- * Returns a filter as JSON. JSON has no undefined, and without the field the filter would match more.
+ * Returns a filter as JSON.
  *
  * @param {object} where
  */
-export function filterOf(where) {
-  return JSON.stringify(where, (name, value) => {
-    if (value === undefined) throw new TypeError(`snipdb: "${name}" is undefined in the filter`);
-    return value;
-  });
-}
+export const filterOf = (where) => JSON.stringify(jsonOf(where, "where", { filter: true }));
 
 /**
  * Returns an owner, which may be written as a pair.
  *
- * @param {Owner | readonly [type: string, id: string] | undefined} owner
+ * @param {OwnerInput | undefined} owner
  * @returns {Owner | undefined}
  */
 export function ownerOf(owner) {
-  if (!Array.isArray(owner)) return /** @type {Owner | undefined} */ (owner);
-  const [type, id] = owner;
-  return { type, id };
+  if (owner === undefined || owner === null) return undefined;
+  const { type, id } = Array.isArray(owner) ? { type: owner[0], id: owner[1] } : /** @type {Owner} */ (owner);
+  return { type: idOf(type, "owner.type"), id: idOf(id, "owner.id") };
 }
 
 /**

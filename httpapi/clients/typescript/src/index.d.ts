@@ -9,6 +9,9 @@ export class Snipdb {
     name: string,
     options?: CollectionOptions,
   ): Collection<Meta>;
+
+  /** Returns all collections, ordered by name. */
+  collections(options?: CallOptions): Promise<CollectionInfo[]>;
 }
 
 export interface SnipdbOptions {
@@ -19,11 +22,19 @@ export interface SnipdbOptions {
   timeout?: number;
   /** Replaces the global `fetch`, for example to use a proxy. */
   fetch?: typeof fetch;
+  /** Are sent with every request. */
+  headers?: Readonly<Record<string, string>> | undefined;
+  /** Is called with the error of an attempt before it is retried, for example to log it. */
+  onRetry?: ((error: SnipdbError) => void) | undefined;
 }
 
-export interface CollectionOptions {
+/** The first call gives the collection these settings, but never removes or replaces its embedder. */
+export interface CollectionOptions extends CollectionSettings {
   /** Limits the collection to the documents of one owner, for example an agent. New documents get this owner. */
-  owner?: Owner | readonly [type: string, id: string];
+  owner?: OwnerInput;
+}
+
+export interface CollectionSettings {
   /** Which embedder of the nodes' configuration makes the vectors. */
   embedder?: string;
   /** How texts are split into words: `standard`, `english` and others. */
@@ -33,18 +44,57 @@ export interface CollectionOptions {
   dimension?: number;
   /** Allows all searches to be approximate, except those with `exact`. */
   approximate?: boolean;
+  /** The weight of the vector in hybrid searches that name none, from 0 to 1. */
+  alpha?: number;
+  /** Searches use the nodes' reranker, unless they say otherwise. */
+  rerank?: boolean;
+}
+
+/** The settings of a collection, and how much it holds. */
+export interface CollectionInfo extends Required<Omit<CollectionSettings, "alpha">> {
+  name: string;
+  alpha?: number;
+  documents: number;
+  snippets: number;
+  /** How many of the snippets have a vector. */
+  embedded: number;
+  /** The progress of the embedder, if there is one. */
+  embedding?: Record<string, unknown>;
+  /** The progress of a reindex, while it runs. */
+  indexing?: Record<string, unknown>;
+  createdAt: Date;
+  updatedAt: Date;
+  revision: number;
 }
 
 /** The documents of a collection, or those of one owner. */
 export interface Collection<Meta extends object = Record<string, unknown>> {
-  /** Creates the collection if there is none, or gives it the settings. The first write does that, too. */
+  readonly name: string;
+  readonly owner: Owner | undefined;
+
+  /** Creates the collection if there is none, or gives it the settings, even if that replaces its embedder. */
   create(options?: CallOptions): Promise<void>;
+
+  /** Returns the settings and the size of the whole collection. The error is `not_found` if there is none. */
+  info(options?: CallOptions): Promise<CollectionInfo>;
+
+  /** Changes these settings for all programs. If documents are in the way, use `reindex` or `reembed`. */
+  configure(settings: CollectionSettings, options?: CallOptions): Promise<CollectionInfo>;
+
+  /** Changes the analyzer. The nodes rebuild their text indexes in the background. */
+  reindex(analyzer: string, options?: CallOptions): Promise<CollectionInfo>;
+
+  /** Replaces all vectors in the background, by those of the collection's embedder or of another one. */
+  reembed(embedder?: string, options?: CallOptions): Promise<CollectionInfo>;
+
+  /** Deletes the collection with all its documents, and returns whether there was one. */
+  drop(options?: CallOptions): Promise<boolean>;
 
   /** Creates or replaces a document. With `new`, nothing is replaced: then the error is `already_exists`. */
   put(doc: DocumentInput<Meta>, options?: PutOptions & { new?: boolean }): Promise<Stored<Meta>>;
 
   /** Adds texts to the end of a document. Concurrent appends are safe: none is lost. */
-  append(id: string, content: string | readonly string[], options?: AppendOptions): Promise<Stored<Meta>>;
+  append(id: ID, content: string | readonly string[], options?: AppendOptions): Promise<Stored<Meta>>;
 
   /**
    * Creates or replaces any number of documents, and returns their ids. A refused document doesn't stop the others: a
@@ -56,9 +106,9 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   ): Promise<string[]>;
 
   /** Returns a document, or null if there is none. */
-  get(id: string, options?: GetOptions): Promise<Document<Meta> | null>;
+  get(id: ID, options?: GetOptions): Promise<Document<Meta> | null>;
   /** Returns the documents with these ids, in this order. Missing ones are left out. */
-  get(ids: readonly string[], options?: GetOptions): Promise<Document<Meta>[]>;
+  get(ids: readonly ID[], options?: GetOptions): Promise<Document<Meta>[]>;
 
   /** Deletes the documents with these ids, or those that match a filter, and returns how many there were. */
   delete(options: DeleteOptions<Meta>): Promise<number>;
@@ -74,7 +124,7 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
    * If it returns nothing, the document stays as it is, also if `change` has changed its own copy.
    */
   update(
-    id: string,
+    id: ID,
     change: (doc: Document<Meta>) => Change<Meta> | null | undefined | Promise<Change<Meta> | null | undefined>,
     options?: CallOptions,
   ): Promise<Stored<Meta>>;
@@ -84,7 +134,15 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
 
   /** Counts all documents, or those that match a filter. */
   count(options?: CountOptions<Meta>): Promise<number>;
+
+  /** Counts the documents by the values of a metadata field, the most frequent first. There may be 1,000 values. */
+  countBy(field: string, options?: CountOptions<Meta>): Promise<{ value: unknown; documents: number }[]>;
 }
+
+/** A whole number is stored as a string. */
+export type ID = string | number | bigint;
+
+export type OwnerInput = Owner | readonly [type: string, id: ID];
 
 /** Whom a document belongs to. It never changes. */
 export interface Owner {
@@ -97,7 +155,7 @@ export type Vector = readonly number[] | Float32Array | Float64Array;
 
 export interface DocumentInput<Meta extends object = Record<string, unknown>> {
   /** Default: a new one. */
-  id?: string;
+  id?: ID | null;
   /** One text or several. Each is searched separately. */
   content: string | readonly string[];
   /** The vector of the text, if the collection has no embedder. */
@@ -108,7 +166,7 @@ export interface DocumentInput<Meta extends object = Record<string, unknown>> {
   model?: string;
   title?: string;
   metadata?: Meta;
-  owner?: Owner | readonly [type: string, id: string];
+  owner?: OwnerInput;
   createdAt?: Date | string;
   /** From then on the document is gone. */
   expiresAt?: Date | string;
@@ -178,7 +236,10 @@ export interface Hit<Meta extends object = Record<string, unknown>> {
   /** Which of the document's texts it is. */
   index: number;
   content: string;
+  /** Orders the hits of one search. */
   score: number;
+  /** From 0 to 1, with the same meaning in every search. Absent if the node is of a release without it. */
+  relevance?: number;
   /** The similarity of the vectors, by the collection's metric. */
   similarity?: number;
   textScore?: number;
@@ -198,6 +259,10 @@ export interface Hits<Meta extends object = Record<string, unknown>> extends Arr
   exact: boolean;
   /** Why only words were searched, or that no document has a field of the filter. */
   warning?: string;
+  /** The words of the query that no text has, and those that were searched instead. */
+  corrections: { from: string; to: string }[];
+  /** With `partial`: the shards that didn't respond, whose documents are missing. */
+  missingShards: string[];
 }
 
 export interface CallOptions {
@@ -232,7 +297,7 @@ export interface GetOptions extends ReadOptions {
 
 export interface FilterOptions<Meta extends object = Record<string, unknown>> {
   where?: Where<Meta>;
-  owner?: Owner | readonly [type: string, id: string];
+  owner?: OwnerInput;
   /** Only documents that were changed then or later. */
   updatedSince?: Date | string;
   /** Only documents that were last changed before. */
@@ -242,7 +307,7 @@ export interface FilterOptions<Meta extends object = Record<string, unknown>> {
 export interface CountOptions<Meta extends object = Record<string, unknown>> extends FilterOptions<Meta>, ReadOptions {}
 
 export interface DeleteOptions<Meta extends object = Record<string, unknown>> extends FilterOptions<Meta>, CallOptions {
-  ids?: readonly string[];
+  ids?: readonly ID[];
 }
 
 export interface ListOptions<Meta extends object = Record<string, unknown>> extends FilterOptions<Meta>, GetOptions {
@@ -257,16 +322,18 @@ export interface ListOptions<Meta extends object = Record<string, unknown>> exte
 export interface SearchOptions<Meta extends object = Record<string, unknown>>
   extends Omit<FilterOptions<Meta>, "owner">, GetOptions {
   /** Only the documents of these owners. */
-  owners?: readonly (Owner | readonly [type: string, id: string])[];
+  owners?: readonly OwnerInput[];
   /** 1 to 1,000. Default: 10. */
   limit?: number;
   offset?: number;
+  /** Leaves out hits with a lower `relevance`. */
+  minRelevance?: number;
   /** Leaves out texts whose vector is less similar. */
   minSimilarity?: number;
   /** Searches by this vector as well as by the text. */
   vector?: Vector;
   /** Only documents with these ids. */
-  ids?: readonly string[];
+  ids?: readonly ID[];
   /** Only documents that were created then or later. */
   createdSince?: Date | string;
   /** Only documents that were created before. */
@@ -278,9 +345,19 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   diversity?: number;
   /** `document`: at most one text of each document. */
   groupBy?: "document";
-  /** The weight of the vector in a hybrid search, from 0 to 1. Default: 0.5. */
+  /** The weight of the vector in a hybrid search, from 0 to 1. Default: that of the collection. */
   alpha?: number;
   fusion?: "relative" | "dbsf" | "rrf";
+  /** Lets the nodes' reranker order the best hits. Default: the collection's setting. */
+  rerank?: boolean;
+  /** false turns the correction of typos off. */
+  typos?: boolean;
+  /** Prefers new documents, with this half-life: milliseconds, or a string such as `30d`. */
+  recency?: number | string;
+  /** Prefers documents that were created in this period. */
+  around?: { from: Date | string; to: Date | string };
+  /** Returns what the other shards have if one doesn't respond. */
+  partial?: boolean;
   highlight?: boolean;
   /** Allows the search to miss about one in a hundred of the ten nearest vectors: faster in large collections. */
   approximate?: boolean;

@@ -60,6 +60,10 @@ export class Nodes {
     return this.#list.some((node) => !tried.has(node) && node.avoidUntil <= now);
   }
 
+  get size() {
+    return this.#list.length;
+  }
+
   /** @param {Node} node it responded */
   up(node) {
     node.fails = 0;

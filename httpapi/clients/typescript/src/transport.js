@@ -3,7 +3,7 @@ import { newID } from "./ids.js";
 import { Nodes } from "./nodes.js";
 
 /**
- * @import { Outcome } from "./index.js"
+ * @import { Outcome, SnipdbOptions } from "./index.js"
  * @import { Node } from "./nodes.js"
  */
 
@@ -60,21 +60,32 @@ const maxDelay = 5000;
 const maxElectionDelay = 500; // such refusals are cheap, and the call should resume soon after the election
 const shortestWait = 1000; // for vectors
 const maxTimeout = 60_000; // the longest timeout that nodes accept for one request
+const callHeaders = ["content-length", "content-type", "idempotency-key", "if-match", "if-none-match"];
 
 /** Sends the calls of a client to the nodes, and retries them where that is safe. */
 export class Transport {
   #nodes;
   #options;
+  /** @type {Record<string, string>} */
+  #headers = {};
   #budget = new Budget();
   // The newest write of this client, which its reads include, and the cluster that it is from.
   #index = 0;
   #cluster = "";
 
-  /** @param {{ endpoints: readonly string[], token?: string, timeout: number, fetch: typeof fetch }} options */
+  /** @param {SnipdbOptions & { endpoints: readonly string[], timeout: number, fetch: typeof fetch }} options */
   constructor(options) {
     if (!(options.timeout > 0)) throw new TypeError(`snipdb: timeout is ${options.timeout}, not above 0 milliseconds`);
     // The error of fetch would show it.
     if (/[^!-~]/.test(options.token ?? "")) throw new TypeError("snipdb: the token has a character that none can have");
+    for (const [name, value] of Object.entries(options.headers ?? {})) {
+      const lower = name.toLowerCase();
+      if (callHeaders.includes(lower)) throw new TypeError(`snipdb: the client sets the header ${name} for each call`);
+      if (typeof value !== "string" || /[^ -~]/.test(value) || !/^[\w-]+$/.test(name)) {
+        throw new TypeError(`snipdb: the header ${name} must be printable ASCII text`);
+      }
+      if (lower !== "authorization" || !options.token) this.#headers[name] = value;
+    }
     this.#nodes = new Nodes(options.endpoints);
     this.#options = options;
   }
@@ -99,6 +110,8 @@ export class Transport {
     this.#budget.earn();
     /** @type {Set<Node>} */
     const tried = new Set(); // since the last delay
+    /** @type {Set<Node>} */
+    const untrusted = new Set(); // TLS can't succeed with these
     let [hops, delays, spent, attempts] = [0, 0, 0, 0];
     let [mayBeApplied, lostOne] = [false, false]; // an attempt may have been applied, or was lost
     /** @type {{ node: Node, reply: Reply } | undefined} */
@@ -116,10 +129,10 @@ export class Transport {
       attempts++;
       signal?.throwIfAborted();
       this.#observe(write || request.advancesSession, reply);
-      if (reply.status >= 200 && reply.status < 300 && reply.body !== undefined) {
+      if (reply.status >= 200 && reply.status < 300 && (reply.body !== undefined || reply.status === 204)) {
         this.#nodes.up(node);
         if (write) this.#nodes.leads(reply.headers.get("X-Snipdb-Leader") ?? node);
-        if (reply.status !== 202 || Math.min(began - left(), left()) < shortestWait) return reply;
+        if (reply.status !== 202 || !request.wait || Math.min(began - left(), left()) < shortestWait) return reply;
         stored = reply; // the wait for vectors timed out; a retry waits again, and writes nothing twice
         continue;
       }
@@ -147,8 +160,10 @@ export class Transport {
       if (!reply.lost) said = { node, reply };
       const last = reply.late && said ? said : { node, reply };
       const fail = () => failure(request, last.node, last.reply, attempts, mayBeApplied);
-      if (retry === "never" || left() <= 0) throw fail();
+      if (tlsRefused(reply.lost)) untrusted.add(node);
+      if (retry === "never" || left() <= 0 || untrusted.size === this.#nodes.size) throw fail();
       if (!free && (++spent >= maxAttempts || !(await this.#budget.take(left(), signal)))) throw fail();
+      this.#options.onRetry?.(failure(request, node, reply, attempts, mayBeApplied));
 
       const leader = hops < maxHops ? this.#nodes.leads(problem?.leader) : undefined;
       if (leader && leader !== node) {
@@ -176,7 +191,7 @@ export class Transport {
     const { write, wait, revision, absent } = request;
     const query = new URLSearchParams(given);
     /** @type {Record<string, string>} */
-    const headers = {};
+    const headers = { ...this.#headers };
     if (this.#options.token) headers["Authorization"] = `Bearer ${this.#options.token}`;
     if (body) headers["Content-Type"] = type;
     if (revision) headers["If-Match"] = `"${revision}"`;
@@ -313,6 +328,9 @@ function failure({ write }, node, reply, attempts, mayBeApplied) {
   const outcome = !write ? undefined : mayBeApplied && !refused ? "unknown" : "not_applied";
   let detail = problem?.detail ?? `${node.url} answered with status ${status}, and not as snipdb does`;
   if (lost) detail = `${node.url} did not answer${reply.late ? " in time" : `: ${reason(lost)}`}`;
+  if (tlsRefused(lost)) {
+    detail = `no TLS connection to ${node.url}: ${reason(lost)}. Check the address and NODE_EXTRA_CA_CERTS`;
+  }
   return new SnipdbError(detail, { code, status, outcome, field, requestID, attempts, cause: lost });
 }
 
@@ -328,7 +346,15 @@ const reason = (error) => error?.cause?.message || error?.cause?.code || error?.
  *
  * @param {any} error
  */
-const wasRefused = (error) => /REFUSED|NOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT|CERT|VERIFY/.test(error?.cause?.code);
+const wasRefused = (error) =>
+  /REFUSED|NOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT/.test(error?.cause?.code) || tlsRefused(error);
+
+/**
+ * Reports whether the TLS handshake failed for a reason that lasts: a certificate, or a node that doesn't speak TLS.
+ *
+ * @param {any} error
+ */
+const tlsRefused = (error) => /CERT|VERIFY|UNKNOWN_CA|WRONG_VERSION_NUMBER|PACKET_LENGTH/.test(error?.cause?.code);
 
 /**
  * Reads a response.

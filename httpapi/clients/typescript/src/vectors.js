@@ -6,6 +6,10 @@
  * @param {Vector} vector
  */
 export function encodeVector(vector) {
+  // Float32Array would take null for 0, and a string for its characters.
+  if (typeof vector !== "object" || !(vector?.length >= 0) || !Array.from(vector).every((n) => typeof n === "number")) {
+    throw new TypeError("snipdb: a vector is a list of numbers");
+  }
   const bytes = new Uint8Array(Float32Array.from(vector).buffer);
   let text = "";
   for (let i = 0; i < bytes.length; i += 8192) text += String.fromCharCode(...bytes.subarray(i, i + 8192));

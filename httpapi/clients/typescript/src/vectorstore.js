@@ -1,7 +1,6 @@
 import { Document } from "@langchain/core/documents";
 import { maximalMarginalRelevance } from "@langchain/core/utils/math";
 import { VectorStore } from "@langchain/core/vectorstores";
-import { SnipdbError } from "./errors.js";
 
 /**
  * @import { DocumentInterface } from "@langchain/core/documents"
@@ -34,7 +33,11 @@ export class SnipdbVectorStore extends VectorStore {
    * @param {{ ids?: string[] }} [options]
    */
   async addDocuments(documents, options) {
-    const vectors = await this.embeddings.embedDocuments(documents.map(({ pageContent }) => pageContent));
+    const texts = documents.map(({ pageContent }) => pageContent).filter((text) => text !== ""); // models refuse ""
+    const made = texts.length > 0 ? await this.embeddings.embedDocuments(texts) : [];
+    if (made.length !== texts.length) throw new Error(`snipdb: ${made.length} vectors for ${texts.length} texts`);
+    let next = 0;
+    const vectors = documents.map(({ pageContent }) => (pageContent === "" ? [] : (made[next++] ?? [])));
     return this.addVectors(vectors, documents, options);
   }
 
@@ -46,7 +49,9 @@ export class SnipdbVectorStore extends VectorStore {
   addVectors(vectors, documents, { ids } = {}) {
     return this.#collection.putMany(
       documents.map(({ id, pageContent, metadata }, i) => {
-        return { id: ids?.[i] ?? id, content: pageContent, metadata, vector: /** @type {number[]} */ (vectors[i]) };
+        // A blank page is stored with its metadata, but no search finds it.
+        const text = pageContent === "" ? { content: [] } : { content: pageContent, vector: vectors[i] };
+        return { id: ids?.[i] ?? id, metadata, ...text };
       }),
     );
   }
@@ -87,8 +92,8 @@ export class SnipdbVectorStore extends VectorStore {
     try {
       return await this.#collection.search(vector, options);
     } catch (error) {
-      // The first documents create the collection.
-      if (error instanceof SnipdbError && error.code === "not_found") return [];
+      // The first documents create the collection. The client may be the package's other build, so no instanceof.
+      if (/** @type {{ code?: string }} */ (error).code === "not_found") return [];
       throw error;
     }
   }

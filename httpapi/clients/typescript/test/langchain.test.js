@@ -65,3 +65,10 @@ test("maximal marginal relevance leaves out what is alike", options, async () =>
   assert.deepEqual(texts(found), ["aaaab", "aaacc"]);
   assert.deepEqual(found[0].metadata, metadata);
 });
+
+test("a blank page is stored with the others", options, async () => {
+  const { collection } = config();
+  const store = await SnipdbVectorStore.fromTexts(["aaa", "", "ccc"], {}, new Letters({}), { collection });
+  assert.equal(await collection.count(), 3);
+  assert.deepEqual(texts(await store.similaritySearch("c", 3)), ["ccc", "aaa"]);
+});

@@ -1,0 +1,344 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Collection = void 0;
+const documents_js_1 = require("./documents.js");
+const errors_js_1 = require("./errors.js");
+const settings_js_1 = require("./settings.js");
+const transport_js_1 = require("./transport.js");
+const update_queue_js_1 = require("./update-queue.js");
+const values_js_1 = require("./values.js");
+const vectors_js_1 = require("./vectors.js");
+const maxImportLines = 1000;
+const maxImportChars = 1_000_000;
+const maxIDChars = 6000;
+const mostOfPage = 1000;
+const vectorPollInterval = 50;
+const maxPause = 100;
+class Collection {
+    #transport;
+    #name;
+    #path;
+    #owner;
+    #settings;
+    constructor(transport, name, { owner, ...settings } = {}) {
+        this.#transport = transport;
+        this.#path = `/v1/collections/${inPath(name)}`;
+        this.#owner = (0, documents_js_1.ownerOf)(owner);
+        this.#name = name;
+        this.#settings = new settings_js_1.Settings(transport, this.#path, settings);
+    }
+    get name() {
+        return this.#name;
+    }
+    get owner() {
+        return this.#owner && { ...this.#owner };
+    }
+    [Symbol.for("nodejs.util.inspect.custom")]() {
+        return `Collection ${JSON.stringify({ name: this.#name, owner: this.#owner })}`;
+    }
+    create(options) {
+        return this.#settings.create(options);
+    }
+    info(options) {
+        return this.#settings.info(options);
+    }
+    async configure(settings, options) {
+        return await this.#whole("configure").change(settings, undefined, options);
+    }
+    async reindex(analyzer, options) {
+        return await this.#whole("reindex").change({ analyzer }, "reindex", options);
+    }
+    async reembed(embedder, options) {
+        return await this.#whole("reembed").change({ embedder }, "reembed", options);
+    }
+    async drop(options) {
+        return await this.#whole("drop").drop(options);
+    }
+    #whole(call) {
+        if (this.#owner)
+            throw new TypeError(`snipdb: ${call} affects all owners; call it on the collection without one`);
+        return this.#settings;
+    }
+    put(doc, options) {
+        return this.#put(doc, options);
+    }
+    async #put(doc, { revision, new: absent, ...options } = {}) {
+        const { id, fields, more } = (0, documents_js_1.inputOf)(doc, this.#owner);
+        await this.#settings.prepare();
+        const path = `/docs/${inPath(id)}`;
+        const stored = await this.#store({ method: "PUT", path, body: fields, revision, absent, ...options });
+        return this.#putRest(stored, more, options);
+    }
+    async #putRest(stored, more, options) {
+        for (const snippets of more) {
+            const path = `/docs/${inPath(stored.id)}/snippets`;
+            stored = await this.#store({ method: "POST", path, body: { snippets }, revision: stored.revision, ...options });
+        }
+        return stored;
+    }
+    async append(id, content, { vector, vectors, model, ...options } = {}) {
+        id = (0, values_js_1.idOf)(id);
+        if (this.#owner && !(await this.#get(id)))
+            throw missing(id);
+        const { fields, more } = (0, documents_js_1.inputOf)({ id, content, vector, vectors, model }, undefined);
+        const body = { snippets: fields.snippets };
+        const stored = await this.#store({ method: "POST", path: `/docs/${inPath(id)}/snippets`, body, ...options });
+        return this.#putRest(stored, more, options);
+    }
+    async #store({ wait, ...request }) {
+        const { status, body } = await this.#call({ ...request, write: true, wait: wait === "embedded" });
+        const stored = (0, documents_js_1.fromJSON)(body);
+        if (wait)
+            stored.embedded = status !== 202;
+        return stored;
+    }
+    async putMany(docs, { wait, ...options } = {}) {
+        const ids = [];
+        const errors = [];
+        let waiting = [];
+        let size = 0;
+        let revision = 0;
+        await this.#settings.prepare();
+        const embedder = wait && (await this.#settings.put({}, options)).embedder;
+        const flush = async () => {
+            const sent = waiting.map(({ id }) => id);
+            while (waiting.length > 0) {
+                const results = await this.#import(waiting, options);
+                for (const [i, { code, detail, status }] of results.entries()) {
+                    if (code)
+                        errors.push(new errors_js_1.SnipdbError(detail, { code, status, id: waiting[i]?.id, outcome: "not_applied" }));
+                }
+                revision = results.at(-1).revision;
+                waiting = waiting.slice(results.length);
+            }
+            size = 0;
+            if (embedder)
+                await this.#untilEmbedded(sent, options);
+        };
+        for await (const doc of docs) {
+            const { id, fields, more } = (0, documents_js_1.inputOf)(doc, this.#owner);
+            const line = JSON.stringify({ id, ...fields });
+            if (waiting.length === maxImportLines || size + line.length > maxImportChars)
+                await flush();
+            ids.push(id);
+            waiting.push({ id, line });
+            size += line.length + 1;
+            if (more.length === 0)
+                continue;
+            await flush();
+            if (revision)
+                await this.#putRest(({ id, revision }), more, { wait, ...options });
+        }
+        await flush();
+        if (errors.length > 0)
+            throw new errors_js_1.PutManyError(errors);
+        return ids;
+    }
+    async #untilEmbedded(ids, options) {
+        const end = performance.now() + (options.timeout ?? this.#transport.timeout);
+        while (performance.now() < end) {
+            const docs = await this.#getMany(ids, options);
+            ids = docs.filter(({ snippets }) => snippets.some(({ embedded }) => !embedded)).map(({ id }) => id);
+            if (ids.length === 0) {
+                const query = new URLSearchParams({ limit: "1" });
+                const read = { path: "/docs", query, consistency: "linearizable", advancesSession: true, ...options };
+                await this.#call({ method: "GET", ...read });
+                return;
+            }
+            await (0, transport_js_1.sleep)(vectorPollInterval, options.signal);
+        }
+    }
+    async #import(docs, options) {
+        const lines = docs.map(({ line }) => line).join("\n");
+        const type = "application/x-ndjson";
+        return (await this.#call({ method: "POST", path: "/import", type, body: lines, write: true, ...options })).body;
+    }
+    async get(ids, options) {
+        return await ((0, values_js_1.isList)(ids) ? this.#getMany((0, values_js_1.idsOf)(ids), options) : this.#get((0, values_js_1.idOf)(ids), options));
+    }
+    async #get(id, { vectors, ...call } = {}) {
+        const query = new URLSearchParams(vectors ? { with_embeddings: "base64" } : {});
+        try {
+            const { body } = await this.#call({ method: "GET", path: `/docs/${inPath(id)}`, query, ...call });
+            return this.#owns(body) ? (0, documents_js_1.documentOf)(body) : null;
+        }
+        catch (error) {
+            if (error instanceof errors_js_1.SnipdbError && error.code === "not_found")
+                return null;
+            throw error;
+        }
+    }
+    async #getMany(ids, options) {
+        const docs = [];
+        for (const query of inURLs(ids)) {
+            for await (const doc of this.#pages(query, options)) {
+                if (this.#owns(doc))
+                    docs.push(doc);
+            }
+        }
+        return docs;
+    }
+    #owns({ owner }) {
+        return !this.#owner || (owner?.type === this.#owner.type && owner.id === this.#owner.id);
+    }
+    async *list({ where, owner, updatedSince, updatedBefore, order, limit = Infinity, ...options } = {}) {
+        const query = this.#filter({ where, owner, updatedSince, updatedBefore });
+        if (order)
+            query.set("order", order);
+        query.set("limit", String(Math.min(limit, mostOfPage)));
+        let left = limit;
+        for await (const doc of this.#pages(query, options)) {
+            yield doc;
+            if (--left === 0)
+                return;
+        }
+    }
+    async *#pages(query, { vectors = false, texts = true, ...call } = {}) {
+        if (texts || vectors)
+            query.set("with_snippets", "true");
+        if (vectors)
+            query.set("with_embeddings", "base64");
+        for (;;) {
+            const { body } = await this.#call({ method: "GET", path: "/docs", query, ...call });
+            for (const item of body.items)
+                yield (0, documents_js_1.documentOf)(item);
+            if (!body.next_cursor)
+                return;
+            query.set("cursor", body.next_cursor);
+        }
+    }
+    async count(options) {
+        return ((await this.#count(undefined, options)).documents);
+    }
+    async countBy(field, options) {
+        return (await this.#count(field, options)).groups ?? [];
+    }
+    async #count(field, { where, owner, updatedSince, updatedBefore, ...call } = {}) {
+        const query = this.#filter({ where, owner, updatedSince, updatedBefore });
+        if (field !== undefined)
+            query.set("group_by", field);
+        const { body } = await this.#call({ method: "GET", path: "/count", query, ...call });
+        if (body.exact)
+            return body;
+        const detail = `only ${body.documents} documents could be counted in time; give the call a longer timeout`;
+        throw new errors_js_1.SnipdbError(detail, { code: "timeout" });
+    }
+    #filter({ where, owner, ...times }) {
+        const query = new URLSearchParams();
+        if (where)
+            query.set("filter", (0, documents_js_1.filterOf)(where));
+        for (const [name, time] of Object.entries((0, documents_js_1.toJSON)(times)))
+            if (time)
+                query.set(name, new Date(time).toISOString());
+        for (const [name, value] of Object.entries((0, documents_js_1.ownerOf)(owner) ?? this.#owner ?? {})) {
+            query.set(`owner_${name}`, value);
+        }
+        return query;
+    }
+    async delete({ ids, where, owner, updatedSince, updatedBefore, ...call }) {
+        if (Boolean(ids) === Boolean(where ?? owner ?? updatedSince ?? updatedBefore)) {
+            throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
+        }
+        let queries = [this.#filter({ where, owner, updatedSince, updatedBefore })];
+        if (ids && this.#owner) {
+            const own = await this.#getMany((0, values_js_1.idsOf)(ids), { consistency: "linearizable", texts: false, ...call });
+            queries = inURLs(own.map(({ id }) => id));
+        }
+        else if (ids)
+            queries = inURLs((0, values_js_1.idsOf)(ids));
+        let deleted = 0;
+        for (const query of queries) {
+            for (let more = true; more;) {
+                const { body } = await this.#call({ method: "DELETE", path: "/docs", query, write: true, ...call });
+                deleted += body.deleted;
+                more = body.more;
+            }
+        }
+        return deleted;
+    }
+    async update(id, change, options = {}) {
+        id = (0, values_js_1.idOf)(id);
+        const end = performance.now() + (options.timeout ?? this.#transport.timeout);
+        const ticket = new update_queue_js_1.UpdateTicket(`${this.#path}/${id}`, end);
+        try {
+            for (let pause = 1;; pause = Math.min(2 * pause, maxPause)) {
+                await ticket.wait(options.signal);
+                const doc = await this.#get(id, options);
+                if (!doc)
+                    throw missing(id);
+                const changes = await change(doc);
+                if (!changes)
+                    return doc;
+                try {
+                    return await this.#change(doc, changes, options);
+                }
+                catch (error) {
+                    const outdated = error instanceof errors_js_1.SnipdbError && error.code === "revision_mismatch";
+                    if (!outdated || performance.now() > end)
+                        throw error;
+                }
+                ticket.enqueue();
+                await (0, transport_js_1.sleep)(Math.random() * pause, options.signal);
+            }
+        }
+        finally {
+            ticket.leave();
+        }
+    }
+    #change(doc, changes, options) {
+        const { id, revision, title, expiresAt } = doc;
+        if (changes.content === undefined) {
+            const path = `/docs/${inPath(id)}`;
+            return this.#store({ method: "PATCH", path, body: (0, documents_js_1.toJSON)(changes), revision, ...options });
+        }
+        const metadata = (0, documents_js_1.merge)(doc.metadata, (0, values_js_1.jsonOf)(changes.metadata ?? {}, "metadata"));
+        const input = ({ title, expiresAt, ...changes, id, metadata });
+        return this.#put(input, { revision, ...options });
+    }
+    async search(query, { where, owners, ids, recency, vector, vectors, timeout, signal, consistency, ...options } = {}) {
+        const call = { timeout, signal };
+        await this.#settings.prepare();
+        const numbers = typeof query === "string" ? vector : query;
+        const body = {
+            text: typeof query === "string" ? query : undefined,
+            vector_base64: numbers && (0, vectors_js_1.encodeVector)(numbers),
+            owners: owners?.length ? owners.map(documents_js_1.ownerOf) : this.#owner && [this.#owner],
+            ids: ids && (0, values_js_1.idsOf)(ids),
+            recency: typeof recency === "number" ? `${recency}ms` : recency,
+            filter: where && JSON.parse((0, documents_js_1.filterOf)(where)),
+            with_embeddings: vectors,
+            embeddings_base64: vectors,
+            ...(0, documents_js_1.toJSON)(options),
+        };
+        const reply = await this.#call({ method: "POST", path: "/search", body, consistency, ...call });
+        const { hits, exact = true, warning, corrections = [], missing_shards: missingShards = [] } = reply.body;
+        const about = Object.entries({ exact, warning, corrections, missingShards });
+        return Object.defineProperties(hits.map(documents_js_1.fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
+    }
+    #call({ path, body, ...request }) {
+        const text = typeof body === "object" ? JSON.stringify(body) : body;
+        return this.#transport.call({ ...request, path: this.#path + path, body: text });
+    }
+}
+exports.Collection = Collection;
+const missing = (id) => new errors_js_1.SnipdbError("there is no such document", { code: "not_found", status: 404, id });
+function inPath(name) {
+    (0, values_js_1.idOf)(name, "a name");
+    if (/^\.{1,2}$/.test(name))
+        throw new TypeError(`snipdb: "${name}" can't be a part of a URL; choose another name`);
+    return encodeURIComponent(name);
+}
+function inURLs(ids) {
+    const queries = [];
+    let size = Infinity;
+    for (const id of ids) {
+        const length = encodeURIComponent(id).length + "&id=".length;
+        size += length;
+        if (size > maxIDChars) {
+            queries.push(new URLSearchParams());
+            size = length;
+        }
+        queries.at(-1)?.append("id", id);
+    }
+    return queries;
+}

@@ -1,0 +1,92 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.filterOf = void 0;
+exports.inputOf = inputOf;
+exports.fromJSON = fromJSON;
+exports.documentOf = documentOf;
+exports.toJSON = toJSON;
+exports.ownerOf = ownerOf;
+exports.merge = merge;
+const ids_js_1 = require("./ids.js");
+const values_js_1 = require("./values.js");
+const vectors_js_1 = require("./vectors.js");
+const maxWriteBytes = 1_900_000;
+const encoder = new TextEncoder();
+const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
+function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner) {
+    const id = (0, values_js_1.idOf)(givenID ?? (0, ids_js_1.newID)());
+    const unchanged = read.length > 0 && content === contentOf(read);
+    const texts = unchanged ? read.map((snippet) => snippet.content) : typeof content === "string" ? [content] : content;
+    if (!Array.isArray(texts) || texts.some((text) => typeof text !== "string")) {
+        throw new TypeError(`snipdb: the content of document "${id}" is not text`);
+    }
+    const given = vector ? [vector] : (vectors ?? (unchanged ? read.map((snippet) => snippet.vector) : undefined));
+    if (given && given.length !== texts.length) {
+        throw new TypeError(`snipdb: document "${id}" has ${texts.length} texts and ${given.length} vectors`);
+    }
+    const more = [];
+    let snippets = [];
+    const fields = { ...toJSON({ ...rest, owner: undefined }), owner: ownerOf(rest.owner) ?? owner, snippets };
+    for (const name of results)
+        delete ((fields)[name]);
+    let size = 0;
+    for (const [i, text] of texts.entries()) {
+        const numbers = given?.[i];
+        const length = encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64;
+        if (size > 0 && size + length > maxWriteBytes) {
+            snippets = [];
+            more.push(snippets);
+            size = 0;
+        }
+        const vectorFields = numbers && { vector_base64: (0, vectors_js_1.encodeVector)(numbers), model: model ?? read[i]?.model };
+        snippets.push({ content: text, ...vectorFields });
+        size += length;
+    }
+    return { id, fields, more };
+}
+function fromJSON(json) {
+    const shown = {};
+    for (const [name, value] of Object.entries(json)) {
+        if (name === "vector_base64")
+            shown["vector"] = (0, vectors_js_1.decodeVector)(value);
+        else if (name.endsWith("_at"))
+            shown[camel(name)] = new Date(value);
+        else if (name === "snippets" && Array.isArray(value))
+            shown[name] = value.map(fromJSON);
+        else
+            shown[camel(name)] = value;
+    }
+    return shown;
+}
+function documentOf(json) {
+    const doc = fromJSON({ snippets: [], ...json });
+    doc.content = contentOf(doc.snippets);
+    return doc;
+}
+const contentOf = (snippets) => snippets.map(({ content }) => content).join("\n\n");
+const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
+function toJSON(options) {
+    const snake = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+    return Object.fromEntries(Object.entries(options).map(([name, value]) => [snake(name), (0, values_js_1.jsonOf)(value, name)]));
+}
+const filterOf = (where) => JSON.stringify((0, values_js_1.jsonOf)(where, "where", { filter: true }));
+exports.filterOf = filterOf;
+function ownerOf(owner) {
+    if (owner === undefined || owner === null)
+        return undefined;
+    const { type, id } = Array.isArray(owner) ? { type: owner[0], id: owner[1] } : (owner);
+    return { type: (0, values_js_1.idOf)(type, "owner.type"), id: (0, values_js_1.idOf)(id, "owner.id") };
+}
+function merge(value, patch) {
+    if (!isObject(patch))
+        return patch;
+    const merged = isObject(value) ? { ...value } : {};
+    for (const [name, change] of Object.entries(patch)) {
+        if (change === null)
+            delete merged[name];
+        else if (change !== undefined)
+            merged[name] = merge(merged[name], change);
+    }
+    return merged;
+}
+const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);

@@ -1,0 +1,435 @@
+/** A client of one cluster. */
+export class Snipdb {
+  constructor(options: SnipdbOptions);
+
+  /**
+   * Returns a collection, which the first write creates. `Meta` is the type of its documents' metadata.
+   */
+  collection<Meta extends object = Record<string, unknown>>(
+    name: string,
+    options?: CollectionOptions,
+  ): Collection<Meta>;
+
+  /** Returns all collections, ordered by name. */
+  collections(options?: CallOptions): Promise<CollectionInfo[]>;
+}
+
+export interface SnipdbOptions {
+  /** The nodes, such as `http://10.0.0.1:8001`. With several, the client survives the loss of one. */
+  endpoints: string | readonly string[];
+  token?: string | undefined;
+  /** How many milliseconds a call may take, including its retries. Default: 30,000. */
+  timeout?: number;
+  /** Replaces the global `fetch`, for example to use a proxy. */
+  fetch?: typeof fetch;
+  /** Are sent with every request. */
+  headers?: Readonly<Record<string, string>> | undefined;
+  /** Is called with the error of an attempt before it is retried, for example to log it. */
+  onRetry?: ((error: SnipdbError) => void) | undefined;
+}
+
+/** The first call gives the collection these settings, but never removes or replaces its embedder. */
+export interface CollectionOptions extends CollectionSettings {
+  /** Limits the collection to the documents of one owner, for example an agent. New documents get this owner. */
+  owner?: OwnerInput;
+}
+
+export interface CollectionSettings {
+  /** Which embedder of the nodes' configuration makes the vectors. */
+  embedder?: string;
+  /** How texts are split into words: `standard`, `english` and others. */
+  analyzer?: string;
+  metric?: "cosine" | "dot" | "euclidean";
+  /** The length of the vectors. Default: that of the first one. */
+  dimension?: number;
+  /** Allows all searches to be approximate, except those with `exact`. */
+  approximate?: boolean;
+  /** The weight of the vector in hybrid searches that name none, from 0 to 1. */
+  alpha?: number;
+  /** Searches use the nodes' reranker, unless they say otherwise. */
+  rerank?: boolean;
+}
+
+/** The settings of a collection, and how much it holds. */
+export interface CollectionInfo extends Required<Omit<CollectionSettings, "alpha">> {
+  name: string;
+  alpha?: number;
+  documents: number;
+  snippets: number;
+  /** How many of the snippets have a vector. */
+  embedded: number;
+  /** The progress of the embedder, if there is one. */
+  embedding?: Record<string, unknown>;
+  /** The progress of a reindex, while it runs. */
+  indexing?: Record<string, unknown>;
+  createdAt: Date;
+  updatedAt: Date;
+  revision: number;
+}
+
+/** The documents of a collection, or those of one owner. */
+export interface Collection<Meta extends object = Record<string, unknown>> {
+  readonly name: string;
+  readonly owner: Owner | undefined;
+
+  /** Creates the collection if there is none, or gives it the settings, even if that replaces its embedder. */
+  create(options?: CallOptions): Promise<void>;
+
+  /** Returns the settings and the size of the whole collection. The error is `not_found` if there is none. */
+  info(options?: CallOptions): Promise<CollectionInfo>;
+
+  /** Changes these settings for all programs. If documents are in the way, use `reindex` or `reembed`. */
+  configure(settings: CollectionSettings, options?: CallOptions): Promise<CollectionInfo>;
+
+  /** Changes the analyzer. The nodes rebuild their text indexes in the background. */
+  reindex(analyzer: string, options?: CallOptions): Promise<CollectionInfo>;
+
+  /** Replaces all vectors in the background, by those of the collection's embedder or of another one. */
+  reembed(embedder?: string, options?: CallOptions): Promise<CollectionInfo>;
+
+  /** Deletes the collection with all its documents, and returns whether there was one. */
+  drop(options?: CallOptions): Promise<boolean>;
+
+  /** Creates or replaces a document. With `new`, nothing is replaced: then the error is `already_exists`. */
+  put(doc: DocumentInput<Meta>, options?: PutOptions & { new?: boolean }): Promise<Stored<Meta>>;
+
+  /** Adds texts to the end of a document. Concurrent appends are safe: none is lost. */
+  append(id: ID, content: string | readonly string[], options?: AppendOptions): Promise<Stored<Meta>>;
+
+  /**
+   * Creates or replaces any number of documents, and returns their ids. A refused document doesn't stop the others: a
+   * `PutManyError` lists it after they are stored.
+   */
+  putMany(
+    docs: Iterable<DocumentInput<Meta>> | AsyncIterable<DocumentInput<Meta>>,
+    options?: PutOptions,
+  ): Promise<string[]>;
+
+  /** Returns a document, or null if there is none. */
+  get(id: ID, options?: GetOptions): Promise<Document<Meta> | null>;
+  /** Returns the documents with these ids, in this order. Missing ones are left out. */
+  get(ids: readonly ID[], options?: GetOptions): Promise<Document<Meta>[]>;
+
+  /** Deletes the documents with these ids, or those that match a filter, and returns how many there were. */
+  delete(options: DeleteOptions<Meta>): Promise<number>;
+
+  /**
+   * Finds texts, the best first: by their words and, if the collection has an embedder, by their meaning. Instead of a
+   * text, the query may be a vector.
+   */
+  search(query: string | Vector, options?: SearchOptions<Meta>): Promise<Hits<Meta>>;
+
+  /**
+   * Changes a document. If somebody else changes it at the same moment, `change` is called again with the new state.
+   * If it returns nothing, the document stays as it is, also if `change` has changed its own copy.
+   */
+  update(
+    id: ID,
+    change: (doc: Document<Meta>) => Change<Meta> | null | undefined | Promise<Change<Meta> | null | undefined>,
+    options?: CallOptions,
+  ): Promise<Stored<Meta>>;
+
+  /** Reads all documents, or those that match a filter. */
+  list(options?: ListOptions<Meta>): AsyncGenerator<Document<Meta>, void, undefined>;
+
+  /** Counts all documents, or those that match a filter. */
+  count(options?: CountOptions<Meta>): Promise<number>;
+
+  /** Counts the documents by the values of a metadata field, the most frequent first. There may be 1,000 values. */
+  countBy(field: string, options?: CountOptions<Meta>): Promise<{ value: unknown; documents: number }[]>;
+}
+
+/** A whole number is stored as a string. */
+export type ID = string | number | bigint;
+
+export type OwnerInput = Owner | readonly [type: string, id: ID];
+
+/** Whom a document belongs to. It never changes. */
+export interface Owner {
+  /** For example `agent` or `user`. */
+  type: string;
+  id: string;
+}
+
+export type Vector = readonly number[] | Float32Array | Float64Array;
+
+export interface DocumentInput<Meta extends object = Record<string, unknown>> {
+  /** Default: a new one. */
+  id?: ID | null;
+  /** One text or several. Each is searched separately. */
+  content: string | readonly string[];
+  /** The vector of the text, if the collection has no embedder. */
+  vector?: Vector;
+  /** The vectors of several texts. */
+  vectors?: readonly Vector[];
+  /** The name of the model that made the vectors. */
+  model?: string;
+  title?: string;
+  metadata?: Meta;
+  owner?: OwnerInput;
+  createdAt?: Date | string;
+  /** From then on the document is gone. */
+  expiresAt?: Date | string;
+}
+
+/** A document without its texts. */
+export interface Stored<Meta extends object = Record<string, unknown>> {
+  collection: string;
+  id: string;
+  title: string;
+  metadata: Meta;
+  owner?: Owner;
+  createdAt: Date;
+  updatedAt: Date;
+  expiresAt?: Date;
+  /** Grows with each change. */
+  revision: number;
+  snippetCount: number;
+  /** After a write with `wait`: whether all texts have their vectors. */
+  embedded?: boolean;
+}
+
+export interface Document<Meta extends object = Record<string, unknown>> extends Stored<Meta> {
+  /** The texts, with an empty line between them. */
+  content: string;
+  snippets: Snippet[];
+}
+
+/** One of the texts of a document. */
+export interface Snippet {
+  index: number;
+  content: string;
+  /** SHA-256, hexadecimal. */
+  contentHash: string;
+  embedded: boolean;
+  model?: string;
+  revision: number;
+  /** With the option `vectors`. */
+  vector?: Float32Array;
+}
+
+/** What `update` changes. Absent fields stay. */
+export interface Change<Meta extends object = Record<string, unknown>> {
+  /** Is merged into the metadata. null removes a field. */
+  metadata?: Patch<Meta>;
+  title?: string;
+  /** Replaces all texts. */
+  content?: string | readonly string[];
+  vector?: Vector;
+  vectors?: readonly Vector[];
+  model?: string;
+  /** null: never. */
+  expiresAt?: Date | string | null;
+}
+
+/** A merge patch (RFC 7396). */
+export type Patch<T> = T extends readonly unknown[]
+  ? T
+  : T extends object
+    ? { [Name in keyof T]?: Patch<T[Name]> | null }
+    : T;
+
+/** A text that was found, with fields of its document. */
+export interface Hit<Meta extends object = Record<string, unknown>> {
+  /** The document's id. */
+  id: string;
+  /** Which of the document's texts it is. */
+  index: number;
+  content: string;
+  /** Orders the hits of one search. */
+  score: number;
+  /** From 0 to 1, with the same meaning in every search. Absent if the node is of a release without it. */
+  relevance?: number;
+  /** The similarity of the vectors, by the collection's metric. */
+  similarity?: number;
+  textScore?: number;
+  titleMatched?: boolean;
+  /** HTML, with the words of the query in `<em>`. With the option `highlight`. */
+  highlights?: string[];
+  title: string;
+  metadata: Meta;
+  owner?: Owner;
+  revision: number;
+  /** With the option `vectors`. */
+  vector?: Float32Array;
+}
+
+export interface Hits<Meta extends object = Record<string, unknown>> extends Array<Hit<Meta>> {
+  /** No better hit was missed. */
+  exact: boolean;
+  /** Why only words were searched, or that no document has a field of the filter. */
+  warning?: string;
+  /** The words of the query that no text has, and those that were searched instead. */
+  corrections: { from: string; to: string }[];
+  /** With `partial`: the shards that didn't respond, whose documents are missing. */
+  missingShards: string[];
+}
+
+export interface CallOptions {
+  /** How many milliseconds the call may take, including its retries. For putMany and list, it is per request. */
+  timeout?: number;
+  signal?: AbortSignal;
+}
+
+export interface PutOptions extends CallOptions {
+  /**
+   * `embedded`: the call returns once the texts have their vectors. If it times out first, or the collection has no
+   * embedder, the write is still stored.
+   */
+  wait?: "embedded";
+}
+
+export interface AppendOptions extends PutOptions {
+  vector?: Vector;
+  vectors?: readonly Vector[];
+  model?: string;
+}
+
+export interface ReadOptions extends CallOptions {
+  /** What the call sees. `session`, the default: all writes of this client. `linearizable`: those of others, too. */
+  consistency?: "session" | "linearizable" | "local";
+}
+
+export interface GetOptions extends ReadOptions {
+  /** Includes the vectors. */
+  vectors?: boolean;
+}
+
+export interface FilterOptions<Meta extends object = Record<string, unknown>> {
+  where?: Where<Meta>;
+  owner?: OwnerInput;
+  /** Only documents that were changed then or later. */
+  updatedSince?: Date | string;
+  /** Only documents that were last changed before. */
+  updatedBefore?: Date | string;
+}
+
+export interface CountOptions<Meta extends object = Record<string, unknown>> extends FilterOptions<Meta>, ReadOptions {}
+
+export interface DeleteOptions<Meta extends object = Record<string, unknown>> extends FilterOptions<Meta>, CallOptions {
+  ids?: readonly ID[];
+}
+
+export interface ListOptions<Meta extends object = Record<string, unknown>> extends FilterOptions<Meta>, GetOptions {
+  /** Default: `id`, or `updated_at` if that is filtered. */
+  order?: "id" | "-id" | "created_at" | "-created_at" | "updated_at" | "-updated_at";
+  /** Default: all. */
+  limit?: number;
+  /** false leaves the texts out, which is quicker. */
+  texts?: boolean;
+}
+
+export interface SearchOptions<Meta extends object = Record<string, unknown>>
+  extends Omit<FilterOptions<Meta>, "owner">, GetOptions {
+  /** Only the documents of these owners. */
+  owners?: readonly OwnerInput[];
+  /** 1 to 1,000. Default: 10. */
+  limit?: number;
+  offset?: number;
+  /** Leaves out hits with a lower `relevance`. */
+  minRelevance?: number;
+  /** Leaves out texts whose vector is less similar. */
+  minSimilarity?: number;
+  /** Searches by this vector as well as by the text. */
+  vector?: Vector;
+  /** Only documents with these ids. */
+  ids?: readonly ID[];
+  /** Only documents that were created then or later. */
+  createdSince?: Date | string;
+  /** Only documents that were created before. */
+  createdBefore?: Date | string;
+  mode?: "text" | "vector" | "hybrid";
+  /** `plain`: `+required`, `-excluded`, `"a phrase"` and `prefix*` are plain words, not operators. */
+  syntax?: "operators" | "plain";
+  /** From 0 to 1: moves texts down that are similar to better ones. */
+  diversity?: number;
+  /** `document`: at most one text of each document. */
+  groupBy?: "document";
+  /** The weight of the vector in a hybrid search, from 0 to 1. Default: that of the collection. */
+  alpha?: number;
+  fusion?: "relative" | "dbsf" | "rrf";
+  /** Lets the nodes' reranker order the best hits. Default: the collection's setting. */
+  rerank?: boolean;
+  /** false turns the correction of typos off. */
+  typos?: boolean;
+  /** Prefers new documents, with this half-life: milliseconds, or a string such as `30d`. */
+  recency?: number | string;
+  /** Prefers documents that were created in this period. */
+  around?: { from: Date | string; to: Date | string };
+  /** Returns what the other shards have if one doesn't respond. */
+  partial?: boolean;
+  highlight?: boolean;
+  /** Allows the search to miss about one in a hundred of the ten nearest vectors: faster in large collections. */
+  approximate?: boolean;
+  /** Compares all vectors, even if the collection allows approximate searches. */
+  exact?: boolean;
+}
+
+/** A filter on metadata. A dot in a name reaches into an object. */
+export type Where<Meta extends object = Record<string, unknown>> = { [Name in keyof Meta]?: Meta[Name] | Condition } & {
+  $and?: readonly Where<Meta>[];
+  $or?: readonly Where<Meta>[];
+  $not?: Where<Meta>;
+  [path: `${string}.${string}`]: unknown;
+};
+
+export interface Condition {
+  $eq?: unknown;
+  $ne?: unknown;
+  $gt?: unknown;
+  $gte?: unknown;
+  $lt?: unknown;
+  $lte?: unknown;
+  $between?: readonly [from: unknown, to: unknown];
+  $in?: readonly unknown[];
+  $nin?: readonly unknown[];
+  $exists?: boolean;
+  /** A substring, or an element of a list. */
+  $contains?: unknown;
+  /** With `%` and `_`, as in SQL. */
+  $like?: string;
+  $ilike?: string;
+  $not?: Condition;
+}
+
+/** `not_applied`: the write had no effect and won't have any. `unknown`: it may have been applied. */
+export type Outcome = "not_applied" | "unknown";
+
+export interface ErrorFields {
+  code?: string;
+  status?: number;
+  outcome?: Outcome | undefined;
+  field?: string | undefined;
+  id?: string | undefined;
+  requestID?: string | undefined;
+  attempts?: number;
+  cause?: unknown;
+}
+
+/** The error of a failed call. */
+export class SnipdbError extends Error {
+  constructor(detail: string, more?: ErrorFields);
+  /** The API's error code, such as `invalid_field`, or "" if no node responded. `/openapi.json` explains them. */
+  readonly code: string;
+  /** What is wrong, and what to do. */
+  readonly detail: string;
+  /** The HTTP status, or 0 if no node responded. */
+  readonly status: number;
+  /** The outcome of a write. Reads have none. */
+  readonly outcome: Outcome | undefined;
+  /** The wrong field or parameter. */
+  readonly field: string | undefined;
+  /** The document, if the call was about several. */
+  readonly id: string | undefined;
+  /** Finds the request in the nodes' logs. */
+  readonly requestID: string | undefined;
+  /** How many requests were sent. */
+  readonly attempts: number;
+}
+
+/** putMany stored all documents but some. It has the code and the id of the first. */
+export class PutManyError extends SnipdbError {
+  constructor(errors: readonly SnipdbError[]);
+  /** One for each document that was refused. */
+  readonly errors: readonly SnipdbError[];
+}

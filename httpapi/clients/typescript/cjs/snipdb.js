@@ -1,0 +1,33 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Snipdb = void 0;
+const collection_js_1 = require("./collection.js");
+const settings_js_1 = require("./settings.js");
+const transport_js_1 = require("./transport.js");
+class Snipdb {
+    #transport;
+    #endpoints;
+    constructor({ endpoints, token, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry }) {
+        this.#endpoints = [endpoints].flat();
+        token = token?.trim();
+        this.#transport = new transport_js_1.Transport({ endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry });
+    }
+    [Symbol.for("nodejs.util.inspect.custom")]() {
+        return `Snipdb ${JSON.stringify({ endpoints: this.#endpoints })}`;
+    }
+    async collections(options) {
+        const query = new URLSearchParams({ limit: "1000" });
+        const found = [];
+        for (;;) {
+            const { body } = await this.#transport.call({ ...options, method: "GET", path: "/v1/collections", query });
+            found.push(...body.items.map(settings_js_1.infoOf));
+            if (!body.next_cursor)
+                return found;
+            query.set("cursor", body.next_cursor);
+        }
+    }
+    collection(name, options) {
+        return new collection_js_1.Collection(this.#transport, name, options);
+    }
+}
+exports.Snipdb = Snipdb;

@@ -1,0 +1,299 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Transport = void 0;
+exports.retryOf = retryOf;
+exports.sleep = sleep;
+const errors_js_1 = require("./errors.js");
+const ids_js_1 = require("./ids.js");
+const nodes_js_1 = require("./nodes.js");
+const maxAttempts = 10;
+const maxHops = 2;
+const attemptShare = 3;
+const firstDelay = 100;
+const maxDelay = 5000;
+const maxElectionDelay = 500;
+const shortestWait = 1000;
+const maxTimeout = 60_000;
+const callHeaders = ["content-length", "content-type", "idempotency-key", "if-match", "if-none-match"];
+class Transport {
+    #nodes;
+    #options;
+    #headers = {};
+    #budget = new Budget();
+    #index = 0;
+    #cluster = "";
+    constructor(options) {
+        if (!(options.timeout > 0))
+            throw new TypeError(`snipdb: timeout is ${options.timeout}, not above 0 milliseconds`);
+        if (/[^!-~]/.test(options.token ?? ""))
+            throw new TypeError("snipdb: the token has a character that none can have");
+        for (const [name, value] of Object.entries(options.headers ?? {})) {
+            const lower = name.toLowerCase();
+            if (callHeaders.includes(lower))
+                throw new TypeError(`snipdb: the client sets the header ${name} for each call`);
+            if (typeof value !== "string" || /[^ -~]/.test(value) || !/^[\w-]+$/.test(name)) {
+                throw new TypeError(`snipdb: the header ${name} must be printable ASCII text`);
+            }
+            if (lower !== "authorization" || !options.token)
+                this.#headers[name] = value;
+        }
+        this.#nodes = new nodes_js_1.Nodes(options.endpoints);
+        this.#options = options;
+    }
+    get timeout() {
+        return this.#options.timeout;
+    }
+    async call(request) {
+        const { write = false, signal } = request;
+        const deadline = performance.now() + (request.timeout ?? this.#options.timeout);
+        const left = () => deadline - performance.now();
+        const init = this.#prepare(request);
+        const inBody = bodyForm(init);
+        this.#budget.earn();
+        const tried = new Set();
+        const untrusted = new Set();
+        let [hops, delays, spent, attempts] = [0, 0, 0, 0];
+        let [mayBeApplied, lostOne] = [false, false];
+        let said;
+        let stored;
+        for (;;) {
+            signal?.throwIfAborted();
+            const node = this.#nodes.pick(write, tried);
+            const began = left();
+            let reply = await this.#attempt(node, request, inBody ?? init, left());
+            if (inBody && noRoute.includes(problemOf(reply)?.code ?? "") && !signal?.aborted) {
+                reply = await this.#attempt(node, request, init, left());
+            }
+            attempts++;
+            signal?.throwIfAborted();
+            this.#observe(write || request.advancesSession, reply);
+            if (reply.status >= 200 && reply.status < 300 && (reply.body !== undefined || reply.status === 204)) {
+                this.#nodes.up(node);
+                if (write)
+                    this.#nodes.leads(reply.headers.get("X-Snipdb-Leader") ?? node);
+                if (reply.status !== 202 || !request.wait || Math.min(began - left(), left()) < shortestWait)
+                    return reply;
+                stored = reply;
+                continue;
+            }
+            if (stored)
+                return stored;
+            const problem = problemOf(reply);
+            const code = problem?.code ?? "";
+            const retry = reply.lost ? "node" : retryOf(code, reply.status);
+            const sent = !reply.lost || !wasRefused(reply.lost);
+            const inDoubt = write && sent && problem?.outcome !== "not_applied";
+            mayBeApplied ||= inDoubt;
+            tried.add(node);
+            if (reply.lost || code === "diverged")
+                this.#nodes.down(node);
+            else
+                this.#nodes.up(node);
+            const refused = retry === "node" && code !== "";
+            const firstLoss = !lostOne && !reply.late && (Boolean(reply.lost) || code === "outcome_unknown");
+            lostOne ||= firstLoss;
+            const free = refused || firstLoss || (Boolean(reply.lost) && !sent);
+            if (refused)
+                this.#nodes.follows(node);
+            if (!reply.lost)
+                said = { node, reply };
+            const last = reply.late && said ? said : { node, reply };
+            const fail = () => failure(request, last.node, last.reply, attempts, mayBeApplied);
+            if (tlsRefused(reply.lost))
+                untrusted.add(node);
+            if (retry === "never" || left() <= 0 || untrusted.size === this.#nodes.size)
+                throw fail();
+            if (!free && (++spent >= maxAttempts || !(await this.#budget.take(left(), signal))))
+                throw fail();
+            this.#options.onRetry?.(failure(request, node, reply, attempts, mayBeApplied));
+            const leader = hops < maxHops ? this.#nodes.leads(problem?.leader) : undefined;
+            if (leader && leader !== node) {
+                hops++;
+                tried.delete(leader);
+                continue;
+            }
+            if ((retry === "node" || !write) && this.#nodes.hasOther(tried))
+                continue;
+            tried.clear();
+            hops = 0;
+            const bound = Math.min(firstDelay * 2 ** delays++, free ? maxElectionDelay : maxDelay);
+            const asked = 1000 * Number(reply.headers.get("Retry-After") ?? 0) || 0;
+            const delay = asked > 0 ? asked + Math.random() * Math.max(asked / 4, firstDelay) : Math.random() * bound;
+            if (delay >= left())
+                throw fail();
+            await sleep(delay, signal);
+        }
+    }
+    #prepare({ method, path, query: given, body, type = "application/json", consistency, ...request }) {
+        const { write, wait, revision, absent } = request;
+        const query = new URLSearchParams(given);
+        const headers = { ...this.#headers };
+        if (this.#options.token)
+            headers["Authorization"] = `Bearer ${this.#options.token}`;
+        if (body)
+            headers["Content-Type"] = type;
+        if (revision)
+            headers["If-Match"] = `"${revision}"`;
+        if (absent)
+            headers["If-None-Match"] = "*";
+        if (write)
+            headers["Idempotency-Key"] = (0, ids_js_1.newID)();
+        if (wait)
+            query.set("wait", "embedded");
+        if (consistency)
+            query.set("consistency", consistency);
+        else if (!write && this.#index > 0) {
+            query.set("consistency", "session");
+            query.set("min_index", String(this.#index));
+            query.set("cluster_id", this.#cluster);
+        }
+        return { method, path, query, headers, body };
+    }
+    async #attempt(node, { wait, signal, timeout = this.#options.timeout }, init, left) {
+        const time = Math.min(wait ? left : Math.min(left, timeout / attemptShare), maxTimeout);
+        init.query.set("timeout", `${Math.max(Math.floor(time - Math.min(time / 10, 250)), 1)}ms`);
+        const { fetch } = this.#options;
+        const abort = new AbortController();
+        const stop = () => abort.abort();
+        const timer = setTimeout(stop, time);
+        signal?.addEventListener("abort", stop);
+        try {
+            const response = await fetch(`${node.url}${init.path}?${init.query}`, {
+                method: init.method,
+                headers: init.headers,
+                body: init.body ?? null,
+                signal: abort.signal,
+                redirect: "manual",
+            });
+            return await read(response);
+        }
+        catch (error) {
+            return { status: 0, headers: new Headers(), body: undefined, index: 0, lost: error, late: abort.signal.aborted };
+        }
+        finally {
+            clearTimeout(timer);
+            signal?.removeEventListener("abort", stop);
+        }
+    }
+    #observe(seen, { status, headers, body, index }) {
+        if (status === 409 && body?.code === "wrong_cluster")
+            [this.#index, this.#cluster] = [0, ""];
+        const cluster = headers.get("X-Snipdb-Cluster");
+        if (!seen || !cluster || !index || !(status < 300 || [404, 409, 412, 422].includes(status)))
+            return;
+        this.#index = cluster === this.#cluster ? Math.max(this.#index, index) : index;
+        this.#cluster = cluster;
+    }
+}
+exports.Transport = Transport;
+const maxQueryChars = 7000;
+const noRoute = ["route_not_found", "method_not_allowed"];
+const bodyForms = new Map([["GET docs", "list"], ["GET count", "count"], ["DELETE docs", "delete"]]);
+function bodyForm({ method, path, query, headers }) {
+    const cut = path.lastIndexOf("/") + 1;
+    const segment = bodyForms.get(`${method} ${path.slice(cut)}`);
+    if (!segment || !query.has("filter") || String(query).length <= maxQueryChars)
+        return undefined;
+    const rest = new URLSearchParams(query);
+    rest.delete("filter");
+    return {
+        method: "POST",
+        path: path.slice(0, cut) + segment,
+        query: rest,
+        headers: { ...headers, "Content-Type": "application/json" },
+        body: `{"filter":${query.get("filter")}}`,
+    };
+}
+const pauses = new Set(["write_conflict", "internal", "overloaded", "embedder_failed", "timeout", "outcome_unknown"]);
+function retryOf(code, status) {
+    if (pauses.has(code) || status === 429)
+        return "pause";
+    return status >= 502 && status <= 504 ? "node" : "never";
+}
+const problemOf = ({ body }) => (typeof body?.code === "string" ? body : undefined);
+function failure({ write }, node, reply, attempts, mayBeApplied) {
+    const { status, lost } = reply;
+    const problem = problemOf(reply);
+    const { code, field, request_id: requestID } = problem ?? {};
+    const refused = code && !field && [404, 409, 412, 422].includes(status) && !["write_conflict", "route_not_found"].includes(code);
+    const outcome = !write ? undefined : mayBeApplied && !refused ? "unknown" : "not_applied";
+    let detail = problem?.detail ?? `${node.url} answered with status ${status}, and not as snipdb does`;
+    if (lost)
+        detail = `${node.url} did not answer${reply.late ? " in time" : `: ${reason(lost)}`}`;
+    if (tlsRefused(lost)) {
+        detail = `no TLS connection to ${node.url}: ${reason(lost)}. Check the address and NODE_EXTRA_CA_CERTS`;
+    }
+    return new errors_js_1.SnipdbError(detail, { code, status, outcome, field, requestID, attempts, cause: lost });
+}
+const reason = (error) => error?.cause?.message || error?.cause?.code || error?.message || String(error);
+const wasRefused = (error) => /REFUSED|NOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT/.test(error?.cause?.code) || tlsRefused(error);
+const tlsRefused = (error) => /CERT|VERIFY|UNKNOWN_CA|WRONG_VERSION_NUMBER|PACKET_LENGTH/.test(error?.cause?.code);
+async function read(response) {
+    const { status, headers } = response;
+    const type = headers.get("Content-Type") ?? "";
+    const index = Number(headers.get("X-Snipdb-Index"));
+    if (type.startsWith("application/x-ndjson"))
+        return resultsOf(headers, await readLines(response));
+    const text = await response.text();
+    const body = text && /^application\/(problem\+)?json/.test(type) ? JSON.parse(text) : undefined;
+    return { status, headers, body, index };
+}
+async function readLines(response) {
+    const reader = (response.body).getReader();
+    const decoder = new TextDecoder();
+    let text = "";
+    try {
+        for (let part = await reader.read(); !part.done; part = await reader.read()) {
+            text += decoder.decode(part.value, { stream: true });
+        }
+    }
+    catch (error) {
+        if (!text.includes("\n"))
+            throw error;
+    }
+    return text.split("\n").slice(0, -1).map((line) => JSON.parse(line));
+}
+function resultsOf(headers, lines) {
+    const again = lines.findIndex(({ done, code, status }) => done || retryOf(code ?? "", status) !== "never");
+    const results = again < 0 ? lines : lines.slice(0, again);
+    const index = Math.max(0, ...results.map(({ revision = 0 }) => revision));
+    const first = lines[0];
+    if (results.length > 0)
+        return { status: 200, headers, body: results, index };
+    if (!first?.code)
+        throw new Error("the node answered none of the lines");
+    return { status: first.status, headers, body: first, index: 0 };
+}
+function sleep(milliseconds, signal) {
+    return (new Promise((resolve, reject) => {
+        const abort = () => {
+            clearTimeout(timer);
+            reject(signal?.reason);
+        };
+        const timer = setTimeout(() => {
+            signal?.removeEventListener("abort", abort);
+            resolve();
+        }, milliseconds);
+        signal?.addEventListener("abort", abort, { once: true });
+    }));
+}
+class Budget {
+    #tokens = 100;
+    #last = performance.now();
+    earn() {
+        this.#tokens = Math.min(this.#tokens + 0.15, 100);
+    }
+    async take(left, signal) {
+        for (const end = performance.now() + left;; await sleep(firstDelay + Math.random() * firstDelay, signal)) {
+            const now = performance.now();
+            this.#tokens = Math.min(this.#tokens + (5 * (now - this.#last)) / 1000, 100);
+            this.#last = now;
+            if (this.#tokens >= 1) {
+                this.#tokens--;
+                return true;
+            }
+            if (now + 2 * firstDelay >= end)
+                return false;
+        }
+    }
+}

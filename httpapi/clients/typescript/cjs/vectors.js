@@ -1,0 +1,18 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.encodeVector = encodeVector;
+exports.decodeVector = decodeVector;
+function encodeVector(vector) {
+    if (typeof vector !== "object" || !(vector?.length >= 0) || !Array.from(vector).every((n) => typeof n === "number")) {
+        throw new TypeError("snipdb: a vector is a list of numbers");
+    }
+    const bytes = new Uint8Array(Float32Array.from(vector).buffer);
+    let text = "";
+    for (let i = 0; i < bytes.length; i += 8192)
+        text += String.fromCharCode(...bytes.subarray(i, i + 8192));
+    return btoa(text);
+}
+function decodeVector(text) {
+    const bytes = Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
+    return new Float32Array(bytes.buffer);
+}

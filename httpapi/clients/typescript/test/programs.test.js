@@ -1,0 +1,90 @@
+// What ordinary programs do to a client. Some tests need real nodes: SNIPDB_ENDPOINTS=http://…,http://… node --test
+import assert from "node:assert/strict";
+import { createRequire } from "node:module";
+import test from "node:test";
+import { inspect } from "node:util";
+import { Snipdb } from "snipdb";
+import { jsonOf } from "../src/values.js";
+
+const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
+const options = { skip: !endpoints && "SNIPDB_ENDPOINTS names no nodes", timeout: 120_000 };
+let collections = 0;
+const newName = () => `programs-${Date.now()}-${++collections}`;
+
+test("values are stored as expected, or refused with the name of their field", () => {
+  const value = { map: new Map([["a", new Set([1n])]]), floats: new Float32Array([0.5]), at: new Date(0), no: NaN };
+  const stored = { map: { a: [1] }, floats: [0.5], at: "1970-01-01T00:00:00.000Z", no: null };
+  assert.deepEqual(jsonOf(value, "metadata"), stored);
+  const loop = {};
+  loop.loop = loop;
+  for (const wrong of [Infinity, 2n ** 60n, new Date(NaN), () => 1, Promise.resolve(), /a/, new Error("a"), loop]) {
+    assert.throws(() => jsonOf({ rows: [wrong] }, "metadata"), /^TypeError: snipdb: "metadata\.rows\[0\]/);
+  }
+});
+
+test("what is no id, owner, text or vector is not sent", async () => {
+  const db = new Snipdb({ endpoints: "n1", fetch: () => assert.fail("a request was sent") });
+  const notes = db.collection("notes");
+  await assert.rejects(notes.get(undefined), /id must be/);
+  await assert.rejects(notes.delete({ ids: [null] }), /id must be/);
+  await assert.rejects(notes.put({ id: {}, content: "text" }), /id must be/);
+  await assert.rejects(notes.put({ content: [null] }), /is not text/);
+  await assert.rejects(notes.put({ content: "text", vector: [1, null] }), /list of numbers/);
+  assert.throws(() => db.collection("notes", { owner: ["user", undefined] }), /owner\.id must be/);
+});
+
+test("an untrusted certificate is tried once at each node, with the program's headers", async () => {
+  const [tenants, retries] = [[], []];
+  const db = new Snipdb({
+    endpoints: ["https://n1", "https://n2"],
+    token: "secret",
+    headers: { "X-Tenant": "harbour" },
+    onRetry: (error) => retries.push(error),
+    fetch: (_, { headers }) => {
+      tenants.push(headers["X-Tenant"]);
+      throw new TypeError("fetch failed", { cause: { code: "UNABLE_TO_VERIFY_LEAF_SIGNATURE" } });
+    },
+  });
+  await assert.rejects(db.collection("notes").count(), /NODE_EXTRA_CA_CERTS/);
+  assert.deepEqual([tenants, retries.length], [["harbour", "harbour"], 1]);
+  assert.equal(inspect(db), 'Snipdb {"endpoints":["https://n1","https://n2"]}');
+});
+
+test("require() gets CommonJS", () => {
+  const require = createRequire(import.meta.url);
+  assert.match(require.resolve("snipdb"), /cjs.index\.js$/);
+  assert.equal(new (require("snipdb").Snipdb)({ endpoints: "n1" }).collection("notes").name, "notes");
+  assert.equal(typeof require("snipdb/langchain").SnipdbVectorStore, "function");
+});
+
+test("null gets a new id, and numbers are ids", options, async () => {
+  const notes = new Snipdb({ endpoints }).collection(newName());
+  const ids = await notes.putMany([null, null, 7].map((id) => ({ id, content: "text" })));
+  assert.equal(new Set(ids).size, 3);
+  assert.equal((await notes.get(7)).id, "7");
+});
+
+test("opening keeps the embedder", options, async () => {
+  const [db, name] = [new Snipdb({ endpoints }), newName()];
+  await db.collection(name).put({ content: "text" });
+  await db.collection(name, { embedder: "local" }).put({ content: "text" }); // it had none
+  await assert.rejects(db.collection(name, { embedder: "" }).search("text"), { code: "collection_conflict" });
+  assert.equal((await db.collection(name).info()).embedder, "local");
+  await db.collection(name, { embedder: "" }).create();
+  assert.equal((await db.collection(name).info()).embedder, "");
+});
+
+test("collections are listed, inspected, changed and deleted", options, async () => {
+  const [db, name] = [new Snipdb({ endpoints }), newName()];
+  const notes = db.collection(name, { analyzer: "english", alpha: 0.7 });
+  await assert.rejects(notes.configure({ approximate: true }), { code: "not_found" });
+  await notes.put({ content: "text", metadata: { lang: "de" } });
+  assert.deepEqual(await notes.countBy("lang"), [{ value: "de", documents: 1 }]);
+  const { analyzer, alpha, approximate, documents } = await notes.configure({ approximate: true });
+  assert.deepEqual([analyzer, alpha, approximate, documents], ["english", 0.7, true, 1]);
+  assert.ok((await db.collections()).some((info) => info.name === name));
+  assert.equal((await notes.reindex("german")).analyzer, "german");
+  assert.equal((await notes.reembed("local")).embedder, "local");
+  await assert.rejects(db.collection(name, { owner: ["agent", "a1"] }).drop(), /all owners/);
+  assert.deepEqual([await notes.drop(), await notes.drop()], [true, false]);
+});
