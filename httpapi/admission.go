@@ -82,7 +82,16 @@ func (x *exchange) reserveMemory(n int64) (free func(), err error) {
 	if x.route.Class == classAdmin {
 		return func() {}, nil
 	}
+	if x.route.Body.File {
+		return x.s.reserveFileMemory(x.ctx(), n)
+	}
 	return x.s.reserveMemory(x.ctx(), n)
+}
+
+// noMemory counts and returns a refusal for lack of memory.
+func (s *service) noMemory(detail string) error {
+	s.metrics.refused.WithLabelValues("body_memory", string(contract.MemoryLow)).Inc()
+	return &contract.OverloadError{Reason: contract.MemoryLow, RetryAfter: minRetryAfter, Detail: detail}
 }
 
 func (s *service) reserveMemory(ctx context.Context, n int64) (free func(), err error) {
@@ -95,12 +104,7 @@ func (s *service) reserveMemory(ctx context.Context, n int64) (free func(), err 
 	case err != nil && ctx.Err() != nil:
 		return nil, contract.ErrExpired
 	case err != nil:
-		s.metrics.refused.WithLabelValues("body_memory", string(contract.MemoryLow)).Inc()
-		return nil, &contract.OverloadError{
-			Reason:     contract.MemoryLow,
-			RetryAfter: minRetryAfter,
-			Detail:     "the memory for request bodies is used up",
-		}
+		return nil, s.noMemory("the memory for request bodies is used up")
 	}
 	s.metrics.bodyBytes.Add(float64(n))
 	return func() {

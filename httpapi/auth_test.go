@@ -116,6 +116,7 @@ var foreignRequests = map[string]struct {
 		"", `{"operations":[{"op":"put_doc","id":"new","doc":{}},{"op":"delete_collection"}]}`, 403,
 	},
 	"POST /v1/collections/:collection/import": {"", `{"id":"theirs","content":"x"}`, 200},
+	"POST /v1/collections/:collection/files":  {"?name=a.json", `{"id":"theirs","content":"x"}`, 409},
 	"GET /v1/collections/:collection/export":  {"", "", 200},
 
 	"POST /v1/collections/:collection/list":   {"", `{"ids":["theirs"]}`, 200},

@@ -194,7 +194,7 @@ func wrongAnywhere(r *route) (out []wrongRequest) {
 		}
 	}
 	switch {
-	case r.Kind == byStream:
+	case r.Kind == byStream, r.Body.File:
 	case len(r.Body.Types) == 0:
 		add(400, wire.CodeInvalidJSON, "", "", "{}")
 	default:

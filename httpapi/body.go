@@ -23,6 +23,9 @@ func (x *exchange) readBody() error {
 	if limit == 0 {
 		return x.refuseBody()
 	}
+	if x.route.Body.File {
+		limit = x.s.opts.fileLimit()
+	}
 	length := x.g.Request.ContentLength
 	if length > limit {
 		return &http.MaxBytesError{Limit: limit}
@@ -32,7 +35,7 @@ func (x *exchange) readBody() error {
 	}
 	reserve := length
 	if reserve < 0 { // unknown until it has been read
-		reserve = cmp.Or(x.route.Body.Usual, limit)
+		reserve = min(cmp.Or(x.route.Body.Usual, limit), limit)
 	}
 	free, err := x.reserveMemory(reserve)
 	if err != nil {
@@ -73,6 +76,9 @@ func (x *exchange) missingBody() error {
 	if x.route.Body.Optional {
 		return nil
 	}
+	if x.route.Body.File {
+		return badRequest(wire.CodeInvalidFile, "", "the file is empty")
+	}
 	return badRequest(wire.CodeInvalidJSON, "", "the body is empty; this route takes %s", x.route.Body.Types[0])
 }
 
@@ -95,6 +101,9 @@ func (x *exchange) refuseBody() error {
 
 // checkContentType checks that the route accepts the body's media type.
 func (x *exchange) checkContentType() error {
+	if x.route.Body.File {
+		return x.checkFileType()
+	}
 	types := x.route.Body.Types
 	if len(types) == 0 || x.route.Body.Optional && x.g.Request.ContentLength == 0 {
 		return nil

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,10 +18,17 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/snipdb/snipdb/cluster/certs"
+	"github.com/snipdb/snipdb/httpapi/parser"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
+// parseArgument makes the test binary a child process of package parser.
+const parseArgument = "parse"
+
 func TestMain(m *testing.M) {
+	if len(os.Args) == 2 && os.Args[1] == parseArgument {
+		os.Exit(parser.Main())
+	}
 	goleak.VerifyTestMain(m)
 }
 
@@ -35,7 +43,7 @@ type node struct {
 // startNode starts a server on a free port. change may set options and limits.
 func startNode(tb testing.TB, change func(*settings)) *node {
 	tb.Helper()
-	o := newSettings(Options{})
+	o := newSettings(Options{Parser: parser.NewPool(parser.Options{Command: []string{os.Args[0], parseArgument}})})
 	o.DefaultTimeout, o.ImportIdle = 5*time.Second, 5*time.Second
 	if change != nil {
 		change(&o)

@@ -30,12 +30,16 @@ func (c *call) idempotency() *command.Idempotency {
 	if c.key == "" || c.route.Kind != byProposal {
 		return nil
 	}
-	// Each token has its own namespace of keys, so that no client gets the response to another client's request.
-	key := c.key
-	if c.who.name != "" {
-		key = c.who.name + "/" + key
+	return &command.Idempotency{Key: c.scopedKey(), RequestHash: c.requestHash(), RequestId: c.requestID}
+}
+
+// scopedKey returns the request's key as it is stored. Each token has its own namespace of keys, so that no client gets
+// the response to another client's request.
+func (c *call) scopedKey() string {
+	if c.who.name == "" {
+		return c.key
 	}
-	return &command.Idempotency{Key: key, RequestHash: c.requestHash(), RequestId: c.requestID}
+	return c.who.name + "/" + c.key
 }
 
 // requestHash distinguishes a retry from a different request under the same key. The hash is stored with the key, so

@@ -55,8 +55,8 @@ type importLine struct {
 	done  chan struct{}
 }
 
-// importer is one import.
-type importer struct {
+// importRun is one import.
+type importRun struct {
 	x *exchange
 	// queue holds the lines in their order. Who puts one there has a place of
 	// slots, which is the window, so that it never waits.
@@ -96,7 +96,7 @@ func importDocuments(x *exchange) (*reply, error) {
 		x.endConnection() // the body is not read to its end
 		return nil, err
 	}
-	im := &importer{
+	im := &importRun{
 		x:        x,
 		queue:    make(chan *importLine, x.s.opts.ImportWindow),
 		slots:    make(chan struct{}, x.s.opts.ImportWindow),
@@ -126,7 +126,7 @@ func (x *exchange) admitStream() error {
 }
 
 // run reads in the background and writes here. It returns when both are done.
-func (im *importer) run() error {
+func (im *importRun) run() error {
 	control := http.NewResponseController(im.x.g.Writer)
 	if err := control.EnableFullDuplex(); err != nil && im.x.g.Request.ProtoMajor < 2 {
 		return fmt.Errorf("httpapi: import: %w", err)
@@ -167,11 +167,11 @@ func (im *importer) run() error {
 }
 
 // stopped says whether no more lines are started.
-func (im *importer) stopped() bool { return im.reading.Err() != nil }
+func (im *importRun) stopped() bool { return im.reading.Err() != nil }
 
 // start puts a line into the window, waiting until there is room, and sets a
 // worker on it. It returns false if the import ended instead.
-func (im *importer) start(ctx, waits context.Context, number int, text []byte) bool {
+func (im *importRun) start(ctx, waits context.Context, number int, text []byte) bool {
 	line := &importLine{
 		number: number,
 		size:   int64(len(text)),
@@ -202,7 +202,7 @@ func (im *importer) start(ctx, waits context.Context, number int, text []byte) b
 }
 
 // place puts the line behind the one before it with the same id.
-func (im *importer) place(line *importLine) {
+func (im *importRun) place(line *importLine) {
 	defer close(line.placed)
 	if line.wrong != nil {
 		return
@@ -215,7 +215,7 @@ func (im *importer) place(line *importLine) {
 
 // safely turns a panic into an error: no handler is above the goroutines of an
 // import, so it would end the process.
-func (im *importer) safely(do func() error) (err error) {
+func (im *importRun) safely(do func() error) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			im.x.s.metrics.panics.Inc()
@@ -228,7 +228,7 @@ func (im *importer) safely(do func() error) (err error) {
 }
 
 // enqueue gives the line to the writer, unless the import has ended.
-func (im *importer) enqueue(line *importLine) bool {
+func (im *importRun) enqueue(line *importLine) bool {
 	select {
 	case im.slots <- struct{}{}:
 	case <-im.reading.Done():
@@ -244,7 +244,7 @@ func (im *importer) enqueue(line *importLine) bool {
 }
 
 // serve applies one line and fills in its result.
-func (im *importer) serve(ctx, waits context.Context, line *importLine) {
+func (im *importRun) serve(ctx, waits context.Context, line *importLine) {
 	err := im.safely(func() error { return im.apply(ctx, waits, line) })
 	id := line.in.ID
 	im.mu.Lock()
@@ -295,7 +295,7 @@ func gaveUp(waits context.Context) error {
 // apply waits for the line's turn and writes the document, as PUT does. While the
 // node is overloaded or the collection is over its rate, it tries again: that
 // holds the client back instead of failing the line.
-func (im *importer) apply(ctx, waits context.Context, line *importLine) error {
+func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 	if line.wrong != nil {
 		return line.wrong
 	}
@@ -309,7 +309,7 @@ func (im *importer) apply(ctx, waits context.Context, line *importLine) error {
 	if err := snippet.ValidateID("id", line.in.ID); err != nil {
 		return err
 	}
-	b := newBuilder(im.x.collection)
+	b := im.x.newBuilder(waits)
 	m, err := b.putDocument(line.in.ID, &line.in)
 	if err != nil {
 		return err
@@ -355,7 +355,7 @@ func (im *importer) apply(ctx, waits context.Context, line *importLine) error {
 }
 
 // propose is one attempt. It gives back the line's place in Server.imported.
-func (im *importer) propose(ctx context.Context, p *proposal) (*command.Result, error) {
+func (im *importRun) propose(ctx context.Context, p *proposal) (*command.Result, error) {
 	defer im.x.s.imported.Release(1)
 	ctx, cancel := context.WithTimeout(ctx, im.x.timeout)
 	defer cancel()

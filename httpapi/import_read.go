@@ -16,7 +16,7 @@ import (
 // read cuts the body into lines and starts each, until the import is stopped
 // or something else ends the reading, which is returned: io.EOF is the end of
 // a whole body. Blank lines count, and are skipped.
-func (im *importer) read(ctx, waits context.Context, body *bufio.Reader) error {
+func (im *importRun) read(ctx, waits context.Context, body *bufio.Reader) error {
 	for number := 1; ; number++ {
 		text, err := wire.ReadLine(body, maxImportLine)
 		im.x.received += int64(len(text))

@@ -41,7 +41,7 @@ func (w importResponseWriter) Write(p []byte) (int, error) {
 
 // write sends the results in the order of the lines, and the last line, which
 // says why the import ended and up to where it is answered.
-func (im *importer) write(ctx context.Context) error {
+func (im *importRun) write(ctx context.Context) error {
 	out := bufio.NewWriterSize(importResponseWriter{&im.x.call, func() { im.end(errStalled) }}, importBuffer)
 	flush := out.Flush
 	if im.x.query.errorsOnly {
@@ -96,7 +96,7 @@ func (im *importer) write(ctx context.Context) error {
 }
 
 // next waits for the next line; nil: there is none any more.
-func (im *importer) next() *importLine {
+func (im *importRun) next() *importLine {
 	select {
 	case line := <-im.queue:
 		<-im.slots
@@ -115,7 +115,7 @@ func (im *importer) next() *importLine {
 
 // await waits until the line has its result. Before it waits, it sends what is
 // in the buffer: the client may wait for these responses before it goes on.
-func (im *importer) await(ctx context.Context, line *importLine, flush func() error) error {
+func (im *importRun) await(ctx context.Context, line *importLine, flush func() error) error {
 	select {
 	case <-line.done:
 		return nil
@@ -134,7 +134,7 @@ func (im *importer) await(ctx context.Context, line *importLine, flush func() er
 
 // explainEnd says in the last line why the import ended before its body did.
 // Nothing is read any more when it is called.
-func (im *importer) explainEnd(last *wire.ImportResult) {
+func (im *importRun) explainEnd(last *wire.ImportResult) {
 	readErr := context.Cause(im.reading)
 	if last.Code != "" || errors.Is(readErr, io.EOF) {
 		return

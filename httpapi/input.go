@@ -24,6 +24,8 @@ type builder struct {
 	operation *int
 	// embedders are those that a collection may name; nil: none.
 	embedders Embedders
+	// split returns the snippets for one text of a document that has Split set.
+	split func(in *wire.DocumentInput, text string) ([]wire.SnippetInput, error)
 }
 
 func newBuilder(collection string) *builder { return &builder{collection: collection} }
@@ -100,6 +102,12 @@ func (b *builder) owner(in *wire.Owner) (*command.Owner, error) {
 func (b *builder) snippets(in *wire.DocumentInput, metric *string) ([]*command.SnippetInput, error) {
 	if in.Content != nil && in.Snippets != nil {
 		return nil, b.wrong("content", "is the shorthand for snippets; send one of the two")
+	}
+	if in.Split || in.Verbatim {
+		var err error
+		if in, err = b.splitTexts(in); err != nil {
+			return nil, err
+		}
 	}
 	count := max(len(in.Content), len(in.Snippets))
 	if count > snippet.MaxSnippets {

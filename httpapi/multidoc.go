@@ -219,7 +219,8 @@ func appendSnippets(c *call) (*reply, error) {
 func (b *builder) appendSnippets(id string, in *wire.SnippetsInput) (*command.Mutation, error) {
 	add := &command.AppendSnippets{Id: id}
 	var err error
-	add.Snippets, err = b.snippets(&wire.DocumentInput{Snippets: in.Snippets, Content: in.Content}, &add.Metric)
+	texts := &wire.DocumentInput{Snippets: in.Snippets, Content: in.Content, Split: in.Split, Verbatim: in.Verbatim}
+	add.Snippets, err = b.snippets(texts, &add.Metric)
 	if err != nil {
 		return nil, err
 	}

@@ -93,6 +93,10 @@ var operations = map[string]operation{
 		status: []int{200}, in: wire.SelectionInput{}, out: wire.DeleteDocumentsResult{},
 		codes: "not_found invalid_field",
 	},
+	"POST /v1/collections/{collection}/files": {
+		status: []int{200, 202}, in: "", out: wire.FileResult{},
+		codes: documentCodes + "invalid_file owner_conflict rate_limited",
+	},
 	"POST /v1/cluster/shards/{shard}/drain": {
 		status: []int{204}, codes: "not_found membership_conflict",
 	},

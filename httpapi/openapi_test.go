@@ -260,7 +260,7 @@ func (d *describer) content(media string, value any, text writtenBody) object {
 		out["example"] = example
 	}
 	switch media {
-	case wire.TypeVector:
+	case wire.TypeVector, wire.TypeFile:
 		out["schema"] = object{"type": "string", "format": "binary"}
 	case wire.TypeNDJSON:
 		// Generated clients can't encode a list of structs as lines, so they get a string.
@@ -346,6 +346,9 @@ func allParameters() object {
 
 // componentName returns a name that no schema has, because generated code has one type for each component.
 func componentName(parameter object) string {
+	if parameter["name"] == wire.ParamName { // name-query is name[] of the metrics
+		return "file-name-query"
+	}
 	return strings.TrimSuffix(parameter["name"].(string), "[]") + "-" + parameter["in"].(string)
 }
 
@@ -366,7 +369,7 @@ func describedParameters(r *route) []object {
 			if schema, ok := parameterSchemas[name+"-"+in]; ok { // the parameter of the path is another one
 				p["schema"] = schema
 			}
-			if in == "path" {
+			if in == "path" || name == wire.ParamName {
 				p["required"] = true
 			}
 			if prefix, ok := strings.CutSuffix(name, "."); ok {
@@ -591,6 +594,9 @@ func TestOpenAPIExamplesWork(t *testing.T) {
 		).Replace(routes[i].Path)
 		if id == "patchDocuments" {
 			path += "?filter=%7B%7D"
+		}
+		if id == "importFile" {
+			path += "?name=raft.md"
 		}
 		if id == "putEmbeddings" {
 			n.want(t, 200, nil, "PUT", "/v1/collections/notes/docs/d1/snippets/1", `{"content":"second"}`)

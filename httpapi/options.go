@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/snipdb/snipdb/httpapi/parser"
 )
 
 const (
@@ -67,6 +69,8 @@ type Options struct {
 	DefaultEmbedder string
 	// Reranker orders the best hits of a search again; nil: the node has none.
 	Reranker Reranker
+	// Parser parses uploaded files and splits long texts; nil: both fail.
+	Parser *parser.Pool
 	// Shards reports whether the backend has several shards, each with its own log indexes. If so, the backend itself
 	// tracks the writes that session reads must see. nil means a single shard.
 	Shards func() bool
@@ -97,7 +101,7 @@ type settings struct {
 	// ReservedConnections of MaxConnections serve only health and admin routes, so
 	// that an operator gets in when clients have taken all others.
 	ReservedConnections int
-	// These bound the requests of a class that are served at once. Bulk are imports and exports.
+	// These bound the requests of a class that are served at once. Bulk are imports, uploads and exports.
 	ReadConcurrency  int
 	BulkConcurrency  int
 	AdminConcurrency int
@@ -128,6 +132,9 @@ func newSettings(o Options) settings {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.Parser == nil {
+		o.Parser = parser.NewPool(parser.Options{})
 	}
 	o.WriteConcurrency = cmp.Or(o.WriteConcurrency, 1024)
 	o.BodyMemory = cmp.Or(o.BodyMemory, 256<<20)

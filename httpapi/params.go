@@ -182,7 +182,7 @@ func (x *exchange) checkTimeout() (err error) {
 	if text := x.g.GetHeader(wire.HeaderTimeout); x.timeout == 0 && text != "" {
 		x.timeout, err = parseDuration(wire.HeaderTimeout, text)
 	}
-	x.timeout = min(cmp.Or(x.timeout, x.s.opts.DefaultTimeout), x.s.opts.MaxTimeout)
+	x.timeout = min(cmp.Or(x.timeout, x.defaultTimeout()), x.s.opts.MaxTimeout)
 	return err
 }
 

@@ -48,7 +48,7 @@ const (
 	onThisNode kind = iota
 	// onAnyNode is a read at the consistency that the client asks for.
 	onAnyNode
-	// byProposal is a write of one command.
+	// byProposal is a write of one command, or of several that each have an idempotency key (files_store.go).
 	byProposal
 	// bySteps is a write of several steps, which idempotency keys don't cover.
 	bySteps
@@ -93,6 +93,8 @@ type body struct {
 	// Usual is the memory that a body of unknown length gets at first; 0: Max.
 	Usual    int64
 	Optional bool
+	// File is set for an uploaded file. It may have any media type, and has limits of its own (files.go).
+	File bool
 }
 
 var (
@@ -102,6 +104,7 @@ var (
 	searchJSON   = body{Types: []string{wire.TypeJSON}, Max: maxSearchBody, Usual: usualSearchBody}
 	jsonOrVector = body{Types: []string{wire.TypeJSON, wire.TypeVector}, Max: maxCommandBody}
 	importLines  = body{Types: []string{wire.TypeNDJSON}, Max: maxImportLine}
+	fileBody     = body{Types: []string{wire.TypeFile}, Max: maxFileBytes, Usual: usualFileBytes, File: true}
 )
 
 var (
@@ -120,6 +123,10 @@ var (
 	snippetParams = []string{wire.ParamWithEmbeddings, wire.ParamLimit, wire.ParamCursor}
 	exportParams  = append([]string{wire.ParamAfter}, filterParams...)
 	importParams  = []string{wire.ParamStopOnError, wire.ParamResults}
+	fileParams    = []string{
+		wire.ParamName, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamWait,
+		wire.ParamIDPrefix, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields,
+	}
 )
 
 // reply is what a route answers.

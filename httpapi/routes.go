@@ -40,6 +40,8 @@ var routes = []route{
 	{Method: "POST", Path: "/v1/collections/:collection/search", Kind: onAnyNode, Class: classRead, Role: roleRead, Serve: searchSnippets, Body: searchJSON},
 	{Method: "POST", Path: "/v1/collections/:collection/batch", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: applyBatch, Body: commandJSON, Params: waitParams},
 	{Method: "POST", Path: "/v1/collections/:collection/import", Kind: byStream, Class: classBulk, Role: roleWrite, Stream: importDocuments, Body: importLines, Params: importParams},
+	{Method: "POST", Path: "/v1/collections/:collection/files", Kind: byProposal, Class: classBulk, Role: roleWrite,
+		Serve: importFile, Body: fileBody, Params: fileParams},
 	{Method: "GET", Path: "/v1/collections/:collection/export", Kind: onAnyNode, Class: classBulk, Role: roleRead, Read: exportDocuments, Params: exportParams, Endless: true},
 
 	{Method: "POST", Path: "/v1/collections/:collection/list", Kind: onAnyNode, Class: classRead, Role: roleRead,

@@ -138,8 +138,7 @@ func (x *exchange) write() (*reply, error) {
 		return nil, err
 	}
 	x.begun = x.route.Kind == bySteps
-	x.build = newBuilder(x.collection)
-	x.build.embedders = x.s.opts.Embedders
+	x.build = x.newBuilder(x.ctx())
 	return x.route.Serve(&x.call)
 }
 

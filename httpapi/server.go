@@ -51,6 +51,7 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		sites:    sites,
 		gates:    newGates(o, m),
 		bodies:   semaphore.NewWeighted(o.BodyMemory),
+		files:    semaphore.NewWeighted(o.fileMemory()),
 		imported: semaphore.NewWeighted(int64(o.ImportWindow)),
 		tries:    newRateLimits(o.Now),
 	}}

@@ -21,6 +21,7 @@ type service struct {
 
 	gates  map[class]*gate
 	bodies *semaphore.Weighted // bounds the memory of request bodies
+	files  *semaphore.Weighted // bounds the part of it that uploads take
 	tries  *rateLimits         // wrong tokens, by address
 	sweeps sweeps
 	// imported bounds the lines of all imports that are proposed at the same time.

@@ -17,6 +17,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/node"
 	"github.com/snipdb/snipdb/cmd/internal/offline"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
+	"github.com/snipdb/snipdb/httpapi/parser"
 	"github.com/snipdb/snipdb/storage"
 )
 
@@ -25,7 +26,13 @@ var version = "unknown"
 
 func init() { version = settings.Version(version) }
 
+// parseArgument makes the program a child process in which a node parses a file. It is not a command for users.
+const parseArgument = "internal-parse"
+
 func main() {
+	if len(os.Args) == 2 && os.Args[1] == parseArgument {
+		os.Exit(parser.Main())
+	}
 	var config node.Config // of serve
 	ctx, cancel := untilSignal(&config)
 	defer cancel()
@@ -105,7 +112,13 @@ environment (SNIPDB_NODE_ID=n1). Flags win over the environment, which wins over
 				return config.Print(cmd.OutOrStdout(), cmd.Flags())
 			}
 			var clock wallClock
-			return node.Run(cmd.Context(), config, node.Options{Version: version, Now: clock.now, Log: cmd.ErrOrStderr()})
+			return node.Run(cmd.Context(), config, node.Options{
+				Version: version,
+				Now:     clock.now,
+				Log:     cmd.ErrOrStderr(),
+				// This path is the running program even after an upgrade has replaced its file.
+				ParserCommand: []string{"/proc/self/exe", parseArgument},
+			})
 		},
 	}
 	config.Register(cmd.Flags())

@@ -112,6 +112,10 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 		{`POST /v1/collections/c/reembed {"embedder":"e"}`, true, func() (Meta, error) {
 			return metaOnly(cl.Reembed(ctx, "c", wire.ReembedInput{Embedder: new("e")}))
 		}},
+		{`POST /v1/collections/c/files?name=a+b.md&owner_id=a1&owner_type=agent&text_fields=x%2Cy # A`, true, func() (Meta, error) {
+			owner := &wire.Owner{Type: "agent", ID: "a1"}
+			return metaOnly(cl.ImportFile(ctx, "c", File{Name: "a b.md", Data: []byte("# A"), Owner: owner, TextFields: []string{"x", "y"}}))
+		}},
 		{`GET /v1/collections/c `, false, func() (Meta, error) { return metaOnly(cl.GetCollection(ctx, "c")) }},
 		{`GET /v1/collections?limit=3 `, false, func() (Meta, error) { return metaOnly(cl.ListCollections(ctx, 3, "")) }},
 		{`DELETE /v1/collections/c `, true, func() (Meta, error) { return cl.DeleteCollection(ctx, "c") }},
@@ -189,6 +193,8 @@ func TestRequests(t *testing.T) {
 		want := ""
 		if strings.HasPrefix(r.body, "{") {
 			want = wire.TypeJSON
+		} else if strings.HasSuffix(r.path, "/files") {
+			want = wire.TypeFile
 		} else if r.body != "" {
 			want = wire.TypeVector
 		}

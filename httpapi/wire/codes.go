@@ -34,6 +34,7 @@ const (
 	CodeInvalidField       Code = "invalid_field"
 	CodeInvalidParameter   Code = "invalid_parameter"
 	CodeInvalidVector      Code = "invalid_vector"
+	CodeInvalidFile        Code = "invalid_file"
 	CodeDimensionMismatch  Code = "dimension_mismatch"
 	CodeBodyTooLarge       Code = "body_too_large"
 	CodeQueryTooLong       Code = "query_too_long"
@@ -125,6 +126,7 @@ var Codes = []CodeInfo{
 	{CodeInvalidField, 422, RetryNever, "A field has an invalid value", "Correct the field that the response names."},
 	{CodeInvalidVector, 422, RetryNever, "A vector is empty, all zeros, or contains NaN or infinity",
 		"Correct the vector."},
+	{CodeInvalidFile, 422, RetryNever, "The file is damaged, has no text, or is of an unknown format", "See the detail."},
 	{CodeDimensionMismatch, 422, RetryNever, "The length of a vector is not the collection's dimension",
 		"Use the model that the collection was made for, or another collection."},
 	{CodeSnippetGap, 422, RetryNever, "The snippet's index is beyond the end of the document",

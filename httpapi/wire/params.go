@@ -32,6 +32,11 @@ const (
 	ParamID             = "id"             // of a document; may be repeated
 	ParamGroupBy        = "group_by"       // of a count: a field of the metadata
 	ParamWait           = "wait"           // embedded: respond when the texts have their vectors
+	ParamName           = "name"           // of an uploaded file
+	ParamIDPrefix       = "id_prefix"      // upload: put in front of every id
+	ParamIDField        = "id_field"       // upload: the field of records that has the id
+	ParamTitleField     = "title_field"    // upload: the field with the title
+	ParamTextFields     = "text_fields"    // upload: the fields with the text, comma-separated
 	// ParamMetadataPrefix begins a filter on a top-level field of the metadata.
 	ParamMetadataPrefix = "metadata."
 )

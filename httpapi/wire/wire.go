@@ -30,6 +30,8 @@ const (
 	TypeJSON    = "application/json"
 	TypeNDJSON  = "application/x-ndjson"
 	TypeProblem = "application/problem+json"
+	// TypeFile is an uploaded file of any format.
+	TypeFile = "application/octet-stream"
 	// TypeVector is a vector as raw little-endian float32 values.
 	TypeVector = "application/vnd.snipdb.float32"
 )
@@ -139,6 +141,11 @@ type DocumentInput struct {
 	Metadata json.RawMessage `json:"metadata,omitempty"`
 	Snippets []SnippetInput  `json:"snippets,omitempty"`
 	Content  Content         `json:"content,omitempty"`
+	// Split makes the node split each text into snippets that fit the collection's model, as it splits a Markdown
+	// file: each snippet begins with the path of its headings. It can't be combined with vectors.
+	Split bool `json:"split,omitempty"`
+	// Verbatim makes split only cut the text, and add or drop nothing: the snippets, concatenated, are the text.
+	Verbatim bool `json:"verbatim,omitempty"`
 	// CreatedAt keeps the time when a document was created elsewhere, as lines of an export
 	// do. Absent: now, or unchanged if the document exists.
 	CreatedAt *Time `json:"created_at,omitempty"`
@@ -169,6 +176,10 @@ type DocumentPatch struct {
 type SnippetsInput struct {
 	Snippets []SnippetInput `json:"snippets,omitempty"`
 	Content  Content        `json:"content,omitempty"`
+	// Split makes the node split each text into snippets, as in DocumentInput.
+	Split bool `json:"split,omitempty"`
+	// Verbatim makes split only cut the text, as in DocumentInput.
+	Verbatim bool `json:"verbatim,omitempty"`
 }
 
 // SnippetPatch is the body of PATCH of a snippet.

@@ -123,6 +123,7 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 		Now:              s.now,
 		WriteConcurrency: s.config.MaxConcurrentWrites,
 		BodyMemory:       bodyMemory(s.config.memoryLimit()),
+		Parser:           newParser(s.parserCommand, s.config.memoryLimit()),
 		MaxFiles:         maxFiles(),
 		AllowedOrigins:   s.config.AllowedOrigins,
 		HostNames:        s.config.hostNames(),

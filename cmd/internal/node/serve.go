@@ -43,6 +43,8 @@ type server struct {
 	registry *prometheus.Registry
 	version  string
 	now      func() time.Time
+	// parserCommand is Options.ParserCommand.
+	parserCommand []string
 
 	certs         *certs.Files // nil: no TLS
 	dir           *datadir.Dir
@@ -74,6 +76,8 @@ type Options struct {
 	Now func() time.Time
 	// Log receives the node's log.
 	Log io.Writer
+	// ParserCommand starts a process that calls parser.Main. Without it, the node can't import files.
+	ParserCommand []string
 	// Started, if not nil, is called once the API is being served. groupReady returns nil when the node's Raft group
 	// is ready for requests.
 	Started func(groupReady func() error)
@@ -88,6 +92,8 @@ func Run(ctx context.Context, config *Config, o Options) error {
 		now:      o.Now,
 		log:      NewLogger(config, o.Log).With("node", config.NodeID),
 		registry: newRegistry(o.Version),
+
+		parserCommand: o.ParserCommand,
 	}
 	if s.now == nil {
 		s.now = time.Now

@@ -82,7 +82,11 @@ var mayImport = map[string][]string{
 	},
 	"cluster/embedder": {"cluster/contract", "fsm/command", "httpapi/wire", "storage/snippet"},
 	"httpapi/console":  {},
-	"httpapi":          {"httpapi/wire", "httpapi/console", "cluster/contract", "fsm/command", "storage/snippet"},
+	"httpapi/parser":   {"httpapi/importer", "httpapi/wire"},
+	"httpapi": {
+		"httpapi/wire", "httpapi/console", "httpapi/importer", "httpapi/parser", "cluster/contract", "fsm/command",
+		"storage/snippet",
+	},
 
 	// Models that run in the server.
 	"cluster/embedder/hub":                {},
@@ -122,11 +126,12 @@ var mayImport = map[string][]string{
 		"storage", "storage/failpoint", "storage/snippet",
 		"fsm", "fsm/snapshot", "fsm/command",
 		"cluster", "cluster/shards", "cluster/certs", "cluster/contract", "cluster/embedder", "cluster/raftlog",
-		"cluster/admission", "httpapi", "httpapi/wire",
+		"cluster/admission", "httpapi", "httpapi/parser", "httpapi/wire",
 		"cmd/internal/backups", "cmd/internal/cgroup", "cmd/internal/datadir", "cmd/internal/settings",
 	},
 	"cmd/snipdb": {
 		"storage", "storage/failpoint", "cluster/certs", "cmd/internal/node", "cmd/internal/offline", "cmd/internal/settings",
+		"httpapi/parser",
 	},
 }
 

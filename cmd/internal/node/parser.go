@@ -1,0 +1,21 @@
+package node
+
+import (
+	"runtime"
+
+	"github.com/snipdb/snipdb/httpapi/parser"
+)
+
+// newParser returns the pool of child processes that parse files. The children count against the memory limit of the
+// node's container, so they share what the node itself doesn't use at the moment. limit is 0 if it is unknown.
+func newParser(command []string, limit uint64) *parser.Pool {
+	// Half of the cores, but at least two, so that one slow file doesn't block all others.
+	workers := min(max(runtime.GOMAXPROCS(0)/2, 2), 4)
+	if limit == 0 {
+		return parser.NewPool(parser.Options{Command: command, Workers: workers})
+	}
+	workers = min(workers, max(int(limit/parser.MaxMemory), 1))
+	return parser.NewPool(parser.Options{Command: command, Workers: workers, Memory: func() int64 {
+		return (int64(memoryShare*float64(limit)) - int64(usedMemory())) / int64(workers)
+	}})
+}

@@ -1,0 +1,44 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// File is a file for ImportFile.
+type File struct {
+	// Name tells the format, and is the id of a document that has none. It may be a path.
+	Name string
+	Data []byte
+	// Owner is that of the documents that name none.
+	Owner *wire.Owner
+	// IDPrefix is put in front of every id.
+	IDPrefix string
+	// IDField, TitleField and TextFields name the fields of records. If they are empty, common names are tried.
+	IDField, TitleField string
+	TextFields          []string
+}
+
+// ImportFile has a node parse a file and store its documents. Some of them may be refused without an error: check the
+// result's Failed. A large file needs a longer Options.AttemptTimeout, of up to a minute.
+func (c *Client) ImportFile(
+	ctx context.Context, coll string, f File, opts ...WriteOption,
+) (*wire.FileResult, Meta, error) {
+	query := Filter{Owner: f.Owner}.values()
+	for name, value := range map[string]string{
+		wire.ParamName: f.Name, wire.ParamIDPrefix: f.IDPrefix, wire.ParamIDField: f.IDField,
+		wire.ParamTitleField: f.TitleField, wire.ParamTextFields: strings.Join(f.TextFields, ","),
+	} {
+		if value != "" {
+			query.Set(name, value)
+		}
+	}
+	r := &request{
+		method: http.MethodPost, path: path("collections", coll, "files"), query: query, keyed: true,
+		body: f.Data, contentType: wire.TypeFile,
+	}
+	return send[wire.FileResult](ctx, c, r, nil, opts)
+}

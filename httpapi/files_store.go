@@ -1,0 +1,248 @@
+package httpapi
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A file may be larger than a log entry, so its documents are stored by a sequence of commands, called steps here. The
+// sequence depends only on the documents and on the results of earlier steps. Each step has its own idempotency key,
+// derived from the request's. A retried upload therefore replays the steps that were applied, and goes on after them.
+
+const (
+	// A batch has at most so many documents and bytes. Small batches delay other writes less, and a refused batch is
+	// repeated one document at a time.
+	fileBatchDocuments = 250
+	fileBatchBytes     = 384 << 10
+	// The response lists so many ids and failures, and cuts the text of a failure after so many characters.
+	maxListedIDs      = 1000
+	maxListedFailures = 100
+	maxFailureDetail  = 1000
+)
+
+// documentFaults are the codes with which one document is refused. Any other error ends the upload.
+var documentFaults = []wire.Code{
+	wire.CodeInvalidField, wire.CodeInvalidVector, wire.CodeDimensionMismatch, wire.CodeLimitExceeded,
+	wire.CodeDocumentTooLarge, wire.CodeOwnerConflict, wire.CodeForbidden, wire.CodeRevisionMismatch, wire.CodeNotFound,
+}
+
+func isDocumentFault(err error) bool {
+	return err != nil && contract.Outcome(err) == contract.OutcomeNotApplied &&
+		slices.Contains(documentFaults, translate(err).code)
+}
+
+// store stores the items and fills u.result.
+func (u *upload) store() error {
+	c := u.c
+	if key := c.idempotency(); key != nil {
+		u.requestHash = key.GetRequestHash()
+	}
+	c.begun = true
+	err := u.storeItems()
+	if err != nil && u.applied > 0 {
+		return &contract.OutcomeUnknownError{Cause: err, Detail: fmt.Sprintf(
+			"only a part of the file is stored, at least %d of %d documents, because: %s. "+
+				"Repeat the request with the same Idempotency-Key to go on",
+			u.result.Documents, len(u.items), translate(err).detail)}
+	}
+	if u.steps > 0 && !u.fresh {
+		c.g.Writer.Header().Set(wire.HeaderReplayed, "true")
+	}
+	return err
+}
+
+func (u *upload) storeItems() error {
+	var (
+		batch []*importer.Document
+		bytes int64
+	)
+	for i := range u.items {
+		doc := &u.items[i].Document
+		if problem := u.items[i].Problem; problem != "" {
+			u.refused(doc, badRequest(wire.CodeInvalidFile, "", "%s", problem))
+			continue
+		}
+		if doc.First.Owner == nil {
+			doc.First.Owner = u.owner
+		}
+		u.model.fitDocument(doc)
+		large := len(doc.Rest) > 0
+		if large || len(batch) == fileBatchDocuments || bytes+doc.Bytes > fileBatchBytes {
+			if err := u.storeBatch(batch); err != nil {
+				return err
+			}
+			batch, bytes = nil, 0
+		}
+		if !large {
+			batch, bytes = append(batch, doc), bytes+doc.Bytes
+		} else if err := u.storeDocument(doc); err != nil {
+			return err
+		}
+	}
+	return u.storeBatch(batch)
+}
+
+// storeBatch stores documents that have no Rest in one step. If one of them is refused, it stores them one by one.
+func (u *upload) storeBatch(docs []*importer.Document) error {
+	if len(docs) > 1 {
+		_, err := u.put(docs)
+		if err == nil {
+			for _, doc := range docs {
+				u.stored(doc)
+			}
+		}
+		if !isDocumentFault(err) {
+			return err
+		}
+	}
+	for _, doc := range docs {
+		if err := u.storeDocument(doc); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// storeDocument stores one document, or records why it was refused.
+func (u *upload) storeDocument(doc *importer.Document) error {
+	result, err := u.put([]*importer.Document{doc})
+	for i := 0; i < len(doc.Rest) && err == nil; i++ {
+		if result, err = u.appendGroup(doc, doc.Rest[i], result.GetDocument().GetRevision()); isDocumentFault(err) {
+			e := translate(err)
+			err = badRequest(e.code, "", "only the beginning of the document is stored: %s", e.detail)
+		}
+	}
+	switch {
+	case err == nil:
+		u.stored(doc)
+	case isDocumentFault(err):
+		u.refused(doc, err)
+	default:
+		return err
+	}
+	return nil
+}
+
+// put creates or replaces documents with their first snippets, in one step.
+func (u *upload) put(docs []*importer.Document) (*command.Result, error) {
+	b := u.c.newBuilder(u.c.ctx())
+	mutations := make([]*command.Mutation, len(docs))
+	for i, doc := range docs {
+		err := snippet.ValidateID("id", doc.First.ID)
+		if err == nil {
+			mutations[i], err = b.putDocument(doc.First.ID, &doc.First)
+		}
+		if err != nil {
+			return nil, &contract.NotAppliedError{Cause: err}
+		}
+	}
+	p := newProposal(b, mutations[0])
+	if len(mutations) > 1 {
+		p.command.Op = &command.Command_Batch{Batch: &command.Batch{Mutations: mutations}}
+	}
+	return u.step(p)
+}
+
+// appendGroup adds more snippets of a large document. The condition keeps two uploads from interleaving their parts.
+func (u *upload) appendGroup(
+	doc *importer.Document, group []wire.SnippetInput, revision uint64,
+) (*command.Result, error) {
+	b := u.c.newBuilder(u.c.ctx())
+	m, err := b.appendSnippets(doc.First.ID, &wire.SnippetsInput{Snippets: group})
+	if err != nil {
+		return nil, &contract.NotAppliedError{Cause: err}
+	}
+	m.Condition = &command.Condition{IfRevision: revision}
+	return u.step(newProposal(b, m))
+}
+
+// step proposes the next command. Until the request's deadline, it waits out overload, rate limits and write conflicts.
+func (u *upload) step(p *proposal) (*command.Result, error) {
+	c := u.c
+	p.command.Idempotency = u.stepKey(p.command)
+	for attempt := 0; ; attempt++ {
+		result, err := c.submit(c.ctx(), p)
+		c.s.countRate(err)
+		overload, overloaded := errors.AsType[*contract.OverloadError](err)
+		conflict := err == nil && !result.GetOutcome().Kept()
+		if conflict || overloaded && contract.Outcome(err) == contract.OutcomeNotApplied {
+			pause := rand.N(min(importRetryBase<<min(attempt, 8), importRetryMax))
+			if overloaded {
+				pause = max(pause, overload.RetryAfter)
+			}
+			if deadline, _ := c.ctx().Deadline(); time.Until(deadline) > pause && contract.Pause(c.ctx(), pause) {
+				continue
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		u.steps++
+		u.fresh = u.fresh || !result.GetReplayed()
+		c.index, c.term = result.GetIndex(), result.GetTerm()
+		if err := refusal(result, false); err != nil {
+			return nil, err
+		}
+		u.applied++
+		if c.query.wait {
+			c.texts = append(c.texts, textsOf(p.command, result)...)
+		}
+		return result, nil
+	}
+}
+
+// stepKey returns the idempotency key of the next step; nil if the request has none. The first step has the request's
+// own key. The others add a space, which no client's key has, and their number.
+//
+// The hash covers the step's documents. If a retry reaches a node that parses the file differently, it fails instead of
+// mixing the steps of two results.
+func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
+	if u.requestHash == nil {
+		return nil
+	}
+	key := u.c.scopedKey()
+	if u.steps > 0 {
+		key = fmt.Sprintf("%s %d", key, u.steps)
+	}
+	h := sha256.New()
+	h.Write(u.requestHash)
+	for _, m := range mutationsOf(cmd) {
+		fmt.Fprintf(h, "%q", m.DocumentID())
+		for _, s := range slices.Concat(m.GetPutDocument().GetSnippets(), m.GetAppendSnippets().GetSnippets()) {
+			h.Write(s.GetContentHash())
+		}
+	}
+	return &command.Idempotency{Key: key, RequestHash: h.Sum(nil), RequestId: u.c.requestID}
+}
+
+func (u *upload) stored(doc *importer.Document) {
+	u.result.Documents++
+	u.result.Snippets += doc.Snippets
+	if len(u.result.IDs) < maxListedIDs {
+		u.result.IDs = append(u.result.IDs, doc.First.ID)
+	}
+}
+
+func (u *upload) refused(doc *importer.Document, err error) {
+	u.result.Failed++
+	if len(u.result.Failures) == maxListedFailures {
+		return
+	}
+	e := translate(err)
+	u.result.Failures = append(u.result.Failures, wire.FileFailure{
+		Number: doc.Number,
+		ID:     fmt.Sprintf("%.*s", snippet.MaxIDBytes, doc.First.ID),
+		Code:   e.code,
+		Detail: fmt.Sprintf("%.*s", maxFailureDetail, e.detail),
+	})
+}

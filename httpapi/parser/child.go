@@ -1,0 +1,129 @@
+package parser
+
+import (
+	"bufio"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime/debug"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// The parent writes a job and then its Size bytes of input. The child writes a message for each item, and a last one
+// without an item. Both run the same program, so the format (gob) needs no version.
+
+type job struct {
+	// Name and Options are those of a file.
+	Name    string
+	Options importer.Options
+	// Split is set if the input is a text to split, and not a file.
+	Split *importer.SplitOptions
+
+	Size    int
+	Memory  int64
+	Timeout time.Duration
+}
+
+type message struct {
+	Item *Item
+
+	// The last message has one of these.
+	Notes    []string
+	Snippets []string
+	Problem  string
+}
+
+const (
+	// maxStack bounds the stack of a recursive parser. Go's default of 1 GB would use up the memory first.
+	maxStack = 64 << 20
+	// maxNotes bounds the notes of a file. An archive can have any number of file extensions to list.
+	maxNotes = 20
+)
+
+// Main runs one job from standard input in a child process of a Pool, and returns the exit code.
+func Main() int {
+	if err := serve(os.Stdin, os.Stdout, parse); err != nil {
+		fmt.Fprintln(os.Stderr, "parser:", err)
+		return 1
+	}
+	return 0
+}
+
+// parseFunc runs a job. It calls send with each item, and returns the last message.
+type parseFunc func(j job, data []byte, send func(Item) error) (message, error)
+
+func serve(stdin io.Reader, stdout io.Writer, parse parseFunc) error {
+	in, out := bufio.NewReader(stdin), bufio.NewWriter(stdout)
+	var j job
+	if err := gob.NewDecoder(in).Decode(&j); err != nil {
+		return fmt.Errorf("read the job: %w", err)
+	}
+	if err := limitProcess(j.Memory, j.Timeout); err != nil {
+		return fmt.Errorf("limit the process: %w", err)
+	}
+	debug.SetMemoryLimit(j.Memory / 2) // collect garbage well before the hard limit, which is on address space
+	debug.SetMaxStack(maxStack)
+	data := make([]byte, j.Size)
+	if _, err := io.ReadFull(in, data); err != nil {
+		return fmt.Errorf("read the input: %w", err)
+	}
+	encoder := gob.NewEncoder(out)
+	last, err := parse(j, data, func(item Item) error { return encoder.Encode(message{Item: &item}) })
+	if err != nil {
+		last = message{Problem: err.Error()}
+	}
+	return errors.Join(encoder.Encode(last), out.Flush())
+}
+
+func parse(j job, data []byte, send func(Item) error) (message, error) {
+	if j.Split != nil {
+		return message{Snippets: importer.SplitText(string(data), *j.Split)}, nil
+	}
+	file, err := importer.ReadFile(j.Name, data, j.Options)
+	if err != nil {
+		return message{}, err
+	}
+	for _, f := range file.Failures {
+		failed := importer.Document{Number: f.Number, First: wire.DocumentInput{ID: f.ID}}
+		if err := send(Item{Document: failed, Problem: f.Detail}); err != nil {
+			return message{}, err
+		}
+	}
+	for _, doc := range file.Documents {
+		if err := send(itemOf(doc)); err != nil {
+			return message{}, err
+		}
+	}
+	return message{Notes: notesOf(file)}, nil
+}
+
+// itemOf divides a document into the parts that are written one by one.
+func itemOf(doc wire.DocumentInput) Item {
+	divided, err := importer.Item{Doc: doc}.Divide()
+	if err == nil && divided.Bytes > maxDocument {
+		err = fmt.Errorf("the document has more than %d MiB; use snipctl import", maxDocument>>20)
+	}
+	if err != nil {
+		return Item{Document: importer.Document{First: wire.DocumentInput{ID: doc.ID}}, Problem: err.Error()}
+	}
+	return Item{Document: divided}
+}
+
+// notesOf returns what was left out of a file, and the importer's other notes.
+func notesOf(file *importer.Result) (notes []string) {
+	for _, omission := range file.LeftOut {
+		notes = append(notes, fmt.Sprintf("left out: %d %.200s", omission.Count, omission.What))
+	}
+	for _, note := range file.Notes {
+		notes = append(notes, fmt.Sprintf("%.500s", note))
+	}
+	if len(notes) > maxNotes {
+		notes = append(notes[:maxNotes], fmt.Sprintf("and %d more notes", len(notes)-maxNotes))
+	}
+	return notes
+}

@@ -1,0 +1,59 @@
+package parser
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// niceness lets the node's own work, above all Raft's heartbeats, go first.
+const niceness = 10
+
+// killAsGroup gives a command a process group of its own, and makes its cancellation kill the whole group. The group
+// includes programs that the importer starts.
+func killAsGroup(cmd *exec.Cmd) {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+}
+
+// limitProcess limits this process and its children to so much more memory than it has now, and to so much CPU time.
+//
+// RLIMIT_DATA alone is not enough: Go reserves address space first and then maps memory over it, and the kernel checks
+// only growth of the address space against that limit. RLIMIT_AS alone would give a child program all the address space
+// that Go reserves at its start. The limit on CPU time ends the process if the parent can't any more.
+func limitProcess(memory int64, cpu time.Duration) error {
+	statm, err := os.ReadFile("/proc/self/statm")
+	if err != nil {
+		return err
+	}
+	var size, resident, shared, text, library, data uint64 // pages
+	if _, err := fmt.Sscan(string(statm), &size, &resident, &shared, &text, &library, &data); err != nil {
+		return fmt.Errorf("read /proc/self/statm: %w", err)
+	}
+	page := uint64(os.Getpagesize())
+	// Both are only preferences. If the machine runs out of memory, the kernel should kill this process and not the node.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
+	_ = unix.Setpriority(unix.PRIO_PGRP, 0, niceness) // PRIO_PROCESS would change only one thread
+	return errors.Join(
+		lowerLimit(unix.RLIMIT_AS, size*page+uint64(memory)),
+		lowerLimit(unix.RLIMIT_DATA, data*page+uint64(memory)),
+		lowerLimit(unix.RLIMIT_FSIZE, uint64(memory)),
+		lowerLimit(unix.RLIMIT_CPU, uint64(cpu/time.Second)+2),
+		lowerLimit(unix.RLIMIT_CORE, 0),
+	)
+}
+
+// lowerLimit sets a resource limit, unless it is lower already.
+func lowerLimit(resource int, value uint64) error {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(resource, &limit); err != nil {
+		return err
+	}
+	value = min(value, limit.Cur)
+	return unix.Setrlimit(resource, &unix.Rlimit{Cur: value, Max: value})
+}

@@ -1,0 +1,15 @@
+//go:build !linux
+
+package parser
+
+import (
+	"errors"
+	"os/exec"
+	"time"
+)
+
+// The server runs only on Linux. These functions let the API compile elsewhere.
+
+func killAsGroup(*exec.Cmd) {}
+
+func limitProcess(int64, time.Duration) error { return errors.ErrUnsupported }

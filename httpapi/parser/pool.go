@@ -1,0 +1,229 @@
+// Package parser runs the importer for a node, in child processes with limits on memory and time.
+//
+// The importer and its libraries parse what clients upload. In the node's own process, a decompression bomb, a stack
+// overflow or an endless loop in one of them would take the node down, because Go can't stop a goroutine or limit its
+// memory. So each job gets a new process of the node's own program, which calls Main. The parent sends a job, the child
+// sends the documents, and the parent kills the child when it has them, or when the time is up. The limits protect the
+// node's availability; they are no sandbox for malicious code.
+package parser
+
+import (
+	"bufio"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+)
+
+const (
+	// DefaultTimeout bounds one job. It leaves half of the longest request for receiving and storing the file.
+	DefaultTimeout = 30 * time.Second
+	// MinMemory is the least memory with which a child is started, and MaxMemory the most that it gets.
+	MinMemory = 192 << 20
+	MaxMemory = 1 << 30
+	// maxDocument bounds one document of a file, and maxMessage what the parent reads for one message. A text of the
+	// most snippets that a document may have takes up to 20 MiB.
+	maxDocument = 24 << 20
+	maxMessage  = 32 << 20
+	// maxStderr is how much of a failed child's standard error is kept, for the log.
+	maxStderr = 2 << 10
+	// shortText is the length up to which Split saves the cost of a process. The worst such text takes milliseconds.
+	shortText = 16 << 10
+)
+
+// Options are the settings of a Pool.
+type Options struct {
+	// Command is the program and the arguments of a process that calls Main.
+	Command []string
+	// Workers bounds the child processes that run at once. Further jobs wait.
+	Workers int
+	// Memory returns how many bytes a new child may allocate now; nil means MaxMemory.
+	Memory func() int64
+	// Timeout bounds one job; 0 means DefaultTimeout.
+	Timeout time.Duration
+}
+
+// Pool runs jobs in child processes. It is safe for concurrent use.
+type Pool struct {
+	options Options
+	workers *semaphore.Weighted
+}
+
+// NewPool returns a Pool. It starts no process.
+func NewPool(o Options) *Pool {
+	if o.Memory == nil {
+		o.Memory = func() int64 { return MaxMemory }
+	}
+	if o.Timeout == 0 {
+		o.Timeout = DefaultTimeout
+	}
+	return &Pool{options: o, workers: semaphore.NewWeighted(int64(max(o.Workers, 1)))}
+}
+
+// ErrNoMemory means that the node can't spare MinMemory for a child now.
+var ErrNoMemory = errors.New("parser: the node has too little free memory")
+
+// InputError says why an input can't be parsed. Sending it again won't help.
+type InputError struct {
+	// Reason is for the client.
+	Reason string
+	// Limit is set if the input exceeds the memory or the time of a child.
+	Limit bool
+	// Crash has the beginning of the standard error of a child that crashed, for the log.
+	Crash string
+}
+
+func (e *InputError) Error() string { return e.Reason }
+
+// Item is a document of a file, or the reason why it can't be imported.
+type Item struct {
+	// Document has at most its number and id if Problem is set.
+	Document importer.Document
+	Problem  string
+}
+
+// File parses a file and calls each with its items. An error of each ends the job and is returned. Other errors are
+// *InputError, ErrNoMemory, that of ctx, or the failure to start a process. The notes say what was left out or
+// converted.
+func (p *Pool) File(
+	ctx context.Context, name string, data []byte, o importer.Options, each func(Item) error,
+) (notes []string, err error) {
+	last, err := p.run(ctx, job{Name: name, Options: o}, data, each)
+	return last.Notes, err
+}
+
+// Split is importer.SplitText. Its errors are those of File.
+func (p *Pool) Split(ctx context.Context, text string, o importer.SplitOptions) ([]string, error) {
+	if len(text) <= shortText {
+		return importer.SplitText(text, o), nil
+	}
+	last, err := p.run(ctx, job{Split: &o}, []byte(text), nil)
+	return last.Snippets, err
+}
+
+// run runs one job in a new child, and returns the child's last message.
+func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) error) (message, error) {
+	if err := p.workers.Acquire(ctx, 1); err != nil {
+		return message{}, err
+	}
+	defer p.workers.Release(1)
+	j.Size, j.Timeout, j.Memory = len(data), p.options.Timeout, min(p.options.Memory(), MaxMemory)
+	if j.Memory < MinMemory {
+		return message{}, ErrNoMemory
+	}
+	limited, cancel := context.WithTimeout(ctx, j.Timeout)
+	defer cancel()
+	c, err := start(limited, p.options.Command)
+	if err != nil {
+		return message{}, fmt.Errorf("parser: start a child process: %w", err)
+	}
+	last, err := c.exchange(j, data, each)
+	timedOut := limited.Err() != nil
+	cancel()
+	_ = c.cmd.Wait() // the child was killed, unless it has ended by itself
+	switch {
+	case err == nil && last.Problem != "":
+		return message{}, &InputError{Reason: last.Problem}
+	case !errors.Is(err, errChildLost):
+		return last, err
+	case ctx.Err() != nil:
+		return message{}, ctx.Err()
+	case timedOut:
+		return message{}, &InputError{Reason: fmt.Sprintf("parsing it takes longer than %v", j.Timeout), Limit: true}
+	}
+	return message{}, c.crash(j)
+}
+
+// child is a running child process.
+type child struct {
+	cmd    *exec.Cmd
+	stdin  io.Writer
+	stdout io.Reader
+	stderr prefixBuffer
+}
+
+// start starts a child, which is killed with its own children when ctx ends.
+func start(ctx context.Context, command []string) (c *child, err error) {
+	if len(command) == 0 {
+		return nil, errors.New("there is no command")
+	}
+	c = &child{cmd: exec.CommandContext(ctx, command[0], command[1:]...)}
+	// The node's environment may have secrets. One thread for Go code leaves the other cores to the node, and one malloc
+	// arena keeps glibc from reserving 64 MiB of the child's address space for each thread.
+	c.cmd.Env = []string{
+		"PATH=" + os.Getenv("PATH"), "TMPDIR=" + os.TempDir(), "GOMAXPROCS=1", "MALLOC_ARENA_MAX=1",
+	}
+	c.cmd.Stderr, c.cmd.WaitDelay = &c.stderr, time.Second
+	killAsGroup(c.cmd)
+	if c.stdin, err = c.cmd.StdinPipe(); err != nil {
+		return nil, err
+	}
+	if c.stdout, err = c.cmd.StdoutPipe(); err != nil {
+		return nil, err
+	}
+	return c, c.cmd.Start()
+}
+
+// errChildLost means that a child ended before its last message.
+var errChildLost = errors.New("parser: the child process ended early")
+
+// exchange sends the job and receives messages up to the last one. The child reads all of its input before it writes,
+// so the two can't block each other.
+func (c *child) exchange(j job, data []byte, each func(Item) error) (message, error) {
+	if gob.NewEncoder(c.stdin).Encode(j) != nil {
+		return message{}, errChildLost
+	}
+	if _, err := c.stdin.Write(data); err != nil {
+		return message{}, errChildLost
+	}
+	limit := &io.LimitedReader{R: c.stdout}
+	decoder := gob.NewDecoder(bufio.NewReader(limit))
+	for {
+		var m message
+		limit.N = maxMessage
+		if decoder.Decode(&m) != nil {
+			return message{}, errChildLost
+		}
+		if m.Item == nil {
+			return m, nil
+		}
+		if err := each(*m.Item); err != nil {
+			return message{}, err
+		}
+	}
+}
+
+// outOfMemory has the words with which Go's runtime and the C library report a failed allocation.
+var outOfMemory = []string{"out of memory", "cannot allocate memory", "stack overflow", "pthread_create failed"}
+
+// crash returns the error for a child that has ended early. Wait must have returned.
+func (c *child) crash(j job) error {
+	stderr := string(c.stderr)
+	for _, words := range outOfMemory {
+		if strings.Contains(stderr, words) {
+			reason := fmt.Sprintf("parsing it takes more than %d MiB of memory", j.Memory>>20)
+			return &InputError{Reason: reason, Limit: true}
+		}
+	}
+	return &InputError{
+		Reason: "the parser crashed; the file is probably damaged",
+		Crash:  fmt.Sprintf("%v: %s", c.cmd.ProcessState, stderr),
+	}
+}
+
+// prefixBuffer keeps the first maxStderr bytes that are written to it.
+type prefixBuffer []byte
+
+func (b *prefixBuffer) Write(p []byte) (int, error) {
+	*b = append(*b, p[:min(len(p), maxStderr-len(*b))]...)
+	return len(p), nil
+}

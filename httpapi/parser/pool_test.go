@@ -1,0 +1,170 @@
+package parser
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+)
+
+func TestMain(m *testing.M) {
+	if len(os.Args) == 2 && os.Args[1] == "child" {
+		if err := serve(os.Stdin, os.Stdout, misbehave); err != nil {
+			panic(err)
+		}
+		return
+	}
+	os.Exit(m.Run())
+}
+
+var held [][]byte
+
+// misbehave is a parser with the faults that the name of the file asks for.
+func misbehave(j job, data []byte, send func(Item) error) (message, error) {
+	switch j.Name {
+	case "one large allocation":
+		held = append(held, make([]byte, 2*MaxMemory))
+	case "many allocations":
+		for range 2 * MaxMemory >> 20 {
+			held = append(held, make([]byte, 1<<20))
+		}
+	case "recursion":
+		var deeper func(int) int
+		deeper = func(n int) int { return deeper(n+1) + 1 }
+		deeper(0)
+	case "panic":
+		panic("a bug in a library")
+	case "hang":
+		time.Sleep(time.Hour)
+	case "endless":
+		for send(Item{Problem: strings.Repeat("x", 1000)}) == nil {
+		}
+	case "environment":
+		return message{Notes: os.Environ()}, nil
+	case "grandchild":
+		sleep := exec.Command("sleep", "3600")
+		err := sleep.Start()
+		return message{Notes: []string{strconv.Itoa(sleep.Process.Pid)}}, err
+	}
+	return parse(j, data, send)
+}
+
+func testPool(o Options) *Pool {
+	o.Command = []string{os.Args[0], "child"}
+	return NewPool(o)
+}
+
+func discard(Item) error { return nil }
+
+func TestFile(t *testing.T) {
+	var got []string
+	const lines = "{\"id\":\"a\",\"text\":\"one\"}\n{\"id\":\n{\"id\":\"c\",\"text\":\"three\"}\n"
+	_, err := testPool(Options{}).File(t.Context(), "x.ndjson", []byte(lines), importer.Options{Prefix: "p/"},
+		func(item Item) error {
+			got = append(got, fmt.Sprint(item.Document.Number, item.Document.First.Snippets, item.Problem != ""))
+			return nil
+		})
+	if want := []string{"2 [] true", "0 [{one []  }] false", "0 [{three []  }] false"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestLongTextsAreSplitInAChild(t *testing.T) {
+	text := "# Title\n\n" + strings.Repeat("A sentence of some words. ", shortText/10)
+	o := importer.SplitOptions{Window: 128}
+	got, err := testPool(Options{}).Split(t.Context(), text, o)
+	if err != nil || !slices.Equal(got, importer.SplitText(text, o)) {
+		t.Errorf("%d snippets, %v", len(got), err)
+	}
+	if _, err := NewPool(Options{}).Split(t.Context(), text, o); err == nil {
+		t.Error("a pool without a command has split a long text")
+	}
+}
+
+// Whatever a parser does, the caller gets an error that names the limit, and the pool goes on working.
+func TestFaultsStayInTheChild(t *testing.T) {
+	pool := testPool(Options{Memory: func() int64 { return 512 << 20 }})
+	for name, want := range map[string]string{
+		"one large allocation": "more than 512 MiB",
+		"many allocations":     "more than 512 MiB",
+		"recursion":            "more than 512 MiB",
+		"panic":                "crashed",
+	} {
+		_, err := pool.File(t.Context(), name, []byte("x"), importer.Options{}, discard)
+		input, ok := errors.AsType[*InputError](err)
+		if !ok || !strings.Contains(input.Reason, want) || input.Limit == (name == "panic") {
+			t.Errorf("%s: %#v", name, err)
+		} else if name == "panic" && !strings.Contains(input.Crash, "a bug in a library") {
+			t.Errorf("the log would have %q", input.Crash)
+		}
+	}
+	enough := errors.New("enough")
+	if _, err := pool.File(t.Context(), "endless", nil, importer.Options{}, func(Item) error { return enough }); err != enough {
+		t.Errorf("endless output: %v", err)
+	}
+	if _, err := pool.File(t.Context(), "a.txt", []byte("x"), importer.Options{}, discard); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestTimeout(t *testing.T) {
+	_, err := testPool(Options{Timeout: 200 * time.Millisecond}).File(t.Context(), "hang", nil, importer.Options{}, discard)
+	if input, ok := errors.AsType[*InputError](err); !ok || !input.Limit || !strings.Contains(input.Reason, "200ms") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestJobsWaitForAWorker(t *testing.T) {
+	pool := testPool(Options{Workers: 1})
+	done := errors.New("done")
+	_, err := pool.File(t.Context(), "endless", nil, importer.Options{}, func(Item) error {
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		if _, err := pool.File(ctx, "a.txt", []byte("x"), importer.Options{}, discard); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a second job, while the only worker is busy: %v", err)
+		}
+		return done
+	})
+	if err != done {
+		t.Error(err)
+	}
+}
+
+func TestNoChildWithoutMemory(t *testing.T) {
+	pool := testPool(Options{Memory: func() int64 { return MinMemory - 1 }})
+	if _, err := pool.File(t.Context(), "a.txt", []byte("x"), importer.Options{}, discard); !errors.Is(err, ErrNoMemory) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestChildrenGetNoSecrets(t *testing.T) {
+	t.Setenv("API_KEY", "secret")
+	environment, err := testPool(Options{}).File(t.Context(), "environment", nil, importer.Options{}, discard)
+	if err != nil || len(environment) == 0 || slices.Contains(environment, "API_KEY=secret") {
+		t.Errorf("got %q, %v", environment, err)
+	}
+}
+
+func TestProgramsOfAChildEndWithIt(t *testing.T) {
+	notes, err := testPool(Options{}).File(t.Context(), "grandchild", nil, importer.Options{}, discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+		stat, err := os.ReadFile("/proc/" + notes[0] + "/stat")
+		if err != nil || strings.Contains(string(stat), ") Z ") {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("it still runs: %s", stat)
+		}
+	}
+}

@@ -1,0 +1,26 @@
+package wire
+
+// FileResult is the response of POST …/files. At least one document was stored. Check Failed for the others.
+type FileResult struct {
+	// Documents is how many documents were stored.
+	Documents int `json:"documents"`
+	// Snippets is how many snippets these documents have.
+	Snippets int `json:"snippets"`
+	// IDs are those of the first 1,000 stored documents, in the order of the file.
+	IDs []string `json:"ids"`
+	// Failed is how many documents of the file were refused.
+	Failed int `json:"failed"`
+	// Failures are the first 100 of them.
+	Failures []FileFailure `json:"failures,omitempty"`
+	// Notes say what was left out of the file or converted.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// FileFailure is a document of a file that was refused.
+type FileFailure struct {
+	// Number is the document's line or position in the file, from 1. It is there if the document can't be parsed.
+	Number int    `json:"number,omitempty"`
+	ID     string `json:"id,omitempty"`
+	Code   Code   `json:"code"`
+	Detail string `json:"detail"`
+}
