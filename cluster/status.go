@@ -50,9 +50,9 @@ func (g *Group) Leader() contract.LeaderInfo {
 // Members returns the members, sorted by id.
 func (g *Group) Members() []contract.Member { return g.roster.members() }
 
-// Ready returns nil if this node can serve: it is a member, it knows the leader, and it has caught
-// up since its start. Otherwise it returns ErrShutdown, ErrNotReady or ErrNoLeader, wrapped with
-// what it waits for.
+// Ready returns nil if this node can serve: it is a member, it knows the leader, it has caught up since its start, and
+// it votes or is a learner. Otherwise it returns ErrShutdown, ErrNotReady or ErrNoLeader, wrapped with what it waits
+// for.
 func (g *Group) Ready() error {
 	if err := g.fencing.checkMember(); err != nil {
 		return err
@@ -81,6 +81,10 @@ func (g *Group) Ready() error {
 		applied, commit := g.reads.progress()
 		return fmt.Errorf("%w: it catches up with the leader: entry %d of %d is applied", contract.ErrNotReady,
 			applied, commit)
+	case !g.replica.isVoter() && !g.roster.ownRow().Learner:
+		// Kubernetes stops the next node once this one is ready. This check comes last because an emptied node that is
+		// still replaying the log may find its old vote there.
+		return contract.ErrNoVote
 	}
 	return nil
 }

@@ -122,7 +122,10 @@ func (x *exchange) admitStream() error {
 	if err != nil {
 		return err
 	}
-	return x.s.backend.Ready()
+	if err := x.s.backend.Ready(); !errors.Is(err, contract.ErrNoVote) { // forwarding needs no vote
+		return err
+	}
+	return nil
 }
 
 // run reads in the background and writes here. It returns when both are done.

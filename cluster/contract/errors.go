@@ -14,6 +14,8 @@ var (
 	ErrNotReady = notApplied("this node is not ready")
 	// ErrRemoved: this node was removed from the cluster. It is an ErrNotReady.
 	ErrRemoved = fmt.Errorf("%w: it was removed from the cluster", ErrNotReady)
+	// ErrNoVote: this node serves, but it is not a voter yet, so no other member may be stopped. It is an ErrNotReady.
+	ErrNoVote = fmt.Errorf("%w: it has caught up, but has no vote yet", ErrNotReady)
 	// ErrInUse: another node has this node's id. It is an ErrNotReady.
 	ErrInUse = fmt.Errorf("%w: another node has its id", ErrNotReady)
 	// ErrForeign: this node is the only voter of its cluster, and the nodes at its join

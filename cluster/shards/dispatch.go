@@ -24,16 +24,18 @@ func (s *Shards) Ready() error {
 	if err != nil {
 		return err
 	}
-	if err := g.Ready(); err != nil || s.o.Name == Default {
-		return err
+	ready := g.Ready()
+	if ready != nil && !errors.Is(ready, contract.ErrNoVote) || s.o.Name == Default {
+		return ready
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), readyTimeout)
 	defer cancel()
 	own, err := s.servingView(ctx, g, contract.Consistency{Level: contract.Local})
-	if err == nil {
-		own.Close()
+	if err != nil {
+		return err
 	}
-	return err
+	own.Close()
+	return ready
 }
 
 // AdmitWrite is the admission check before a write's body is read. With several shards it admits every write, because
