@@ -72,6 +72,9 @@ func (s *Shards) loadCopy() error {
 	return nil
 }
 
+// errStoreCopy means that this node could not write its copy of the catalog to disk.
+var errStoreCopy = errors.New("store the catalog")
+
 // storeCopy replaces this node's copy of the catalog, on disk first. It refuses a catalog that is invalid, that no
 // longer lists this node's shard, or that predates a migration which this node knows of.
 func (s *Shards) storeCopy(raw []byte) error {
@@ -89,7 +92,7 @@ func (s *Shards) storeCopy(raw []byte) error {
 			"time before that, restore all shards to one point in time")
 	}
 	if err := replaceFile(s.o.File, raw); err != nil {
-		return fmt.Errorf("store the catalog: %w", err)
+		return fmt.Errorf("%w: %w", errStoreCopy, err)
 	}
 	s.catalogCopy.Store(c)
 	return nil
@@ -304,11 +307,22 @@ func (s *Shards) assignSlots(ctx context.Context, in *command.SetSlots) error {
 
 // Refresh fetches the current catalog, tokens and rate limits from the default shard. It tries the nodes in the
 // catalog, then the join addresses, and finally looks for a recovered default shard. On a node of the default shard it
-// does nothing.
+// does nothing. If the default shard is unavailable, the error is a *contract.ShardError.
 func (s *Shards) Refresh(ctx context.Context) error {
 	if s.o.Name == Default {
 		return nil
 	}
+	err := s.refresh(ctx)
+	switch {
+	case err == nil, errors.Is(err, errStoreCopy):
+		return err
+	case s.Excluded() != nil:
+		return s.Excluded()
+	}
+	return s.remote(Default).unavailable(err)
+}
+
+func (s *Shards) refresh(ctx context.Context) error {
 	var errs []error
 	for _, n := range s.remote(Default).candidates(routeCatalog) {
 		err := s.fetchCatalog(ctx, n, false)

@@ -41,6 +41,7 @@ type node struct {
 	file        string // the copy of the catalog
 	port        *peers.Port
 	addr        string // the port's address, kept across restarts
+	advertised  string // the address in the catalog, if it is not addr
 	state       *fsm.FSM
 	shards      *Shards
 
@@ -68,6 +69,8 @@ type node struct {
 
 	// fault is the injected network fault, or nil.
 	fault atomic.Pointer[networkFault]
+	// readFault is the injected fault of reads, or nil.
+	readFault atomic.Pointer[readFault]
 	// dropCommitResponse makes the node apply the next Commit and lose the response.
 	dropCommitResponse atomic.Bool
 	// beforeDrop, if it is set, runs between applying that Commit and reporting the loss.
@@ -373,7 +376,7 @@ func (n *node) Commands(f func(*command.Command)) error {
 func (n *node) Leader() contract.LeaderInfo { return contract.LeaderInfo{ID: n.id, Self: true} }
 
 func (n *node) Members() []contract.Member {
-	return []contract.Member{{ID: n.id, RaftAddr: n.addr, Voter: true}}
+	return []contract.Member{{ID: n.id, RaftAddr: cmp.Or(n.advertised, n.addr), Voter: true}}
 }
 
 func (n *node) LocalStatus() wire.NodeStatus {
@@ -434,6 +437,9 @@ func (v testView) Moves(
 }
 
 func (n *node) ReadView(ctx context.Context, c contract.Consistency) (View, error) {
+	if err := n.injectReadFault("open"); err != nil {
+		return nil, err
+	}
 	index, _ := n.state.Applied()
 	if c.MinIndex > index {
 		return nil, contract.ErrBehind

@@ -154,16 +154,6 @@ func (s *Shards) proposeOnce(
 	return result, err
 }
 
-// notApplied turns the error of a preparatory step into an error of the client's write, which certainly was not
-// applied. The step's own outcome may be unknown, and that must not reach the client. So an error that doesn't already
-// mean "not applied" is reported as contract.ErrNoLeader, with only the text of the cause.
-func notApplied(err error) error {
-	if contract.Outcome(err) == contract.OutcomeNotApplied {
-		return err
-	}
-	return fmt.Errorf("%w: %v", contract.ErrNoLeader, err)
-}
-
 // handleResult reacts to the result of an attempt. If retry is false, the result is final. If it is true, nothing was
 // applied, and handleResult has updated the plan or written what the shard asked for. After an error, the client's
 // write was not applied.
@@ -274,9 +264,18 @@ func (s *Shards) putCollection(ctx context.Context, w contract.Write, needed *co
 	defer s.creating.Delete(needed.GetName())
 	put := implicitCollection(needed.GetName(), needed.GetDimension())
 	r, err := s.ProposeFor(ctx, w, &command.Command{Op: &command.Command_Mutation{Mutation: put}})
-	if err == nil && !r.GetOutcome().Applied() {
-		err = fmt.Errorf("shards: collection %q can't be created in all shards: %v: %s",
-			needed.GetName(), r.GetOutcome(), r.GetDetail())
+	if err != nil || r.GetOutcome().Applied() {
+		return err
+	}
+	err = fmt.Errorf("shards: collection %q can't be created in all shards: %v: %s",
+		needed.GetName(), r.GetOutcome(), r.GetDetail())
+	switch r.GetOutcome() {
+	case command.Outcome_WRITE_CONFLICT, command.Outcome_COLLECTION_CONFLICT, command.Outcome_LIMIT_EXCEEDED:
+		// Another write was first. The caller's next attempt finds out what that means for its own write.
+		if contract.Pause(ctx, rand.N(retryPause)) {
+			return nil
+		}
+		return fmt.Errorf("%w: %v", contract.ErrExpired, err)
 	}
 	return err
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -380,12 +379,10 @@ func (f *remoteView) call(ctx context.Context, in *readRequest) (*readResponse, 
 		response, node, err = f.shard.call(ctx, routeRead, body, true)
 	} else {
 		response, err = f.shard.callNode(ctx, node, routeRead, body)
-		if errors.Is(err, peers.ErrNotSent) {
-			err = fmt.Errorf("%w: %w", contract.ErrNoLeader, err)
-		}
+		f.shard.classify(ctx, node, err) // so that the client's retry goes to another node
 	}
 	if err != nil {
-		return nil, err
+		return nil, f.shard.readError(err)
 	}
 	out := new(readResponse)
 	if err := json.Unmarshal(response, out); err != nil {

@@ -3,7 +3,6 @@ package shards
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/outbox"
-	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
@@ -148,7 +146,7 @@ func (r *remoteShard) penalty(n *command.Member) int {
 
 // call sends an RPC to one node of the shard after the other, until a node accepts it, and returns the response and
 // that node. If a node accepts the RPC but doesn't respond, only a readOnly RPC goes on to the next node, because a
-// write may have been applied. If no node is left, the error is a *contract.ShardError.
+// write may have been applied. If no node is left, the error is that of unavailable.
 func (r *remoteShard) call(ctx context.Context, route string, body []byte, readOnly bool) (
 	response []byte, node *command.Member, err error,
 ) {
@@ -161,23 +159,11 @@ func (r *remoteShard) call(ctx context.Context, route string, body []byte, readO
 	return nil, nil, r.unavailable(err)
 }
 
-// unavailable returns the error for an RPC that no node of the shard has served. err is that of the last node tried.
-func (r *remoteShard) unavailable(err error) error {
-	down := &contract.ShardError{Shard: r.name, Why: "of which no node answers"}
-	if awaited := findShard(r.s.catalog(), r.name).GetAwaitedMs(); awaited != 0 {
-		down.Why = "which must be restored to " + formatTime(awaited) + " first"
-	}
-	if err == nil { // no node is known
-		return down
-	}
-	return fmt.Errorf("%w: %w", down, err)
-}
-
 // classify interprets the error of an RPC to node n. accepted is false if the node certainly did not run the RPC.
 // unanswered is true if the node may have run it, but the outcome is unknown. Either makes the node suspect, unless the
 // caller's own context has ended.
 func (r *remoteShard) classify(ctx context.Context, n *command.Member, err error) (accepted, unanswered bool) {
-	refused := errors.Is(err, peers.ErrNotSent) || errors.Is(err, contract.ErrNotReady)
+	refused := wasRefused(err)
 	unanswered = contract.Outcome(err) == contract.OutcomeUnknown
 	if err == nil || !refused && !unanswered || ctx.Err() != nil {
 		return true, false

@@ -198,7 +198,7 @@ func (h *shardSearch) runRemote(ctx context.Context, request *searchRequest) (re
 		response, err = client.resume(ctx, node, request)
 	}
 	if err != nil {
-		return nil, err
+		return nil, remote.readError(err)
 	}
 	if response.Error != nil {
 		h.id = 0 // the node has closed the search

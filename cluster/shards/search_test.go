@@ -32,6 +32,9 @@ func (n *node) Search(
 func (n *node) OpenSearch(
 	ctx context.Context, _ contract.Consistency, collection string, q *snippet.Search,
 ) (LocalSearch, error) {
+	if err := n.injectReadFault("open"); err != nil {
+		return nil, err
+	}
 	part, err := n.state.Part(ctx, collection, q)
 	if err != nil {
 		return nil, err

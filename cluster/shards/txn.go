@@ -175,7 +175,7 @@ func (s *Shards) coordinate(
 		// completed it as an orphan and deleted the record. They do so only after orphanAfter. From then on, the
 		// outcome has to stay unknown (R1).
 		if unknown && commitIndex == 0 && time.Since(sent) < s.o.orphanAfter {
-			err = notApplied(errors.New(err.Error()))
+			err = notApplied(err)
 		}
 	case err == nil && r.GetOutcome().Applied():
 		failpoint.Hit(failpoint.TxnCommitted)

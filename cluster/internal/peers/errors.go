@@ -55,6 +55,9 @@ type RemoteError struct {
 
 func (e *RemoteError) Error() string { return e.Message + " (" + e.Code + ")" }
 
+// Internal reports whether the other node's error has no code of its own.
+func (e *RemoteError) Internal() bool { return e.Code == codeInternal || e.Code == codeBadRequest }
+
 // Unwrap returns the error of package contract that the code stands for, if any.
 func (e *RemoteError) Unwrap() error {
 	for _, c := range codes {

@@ -1,0 +1,92 @@
+package shards
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+// This file decides what a client is told when an RPC to another shard fails. A node that dies, hangs or lags makes its
+// shard unavailable, and the client should retry. An internal error of a node stays an internal error.
+
+// isInternal reports whether another node has responded with an internal error.
+func isInternal(err error) bool {
+	remote, ok := errors.AsType[*peers.RemoteError](err)
+	return ok && remote.Internal() &&
+		!remoteSays(err, contract.ErrBehind, contract.ErrTooStale, command.ErrLevel, command.ErrUnknown)
+}
+
+// remoteSays reports whether another node has responded with one of the errors. It is for errors that have no code in
+// the protocol between nodes, so that only their text arrives.
+func remoteSays(err error, anyOf ...error) bool {
+	if remote, ok := errors.AsType[*peers.RemoteError](err); ok {
+		for _, one := range anyOf {
+			if strings.Contains(remote.Message, one.Error()) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// unavailable returns the error for an RPC that no node of the shard has served. err is that of the last node tried.
+// The result is a *contract.ShardError, unless that node has responded with an internal error.
+func (r *remoteShard) unavailable(err error) error {
+	if isInternal(err) {
+		return fmt.Errorf("shards: shard %s: %w", r.name, err)
+	}
+	down := &contract.ShardError{Shard: r.name, Why: "of which no node answers"}
+	if awaited := findShard(r.s.catalog(), r.name).GetAwaitedMs(); awaited != 0 {
+		down.Why = "which must be restored to " + formatTime(awaited) + " first"
+	}
+	if err == nil { // no node is known
+		return down
+	}
+	return fmt.Errorf("%w: %w", down, err)
+}
+
+// readError translates the error of a read from one node, which holds the read's view. No other node has that view, so
+// if the node has failed, the result is a *contract.ShardError and the client must repeat the request.
+func (r *remoteShard) readError(err error) error {
+	down := &contract.ShardError{Shard: r.name}
+	switch _, translated := errors.AsType[*contract.ShardError](err); {
+	case err == nil, translated, isInternal(err), errors.Is(err, context.DeadlineExceeded):
+		return err
+	case errors.Is(err, contract.ErrNoLeader):
+		down.Why = "which has no leader now"
+	case wasRefused(err), contract.Outcome(err) == contract.OutcomeUnknown:
+		down.Why = "whose node has failed during the request"
+	default:
+		return err
+	}
+	return fmt.Errorf("%w: %w", down, err)
+}
+
+// wasRefused reports whether a node certainly did not run an RPC, because it is down or not ready.
+func wasRefused(err error) bool {
+	return errors.Is(err, peers.ErrNotSent) || errors.Is(err, contract.ErrNotReady)
+}
+
+// notApplied turns the error of a preparatory step into an error of the client's write, which certainly was not
+// applied. The step's own outcome may be unknown, and that must not reach the client: a step that got no response is
+// reported as contract.ErrNoLeader, with only the text of the cause.
+func notApplied(err error) error {
+	_, unanswered := errors.AsType[*contract.OutcomeUnknownError](err)
+	switch {
+	case contract.Outcome(err) == contract.OutcomeNotApplied:
+		return err
+	case remoteSays(err, command.ErrLevel, command.ErrUnknown):
+		return fmt.Errorf("%w: %v", contract.ErrOldRelease, err)
+	case isInternal(err):
+		return &contract.NotAppliedError{Cause: errors.New(err.Error())}
+	case unanswered, errors.As(err, new(*peers.RemoteError)),
+		errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return fmt.Errorf("%w: %v", contract.ErrNoLeader, err)
+	}
+	return &contract.NotAppliedError{Cause: err}
+}
