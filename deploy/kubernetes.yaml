@@ -1,5 +1,6 @@
 # Three nodes of snipdb on Kubernetes 1.27 or newer. INSTALL.md says how to make the image and the
 # secret snipdb-certs first. The names in it, snipdb-0 to snipdb-2, are those of the pods.
+# These nodes are the shard default. To add a shard, also apply kubernetes-shard.yaml.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -54,6 +55,7 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {app.kubernetes.io/name: snipdb}
+    matchExpressions: [{key: shard, operator: DoesNotExist}] # other shards have budgets of their own
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -109,6 +111,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # A node is ready only once it votes, so that the next one may then be stopped.
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 5

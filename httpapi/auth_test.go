@@ -133,6 +133,7 @@ var foreignRequests = map[string]struct {
 	"POST /v1/cluster/members/:node/promote": {"", "", 403},
 	"POST /v1/cluster/transfer-leader":       {"", `{}`, 403},
 	"POST /v1/cluster/shards/:shard/drain":   {"", "", 403},
+	"DELETE /v1/cluster/shards/:shard":       {"", "", 403},
 	"POST /v1/cluster/snapshot":              {"", "", 403},
 	"GET /v1/cluster/consistency":            {"", "", 403},
 	"POST /v1/cluster/consistency":           {"", "", 403},

@@ -107,6 +107,9 @@ type Admin interface {
 	TransferLeadership(ctx context.Context, to string) error
 	// DrainShard begins to move all data of a shard to the others.
 	DrainShard(ctx context.Context, shard string) error
+	// RemoveShard gives up a shard that has no leader, with its data. Without force it fails, and says what would be
+	// lost.
+	RemoveShard(ctx context.Context, shard string, force bool) error
 	// Snapshot takes a snapshot of this node and returns its index.
 	Snapshot(ctx context.Context) (index uint64, err error)
 	// CheckState compares the states of all members: at a new mark in the log, or else at

@@ -214,10 +214,14 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	w := newContentWriter(c, v, coll, wire.TypeNDJSON)
 	w.pieceTimeout = c.s.opts.ImportIdle
 	query.Order, query.Limit = snippet.ByID, exportPage
+	c.allowPartial(v)
 	for {
 		page, err := documents(c.ctx(), v, coll, query)
 		if err != nil {
 			return nil, err
+		}
+		if query.Cursor == "" { // later pages read the same views of the same shards
+			c.reportMissingShards(v)
 		}
 		for i := range page.Documents {
 			if c.s.isStopping() {

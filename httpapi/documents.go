@@ -162,10 +162,12 @@ func listDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.allowPartial(v)
 	page, err := documents(c.ctx(), v, coll, query)
 	if err != nil {
 		return nil, err
 	}
+	missing := c.reportMissingShards(v)
 	w := newContentWriter(c, v, coll, wire.TypeJSON)
 	w.text(`{"items":[`)
 	for i := range page.Documents {
@@ -191,6 +193,7 @@ func listDocuments(c *call, v View) (*reply, error) {
 	if page.NextCursor != "" {
 		w.text(`,"next_cursor":"` + page.NextCursor + `"`) // base64url: nothing to escape
 	}
+	w.buf = appendMissingShards(w.buf, missing)
 	w.text("}\n")
 	return w.end()
 }

@@ -127,6 +127,13 @@ func (f *fakeCluster) PromoteMember(_ context.Context, id string) error {
 	return err
 }
 
+func (f *fakeCluster) RemoveShard(_ context.Context, _ string, force bool) error {
+	if !force {
+		return &contract.MembershipError{Detail: "documents would be lost"}
+	}
+	return nil
+}
+
 func (f *fakeCluster) DrainShard(_ context.Context, shard string) error {
 	if shard != "b" {
 		return &contract.MembershipError{NotFound: true, Detail: "no such shard"}

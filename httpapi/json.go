@@ -81,6 +81,7 @@ func appendSearchResult(b []byte, r *wire.SearchResult) []byte {
 	if r.Warning != "" { // it may quote an embedder, and so be invalid UTF-8
 		b = appendText(append(b, `,"warning":`...), strings.ToValidUTF8(r.Warning, "\ufffd"))
 	}
+	b = appendMissingShards(b, r.MissingShards)
 	return append(b, "}\n"...)
 }
 

@@ -101,6 +101,11 @@ func drainShard(c *call) (*reply, error) {
 	return &reply{status: http.StatusNoContent}, err
 }
 
+func removeShard(c *call) (*reply, error) {
+	err := c.s.admin.RemoveShard(c.ctx(), c.id, c.query.force)
+	return &reply{status: http.StatusNoContent}, err
+}
+
 // transferLeader succeeds only if the node that was named leads in the end.
 func transferLeader(c *call) (*reply, error) {
 	var in wire.TransferInput

@@ -97,6 +97,9 @@ var operations = map[string]operation{
 		status: []int{200, 202}, in: "", out: wire.FileResult{},
 		codes: documentCodes + "invalid_file owner_conflict rate_limited",
 	},
+	"DELETE /v1/cluster/shards/{shard}": {
+		status: []int{204}, codes: "not_found membership_conflict",
+	},
 	"POST /v1/cluster/shards/{shard}/drain": {
 		status: []int{204}, codes: "not_found membership_conflict",
 	},
@@ -167,6 +170,7 @@ var parameterSchemas = map[string]object{
 	wire.ParamMetadataPrefix: {"type": "object", "additionalProperties": textSchema},
 	wire.ParamMinIndex:       indexSchema,
 	wire.ParamOrder:          schemaRef("DocumentOrder"),
+	wire.ParamPartial:        flagSchema,
 	wire.ParamRate:           {"type": "integer", "minimum": 0, "maximum": maxVerifyMiB},
 	wire.ParamRedirect:       flagSchema,
 	wire.ParamResults:        schemaRef("ImportResults"),

@@ -212,7 +212,9 @@ var reference = regexp.MustCompile(`\{\s+("\$ref": "[^"]+")\s+\}`)
 // answer has.
 func allHeaders() object {
 	out := object{}
-	for _, name := range []string{wire.HeaderIndex, wire.HeaderCluster, "ETag", "Location", "Retry-After"} {
+	for _, name := range []string{
+		wire.HeaderIndex, wire.HeaderCluster, wire.HeaderMissingShards, "ETag", "Location", "Retry-After",
+	} {
 		out[name] = object{"description": texts().Components.Headers[name].Description, "schema": parameterSchema(name)}
 	}
 	return out
@@ -290,6 +292,9 @@ func (d *describer) responses(r *route, texts map[string]writtenBody) object {
 		names := []string{wire.HeaderIndex, wire.HeaderCluster}
 		if hasETag(r) {
 			names = append(names, "ETag")
+		}
+		if slices.Contains(r.Params, wire.ParamPartial) {
+			names = append(names, wire.HeaderMissingShards)
 		}
 		if status == http.StatusCreated && r.Kind == byProposal {
 			names = append(names, "Location")

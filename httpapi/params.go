@@ -34,6 +34,7 @@ type query struct {
 	vectors       vectorForm
 	redirect      bool
 	force         bool
+	partial       bool
 	withSnippets  bool
 	stopOnError   bool
 	errorsOnly    bool
@@ -110,6 +111,8 @@ func (q *query) set(name, text string) (err error) {
 		q.wait, err = parseWord(name, text, map[string]bool{"embedded": true})
 	case wire.ParamRedirect:
 		q.redirect, err = parseWord(name, text, flagWords)
+	case wire.ParamPartial:
+		q.partial, err = parseWord(name, text, flagWords)
 	case wire.ParamForce:
 		q.force, err = parseWord(name, text, flagWords)
 	case "include_embeddings": // Julep's, as the next one

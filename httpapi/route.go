@@ -119,9 +119,9 @@ var (
 	waitParams    = []string{wire.ParamWait}
 	deleteParams  = append([]string{wire.ParamID}, filterParams...)
 	countParams   = append([]string{wire.ParamGroupBy}, filterParams...)
-	listParams    = append([]string{wire.ParamID, wire.ParamLimit, wire.ParamCursor, wire.ParamOrder, wire.ParamWithSnippets, wire.ParamWithEmbeddings}, filterParams...)
+	listParams    = append([]string{wire.ParamID, wire.ParamLimit, wire.ParamCursor, wire.ParamOrder, wire.ParamWithSnippets, wire.ParamWithEmbeddings, wire.ParamPartial}, filterParams...)
 	snippetParams = []string{wire.ParamWithEmbeddings, wire.ParamLimit, wire.ParamCursor}
-	exportParams  = append([]string{wire.ParamAfter}, filterParams...)
+	exportParams  = append([]string{wire.ParamAfter, wire.ParamPartial}, filterParams...)
 	importParams  = []string{wire.ParamStopOnError, wire.ParamResults}
 	fileParams    = []string{
 		wire.ParamName, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamWait,

@@ -63,6 +63,7 @@ var routes = []route{
 	{Method: "POST", Path: "/v1/cluster/members/:node/promote", Kind: bySteps, Class: classAdmin, Serve: promoteMember},
 	{Method: "POST", Path: "/v1/cluster/transfer-leader", Kind: bySteps, Class: classAdmin, Serve: transferLeader, Body: optionalJSON},
 	{Method: "POST", Path: "/v1/cluster/shards/:shard/drain", Kind: bySteps, Class: classAdmin, Serve: drainShard},
+	{Method: "DELETE", Path: "/v1/cluster/shards/:shard", Kind: bySteps, Class: classAdmin, Serve: removeShard, Params: []string{wire.ParamForce}},
 	{Method: "POST", Path: "/v1/cluster/snapshot", Kind: onThisNode, Class: classAdmin, Serve: takeSnapshot},
 	{Method: "GET", Path: "/v1/cluster/consistency", Kind: onThisNode, Class: classAdmin, Serve: compareStates},
 	{Method: "POST", Path: "/v1/cluster/consistency", Kind: onThisNode, Class: classAdmin, Serve: compareStates},

@@ -329,6 +329,8 @@ func TestClusterRoutes(t *testing.T) {
 	n.want(t, 204, nil, "POST", "/v1/cluster/members/n2/promote", "")
 	n.want(t, 204, nil, "POST", "/v1/cluster/shards/b/drain", "")
 	n.want(t, 404, nil, "POST", "/v1/cluster/shards/c/drain", "")
+	n.want(t, 409, nil, "DELETE", "/v1/cluster/shards/b", "")
+	n.want(t, 204, nil, "DELETE", "/v1/cluster/shards/b?force=true", "")
 	var members wire.MemberList
 	n.want(t, 200, &members, "GET", "/v1/cluster/members", "")
 	if len(members.Items) != 2 || !members.Items[1].Voter || !members.Items[0].Leader {

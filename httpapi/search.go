@@ -146,6 +146,7 @@ func newSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		Exact:          in.Exact,
 		WithEmbeddings: in.WithEmbeddings || in.EmbeddingsBase64,
 		Highlight:      in.Highlight,
+		Partial:        in.Partial,
 	}
 	var err error
 	if q.Vector, err = searchVector(in); err != nil {
@@ -221,6 +222,7 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 	for _, c := range r.Corrections {
 		out.Corrections = append(out.Corrections, wire.Correction{From: c.From, To: c.To})
 	}
+	out.MissingShards = r.MissingShards
 	for i := range r.Hits {
 		h := &r.Hits[i]
 		out.Hits[i] = wire.Hit{

@@ -217,6 +217,8 @@ func registerShard(current *command.Catalog, defaultShard, in *command.Shard) (*
 	known := next.GetShards()[at]
 	in.State = known.GetState()
 	switch {
+	case isRemoved(known):
+		return nil, removedError(in.GetName())
 	case known.GetClusterId() == in.GetClusterId():
 	case known.GetState() == command.ShardState_DRAINED:
 		return nil, drainedNameError(in.GetName())

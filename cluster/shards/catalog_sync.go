@@ -133,10 +133,13 @@ func (s *Shards) awaitFirstCopy(ctx context.Context) error {
 }
 
 // checkMayJoin checks a starting node against its first copy of the catalog. It returns an error if the node's shard
-// was drained, if the node is new and its id is in use in another shard, or if the shard doesn't exist and the node may
-// not bootstrap it.
+// was drained or removed, if the node is new and its id is in use in another shard, or if the shard doesn't exist and
+// the node may not bootstrap it.
 func (s *Shards) checkMayJoin() error {
 	c := s.catalogCopy.Load()
+	if isRemoved(findShard(c, s.o.Name)) {
+		return removedError(s.o.Name)
+	}
 	if findShard(c, s.o.Name).GetState() == command.ShardState_DRAINED {
 		return drainedNameError(s.o.Name)
 	}
@@ -232,14 +235,17 @@ func (s *Shards) fetchCatalog(ctx context.Context, n *command.Member, sendCopy b
 	var out catalogResponse
 	err := s.conns.CallJSON(ctx, n.GetRaftAddr(), n.GetNodeId(), routeCatalog, &in, &out)
 	if why := asRejection(err); why != nil {
-		s.rejection.Store(&why)
-	} else if err == nil {
-		s.rejection.Store(nil)
+		s.reject(why)
 	}
-	if err != nil || len(out.Catalog) == 0 {
+	if err == nil && len(out.Catalog) > 0 {
+		err = s.storeCopy(out.Catalog)
+	}
+	if err != nil {
 		return err
 	}
-	return s.storeCopy(out.Catalog)
+	s.rejection.Store(nil)
+	s.freshness.confirm()
+	return nil
 }
 
 // syncCatalogLoop calls syncCatalog at jittered intervals until ctx ends.
@@ -258,21 +264,20 @@ func (s *Shards) syncCatalogLoop(ctx context.Context) {
 // assignment from the catalog. The leader of the default shard then updates its own entry in the catalog; the nodes of
 // other shards poll for a new copy.
 func (s *Shards) syncCatalog(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-	defer cancel()
 	g, err := s.servingGroup()
 	if err != nil { // an excluded shard keeps polling, because it may be admitted again
 		return cmp.Or(s.Refresh(ctx), s.Excluded())
 	}
 	if leads := g.Leader().Self && s.o.State.ClusterID() != ""; leads && s.catalog() != nil {
-		if err := s.assignOwnSlots(ctx, s.catalog()); err != nil {
-			return err
-		}
-		if s.o.Name == Default {
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+		defer cancel()
+		if err = s.assignOwnSlots(ctx, s.catalog()); err == nil && s.o.Name == Default {
 			return s.updateShardEntry(ctx, s.describeShard(g), s.migration.completed.Load())
 		}
 	}
-	return s.Refresh(ctx)
+	// Each RPC of Refresh has a timeout of its own. With one for all, addresses that drop packets could use it up before
+	// the join addresses are tried.
+	return cmp.Or(err, s.Refresh(ctx))
 }
 
 // assignOwnSlots has this node's shard apply its slot assignment from c, unless this node has proposed the same
@@ -305,9 +310,9 @@ func (s *Shards) assignSlots(ctx context.Context, in *command.SetSlots) error {
 	return nil
 }
 
-// Refresh fetches the current catalog, tokens and rate limits from the default shard. It tries the nodes in the
-// catalog, then the join addresses, and finally looks for a recovered default shard. On a node of the default shard it
-// does nothing. If the default shard is unavailable, the error is a *contract.ShardError.
+// Refresh fetches the current catalog, tokens and rate limits from the default shard. It tries defaultNodes,
+// then the join addresses, and finally looks for a recovered default shard. On a node of the default shard it does
+// nothing. If the default shard is unavailable, the error is a *contract.ShardError.
 func (s *Shards) Refresh(ctx context.Context) error {
 	if s.o.Name == Default {
 		return nil
@@ -324,11 +329,12 @@ func (s *Shards) Refresh(ctx context.Context) error {
 
 func (s *Shards) refresh(ctx context.Context) error {
 	var errs []error
-	for _, n := range s.remote(Default).candidates(routeCatalog) {
+	for _, n := range s.defaultNodes() {
 		err := s.fetchCatalog(ctx, n, false)
 		if err == nil {
 			return nil
 		}
+		s.remote(Default).suspect(n) // even after a timeout: the next poll must not spend its time on this node again
 		errs = append(errs, err)
 	}
 	if err := s.fetchViaJoin(ctx); err != nil {

@@ -3,6 +3,7 @@ package shards
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -54,7 +55,7 @@ func (s *Shards) AdmitWrite(w contract.Write, bytes int64, deletes bool) error {
 // View waits until this node may serve a read with consistency c, and returns a view of the whole cluster. Its position
 // is that of this node's shard. The caller closes the view.
 func (s *Shards) View(ctx context.Context, c contract.Consistency) (View, error) {
-	g, err := s.startedGroup()
+	g, err := s.servingGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +81,7 @@ func (s *Shards) View(ctx context.Context, c contract.Consistency) (View, error)
 func (s *Shards) Search(
 	ctx context.Context, c contract.Consistency, collection string, q *snippet.Search,
 ) (result *snippet.SearchResult, index, term uint64, err error) {
-	g, err := s.startedGroup()
+	g, err := s.servingGroup()
 	if err != nil {
 		return nil, 0, 0, err
 	}
@@ -127,5 +128,26 @@ func (s *Shards) Status(
 		return nil, err
 	}
 	status.ClusterID, status.Shard, status.Shards = s.ClusterID(), s.o.Name, all
+	s.addOwnShardProblems(status)
 	return status, nil
+}
+
+// addOwnShardProblems completes the nodes that the Raft group has reported, like addShardProblems. For the other nodes
+// it uses their reports in status.Shards.
+func (s *Shards) addOwnShardProblems(status *wire.Status) {
+	var reports []wire.NodeStatus
+	for _, shard := range status.Shards {
+		if shard.Name == s.o.Name {
+			reports = shard.Nodes
+		}
+	}
+	for i := range status.Nodes {
+		n := &status.Nodes[i]
+		at := slices.IndexFunc(reports, func(report wire.NodeStatus) bool { return report.ID == n.ID })
+		if n.ID == s.o.NodeID {
+			s.addShardProblems(n)
+		} else if at >= 0 && reports[at].Reachable && n.Reachable {
+			n.StaleCatalog, n.Errors = reports[at].StaleCatalog, reports[at].Errors
+		}
+	}
 }

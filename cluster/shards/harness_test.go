@@ -64,11 +64,15 @@ type node struct {
 	lockTimeout time.Duration
 	// pollInterval is Options.pollInterval.
 	pollInterval time.Duration
+	// staleAfter is Options.staleAfter.
+	staleAfter time.Duration
 	// intercept, if it is set, handles all proposals instead of ProposeFor.
 	intercept func(n *node, w contract.Write, c *command.Command) (*command.Result, error)
 
 	// fault is the injected network fault, or nil.
 	fault atomic.Pointer[networkFault]
+	// notReady is the error of Ready, or nil.
+	notReady atomic.Pointer[error]
 	// readFault is the injected fault of reads, or nil.
 	readFault atomic.Pointer[readFault]
 	// dropCommitResponse makes the node apply the next Commit and lose the response.
@@ -208,7 +212,7 @@ func (n *node) open() {
 		State:        testState{n.state},
 		Endpoint:     n.port.NewEndpoint("shards"),
 		Logger:       log,
-		orphanAfter:  n.orphanAfter, lockTimeout: n.lockTimeout, pollInterval: n.pollInterval,
+		orphanAfter:  n.orphanAfter, lockTimeout: n.lockTimeout, pollInterval: n.pollInterval, staleAfter: n.staleAfter,
 	})
 	must(tb, err)
 	n.shards.Start(n)

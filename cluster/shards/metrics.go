@@ -14,6 +14,13 @@ func (s *Shards) registerMetrics() {
 		Name: "snipdb_shards_leaving_slots",
 		Help: "Slots that move from this node's shard to others.",
 	}, func() float64 { return float64(s.countSlots(s.o.Name).Leaving) })
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "snipdb_shards_catalog_age_seconds",
+		Help: "How long ago the default shard last confirmed this node's copy of the catalog and the tokens; 0 in that shard.",
+	}, func() float64 {
+		age, _ := s.catalogAge(0)
+		return age.Seconds()
+	})
 	factory.NewCounterFunc(prometheus.CounterOpts{
 		Name: "snipdb_shards_moved_documents_total",
 		Help: "Documents that this node, as leader, has moved to other shards.",

@@ -131,7 +131,7 @@ func (s *Shards) migrate(ctx context.Context, g Group) error {
 	}
 	defer s.migration.remaining.Store(0)
 	for end := false; !end; {
-		if !g.Leader().Self {
+		if !g.Leader().Self || s.catalog().GetMove() != number { // a removal of a shard ends a migration early
 			return nil
 		}
 		begun := time.Now()
@@ -293,22 +293,39 @@ func (s *Shards) startRebalance(ctx context.Context, g Group) error {
 // Drain marks a shard as draining, and returns without waiting for its slots to migrate. Once the shard is drained, its
 // nodes can be stopped. The errors are *contract.MembershipError and those of ProposeFor.
 func (s *Shards) Drain(ctx context.Context, name string) error {
+	return s.changeCatalog(ctx, func(_ context.Context, current *command.Catalog) (*command.Catalog, error) {
+		return beginDrain(current, name)
+	})
+}
+
+// changeCatalog applies an operator's change to the newest catalog, on a node of any shard. change returns the next
+// catalog, or nil if there is nothing to do. It is called again if another change came first.
+func (s *Shards) changeCatalog(
+	ctx context.Context, change func(context.Context, *command.Catalog) (*command.Catalog, error),
+) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	for {
 		if err := s.Refresh(ctx); err != nil {
 			return notApplied(err)
 		}
+		if err := s.Excluded(); err != nil {
+			return err
+		}
 		current := proto.CloneOf(s.catalog())
 		if current != nil {
 			// Only copies of the catalog have these fields.
 			current.ClusterId, current.Tokens, current.RateLimits = "", nil, nil
 		}
-		next, err := beginDrain(current, name)
+		next, err := change(ctx, current)
 		if err != nil || next == nil {
 			return err
 		}
-		if done, err := s.updateCatalog(ctx, next); done || err != nil {
+		done, err := s.updateCatalog(ctx, next)
+		if done {
+			_ = s.Refresh(ctx) // let the change take effect here at once; otherwise the next poll does
+		}
+		if done || err != nil {
 			return err
 		}
 		if !contract.Pause(ctx, retryPause) {

@@ -29,7 +29,7 @@ func (v *view) Gather(ctx context.Context, ids []string) error {
 		case errors.Is(err, errMoved):
 			behind, err = v.refreshAfterMove(ctx, v.positions(names))
 		case err == nil:
-			behind, err = v.s.catchUp(ctx, v.want.Level, v.collection, v.positions(names))
+			behind, err = v.s.catchUp(ctx, v.want.Level, v.collection, v.positions(names), nil)
 		}
 		if consistent, err := v.reopenLagging(ctx, behind, err); consistent || err != nil {
 			return err

@@ -40,6 +40,9 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 		// again.
 		w.Operations = 0
 	}
+	if err := s.Excluded(); err != nil {
+		return nil, err
+	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, proposeTimeout)

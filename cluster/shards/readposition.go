@@ -127,22 +127,23 @@ func laggingShards(positions map[string]readPosition) map[string]uint64 {
 // validatePositions validates the views in which shards were read for some owners, or for a whole collection if there
 // are no owners. An empty result means that the views are consistent. Otherwise the caller must reopen the view of each
 // returned shard, at the given log index or later, and validate again; validatePositions has paused briefly for that.
-// errMoved means that the views don't cover all slots.
+// errMoved means that the views don't cover all slots, apart from those of the shards that partial has left out.
 func (s *Shards) validatePositions(
 	ctx context.Context, level contract.Level, collection string, owners []snippet.Owner,
-	positions map[string]readPosition,
+	positions map[string]readPosition, partial *partialRead,
 ) (behind map[string]uint64, err error) {
-	if !coversSlots(positions, collection, owners) {
+	if !coversSlots(partial.withMissingSlots(s.catalog(), positions), collection, owners) {
 		return nil, errMoved
 	}
-	return s.catchUp(ctx, level, collection, positions)
+	return s.catchUp(ctx, level, collection, positions, partial)
 }
 
 // catchUp is validatePositions without the check of the slots. If a view has a prepared part whose commit-record shard
 // was not read, catchUp fetches that shard's position too, because the transaction may have committed and been
-// acknowledged. Only a linearizable read fails if that shard can't be reached.
+// acknowledged. Only a linearizable read fails if that shard can't be reached, unless it allows partial results.
 func (s *Shards) catchUp(
 	ctx context.Context, level contract.Level, collection string, positions map[string]readPosition,
+	partial *partialRead,
 ) (behind map[string]uint64, err error) {
 	if level == contract.Local {
 		return nil, nil
@@ -150,7 +151,10 @@ func (s *Shards) catchUp(
 	all := maps.Clone(positions)
 	for _, position := range positions {
 		for _, commitShard := range position.Txns.GetDeciders() {
-			if _, known := all[commitShard]; known {
+			if _, known := all[commitShard]; known || isRemoved(findShard(s.catalog(), commitShard)) {
+				continue
+			}
+			if len(s.availableShards(ctx, partial, positionConsistency(level), []string{commitShard})) == 0 {
 				continue
 			}
 			m, err := s.fetchPosition(ctx, commitShard, collection, level)
@@ -170,14 +174,19 @@ func (s *Shards) catchUp(
 	return behind, nil
 }
 
+// positionConsistency returns how fresh the position of a commit-record shard must be, for a read at a level.
+func positionConsistency(level contract.Level) contract.Consistency {
+	if level != contract.Linearizable {
+		level = contract.Session
+	}
+	return contract.Consistency{Level: level}
+}
+
 // fetchPosition returns the current read position of a shard, for a collection.
 func (s *Shards) fetchPosition(
 	ctx context.Context, shard, collection string, level contract.Level,
 ) (readPosition, error) {
-	if level != contract.Linearizable {
-		level = contract.Session
-	}
-	want := s.consistencyIn(shard, contract.Consistency{Level: level})
+	want := s.consistencyIn(shard, positionConsistency(level))
 	if shard != s.o.Name {
 		f := &remoteView{shard: s.remote(shard), want: want}
 		defer f.close()
@@ -215,7 +224,7 @@ func (s *Shards) awaitNewerCatalog(ctx context.Context) error {
 // shards again, because the catalog may have changed.
 func (v *view) ensureConsistent(ctx context.Context, names []string, owners []snippet.Owner) (bool, error) {
 	positions := v.positions(names)
-	behind, err := v.s.validatePositions(ctx, v.want.Level, v.collection, owners, positions)
+	behind, err := v.s.validatePositions(ctx, v.want.Level, v.collection, owners, positions, v.partial)
 	if errors.Is(err, errMoved) {
 		behind, err = v.refreshAfterMove(ctx, positions)
 	}

@@ -132,6 +132,8 @@ type view struct {
 	gathered map[string]*snippet.Document
 	// extra are the views of migration targets that lookup has opened, for Close.
 	extra []shardReader
+	// partial is nil unless the client allows partial results.
+	partial *partialRead
 }
 
 // localConsistency translates a client's consistency for a read of this node's shard. A client's MinIndex doesn't say

@@ -122,9 +122,20 @@ func (s *Shards) Excluded() error {
 	if why := s.rejection.Load(); why != nil {
 		return fmt.Errorf("%w: %v", contract.ErrNotReady, *why)
 	}
-	known, id := findShard(s.catalogCopy.Load(), s.o.Name), s.o.State.ClusterID()
-	if known != nil && id != "" && !descendsFrom(known, id, s.o.State.Replaces()) {
-		return fmt.Errorf("%w: %v", contract.ErrNotReady, shardExistsError(s.o.Name))
+	if why := s.checkOwnEntry(s.catalogCopy.Load()); why != nil {
+		return fmt.Errorf("%w: %v", contract.ErrNotReady, why)
+	}
+	return nil
+}
+
+// checkOwnEntry returns a *contract.MembershipError if a catalog has removed this node's shard, or gives its name to
+// another Raft group.
+func (s *Shards) checkOwnEntry(c *command.Catalog) error {
+	switch known, id := findShard(c, s.o.Name), s.o.State.ClusterID(); {
+	case isRemoved(known):
+		return removedError(s.o.Name)
+	case known != nil && id != "" && !descendsFrom(known, id, s.o.State.Replaces()):
+		return shardExistsError(s.o.Name)
 	}
 	return nil
 }
@@ -187,12 +198,12 @@ func (s *Shards) adoptCatalog(ctx context.Context, raw []byte) error {
 		Version: 1 + max(offered.GetVersion(), current.GetVersion()), Shards: offered.GetShards(),
 		Slots: offered.GetSlots(), Next: offered.GetNext(), Move: offered.GetMove(),
 	}
-	// For ids and members, this shard's own entries take precedence over the copy.
+	// For ids and members, this shard's own entries take precedence over the copy. A removal stays.
 	for _, one := range slices.Concat(current.GetShards(), []*command.Shard{s.describeShard(g)}) {
-		if in := findShard(next, one.GetName()); in != nil {
-			in.ClusterId, in.Nodes, in.EndIndex = one.GetClusterId(), one.GetNodes(), one.GetEndIndex()
-		} else {
+		if in := findShard(next, one.GetName()); in == nil {
 			next.Shards = append(next.Shards, proto.CloneOf(one))
+		} else if !isRemoved(in) {
+			in.ClusterId, in.Nodes, in.EndIndex = one.GetClusterId(), one.GetNodes(), one.GetEndIndex()
 		}
 	}
 	s.log.Warn("this shard's recovery has lost changes of the catalog; adopting the copy of another shard's node",

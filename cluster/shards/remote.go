@@ -41,6 +41,8 @@ type remoteShard struct {
 	// seenIndex is the highest log index of the shard that any response to this node has carried. Session reads wait
 	// for that index.
 	seenIndex atomic.Uint64
+	// missingUntil is the time, in Unix nanoseconds, until which probes of the shard are quick: see probe.
+	missingUntil atomic.Int64
 	// released queues the views that the shard's nodes no longer need to keep for this node.
 	released releases
 	// idEntries batches the id index entries to be written in the shard. This is the only field that is also used for
@@ -168,8 +170,13 @@ func (r *remoteShard) classify(ctx context.Context, n *command.Member, err error
 	if err == nil || !refused && !unanswered || ctx.Err() != nil {
 		return true, false
 	}
-	r.suspects.Store(n.GetNodeId(), time.Now().Add(suspectFor))
+	r.suspect(n)
 	return !refused, unanswered
+}
+
+// suspect makes RPCs try a node last, for suspectFor.
+func (r *remoteShard) suspect(n *command.Member) {
+	r.suspects.Store(n.GetNodeId(), time.Now().Add(suspectFor))
 }
 
 // callNode sends an RPC to one node, with a failure detector. A frozen or partitioned node closes no connection, and a

@@ -26,6 +26,7 @@ const (
 	routeCatalog    = "catalog" // returns the catalog; only nodes of the default shard serve it
 	routePropose    = "propose" // proposes commands in the node's shard, encoded as in package outbox
 	routeRead       = "read"    // reads from a view of the node's shard
+	routeGossip     = "gossip"  // exchanges catalogs, for nodes that can't reach the default shard
 	routeActiveTxns = "doing"   // returns the ids of the transactions that the node is coordinating
 
 	// routeCollections returns a page of the names of the shard's collections, also over the multiplexed connection.
@@ -58,6 +59,7 @@ func (s *Shards) muxHandlers() map[string]func(context.Context, []byte) ([]byte,
 	return map[string]func(context.Context, []byte) ([]byte, error){
 		routeName:             peers.JSON(routeName, s.onName),
 		routeCatalog:          peers.JSON(routeCatalog, s.onCatalog),
+		routeGossip:           peers.JSON(routeGossip, s.onGossip),
 		routePropose:          s.onPropose,
 		routeRead:             s.onRead,
 		routeSearch:           s.onSearch,
@@ -86,7 +88,9 @@ func (s *Shards) onCatalog(ctx context.Context, in *catalogRequest) (*catalogRes
 			return nil, err
 		}
 	}
-	if len(in.Shard) > 0 {
+	// The nodes of a removed shard only get the catalog, which excludes them even after a restart.
+	removed := in.State != nil && isRemoved(findShard(s.catalog(), in.State.Name))
+	if len(in.Shard) > 0 && !removed {
 		shard := new(command.Shard)
 		if err := proto.Unmarshal(in.Shard, shard); err != nil {
 			return nil, err
@@ -97,6 +101,11 @@ func (s *Shards) onCatalog(ctx context.Context, in *catalogRequest) (*catalogRes
 	}
 	g, err := s.servingGroup()
 	if err != nil {
+		return nil, err
+	}
+	// A node that is cut off from its leader, or still catching up, may lack a revocation. The caller must poll another
+	// node, unless it has no copy at all.
+	if err := g.Ready(); err != nil && !errors.Is(err, contract.ErrNoVote) && in.Digest != "" && !removed {
 		return nil, err
 	}
 	c := proto.CloneOf(s.catalogOrInitial(g))

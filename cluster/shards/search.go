@@ -48,8 +48,15 @@ var errSearchLost = errors.New("the node that ran the search's earlier steps no 
 func (s *Shards) distributedSearch(
 	ctx context.Context, g Group, c contract.Consistency, collection string, q *snippet.Search,
 ) (result *snippet.SearchResult, index, term uint64, err error) {
+	var partial *partialRead
+	if q.Partial {
+		partial = newPartialRead()
+	}
 	for lost := 0; ; {
-		result, index, term, err = s.searchOnce(ctx, g, c, collection, q)
+		result, index, term, err = s.searchOnce(ctx, g, c, collection, q, partial)
+		if missing := partial.missing(); result != nil && len(missing) > 0 {
+			result.MissingShards, result.Exact = missing, false
+		}
 		if errors.Is(err, errSearchLost) {
 			if lost++; lost < searchAttempts {
 				continue
@@ -69,9 +76,9 @@ func (s *Shards) distributedSearch(
 
 // searchOnce searches the shards that hold the documents according to this node's catalog.
 func (s *Shards) searchOnce(
-	ctx context.Context, g Group, c contract.Consistency, collection string, q *snippet.Search,
+	ctx context.Context, g Group, c contract.Consistency, collection string, q *snippet.Search, partial *partialRead,
 ) (result *snippet.SearchResult, index, term uint64, err error) {
-	names := s.shardsOfOwners(collection, q.Owners)
+	names := s.availableShards(ctx, partial, c, s.shardsOfOwners(collection, q.Owners))
 	searches := make([]*shardSearch, len(names))
 	for i, name := range names {
 		searches[i] = &shardSearch{s: s, local: g, shard: name, query: searchQuery{
@@ -86,7 +93,7 @@ func (s *Shards) searchOnce(
 		for _, search := range searches {
 			positions[search.shard] = *search.position
 		}
-		behind, err := s.validatePositions(ctx, c.Level, collection, q.Owners, positions)
+		behind, err := s.validatePositions(ctx, c.Level, collection, q.Owners, positions, partial)
 		for _, search := range searches {
 			if minIndex, isBehind := behind[search.shard]; isBehind {
 				search.reset(minIndex)
@@ -109,6 +116,9 @@ func (s *Shards) searchOnce(
 	own.Close()
 	if err != nil || coll == nil {
 		return nil, index, term, err
+	}
+	if len(searches) == 0 { // all are missing
+		return &snippet.SearchResult{}, index, term, nil
 	}
 	all := make([]rank.Shard, len(searches))
 	for i, search := range searches {

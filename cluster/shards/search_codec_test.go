@@ -233,6 +233,7 @@ var opaqueFields = map[reflect.Type]func() any{
 func walkFields(t *testing.T, v reflect.Value, path string, visit func(path string, field reflect.Value)) {
 	switch kind := v.Kind(); {
 	case path == ".Hits.List": // rank.Scored.List never leaves the code that sets it
+	case path == ".Query.Search.Partial", path == ".Result.MissingShards": // only the coordinator uses them
 	case kind == reflect.Struct:
 		for i := range v.NumField() {
 			walkFields(t, v.Field(i), path+"."+v.Type().Field(i).Name, visit)

@@ -20,7 +20,13 @@ import (
 )
 
 func (n *node) AdmitWrite(contract.Write, int64, bool) error { return nil }
-func (n *node) Ready() error                                 { return nil }
+
+func (n *node) Ready() error {
+	if err := n.notReady.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
 
 func (n *node) Search(
 	ctx context.Context, _ contract.Consistency, collection string, q *snippet.Search,

@@ -46,7 +46,7 @@ type Options struct {
 	Registerer prometheus.Registerer
 
 	// These override the constants of the same names in tests; 0 keeps the constant.
-	orphanAfter, lockTimeout, pollInterval time.Duration
+	orphanAfter, lockTimeout, pollInterval, staleAfter time.Duration
 }
 
 // State is what this package reads from the local replica of the shard's state machine. The methods don't wait for
@@ -116,8 +116,9 @@ type Shards struct {
 	catalogCopy atomic.Pointer[command.Catalog]
 	// copyMu is held while a new copy is checked and stored, because requests refresh the catalog concurrently. Readers
 	// of catalogCopy don't take it.
-	copyMu sync.Mutex
-	group  atomic.Pointer[Group] // nil until Start
+	copyMu    sync.Mutex
+	freshness catalogFreshness
+	group     atomic.Pointer[Group] // nil until Start
 	// rejection is the reason why the default shard has rejected this node's shard, or nil. See Excluded.
 	rejection atomic.Pointer[error]
 	// lastWriteIndex is the highest log index of a write that this node has sent to its own shard. Session reads wait
@@ -162,8 +163,9 @@ type Shards struct {
 // blocks until it has fetched a copy or ctx ends: without a copy it would know no tokens.
 func Open(ctx context.Context, o Options) (*Shards, error) {
 	o.orphanAfter, o.lockTimeout = cmp.Or(o.orphanAfter, orphanAfter), cmp.Or(o.lockTimeout, lockTimeout)
-	o.pollInterval = cmp.Or(o.pollInterval, pollInterval)
+	o.pollInterval, o.staleAfter = cmp.Or(o.pollInterval, pollInterval), cmp.Or(o.staleAfter, staleAfter)
 	s := &Shards{o: o, log: o.Logger.With("component", "shards"), remotes: map[string]*remoteShard{}}
+	s.freshness.since = time.Now()
 	s.views.pinned = map[uint64]pinnedView{}
 	// Other nodes may still hold the ids of views from before a restart. Those ids must not name the views of this run.
 	s.views.last = rand.Uint64N(1 << 52)
@@ -213,7 +215,7 @@ func (s *Shards) Start(g Group) {
 		}
 		for _, loop := range []func(context.Context){
 			s.syncCatalogLoop, s.reportLossesLoop, s.resolveOrphansLoop, s.migrateLoop, s.shareUsageLoop,
-			s.views.dropOld, s.rebuildIDIndexLoop,
+			s.views.dropOld, s.rebuildIDIndexLoop, s.gossipLoop,
 		} {
 			s.run(loop)
 		}

@@ -145,9 +145,7 @@ func (s *Shards) onStatus(ctx context.Context, _ *empty) (*statusResponse, error
 	out := &statusResponse{Node: g.LocalStatus(), Members: g.Members()}
 	out.Node.Storage.Options = nil
 	out.Node.Errors = append([]string{}, out.Node.Errors...) // clients expect [] and not null
-	if err := s.Excluded(); err != nil {
-		out.Node.Errors = append(out.Node.Errors, err.Error())
-	}
+	s.addShardProblems(&out.Node)
 	if out.leads() {
 		out.Moved, out.ToMove, out.MovedBytes = s.progress()
 	}

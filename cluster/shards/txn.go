@@ -307,7 +307,8 @@ func (s *Shards) finishPart(ctx context.Context, shard, id string, commitIndex u
 // participants had finished.
 func (s *Shards) resolve(ctx context.Context, commitShard, id string) (commitIndex uint64, err error) {
 	if findShard(s.catalog(), commitShard).GetState() == command.ShardState_DRAINED {
-		return 0, nil // a shard is drained only after it has deleted all its commit records
+		// A shard is drained only after it has deleted all its commit records. Those of a removed shard are lost.
+		return 0, nil
 	}
 	r, err := s.proposeTo(ctx, commitShard, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_Resolve{Resolve: &command.Resolve{Id: id}}})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -200,12 +201,13 @@ func snippetTable(snippets []wire.Snippet) *table {
 
 func (a *app) docList() *cobra.Command {
 	var (
-		read   readFlags
-		filter filterFlags
-		order  string
-		limit  int
-		cursor string
-		all    bool
+		read    readFlags
+		filter  filterFlags
+		order   string
+		limit   int
+		cursor  string
+		all     bool
+		partial bool
 	)
 	cmd := &cobra.Command{Use: "list COLLECTION", Short: "List documents"}
 	read.add(cmd, client.LevelLinearizable)
@@ -215,11 +217,12 @@ func (a *app) docList() *cobra.Command {
 	f.IntVar(&limit, "limit", 100, "documents per page")
 	f.StringVar(&cursor, "cursor", "", "next_cursor of the previous page")
 	f.BoolVar(&all, "all", false, "fetch all pages")
+	addPartialFlag(cmd, &partial)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		if limit < 1 {
 			return usagef("--limit must be above 0")
 		}
-		q := client.ListQuery{Filter: filter.filter(), Order: order, Limit: limit, Cursor: cursor}
+		q := client.ListQuery{Filter: filter.filter(), Order: order, Limit: limit, Cursor: cursor, Partial: partial}
 		return a.listDocuments(ctx, cl, args[0], q, all, read.options())
 	})
 	return cmd
@@ -236,12 +239,15 @@ func (a *app) listDocuments(
 			return err
 		}
 		out.Items = append(out.Items, page.Items...)
+		out.MissingShards = append(out.MissingShards, page.MissingShards...)
 		out.NextCursor = page.NextCursor
 		q.Cursor = page.NextCursor
 		if !all || page.NextCursor == "" {
 			break
 		}
 	}
+	out.MissingShards = slices.Compact(slices.Sorted(slices.Values(out.MissingShards)))
+	a.warnOfMissingShards(out.MissingShards)
 	if a.output == "json" {
 		return a.printJSON(out)
 	}

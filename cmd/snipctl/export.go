@@ -45,9 +45,10 @@ func (f *filterFlags) filter() client.Filter {
 
 func (a *app) exportCommand() *cobra.Command {
 	var (
-		read   readFlags
-		filter filterFlags
-		after  string
+		read    readFlags
+		filter  filterFlags
+		after   string
+		partial bool
 	)
 	cmd := &cobra.Command{
 		Use:   "export COLLECTION [FILE|-]",
@@ -64,19 +65,26 @@ off, it prints how to continue.`,
 	read.add(cmd, client.LevelLinearizable)
 	filter.add(cmd)
 	cmd.Flags().StringVar(&after, "after", "", "start after this id")
+	addPartialFlag(cmd, &partial)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		opts := read.options()
-		query := client.ExportQuery{After: after, Filter: filter.filter()}
+		query := client.ExportQuery{After: after, Filter: filter.filter(), Partial: partial}
 		export := func(w io.Writer) error {
 			sum, err := cl.Export(ctx, args[0], w, query, opts...)
 			if err != nil && sum.Documents > 0 {
 				return fmt.Errorf("%w; to continue, add --after %q", err, sum.LastID)
 			}
-			if err == nil {
-				fmt.Fprintf(a.stderr, "%d documents\n", sum.Documents)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(a.stderr, "%d documents\n", sum.Documents)
+			if missing := sum.MissingShards(); len(missing) > 0 { // then the collection can't be read either
+				a.warnOfMissingShards(missing)
+				fmt.Fprintln(a.stderr, noSettings)
+			} else {
 				a.printSettings(ctx, cl, args[0], opts)
 			}
-			return err
+			return nil
 		}
 		if len(args) == 1 || args[1] == "-" {
 			return export(a.stdout)
@@ -86,12 +94,14 @@ off, it prints how to continue.`,
 	return cmd
 }
 
+const noSettings = "the collection's settings, such as its analyzer, are not in the export"
+
 // printSettings prints the command that creates a collection with the same settings, which the export doesn't contain.
 // If they can't be read, for example with a token for one owner, it only prints a note.
 func (a *app) printSettings(ctx context.Context, cl *client.Client, collection string, opts []client.ReadOption) {
 	c, _, err := cl.GetCollection(ctx, collection, opts...)
 	if err != nil {
-		fmt.Fprintln(a.stderr, "the collection's settings, such as its analyzer, are not in the export")
+		fmt.Fprintln(a.stderr, noSettings)
 		return
 	}
 	settings := ""

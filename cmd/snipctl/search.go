@@ -58,6 +58,7 @@ collection has an embedder, TEXT also searches by meaning.
 	f.StringVar(&in.GroupBy, "group-by", "", "set to \"document\" for at most one hit per document")
 	f.BoolVar(&in.Exact, "exact", false, "compare all vectors, even if the collection allows approximate searches")
 	f.Float64Var(&leastSimilarity, "min-similarity", 0, "drop hits with a lower vector similarity")
+	addPartialFlag(cmd, &in.Partial)
 	read.add(cmd, client.LevelLinearizable)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		opts := read.options()
@@ -82,6 +83,7 @@ collection has an embedder, TEXT also searches by meaning.
 		if err != nil {
 			return err
 		}
+		a.warnOfMissingShards(found.MissingShards)
 		if a.output == "json" {
 			return a.printJSON(found)
 		}
@@ -90,6 +92,7 @@ collection has an embedder, TEXT also searches by meaning.
 		}
 		var reasons []string
 		switch {
+		case len(found.MissingShards) > 0: // the requests below would wait for those shards
 		case len(found.Hits) == 0:
 			reasons = whyNoHits(ctx, cl, args[0], &in, found, opts)
 		case !byMeaning(found.Hits) && found.Warning == "" && found.Unembedded == 0:
@@ -212,7 +215,7 @@ func (a *app) hitTable(found *wire.SearchResult) error {
 	if found.Unembedded > 0 {
 		fmt.Fprintf(a.stderr, "%d snippets have no vector yet, so searches by meaning miss them\n", found.Unembedded)
 	}
-	if !found.Exact {
+	if !found.Exact && len(found.MissingShards) == 0 {
 		fmt.Fprintln(a.stderr, "the search was approximate: better hits may be missing; --exact misses none")
 	}
 	return nil

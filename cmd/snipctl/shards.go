@@ -46,7 +46,30 @@ shows the progress. When the shard is drained, stop its nodes.`,
 		}
 		return a.changed("draining", args[0])
 	})
-	cmd.AddCommand(drain)
+	cmd.AddCommand(drain, a.removeShardCommand())
+	return cmd
+}
+
+func (a *app) removeShardCommand() *cobra.Command {
+	var force bool
+	cmd := &cobra.Command{
+		Use:   "remove SHARD",
+		Short: "Give up a dead shard and its documents",
+		Long: `Gives up a shard whose nodes are gone for good. Its documents are lost, the other shards take its
+slots, and its nodes serve nothing if they come back. Without --force, the command only says what
+would be lost. If the shard has a backup, restore it instead. If it is running, drain it.`,
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "remove the shard, although its documents are lost")
+	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
+		var opts []client.WriteOption
+		if force {
+			opts = append(opts, client.Force())
+		}
+		if _, err := cl.RemoveShard(ctx, args[0], opts...); err != nil {
+			return err
+		}
+		return a.changed("removed", args[0])
+	})
 	return cmd
 }
 
@@ -177,6 +200,34 @@ func checkLeaders(s *wire.Status) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// checkCatalogs returns an error if a node's copy of the catalog is stale.
+func checkCatalogs(s *wire.Status) error {
+	var stale []string
+	for _, n := range s.Nodes {
+		if n.StaleCatalog {
+			stale = append(stale, n.ID)
+		}
+	}
+	if len(stale) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the catalog is stale on %s: shard default can't be reached from there, and revoked tokens "+
+		"still work", strings.Join(stale, ", "))
+}
+
+// outsiders returns the nodes that were asked and whose shard is not one of these, because it was removed or has not
+// joined yet.
+func outsiders(views []view, shards []wire.ShardStatus) (nodes []wire.NodeStatus) {
+	for _, v := range views {
+		listed := slices.ContainsFunc(shards, func(s wire.ShardStatus) bool { return s.Name == v.status.Shard })
+		at := slices.IndexFunc(v.status.Nodes, func(n wire.NodeStatus) bool { return n.ID == v.node })
+		if v.status.Shard != "" && !listed && at >= 0 {
+			nodes = append(nodes, v.status.Nodes[at])
+		}
+	}
+	return nodes
 }
 
 // withShards adds the shard of each node to a table whose first column is the node's id, and sorts the rows by it.

@@ -2,9 +2,11 @@ package main
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/cmd/internal/doctor"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -92,5 +94,39 @@ func TestAMemberOfAnotherShardIsRemovedThere(t *testing.T) {
 	got := snipctl(t, node("n1", true), "", "members", "remove", "n5")
 	if got.code != exitOK || len(removed) != 1 || removed[0] != "n4 /v1/cluster/members/n5" {
 		t.Errorf("%+v, removed %v", got, removed)
+	}
+}
+
+// A node that can't reach the default shard still has a leader and is ready, but accepts revoked tokens.
+func TestAStaleCatalogIsReported(t *testing.T) {
+	status := shardedStatus()
+	status.Shards[1].Nodes[0].StaleCatalog = true
+	url := fakeNode(t, "n1", func(_ http.ResponseWriter, r *http.Request) any {
+		if r.URL.Path == "/readyz" {
+			return wire.Ready{Status: "ok", Node: "n1"}
+		}
+		return status
+	})
+	for _, command := range []string{"status", "wait --timeout 300ms"} {
+		got := snipctl(t, url, "", strings.Fields(command)...)
+		if got.code != exitUnavailable || !strings.Contains(got.errOut, "the catalog is stale on n4") {
+			t.Errorf("%s: %+v", command, got)
+		}
+	}
+	checks := doctor.Nodes(shardStatuses(status)[1])
+	if !slices.ContainsFunc(checks, func(c doctor.Check) bool { return c.Name == "catalog" && c.Verdict == doctor.Fail }) {
+		t.Errorf("doctor finds %+v", checks)
+	}
+}
+
+// The node of a removed shard must not be taken for the cluster's leader, though its term is higher.
+func TestANodeOfARemovedShardIsShownApart(t *testing.T) {
+	home, removed := shardedStatus(), shardedStatus()
+	home.Shards = home.Shards[:1]
+	removed.Shard, removed.Leader, removed.Term = "b", "n4", 9
+	removed.Nodes, removed.Shards = removed.Shards[1].Nodes, home.Shards
+	got, err := merge([]view{{status: home, node: "n1"}, {status: removed, node: "n4"}})
+	if err != nil || got.Leader != "n1" || len(got.Nodes) != len(home.Nodes)+1 || shardOf(got, "n4") != "" {
+		t.Errorf("%+v, %v", got, err)
 	}
 }

@@ -31,7 +31,8 @@ STALL  whether RocksDB slows writes down: none, slowdown or stop
 
 Below, it lists the collections with snippets that wait for their embedder.
 
-The exit code is 5 without a leader, and 1 if the endpoints belong to different clusters.`,
+The exit code is 5 without a leader or if a node can't reach the shard default, and 1 if the
+endpoints belong to different clusters.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			show := func() error { return a.showStatus(cmd.Context(), storage) }
 			if !watch {
@@ -78,7 +79,7 @@ func (a *app) showStatus(ctx context.Context, storage bool) error {
 	if err := oneCluster(views); err != nil {
 		return err
 	}
-	if err := checkLeaders(status); err != nil {
+	if err := cmp.Or(checkLeaders(status), checkCatalogs(status)); err != nil {
 		return &exitError{exitUnavailable, err}
 	}
 	return nil

@@ -102,8 +102,9 @@ func merge(views []view) (*wire.Status, error) {
 		}
 		return nil, fmt.Errorf("no endpoint returned the cluster's status: %w", lastErr)
 	}
-	if shards := combineShards(members); len(shards) > 1 {
-		out.Shards, out.Leader, out.Term, out.Nodes = shards, shards[0].Leader, shards[0].Term, nil
+	shards := combineShards(members)
+	if outside := outsiders(members, shards); len(shards) > 1 || len(shards) == 1 && len(outside) > 0 {
+		out.Shards, out.Leader, out.Term, out.Nodes = shards, shards[0].Leader, shards[0].Term, outside
 		for _, s := range shards {
 			out.Nodes = append(out.Nodes, s.Nodes...)
 		}

@@ -96,6 +96,8 @@ func (a *app) complete(ctx context.Context, nodes int) (*wire.Status, error) {
 	switch {
 	case checkLeaders(status) != nil:
 		return nil, checkLeaders(status)
+	case checkCatalogs(status) != nil:
+		return nil, checkCatalogs(status)
 	case reachable < nodes:
 		return nil, fmt.Errorf("%d of %d nodes are reachable", reachable, nodes)
 	case len(without) > 0:

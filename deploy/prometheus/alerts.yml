@@ -160,6 +160,16 @@ groups:
           runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbstateverificationfailed
   - name: snipdb-shards
     rules:
+      - alert: SnipdbCatalogStale
+        expr: >-
+          snipdb_shards_catalog_age_seconds > 10
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has not reached shard default for {{ $value | humanizeDuration }}"
+          description: "It still accepts tokens that were revoked since then, and its requests for documents in default fail."
+          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbcatalogstale
       - alert: SnipdbMoveStuck
         expr: >-
           max by (cluster, group) (snipdb_shards_leaving_slots) > 0

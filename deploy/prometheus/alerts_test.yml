@@ -960,6 +960,18 @@ tests:
         eval_time: 85m
         exp_samples:
           - {labels: '{alertname="SnipdbMoveStuck",group="default"}', value: 1}
+  - name: a node can't reach the default shard
+    interval: 15s
+    input_series:
+      - {series: 'snipdb_shards_catalog_age_seconds{instance="a",job="snipdb",cluster="c",group="b"}', values: '0 12 0 0 0+15x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="SnipdbCatalogStale"}', value: 1}
   - name: an unresolved cross-shard transaction
     interval: 15s
     input_series:

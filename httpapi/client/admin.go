@@ -38,7 +38,17 @@ func (c *Client) AddMember(ctx context.Context, in wire.MemberInput, opts ...Wri
 // RemoveMember removes the node with the given id. It fails if the remaining
 // reachable voters are not a quorum, unless Force is given.
 func (c *Client) RemoveMember(ctx context.Context, id string, opts ...WriteOption) (Meta, error) {
-	r := &request{method: http.MethodDelete, path: path("cluster", "members", id)}
+	return c.remove(ctx, path("cluster", "members", id), opts)
+}
+
+// RemoveShard gives up a dead shard and all its documents, if Force is given. Otherwise it fails, and the error says
+// what would be lost.
+func (c *Client) RemoveShard(ctx context.Context, shard string, opts ...WriteOption) (Meta, error) {
+	return c.remove(ctx, path("cluster", "shards", shard), opts)
+}
+
+func (c *Client) remove(ctx context.Context, path string, opts []WriteOption) (Meta, error) {
+	r := &request{method: http.MethodDelete, path: path}
 	if writeConfig(opts).force {
 		r.query = url.Values{wire.ParamForce: {"true"}}
 	}

@@ -157,7 +157,7 @@ func WithoutIdempotencyKey() WriteOption {
 
 // Force lets RemoveMember remove a node even if the remaining reachable voters are
 // not a quorum. The cluster then accepts no writes until enough voters are back.
-// Other calls ignore it.
+// It lets RemoveShard give up a shard. Other calls ignore it.
 func Force() WriteOption { return writeOption(func(cfg *callConfig) { cfg.force = true }) }
 
 // WaitEmbedded makes a write return only when its texts have their vectors, so that vector searches find them. If the

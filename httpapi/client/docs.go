@@ -109,6 +109,8 @@ type ListQuery struct {
 	// WithSnippets includes the snippets, and with the option WithEmbeddings their
 	// vectors. Pages are then also limited to a few MiB.
 	WithSnippets bool
+	// Partial leaves out the shards that are down, instead of failing. The page's MissingShards names them.
+	Partial bool
 }
 
 func (q ListQuery) values() url.Values {
@@ -124,6 +126,9 @@ func (q ListQuery) values() url.Values {
 	}
 	if q.WithSnippets {
 		v.Set(wire.ParamWithSnippets, "true")
+	}
+	if q.Partial {
+		v.Set(wire.ParamPartial, "true")
 	}
 	return v
 }

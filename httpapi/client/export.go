@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -19,6 +20,8 @@ type ExportQuery struct {
 	Filter
 	// After resumes an export after this id: the LastID of the one that failed.
 	After string
+	// Partial leaves out the shards that are down, instead of failing. The summary names them.
+	Partial bool
 }
 
 // ExportSummary is what an export has written, even if it failed.
@@ -26,6 +29,16 @@ type ExportSummary struct {
 	Documents int
 	// LastID is the id of the last document written.
 	LastID string
+	// missingShards is a string so that summaries can be compared with ==.
+	missingShards string
+}
+
+// MissingShards returns the shards whose documents an export with Partial has left out.
+func (s ExportSummary) MissingShards() []string {
+	if s.missingShards == "" {
+		return nil
+	}
+	return strings.Split(s.missingShards, ",")
 }
 
 // Export writes the documents of a collection to w, one JSON object per line, in
@@ -44,6 +57,9 @@ func (c *Client) Export(
 	q := query.values()
 	if query.After != "" {
 		q.Set(wire.ParamAfter, query.After)
+	}
+	if query.Partial {
+		q.Set(wire.ParamPartial, "true")
 	}
 	if err := c.addConsistency(cfg, q); err != nil {
 		return sum, err
@@ -83,6 +99,7 @@ func (c *Client) Export(
 			return sum, err
 		}
 		t.succeeded(ep, resp.Header)
+		sum.missingShards = resp.Header.Get(wire.HeaderMissingShards)
 		err = sum.copy(w, &watchedReader{r: resp.Body, watchdog: watchdog, timeout: c.core.opts.Timeout})
 		if err != nil && context.Cause(ctx) != nil {
 			err = context.Cause(ctx)

@@ -129,6 +129,7 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 		{`DELETE /v1/cluster/members/n9?force=true `, false, func() (Meta, error) { return cl.RemoveMember(ctx, "n9", Force()) }},
 		{`POST /v1/cluster/members/n9/promote `, false, func() (Meta, error) { return cl.PromoteMember(ctx, "n9") }},
 		{`POST /v1/cluster/shards/b/drain `, false, func() (Meta, error) { return cl.DrainShard(ctx, "b") }},
+		{`DELETE /v1/cluster/shards/b?force=true `, false, func() (Meta, error) { return cl.RemoveShard(ctx, "b", Force()) }},
 		{`POST /v1/cluster/transfer-leader {"to":"n2"}`, false, func() (Meta, error) { return metaOnly(cl.TransferLeader(ctx, "n2")) }},
 		{`POST /v1/cluster/snapshot `, false, func() (Meta, error) { return metaOnly(cl.Snapshot(ctx, node)) }},
 		{`GET /v1/cluster/consistency `, false, func() (Meta, error) { return metaOnly(cl.Consistency(ctx)) }},

@@ -120,6 +120,9 @@ type NodeStatus struct {
 	State    StateStatus   `json:"state"`
 	Storage  StorageStatus `json:"storage"`
 	Errors   []string      `json:"errors"`
+	// StaleCatalog means that the node can't reach the shard default, so that it knows of no changes of the tokens and
+	// the shards.
+	StaleCatalog bool `json:"stale_catalog,omitempty"`
 }
 
 // Install is how much of a snapshot has arrived.

@@ -26,7 +26,8 @@ const (
 	ParamDimension      = "dimension"      // of raw vectors: their number of dimensions
 	ParamStopOnError    = "stop_on_error"  // import: the first refused line ends it
 	ParamResults        = "results"        // import: all, or errors only
-	ParamForce          = "force"          // removal of a member: even without a quorum
+	ParamForce          = "force"          // removal of a member: even without a quorum; of a shard: give it up
+	ParamPartial        = "partial"        // listing, export: leave out the shards that are down
 	ParamRate           = "mib_per_second" // of a verification
 	ParamFilter         = "filter"         // JSON, as in a search
 	ParamID             = "id"             // of a document; may be repeated

@@ -56,6 +56,8 @@ type SearchInput struct {
 	// EmbeddingsBase64 returns the vectors as base64, which is smaller and faster than JSON arrays.
 	EmbeddingsBase64 bool `json:"embeddings_base64,omitempty"`
 	Highlight        bool `json:"highlight,omitempty"`
+	// Partial leaves out the shards that are down, instead of failing. MissingShards in the response names them.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // SearchResult is the response of a search.
@@ -71,6 +73,8 @@ type SearchResult struct {
 	// Warning says why only the text was searched although the collection has an embedder, that no
 	// document has a field of the filter, or that the text index is being rebuilt after an upgrade.
 	Warning string `json:"warning,omitempty"`
+	// MissingShards are the shards that were not searched because they are down. Only a search with Partial has any.
+	MissingShards []string `json:"missing_shards,omitempty"`
 }
 
 // Correction is a word of a query that was replaced.

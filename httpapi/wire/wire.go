@@ -19,6 +19,8 @@ const (
 	HeaderTimeout        = "X-Snipdb-Timeout" // the client's deadline for the request, a Go duration
 	HeaderIdempotencyKey = "Idempotency-Key"
 	HeaderReplayed       = "Idempotency-Replayed"
+	// HeaderMissingShards names the shards that a listing or export with partial=true lacks, separated by commas.
+	HeaderMissingShards = "X-Snipdb-Missing-Shards"
 	// HeaderHop and HeaderRepeated marked HTTP requests that a follower proxied to the leader. Followers forward
 	// commands instead, so the server ignores both headers. The constants remain for programs that name them.
 	HeaderHop      = "X-Snipdb-Hop"
@@ -228,6 +230,9 @@ type SnippetList struct {
 type DocumentList struct {
 	Items      []Document `json:"items"`
 	NextCursor string     `json:"next_cursor,omitempty"`
+	// MissingShards are the shards whose documents this page lacks because they are down. Only a listing with
+	// partial=true has any.
+	MissingShards []string `json:"missing_shards,omitempty"`
 }
 
 // EmbeddingInput is the vector of one snippet.

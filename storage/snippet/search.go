@@ -112,6 +112,8 @@ type Search struct {
 	Approximate, Exact bool
 	WithEmbeddings     bool
 	Highlight          bool
+	// Partial lets a search of several shards leave out those that are unavailable.
+	Partial bool
 }
 
 // Filtered reports whether the search has a filter on metadata, ids or times.
@@ -150,6 +152,8 @@ type SearchResult struct {
 	// Warning says why only the text was searched although the search asked for vectors, why a
 	// filter finds nothing, or that the text index is outdated.
 	Warning string
+	// MissingShards are the shards that a search with Partial has left out.
+	MissingShards []string
 }
 
 // Correction is a word of a query, as it was written, and the word that was searched for instead.

@@ -177,6 +177,11 @@ func nodeChecks(n wire.NodeStatus) []Check {
 				"Stop a diverged node, empty its data directory and start it again."),
 	}
 	checks = append(checks, refusals(n)...)
+	if n.StaleCatalog {
+		checks = append(checks, newCheck("catalog", n.ID, Fail, "stale: the node can't reach shard default",
+			"Revoked tokens still work on this node. Give default a leader, open the network from this node to its "+
+				"Raft ports, or restart the node with a --join that names one of its nodes."))
+	}
 	if len(n.Errors) > 0 {
 		checks = append(checks, newCheck("errors", n.ID, Warn, strings.Join(n.Errors, "; "),
 			"See the other findings about the node, and its log."))

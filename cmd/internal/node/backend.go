@@ -89,6 +89,10 @@ func (a *admin) StartIDIndexCheck(repair bool) (now wire.IDIndexCheck, started b
 
 func (a *admin) IDIndexCheck() wire.IDIndexCheck { return a.shards.IDIndexCheck() }
 
+func (a *admin) RemoveShard(ctx context.Context, shard string, force bool) error {
+	return a.shards.Remove(ctx, shard, force)
+}
+
 func (a *admin) Identity() wire.Identity {
 	id := a.Group.Identity()
 	if name := a.shards.Name(); name != shards.Default {

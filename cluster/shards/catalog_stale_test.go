@@ -1,0 +1,134 @@
+package shards
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// restartWithoutJoin restarts a node so that it finds the other shards only through its copy of the catalog. With
+// move, it gets a new address.
+func (n *node) restartWithoutJoin(move bool) {
+	n.tb.Helper()
+	must(n.tb, n.close(n.tb.Context()))
+	n.join, n.staleAfter, n.pollInterval = nil, 500*time.Millisecond, 25*time.Millisecond
+	if move {
+		n.addr = ""
+	}
+	n.open()
+}
+
+// awaitStale waits until the node's status says, or no longer says, that its catalog is stale.
+func (n *node) awaitStale(want bool) {
+	n.tb.Helper()
+	eventually(n.tb, fmt.Sprintf("%s has a stale catalog: %v", n.id, want), func() error {
+		status, err := n.shards.Status(n.tb.Context(), func(context.Context) (*wire.Status, error) {
+			return &wire.Status{Nodes: []wire.NodeStatus{n.LocalStatus()}}, nil
+		})
+		must(n.tb, err)
+		own := status.Nodes[0]
+		if own.StaleCatalog != want || strings.Contains(fmt.Sprint(own.Errors), "is stale") != want {
+			return fmt.Errorf("its status is %+v", own)
+		}
+		return nil
+	})
+}
+
+// changeLimits changes something that the copies of the catalog carry, like the tokens.
+func changeLimits(t *testing.T, first *node) {
+	t.Helper()
+	_, err := first.shards.proposeApplied(t.Context(), Default, &command.Command{Op: &command.Command_SetLimits{
+		SetLimits: &command.SetLimits{RateLimits: []*command.RateLimit{
+			{Scope: "collection", Name: "c", WritesPerSecond: 1000, Burst: 1000},
+		}},
+	}})
+	must(t, err)
+}
+
+func (n *node) awaitChangedLimits() {
+	n.tb.Helper()
+	eventually(n.tb, n.id+" learns of the change", func() error {
+		if len(n.shards.Limits()) == 0 {
+			return errors.New("its copy is old")
+		}
+		return nil
+	})
+}
+
+// The default shard comes back at another address, which no --join names.
+func TestShardsLearnWhereTheDefaultShardHasMoved(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b", "c")
+	first, b, c := all[0], all[1], all[2]
+	b.restartWithoutJoin(false)
+	c.restartWithoutJoin(false)
+	b.awaitStale(false)
+
+	must(t, first.close(t.Context()))
+	b.awaitStale(true)
+	if age, _ := b.shards.catalogAge(0); age < b.staleAfter {
+		t.Errorf("the metric says %v", age)
+	}
+	c.restartWithoutJoin(true) // so the default shard can't reach c either, and c must ask b
+	c.awaitStale(true)
+
+	first.addr = ""
+	first.open()
+	changeLimits(t, first)
+	for _, n := range []*node{b, c} {
+		n.awaitChangedLimits()
+		n.awaitStale(false)
+	}
+}
+
+// A node of the default shard that is cut off from its leader may not know of a revocation.
+func TestANodeWithoutALeaderConfirmsNoCatalog(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	all[1].restartWithoutJoin(false)
+	all[0].notReady.Store(&contract.ErrNoLeader)
+	all[1].awaitStale(true)
+	all[0].notReady.Store(nil)
+	all[1].awaitStale(false)
+}
+
+// A replaced shard can't reach the default shard, but another shard can tell it. It remembers that after a restart.
+func TestAReplacedShardLearnsItWithoutTheDefaultShard(t *testing.T) {
+	t.Parallel()
+	first := startNode(t, Default)
+	all := []*node{first, startNode(t, "b", first), startNode(t, "c", first)}
+	awaitBalanced(t, all)
+	b, c := all[1], all[2]
+	first.propose(put(first.idIn("b"), "kept", ""))
+	must(t, b.close(t.Context()))
+	successor := &shardIdentity{Name: "b", Cluster: "heir", Replaces: []string{b.state.ClusterID()}}
+	must(t, first.shards.admitRecovered(t.Context(), successor, true))
+	// Only c can reach the default shard, which never tells b where it has moved.
+	must(t, first.close(t.Context()))
+	first.addr, first.pollInterval = "", time.Hour
+	first.open()
+	eventually(t, "c knows the successor", func() error {
+		if got := c.shards.Clusters()["b"]; got != "heir" {
+			return errors.New(got)
+		}
+		return nil
+	})
+	b.join = nil
+	b.open()
+	checkExcluded(t, b)
+
+	for _, n := range all {
+		must(t, n.close(t.Context()))
+	}
+	b.open()
+	if b.serves() {
+		t.Error("it serves after a restart")
+	}
+}

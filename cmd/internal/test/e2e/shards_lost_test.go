@@ -1,0 +1,159 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// movingNode is a node in this process that keeps its data and gets new addresses with each start.
+type movingNode struct {
+	t    *testing.T
+	args []string
+	base string
+	stop func()
+}
+
+func startMovingNode(t *testing.T, id string, args ...string) *movingNode {
+	t.Helper()
+	n := &movingNode{t: t, args: append([]string{"--node-id", id, "--data-dir", t.TempDir(),
+		"--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--profile", "small"}, args...)}
+	n.start()
+	t.Cleanup(func() { n.stop() })
+	return n
+}
+
+func (n *movingNode) start() {
+	n.t.Helper()
+	config, _, err := nodetest.LoadConfig(n.t, "", nil, n.args...)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	base, stop := nodetest.Start(n.t, config, io.Discard)
+	n.base, n.stop = base, sync.OnceFunc(func() {
+		if err := stop(); err != nil {
+			n.t.Error(err)
+		}
+	})
+}
+
+// await repeats a request until it gets a status.
+func (n *movingNode) await(status int, token string, r shardRequest) (response *proctest.Answer) {
+	n.t.Helper()
+	proctest.Eventually(n.t, fmt.Sprintf("%s %s gets %d", r.method, r.path, status), func() (err error) {
+		if response, err = sendTo(n.t, n.base, token, r); err == nil && response.Status != status {
+			err = fmt.Errorf("%d %s", response.Status, response.Body)
+		}
+		return err
+	})
+	return response
+}
+
+// startMovingShards starts the shards default and b, and waits until b has its slots.
+func startMovingShards(t *testing.T) (first, second *movingNode) {
+	t.Helper()
+	first = startMovingNode(t, "n1")
+	second = startMovingNode(t, "n2", "--shard", "b", "--bootstrap-expect", "1", "--join", first.base)
+	proctest.Eventually(t, "shard b has its slots", func() error {
+		if s := statusAt(t, first.base); len(s.Shards) != 2 || s.Shards[1].Slots == 0 {
+			return errNotYet
+		}
+		return nil
+	})
+	return first, second
+}
+
+// A shard dies without a backup. Clients can read what is left, and the operator gives the shard up.
+func TestADeadShardIsGivenUp(t *testing.T) {
+	t.Parallel()
+	first, second := startMovingShards(t)
+	const documents = 40
+	for i := range documents {
+		nodetest.Request(t, http.MethodPut, fmt.Sprintf("%s%s/d%d", first.base, docs, i),
+			fmt.Sprintf(`{"content":"word","owner":{"type":"agent","id":"a%d"}}`, i))
+	}
+	left := int(statusAt(t, first.base).Shards[0].Documents)
+	second.stop()
+
+	cl, err := client.New([]string{first.base}, client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	check := func(partial bool, missing ...string) (items []wire.Document) {
+		t.Helper()
+		page, _, err := cl.ListDocuments(t.Context(), "e2e", client.ListQuery{Partial: partial})
+		if err != nil || len(page.Items) != left || !slices.Equal(page.MissingShards, missing) {
+			t.Fatalf("the listing: %+v, %v", page, err)
+		}
+		found, _, err := cl.Search(t.Context(), "e2e", wire.SearchInput{Text: "word", Limit: new(100), Partial: partial})
+		if err != nil || len(found.Hits) != left || !slices.Equal(found.MissingShards, missing) {
+			t.Fatalf("the search: %+v, %v", found, err)
+		}
+		sum, err := cl.Export(t.Context(), "e2e", new(bytes.Buffer), client.ExportQuery{Partial: partial})
+		if err != nil || sum.Documents != left || !slices.Equal(sum.MissingShards(), missing) {
+			t.Fatalf("the export: %+v, %v", sum, err)
+		}
+		return page.Items
+	}
+	first.await(http.StatusServiceUnavailable, "", shardRequest{http.MethodGet, docs, nil})
+	check(true, "b")
+
+	_, err = cl.RemoveShard(t.Context(), "b")
+	wantText(t, fmt.Sprint(err), "All documents in its 128 of 256 slots would be lost", "--force")
+	if _, err := cl.RemoveShard(t.Context(), "b", client.Force()); err != nil {
+		t.Fatal(err)
+	}
+	check(true)
+	for _, d := range check(false) {
+		first.await(http.StatusOK, "", shardRequest{http.MethodGet, docs + "/" + d.ID, nil})
+	}
+	nodetest.Request(t, http.MethodPut, first.base+"/v1/collections/another", `{}`)
+
+	second.start()
+	for _, r := range []shardRequest{
+		{http.MethodPut, docs + "/late", map[string]any{"content": "x"}},
+		{http.MethodGet, docs + "?consistency=local", nil},
+		{http.MethodGet, "/readyz", nil},
+	} {
+		response, err := sendTo(t, second.base, "", r)
+		if err != nil || response.Status != http.StatusServiceUnavailable {
+			t.Fatalf("%s %s at the removed shard: %+v, %v", r.method, r.path, response, err)
+		}
+		if r.path == "/readyz" {
+			wantText(t, string(response.Body), "shard b was removed")
+		}
+	}
+}
+
+// The default shard comes back at new addresses, which the other shard's --join doesn't name.
+func TestARevocationReachesAShardAfterDefaultHasMoved(t *testing.T) {
+	t.Parallel()
+	first, second := startMovingShards(t)
+	create := func(as, role string) (token wire.Token) {
+		response := first.await(http.StatusCreated, as, shardRequest{http.MethodPost, "/v1/tokens", wire.TokenInput{Role: role}})
+		if err := response.JSON(&token); err != nil {
+			t.Fatal(err)
+		}
+		return token
+	}
+	admin := create("", "admin")
+	reader := create(admin.Token, "read")
+	members := shardRequest{http.MethodGet, "/v1/cluster/members", nil}
+	second.await(http.StatusUnauthorized, "", members)
+	second.await(http.StatusOK, reader.Token, members)
+
+	first.stop()
+	first.start()
+	first.await(http.StatusNoContent, admin.Token, shardRequest{http.MethodDelete, "/v1/tokens/" + reader.ID, nil})
+	second.await(http.StatusUnauthorized, reader.Token, members)
+}
