@@ -127,6 +127,9 @@ type Parts struct {
 	// release. 0 means no such limit.
 	Level uint32
 
+	// Embedders are shown in the status.
+	Embedders []wire.Embedder
+
 	// The functions below may be nil.
 
 	// Pressure says how close the storage is to slowing writes down, which it does at 1.

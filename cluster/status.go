@@ -109,6 +109,7 @@ func (g *Group) LocalStatus() wire.NodeStatus {
 		Term:        g.replica.term(),
 		CommitIndex: g.replica.commitIndex(),
 		Leader:      g.Leader().ID,
+		Embedders:   g.parts.Embedders,
 	}
 	if g.fencing.removed() != nil { // its own configuration may lack that
 		s.Role, s.Voter = string(contract.Unknown), false

@@ -54,6 +54,9 @@ type Embedders interface {
 	Names() []string
 	// Dimensions returns the length of an embedder's vectors; 0: no such embedder.
 	Dimensions(name string) int
+	// TokenLimit returns how many tokens of a snippet an embedder reads; 0: unknown. count returns how many it gets for
+	// a snippet, and is nil unless the model runs in the process.
+	TokenLimit(name string) (limit int, count func(title, text string) int)
 	// CheckModel returns an error, written for clients, if an embedder has another model than the one with which stored
 	// vectors were made.
 	CheckModel(name, stored string) error

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -51,4 +52,10 @@ func (c *call) applyDefaultEmbedder(ctx context.Context, p *proposal) error {
 	}
 	_, err = c.s.backend.ProposeFor(ctx, c.origin(0), &command.Command{Op: &command.Command_Mutation{Mutation: first}})
 	return err
+}
+
+// missingEmbedder is the error of a node without embedders for a collection that has one.
+func missingEmbedder(name string) error {
+	return fmt.Errorf("this node has no embedder %q: start it with --model, or name the embedder in its configuration",
+		name)
 }

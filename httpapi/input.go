@@ -253,7 +253,8 @@ func (b *builder) putCollection(in *wire.CollectionInput) (*command.Mutation, er
 func (b *builder) embedder(name string) (dimension int, err error) {
 	if b.embedders == nil {
 		return 0, b.wrong("embedder",
-			"is %.80q, and this node has no embedder: name one under embedders: in the configuration of each node", name)
+			"is %.80q, and this node has no embedder: start each node with --model, or name one under embedders: in "+
+				"its configuration", name)
 	}
 	dimension = b.embedders.Dimensions(name)
 	if dimension == 0 {

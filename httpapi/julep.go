@@ -494,7 +494,7 @@ func (c *call) julepEmbedder() (*snippet.Collection, error) {
 	if c.s.opts.Embedders == nil || coll == nil || coll.Embedder == "" {
 		return nil, badRequest(wire.CodeNoEmbedder, "",
 			"collection %q has no embedder, so no vectors can be made of texts; "+
-				"name a server of OpenAI's embeddings protocol under `embedders` in the nodes' configuration files, "+
+				"start the nodes with --model, or name a model under `embedders` in their configuration files, "+
 				"and then PUT /v1/collections/%s {\"embedder\": \"NAME\"}", julepCollection, julepCollection)
 	}
 	return coll, nil

@@ -138,7 +138,7 @@ func (s *service) renderCollection(v View, c *snippet.Collection) wire.Collectio
 	if c.Embedder != "" && s.opts.Embedders != nil {
 		out.Embedding = s.opts.Embedders.Progress(c)
 	} else if c.Embedder != "" {
-		out.Embedding = &wire.Embedding{Pending: c.Unembedded()}
+		out.Embedding = &wire.Embedding{Pending: c.Unembedded(), Error: missingEmbedder(c.Embedder).Error()}
 	}
 	return out
 }

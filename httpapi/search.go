@@ -111,14 +111,18 @@ func (c *call) searchSettings(want contract.Consistency, q *snippet.Search) (*sn
 // warning says why.
 func (c *call) embedText(coll *snippet.Collection, q *snippet.Search) (warning string, err error) {
 	embedders := c.s.opts.Embedders
-	if embedders == nil || coll == nil || coll.Embedder == "" ||
+	if coll == nil || coll.Embedder == "" ||
 		len(q.Text) > snippet.MaxSearchText || len(q.Vector) > 0 || q.Mode == snippet.ByText {
 		return "", nil
 	}
 	if coll.Analyzer == snippet.AnalyzerNone && q.Mode == "" {
 		q.Mode = snippet.ByVector // its text is not indexed
 	}
-	q.Vector, err = embedders.Query(c.ctx(), coll, q.Text)
+	if embedders == nil {
+		err = missingEmbedder(coll.Embedder)
+	} else {
+		q.Vector, err = embedders.Query(c.ctx(), coll, q.Text)
+	}
 	if err == nil {
 		return "", nil
 	}

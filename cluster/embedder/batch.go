@@ -91,7 +91,7 @@ func (t *term) embed(b *batch) []*command.NumberedVector {
 			t.singleFailed(one, one.group, errNoVector, false)
 			continue
 		}
-		if len(inputs[i]) < len(text.Content) {
+		if len(inputs[i]) < len(text.Content) || b.exceedsTokenLimit(inputs[i]) {
 			wasCut++
 		}
 		if b.coll.Metric == snippet.Cosine {

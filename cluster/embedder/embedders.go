@@ -120,7 +120,8 @@ func (e *Embedders) Query(ctx context.Context, c *snippet.Collection, text strin
 }
 
 func (e *Embedders) unknown(name string) error {
-	return fmt.Errorf("the configuration of this node has no embedder %q, only %s", name, strings.Join(e.Names(), ", "))
+	return fmt.Errorf("the configuration of this node has no embedder %q, only %s; see --model and the setting embedders",
+		name, strings.Join(e.Names(), ", "))
 }
 
 // CheckModel returns an error if an embedder has another model than the one with which stored vectors were made. The
@@ -133,7 +134,7 @@ func (e *Embedders) CheckModel(name, stored string) error {
 }
 
 func (m *model) checkModel(stored string) error {
-	if stored == "" || baseName(stored) == baseName(m.Model) {
+	if stored == "" || SameModel(stored, m.Model) {
 		return nil
 	}
 	return fmt.Errorf("its model is %q, and the stored vectors were made by %q; to replace them: POST …/reembed, "+

@@ -27,7 +27,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 				"refused by the model. Embedded but not stored are those whose text or leader had gone.",
 		}, []string{"embedder", "result"}),
 		calls: factory.NewHistogramVec(prometheus.HistogramOpts{Name: "snipdb_embedder_call_seconds",
-			Help: "Calls of a model's server, for a batch of snippets or the query of a search, by result: " +
+			Help: "Calls of a model, for a batch of snippets or the query of a search, by result: " +
 				"ok, refused (the input), failed.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 14)}, []string{"embedder", "kind", "result"}),
 		pending: factory.NewGaugeVec(prometheus.GaugeOpts{Name: "snipdb_embedder_pending_snippets",

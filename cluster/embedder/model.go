@@ -74,6 +74,9 @@ func (m *model) call(ctx context.Context, kind string, timeout time.Duration, te
 ) {
 	start := time.Now()
 	defer func() { m.met.call(m.name, kind, err, time.Since(start)) }()
+	if m.local != nil {
+		return m.embedLocally(ctx, kind, timeout, texts)
+	}
 	in := embeddingsRequest{Model: m.Model, Input: texts}
 	if m.SendDimensions {
 		in.Dimensions = m.Dimensions

@@ -1,15 +1,17 @@
-// Package embedder embeds snippets that have no vector, with models that speak
-// OpenAI's embeddings protocol. The leader does this for each collection that has
-// an embedder. The texts of searches are embedded on every node.
+// Package embedder embeds snippets that have no vector, with models that run in the process or speak OpenAI's
+// embeddings protocol. The leader does this for each collection that has an embedder. The texts of searches are
+// embedded on every node.
 package embedder
 
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net/url"
 	"regexp"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -40,6 +42,12 @@ type Options struct {
 	// MaxBytes is where longer texts are truncated. Default 8192: the usual limit
 	// is 8192 tokens, and a token has at least one byte.
 	MaxBytes int
+	// MaxTokens is how many tokens of a text the model reads; 0 if that is unknown. Texts that are split into snippets
+	// are split so that they fit.
+	MaxTokens int
+
+	// local, if not nil, is called instead of URL. WithLocal sets it.
+	local *bert.Encoder
 }
 
 // Limits of the options.
@@ -72,7 +80,10 @@ var secretParameter = regexp.MustCompile(`(?i)key|token|secret|password|sig`)
 
 // Validate returns all problems. Call it after WithDefaults.
 func (o Options) Validate() error {
-	errs := []error{CheckURL(o.URL, "/v1/embeddings", "api_key_env or api_key_file")}
+	var errs []error
+	if o.local == nil {
+		errs = append(errs, CheckURL(o.URL, "/v1/embeddings", "api_key_env or api_key_file"))
+	}
 	if o.Model == "" {
 		errs = append(errs, errors.New("model is missing"))
 	}
@@ -88,6 +99,7 @@ func (o Options) Validate() error {
 	bound("batch", o.Batch, 1, maxBatch)
 	bound("concurrency", o.Concurrency, 1, maxConcurrency)
 	bound("max_bytes", o.MaxBytes, minMaxBytes, snippet.MaxContentBytes)
+	bound("max_tokens", o.MaxTokens, 0, math.MaxInt32)
 	bound("the length of document_prefix", len(o.DocumentPrefix), 0, maxPrefix)
 	bound("the length of query_prefix", len(o.QueryPrefix), 0, maxPrefix)
 	if o.Timeout < 10*time.Millisecond {

@@ -18,14 +18,15 @@ type progress struct {
 // Progress returns what was done for a collection since this node became leader.
 // Other nodes only know how many snippets have no vector.
 func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
-	out := wire.Embedding{Pending: c.Unembedded()}
+	maxTokens, _ := e.TokenLimit(c.Embedder)
+	out := wire.Embedding{Pending: c.Unembedded(), MaxTokens: maxTokens}
 	if !e.node.Leader().Self {
 		return &out
 	}
 	e.mu.Lock()
 	if p := e.progress[c.ID]; p != nil {
 		out = p.Embedding
-		out.Pending = c.Unembedded()
+		out.Pending, out.MaxTokens = c.Unembedded(), maxTokens
 		out.PerSecond = math.Round(p.rate.perSecond()*10) / 10
 	}
 	e.mu.Unlock()

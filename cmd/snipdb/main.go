@@ -77,6 +77,7 @@ func rootCommand(config *node.Config) *cobra.Command {
 	}
 	root.AddCommand(
 		serveCommand(config),
+		pullCommand(),
 		certCommand(),
 		offline.RecoverCommand(),
 		offline.RestoreCommand(),
@@ -97,7 +98,7 @@ func serveCommand(config *node.Config) *cobra.Command {
 		Short: "Run a node",
 		Long: `Runs a node until it receives SIGTERM or SIGINT. Without --join it is a cluster of one.
 
-  snipdb serve --data-dir /var/lib/snipdb
+  snipdb serve --data-dir /var/lib/snipdb --model sentence-transformers/all-MiniLM-L6-v2
   snipdb serve --node-id n1 --http-addr 10.0.0.1:8001 --raft-addr 10.0.0.1:7001 --certs-dir certs \
     --bootstrap-expect 3 --join https://10.0.0.1:8001,https://10.0.0.2:8001,https://10.0.0.3:8001
 

@@ -123,6 +123,22 @@ type NodeStatus struct {
 	// StaleCatalog means that the node can't reach the shard default, so that it knows of no changes of the tokens and
 	// the shards.
 	StaleCatalog bool `json:"stale_catalog,omitempty"`
+	// Embedders are those of the node's configuration.
+	Embedders []Embedder `json:"embedders,omitempty"`
+}
+
+// Embedder is an embedding model that collections can name.
+type Embedder struct {
+	Name string `json:"name"`
+	// Model is the model's name. That of a local model ends with @sha256: and the beginning of its weights' checksum.
+	Model string `json:"model"`
+	// Local says that the model runs in the node's process.
+	Local bool `json:"local,omitempty"`
+	// Default says that new collections get this embedder.
+	Default    bool `json:"default,omitempty"`
+	Dimensions int  `json:"dimensions"`
+	// MaxTokens is how many tokens of a snippet, with its title, the model reads; absent if that is unknown.
+	MaxTokens int `json:"max_tokens,omitempty"`
 }
 
 // Install is how much of a snapshot has arrived.

@@ -180,7 +180,7 @@ var Codes = []CodeInfo{
 	{CodeTimeout, 504, RetryPause, "The request did not finish before its deadline", "Retry with a longer deadline."},
 	{CodeOutcomeUnknown, 504, RetryPause, "The write was proposed, but its outcome is unknown",
 		"Retry with the same Idempotency-Key."},
-	{CodeNoEmbedder, 501, RetryNever, "There is no embedder to embed the text", "Configure one, or send vectors."},
+	{CodeNoEmbedder, 501, RetryNever, "There is no embedder to embed the text", "Start the nodes with --model, or send vectors."},
 	{CodeInternal, 500, RetryPause, "Internal error", "Find the request id in the node's log."},
 }
 

@@ -111,10 +111,12 @@ type ReembedInput struct {
 }
 
 // Embedding is the progress of a collection's embedder. Only the leader knows more than
-// Pending, and it counts since its election.
+// Pending and MaxTokens, and it counts since its election.
 type Embedding struct {
 	// Pending is how many snippets have no vector.
 	Pending uint64 `json:"pending"`
+	// MaxTokens is how many tokens of a snippet, with its title, the model reads; absent if that is unknown.
+	MaxTokens int `json:"max_tokens,omitempty"`
 	// PerSecond is how many got a vector per second, recently.
 	PerSecond float64 `json:"per_second,omitempty"`
 	Stored    uint64  `json:"stored,omitempty"`

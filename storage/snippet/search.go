@@ -205,7 +205,8 @@ func (s *Search) Normalize() error {
 	case len(s.Text) > MaxSearchText:
 		return fieldErrorf("text", "has %d bytes, a search takes at most %d", len(s.Text), MaxSearchText)
 	case s.Mode != ByText && len(s.Vector) == 0:
-		return fieldErrorf("vector", "is missing: mode %s needs one", s.Mode)
+		return fieldErrorf("vector",
+			"is missing: mode %s needs one, or a text and a collection with an embedder (snipdb serve --model)", s.Mode)
 	case s.Limit < 1 || s.Limit > MaxHits:
 		return fieldErrorf("limit", "must be 1 to %d, it is %d", MaxHits, s.Limit)
 	case s.Offset < 0 || s.Offset > MaxHits-s.Limit:

@@ -76,7 +76,11 @@ type admin struct {
 var _ httpapi.Admin = (*admin)(nil)
 
 func (a *admin) Status(ctx context.Context) (*wire.Status, error) {
-	return a.shards.Status(ctx, a.Group.Status)
+	status, err := a.shards.Status(ctx, a.Group.Status)
+	if err == nil {
+		noteDifferentModels(status)
+	}
+	return status, err
 }
 
 func (a *admin) DrainShard(ctx context.Context, shard string) error {

@@ -66,11 +66,15 @@ type Config struct {
 
 	// Embedders by name. They can only be set in the file, because they are nested.
 	Embedders map[string]*EmbedderConfig
+	// Model, unless it is empty, runs in the process as one more embedder, with the name localEmbedder.
+	Model string
 	// DefaultEmbedder names the embedder that new collections get unless their client chooses otherwise.
 	DefaultEmbedder string
 	// Backup is the schedule of backups; nil: none. It can only be set in the file.
 	Backup *backups.Schedule
 
+	// environ has the variables that say where models are downloaded from, and where to.
+	environ []string
 	// sources says where each setting came from, by flag name.
 	sources map[string]string
 	// unknownVariables are environment variables that start with SNIPDB_ but
@@ -132,8 +136,11 @@ func (c *Config) Register(f *pflag.FlagSet) {
 	f.Var(&c.MemoryLimit, "memory-limit",
 		"refuse writes when the process uses 95 % of this (default: the limit of the container or service, or 90 % of the machine's memory)")
 
+	f.StringVar(&c.Model, "model", "",
+		"embedding model to run in this process, as the embedder local: a name on Hugging Face, such as "+
+			"sentence-transformers/all-MiniLM-L6-v2, or a folder")
 	f.StringVar(&c.DefaultEmbedder, "default-embedder", "",
-		"embedder of new collections, unless the client chooses one or sends vectors")
+		"embedder of new collections, unless the client chooses one or sends vectors (default: that of --model)")
 
 	f.StringVar(&c.LogFormat, "log-format", "text", "text or json")
 	f.StringVar(&c.LogLevel, "log-level", "info", "debug, info, warn or error")
@@ -175,6 +182,9 @@ func (c *Config) complete() {
 	c.HTTPAdvertise = strings.TrimRight(c.HTTPAdvertise, "/")
 	for i, base := range c.Join {
 		c.Join[i] = strings.TrimRight(base, "/")
+	}
+	if c.Model != "" && c.sources["default-embedder"] == settings.Default {
+		c.DefaultEmbedder = localEmbedder
 	}
 	// A node without anybody to join is a cluster of one.
 	if c.BootstrapExpect == 0 && len(c.Join) == 0 && !c.Learner {
@@ -226,8 +236,13 @@ func (c *Config) Validate() error {
 				embeddersKey, name)
 		}
 	}
-	if name := c.DefaultEmbedder; name != "" && c.Embedders[name] == nil {
-		fail("--default-embedder is %q, which is not one of the embedders in the configuration file", name)
+	if name := c.DefaultEmbedder; name != "" && c.allEmbedders()[name] == nil {
+		fail("--default-embedder is %q, which is not one of the embedders in the configuration file, "+
+			"nor that of --model", name)
+	}
+	if c.Model != "" && c.Embedders[localEmbedder] != nil {
+		fail("--model is the embedder %s, and the configuration file has one of that name too; remove one of them",
+			localEmbedder)
 	}
 	if _, err := c.rootToken(); err != nil {
 		errs = append(errs, err)

@@ -20,12 +20,15 @@ import (
 // embeddersKey is a setting without a flag, because it is nested.
 const embeddersKey = "embedders"
 
+// localEmbedder is the name of the embedder that --model adds.
+const localEmbedder = "local"
+
 // EmbedderConfig is an embedder in the configuration file. It says where the API key is, but
-// doesn't have it.
+// doesn't have it. Without a URL, the model runs in the process.
 type EmbedderConfig struct {
-	URL            string         `yaml:"url"`
+	URL            string         `yaml:"url,omitempty"`
 	Model          string         `yaml:"model"`
-	Dimensions     int            `yaml:"dimensions"`
+	Dimensions     int            `yaml:"dimensions,omitempty"`
 	SendDimensions bool           `yaml:"send_dimensions,omitempty"`
 	DocumentPrefix string         `yaml:"document_prefix,omitempty"`
 	QueryPrefix    string         `yaml:"query_prefix,omitempty"`
@@ -35,6 +38,7 @@ type EmbedderConfig struct {
 	Concurrency    int            `yaml:"concurrency"`
 	Timeout        string         `yaml:"timeout"`
 	MaxBytes       settings.Bytes `yaml:"max_bytes"`
+	MaxTokens      int            `yaml:"max_tokens,omitempty"`
 
 	options embedder.Options
 }
@@ -69,6 +73,7 @@ func (c *EmbedderConfig) complete(environ []string) error {
 		Batch:          c.Batch,
 		Concurrency:    c.Concurrency,
 		MaxBytes:       int(c.MaxBytes),
+		MaxTokens:      c.MaxTokens,
 	}
 	var errs []error
 	if c.Timeout != "" {
@@ -82,13 +87,43 @@ func (c *EmbedderConfig) complete(environ []string) error {
 		errs = append(errs, err)
 	}
 	o.Key = key
-	o = o.WithDefaults()
+	if c.isLocal() {
+		// The other options are validated once the model is loaded.
+		o = o.WithLocalDefaults()
+		errs = append(errs, c.validateLocal())
+	} else {
+		o = o.WithDefaults()
+		errs = append(errs, o.Validate())
+	}
 	c.Batch = o.Batch
 	c.Concurrency = o.Concurrency
 	c.Timeout = o.Timeout.String()
 	c.MaxBytes = settings.Bytes(o.MaxBytes)
 	c.options = o
-	return errors.Join(append(errs, o.Validate())...)
+	return errors.Join(errs...)
+}
+
+func (c *EmbedderConfig) isLocal() bool { return c.URL == "" }
+
+func (c *EmbedderConfig) validateLocal() error {
+	switch {
+	case c.Model == "":
+		return errors.New("model is missing: a name on Hugging Face, a folder, or with url the name at that server")
+	case c.APIKeyEnv != "" || c.APIKeyFile != "" || c.SendDimensions || c.MaxTokens != 0:
+		return errors.New("url is missing: api_key_env, api_key_file, send_dimensions and max_tokens are settings " +
+			"for a model server")
+	}
+	return nil
+}
+
+// allEmbedders returns the embedders of the file and that of --model.
+func (c *Config) allEmbedders() map[string]*EmbedderConfig {
+	all := map[string]*EmbedderConfig{}
+	maps.Copy(all, c.Embedders)
+	if c.Model != "" {
+		all[localEmbedder] = &EmbedderConfig{Model: c.Model}
+	}
+	return all
 }
 
 // key reads the API key from the environment or a file.
@@ -126,14 +161,9 @@ func (c *EmbedderConfig) sendsKeyInClear() bool {
 
 // startEmbedders starts the workers that embed snippets, if any are configured.
 func (s *server) startEmbedders() {
-	if len(s.config.Embedders) == 0 {
-		return
+	if len(s.embedderOptions) > 0 {
+		s.embedders = embedder.Start(embedderNode{s.localShard()}, s.embedderOptions, s.log, s.registry)
 	}
-	options := map[string]embedder.Options{}
-	for name, c := range s.config.Embedders {
-		options[name] = c.options
-	}
-	s.embedders = embedder.Start(embedderNode{s.localShard()}, options, s.log, s.registry)
 }
 
 // embedderNode is the node's interface for the embedders.

@@ -83,6 +83,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		Pressure:     s.writePressure,
 		Unflushed:    s.store.Unflushed,
 		Storage:      s.storageStatus,
+		Embedders:    s.describeEmbedders(),
 		// A checkpoint flushes the memtables while no entry can be applied. Flushing
 		// them before keeps that pause short.
 		BeforeSnapshot: s.store.Flush,

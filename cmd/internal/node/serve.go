@@ -45,6 +45,9 @@ type server struct {
 	now      func() time.Time
 	// parserCommand is Options.ParserCommand.
 	parserCommand []string
+	output        io.Writer // where the log goes
+
+	embedderOptions map[string]embedder.Options // with the models that run in the process
 
 	certs         *certs.Files // nil: no TLS
 	dir           *datadir.Dir
@@ -90,6 +93,7 @@ func Run(ctx context.Context, config *Config, o Options) error {
 		config:   config,
 		version:  o.Version,
 		now:      o.Now,
+		output:   o.Log,
 		log:      NewLogger(config, o.Log).With("node", config.NodeID),
 		registry: newRegistry(o.Version),
 
@@ -135,6 +139,10 @@ func (s *server) start(ctx context.Context) (err error) {
 	// Lock the directory before anything in it is opened: opening removes what a
 	// crash left half-done.
 	if s.dir, err = datadir.Open(s.config.DataDir); err != nil {
+		return err
+	}
+	// A download may take minutes. Until it is done, the node must neither accept connections nor become the leader.
+	if err := s.loadModels(ctx); err != nil {
 		return err
 	}
 	// Take the API's port before joining the cluster, which announces the address.

@@ -34,6 +34,7 @@ func (c *Config) Load(f *pflag.FlagSet, file string, environ []string) error {
 	})
 	values, err := settings.Read("SNIPDB", environ, file, names, embeddersKey, backups.ConfigKey)
 	errs := []error{err}
+	c.environ = environ
 	c.sources = map[string]string{}
 	for _, name := range names {
 		c.sources[name], err = values.Apply(f.Lookup(name), name)

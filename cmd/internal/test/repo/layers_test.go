@@ -80,7 +80,7 @@ var mayImport = map[string][]string{
 		"cluster/internal/outbox",
 		"fsm/command", "storage/failpoint", "httpapi/wire",
 	},
-	"cluster/embedder": {"cluster/contract", "fsm/command", "httpapi/wire", "storage/snippet"},
+	"cluster/embedder": {"cluster/contract", "cluster/embedder/bert", "fsm/command", "httpapi/wire", "storage/snippet"},
 	"httpapi/console":  {},
 	"httpapi/parser":   {"httpapi/importer", "httpapi/wire"},
 	"httpapi": {
@@ -127,6 +127,7 @@ var mayImport = map[string][]string{
 		"fsm", "fsm/snapshot", "fsm/command",
 		"cluster", "cluster/shards", "cluster/certs", "cluster/contract", "cluster/embedder", "cluster/raftlog",
 		"cluster/admission", "httpapi", "httpapi/parser", "httpapi/wire",
+		"cluster/embedder/bert", "cluster/embedder/hub",
 		"cmd/internal/backups", "cmd/internal/cgroup", "cmd/internal/datadir", "cmd/internal/settings",
 	},
 	"cmd/snipdb": {

@@ -1,0 +1,116 @@
+package embedder
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// fingerprintMark stands between the name of a local model and the fingerprint of its weights. Vectors are stored
+// with both, so every node can tell whether its own weights made them.
+const fingerprintMark = "@sha256:"
+
+// WithLocalDefaults is WithDefaults for a model that runs in the process.
+func (o Options) WithLocalDefaults() Options {
+	// A batch is stored when all its texts are done, and a larger one is no faster.
+	o.Batch = cmp.Or(o.Batch, 16)
+	// Each call is a thread. A low priority doesn't keep it from using up a container's CPU quota, so half the CPUs
+	// are left to Raft, writes and searches.
+	o.Concurrency = cmp.Or(o.Concurrency, min(max(runtime.GOMAXPROCS(0)/2, 1), maxConcurrency))
+	// The model can't hang, but it may get little of a busy CPU.
+	o.Timeout = cmp.Or(o.Timeout, 5*time.Minute)
+	return o.WithDefaults()
+}
+
+// WithLocal returns the options of an embedder that runs a model in the process. Prefixes that are not set are the
+// model's own. It fails if Dimensions is set and is not the model's.
+func (o Options) WithLocal(encoder *bert.Encoder) (Options, error) {
+	if o.Dimensions != 0 && o.Dimensions != encoder.Dimensions() {
+		return o, fmt.Errorf("dimensions is %d, but the model's vectors have %d; leave it out",
+			o.Dimensions, encoder.Dimensions())
+	}
+	fingerprint := fingerprintMark + encoder.Fingerprint()
+	query, document := encoder.Prefixes()
+	o.local = encoder
+	o.Model = cut(encoder.Name(), snippet.MaxModelBytes-len(fingerprint)) + fingerprint
+	o.Dimensions = encoder.Dimensions()
+	o.MaxTokens = encoder.MaxTokens()
+	o.QueryPrefix = cmp.Or(o.QueryPrefix, query)
+	o.DocumentPrefix = cmp.Or(o.DocumentPrefix, document)
+	o = o.WithLocalDefaults()
+	return o, o.Validate()
+}
+
+// embedLocally is call for a model in the process.
+func (m *model) embedLocally(ctx context.Context, kind string, timeout time.Duration, texts []string) (
+	[]snippet.Vector, error,
+) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	priority := bert.Background
+	if kind == kindQuery {
+		priority = bert.Interactive
+	}
+	embeddings, err := m.local.Embed(ctx, priority, texts)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, timedOut(timeout)
+	} else if err != nil {
+		return nil, &callError{text: err.Error()}
+	}
+	vectors, usable := make([]snippet.Vector, len(texts)), false
+	for i, embedding := range embeddings {
+		if v := snippet.VectorOf(embedding); v.Validate() == nil {
+			vectors[i], usable = v, true
+		}
+	}
+	if !usable {
+		return nil, errNoVector
+	}
+	return vectors, nil
+}
+
+// exceedsTokenLimit reports whether a local model reads only the beginning of an input.
+func (m *model) exceedsTokenLimit(input string) bool {
+	return m.local != nil && m.local.CountTokens(input) > m.MaxTokens
+}
+
+// TokenLimit returns how many tokens of a snippet an embedder reads; 0 if that is unknown. count returns how many it
+// gets for a snippet, with the title, the prefix and the special tokens. It is nil unless the model is local.
+func (e *Embedders) TokenLimit(name string) (limit int, count func(title, text string) int) {
+	m := e.models[name]
+	switch {
+	case m == nil:
+		return 0, nil
+	case m.local == nil:
+		return m.MaxTokens, nil
+	}
+	return m.MaxTokens, func(title, text string) int {
+		return m.local.CountTokens(m.inputs([]snippet.NumberedText{{Title: title, Content: text}})[0].Content)
+	}
+}
+
+// Describe returns an embedder as the status of a node shows it.
+func (o Options) Describe(name string) wire.Embedder {
+	return wire.Embedder{
+		Name: name, Model: o.Model, Local: o.local != nil, Dimensions: o.Dimensions, MaxTokens: o.MaxTokens,
+	}
+}
+
+// SameModel reports whether the vectors of two models can be compared. Two local models must have the same weights,
+// whatever their names. The weights of a model server are unknown, so there the names decide.
+func SameModel(a, b string) bool {
+	nameA, weightsA, localA := strings.Cut(a, fingerprintMark)
+	nameB, weightsB, localB := strings.Cut(b, fingerprintMark)
+	if localA && localB {
+		return weightsA == weightsB
+	}
+	return baseName(nameA) == baseName(nameB)
+}
