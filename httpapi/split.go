@@ -41,7 +41,7 @@ func (s *service) modelWindow(ctx context.Context, collection string) (modelWind
 		name = coll.Embedder
 	}
 	var w modelWindow
-	_ = name // WINDOW
+	w.tokens, w.count = s.opts.Embedders.TokenLimit(name)
 	return w, nil
 }
 

@@ -93,6 +93,14 @@ func TestModelFlag(t *testing.T) {
 		t.Errorf("collection: %+v, %+v", c, c.Embedding)
 	}
 
+	// Split texts fit into the model, although it makes many more tokens of a text than is usual.
+	const split = "/v1/collections/split"
+	nodetest.Request(t, "PUT", base+split+"/docs/a?wait=embedded",
+		`{"title":"Harbour","split":true,"content":"`+strings.Repeat("Cranes unload the ships. ", 20)+`"}`)
+	if c := request[wire.Collection](t, "GET", base+split, ""); c.Embedded < 2 || c.Embedding.Cut > 0 {
+		t.Errorf("after a split: %+v, %+v", c, c.Embedding)
+	}
+
 	// Other weights, in a folder of the same name, must not be compared with the stored vectors.
 	stop()
 	base, stop = startWith(t, modelConfig(t, "n1", dir, "", "--model", berttest.Encoder(2).Write(t)))
