@@ -332,19 +332,21 @@ func (q *searchFor) relative(hits, byText, byVector []expected, allTexts bool) {
 			textFloor = byText[len(byText)-1].text
 		}
 		best := byText[0].text - textFloor
-		trust = 0.5 * math.Sqrt(best/q.highest*best/math.Log(1+2*q.snippets))
+		trust = 0.75 * math.Sqrt(best/q.highest*best/math.Log(1+2*q.snippets))
 	}
+	perfect := 1.0
+	margin := func(similarity float64) float64 { return (similarity - vectorFloor) / (perfect - similarity) }
 	if len(byVector) > 0 {
+		best := byVector[0].similarity
 		vectorFloor = byVector[len(byVector)-1].similarity
-		if best := byVector[0].similarity; best-vectorFloor < 1-best {
-			near *= (best - vectorFloor) / (1 - best)
-		}
+		perfect = max(1, best+(best-vectorFloor)/2)
+		near *= margin(best)
 	}
 	for _, e := range byText {
 		texts += math.Pow(e.text-textFloor, 2)
 	}
 	for _, e := range byVector {
-		vectors += math.Pow(e.similarity-vectorFloor, 2)
+		vectors += math.Pow(margin(e.similarity), 2)
 	}
 	for i := range hits {
 		e := &hits[i]
@@ -353,16 +355,40 @@ func (q *searchFor) relative(hits, byText, byVector []expected, allTexts bool) {
 			t = math.Pow(e.text-textFloor, 2) / texts
 		}
 		if e.similarity > vectorFloor {
-			v = math.Pow(e.similarity-vectorFloor, 2) / vectors
+			v = math.Pow(margin(e.similarity), 2) / vectors
 		} else if math.IsNaN(e.similarity) {
 			v = t
 		}
 		e.score = (1-*q.Alpha)*trust*t + *q.Alpha*near*v
+	}
+	addContext(hits)
+	for _, e := range hits {
 		highest = max(highest, e.score)
 	}
 	for i := range hits {
 		if highest > 0 {
 			hits[i].score /= highest
+		}
+	}
+}
+
+// addContext gives each of the best 100 hits a fifth of the scores of its four neighbours that are among the best 20.
+func addContext(hits []expected) {
+	before := slices.Clone(hits)
+	among := func(e expected, best int) bool {
+		for _, other := range before {
+			if other.score >= e.score {
+				best--
+			}
+		}
+		return best >= 0
+	}
+	for i, e := range before {
+		for _, other := range before {
+			apart := max(e.index-other.index, other.index-e.index)
+			if other.doc.ID == e.doc.ID && (apart == 1 || apart == 2) && among(e, 100) && among(other, 20) {
+				hits[i].score += other.score / 5
+			}
 		}
 	}
 }

@@ -89,6 +89,7 @@ func appendHit(b []byte, h *wire.Hit) []byte {
 	b = appendText(append(b, `{"id":`...), h.ID)
 	b = strconv.AppendInt(append(b, `,"index":`...), int64(h.Index), 10)
 	b = appendFloat(append(b, `,"score":`...), h.Score)
+	b = appendFloat(append(b, `,"relevance":`...), h.Relevance)
 	if h.Similarity != nil {
 		b = appendFloat(append(b, `,"similarity":`...), *h.Similarity)
 	}

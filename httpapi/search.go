@@ -3,6 +3,7 @@ package httpapi
 import (
 	"encoding/json"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -144,6 +145,7 @@ func newSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		Fusion:         snippet.Fusion(in.Fusion),
 		Alpha:          in.Alpha,
 		MinSimilarity:  in.MinSimilarity,
+		MinRelevance:   in.MinRelevance,
 		Diversity:      in.Diversity,
 		Rerank:         in.Rerank,
 		Approximate:    in.Approximate,
@@ -168,6 +170,15 @@ func newSearch(in *wire.SearchInput) (*snippet.Search, error) {
 	q.IDs = in.IDs
 	q.UpdatedSince, q.UpdatedBefore = timeBound(in.UpdatedSince), timeBound(in.UpdatedBefore)
 	q.CreatedSince, q.CreatedBefore = timeBound(in.CreatedSince), timeBound(in.CreatedBefore)
+	if q.RecencyMs, err = halfLifeMs(in.Recency); err != nil {
+		return nil, err
+	}
+	if in.Around != nil {
+		q.Around = snippet.Period{Since: timeBound(in.Around.From), Before: timeBound(in.Around.To)}
+		if !q.Around.Bounded() {
+			return nil, wrongField("around", `needs "from", "to" or both`)
+		}
+	}
 	if in.Limit != nil {
 		q.Limit = *in.Limit
 		if q.Limit == 0 { // to Normalize, 0 is the default
@@ -182,6 +193,22 @@ func newSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		return nil, err
 	}
 	return q, nil
+}
+
+// halfLifeMs parses the field recency: a duration in Go's syntax, or a number of days. It returns 0 if that is absent.
+func halfLifeMs(text string) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	duration, factor := text, int64(1)
+	if days, ok := strings.CutSuffix(text, "d"); ok && strings.Trim(days, "0123456789.") == "" {
+		duration, factor = days+"h", 24
+	}
+	d, err := time.ParseDuration(duration)
+	if err != nil || d < time.Millisecond {
+		return 0, wrongField("recency", `must be a half-life above zero, such as "30d", "12h" or "90m"; it is %.40q`, text)
+	}
+	return d.Milliseconds() * factor, nil
 }
 
 // timeBound converts an optional bound on the times of documents.
@@ -243,6 +270,9 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 			Owner:        renderOwner(h.Document.Owner),
 			Metadata:     json.RawMessage(metadataOf(h.Document.Metadata)),
 			Revision:     h.Document.Revision,
+		}
+		if h.Relevance != nil {
+			out.Hits[i].Relevance = *h.Relevance
 		}
 		out.Hits[i].Vector, out.Hits[i].VectorBase64 = renderVector(h.Vector, form)
 	}

@@ -160,6 +160,17 @@ func (s *searchView) Vectors(
 
 func (s *searchView) TextIndexRows() textindex.Reader { return wordsReader{s.session} }
 
+func (s *searchView) Newest(ctx context.Context, coll uint32, owner snippet.Owner) (ms int64, ok bool, err error) {
+	prefix := appendListingPrefix(nil, coll, listCreated)
+	if !owner.IsZero() {
+		prefix = snippet.AppendOwner(appendListingPrefix(nil, coll, listOwnerCreated), owner)
+	}
+	for key := range s.rows(ctx, cfListing, prefix, prefixEnd(prefix), scanReverse, &err) {
+		return parseTime(key[len(prefix):]), true, nil
+	}
+	return 0, false, err
+}
+
 func (s *searchView) HasExpired(ctx context.Context, coll uint32, nowMs int64) (bool, error) {
 	gone, err := s.expired(ctx, coll, nowMs, 1)
 	return len(gone) > 0, err

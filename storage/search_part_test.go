@@ -49,6 +49,7 @@ func storeNotesWith(t *testing.T, dim int, notes []int) *Store {
 			c.LastOrdinal++
 			d := &snippet.Document{
 				ID: fmt.Sprintf("n%03d", note), Ordinal: c.LastOrdinal, Title: word(), SnippetCount: 1 + r.IntN(3),
+				CreatedMs: int64(note*37%400) * dayMs,
 			}
 			d.Metadata = json.RawMessage(fmt.Sprintf(`{"kind":%d}`, note%5))
 			for i := range d.SnippetCount {
@@ -96,7 +97,7 @@ func compareSeveralWithOne(t *testing.T, dim int) {
 	}
 	r := rand.New(rand.NewPCG(27, 1))
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
-	for range 120 {
+	for range 200 {
 		q := snippet.Search{
 			Text: pick("quorum", "leader election", `"leader election"`, "caf*", "café", "cafè log", "+term -index",
 				"commit entry voter", "nothing", "the snapshot of a term"),
@@ -119,6 +120,10 @@ func compareSeveralWithOne(t *testing.T, dim int) {
 		if r.IntN(4) == 0 {
 			q.Diversity = r.Float64()
 		}
+		if r.IntN(4) == 0 {
+			q.MinRelevance = r.Float64()
+		}
+		preferTime(r, &q)
 		must(t, q.Normalize())
 		want, _, err := one.Search(context.Background(), "c", &q)
 		must(t, err)
@@ -197,11 +202,13 @@ type changingPart struct {
 	change func() error
 }
 
-func (p *changingPart) List(ctx context.Context, all *rank.Counts, match, near int) (*rank.Candidates, error) {
+func (p *changingPart) List(
+	ctx context.Context, all *rank.Counts, match, near int, created snippet.Period,
+) (*rank.Candidates, error) {
 	if err := p.change(); err != nil {
 		return nil, err
 	}
-	return p.Part.List(ctx, all, match, near)
+	return p.Part.List(ctx, all, match, near, created)
 }
 
 // A document was deleted in one database, and its id given to another document elsewhere, between the states of both.

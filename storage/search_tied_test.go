@@ -15,9 +15,11 @@ type countingPart struct {
 	most int
 }
 
-func (p *countingPart) List(ctx context.Context, all *rank.Counts, match, near int) (*rank.Candidates, error) {
+func (p *countingPart) List(
+	ctx context.Context, all *rank.Counts, match, near int, created snippet.Period,
+) (*rank.Candidates, error) {
 	p.most = max(p.most, match, near)
-	return p.Part.List(ctx, all, match, near)
+	return p.Part.List(ctx, all, match, near, created)
 }
 
 // So many hits have equal scores that they stay sorted by age. Their ids are in the other order.

@@ -33,11 +33,13 @@ func (v testView) Snippets(
 	return v.View.Snippets(ctx, coll, d, from, limit, withVectors)
 }
 
-func (s testSearch) List(ctx context.Context, totals *rank.Counts, match, near int) (*rank.Candidates, error) {
+func (s testSearch) List(
+	ctx context.Context, totals *rank.Counts, match, near int, created snippet.Period,
+) (*rank.Candidates, error) {
 	if err := s.n.injectReadFault("continue"); err != nil {
 		return nil, err
 	}
-	return s.Part.List(ctx, totals, match, near)
+	return s.Part.List(ctx, totals, match, near, created)
 }
 
 // readsOfAllShards are reads that take several RPCs to each shard, by name.

@@ -103,8 +103,12 @@ func (s *Shards) searchOnce(
 	}
 	if len(searches) == 1 {
 		result, err = searches[0].searchAlone(ctx, validate)
-		index, term = s.o.State.Applied()
-		return result, index, term, err
+		if result == nil || len(result.Hits) == 0 || result.Hits[0].Relevance != nil {
+			index, term = s.o.State.Applied()
+			return result, index, term, err
+		}
+		// The shard runs the previous release. Its hits get their relevance if this node ranks them.
+		searches[0].close()
 	}
 
 	own, err := s.servingView(ctx, g, c)
@@ -266,8 +270,10 @@ func (h *shardSearch) Count(ctx context.Context, corrected string) (*rank.Counts
 }
 
 // List implements rank.Shard.
-func (h *shardSearch) List(ctx context.Context, totals *rank.Counts, match, near int) (*rank.Candidates, error) {
-	response, err := h.run(ctx, &searchRequest{Step: stepList, Match: match, Near: near, Totals: totals})
+func (h *shardSearch) List(
+	ctx context.Context, totals *rank.Counts, match, near int, created snippet.Period,
+) (*rank.Candidates, error) {
+	response, err := h.run(ctx, &searchRequest{Step: stepList, Match: match, Near: near, Totals: totals, Created: created})
 	if err != nil {
 		return nil, err
 	}

@@ -400,7 +400,9 @@ func TestProtobufCarriesUnusualSearches(t *testing.T) {
 func TestCandidatesWithAShortColumnAreRefused(t *testing.T) {
 	columns := new(searchpb.CandidateList).ProtoReflect().Descriptor().Fields()
 	for i := range columns.Len() {
-		m := responseToProto(goldenResponses()["response-everything"])
+		response := goldenResponses()["response-everything"]
+		response.Candidates.Near[0].Relevance, response.Candidates.Near[0].CreatedMs = 0.5, 1
+		m := responseToProto(response)
 		m.Candidates.Near.ProtoReflect().Clear(columns.Get(i))
 		body, err := proto.Marshal(m)
 		must(t, err)

@@ -109,11 +109,13 @@ func toString(b []byte) string { return string(b) }
 
 func requestToProto(r *searchRequest) *searchpb.Request {
 	m := &searchpb.Request{
-		SearchId: r.ID,
-		Step:     r.Step,
-		Match:    int64(r.Match),
-		Near:     int64(r.Near),
-		Totals:   countsToProto(r.Totals),
+		SearchId:        r.ID,
+		Step:            r.Step,
+		Match:           int64(r.Match),
+		Near:            int64(r.Near),
+		Totals:          countsToProto(r.Totals),
+		CreatedSinceMs:  r.Created.Since,
+		CreatedBeforeMs: r.Created.Before,
 		Hits: convert(r.Hits, func(hit rank.Scored) *searchpb.Scored {
 			return &searchpb.Scored{Number: hit.Number, Score: hit.Score}
 		}),
@@ -133,11 +135,12 @@ func requestToProto(r *searchRequest) *searchpb.Request {
 
 func requestFromProto(m *searchpb.Request) (r *searchRequest, err error) {
 	r = &searchRequest{
-		ID:     m.GetSearchId(),
-		Step:   m.GetStep(),
-		Match:  int(m.GetMatch()),
-		Near:   int(m.GetNear()),
-		Totals: countsFromProto(m.GetTotals()),
+		ID:      m.GetSearchId(),
+		Step:    m.GetStep(),
+		Match:   int(m.GetMatch()),
+		Near:    int(m.GetNear()),
+		Totals:  countsFromProto(m.GetTotals()),
+		Created: snippet.Period{Since: m.CreatedSinceMs, Before: m.CreatedBeforeMs},
 		Hits: convert(m.GetHits(), func(hit *searchpb.Scored) rank.Scored {
 			return rank.Scored{Number: hit.GetNumber(), Score: hit.GetScore()}
 		}),
@@ -179,6 +182,10 @@ func searchToProto(q *snippet.Search) *searchpb.Search {
 		Fusion:          string(q.Fusion),
 		Alpha:           q.Alpha,
 		MinSimilarity:   q.MinSimilarity,
+		MinRelevance:    q.MinRelevance,
+		RecencyMs:       q.RecencyMs,
+		AroundSinceMs:   q.Around.Since,
+		AroundBeforeMs:  q.Around.Before,
 		Diversity:       q.Diversity,
 		OnePerDocument:  q.OneADocument,
 		Approximate:     q.Approximate,
@@ -219,6 +226,9 @@ func searchFromProto(m *searchpb.Search) (snippet.Search, error) {
 		Fusion:         snippet.Fusion(m.Fusion),
 		Alpha:          m.Alpha,
 		MinSimilarity:  m.MinSimilarity,
+		MinRelevance:   m.MinRelevance,
+		RecencyMs:      m.RecencyMs,
+		Around:         snippet.Period{Since: m.AroundSinceMs, Before: m.AroundBeforeMs},
 		Diversity:      m.Diversity,
 		OneADocument:   m.OnePerDocument,
 		Approximate:    m.Approximate,
@@ -232,7 +242,10 @@ func countsToProto(c *rank.Counts) *searchpb.Counts {
 	if c == nil {
 		return nil
 	}
-	m := &searchpb.Counts{Snippets: c.Snippets, Embedded: c.Embedded, Unknown: convert(c.Unknown, unknownWordToProto)}
+	m := &searchpb.Counts{
+		Snippets: c.Snippets, Embedded: c.Embedded, NewestMs: c.NewestMs,
+		Unknown: convert(c.Unknown, unknownWordToProto),
+	}
 	if t := c.Text; t != nil {
 		m.Text = &searchpb.TextCounts{Snippets: t.Snippets, Tokens: t.Tokens}
 		m.Text.Terms = make([]*searchpb.Term, 0, len(t.DocFreq))
@@ -247,7 +260,10 @@ func countsFromProto(m *searchpb.Counts) *rank.Counts {
 	if m == nil {
 		return nil
 	}
-	c := &rank.Counts{Snippets: m.Snippets, Embedded: m.Embedded, Unknown: convert(m.Unknown, unknownWordFromProto)}
+	c := &rank.Counts{
+		Snippets: m.Snippets, Embedded: m.Embedded, NewestMs: m.NewestMs,
+		Unknown: convert(m.Unknown, unknownWordFromProto),
+	}
 	if t := m.Text; t != nil {
 		c.Text = &text.Counts{Snippets: t.Snippets, Tokens: t.Tokens, DocFreq: make(map[string]int, len(t.Terms))}
 		for _, term := range t.Terms {
@@ -341,6 +357,8 @@ const (
 	hasSimilarity
 	hasVector
 	hasHit
+	hasRelevance
+	hasCreated
 )
 
 func candidateListToProto(list []rank.Candidate) *searchpb.CandidateList {
@@ -376,6 +394,14 @@ func candidateListToProto(list []rank.Candidate) *searchpb.CandidateList {
 			m.Present[i] |= hasHit
 			m.Hits = append(m.Hits, hitToProto(*c.Hit))
 		}
+		if c.Relevance != 0 {
+			m.Present[i] |= hasRelevance
+			m.Relevances = append(m.Relevances, c.Relevance)
+		}
+		if c.CreatedMs != 0 {
+			m.Present[i] |= hasCreated
+			m.CreatedMs = append(m.CreatedMs, c.CreatedMs)
+		}
 	}
 	return m
 }
@@ -393,7 +419,8 @@ func columnsMatch(m *searchpb.CandidateList) bool {
 	n := len(m.GetPresent())
 	return m == nil || len(m.Numbers) == n && len(m.Ids) == n && len(m.Indexes) == n && len(m.Scores) == n &&
 		len(m.TextScores) == count(hasTextScore) && len(m.Similarities) == count(hasSimilarity) &&
-		len(m.Vectors) == count(hasVector) && len(m.Hits) == count(hasHit)
+		len(m.Vectors) == count(hasVector) && len(m.Hits) == count(hasHit) &&
+		len(m.Relevances) == count(hasRelevance) && len(m.CreatedMs) == count(hasCreated)
 }
 
 // candidateListFromProto requires columnsMatch(m).
@@ -403,6 +430,7 @@ func candidateListFromProto(m *searchpb.CandidateList) []rank.Candidate {
 	}
 	list := make([]rank.Candidate, len(m.Present))
 	textScores, similarities, vectors, hits := m.TextScores, m.Similarities, m.Vectors, m.Hits
+	relevances, times := m.Relevances, m.CreatedMs
 	for i, present := range m.Present {
 		c := &list[i]
 		c.Number, c.ID, c.Index, c.Score = m.Numbers[i], m.Ids[i], int(m.Indexes[i]), m.Scores[i]
@@ -417,6 +445,12 @@ func candidateListFromProto(m *searchpb.CandidateList) []rank.Candidate {
 		}
 		if present&hasHit != 0 {
 			c.Hit, hits = new(hitFromProto(hits[0])), hits[1:]
+		}
+		if present&hasRelevance != 0 {
+			c.Relevance, relevances = relevances[0], relevances[1:]
+		}
+		if present&hasCreated != 0 {
+			c.CreatedMs, times = times[0], times[1:]
 		}
 	}
 	return list
@@ -444,6 +478,7 @@ func hitToProto(h snippet.Hit) *searchpb.Hit {
 		Content:       h.Content,
 		Vector:        h.Vector,
 		Score:         h.Score,
+		Relevance:     h.Relevance,
 		Similarity:    h.Similarity,
 		TextScore:     h.TextScore,
 		TitleMatched:  h.TitleMatched,
@@ -472,6 +507,7 @@ func hitFromProto(m *searchpb.Hit) snippet.Hit {
 		Content:      m.Content,
 		Vector:       m.Vector,
 		Score:        m.Score,
+		Relevance:    m.Relevance,
 		Similarity:   m.Similarity,
 		TextScore:    m.TextScore,
 		TitleMatched: m.TitleMatched,

@@ -38,9 +38,10 @@ type searchRequest struct {
 	ID    uint64
 	Query *searchQuery
 	Step  searchStep
-	// Match, Near and Totals are the arguments of stepList, and Hits is the argument of stepFetch.
+	// Match, Near, Totals and Created are the arguments of stepList, and Hits is the argument of stepFetch.
 	Match, Near int
 	Totals      *rank.Counts
+	Created     snippet.Period
 	Hits        []rank.Scored
 	// Corrected is the argument of stepCount.
 	Corrected string
@@ -133,7 +134,7 @@ func runStep(ctx context.Context, search LocalSearch, request *searchRequest) (r
 	case stepCount:
 		response.Counts, err = search.Count(ctx, request.Corrected)
 	case stepList:
-		response.Candidates, err = search.List(ctx, request.Totals, request.Match, request.Near)
+		response.Candidates, err = search.List(ctx, request.Totals, request.Match, request.Near, request.Created)
 	case stepFetch:
 		response.Result.Hits, err = search.Fetch(ctx, request.Hits)
 	default:

@@ -75,13 +75,15 @@ func TestDistributedSearchMatchesASingleShard(t *testing.T) {
 		result, _, _, err := n.shards.Search(t.Context(), contract.Consistency{Level: contract.Linearizable}, "c", q)
 		must(t, err)
 		for _, hit := range result.Hits {
-			hits = append(hits, fmt.Sprintf("%s %.6f %s", hit.Document.ID, hit.Score, hit.Content))
+			hits = append(hits, fmt.Sprintf("%s %.6f %.6f %s", hit.Document.ID, hit.Score, *hit.Relevance, hit.Content))
 		}
 		return hits
 	}
 	ofOwner := textSearch(t, "word")
 	ofOwner.Owners = []snippet.Owner{{Type: "agent", ID: "a3"}}
-	for _, q := range []*snippet.Search{textSearch(t, "word text4"), textSearch(t, "text4"), ofOwner} {
+	relevant := textSearch(t, "word text4")
+	relevant.MinRelevance = 0.5
+	for _, q := range []*snippet.Search{textSearch(t, "word text4"), textSearch(t, "text4"), ofOwner, relevant} {
 		want := hitsAt(single, q)
 		for _, n := range all {
 			if got := hitsAt(n, q); len(got) == 0 || !slices.Equal(got, want) {
@@ -175,4 +177,18 @@ func TestSearchWithANewOptionNeedsAnUpgradedNode(t *testing.T) {
 	m.search(t, q, "old new", nil, "old search", "new search")
 	m.releases["old"] = "upgraded"
 	m.search(t, q, "old", nil, "old search") // without waiting for positionalFor
+}
+
+func TestThePreviousReleaseIsNeverAskedForTimeOrRelevance(t *testing.T) {
+	for _, set := range []func(q *snippet.Search){
+		func(q *snippet.Search) { q.MinRelevance = 0.01 },
+		func(q *snippet.Search) { q.RecencyMs = 1000 },
+		func(q *snippet.Search) { q.Around.Since = new(int64(0)) },
+		func(q *snippet.Search) { q.Around.Before = new(int64(0)) },
+	} {
+		m, q := newMixedShard(t, map[string]string{"old": "positional"}), textSearch(t, "word")
+		set(q)
+		m.search(t, q, "old", contract.ErrOldRelease, "old search")
+		m.search(t, q, "old new", nil, "old search", "new search")
+	}
 }

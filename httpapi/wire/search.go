@@ -39,6 +39,14 @@ type SearchInput struct {
 	Alpha *float64 `json:"alpha,omitempty"`
 	// MinSimilarity drops hits whose vector is less similar. Hits without a vector stay.
 	MinSimilarity *float64 `json:"min_similarity,omitempty"`
+	// MinRelevance, from 0 to 1, drops hits with a lower relevance. 0.5 drops most hits that have nothing to do with the
+	// query.
+	MinRelevance float64 `json:"min_relevance,omitempty"`
+	// Recency prefers new documents, by created_at, without hiding old ones. It is a half-life such as 30d or 12h: the
+	// newest hit counts three times, and one that is older by the half-life twice.
+	Recency string `json:"recency,omitempty"`
+	// Around prefers the documents that were created in a period or near it, without hiding the others.
+	Around *Period `json:"around,omitempty"`
 	// Diversity, from 0 (off) to 1, moves hits down that are similar to better ones.
 	Diversity float64 `json:"diversity,omitempty"`
 	// GroupBy may be "document": at most one hit per document.
@@ -58,6 +66,12 @@ type SearchInput struct {
 	Highlight        bool `json:"highlight,omitempty"`
 	// Partial leaves out the shards that are down, instead of failing. MissingShards in the response names them.
 	Partial bool `json:"partial,omitempty"`
+}
+
+// Period is a period of time. One of its bounds may be absent.
+type Period struct {
+	From *Time `json:"from,omitempty"`
+	To   *Time `json:"to,omitempty"`
 }
 
 // SearchResult is the response of a search.
@@ -87,9 +101,13 @@ type Correction struct {
 
 // Hit is a snippet that was found, with fields of its document.
 type Hit struct {
-	ID    string  `json:"id"`
-	Index int     `json:"index"`
+	ID    string `json:"id"`
+	Index int    `json:"index"`
+	// Score orders the hits of one search, and can't be compared with the scores of another.
 	Score float64 `json:"score"`
+	// Relevance says how well the hit matches the query, from 0 to 1. It has the same scale in every search: below 0.3 a
+	// hit is most likely unrelated, and above 0.7 it is a good match.
+	Relevance float64 `json:"relevance"`
 	// Similarity is the exact similarity of the vectors by the collection's metric, TextScore
 	// the BM25 score. Each is absent if the hit has none.
 	Similarity *float64 `json:"similarity,omitempty"`

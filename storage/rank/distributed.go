@@ -22,12 +22,14 @@ import (
 
 // Shard is an open search in one pinned state of a shard, which holds some of a collection's documents.
 type Shard interface {
-	// Count returns the shard's statistics. It isn't called for a search by vector alone. If the query has typos, it is
-	// called again with the corrected text, which replaces the query's from then on. corrected is empty the first time.
+	// Count returns the shard's statistics. A search by vector alone calls it only if it has RecencyMs. If the query has
+	// typos, it is called again with the corrected text, which replaces the query's from then on. corrected is empty the
+	// first time.
 	Count(ctx context.Context, corrected string) (*Counts, error)
 	// List returns the shard's best candidates: at most match for the text, and at most near for the vector. totals are
-	// the sums of all shards' counts, from which the shard computes its text scores.
-	List(ctx context.Context, totals *Counts, match, near int) (*Candidates, error)
+	// the sums of all shards' counts, from which the shard computes its text scores. If created is bounded, only
+	// documents created in that period are listed.
+	List(ctx context.Context, totals *Counts, match, near int, created snippet.Period) (*Candidates, error)
 	// Fetch returns the given hits in full, in the same order.
 	Fetch(ctx context.Context, hits []Scored) ([]snippet.Hit, error)
 }
@@ -40,6 +42,9 @@ type Counts struct {
 	Text *text.Counts
 	// Unknown are the words of the text that the shard doesn't have, if the search allows typos. The sums have none.
 	Unknown []text.UnknownWord
+	// NewestMs is when the newest document of the searched owners was created. It is set only for a search with
+	// RecencyMs, and only if there is such a document.
+	NewestMs *int64
 }
 
 // Candidates are the best hits of one shard.
@@ -48,7 +53,8 @@ type Candidates struct {
 	Match, Near []Candidate
 	// Snippets and Embedded are as in Counts.
 	Snippets, Embedded int64
-	// Highest and Perfect are as in Facts.
+	// Highest is as in Facts. Perfect is the score of a vector that equals the query's, which coordinators of the previous
+	// release need.
 	Highest, Perfect float64
 	// Exact means that no hit was missed.
 	Exact bool
@@ -69,6 +75,9 @@ type Candidate struct {
 	Text, Similarity *float64
 	// Vector is set only for a search with diversity.
 	Vector snippet.Vector
+	// Relevance is set only for a search with MinRelevance, and CreatedMs only for one that prefers a time.
+	Relevance float64
+	CreatedMs int64
 	// Hit is the hit in full. If it is nil, Shard.Fetch returns it.
 	Hit *snippet.Hit
 }
@@ -95,15 +104,17 @@ type coordinator struct {
 	shards   []Shard
 	validate func() (retry bool, err error) // nil once the shards' states are validated
 	totals   Counts
+	created  snippet.Period        // limits the lists, if it is bounded
 	lists    []*Candidates         // the newest of each shard
 	depth    int                   // the lists contain this many of the globally best hits
 	hits     map[uint64]*Candidate // of these and all earlier lists, by global number
+	missed   bool                  // a list within a period wasn't exact
 
 	corrections []snippet.Correction
 }
 
 func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, error) {
-	if c.q.Mode != snippet.ByVector {
+	if c.q.Mode != snippet.ByVector || c.q.RecencyMs > 0 {
 		if err := c.count(); err != nil {
 			return nil, err
 		}
@@ -114,7 +125,7 @@ func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, erro
 	if err != nil {
 		return nil, err
 	}
-	result := &snippet.SearchResult{Exact: true, Corrections: c.corrections}
+	result := &snippet.SearchResult{Exact: !c.missed, Corrections: c.corrections}
 	warned := 0
 	for _, list := range c.lists {
 		if len(c.q.Vector) > 0 {
@@ -133,6 +144,11 @@ func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, erro
 	}
 	page := hits[min(c.q.Offset, len(hits)):min(end, len(hits))]
 	result.Hits, err = c.fetch(page)
+	for i := range result.Hits {
+		if hit := &result.Hits[i]; hit.Relevance == nil {
+			hit.Relevance = new(ranking.estimatedRelevance(hit))
+		}
+	}
 	return result, err
 }
 
@@ -170,6 +186,9 @@ func (c *coordinator) count() error {
 	for _, n := range counts {
 		c.totals.Snippets += n.Snippets
 		c.totals.Embedded += n.Embedded
+		if n.NewestMs != nil && (c.totals.NewestMs == nil || *n.NewestMs > *c.totals.NewestMs) {
+			c.totals.NewestMs = n.NewestMs
+		}
 		switch {
 		case n.Text == nil:
 		case c.totals.Text == nil:
@@ -204,7 +223,7 @@ func (c *coordinator) list(want int) error {
 			if c.q.Mode == snippet.ByText {
 				near = 0
 			}
-			list, err := shard.List(c.ctx, &c.totals, match, near)
+			list, err := shard.List(c.ctx, &c.totals, match, near, c.created)
 			if err == nil {
 				c.lists[i], full[i] = list, [2]bool{len(list.Near) == limits[i], len(list.Match) == limits[i]}
 			}
@@ -379,7 +398,7 @@ func value(score *float64) (float64, bool) {
 func (c *coordinator) Facts() Facts {
 	facts := Facts{Snippets: c.totals.Snippets, Embedded: c.totals.Embedded}
 	for _, list := range c.lists { // a shard without snippets reports 0
-		facts.Highest, facts.Perfect = max(facts.Highest, list.Highest), max(facts.Perfect, list.Perfect)
+		facts.Highest = max(facts.Highest, list.Highest)
 	}
 	return facts
 }
@@ -400,6 +419,47 @@ func (c *coordinator) Document(hit Scored) (string, error) { return c.hits[hit.N
 
 func (c *coordinator) Vector(hit Scored) (snippet.Vector, error) {
 	return c.hits[hit.Number].Vector, nil
+}
+
+func (c *coordinator) Places(hits []Scored, _ int) ([]Place, error) {
+	places := make([]Place, len(hits))
+	for i, hit := range hits {
+		places[i] = Place{c.hits[hit.Number].ID, c.hits[hit.Number].Index}
+	}
+	return places, nil
+}
+
+func (c *coordinator) Relevance(hit Scored) (float64, error) {
+	return c.hits[hit.Number].Relevance, nil
+}
+
+func (c *coordinator) Created(hit Scored) (int64, error) { return c.hits[hit.Number].CreatedMs, nil }
+
+func (c *coordinator) Newest() (*int64, error) { return c.totals.NewestMs, nil }
+
+func (c *coordinator) Within(created snippet.Period, want int) (hits []Scored, all bool, err error) {
+	w := &coordinator{ctx: c.ctx, q: c.q, shards: c.shards, totals: c.totals, created: created,
+		hits: map[uint64]*Candidate{}}
+	if hits, all, err = BothSides(w, c.q.Mode, want); err != nil {
+		return nil, false, err
+	}
+	for _, list := range w.lists {
+		c.missed = c.missed || !list.Exact
+	}
+	// If a document's id has been reused in another shard (dropOlder), the document that is ranked already stays.
+	count := uint64(len(c.shards))
+	shardOf := make(map[string]uint64, len(c.hits))
+	for number, hit := range c.hits {
+		shardOf[hit.ID] = number % count
+	}
+	hits = slices.DeleteFunc(hits, func(hit Scored) bool {
+		shard, known := shardOf[w.hits[hit.Number].ID]
+		return known && shard != hit.Number%count
+	})
+	for _, hit := range hits {
+		c.hits[hit.Number] = w.hits[hit.Number]
+	}
+	return hits, all, nil
 }
 
 // fetch returns the hits of a page in full, in the same order.

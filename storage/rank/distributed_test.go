@@ -16,7 +16,7 @@ func (p fakeShard) Count(context.Context, string) (*Counts, error) {
 	return &Counts{Snippets: int64(len(p)), Embedded: int64(len(p))}, nil
 }
 
-func (p fakeShard) List(_ context.Context, _ *Counts, match, near int) (*Candidates, error) {
+func (p fakeShard) List(_ context.Context, _ *Counts, match, near int, _ snippet.Period) (*Candidates, error) {
 	all := make([]Candidate, len(p))
 	for i := range p {
 		score := 1 / float64(i+2)

@@ -1,5 +1,5 @@
-// Package rank orders the hits of a search: top-k selection, fusion of the text and vector results, and maximal marginal
-// relevance.
+// Package rank orders the hits of a search: top-k selection, fusion of the text and vector results, context,
+// preference by time, relevance, and maximal marginal relevance.
 package rank
 
 import (
@@ -137,33 +137,54 @@ type Side struct {
 	Best []Scored
 	// Score returns the score of any snippet, or false if it has none.
 	Score func(number uint64) (float64, bool)
-	// Floor is the score that the relative fusion maps to zero.
-	Floor float64
+	// Margin says how far a score stands out from the end of the list, for the relative fusion. It is 0 for scores at or
+	// below the end.
+	Margin func(score float64) float64
 	// Trust is the weight of the list in the relative fusion, which depends on the query.
 	Trust float64
 }
 
-// TrustText returns the weight of the text results for one query. best is the margin of their best score over the floor,
-// highest is the upper bound of BM25 for the query, and snippets is the number of searched snippets.
+// textWeight is the factor of the text's trust. Between 0.6 and 1, the quality of the ranking hardly differs.
+const textWeight = 0.75
+
+// weighText sets the margin and the trust of the text results. floor is the score at the end of the list, highest is the
+// upper bound of BM25 for the query, and snippets is the number of searched snippets.
 //
-// It combines two signals. best/highest says how much of the query the best text contains; it is low for a paraphrase,
-// which shares only common words. And a BM25 score is a log-odds ratio, so best/ln(snippets) says whether the score is
-// enough to single out one snippet. The weight is half of the geometric mean of the two; the ranking is not sensitive to
-// that factor.
-func TrustText(best, highest float64, snippets uint64) float64 {
-	return best / math.Sqrt(highest*math.Log(1+2*float64(snippets))) / 2
+// The trust is the geometric mean of two signals. best/highest says how much of the query the best text contains; it is
+// low for a paraphrase, which shares only common words. And a BM25 score is a log-odds ratio, so best/ln(snippets) says
+// whether the score is enough to single out one snippet.
+func (s *Side) weighText(floor, highest float64, snippets int64) {
+	s.Margin = func(score float64) float64 { return max(score-floor, 0) }
+	if len(s.Best) > 0 {
+		s.Trust = textWeight * s.Margin(s.Best[0].Score) / math.Sqrt(highest*highestIDF(snippets))
+	}
 }
 
-// TrustVector returns the weight of the vector results for one query, 0 to 1. best and last are the scores at both ends
-// of the results, and perfect is the score of a vector that equals the query's.
+// maxVectorMargin limits the margin of a vector, so that an exact match doesn't take all the weight.
+const maxVectorMargin = 2
+
+// weighVector sets the margin and the trust of the vector results. distance converts a score to a distance from the
+// query, and embedded is the share of the searched snippets that have a vector.
 //
-// If a model knows little about a query, the scores of the nearest vectors hardly differ, however high they are. So the
-// weight is 1 only if the best score is closer to the perfect score than to the last one.
-func TrustVector(best, last, perfect float64) float64 {
-	if best-last >= perfect-best {
-		return 1
+// The margin of a hit is how much farther the last hit is, relative to the hit's own distance. So a step towards the
+// query counts more the nearer a hit already is, and it doesn't matter whether a model's cosines are all high. The trust
+// is the margin of the best hit: if a model knows little about a query, the nearest vectors are all about equally far.
+func (s *Side) weighVector(distance func(score float64) float64, embedded float64) {
+	if len(s.Best) == 0 {
+		s.Margin = func(float64) float64 { return 0 }
+		return
 	}
-	return (best - last) / (perfect - best)
+	nearest, last := distance(s.Best[0].Score), distance(s.Best[len(s.Best)-1].Score)
+	least := max(nearest, (last-nearest)/maxVectorMargin) // counts as the distance of the best hit
+	s.Margin = func(score float64) float64 {
+		// An approximate search may have missed a vector that is nearer than its best.
+		if d := max(distance(score), nearest); d < last {
+			return (last - d) / (d - nearest + least)
+		}
+		return 0
+	}
+	// When only some snippets have a vector, their shares are larger than they would be among all. Compensate.
+	s.Trust = s.Margin(s.Best[0].Score) * embedded
 }
 
 // rankConstant is the constant of reciprocal rank fusion in its paper, in Elasticsearch and in
@@ -223,11 +244,10 @@ func part(weight float64, list int) float64 {
 //	(1 − weight)·trust·share + weight·trust·share
 //
 // of the text and the vector, divided by the highest result. The shares of a list's hits sum to one, in proportion to the
-// squares of their scores above the floor. So a few hits that stand out get large shares, and hits that are all alike get
+// squares of their margins. So a few hits that stand out get large shares, and hits that are all alike get
 // small ones. A snippet without a vector is assumed to have the same share by vector as by text.
 func relative(hits []Scored, text, vector Side, weight float64) {
 	byText, byVector := text.shares(), vector.shares()
-	highest := 0.0
 	for i := range hits {
 		t, _ := byText(hits[i].Number)
 		v, ok := byVector(hits[i].Number)
@@ -235,27 +255,24 @@ func relative(hits []Scored, text, vector Side, weight float64) {
 			v = t
 		}
 		hits[i].Score = float64((1-weight)*text.Trust*t) + float64(weight*vector.Trust*v)
-		highest = max(highest, hits[i].Score)
 	}
-	for i := range hits {
-		if highest > 0 {
-			hits[i].Score /= highest
-		}
-	}
+	scaleToOne(hits)
 }
 
 // shares returns a function that returns the share of a snippet, or false if it has no score.
 func (s *Side) shares() func(number uint64) (float64, bool) {
 	sum := 0.0
 	for _, hit := range s.Best {
-		sum += float64((hit.Score - s.Floor) * (hit.Score - s.Floor))
+		margin := s.Margin(hit.Score)
+		sum += float64(margin * margin)
 	}
 	return func(number uint64) (float64, bool) {
 		score, ok := s.Score(number)
-		if !ok || score <= s.Floor {
+		if !ok || sum == 0 {
 			return 0, ok
 		}
-		return (score - s.Floor) * (score - s.Floor) / sum, true
+		margin := s.Margin(score)
+		return margin * margin / sum, true
 	}
 }
 

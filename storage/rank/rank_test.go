@@ -67,9 +67,8 @@ func TestRelativeFusionFollowsTheSideThatKnows(t *testing.T) {
 		var text, vector Side
 		text.Best, text.Score = hits(test.text...)
 		vector.Best, vector.Score = hits(test.vector...)
-		text.Trust = TrustText(text.Best[0].Score, test.highest, uint64(len(test.text)))
-		vector.Floor = vector.Best[len(vector.Best)-1].Score
-		vector.Trust = test.embedded * TrustVector(vector.Best[0].Score, vector.Floor, 1)
+		text.weighText(0, test.highest, int64(len(test.text)))
+		vector.weighVector(func(cosine float64) float64 { return 1 - cosine }, test.embedded)
 		if got := Fuse(snippet.Relative, text, vector, 0.5); got[0].Number != test.want || got[0].Score != 1 {
 			t.Errorf("%s: the first hit is %+v, want snippet %d with 1", test.what, got[0], test.want)
 		}

@@ -13,7 +13,7 @@ type Source interface {
 	Match(want int, near []Scored) (best []Scored, all bool, err error)
 	// Near returns the best want hits by vector, in the same way.
 	Near(want int) (best []Scored, all bool, err error)
-	// TextScore and Similarity return the scores of a hit, or false if it has none.
+	// TextScore and Similarity return the scores of a hit, or 0 and false if it has none.
 	TextScore(number uint64) (float64, bool)
 	Similarity(number uint64) (float64, bool)
 	Facts() Facts
@@ -23,14 +23,30 @@ type Source interface {
 	Document(hit Scored) (string, error)
 	// Vector returns the vector of a hit, or nil.
 	Vector(hit Scored) (snippet.Vector, error)
+	// Places returns the places of hits. It may leave out, as a zero Place, a hit that is in none of the documents of the
+	// first few hits, or that is the only hit in its document. It may return nil if that leaves none.
+	Places(hits []Scored, few int) ([]Place, error)
+
+	// Relevance returns the relevance of a hit. It is only called for a search with MinRelevance.
+	Relevance(hit Scored) (float64, error)
+
+	// The methods below are only called for a search that prefers a time.
+
+	// Created returns when a hit's document was created, in Unix milliseconds.
+	Created(hit Scored) (int64, error)
+	// Within returns the hits of Near and of Match, as far as the mode uses them, among the documents that were created
+	// in a period. all is true if both lists have all such hits.
+	Within(created snippet.Period, want int) (hits []Scored, all bool, err error)
+	// Newest returns when the newest document of the searched owners was created, or nil. It needs RecencyMs.
+	Newest() (*int64, error)
 }
 
-// Facts are the statistics of a search that TrustText and TrustVector need besides the scores.
+// Facts are the statistics of a search that the fusion needs besides the scores.
 type Facts struct {
 	// Snippets are searched, and Embedded of them have a vector.
 	Snippets, Embedded int64
-	// Highest is the upper bound of BM25 for the query. Perfect is the score of a vector that equals the query's.
-	Highest, Perfect float64
+	// Highest is the upper bound of BM25 for the query.
+	Highest float64
 }
 
 // fusedDepth is how many hits of each side a hybrid search joins at first.
@@ -76,68 +92,124 @@ func (r *Ranking) Best(want int) ([]Scored, error) {
 
 // find returns at least the best want hits, or all if there are fewer; then all is true.
 func (r *Ranking) find(want int) (hits []Scored, all bool, err error) {
-	switch r.Search.Mode {
-	case snippet.ByText:
-		return r.Match(want, nil)
-	case snippet.ByVector:
-		return r.Near(want)
-	default:
-		return r.hybrid(want)
+	switch {
+	case r.Search.Mode == snippet.Hybrid || r.Search.PrefersTime():
+		return r.inRounds(want)
+	case r.Search.MinRelevance > 0:
+		return r.relevantOfOneSide(want)
 	}
+	return r.oneSide(want)
 }
 
-// hybrid fuses the best fusedDepth hits of each side. Fused scores depend on the length of the two lists, so that length
-// must not depend on want. If more hits are wanted, lists of ten times the length are fused, and their new hits follow,
-// and so on. The scores of one round are 0 to 1, and each round lowers them by one more, which keeps the result sorted.
-func (r *Ranking) hybrid(want int) (hits []Scored, all bool, err error) {
-	seen := map[uint64]bool{}
-	lower := 0.0
-	for depth := fusedDepth; ; depth *= 10 {
-		fused, all, err := r.fused(depth)
+// oneSide returns the best want hits of a search that isn't hybrid.
+func (r *Ranking) oneSide(want int) (hits []Scored, all bool, err error) {
+	if r.Search.Mode == snippet.ByText {
+		return r.Match(want, nil)
+	}
+	return r.Near(want)
+}
+
+// relevantOfOneSide is oneSide without the hits below MinRelevance.
+func (r *Ranking) relevantOfOneSide(want int) (hits []Scored, all bool, err error) {
+	depth := want
+	if r.Search.Mode == snippet.ByVector && r.Metric != snippet.Cosine {
+		// If vectors differ in length, a relevant hit may follow an irrelevant one. Then it matters where the list ends.
+		depth = fusedDepth
+	}
+	for ; ; depth *= 10 {
+		list, complete, err := r.oneSide(depth)
 		if err != nil {
 			return nil, false, err
 		}
-		for _, hit := range fused {
-			if !seen[hit.Number] {
-				seen[hit.Number] = true
-				hit.Score -= lower
-				hits = append(hits, hit)
-			}
+		last, err := r.exhausted(list, complete)
+		if err != nil {
+			return nil, false, err
 		}
-		if all || len(hits) >= want {
-			all = all && len(hits) <= want
+		if hits, all, err = r.relevant(list, want); err != nil || last || len(hits) >= want {
+			return hits, all && last, err
+		}
+	}
+}
+
+// inRounds ranks by scores that depend on the other candidates, as those of a fusion do. So the number of candidates must
+// not depend on want. The first round has the best fusedDepth hits of each side. If more hits are wanted, the next round
+// has ten times as many, and its new hits follow, and so on. The scores of one round are 0 to 1, and each round lowers
+// them by one more, which keeps the result sorted.
+func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
+	seen := map[uint64]bool{}
+	lower := 0.0
+	for depth := fusedDepth; ; depth *= 10 {
+		c, err := r.round(depth)
+		if err == nil && r.Search.PrefersTime() {
+			c.hits, err = r.preferTime(&c, depth)
+		}
+		if err != nil {
+			return nil, false, err
+		}
+		fresh := slices.DeleteFunc(c.hits, func(hit Scored) bool { return seen[hit.Number] })
+		kept, all, err := r.relevant(fresh, want-len(hits))
+		if err != nil {
+			return nil, false, err
+		}
+		for _, hit := range kept {
+			hit.Score -= lower
+			hits = append(hits, hit)
+		}
+		if c.last || len(hits) >= want {
+			all = all && c.last && len(hits) <= want
 			hits, err = r.First(hits, want)
 			return hits, all, err
+		}
+		for _, hit := range fresh {
+			seen[hit.Number] = true
 		}
 		lower++
 	}
 }
 
-// fused fuses the best depth hits of each side.
-func (r *Ranking) fused(depth int) (hits []Scored, all bool, err error) {
+// round has the candidates of one round of inRounds, sorted.
+type round struct {
+	hits []Scored
+	// complete: these are all hits of the search. last: there are no other hits that reach MinRelevance.
+	complete, last bool
+}
+
+// round returns the best depth hits of each side that the mode uses, fused.
+func (r *Ranking) round(depth int) (c round, err error) {
+	if r.Search.Mode != snippet.Hybrid {
+		if c.hits, c.complete, err = r.oneSide(depth); err == nil {
+			c.last, err = r.exhausted(c.hits, c.complete)
+		}
+		return c, err
+	}
 	near, allNear, err := r.Near(depth)
 	if err != nil {
-		return nil, false, err
+		return c, err
 	}
 	match, allMatch, err := r.Match(depth, near)
 	if err != nil {
-		return nil, false, err
+		return c, err
 	}
-	facts := r.Facts()
+	c.complete = allNear && allMatch
+	if c.last, err = r.exhausted(near, allNear); c.last {
+		c.last, err = r.exhausted(match, allMatch)
+	}
+	if err != nil {
+		return c, err
+	}
+
+	facts, floor := r.Facts(), 0.0
+	if len(match) > 0 && !allMatch { // else the other snippets have none of the words
+		floor = match[len(match)-1].Score
+	}
 	byText, byVector := Side{Best: match, Score: r.TextScore}, Side{Best: near, Score: r.Similarity}
-	if len(match) > 0 {
-		if !allMatch { // else the other snippets have none of the words
-			byText.Floor = match[len(match)-1].Score
-		}
-		byText.Trust = TrustText(match[0].Score-byText.Floor, facts.Highest, uint64(facts.Snippets))
+	byText.weighText(floor, facts.Highest, facts.Snippets)
+	byVector.weighVector(r.distance(), float64(facts.Embedded)/float64(facts.Snippets))
+	c.hits = Fuse(r.Search.Fusion, byText, byVector, *r.Search.Alpha)
+	if r.Search.Fusion == snippet.Relative { // the others give every hit so high a score that context would dominate
+		err = r.addContext(c.hits)
 	}
-	if len(near) > 0 {
-		byVector.Floor = near[len(near)-1].Score
-		// When only some snippets have a vector, their shares are larger than they would be among all. Compensate.
-		byVector.Trust = TrustVector(near[0].Score, byVector.Floor, facts.Perfect) *
-			float64(facts.Embedded) / float64(facts.Snippets)
-	}
-	return Fuse(r.Search.Fusion, byText, byVector, *r.Search.Alpha), allNear && allMatch, nil
+	return c, err
 }
 
 // oneADocument keeps the first hit of each document.
@@ -169,7 +241,7 @@ func (r *Ranking) diversify(hits []Scored) ([]Scored, error) {
 			}
 		}
 		relevance := func(hit Scored) float64 { return hit.Score }
-		if r.Search.Mode != snippet.ByVector || r.Metric != snippet.Cosine {
+		if r.Search.Mode != snippet.ByVector || r.Metric != snippet.Cosine || r.Search.PrefersTime() {
 			relevance = Relative(block)
 		}
 		all = append(all, Diversify(block, vectors, relevance, r.Search.Diversity)...)

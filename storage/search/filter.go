@@ -38,10 +38,8 @@ func (x *searcher) resolve(exhaustive bool) error {
 	if !x.unresolved() {
 		return nil
 	}
-	found, err := x.view.Select(x.ctx, x.coll.ID, x.q.Selector(), exhaustive)
-	if found != nil {
-		x.selected = &selection{Only: found.Sorted, Filter: found.Set}
-	}
+	var err error
+	x.selected, err = x.view.Select(x.ctx, x.coll.ID, x.q.Selector(), exhaustive)
 	return err
 }
 

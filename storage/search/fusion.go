@@ -96,7 +96,7 @@ func (x *searcher) scoreTextHits(hits []rank.Scored) ([]rank.Scored, error) {
 // needsAllScores reports whether the fusion depends on the score of a vector that isn't among the nearest. Otherwise it
 // only matters whether a snippet has a vector.
 func (x *searcher) needsAllScores() bool {
-	return x.q.MinSimilarity != nil || x.q.Fusion == snippet.DBSF || x.approximated
+	return x.q.MinSimilarity != nil || x.q.Fusion == snippet.DBSF || x.q.PrefersTime() || x.approximated
 }
 
 // scoreCached sets the fusion scores of those of some snippets that have a vector.

@@ -104,6 +104,11 @@ func (x *searcher) hit(hit rank.Scored) (*snippet.Hit, error) {
 	if score, ok := x.textScores.of(hit.Number); ok {
 		shown.TextScore = &score
 	}
+	relevance, err := x.relevance(hit.Number)
+	if err != nil {
+		return nil, err
+	}
+	shown.Relevance = &relevance
 	if x.textQuery != nil {
 		shown.TitleMatched = x.textQuery.In(x.index.Analyzer, d.Title)
 	}

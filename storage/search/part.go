@@ -63,6 +63,11 @@ func (p *Part) Count(ctx context.Context, corrected string) (*rank.Counts, error
 	counts := &rank.Counts{}
 	err := p.step(ctx, func(x *searcher) (err error) {
 		counts.Snippets, counts.Embedded = x.counts.Snippets, x.counts.Embedded
+		if x.q.RecencyMs > 0 {
+			if counts.NewestMs, err = x.newest(); err != nil {
+				return err
+			}
+		}
 		if x.index != nil {
 			err = x.countText(counts, corrected)
 		}
@@ -72,9 +77,13 @@ func (p *Part) Count(ctx context.Context, corrected string) (*rank.Counts, error
 }
 
 // List implements rank.Shard.
-func (p *Part) List(ctx context.Context, all *rank.Counts, match, near int) (*rank.Candidates, error) {
+func (p *Part) List(
+	ctx context.Context, all *rank.Counts, match, near int, created snippet.Period,
+) (*rank.Candidates, error) {
 	lists := &rank.Candidates{Exact: true}
-	err := p.step(ctx, func(x *searcher) error { return x.lists(lists, all, match, near) })
+	err := p.step(ctx, func(x *searcher) error {
+		return x.within(created, func(w *searcher) error { return w.lists(lists, all, match, near) })
+	})
 	return lists, err
 }
 
@@ -160,6 +169,16 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
 		} else if ok {
 			l.Similarity = &score
 		}
+		if x.q.MinRelevance > 0 {
+			if l.Relevance, err = x.relevance(hit.Number); err != nil {
+				return nil, err
+			}
+		}
+		if x.q.PrefersTime() {
+			if l.CreatedMs, err = (ranked{x}).Created(hit); err != nil {
+				return nil, err
+			}
+		}
 		if x.q.Diversity > 0 {
 			if l.Vector, err = (ranked{x}).Vector(hit); err != nil {
 				return nil, err
@@ -183,7 +202,7 @@ func (x *searcher) brief(l *rank.Candidate) error {
 }
 
 // placeAll corrects the indexes of hits in the same document. Its snippets may have moved since their texts were
-// written.
+// written. A search that prefers a time has several lists, so it corrects the indexes of all hits.
 func (x *searcher) placeAll(sides ...[]rank.Candidate) error {
 	first, several := map[string]uint64{}, map[string]bool{}
 	for _, side := range sides {
@@ -198,7 +217,7 @@ func (x *searcher) placeAll(sides ...[]rank.Candidate) error {
 	for _, side := range sides {
 		for i := range side {
 			l := &side[i]
-			if l.Hit != nil || !several[l.ID] {
+			if l.Hit != nil || !several[l.ID] && !x.q.PrefersTime() {
 				continue
 			}
 			d, err := x.documentByID(l.ID)

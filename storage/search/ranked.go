@@ -14,7 +14,7 @@ func (r ranked) Near(want int) (best []rank.Scored, all bool, err error) { retur
 
 func (r ranked) Match(want int, near []rank.Scored) (best []rank.Scored, all bool, err error) {
 	best, all, err = r.x.matching(want, near)
-	if err == nil && r.x.q.Mode == snippet.Hybrid && (r.x.q.Fusion != snippet.RRF || r.x.q.MinSimilarity != nil) {
+	if err == nil && r.x.q.Mode == snippet.Hybrid && (r.x.q.Fusion != snippet.RRF || r.x.needsAllScores()) {
 		best, err = r.x.scoreTextHits(best)
 	}
 	return best, all, err
@@ -28,11 +28,7 @@ func (r ranked) Similarity(number uint64) (float64, bool) {
 }
 
 func (r ranked) Facts() rank.Facts {
-	facts := rank.Facts{Snippets: r.x.counts.Snippets, Embedded: r.x.counts.Embedded, Highest: r.x.index.Highest}
-	if r.x.query != nil { // else there are no vectors
-		facts.Perfect = r.x.query.Perfect()
-	}
-	return facts
+	return rank.Facts{Snippets: r.x.counts.Snippets, Embedded: r.x.counts.Embedded, Highest: r.x.index.Highest}
 }
 
 func (r ranked) First(hits []rank.Scored, want int) ([]rank.Scored, error) {
@@ -54,4 +50,60 @@ func (r ranked) Vector(hit rank.Scored) (snippet.Vector, error) {
 	}
 	row, err := r.x.view.Vector(r.x.coll.ID, d.Owner, hit.Number)
 	return slices.Clone(row), err
+}
+
+// Places reads as little as it can, because it is called for every hybrid search: nothing but the first few hits if
+// their documents have one snippet each.
+func (r ranked) Places(hits []rank.Scored, few int) ([]rank.Place, error) {
+	docs := map[string]*foundDocument{} // of the first few hits, with several snippets
+	for _, hit := range hits[:few] {
+		d, err := r.x.documentOf(hit)
+		if err != nil {
+			return nil, err
+		}
+		if d.SnippetCount > 1 {
+			docs[d.ID] = d
+		}
+	}
+	if len(docs) == 0 {
+		return nil, nil
+	}
+	places := make([]rank.Place, len(hits))
+	for i, hit := range hits {
+		t, err := r.x.text(hit.Number)
+		if err != nil {
+			return nil, err
+		}
+		if d := docs[string(t.DocumentID)]; d != nil {
+			places[i].Document = d.ID
+			if places[i].Index, err = r.x.place(d, hit.Number, t.Index); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return places, nil
+}
+
+func (r ranked) Relevance(hit rank.Scored) (float64, error) { return r.x.relevance(hit.Number) }
+
+func (r ranked) Created(hit rank.Scored) (int64, error) {
+	d, err := r.x.documentOf(hit)
+	if err != nil {
+		return 0, err
+	}
+	return d.CreatedMs, nil
+}
+
+func (r ranked) Newest() (*int64, error) { return r.x.newest() }
+
+func (r ranked) Within(created snippet.Period, want int) (hits []rank.Scored, all bool, err error) {
+	all = true
+	err = r.x.within(created, func(w *searcher) error {
+		found, err := w.mayFind()
+		if found && err == nil {
+			hits, all, err = rank.BothSides(ranked{w}, w.q.Mode, want)
+		}
+		return err
+	})
+	return hits, all, err
 }

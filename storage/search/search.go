@@ -111,7 +111,7 @@ type searcher struct {
 	verdicts map[string]bool
 	// selected are the snippets that the filter keeps. It is nil without a filter, and while the filter isn't resolved:
 	// then keeps reads documents.
-	selected *selection
+	selected *Selection
 	// merged: the lists of hits will be merged with those of other databases.
 	merged bool
 }

@@ -7,39 +7,41 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/bitset"
 )
 
-// selection is the set of snippets that a filter keeps, in one of two forms: Filter if that is not nil, otherwise Only.
+// Selection is the set of snippets that a filter keeps, in one of two forms: Set if that is not nil, otherwise Sorted.
 // It has only snippets of the searched owners. It may have numbers that the view doesn't have, or that have no vector.
-type selection struct {
-	// Only is the sparse form: snippet numbers in ascending order.
-	Only []uint64
-	// Filter is the dense form.
-	Filter *bitset.Set
+type Selection struct {
+	// Documents is the number of chosen documents, including those without snippets.
+	Documents int
+	// Sorted is the sparse form: snippet numbers in ascending order.
+	Sorted []uint64
+	// Set is the dense form.
+	Set *bitset.Set
 }
 
-func (s *selection) has(number uint64) bool {
-	if s.Filter != nil {
-		return s.Filter.Has(number)
+func (s *Selection) has(number uint64) bool {
+	if s.Set != nil {
+		return s.Set.Has(number)
 	}
-	_, ok := slices.BinarySearch(s.Only, number)
+	_, ok := slices.BinarySearch(s.Sorted, number)
 	return ok
 }
 
 // all yields the numbers in ascending order.
-func (s *selection) all() iter.Seq[uint64] {
-	if s.Filter != nil {
-		return s.Filter.All()
+func (s *Selection) all() iter.Seq[uint64] {
+	if s.Set != nil {
+		return s.Set.All()
 	}
-	return slices.Values(s.Only)
+	return slices.Values(s.Sorted)
 }
 
-func (s *selection) len() int {
-	if s.Filter != nil {
-		return s.Filter.Len()
+func (s *Selection) len() int {
+	if s.Set != nil {
+		return s.Set.Len()
 	}
-	return len(s.Only)
+	return len(s.Sorted)
 }
 
-func (s *selection) empty() bool {
+func (s *Selection) empty() bool {
 	for range s.all() {
 		return false
 	}

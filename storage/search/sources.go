@@ -7,7 +7,6 @@ import (
 	"context"
 	"iter"
 
-	"github.com/snipdb/snipdb/storage/internal/bitset"
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -48,6 +47,9 @@ type View interface {
 	// TextIndexRows returns the rows of the text index.
 	TextIndexRows() textindex.Reader
 
+	// Newest returns when the newest document of an owner was created, or that of the whole collection for the zero
+	// owner. ok is false if there is no document.
+	Newest(ctx context.Context, coll uint32, owner snippet.Owner) (ms int64, ok bool, err error)
 	// HasExpired reports whether a stored document has expired at a time.
 	HasExpired(ctx context.Context, coll uint32, nowMs int64) (bool, error)
 	// Select returns the snippets of the documents that a selector chooses. Unless exhaustive is set, it returns nil
@@ -55,15 +57,6 @@ type View interface {
 	Select(ctx context.Context, coll uint32, selector *snippet.Selector, exhaustive bool) (*Selection, error)
 
 	Close()
-}
-
-// Selection is the result of View.Select.
-type Selection struct {
-	// Documents is the number of chosen documents, including those without snippets.
-	Documents int
-	// The snippet numbers are in Set if that is not nil, and otherwise in Sorted.
-	Sorted []uint64
-	Set    *bitset.Set
 }
 
 // Text is the stored text of a snippet.

@@ -153,7 +153,7 @@ func (x *searcher) topTexts(want int) (hits []rank.Scored, cut bool, err error) 
 		if x.selected.empty() {
 			return nil, false, nil
 		}
-		x.index.Only, x.index.Filter = x.selected.Only, x.selected.Filter
+		x.index.Only, x.index.Filter = x.selected.Sorted, x.selected.Set
 	}
 	top := rank.NewTop(want)
 	x.index.AlwaysScored = slices.Sorted(maps.Keys(x.textScores))
@@ -189,6 +189,8 @@ func (t textScores) offer(number uint64, score float64) {
 
 // of returns the score of a snippet; ok is false if it has none.
 func (t textScores) of(number uint64) (score float64, ok bool) {
-	score, ok = t[number]
-	return score, ok && !math.IsNaN(score)
+	if score, ok = t[number]; !ok || math.IsNaN(score) {
+		return 0, false
+	}
+	return score, true
 }

@@ -110,8 +110,8 @@ func (x *searcher) nearest(want int) (best []rank.Scored, all bool, err error) {
 // filteredCache returns x.cached, restricted to the current selection.
 func (x *searcher) filteredCache() *vector.Search {
 	if s := x.selected; s != nil {
-		x.cached.Filter, x.cached.Only = s.Filter, s.Only
-		if s.Filter == nil && s.Only == nil {
+		x.cached.Filter, x.cached.Only = s.Set, s.Sorted
+		if s.Set == nil && s.Sorted == nil {
 			x.cached.Only = []uint64{}
 		}
 	}

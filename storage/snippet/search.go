@@ -100,6 +100,12 @@ type Search struct {
 	Alpha *float64
 	// MinSimilarity, if not nil, drops hits whose vector is less similar.
 	MinSimilarity *float64
+	// MinRelevance, 0 to 1, drops hits with a lower Relevance.
+	MinRelevance float64
+	// RecencyMs, if not 0, prefers new documents. It is the half-life of that preference.
+	RecencyMs int64
+	// Around, if it is bounded, prefers the documents that were created in or near that period.
+	Around Period
 	// Diversity is 0 (off) to 1.
 	Diversity float64
 	// Rerank asks for reranking or opts out; nil leaves it to the collection. The API reranks, so storage and the other
@@ -122,6 +128,9 @@ func (s *Search) Filtered() bool {
 		s.CreatedSince != nil || s.CreatedBefore != nil
 }
 
+// PrefersTime reports whether the ranking depends on when documents were created.
+func (s *Search) PrefersTime() bool { return s.RecencyMs > 0 || s.Around.Bounded() }
+
 // Hit is a found snippet with its document.
 type Hit struct {
 	Document Document
@@ -129,6 +138,9 @@ type Hit struct {
 	Content  string
 	Vector   Vector // only with WithEmbeddings
 	Score    float64
+	// Relevance says how well the hit matches the query, 0 to 1, whatever the other hits are. It is nil only in the
+	// response of a shard that runs the previous release.
+	Relevance *float64
 	// Similarity is nil if the hit has no vector, and TextScore if it has none of the words.
 	Similarity *float64
 	TextScore  *float64
@@ -218,6 +230,12 @@ func (s *Search) Normalize() error {
 		return fieldErrorf("alpha", "must be 0 to 1, it is %v", *s.Alpha)
 	case !(s.Diversity >= 0 && s.Diversity <= 1):
 		return fieldErrorf("diversity", "must be 0 to 1, it is %v", s.Diversity)
+	case !(s.MinRelevance >= 0 && s.MinRelevance <= 1):
+		return fieldErrorf("min_relevance", "must be 0 to 1, it is %v", s.MinRelevance)
+	case s.RecencyMs < 0:
+		return fieldErrorf("recency", "must be above zero")
+	case s.Around.Since != nil && s.Around.Before != nil && *s.Around.Since > *s.Around.Before:
+		return fieldErrorf("around", `has its "from" after its "to"`)
 	case len(s.Owners) > MaxSearchOwners:
 		return fieldErrorf("owners", "may have at most %d entries, it has %d", MaxSearchOwners, len(s.Owners))
 	}

@@ -102,9 +102,12 @@ type Request struct {
 	// For STEP_FETCH.
 	Hits []*Scored `protobuf:"bytes,7,rep,name=hits,proto3" json:"hits,omitempty"`
 	// For a second STEP_COUNT: the text with its typos corrected. Only nodes that have reported unknown words get it.
-	Corrected     []byte `protobuf:"bytes,8,opt,name=corrected,proto3" json:"corrected,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Corrected []byte `protobuf:"bytes,8,opt,name=corrected,proto3" json:"corrected,omitempty"`
+	// For STEP_LIST: list only the documents that were created in this period.
+	CreatedSinceMs  *int64 `protobuf:"varint,9,opt,name=created_since_ms,json=createdSinceMs,proto3,oneof" json:"created_since_ms,omitempty"`
+	CreatedBeforeMs *int64 `protobuf:"varint,10,opt,name=created_before_ms,json=createdBeforeMs,proto3,oneof" json:"created_before_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Request) Reset() {
@@ -191,6 +194,20 @@ func (x *Request) GetCorrected() []byte {
 		return x.Corrected
 	}
 	return nil
+}
+
+func (x *Request) GetCreatedSinceMs() int64 {
+	if x != nil && x.CreatedSinceMs != nil {
+		return *x.CreatedSinceMs
+	}
+	return 0
+}
+
+func (x *Request) GetCreatedBeforeMs() int64 {
+	if x != nil && x.CreatedBeforeMs != nil {
+		return *x.CreatedBeforeMs
+	}
+	return 0
 }
 
 // Query says what to search, and how fresh the shard's state must be.
@@ -297,6 +314,10 @@ type Search struct {
 	CreatedSinceMs  *int64                 `protobuf:"varint,22,opt,name=created_since_ms,json=createdSinceMs,proto3,oneof" json:"created_since_ms,omitempty"`
 	CreatedBeforeMs *int64                 `protobuf:"varint,23,opt,name=created_before_ms,json=createdBeforeMs,proto3,oneof" json:"created_before_ms,omitempty"`
 	Typos           bool                   `protobuf:"varint,24,opt,name=typos,proto3" json:"typos,omitempty"`
+	MinRelevance    float64                `protobuf:"fixed64,25,opt,name=min_relevance,json=minRelevance,proto3" json:"min_relevance,omitempty"`
+	RecencyMs       int64                  `protobuf:"varint,26,opt,name=recency_ms,json=recencyMs,proto3" json:"recency_ms,omitempty"`
+	AroundSinceMs   *int64                 `protobuf:"varint,27,opt,name=around_since_ms,json=aroundSinceMs,proto3,oneof" json:"around_since_ms,omitempty"`
+	AroundBeforeMs  *int64                 `protobuf:"varint,28,opt,name=around_before_ms,json=aroundBeforeMs,proto3,oneof" json:"around_before_ms,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -499,6 +520,34 @@ func (x *Search) GetTypos() bool {
 	return false
 }
 
+func (x *Search) GetMinRelevance() float64 {
+	if x != nil {
+		return x.MinRelevance
+	}
+	return 0
+}
+
+func (x *Search) GetRecencyMs() int64 {
+	if x != nil {
+		return x.RecencyMs
+	}
+	return 0
+}
+
+func (x *Search) GetAroundSinceMs() int64 {
+	if x != nil && x.AroundSinceMs != nil {
+		return *x.AroundSinceMs
+	}
+	return 0
+}
+
+func (x *Search) GetAroundBeforeMs() int64 {
+	if x != nil && x.AroundBeforeMs != nil {
+		return *x.AroundBeforeMs
+	}
+	return 0
+}
+
 type Owner struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Type          []byte                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
@@ -558,6 +607,7 @@ type Counts struct {
 	Embedded      int64                  `protobuf:"varint,2,opt,name=embedded,proto3" json:"embedded,omitempty"`
 	Text          *TextCounts            `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	Unknown       []*UnknownWord         `protobuf:"bytes,4,rep,name=unknown,proto3" json:"unknown,omitempty"` // only in a Response
+	NewestMs      *int64                 `protobuf:"varint,5,opt,name=newest_ms,json=newestMs,proto3,oneof" json:"newest_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -618,6 +668,13 @@ func (x *Counts) GetUnknown() []*UnknownWord {
 		return x.Unknown
 	}
 	return nil
+}
+
+func (x *Counts) GetNewestMs() int64 {
+	if x != nil && x.NewestMs != nil {
+		return *x.NewestMs
+	}
+	return 0
 }
 
 // UnknownWord is a text.UnknownWord.
@@ -1225,12 +1282,14 @@ type CandidateList struct {
 	Ids     []string  `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
 	Indexes []int64   `protobuf:"varint,3,rep,packed,name=indexes,proto3" json:"indexes,omitempty"`
 	Scores  []float64 `protobuf:"fixed64,4,rep,packed,name=scores,proto3" json:"scores,omitempty"`
-	Present []byte    `protobuf:"bytes,5,opt,name=present,proto3" json:"present,omitempty"` // bits: 1 has a text score, 2 a similarity, 4 a vector, 8 a hit
+	Present []byte    `protobuf:"bytes,5,opt,name=present,proto3" json:"present,omitempty"` // bits: 1 has a text score, 2 a similarity, 4 a vector, 8 a hit, 16 a relevance, 32 a time
 	// These have one element for each candidate whose bit is set.
 	TextScores    []float64 `protobuf:"fixed64,6,rep,packed,name=text_scores,json=textScores,proto3" json:"text_scores,omitempty"`
 	Similarities  []float64 `protobuf:"fixed64,7,rep,packed,name=similarities,proto3" json:"similarities,omitempty"`
 	Vectors       [][]byte  `protobuf:"bytes,8,rep,name=vectors,proto3" json:"vectors,omitempty"`
 	Hits          []*Hit    `protobuf:"bytes,9,rep,name=hits,proto3" json:"hits,omitempty"`
+	Relevances    []float64 `protobuf:"fixed64,10,rep,packed,name=relevances,proto3" json:"relevances,omitempty"`
+	CreatedMs     []int64   `protobuf:"varint,11,rep,packed,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1328,6 +1387,20 @@ func (x *CandidateList) GetHits() []*Hit {
 	return nil
 }
 
+func (x *CandidateList) GetRelevances() []float64 {
+	if x != nil {
+		return x.Relevances
+	}
+	return nil
+}
+
+func (x *CandidateList) GetCreatedMs() []int64 {
+	if x != nil {
+		return x.CreatedMs
+	}
+	return nil
+}
+
 // Hit is a snippet.Hit. The fields of its document are inline, which saves two allocations for each hit.
 type Hit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1354,6 +1427,7 @@ type Hit struct {
 	TextScore     *float64               `protobuf:"fixed64,21,opt,name=text_score,json=textScore,proto3,oneof" json:"text_score,omitempty"`
 	TitleMatched  bool                   `protobuf:"varint,22,opt,name=title_matched,json=titleMatched,proto3" json:"title_matched,omitempty"`
 	Highlights    [][]byte               `protobuf:"bytes,23,rep,name=highlights,proto3" json:"highlights,omitempty"`
+	Relevance     *float64               `protobuf:"fixed64,24,opt,name=relevance,proto3,oneof" json:"relevance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1549,6 +1623,13 @@ func (x *Hit) GetHighlights() [][]byte {
 	return nil
 }
 
+func (x *Hit) GetRelevance() float64 {
+	if x != nil && x.Relevance != nil {
+		return *x.Relevance
+	}
+	return 0
+}
+
 // Error has the errors of package snippet that a search can end with.
 type Error struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1726,7 +1807,7 @@ var File_cluster_internal_searchpb_search_proto protoreflect.FileDescriptor
 
 const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
-	"&cluster/internal/searchpb/search.proto\x12\x10snipdb.search.v1\x1a\x19fsm/command/command.proto\"\xa9\x02\n" +
+	"&cluster/internal/searchpb/search.proto\x12\x10snipdb.search.v1\x1a\x19fsm/command/command.proto\"\xb4\x03\n" +
 	"\aRequest\x12\x1b\n" +
 	"\tsearch_id\x18\x01 \x01(\x04R\bsearchId\x12*\n" +
 	"\x04step\x18\x02 \x01(\x0e2\x16.snipdb.search.v1.StepR\x04step\x12-\n" +
@@ -1735,7 +1816,12 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\x04near\x18\x05 \x01(\x03R\x04near\x120\n" +
 	"\x06totals\x18\x06 \x01(\v2\x18.snipdb.search.v1.CountsR\x06totals\x12,\n" +
 	"\x04hits\x18\a \x03(\v2\x18.snipdb.search.v1.ScoredR\x04hits\x12\x1c\n" +
-	"\tcorrected\x18\b \x01(\fR\tcorrected\"\xc2\x01\n" +
+	"\tcorrected\x18\b \x01(\fR\tcorrected\x12-\n" +
+	"\x10created_since_ms\x18\t \x01(\x03H\x00R\x0ecreatedSinceMs\x88\x01\x01\x12/\n" +
+	"\x11created_before_ms\x18\n" +
+	" \x01(\x03H\x01R\x0fcreatedBeforeMs\x88\x01\x01B\x13\n" +
+	"\x11_created_since_msB\x14\n" +
+	"\x12_created_before_ms\"\xc2\x01\n" +
 	"\x05Query\x12 \n" +
 	"\vconsistency\x18\x01 \x01(\tR\vconsistency\x12(\n" +
 	"\x10max_staleness_ns\x18\x02 \x01(\x03R\x0emaxStalenessNs\x12\x1b\n" +
@@ -1743,7 +1829,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"collection\x18\x04 \x01(\tR\n" +
 	"collection\x120\n" +
-	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\xf1\x06\n" +
+	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\xba\b\n" +
 	"\x06Search\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\fR\x04text\x12\x16\n" +
@@ -1769,21 +1855,31 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\thighlight\x18\x15 \x01(\bR\thighlight\x12-\n" +
 	"\x10created_since_ms\x18\x16 \x01(\x03H\x04R\x0ecreatedSinceMs\x88\x01\x01\x12/\n" +
 	"\x11created_before_ms\x18\x17 \x01(\x03H\x05R\x0fcreatedBeforeMs\x88\x01\x01\x12\x14\n" +
-	"\x05typos\x18\x18 \x01(\bR\x05typosB\x13\n" +
+	"\x05typos\x18\x18 \x01(\bR\x05typos\x12#\n" +
+	"\rmin_relevance\x18\x19 \x01(\x01R\fminRelevance\x12\x1d\n" +
+	"\n" +
+	"recency_ms\x18\x1a \x01(\x03R\trecencyMs\x12+\n" +
+	"\x0faround_since_ms\x18\x1b \x01(\x03H\x06R\raroundSinceMs\x88\x01\x01\x12-\n" +
+	"\x10around_before_ms\x18\x1c \x01(\x03H\aR\x0earoundBeforeMs\x88\x01\x01B\x13\n" +
 	"\x11_updated_since_msB\x14\n" +
 	"\x12_updated_before_msB\b\n" +
 	"\x06_alphaB\x11\n" +
 	"\x0f_min_similarityB\x13\n" +
 	"\x11_created_since_msB\x14\n" +
-	"\x12_created_before_ms\"+\n" +
+	"\x12_created_before_msB\x12\n" +
+	"\x10_around_since_msB\x13\n" +
+	"\x11_around_before_ms\"+\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\fR\x04type\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\fR\x02id\"\xab\x01\n" +
+	"\x02id\x18\x02 \x01(\fR\x02id\"\xdb\x01\n" +
 	"\x06Counts\x12\x1a\n" +
 	"\bsnippets\x18\x01 \x01(\x03R\bsnippets\x12\x1a\n" +
 	"\bembedded\x18\x02 \x01(\x03R\bembedded\x120\n" +
 	"\x04text\x18\x03 \x01(\v2\x1c.snipdb.search.v1.TextCountsR\x04text\x127\n" +
-	"\aunknown\x18\x04 \x03(\v2\x1d.snipdb.search.v1.UnknownWordR\aunknown\"Y\n" +
+	"\aunknown\x18\x04 \x03(\v2\x1d.snipdb.search.v1.UnknownWordR\aunknown\x12 \n" +
+	"\tnewest_ms\x18\x05 \x01(\x03H\x00R\bnewestMs\x88\x01\x01B\f\n" +
+	"\n" +
+	"_newest_ms\"Y\n" +
 	"\vUnknownWord\x12\x12\n" +
 	"\x04word\x18\x01 \x01(\fR\x04word\x126\n" +
 	"\n" +
@@ -1838,7 +1934,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\aperfect\x18\x06 \x01(\x01R\aperfect\x12\x14\n" +
 	"\x05exact\x18\a \x01(\bR\x05exact\x12\x18\n" +
 	"\awarning\x18\b \x01(\fR\awarning\x12\x1a\n" +
-	"\boutdated\x18\t \x01(\bR\boutdated\"\x91\x02\n" +
+	"\boutdated\x18\t \x01(\bR\boutdated\"\xd0\x02\n" +
 	"\rCandidateList\x12\x18\n" +
 	"\anumbers\x18\x01 \x03(\x04R\anumbers\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x18\n" +
@@ -1849,7 +1945,13 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"textScores\x12\"\n" +
 	"\fsimilarities\x18\a \x03(\x01R\fsimilarities\x12\x18\n" +
 	"\avectors\x18\b \x03(\fR\avectors\x12)\n" +
-	"\x04hits\x18\t \x03(\v2\x15.snipdb.search.v1.HitR\x04hits\"\xd0\x05\n" +
+	"\x04hits\x18\t \x03(\v2\x15.snipdb.search.v1.HitR\x04hits\x12\x1e\n" +
+	"\n" +
+	"relevances\x18\n" +
+	" \x03(\x01R\n" +
+	"relevances\x12\x1d\n" +
+	"\n" +
+	"created_ms\x18\v \x03(\x03R\tcreatedMs\"\x81\x06\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1883,9 +1985,12 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\rtitle_matched\x18\x16 \x01(\bR\ftitleMatched\x12\x1e\n" +
 	"\n" +
 	"highlights\x18\x17 \x03(\fR\n" +
-	"highlightsB\r\n" +
+	"highlights\x12!\n" +
+	"\trelevance\x18\x18 \x01(\x01H\x02R\trelevance\x88\x01\x01B\r\n" +
 	"\v_similarityB\r\n" +
-	"\v_text_score\"\xab\x01\n" +
+	"\v_text_scoreB\f\n" +
+	"\n" +
+	"_relevance\"\xab\x01\n" +
 	"\x05Error\x122\n" +
 	"\x05field\x18\x01 \x01(\v2\x1c.snipdb.search.v1.FieldErrorR\x05field\x12>\n" +
 	"\tdimension\x18\x02 \x01(\v2 .snipdb.search.v1.DimensionErrorR\tdimension\x12\x1a\n" +
@@ -1978,7 +2083,9 @@ func file_cluster_internal_searchpb_search_proto_init() {
 	if File_cluster_internal_searchpb_search_proto != nil {
 		return
 	}
+	file_cluster_internal_searchpb_search_proto_msgTypes[0].OneofWrappers = []any{}
 	file_cluster_internal_searchpb_search_proto_msgTypes[2].OneofWrappers = []any{}
+	file_cluster_internal_searchpb_search_proto_msgTypes[4].OneofWrappers = []any{}
 	file_cluster_internal_searchpb_search_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

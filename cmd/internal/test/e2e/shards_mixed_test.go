@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -15,6 +16,8 @@ import (
 
 // During a rolling upgrade, one shard runs the released server and the other runs these sources. A search returns what
 // it returns from a single node, whichever of the two coordinates it, and still does after the upgrade has finished.
+// The exceptions are that the released server reports no relevance and has another default fusion, and that a new option
+// is refused until all shards know it.
 func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Released(t)
@@ -34,6 +37,7 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 		text := strings.Repeat("äpfel ", 1+i%7) + fmt.Sprintf("text%d word%d", i%9, i)
 		doc := map[string]any{
 			"title": fmt.Sprint("title", i%4), "owner": owner(i), "metadata": map[string]any{"n": i % 3},
+			"created_at": time.Date(2024, 1, 1+i, 0, 0, 0, 0, time.UTC),
 			"snippets": []any{
 				map[string]any{"content": text, "vector": []int{i + 1, 200 - i, i * i % 17}},
 				map[string]any{"content": "more of " + text},
@@ -83,7 +87,15 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 			wantText(t, string(want.Body), expected)
 			for _, n := range []*proctest.Node{old, current} {
 				got := search(n)
-				if got.Status != want.Status || !reflect.DeepEqual(comparableBody(got), comparableBody(want)) {
+				gotBody, wantBody := comparableBody(got), comparableBody(want)
+				if n.Binary == released {
+					if strings.Contains(body, `"text":"äpfel","vector"`) {
+						gotBody, wantBody = without(gotBody, "hits"), without(wantBody, "hits")
+						wantText(t, string(got.Body), expected)
+					}
+					wantBody = without(wantBody, "relevance")
+				}
+				if got.Status != want.Status || !reflect.DeepEqual(gotBody, wantBody) {
 					t.Errorf("%s, at %s: %s\ngot  %d %.1500s\nwant %d %.1500s",
 						when, n.ID, body, got.Status, got.Body, want.Status, want.Body)
 				}
@@ -91,6 +103,16 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 		}
 	}
 	compare("during the upgrade")
+	newer := []string{
+		`{"text":"äpfel text4","vector":[3,2,1],"min_relevance":0.9,"limit":100}`,
+		`{"text":"äpfel text4","vector":[3,2,1],"recency":"30d"}`,
+		`{"vector":[3,2,1],"recency":"1h"}`,
+		`{"text":"äpfel","around":{"from":"2024-02-01T00:00:00Z","to":"2024-02-08T00:00:00Z"}}`,
+	}
+	for _, body := range newer {
+		current.Must(http.StatusServiceUnavailable, http.MethodPost, collection+"/search", json.RawMessage(body), nil)
+	}
+	searches = append(searches, newer...)
 
 	old.Stop()
 	old.Binary = ""

@@ -1,0 +1,75 @@
+package rank
+
+import (
+	"slices"
+)
+
+// A snippet often depends on those around it: the reply "Yes, last May!" has none of the words of the question that it
+// answers. So in a hybrid search, a hit gains a share of the scores of its neighbours in the document.
+const (
+	// contextWeight is that share, and contextReach the number of neighbours on each side.
+	contextWeight = 0.2
+	contextReach  = 2
+	// Only the best contextSources hits pass on their scores, and only the best contextTargets gain. Lower scores are too
+	// small to matter, and each of these hits costs a read.
+	contextSources = 20
+	contextTargets = 100
+)
+
+// Place is where a snippet is.
+type Place struct {
+	Document string
+	Index    int
+}
+
+// addContext adds to the scores of sorted hits those of their neighbours, scales them so that the best is 1, and sorts
+// the hits again.
+func (r *Ranking) addContext(hits []Scored) error {
+	sources, targets := above(hits, contextSources), above(hits, contextTargets)
+	places, err := r.Places(hits[:targets], sources)
+	if err != nil || len(places) == 0 {
+		return err
+	}
+	scores := make(map[Place]float64, sources)
+	for i, place := range places[:sources] {
+		scores[place] = hits[i].Score
+	}
+	for i, place := range places {
+		if place.Document == "" {
+			continue
+		}
+		sum := 0.0
+		for offset := -contextReach; offset <= contextReach; offset++ {
+			if offset != 0 {
+				sum += scores[Place{place.Document, place.Index + offset}]
+			}
+		}
+		hits[i].Score += float64(contextWeight * sum)
+	}
+	scaleToOne(hits)
+	slices.SortFunc(hits, compare)
+	return nil
+}
+
+// above returns how many of the first n sorted hits have a higher score than all later hits. The order of equal scores
+// depends on the shards, so a selection must have all of them or none.
+func above(hits []Scored, n int) int {
+	if len(hits) <= n {
+		return len(hits)
+	}
+	for n > 0 && hits[n-1].Score == hits[n].Score {
+		n--
+	}
+	return n
+}
+
+// scaleToOne divides scores, which aren't negative, by the highest.
+func scaleToOne(hits []Scored) {
+	highest := 0.0
+	for _, hit := range hits {
+		highest = max(highest, hit.Score)
+	}
+	for i := 0; i < len(hits) && highest > 0; i++ {
+		hits[i].Score /= highest
+	}
+}

@@ -1,0 +1,123 @@
+package rank
+
+import (
+	"math"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+// A hit's score only orders the hits of one search. Its relevance says how well it matches the query, from 0 to 1, and
+// doesn't depend on the other hits. The text and the vector each give a relevance on the same scale, where 0.5 is a
+// doubtful match, and a hybrid search takes the higher of the two.
+
+// halfRelevantCosine is the cosine that has the relevance 0.5. Sentence embedding models give unrelated texts a cosine of
+// up to about 0.3, and a question and its answer one of 0.5 or more.
+const halfRelevantCosine = 0.4
+
+// VectorRelevance returns the relevance of a hit from the cosine of its vector and the query's. It is an S-curve from 0
+// for orthogonal vectors to 1 for parallel ones.
+func VectorRelevance(cosine float64) float64 {
+	cosine = min(max(cosine, 0), 1)
+	near, far := cosine/halfRelevantCosine, (1-cosine)/(1-halfRelevantCosine)
+	return near * near / (float64(near*near) + float64(far*far))
+}
+
+// shortQueryWords is the length of a query, in rare words, that a good hit is expected to contain in full.
+const shortQueryWords = 3
+
+// TextRelevance returns the relevance of a hit from its BM25 score. highest is the upper bound of BM25 for the query, and
+// snippets is the number of searched snippets.
+//
+// It is an S-curve of the share of the query that the hit contains, with each word weighted by its IDF: 0.5 for half of
+// the query, and 0.89 for all of it. No text has all words of a long query, so beyond shortQueryWords the expected score
+// grows only with the square root of the query's weight.
+func TextRelevance(score, highest float64, snippets int64) float64 {
+	if score <= 0 || highest <= 0 {
+		return 0
+	}
+	whole := highest / text.Saturation // the score of a text of average length that has each word once
+	expected := min(whole, math.Sqrt(whole*shortQueryWords*highestIDF(snippets)))
+	x := 2 * score / expected
+	odds := float64(x * x * x)
+	return odds / (1 + odds)
+}
+
+// highestIDF is about the IDF of a word that none of so many snippets has.
+func highestIDF(snippets int64) float64 { return math.Log(1 + 2*float64(max(snippets, 1))) }
+
+// Cosine returns the cosine of two valid vectors of the same dimension, whatever their lengths.
+func Cosine(a, b snippet.Vector) float64 {
+	var product, squareA, squareB float64
+	for i := range a.Dimension() {
+		x, y := float64(a.At(i)), float64(b.At(i))
+		product += float64(x * y)
+		squareA += float64(x * x)
+		squareB += float64(y * y)
+	}
+	return product / (math.Sqrt(squareA) * math.Sqrt(squareB))
+}
+
+// estimatedRelevance returns the relevance of a hit from a shard whose release doesn't compute it. With a metric other
+// than cosine, it assumes that the hit's vector is as long as the query's.
+func (r *Ranking) estimatedRelevance(hit *snippet.Hit) (relevance float64) {
+	if facts := r.Facts(); hit.TextScore != nil {
+		relevance = TextRelevance(*hit.TextScore, facts.Highest, facts.Snippets)
+	}
+	if hit.Similarity == nil || r.Search.Mode == snippet.ByText {
+		return relevance
+	}
+	cosine := *hit.Similarity
+	if r.Metric != snippet.Cosine {
+		cosine = 1 - r.distance()(*hit.Similarity)
+	}
+	return max(relevance, VectorRelevance(cosine))
+}
+
+// distance returns a function that converts a similarity by the collection's metric to a distance from the query's
+// vector. If all vectors have the same length, that is the cosine distance with each metric.
+func (r *Ranking) distance() func(similarity float64) float64 {
+	if r.Metric == snippet.Cosine {
+		return func(cosine float64) float64 { return 1 - cosine }
+	}
+	var square float64
+	for i := range r.Search.Vector.Dimension() {
+		x := float64(r.Search.Vector.At(i))
+		square += float64(x * x)
+	}
+	if r.Metric == snippet.Euclidean {
+		return func(similarity float64) float64 { return similarity * similarity / (2 * square) }
+	}
+	return func(product float64) float64 { return 1 - product/square }
+}
+
+// relevant returns those hits of a list that reach the search's MinRelevance. It may stop when it has want of them, but
+// never between two hits with equal scores; then all is false.
+func (r *Ranking) relevant(hits []Scored, want int) (kept []Scored, all bool, err error) {
+	if r.Search.MinRelevance == 0 {
+		return hits, true, nil
+	}
+	for i, hit := range hits {
+		if len(kept) >= want && i > 0 && hit.Score != hits[i-1].Score {
+			return kept, false, nil
+		}
+		relevance, err := r.Relevance(hit)
+		if err != nil {
+			return nil, false, err
+		}
+		if relevance >= r.Search.MinRelevance {
+			kept = append(kept, hit)
+		}
+	}
+	return kept, true, nil
+}
+
+// exhausted reports whether a longer list of one side would add no hit that reaches MinRelevance: the list has all
+// hits, or its last hit is below that limit.
+func (r *Ranking) exhausted(list []Scored, all bool) (bool, error) {
+	if all || r.Search.MinRelevance == 0 || len(list) == 0 {
+		return all, nil
+	}
+	relevance, err := r.Relevance(list[len(list)-1])
+	return relevance < r.Search.MinRelevance, err
+}

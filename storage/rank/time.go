@@ -1,0 +1,210 @@
+package rank
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A search may prefer documents by their time of creation (snippet.Search.RecencyMs and Around). The score of a hit is
+// then multiplied by a boost of at least 1 and at most the constants below, so a much better hit from another time
+// still comes first. No clock is read: ages count from the newest candidate.
+const (
+	// recencyBoost is small, because its job is to decide between hits that match about equally well.
+	recencyBoost = 3
+	// aroundBoost is larger, because a caller who names a period knows something about the answer.
+	aroundBoost = 10
+	// Outside the period, the boost halves with each length of the period, but within these limits. People tell of an
+	// event some days later, and the bounds of a short period are rarely exact.
+	minAroundHalfLife, maxAroundHalfLife = time.Hour, 7 * 24 * time.Hour
+	// boostedHalfLives is the number of half-lives after which little of a boost is left.
+	boostedHalfLives = 4
+	// maxRecentPeriods bounds the additional searches for the newest hits. Each covers at most 1/narrowing of the time
+	// that the hits of the one before span.
+	maxRecentPeriods, narrowing = 5, 8
+)
+
+// decay falls from 1 to 0, and is 0.5 after one half-life. A hundredth of it is a hyperbola, which keeps documents in
+// the order of their times when the exponential part has vanished.
+func decay(ms, halfLifeMs int64) float64 {
+	x := float64(ms) / float64(halfLifeMs)
+	return float64(0.99*math.Exp2(-x)) + 0.01/(1+x)
+}
+
+// aroundHalfLifeMs returns the half-life of the boost outside a period.
+func aroundHalfLifeMs(p snippet.Period) int64 {
+	if p.Since == nil || p.Before == nil {
+		return maxAroundHalfLife.Milliseconds()
+	}
+	return min(max(*p.Before-*p.Since, minAroundHalfLife.Milliseconds()), maxAroundHalfLife.Milliseconds())
+}
+
+// boost returns the factor for a document that was created at a time.
+func boost(q *snippet.Search, createdMs, newestMs int64) float64 {
+	factor := 1.0
+	if q.RecencyMs > 0 {
+		factor += float64((recencyBoost - 1) * decay(newestMs-createdMs, q.RecencyMs))
+	}
+	if p := q.Around; p.Bounded() {
+		var outsideMs int64
+		if p.Since != nil {
+			outsideMs = max(outsideMs, *p.Since-createdMs)
+		}
+		if p.Before != nil {
+			outsideMs = max(outsideMs, createdMs-*p.Before)
+		}
+		factor *= 1 + float64((aroundBoost-1)*decay(outsideMs, aroundHalfLifeMs(p)))
+	}
+	return factor
+}
+
+// preferTime returns the candidates of a round with boosted scores from 0 to 1, sorted.
+func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
+	hits, fused := c.hits, len(c.hits)
+	if !c.complete {
+		var err error
+		if hits, err = r.addPreferred(hits, depth); err != nil {
+			return nil, err
+		}
+	}
+	times, err := r.times(hits)
+	if err != nil || len(hits) == 0 {
+		return nil, err
+	}
+	newest, boosts := slices.Max(times), make([]float64, len(hits))
+	for i, ms := range times {
+		boosts[i] = boost(r.Search, ms, newest)
+	}
+	least, closeness := slices.Min(boosts), r.closeness(hits)
+	if r.Search.Mode == snippet.Hybrid {
+		scaleToOne(hits[:fused])
+	}
+	for i := range hits {
+		score := hits[i].Score
+		switch {
+		case r.Search.Mode != snippet.Hybrid:
+			score = closeness[i]
+		case i >= fused:
+			score = 0
+		case r.Search.Fusion != snippet.Relative:
+			score *= score // as the relative fusion does
+		}
+		// Fusion spreads its scores from 0 to 1 even if all candidates match almost equally well. So the boost applies
+		// to the closeness if that is higher.
+		hits[i].Score = score + float64((boosts[i]/least-1)*max(score, closeness[i]))
+	}
+	scaleToOne(hits)
+	slices.SortFunc(hits, compare)
+	return hits, nil
+}
+
+// addPreferred appends the best depth hits of the preferred times to a list. If thousands of snippets match about
+// equally well, those of these times needn't be among the best of all.
+func (r *Ranking) addPreferred(hits []Scored, depth int) ([]Scored, error) {
+	listed := make(map[uint64]bool, len(hits))
+	for _, hit := range hits {
+		listed[hit.Number] = true
+	}
+	add := func(created snippet.Period) (found []Scored, all bool, err error) {
+		found, all, err = r.Within(created, depth)
+		for _, hit := range found {
+			if !listed[hit.Number] {
+				listed[hit.Number] = true
+				hits = append(hits, hit)
+			}
+		}
+		return found, all, err
+	}
+	found := hits
+	if r.Search.Around.Bounded() {
+		if _, _, err := add(r.Search.Around); err != nil {
+			return nil, err
+		}
+	}
+	if r.Search.RecencyMs == 0 {
+		return hits, nil
+	}
+	newest, err := r.Newest()
+	if err != nil || newest == nil {
+		return hits, err
+	}
+	// Search ever shorter periods that end at the newest document, until the hits of one fit into a list.
+	for i, all := 0, false; i < maxRecentPeriods && !all && len(found) > 0; i++ {
+		times, err := r.times(found)
+		if err != nil {
+			return nil, err
+		}
+		span := *newest - slices.Min(times)
+		if span == 0 {
+			break
+		}
+		since := *newest - min(span/narrowing, boostedHalfLives*r.Search.RecencyMs)
+		if found, all, err = add(snippet.Period{Since: &since}); err != nil {
+			return nil, err
+		}
+	}
+	return hits, nil
+}
+
+// BothSides returns the best want hits of each side that a mode uses, for Source.Within. A hit may occur twice.
+func BothSides(s Source, mode snippet.Mode, want int) (hits []Scored, all bool, err error) {
+	all = true
+	if mode != snippet.ByText {
+		if hits, all, err = s.Near(want); err != nil || mode == snippet.ByVector {
+			return hits, all, err
+		}
+	}
+	match, allMatch, err := s.Match(want, hits)
+	return append(hits, match...), all && allMatch, err
+}
+
+// times returns when the documents of hits were created.
+func (r *Ranking) times(hits []Scored) (times []int64, err error) {
+	times = make([]int64, len(hits))
+	for i := 0; i < len(hits) && err == nil; i++ {
+		times[i], err = r.Created(hits[i])
+	}
+	return times, err
+}
+
+// closeness says for each hit how close it is to the best by text and to the best by vector, from 0 to 1. The worse of
+// the two counts. It is the square of a ratio of BM25 scores, or the fourth power of a ratio of distances, which vary
+// less. A ratio of distances suits models whose cosines are all high as well as the others.
+func (r *Ranking) closeness(hits []Scored) []float64 {
+	// margin is added to distances, so that an exact match doesn't make all other hits infinitely worse.
+	const margin = 0.1
+	byText, byVector := r.Search.Mode != snippet.ByVector, r.Search.Mode != snippet.ByText
+	texts, distances := make([]float64, len(hits)), make([]float64, len(hits))
+	bestText, nearest, distance := 0.0, math.Inf(1), r.distance()
+	for i, hit := range hits {
+		distances[i] = math.NaN()
+		similarity, embedded := hit.Score, byVector
+		switch {
+		case byText && byVector:
+			texts[i], _ = r.TextScore(hit.Number)
+			similarity, embedded = r.Similarity(hit.Number)
+		case byText:
+			texts[i] = hit.Score
+		}
+		if bestText = max(bestText, texts[i]); embedded {
+			distances[i] = distance(similarity)
+			nearest = min(nearest, distances[i])
+		}
+	}
+	closeness := make([]float64, len(hits))
+	for i := range hits {
+		ratio := 1.0
+		if !math.IsNaN(distances[i]) {
+			scale := math.Abs(nearest) + margin // a dot product may exceed that of the query with itself
+			ratio = scale / (scale + distances[i] - nearest)
+			ratio *= ratio
+		}
+		if bestText > 0 {
+			ratio = min(ratio, texts[i]/bestText)
+		}
+		closeness[i] = ratio * ratio
+	}
+	return closeness
+}

@@ -1,0 +1,45 @@
+package search
+
+import (
+	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// stopWordsDiscount lowers the relevance by text if the query has only stop words. A text that has all of them still
+// says nothing about what was meant.
+const stopWordsDiscount = 0.25
+
+// relevance returns the relevance of a hit: the higher of those by text and by vector, as far as the mode uses them.
+func (x *searcher) relevance(number uint64) (relevance float64, err error) {
+	if score, ok := x.textScores.of(number); ok {
+		snippets := x.index.Snippets
+		if x.index.Global != nil {
+			snippets = x.index.Global.Snippets
+		}
+		relevance = rank.TextRelevance(score, x.index.Highest, int64(snippets))
+		if x.textQuery.OnlyStopWords() {
+			relevance *= stopWordsDiscount
+		}
+	}
+	if x.q.Mode == snippet.ByText {
+		return relevance, nil
+	}
+	cosine, ok, err := x.cosine(number)
+	if ok {
+		relevance = max(relevance, rank.VectorRelevance(cosine))
+	}
+	return relevance, err
+}
+
+// cosine returns the cosine of a snippet's vector and the query's, whatever the collection's metric; ok is false if the
+// snippet has no vector.
+func (x *searcher) cosine(number uint64) (cosine float64, ok bool, err error) {
+	if x.query == nil || x.coll.Metric == snippet.Cosine {
+		return x.similarity(number)
+	}
+	v, err := x.vectorOf(number)
+	if err != nil || v == nil {
+		return 0, false, err
+	}
+	return rank.Cosine(x.q.Vector, v), true, nil
+}
