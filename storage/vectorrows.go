@@ -59,7 +59,10 @@ func (db *DB) warm() {
 			"err", err)
 		return
 	}
-	db.vectors.Warm(colls, func() { db.words.BuildSignatures() })
+	db.vectors.Warm(colls, func() {
+		db.words.LoadVocabularies()
+		db.words.BuildSignatures()
+	})
 }
 
 // Loading returns the number of collections whose vectors are still to be loaded after the start.

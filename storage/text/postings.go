@@ -102,7 +102,7 @@ var errPostings = errors.New("text: a chunk of postings is damaged")
 
 // DecodeChunk appends the postings of all owners in a chunk to list.
 func DecodeChunk(value []byte, list []Posting) ([]Posting, error) {
-	err := eachOwner(value, func(_ uint32, body []byte) (err error) {
+	err := EachOwner(value, func(_ uint32, body []byte) (err error) {
 		list, err = decodePostings(body, list)
 		return err
 	})
@@ -111,7 +111,7 @@ func DecodeChunk(value []byte, list []Posting) ([]Posting, error) {
 
 // DecodeGroups appends the groups of a chunk.
 func DecodeGroups(value []byte, groups []Group) ([]Group, error) {
-	err := eachOwner(value, func(owner uint32, body []byte) error {
+	err := EachOwner(value, func(owner uint32, body []byte) error {
 		postings, err := decodePostings(body, nil)
 		groups = append(groups, Group{Owner: owner, Postings: postings})
 		return err
@@ -119,8 +119,8 @@ func DecodeGroups(value []byte, groups []Group) ([]Group, error) {
 	return groups, err
 }
 
-// eachOwner calls fn for each owner in a chunk, with its encoded postings.
-func eachOwner(value []byte, fn func(owner uint32, body []byte) error) error {
+// EachOwner calls fn for each owner in a chunk, with its encoded postings.
+func EachOwner(value []byte, fn func(owner uint32, body []byte) error) error {
 	for len(value) > 0 {
 		owner, body, rest, ok := cutOwner(value)
 		if !ok {

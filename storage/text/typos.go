@@ -160,10 +160,19 @@ func isOrdinaryWord(s string) bool {
 
 // knows reports whether a word of the query needs no correction: it is a stop word, or a snippet has it in some form.
 func (s *search) knows(word string) (bool, error) {
-	if s.Analyzer.stem == nil && isASCII(word) { // most words are found without being parsed
-		if found, err := s.has(strings.ToLower(word)); found || err != nil {
+	if s.Analyzer.stem == nil && isASCII(word) { // the usual case needs no parser
+		word = strings.ToLower(word)
+		if stopWords()[s.Analyzer.name][word] {
+			return true, nil
+		}
+		if found, err := s.has(word); found || err != nil {
 			return found, err
 		}
+		v, err := s.Vocabulary()
+		if err != nil {
+			return false, err
+		}
+		return s.has(v.otherForms(word, inflect(word)))
 	}
 	q := ParsePlain(s.Analyzer, word)
 	if len(q.Clauses) == 0 || q.Clauses[0].StopWord {

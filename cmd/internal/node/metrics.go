@@ -179,6 +179,8 @@ func collectStats(send sender, s *storage.Stats) {
 		float64(s.WordDeltaBytes))
 	send.gauge("snipdb_storage_word_cache_bytes", "Bytes of cached postings of the text indexes.",
 		float64(s.WordCacheBytes))
+	send.gauge("snipdb_storage_vocabulary_bytes", "Bytes of the words in which searches look up word forms and typos.",
+		float64(s.VocabularyBytes))
 	send.gauge("snipdb_storage_reindexing_collections", "Collections whose text index is being rebuilt.",
 		float64(s.Reindexing))
 	for name, f := range s.Families {

@@ -81,7 +81,7 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 			for _, part := range f.postings.parts {
 				clear(part.terms)
 			}
-			f.postings.bytes = 0
+			f.postings.bytes = f.postings.filterBytes
 		}
 		var owners []snippet.Owner
 		if s.owner != nil {
@@ -101,6 +101,9 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 	}
 	for i := range 2 * len(s.queries) { // cached spans get their skip lists in the second round
 		search(i)
+		for len(f.ownerFilterRequests) > 0 {
+			f.must(f.buildOwnerFilter(b.Context(), <-f.ownerFilterRequests))
+		}
 	}
 	b.ReportAllocs()
 	f.db.gets, f.db.iterators = 0, 0

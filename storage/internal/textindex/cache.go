@@ -26,6 +26,8 @@ type postingsCache struct {
 	mu    sync.RWMutex
 	parts map[partID]*partCache
 	bytes int64
+	// filterBytes is the part of bytes that the owner filters take.
+	filterBytes int64
 }
 
 // partID identifies a segment or a delta with a form of its postings. Ids aren't reused while the database is open.
@@ -48,6 +50,10 @@ const (
 type partCache struct {
 	cache *postingsCache
 	terms map[string]*cacheEntry // nil after the part was dropped
+
+	// filter is nil until it is built, and lookups counts the lookups without it. They don't need mu.
+	filter  atomic.Pointer[ownerFilter]
+	lookups atomic.Uint64
 }
 
 // cacheEntry has the postings of a term. It is immutable, except for used.
@@ -150,7 +156,7 @@ func (p *partCache) putSpan(term string, span text.OwnerSpan) {
 // replace sets the entry of a term, and evicts entries if the cache is then too large. The caller holds mu.
 func (p *partCache) replace(term string, e *cacheEntry) {
 	c := p.cache
-	if p.terms == nil || e.memory() > c.limit {
+	if p.terms == nil || e.memory() > c.limit-c.filterBytes {
 		return
 	}
 	if old := p.terms[term]; old != nil {
@@ -185,6 +191,10 @@ func (c *postingsCache) drop(id partID) {
 	part := c.parts[id]
 	for _, e := range part.terms {
 		c.bytes -= e.memory()
+	}
+	if filter := part.filter.Load(); filter != nil {
+		c.bytes -= filter.bytes()
+		c.filterBytes -= filter.bytes()
 	}
 	part.terms = nil
 	delete(c.parts, id)

@@ -133,6 +133,9 @@ type Indexes struct {
 	// together take at most signatureLimit bytes.
 	signatureRequests chan signatureRequest
 	signatureLimit    int64
+	// These queue the owner filters for it to build, and the vocabularies for it to load.
+	ownerFilterRequests chan ownerFilterRequest
+	vocabularyRequests  chan *Index
 	// vocabularyLimit and vocabulariesChecked, a time in Unix seconds, are for dropIdleVocabularies.
 	vocabularyLimit     int64
 	vocabulariesChecked atomic.Int64
@@ -255,8 +258,10 @@ type Stats struct {
 	// WordSegments is the number of segments, and WordDeltaBytes the size of the deltas. The names follow the released
 	// metrics, which call the inverted index "words".
 	WordSegments, WordDeltaBytes uint64
-	// WordCacheBytes is the size of the cached posting lists and phrase signatures.
+	// WordCacheBytes is the size of the cached posting lists, owner filters and phrase signatures.
 	WordCacheBytes uint64
+	// VocabularyBytes is the size of the vocabularies, which aren't part of that cache.
+	VocabularyBytes uint64
 	// Reindexing is the number of collections whose text index is being rebuilt.
 	Reindexing uint64
 }
@@ -266,6 +271,7 @@ func (w *Indexes) Stats() Stats {
 	s := Stats{WordCacheBytes: w.postings.size() + uint64(w.signatureBytes(false))}
 	w.mu.RLock()
 	defer w.mu.RUnlock()
+	s.VocabularyBytes = uint64(w.vocabularyBytes())
 	for _, c := range w.colls {
 		for _, x := range c.all() {
 			state := x.state.Load()

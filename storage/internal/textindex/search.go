@@ -218,10 +218,13 @@ func (p *segmentPart) Postings(term string, arena *text.Arena) (text.PostingList
 // appendPostings appends the postings of a single term, sorted by number.
 func (p *segmentPart) appendPostings(list []text.Posting, term string) (_ []text.Posting, err error) {
 	n := len(list)
-	if p.owners != nil {
-		list, err = p.appendOwners(list, term, p.cache.get(term))
-	} else {
+	switch {
+	case p.owners == nil:
 		list, err = p.appendAll(list, term)
+	case p.ownersLack(term):
+		return list, nil
+	default:
+		list, err = p.appendOwners(list, term, p.cache.get(term))
 	}
 	if err != nil {
 		return nil, err
@@ -381,10 +384,10 @@ func (p *segmentPart) eachTerm(prefix string, fn func(term string)) (err error) 
 	lo := append(p.x.segmentKey(nil, p.segment.Id), prefix...)
 	skip, last := len(lo)-len(prefix), ""
 	for key := range p.r.Keys(p.ctx, lo, append(bytes.Clone(lo), 0xFF), &err) { // UTF-8 never has that byte
-		if len(key) < skip+13 {
+		if len(key) < skip+chunkKeySuffix {
 			return damaged("the key %x of a segment is too short", key)
 		}
-		if term := key[skip : len(key)-13]; string(term) != last {
+		if term := key[skip : len(key)-chunkKeySuffix]; string(term) != last {
 			last = string(term)
 			fn(last)
 		}

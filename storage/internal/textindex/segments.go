@@ -50,7 +50,9 @@ func Open(db Database, o Options) (*Indexes, error) {
 		work:            make(chan struct{}, 1), stop: stop, done: make(chan struct{}),
 		postings:          newPostingsCache(o.CacheBytes - o.CacheBytes/signatureShare),
 		signatureRequests: make(chan signatureRequest, 1024), signatureLimit: o.CacheBytes / signatureShare,
-		vocabularyLimit: o.CacheBytes / vocabularyShare,
+		ownerFilterRequests: make(chan ownerFilterRequest, 256),
+		vocabularyRequests:  make(chan *Index, 256),
+		vocabularyLimit:     o.CacheBytes / vocabularyShare,
 	}
 	w.reindexesTitles.Store(o.ReindexesTitles)
 	if err := w.load(); err != nil {
@@ -299,6 +301,16 @@ func (w *Indexes) run(ctx context.Context) {
 		case request := <-w.signatureRequests:
 			if err := w.buildSignatureBlock(ctx, request); err != nil && ctx.Err() == nil {
 				w.log.Error("phrase searches stay slow: the texts for their signatures can't be read", "err", err)
+			}
+			continue
+		case request := <-w.ownerFilterRequests:
+			if err := w.buildOwnerFilter(ctx, request); err != nil && ctx.Err() == nil {
+				w.log.Error("searches within owners stay slow: a segment of the text index can't be read", "err", err)
+			}
+			continue
+		case x := <-w.vocabularyRequests:
+			if err := w.preloadVocabulary(ctx, x); err != nil && ctx.Err() == nil {
+				w.log.Error("can't load the words of a text index after the start; the first search will", "err", err)
 			}
 			continue
 		}
@@ -651,6 +663,9 @@ func (w *Indexes) newSegment(x *Index, record *SegmentRecord) *segmentWriter {
 	record.Id = x.segments
 	return &segmentWriter{x: x, record: record, rows: w.db.NewRows()}
 }
+
+// chunkKeySuffix is the length of what follows the term in the key of a row with postings.
+const chunkKeySuffix = 1 + 4 + 8
 
 // appendChunkKey appends the key of a row with postings.
 func (x *Index) appendChunkKey(dst []byte, segment uint32, term string, owner uint32, number uint64) []byte {

@@ -10,9 +10,9 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// vocabulary has the words of an index, in which queries look up word forms and typos. The first search that needs it
-// loads it from the keys of the segments, so an index that nobody searches has none. Later searches only add the terms
-// that the deltas have got since.
+// vocabulary has the words of an index, in which queries look up word forms and typos. It is loaded from the keys of
+// the segments: in the background after a start, and otherwise by the first search that needs it, so that writes to an
+// index that nobody searches don't pay for it. Later searches only add the terms that the deltas have got since.
 //
 // Invariant W3: before a search uses the vocabulary, it has the words of all of that search's parts. So results don't
 // depend on when it was loaded.
@@ -39,15 +39,7 @@ const (
 
 // vocabulary returns the vocabulary with all words of a state. The state must be known to match the search's view (W2).
 func (s *Search) vocabulary(ctx context.Context, state *indexState) (*text.Vocabulary, error) {
-	v := s.x.vocabulary.Load()
-	for ; v == nil; v = s.x.vocabulary.Load() {
-		s.indexes.dropIdleVocabularies(time.Now())
-		fresh := &vocabulary{Vocabulary: text.NewVocabulary(s.x.name), loading: make(chan struct{}, 1),
-			segments: map[uint32]bool{}, deltas: map[uint64]int{}}
-		fresh.used.Store(time.Now().Unix())
-		s.x.vocabulary.CompareAndSwap(nil, fresh)
-	}
-	v.used.Store(time.Now().Unix())
+	v := s.indexes.vocabularyOf(s.x)
 	if !v.hasSegments(state.segments) {
 		if err := s.loadSegments(ctx, v, state.segments); err != nil {
 			return nil, err
@@ -57,6 +49,65 @@ func (s *Search) vocabulary(ctx context.Context, state *indexState) (*text.Vocab
 		v.addDelta(delta)
 	}
 	return v.Vocabulary, nil
+}
+
+// vocabularyOf returns the vocabulary of an index, which may be new and empty.
+func (w *Indexes) vocabularyOf(x *Index) *vocabulary {
+	now, v := time.Now(), x.vocabulary.Load()
+	for ; v == nil; v = x.vocabulary.Load() {
+		w.dropIdleVocabularies(now)
+		fresh := &vocabulary{Vocabulary: text.NewVocabulary(x.name), loading: make(chan struct{}, 1),
+			segments: map[uint32]bool{}, deltas: map[uint64]int{}}
+		fresh.used.Store(now.Unix())
+		x.vocabulary.CompareAndSwap(nil, fresh)
+	}
+	v.used.Store(now.Unix())
+	return v
+}
+
+// LoadVocabularies loads the vocabularies of the indexes with segments in the background, until they reach their limit.
+func (w *Indexes) LoadVocabularies() {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	for _, c := range w.colls {
+		if c.current != nil && len(c.current.state.Load().segments) > 0 {
+			w.requestVocabulary(c.current)
+		}
+	}
+}
+
+// requestVocabulary queues a call of preloadVocabulary. If the queue is full, a search will load the vocabulary.
+func (w *Indexes) requestVocabulary(x *Index) {
+	select {
+	case w.vocabularyRequests <- x:
+	default:
+	}
+}
+
+// preloadVocabulary adds one segment to a vocabulary, and queues the next, so that flushes don't wait for all of them.
+// It runs in the background goroutine, which alone changes the index's segments.
+func (w *Indexes) preloadVocabulary(ctx context.Context, x *Index) error {
+	view, err := w.db.View()
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	w.mu.RLock()
+	full := x.vocabulary.Load() == nil && w.vocabularyBytes() >= w.vocabularyLimit
+	w.mu.RUnlock()
+	if full || !slices.Contains(w.of(x.coll), x) {
+		return nil
+	}
+	v, segments := w.vocabularyOf(x), x.state.Load().segments
+	next := slices.IndexFunc(segments, func(s *SegmentRecord) bool { return !v.hasSegments([]*SegmentRecord{s}) })
+	if next < 0 {
+		return nil
+	}
+	if err := (&Search{r: view, x: x}).loadSegments(ctx, v, segments[next:next+1]); err != nil {
+		return err
+	}
+	w.requestVocabulary(x)
+	return nil
 }
 
 // loadSegments adds the words of the segments that the vocabulary doesn't have yet.
