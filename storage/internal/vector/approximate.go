@@ -73,9 +73,12 @@ func (s *Search) Approximate(ctx context.Context, k int, effort Effort) (matches
 	}
 	// An exact search costs as much as comparing this many rows in order.
 	budget := min(scope.Rows, gatherCost*selected)
-	// The hits of a filtered search are farther from the query, so more of them are in distant lists.
-	rows := float64(scope.Rows)
-	calibrated := int(min(scope.Index.minShare*math.Sqrt(max(rows/float64(selected), 1)), 2) * rows)
+	rows, share := float64(scope.Rows), scope.Index.minShare
+	if s.Filter != nil || s.Only != nil {
+		// The hits of a filtered search are farther from the query, so more of them are in distant lists.
+		share = min(scope.Index.minShareFiltered*math.Sqrt(max(rows/float64(selected), 1)), 2)
+	}
+	calibrated := int(share * rows)
 	if scanCost(calibrated, scope.Index.dim) > budget {
 		return nil, false, nil
 	}
@@ -269,7 +272,9 @@ func (p *prober) run(ctx context.Context, budget int) (ok bool, err error) {
 		if p.probed == 0 {
 			end = 1 // without a floor, every entry is a candidate
 		}
-		for p.refineLists(p.probed, end); p.probed < end; p.probed++ {
+		// A round also ends at minScanned, where the search may end for the first time.
+		early := p.scanned < p.minScanned
+		for p.refineLists(p.probed, end); p.probed < end && !(early && p.scanned >= p.minScanned); p.probed++ {
 			p.scanList(p.probed)
 		}
 		if err := p.rescoreLikely(ctx, from); err != nil {

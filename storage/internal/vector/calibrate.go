@@ -16,13 +16,14 @@ import (
 const (
 	calibrationQueries = 300
 	calibrationHits    = 10
-	// maxMissed is the share of the hits that the calibration may miss. It is well below 1 %, because it is measured
-	// with few queries, and real queries differ from the indexed vectors.
-	maxMissed = 0.002
+	// maxMissed is the share of the hits that the calibration may miss. It is below 1 %, because it is measured with
+	// few queries, and real queries differ from the indexed vectors. Filtered searches get a wider margin, because the
+	// calibration has no filter. The last few misses are by far the most expensive to find.
+	maxMissed, maxMissedFiltered = 0.004, 0.002
 )
 
-// calibrate returns codebook.minShare for a new index of a view that has so many vectors.
-func (x *Index) calibrate(ctx context.Context, v *View, vectors int, stored StoredVectors) (float64, error) {
+// calibrate sets the least shares in the codebook of a new index, whose view has so many vectors.
+func (x *Index) calibrate(ctx context.Context, v *View, vectors int, stored StoredVectors) error {
 	random := rand.New(rand.NewPCG(1, 2))
 	var missed []int
 	tried, declined := 0, 0
@@ -38,7 +39,7 @@ func (x *Index) calibrate(ctx context.Context, v *View, vectors int, stored Stor
 		}
 		query, err := stored(c.states[i].owner, c.numbers[i])
 		if err != nil {
-			return 0, err
+			return err
 		}
 		if padded(query.Dimension()) != x.dim { // it was deleted since
 			continue
@@ -47,19 +48,23 @@ func (x *Index) calibrate(ctx context.Context, v *View, vectors int, stored Stor
 			MinBound: math.Inf(-1), Stored: stored}
 		depths, ok, err := s.missedHits(ctx, row)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		if tried++; !ok {
 			declined++
 		}
 		missed = append(missed, depths...)
 	}
-	allowed := int(maxMissed * calibrationHits * float64(tried))
-	if len(missed) <= allowed {
-		return 0, nil
-	}
 	slices.Sort(missed)
-	return float64(missed[len(missed)-1-allowed]) / float64(vectors), nil
+	share := func(mayMiss float64) float64 {
+		allowed := int(mayMiss * calibrationHits * float64(tried))
+		if len(missed) <= allowed {
+			return 0
+		}
+		return float64(missed[len(missed)-1-allowed]) / float64(vectors)
+	}
+	x.minShare, x.minShareFiltered = share(maxMissed), share(maxMissedFiltered)
+	return nil
 }
 
 // missedHits searches for the neighbours of a row. For each one that the search misses, it returns how many entries it

@@ -60,7 +60,8 @@ type codebook struct {
 	// trainedOn is the number of vectors that the set had.
 	trainedOn int
 	// minShare is the least number of entries that a search scans, as a share of the number of vectors (calibrate.go).
-	minShare float64
+	// minShareFiltered is the same for a search with a filter.
+	minShare, minShareFiltered float64
 }
 
 // invertedList is an array of snip_block. An Index that extends another one appends to the same memory, behind the
@@ -134,7 +135,7 @@ func BuildIndex(ctx context.Context, v *View, vectors int, stored StoredVectors)
 		return nil, err
 	}
 	x.added = 0
-	if book.minShare, err = x.calibrate(ctx, v, vectors, stored); err != nil {
+	if err := x.calibrate(ctx, v, vectors, stored); err != nil {
 		return nil, err
 	}
 	return x, nil
