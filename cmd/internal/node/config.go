@@ -70,6 +70,7 @@ type Config struct {
 	Model string
 	// DefaultEmbedder names the embedder that new collections get unless their client chooses otherwise.
 	DefaultEmbedder string
+	Reranker        RerankerConfig
 	// Backup is the schedule of backups; nil: none. It can only be set in the file.
 	Backup *backups.Schedule
 
@@ -141,6 +142,7 @@ func (c *Config) Register(f *pflag.FlagSet) {
 			"sentence-transformers/all-MiniLM-L6-v2, or a folder")
 	f.StringVar(&c.DefaultEmbedder, "default-embedder", "",
 		"embedder of new collections, unless the client chooses one or sends vectors (default: that of --model)")
+	c.Reranker.register(f)
 
 	f.StringVar(&c.LogFormat, "log-format", "text", "text or json")
 	f.StringVar(&c.LogLevel, "log-level", "info", "debug, info, warn or error")
@@ -244,6 +246,7 @@ func (c *Config) Validate() error {
 		fail("--model is the embedder %s, and the configuration file has one of that name too; remove one of them",
 			localEmbedder)
 	}
+	errs = append(errs, c.Reranker.validate(c.Insecure))
 	if _, err := c.rootToken(); err != nil {
 		errs = append(errs, err)
 	}

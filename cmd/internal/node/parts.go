@@ -125,6 +125,7 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 		WriteConcurrency: s.config.MaxConcurrentWrites,
 		BodyMemory:       bodyMemory(s.config.memoryLimit()),
 		Parser:           newParser(s.parserCommand, s.config.memoryLimit()),
+		Reranker:         s.reranker,
 		MaxFiles:         maxFiles(),
 		AllowedOrigins:   s.config.AllowedOrigins,
 		HostNames:        s.config.hostNames(),

@@ -48,6 +48,7 @@ type server struct {
 	output        io.Writer // where the log goes
 
 	embedderOptions map[string]embedder.Options // with the models that run in the process
+	reranker        httpapi.Reranker            // nil: none
 
 	certs         *certs.Files // nil: no TLS
 	dir           *datadir.Dir
@@ -145,6 +146,9 @@ func (s *server) start(ctx context.Context) (err error) {
 	if err := s.loadModels(ctx); err != nil {
 		return err
 	}
+	if err := s.loadReranker(ctx); err != nil {
+		return err
+	}
 	// Take the API's port before joining the cluster, which announces the address.
 	if err := s.listen(); err != nil {
 		return err
@@ -207,6 +211,9 @@ func (s *server) stop() error {
 	// Calls to a model may take long. The next leader repeats them.
 	if s.embedders != nil {
 		s.embedders.Close()
+	}
+	if remote, ok := s.reranker.(*embedder.RemoteReranker); ok {
+		remote.Close()
 	}
 	if s.backups != nil {
 		s.backups.Close()
