@@ -133,9 +133,9 @@ func (c *change) moveHere(in *command.MoveHere) (*command.Result, error) {
 	return r, c.b.PutCollection(c.coll)
 }
 
-// moveDocument stores a document from another shard. The document keeps its revisions, and gets this shard's snippet
-// numbers and ordinal. isNew is false if the document was here already, which means that the other shard was recovered.
-// The copy with the higher revision wins.
+// moveDocument stores a document from another shard. The document keeps its revisions and its origin, and gets this
+// shard's snippet numbers and ordinal. isNew is false if the document was here already, which means that the other
+// shard was recovered. The copy with the higher revision wins.
 func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) {
 	in := m.GetDocument()
 	owner := ownerOf(in.GetOwner())
@@ -163,6 +163,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 		return false, err
 	}
 	d := c.newDocument(in.GetId(), owner)
+	d.Origin = snippet.Origin{Shard: m.GetOriginShard(), Ordinal: m.GetOriginOrdinal()}
 	d.CreatedMs, d.UpdatedMs, d.ExpiresMs = in.GetCreatedMs(), m.GetUpdatedMs(), in.GetExpiresMs()
 	d.Title, d.Metadata, d.Revision = in.GetTitle(), in.GetMetadata(), m.GetRevision()
 	if d.ExpiresMs != 0 {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -54,7 +55,11 @@ func (v *View) Moves(
 			return nil, nil, ErrPartsLeft
 		}
 	}
-	p := &pass{View: v, ctx: ctx, to: to, maxBytes: maxBytes, kind: idEntryPass}
+	level, err := v.Level()
+	if err != nil {
+		return nil, nil, err
+	}
+	p := &pass{View: v, ctx: ctx, to: to, maxBytes: maxBytes, level: level, kind: idEntryPass}
 	var collection string
 	if len(after) > 0 {
 		name, id, _ := bytes.Cut(after[1:], []byte{0}) // the cursor of keyPass has another format: see keys
@@ -160,6 +165,7 @@ type pass struct {
 	ctx      context.Context
 	to       func(slot byte) string
 	maxBytes int
+	level    uint32 // the format level
 	kind     byte
 	after    string // the last id that was looked at
 	read     int
@@ -309,6 +315,9 @@ func (p *pass) document(c *snippet.Collection, d *snippet.Document) (m *command.
 		},
 		UpdatedMs: d.UpdatedMs,
 		Revision:  d.Revision,
+	}
+	if p.level >= command.OriginLevel {
+		m.OriginShard, m.OriginOrdinal = cmp.Or(d.Origin.Shard, p.shard.row.GetShard()), d.FirstOrdinal()
 	}
 	if !d.Owner.IsZero() {
 		m.Document.Owner = ownerMessage(d.Owner)

@@ -13,7 +13,7 @@ func (b *Batch) Document(coll uint32, id string) (*snippet.Document, error) {
 }
 
 // PutDocument writes a document's record and its listing rows. before is the stored document,
-// or nil if it is new. Id, owner and ordinal must not change.
+// or nil if it is new. Id, owner, ordinal and origin must not change.
 func (b *Batch) PutDocument(coll uint32, d, before *snippet.Document) error {
 	if err := b.usable(); err != nil {
 		return err
@@ -59,17 +59,19 @@ func (b *Batch) PutDocument(coll uint32, d, before *snippet.Document) error {
 // putTime writes a document's rows in the listings by time: the one of all documents and the
 // one of its owner.
 func (b *Batch) putTime(coll uint32, d *snippet.Document, all, owned byte, ms int64) {
-	putNew(b, cfListing, appendTimeKey(b.key(), coll, all, ms, d.Ordinal), d.ID)
+	putNew(b, cfListing, endTimeKey(appendTimeKey(b.key(), coll, all, ms, d.FirstOrdinal()), d), d.ID)
 	if !d.Owner.IsZero() {
-		putNew(b, cfListing, appendOwnerTimeKey(b.key(), coll, owned, d.Owner, ms, d.Ordinal), d.ID)
+		key := appendOwnerTimeKey(b.key(), coll, owned, d.Owner, ms, d.FirstOrdinal())
+		putNew(b, cfListing, endTimeKey(key, d), d.ID)
 	}
 }
 
 // deleteTime deletes what putTime wrote.
 func (b *Batch) deleteTime(coll uint32, d *snippet.Document, all, owned byte, ms int64) {
-	b.deleteKnown(cfListing, appendTimeKey(b.key(), coll, all, ms, d.Ordinal), d.ID)
+	b.deleteKnown(cfListing, endTimeKey(appendTimeKey(b.key(), coll, all, ms, d.FirstOrdinal()), d), d.ID)
 	if !d.Owner.IsZero() {
-		b.deleteKnown(cfListing, appendOwnerTimeKey(b.key(), coll, owned, d.Owner, ms, d.Ordinal), d.ID)
+		key := appendOwnerTimeKey(b.key(), coll, owned, d.Owner, ms, d.FirstOrdinal())
+		b.deleteKnown(cfListing, endTimeKey(key, d), d.ID)
 	}
 }
 

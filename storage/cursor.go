@@ -17,7 +17,7 @@ import (
 //
 //	1 byte   version
 //	8 bytes  binding: hash of collection, owner, filter and order
-//	n bytes  place: the last document's id, or its time and ordinal (16 bytes, as in the key)
+//	n bytes  place: the last document's id, or its time and first ordinal (16 bytes, as in the key)
 //	4 bytes  CRC-32C of all before, big-endian
 //
 // In a listing over several shards, the binding has 0 for the collection, because each shard has its own id for it, and

@@ -125,7 +125,7 @@ func appendTime(dst []byte, ms int64) []byte {
 }
 
 // timePlaceBytes is the length of a position in a listing by time: the time and the document's
-// ordinal.
+// first ordinal.
 const timePlaceBytes = 16
 
 // appendTimeKey appends a document's key in a listing by time. kind is listCreated, listUpdated or
@@ -139,6 +139,15 @@ func appendTimeKey(dst []byte, coll uint32, kind byte, ms int64, ordinal uint64)
 func appendOwnerTimeKey(dst []byte, coll uint32, kind byte, o snippet.Owner, ms int64, ordinal uint64) []byte {
 	dst = snippet.AppendOwner(appendListingPrefix(dst, coll, kind), o)
 	return binary.BigEndian.AppendUint64(appendTime(dst, ms), ordinal)
+}
+
+// endTimeKey completes a key that ends with a document's time and first ordinal. A document from another shard may
+// share both with others, so its ordinal in this shard follows. Every such key thus ends with the ordinal.
+func endTimeKey(key []byte, d *snippet.Document) []byte {
+	if d.Origin.Ordinal == 0 {
+		return key
+	}
+	return binary.BigEndian.AppendUint64(key, d.Ordinal)
 }
 
 // appendDocumentPrefix appends the prefix of the keys of a document's snippets. The owner comes
@@ -216,6 +225,9 @@ var keyForms = [familyCount][]string{
 		"collection %i[i] owner %o document %q",
 		"collection %i[o] owner %o created %t ordinal %n", "collection %i[v] owner %o updated %t ordinal %n",
 		"collection %i[t] created %t ordinal %n", "collection %i[u] updated %t ordinal %n",
+		"collection %i[o] owner %o created %t first ordinal %n ordinal %n",
+		"collection %i[v] owner %o updated %t first ordinal %n ordinal %n",
+		"collection %i[t] created %t first ordinal %n ordinal %n", "collection %i[u] updated %t first ordinal %n ordinal %n",
 		"collection %i[m] field %x ordinal %n", "collection %i[x] expires %t ordinal %n",
 		"collection %i[s] signpost of document %q", // an id index entry; a golden file has this text
 	},

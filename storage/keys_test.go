@@ -135,6 +135,26 @@ func TestRankingSettingsHaveTheBytesOfTheGoldenFile(t *testing.T) {
 	golden(t, "encodings-v6.golden", fmt.Sprintf("value  CollectionRecord  %s\n", hex.EncodeToString(row)))
 }
 
+// Format level 6 also brought the origin of a document that has migrated.
+func TestOriginsHaveTheBytesOfTheGoldenFile(t *testing.T) {
+	d := &snippet.Document{ID: "d", Ordinal: 9, Origin: snippet.Origin{Shard: "b", Ordinal: 7}}
+	var record DocumentRecord
+	record.set(d)
+	row, err := marshalRecord(nil, "record", &record)
+	must(t, err)
+	out := fmt.Sprintf("value  DocumentRecord  %x\n", row)
+	for _, key := range [][]byte{
+		appendTimeKey(nil, 5, listCreated, 1000, d.FirstOrdinal()),
+		appendOwnerTimeKey(nil, 5, listOwnerUpdated, snippet.Owner{Type: "agent", ID: "a1"}, 1000, d.FirstOrdinal()),
+	} {
+		key = endTimeKey(key, d)
+		words, err := DescribeKey("listing", key)
+		must(t, err)
+		out += fmt.Sprintf("key  %x  (%s)\n", key, words)
+	}
+	golden(t, "encodings-v6-origin.golden", out)
+}
+
 // What came with format level 4.
 func TestIDEntriesHaveTheBytesOfTheGoldenFile(t *testing.T) {
 	db := openDB(t, t.TempDir(), small())

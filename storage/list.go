@@ -18,6 +18,9 @@ import (
 //
 // Each page starts right after the key at which the previous one ended. So the pages of a listing
 // neither repeat nor skip a document that exists all the time, even if others change in between.
+//
+// In a listing by time, documents from different shards may have the same place (see endTimeKey). A page has all or
+// none of them, in any order, and may exceed the limit for that.
 func (v *View) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error) {
 	l, err := newListing(coll, q)
 	if err != nil {
@@ -120,10 +123,13 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 		return l, nil
 	}
 	last := append(bytes.Clone(l.prefix), place...)
-	if l.flags&scanReverse != 0 {
+	switch {
+	case l.flags&scanReverse != 0:
 		l.hi = last // not included
-	} else {
+	case byID(q.Order):
 		l.lo = append(last, 0) // the next possible key
+	default:
+		l.lo = prefixEnd(last)
 	}
 	return l, nil
 }
@@ -177,11 +183,16 @@ func (l *listing) newPager(ctx context.Context) *pager {
 	return p
 }
 
+// tied reports whether a key has the same place as the last document.
+func (p *pager) tied(key []byte) bool {
+	return !byID(p.q.Order) && p.last != nil && bytes.HasPrefix(key, p.keyOf(p.last))
+}
+
 // ends must be called when there is another document. It reports whether that document is for the next page, and then
-// sets the cursor.
-func (p *pager) ends() bool {
+// sets the cursor. key returns the document's key.
+func (p *pager) ends(key func() []byte) bool {
 	late := p.missed > 0 && !p.until.IsZero() && time.Now().After(p.until)
-	if len(p.page.Documents) < p.q.Limit && !late {
+	if len(p.page.Documents) < p.q.Limit && !late || p.tied(key()) {
 		return false
 	}
 	p.page.NextCursor = encodeCursor(p.coll, &p.q, p.keyOf(p.last)[len(p.prefix):])
@@ -213,10 +224,10 @@ const (
 // scan fills the page by scanning the listing. done is false if it has given up.
 func (p *pager) scan(ctx context.Context, s session, mayGiveUp bool) (done bool, err error) {
 	for key, value := range s.rows(ctx, p.cf, p.lo, p.hi, p.flags, &err) {
-		if mayGiveUp && p.missed > missesAtFirst+missesPerMatch*len(p.page.Documents) {
+		if mayGiveUp && p.missed > missesAtFirst+missesPerMatch*len(p.page.Documents) && !p.tied(key) {
 			return false, nil
 		}
-		if p.ends() {
+		if p.ends(func() []byte { return key }) {
 			break
 		}
 		d, err := p.document(s, key[len(p.prefix):], value)
@@ -237,14 +248,14 @@ func (p *pager) offerMatches(ctx context.Context, s session, m *docindex.Matches
 	for want := p.q.Limit + 1; ; want *= 4 {
 		ids := m.Page(p.q.Order, p.last, want)
 		for _, id := range ids {
-			if p.ends() {
+			d, err := s.listedDocument(p.coll, id)
+			if err != nil {
+				return err
+			}
+			if p.ends(func() []byte { return p.keyOf(d) }) {
 				return nil
 			}
-			d, err := s.listedDocument(p.coll, id)
-			if err == nil {
-				err = p.offer(ctx, d)
-			}
-			if err != nil {
+			if err := p.offer(ctx, d); err != nil {
 				return err
 			}
 		}
@@ -277,7 +288,7 @@ func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snip
 	})
 	page := &snippet.ListPage{}
 	for i, p := range list {
-		if i == l.q.Limit {
+		if i >= l.q.Limit && !bytes.Equal(p.key, list[i-1].key) {
 			page.NextCursor = encodeCursor(l.coll, &l.q, list[i-1].key[len(l.prefix):])
 			break
 		}
@@ -286,7 +297,7 @@ func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snip
 	return page, nil
 }
 
-// keyOf returns the key of the row that lists a document.
+// keyOf returns the key of the row that lists a document, up to the end of the document's place.
 func (l *listing) keyOf(d *snippet.Document) []byte {
 	key := bytes.Clone(l.prefix)
 	switch {
@@ -297,7 +308,7 @@ func (l *listing) keyOf(d *snippet.Document) []byte {
 	default:
 		key = appendTime(key, d.UpdatedMs)
 	}
-	return binary.BigEndian.AppendUint64(key, d.Ordinal)
+	return binary.BigEndian.AppendUint64(key, d.FirstOrdinal())
 }
 
 // document returns the document of a scanned row.

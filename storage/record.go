@@ -118,6 +118,8 @@ func (r *DocumentRecord) set(d *snippet.Document) {
 	r.OwnerType = d.Owner.Type
 	r.OwnerId = d.Owner.ID
 	r.Ordinal = d.Ordinal
+	r.OriginShard = d.Origin.Shard
+	r.OriginOrdinal = d.Origin.Ordinal
 	r.Title = d.Title
 	r.Metadata = d.Metadata
 	r.CreatedMs = d.CreatedMs
@@ -142,6 +144,7 @@ func decodeDocument(id string, b []byte) (*snippet.Document, error) {
 		ID:            id,
 		Owner:         snippet.Owner{Type: r.OwnerType, ID: r.OwnerId},
 		Ordinal:       r.Ordinal,
+		Origin:        snippet.Origin{Shard: r.OriginShard, Ordinal: r.OriginOrdinal},
 		Title:         r.Title,
 		CreatedMs:     r.CreatedMs,
 		UpdatedMs:     r.UpdatedMs,

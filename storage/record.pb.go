@@ -231,6 +231,9 @@ type DocumentRecord struct {
 	SnippetsSum   []byte                 `protobuf:"bytes,11,opt,name=snippets_sum,json=snippetsSum,proto3" json:"snippets_sum,omitempty"` // 16 bytes: the sum over the snippet_meta rows; empty: zero
 	Moved         bool                   `protobuf:"varint,12,opt,name=moved,proto3" json:"moved,omitempty"`                               // snippets may have another index than their texts say
 	ExpiresMs     int64                  `protobuf:"varint,13,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`      // from when on it is gone; 0: never
+	// From format level 6 on, for a document that has migrated: where it was created, and its ordinal there.
+	OriginShard   string `protobuf:"bytes,14,opt,name=origin_shard,json=originShard,proto3" json:"origin_shard,omitempty"`
+	OriginOrdinal uint64 `protobuf:"varint,15,opt,name=origin_ordinal,json=originOrdinal,proto3" json:"origin_ordinal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -352,6 +355,20 @@ func (x *DocumentRecord) GetMoved() bool {
 func (x *DocumentRecord) GetExpiresMs() int64 {
 	if x != nil {
 		return x.ExpiresMs
+	}
+	return 0
+}
+
+func (x *DocumentRecord) GetOriginShard() string {
+	if x != nil {
+		return x.OriginShard
+	}
+	return ""
+}
+
+func (x *DocumentRecord) GetOriginOrdinal() uint64 {
+	if x != nil {
+		return x.OriginOrdinal
 	}
 	return 0
 }
@@ -497,7 +514,7 @@ const file_storage_record_proto_rawDesc = "" +
 	"\vapproximate\x18\x10 \x01(\bR\vapproximate\x12\x14\n" +
 	"\x05alpha\x18\x11 \x01(\x01R\x05alpha\x12\x16\n" +
 	"\x06rerank\x18\x12 \x01(\bR\x06rerank\x12\x14\n" +
-	"\x05model\x18\x13 \x01(\tR\x05model\"\x94\x03\n" +
+	"\x05model\x18\x13 \x01(\tR\x05model\"\xde\x03\n" +
 	"\x0eDocumentRecord\x12\x1d\n" +
 	"\n" +
 	"owner_type\x18\x01 \x01(\tR\townerType\x12\x19\n" +
@@ -516,7 +533,9 @@ const file_storage_record_proto_rawDesc = "" +
 	"\fsnippets_sum\x18\v \x01(\fR\vsnippetsSum\x12\x14\n" +
 	"\x05moved\x18\f \x01(\bR\x05moved\x12\x1d\n" +
 	"\n" +
-	"expires_ms\x18\r \x01(\x03R\texpiresMs\"\xa6\x02\n" +
+	"expires_ms\x18\r \x01(\x03R\texpiresMs\x12!\n" +
+	"\forigin_shard\x18\x0e \x01(\tR\voriginShard\x12%\n" +
+	"\x0eorigin_ordinal\x18\x0f \x01(\x04R\roriginOrdinal\"\xa6\x02\n" +
 	"\rSnippetRecord\x12!\n" +
 	"\fcontent_hash\x18\x01 \x01(\fR\vcontentHash\x12%\n" +
 	"\x0econtent_length\x18\x02 \x01(\rR\rcontentLength\x12\x14\n" +

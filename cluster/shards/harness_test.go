@@ -54,6 +54,8 @@ type node struct {
 
 	errorLog lockedText // what the node has logged at level error
 
+	// level is the format level that bootstrap sets; 0: the newest.
+	level uint32
 	// stepBytes caps the size of a migration step.
 	stepBytes int
 	// uncappedKeySteps exempts the steps that copy idempotency keys from stepBytes, for tests with many keys.
@@ -132,7 +134,9 @@ func (n *node) bootstrap() {
 	})
 	must(n.tb, err)
 	_, err = n.apply(&command.Command{
-		Op: &command.Command_SetLevel{SetLevel: &command.SetLevel{Level: storage.IDReassignmentLevel, Release: "test"}},
+		Op: &command.Command_SetLevel{
+			SetLevel: &command.SetLevel{Level: cmp.Or(n.level, storage.NewestLevel), Release: "test"},
+		},
 	})
 	must(n.tb, err)
 }

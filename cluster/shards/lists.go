@@ -11,14 +11,22 @@ import (
 )
 
 // A list over several shards is a scatter-gather with keyset pagination: each shard returns a page, and the pages are
-// merged in the order that a single shard would use, by id or by time and ordinal. Each shard counts its own ordinals,
-// so the shard's name breaks ties. The cursor holds the sort key and the shard of the last document, and every shard
-// continues from there.
+// merged in the order that a single shard would use, by id or by time and first ordinal. Each shard counts its own
+// ordinals, so the name of the shard that created the document breaks ties. A migration keeps all of these. The cursor
+// holds the sort key of the last document, and every shard continues from there.
 
 // listKey is a position in a merged list.
 type listKey struct {
 	Document snippet.Document `json:"document"` // only the id, the times and the ordinal matter
 	Shard    string           `json:"shard"`
+}
+
+// listKeyOf returns the position of a document that was read from a shard.
+func listKeyOf(d *snippet.Document, shard string) listKey {
+	return listKey{
+		snippet.Document{ID: d.ID, CreatedMs: d.CreatedMs, UpdatedMs: d.UpdatedMs, Ordinal: d.FirstOrdinal()},
+		cmp.Or(d.Origin.Shard, shard),
+	}
 }
 
 // compareKeys compares two positions in the order of the list.
@@ -59,38 +67,53 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 	if err != nil || coll == nil {
 		return &listResponse{}, err
 	}
-	q := in.ListQuery
+	q, out := in.ListQuery, &listResponse{}
+	follows := func(k listKey) bool { return in.From == nil || compareKeys(q.Order, k, *in.From) > 0 }
 	if in.From != nil {
-		q.Cursor = v.CursorAt(coll.ID, q, in.From.cursorFor(shard, q.Order))
+		q.Cursor = v.CursorAt(coll.ID, q, in.From.scanAfter(q.Order))
 	}
-	page, err := v.Documents(ctx, coll.ID, q)
-	if err != nil {
-		return nil, err
-	}
-	out := &listResponse{Documents: page.Documents}
-	if n := fitting(page.Documents, func(d snippet.Document) int { return len(d.Metadata) }); n < len(page.Documents) {
-		out.Documents, out.End = page.Documents[:n], &listKey{page.Documents[n-1], shard}
-	} else if page.NextCursor != "" {
-		q.Cursor = page.NextCursor
+	// The scan begins with the documents that are tied with From, and goes on if some of them were listed already.
+	for again := true; again; {
+		page, err := v.Documents(ctx, coll.ID, q)
+		if err != nil {
+			return nil, err
+		}
+		read := len(page.Documents)
+		fresh := slices.DeleteFunc(page.Documents, func(d snippet.Document) bool { return !follows(listKeyOf(&d, shard)) })
+		out.Documents, out.End = append(out.Documents, fresh...), nil
+		if q.Cursor = page.NextCursor; q.Cursor == "" {
+			break
+		}
 		end, err := v.CursorPlace(coll.ID, q)
 		if err != nil {
 			return nil, err
 		}
-		out.End = &listKey{*end, shard}
+		out.End, q.Limit = &listKey{*end, shard}, max(1, in.Limit-len(out.Documents))
+		again = !follows(*out.End) || len(fresh) < read && len(out.Documents) < in.Limit
+	}
+	slices.SortFunc(out.Documents, func(a, b snippet.Document) int { // the storage leaves tied documents unordered
+		return compareKeys(q.Order, listKeyOf(&a, shard), listKeyOf(&b, shard))
+	})
+	if n := fitting(out.Documents, func(d snippet.Document) int { return len(d.Metadata) }); n < len(out.Documents) {
+		out.Documents, out.End = out.Documents[:n], new(listKeyOf(&out.Documents[n-1], shard))
+	} else if out.End != nil && n > 0 {
+		if last := listKeyOf(&out.Documents[n-1], shard); compareKeys(q.Order, last, *out.End) > 0 {
+			out.End = &last
+		}
 	}
 	return out, nil
 }
 
-// cursorFor returns the position after which a shard continues. If the shard sorts after k's shard, its document with
-// the same time and ordinal as k has not been listed yet, so the ordinal is moved by one to include that document.
-func (k listKey) cursorFor(shard string, order snippet.Order) *snippet.Document {
+// scanAfter returns the place after which a shard's scan continues. Documents from other shards with the same time and
+// ordinal as k may not have been listed yet, so the ordinal is moved by one to include them.
+func (k listKey) scanAfter(order snippet.Order) *snippet.Document {
 	d := k.Document
 	switch {
 	case order == snippet.ByID || order == snippet.ByIDDesc || order == "":
-	case !descending(order) && shard > k.Shard:
-		d.Ordinal--
-	case descending(order) && shard < k.Shard:
+	case descending(order):
 		d.Ordinal++
+	default:
+		d.Ordinal--
 	}
 	return &d
 }
@@ -164,35 +187,41 @@ func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listRe
 // Two pages can have the same id if the document was deleted in one shard, and the id reused in another, between the
 // two views. The document that was updated later wins.
 func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse) *snippet.ListPage {
-	var all []listKey
+	type entry struct {
+		listKey
+		doc   *snippet.Document
+		shard string // that has the document now
+	}
+	var all []entry
 	var end *listKey
 	indexOf := map[string]int{} // index in all, by id
 	for i, page := range pages {
-		for _, d := range page.Documents {
+		for n := range page.Documents {
+			d := &page.Documents[n]
 			if at, twice := indexOf[d.ID]; !twice {
 				indexOf[d.ID] = len(all)
-				all = append(all, listKey{d, names[i]})
+				all = append(all, entry{listKeyOf(d, names[i]), d, names[i]})
 			} else if all[at].Document.UpdatedMs < d.UpdatedMs {
-				all[at] = listKey{d, names[i]}
+				all[at] = entry{listKeyOf(d, names[i]), d, names[i]}
 			}
 		}
 		if page.End != nil && (end == nil || compareKeys(q.Order, *page.End, *end) < 0) {
 			end = page.End
 		}
 	}
-	slices.SortFunc(all, func(a, b listKey) int { return compareKeys(q.Order, a, b) })
+	slices.SortFunc(all, func(a, b entry) int { return compareKeys(q.Order, a.listKey, b.listKey) })
 	if end != nil {
-		all = slices.DeleteFunc(all, func(k listKey) bool { return compareKeys(q.Order, k, *end) > 0 })
+		all = slices.DeleteFunc(all, func(e entry) bool { return compareKeys(q.Order, e.listKey, *end) > 0 })
 	}
 	if len(all) > q.Limit {
 		all = all[:q.Limit]
-		end = &all[q.Limit-1]
+		end = &all[q.Limit-1].listKey
 	}
 	out := &snippet.ListPage{}
 	v.locations = nil
-	for _, k := range all {
-		out.Documents = append(out.Documents, k.Document)
-		v.setLocation(k.Document.ID, k.Shard, v.reader(k.Shard))
+	for _, e := range all {
+		out.Documents = append(out.Documents, *e.doc)
+		v.setLocation(e.doc.ID, e.shard, v.reader(e.shard))
 	}
 	if end != nil {
 		out.NextCursor = v.CursorAt(0, q, &end.Document) + "." + end.Shard

@@ -8,6 +8,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -80,5 +81,99 @@ func TestCursorsOutlastANewShard(t *testing.T) {
 	}
 	if len(slices.Compact(ids)) != count || !slices.IsSorted(ids) {
 		t.Errorf("the list is %v", ids)
+	}
+}
+
+// Documents of one batch have the same time. Clients page through them by time while shards join and leave, and must
+// get each document once, in the order of a single page.
+func TestPagingByTimeOutlastsMigrations(t *testing.T) {
+	t.Parallel()
+	first := startNodeWith(t, Default, func(n *node) { n.stepBytes = stepBytes; n.bootstrap() })
+	all, written := []*node{first}, 0
+	writeBatches := func() {
+		for range 2 {
+			batch := &command.Batch{}
+			for range 40 {
+				m := put(fmt.Sprint("d", written*37%1000), "x", []string{"", "a1", fmt.Sprint("a", written)}[written%3])
+				m.GetPutDocument().CreatedMs = new(int64(1000 + written%2))
+				m.GetPutDocument().Metadata = fmt.Appendf(nil, `{"rare":%v}`, written%40 > 35)
+				batch.Mutations = append(batch.Mutations, m)
+				written++
+			}
+			r, err := first.shards.ProposeFor(t.Context(), contract.Write{Operations: 1},
+				&command.Command{Op: &command.Command_Batch{Batch: batch}})
+			if err != nil || !r.GetOutcome().Applied() {
+				t.Fatal(r, err)
+			}
+		}
+	}
+	rare, err := snippet.ParseFilter("filter", []byte(`{"rare":true}`))
+	must(t, err)
+	// across reads one page of each list, then runs the migration, and then reads the other pages.
+	across := func(what string, migrate func()) {
+		type paging struct {
+			q         snippet.ListQuery
+			want, got []string
+		}
+		var lists []paging
+		for _, order := range []snippet.Order{
+			snippet.ByCreated, snippet.ByCreatedDesc, snippet.ByUpdated, snippet.ByUpdatedDesc,
+		} {
+			for _, q := range []snippet.ListQuery{
+				{Limit: 1}, {Limit: 23}, {Limit: 2, Filter: rare}, {Limit: 5, Owner: snippet.Owner{Type: "agent", ID: "a1"}},
+			} {
+				q.Order = order
+				whole := q
+				whole.Limit = snippet.MaxPage
+				want, _, err := first.list(t.Context(), whole, false)
+				must(t, err)
+				v, err := first.shards.View(t.Context(), contract.Consistency{Level: contract.Linearizable})
+				must(t, err)
+				coll, err := v.Collection("c")
+				must(t, err)
+				page, err := v.Documents(t.Context(), coll.ID, q)
+				must(t, err)
+				v.Close()
+				q.Cursor = page.NextCursor
+				lists = append(lists, paging{q, want, convert(page.Documents, func(d snippet.Document) string { return d.ID })})
+			}
+		}
+		migrate()
+		for _, l := range lists {
+			rest, _, err := all[len(all)-1].list(t.Context(), l.q, false)
+			must(t, err)
+			if got := append(l.got, rest...); !slices.Equal(got, l.want) {
+				t.Fatalf("%s: %+v:\ngot  %v\nwant %v", what, l.q, got, l.want)
+			}
+		}
+	}
+	join := func(name string) func() {
+		return func() {
+			all = append(all, startNodeWith(t, name, func(n *node) { n.stepBytes = stepBytes; n.bootstrap() }, first))
+			awaitBalanced(t, all)
+		}
+	}
+	writeBatches()
+	across("b joins", join("b"))
+	// Each shard now gives out the same ordinals for the same times. The new shard's name sorts after theirs.
+	writeBatches()
+	across("e joins", join("e"))
+	across("b is drained", func() {
+		must(t, first.shards.Drain(t.Context(), "b"))
+		all = slices.Delete(all, 1, 2)
+		awaitBalanced(t, all)
+	})
+}
+
+// A shard of the previous release can't store a document's origin, so the document must move without it.
+func TestDocumentsMoveToAShardOfAnOlderLevel(t *testing.T) {
+	t.Parallel()
+	first := startNode(t, Default)
+	ids := first.fill(20)[Default]
+	older := startNodeWith(t, "b", func(n *node) { n.level = storage.IDReassignmentLevel; n.bootstrap() }, first)
+	awaitBalanced(t, []*node{first, older})
+	got, _, err := older.list(t.Context(), snippet.ListQuery{Order: snippet.ByCreated, Limit: 3}, false)
+	if err != nil || !slices.Equal(sorted(got), ids) || older.documents() == 0 {
+		t.Errorf("the list is %v, %v, and the new shard has %d documents", got, err, older.documents())
 	}
 }

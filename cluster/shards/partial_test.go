@@ -59,7 +59,9 @@ func (n *node) list(ctx context.Context, q snippet.ListQuery, partial bool) (ids
 		for _, d := range page.Documents {
 			ids = append(ids, d.ID)
 		}
-		q.Cursor, missing = page.NextCursor, v.(*view).MissingShards()
+		if q.Cursor = page.NextCursor; partial {
+			missing = v.(*view).MissingShards()
+		}
 	}
 	return ids, missing, nil
 }

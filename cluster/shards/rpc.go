@@ -17,7 +17,7 @@ import (
 // The RPCs between nodes of different shards. The strings are part of the protocol between releases, and so are the
 // JSON names of the requests' and responses' fields. They never change, even where the Go name differs.
 const (
-	routeName   = "name"   // returns the name of the node's shard; also serves as a ping
+	routeName   = "name"   // returns the name and format level of the node's shard; also serves as a ping
 	routeClose  = "close"  // releases views that the node keeps for the caller
 	routeStatus = "status" // returns the status of the node and its shard
 	routeUsage  = "use"    // reports how much of their rate limits clients have used in the caller's shard
@@ -41,6 +41,8 @@ type empty struct{}
 
 type nameResponse struct {
 	Shard string `json:"shard"`
+	// Level is the shard's format level. Releases that know only levels up to 5 leave it out.
+	Level uint32 `json:"level,omitempty"`
 }
 
 // routes returns the handlers of the RPCs that are HTTP requests of their own.
@@ -70,7 +72,8 @@ func (s *Shards) muxHandlers() map[string]func(context.Context, []byte) ([]byte,
 }
 
 func (s *Shards) onName(context.Context, *empty) (*nameResponse, error) {
-	return &nameResponse{Shard: s.o.Name}, nil
+	level, _ := s.o.State.Level()
+	return &nameResponse{Shard: s.o.Name, Level: level}, nil
 }
 
 // onCatalog serves a poll for the catalog. It first applies what the caller reports about its own shard, so the same

@@ -57,6 +57,8 @@ type State interface {
 	Tokens() []*command.Token
 	Limits() []*command.RateLimit
 	Applied() (index, term uint64)
+	// Level returns the state's format level, and the highest one that this release knows.
+	Level() (now, highest uint32)
 	// Replaces returns the ids of the Raft groups from which this group was recovered or restored, newest first.
 	Replaces() []string
 	// LastRecovery returns the command with which the last recovery or restore gave this shard a new id, or nil.
@@ -93,7 +95,7 @@ type Group interface {
 	AddUse(all []contract.Use)
 	// Commands calls f for each command that is still in this node's Raft log, oldest first.
 	Commands(f func(*command.Command)) error
-	// RaiseLevel raises the shard's format level to the level that sharding needs.
+	// RaiseLevel raises the shard's format level to at least the level that sharding needs.
 	RaiseLevel(ctx context.Context) error
 	// ReadView opens a view of the shard with consistency c. The caller closes the view.
 	ReadView(ctx context.Context, c contract.Consistency) (View, error)

@@ -110,9 +110,11 @@ func settingCommands() []*Command {
 func level6Commands() []*Command {
 	put := &Mutation_PutCollection{PutCollection: &PutCollection{Alpha: proto.Float64(0.3), Rerank: proto.Bool(true)}}
 	prepared := &TxnOperation{Result: &Result{Collection: &ResultCollection{Alpha: 0.3, Rerank: true}}}
+	moved := &MoveHere{Documents: []*MovedDocument{{OriginShard: "b", OriginOrdinal: 7}}}
 	return []*Command{
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: put}}},
 		{Op: &Command_Commit{Commit: &Commit{Operations: []*TxnOperation{prepared}}}},
+		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_MoveHere{MoveHere: moved}}}},
 	}
 }
 

@@ -4846,13 +4846,16 @@ func (x *MoveHere) GetIdEntries() []*IDEntry {
 
 // MovedDocument is a document as it was in the old shard.
 type MovedDocument struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Document      *PutDocument           `protobuf:"bytes,1,opt,name=document,proto3" json:"document,omitempty"` // without snippets
-	UpdatedMs     int64                  `protobuf:"varint,2,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`
-	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
-	Snippets      []*MovedSnippet        `protobuf:"bytes,4,rep,name=snippets,proto3" json:"snippets,omitempty"`
-	Staged        uint32                 `protobuf:"varint,5,opt,name=staged,proto3" json:"staged,omitempty"` // for a large document: the number of StageSnippets chunks that have its snippets
-	Copy          uint64                 `protobuf:"varint,6,opt,name=copy,proto3" json:"copy,omitempty"`     // StageSnippets.copy of those chunks
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Document  *PutDocument           `protobuf:"bytes,1,opt,name=document,proto3" json:"document,omitempty"` // without snippets
+	UpdatedMs int64                  `protobuf:"varint,2,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`
+	Revision  uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	Snippets  []*MovedSnippet        `protobuf:"bytes,4,rep,name=snippets,proto3" json:"snippets,omitempty"`
+	Staged    uint32                 `protobuf:"varint,5,opt,name=staged,proto3" json:"staged,omitempty"` // for a large document: the number of StageSnippets chunks that have its snippets
+	Copy      uint64                 `protobuf:"varint,6,opt,name=copy,proto3" json:"copy,omitempty"`     // StageSnippets.copy of those chunks
+	// The shard in which the document was created, and its ordinal there. They keep its place in listings by time.
+	OriginShard   string `protobuf:"bytes,7,opt,name=origin_shard,json=originShard,proto3" json:"origin_shard,omitempty"`
+	OriginOrdinal uint64 `protobuf:"varint,8,opt,name=origin_ordinal,json=originOrdinal,proto3" json:"origin_ordinal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4925,6 +4928,20 @@ func (x *MovedDocument) GetStaged() uint32 {
 func (x *MovedDocument) GetCopy() uint64 {
 	if x != nil {
 		return x.Copy
+	}
+	return 0
+}
+
+func (x *MovedDocument) GetOriginShard() string {
+	if x != nil {
+		return x.OriginShard
+	}
+	return ""
+}
+
+func (x *MovedDocument) GetOriginOrdinal() uint64 {
+	if x != nil {
+		return x.OriginOrdinal
 	}
 	return 0
 }
@@ -5942,7 +5959,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\bMoveHere\x12>\n" +
 	"\tdocuments\x18\x01 \x03(\v2 .snipdb.command.v1.MovedDocumentR\tdocuments\x129\n" +
 	"\n" +
-	"id_entries\x18\x02 \x03(\v2\x1a.snipdb.command.v1.IDEntryR\tidEntries\"\xef\x01\n" +
+	"id_entries\x18\x02 \x03(\v2\x1a.snipdb.command.v1.IDEntryR\tidEntries\"\xb9\x02\n" +
 	"\rMovedDocument\x12:\n" +
 	"\bdocument\x18\x01 \x01(\v2\x1e.snipdb.command.v1.PutDocumentR\bdocument\x12\x1d\n" +
 	"\n" +
@@ -5950,7 +5967,9 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12;\n" +
 	"\bsnippets\x18\x04 \x03(\v2\x1f.snipdb.command.v1.MovedSnippetR\bsnippets\x12\x16\n" +
 	"\x06staged\x18\x05 \x01(\rR\x06staged\x12\x12\n" +
-	"\x04copy\x18\x06 \x01(\x04R\x04copy\"\x86\x01\n" +
+	"\x04copy\x18\x06 \x01(\x04R\x04copy\x12!\n" +
+	"\forigin_shard\x18\a \x01(\tR\voriginShard\x12%\n" +
+	"\x0eorigin_ordinal\x18\b \x01(\x04R\roriginOrdinal\"\x86\x01\n" +
 	"\fMovedSnippet\x129\n" +
 	"\asnippet\x18\x01 \x01(\v2\x1f.snipdb.command.v1.SnippetInputR\asnippet\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1f\n" +

@@ -49,6 +49,9 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.PutCollection.rerank":    6,
 	"snipdb.command.v1.ResultCollection.alpha":  6,
 	"snipdb.command.v1.ResultCollection.rerank": 6,
+
+	"snipdb.command.v1.MovedDocument.origin_shard":   OriginLevel,
+	"snipdb.command.v1.MovedDocument.origin_ordinal": OriginLevel,
 }
 
 // These repeat storage.ShardsLevel and storage.IDReassignmentLevel.
@@ -56,6 +59,9 @@ const (
 	shardsLevel         = 4
 	idReassignmentLevel = 5
 )
+
+// OriginLevel is the format level from which a document keeps its origin when it migrates to another shard.
+const OriginLevel = 6
 
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))

@@ -119,7 +119,9 @@ type Document struct {
 	Owner Owner
 	// Ordinal is the document's number within its collection. It is never reused.
 	Ordinal uint64
-	Title   string
+	// Origin is zero unless the document has migrated from another shard.
+	Origin Origin `json:",omitzero"`
+	Title  string
 	// Metadata is a JSON object in canonical form (see CanonicalMetadata), or
 	// nil, which means {}.
 	Metadata []byte
@@ -137,6 +139,22 @@ type Document struct {
 	Moved bool
 	// SnippetsSum is the sum of the snippets' meta rows. Only package storage sets it.
 	SnippetsSum Sum
+}
+
+// Origin is the shard in which a document was created, and its ordinal there. A migration gives the document a new
+// ordinal, but keeps its origin.
+type Origin struct {
+	Shard   string
+	Ordinal uint64
+}
+
+// FirstOrdinal returns the ordinal with which the document was created. It orders documents with the same time in
+// listings. Documents from different shards may have the same one.
+func (d *Document) FirstOrdinal() uint64 {
+	if d.Origin.Ordinal != 0 {
+		return d.Origin.Ordinal
+	}
+	return d.Ordinal
 }
 
 // ExpiredAt reports whether the document has expired by a time in Unix milliseconds. It may still be stored.

@@ -87,8 +87,12 @@ func waitError(err error, stamp contract.ReadStamp) error {
 	return err
 }
 
-// RaiseLevel implements shards.Group.
+// RaiseLevel implements shards.Group. It tries the newest level first, so that a new shard has it before any data
+// arrives.
 func (l *localShard) RaiseLevel(ctx context.Context) error {
+	if l.Group.RaiseLevel(ctx, storage.FormatLevel) == nil {
+		return nil
+	}
 	return l.Group.RaiseLevel(ctx, storage.ShardsLevel)
 }
 

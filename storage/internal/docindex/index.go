@@ -182,7 +182,7 @@ func (x *index) kill(row uint32, at uint64) {
 func (x *index) appendRow(d *snippet.Document, snippets span, at uint64) {
 	row := uint32(len(x.born))
 	x.born = append(x.born, at)
-	x.ordinals = append(x.ordinals, d.Ordinal)
+	x.ordinals = append(x.ordinals, d.FirstOrdinal())
 	x.created = append(x.created, d.CreatedMs)
 	x.updated = append(x.updated, d.UpdatedMs)
 	x.expires = append(x.expires, d.ExpiresMs)

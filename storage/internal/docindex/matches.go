@@ -101,7 +101,8 @@ func (m *Matches) spans(yield func(span) bool) {
 }
 
 // Page returns the ids of the first limit documents in an order, including undecided ones. If after is not nil, the page
-// begins behind the place of that document, of which only the id, the times and the ordinal count.
+// begins behind the place of that document, of which only the id, the times and the first ordinal count.
+// Documents with the same place as the last one are included beyond the limit.
 func (m *Matches) Page(order snippet.Order, after *snippet.Document, limit int) []string {
 	s := m.s
 	keyOf := func(row uint32) sortKey { return sortKey{id: s.id(row), row: row} }
@@ -110,12 +111,12 @@ func (m *Matches) Page(order snippet.Order, after *snippet.Document, limit int) 
 	case snippet.ByCreated, snippet.ByCreatedDesc:
 		keyOf = func(row uint32) sortKey { return sortKey{ms: s.created[row], ordinal: s.ordinals[row], row: row} }
 		if after != nil {
-			start = sortKey{ms: after.CreatedMs, ordinal: after.Ordinal}
+			start = sortKey{ms: after.CreatedMs, ordinal: after.FirstOrdinal()}
 		}
 	case snippet.ByUpdated, snippet.ByUpdatedDesc:
 		keyOf = func(row uint32) sortKey { return sortKey{ms: s.updated[row], ordinal: s.ordinals[row], row: row} }
 		if after != nil {
-			start = sortKey{ms: after.UpdatedMs, ordinal: after.Ordinal}
+			start = sortKey{ms: after.UpdatedMs, ordinal: after.FirstOrdinal()}
 		}
 	default:
 		if after != nil {
@@ -130,25 +131,33 @@ func (m *Matches) Page(order snippet.Order, after *snippet.Document, limit int) 
 	// best collects candidates, and is cut back to the first limit whenever it has twice as many.
 	var best []sortKey
 	full := false
+	cut := func() {
+		slices.SortFunc(best, compare)
+		end := min(len(best), limit)
+		for end < len(best) && compare(best[end], best[end-1]) == 0 {
+			end++
+		}
+		best = best[:end]
+	}
 	for _, row := range rows {
 		key := keyOf(row)
 		if after != nil && compare(key, start) <= 0 || full && compare(key, best[limit-1]) > 0 {
 			continue
 		}
-		if best = append(best, key); len(best) == 2*limit {
-			slices.SortFunc(best, compare)
-			best, full = best[:limit], true
+		if best = append(best, key); len(best) >= 2*limit {
+			cut()
+			full = true
 		}
 	}
-	slices.SortFunc(best, compare)
-	ids := make([]string, min(len(best), limit))
+	cut()
+	ids := make([]string, len(best))
 	for i := range ids {
 		ids[i] = string(s.id(best[i].row))
 	}
 	return ids
 }
 
-// sortKey is the place of a row in a listing: either its id, or a time and its ordinal.
+// sortKey is the place of a row in a listing: either its id, or a time and its first ordinal.
 type sortKey struct {
 	id      []byte
 	ms      int64
