@@ -33,7 +33,7 @@ scripts:
 overrides:
   deb:
     depends: [passwd]
-    recommends: [ca-certificates]
+    recommends: [ca-certificates, poppler-utils]
   rpm:
     depends: [/usr/sbin/useradd]
-    recommends: [ca-certificates]
+    recommends: [ca-certificates, poppler-utils]

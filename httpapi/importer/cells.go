@@ -96,17 +96,22 @@ func (in *input) inferFormats(l *layout) ([]columnFormat, error) {
 	formats := make([]columnFormat, len(l.names))
 	found := make([]evidence, len(l.names))
 	var all evidence
+	rows := make([]int, len(l.sample)) // those that reach the current column
+	for at := range rows {
+		rows[at] = at
+	}
 	for i, name := range l.names {
+		rows = slices.DeleteFunc(rows, func(at int) bool { return len(l.sample[at]) <= i })
 		if in.isRaw(name) || versionColumn.MatchString(name) {
 			formats[i].raw = true
 			continue
 		}
 		numbers, days := 0, 0
-		for at, row := range l.sample {
-			if i >= len(row) || row[i] == "" {
+		for _, at := range rows {
+			cell := l.sample[at][i]
+			if cell == "" {
 				continue
 			}
-			cell := row[i]
 			numbers++
 			if dayNumber.MatchString(cell) {
 				days++

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -66,24 +67,26 @@ type codeSplitter struct {
 	out             []section
 }
 
-// maxCodeNesting is how many enclosing definitions a snippet names.
-const maxCodeNesting = 4
+// maxCodeNesting is how many levels of indentation are examined.
+const maxCodeNesting = 6
 
 // codeSections returns a section for each definition. Small ones are joined. One that is too large is split at the
 // definitions inside it, which get its first line as their heading.
 func codeSections(text, language string, o SplitOptions) []section {
-	fence := "```"
-	for len(fence) < 10 && strings.Contains(text, fence) {
-		fence += "`"
-	}
+	fence := fenceFor(text)
 	s := codeSplitter{head: fence + language + "\n", foot: "\n" + fence}
 	s.target, s.largest = o.limits()
-	s.split(text, nil)
+	s.split(text, nil, -1, 0)
 	return s.out
 }
 
-// split adds the definitions of text, which is inside those of path.
-func (s *codeSplitter) split(text string, path []string) {
+// split adds the definitions of text that are indented by more than outer. They are inside those of path.
+func (s *codeSplitter) split(text string, path []string, outer, depth int) {
+	level := leastIndent(text, outer)
+	if level == len(text) || depth == maxCodeNesting {
+		s.add(text, path)
+		return
+	}
 	frame := sizeOf(s.head + s.foot)
 	if len(path) > 0 {
 		frame = frame.plus(sizeOf("# " + strings.Join(path, " > ")))
@@ -94,20 +97,15 @@ func (s *codeSplitter) split(text string, path []string) {
 		s.add(text[from:at], path)
 		from = at
 	}
-	all := definitions(text, len(path) > 0)
-	for _, d := range all {
+	for _, d := range definitions(text, level) {
 		switch {
 		case !largest.holds(d.text):
 			flush()
 			inner := path
-			if len(all) > 1 || len(path) == 0 {
-				inner = append(path[:len(path):len(path)], d.name)
+			if isDeclaration(d.name) || depth == 0 && d.declares {
+				inner = append(slices.Clip(path), d.name)
 			}
-			if len(inner) > len(path) && len(inner) <= maxCodeNesting {
-				s.split(d.text, inner)
-			} else {
-				s.add(d.text, path)
-			}
+			s.split(d.text, inner, level, depth+1)
 			from += len(d.text)
 		case !target.holds(text[from : at+len(d.text)]), d.declares && at-from > target.bytes/4:
 			flush()
@@ -133,13 +131,8 @@ type definition struct {
 	declares bool
 }
 
-// definitions divides code without gaps. With inside, the code is one definition, and is divided at the indentation of
-// its body.
-func definitions(code string, inside bool) (out []definition) {
-	level := outerIndent(code, -1)
-	if inside {
-		level = outerIndent(code, level)
-	}
+// definitions divides code, without gaps, at the statements that are indented by level.
+func definitions(code string, level int) (out []definition) {
 	var now definition
 	start, at := 0, 0
 	comments := -1 // where the comments above the next line begin
@@ -147,12 +140,11 @@ func definitions(code string, inside bool) (out []definition) {
 		indent, text := indentOf(line)
 		switch {
 		case text == "":
-			if comments >= 0 && now.name != "" && !now.declares {
-				comments = -1
-			}
 		case indent > level:
-			now.declares = now.declares || comments < 0
-		case indent < level && !inside, continues(text):
+			if !precedes(text) {
+				now.declares, comments = true, -1
+			}
+		case continues(text):
 			comments = -1
 		case precedes(text):
 			if comments < 0 {
@@ -177,8 +169,8 @@ func definitions(code string, inside bool) (out []definition) {
 	return append(out, now)
 }
 
-// outerIndent returns the least indentation of a statement that is above the given one.
-func outerIndent(code string, above int) int {
+// leastIndent returns the least indentation of a statement that is above the given one; len(code) if there is none.
+func leastIndent(code string, above int) int {
 	least := len(code)
 	for line := range strings.Lines(code) {
 		if indent, text := indentOf(line); indent > above && text != "" && !continues(text) && !precedes(text) {
@@ -214,11 +206,24 @@ func precedes(line string) bool {
 	return line == "*"
 }
 
+var (
+	declaringWord = regexp.MustCompile(`^(\w+ )*(class|struct|enum|interface|trait|impl|namespace|module|object|def|fn|func?|` +
+		`function)\b`)
+	// method matches "void run(" and "async run(", but also "if (".
+	method      = regexp.MustCompile(`^[\w<>\[\],:*&?~ ]+\(`)
+	controlWord = regexp.MustCompile(`^(if|for|foreach|while|switch|return|with|using|lock|match|when|await|raise|throw)\b`)
+)
+
+// isDeclaration reports whether a line begins a type or a function, rather than a statement inside one.
+func isDeclaration(line string) bool {
+	return !controlWord.MatchString(line) && (declaringWord.MatchString(line) || method.MatchString(line))
+}
+
 // definitionName shortens the first line of a definition for a heading.
 func definitionName(line string) string {
 	const longest = 80
 	if len(line) > longest {
 		line = line[:cutPoint(line, longest)]
 	}
-	return cmp.Or(strings.TrimRight(line, " {(:=,"), line)
+	return cmp.Or(strings.TrimRight(line, " {:=,"), line)
 }

@@ -69,7 +69,7 @@ func ReadFile(name string, data []byte, o Options) (*Result, error) {
 		case item.Err != nil:
 			result.Failures = append(result.Failures, Failure{item.Number, item.Doc.ID, item.Err.Error()})
 		default:
-			if held += documentBytes(&item.Doc); held > maxResultBytes {
+			if held += item.Size(); held > maxResultBytes {
 				return nil, fmt.Errorf("its documents have more than %d MiB; split the file", maxResultBytes>>20)
 			}
 			if guess := Guessed(item.From); guess != "" {
@@ -88,9 +88,10 @@ func ReadFile(name string, data []byte, o Options) (*Result, error) {
 	return result, nil
 }
 
-// documentBytes estimates the memory that a document takes.
-func documentBytes(doc *wire.DocumentInput) int {
+// Size estimates the memory that the item's document takes, in bytes.
+func (i Item) Size() int {
 	const overhead = 256
+	doc := &i.Doc
 	n := overhead + len(doc.ID) + len(doc.Title) + len(doc.Metadata) + length(doc.Content)
 	for _, s := range doc.Snippets {
 		n += snippetOverhead + len(s.Content) + 4*len(s.Vector) + len(s.VectorBase64)

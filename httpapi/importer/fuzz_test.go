@@ -2,6 +2,8 @@ package importer
 
 import (
 	"bytes"
+	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"unicode"
@@ -83,6 +85,63 @@ func FuzzStream(f *testing.F) {
 			if item.Err == nil && (len(item.Doc.ID) < 3 || !utf8.ValidString(item.Doc.Title)) {
 				t.Errorf("document %d: id %q, title %q", item.Number, item.Doc.ID, item.Doc.Title)
 			}
+		}
+	})
+}
+
+// checkFile reads a file that may be anything. It must end without a panic, and its documents must be valid.
+func checkFile(t *testing.T, name string, data []byte) {
+	result, err := ReadFile(name, data, Options{Window: 64})
+	if err != nil {
+		return
+	}
+	for _, doc := range result.Documents {
+		if doc.ID == "" || !utf8.ValidString(doc.Title) || len(doc.Metadata) > 0 && !json.Valid(doc.Metadata) {
+			t.Errorf("got %+v", doc)
+		}
+	}
+}
+
+// FuzzParts changes one part of an Office or EPUB file. Changes of the archive itself would only fail its checksums.
+func FuzzParts(f *testing.F) {
+	files := [][]string{wordParts(wordBody), excelParts(recordSheet, otherSheet), slideParts, bookParts}
+	for file, parts := range files {
+		for part := range len(parts) / 2 {
+			f.Add(uint(file), uint(part), parts[2*part+1])
+		}
+	}
+	f.Fuzz(func(t *testing.T, file, part uint, content string) {
+		parts := slices.Clone(files[file%uint(len(files))])
+		parts[part%uint(len(parts)/2)*2+1] = content
+		checkFile(t, "f", []byte(zipOf(t, parts...)))
+	})
+}
+
+// FuzzNamedFile reaches the readers that only a file's name selects.
+func FuzzNamedFile(f *testing.F) {
+	names := []string{"f.html", "f.md", "f.ipynb", "f.py", "f.csv", "f.json"}
+	for i, content := range []string{
+		"<h1><a href=#>¶</a></h1><table><caption>c<tr><td rowspan=2 colspan=2><b>x<td><img alt=y><tr><td><ul><li>z</table><pre>a",
+		"---\na: &x [1, {b: !!str 01}]\nc: *x\n? d\n: |\n  e\n---\n# T\n![](data:a/b;base64,AAAA)",
+		`{"cells":[{"cell_type":"code","source":["x"]}]}`,
+		"@a\nclass B:\n  # c\n  def d(e):\n    f\n",
+		"id,title,n\n1,x,1e9\n",
+		`{"r":[{"_id":1,"_source":{"a":{"text":"x"}}},{"id":1,"values":[1,2],"metadata":{"_node_content":"{}"}}]}`,
+	} {
+		f.Add(uint(i), []byte(content))
+	}
+	f.Fuzz(func(t *testing.T, name uint, data []byte) {
+		if !isPDF(data) {
+			checkFile(t, names[name%uint(len(names))], data)
+		}
+	})
+}
+
+func FuzzParquet(f *testing.F) {
+	f.Add([]byte(parquetOf(f, parquetRows())))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if !isPDF(data) {
+			checkFile(t, "f.parquet", data)
 		}
 	})
 }

@@ -262,6 +262,9 @@ func (v *values) explain(err error) error {
 	if errors.Is(err, errStopped) {
 		return nil
 	}
+	if errors.Is(err, errUnpacked) {
+		return errUnpacked
+	}
 	if wrong, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		advice := hint(err)
 		err = fmt.Errorf("the JSON is wrong after byte %d, at %q: %w%s",

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -24,6 +25,8 @@ type kind struct {
 	begins func(in *input, head []byte) bool
 	// whole means that a file is one document.
 	whole bool
+	// zipped means that a file is a zip archive.
+	zipped bool
 }
 
 // kinds lists the supported formats, in the order in which detection tries them.
@@ -40,7 +43,14 @@ var kinds = []kind{
 	{name: "table", extensions: []string{".csv", ".tsv", ".tab", ".psv"}, read: readTable, begins: beginsTable},
 	{name: "text", extensions: []string{".txt", ".text", ".rst", ".adoc", ".asciidoc", ".org", ".tex", ".log"},
 		read: readText, begins: func(*input, []byte) bool { return true }},
-	{name: "code", read: readCode, whole: true},
+	{name: "code", read: readCode, whole: true}, // see languages
+	{name: "notebook", extensions: []string{".ipynb"}, read: readNotebook, whole: true},
+	{name: "word", extensions: []string{".docx", ".docm", ".dotx"}, read: readWord, whole: true, zipped: true},
+	{name: "excel", extensions: []string{".xlsx", ".xlsm", ".xltx"}, read: readExcel, zipped: true},
+	{name: "powerpoint", extensions: []string{".pptx", ".pptm", ".ppsx", ".potx"}, read: readPowerPoint,
+		whole: true, zipped: true},
+	{name: "epub", extensions: []string{".epub"}, read: readEPUB, whole: true, zipped: true},
+	{name: "parquet", extensions: []string{".parquet", ".pq"}, read: readParquet},
 }
 
 // archiveKind is a zip archive of other files.
@@ -56,12 +66,12 @@ var (
 
 // unreadable maps the extensions of unsupported document formats to advice on how to convert them.
 var unreadable = map[string]string{
-	".doc": asText, ".docx": asText, ".odt": asText, ".rtf": asText, ".pages": asText,
-	".ppt": asPDF, ".pptx": asPDF, ".odp": asPDF,
-	".xls": asCSV, ".xlsx": asCSV, ".ods": asCSV, ".numbers": asCSV,
-	".epub": asHTML, ".mobi": asHTML,
-	".msg": asMail, ".pst": asMail, ".ost": asMail,
-	".parquet": asRows, ".sqlite": asRows,
+	".doc": asWord, ".odt": asWord, ".rtf": asWord, ".pages": asWord,
+	".ppt": asSlides, ".odp": asSlides,
+	".xls": asExcel, ".xlsb": asExcel, ".ods": asExcel, ".numbers": asExcel,
+	".mobi": "convert it to EPUB first",
+	".msg":  asMail, ".pst": asMail, ".ost": asMail,
+	".sqlite": "export it as CSV or JSON first",
 }
 
 // maybeText has the extensions that don't determine the format when the input is a single file: a .log file may contain
@@ -69,12 +79,10 @@ var unreadable = map[string]string{
 var maybeText = map[string]bool{".txt": true, ".text": true, ".log": true}
 
 const (
-	asText = "save it as PDF, HTML or text first"
-	asPDF  = "save it as PDF first"
-	asCSV  = "save it as CSV first, each sheet as a file"
-	asHTML = "convert it to HTML first"
-	asMail = "export the messages as .eml or .mbox first"
-	asRows = "export it as CSV or JSON first"
+	asWord   = "save it as .docx first"
+	asSlides = "save it as .pptx first"
+	asExcel  = "save it as .xlsx first"
+	asMail   = "export the messages as .eml or .mbox first"
 )
 
 // Kinds returns the names that Options.Kind takes.
@@ -120,14 +128,23 @@ func extension(name string) string { return strings.ToLower(path.Ext(name)) }
 // other such file both results are nil, and the file is skipped. If why is not nil, the file can't be read.
 func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 	ext := extension(in.path)
-	if isZip(head) && unreadable[ext] == "" {
-		return archiveKind, nil
+	if isZip(head) {
+		// The content decides: Office files are often renamed, or arrive without a name.
+		if found := cmp.Or(kindNamed(in.containerKind()), kindNamed(in.Kind), kindOfName(in.path)); found != nil && found.zipped {
+			return found, nil
+		}
+		if unreadable[ext] == "" {
+			return archiveKind, nil
+		}
 	}
 	if in.Kind != "" {
 		return kindNamed(in.Kind), nil
 	}
 	if isPDF(head) {
 		return kindNamed("pdf"), nil
+	}
+	if isParquet(head) {
+		return kindNamed("parquet"), nil
 	}
 	if advice := unreadable[ext]; advice != "" {
 		return nil, fmt.Errorf("%s files can't be read; %s", ext, advice)

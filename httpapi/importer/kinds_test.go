@@ -175,7 +175,7 @@ func TestKindsOfFiles(t *testing.T) {
 			`a|A|x⏎From here on⏎From there|{"format":"mail","path":"f.mbox"}` + "\n" + `f.mbox:2|B|y|{"format":"mail","path":"f.mbox"}`},
 		{"an empty file", "f.json", "", ""},
 		{"an empty line", "f.ndjson", "\uFEFF\r\n", ""},
-		{"a document for another program", "f.docx", "PK\x03\x04", "error: reading stopped: .docx files can't be read; save it as PDF, HTML or text first"},
+		{"a document for another program", "f.odt", "PK\x03\x04", "error: reading stopped: .odt files can't be read; save it as .docx first"},
 		{"a picture", "f.png", "\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x01\x81", "error: reading stopped: it is no text, and no kind of file that can be read: it is neither UTF-8 nor windows-1252"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -408,7 +408,7 @@ func TestCompressedFilesAndArchives(t *testing.T) {
 func TestWhatAFolderLeavesOut(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"a.txt": "x", "b.docx": "PK\x03\x04", "logo.png": "png", "tsconfig.json": `{"strict":true}`, "Thumbs.db": "\xd0\xcf\x11\xe0", "launch.json": "{\n// a comment\n}", "d.json": `[{"text":"y"}]`,
+		"a.txt": "x", "b.odt": "PK\x03\x04", "logo.png": "png", "tsconfig.json": `{"strict":true}`, "Thumbs.db": "\xd0\xcf\x11\xe0", "launch.json": "{\n// a comment\n}", "d.json": `[{"text":"y"}]`,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -423,7 +423,7 @@ func TestWhatAFolderLeavesOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `a.txt|a.txt|x|{"format":"text","path":"a.txt"}
-error: .docx files can't be read; save it as PDF, HTML or text first
+error: .odt files can't be read; save it as .docx first
 d.json:1||y|`
 	if got := describe(source); got != want || fmt.Sprint(source.PassedOver) != "map[.db:1 .json without texts:2 .png:1]" {
 		t.Errorf("got %s, %v", got, source.PassedOver)
@@ -450,7 +450,7 @@ func TestPDF(t *testing.T) {
 		if _, err := exec.LookPath("pdftotext"); err != nil {
 			t.Skip("pdftotext is not installed (Debian: poppler-utils)")
 		}
-		want := `f.pdf|Crane test|The crane was tested & passed <twice>.|{"author":"Ann","format":"pdf","path":"f.pdf"}`
+		want := `f.pdf|Crane test|# Page 1⏎⏎The crane was tested & passed <twice>.|{"author":"Ann","format":"pdf","path":"f.pdf"}`
 		if got := read(t, "f.pdf", string(page), Options{}); !strings.HasPrefix(got, want) {
 			t.Errorf("got %s", got)
 		}

@@ -21,7 +21,7 @@ var markdownParser = parser.NewParser(parser.WithBlockParsers(parser.DefaultBloc
 // become blocks of the section before them.
 func markdownSections(text string) []section {
 	text = lineEnds.Replace(text)
-	if nestedTooDeep(text) {
+	if tooIntricate(text) {
 		return plainSections(text, SplitOptions{})
 	}
 	var (
@@ -79,8 +79,10 @@ func headingText(heading *ast.Heading, source string) string {
 	return strings.Join(words, " ")
 }
 
-// nestedTooDeep reports whether a line may be inside more than maxMarkdownNesting lists and quotations.
-func nestedTooDeep(text string) bool {
+// tooIntricate reports whether a line may be inside more than maxMarkdownNesting lists and quotations, or the text may
+// have more than maxElements blocks.
+func tooIntricate(text string) bool {
+	blocks := 0
 	for line := range strings.Lines(text) {
 		depth, indent := 0, 0
 	markers:
@@ -95,6 +97,9 @@ func nestedTooDeep(text string) bool {
 			case !isDigit(c):
 				break markers
 			}
+		}
+		if blocks += 1 + 2*depth; blocks > maxElements {
+			return true
 		}
 		if depth > maxMarkdownNesting && strings.Trim(line, "-*_ \n") != "" || depth > 4*maxMarkdownNesting ||
 			depth > 0 && indent > 8*maxMarkdownNesting {

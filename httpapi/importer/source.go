@@ -302,7 +302,7 @@ func (f *files) disk(name, local string) error {
 // seekable reads a file that allows random access.
 func (f *files) seekable(name string, file *io.SectionReader) error {
 	before := f.done.Load()
-	f.unpacked = unpackBudget{size: file.Size()}
+	f.unpacked = unpackBudget{read: &f.done, start: before}
 	defer f.done.Store(before + file.Size())
 	return f.stream(name, &seekableReader{countingReader{file, &f.done}, file}, 0)
 }
@@ -357,23 +357,33 @@ type input struct {
 	serial int
 	// hash is that of Item, if the file is one document.
 	hash     string
-	file     *io.SectionReader // nil if the file can only be read in order
+	seekable *io.SectionReader // nil if the file can only be read in order
+	file     *io.SectionReader // its copy in memory then, once randomAccess has made it
+	fileErr  error             // why there is no copy
 	unpacked *unpackBudget
 }
 
 // randomAccess returns the file for a format that isn't read in order. A stream is read into memory for that.
 func (in *input) randomAccess() (*io.SectionReader, error) {
-	if in.file == nil {
-		data, err := io.ReadAll(io.LimitReader(in.raw, maxInMemory+1))
-		if err != nil {
-			return nil, err
-		}
-		if len(data) > maxInMemory {
-			return nil, fmt.Errorf("it has more than %d bytes, so it must be a file of its own; unpack it first", maxInMemory)
-		}
-		in.file = io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data)))
+	if in.seekable != nil {
+		in.unpacked.size = in.seekable.Size()
+		return in.seekable, nil
 	}
-	return in.file, nil
+	if in.file == nil && in.fileErr == nil {
+		in.file, in.fileErr = in.inMemory()
+	}
+	return in.file, in.fileErr
+}
+
+func (in *input) inMemory() (*io.SectionReader, error) {
+	data, err := io.ReadAll(io.LimitReader(in.raw, maxInMemory+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(data) > maxInMemory {
+		return nil, fmt.Errorf("it has more than %d MiB, so it must be a file of its own; unpack it first", maxInMemory>>20)
+	}
+	return io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))), nil
 }
 
 // stream reads one file. depth is the number of archives that it is in.
@@ -389,7 +399,7 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 		return f.fileError(name, err)
 	}
 	if seekable, ok := r.(*seekableReader); ok && in.pack == "" {
-		in.file = seekable.file
+		in.seekable = seekable.file
 	}
 	head, err := in.raw.Peek(headBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -541,7 +551,10 @@ func (f *files) zip(in *input, depth int) error {
 		if !alone {
 			inside = f.within(name, inside)
 		}
-		r, err := entry.Open()
+		var r io.ReadCloser
+		if err = errUnpacked; f.unpacked.allows(entry) || kindOfName(inside) == nil { // others are hardly read
+			r, err = entry.Open()
+		}
 		if err == nil {
 			err = f.inArchive(inside, entry.Mode().IsRegular(), depth, f.unpacked.limit(r))
 			r.Close()

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"archive/zip"
 	"bufio"
 	"bytes"
 	"compress/bzip2"
@@ -31,17 +32,26 @@ var errUnpacked = fmt.Errorf("after decompression it has more than %d MiB plus %
 
 // unpackBudget limits what all layers of compression in one file produce together.
 type unpackBudget struct {
-	size int64         // of the file
-	read *atomic.Int64 // for a stream: the bytes read so far
+	read  *atomic.Int64 // the bytes read of the whole input
+	start int64         // of the file in read
+	// size is that of the file if it isn't read in order. Otherwise only the bytes read so far count, so that the refusal
+	// comes early.
+	size int64
 	used int64
 }
 
 func (b *unpackBudget) left() int64 {
 	size := b.size
-	if b.read != nil {
-		size = b.read.Load()
+	if size == 0 {
+		size = b.read.Load() - b.start
 	}
 	return freeUnpacked + maxRatio*size - b.used
+}
+
+// allows reports whether a file of a zip archive may be read, judging by its header.
+func (b *unpackBudget) allows(file *zip.File) bool {
+	size := file.UncompressedSize64
+	return size <= uint64(max(b.left(), 0)) && size <= freeUnpacked+maxRatio*file.CompressedSize64
 }
 
 func (b *unpackBudget) exceeded() bool { return b.left() < 0 }

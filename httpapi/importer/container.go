@@ -1,0 +1,353 @@
+package importer
+
+import (
+	"archive/zip"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/net/html/charset"
+)
+
+// Word, Excel, PowerPoint and EPUB files are zip archives of XML parts. This file streams these parts.
+
+// maxXMLDepth is how deeply the elements of a part may be nested.
+const maxXMLDepth = 256
+
+// container is an opened Office or EPUB file.
+type container struct {
+	in    *input
+	parts map[string]*zip.File // by partName
+	// err is the first error. After it, all parts appear empty.
+	err error
+}
+
+func partName(name string) string {
+	return strings.ToLower(path.Clean("/" + strings.ReplaceAll(name, `\`, "/")))
+}
+
+// compoundFile begins the binary formats of Office 97, and Office files that have a password.
+const compoundFile = "\xd0\xcf\x11\xe0"
+
+func (in *input) openContainer() (*container, error) {
+	file, err := in.randomAccess()
+	if err != nil {
+		return nil, err
+	}
+	head := make([]byte, len(compoundFile))
+	_, _ = file.ReadAt(head, 0) // a shorter file is no container
+	switch {
+	case string(head) == compoundFile:
+		return nil, errors.New("it has a password, or the format of Office 97; save it without a password, in the current format")
+	case !isZip(head):
+		return nil, errNoContainer
+	}
+	archive, err := in.openZip()
+	if err != nil {
+		return nil, err
+	}
+	c := &container{in: in, parts: make(map[string]*zip.File, len(archive.File))}
+	for _, file := range archive.File {
+		c.parts[partName(file.Name)] = file
+	}
+	return c, nil
+}
+
+var errNoContainer = errors.New("it isn't what its name says; give it the right extension, or name its format with --kind")
+
+// containerKind returns the name of the format of a zip file, or "" if it is an archive of other files.
+func (in *input) containerKind() string {
+	c, err := in.openContainer()
+	switch {
+	case err != nil:
+	case c.has("META-INF/container.xml") && c.has("mimetype"):
+		return "epub"
+	case !c.has("[Content_Types].xml"):
+	case c.has("xl/workbook.xml"):
+		return "excel"
+	case c.has("ppt/presentation.xml"):
+		return "powerpoint"
+	case strings.HasPrefix(c.mainPart(), "/word/"):
+		return "word"
+	}
+	return ""
+}
+
+func (c *container) has(part string) bool { return c.parts[partName(part)] != nil }
+
+func (c *container) fail(part string, err error) {
+	if c.err == nil && (errors.Is(err, errUnpacked) || errors.Is(err, errElements) || errors.Is(err, errTooMuchText)) {
+		c.err = err
+	} else if c.err == nil {
+		c.err = fmt.Errorf("the file is damaged: %s: %w", part, err)
+	}
+}
+
+// read calls use with the content of a part. It fails the container if there is no such part.
+func (c *container) read(part string, use func(io.Reader) error) {
+	file := c.parts[partName(part)]
+	switch {
+	case c.err != nil:
+		return
+	case file == nil:
+		c.fail(part, errors.New("it is missing"))
+		return
+	case !c.in.unpacked.allows(file):
+		c.fail(part, errUnpacked)
+		return
+	}
+	c.in.unpacked.used += partOverhead
+	r, err := file.Open()
+	if err == nil {
+		defer r.Close()
+		err = use(c.in.unpacked.limit(r))
+	}
+	if err != nil {
+		c.fail(part, err)
+	}
+}
+
+// partOverhead is what opening a part counts for, so that a tiny part can't be read again and again.
+const partOverhead = 4 << 10
+
+// element is an XML element. Namespaces are ignored, so that the strict and the transitional form of Office Open XML
+// are the same.
+type element struct {
+	name     string
+	attrs    []xml.Attr
+	children []*element
+	text     []byte
+}
+
+// attr returns the value of an attribute. Like child, it may be called on nil.
+func (e *element) attr(name string) string {
+	if e != nil {
+		for _, a := range e.attrs {
+			if a.Name.Local == name {
+				return a.Value
+			}
+		}
+	}
+	return ""
+}
+
+// relationship returns the attribute r:id, which differs from id only by its namespace.
+func (e *element) relationship() string {
+	for _, a := range e.attrs {
+		if a.Name.Local == "id" && a.Name.Space != "" {
+			return a.Value
+		}
+	}
+	return ""
+}
+
+// child returns the first child with the first name, its first child with the second name, and so on; or nil.
+func (e *element) child(names ...string) *element {
+	for _, name := range names {
+		if e == nil {
+			break
+		}
+		at := slices.IndexFunc(e.children, func(child *element) bool { return child.name == name })
+		if at < 0 {
+			return nil
+		}
+		e = e.children[at]
+	}
+	return e
+}
+
+// content returns the text directly inside an element.
+func (e *element) content() string {
+	if e == nil {
+		return ""
+	}
+	return string(e.text)
+}
+
+// all returns the outermost elements below e that have the name.
+func (e *element) all(name string) (found []*element) {
+	for _, child := range e.children {
+		if child.name == name {
+			found = append(found, child)
+		} else {
+			found = append(found, child.all(name)...)
+		}
+	}
+	return found
+}
+
+// elements yields the outermost elements of a part that have one of the names. Only one of them is in memory at a time.
+func (c *container) elements(part string, names ...string) iter.Seq[*element] {
+	return func(yield func(*element) bool) {
+		c.read(part, func(r io.Reader) error { return scanXML(r, names, yield) })
+	}
+}
+
+func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
+	dec := xml.NewDecoder(UTF8(r))
+	dec.Entity = xml.HTMLEntity
+	dec.CharsetReader = func(label string, r io.Reader) (io.Reader, error) {
+		if strings.HasPrefix(strings.ToLower(label), "utf-16") {
+			return r, nil // UTF8 has converted it
+		}
+		return charset.NewReaderLabel(label, r)
+	}
+	var open []*element
+	// skipBelow is the depth of the current Fallback element, which repeats its sibling for older programs.
+	depth, count, skipBelow := 0, 0, 0
+	for {
+		token, err := dec.RawToken()
+		if errors.Is(err, io.EOF) && depth == 0 {
+			return nil
+		}
+		if errors.Is(err, io.EOF) {
+			return io.ErrUnexpectedEOF
+		}
+		if err != nil {
+			return err
+		}
+		switch t := token.(type) {
+		case xml.StartElement:
+			if depth++; depth > maxXMLDepth {
+				return fmt.Errorf("its elements are nested more than %d levels deep", maxXMLDepth)
+			}
+			if skipBelow == 0 && t.Name.Local == "Fallback" {
+				skipBelow = depth
+			}
+			if skipBelow > 0 || len(open) == 0 && !slices.Contains(names, t.Name.Local) {
+				continue
+			}
+			if count += 1 + len(t.Attr)/4; count > maxElements {
+				return errElements
+			}
+			e := &element{name: t.Name.Local, attrs: t.Attr}
+			if len(open) > 0 {
+				parent := open[len(open)-1]
+				parent.children = append(parent.children, e)
+			}
+			open = append(open, e)
+		case xml.CharData:
+			if skipBelow == 0 && len(open) > 0 {
+				e := open[len(open)-1]
+				e.text = append(e.text, t...)
+			}
+		case xml.EndElement:
+			switch depth--; {
+			case depth < 0:
+				return errors.New("an element ends that has not begun")
+			case skipBelow > 0:
+				if depth < skipBelow {
+					skipBelow = 0
+				}
+			case len(open) == 1:
+				if !yield(open[0]) {
+					return nil
+				}
+				open, count = open[:0], 0
+			case len(open) > 1:
+				open = open[:len(open)-1]
+			}
+		}
+	}
+}
+
+// link is a relationship from one part to another.
+type link struct{ id, kind, part string }
+
+// links returns the relationships of a part, or of the whole file for "".
+func (c *container) links(part string) (found []link) {
+	dir, name := path.Split(part)
+	rels := dir + "_rels/" + name + ".rels"
+	if !c.has(rels) {
+		return nil
+	}
+	for e := range c.elements(rels, "Relationship") {
+		if e.attr("TargetMode") != "External" {
+			found = append(found, link{e.attr("Id"), path.Base(e.attr("Type")), c.resolve(part, e.attr("Target"))})
+		}
+	}
+	return found
+}
+
+// linked returns the existing parts to which a part has relationships of one kind.
+func (c *container) linked(links []link, kind string) (parts []string) {
+	for _, l := range links {
+		if l.kind == kind && c.has(l.part) {
+			parts = append(parts, l.part)
+		}
+	}
+	return parts
+}
+
+func linksByID(links []link) map[string]link {
+	byID := make(map[string]link, len(links))
+	for _, l := range links {
+		byID[l.id] = l
+	}
+	return byID
+}
+
+// resolve returns the part that a URL in another part refers to.
+func (c *container) resolve(from, target string) string {
+	if target = strings.ReplaceAll(target, `\`, "/"); !strings.HasPrefix(target, "/") {
+		target = path.Dir(from) + "/" + target
+	}
+	if plain, err := url.PathUnescape(target); err == nil && !c.has(target) {
+		target = plain
+	}
+	return partName(target)
+}
+
+// mainPart returns the document, workbook or presentation of an Office file.
+func (c *container) mainPart() string {
+	if parts := c.linked(c.links(""), "officeDocument"); len(parts) > 0 {
+		return parts[0]
+	}
+	for _, usual := range []string{"/word/document.xml", "/xl/workbook.xml", "/ppt/presentation.xml"} {
+		if c.has(usual) {
+			return usual
+		}
+	}
+	return "the main part"
+}
+
+// properties returns the title and the metadata of an Office file or EPUB package, which both use Dublin Core.
+func (c *container) properties(part string) (title string, f fields) {
+	f = fields{}
+	if !c.has(part) {
+		return "", f
+	}
+	for e := range c.elements(part, "title", "creator", "language", "keywords") {
+		name, text := strings.Replace(e.name, "creator", "author", 1), oneLine(e.content())
+		if _, ok := f[name]; !ok && text != "" {
+			f[name] = textValue(text)
+		}
+	}
+	title = f["title"].text
+	delete(f, "title")
+	if title == "PowerPoint Presentation" || title == "Word Document" { // those of the default templates
+		title = ""
+	}
+	return title, f
+}
+
+// coreProperties is the part of an Office file with its title and author.
+const coreProperties = "docProps/core.xml"
+
+// countMedia counts what a part embeds that is no text.
+func (c *container) countMedia(links []link) {
+	for _, l := range links {
+		switch l.kind {
+		case "image":
+			c.in.leaveOut(pictures, 1)
+		case "chart", "oleObject", "package", "aFChunk", "video", "audio":
+			c.in.leaveOut(embedded, 1)
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package importer
+
+import (
+	"fmt"
+	"io"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/gzip"
+)
+
+// allocated reads a file, and returns how many bytes that has allocated, and its first error.
+func allocated(name, content string) (bytes uint64, failure string) {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	result, err := ReadFile(name, []byte(content), Options{Window: 256})
+	runtime.ReadMemStats(&after)
+	if err != nil {
+		failure = err.Error()
+	} else if len(result.Failures) > 0 {
+		failure = result.Failures[0].Detail
+	}
+	return after.TotalAlloc - before.TotalAlloc, failure
+}
+
+func numbered(format string, n int) string {
+	var out strings.Builder
+	for i := range n {
+		fmt.Fprintf(&out, format, i)
+	}
+	return out.String()
+}
+
+func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
+	r := strings.Repeat
+	laughs := "---\na0: &a0 [x, x]\n"
+	for i := range 18 {
+		laughs += fmt.Sprintf("a%d: &a%d [%s]\n", i+1, i+1, r(fmt.Sprintf("*a%d, ", i), 9))
+	}
+	for _, c := range []struct{ name, content, want string }{
+		{"cell.html", `<table><tr><th>a<th>b<tr><td colspan="20000" rowspan="20000">x</table>`, ""},
+		{"lists.html", r("<ul><li>", 2500) + "x", "512"},
+		{"reopened.html", "<p>" + numbered("<b id=%d>", 400) + r("<p>x", 50_000), "elements"},
+		{"lists.json", r("[", 2500) + `{"text":"` + r("a b ", 50_000) + `"}` + r("]", 2500), "nested"},
+		{"quotes.md", r(">", 100_000) + " x\n" + r("y\n", 50_000), ""},
+		{"aliases.md", laughs + "---\nx", ""},
+		{"brackets.md", "---\na: " + r("[", 30_000) + "\n---\nx", ""},
+		{"columns.csv", "text" + r(",a", 100_000) + "\nx\n", "columns"},
+		{"parts.eml", numbered("Content-Type: multipart/mixed; boundary=%[1]d\n\n--%[1]d\n", 5000), "parts"},
+		{"deep.docx", zipOf(t, wordParts(r("<w:tbl>", 10_000))...), "nested"},
+		{"wide.xlsx", zipOf(t, excelParts(sheetRow(`<c r="ZZZZZZ1"><v>1</v></c>`))...), "columns"},
+	} {
+		bytes, failure := allocated(c.name, c.content)
+		if bytes > 200<<20 || !strings.Contains(failure, c.want) || c.want == "" && failure != "" {
+			t.Errorf("%s, of %d bytes: %d MiB, and %q instead of %q", c.name, len(c.content), bytes>>20, failure, c.want)
+		}
+	}
+}
+
+func TestDecompressionIsLimited(t *testing.T) {
+	r := strings.Repeat
+	shared := excelParts(r(sheetRow(`<c t="s"><v>0</v></c>`), 1000))
+	shared[3] = "<sst><si><t>" + r("x", 10_000) + "</t></si></sst>"
+	type text struct {
+		Text string `parquet:"text,dict"`
+	}
+	gz := func(text string) string {
+		return compress(t, func(w io.Writer) (*gzip.Writer, error) { return gzip.NewWriter(w), nil }, text)
+	}
+	for name, content := range map[string]string{
+		"f.txt.gz.gz": gz(gz(r("x", 1<<20))),
+		"f.zip":       zipOf(t, "a.txt", r("x", 1<<20)),
+		"nested.zip":  zipOf(t, "a.zip", zipOf(t, "a.txt", r("x", 1<<20))),
+		"f.docx":      zipOf(t, wordParts(r(" ", 1<<20))...),
+		"f.xlsx":      zipOf(t, shared...),
+		"f.parquet":   parquetOf(t, slices.Repeat([]text{{r("x", 1000)}}, 10_000)),
+	} {
+		f := newFiles(Options{})
+		f.single, f.unpacked.used = true, freeUnpacked // only the ratio is left, which keeps the files small
+		source := f.source(func() error { return f.stream(name, &countingReader{strings.NewReader(content), &f.done}, 0) })
+		if got := describe(source); !strings.HasSuffix(got, errUnpacked.Error()) {
+			t.Errorf("%s: got %.200s", name, got)
+		}
+	}
+}
+
+// repetitive returns files with n of something that a careless reader would handle in quadratic time or memory.
+func repetitive(tb testing.TB, n int) map[string]string {
+	r := strings.Repeat
+	return map[string]string{
+		"comments.html":  r("text<!---->", n),
+		"lists.html":     r("<ul><li>", 200) + r("<li>x", n),
+		"siblings.html":  r("<ul><li>x</ul>", n),
+		"bold.html":      r("<b>x</b><i>y</i><code>z</code>", n),
+		"links.html":     r("<span>", 400) + r("<a href=x>y</a><br>", n),
+		"rows.html":      "<table><tr>" + r("<td>x", n) + r("<tr><td>y", n),
+		"table.md":       r("|a", n) + "\n" + r("|-", n) + "\n" + r("|b\n", n),
+		"heading.md":     "# " + r("long ", n) + "\n" + r("## a\n## b\nx\n", n),
+		"items.md":       "Do:\n" + r("- a\n  - b\n", n),
+		"links.md":       r("[a](", n) + r("*_", n),
+		"pictures.md":    r("data:a/b;", n) + r("data:a/b,", n),
+		"code.md":        r("a. ", n) + "\n" + r("```\nx\n```\n", n),
+		"word.txt":       r("wordwordword", n),
+		"fields.json":    `{"text":"x",` + numbered(`"f%d":1,`, n) + `"metadata":{` + numbered(`"f%d":2,`, n) + `"z":1}}`,
+		"nested.json":    r(`{"a":[`, 5) + r(`{"text":"x"},`, n) + `{"text":"x"}` + r("]}", 5),
+		"names.csv":      "text" + r(",a", n/4) + "\n" + r("x\n", n),
+		"indented.py":    numbered("def f%d():\n  if x:\n    y\n", n),
+		"paragraph.docx": zipOf(tb, wordParts(r(paragraph("", "x"), n))...),
+		"rows.xlsx":      zipOf(tb, excelParts(r(sheetRow("a", "b"), n))...),
+	}
+}
+
+func TestMemoryIsLinear(t *testing.T) {
+	const n, factor = 500, 4
+	large := repetitive(t, factor*n)
+	for name, content := range repetitive(t, n) {
+		small, _ := allocated(name, content)
+		if bytes, failure := allocated(name, large[name]); failure != "" || bytes > 2*factor*small {
+			t.Errorf("%s: %d bytes, and %d for %d times the input; %s", name, small, bytes, factor, failure)
+		}
+	}
+}
+
+// BenchmarkRepetitive shows whether time is linear: the throughput of the two sizes should be similar.
+func BenchmarkRepetitive(b *testing.B) {
+	for _, n := range []int{4000, 32_000} {
+		for name, content := range repetitive(b, n) {
+			b.Run(fmt.Sprint(name, "/", n), func(b *testing.B) {
+				b.SetBytes(int64(n))
+				for b.Loop() {
+					if _, err := ReadFile(name, []byte(content), Options{Window: 256}); err != nil {
+						b.Fatal(err)
+					}
+				}
+			})
+		}
+	}
+}
