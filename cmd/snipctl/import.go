@@ -13,7 +13,6 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // importFlags are the flags of import.
@@ -23,6 +22,8 @@ type importFlags struct {
 	separator    string
 	embedder     string
 	dryRun       bool
+	sync, watch  bool
+	hasWindow    bool
 	internal     bool
 	continueFrom int
 	owner        ownerFlag
@@ -38,26 +39,36 @@ func (a *app) importCommand() *cobra.Command {
 
   snipctl import notes notes.csv --dry-run    # show the first documents
   snipctl import notes notes.csv --text body,comment --id number
-  snipctl import handbook ./docs
+  snipctl import handbook ./docs --sync       # also delete what is gone from the folder
 
-  KIND      FILES                   WHAT BECOMES A DOCUMENT
-  json      .json .ndjson .jsonl    each object: one per line, one after the other,
-                                    in an array, or inside an export of Chroma,
-                                    Elasticsearch, LangChain, Qdrant, Weaviate, chats
-  table     .csv .tsv .tab .psv     each row below the header, with any separator
-  markdown  .md .markdown .mdx      the file; its front matter is metadata
-  html      .html .htm .xhtml       the page without menus
-  mail      .eml .mbox .mbx         each message
-  pdf       .pdf                    the file, read by pdftotext of poppler
-  text      .txt .rst .adoc .log    the file
-  --godoc   Go packages             each package, with all documented declarations
+  KIND        FILES                  WHAT BECOMES A DOCUMENT
+  json        .json .ndjson .jsonl   each object: one per line, one after the other,
+                                     in an array, or inside an export of Chroma,
+                                     Elasticsearch, LangChain, Qdrant, Weaviate, chats
+  table       .csv .tsv .tab .psv    each row below the header, with any separator
+  excel       .xlsx                  each row of a sheet with a text column; else the file
+  parquet     .parquet               each row
+  markdown    .md .markdown .mdx     the file; its front matter is metadata
+  html        .html .htm .xhtml      the page without menus
+  word        .docx                  the file
+  powerpoint  .pptx                  the file, with the speaker's notes
+  epub        .epub                  the book
+  pdf         .pdf                   the file, read by pdftotext of poppler
+  mail        .eml .mbox .mbx        each message
+  code        .go .py .ts and more   the file, split at its definitions
+  notebook    .ipynb                 the file, without outputs
+  text        .txt .rst .adoc .log   the file
+  --godoc     Go packages            each package, with all documented declarations
 
 Files may be compressed with gzip, zstd, bzip2 or xz. Fields with common names such as "id", "title"
 and "text" become the id, title and text; --id, --title and --text name other fields. The remaining
 fields become metadata, with column names in lower case and "_" for spaces. A document without an
 id gets the file's path as its id, plus its number if the file has several documents. Long texts
-are split into snippets at paragraphs. JSON in the format of the HTTP API, as "snipctl export"
-writes it, is imported unchanged.
+are split into snippets that keep their headings and fit the collection's model. What "snipctl
+export" writes is imported unchanged. The report counts whatever is left out.
+
+With --sync, unchanged files are skipped, and the documents of files that are gone are deleted.
+Documents that came from elsewhere are never touched. --watch does so whenever the folder changes.
 
 Importing again replaces the documents. A document that can't be imported is reported, the others
 are imported, and the exit code is 1. The import waits through restarts and elections; if it stops
@@ -72,6 +83,10 @@ early, it prints how to continue.`,
 	f.Var(oneOf(&fl.Kind, "auto", append([]string{"auto"}, importer.Kinds()...)...), "kind",
 		"kind of the files: auto, "+strings.Join(importer.Kinds(), ", "))
 	f.IntVar(&fl.Target, "target", importer.DefaultTarget, "target size of a snippet in bytes, when splitting text")
+	f.IntVar(&fl.Window, "window", 0, "most tokens of a snippet, 0 for no limit (default: what the collection's model reads)")
+	f.BoolVar(&fl.sync, "sync", false, "skip unchanged files, and delete the documents of files that are gone")
+	f.BoolVar(&fl.watch, "watch", false, "like --sync, and again whenever the folder changes")
+	f.BoolVar(&fl.NoIgnore, "no-ignore", false, "also import the files that .gitignore names")
 	f.StringVar(&fl.Encoding, "encoding", importer.DefaultEncoding, "encoding of files that aren't Unicode")
 	f.StringVar(&fl.separator, "separator", "", `column separator of tables, such as ";" or "tab" (default: detected)`)
 	f.Var(oneOf(&fl.Dates, "auto", "auto", importer.DayFirst, importer.MonthFirst, importer.AsText), "dates",
@@ -81,43 +96,16 @@ early, it prints how to continue.`,
 	f.BoolVar(&fl.DropVectors, "drop-vectors", false, "leave out the vectors in exports of other databases")
 	f.StringVar(&fl.embedder, "embedder", "",
 		"embedder from the nodes' configuration that creates the collection's vectors (default: unchanged)")
-	f.BoolVar(&fl.dryRun, "dry-run", false, "show the first documents and import nothing")
+	f.BoolVar(&fl.dryRun, "dry-run", false, "show the first documents, or what --sync would do, and change nothing")
 	f.BoolVar(&fl.internal, "internal", false, "with --godoc: include internal packages")
 	f.IntVar(&fl.continueFrom, "continue-from", 1, "start at this line or document")
 	f.Var(&fl.owner, "owner", "owner of documents that don't name one, as TYPE/ID")
 	f.BoolVarP(&fl.quiet, "quiet", "q", false, "don't show progress")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
+		fl.hasWindow = f.Changed("window")
 		return a.importDocuments(ctx, cl, &fl, args[0], args[1:])
 	})
 	return cmd
-}
-
-func (a *app) importDocuments(
-	ctx context.Context, cl *client.Client, fl *importFlags, collection string, args []string,
-) error {
-	source, err := a.importSource(fl, args)
-	if err != nil {
-		return err
-	}
-	if fl.dryRun {
-		return a.showDocuments(source, fl.owner.one())
-	}
-	if err := a.reach(ctx); err != nil {
-		return err
-	}
-	if fl.embedder != "" {
-		if _, _, err := cl.PutCollection(ctx, collection, wire.CollectionInput{Embedder: &fl.embedder}); err != nil {
-			return fmt.Errorf("nothing is imported: %w", err)
-		}
-	}
-	r := &importRun{app: a, cl: cl, collection: collection, source: source, owner: fl.owner.one()}
-	stop := func() {}
-	if !fl.quiet {
-		stop = a.live(r.line)
-	}
-	err = r.run(ctx, fl.continueFrom)
-	stop()
-	return a.importResult(&r.report, err)
 }
 
 // reach waits until one of the endpoints responds, even with an error.
@@ -148,6 +136,13 @@ func reportFields(report *importReport) *table {
 		"failed", report.Failed,
 		"seconds", fmt.Sprintf("%.1f", report.Seconds),
 	)
+	if report.synced {
+		t.add("unchanged", report.Unchanged)
+		t.add("deleted", report.Deleted)
+	}
+	if len(report.LeftOut) > 0 {
+		t.add("left out", counts(report.LeftOut))
+	}
 	if len(report.Converted) > 0 {
 		t.add("converted from", counts(report.Converted))
 	}
@@ -160,15 +155,19 @@ func reportFields(report *importReport) *table {
 	return t
 }
 
-// importResult prints the report and returns the command's error.
+// importResult prints the report, if there is one, and returns the command's error.
 func (a *app) importResult(report *importReport, err error) error {
+	if report == nil {
+		return err
+	}
 	if err := a.print(report, reportFields(report)); err != nil {
 		return err
 	}
 	if report.Converted[importer.DefaultEncoding] > 0 {
 		fmt.Fprintln(a.stderr, "some text is "+importer.Guessed(importer.DefaultEncoding))
 	}
-	if err == nil && report.Documents+report.Failed+report.Skipped == 0 {
+	a.printNotes(report.Notes)
+	if err == nil && report.Documents+report.Failed+report.Skipped+report.Unchanged == 0 {
 		fmt.Fprintln(a.stderr, noDocuments)
 	}
 	if client.OutcomeUnknown(err) {
@@ -181,6 +180,13 @@ func (a *app) importResult(report *importReport, err error) error {
 		return fmt.Errorf("%d of %d documents failed", report.Failed, report.Failed+report.Documents)
 	}
 	return nil
+}
+
+// printNotes prints each note with the number of documents that it is about.
+func (a *app) printNotes(notes map[string]int) {
+	for _, note := range slices.Sorted(maps.Keys(notes)) {
+		fmt.Fprintf(a.stderr, "note (%d×): %s\n", notes[note], clean(note))
+	}
 }
 
 // noDocuments explains a report of only zeros. An empty file is not an error: it may be the export of an empty
@@ -196,24 +202,6 @@ func counts(of map[string]int) string {
 		parts[i] = fmt.Sprintf("%d %s", of[name], name)
 	}
 	return strings.Join(parts, ", ")
-}
-
-// importSource opens the source that the arguments name.
-func (a *app) importSource(fl *importFlags, args []string) (importer.Source, error) {
-	o, err := fl.options()
-	switch {
-	case err != nil:
-		return importer.Source{}, err
-	case fl.godoc != "" && len(args) > 0:
-		return importer.Source{}, usagef("give either a file or directory, or --godoc")
-	case fl.godoc != "":
-		return importer.Godoc(fl.godoc, o.Prefix, o.Target, fl.internal)
-	case len(args) == 0:
-		return importer.Source{}, usagef("give a file, a directory, - for standard input, or --godoc DIR")
-	case args[0] == "-":
-		return importer.Stream(a.standardInput(), o)
-	}
-	return importer.Open(args[0], o)
 }
 
 // options returns the importer's options, in which "" is automatic.

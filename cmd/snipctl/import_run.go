@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"sync"
 	"time"
@@ -19,6 +20,7 @@ const (
 	importResumes = 100
 	maxFailures   = 1000 // listed in the report
 	shownFailures = 20   // printed during the import
+	vectorPage    = 200  // snippets that are read with their vectors at a time
 	// silence is how long the cluster may not answer before the progress says so.
 	silence = 5 * time.Second
 )
@@ -44,10 +46,25 @@ type importReport struct {
 	// not UTF-8 by encoding.
 	PassedOver map[string]int `json:"passed_over,omitempty"`
 	Converted  map[string]int `json:"converted,omitempty"`
-	Seconds    float64        `json:"seconds"`
+	// LeftOut counts the parts of files that are in no document, Notes the documents that a remark is about.
+	LeftOut map[string]int `json:"left_out,omitempty"`
+	Notes   map[string]int `json:"notes,omitempty"`
+	// Unchanged and Deleted count documents with --sync.
+	Unchanged int     `json:"unchanged"`
+	Deleted   int     `json:"deleted"`
+	Seconds   float64 `json:"seconds"`
 	// ContinueFrom is the number of the first document that was neither imported nor refused; 0 if
 	// there is none.
 	ContinueFrom int `json:"continue_from,omitempty"`
+
+	synced      bool
+	failedFiles map[string]bool // those with a failure
+}
+
+// sentDocument is a document with the file that it is from.
+type sentDocument struct {
+	importer.Document
+	file string
 }
 
 // importRun is one import. The client resumes it after a lost connection or an election.
@@ -57,11 +74,12 @@ type importRun struct {
 	collection string
 	source     importer.Source
 	owner      *wire.Owner // of documents that have none
+	dryRun     bool        // count the documents instead of sending them
 	begin      time.Time
 
-	sent   []importer.Document // those without a result, in order
-	next   int                 // the number of the next document to read
-	broken error               // why the source ended early
+	sent   []sentDocument // those without a result, in order
+	next   int            // the number of the next document to read
+	broken error          // why the source ended early
 
 	mu      sync.Mutex // guards what follows, which the progress shows meanwhile
 	report  importReport
@@ -74,8 +92,10 @@ func (r *importRun) run(ctx context.Context, from int) error {
 	r.next = from
 	r.report.Failures = []importFailure{}
 	r.report.PassedOver = r.source.PassedOver
-	r.report.Converted = map[string]int{}
-	docs := func(yield func(wire.DocumentInput) bool) { r.documents(from, yield) }
+	r.report.Converted, r.report.Notes, r.report.failedFiles = map[string]int{}, map[string]int{}, map[string]bool{}
+	r.report.LeftOut = r.source.LeftOut
+	defer maps.Copy(r.report.Notes, r.source.Notes)
+	docs := func(yield func(wire.DocumentInput) bool) { r.documents(ctx, from, yield) }
 	_, err := r.cl.ImportDocuments(ctx, r.collection, docs, client.ImportOptions{
 		MaxResumes: importResumes,
 		OnResult:   func(result wire.ImportResult) error { return r.answer(ctx, result) },
@@ -96,7 +116,7 @@ func (r *importRun) run(ctx context.Context, from int) error {
 }
 
 // documents yields what the client sends.
-func (r *importRun) documents(from int, yield func(wire.DocumentInput) bool) {
+func (r *importRun) documents(ctx context.Context, from int, yield func(wire.DocumentInput) bool) {
 	defer func() { r.wait(time.Now()) }()
 	for item := range r.source.Items {
 		if errors.Is(item.Err, importer.ErrInput) {
@@ -109,18 +129,31 @@ func (r *importRun) documents(from int, yield func(wire.DocumentInput) bool) {
 			r.count(func(report *importReport) { report.Skipped++ })
 			continue
 		}
+		if errors.Is(item.Err, importer.ErrUnchanged) {
+			r.count(func(report *importReport) { report.Unchanged++ })
+			continue
+		}
 		if item.Doc.Owner == nil {
 			item.Doc.Owner = r.owner
 		}
 		doc, err := item.Divide()
 		if err != nil {
-			r.fail(importFailure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()})
+			r.fail(item.File, importFailure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()})
 			continue
+		}
+		if r.dryRun {
+			fmt.Fprintln(r.app.stderr, "would import "+clean(doc.First.ID))
+			r.countImported(doc)
+			continue
+		}
+		if doc, err = r.keepVectors(ctx, item, doc); err != nil {
+			r.broken, r.next = err, item.Number
+			return
 		}
 		if item.From != "" {
 			r.count(func(report *importReport) { report.Converted[item.From]++ })
 		}
-		r.sent = append(r.sent, doc)
+		r.sent = append(r.sent, sentDocument{doc, item.File})
 		r.wait(time.Now())
 		if !yield(doc.First) {
 			return
@@ -135,15 +168,11 @@ func (r *importRun) answer(ctx context.Context, result wire.ImportResult) error 
 	doc := r.sent[0]
 	failure := importFailure{doc.Number, doc.First.ID, result.Status, result.Code, result.Detail}
 	if result.Status < http.StatusMultipleChoices {
-		err := r.appendRest(ctx, doc)
+		err := r.appendRest(ctx, doc.Document)
 		switch {
 		case err == nil:
 			r.sent = r.sent[1:]
-			r.count(func(report *importReport) {
-				report.Documents++
-				report.Snippets += doc.Snippets
-				report.Bytes += doc.Bytes
-			})
+			r.countImported(doc.Document)
 			return nil
 		case exitCode(err) == exitUnavailable || exitCode(err) == exitUnknown:
 			return err
@@ -151,7 +180,7 @@ func (r *importRun) answer(ctx context.Context, result wire.ImportResult) error 
 		failure = importFailure{Number: doc.Number, ID: doc.First.ID, Detail: err.Error()}
 	}
 	r.sent = r.sent[1:]
-	r.fail(failure)
+	r.fail(doc.file, failure)
 	return nil
 }
 
@@ -172,8 +201,54 @@ func (r *importRun) appendRest(ctx context.Context, doc importer.Document) error
 	return nil
 }
 
-func (r *importRun) fail(f importFailure) {
+// keepVectors returns a document that needs several writes with the vectors that its texts have in the collection. The
+// first write replaces the stored document, and keeps only the vectors of its own snippets.
+func (r *importRun) keepVectors(ctx context.Context, item importer.Item, doc importer.Document) (importer.Document, error) {
+	if len(doc.Rest) == 0 || len(item.Doc.Snippets) > 0 {
+		return doc, nil
+	}
+	newest := client.WithConsistency(client.Linearizable())
+	found, _, err := r.cl.ListDocuments(ctx, r.collection, client.ListQuery{Filter: client.Filter{IDs: []string{doc.First.ID}}}, newest)
+	if err == nil && (len(found.Items) == 0 || found.Items[0].Title != doc.First.Title) {
+		return doc, nil // a model reads the title, too
+	}
+	stored := map[string]wire.Snippet{}
+	for cursor, more := "", err == nil; more; more = err == nil && cursor != "" {
+		var page *wire.SnippetList
+		page, _, err = r.cl.ListSnippets(ctx, r.collection, doc.First.ID, vectorPage, cursor, newest, client.WithEmbeddings(client.AsBase64))
+		if err == nil {
+			for _, s := range page.Items {
+				stored[s.Content] = s
+			}
+			cursor = page.NextCursor
+		}
+	}
+	if code := exitCode(err); code == exitUnavailable || code == exitUnknown {
+		return doc, fmt.Errorf("read the vectors of %s: %w", doc.First.ID, err)
+	}
+	// After any other error there is no such document, or the write will report what is wrong.
+	for i, text := range item.Doc.Content {
+		s := wire.SnippetInput{Content: text}
+		if old := stored[text]; i >= len(doc.First.Snippets) && old.VectorBase64 != "" {
+			s.VectorBase64, s.Model = old.VectorBase64, old.Model
+		}
+		item.Doc.Snippets = append(item.Doc.Snippets, s)
+	}
+	item.Doc.Content = nil
+	return item.Divide()
+}
+
+func (r *importRun) countImported(doc importer.Document) {
 	r.count(func(report *importReport) {
+		report.Documents++
+		report.Snippets += doc.Snippets
+		report.Bytes += doc.Bytes
+	})
+}
+
+func (r *importRun) fail(file string, f importFailure) {
+	r.count(func(report *importReport) {
+		report.failedFiles[file] = true
 		report.Failed++
 		if len(report.Failures) < maxFailures {
 			report.Failures = append(report.Failures, f)
@@ -206,7 +281,7 @@ func (r *importRun) line(elapsed time.Duration) string {
 	n := &r.report
 	line := fmt.Sprintf("%d documents, %d snippets, %s, %.0f snippets/s",
 		n.Documents, n.Snippets, size(uint64(n.Bytes)), float64(n.Snippets)/elapsed.Seconds())
-	if share := r.source.Share(n.Documents + n.Failed + n.Skipped); share > 0 {
+	if share := r.source.Share(n.Documents + n.Failed + n.Skipped + n.Unchanged); share > 0 {
 		left := time.Duration(float64(elapsed) * (1 - share) / share)
 		line += fmt.Sprintf(", %.0f %%, %s left", 100*share, left.Round(time.Second))
 	}

@@ -51,6 +51,10 @@ func (a *app) showDocuments(source importer.Source, owner *wire.Owner) error {
 	if len(source.PassedOver) > 0 {
 		fmt.Fprintf(a.stderr, "passed over: %s\n", counts(source.PassedOver))
 	}
+	if len(source.LeftOut) > 0 {
+		fmt.Fprintf(a.stderr, "left out: %s\n", counts(source.LeftOut))
+	}
+	a.printNotes(source.Notes)
 	return failed
 }
 

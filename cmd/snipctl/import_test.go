@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -39,6 +40,10 @@ func importServer(t *testing.T, status func(id string) int) (url string, docs ma
 			_ = answer.Encode(result)
 		}
 		_ = answer.Encode(wire.ImportResult{Done: true, LastLine: line})
+	})
+	mux.HandleFunc("GET /v1/collections/c", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", wire.TypeJSON)
+		_ = json.NewEncoder(w).Encode(wire.Collection{Name: "c"})
 	})
 	mux.HandleFunc("PUT /v1/collections/c", func(w http.ResponseWriter, r *http.Request) {
 		var in wire.CollectionInput
@@ -111,9 +116,9 @@ func TestImportOfAFolder(t *testing.T) {
 		docs["the embedder"][0] != "small" {
 		t.Errorf("with one: %+v, %v", got, docs)
 	}
-	write("b.docx", "PK\x03\x04")
+	write("b.odt", "PK\x03\x04")
 	got = snipctl(t, url, "", "import", "c", dir)
-	if got.code != exitFailed || !strings.Contains(got.errOut, "save it as PDF, HTML or text first") ||
+	if got.code != exitFailed || !strings.Contains(got.errOut, "save it as .docx first") ||
 		!strings.Contains(got.errOut, "1 of 2 documents failed") {
 		t.Errorf("with one that can't be read: %+v", got)
 	}
@@ -187,5 +192,35 @@ func TestImportProgress(t *testing.T) {
 	r.wait(time.Now().Add(-time.Minute))
 	if got := r.line(10 * time.Second); got != want+", no answer from the cluster for 1m0s" {
 		t.Errorf("got %q", got)
+	}
+}
+
+// The window is that of the collection's model, or of the model that a new collection gets.
+func TestImportFindsTheWindow(t *testing.T) {
+	for _, c := range []struct {
+		status int  // of the collection
+		flag   bool // --window 0
+		want   int
+	}{{200, false, 128}, {404, false, 512}, {403, false, usualWindow}, {200, true, 0}} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", wire.TypeJSON)
+			if r.URL.Path == "/v1/cluster/status" {
+				embedders := []wire.Embedder{{MaxTokens: 64}, {MaxTokens: 512, Default: true}}
+				_ = json.NewEncoder(w).Encode(wire.Status{Nodes: []wire.NodeStatus{{}, {Embedders: embedders}}})
+				return
+			}
+			w.WriteHeader(c.status)
+			_ = json.NewEncoder(w).Encode(wire.Collection{Embedding: &wire.Embedding{MaxTokens: 128}})
+		}))
+		defer node.Close()
+		cl, err := client.New([]string{node.URL}, client.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		j := importJob{cl: cl, collection: "c", flags: &importFlags{hasWindow: c.flag}}
+		if o, err := j.withWindow(t.Context()); err != nil || o.Window != c.want {
+			t.Errorf("with status %d: got %d, %v; want %d", c.status, o.Window, err, c.want)
+		}
 	}
 }

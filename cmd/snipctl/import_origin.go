@@ -1,0 +1,97 @@
+package main
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"iter"
+	"path/filepath"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// originField is the metadata field in which a document says where it was imported from.
+const originField = "_import"
+
+// origin is the value of originField. It is all that --sync knows of earlier imports, so any machine can continue them.
+type origin struct {
+	// Source is random. It is the same for the documents of one folder, also after the folder has moved.
+	Source string `json:"source"`
+	// Folder is the absolute path that was imported, Prefix and Owner are the flags.
+	Folder string `json:"folder"`
+	Prefix string `json:"prefix,omitempty"`
+	Owner  string `json:"owner,omitempty"`
+	// File is the path below Folder.
+	File string `json:"file"`
+	// Hash is that of the file if the file is one document, and otherwise that of the document.
+	Hash string `json:"hash"`
+	// Snippets reveals a large document whose import broke off.
+	Snippets int `json:"snippets"`
+}
+
+// newOrigin returns what the documents of an import of this folder or file have in common.
+func newOrigin(name, prefix string, owner *wire.Owner) (origin, error) {
+	folder, err := filepath.Abs(name)
+	o := origin{Source: strings.ToLower(rand.Text()[:8]), Folder: strings.ToValidUTF8(folder, "?"), Prefix: prefix}
+	if owner != nil {
+		o.Owner = owner.Type + "/" + owner.ID
+	}
+	return o, err
+}
+
+// originOf returns the origin of a stored document. Its Source is "" if it has none.
+func originOf(doc *wire.Document) origin {
+	var metadata map[string]json.RawMessage
+	var o origin
+	if json.Unmarshal(doc.Metadata, &metadata) != nil || json.Unmarshal(metadata[originField], &o) != nil {
+		return origin{}
+	}
+	return o
+}
+
+// of returns the origin of an item.
+func (o origin) of(item *importer.Item) origin {
+	o.File, o.Hash, o.Snippets = item.File, item.Hash, len(item.Doc.Content)+len(item.Doc.Snippets)
+	if o.Hash == "" {
+		raw, _ := json.Marshal(item.Doc) // an error comes again when the document is sent
+		sum := sha256.Sum256(raw)
+		o.Hash = hex.EncodeToString(sum[:16])
+	}
+	return o
+}
+
+// addTo adds the origin to a document's metadata. Metadata that is no object stays as it is, for the node to refuse.
+func (o origin) addTo(doc *wire.DocumentInput) {
+	var metadata map[string]json.RawMessage
+	if len(doc.Metadata) > 0 && json.Unmarshal(doc.Metadata, &metadata) != nil {
+		return
+	}
+	if metadata == nil {
+		metadata = map[string]json.RawMessage{}
+	}
+	metadata[originField], _ = json.Marshal(o) // strings and numbers
+	var out bytes.Buffer
+	enc := json.NewEncoder(&out)
+	enc.SetEscapeHTML(false)
+	if enc.Encode(metadata) == nil {
+		doc.Metadata = bytes.TrimSpace(out.Bytes())
+	}
+}
+
+// mark adds the origin to the documents of a folder, so that a later --sync knows them. Exports stay unchanged.
+func (o origin) mark(items iter.Seq[importer.Item]) iter.Seq[importer.Item] {
+	return func(yield func(importer.Item) bool) {
+		for item := range items {
+			if item.Err == nil && !item.Exported {
+				o.of(&item).addTo(&item.Doc)
+			}
+			if !yield(item) {
+				return
+			}
+		}
+	}
+}

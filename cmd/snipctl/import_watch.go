@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+)
+
+// --watch compares the sizes and modification times of the files. Unlike notifications of the operating system, that
+// works on network drives and in containers, and for any number of folders.
+const (
+	watchEvery = time.Second
+	// watchShare keeps the time spent on listing a large folder below one part in so many.
+	watchShare = 10
+	// watchSettle is for how many listings a folder that keeps changing is left to settle.
+	watchSettle = 5
+	// watchRetry is the pause after a run that broke off.
+	watchRetry = 10 * time.Second
+)
+
+// listFiles returns the files of a folder, or the one file of that name.
+func listFiles(name string, o importer.Options) ([]importer.File, error) {
+	info, err := os.Stat(name)
+	switch {
+	case err != nil:
+		return nil, err
+	case info.IsDir():
+		return importer.List(name, o)
+	case !info.Mode().IsRegular():
+		return nil, usagef("--sync needs a folder or a file")
+	}
+	return []importer.File{{Path: filepath.Base(name), Size: info.Size(), Modified: info.ModTime()}}, nil
+}
+
+func sameFile(a, b importer.File) bool {
+	return a.Path == b.Path && a.Size == b.Size && a.Modified.Equal(b.Modified)
+}
+
+// watch synchronises the folder whenever it has changed, until the user interrupts it. Only the first run's failure
+// to reach or use the collection ends it.
+func (j *importJob) watch(ctx context.Context) error {
+	var synced map[string]importer.File // the files as the last run has imported them
+	for first := true; ; first = false {
+		files, err := listFiles(j.name, j.options)
+		var report *importReport
+		if err == nil {
+			untouched := map[string]bool{}
+			for _, file := range files {
+				untouched[file.Path] = sameFile(file, synced[file.Path])
+			}
+			report, err = j.sync(ctx, files, untouched)
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		if first && err != nil && !errors.Is(err, importer.ErrInput) {
+			return j.app.importResult(report, err)
+		}
+		synced = map[string]importer.File{}
+		for _, file := range files {
+			if err == nil && !report.failedFiles[file.Path] {
+				synced[file.Path] = file
+			}
+		}
+		if first || err != nil || report.Documents+report.Deleted+report.Failed > 0 {
+			if failed := j.app.importResult(report, err); failed != nil {
+				fmt.Fprintln(j.app.stderr, clean(failed.Error()))
+			}
+		}
+		if first {
+			fmt.Fprintf(j.app.stderr, "watching %s; Ctrl-C ends it\n", clean(j.name))
+		}
+		if !j.awaitChange(ctx, files, err != nil) {
+			return nil
+		}
+	}
+}
+
+// awaitChange waits until the folder differs from files and has stopped changing, or with retry at most for
+// watchRetry. It returns false if the user has interrupted it.
+func (j *importJob) awaitChange(ctx context.Context, files []importer.File, retry bool) bool {
+	start, pause, changes := time.Now(), watchEvery, 0
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(pause):
+		}
+		begin := time.Now()
+		now, _ := listFiles(j.name, j.options) // the next run reports the error
+		pause = max(watchEvery, watchShare*time.Since(begin))
+		same := slices.EqualFunc(now, files, sameFile)
+		if !same {
+			files, changes = now, changes+1
+		}
+		if same && changes > 0 || changes > watchSettle || retry && time.Since(start) > watchRetry {
+			return true
+		}
+	}
+}
