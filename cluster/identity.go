@@ -46,6 +46,8 @@ type identityRecord struct {
 	// RecoveredAt is when a recovery or restore created this node's cluster from another cluster's data, by this
 	// node's clock.
 	RecoveredAt time.Time `json:"recovered_at,omitzero"`
+	// FormerMembers are the members of the cluster from which that recovery or restore has made this one.
+	FormerMembers []formerMember `json:"former_members,omitempty"`
 }
 
 // identity is the identity file. A directory belongs to one node id forever, and to one cluster id

@@ -121,7 +121,11 @@ func Recover(o RecoverOptions, p Parts) (err error) {
 			return err
 		}
 	}
-	if err := id.update(func(r *identityRecord) { r.Recovering = cluster }); err != nil {
+	former := old.FormerMembers
+	if p.StateMachine.ClusterID() != cluster {
+		former = formerMembersOf(p.StateMachine)
+	}
+	if err := id.update(func(r *identityRecord) { r.Recovering, r.FormerMembers = cluster, former }); err != nil {
 		return err
 	}
 	if err := votes.SetTerm(term); err != nil {
@@ -132,7 +136,9 @@ func Recover(o RecoverOptions, p Parts) (err error) {
 			"run it again", err)
 	}
 	if err := id.update(func(r *identityRecord) {
-		*r = identityRecord{Format: r.Format, NodeID: r.NodeID, ClusterID: cluster, RecoveredAt: time.Now().UTC()}
+		*r = identityRecord{
+			Format: r.Format, NodeID: r.NodeID, ClusterID: cluster, RecoveredAt: time.Now().UTC(), FormerMembers: former,
+		}
 	}); err != nil {
 		return err
 	}

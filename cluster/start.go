@@ -113,6 +113,7 @@ func (g *Group) begin(ctx context.Context, hasState bool) error {
 		if err := g.joinWatch.check(ctx); err != nil {
 			return err
 		}
+		g.askFormerMembers(ctx)
 		if g.fencing.replaced() == nil {
 			g.replica.standForElection(ctx, g.roster.self.RaftAddr, g.o.ElectionTimeout)
 		}
