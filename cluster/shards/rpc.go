@@ -31,6 +31,8 @@ const (
 
 	// routeCollections returns a page of the names of the shard's collections, also over the multiplexed connection.
 	routeCollections = "collections"
+	// routeBackup carries the RPCs with which the shards are backed up together: see backup_rpc.go.
+	routeBackup = "backup"
 
 	// One step of a distributed search, also over the multiplexed connection: see search_rpc.go.
 	routeSearch           = "search"
@@ -68,6 +70,7 @@ func (s *Shards) muxHandlers() map[string]func(context.Context, []byte) ([]byte,
 		routeSearchPositional: s.onSearchPositional,
 		routeActiveTxns:       peers.JSON(routeActiveTxns, s.onActiveTxns),
 		routeCollections:      peers.JSON(routeCollections, s.onCollections),
+		routeBackup:           peers.JSON(routeBackup, s.onBackup),
 	}
 }
 

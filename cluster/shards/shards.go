@@ -141,6 +141,7 @@ type Shards struct {
 	assignedSlots atomic.Pointer[command.SetSlots]
 	migration     migrationState
 	idCheck       idCheckState
+	backupHandler atomic.Pointer[BackupHandler]
 	// initialized becomes true once this node's state has been assigned slots. It saves checkServing from checking
 	// again.
 	initialized atomic.Bool

@@ -71,18 +71,29 @@ func backupTable(backups []wire.Backup) *table {
 	sharded := slices.ContainsFunc(backups, func(b wire.Backup) bool { return b.Shard != "" })
 	columns := []string{"BACKUP", "TAKEN", "RESTORES UNTIL", "CLUSTER", ">INDEX", ">SIZE"}
 	if sharded {
-		columns = append(columns, "SHARD", "OF CLUSTER")
+		columns = append(columns, "SHARD", "OF CLUSTER", "RESTORE POINT")
 	}
 	t := newTable(columns...)
 	for _, b := range backups {
 		row := []any{b.ID, b.Taken.Format(time.RFC3339), b.Until.Format(time.RFC3339), b.ClusterID, b.Index,
 			size(uint64(b.Bytes))}
 		if sharded {
-			row = append(row, b.Shard, b.Set)
+			row = append(row, b.Shard, b.Set, restorePoint(b))
 		}
 		t.add(row...)
 	}
 	return t
+}
+
+// restorePoint returns the time to which all shards can be restored with a backup, exact enough for --to-time.
+func restorePoint(b wire.Backup) string {
+	switch {
+	case b.Incomplete != "":
+		return "none: " + b.Incomplete
+	case b.RestorePoint != nil:
+		return b.RestorePoint.Format(time.RFC3339Nano)
+	}
+	return "-"
 }
 
 // backUp runs a task, in a cluster of several shards for each of them.

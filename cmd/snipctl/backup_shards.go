@@ -23,14 +23,28 @@ func (a *app) backUpShards(
 		return a.runBackupTask(ctx, cl, endpoints[0], in)
 	case wire.BackupVerify:
 		return a.verifyShards(ctx, cl, endpoints, in)
+	case wire.BackupCreate:
+		return a.createShards(ctx, cl, endpoints, in)
 	}
-	task, err := a.runOnEach(ctx, cl, endpoints, in)
-	if err != nil || task.Status == wire.BackupFailed || in.Action != wire.BackupCreate {
+	return a.runOnEach(ctx, cl, endpoints, in)
+}
+
+// createShards backs up all shards. One request does that, unless some nodes run a release in which a node backs up
+// only its own shard.
+func (a *app) createShards(
+	ctx context.Context, cl *client.Client, endpoints []string, in wire.BackupInput,
+) (*wire.BackupTask, error) {
+	first, err := a.runBackupTask(ctx, cl, endpoints[0], in)
+	if err != nil || first.Status == wire.BackupFailed || len(first.Backups) > 1 || len(endpoints) == 1 {
+		return first, err
+	}
+	task, err := a.runOnEach(ctx, cl, endpoints[1:], in)
+	if err != nil || task.Status == wire.BackupFailed {
 		return task, err
 	}
 	// The shards' backups were taken at different times. Archiving each log up to now gives them a common point in time
 	// to restore to.
-	copied := task.CopiedBytes
+	copied := first.CopiedBytes + task.CopiedBytes
 	in.Action = wire.BackupLog
 	if task, err = a.runOnEach(ctx, cl, endpoints, in); task != nil {
 		task.Action, task.CopiedBytes = wire.BackupCreate, copied

@@ -566,6 +566,7 @@ groups:
       - alert: SnipdbBackupFailing
         expr: >-
           increase(snipdb_backup_failures_total[1h]) > 0
+          or min_over_time(snipdb_backup_schedule_failing[15m]) == 1
         labels:
           severity: warning
         annotations:
@@ -611,6 +612,19 @@ groups:
           summary: "{{ $labels.instance }} has no backup section in its configuration"
           description: "Other nodes have one. When it is this node's turn to make the backups, there are none."
           runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbbackupnotconfigured
+      - alert: SnipdbBackupIncomplete
+        expr: >-
+          max by (cluster) (
+            snipdb_backup_incomplete
+            and on (cluster, instance) topk by (cluster) (1, snipdb_backup_checked_timestamp_seconds)
+          ) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} backups of {{ $labels.cluster }} can't be restored with all shards"
+          description: "The store lacks a backup or the archived log of another shard for their time."
+          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/ALERTS.md#snipdbbackupincomplete
       - alert: SnipdbBackupsIdle
         expr: >-
           max by (cluster) (snipdb_backup_idle_clusters) > 0

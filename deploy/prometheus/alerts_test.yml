@@ -881,6 +881,33 @@ tests:
         eval_time: 17m
         exp_samples:
           - {labels: '{alertname="SnipdbBackupNotConfigured"}', value: 1}
+  - name: backups that can't be restored with all shards, until another node finds none
+    interval: 15s
+    input_series:
+      - {series: 'snipdb_backup_incomplete{instance="a",job="snipdb",cluster="c"}', values: '2x400'}
+      - {series: 'snipdb_backup_checked_timestamp_seconds{instance="a",job="snipdb",cluster="c"}', values: '5x400'}
+      - {series: 'snipdb_backup_incomplete{instance="b",job="snipdb",cluster="c"}', values: '0x400'}
+      - {series: 'snipdb_backup_checked_timestamp_seconds{instance="b",job="snipdb",cluster="c"}', values: '0x100 9x300'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - {labels: '{alertname="SnipdbBackupIncomplete"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+  - name: a schedule that can no longer reach its store
+    interval: 15s
+    input_series:
+      - {series: 'snipdb_backup_schedule_failing{instance="a",job="snipdb",cluster="c"}', values: '0x20 1x380'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="SnipdbBackupFailing"}', value: 1}
   - name: a store with the backups of clusters that are gone
     interval: 15s
     input_series:

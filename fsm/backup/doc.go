@@ -5,8 +5,10 @@
 //	backups/<cluster>/<id>              a Manifest for each backup
 //	backups/<cluster>/<id>.pruned-<time> says that the backup is no longer one
 //	log/<cluster>/<first>-<last>-<ms>   a Segment of the log, with the replicated clock at its end
+//	thinned/<cluster>/<index>           says that Prune has left gaps in the log up to this entry
 //
 // Each shard is backed up as if it were a cluster of its own. Its manifests name the other shards (see Shard).
+// The shards are pruned together, so that each backup keeps a point in time to which all of them can be restored.
 //
 // Objects are never changed. RocksDB doesn't change its data files either, so a backup copies only
 // what is new since the last one of the same node. The manifest is written last: what a killed

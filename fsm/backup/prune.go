@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -20,6 +22,8 @@ type Keep struct {
 	Hourly int  `yaml:"hourly"`
 	Daily  int  `yaml:"daily"`
 	Weekly int  `yaml:"weekly"`
+	// Running are the cluster ids of shards that are in use. Each keeps its newest backup in any case.
+	Running []string `yaml:"-"`
 }
 
 // rule keeps the first backup of each of so many periods; 0: every one counts.
@@ -40,6 +44,18 @@ func (k Keep) rules() []rule {
 	}
 }
 
+// choose returns the entries that the rule keeps, of those of one cluster, sorted newest first.
+func (r rule) choose(entries []Entry) (kept []Entry) {
+	for i, e := range entries {
+		begin := e.Taken.Truncate(r.period)
+		first := r.period == 0 || i+1 == len(entries) || entries[i+1].Taken.Before(begin)
+		if first && len(kept) < r.count {
+			kept = append(kept, e)
+		}
+	}
+	return kept
+}
+
 // choose returns the keys of the entries to keep, which are of one cluster and sorted newest first,
 // and the index from which on the log is kept.
 func (k Keep) choose(entries []Entry) (kept map[string]bool, logFrom uint64) {
@@ -48,13 +64,7 @@ func (k Keep) choose(entries []Entry) (kept map[string]bool, logFrom uint64) {
 		return kept, math.MaxUint64
 	}
 	for _, r := range k.rules() {
-		for i, e := range entries {
-			begin := e.Taken.Truncate(r.period)
-			first := r.period == 0 || i+1 == len(entries) || entries[i+1].Taken.Before(begin)
-			if !first || r.count == 0 {
-				continue
-			}
-			r.count--
+		for _, e := range r.choose(entries) {
 			kept[e.key] = true
 			if logFrom == 0 || r.log && e.Index < logFrom {
 				logFrom = e.Index
@@ -69,12 +79,12 @@ const idleAfter = 30 * 24 * time.Hour
 
 // Prune removes a cluster's backups that the policy doesn't keep, its archived log before the oldest of the last and
 // hourly backups, and the files that no backup of any cluster needs. Space becomes free a day or two later; the package
-// comment says why.
+// comment says why. The id of a default shard stands for all shards of its cluster.
 //
 // Prune never removes another cluster's backups, even if this cluster was restored from them, because the other cluster
 // may still be running. idle lists the other clusters without a recent backup, whose backups probably nobody prunes.
 func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []string, err error) {
-	if cluster == "" || keep == (Keep{}) {
+	if cluster == "" || !keep.None && max(keep.Last, keep.Hourly, keep.Daily, keep.Weekly) == 0 {
 		return nil, errors.New("backup: prune: say of which cluster, and how many to keep")
 	}
 	now := s.now()
@@ -82,18 +92,12 @@ func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []st
 	if err != nil {
 		return nil, err
 	}
-	var live []Entry
-	newest := map[string]time.Time{} // by cluster
+	var live, own []Entry            // the backups of all clusters, and those to which the policy applies
+	newest := map[string]time.Time{} // by cluster, of the other backups
 	needed := map[string]bool{}
+	sharded := false
 	for _, e := range entries {
-		switch {
-		case e.pruned.IsZero() && e.ClusterID == cluster:
-			live = append(live, e)
-		case e.pruned.IsZero():
-			if e.Taken.After(newest[e.ClusterID]) {
-				newest[e.ClusterID] = e.Taken
-			}
-		case now.Sub(e.pruned) > maxBackup+maxSkew:
+		if !e.pruned.IsZero() && now.Sub(e.pruned) > maxBackup+maxSkew {
 			// The mark goes last. Without it, the manifest would be a backup again.
 			for _, key := range []string{e.key, e.mark()} {
 				if err := s.remove(ctx, key); err != nil {
@@ -109,21 +113,30 @@ func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []st
 		for _, f := range m.Files {
 			needed[f.Key] = true
 		}
-	}
-	kept, logFrom := keep.choose(live)
-	for _, e := range live {
-		if kept[e.key] {
+		if !e.pruned.IsZero() {
 			continue
 		}
-		e.pruned = now
-		if err := s.bucket.put(ctx, e.mark(), strings.NewReader("")); err != nil {
-			return nil, fmt.Errorf("backup: prune %s: %w", e.ID, err)
+		if live = append(live, e); m.BelongsTo(cluster) {
+			own, sharded = append(own, e), sharded || m.Shard != ""
+		} else if e.Taken.After(newest[e.ClusterID]) {
+			newest[e.ClusterID] = e.Taken
 		}
 	}
-	if len(live) > 0 || keep.None {
-		if err := s.pruneLog(ctx, cluster, logFrom); err != nil {
+	r := retention{logFrom: map[string]uint64{}}
+	if sharded {
+		all, damaged, err := s.load(ctx, live)
+		if err = errors.Join(err, damaged.err()); err != nil {
 			return nil, err
 		}
+		r = keep.chooseWithShards(cluster, all)
+	} else if len(own) > 0 || keep.None {
+		r.keys, r.logFrom[cluster] = keep.choose(own)
+	}
+	if err := s.pruneTo(ctx, r, own, now); err != nil {
+		return nil, err
+	}
+	for id := range r.logFrom {
+		delete(newest, id)
 	}
 	for other, taken := range newest {
 		if now.Sub(taken) > idleAfter {
@@ -132,6 +145,30 @@ func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []st
 	}
 	slices.Sort(idle)
 	return idle, errors.Join(s.pruneData(ctx, needed, now), s.pruneUploads(ctx, now))
+}
+
+// pruneTo marks those of some backups that a retention doesn't keep, and then removes the log that it doesn't keep.
+func (s *Store) pruneTo(ctx context.Context, r retention, entries []Entry, now time.Time) error {
+	for _, e := range entries {
+		if r.keys[e.key] {
+			continue
+		}
+		e.pruned = now
+		if err := s.bucket.put(ctx, e.mark(), strings.NewReader("")); err != nil {
+			return fmt.Errorf("backup: prune %s: %w", e.ID, err)
+		}
+	}
+	for cluster, from := range r.logFrom {
+		if err := s.pruneLog(ctx, cluster, from, r.keys); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Discard prunes one backup, because the backup of another shard that it needs has failed.
+func (s *Store) Discard(ctx context.Context, cluster, id string) error {
+	return s.pruneTo(ctx, retention{}, []Entry{{ID: id, key: manifestPrefix + cluster + "/" + id}}, s.now())
 }
 
 // pruneUploads aborts the unfinished uploads that killed backups have left behind.
@@ -156,20 +193,63 @@ func (s *Store) pruneUploads(ctx context.Context, now time.Time) error {
 // mark is the key of the object that says that the backup is pruned.
 func (e Entry) mark() string { return fmt.Sprintf("%s.pruned-%d", e.key, e.pruned.Unix()) }
 
-func (s *Store) pruneLog(ctx context.Context, cluster string, from uint64) error {
+// pruneLog removes the parts of a cluster's log up to an index, except those whose keys are kept. If that leaves gaps,
+// it first records up to where, so that Verify can tell them from damage.
+func (s *Store) pruneLog(ctx context.Context, cluster string, from uint64, kept map[string]bool) error {
 	log, err := s.Log(ctx, cluster)
 	if err != nil {
 		return err
 	}
+	marks, err := s.thinned(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	var remove []string
+	var thinned uint64
+	stays := false // an earlier part does
 	for _, p := range log {
-		if p.Last > from {
+		if p.Last > from || kept[p.key] {
+			stays = true
 			continue
 		}
-		if err := s.remove(ctx, p.key); err != nil {
+		if remove = append(remove, p.key); stays {
+			thinned = max(thinned, p.Last)
+		}
+	}
+	if thinned > 0 {
+		if err := s.bucket.put(ctx, thinnedKey(cluster, thinned), strings.NewReader("")); err != nil {
+			return fmt.Errorf("backup: prune the log: %w", err)
+		}
+	}
+	for _, index := range marks {
+		if index < thinned || !stays {
+			remove = append(remove, thinnedKey(cluster, index))
+		}
+	}
+	for _, key := range remove {
+		if err := s.remove(ctx, key); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func thinnedKey(cluster string, index uint64) string {
+	return fmt.Sprintf("%s%s/%d", thinnedPrefix, cluster, index)
+}
+
+// thinned returns the indexes that pruneLog has recorded for a cluster. The highest counts.
+func (s *Store) thinned(ctx context.Context, cluster string) (indexes []uint64, err error) {
+	objects, err := s.bucket.list(ctx, thinnedPrefix+cluster+"/")
+	if err != nil {
+		return nil, fmt.Errorf("backup: list: %w", err)
+	}
+	for _, o := range objects {
+		if index, err := strconv.ParseUint(path.Base(o.key), 10, 64); err == nil {
+			indexes = append(indexes, index)
+		}
+	}
+	return indexes, nil
 }
 
 // pruneData removes what nobody needs and no running backup can rely on.

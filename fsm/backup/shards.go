@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,7 +48,13 @@ func defaultShardCluster(clusters []string, all []Backup) string {
 	return ""
 }
 
-// Together returns the latest point in time to which all of these shards can be restored.
+// BelongsTo reports whether the backup is of the cluster with this id, or of one of its shards.
+func (m *Manifest) BelongsTo(cluster string) bool {
+	return m.ClusterID == cluster || m.Set() == cluster
+}
+
+// Together returns the latest point in time to which all of these shards can be restored. It fails if a shard's newest
+// data is damaged.
 func (s *Store) Together(ctx context.Context, shards []Shard) (at time.Time, err error) {
 	for _, one := range shards {
 		until, err := s.until(ctx, one)
@@ -57,6 +64,13 @@ func (s *Store) Together(ctx context.Context, shards []Shard) (at time.Time, err
 		if at.IsZero() || until.Before(at) {
 			at = until
 		}
+	}
+	all, err := s.List(ctx)
+	if err != nil && !errors.Is(err, ErrDamaged) {
+		return at, err
+	}
+	if common := newInventory(all).latestCommon(shards); !common.IsZero() && common.Before(at) {
+		at = common // a shard has a gap where the log of another ends
 	}
 	return at, nil
 }
@@ -72,8 +86,8 @@ func (s *Store) Reaches(ctx context.Context, shards []Shard, at time.Time) error
 	if len(missing) == 0 {
 		return nil
 	}
-	return fmt.Errorf("backup: not all shards can be restored to %s:\n%s", at.UTC().Format(time.RFC3339Nano),
-		strings.Join(missing, "\n"))
+	return fmt.Errorf("backup: not all shards can be restored to %s:\n%s\nTo restore a backup of the default shard "+
+		"with the others, use --backup instead", at.UTC().Format(time.RFC3339Nano), strings.Join(missing, "\n"))
 }
 
 // until returns the latest point in time to which a shard can be restored.

@@ -40,6 +40,7 @@ const (
 	dataPrefix     = "data/"
 	manifestPrefix = "backups/"
 	logPrefix      = "log/"
+	thinnedPrefix  = "thinned/"
 )
 
 var (
@@ -87,6 +88,12 @@ type File struct {
 type Backup struct {
 	Manifest
 	Log []Part
+	// RestorePoint is the point in time to which all shards can be restored, with this backup for its shard. If there is
+	// none, Incomplete says why. Only List sets them, and only for a cluster of several shards.
+	RestorePoint time.Time
+	Incomplete   error
+
+	key string // of the manifest
 	// resumes is the first archived entry after the gap at the end of Log, or 0 if there is no gap.
 	resumes uint64
 	// before is the cluster's previous backup, or nil.
@@ -172,11 +179,15 @@ func (s *Store) entries(ctx context.Context, cluster string) ([]Entry, error) {
 	for i := range all {
 		all[i].pruned = pruned[all[i].key]
 	}
-	// Sort by index, not by time, because a clock may have been wrong.
+	sortEntries(all)
+	return all, nil
+}
+
+// sortEntries sorts by cluster, and newest first. It goes by index, not by time, because a clock may have been wrong.
+func sortEntries(all []Entry) {
 	slices.SortFunc(all, func(a, b Entry) int {
 		return cmp.Or(cmp.Compare(a.ClusterID, b.ClusterID), cmp.Compare(b.Index, a.Index), b.Taken.Compare(a.Taken))
 	})
-	return all, nil
 }
 
 func unixTime(digits string) time.Time {
@@ -192,6 +203,7 @@ func (s *Store) List(ctx context.Context) ([]Backup, error) {
 		return nil, err
 	}
 	all, damaged, err := s.load(ctx, entries)
+	setRestorePoints(all)
 	return all, errors.Join(err, damaged.err())
 }
 
@@ -230,7 +242,7 @@ func (s *Store) load(ctx context.Context, entries []Entry) (all []Backup, damage
 			}
 			logs[e.ClusterID] = log
 		}
-		b := Backup{Manifest: *m}
+		b := Backup{Manifest: *m, key: e.key}
 		b.Log, b.resumes = After(log, m.Index)
 		all = append(all, b)
 	}
@@ -450,9 +462,7 @@ func (s *Store) Verify(ctx context.Context, progress func(done int64)) error {
 	}
 	var done int64
 	seen := map[string]bool{}
-	newest := map[string]uint64{} // the index of each cluster's newest backup
 	for _, b := range all {
-		newest[b.ClusterID] = max(newest[b.ClusterID], b.Index)
 		for _, f := range b.Files {
 			if seen[f.Key] {
 				continue
@@ -466,8 +476,8 @@ func (s *Store) Verify(ctx context.Context, progress func(done int64)) error {
 			progress(done)
 		}
 	}
-	for cluster, index := range newest {
-		if err := s.verifyLog(ctx, cluster, index); err != nil {
+	for cluster, backups := range newInventory(all) {
+		if err := s.verifyLog(ctx, cluster, backups); err != nil {
 			return err
 		}
 	}

@@ -38,7 +38,10 @@ func (s *Store) Find(ctx context.Context, t Target) (*Backup, error) {
 		return nil, err
 	}
 	if t.Cluster == "" {
-		if t.Cluster = defaultShardCluster(clustersOf(entries), all); t.Cluster != "" {
+		set := defaultShardCluster(clustersOf(entries), all)
+		named := func(e Entry) bool { return e.ClusterID == set && (t.ID == "" || e.ID == t.ID) }
+		if slices.ContainsFunc(entries, named) { // otherwise the id may be that of another shard's backup
+			t.Cluster = set
 			return s.Find(ctx, t)
 		}
 	}

@@ -238,4 +238,8 @@ type Backup struct {
 	// Both are present only in a sharded cluster.
 	Shard string `json:"shard,omitempty"`
 	Set   string `json:"set,omitempty"`
+	// RestorePoint is the point in time to which all shards can be restored, with this backup for its shard. If there
+	// is none, Incomplete says why. Both are present only in a sharded cluster.
+	RestorePoint *Time  `json:"restore_point,omitempty"`
+	Incomplete   string `json:"incomplete,omitempty"`
 }

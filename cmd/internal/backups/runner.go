@@ -67,6 +67,9 @@ type Runner struct {
 	shards    *shards.Shards
 	clock     func() time.Time // this node's wall clock
 	log       *slog.Logger
+	schedule  *Schedule // nil: there is none
+	// creating has an element while this node backs up its shard, which a task and a job may both want to do.
+	creating chan struct{}
 	// behind is how far this node's clock is behind the cluster's, as a time.Duration: see clockOffsets.
 	behind atomic.Int64
 	// free returns the free bytes of the data directory's disk, of which reserve must stay.
@@ -77,16 +80,31 @@ type Runner struct {
 	newestLog    prometheus.Gauge
 	failures     prometheus.Counter
 	idle         prometheus.Gauge
+	// failing is set by the schedule, and incompleteBackups and checked by reportIncomplete.
+	failing, incompleteBackups, checked prometheus.Gauge
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	wait   sync.WaitGroup
 
 	mu     sync.Mutex // guards what follows
-	newest wire.BackupTask
-	unread bool // a client requested the newest task, and has not read its result yet
-	closed bool
+	newest *task
+	// working is the newest task as well, unless that is a listing which has started beside it.
+	working *task
+	unread  bool // a client requested the newest task, and has not read its result yet
+	closed  bool
+	jobs    map[string]*job // by id
+	// clusterJob is the running backup of all shards that this node coordinates, while requests can join it, or nil.
+	clusterJob *job
 }
+
+// task is guarded by Runner.mu.
+type task struct {
+	wire.BackupTask
+	requested bool // by a client, not by the schedule
+}
+
+func (t *task) running() bool { return t != nil && t.Status == wire.BackupRunning }
 
 // Start returns a Runner, and starts the schedule if there is one. Close stops both.
 func Start(o Options) *Runner {
@@ -100,6 +118,9 @@ func Start(o Options) *Runner {
 		shards:    o.Shards,
 		clock:     o.Now,
 		log:       o.Logger.With("component", "backup"),
+		schedule:  o.Schedule,
+		creating:  make(chan struct{}, 1),
+		jobs:      map[string]*job{},
 		free:      o.DiskFree,
 		reserve:   o.DiskReserveBytes,
 		newestBackup: metrics.NewGauge(prometheus.GaugeOpts{
@@ -119,13 +140,26 @@ func Start(o Options) *Runner {
 			Name: "snipdb_backup_idle_clusters",
 			Help: "Other clusters in the store without a new backup for 30 days. Their backups are never pruned.",
 		}),
-		newest: wire.BackupTask{Node: o.NodeID, Status: wire.BackupNone},
+		failing: metrics.NewGauge(prometheus.GaugeOpts{
+			Name: "snipdb_backup_schedule_failing",
+			Help: "1 if this node makes the scheduled backups, and its last backup or its last archiving of the log failed.",
+		}),
+		incompleteBackups: metrics.NewGauge(prometheus.GaugeOpts{
+			Name: "snipdb_backup_incomplete",
+			Help: "Backups of this cluster that can't be restored with all shards, when this node last read the store.",
+		}),
+		checked: metrics.NewGauge(prometheus.GaugeOpts{
+			Name: "snipdb_backup_checked_timestamp_seconds",
+			Help: "When this node last counted the incomplete backups; 0: never.",
+		}),
+		newest: &task{BackupTask: wire.BackupTask{Node: o.NodeID, Status: wire.BackupNone}},
 	}
 	metrics.NewGauge(prometheus.GaugeOpts{
 		Name: "snipdb_backup_scheduled",
 		Help: "1 if this node has a schedule for backups in its configuration.",
 	}).Set(map[bool]float64{true: 1}[o.Schedule != nil])
 	b.ctx, b.cancel = context.WithCancel(context.Background())
+	o.Shards.ServeBackups(b.serveJobs)
 	if o.Schedule != nil {
 		s := &scheduler{Schedule: *o.Schedule, tasks: b, ahead: map[uint64]int64{}}
 		b.wait.Go(s.run)
@@ -146,54 +180,59 @@ func (b *Runner) Close() {
 func (b *Runner) Backup() wire.BackupTask {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.unread = b.unread && b.newest.Status == wire.BackupRunning
-	return b.newest
+	b.unread = b.unread && b.newest.running()
+	return b.newest.BackupTask
 }
 
 // StartBackup starts a task, unless one is running.
 func (b *Runner) StartBackup(in wire.BackupInput) (now wire.BackupTask, started bool) {
-	return b.start(in, true, func(ctx context.Context) ([]backup.Backup, error) { return b.do(ctx, in) })
+	return b.start(in, true, func(ctx context.Context) ([]wire.Backup, error) { return b.do(ctx, in) })
 }
 
 // start runs do in the background, unless a task is running. do returns the backups that the task concerns. requested
 // is true for a client's task and false for a scheduled one.
+//
+// A listing may run beside a scheduled backup, which no client waits for. With several shards, that backup lasts until
+// the slowest shard is done, and the next may follow at once.
 func (b *Runner) start(
-	in wire.BackupInput, requested bool, do func(context.Context) ([]backup.Backup, error),
+	in wire.BackupInput, requested bool, do func(context.Context) ([]wire.Backup, error),
 ) (now wire.BackupTask, started bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.newest.Status == wire.BackupRunning || b.closed {
-		return b.newest, false
+	beside := b.working.running() && !b.working.requested && requested && in.Action == wire.BackupList
+	switch {
+	case b.working.running() && !beside:
+		return b.working.BackupTask, false
+	case b.closed, b.newest.running() && b.newest != b.working:
+		return b.newest.BackupTask, false
+	case !requested && b.unread && b.now().Sub(b.newest.Ended.Time).Abs() < resultKept:
+		return b.newest.BackupTask, false
 	}
-	if !requested && b.unread && b.now().Sub(b.newest.Ended.Time).Abs() < resultKept {
-		return b.newest, false
-	}
-	b.unread = requested
-	b.newest = wire.BackupTask{
+	t := &task{requested: requested, BackupTask: wire.BackupTask{
 		Node:    b.node,
 		Status:  wire.BackupRunning,
 		Action:  in.Action,
 		To:      in.To,
 		Started: &wire.Time{Time: b.now()},
+	}}
+	if b.newest, b.unread = t, requested; !beside {
+		b.working = t
 	}
 	b.wait.Go(func() {
 		ctx, cancel := context.WithTimeout(b.ctx, taskLimit)
 		defer cancel()
 		found, err := do(ctx)
-		b.end(found, err)
+		b.end(t, found, err)
 	})
-	return b.newest, true
+	return t.BackupTask, true
 }
 
 // end keeps the result of a task.
-func (b *Runner) end(found []backup.Backup, err error) {
+func (b *Runner) end(task *task, found []wire.Backup, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	task := &b.newest
 	task.Ended = &wire.Time{Time: b.now()}
-	for i := range found {
-		task.Backups = append(task.Backups, renderBackup(&found[i]))
-	}
+	task.Backups = found
 	if err != nil {
 		task.Status = wire.BackupFailed
 		task.Error = err.Error()
@@ -208,8 +247,8 @@ func (b *Runner) end(found []backup.Backup, err error) {
 func (b *Runner) progress(done, copied int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.newest.DoneBytes = done
-	b.newest.CopiedBytes = copied
+	b.working.DoneBytes = done
+	b.working.CopiedBytes = copied
 }
 
 // now returns the time by the cluster's clock. The timestamps in a store decide what is pruned and what is restored, so
@@ -254,48 +293,70 @@ func clockOffsets(status *wire.Status, node string) (behind, leaderAhead time.Du
 	return -apart(node), apart(status.Leader)
 }
 
-// do runs a task that somebody asked for.
-func (b *Runner) do(ctx context.Context, in wire.BackupInput) (found []backup.Backup, err error) {
+// open opens the store of a request, and brings this node's idea of the cluster's clock up to date.
+func (b *Runner) open(ctx context.Context, in wire.BackupInput) (*backup.Store, *wire.Status, error) {
 	status, err := b.group.Status(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	b.compareClocks(status)
 	store, err := backup.Open(ctx, in.To, int64(in.MiBPerSecond)<<20, b.now)
+	return store, status, err
+}
+
+// do runs a task that somebody asked for.
+func (b *Runner) do(ctx context.Context, in wire.BackupInput) ([]wire.Backup, error) {
+	store, status, err := b.open(ctx, in)
 	if err != nil {
 		return nil, err
 	}
 	switch in.Action {
 	case wire.BackupCreate:
-		return b.create(ctx, store)
+		return b.createAll(ctx, store, in, false)
 	case wire.BackupVerify:
-		return b.verify(ctx, store, in.Backup)
+		return render(b.verify(ctx, store, in.Backup))
 	case wire.BackupPrune:
-		return b.prune(ctx, store, in)
+		return render(b.prune(ctx, store, in))
 	case wire.BackupLog:
-		return b.archiveNow(ctx, store, status)
+		return render(b.archiveNow(ctx, store, in.To, status))
 	}
-	return store.List(ctx)
+	return render(b.list(ctx, store))
 }
 
-// prune deletes old backups of this cluster, or of the cluster that the request names, and returns that cluster's
-// remaining backups.
+// list returns all backups of a store, and updates the metrics on the way.
+func (b *Runner) list(ctx context.Context, store *backup.Store) ([]backup.Backup, error) {
+	all, err := store.List(ctx)
+	b.reportIncomplete(all)
+	return all, err
+}
+
+// prune deletes old backups of this cluster with all its shards, or of the cluster that the request names. It returns
+// the remaining backups of that cluster or of this node's shard, because snipctl asks every shard.
 func (b *Runner) prune(ctx context.Context, store *backup.Store, in wire.BackupInput) ([]backup.Backup, error) {
-	own := b.fsm.ClusterID()
-	cluster := cmp.Or(in.Cluster, own)
-	if in.Keep == 0 && cluster == own {
+	cluster, running := cmp.Or(in.Cluster, b.shards.ClusterID()), b.runningShards()
+	if in.Keep == 0 && slices.Contains(running, cluster) {
 		return nil, errors.New("this would delete all backups of the cluster that runs here: keep at least 1")
 	}
-	if _, err := store.Prune(ctx, cluster, backup.Keep{Last: in.Keep, None: in.Keep == 0}); err != nil {
+	if _, err := store.Prune(ctx, cluster, backup.Keep{Last: in.Keep, None: in.Keep == 0, Running: running}); err != nil {
 		return nil, err
 	}
-	left, err := store.List(ctx)
-	return slices.DeleteFunc(left, func(b backup.Backup) bool { return b.ClusterID != cluster }), err
+	left, err := b.list(ctx, store)
+	shown := cmp.Or(in.Cluster, b.fsm.ClusterID())
+	return slices.DeleteFunc(left, func(b backup.Backup) bool { return b.ClusterID != shown }), err
+}
+
+// render converts the results of an operation for a response.
+func render(found []backup.Backup, err error) ([]wire.Backup, error) {
+	var out []wire.Backup
+	for i := range found {
+		out = append(out, renderBackup(&found[i]))
+	}
+	return out, err
 }
 
 func renderBackup(b *backup.Backup) wire.Backup {
 	until, last := b.Until()
-	return wire.Backup{
+	out := wire.Backup{
 		ID:         b.ID,
 		Taken:      wire.Time{Time: b.Taken},
 		ClusterID:  b.ClusterID,
@@ -308,10 +369,26 @@ func renderBackup(b *backup.Backup) wire.Backup {
 		Shard:      b.Shard,
 		Set:        b.Set(),
 	}
+	if !b.RestorePoint.IsZero() {
+		out.RestorePoint = &wire.Time{Time: b.RestorePoint}
+	}
+	if b.Incomplete != nil {
+		out.Incomplete = b.Incomplete.Error()
+	}
+	return out
 }
 
-// create makes a backup with all writes that were acknowledged before. Entries are applied meanwhile.
-func (b *Runner) create(ctx context.Context, store *backup.Store) (made []backup.Backup, err error) {
+// create makes a backup of this node's shard, with all writes that were acknowledged before. Entries are applied
+// meanwhile.
+func (b *Runner) create(
+	ctx context.Context, store *backup.Store, progress progressFunc,
+) (made []backup.Backup, err error) {
+	select {
+	case b.creating <- struct{}{}:
+		defer func() { <-b.creating }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	if err := b.group.Diverged(); err != nil {
 		return nil, err
 	}
@@ -336,7 +413,7 @@ func (b *Runner) create(ctx context.Context, store *backup.Store) (made []backup
 		StateHash: at.Sum.String(),
 	}
 	b.describeShard(&m)
-	if err := store.Create(ctx, dir, &m, b.progress); err != nil {
+	if err := store.Create(ctx, dir, &m, progress); err != nil {
 		return nil, err
 	}
 	b.newestBackup.Set(float64(m.Taken.Unix()))
@@ -353,9 +430,9 @@ func (b *Runner) catchUp(ctx context.Context) error {
 
 // verify checks every file in the store. It then restores this cluster's newest backup into a temporary directory, and
 // compares the restored state with the manifest. If this cluster has no backup, it restores another cluster's. Given an
-// id, it checks only that backup.
+// id, it checks only that backup. With several shards, each backup must also be restorable with all of them.
 func (b *Runner) verify(ctx context.Context, store *backup.Store, id string) (found []backup.Backup, err error) {
-	all, err := store.List(ctx)
+	all, err := b.list(ctx, store)
 	if err != nil && (id == "" || !errors.Is(err, backup.ErrDamaged)) {
 		return nil, err
 	}
@@ -372,6 +449,9 @@ func (b *Runner) verify(ctx context.Context, store *backup.Store, id string) (fo
 		if err := store.Verify(ctx, func(done int64) { read = done; b.progress(done, 0) }); err != nil {
 			return found, err
 		}
+	}
+	if err := b.verifyRestorePoints(all); err != nil {
+		return found, err
 	}
 	free, _, err := b.free()
 	if err != nil {

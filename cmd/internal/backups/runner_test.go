@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -19,7 +18,7 @@ func TestAScheduledBackupWaitsUntilAResultIsRead(t *testing.T) {
 			b := &Runner{clock: time.Now, log: slog.New(slog.DiscardHandler), ctx: t.Context()}
 			start := func(requested bool) bool {
 				defer b.wait.Wait()
-				_, started := b.start(wire.BackupInput{}, requested, func(context.Context) ([]backup.Backup, error) {
+				_, started := b.start(wire.BackupInput{}, requested, func(context.Context) ([]wire.Backup, error) {
 					return nil, nil
 				})
 				return started
@@ -44,4 +43,30 @@ func TestAScheduledBackupWaitsUntilAResultIsRead(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A long scheduled backup doesn't keep clients from listing the store, but from starting another backup.
+func TestAListingRunsBesideAScheduledBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &Runner{clock: time.Now, log: slog.New(slog.DiscardHandler), ctx: t.Context()}
+		start := func(action string, requested bool, takes time.Duration) bool {
+			_, started := b.start(wire.BackupInput{Action: action}, requested, func(context.Context) ([]wire.Backup, error) {
+				time.Sleep(takes)
+				return []wire.Backup{{ID: action}}, nil
+			})
+			return started
+		}
+		start(wire.BackupCreate, false, time.Hour)
+		if !start(wire.BackupList, true, time.Second) || start(wire.BackupList, true, 0) {
+			t.Error("want one listing at a time")
+		}
+		time.Sleep(time.Minute)
+		if start(wire.BackupCreate, true, 0) {
+			t.Error("a second backup has started")
+		}
+		b.wait.Wait()
+		if got := b.Backup(); got.Status != wire.BackupOK || got.Backups[0].ID != wire.BackupList {
+			t.Errorf("the client of the listing reads %+v", got)
+		}
+	})
 }

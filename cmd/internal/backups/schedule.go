@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/shards"
@@ -58,6 +59,8 @@ const (
 	roundLimit = 5 * time.Minute
 	// backupRetry is how long a scheduled backup that failed isn't tried again.
 	backupRetry = 5 * time.Minute
+	// checkEvery is the longest time between two looks for backups that can't be restored with all shards.
+	checkEvery = 5 * time.Minute
 	// segmentBytes is how much of the log is stored at once.
 	segmentBytes = 4 << 20
 )
@@ -75,6 +78,10 @@ type scheduler struct {
 	ahead  map[uint64]int64
 	newest string    // id of the newest backup
 	tried  time.Time // when this node last started a backup
+	// checked is when this node last looked for backups that can't be restored with all shards.
+	checked time.Time
+	// backupFailed is true if this node's last scheduled backup has failed, and its shard has no newer one.
+	backupFailed atomic.Bool
 	// backedUp is the list of shards in the newest backup. wanted is the list for which a backup was last requested.
 	backedUp, wanted []backup.Shard
 }
@@ -89,7 +96,9 @@ func (s *scheduler) run() {
 			return
 		case <-ticker.C:
 		}
-		if err := s.round(); err != nil && s.tasks.ctx.Err() == nil {
+		err := s.round()
+		s.tasks.failing.Set(map[bool]float64{true: 1}[err != nil || s.backupFailed.Load()])
+		if err != nil && s.tasks.ctx.Err() == nil {
 			s.archived = nil
 			if s.newest == "" { // no backup can get old, so its age alerts nobody
 				s.tasks.failures.Inc()
@@ -111,6 +120,7 @@ func (s *scheduler) round() error {
 	if status.BackupNode != s.tasks.node || cluster == "" {
 		s.archived = nil // another node goes on
 		s.tasks.idle.Set(0)
+		s.backupFailed.Store(false)
 		return nil
 	}
 	s.recordLeaderClock(status)
@@ -126,6 +136,7 @@ func (s *scheduler) round() error {
 	if len(backups) > 0 && backups[0].ID != s.newest {
 		s.archived = nil // read it again, so that it doesn't grow for ever
 		s.newest = backups[0].ID
+		s.backupFailed.Store(false)
 	}
 	if s.archived == nil {
 		if s.archived, err = s.store.Log(ctx, cluster); err != nil {
@@ -149,10 +160,27 @@ func (s *scheduler) round() error {
 	// After a gap in the log, only a new backup makes later points in time restorable. A backup that is dated in the
 	// future was made by a node with a wrong clock.
 	age := s.tasks.now().Sub(newest.Taken)
-	if s.shardsChanged(ctx, cluster) || age >= s.Every || age < -time.Hour || resumes != 0 {
+	if s.shardsChanged(ctx, cluster) || age >= s.maxAge() || age < -time.Hour || resumes != 0 {
 		s.backUp()
 	}
+	if s.coordinates() && s.tasks.shards.Several() && time.Since(s.checked) >= min(checkEvery, s.Every) {
+		s.checked = time.Now()
+		s.tasks.checkRestorePoints(ctx, s.store)
+	}
 	return nil
+}
+
+// coordinates reports whether this node's schedule backs up the whole cluster. The schedules of the other shards
+// archive their logs, and back up their own shard only if it can't wait: if it has no backup yet, if its log has a gap,
+// or if the default shard has missed a turn.
+func (s *scheduler) coordinates() bool { return s.tasks.shards.Name() == shards.Default }
+
+// maxAge returns the age of the newest backup at which this node starts another.
+func (s *scheduler) maxAge() time.Duration {
+	if s.coordinates() {
+		return s.Every
+	}
+	return 2 * s.Every
 }
 
 // recordLeaderClock records how far the leader's clock, which dates the log entries, is ahead of the cluster's.
@@ -217,24 +245,36 @@ func (s *scheduler) archive(ctx context.Context, cluster string) error {
 
 // backUp starts a backup, and prunes the store after it.
 func (s *scheduler) backUp() {
-	if s.tasks.now().Sub(s.tried) < min(backupRetry, s.Every) {
+	if s.tasks.now().Sub(s.tried) < min(backupRetry, s.Every) || len(s.tasks.creating) > 0 {
 		return
 	}
-	in := wire.BackupInput{Action: wire.BackupCreate, To: s.To}
-	_, started := s.tasks.start(in, false, func(ctx context.Context) ([]backup.Backup, error) {
-		made, err := s.tasks.create(ctx, s.store)
-		if err != nil {
+	in := wire.BackupInput{Action: wire.BackupCreate, To: s.To, MiBPerSecond: s.MiBPerSecond}
+	_, started := s.tasks.start(in, false, func(ctx context.Context) (made []wire.Backup, err error) {
+		if s.coordinates() {
+			made, err = s.tasks.createAll(ctx, s.store, in, true)
+		} else {
+			made, err = render(s.tasks.create(ctx, s.store, s.tasks.progress))
+		}
+		s.backupFailed.Store(len(made) == 0)
+		if len(made) == 0 {
 			return nil, err
 		}
-		idle, err := s.store.Prune(ctx, made[0].ClusterID, s.Keep)
-		s.tasks.idle.Set(float64(len(idle)))
-		if len(idle) > 0 {
-			s.tasks.log.Info("the store has backups of other clusters that have made no backup for 30 days; "+
-				"they are never pruned", "to", s.To, "clusters", idle)
-		}
-		return made, err
+		return made, errors.Join(err, s.prune(ctx))
 	})
 	if started {
 		s.tried = s.tasks.now()
 	}
+}
+
+// prune applies the retention policy to all shards of the cluster.
+func (s *scheduler) prune(ctx context.Context) error {
+	keep := s.Keep
+	keep.Running = s.tasks.runningShards()
+	idle, err := s.store.Prune(ctx, s.tasks.shards.ClusterID(), keep)
+	s.tasks.idle.Set(float64(len(idle)))
+	if len(idle) > 0 {
+		s.tasks.log.Info("the store has backups of other clusters that have made no backup for 30 days; "+
+			"they are never pruned", "to", s.To, "clusters", idle)
+	}
+	return err
 }

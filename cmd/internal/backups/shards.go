@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/shards"
@@ -12,7 +13,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file has what backups need in a cluster of several shards. Each shard makes its own backups, as a cluster of one
+// This file has what backups need in a cluster of several shards. Each shard has its own backups, as a cluster of one
 // shard does. The timestamps in the shards' logs are causally consistent (R4 in cluster/shards), so restoring all
 // shards to the same point in time gives a consistent state.
 
@@ -27,6 +28,9 @@ func (b *Runner) allShards() (list []backup.Shard) {
 	}
 	return list
 }
+
+// runningShards returns the cluster ids of all shards that are in use, or of this cluster if it has no shards.
+func (b *Runner) runningShards() []string { return slices.Collect(maps.Values(b.shards.Clusters())) }
 
 // describeShard adds this shard's name and the list of all shards to a manifest.
 func (b *Runner) describeShard(m *backup.Manifest) {
@@ -70,9 +74,11 @@ func (b *Runner) appliedUntilInLog(ctx context.Context, ahead map[uint64]int64) 
 	return time.UnixMilli(r.GetMs() - 1 - ahead[r.GetTerm()]), err
 }
 
-// archiveNow archives the log from this shard's newest backup up to now. snipctl runs it in every shard after it has
-// backed them all up, so that there is a point in time to which all shards can be restored.
-func (b *Runner) archiveNow(ctx context.Context, store *backup.Store, status *wire.Status) ([]backup.Backup, error) {
+// archiveNow archives the log from this shard's newest backup up to now. It runs in every shard after all of them
+// were backed up, so that there is a point in time to which all shards can be restored.
+func (b *Runner) archiveNow(
+	ctx context.Context, store *backup.Store, to string, status *wire.Status,
+) ([]backup.Backup, error) {
 	if !b.shards.Several() {
 		return nil, errors.New("archiving the log on request is only for a cluster of several shards")
 	}
@@ -83,7 +89,14 @@ func (b *Runner) archiveNow(ctx context.Context, store *backup.Store, status *wi
 	if err != nil {
 		return nil, err
 	}
-	if s.archived = newest.Log; len(s.archived) == 0 { // start with the entry after the backup's last
+	s.archived = newest.Log
+	if b.schedule != nil && strings.TrimRight(b.schedule.To, "/") == strings.TrimRight(to, "/") {
+		// The schedule continues after the last archived entry, so it would never fill a gap before the backup.
+		if s.archived, err = store.Log(ctx, cluster); err != nil {
+			return nil, err
+		}
+	}
+	if len(s.archived) == 0 { // start with the entry after the backup's last
 		s.archived = []backup.Part{{Last: newest.Index, Clock: newest.Taken}}
 	}
 	if err := s.archive(ctx, cluster); err != nil {

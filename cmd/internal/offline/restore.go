@@ -14,6 +14,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/raftlog"
+	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/backups"
 	"github.com/snipdb/snipdb/cmd/internal/datadir"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
@@ -52,7 +53,8 @@ still in use, the restored node stops instead.`,
 	flags.StringVar(&f.from, "from", "", "URL of the backup store, such as file:///mnt/backups or s3://bucket/folder")
 	flags.StringVar(&f.target.Cluster, "cluster", "", "id of the cluster, if the store has backups of several")
 	flags.StringVar(&f.target.ID, "backup", "",
-		"restore this backup, without the log after it unless --to-time or --to-index says how far")
+		"restore this backup, without the log after it unless --to-time or --to-index says how far; "+
+			"with several shards, up to the backup's restore point")
 	flags.TimeVar(&f.target.Time, "to-time", time.Time{}, []string{time.RFC3339Nano},
 		"leave out what was written after this time, such as 2026-12-18T10:15:00Z")
 	flags.Uint64Var(&f.target.Index, "to-index", 0, "leave out the log entries after this one")
@@ -136,9 +138,11 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 			fmt.Fprintln(output, "Tokens that were revoked after this state work again: look at `snipctl token list`, and "+
 				"revoke them again")
 		}
-		fmt.Fprintf(output, "The new cluster doesn't prune the backups of %s. If that cluster is gone for good, "+
-			"delete them when you no longer need them: snipctl backup prune --to '%s' --cluster %s --keep 0\n",
-			found.ClusterID, f.from, found.ClusterID)
+		if found.Shard == "" || found.Shard == shards.Default { // the others are pruned along with the default shard
+			fmt.Fprintf(output, "The new cluster doesn't prune the backups of %s. If that cluster is gone for good, "+
+				"delete them when you no longer need them: snipctl backup prune --to '%s' --cluster %s --keep 0\n",
+				found.ClusterID, f.from, found.ClusterID)
+		}
 	}
 	return errors.Join(err, node.close())
 }

@@ -27,14 +27,22 @@ const maxImplicitLoss = 10 * time.Minute
 func (f *restoreFlags) alignWithShards(
 	ctx context.Context, store *backup.Store, found *backup.Backup,
 ) (*backup.Backup, error) {
-	if found.Shard == "" || f.alone ||
-		f.target.Time.IsZero() && (found.Shard != shards.Default || len(found.Shards) < 2) {
+	if found.Shard == "" || f.alone {
 		return found, nil
 	}
-	if f.target.ID != "" || f.target.Index != 0 {
-		return nil, errors.New("all shards are restored to the same point in time: name it with --to-time, " +
-			"without --backup and --to-index; " +
-			"or restore only this shard with --alone")
+	if f.target.ID != "" && f.target.Time.IsZero() && f.target.Index == 0 && len(found.Shards) > 1 {
+		at, err := store.RestorePoint(ctx, &found.Manifest)
+		if err != nil && found.Shard == shards.Default {
+			return nil, fmt.Errorf("%w\nTo restore only this shard, use --alone", err)
+		}
+		f.target.Cluster, f.target.Time = found.ClusterID, at
+	}
+	if f.target.Time.IsZero() && (found.Shard != shards.Default || len(found.Shards) < 2) {
+		return found, nil
+	}
+	if f.target.Index != 0 {
+		return nil, errors.New("all shards are restored to the same point in time: name it with --backup or " +
+			"--to-time, not with --to-index; or restore only this shard with --alone")
 	}
 	if f.target.Time.IsZero() {
 		at, err := store.Together(ctx, found.Shards)

@@ -1,0 +1,197 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/fsm/backup"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// A backup of a cluster of several shards covers all of them, whichever node was asked. The backup node of the default
+// shard coordinates it:
+//
+//  1. The backup node of each shard makes a backup, all at the same time.
+//  2. Each archives its log up to now, so that all shards can be restored to when the last backup was taken.
+//  3. The coordinator reads the store, and checks that they can.
+//
+// Requests that arrive meanwhile join this backup. Step 2 runs after the last of them has arrived, so the store has
+// every write that was acknowledged before any of them.
+
+const (
+	// joinWindow is how long a requested backup waits before it starts. A client may send its request to all shards at
+	// once, and a small backup could otherwise end before the last of them has joined it.
+	joinWindow = 250 * time.Millisecond
+	// logRetryPause is the pause before step 2 is repeated, because a shard whose clock is behind hasn't reached the
+	// restore point yet.
+	logRetryPause = 500 * time.Millisecond
+)
+
+// createAll makes a backup of the whole cluster.
+func (b *Runner) createAll(
+	ctx context.Context, store *backup.Store, in wire.BackupInput, scheduled bool,
+) ([]wire.Backup, error) {
+	if !b.shards.Several() {
+		return render(b.create(ctx, store, b.progress))
+	}
+	nodes, err := b.backupNodes(ctx)
+	if errors.Is(err, contract.ErrOldRelease) {
+		// Such a node backs up its shard only for a client or its own schedule, and clients of that release ask each.
+		b.log.Warn("backing up only this node's shard, because not all nodes are upgraded yet", "error", err)
+		return render(b.create(ctx, store, b.progress))
+	}
+	if nodes[shards.Default] == "" {
+		return nil, err
+	}
+	request := jobRequest{Op: opCluster, Input: in, Scheduled: scheduled}
+	return b.runOn(ctx, shards.Default, nodes[shards.Default], request, b.progress)
+}
+
+// backupNodes returns the backup node of each shard that has one, by shard name. The error names the other shards.
+func (b *Runner) backupNodes(ctx context.Context) (map[string]string, error) {
+	var mu sync.Mutex // guards nodes
+	nodes := map[string]string{}
+	err := inEach(b.shards.Clusters(), func(shard string) error {
+		out, err := b.call(ctx, shard, "", jobRequest{Op: opNode})
+		if err == nil && out.BackupNode == "" {
+			err = errors.New("no node can make backups now")
+		}
+		if err == nil { // that node may run another release than the one that has responded
+			_, err = b.call(ctx, shard, out.BackupNode, jobRequest{Op: opNode})
+		}
+		if err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			nodes[shard] = out.BackupNode
+		}
+		return err
+	})
+	return nodes, err
+}
+
+// inEach calls f concurrently for each shard that is a key of byShard.
+func inEach(byShard map[string]string, f func(shard string) error) error {
+	names := slices.Sorted(maps.Keys(byShard))
+	errs := make([]error, len(names))
+	var wait sync.WaitGroup
+	for i, shard := range names {
+		wait.Go(func() {
+			if err := f(shard); err != nil {
+				errs[i] = fmt.Errorf("shard %s: %w", shard, err)
+			}
+		})
+	}
+	wait.Wait()
+	return errors.Join(errs...)
+}
+
+// coordinate runs the job that backs up all shards.
+//
+// If a shard fails, a requested backup leaves nothing behind that can't be restored. A scheduled one keeps what the
+// other shards have made, because the failed shard's previous backup and its archived log complete it.
+func (b *Runner) coordinate(
+	ctx context.Context, j *job, store *backup.Store, progress progressFunc,
+) ([]wire.Backup, error) {
+	scheduled := j.request.Scheduled
+	if !scheduled {
+		contract.Pause(ctx, joinWindow)
+	}
+	nodes, err := b.backupNodes(ctx)
+	if err != nil && !scheduled {
+		return nil, err
+	}
+	made, createErr := b.createInEach(ctx, nodes, j.request.Input, progress)
+	if err = errors.Join(err, createErr); err != nil && scheduled {
+		return made, err
+	}
+	if err != nil {
+		for _, one := range made {
+			err = errors.Join(err, store.Discard(ctx, one.ClusterID, one.ID))
+		}
+		return nil, err
+	}
+	for deadline := time.Now().Add(shards.ClockSkew + clockNoise); ; {
+		b.mu.Lock()
+		joins := j.joins
+		b.mu.Unlock()
+		err := inEach(nodes, func(shard string) error {
+			_, err := b.runOn(ctx, shard, nodes[shard], jobRequest{Op: opLog, Input: j.request.Input}, func(_, _ int64) {})
+			return err
+		})
+		if err != nil {
+			return made, fmt.Errorf("archive the log: %w", err)
+		}
+		stored, err := readBack(ctx, store, made)
+		if err != nil && (time.Now().After(deadline) || !contract.Pause(ctx, logRetryPause)) {
+			return made, fmt.Errorf("%w. All nodes must reach the same store at this URL, and their clocks must differ "+
+				"by less than %v", err, shards.ClockSkew)
+		}
+		if err == nil && b.stopJoins(j, joins) {
+			b.checkRestorePoints(ctx, store)
+			return stored, nil
+		}
+	}
+}
+
+// stopJoins lets no more requests join a job, unless one has joined since the job had this many.
+func (b *Runner) stopJoins(j *job, joins int) (stopped bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if j.joins == joins {
+		b.clusterJob = nil
+	}
+	return j.joins == joins
+}
+
+// createInEach has a node of each shard make a backup. It returns those that were made, even with an error.
+func (b *Runner) createInEach(
+	ctx context.Context, nodes map[string]string, in wire.BackupInput, progress progressFunc,
+) (made []wire.Backup, err error) {
+	var mu sync.Mutex // guards made, done and copied
+	var done, copied int64
+	err = inEach(nodes, func(shard string) error {
+		var shardDone, shardCopied int64
+		one, err := b.runOn(ctx, shard, nodes[shard], jobRequest{Op: opCreate, Input: in}, func(d, c int64) {
+			mu.Lock()
+			defer mu.Unlock()
+			done, copied = done+d-shardDone, copied+c-shardCopied
+			shardDone, shardCopied = d, c
+			progress(done, copied)
+		})
+		mu.Lock()
+		defer mu.Unlock()
+		made = append(made, one...)
+		return err
+	})
+	return made, err
+}
+
+// readBack returns new backups as the store has them, that of the default shard first. It fails unless all of them can
+// be restored with all shards.
+func readBack(ctx context.Context, store *backup.Store, made []wire.Backup) (stored []wire.Backup, err error) {
+	all, err := store.List(ctx)
+	if err != nil && !errors.Is(err, backup.ErrDamaged) {
+		return nil, err
+	}
+	for _, one := range made {
+		at := slices.IndexFunc(all, func(b backup.Backup) bool { return b.ClusterID == one.ClusterID && b.ID == one.ID })
+		switch {
+		case at < 0:
+			return nil, fmt.Errorf("the backup that shard %s has made is not in the store", one.Shard)
+		case all[at].Incomplete != nil:
+			return nil, all[at].IncompleteError()
+		case one.Shard == shards.Default:
+			stored = slices.Insert(stored, 0, renderBackup(&all[at]))
+		default:
+			stored = append(stored, renderBackup(&all[at]))
+		}
+	}
+	return stored, nil
+}
