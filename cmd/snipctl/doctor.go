@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -24,7 +25,7 @@ func (a *app) doctorCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Look for common problems: disk, limits, memory, clocks, versions",
+		Short: "Look for common problems: disk, limits, memory, clocks, versions, backups",
 		Long: `Checks this machine's limits, the speed of the disks under --data-dir, and all nodes it can
 find through --endpoints. Each finding says what to do. The exit code is 1 if a check fails.
 
@@ -95,6 +96,7 @@ func (a *app) examine(ctx context.Context) []doctor.Check {
 	}
 	checks = append(checks, doctor.IDs(status)...)
 	checks = append(checks, doctor.Versions(status, version))
+	checks = append(checks, a.idIndexChecks(ctx, views)...)
 	var members []string
 	for _, n := range status.Nodes {
 		if n.ID != "?" {
@@ -146,6 +148,7 @@ func (a *app) nodeMetrics(ctx context.Context, status *wire.Status, views []view
 	ctx, cancel := context.WithTimeout(ctx, 2*surveyTimeout)
 	defer cancel()
 	results := make([][]doctor.Check, len(views))
+	values := make([]map[string]float64, len(views))
 	var wait sync.WaitGroup
 	for i, v := range views {
 		if v.err != nil {
@@ -159,16 +162,55 @@ func (a *app) nodeMetrics(ctx context.Context, status *wire.Status, views []view
 			}}
 			continue
 		}
-		wait.Go(func() { results[i] = metricsOf(ctx, cl, v.endpoint, status) })
+		wait.Go(func() { results[i], values[i] = metricsOf(ctx, cl, v.endpoint, status) })
 	}
 	wait.Wait()
-	return slices.Concat(results...)
+	return append(slices.Concat(results...), doctor.Backups(backupNodes(views, values))...)
 }
 
-func metricsOf(ctx context.Context, cl *client.Client, endpoint string, status *wire.Status) []doctor.Check {
+// backupNodes returns what each node reports about backups. metrics has those of each view, or nil.
+func backupNodes(views []view, metrics []map[string]float64) (nodes []doctor.BackupNode) {
+	home := homeCluster(views)
+	for i, v := range views {
+		known := slices.ContainsFunc(nodes, func(n doctor.BackupNode) bool { return n.ID == v.node })
+		if metrics[i] == nil || v.foreign(home) || known {
+			continue
+		}
+		node := doctor.BackupNode{
+			ID: v.node, Shard: v.status.Shard, Chosen: v.status.BackupNode == v.node, Now: v.sent, Metrics: metrics[i],
+		}
+		for _, n := range v.status.Nodes {
+			if n.ID == v.node && n.ClockMs != 0 {
+				node.Now = time.UnixMilli(n.ClockMs)
+			}
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes
+}
+
+// idIndexChecks reports on the rebuild of the id index. That takes an admin's token and a node that knows the route;
+// without them, it reports nothing.
+func (a *app) idIndexChecks(ctx context.Context, views []view) (checks []doctor.Check) {
+	if endpoint := idIndexEndpoint(views); endpoint != "" {
+		_ = a.once(ctx, endpoint, func(ctx context.Context, cl *client.Client) error {
+			last, _, err := cl.IDIndexCheck(ctx, endpoint)
+			if err == nil {
+				checks = doctor.IDIndex(last)
+			}
+			return err
+		})
+	}
+	return checks
+}
+
+// metricsOf fetches the metrics of an endpoint, and returns their checks and their values.
+func metricsOf(
+	ctx context.Context, cl *client.Client, endpoint string, status *wire.Status,
+) ([]doctor.Check, map[string]float64) {
 	text, meta, err := cl.NodeMetrics(ctx, endpoint)
 	if err != nil {
-		return []doctor.Check{{Name: "metrics", Where: endpoint, Verdict: doctor.Skip, Found: short(err)}}
+		return []doctor.Check{{Name: "metrics", Where: endpoint, Verdict: doctor.Skip, Found: short(err)}}, nil
 	}
 	name, budget := endpoint, uint64(0)
 	for _, n := range status.Nodes {
@@ -180,7 +222,8 @@ func metricsOf(ctx context.Context, cl *client.Client, endpoint string, status *
 			}
 		}
 	}
-	return doctor.Metrics(name, parseMetrics(text), budget)
+	values := parseMetrics(text)
+	return doctor.Metrics(name, values, budget), values
 }
 
 // parseMetrics reads Prometheus' text format. The names have their labels.

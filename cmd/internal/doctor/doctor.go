@@ -64,7 +64,7 @@ const (
 	diskSpare = 2
 
 	// Clocks set document timestamps and expire idempotency keys. With several shards, a restore keeps cross-shard
-	// transactions atomic only if the clocks were less than clockFail apart (clockChange in package cluster).
+	// transactions atomic only if the clocks were less than clockFail apart (shards.ClockSkew).
 	clockWarn = 500 * time.Millisecond
 	clockFail = 10 * time.Second
 
