@@ -62,6 +62,7 @@ func faultKinds() []faultKind {
 		{"add_member", 200 * ms, 1500 * ms, nothing, (*Run).addMember},
 		{"replace_disks", 100 * ms, 1000 * ms, longRun, (*Run).replaceDisks},
 		{"restore_beside", 6000 * ms, 9000 * ms, longRun, (*Run).restoreBeside},
+		{"restore_member", 6000 * ms, 9000 * ms, longRun, (*Run).restoreMember},
 		{"share_store", 100 * ms, 1000 * ms, longRun, (*Run).shareStore},
 		{"clock_skew", 2000 * ms, 5000 * ms, nothing, (*Run).skewClocks},
 		{"clock_jump", 2600 * ms, 4000 * ms, nothing, (*Run).jumpClocks},

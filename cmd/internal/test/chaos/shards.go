@@ -58,7 +58,7 @@ func shardFaults() []shardFault {
 // runShards runs faults against n shards for the duration, and checks everything. It always completes the first round,
 // so that even a short run has every kind of fault, however slow the machine is.
 func runShards(t *testing.T, o Options, n int) {
-	faults := slices.DeleteFunc(shardFaults(), func(f shardFault) bool {
+	faults := slices.DeleteFunc(append(shardFaults(), backupFaults(o)...), func(f shardFault) bool {
 		return len(o.Faults) > 0 && !slices.Contains(o.Faults, f.name)
 	})
 	if len(faults) < max(1, len(o.Faults)) {

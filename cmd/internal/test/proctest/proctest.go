@@ -307,6 +307,15 @@ func (c *Cluster) newNode(id string) *Node {
 	return n
 }
 
+// StartWithoutJoin is Start without the flags with which the node finds its cluster.
+func (n *Node) StartWithoutJoin() {
+	n.tb.Helper()
+	extra := n.extra
+	defer func() { n.extra = extra }()
+	n.extra = nil
+	n.Start()
+}
+
 // taken has the addresses that freeAddr returned. Each belongs to one node, also
 // while that is down.
 var taken struct {

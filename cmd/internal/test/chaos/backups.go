@@ -1,0 +1,141 @@
+package chaos
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// The faults in this file are an operator's steps with backups and recoveries, right and wrong, while clients write.
+
+// restoreMember restores a backup onto the lost disk of a member, and starts it without --join. Clients send their
+// writes there at once, and the checkers notice if it acknowledges one.
+func (r *Run) restoreMember(p Planned) {
+	time.Sleep(p.Hold) // build up leader uptime: of two copies, the one with less of it is fenced
+	store := "file://" + r.tb.TempDir()
+	if _, err := r.snipctl(r.nodes, "backup", "create", "--to", store); err != nil {
+		r.violate("progress", "", "%v", err)
+		return
+	}
+	n := r.one(p, slices.DeleteFunc(r.mortals(), func(n *proctest.Node) bool { return n == r.leader() }))
+	r.note("restore a backup as %s, and start it without --join", n.ID)
+	n.Kill()
+	r.compareLog(n)
+	n.Wipe()
+	restore := exec.Command(proctest.Binary(r.tb, "snipdb", r.tags...), "restore",
+		"--from", store, "--data-dir", n.Dir, "--node-id", n.ID)
+	if out, err := restore.CombinedOutput(); err != nil {
+		r.violate("progress", "", "the backup can't be restored: %v: %s", err, out)
+	} else {
+		r.checkAvailableDuring("a copy ran at a member's address", func() {
+			n.StartWithoutJoin()
+			if err := proctest.Until(recoverWait, func() error { return copyStopped(n) }); err != nil {
+				r.violate("progress", "", "%s is a copy of the cluster: %v", n.ID, err)
+			}
+			time.Sleep(time.Second) // for the clients' requests
+		})
+		n.Kill()
+	}
+	n.Wipe()
+	r.start(n)
+}
+
+// backupFaults returns the faults of this file for a cluster of several shards. They need all nodes, so they never
+// overlap with another fault.
+func backupFaults(o Options) []shardFault {
+	faults := []shardFault{{"back_up", (*shardRun).backUp}}
+	if o.Duration >= time.Minute || len(o.Faults) > 0 {
+		faults = append(faults, shardFault{"recover_shard", (*shardRun).recoverShard})
+	}
+	return faults
+}
+
+// command runs snipdb or snipctl, which must succeed, and returns its output.
+func (r *shardRun) command(program string, args ...string) []byte {
+	r.tb.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), 2*wholeWait)
+	defer cancel()
+	binary := proctest.Binary(r.tb, "snipdb", "failpoints")
+	if program == "snipctl" {
+		binary = proctest.Binary(r.tb, program)
+		args = append([]string{"--endpoints", strings.Join(proctest.URLs(r.nodes), ",")}, args...)
+	}
+	cmd := exec.CommandContext(ctx, binary, args...)
+	var failure strings.Builder
+	cmd.Stderr = &failure
+	out, err := cmd.Output()
+	if err != nil {
+		r.tb.Fatalf("%s %s: %v: %s%s", program, strings.Join(args, " "), err, out, failure.String())
+	}
+	return out
+}
+
+// backUp requests a backup at any node, as a job does that knows nothing of shards, and another with snipctl. After
+// pruning, what is left must restore in all shards.
+func (r *shardRun) backUp() {
+	dir := r.tb.TempDir()
+	store := "file://" + filepath.Join(dir, "store")
+	n := r.one(r.nodes)
+	var task wire.BackupTask
+	n.Must(http.StatusAccepted, http.MethodPost, "/v1/cluster/backup", wire.BackupInput{To: store}, nil)
+	proctest.Eventually(r.tb, "the backup ends", func() error {
+		if n.Must(http.StatusOK, http.MethodGet, "/v1/cluster/backup", nil, &task); task.Status == wire.BackupRunning {
+			return errors.New("it is running")
+		}
+		return nil
+	})
+	if task.Status != wire.BackupOK || len(task.Backups) != len(r.shards) {
+		r.tb.Fatalf("a backup at %s: %+v", n.ID, task)
+	}
+	r.command("snipctl", "backup", "create", "--to", store)
+	r.command("snipctl", "backup", "prune", "--to", store, "--keep", "2")
+	r.command("snipctl", "backup", "verify", "--to", store)
+	for _, b := range task.Backups {
+		r.command("snipdb", "restore", "--from", store, "--cluster", b.ClusterID, "--backup", b.ID,
+			"--data-dir", filepath.Join(dir, b.Shard), "--node-id", "r")
+	}
+}
+
+// recoverShard kills all nodes of a shard, and recovers the shard from the node with the newest log, as the runbook
+// says. That node has every acknowledged write, so the rebuild of the id index must change nothing that clients see.
+func (r *shardRun) recoverShard() {
+	nodes := r.shard()
+	for _, n := range nodes {
+		n.Kill()
+	}
+	var newest *proctest.Node
+	var last Entry
+	for _, n := range nodes {
+		var log entriesOf
+		if err := json.Unmarshal(r.command("snipdb", "inspect-log", "--data-dir", n.Dir, "-o", "json"), &log); err != nil {
+			r.tb.Fatal(err)
+		}
+		for _, e := range log.Entries {
+			if e.Term > last.Term || e.Term == last.Term && e.Index > last.Index {
+				newest, last = n, e
+			}
+		}
+	}
+	r.command("snipdb", "recover", "--data-dir", newest.Dir)
+	newest.Start()
+	newest.WaitReady()
+	for _, n := range nodes {
+		if n != newest {
+			n.Wipe()
+			n.Start()
+		}
+	}
+	r.cluster.WaitReady()
+	r.command("snipctl", "wait", "--nodes", fmt.Sprint(len(r.nodes)), "--timeout", wholeWait.String())
+	r.command("snipctl", "check", "consistency", "--deep")
+}
