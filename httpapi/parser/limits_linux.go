@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// niceness lets the node's own work, above all Raft's heartbeats, go first.
-const niceness = 10
+// niceness lets the node's own work go first. With much more, a child on a busy machine would run into its timeout.
+const niceness = 5
 
 // killAsGroup gives a command a process group of its own, and makes its cancellation kill the whole group. The group
 // includes programs that the importer starts.

@@ -120,9 +120,15 @@ func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) erro
 	if j.Memory < MinMemory {
 		return message{}, ErrNoMemory
 	}
+	// A killed child can't remove its temporary files. Few formats need any, so a job also runs without the directory.
+	temp := os.TempDir()
+	if dir, err := os.MkdirTemp("", "snipdb-parser-"); err == nil {
+		temp = dir
+		defer os.RemoveAll(dir)
+	}
 	limited, cancel := context.WithTimeout(ctx, j.Timeout)
 	defer cancel()
-	c, err := start(limited, p.options.Command)
+	c, err := start(limited, p.options.Command, temp)
 	if err != nil {
 		return message{}, fmt.Errorf("parser: start a child process: %w", err)
 	}
@@ -152,16 +158,14 @@ type child struct {
 }
 
 // start starts a child, which is killed with its own children when ctx ends.
-func start(ctx context.Context, command []string) (c *child, err error) {
+func start(ctx context.Context, command []string, temp string) (c *child, err error) {
 	if len(command) == 0 {
 		return nil, errors.New("there is no command")
 	}
 	c = &child{cmd: exec.CommandContext(ctx, command[0], command[1:]...)}
 	// The node's environment may have secrets. One thread for Go code leaves the other cores to the node, and one malloc
 	// arena keeps glibc from reserving 64 MiB of the child's address space for each thread.
-	c.cmd.Env = []string{
-		"PATH=" + os.Getenv("PATH"), "TMPDIR=" + os.TempDir(), "GOMAXPROCS=1", "MALLOC_ARENA_MAX=1",
-	}
+	c.cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + temp, "GOMAXPROCS=1", "MALLOC_ARENA_MAX=1"}
 	c.cmd.Stderr, c.cmd.WaitDelay = &c.stderr, time.Second
 	killAsGroup(c.cmd)
 	if c.stdin, err = c.cmd.StdinPipe(); err != nil {

@@ -49,6 +49,9 @@ func misbehave(j job, data []byte, send func(Item) error) (message, error) {
 		}
 	case "environment":
 		return message{Notes: os.Environ()}, nil
+	case "temporary file":
+		_, err := os.CreateTemp("", "left")
+		return message{}, err
 	case "grandchild":
 		sleep := exec.Command("sleep", "3600")
 		err := sleep.Start()
@@ -150,6 +153,15 @@ func TestChildrenGetNoSecrets(t *testing.T) {
 	environment, err := testPool(Options{}).File(t.Context(), "environment", nil, importer.Options{}, discard)
 	if err != nil || len(environment) == 0 || slices.Contains(environment, "API_KEY=secret") {
 		t.Errorf("got %q, %v", environment, err)
+	}
+}
+
+func TestTemporaryFilesAreRemoved(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	_, err := testPool(Options{}).File(t.Context(), "temporary file", nil, importer.Options{}, discard)
+	if left, _ := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("%v; left: %v", err, left)
 	}
 }
 
