@@ -37,15 +37,31 @@
  * }} Document
  */
 /**
- * @typedef {{ index: number, content: string, embedded: boolean, model?: string, revision: number }} Snippet
+ * @typedef {{ index: number, content: string, embedded: boolean, model?: string, vector?: number[] }} Snippet
  */
 /**
  * @typedef {{
- *   id: string, index: number, score: number, similarity?: number, text_score?: number, title_matched?: boolean,
- *   content: string, highlights?: string[], title: string, owner?: Owner, metadata: Record<string, unknown>,
+ *   id: string, index: number, score: number, relevance?: number, similarity?: number, text_score?: number,
+ *   title_matched?: boolean, content: string, highlights?: string[], title: string, owner?: Owner,
+ *   metadata: Record<string, unknown>,
  * }} Hit
  */
-/** @typedef {{ hits: Hit[], unembedded: number, took_ms: number, warning?: string }} SearchResult */
+/**
+ * @typedef {{
+ *   text?: string, vector?: number[], syntax?: string, mode?: string, filter?: unknown, owners?: Owner[],
+ *   min_relevance?: number, typos?: boolean, highlight?: boolean, limit: number, offset?: number,
+ * }} SearchRequest
+ */
+/**
+ * @typedef {{
+ *   hits: Hit[], unembedded: number, took_ms: number, warning?: string, corrections?: { from: string, to: string }[],
+ * }} SearchResult
+ */
+/**
+ * @typedef {{
+ *   documents: number, failed: number, failures?: { number?: number, id?: string, detail: string }[], notes?: string[],
+ * }} FileResult
+ */
 /** @template T @typedef {{ items: T[], next_cursor?: string }} Page */
 
 /** A request that failed: the node refused it, or didn't respond. */
@@ -92,6 +108,10 @@ export const access = {
  * `revision` is that of the document that the change is for: if there is a newer one, the request fails.
  * `key` makes a write safe to repeat.
  */
+
+/** Returns a new idempotency key. randomUUID exists only on pages that came with TLS. */
+export const newKey = () =>
+  Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) => n.toString(36)).join("-");
 
 /** @typedef {{ headers: Headers, text: string, json: () => any }} Reply */
 
@@ -187,7 +207,7 @@ export function query(parameters) {
 }
 
 /** Errors of the API begin in lower case. @param {string} text */
-function sentence(text) {
+export function sentence(text) {
   const end = /[.!?]$/.test(text) ? "" : ".";
   return text.charAt(0).toUpperCase() + text.slice(1) + end;
 }

@@ -5,17 +5,26 @@ import { loadOne, summary, vectors } from "./collections.js";
 import { h } from "./draw.js";
 import * as filters from "./filter.js";
 import { ago, count, counted, duration } from "./format.js";
-import { address, list } from "./hits.js";
+import { address, beginning, excerpts, list } from "./hits.js";
 import { resting } from "./live.js";
+import { requestAsCode } from "./request.js";
 
 /** @typedef {import("./main.js").Page} Page */
 /** @typedef {import("./main.js").Tools} Tools */
 /** @typedef {import("./api.js").Document} Document */
 /** @typedef {import("./api.js").Hit} Hit */
+/** @typedef {import("./api.js").SearchRequest} SearchRequest */
+/** @typedef {import("./api.js").SearchResult} SearchResult */
 
 const perPage = 20;
 /** Milliseconds between polls of the collection's status. */
 const pause = 4000;
+/** Milliseconds without a key after which the typed text is searched. */
+const debounce = 200;
+/** The choices for the least relevance of hits. */
+const thresholds = [0, 0.2, 0.4, 0.6, 0.8];
+/** How many characters of a snippet without a vector are searched for "More like this". */
+const likeCharacters = 4000;
 
 const modes = /** @type {Record<string, string>} */ ({
   hybrid: "Words and meaning",
@@ -30,7 +39,18 @@ export function collectionPage(name, params, tools) {
   /** @type {Failure | undefined} */
   let failure;
   let text = "";
+  /** Whether the user is typing: the text was changed, and not yet submitted. */
+  let typing = false;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  let typingTimer;
+  /**
+   * The snippet of "More like this", which replaces the text as the query.
+   * @type {{ id: string, index: number, content?: string } | undefined}
+   */
+  let like;
   let mode = "hybrid";
+  let minRelevance = 0;
+  let typos = true;
   /** @type {filters.Condition[]} */
   let conditions = [];
   let filtering = false;
@@ -40,8 +60,16 @@ export function collectionPage(name, params, tools) {
   let cursor;
   /** @type {Document[]} */
   let documents = [];
-  /** @type {import("./api.js").SearchResult | undefined} */
+  /** @type {SearchResult | undefined} */
   let result;
+  /**
+   * The request for the first page of `result`.
+   * @type {SearchRequest | undefined}
+   */
+  let sent;
+  /** The offset of the next page of hits. */
+  let offset = 0;
+  let showsRequest = false;
   /** @type {Set<string>} */
   const fields = new Set();
   let request = new AbortController();
@@ -49,29 +77,56 @@ export function collectionPage(name, params, tools) {
   /** @param {URLSearchParams} next */
   function moved(next) {
     text = next.get("q") ?? "";
+    typing = false;
+    const id = next.get("like");
+    like = id ? { id, index: Number(next.get("snippet")) || 0 } : undefined;
     mode = next.get("mode") ?? "hybrid";
+    minRelevance = Number(next.get("relevance")) || 0;
+    typos = next.get("typos") !== "off";
     conditions = filters.parse(next.get("where"));
     filtering ||= conditions.length > 0;
     void load();
   }
 
-  /** Puts the query into the URL, so that it can be shared and is in the browser's history. */
+  /** The query is in the URL, so that it can be shared and is in the browser's history. */
+  const hash = () =>
+    `#/${name}${query({
+      q: text,
+      like: like?.id,
+      snippet: like?.index,
+      mode: mode === "hybrid" ? "" : mode,
+      relevance: minRelevance || "",
+      typos: typos ? "" : "off",
+      where: filters.print(conditions),
+    })}`;
+
   function go() {
-    const where = filters.print(conditions);
-    const next = `#/${name}${query({ q: text, mode: mode === "hybrid" ? "" : mode, where })}`;
-    if (next === location.hash) void load();
-    else location.hash = next;
+    typing = false;
+    if (hash() === location.hash) void load();
+    else location.hash = hash();
+  }
+
+  /** Searches when the user pauses. All that is typed in one go gets one entry in the history. @param {string} value */
+  function typed(value) {
+    if (!typing) history.pushState(null, "", location.hash);
+    [text, typing, like, typos] = [value, true, undefined, true];
+    clearTimeout(typingTimer);
+    typingTimer = setTimeout(() => {
+      history.replaceState(null, "", hash());
+      void load();
+    }, debounce);
   }
 
   /** Searches, or lists the newest documents. `further` gets the next ones. @param {boolean} [further] */
   async function load(further = false) {
+    clearTimeout(typingTimer);
     request.abort();
     request = new AbortController();
     const { signal } = request;
     busy = true;
     tools.redraw();
     try {
-      await (text.trim() ? search(further, signal) : browse(further, signal));
+      await (like || text.trim() ? search(further, signal) : browse(further, signal));
       failure = undefined;
     } catch (error) {
       if (signal.aborted) return;
@@ -84,26 +139,71 @@ export function collectionPage(name, params, tools) {
 
   /** @param {boolean} further @param {AbortSignal} signal */
   async function search(further, signal) {
-    const owner = filters.owner(conditions);
     const before = further && result ? result.hits : [];
-    const response = /** @type {import("./api.js").SearchResult} */ (
-      await ask(at(name, "search"), {
-        method: "POST",
-        signal,
-        json: {
-          text,
-          mode: mode === "hybrid" ? undefined : mode,
-          highlight: true,
-          limit: perPage,
-          offset: before.length,
-          filter: filters.filter(conditions),
-          owners: owner && [owner],
-        },
-      })
-    );
-    more = response.hits.length === perPage && before.length + perPage < 1000;
-    result = { ...response, hits: [...before, ...response.hits] };
-    learn(response.hits);
+    /** @type {SearchResult} */
+    let response;
+    if (further && sent) {
+      response = await find({ ...sent, offset }, signal);
+      offset += perPage;
+    } else {
+      [sent, response] = await (like ? findSimilar(like, signal) : findText(signal));
+      offset = perPage;
+    }
+    more = response.hits.length === perPage && offset < 1000;
+    const others = response.hits.filter((hit) => hit.id !== like?.id || hit.index !== like.index);
+    result = { ...response, hits: [...before, ...others] };
+    learn(others);
+  }
+
+  /** @param {SearchRequest} json @param {AbortSignal} signal @returns {Promise<SearchResult>} */
+  const find = (json, signal) => ask(at(name, "search"), { method: "POST", signal, json });
+
+  /** The fields of every search. */
+  function common() {
+    const owner = filters.owner(conditions);
+    return {
+      filter: filters.filter(conditions),
+      owners: owner && [owner],
+      min_relevance: minRelevance || undefined,
+      limit: perPage,
+    };
+  }
+
+  /**
+   * Searches for the text. While the user types, its last word is taken as a prefix, unless no hit has such a word.
+   * @param {AbortSignal} signal @returns {Promise<[SearchRequest, SearchResult]>}
+   */
+  async function findText(signal) {
+    const whole = {
+      text,
+      mode: mode === "hybrid" ? undefined : mode,
+      typos: typos ? undefined : false,
+      highlight: true,
+      ...common(),
+    };
+    const prefix = typing && mode !== "vector" ? unfinishedWord(text) : undefined;
+    if (prefix) {
+      const completing = { ...whole, text: `${text}*` };
+      const response = await find(completing, signal);
+      if (response.hits.some((hit) => hasPrefix(hit, prefix))) return [completing, response];
+    }
+    return [whole, await find(whole, signal)];
+  }
+
+  /**
+   * Searches by a snippet's stored vector, or by its words if it has none.
+   * @param {NonNullable<typeof like>} model @param {AbortSignal} signal
+   * @returns {Promise<[SearchRequest, SearchResult]>}
+   */
+  async function findSimilar(model, signal) {
+    const path = `${at(name, "docs", model.id, "snippets", model.index)}?with_embeddings=true`;
+    /** @type {import("./api.js").Snippet} */
+    const { content, vector } = await ask(path, { signal });
+    model.content = content;
+    const words = [...content].slice(0, likeCharacters).join("");
+    const by = vector ? { vector } : { text: words, syntax: "plain", typos: false };
+    const similar = { ...by, ...common() };
+    return [similar, await find(similar, signal)];
   }
 
   /** @param {boolean} further @param {AbortSignal} signal */
@@ -167,7 +267,6 @@ export function collectionPage(name, params, tools) {
         role: "search",
         onsubmit: (event) => {
           event.preventDefault();
-          text = /** @type {HTMLInputElement} */ (document.getElementById("search")).value;
           go();
         },
       },
@@ -180,11 +279,7 @@ export function collectionPage(name, params, tools) {
         "aria-label": `Search in ${name}`,
         autocomplete: "off",
         maxlength: 60000,
-        oninput: (event) => {
-          if (event.currentTarget.value !== "" || !text) return;
-          text = ""; // cleared: back to the newest documents
-          go();
-        },
+        oninput: (event) => typed(event.currentTarget.value),
         onkeydown: (event) => {
           if (event.key !== "ArrowDown") return;
           event.preventDefault();
@@ -196,6 +291,7 @@ export function collectionPage(name, params, tools) {
         "div.options",
         null,
         about?.embedder &&
+          !like &&
           h(
             "fieldset.choice",
             null,
@@ -210,7 +306,6 @@ export function collectionPage(name, params, tools) {
                   checked: mode === id,
                   onchange: () => {
                     mode = id;
-                    text = /** @type {HTMLInputElement} */ (document.getElementById("search")).value;
                     go();
                   },
                 }),
@@ -230,6 +325,22 @@ export function collectionPage(name, params, tools) {
             },
           },
           filtering ? "Hide filters" : "Filters",
+        ),
+        h(
+          "select",
+          {
+            value: String(minRelevance),
+            "aria-label": "Least relevance",
+            onchange: (event) => {
+              minRelevance = Number(event.currentTarget.value);
+              go();
+            },
+          },
+          [...new Set([...thresholds, minRelevance])]
+            .sort()
+            .map((value) =>
+              h("option", { value: String(value) }, value ? `Relevance ${value} or more` : "Any relevance"),
+            ),
         ),
       ),
       filtering &&
@@ -257,19 +368,45 @@ export function collectionPage(name, params, tools) {
       ),
   ];
 
-  /** @param {import("./api.js").SearchResult} response */
+  /** @param {SearchResult} response */
   function found(response) {
     const { hits } = response;
     const number = more ? `The best ${count(hits.length)} hits` : counted(hits.length, "hit");
     return h(
       "section",
       { "aria-busy": busy },
+      like?.content !== undefined &&
+        h(
+          "p.like",
+          { dir: "auto" },
+          "Similar to ",
+          h("a", { href: address(name, like.id, like.index) }, like.id),
+          `: ${beginning(like.content.replace(/^(#+ |```.*)/gm, ""))}`,
+        ),
       h(
-        "p.sub",
-        { role: "status" },
-        hits.length === 0 ? "Nothing found" : number,
-        ` in ${duration(response.took_ms / 1000)}`,
+        "div.bar",
+        null,
+        h(
+          "p.sub",
+          { role: "status" },
+          hits.length === 0 ? "Nothing found" : number,
+          ` in ${duration(response.took_ms / 1000)}`,
+        ),
+        h(
+          "button.link",
+          {
+            type: "button",
+            "aria-expanded": String(showsRequest),
+            onclick: () => {
+              showsRequest = !showsRequest;
+              tools.redraw();
+            },
+          },
+          showsRequest ? "Hide the request" : "Show the request",
+        ),
       ),
+      showsRequest && sent && requestAsCode(name, sent, tools),
+      corrected(response.corrections ?? []),
       response.warning && h("p.note", null, response.warning),
       response.unembedded > 0 &&
         h(
@@ -277,15 +414,42 @@ export function collectionPage(name, params, tools) {
           null,
           `${counted(response.unembedded, "snippet has", "snippets have")} no vector yet, so their meaning is not found.`,
         ),
-      hits.length > 0
-        ? list(name, hits, narrow)
-        : h(
-            "p.empty",
-            null,
-            conditions.some((c) => c.field) ? "Try it without the filters." : "Try other words.",
-          ),
+      hits.length > 0 ? list(name, hits, narrow) : h("p.empty", null, advice()),
     );
   }
+
+  /** What to try when a search finds nothing. */
+  function advice() {
+    if (minRelevance > 0) return "Try it with any relevance.";
+    return conditions.some((c) => c.field) ? "Try it without the filters." : "Try other words.";
+  }
+
+  /** @param {{ from: string, to: string }[]} corrections */
+  const corrected = (corrections) =>
+    corrections.length > 0 &&
+    h(
+      "p.corrections",
+      null,
+      "Searched for ",
+      corrections.map(({ from, to }, i) => [
+        i > 0 && ", ",
+        h("b", null, h("bdi", null, to)),
+        " instead of ",
+        h("bdi", null, from),
+      ]),
+      ". ",
+      h(
+        "button.link",
+        {
+          type: "button",
+          onclick: () => {
+            typos = false;
+            go();
+          },
+        },
+        "Search as typed",
+      ),
+    );
 
   function newest() {
     if (documents.length === 0) {
@@ -315,7 +479,7 @@ export function collectionPage(name, params, tools) {
 
   /** @param {Failure} error */
   function trouble(error) {
-    if (error.code === "not_found") {
+    if (error.code === "not_found" && !like) {
       return h(
         "div.empty",
         null,
@@ -349,7 +513,23 @@ export function collectionPage(name, params, tools) {
     },
     close: () => {
       clearInterval(timer);
+      clearTimeout(typingTimer);
       request.abort();
     },
   };
+}
+
+/** The word at the end of a query, unless it is part of a phrase or an operator. @param {string} text */
+function unfinishedWord(text) {
+  const inPhrase = text.split('"').length % 2 === 0;
+  return inPhrase ? undefined : /(?:^|\s)([\p{L}\p{N}]{2,40})$/u.exec(text)?.[1];
+}
+
+/** Whether a word with this prefix was found in the hit's text or title. @param {Hit} hit @param {string} prefix */
+function hasPrefix(hit, prefix) {
+  const words = excerpts(hit).flatMap((part) => (part.marked ? [part.text] : []));
+  if (hit.title_matched) words.push(...hit.title.split(/[^\p{L}\p{N}]+/u));
+  /** @param {string} word */
+  const folded = (word) => word.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase();
+  return words.some((word) => folded(word).startsWith(folded(prefix)));
 }

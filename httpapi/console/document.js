@@ -3,10 +3,11 @@
 // Every change is for the revision that is on the page. If somebody else changed the document in between, the
 // node refuses, and the page shows both versions.
 
-import { ask, at, Failure, query, send } from "./api.js";
+import { ask, at, Failure, newKey, query, send } from "./api.js";
 import { confirm } from "./dialog.js";
 import { h } from "./draw.js";
 import { ago, counted, moment } from "./format.js";
+import { markdown, mayBeMarkdown } from "./markdown.js";
 
 /** @typedef {import("./main.js").Page} Page */
 /** @typedef {import("./main.js").Tools} Tools */
@@ -27,9 +28,6 @@ const perPage = 100;
 const changedNow = "Somebody changed the document just now. Look at it again before you delete.";
 /** How many times a document is read again if it keeps changing while it loads. */
 const maxReads = 5;
-
-/** randomUUID exists only on pages that came with TLS. */
-const newKey = () => Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) => n.toString(36)).join("-");
 
 /**
  * @param {string} collection
@@ -52,6 +50,8 @@ export function documentPage(collection, id, params, tools) {
   /** @type {Failure | undefined} */
   let failure;
   let busy = false;
+  /** Whether the user wants to see the texts as they are stored, and not as rendered Markdown. */
+  let source = false;
   /** Whether the page is still shown. */
   let open = true;
   /** @type {Edit | undefined} */
@@ -387,6 +387,18 @@ export function documentPage(collection, id, params, tools) {
       h(
         "div.actions",
         null,
+        mayBeMarkdown(now.metadata) &&
+          h(
+            "button.plain",
+            {
+              type: "button",
+              onclick: () => {
+                source = !source;
+                redraw();
+              },
+            },
+            source ? "Render Markdown" : "Show source",
+          ),
         h(
           "button",
           {
@@ -466,7 +478,9 @@ export function documentPage(collection, id, params, tools) {
           "Delete",
         ),
       ),
-      h("p.text", { dir: "auto" }, s.content),
+      source || !mayBeMarkdown(doc?.metadata)
+        ? h("p.text", { dir: "auto" }, s.content)
+        : h("div.markdown", null, rendered(s)),
     );
 
   /** The keys of both editors. @param {KeyboardEvent} event */
@@ -575,6 +589,19 @@ export function documentPage(collection, id, params, tools) {
       edit = undefined;
     },
   };
+}
+
+/**
+ * Caches the rendered snippets, because the page is drawn again with every poll of the cluster's status.
+ * @type {WeakMap<Snippet, import("./draw.js").Child>}
+ */
+const renderings = new WeakMap();
+
+/** @param {Snippet} snippet */
+function rendered(snippet) {
+  const elements = renderings.get(snippet) ?? markdown(snippet.content).map((block) => block.element);
+  renderings.set(snippet, elements);
+  return elements;
 }
 
 /** @param {import("./api.js").Reply} response */

@@ -1,11 +1,17 @@
 // What a search found, and why.
 
+import { query } from "./api.js";
 import { h } from "./draw.js";
+import { markdown, mayBeMarkdown } from "./markdown.js";
 
 /** @typedef {import("./api.js").Hit} Hit */
 
 /** How many characters of a text without marked words are shown. */
 const shown = 360;
+/** How many characters of Markdown are rendered, rounded up to whole blocks. */
+const rendered = 600;
+/** Finds signs of Markdown: a heading, a list, a quote, a table, code, bold text or a link. */
+const markup = /^(#{1,6}|[-*>]|\d+\.) \S|^\||`|\*\*\S|\]\(/m;
 
 /**
  * The address of a document's page, or of a snippet there.
@@ -26,12 +32,12 @@ const entities = /** @type {Record<string, string>} */ ({
 });
 
 /**
- * Turns the excerpts of the API, which are HTML with the found words in <em>, into elements. Among longer words, "a"
- * and "is" are not worth a mark.
- * @param {string[]} excerpts
+ * Splits the excerpts of the API, which are HTML with the found words in <em>, into plain and marked parts. Among
+ * longer words, "a" and "is" are not worth a mark.
+ * @param {Hit} hit
  */
-function marked(excerpts) {
-  const html = excerpts
+export function excerpts(hit) {
+  const html = (hit.highlights ?? [])
     .join(" ")
     .replace(/\n\s*\n/g, "\n")
     .replace(/…\s+…/g, "…")
@@ -41,8 +47,82 @@ function marked(excerpts) {
     .map((part) => part.replace(/&(?:lt|gt|amp|#34|#39);/g, (entity) => entities[entity] ?? entity));
   const small = /^[a-z]{1,2}$/i;
   const all = !parts.some((part, i) => i % 2 === 1 && !small.test(part));
-  return parts.map((part, i) => (i % 2 === 1 && (all || !small.test(part)) ? h("mark", null, part) : part));
+  return parts.map((text, i) => ({ text, marked: i % 2 === 1 && (all || !small.test(text)) }));
 }
+
+/**
+ * Returns a function that splits a text at the found words of a hit. These are at the odd indexes of its result.
+ * @param {Hit} hit @returns {(text: string) => string[]}
+ */
+function wordSplitter(hit) {
+  const words = new Set(excerpts(hit).flatMap((part) => (part.marked && part.text ? [part.text] : [])));
+  if (words.size === 0) return (text) => [text];
+  const patterns = [...words]
+    .sort((a, b) => b.length - a.length)
+    .map(
+      (word) =>
+        (/^\p{Ll}/u.test(word) ? "(?<![\\p{Ll}\\p{Lu}])" : "") +
+        word.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&") +
+        (/[\p{Ll}\p{Lu}]$/u.test(word) ? "(?!\\p{Ll})" : ""),
+    );
+  const pattern = new RegExp(`(${patterns.join("|")})`, "u");
+  return (text) => text.split(pattern);
+}
+
+/**
+ * Renders the Markdown of a hit. Of a long text, it shows the first block if that is short, as the path of headings
+ * is, and then the blocks from the one with the most found words on.
+ * @param {Hit} hit
+ */
+function passage(hit) {
+  const split = wordSplitter(hit);
+  const blocks = markdown(hit.content, (text) =>
+    split(text).map((part, i) => (i % 2 === 1 ? h("mark", null, part) : part)),
+  );
+  const from = blocks.length > 1 && blocks[0].source.length < shown / 2 ? 1 : 0;
+  const found = blocks.slice(from).map((block) => split(block.source).length);
+  let start = from + found.indexOf(Math.max(...found));
+  const before = blocks.slice(from, start).reduce((sum, block) => sum + block.source.length, 0);
+  if (before < shown / 2) start = from;
+  let end = start;
+  for (let size = 0; end < blocks.length && size < rendered; end++) size += blocks[end].source.length;
+  const gap = h("p.quiet", null, "…");
+  return h(
+    "div.markdown",
+    null,
+    from > 0 && blocks[0].element,
+    start > from && gap,
+    blocks.slice(start, end).map((block) => block.element),
+    end < blocks.length && gap,
+  );
+}
+
+/**
+ * Caches the texts of hits, because the page is drawn again with every key and every poll of the cluster's status.
+ * @type {WeakMap<Hit, import("./draw.js").Element>}
+ */
+const texts = new WeakMap();
+
+/** @param {Hit} hit */
+function textOf(hit) {
+  const text = texts.get(hit) ?? (isMarkdown(hit) ? passage(hit) : plainText(hit));
+  texts.set(hit, text);
+  return text;
+}
+
+/** Excerpts show a very long snippet better than its rendered blocks would. @param {Hit} hit */
+const isMarkdown = (hit) =>
+  mayBeMarkdown(hit.metadata) && hit.content.length <= 8 * rendered && markup.test(hit.content);
+
+/** @param {Hit} hit */
+const plainText = (hit) =>
+  h(
+    "p.text",
+    { dir: "auto" },
+    hit.highlights?.length
+      ? excerpts(hit).map((part) => (part.marked ? h("mark", null, part.text) : part.text))
+      : beginning(hit.content),
+  );
 
 /** @param {string} text */
 export function beginning(text) {
@@ -52,26 +132,24 @@ export function beginning(text) {
 }
 
 /**
- * One of the parts that a score is made of. The bar compares it with the best hit's.
- * @param {string} name @param {number | undefined} value @param {number} best @param {number} digits
+ * Only the relevance gets a bar: it is the one figure whose scale is the same for every query.
+ * @param {number} value from 0 to 1
  */
-function part(name, value, best, digits) {
-  return h(
-    "span.part",
-    { class: value === undefined ? "none" : "" },
-    h("span", null, name),
-    h("span.meter", {
-      "aria-hidden": "true",
-      style: { "--share": Math.max(0, Math.min(1, (value ?? 0) / (best || 1))) },
-    }),
-    h("span", null, value === undefined ? "–" : value.toFixed(digits)),
+const relevance = (value) =>
+  h(
+    "span.figure.relevance",
+    null,
+    h("span", null, "Relevance"),
+    h("span.meter", { "aria-hidden": "true", style: { "--share": value } }),
+    h("b", null, value.toFixed(2)),
   );
-}
+
+/** @param {string} name @param {number | undefined} value @param {number} digits */
+const figure = (name, value, digits) =>
+  h("span.figure", null, h("span", null, name), h("span", null, value?.toFixed(digits) ?? "–"));
 
 /** @param {string} collection @param {Hit[]} hits @param {(field: string, value: string) => void} narrow */
 export function list(collection, hits, narrow) {
-  const words = Math.max(...hits.map((hit) => hit.text_score ?? 0));
-  const meaning = Math.max(...hits.map((hit) => hit.similarity ?? 0));
   const both =
     hits.some((hit) => hit.text_score !== undefined) && hits.some((hit) => hit.similarity !== undefined);
   return h(
@@ -89,20 +167,18 @@ export function list(collection, hits, narrow) {
             { dir: "auto" },
             h("a.hit", { href: address(collection, hit.id, hit.index) }, hit.title || hit.id),
           ),
-          h(
-            "p.text",
-            { dir: "auto" },
-            hit.highlights?.length ? marked(hit.highlights) : beginning(hit.content),
-          ),
+          textOf(hit),
           tags(hit.metadata, narrow),
         ),
         h(
           "div.why",
           null,
-          h("span.score", null, h("span", null, "Score"), h("b", null, hit.score.toFixed(2))),
-          (both || hit.text_score !== undefined) && part("Words", hit.text_score, words, 1),
-          (both || hit.similarity !== undefined) && part("Meaning", hit.similarity, meaning, 2),
+          hit.relevance !== undefined && relevance(hit.relevance),
+          figure("Score", hit.score, 2),
+          (both || hit.text_score !== undefined) && figure("Words", hit.text_score, 1),
+          (both || hit.similarity !== undefined) && figure("Meaning", hit.similarity, 2),
           hit.title_matched && h("span", null, "Words are in the title"),
+          h("a", { href: `#/${collection}${query({ like: hit.id, snippet: hit.index })}` }, "More like this"),
         ),
       ),
     ),

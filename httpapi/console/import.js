@@ -1,26 +1,26 @@
-// The window that imports files into a collection.
+// The window that imports files into a collection. It uploads each file as it is, and the node parses it.
 
-import { at, Failure, parse, send } from "./api.js";
+import { ask, at, Failure, newKey, query, sentence } from "./api.js";
 import { collections } from "./collections.js";
 import { dialog } from "./dialog.js";
 import { h } from "./draw.js";
-import { chosen, read } from "./files.js";
-import { count, counted } from "./format.js";
+import { chosen } from "./files.js";
+import { bytes, count, counted } from "./format.js";
 
 /** @typedef {import("./files.js").Dropped} Dropped */
-/** @typedef {import("./files.js").Read} Read */
-/**
- * @typedef {{ line?: number, id?: string, detail?: string, done?: boolean, last_line?: number, applied?: number, failed?: number }} Line
- */
+/** @typedef {{ path: string, text: string }} Remark something to say about a file */
 
-/** How much one request sends: little enough to see progress. */
-const maxLines = 500;
-const maxCharacters = 1 << 20;
-/** How often in a row the node may break off before the import gives up. */
+/** How often a file is sent before the import gives up. */
 const maxTries = 5;
-/** The statuses of transient failures; 0 means no response. Documents have ids, so a retry is safe. */
-const passing = [0, 429, 503, 504];
-/** How many problems are shown. */
+/** The statuses of transient failures; 0 means no response. An upload has an idempotency key, so a retry is safe. */
+const transient = [0, 429, 503, 504];
+/** The statuses with which the node refuses one file. After any other failure, the next file would fare no better. */
+const fileRefused = [400, 409, 413, 415, 422];
+/** The largest file that a node accepts. It closes the connection of a larger one, which hides its response. */
+const maxFileBytes = 64 << 20;
+/** Seconds to wait for the response to an upload: more than the node's own timeout. */
+const uploadSeconds = 90;
+/** How many files of a list are shown. */
 const shown = 20;
 
 /**
@@ -29,55 +29,37 @@ const shown = 20;
  * @param {import("./main.js").Tools & { close: () => void }} tools
  */
 export function importing(collection, files, tools) {
-  /** @type {Read[]} */
-  let found = [];
-  let reading = false;
+  /** @type {Map<string, File>} */
+  const found = new Map();
   /** @type {"choose" | "send" | "done"} */
   let step = "choose";
   let sent = 0;
   let applied = 0;
-  /** @type {string[]} */
-  let refused = [];
+  /** @type {Remark[]} */
+  const leftOut = [];
+  /** @type {Remark[]} */
+  const refused = [];
+  /** @type {Remark[]} */
+  const notes = [];
   /** @type {string | undefined} */
   let broke;
   const stop = new AbortController();
 
   /** @param {Dropped[]} more */
-  async function add(more) {
-    reading = true;
-    tools.redraw();
-    for (const file of more) {
-      const one = await read(file);
-      found = [...found.filter((f) => f.path !== one.path), one];
-      tools.redraw();
-    }
-    reading = false;
+  function add(more) {
+    if (step !== "choose") return;
+    for (const { path, file } of more) found.set(path, file);
     tools.redraw();
   }
-  if (files.length > 0) void add(files);
-
-  const documents = () => found.flatMap((file) => file.documents);
+  add(files);
 
   async function start() {
     step = "send";
-    tools.redraw();
-    const lines = documents().map((one) => JSON.stringify(one));
     try {
-      for (let tries = 0; sent < lines.length;) {
-        const before = sent;
-        /** @type {Failure | undefined} */
-        let failure;
-        try {
-          sent += await chunk(lines.slice(sent, sent + maxLines));
-        } catch (error) {
-          if (!(error instanceof Failure) || !passing.includes(error.status)) throw error;
-          failure = error;
-        }
-        tries = sent > before ? 0 : tries + 1;
-        if (tries === maxTries)
-          throw failure ?? new Failure("overloaded", "The node takes no more documents now.");
-        if (tries > 0) await new Promise((resolve) => setTimeout(resolve, 1000 * tries));
+      for (const [path, file] of found) {
         tools.redraw();
+        await importFile(path, file);
+        sent++;
       }
     } catch (error) {
       if (!(error instanceof Failure) && !stop.signal.aborted) throw error;
@@ -87,27 +69,39 @@ export function importing(collection, files, tools) {
     tools.redraw();
   }
 
-  /** Sends some lines, and returns how many of them are done. @param {string[]} lines */
-  async function chunk(lines) {
-    let size = 0;
-    const some = lines.filter((line, i) => (size += line.length) <= maxCharacters || i === 0);
-    const response = await send(`${at(collection, "import")}?results=errors`, {
-      method: "POST",
-      type: "application/x-ndjson",
-      body: some.join("\n"),
-      signal: stop.signal,
-      seconds: 120,
-    });
-    /** @type {Line[]} */
-    const results = response.text.split("\n").filter(Boolean).map(parse);
-    const end = results.find((line) => line.done);
-    const last = end?.last_line ?? 0;
-    for (const line of results) {
-      if (!line.done && (line.line ?? 0) <= last)
-        refused.push(`${line.id ?? `Document ${sent + (line.line ?? 0)}`}: ${line.detail}`);
+  /** @param {string} path @param {File} file */
+  async function importFile(path, file) {
+    if (file.size > maxFileBytes) {
+      leftOut.push({ path, text: `It is larger than ${bytes(maxFileBytes)}. Use snipctl import.` });
+      return;
     }
-    applied += last - results.filter((line) => !line.done && (line.line ?? 0) <= last).length;
-    return last;
+    try {
+      const result = await upload(path, file);
+      applied += result.documents;
+      const failures = result.failures ?? [];
+      for (const { id, number, detail } of failures)
+        refused.push({ path: `${path}: ${id ?? `document ${number}`}`, text: sentence(detail) });
+      if (result.failed > failures.length)
+        notes.push({ path, text: `${count(result.failed - failures.length)} more documents were refused.` });
+      for (const note of result.notes ?? []) notes.push({ path, text: sentence(note) });
+    } catch (error) {
+      if (!(error instanceof Failure) || !fileRefused.includes(error.status)) throw error;
+      leftOut.push({ path, text: error.message });
+    }
+  }
+
+  /** @param {string} path @param {File} file @returns {Promise<import("./api.js").FileResult>} */
+  async function upload(path, file) {
+    const options = { method: "POST", type: "application/octet-stream", body: file, key: newKey() };
+    for (let tries = 1; ; tries++) {
+      try {
+        const target = at(collection, "files") + query({ name: path });
+        return await ask(target, { ...options, signal: stop.signal, seconds: uploadSeconds });
+      } catch (error) {
+        if (!(error instanceof Failure) || !transient.includes(error.status) || tries === maxTries) throw error;
+      }
+      await new Promise((resolve) => setTimeout(resolve, 1000 * tries));
+    }
   }
 
   const close = () => {
@@ -116,9 +110,7 @@ export function importing(collection, files, tools) {
   };
 
   const choose = () => {
-    const ready = documents().length;
-    const good = found.filter((file) => !file.problem);
-    const bad = found.filter((file) => file.problem);
+    const sizes = [...found].map(([path, file]) => ({ path, text: bytes(file.size) }));
     return h(
       "form",
       {
@@ -131,49 +123,14 @@ export function importing(collection, files, tools) {
         "label.drop",
         null,
         h("span", null, h("b", null, "Choose files"), " or drop them on the page"),
-        h(
-          "small",
-          null,
-          "Text, Markdown, JSON and NDJSON. ",
-          h("code", null, "snipctl import"),
-          " takes PDF, HTML, CSV, e-mail and more.",
-        ),
+        h("small", null, "Markdown, text, PDF, Word, Excel, HTML, CSV, JSON, e-mail, source code and more"),
         h("input", {
           type: "file",
           multiple: true,
           onchange: (event) => add(chosen(event.currentTarget.files)),
         }),
       ),
-      good.length > 0 &&
-        h(
-          "ul.files",
-          null,
-          good
-            .slice(0, shown)
-            .map((file) =>
-              h(
-                "li",
-                { key: file.path },
-                h("span", null, file.path),
-                h("small", null, counted(file.documents.length, "document")),
-              ),
-            ),
-          good.length > shown &&
-            h("li", null, h("small", null, `and ${count(good.length - shown)} more files`)),
-        ),
-      bad.length > 0 && h("h3", null, `${counted(bad.length, "file")} left out`),
-      bad.length > 0 &&
-        h(
-          "ul.files.bad",
-          null,
-          bad
-            .slice(0, shown)
-            .map((file) =>
-              h("li", { key: file.path }, h("span", null, file.path), h("small", null, file.problem)),
-            ),
-          bad.length > shown &&
-            h("li", null, h("small", null, `and ${count(bad.length - shown)} more files`)),
-        ),
+      sizes.length > 0 && remarks("ul.files", sizes),
       h("label", { for: "into" }, "Into the collection"),
       h(
         "datalist",
@@ -198,21 +155,18 @@ export function importing(collection, files, tools) {
         h("button", { type: "button", onclick: close }, "Cancel"),
         h(
           "button.main",
-          { type: "submit", disabled: reading || ready === 0 },
-          reading ? "Reading …" : ready > 0 ? `Import ${counted(ready, "document")}` : "Import",
+          { type: "submit", disabled: found.size === 0 },
+          found.size > 0 ? `Import ${counted(found.size, "file")}` : "Import",
         ),
       ),
     );
   };
 
-  const progress = () => {
-    const all = documents().length;
-    return [
-      h("p", { role: "status" }, `${count(sent)} of ${counted(all, "document")}`),
-      h("progress", { max: all, value: String(sent), "aria-label": "Import" }),
-      h("div.actions", null, h("button", { type: "button", onclick: () => stop.abort() }, "Stop")),
-    ];
-  };
+  const progress = () => [
+    h("p", { role: "status" }, `${count(sent)} of ${counted(found.size, "file")}`),
+    h("progress", { max: found.size, value: String(sent), "aria-label": "Import" }),
+    h("div.actions", null, h("button", { type: "button", onclick: () => stop.abort() }, "Stop")),
+  ];
 
   const result = () => [
     h("p", { role: "status" }, `${counted(applied, "document is", "documents are")} in ${collection}.`),
@@ -222,13 +176,9 @@ export function importing(collection, files, tools) {
         { role: "alert" },
         `The import ended early: ${broke} Import the same files again to go on.`,
       ),
-    refused.length > 0 && h("h3", null, `${counted(refused.length, "document")} refused`),
-    refused.length > 0 &&
-      h(
-        "ul.files.bad",
-        null,
-        refused.slice(0, shown).map((text, i) => h("li", { key: String(i) }, h("small", null, text))),
-      ),
+    problems(`${counted(leftOut.length, "file")} left out`, leftOut),
+    problems(`${counted(refused.length, "document")} refused`, refused),
+    problems("Notes", notes),
     h(
       "div.actions",
       null,
@@ -246,3 +196,15 @@ export function importing(collection, files, tools) {
     );
   return { view, add };
 }
+
+/** @param {string} tag @param {Remark[]} all */
+const remarks = (tag, all) =>
+  h(
+    tag,
+    { tabindex: 0 },
+    all.slice(0, shown).map(({ path, text }) => h("li", null, h("span", null, path), h("small", null, text))),
+    all.length > shown && h("li", null, h("small", null, `and ${count(all.length - shown)} more`)),
+  );
+
+/** @param {string} title @param {Remark[]} all */
+const problems = (title, all) => all.length > 0 && [h("h3", null, title), remarks("ul.files.bad", all)];

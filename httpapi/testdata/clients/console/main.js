@@ -4,6 +4,7 @@
 //
 // URL is a node that everybody may use, TOKEN-URL one that wants the token.
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { chromium } from "playwright-core";
 
@@ -109,6 +110,7 @@ const files = {
   "people.ndjson":
     '{"id":"ada","name":"Ada","body":"She wrote programs.","born":1815}\n{"id":7,"content":"שלום עולם"}\n',
   "scan.pdf": "%PDF",
+  "cranes.csv": "id;text\ncrane;The hoist needs oil.\n",
 };
 const dataTransfer = await page.evaluateHandle((all) => {
   const data = new DataTransfer();
@@ -116,24 +118,23 @@ const dataTransfer = await page.evaluateHandle((all) => {
   return data;
 }, files);
 await page.dispatchEvent("dialog", "drop", { dataTransfer });
-await see(page, "This page reads text, Markdown and JSON. Use: snipctl import");
+await see(page, "cranes.csv");
 await page.getByLabel("Into the collection").fill("notes");
 await check(page, "the import");
-const answerImport = await hold(page, "POST", "**/import?*");
-await page.getByRole("button", { name: "Import 3 documents" }).click();
-await see(page, "0 of 3 documents");
+const answerImport = await hold(page, "POST", "**/files?*");
+await page.getByRole("button", { name: "Import 4 files" }).click();
+await see(page, "0 of 4 files");
 for (let i = 0; i < 3; i++) await page.keyboard.press("Escape"); // the window stays while it imports
-await see(page, "0 of 3 documents");
+await see(page, "0 of 4 files");
 answerImport();
-await see(page, "3 documents are in notes.");
+await see(page, "4 documents are in notes.");
+await see(page, "1 file left out");
+await check(page, "the result of the import");
 await page.getByRole("link", { name: "Open notes" }).click();
 await shown(page, "notes");
-assert.deepEqual((await api("GET", "notes/docs/raft.md")).metadata, {
-  format: "markdown",
-  lang: "en",
-  path: "raft.md",
-});
-assert.deepEqual((await api("GET", "notes/docs/ada")).metadata, { born: 1815 });
+assert.equal((await api("GET", "notes/docs/raft.md")).metadata.lang, "en");
+assert.equal((await api("GET", "notes/docs/ada")).metadata.born, 1815);
+assert.equal((await api("GET", "notes/docs/crane")).snippets[0].content, "The hoist needs oil.");
 
 // A search, with the keyboard only.
 await see(page, "Last changed");
@@ -233,6 +234,84 @@ await page.getByRole("button", { name: "Delete", exact: true }).click();
 await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
 await page.waitForURL(/#\/notes$/);
 assert.equal((await fetch(`${url}/v1/collections/notes/docs/raft.md`)).status, 404);
+
+// Search as you type, corrections and relevance.
+await api("PUT", "notes/docs/winch", { content: "The winch needs oil." });
+await go(page, "#/notes", "notes");
+const field = page.getByRole("searchbox");
+await field.pressSequentially("hoi");
+await page.locator("mark", { hasText: "hoist" }).waitFor();
+await field.fill("wnich");
+await see(page, "Searched for winch instead of wnich.");
+await page.getByRole("button", { name: "Search as typed" }).click();
+await see(page, "Nothing found");
+await field.fill("oil zxqv giraffe");
+await page.locator("mark", { hasText: "oil" }).first().waitFor();
+await page.getByLabel("Least relevance").selectOption("0.8");
+await see(page, "Try it with any relevance.");
+
+// No figure wraps, whatever the font.
+await go(page, "#/notes?q=hoist", "notes");
+await page.locator(".relevance").waitFor();
+const lines = await page.evaluate(() => {
+  document.querySelector(".why").style.font = "22px monospace";
+  return [...document.querySelectorAll(".figure > :not(.meter)")].map((part) => {
+    const range = document.createRange();
+    range.selectNodeContents(part);
+    return range.getClientRects().length;
+  });
+});
+assert.deepEqual(new Set(lines), new Set([1]));
+
+// More like this, by words and by the stored vector.
+await page.getByRole("link", { name: "More like this" }).click();
+await see(page, "Similar to crane");
+assert.equal(await page.locator("a.hit").first().innerText(), "winch");
+for (const [id, vector] of Object.entries({ a: [1, 0], far: [0, 1], near: [1, 0.1] }))
+  await api("PUT", `vectors/docs/${id}`, { snippets: [{ content: id, vector }] });
+await go(page, "#/vectors?like=a&snippet=0", "vectors");
+await see(page, "Similar to a");
+assert.deepEqual(await page.locator("a.hit").allInnerTexts(), ["near", "far"]);
+
+// The request as code. The shell must run it as it is shown.
+await go(page, `#/notes?q=${encodeURIComponent(`hoist it's "$HOME`)}&typos=off`, "notes");
+await page.getByRole("button", { name: "Show the request" }).click();
+const code = page.locator(".request pre");
+const printed = execFileSync("sh", ["-c", `curl() { printf '%s\\n' "$@"; }; ${await code.innerText()}`]);
+const [address, , , , body] = String(printed).split("\n");
+assert.equal(address, `${url}/v1/collections/notes/search`);
+assert.equal(JSON.parse(body).text, `hoist it's "$HOME`);
+await check(page, "the request");
+await page.getByText("Python", { exact: true }).click();
+await see(page, "typos=False,");
+await page.getByText("TypeScript", { exact: true }).click();
+await see(page, "typos: false,");
+
+// Markdown is rendered, and can't run, load or link to anything by itself.
+await api("PUT", "notes/docs/marked", {
+  content: [
+    "## Gears\n\nA **bold** snake_case_name, `code` and [a link](https://example.com/a).\n\n" +
+      "- one\n  1. nested\n\n| a | b |\n| - | - |\n| cell | x |\n\n```sh\n# no heading\n```",
+    '[x](javascript:alert(1)) [y](data:text/html,z) ![pixel](https://example.com/p.png) <img src="/p" onerror="alert(1)">',
+    `${"> ".repeat(2000)}deep\n\n${"*a [".repeat(3000)}`,
+  ],
+});
+await go(page, "#/notes/marked", "marked");
+const texts = (selector) => page.locator(`.markdown ${selector}`).allInnerTexts();
+assert.deepEqual(
+  await Promise.all(["h5", "strong", "em", "ul ol li", "td", "pre", "img"].map(texts)),
+  [["Gears"], ["bold"], [], ["nested"], ["cell", "x"], ["# no heading"], []],
+);
+assert.deepEqual(await page.locator(".markdown a").evaluateAll((links) => links.map((a) => a.href)), [
+  "https://example.com/a",
+  "https://example.com/p.png",
+]);
+await see(page, '<img src="/p" onerror="alert(1)">');
+await check(page, "Markdown");
+await page.getByRole("button", { name: "Show source" }).click();
+await see(page, "A **bold** snake_case_name");
+await go(page, "#/notes?q=bold", "notes");
+await page.locator(".hits strong mark", { hasText: "bold" }).waitFor();
 
 // A phone, in the dark.
 const phone = await open(`${url}/#/notes?q=%D7%A9%D7%9C%D7%95%D7%9D`, {
