@@ -27,7 +27,8 @@ func (a *app) collectionPut(use, argument, short string) *cobra.Command {
 	var (
 		dimension                  int
 		metric, analyzer, embedder string
-		approximate                bool
+		approximate, rerank        bool
+		alpha                      float64
 	)
 	cmd := &cobra.Command{Use: use + " " + argument, Short: short}
 	f := cmd.Flags()
@@ -38,8 +39,16 @@ func (a *app) collectionPut(use, argument, short string) *cobra.Command {
 		`embedder from the nodes' configuration that creates the vectors; "" for none`)
 	f.BoolVar(&approximate, "approximate", false,
 		"allow searches to miss about one in a hundred of the ten nearest vectors; faster if there are millions")
+	f.Float64Var(&alpha, "alpha", 0, "weight of the vector in hybrid searches, up to 1; 0 for the default")
+	f.BoolVar(&rerank, "rerank", false, "rerank the best hits of searches with the nodes' reranker")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		var in wire.CollectionInput
+		if f.Changed("alpha") {
+			in.Alpha = &alpha
+		}
+		if f.Changed("rerank") {
+			in.Rerank = &rerank
+		}
 		if f.Changed("embedder") {
 			in.Embedder = &embedder
 		}
@@ -58,7 +67,8 @@ func (a *app) collectionPut(use, argument, short string) *cobra.Command {
 		condition := client.IfAbsent()
 		if use == "update" {
 			if in == (wire.CollectionInput{}) {
-				return usagef("nothing to change: give --dimension, --metric, --analyzer, --embedder or --approximate")
+				return usagef("nothing to change: " +
+					"give --dimension, --metric, --analyzer, --embedder, --approximate, --alpha or --rerank")
 			}
 			condition = client.IfPresent()
 		}
@@ -80,6 +90,12 @@ func collectionFields(c *wire.Collection) *table {
 		"created", c.CreatedAt.Format(time.RFC3339), "updated", c.UpdatedAt.Format(time.RFC3339), "revision", c.Revision)
 	if c.Approximate {
 		t.add("searches", "may be approximate")
+	}
+	if c.Alpha != 0 {
+		t.add("alpha", c.Alpha)
+	}
+	if c.Rerank {
+		t.add("rerank", "yes")
 	}
 	if now := c.Embedding; now != nil {
 		t.add("embedder", c.Embedder)

@@ -65,6 +65,10 @@ paragraphs, or JSON as the HTTP API takes it. Without an ID, the server chooses 
 			in.ID = args[1]
 		}
 		doc, meta, err := put(ctx, cl, args[0], in, opts)
+		if in.Split && len(in.Content) == 1 && isOlderNode(err) {
+			in.Content, in.Split = importer.Split(in.Content[0], d.target), false
+			doc, meta, err = put(ctx, cl, args[0], in, opts)
+		}
 		if err != nil {
 			return err
 		}
@@ -82,6 +86,18 @@ func put(
 	id := in.ID
 	in.ID = "" // it is in the path, and not allowed in the body
 	return cl.PutDocument(ctx, collection, id, in, opts...)
+}
+
+// splitText returns the snippets of a text. If one of them might exceed the window of the collection's model, it returns
+// the whole text for the node to split, which knows the model. A size that the user has chosen stands.
+func splitText(text string, target int) (content wire.Content, split bool) {
+	const smallestWindow = 128 // tokens, each of at least one byte
+	content = importer.Split(text, target)
+	long := func(snippet string) bool { return len(snippet) > smallestWindow }
+	if target == importer.DefaultTarget && slices.ContainsFunc(content, long) {
+		return wire.Content{text}, true
+	}
+	return content, false
 }
 
 // documentInput reads the input and lets the flags override it.
@@ -107,7 +123,7 @@ func (a *app) documentInput(d *docFlags) (wire.DocumentInput, error) {
 		if err != nil {
 			return in, err
 		}
-		in.Content = importer.Split(text, d.target)
+		in.Content, in.Split = splitText(text, d.target)
 		if len(in.Content) == 0 {
 			return in, usagef("the input is empty; for a document without text, give {} as input")
 		}

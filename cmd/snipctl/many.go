@@ -39,11 +39,16 @@ func (a *app) docAppend() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		in := wire.SnippetsInput{Content: importer.Split(text, target)}
+		var in wire.SnippetsInput
+		in.Content, in.Split = splitText(text, target)
 		if len(in.Content) == 0 {
 			return usagef("the input is empty")
 		}
 		doc, meta, err := cl.AppendSnippets(ctx, args[0], args[1], in, opts...)
+		if in.Split && isOlderNode(err) {
+			in = wire.SnippetsInput{Content: importer.Split(text, target)}
+			doc, meta, err = cl.AppendSnippets(ctx, args[0], args[1], in, opts...)
+		}
 		if err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -31,6 +32,7 @@ func (a *app) searchCommand() *cobra.Command {
 		owners          ownerFlag
 		limit           int
 		leastSimilarity float64
+		ranking         rankingFlags
 	)
 	cmd := &cobra.Command{
 		Use:   "search COLLECTION [TEXT...]",
@@ -40,7 +42,11 @@ collection has an embedder, TEXT also searches by meaning.
 
   snipctl search notes raft log                    # any word; more words rank higher
   snipctl search notes '+raft -paxos "log index"'  # required, excluded, a phrase
-  snipctl search notes 'repl*'                     # a prefix`,
+  snipctl search notes 'repl*'                     # a prefix
+  snipctl search notes holiday --around 2026-03    # prefer what was created then
+
+SCORE only orders the hits of one search. RELEVANCE goes from 0 to 1, and means the same in
+every search.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&vectorFile, "vector-file", "",
@@ -59,6 +65,7 @@ collection has an embedder, TEXT also searches by meaning.
 	f.BoolVar(&in.Exact, "exact", false, "compare all vectors, even if the collection allows approximate searches")
 	f.Float64Var(&leastSimilarity, "min-similarity", 0, "drop hits with a lower vector similarity")
 	addPartialFlag(cmd, &in.Partial)
+	ranking.add(f, &in)
 	read.add(cmd, client.LevelLinearizable)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		opts := read.options()
@@ -76,6 +83,9 @@ collection has an embedder, TEXT also searches by meaning.
 		in.Filter = json.RawMessage(filter)
 		if f.Changed("min-similarity") {
 			in.MinSimilarity = &leastSimilarity
+		}
+		if err := ranking.apply(f, &in); err != nil {
+			return err
 		}
 		in.Limit = &limit
 		in.Highlight = in.Text != ""
@@ -104,6 +114,45 @@ collection has an embedder, TEXT also searches by meaning.
 		return nil
 	})
 	return cmd
+}
+
+// rankingFlags are the flags of search that change which hits come first.
+type rankingFlags struct {
+	alpha         float64
+	rerank, typos bool
+	around        string
+}
+
+func (r *rankingFlags) add(f *pflag.FlagSet, in *wire.SearchInput) {
+	f.Float64Var(&in.MinRelevance, "min-relevance", 0, "drop hits with a lower relevance, from 0 to 1")
+	f.Float64Var(&r.alpha, "alpha", 0, "weight of the vector in a hybrid search, from 0 to 1 (default: the collection's)")
+	f.BoolVar(&r.rerank, "rerank", false, "rerank the best hits; --rerank=false for never (default: the collection's)")
+	f.BoolVar(&r.typos, "typos", true, "correct words that the texts don't have; --typos=false for never")
+	f.StringVar(&in.Recency, "recency", "", "prefer new documents, with a half-life such as 30d")
+	f.StringVar(&r.around, "around", "",
+		"prefer documents created in this period, such as 2026-03, 2026-03-14 or 2026-03-01..2026-03-15")
+}
+
+// apply sets the fields of the flags that were given. The others stay absent, so the collection's settings hold.
+func (r *rankingFlags) apply(f *pflag.FlagSet, in *wire.SearchInput) error {
+	if f.Changed("alpha") {
+		in.Alpha = &r.alpha
+	}
+	if f.Changed("rerank") {
+		in.Rerank = &r.rerank
+	}
+	if f.Changed("typos") {
+		in.Typos = &r.typos
+	}
+	if r.around == "" {
+		return nil
+	}
+	p, err := parsePeriod(r.around, time.Now())
+	if err != nil {
+		return usagef("--around %v", err)
+	}
+	in.Around = p.around()
+	return nil
 }
 
 // timeFlag sets an optional time.
@@ -142,7 +191,10 @@ func whyNoHits(
 			return []string{"the filter matches no document"}
 		}
 	}
-	return whyWordsOnly(ctx, cl, collection, in, opts)
+	if in.MinRelevance > 0 {
+		reasons = append(reasons, fmt.Sprintf("--min-relevance drops hits below %v", in.MinRelevance))
+	}
+	return append(reasons, whyWordsOnly(ctx, cl, collection, in, opts)...)
 }
 
 // byMeaning reports whether any hit has a vector similarity.
@@ -199,15 +251,18 @@ func (a *app) vectorInput(name string) (wire.Floats, error) {
 }
 
 func (a *app) hitTable(found *wire.SearchResult) error {
-	t := newTable(">SCORE", "DOCUMENT", ">INDEX", "TEXT")
+	t := newTable(">SCORE", "DOCUMENT", ">INDEX", ">RELEVANCE", "TEXT")
 	bold := terminal(a.stdout)
 	for _, hit := range found.Hits {
-		t.add(fmt.Sprintf("%.4f", hit.Score), hit.ID, hit.Index, hitText(&hit, bold))
+		t.add(fmt.Sprintf("%.4f", hit.Score), hit.ID, hit.Index, fmt.Sprintf("%.2f", hit.Relevance), hitText(&hit, bold))
 	}
 	if len(found.Hits) == 0 {
 		fmt.Fprintln(a.stderr, "no hits")
 	} else if err := t.render(a.stdout); err != nil {
 		return err
+	}
+	for _, c := range found.Corrections {
+		fmt.Fprintf(a.stderr, "searched for %q instead of %q; --typos=false searches as typed\n", c.To, c.From)
 	}
 	if found.Warning != "" {
 		fmt.Fprintln(a.stderr, "warning:", found.Warning)

@@ -22,7 +22,8 @@ func searchable(t *testing.T, hits ...wire.Hit) (url string, request *string) {
 		}
 		body, _ := io.ReadAll(r.Body)
 		*request = r.Method + " " + r.URL.String() + " " + string(body)
-		return wire.SearchResult{Hits: hits, Exact: true, Unembedded: 3, Warning: "the model is away"}
+		return wire.SearchResult{Hits: hits, Exact: true, Unembedded: 3, Warning: "the model is away",
+			Corrections: []wire.Correction{{From: "teh", To: "the"}}}
 	})
 	return url, request
 }
@@ -44,6 +45,10 @@ func TestSearchRequests(t *testing.T) {
 		{[]string{"read file"}, `{"text":"read file","limit":10,"highlight":true}`},
 		{[]string{"read", "the", "--limit", "3", "file"}, `{"text":"read the file","limit":3,"highlight":true}`},
 		{[]string{"--vector-file", numbers}, `{"limit":10,` + vector + `}`},
+		{strings.Fields("x --min-relevance 0.4 --alpha 0 --recency 30d --around 2026-02"),
+			`{"text":"x","limit":10,"alpha":0,"min_relevance":0.4,"recency":"30d",` +
+				`"around":{"from":"2026-02-01T00:00:00.000Z","to":"2026-03-01T00:00:00.000Z"},"highlight":true}`},
+		{strings.Fields("x --typos=false --rerank=false"), `{"text":"x","typos":false,"limit":10,"rerank":false,"highlight":true}`},
 		{[]string{"x", "--vector-file", raw, "--mode", "hybrid", "--min-similarity", "0"},
 			`{"text":"x","mode":"hybrid","limit":10,"min_similarity":0,"highlight":true,` + vector + `}`},
 		{[]string{"x", "--owner", "agent/a,1", "--owner", "user/u/2", "--filter", `{"lang":"en"}`, "--limit", "5",
@@ -58,7 +63,8 @@ func TestSearchRequests(t *testing.T) {
 	}
 	got := snipctl(t, url, "[3]", "search", "notes", "--vector-file", "-", "--consistency", "local")
 	if got.code != exitOK || !strings.Contains(*body, `"AABAQA=="`) ||
-		!strings.Contains(got.errOut, "no hits\nwarning: the model is away\n3 snippets have no vector") {
+		!strings.Contains(got.errOut, "no hits\nsearched for \"the\" instead of \"teh\"; --typos=false searches as typed\n"+
+			"warning: the model is away\n3 snippets have no vector") {
 		t.Errorf("got %+v, sent %s", got, *body)
 	}
 }
@@ -73,6 +79,7 @@ func TestSearchErrors(t *testing.T) {
 		{"", "give a text", []string{""}},
 		{"", "it must be TYPE/ID", []string{"x", "--owner", "a1"}},
 		{"", "it is not JSON", []string{"x", "--filter", "lang=en"}},
+		{"", "write a day", []string{"x", "--around", "spring"}},
 		{"[1,", "is not a JSON vector", []string{"--vector-file", "-"}},
 		{"[]", "an empty vector", []string{"--vector-file", "-"}},
 		{"\x00\x00\x80", "3 bytes", []string{"--vector-file", "-"}},
@@ -143,16 +150,16 @@ func TestSearchWithoutVectorsSaysSo(t *testing.T) {
 // Hits are shown as plain text: no HTML, and no control characters that a terminal would obey.
 func TestHitTable(t *testing.T) {
 	hits := []wire.Hit{
-		{ID: "d\x1b[2J", Index: 4, Score: 1.25, Content: "…", Highlights: []string{
+		{ID: "d\x1b[2J", Index: 4, Score: 1.25, Relevance: 0.8, Content: "…", Highlights: []string{
 			"… a &lt;b&gt; <em>word</em> &amp;amp; &#27;[31m\u009b1m\u202e …", "… <em>more</em>\nlines",
 		}},
 		{ID: "d2", Score: 0.5, Content: "found by its vector <em>" + strings.Repeat("x", 500)},
 	}
 	url, _ := searchable(t, hits...)
 	got := snipctl(t, url, "", "search", "notes", "word")
-	want := " SCORE  DOCUMENT  INDEX  TEXT\n" +
-		"1.2500  d�[2J         4  … a <b> word &amp; �[31m�1m� … more lines\n" +
-		"0.5000  d2            0  found by its vector <em>" + strings.Repeat("x", shownText-25) + "…\n"
+	want := " SCORE  DOCUMENT  INDEX  RELEVANCE  TEXT\n" +
+		"1.2500  d�[2J         4       0.80  … a <b> word &amp; �[31m�1m� … more lines\n" +
+		"0.5000  d2            0       0.00  found by its vector <em>" + strings.Repeat("x", shownText-25) + "…\n"
 	if got.code != exitOK || got.out != want {
 		t.Errorf("got\n%s\nwant\n%s", got.out, want)
 	}

@@ -3,10 +3,14 @@ package e2e
 import (
 	"bufio"
 	"context"
+	"encoding/json"
+	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -163,6 +167,70 @@ func TestAgentsHaveAMemory(t *testing.T) {
 		if response.StatusCode != want {
 			t.Errorf("%s: status %d, expected was %d", name, response.StatusCode, want)
 		}
+	}
+}
+
+// decoded calls a tool and decodes its result.
+func decoded[T any](a *agent, tool string, arguments map[string]any) (result T) {
+	a.t.Helper()
+	if err := json.Unmarshal([]byte(a.must(tool, arguments)), &result); err != nil {
+		a.t.Fatal(err)
+	}
+	return result
+}
+
+// What an agent remembers is stored once, read back unchanged, and found only by queries that are about it.
+func TestMemoriesAreFaithful(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	n := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
+	command := exec.CommandContext(context.WithoutCancel(t.Context()), proctest.Binary(t, "snipctl"), "--endpoints", n.URL, "mcp")
+	a := newAgent(t, &mcp.CommandTransport{Command: command})
+	type object = map[string]any
+	a.must("forget", object{"id": "none"}, `"forgotten":[]`)
+
+	script := "\n# Script\r\n\r\n" + strings.Repeat("    if n < 1:  \n\t\treturn '<&>'\n\n\n", 1500)
+	id, text := a.remember(script), ""
+	for next := ""; ; {
+		page := decoded[struct{ Text, Next string }](a, "read", object{"id": id, "next": next})
+		if text, next = text+page.Text, page.Next; next == "" {
+			break
+		}
+	}
+	if text != script || a.remember(script) != id {
+		t.Errorf("read %d of %d bytes, or the long text was stored twice", len(text), len(script))
+	}
+
+	const fact = "Ada prefers tea to coffee."
+	ids := make([]string, 4)
+	var calls sync.WaitGroup
+	for i := range ids {
+		calls.Go(func() { ids[i] = a.remember(fact, fmt.Sprint("tag", i)) })
+	}
+	calls.Wait()
+	if len(slices.Compact(ids)) != 1 {
+		t.Errorf("the same text has the ids %q", ids)
+	}
+	a.must("remember", object{"content": fact, "days": "1", "metadata": `{"n": 9007199254740993}`, "mood": "good"},
+		ids[0], "already remembered", "ignored: mood")
+	var doc wire.Document
+	if n.Must(http.StatusOK, http.MethodGet, "/v1/collections/memory/docs/"+ids[0], nil, &doc); doc.ExpiresAt != nil {
+		t.Error("remembering it again has shortened its life")
+	}
+	a.must("search", object{"query": "tea", "tags": "tag0, tag3", "limit": "5", "since": "yesterday", "until": nil},
+		fact, `"relevance":`, "9007199254740993", "!sha256")
+	a.must("search", object{"query": "cofee", "recency": "2 weeks", "around": "2020-03"}, fact, `"to":"coffee"`)
+	a.must("search", object{"query": "tea", "until": "2020"}, `"memories":[]`)
+	a.must("search", object{"query": "tea", "filter": object{"n": 1}}, `"memories":[]`)
+	a.must("search", object{"query": "Tell me everything that you know about Ada"}, fact)
+	const unrelated = "How to repair a bicycle chain"
+	a.must("search", object{"query": unrelated}, `"memories":[]`)
+	a.must("search", object{"query": unrelated, "min_relevance": 0}, fact)
+
+	// After a replacement, the old text is new again.
+	a.must("remember", object{"id": ids[0], "text": "Ada prefers juice."})
+	if a.remember(fact) == ids[0] {
+		t.Error("the old text has overwritten its replacement")
 	}
 }
 

@@ -111,7 +111,7 @@ var mayImport = map[string][]string{
 	"httpapi/importer":      {"httpapi/wire", "storage/snippet"},
 	"cmd/snipctl": {
 		"cmd/internal/settings", "cmd/internal/bench", "cmd/internal/doctor", "httpapi/importer", "httpapi/client", "httpapi/wire",
-		"storage/snippet",
+		"storage/snippet", "storage/text",
 	},
 	"cmd/internal/datadir": {"cluster/raftlog"},
 	"cmd/internal/backups": {

@@ -1,0 +1,244 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"html"
+	"math"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+const (
+	// foundMemories is how many memories a search returns unless the model wants another number.
+	foundMemories = 10
+	// relatedFrom is the relevance from which a hit counts as related to the query. See related.
+	relatedFrom = 0.35
+	// overfetch times as many hits are requested as the model wants, if unrelated ones are then left out.
+	overfetch = 3
+)
+
+type searchInput struct {
+	Query        string                     `json:"query,omitempty" jsonschema:"a question, or words that the memory would contain"`
+	Tags         []string                   `json:"tags,omitempty" jsonschema:"only memories that have all these tags"`
+	Filter       map[string]json.RawMessage `json:"filter,omitempty" jsonschema:"only memories with this metadata, such as {\"person\": \"Ada\", \"year\": {\"$gte\": 2020}}"`
+	Since        string                     `json:"since,omitempty" jsonschema:"only memories that were saved or changed since this day or time, such as 2026-01-31, 2026-01-31T18:00:00Z or 7d (ago)"`
+	Until        string                     `json:"until,omitempty" jsonschema:"only memories that were last saved or changed up to this day (inclusive) or time"`
+	Around       string                     `json:"around,omitempty" jsonschema:"prefer memories created in this period, without hiding others; use it if the question names a time: 2026-03, 2026-03-14 or 2026-03-01..2026-03-15"`
+	Recency      string                     `json:"recency,omitempty" jsonschema:"prefer new memories, with this half-life, such as 30d; use it to ask for the current state of something"`
+	MinRelevance *float64                   `json:"min_relevance,omitempty" jsonschema:"from 0 to 1: leave out less relevant memories; by default unrelated ones are left out, and 0 shows them too"`
+	Limit        int                        `json:"limit,omitempty" jsonschema:"at most so many results; by default 10"`
+}
+
+type searchOutput struct {
+	Memories    []foundMemory     `json:"memories"`
+	Corrections []wire.Correction `json:"corrections,omitempty"`
+	notes
+}
+
+type foundMemory struct {
+	ID        string                     `json:"id"`
+	Title     string                     `json:"title,omitempty"`
+	Text      string                     `json:"text"`
+	Partial   bool                       `json:"partial,omitempty"`
+	Relevance *float64                   `json:"relevance,omitempty"` // absent without a query
+	Metadata  map[string]json.RawMessage `json:"metadata,omitempty"`
+	Saved     string                     `json:"saved"` // or last changed
+}
+
+func (m *memories) search(ctx context.Context, cl *client.Client, in searchInput) (*searchOutput, error) {
+	request, err := in.request(time.Now())
+	if err != nil {
+		return nil, err
+	}
+	out := &searchOutput{Memories: []foundMemory{}}
+	if query := strings.TrimSpace(in.Query); query == "" || query == "*" {
+		err = m.newest(ctx, cl, request, out)
+	} else {
+		err = m.find(ctx, cl, request, in.MinRelevance == nil, out)
+	}
+	if client.IsNotFound(err) { // nobody has remembered anything, so there is no collection
+		err = nil
+	}
+	return out, err
+}
+
+// request validates the arguments and returns them as a search request.
+func (in *searchInput) request(now time.Time) (*wire.SearchInput, error) {
+	r := &wire.SearchInput{
+		Text: in.Query, Syntax: "plain", GroupBy: "document",
+		Limit: new(min(cmp.Or(max(in.Limit, 0), foundMemories), snippet.MaxHits)),
+	}
+	if in.MinRelevance != nil {
+		r.MinRelevance = *in.MinRelevance
+	}
+	for _, argument := range []struct {
+		name, text string
+		set        func(period)
+	}{
+		{"since", in.Since, func(p period) { r.UpdatedSince = &wire.Time{Time: p.start} }},
+		{"until", in.Until, func(p period) { r.UpdatedBefore = &wire.Time{Time: p.end} }},
+		{"around", in.Around, func(p period) { r.Around = p.around() }},
+	} {
+		if argument.text == "" {
+			continue
+		}
+		p, err := parsePeriod(argument.text, now)
+		if err != nil {
+			return nil, fmt.Errorf("%s %w", argument.name, err)
+		}
+		argument.set(p)
+	}
+	if in.Recency != "" {
+		halfLife, ok := parseAge(in.Recency)
+		if !ok {
+			return nil, fmt.Errorf("recency is %.80q; write a half-life such as 30d or 12h", in.Recency)
+		}
+		r.Recency = halfLife.String()
+	}
+	var conditions []any
+	for _, tag := range splitCommas(in.Tags) {
+		conditions = append(conditions, map[string]any{tagsField: map[string]string{"$contains": tag}})
+	}
+	if len(in.Filter) > 0 {
+		conditions = append(conditions, in.Filter)
+	}
+	var err error
+	if len(conditions) > 0 {
+		r.Filter, err = json.Marshal(map[string]any{"$and": conditions})
+	}
+	return r, err
+}
+
+// find adds the best hits to out.
+func (m *memories) find(
+	ctx context.Context, cl *client.Client, r *wire.SearchInput, onlyRelated bool, out *searchOutput,
+) error {
+	limit := *r.Limit
+	if onlyRelated {
+		r.Limit, r.Highlight = new(min(overfetch*limit, snippet.MaxHits)), true
+	}
+	if m.owner != nil {
+		r.Owners = []wire.Owner{*m.owner}
+	}
+	found, _, err := cl.Search(ctx, m.collection, *r, linearizable)
+	if isOlderNode(err) {
+		r.MinRelevance, r.Recency, r.Around = 0, "", nil
+		out.note("the database is of an older release, so min_relevance, recency and around have no effect")
+		found, _, err = cl.Search(ctx, m.collection, *r, linearizable)
+	}
+	if err != nil {
+		return err
+	}
+	out.Corrections = found.Corrections
+	out.note(found.Warning)
+	if found.Unembedded > 0 {
+		out.note(fmt.Sprintf("%d passages have no vector yet, so only their words were searched", found.Unembedded))
+	}
+	// Hits by words never have the relevance 0, unless an older node has left the field out.
+	rated := slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.Relevance > 0 }) ||
+		!slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.TextScore != nil })
+	if onlyRelated && rated {
+		found.Hits = slices.DeleteFunc(found.Hits, func(hit wire.Hit) bool { return !related(&hit, r.Text) })
+	}
+	if found.Hits = found.Hits[:min(len(found.Hits), limit)]; len(found.Hits) == 0 {
+		return nil
+	}
+	var ids []string
+	for _, hit := range found.Hits {
+		ids = append(ids, hit.ID)
+	}
+	docs, err := m.documents(ctx, cl, ids)
+	for _, hit := range found.Hits {
+		i := slices.IndexFunc(docs, func(d wire.Document) bool { return d.ID == hit.ID })
+		if i < 0 { // it was deleted since the search
+			continue
+		}
+		memory := shown(&docs[i], hit.Content)
+		if rated {
+			memory.Relevance = new(math.Round(100*hit.Relevance) / 100)
+		}
+		out.Memories = append(out.Memories, memory)
+	}
+	return err
+}
+
+// related reports whether a hit has to do with the query. A model would take any other hit for an answer.
+//
+// Without a vector, a low relevance says little: a question that shares only a name with its answer rates as low as one
+// that shares only "what is the". Such a hit is related if it was found by any word that is not a stop word.
+func related(hit *wire.Hit, query string) bool {
+	if hit.Relevance >= relatedFrom || hit.Similarity != nil {
+		return hit.Relevance >= relatedFrom
+	}
+	var words []string
+	for _, marked := range strings.Split(strings.Join(hit.Highlights, " "), "<em>")[1:] {
+		word, _, _ := strings.Cut(marked, "</em>")
+		words = append(words, html.UnescapeString(word))
+	}
+	if hit.TitleMatched {
+		words = append(words, slices.DeleteFunc(lowerWords(query), func(word string) bool {
+			return !slices.Contains(lowerWords(hit.Title), word)
+		})...)
+	}
+	analyzer, err := text.New(text.Standard)
+	return err != nil || !text.ParsePlain(analyzer, strings.Join(words, " ")).OnlyStopWords()
+}
+
+func lowerWords(s string) []string {
+	return strings.FieldsFunc(strings.ToLower(s), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+}
+
+// newest adds the memories that were changed last to out. There is no ranking that could prefer the period of around,
+// so that period selects.
+func (m *memories) newest(ctx context.Context, cl *client.Client, r *wire.SearchInput, out *searchOutput) error {
+	q := client.ListQuery{
+		Filter: client.Filter{Owner: m.owner, Match: string(r.Filter)},
+		Order:  "-updated_at", Limit: *r.Limit, WithSnippets: true,
+	}
+	if r.Around != nil {
+		q.UpdatedSince, q.UpdatedBefore = r.Around.From.Time, r.Around.To.Time
+	}
+	if r.UpdatedSince != nil {
+		q.UpdatedSince = r.UpdatedSince.Time
+	}
+	if r.UpdatedBefore != nil {
+		q.UpdatedBefore = r.UpdatedBefore.Time
+	}
+	for {
+		page, _, err := cl.ListDocuments(ctx, m.collection, q, linearizable)
+		if err != nil {
+			return err
+		}
+		for i := range page.Items {
+			first := ""
+			if passages := page.Items[i].Snippets; len(passages) > 0 {
+				first = passages[0].Content
+			}
+			out.Memories = append(out.Memories, shown(&page.Items[i], first))
+		}
+		// A page may end early, because of its size or the filter.
+		q.Cursor, q.Limit = page.NextCursor, *r.Limit-len(out.Memories)
+		if q.Cursor == "" || q.Limit <= 0 {
+			return nil
+		}
+	}
+}
+
+func shown(doc *wire.Document, passage string) foundMemory {
+	metadata := metadataOf(doc)
+	delete(metadata, hashField)
+	return foundMemory{
+		ID: doc.ID, Title: doc.Title, Text: passage, Partial: doc.SnippetCount > 1, Metadata: metadata,
+		Saved: doc.UpdatedAt.Format(time.RFC3339),
+	}
+}

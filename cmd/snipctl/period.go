@@ -1,0 +1,114 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// period is the time from start up to, but without, end. For an instant, the two are equal.
+type period struct{ start, end time.Time }
+
+// around returns the period for a search's field of that name. An instant stands for the day around it.
+func (p period) around() *wire.Period {
+	if p.start.Equal(p.end) {
+		p = period{p.start.Add(-12 * time.Hour), p.end.Add(12 * time.Hour)}
+	}
+	return &wire.Period{From: &wire.Time{Time: p.start}, To: &wire.Time{Time: p.end}}
+}
+
+// periodExamples ends the error for a text that is no period.
+const periodExamples = "write a day such as 2026-01-31, a month such as 2026-01, a time such as 2026-01-31T18:00:00Z, " +
+	"or an age such as 7d"
+
+// calendarLayouts are the accepted ways to write a year, a month, a day or an instant.
+var calendarLayouts = []struct {
+	layouts             []string
+	years, months, days int
+}{
+	{layouts: []string{"2006"}, years: 1},
+	{layouts: []string{"2006-01", "January 2006", "Jan 2006"}, months: 1},
+	{layouts: []string{time.DateOnly, "2006/01/02", "January 2, 2006", "Jan 2, 2006", "2 January 2006"}, days: 1},
+	{layouts: []string{
+		time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05", "2006-01-02T15:04Z07:00", "2006-01-02T15:04",
+		"2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 UTC", time.DateTime, "2006-01-02 15:04",
+	}},
+}
+
+// parsePeriod reads a year, a month, a day, a time, an age such as "7d" or "3 days ago", or two of these with ".." or
+// "/" between them. A time without a zone is in UTC.
+func parsePeriod(text string, now time.Time) (period, error) {
+	if p, ok := parseOnePeriod(text, now); ok {
+		return p, nil
+	}
+	for _, separator := range []string{"..", " to ", "/"} {
+		from, to, _ := strings.Cut(text, separator)
+		first, firstOK := parseOnePeriod(from, now)
+		last, lastOK := parseOnePeriod(to, now)
+		if firstOK && lastOK && !last.end.Before(first.start) {
+			return period{first.start, last.end}, nil
+		}
+	}
+	return period{}, fmt.Errorf("is %.80q; %s", text, periodExamples)
+}
+
+func parseOnePeriod(text string, now time.Time) (period, bool) {
+	const day = 24 * time.Hour
+	text = strings.TrimSpace(text)
+	for _, form := range calendarLayouts {
+		for _, layout := range form.layouts {
+			if t, err := time.Parse(layout, text); err == nil {
+				return period{t, t.AddDate(form.years, form.months, form.days)}, true
+			}
+		}
+	}
+	text = strings.ToLower(text)
+	switch today := now.UTC().Truncate(day); text {
+	case "now":
+		return period{now, now}, true
+	case "today":
+		return period{today, today.Add(day)}, true
+	case "yesterday":
+		return period{today.Add(-day), today}, true
+	}
+	for _, prefix := range []string{"last ", "past "} {
+		if rest, found := strings.CutPrefix(text, prefix); found {
+			age, ok := parseAge(rest)
+			return period{now.Add(-age), now}, ok
+		}
+	}
+	age, ok := parseAge(strings.TrimSuffix(text, " ago"))
+	return period{now.Add(-age), now.Add(-age)}, ok
+}
+
+var (
+	agePattern = regexp.MustCompile(`^(\d{1,4}(?:\.\d+)?|an? )? ?([a-z]+?)s?$`)
+	// ageUnits has the hours of each unit.
+	ageUnits = map[string]float64{
+		"minute": 1.0 / 60, "hour": 1, "d": 24, "day": 24, "w": 7 * 24, "week": 7 * 24, "month": 30 * 24,
+		"y": 365 * 24, "year": 365 * 24,
+	}
+)
+
+// parseAge reads a positive duration such as "36h", "7d", "2 weeks" or "month".
+func parseAge(text string) (time.Duration, bool) {
+	const maxHours = 200 * 365 * 24 // within the range of time.Duration
+	text = strings.ToLower(strings.TrimSpace(text))
+	if d, err := time.ParseDuration(text); err == nil {
+		return d, d > 0
+	}
+	match := agePattern.FindStringSubmatch(text)
+	if match == nil {
+		return 0, false
+	}
+	count, err := strconv.ParseFloat(match[1], 64)
+	if err != nil {
+		count = 1
+	}
+	hours := count * ageUnits[match[2]]
+	return time.Duration(hours * float64(time.Hour)), hours > 0 && hours <= maxHours
+}
