@@ -63,15 +63,19 @@ func awaitsRestore(c *command.Catalog) bool {
 
 // rebuildIDIndexLoop runs on every node, and acts on the leader of the default shard. Each node records its own last
 // rebuild, so a new leader may repeat one. That costs a scan, and needs no replicated state.
+//
+// A scan can miss documents that move meanwhile. So a rebuild during a migration, which may take hours, is repeated
+// after it.
 func (s *Shards) rebuildIDIndexLoop(ctx context.Context) {
 	file := s.o.File + rebuiltSuffix
 	recorded, _ := os.ReadFile(file) // without the file, the rebuild is repeated
-	rebuilt := string(recorded)
+	rebuilt, partlyRebuilt := string(recorded), ""
 	for s.o.Name == Default && contract.Pause(ctx, s.o.pollInterval) {
 		c := s.catalog()
 		losses := idIndexLosses(c)
 		g, err := s.servingGroup()
-		if losses == rebuilt || err != nil || !g.Leader().Self || migrating(c) || awaitsRestore(c) {
+		if losses == rebuilt || err != nil || !g.Leader().Self || awaitsRestore(c) ||
+			losses == partlyRebuilt && migrating(c) {
 			continue
 		}
 		if s.checkOpen(ctx, dataShards(c)) != nil {
@@ -82,8 +86,11 @@ func (s *Shards) rebuildIDIndexLoop(ctx context.Context) {
 			continue
 		}
 		result := s.checkIDIndex(ctx, repairEntries)
-		if result.Status == wire.VerifyStopped || result.Moving {
+		if result.Status == wire.VerifyStopped {
 			contract.Pause(ctx, scanPatience*s.o.orphanAfter)
+			continue
+		}
+		if partlyRebuilt = losses; result.Moving {
 			continue
 		}
 		rebuilt = losses
@@ -210,7 +217,7 @@ func (s *Shards) scanAllIDs(ctx context.Context, shards []string, mode repairMod
 	if err := s.retry(ctx, func(ctx context.Context) error { return s.checkOpen(ctx, shards) }); err != nil {
 		return err
 	}
-	collections, err := s.allCollections(ctx, shards, mode != reportOnly)
+	collections, _, err := s.allCollections(ctx, shards, mode != reportOnly)
 	if err != nil {
 		return err
 	}
@@ -286,10 +293,14 @@ func (s *Shards) reopenWithIDIndex(ctx context.Context) error {
 // repaired while the shard is closed.
 func (s *Shards) refillIDIndex(ctx context.Context) (deferred []suspect, err error) {
 	c := s.catalog()
+	collections, down, err := s.allCollections(ctx, dataShards(c), true)
 	hasEntry := func(idSlot byte) bool { return targetOf(c, idSlot) == s.o.Name }
 	scan := &idScan{
 		s: s,
 		wanted: func(shard string, idSlot byte) bool {
+			if slices.Contains(down, shardOf(c, idSlot)) || slices.Contains(down, targetOf(c, idSlot)) {
+				return false // don't wait for that shard a second time
+			}
 			return shard == s.o.Name || hasEntry(idSlot) || shardOf(c, idSlot) == s.o.Name
 		},
 		visit: func(ctx context.Context, suspects []suspect) error {
@@ -313,12 +324,7 @@ func (s *Shards) refillIDIndex(ctx context.Context) (deferred []suspect, err err
 		},
 		pageDone: func(int) {},
 	}
-	shards := dataShards(c)
-	collections, err := s.allCollections(ctx, shards, true)
-	if down, ok := errors.AsType[*contract.ShardError](err); ok { // don't wait for it a second time
-		shards = slices.DeleteFunc(shards, func(name string) bool { return name == down.Shard })
-		scan.wanted = func(shard string, idSlot byte) bool { return hasEntry(idSlot) && shardOf(c, idSlot) == s.o.Name }
-	}
-	err = errors.Join(err, scan.run(ctx, shards, collections))
+	up := slices.DeleteFunc(dataShards(c), func(name string) bool { return slices.Contains(down, name) })
+	err = errors.Join(err, scan.run(ctx, up, collections))
 	return deferred, err
 }

@@ -254,6 +254,61 @@ func TestTheIDIndexIsRebuiltInTheBackground(t *testing.T) {
 	}
 }
 
+// A shard is recovered while another is down. It says that it can't serve yet, and then serves without the other
+// shard's entries, which follow once that shard is back.
+func TestARecoveredShardOutwaitsADeadOne(t *testing.T) {
+	t.Parallel()
+	all := startPatientNodes(t, Default, "b", "c")
+	n, victim, dead := all[0], all[1], all[2]
+	n.mustApply(put("first", "x", ""))
+	end := len(victim.logged())
+	near, far := n.idLike("near", "b"), n.idLike("far", "b")
+	n.mustApply(put(near, "x", n.agentIn("a", Default)), put(far, "x", n.agentIn("a", "c")))
+	must(t, dead.close(t.Context()))
+	victim.orphanAfter = 200 * time.Millisecond // for a short scanPatience
+	victim.recover(end)
+	if got := victim.shards.statusOf(t.Context(), findShard(victim.shards.catalog(), "b")); got.Error == "" &&
+		victim.state.Closed() {
+		t.Errorf("the status of a closed shard is %+v", got)
+	}
+	awaitReopened(t, victim, all[:2])
+	if got := n.read(contract.Linearizable, near); got != "x" {
+		t.Errorf("the document in a healthy shard reads as %q", got)
+	}
+	dead.open()
+	eventually(t, "the rebuild ends", func() error {
+		if got := n.shards.IDIndexCheck(); got.Status != wire.VerifyOK || got.Repaired != 1 {
+			return fmt.Errorf("%+v", got)
+		}
+		return nil
+	})
+	if got := n.read(contract.Linearizable, far); got != "x" {
+		t.Errorf("the document in the shard that was down reads as %q", got)
+	}
+}
+
+// The check finds nothing wrong with documents and entries that are on their way to a new shard, and a repair harms
+// none of them.
+func TestTheCheckOfTheIDIndexAllowsForAMigration(t *testing.T) {
+	t.Parallel()
+	all := startPatientNodes(t, Default, "b")
+	n := all[0]
+	const documents = 60
+	for i := range documents {
+		n.mustApply(put(fmt.Sprint("d", i), "x", fmt.Sprint("a", i)))
+	}
+	all = append(all, startNode(t, "c", all...))
+	for i := 0; len(dataShards(n.shards.catalog())) < 3 || migrating(n.shards.catalog()); i++ {
+		if got := n.checkIDs(i%2 == 1); got.Status != wire.VerifyOK || got.Duplicates != 0 {
+			t.Fatalf("%+v", got)
+		}
+	}
+	awaitBalanced(t, all)
+	if got := n.checkIDs(false); got.Status != wire.VerifyOK || got.Documents != documents {
+		t.Errorf("after the migration: %+v", got)
+	}
+}
+
 // Clients give ids to other owners all the time, also in cross-shard transactions. The check must not mistake that for
 // damage.
 func TestTheCheckOfTheIDIndexAllowsForWrites(t *testing.T) {

@@ -231,8 +231,10 @@ func (s *Shards) collectionsIn(ctx context.Context, shard string) (names []strin
 
 // allCollections returns the names of the collections that any of the shards has. These differ only if a shard has lost
 // the creation or deletion of a collection. With repair, such a collection is created where it is missing, so that no
-// document is lost. After an error, the names are those of the shards that have responded.
-func (s *Shards) allCollections(ctx context.Context, shards []string, repair bool) ([]string, error) {
+// document is lost. After an error, the names are those of the shards that are not in down.
+func (s *Shards) allCollections(
+	ctx context.Context, shards []string, repair bool,
+) (names, down []string, err error) {
 	holders := map[string][]string{} // the shards that have each collection
 	var errs []error
 	responded := 0
@@ -250,11 +252,13 @@ func (s *Shards) allCollections(ctx context.Context, shards []string, repair boo
 			}
 			return err
 		})
-		errs = append(errs, err)
+		if err != nil {
+			errs, down = append(errs, err), append(down, shard)
+		}
 	}
-	names := slices.Sorted(maps.Keys(holders))
+	names = slices.Sorted(maps.Keys(holders))
 	if err := cmp.Or(errs...); err != nil || !repair {
-		return names, err // a change of a collection needs all shards
+		return names, down, err // a change of a collection needs all shards
 	}
 	for _, name := range names {
 		if len(holders[name]) == responded {
@@ -262,10 +266,10 @@ func (s *Shards) allCollections(ctx context.Context, shards []string, repair boo
 		}
 		err := s.retry(ctx, func(ctx context.Context) error { return s.recreateCollection(ctx, name, holders[name][0]) })
 		if err != nil {
-			return names, fmt.Errorf("create collection %q in all shards: %w", name, err)
+			return names, nil, fmt.Errorf("create collection %q in all shards: %w", name, err)
 		}
 	}
-	return names, nil
+	return names, nil, nil
 }
 
 // recreateCollection writes the settings that a collection has in one shard to all shards.

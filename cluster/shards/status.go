@@ -29,6 +29,7 @@ type statusResponse struct {
 	Moved      uint64            `json:"moved,omitempty"`
 	ToMove     uint64            `json:"to_move,omitempty"`
 	MovedBytes uint64            `json:"moved_bytes,omitempty"`
+	Closed     bool              `json:"closed,omitempty"` // see State.Closed
 }
 
 // shardStatuses returns the status of all shards. It queries all their nodes in parallel.
@@ -87,6 +88,8 @@ func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardS
 		out.Error = "none of its nodes answers"
 	} else if best.Node.Leader == "" {
 		out.Error = "it has no leader"
+	} else if best.Closed {
+		out.Error = "it was recovered or restored, and is comparing its documents with those of the other shards"
 	}
 	out.Leader, out.Term, out.Bytes = best.Node.Leader, best.Node.Term, best.Node.DBBytes
 	out.Documents, out.Moved, out.ToMove, out.MovedBytes = best.Documents, best.Moved, best.ToMove, best.MovedBytes
@@ -142,7 +145,7 @@ func (s *Shards) onStatus(ctx context.Context, _ *empty) (*statusResponse, error
 	if err != nil {
 		return nil, err
 	}
-	out := &statusResponse{Node: g.LocalStatus(), Members: g.Members()}
+	out := &statusResponse{Node: g.LocalStatus(), Members: g.Members(), Closed: s.o.State.Closed()}
 	out.Node.Storage.Options = nil
 	out.Node.Errors = append([]string{}, out.Node.Errors...) // clients expect [] and not null
 	s.addShardProblems(&out.Node)
