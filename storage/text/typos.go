@@ -135,18 +135,24 @@ func correctableWords(query string) iter.Seq2[int, string] {
 	}
 }
 
-// quotedSize returns the length of the phrase, with its operator, or of the `code` with which s begins, or 0.
+// quotedSize returns the length of the phrase, with its operator, or of the `code` with which s begins, or 0. A
+// quotation that isn't closed extends to the end of s.
 func quotedSize(s string) int {
-	switch s[0] {
-	case '`':
-		return strings.IndexByte(s[1:], '`') + 2
-	case '+', '-':
-		if _, size := quoted(s[1:]); size > 0 {
-			return 1 + size
-		}
+	if s[0] == '`' {
+		_, after, _ := strings.Cut(s[1:], "`")
+		return len(s) - len(after)
 	}
-	_, size := quoted(s)
-	return size
+	sign := 0
+	if s[0] == '+' || s[0] == '-' {
+		sign = 1
+	}
+	if first, _ := utf8.DecodeRuneInString(s[sign:]); closing[first] == "" {
+		return 0
+	}
+	if _, size := quoted(s[sign:]); size > 0 {
+		return sign + size
+	}
+	return len(s)
 }
 
 // isOrdinaryWord reports whether s has enough letters and nothing else, and no capital letter but the first.
@@ -257,7 +263,8 @@ func (s *search) stemmedCandidates(v *Vocabulary, word string) (map[string]int, 
 			return err
 		}
 		for spelling := range spellings {
-			if oneEditApart(word, []byte(spelling)) && string(s.Analyzer.stemmed([]byte(spelling))) == stem {
+			if utf8.ValidString(spelling) && oneEditApart(word, []byte(spelling)) &&
+				string(s.Analyzer.stemmed([]byte(spelling))) == stem {
 				found[spelling] = n
 				break
 			}

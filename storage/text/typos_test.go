@@ -49,11 +49,23 @@ func TestTyposAreCorrected(t *testing.T) {
 			"12346", "sha257sum", "recieve2", "readFlie", "RECIEVE", "recieve_it", "recieve-it", "os.recieve",
 			"recieve()", "@recieve", "--recieve", "/recieve", "`recieve`", "`we recieve it`",
 			`"recieve"`, `"will recieve the"`, `-"will recieve the"`, "“will recieve the”",
-			"+recieve", "-recieve", "recieve*",
+			`"will recieve`, "+recieve", "-recieve", "recieve*",
 		} {
 			if got := corrected(t, ix, query); got != query {
 				t.Errorf("%s: %q is corrected to %q", analyzer, query, got)
 			}
+		}
+	}
+}
+
+func TestTyposInOtherLanguages(t *testing.T) {
+	for _, test := range []struct{ analyzer, content, query, want string }{
+		{"german", "Die Rechnungen der Kunden", "Rechnugnen Kudnen", "rechnungen kunden"},
+		{"french", "les élèves travaillent", "travailent", "travaillent"},
+		{"russian", "новые документы", "докмуенты", "документы"},
+	} {
+		if got := corrected(t, indexOf(t, test.analyzer, test.content), test.query); got != test.want {
+			t.Errorf("%s: %q is corrected to %q, want %q", test.analyzer, test.query, got, test.want)
 		}
 	}
 }
