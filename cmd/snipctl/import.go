@@ -83,7 +83,8 @@ early, it prints how to continue.`,
 	f.Var(oneOf(&fl.Kind, "auto", append([]string{"auto"}, importer.Kinds()...)...), "kind",
 		"kind of the files: auto, "+strings.Join(importer.Kinds(), ", "))
 	f.IntVar(&fl.Target, "target", importer.DefaultTarget, "target size of a snippet in bytes, when splitting text")
-	f.IntVar(&fl.Window, "window", 0, "most tokens of a snippet, 0 for no limit (default: what the collection's model reads)")
+	f.IntVar(&fl.Window, "window", 0,
+		"most tokens of a snippet, 0 for no limit (default: what the collection's model reads)")
 	f.BoolVar(&fl.sync, "sync", false, "skip unchanged files, and delete the documents of files that are gone")
 	f.BoolVar(&fl.watch, "watch", false, "like --sync, and again whenever the folder changes")
 	f.BoolVar(&fl.NoIgnore, "no-ignore", false, "also import the files that .gitignore names")

@@ -94,7 +94,7 @@ func (j *importJob) check(args []string) (err error) {
 func (j *importJob) open(o importer.Options) (importer.Source, error) {
 	switch j.name {
 	case "":
-		return importer.Godoc(j.flags.godoc, o.Prefix, o.Target, j.flags.internal)
+		return importer.Godoc(j.flags.godoc, o, j.flags.internal)
 	case "-":
 		return importer.Stream(j.app.standardInput(), o)
 	}

@@ -203,19 +203,23 @@ func (r *importRun) appendRest(ctx context.Context, doc importer.Document) error
 
 // keepVectors returns a document that needs several writes with the vectors that its texts have in the collection. The
 // first write replaces the stored document, and keeps only the vectors of its own snippets.
-func (r *importRun) keepVectors(ctx context.Context, item importer.Item, doc importer.Document) (importer.Document, error) {
+func (r *importRun) keepVectors(
+	ctx context.Context, item importer.Item, doc importer.Document,
+) (importer.Document, error) {
 	if len(doc.Rest) == 0 || len(item.Doc.Snippets) > 0 {
 		return doc, nil
 	}
 	newest := client.WithConsistency(client.Linearizable())
-	found, _, err := r.cl.ListDocuments(ctx, r.collection, client.ListQuery{Filter: client.Filter{IDs: []string{doc.First.ID}}}, newest)
+	byID := client.ListQuery{Filter: client.Filter{IDs: []string{doc.First.ID}}}
+	found, _, err := r.cl.ListDocuments(ctx, r.collection, byID, newest)
 	if err == nil && (len(found.Items) == 0 || found.Items[0].Title != doc.First.Title) {
 		return doc, nil // a model reads the title, too
 	}
 	stored := map[string]wire.Snippet{}
 	for cursor, more := "", err == nil; more; more = err == nil && cursor != "" {
 		var page *wire.SnippetList
-		page, _, err = r.cl.ListSnippets(ctx, r.collection, doc.First.ID, vectorPage, cursor, newest, client.WithEmbeddings(client.AsBase64))
+		page, _, err = r.cl.ListSnippets(ctx, r.collection, doc.First.ID, vectorPage, cursor,
+			newest, client.WithEmbeddings(client.AsBase64))
 		if err == nil {
 			for _, s := range page.Items {
 				stored[s.Content] = s

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -261,20 +260,23 @@ func (s *folderSync) takenIDs(ctx context.Context, items []importer.Item) (map[s
 // Imports of single files leave no origin, and neither did those of the first release.
 func isEarlierImport(doc *wire.Document, item *importer.Item, prefix string) bool {
 	const enough = 100 // bytes of the first snippet
-	quoted, _ := json.Marshal(item.File)
-	if strings.HasPrefix(doc.ID, prefix+item.File+":") || bytes.Contains(doc.Metadata, append([]byte(`"path":`), quoted...)) {
+	var stored, read struct{ Path string }
+	_ = json.Unmarshal(doc.Metadata, &stored) // without a path, it stays empty
+	_ = json.Unmarshal(item.Doc.Metadata, &read)
+	if strings.HasPrefix(doc.ID, prefix+item.File+":") || stored.Path != "" && stored.Path == read.Path {
 		return true
 	}
-	var stored, read string
+	var was, now string
 	if len(doc.Snippets) > 0 {
-		stored = oneSpace(doc.Snippets[0].Content)
+		was = oneSpace(doc.Snippets[0].Content)
 	}
 	if len(item.Doc.Snippets) > 0 {
-		read = oneSpace(item.Doc.Snippets[0].Content)
+		now = oneSpace(item.Doc.Snippets[0].Content)
 	} else if len(item.Doc.Content) > 0 {
-		read = oneSpace(item.Doc.Content[0])
+		now = oneSpace(item.Doc.Content[0])
 	}
-	return doc.Title == item.Doc.Title && (stored == "" || stored[:min(len(stored), enough)] == read[:min(len(read), enough)])
+	// The first release stored some records without their text.
+	return doc.Title == item.Doc.Title && (was == "" || was[:min(len(was), enough)] == now[:min(len(now), enough)])
 }
 
 // stale returns the ids of the documents that the folder no longer has, sorted.
@@ -294,8 +296,8 @@ func (s *folderSync) stale() (ids []string, err error) {
 		}
 	}
 	if s.items == 0 && len(ids) > maxVanished {
-		return nil, fmt.Errorf("%s is empty; in case it is only not mounted, its %d documents stay. To delete them, run\n"+
-			`  snipctl delete %s --filter '{"%s.source":"%s"}'`,
+		return nil, fmt.Errorf("%s is empty; in case it is only not mounted, its %d documents stay. "+
+			"To delete them, run\n"+`  snipctl delete %s --filter '{"%s.source":"%s"}'`,
 			s.origin.Folder, len(ids), s.collection, originField, s.origin.Source)
 	}
 	slices.Sort(ids)

@@ -44,7 +44,7 @@ func readCode(in *input, yield func(record) bool) error {
 	if err != nil {
 		return err
 	}
-	text = lineEnds.Replace(text)
+	text = tidy(text)
 	if strings.TrimSpace(text) == "" {
 		return errNothing
 	}
@@ -207,11 +207,12 @@ func precedes(line string) bool {
 }
 
 var (
-	declaringWord = regexp.MustCompile(`^(\w+ )*(class|struct|enum|interface|trait|impl|namespace|module|object|def|fn|func?|` +
-		`function)\b`)
+	declaringWord = regexp.MustCompile(`^(\w+ )*(class|struct|enum|interface|trait|impl|namespace|module|` +
+		`object|def|fn|func?|function)\b`)
 	// method matches "void run(" and "async run(", but also "if (".
 	method      = regexp.MustCompile(`^[\w<>\[\],:*&?~ ]+\(`)
-	controlWord = regexp.MustCompile(`^(if|for|foreach|while|switch|return|with|using|lock|match|when|await|raise|throw)\b`)
+	controlWord = regexp.MustCompile(
+		`^(if|for|foreach|while|switch|return|with|using|lock|match|when|await|raise|throw)\b`)
 )
 
 // isDeclaration reports whether a line begins a type or a function, rather than a statement inside one.

@@ -44,7 +44,7 @@ func (in *input) openContainer() (*container, error) {
 	_, _ = file.ReadAt(head, 0) // a shorter file is no container
 	switch {
 	case string(head) == compoundFile:
-		return nil, errors.New("it has a password, or the format of Office 97; save it without a password, in the current format")
+		return nil, errors.New("it has a password, or the format of Office 97; save it again without these")
 	case !isZip(head):
 		return nil, errNoContainer
 	}
@@ -59,7 +59,7 @@ func (in *input) openContainer() (*container, error) {
 	return c, nil
 }
 
-var errNoContainer = errors.New("it isn't what its name says; give it the right extension, or name its format with --kind")
+var errNoContainer = errors.New("it isn't what its name says; rename it, or name its format with --kind")
 
 // containerKind returns the name of the format of a zip file, or "" if it is an archive of other files.
 func (in *input) containerKind() string {

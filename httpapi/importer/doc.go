@@ -2,13 +2,14 @@
 //
 // Open, Stream and ReadFile decompress the input and detect its file format (kinds.go). The reader for that format
 // yields records, each either a set of named fields or a text. record.go then picks the id, the title and the text from
-// the fields, and makes the remaining fields metadata. Tables and JSON are streamed, so a file may be larger than memory.
+// the fields, and makes the remaining fields metadata. Tables and JSON are streamed, so a file may be larger than
+// memory.
 //
 // Formats with structure are converted to Markdown. A text is divided into sections of blocks (sections.go, code.go),
 // which split.go packs into snippets.
 //
-// Two rules hold for every reader. What it leaves out, it counts in Source.LeftOut. And its time and memory are linear in
-// the size of its input after decompression, which unpackBudget limits; see limits_test.go.
+// Two rules hold for every reader. What it leaves out, it counts in Source.LeftOut. And its time and memory are linear
+// in the size of its input after decompression, which unpackBudget limits; see limits_test.go.
 //
 // Word, Excel, PowerPoint and EPUB share one streaming reader on archive/zip and encoding/xml (container.go). For Excel,
 // excelize gives either a stream of rows without the cells' types, or the types with the whole grid in memory. PDF is

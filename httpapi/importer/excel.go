@@ -22,7 +22,7 @@ const (
 	maxSharedStrings = 5_000_000
 )
 
-// workbook reads an Excel file, row by row. Unlike those of a CSV file, its cells have types, so nothing is inferred.
+// workbook reads an Excel file, row by row. Unlike those of a CSV file, its cells have types, which they keep.
 type workbook struct {
 	*container
 	yield   func(record) bool
@@ -295,22 +295,36 @@ func (w *workbook) chooseRows(name string, sample [][]value) sheetRows {
 		margin = min(margin, slices.IndexFunc(row, isScalar))
 	}
 	w.in.findHeader(&l, found)
-	withText := 0
+	withText, withSummary := 0, 0
 	for _, row := range sample[l.above+1:] {
 		f := namedCells(l.names, row)
-		if w.in.findText(f, isScalar) || len(w.in.Text) == 0 && f.find(summaryNames, isScalar) != "" {
+		if w.in.findText(f, isScalar) {
 			withText++
+		} else if len(w.in.Text) == 0 && f.find(summaryNames, isScalar) != "" {
+			withSummary++
 		}
 	}
-	if 2*withText > len(l.sample) || withText > 0 && len(w.in.Text) > 0 {
+	// A column such as "notes" that is mostly empty doesn't make a sheet a list of texts.
+	if withText > 0 || 2*withSummary > len(l.sample) {
 		w.in.leaveOut(rowsAboveHeader, l.preamble)
-		return &recordRows{workbook: w, sheet: name, names: l.names, skip: l.above + 1}
+		return &recordRows{workbook: w, sheet: name, names: l.names, skip: l.above + 1, formats: w.dateFormats(&l)}
 	}
 	// Without known names, the header is the first row that is at least half as full as the fullest.
 	above := slices.IndexFunc(found, func(row []string) bool { return 2*filled(row) > filled(found[l.above]) })
 	t := &textRows{workbook: w, heading: "\n# " + oneLine(name) + "\n\n", above: above, margin: margin}
 	w.text.WriteString(t.heading)
 	return t
+}
+
+// dateFormats returns the formats of the dates that were typed into a sheet as text; nil if they are ambiguous.
+func (w *workbook) dateFormats(l *layout) []columnFormat {
+	o := *w.in.Options
+	o.Decimals = AsText
+	formats, err := (&input{Options: &o}).inferFormats(l)
+	if err != nil {
+		w.in.note("dates stay as they were typed: " + err.Error())
+	}
+	return formats
 }
 
 // namedCells returns the values of a row as fields.
@@ -329,14 +343,21 @@ func namedCells(names []string, row []value) fields {
 // recordRows makes a document of each row below the header.
 type recordRows struct {
 	*workbook
-	sheet string
-	names []string
-	skip  int
+	sheet   string
+	names   []string
+	skip    int
+	formats []columnFormat
 }
 
 func (r *recordRows) add(row []value) {
 	if r.skip--; r.skip >= 0 || r.stopped {
 		return
+	}
+	for i, v := range row[:min(len(row), len(r.formats))] {
+		if format := &r.formats[i]; v.json == nil && !format.raw && format.dates != AsText {
+			date, _ := format.date(v.text) // anything else stays text
+			row[i].text = cmp.Or(date, v.text)
+		}
 	}
 	rec := record{fields: namedCells(r.names, row), nested: r.several}
 	if f := rec.fields; len(r.in.Text) == 0 && f.find(textNames, isScalar)+f.find(summaryNames, isScalar) == "" {

@@ -48,9 +48,8 @@ func (in *input) topRecords(raw jsontext.Value, around record) []record {
 // records returns the documents of a JSON value: the value itself, or the documents nested in it. around has the title
 // and id of the enclosing record, and as its own id the one that the file gives the value.
 func (in *input) records(raw jsontext.Value, around record, depth int) []record {
-	rec := record{
-		title: around.title, partOf: around.partOf, optional: around.title != "" || around.partOf != "", nested: depth > 0,
-	}
+	rec := record{title: around.title, partOf: around.partOf, nested: depth > 0}
+	rec.optional = around.title != "" || around.partOf != ""
 	givenID := around.id
 	around.id = ""
 	fail := func(err error) []record {
@@ -130,7 +129,8 @@ func (in *input) nativeRecord(raw jsontext.Value, givenID string, depth int) (_ 
 		return nil, nil
 	}
 	var doc wire.DocumentInput
-	if err := json.Unmarshal(raw, &doc, json.RejectUnknownMembers(true), json.MatchCaseInsensitiveNames(true)); err != nil {
+	err = json.Unmarshal(raw, &doc, json.RejectUnknownMembers(true), json.MatchCaseInsensitiveNames(true))
+	if err != nil {
 		return nil, err
 	}
 	exported := depth == 0 && doc.Snippets != nil

@@ -35,12 +35,12 @@ func goContext() build.Context {
 }
 
 // Godoc yields a document per Go package below dir, sorted by import path,
-// which is the id after prefix. The package's comment comes first, in snippets
-// of about target bytes; then a snippet for each exported declaration that has
+// which is the id after the prefix. The package's comment comes first, split
+// like any text; then a snippet for each exported declaration that has
 // a comment. Packages without any comment, tests, testdata, vendor, hidden
 // folders and other modules are left out, and so are internal packages unless
 // internal is set.
-func Godoc(dir, prefix string, target int, internal bool) (Source, error) {
+func Godoc(dir string, o Options, internal bool) (Source, error) {
 	root, err := importRoot(dir)
 	if err != nil {
 		return Source{}, err
@@ -79,7 +79,7 @@ func Godoc(dir, prefix string, target int, internal bool) (Source, error) {
 	}
 	slices.SortFunc(packages, func(a, b found) int { return strings.Compare(a.importPath, b.importPath) })
 	return listed(packages, func(p found) (item Item) {
-		item.Doc, item.Err = packageDocument(p.dir, p.importPath, prefix, target)
+		item.Doc, item.Err = packageDocument(p.dir, p.importPath, &o)
 		return item
 	}), nil
 }
@@ -134,8 +134,8 @@ func hasGoFiles(dir string) bool {
 }
 
 // packageDocument parses one folder and makes its document.
-func packageDocument(dir, importPath, prefix string, target int) (wire.DocumentInput, error) {
-	out := wire.DocumentInput{ID: prefix + importPath, Title: "package " + importPath}
+func packageDocument(dir, importPath string, o *Options) (wire.DocumentInput, error) {
+	out := wire.DocumentInput{ID: o.Prefix + importPath, Title: "package " + importPath}
 	set, files, err := parsePackage(dir)
 	if err != nil {
 		return out, err
@@ -147,7 +147,8 @@ func packageDocument(dir, importPath, prefix string, target int) (wire.DocumentI
 	if err != nil {
 		return out, fmt.Errorf("read the comments of %s: %w", importPath, err)
 	}
-	out.Content = append(Split(pkg.Doc, target), declarations(set, pkg, target)...)
+	split := o.splitOptions(out.Title)
+	out.Content = append(SplitText(pkg.Doc, split), declarations(set, pkg, split)...)
 	if len(out.Content) == 0 {
 		return out, ErrSkip
 	}
@@ -196,10 +197,10 @@ func parsePackage(dir string) (*token.FileSet, []*ast.File, error) {
 // The first has only the first sentence of the comment, which says what it is
 // for: both kinds of search find a short text about one thing best, and
 // embedding models for language get worse with each line of code. Then come the
-// source without the body and the rest of the comment, in texts of about target
-// bytes. Each begins with the name, because hits are shown without their
+// source without the body and the rest of the comment, split into
+// snippets. Each begins with the name, because hits are shown without their
 // neighbours.
-func declarations(set *token.FileSet, pkg *doc.Package, target int) []string {
+func declarations(set *token.FileSet, pkg *doc.Package, o SplitOptions) []string {
 	var out []string
 	add := func(name, comment string, node ast.Node) {
 		comment = strings.TrimSpace(comment)
@@ -208,9 +209,12 @@ func declarations(set *token.FileSet, pkg *doc.Package, target int) []string {
 		}
 		name = pkg.Name + name + "\n\n"
 		first, rest := cutSentence(comment)
-		out = append(out, name+first)
-		for _, piece := range Split(signature(set, node)+"\n\n"+rest, target) {
-			out = append(out, name+piece)
+		named := o
+		named.Title += "\n" + name // the name takes a part of the window too
+		for _, text := range []string{first, signature(set, node) + "\n\n" + rest} {
+			for _, piece := range named.snippets(plainSections(text, named)) {
+				out = append(out, name+piece)
+			}
 		}
 	}
 	values := func(kind string, list []*doc.Value) {

@@ -195,7 +195,8 @@ func (c *cleaner) drops(node *html.Node, around surroundings) bool {
 		dropped = !around.article // that of an article has its notes or its author
 	case "a": // the permalink of a heading
 		only := node.FirstChild
-		return around.heading && only != nil && only == node.LastChild && strings.Trim(only.Data, "#¶§🔗\u200b ") == ""
+		return around.heading && only != nil && only == node.LastChild &&
+			strings.Trim(only.Data, "#¶§🔗\u200b ") == ""
 	}
 	if dropped && what != "" {
 		c.leaveOut(what, 1)

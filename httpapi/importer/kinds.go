@@ -130,7 +130,8 @@ func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 	ext := extension(in.path)
 	if isZip(head) {
 		// The content decides: Office files are often renamed, or arrive without a name.
-		if found := cmp.Or(kindNamed(in.containerKind()), kindNamed(in.Kind), kindOfName(in.path)); found != nil && found.zipped {
+		found := cmp.Or(kindNamed(in.containerKind()), kindNamed(in.Kind), kindOfName(in.path))
+		if found != nil && found.zipped {
 			return found, nil
 		}
 		if unreadable[ext] == "" {

@@ -132,7 +132,7 @@ func (in *input) message(raw []byte) record {
 	id, _ := r.Header.MessageID()
 	id = cmp.Or(id, strings.Trim(r.Header.Get("Message-Id"), "<> "))
 	rec := in.textRecord("mail", cmp.Or(strings.TrimSpace(subject), path.Base(in.path)), text, f)
-	rec.id, rec.isFile = id, false
+	rec.id, rec.isFile, rec.sections = id, false, textSections
 	return rec
 }
 

@@ -175,6 +175,15 @@ func TestOfficeFilesAndTheirForms(t *testing.T) {
 	}
 }
 
+func TestDatesThatWereTypedIntoASheet(t *testing.T) {
+	for typed, want := range map[string]string{"31.01.2024": "2024-01-31", "1/31/2024": "2024-01-31", "1/2/2024": "1/2/2024"} {
+		file := zipOf(t, excelParts(sheetRow("text", "day", "n")+sheetRow("x", typed, "12")+sheetRow("", "", "Total"))...)
+		if got := read(t, "f.xlsx", file, Options{}); got != `f.xlsx:1||x|{"day":"`+want+`","n":"12"}`+"\n"+`f.xlsx:2||Total|` {
+			t.Errorf("%s: got %s", typed, got)
+		}
+	}
+}
+
 func parquetOf[T any](tb testing.TB, rows []T, options ...parquet.WriterOption) string {
 	tb.Helper()
 	var b bytes.Buffer

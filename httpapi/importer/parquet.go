@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -37,6 +38,9 @@ func readParquet(in *input, yield func(record) bool) error {
 		}
 		if err := in.checkParquet(opened.Metadata()); err != nil {
 			return err
+		}
+		if isDeeper(opened.Schema(), maxDepth) {
+			return errTooDeep
 		}
 		reader = parquet.NewReader(opened)
 		return nil
@@ -194,6 +198,12 @@ func (w *rowWriter) present(node parquet.Node, at levels, columns [][]parquet.Va
 		columns = columns[n:]
 	}
 	w.out = append(w.out, '}')
+}
+
+// isDeeper reports whether a schema has more than so many levels below node.
+func isDeeper(node parquet.Node, levels int) bool {
+	return levels < 0 ||
+		slices.ContainsFunc(node.Fields(), func(child parquet.Field) bool { return isDeeper(child, levels-1) })
 }
 
 func leaves(node parquet.Node) (n int) {

@@ -80,7 +80,7 @@ func readPDF(in *input, yield func(record) bool) error {
 
 // pageSections returns a section for each page of a text with form feeds.
 func pageSections(text string, _ SplitOptions) (sections []section) {
-	for i, page := range strings.Split(lineEnds.Replace(text), "\f") {
+	for i, page := range strings.Split(tidy(text), "\f") {
 		if blocks := paragraphs(page); len(blocks) > 0 {
 			sections = append(sections, section{path: []string{"Page " + strconv.Itoa(i+1)}, level: 1, blocks: blocks})
 		}

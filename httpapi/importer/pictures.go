@@ -47,7 +47,10 @@ func withoutPictures(text string) (_ string, pictures int) {
 func dataLength(text string, base64 bool) int {
 	const wrapped = 60 // the least length of a line of wrapped base64
 	if !base64 {
-		return len(text) - len(strings.TrimLeftFunc(text, func(r rune) bool { return !strings.ContainsRune(" \n\")", r) }))
+		if end := strings.IndexAny(text, " \n\")"); end >= 0 {
+			return end
+		}
+		return len(text)
 	}
 	isData := func(r rune) bool {
 		return r|0x20 >= 'a' && r|0x20 <= 'z' || r >= '0' && r <= '9' || strings.ContainsRune("+/=%_-", r)

@@ -315,7 +315,8 @@ func stem(name string) string {
 func nameIsMissing(name, title, text string) bool {
 	var lower string
 	for word := range strings.FieldsFuncSeq(strings.ToLower(norm.NFC.String(stem(name))), isSeparator) {
-		if len(word) < len("abc") || word == "readme" || word == "index" || strings.Contains(strings.ToLower(title), word) {
+		if len(word) < len("abc") || word == "readme" || word == "index" ||
+			strings.Contains(strings.ToLower(title), word) {
 			continue
 		}
 		if lower == "" {
@@ -394,16 +395,46 @@ func (f fields) join(names []string) string {
 	return strings.Join(parts, "\n\n")
 }
 
-// guessText takes the text of a record from all fields that read like one. Short ones stay in the metadata too, where
-// filters can use them.
+// guessText takes the text of a record from all values that read like one, at any depth. Short ones stay in the
+// metadata too, where filters can use them, and so do lists and objects unless they are too large for it.
 func (in *input) guessText(rec *record) {
 	const short = 256
-	names := rec.fields.prose(proseWords)
-	rec.text = rec.fields.join(names)
-	for _, name := range names {
+	var texts []string
+	for _, name := range slices.Sorted(maps.Keys(rec.fields)) {
+		v := rec.fields[name]
+		found := v.sentences()
+		if len(found) == 0 {
+			continue
+		}
+		texts = append(texts, found...)
 		in.note(fmt.Sprintf("the field %.60q is taken as text, because none has a usual name; --text names others", name))
-		if v := rec.fields[name]; len(v.text)+len(v.json) > short {
+		if len(v.json) > snippet.MaxMetadataBytes/2 {
+			in.leaveOut("fields that are too large for metadata, except for their texts", 1)
 			delete(rec.fields, name)
+		} else if len(v.text) > short {
+			delete(rec.fields, name)
+		}
+	}
+	rec.text = strings.Join(texts, "\n\n")
+}
+
+// sentences returns the strings in a value that have at least proseWords words.
+func (v value) sentences() (found []string) {
+	if isProse(v.text, proseWords) {
+		return []string{v.text}
+	}
+	if v.text != "" {
+		return nil
+	}
+	for dec := jsontext.NewDecoder(bytes.NewBuffer(v.json)); ; {
+		token, err := dec.ReadToken()
+		if err != nil {
+			return found
+		}
+		inside, tokens := dec.StackIndex(dec.StackDepth())
+		isName := inside == '{' && tokens%2 == 1
+		if token.Kind() == '"' && !isName && isProse(token.String(), proseWords) {
+			found = append(found, token.String())
 		}
 	}
 }
@@ -493,7 +524,7 @@ func (in *input) split(rec *record, text, title string) []string {
 }
 
 // vector removes the record's vector from the fields and returns it. If there are several vectors, it returns nil and
-// leaves them, because it can't tell which belongs to the text. With DropVectors, it removes all vectors and returns nil.
+// leaves them, because it can't tell which belongs to the text. With DropVectors, it removes them all.
 func (in *input) vector(f fields) (vector wire.Floats) {
 	var found []string
 	drop := in.DropVectors

@@ -20,7 +20,7 @@ var markdownParser = parser.NewParser(parser.WithBlockParsers(parser.DefaultBloc
 // markdownSections returns the sections of a Markdown text that have something below their heading. Other headings
 // become blocks of the section before them.
 func markdownSections(text string) []section {
-	text = lineEnds.Replace(text)
+	text = tidy(text)
 	if tooIntricate(text) {
 		return plainSections(text, SplitOptions{})
 	}

@@ -381,7 +381,8 @@ func (in *input) inMemory() (*io.SectionReader, error) {
 		return nil, err
 	}
 	if len(data) > maxInMemory {
-		return nil, fmt.Errorf("it has more than %d MiB, so it must be a file of its own; unpack it first", maxInMemory>>20)
+		return nil, fmt.Errorf("it has more than %d MiB, so it must be a file of its own; unpack it first",
+			maxInMemory>>20)
 	}
 	return io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))), nil
 }

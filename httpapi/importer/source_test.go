@@ -19,7 +19,7 @@ func collect(t *testing.T, s Source) []Item {
 }
 
 func TestGodoc(t *testing.T) {
-	source, err := Godoc("testdata/tree", "go/", 1000, false)
+	source, err := Godoc("testdata/tree", Options{Prefix: "go/"}, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func TestGodoc(t *testing.T) {
 }
 
 func TestGodocWithInternalPackages(t *testing.T) {
-	source, err := Godoc("testdata/tree", "", 1000, true)
+	source, err := Godoc("testdata/tree", Options{}, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,13 +71,13 @@ func TestGodocWithInternalPackages(t *testing.T) {
 }
 
 func TestGodocWithoutPackages(t *testing.T) {
-	if _, err := Godoc(t.TempDir(), "", 1000, false); err == nil {
+	if _, err := Godoc(t.TempDir(), Options{}, false); err == nil {
 		t.Error("no error for a folder without packages")
 	}
 }
 
 func TestGodocInsideAModule(t *testing.T) {
-	source, err := Godoc("testdata/tree/sub/internal", "", 1000, true)
+	source, err := Godoc("testdata/tree/sub/internal", Options{}, true)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -351,6 +351,19 @@ func lastSentence(text string, room size) string {
 // lineEnds converts the line ends of Windows and old Macs.
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
+// tidy returns a text with Unix line ends, and without white space before them.
+func tidy(text string) string {
+	text = lineEnds.Replace(text)
+	if !strings.Contains(text, " \n") && !strings.Contains(text, "\t\n") {
+		return text
+	}
+	var out strings.Builder
+	for line := range strings.Lines(text) {
+		out.WriteString(strings.TrimRight(line, " \t\n") + "\n")
+	}
+	return out.String()
+}
+
 // paragraphs splits plain text at blank lines.
 func paragraphs(text string) (blocks []block) {
 	start, at := 0, 0
@@ -372,7 +385,7 @@ func paragraphs(text string) (blocks []block) {
 
 // plainSections returns a text without markup as one section.
 func plainSections(text string, _ SplitOptions) []section {
-	return []section{{blocks: paragraphs(lineEnds.Replace(text))}}
+	return []section{{blocks: paragraphs(tidy(text))}}
 }
 
 // cutPoint returns where to cut p so that the first part has at most limit bytes: after a line, a sentence,

@@ -30,7 +30,7 @@ func TestSplit(t *testing.T) {
 		{"the parts of a list repeat its introduction", "Never:\n\n- " + long + "\n- " + long + "\n- " + long, 60,
 			slices.Repeat([]string{"Never:\n\n- " + strings.TrimSpace(long)}, 3)},
 		{"further code repeats the sentence", "Wipe it.\n\n```\n" + long + "\n```\n\n```\n" + long + "\n```", 60,
-			slices.Repeat([]string{"Wipe it.\n\n```\n" + long + "\n```"}, 2)},
+			slices.Repeat([]string{"Wipe it.\n\n```\n" + strings.TrimSpace(long) + "\n```"}, 2)},
 		{"the parts of code have its fences and its sentence", "Run:\n\n```sh\n" + strings.Repeat("  command --flag\n", 4) + "```", 32,
 			slices.Repeat([]string{"Run:\n\n```sh\n  command --flag\n```"}, 4)},
 		{"a picture is no text", "a ![b](data:image/png;base64," + strings.Repeat(strings.Repeat("AbC/", 19)+"\n", 9) + "AA==) c", 100,

@@ -56,7 +56,10 @@ func readText(in *input, yield func(record) bool) error {
 			text, rest = text[:at], text[at:]
 		}
 		rec := in.textRecord("text", path.Base(in.path), text, nil)
-		rec.sections = plainSections
+		rec.sections = textSections
+		if extension(in.path) == ".log" {
+			rec.sections = plainSections
+		}
 		if part > 1 {
 			rec.id, rec.isFile = fmt.Sprintf("%s:%d", in.path, part), false
 		}
@@ -64,6 +67,16 @@ func readText(in *input, yield func(record) bool) error {
 			return nil
 		}
 	}
+}
+
+// textSections divides a text that may be plain, or have headings like those of Markdown or reStructuredText.
+func textSections(text string, o SplitOptions) []section {
+	for _, mark := range []string{"\n\n# ", "\n\n## ", "\n==="} {
+		if strings.Contains(text, mark) || strings.HasPrefix(text, mark[2:]) {
+			return markdownSections(text)
+		}
+	}
+	return plainSections(text, o)
 }
 
 func readMarkdown(in *input, yield func(record) bool) error {
