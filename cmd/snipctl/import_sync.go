@@ -297,7 +297,7 @@ func (s *folderSync) stale() (ids []string, err error) {
 	}
 	if s.items == 0 && len(ids) > maxVanished {
 		return nil, fmt.Errorf("%s is empty; in case it is only not mounted, its %d documents stay. "+
-			"To delete them, run\n"+`  snipctl delete %s --filter '{"%s.source":"%s"}'`,
+			"To delete them, run\n"+`  snipctl doc delete %s --filter '{"%s.source":"%s"}'`,
 			s.origin.Folder, len(ids), s.collection, originField, s.origin.Source)
 	}
 	slices.Sort(ids)
