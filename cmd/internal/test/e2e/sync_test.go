@@ -180,3 +180,26 @@ func TestSyncOfAFolder(t *testing.T) {
 		}
 	})
 }
+
+func TestSyncWithShardsAndAnOwnersToken(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := proctest.Start(t, proctest.Options{Nodes: 1, TLS: true})
+	c.AddShard("b", 1)
+	n := c.Nodes[0]
+	_, root := n.Credentials()
+	agent := newToken(n, wire.TokenInput{Role: "write", Owner: &wire.Owner{Type: "agent", ID: "a1"}})
+	var rows strings.Builder // more than a page of a listing, in all shards
+	for i := range 1200 {
+		fmt.Fprintf(&rows, "%d,row %d\n", i, i)
+	}
+	for prefix, token := range map[string]string{"root/": root, "agent/": agent} {
+		flags := []string{"--sync", "--prefix", prefix, "--token", token, "--certs-dir", c.CertsDir()}
+		f := &syncedFolder{t, n.URL, "c", t.TempDir()}
+		f.write("a.md", "A", "t.csv", "id,text\n"+rows.String())
+		f.run("1201 0 0 0", flags...)
+		f.run("0 1201 0 0", flags...)
+		f.write("t.csv", "")
+		f.run("0 1 1200 0", flags...)
+	}
+}
