@@ -7,7 +7,7 @@ metadata:
   name: snipdb-b
   labels: {app.kubernetes.io/name: snipdb, shard: b}
 data:
-  # join names the nodes of the default shard and those of this one. Other settings, such as embedders
+  # join names the nodes of the default shard and those of this one. Other settings, such as models
   # and backups, must be the same as in the ConfigMap snipdb.
   snipdb.yaml: |
     shard: b

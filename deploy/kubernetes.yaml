@@ -14,6 +14,9 @@ data:
     http-addr: 0.0.0.0:8001
     raft-addr: 0.0.0.0:7001
     log-format: json
+    # To search by meaning, remove the # from these. Each node downloads the models to its volume once.
+    #model: sentence-transformers/all-MiniLM-L6-v2
+    #reranker: cross-encoder/ms-marco-MiniLM-L6-v2
     bootstrap-expect: 3
     join:
       - https://snipdb-0.snipdb-nodes:8001

@@ -7,10 +7,11 @@
 # The data is kept in DIR, and used again by the next run. Without DIR it goes to a
 # temporary directory that is deleted at the end. Environment:
 #
-#   BASE_PORT      first of three HTTP ports; Raft uses 1000 less, the embedding
-#                  model 89 more. Default: 8001, or 8011, 8021, ... if those are in use
-#   EMBEDDER=none  run without the embedding model
-#   MODEL=         another one, by its name on Hugging Face or as a folder: see embedder/server.js
+#   BASE_PORT      first of three HTTP ports; Raft uses 1000 less.
+#                  Default: 8001, or 8011, 8021, ... if those are in use
+#   MODEL          the embedding model, by its name on Hugging Face or as a folder
+#   RERANKER       the reranker, in the same way; none for no reranker
+#   EMBEDDER=none  run without any model, and download nothing
 #   RUN_ONCE=1     exit after the demonstration
 #   BIN            directory with snipdb and snipctl (bin)
 set -euo pipefail
@@ -21,11 +22,11 @@ readonly collection=godoc
 readonly bin=${BIN:-bin}
 base="" # the first HTTP port
 pids=()
-embedder="" # the process that makes vectors, if there is one
 dir=""
 remove=""
 stopping=""
-model="" # its name
+model=""    # the embedding model, if the nodes have one
+reranker="" # likewise
 
 say() { printf '\n%s\n' "$*"; }
 
@@ -55,10 +56,6 @@ stop_nodes() {
       wait "${pids[$i]}" || status=$?
       echo "  ${nodes[$i]} (pid ${pids[$i]}) ended with status $status"
     done
-  fi
-  if [ -n "$embedder" ]; then
-    kill -TERM "$embedder" 2>/dev/null || true
-    wait "$embedder" 2>/dev/null || true
   fi
   if [ -n "$remove" ]; then
     rm -rf "$remove"
@@ -127,47 +124,26 @@ take_dir() {
   flock -n 9 || refuse "$dir is in use by another make run, or by nodes that it left running: pgrep -af '$dir'"
 }
 
-# start_embedder starts a small embedding model and writes a configuration file that
-# makes the nodes use it. Everything else works without it.
-start_embedder() {
-  local port=$((base + 89)) home=$bin/embedder log=$dir/embedder.log i
-  local lost="Searches match words only, not meaning." dimensions
+# pull_models downloads the models, unless they are in the cache, and sets model and reranker to those that can run.
+# Everything else works without them.
+pull_models() {
   if [ "${EMBEDDER:-}" = none ]; then return; fi
-  if ! command -v node >/dev/null || ! command -v npm >/dev/null; then
-    echo "  Node.js 18 or newer and npm are not installed (apt-get install nodejs npm). $lost"
+  model=${MODEL:-sentence-transformers/all-MiniLM-L6-v2}
+  reranker=${RERANKER:-cross-encoder/ms-marco-MiniLM-L6-v2}
+  echo "  embedding model $model"
+  if ! "$bin/snipdb" pull "$model" >/dev/null; then
+    echo "  The embedding model is not available. Searches match words only, not meaning."
+    model=""
+  fi
+  if [ "$reranker" = none ]; then
+    reranker=""
     return
   fi
-  mkdir -p "$home"
-  cp deploy/embedder/* "$home/"
-  echo "  starting the embedding model ${MODEL:-}"
-  if ! cmp -s "$home/package-lock.json" "$home/installed"; then
-    echo "  downloading what runs it from npm (160 MB), and the model from Hugging Face (24 MB), only once"
-    # One of the packages has a script that would download more, for graphics cards.
-    if ! (cd "$home" && npm ci --ignore-scripts --no-audit --no-fund) >"$log" 2>&1; then
-      echo "  npm could not install what runs the embedding model, see $log. $lost"
-      return
-    fi
-    cp "$home/package-lock.json" "$home/installed"
+  echo "  reranker $reranker"
+  if ! "$bin/snipdb" pull "$reranker" >/dev/null; then
+    echo "  The reranker is not available. Searches work without it."
+    reranker=""
   fi
-  set -m
-  node "$home/server.js" "$port" "${MODEL:-}" >"$log" 2>&1 &
-  embedder=$!
-  set +m
-  for ((i = 0; i < 1500; i++)); do
-    if read -r model dimensions < <(sed -n 's/^embeddings at .* from \(.*\), dimensions \([0-9]*\)$/\1 \2/p' "$log"); then
-      cat >"$dir/snipdb.yaml" <<YAML
-embedders:
-  local: {url: http://127.0.0.1:$port/v1/embeddings, model: "$model", dimensions: $dimensions, batch: 16, max_bytes: 2KiB}
-default-embedder: local
-YAML
-      echo "  $model  pid $embedder  http://127.0.0.1:$port/v1/embeddings  log $log"
-      return
-    fi
-    kill -0 "$embedder" 2>/dev/null || break
-    sleep 0.2
-  done
-  echo "  The embedding model did not start. $lost It said:"
-  tail -n 3 "$log" | sed 's/^/    /'
 }
 
 # import_godoc imports the most useful packages first, because snippets are embedded
@@ -179,7 +155,7 @@ import_godoc() {
   # It exists if an earlier import was interrupted.
   snipctl collection get "$collection" >/dev/null 2>&1 ||
     snipctl collection create "$collection" --analyzer english >/dev/null || return
-  if [ -f "$dir/snipdb.yaml" ]; then
+  if [ -n "$model" ]; then
     snipctl collection update "$collection" --embedder local >/dev/null || return
   fi
   for package in bufio io os strings $(ls "$source"); do
@@ -190,14 +166,16 @@ import_godoc() {
   done
 }
 
-# use_model lets the model embed the collections of an earlier run. Vectors of another model are replaced.
+# use_model lets the model embed the collections of an earlier run. Vectors of another model are replaced. As for
+# the nodes, the publisher doesn't count: Xenova/all-MiniLM-L6-v2 is a conversion of the default model.
 use_model() {
-  local name embedder
+  local name embedder previous
+  previous=$(cat "$dir/model" 2>/dev/null) || true
   for name in $(snipctl collection list | awk 'NR > 1 { print $1 }'); do
     embedder=$(snipctl collection get "$name" | awk '$1 == "embedder" { print $2 }')
     if [ "$name" != "$collection" ] && [ "$embedder" != local ]; then
       continue
-    elif [ "$(cat "$dir/model" 2>/dev/null)" = "$model" ]; then
+    elif [ "$(basename "$previous")" = "$(basename "$model")" ]; then
       snipctl collection update "$name" --embedder local >/dev/null || return
     else
       snipctl collection reembed "$name" --embedder local >/dev/null || return
@@ -228,8 +206,9 @@ ask() {
     if read -r done all speed waiting < <(embedded) && [ "$done" -ge 900 ]; then break; fi
     sleep 1
   done
-  say "Searching by meaning: $query ($done of $all snippets are embedded so far)"
-  snipctl search "$collection" "$query" --group-by document --limit 5 2>/dev/null || fail "the search failed"
+  say "Searching by meaning${reranker:+, with --rerank}: $query ($done of $all snippets are embedded so far)"
+  snipctl search "$collection" "$query" ${reranker:+--rerank} --group-by document --limit 5 2>/dev/null ||
+    fail "the search failed"
 }
 
 # show_progress says how far the embedder is. It fails until no snippet waits for it.
@@ -242,12 +221,12 @@ show_progress() {
 
 # start_node starts the node with the given number, in a process group of its own.
 start_node() {
-  local i=$1 config=()
-  if [ -f "$dir/snipdb.yaml" ]; then config=(--config "$dir/snipdb.yaml"); fi
+  local i=$1
   set -m
   "$bin/snipdb" serve --node-id "${nodes[$i]}" --data-dir "$dir/${nodes[$i]}" \
     --http-addr "$(http_addr "$i")" --raft-addr "$(raft_addr "$i")" \
-    --bootstrap-expect "${#nodes[@]}" --join "$(endpoints)" "${config[@]}" \
+    --bootstrap-expect "${#nodes[@]}" --join "$(endpoints)" \
+    ${model:+--model "$model"} ${reranker:+--reranker "$reranker"} \
     >>"$dir/${nodes[$i]}.log" 2>&1 &
   pids[i]=$!
   set +m
@@ -258,7 +237,7 @@ start_node() {
 # progress of the embedder.
 keep_running() {
   local i embedding=""
-  if [ -f "$dir/snipdb.yaml" ] && [ -t 1 ]; then
+  if [ -n "$model" ] && [ -t 1 ]; then
     say "The model embeds the other packages now. Until it is done, searches by meaning do not find all of them."
     embedding=yes
   fi
@@ -348,8 +327,7 @@ main() {
   trap 'exit 143' TERM
 
   say "Starting three nodes in $dir"
-  rm -f "$dir/snipdb.yaml" # of an earlier run
-  start_embedder
+  pull_models
   ! port=$(listener "$base") || refuse "another program has taken port $port meanwhile. Start again."
   local i
   for i in "${!nodes[@]}"; do start_node "$i"; done
@@ -358,7 +336,7 @@ main() {
 
   if [ -e "$dir/imported" ]; then
     say "The documentation of Go's standard library is there already from an earlier run."
-    if [ -f "$dir/snipdb.yaml" ]; then use_model || fail "could not set the embedder"; fi
+    if [ -n "$model" ]; then use_model || fail "could not set the embedder"; fi
   else
     say "Importing the documentation of Go's standard library: one document per package"
     fresh=yes
@@ -380,14 +358,14 @@ main() {
   search "$(http_addr 1)" '+"safe for concurrent use" reader'
   search "$(http_addr 2)" 'marshal* struct tag' --filter '{"name":"xml"}'
 
-  if [ -n "$fresh" ] && [ -f "$dir/snipdb.yaml" ]; then ask; fi
+  if [ -n "$fresh" ] && [ -n "$model" ]; then ask; fi
 
   say "Status:"
   snipctl status
   examples "$(http_addr 0)" "$(http_addr 1)"
 
   if [ -n "${RUN_ONCE:-}" ]; then
-    if [ -f "$dir/snipdb.yaml" ]; then show_progress || true; fi
+    if [ -n "$model" ]; then show_progress || true; fi
     return
   fi
   say "Ctrl-C stops the three nodes."

@@ -1,6 +1,12 @@
 # Settings of this node. Each flag of `snipdb serve` is a key: man snipdb.
 data-dir: /var/lib/snipdb
 
+# To search by meaning, let the node run an embedding model, and perhaps a reranker. The next start
+# downloads them from Hugging Face, 90 MB each. All nodes of a cluster need the same lines.
+#
+#model: sentence-transformers/all-MiniLM-L6-v2
+#reranker: cross-encoder/ms-marco-MiniLM-L6-v2
+
 # As it is, this node is a cluster of one that only programs on this machine can reach.
 # For a cluster of three, set these on each machine before its first start, with its own
 # node-id and addresses. The other lines are the same on all machines. Keep them for good:

@@ -13,12 +13,13 @@ import (
 )
 
 // makeRun runs deploy/run.sh with a snipdb that only notes how it was called, and a snipctl that never finds a node.
+// It can pull every model but $UNAVAILABLE.
 func makeRun(t *testing.T, dir string, env ...string) (out, started string) {
 	t.Helper()
 	bin := t.TempDir()
 	calls := filepath.Join(bin, "calls")
 	for name, script := range map[string]string{
-		"snipdb":  fmt.Sprintf("echo \"$@\" >>'%s'\nexec sleep 60", calls),
+		"snipdb":  fmt.Sprintf("[ $1 != pull ] || exec test \"$2\" != \"$UNAVAILABLE\"\necho \"$@\" >>'%s'\nexec sleep 60", calls),
 		"snipctl": fmt.Sprintf("until [ -e '%s' ] && [ \"$(wc -l <'%[1]s')\" = 3 ]; do sleep 0.01; done\nexit 1", calls),
 	} {
 		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
@@ -26,7 +27,7 @@ func makeRun(t *testing.T, dir string, env ...string) (out, started string) {
 		}
 	}
 	cmd := exec.Command("deploy/run.sh", dir)
-	cmd.Env = append(os.Environ(), append(env, "EMBEDDER=none", "BIN="+bin)...)
+	cmd.Env = append(append(os.Environ(), "EMBEDDER=", "MODEL=", "RERANKER=", "BIN="+bin), env...)
 	text, err := cmd.CombinedOutput()
 	if err == nil {
 		t.Errorf("it succeeded without nodes: %s", text)
@@ -123,6 +124,23 @@ func TestMakeRunTakesOnlyItsOwnData(t *testing.T) {
 	}
 	if out, started := makeRun(t, own, env); started != "" || !strings.Contains(out, "is in use by another make run") {
 		t.Errorf("started %q: %s", started, out)
+	}
+}
+
+// The nodes get the models that can be had, and start without the others.
+func TestMakeRunGoesOnWithoutAModel(t *testing.T) {
+	const model, reranker = "sentence-transformers/all-MiniLM-L6-v2", "cross-encoder/ms-marco-MiniLM-L6-v2"
+	for _, test := range []struct{ env, flags, says string }{
+		{"UNAVAILABLE=", " --model " + model + " --reranker " + reranker, ""},
+		{"UNAVAILABLE=" + model, " --reranker " + reranker, "Searches match words only"},
+		{"UNAVAILABLE=" + reranker, " --model " + model, "The reranker is not available"},
+		{"RERANKER=none", " --model " + model, ""},
+		{"EMBEDDER=none", "", ""},
+	} {
+		out, started := makeRun(t, t.TempDir(), "BASE_PORT=1010", test.env)
+		if strings.Count(started, ":1012"+test.flags+"\n") != 3 || !strings.Contains(out, test.says) {
+			t.Errorf("with %s it started %q: %s", test.env, started, out)
+		}
 	}
 }
 
