@@ -6,6 +6,13 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#if defined(__x86_64__)
+#include <immintrin.h>
+#endif
+
+// Adding this to a float rounds it to an integer, which is then in the low bits.
+#define ROUND 0x1.8p23f
+
 enum {
   // The input of a matrix product is processed in blocks of this many floats,
   // which stay in the L2 cache while the weights stream through it.
@@ -30,19 +37,27 @@ static inline int round_up(int n, int to) { return (n + to - 1) / to * to; }
 static inline int smaller(int a, int b) { return a < b ? a : b; }
 static inline int larger(int a, int b) { return a > b ? a : b; }
 
+// A quantized row has its scale and two values in each further float. The
+// padding of every row leaves room for the scale.
+static inline int quantized_stride(int width) {
+  return snip_bert_stride((width + 1) / 2);
+}
+
 // The scratch memory of a pass.
 typedef struct {
   // One row for each token. wide has the queries, keys and values first, and
   // then the intermediate layer.
   matrix wide, context, residual;
+  float* quantized;  // the input of a linear layer
   // For one attention head.
   matrix scores, head;
   float *keys, *values, *mask, *zeros;
 } buffers;
 
 typedef struct {
-  int panel;
-  void (*linear)(matrix y, matrix x, int rows, const snip_bert_linear* l);
+  int panel, quantized;
+  void (*linear)(matrix y, matrix x, int rows, const snip_bert_linear* l,
+                 const buffers* b);
   void (*activate)(matrix x, int rows, int width);
   void (*normalize)(matrix x, matrix residual, int rows,
                     const snip_bert_model* m, snip_bert_norm norm);
@@ -61,6 +76,9 @@ typedef struct {
 #define VECTORS 2
 #define ROWS 4
 #endif
+#if defined(__x86_64__)
+#define PAIRS(a, b) _mm_madd_epi16((__m128i)(a), (__m128i)(b))
+#endif
 #include "kernels.h"
 
 #if defined(__x86_64__)
@@ -69,13 +87,15 @@ typedef struct {
 #define LANES 8
 #define VECTORS 2
 #define ROWS 6
+#define PAIRS(a, b) _mm256_madd_epi16((__m256i)(a), (__m256i)(b))
 #include "kernels.h"
 
 #define NAME(f) f##_avx512
-#define TARGET __attribute__((target("avx512f,avx512dq,fma")))
+#define TARGET __attribute__((target("avx512bw,avx512dq,fma")))
 #define LANES 16
 #define VECTORS 2
 #define ROWS 12
+#define PAIRS(a, b) _mm512_madd_epi16((__m512i)(a), (__m512i)(b))
 #include "kernels.h"
 #endif
 
@@ -90,8 +110,8 @@ static const kernels* const all_kernels[] = {
 int snip_bert_best_kernel(void) {
 #if defined(__x86_64__)
   if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma")) {
-    const int avx512 =
-        __builtin_cpu_supports("avx512f") && __builtin_cpu_supports("avx512dq");
+    const int avx512 = __builtin_cpu_supports("avx512bw") &&
+                       __builtin_cpu_supports("avx512dq");
     return avx512 ? SNIP_BERT_AVX512 : SNIP_BERT_AVX2;
   }
 #endif
@@ -99,6 +119,8 @@ int snip_bert_best_kernel(void) {
 }
 
 int snip_bert_panel(int kernel) { return all_kernels[kernel]->panel; }
+
+int snip_bert_quantized(int kernel) { return all_kernels[kernel]->quantized; }
 
 // The extra cache line keeps the rows of a tile out of each other's cache sets.
 int snip_bert_stride(int width) { return round_up(width, SNIP_BERT_PAD) + 16; }
@@ -122,6 +144,8 @@ static buffers take_buffers(arena* a, const snip_bert_model* m,
   b.wide = take(a, pass->tokens, larger(3 * m->hidden, m->intermediate));
   b.context = take(a, pass->tokens, m->hidden);
   b.residual = take(a, pass->tokens, m->hidden);
+  const int widest = larger(m->hidden, m->intermediate);
+  b.quantized = take(a, pass->tokens, (widest + 1) / 2).values;
   b.scores = take(a, QUERY_ROWS, pass->longest);
   b.head = take(a, QUERY_ROWS, size);
   b.keys = take(a, size, pass->longest).values;
@@ -156,7 +180,7 @@ static void run_layer(const job* j, const snip_bert_layer* l, int first_only) {
   const matrix x = j->states;
   const int rows = first_only ? j->pass->texts : j->pass->tokens;
 
-  k->linear(b->wide, x, j->pass->tokens, &l->qkv);
+  k->linear(b->wide, x, j->pass->tokens, &l->qkv, b);
   for (int text = 0, first = 0; text < j->pass->texts; text++) {
     const int tokens = j->lengths[text];
     k->attend(part(b->context, first_only ? text : first, 0),
@@ -166,17 +190,19 @@ static void run_layer(const job* j, const snip_bert_layer* l, int first_only) {
     }
     first += tokens;
   }
-  k->linear(b->residual, b->context, rows, &l->attention_output);
+  k->linear(b->residual, b->context, rows, &l->attention_output, b);
   k->normalize(x, b->residual, rows, m, l->attention_norm);
 
-  k->linear(b->wide, x, rows, &l->intermediate);
+  k->linear(b->wide, x, rows, &l->intermediate, b);
   k->activate(b->wide, rows, m->intermediate);
-  k->linear(b->residual, b->wide, rows, &l->output);
+  k->linear(b->residual, b->wide, rows, &l->output, b);
   k->normalize(x, b->residual, rows, m, l->output_norm);
 }
 
 static void run(const job* j) {
   const snip_bert_model* m = j->model;
+  const matrix context = j->buffers.context;  // attend leaves out its padding
+  memset(context.values, 0, sizeof(float) * context.stride * j->pass->tokens);
   memset(j->buffers.zeros, 0, sizeof(float) * j->buffers.head.stride);
   all_kernels[m->kernel]->normalize(j->states, (matrix){0}, j->pass->tokens, m,
                                     m->embedding_norm);

@@ -7,10 +7,12 @@ import "C"
 
 import (
 	"fmt"
+	"math"
 	"runtime"
 	"slices"
 	"sync"
 	"syscall"
+	"unsafe"
 
 	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
 )
@@ -20,6 +22,9 @@ type kernel int
 
 // bestKernel returns the fastest kernel of this CPU, which also runs all lower ones.
 func bestKernel() kernel { return kernel(C.snip_bert_best_kernel()) }
+
+// quantized reports whether the kernel multiplies 16-bit integers in place of floats.
+func (k kernel) quantized() bool { return C.snip_bert_quantized(C.int(k)) != 0 }
 
 func (k kernel) String() string {
 	switch {
@@ -49,7 +54,7 @@ type network struct {
 func loadNetwork(c *config, file *safetensors, k kernel) (*network, error) {
 	n := &network{hidden: c.Hidden, memory: &arena{}}
 	runtime.AddCleanup(n, (*arena).free, n.memory)
-	p := packer{file: file, memory: n.memory, panel: int(C.snip_bert_panel(C.int(k)))}
+	p := packer{file: file, memory: n.memory, panel: int(C.snip_bert_panel(C.int(k))), quantize: k.quantized()}
 	n.words = p.table("embeddings.word_embeddings.weight", c.Vocabulary, c.Hidden)
 	n.positions = p.table("embeddings.position_embeddings.weight", c.Positions, c.Hidden)
 	n.types = p.table("embeddings.token_type_embeddings.weight", c.Types, c.Hidden)
@@ -78,11 +83,12 @@ func loadNetwork(c *config, file *safetensors, k kernel) (*network, error) {
 
 // packer copies tensors into an arena, in the layout of forward.h. After the first error it does nothing.
 type packer struct {
-	file   *safetensors
-	memory *arena
-	panel  int
-	buffer []float32
-	err    error
+	file     *safetensors
+	memory   *arena
+	panel    int
+	quantize bool
+	buffer   []float32
+	err      error
 }
 
 func padded(n int) int { return (n + C.SNIP_BERT_PAD - 1) / C.SNIP_BERT_PAD * C.SNIP_BERT_PAD }
@@ -134,8 +140,12 @@ func (p *packer) linear(inputs, outputs int, layers ...string) C.snip_bert_linea
 	for _, layer := range layers {
 		weights, biases = append(weights, layer+".weight"), append(biases, layer+".bias")
 	}
-	total := len(layers) * outputs
-	packed := p.allocate(padded(total)*inputs, weights, outputs, inputs)
+	total, depth := len(layers)*outputs, inputs
+	if p.quantize {
+		depth = (inputs + 1) / 2
+	}
+	packed := p.allocate(padded(total)*depth, weights, outputs, inputs)
+	scales := p.allocate(padded(total), nil)
 	if p.err != nil {
 		return C.snip_bert_linear{}
 	}
@@ -144,15 +154,36 @@ func (p *packer) linear(inputs, outputs int, layers ...string) C.snip_bert_linea
 		p.read(p.buffer[i*outputs*inputs:], name, outputs, inputs)
 	}
 	for o := range total {
-		column := packed[o/p.panel*p.panel*inputs+o%p.panel:]
-		for i, weight := range p.buffer[o*inputs:][:inputs] {
+		row, column := p.buffer[o*inputs:][:inputs], packed[o/p.panel*p.panel*depth+o%p.panel:]
+		if p.quantize {
+			scales[o] = quantize(unsafe.Slice((*[2]int16)(unsafe.Pointer(&column[0])), len(column)), p.panel, row)
+			continue
+		}
+		for i, weight := range row {
 			column[i*p.panel] = weight
 		}
 	}
-	return C.snip_bert_linear{
+	l := C.snip_bert_linear{
 		weights: (*C.float)(&packed[0]), bias: p.vector(outputs, biases...),
 		inputs: C.int(inputs), outputs: C.int(total),
 	}
+	if p.quantize {
+		l.scales = (*C.float)(&scales[0])
+	}
+	return l
+}
+
+// quantize writes a row of weights as 16-bit integers, in pairs that are stride apart, and returns their scale.
+func quantize(pairs [][2]int16, stride int, row []float32) float32 {
+	length := math.Sqrt(dot(row, row))
+	if length == 0 {
+		return 0
+	}
+	factor := C.SNIP_BERT_LENGTH / length
+	for i, weight := range row {
+		pairs[i/2*stride][i%2] = int16(math.RoundToEven(float64(weight) * factor))
+	}
+	return float32(1 / factor)
 }
 
 // states are the last hidden states of one text's tokens.

@@ -16,11 +16,21 @@ enum { SNIP_BERT_PAD = 32 };
 // A linear layer: y = x * transpose(W) + bias. W is packed in panels of P
 // outputs, where P is snip_bert_panel, so that the kernel reads it in order:
 // W[o][i] is weights[(o / P * inputs + i) * P + o % P].
+//
+// If scales is not NULL, W is quantized to 16-bit integers, whose row o must be
+// multiplied by scales[o]. Each 4 bytes of weights then hold those of two
+// consecutive inputs, so a panel has (inputs + 1) / 2 rows.
 typedef struct {
   const float* weights;
   const float* bias;
   int inputs, outputs;
+  const float* scales;
 } snip_bert_linear;
+
+// Rows of weights and of inputs are scaled to this Euclidean length before they
+// are rounded. Then every value fits into 16 bits and, by the Cauchy-Schwarz
+// inequality, every dot product into 32.
+enum { SNIP_BERT_LENGTH = 32767 };
 
 // A layer normalization.
 typedef struct {
@@ -58,6 +68,9 @@ int snip_bert_best_kernel(void);
 
 // Returns the number of outputs in a panel of a kernel's weights.
 int snip_bert_panel(int kernel);
+
+// Returns whether a kernel needs quantized weights.
+int snip_bert_quantized(int kernel);
 
 // Returns the distance between rows of the given width, in floats.
 int snip_bert_stride(int width);

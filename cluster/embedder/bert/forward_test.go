@@ -131,8 +131,13 @@ func letters(tokens ...int) (texts []string) {
 	return texts
 }
 
-// tolerance is the largest error of a value that float32 explains.
-const tolerance = 2e-5
+// tolerance returns the largest error that rounding explains, in a value whose magnitude is about 1.
+func tolerance(k kernel) float64 {
+	if k.quantized() {
+		return 1e-3
+	}
+	return 2e-5
+}
 
 func TestVectorsEqualANaiveComputation(t *testing.T) {
 	// The lengths are around the sizes of tiles, panels, blocks of queries and passes.
@@ -161,11 +166,16 @@ func TestVectorsEqualANaiveComputation(t *testing.T) {
 					for _, state := range states {
 						sum, largest = sum+state[i], max(largest, state[i])
 					}
-					want := map[string]float64{
-						"mean_tokens": sum / n, "cls_token": states[0][i], "max_tokens": largest,
-						"mean_sqrt_len_tokens": sum / math.Sqrt(n),
-					}[pooling]
-					if !(math.Abs(float64(got)-want) < tolerance) {
+					want, allowed := sum/n, tolerance(k)
+					switch pooling {
+					case "cls_token":
+						want = states[0][i]
+					case "max_tokens":
+						want = largest
+					case "mean_sqrt_len_tokens":
+						want, allowed = want*math.Sqrt(n), allowed*math.Sqrt(n)
+					}
+					if !(math.Abs(float64(got)-want) < allowed) {
 						t.Fatalf("%s of %d tokens: value %d is %v, want %v", pooling, len(states), i, got, want)
 					}
 				}
@@ -191,7 +201,7 @@ func TestScoresEqualANaiveComputation(t *testing.T) {
 			for j, v := range pooled {
 				pooled[j] = math.Tanh(v)
 			}
-			if want := n.linear("classifier", pooled)[0]; !(math.Abs(float64(logits[i])-want) < tolerance) {
+			if want := n.linear("classifier", pooled)[0]; !(math.Abs(float64(logits[i])-want) < tolerance(k)) {
 				t.Errorf("text %d has the logit %v, want %v", i, logits[i], want)
 			}
 		}
@@ -217,7 +227,7 @@ func TestAVectorDoesNotDependOnItsBatch(t *testing.T) {
 			if err != nil || !slices.Equal(alone[0], together[i]) {
 				t.Errorf("text %d has another vector alone than in a batch (%v)", i, err)
 			}
-			if length := dot(together[i], together[i]); math.Abs(length-1) > tolerance {
+			if length := dot(together[i], together[i]); math.Abs(length-1) > 1e-5 {
 				t.Errorf("the vector of text %d has the squared length %v", i, length)
 			}
 		}

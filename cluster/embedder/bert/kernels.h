@@ -6,6 +6,8 @@
 //   LANES    the floats in a vector register
 //   VECTORS  the registers across a tile of the matrix product
 //   ROWS     the most rows of a tile, at most 12
+//   PAIRS    optional: PAIRS(a, b) multiplies 16-bit integers and adds each two
+//            products. With it, the layers' weights are quantized.
 //
 // The result for a row never depends on the other rows, so a text gets the same
 // vector in every batch.
@@ -18,7 +20,8 @@
 
 typedef float floats
     __attribute__((vector_size(4 * LANES), aligned(4), may_alias));
-typedef int32_t ints __attribute__((vector_size(4 * LANES)));
+typedef int32_t ints
+    __attribute__((vector_size(4 * LANES), aligned(4), may_alias));
 
 INLINE floats NAME(max)(floats a, floats b) {
   ints greater = a > b;
@@ -35,10 +38,9 @@ INLINE float NAME(sum)(floats v) {
 // clamped at -40, so that products with the result don't become subnormal
 // numbers, which are slow.
 INLINE floats NAME(exp)(floats x) {
-  const float shift = 0x1.8p23f;  // adding it rounds to an integer
   x = NAME(max)(x, (floats){0} - 40.f);
-  floats shifted = x * 1.44269504f + shift;
-  floats r = x - (shifted - shift) * 0.69314718f;
+  floats shifted = x * 1.44269504f + ROUND;
+  floats r = x - (shifted - ROUND) * 0.69314718f;
   floats p = r * (1 / 720.f) + 1 / 120.f;
   p = ((((p * r + 1 / 24.f) * r + 1 / 6.f) * r + 0.5f) * r + 1.f) * r + 1.f;
   return p * (floats)((((ints)shifted + 127) & 0xff) << 23);
@@ -85,24 +87,98 @@ INLINE void NAME(tile)(const int rows, matrix y, matrix x, const float* panel,
   }
 }
 
+#ifdef PAIRS
+#define QUANTIZED 1
+
+// Quantizes rows of x, which are padded with zeros. Each row of to gets the
+// scale in its first float, and the 16-bit values after that.
+TARGET static void NAME(quantize)(matrix to, matrix x, int rows, int width) {
+  typedef int16_t shorts
+      __attribute__((vector_size(2 * LANES), aligned(2), may_alias));
+  for (int r = 0; r < rows; r++) {
+    const float* values = row(x, r);
+    floats squares = {0};
+    for (int i = 0; i < width; i += LANES) {
+      squares += AT(values + i) * AT(values + i);
+    }
+    const float length = sqrtf(NAME(sum)(squares)) + 1e-15f;  // never 0
+    row(to, r)[0] = length / SNIP_BERT_LENGTH;
+    for (int i = 0; i < width; i += LANES) {
+      floats shifted = AT(values + i) * (SNIP_BERT_LENGTH / length) + ROUND;
+      *(shorts*)(row(to, r) + 1 + i / 2) =
+          __builtin_convertvector((ints)shifted, shorts);
+    }
+  }
+}
+
+// The same as tile, for quantized weights and rows. output is the index of the
+// panel's first output.
+INLINE void NAME(quantized_tile)(const int rows, matrix y, matrix x,
+                                 const float* panel, const snip_bert_linear* l,
+                                 int output, uintptr_t ahead, size_t step) {
+  typedef int32_t pair __attribute__((may_alias));
+  ints sums[ROWS][VECTORS] = {0};
+  const int pairs = (l->inputs + 1) / 2;
+  for (int i = 1; i <= pairs; i++, panel += PANEL, ahead += step) {
+    __builtin_prefetch((const void*)ahead, 0, 2);
+    ints w[VECTORS];
+#pragma GCC unroll 4
+    for (int v = 0; v < VECTORS; v++) w[v] = *(const ints*)(panel + v * LANES);
+#pragma GCC unroll 12
+    for (int r = 0; r < rows; r++) {
+      ints values = (ints){0} + ((const pair*)row(x, r))[i];
+#pragma GCC unroll 4
+      for (int v = 0; v < VECTORS; v++) {
+        sums[r][v] += (ints)PAIRS(values, w[v]);
+        // Without this, GCC computes all products first and spills registers.
+        __asm__("" : "+v"(sums[r][v]));
+      }
+    }
+  }
+#pragma GCC unroll 12
+  for (int r = 0; r < rows; r++) {
+#pragma GCC unroll 4
+    for (int v = 0; v < VECTORS; v++) {
+      const int o = output + v * LANES;
+      floats sum = __builtin_convertvector(sums[r][v], floats) * row(x, r)[0];
+      AT(row(y, r) + v * LANES) = sum * AT(l->scales + o) + AT(l->bias + o);
+    }
+  }
+}
+#else
+#define QUANTIZED 0
+#endif
+
+// Chooses the tile for a layer.
+INLINE void NAME(any_tile)(const int rows, matrix y, matrix x,
+                           const float* panel, const snip_bert_linear* l,
+                           int output, uintptr_t ahead, size_t step) {
+  if (rows > ROWS) __builtin_unreachable();
+#if QUANTIZED
+  if (l->scales) {
+    NAME(quantized_tile)(rows, y, x, panel, l, output, ahead, step);
+    return;
+  }
+#endif
+  NAME(tile)(rows, y, x, panel, l->bias + output, l->inputs, ahead, step);
+}
+
 // Applies a linear layer to rows that fit into the CPU's cache. The weights
 // don't fit, so the tiles of one panel share the prefetching of the next.
 TARGET static void NAME(linear_block)(matrix y, matrix x, int rows,
                                       const snip_bert_linear* l) {
   const int tiles = (rows + ROWS - 1) / ROWS;
-  const size_t size = (size_t)l->inputs * PANEL;
+  const size_t depth = l->scales ? (l->inputs + 1) / 2 : l->inputs;
   const size_t step = (PANEL * sizeof(float) + tiles - 1) / tiles;
   const float* panel = l->weights;
-  for (int o = 0; o < l->outputs; o += PANEL, panel += size) {
-    for (int t = 0, first = 0; t < tiles; t++) {
+  for (int o = 0; o < l->outputs; o += PANEL, panel += depth * PANEL) {
+    uintptr_t ahead = (uintptr_t)(panel + depth * PANEL);
+    for (int t = 0, first = 0; t < tiles; t++, ahead += depth * step) {
       const int count = (rows - first) / (tiles - t);
-      const uintptr_t ahead = (uintptr_t)(panel + size) + t * step * l->inputs;
       const matrix in = part(x, first, 0), out = part(y, first, o);
-#define TILE(n)                                                            \
-  case n:                                                                  \
-    if (n <= ROWS) {                                                       \
-      NAME(tile)(n, out, in, panel, l->bias + o, l->inputs, ahead, step);  \
-    }                                                                      \
+#define TILE(n)                                           \
+  case n:                                                 \
+    NAME(any_tile)(n, out, in, panel, l, o, ahead, step); \
     break;
       switch (count) {
         TILE(1) TILE(2) TILE(3) TILE(4) TILE(5) TILE(6)
@@ -117,11 +193,17 @@ TARGET static void NAME(linear_block)(matrix y, matrix x, int rows,
 // Applies a linear layer. It also writes the padding of y's rows, up to a
 // multiple of the panel width.
 TARGET static void NAME(linear)(matrix y, matrix x, int rows,
-                                const snip_bert_linear* l) {
+                                const snip_bert_linear* l, const buffers* b) {
   const int most = larger(BLOCK_FLOATS / l->inputs, ROWS);
   for (int blocks = (rows + most - 1) / most, first = 0; blocks > 0; blocks--) {
     const int count = (rows - first) / blocks;
-    NAME(linear_block)(part(y, first, 0), part(x, first, 0), count, l);
+    matrix in = part(x, first, 0);
+#if QUANTIZED
+    const matrix packed = {b->quantized, quantized_stride(l->inputs)};
+    NAME(quantize)(packed, in, count, l->inputs);
+    in = packed;
+#endif
+    NAME(linear_block)(part(y, first, 0), in, count, l);
     first += count;
   }
 }
@@ -202,8 +284,8 @@ TARGET static void NAME(attend)(matrix y, matrix qkv, int tokens, int queries,
   for (int t = 0; t < round_up(tokens, PANEL); t++) {
     b->mask[t] = t < tokens ? 0 : -1e30f;
   }
-  const snip_bert_linear keys = {b->keys, b->mask, size, tokens};
-  const snip_bert_linear values = {b->values, b->zeros, tokens, size};
+  const snip_bert_linear keys = {b->keys, b->mask, size, tokens, NULL};
+  const snip_bert_linear values = {b->values, b->zeros, tokens, size, NULL};
   for (int head = 0; head < m->hidden; head += size) {
     NAME(pack_head)(b, part(qkv, 0, m->hidden + head),
                     part(qkv, 0, 2 * m->hidden + head), tokens, size);
@@ -223,8 +305,14 @@ TARGET static void NAME(attend)(matrix y, matrix qkv, int tokens, int queries,
   }
 }
 
-static const kernels NAME(kernels) = {PANEL, NAME(linear), NAME(activate),
-                                      NAME(normalize), NAME(attend)};
+static const kernels NAME(kernels) = {
+    .panel = PANEL,
+    .quantized = QUANTIZED,
+    .linear = NAME(linear),
+    .activate = NAME(activate),
+    .normalize = NAME(normalize),
+    .attend = NAME(attend),
+};
 
 #undef PANEL
 #undef INLINE
@@ -236,3 +324,5 @@ static const kernels NAME(kernels) = {PANEL, NAME(linear), NAME(activate),
 #undef LANES
 #undef VECTORS
 #undef ROWS
+#undef PAIRS
+#undef QUANTIZED

@@ -42,7 +42,7 @@ func TestModelsThatCannotRunAreRefused(t *testing.T) {
 		{setConfig("num_attention_heads", 0), "sizes is 0"},
 		{setConfig("num_attention_heads", 5), "multiple of num_attention_heads"},
 		{setConfig("num_hidden_layers", 1<<20), "encoder.layer.2.attention.self.query.weight is missing"},
-		{setConfig("intermediate_size", 1<<22), "has the shape [100 72]"},
+		{setConfig("intermediate_size", 1<<22), "has the shape [101 72]"},
 		{setConfig("vocab_size", 10), "the model has only 10 tokens"},
 		{setFile("config.json", "text"), "config.json: json"},
 		{setFile("sentence_bert_config.json", object{"max_seq_length": -1}), "token limit is -1"},

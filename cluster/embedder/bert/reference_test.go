@@ -105,14 +105,17 @@ func TestPublishedCrossEncoders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		largest := 0.0
+		largest, allowed := 0.0, 0.001
+		if bestKernel().quantized() {
+			allowed = 0.01 // logits range from about -11 to 11
+		}
 		for i, logit := range want.Logits {
 			got, err := e.Score(t.Context(), texts[i], texts[i+1:i+2])
 			if err != nil {
 				t.Fatal(err)
 			}
 			difference := math.Abs(float64(got[0]) - logit)
-			if !(difference < 0.001) {
+			if !(difference < allowed) {
 				t.Errorf("%s: %.40q and %.40q have the logit %v, want %v", name, texts[i], texts[i+1], got[0], logit)
 			}
 			largest = max(largest, difference)

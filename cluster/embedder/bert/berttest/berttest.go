@@ -19,7 +19,7 @@ const (
 	Layers       = 2
 	Hidden       = 72
 	Heads        = 2
-	Intermediate = 100
+	Intermediate = 101
 	Positions    = 300
 	// MaxTokens is the token limit of an encoder. That of a cross-encoder is Positions.
 	MaxTokens = 64
