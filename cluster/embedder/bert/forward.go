@@ -224,7 +224,8 @@ func (n *network) forward(texts []tokenizer.Encoding, firstOnly bool, nice int, 
 	rows, scratch := (*memory)[:size], (*memory)[size:]
 
 	n.lookUp(rows, stride, texts)
-	errno := C.snip_bert_forward(&model, &n.layers[0], &pass, &lengths[0], (*C.float)(&rows[0]), (*C.float)(&scratch[0]))
+	errno := C.snip_bert_forward(&model, &n.layers[0], &pass, &lengths[0],
+		(*C.float)(&rows[0]), (*C.float)(&scratch[0]))
 	if errno != 0 {
 		return fmt.Errorf("start a thread for the model: %w", syscall.Errno(errno))
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"os"
 	"regexp"
@@ -29,8 +28,7 @@ func readFile(path, checksum string) (File, error) {
 		return File{}, err
 	}
 	digest := sha256.New()
-	var checked hash.Hash = digest
-	var hashes io.Writer = digest
+	checked, hashes := digest, io.Writer(digest)
 	if len(checksum) == 2*sha1.Size {
 		checked = sha1.New()
 		fmt.Fprintf(checked, "blob %d\x00", info.Size())

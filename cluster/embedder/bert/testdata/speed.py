@@ -57,7 +57,8 @@ def main() -> None:
             speeds["snipdb " + name].append(float(speed))
         for bits, file in {"32": "onnx/model.onnx", "8": "onnx/model_quantized.onnx"}.items():
             for kind, batch in {"single": 1, "batch": 8}.items():
-                speeds[f"ONNX Runtime {onnxruntime.__version__}, {bits}-bit/{kind}"].append(onnx_speed(file, texts, batch))
+                name = f"ONNX Runtime {onnxruntime.__version__}, {bits}-bit/{kind}"
+                speeds[name].append(onnx_speed(file, texts, batch))
     for name, rounds in sorted(speeds.items()):
         print(f"{name:40} {statistics.median(rounds):7.1f}   ({min(rounds):.1f} to {max(rounds):.1f})")
 
