@@ -215,7 +215,9 @@ func whyWordsOnly(
 	case c.Snippets == 0:
 		reasons = append(reasons, "the collection is empty")
 	case len(in.Vector) == 0 && c.Embedder == "":
-		reasons = append(reasons, "the collection has no embedder, so only the words were searched, not their meaning")
+		reasons = append(reasons, "the collection has no embedder, so only the words were searched, not their meaning\n"+
+			"to search by meaning, start the nodes with --model, and run: snipctl collection update "+collection+
+			" --embedder local")
 	case c.Embedded == 0:
 		reasons = append(reasons, "the collection has no vectors yet")
 	}

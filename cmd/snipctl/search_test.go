@@ -130,7 +130,10 @@ func TestSearchWithoutVectorsSaysSo(t *testing.T) {
 		embedder   string
 		args, want string
 	}{
-		{wire.Hit{ID: "d"}, "", "x", "the collection has no embedder, so only the words were searched, not their meaning\n"},
+		{wire.Hit{ID: "d"}, "", "x", "the collection has no embedder, so only the words were searched, " +
+			"not their meaning\n" +
+			"to search by meaning, start the nodes with --model, and run: " +
+			"snipctl collection update notes --embedder local\n"},
 		{wire.Hit{ID: "d"}, "", "x --mode text", ""},
 		{wire.Hit{ID: "d", Similarity: &similarity}, "m", "x", ""},
 	} {

@@ -92,7 +92,8 @@ func (n naive) states(input tokenizer.Encoding) (x [][]float64) {
 		}
 		for _, state := range x {
 			context := attend(n.linear(layer+"attention.self.query", state), keys, values)
-			n.addAndNormalize(layer+"attention.output.LayerNorm", state, n.linear(layer+"attention.output.dense", context))
+			n.addAndNormalize(layer+"attention.output.LayerNorm", state,
+				n.linear(layer+"attention.output.dense", context))
 			wide := n.linear(layer+"intermediate.dense", state)
 			for i, v := range wide {
 				wide[i] = v * (1 + math.Erf(v/math.Sqrt2)) / 2
@@ -197,7 +198,8 @@ func TestScoresEqualANaiveComputation(t *testing.T) {
 		}
 		n := naive{model, "bert."}
 		for i, text := range texts {
-			pooled := n.linear("bert.pooler.dense", n.states(e.tokenizer.EncodePair(query, text, berttest.Positions))[0])
+			states := n.states(e.tokenizer.EncodePair(query, text, berttest.Positions))
+			pooled := n.linear("bert.pooler.dense", states[0])
 			for j, v := range pooled {
 				pooled[j] = math.Tanh(v)
 			}

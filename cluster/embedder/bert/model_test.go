@@ -67,7 +67,8 @@ func TestModelsThatCannotRunAreRefused(t *testing.T) {
 
 	classifier := berttest.CrossEncoder(1)
 	classifier.Config()["id2label"] = object{"0": "no", "1": "yes"}
-	for model, want := range map[*berttest.Model]string{classifier: "2 labels", berttest.Encoder(1): "not a cross-encoder"} {
+	refused := map[*berttest.Model]string{classifier: "2 labels", berttest.Encoder(1): "not a cross-encoder"}
+	for model, want := range refused {
 		_, err := LoadCrossEncoder(t.Context(), open(t, model.Write(t)))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
@@ -92,7 +93,8 @@ func TestDamagedWeightsAreRefused(t *testing.T) {
 		if err := os.WriteFile(path, []byte(test.content), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := LoadEncoder(t.Context(), open(t, folder)); err == nil || !strings.Contains(err.Error(), test.want) {
+		_, err := LoadEncoder(t.Context(), open(t, folder))
+		if err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("got %v, want %s", err, test.want)
 		}
 	}
@@ -142,9 +144,11 @@ func TestPrefixes(t *testing.T) {
 		{name: "intfloat/multilingual-e5-base", query: "query: ", document: "passage: "},
 		{name: "copy", digest: e5SmallV2, query: "query: ", document: "passage: "},
 		{prompts: prompts{ByName: map[string]string{"query": "Q "}}, name: "e5-small", query: "Q "},
-		{prompts: prompts{ByName: map[string]string{"a": "A ", "passage": "P "}, Default: "a"}, query: "A ", document: "P "},
+		{prompts: prompts{ByName: map[string]string{"a": "A ", "passage": "P "}, Default: "a"},
+			query: "A ", document: "P "},
 	} {
-		if query, document := test.prompts.prefixes(test.name, test.digest); query != test.query || document != test.document {
+		query, document := test.prompts.prefixes(test.name, test.digest)
+		if query != test.query || document != test.document {
 			t.Errorf("%+v: got %q and %q", test, query, document)
 		}
 	}
@@ -155,6 +159,7 @@ func TestFingerprintsTellWeightsApart(t *testing.T) {
 	changed.Tensors["embeddings.LayerNorm.bias"].Values[0]++
 	a, again, b := load(t, berttest.Encoder(1)), load(t, berttest.Encoder(1)), load(t, changed)
 	if a.Fingerprint() != again.Fingerprint() || a.Fingerprint() == b.Fingerprint() {
-		t.Errorf("fingerprints: %s, %s again, and %s with another weight", a.Fingerprint(), again.Fingerprint(), b.Fingerprint())
+		t.Errorf("fingerprints: %s, %s again, and %s with another weight",
+			a.Fingerprint(), again.Fingerprint(), b.Fingerprint())
 	}
 }

@@ -82,7 +82,8 @@ func TestPublishedEncoders(t *testing.T) {
 			lowest := 1.0
 			for i, got := range vectors {
 				ids := e.encode(texts[i], e.MaxTokens()).IDs
-				if encoded, _ := binary.Append(nil, binary.LittleEndian, ids); crc32.ChecksumIEEE(encoded) != want.Tokens[i] {
+				encoded, _ := binary.Append(nil, binary.LittleEndian, ids)
+				if crc32.ChecksumIEEE(encoded) != want.Tokens[i] {
 					t.Errorf("%.60q has other tokens than the reference: %v", texts[i], ids)
 				}
 				vector := make([]float32, e.Dimensions())

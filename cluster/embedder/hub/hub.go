@@ -176,7 +176,8 @@ func (s *Source) File(ctx context.Context, name string) (File, error) {
 		}
 	}
 	if s.o.Offline {
-		return File{}, missingError(fmt.Sprintf("%s is not in the cache %s, and HF_HUB_OFFLINE is set", name, s.o.Cache))
+		return File{}, missingError(
+			fmt.Sprintf("%s is not in the cache %s, and HF_HUB_OFFLINE is set", name, s.o.Cache))
 	}
 	return s.download(ctx, name)
 }

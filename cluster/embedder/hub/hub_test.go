@@ -58,7 +58,8 @@ func startHub(t *testing.T) *fakeHub {
 			return
 		}
 		if r.URL.Path == "/cache/config.json" {
-			w.Header().Set("ETag", fmt.Sprintf(`W/"%x"`, sha1.Sum(fmt.Appendf(nil, "blob %d\x00%s", len(config), config))))
+			objectID := sha1.Sum(fmt.Appendf(nil, "blob %d\x00%s", len(config), config))
+			w.Header().Set("ETag", fmt.Sprintf(`W/"%x"`, objectID))
 			http.ServeContent(w, r, "", time.Time{}, strings.NewReader(config))
 			return
 		}
@@ -153,7 +154,8 @@ func TestAModelIsDownloadedOnce(t *testing.T) {
 	if done != total || total != int64(len(weightsContent)) {
 		t.Errorf("the progress ends at %d of %d", done, total)
 	}
-	if _, err := os.Stat(filepath.Join(h.options.Cache, "models--acme--encoder/snapshots", commit, weights)); err != nil {
+	path := filepath.Join(h.options.Cache, "models--acme--encoder/snapshots", commit, weights)
+	if _, err := os.Stat(path); err != nil {
 		t.Errorf("the cache is not that of huggingface_hub: %v", err)
 	}
 	if got, err := h.read(t, model+"@"+commit, "config.json"); got != config || len(h.take("")) > 0 {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"testing"
 
@@ -152,7 +151,7 @@ func TestNodesNoticeDifferentWeights(t *testing.T) {
 	wantWarning(t, odd+notes, "tiny@sha256:")
 	proctest.Eventually(t, "the status names the node with other weights", func() error {
 		for _, n := range request[wire.Status](t, "GET", first+"/v1/cluster/status", "").Nodes {
-			differs := slices.ContainsFunc(n.Errors, func(e string) bool { return strings.Contains(e, "its embedder local") })
+			differs := strings.Contains(strings.Join(n.Errors, "\n"), "its embedder local")
 			if differs != (n.ID == "n0") || len(n.Embedders) != 1 {
 				return fmt.Errorf("%s has the errors %q and the embedders %+v", n.ID, n.Errors, n.Embedders)
 			}
@@ -202,7 +201,8 @@ func TestPrintedModelSettingsCanBeLoaded(t *testing.T) {
 		t.Fatal(err)
 	}
 	again, _, err := nodetest.LoadConfig(t, printed.String(), nil)
-	if err != nil || again.Model != "a/b" || again.DefaultEmbedder != "local" || *again.Embedders["e"] != *config.Embedders["e"] {
+	if err != nil || again.Model != "a/b" || again.DefaultEmbedder != "local" ||
+		*again.Embedders["e"] != *config.Embedders["e"] {
 		t.Errorf("%v:\n%s", err, &printed)
 	}
 }

@@ -94,7 +94,8 @@ func New(d *Definition, ids, types int) (*Tokenizer, error) {
 		}
 		switch {
 		case token.SingleWord:
-			return nil, fmt.Errorf("the added token %q has the option single_word, which is not supported", token.Content)
+			return nil, fmt.Errorf("the added token %q has the option single_word, which is not supported",
+				token.Content)
 		case token.Normalized:
 			token.Content = t.normalize(token.Content)
 			t.normalized.add(token)

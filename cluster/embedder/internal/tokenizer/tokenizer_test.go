@@ -18,7 +18,8 @@ const bertDefinition = `{
  "pre_tokenizer": {"type": "BertPreTokenizer"},
  "post_processor": {"type": "BertProcessing", "cls": ["[CLS]", 1], "sep": ["[SEP]", 2]},
  "model": {"type": "WordPiece", "unk_token": "[UNK]", "continuing_subword_prefix": "##", "max_input_chars_per_word": 6,
-  "vocab": {"[UNK]": 0, "[CLS]": 1, "[SEP]": 2, "a": 3, "b": 4, "ab": 5, "##a": 6, "##b": 7, "$": 8, "東": 9, "—": 10}}}`
+  "vocab": {"[UNK]": 0, "[CLS]": 1, "[SEP]": 2, "a": 3, "b": 4, "ab": 5,
+   "##a": 6, "##b": 7, "$": 8, "東": 9, "—": 10}}}`
 
 const unigramDefinition = `{
  "added_tokens": [{"id": 9, "content": "<mask>", "lstrip": true}],
@@ -153,7 +154,8 @@ func FuzzEncode(f *testing.F) {
 		const limit = 8
 		for _, tokenizer := range tokenizers {
 			for _, e := range []Encoding{tokenizer.Encode(a, limit), tokenizer.EncodePair(a, b, limit)} {
-				if len(e.IDs) == 0 || len(e.IDs) > limit || len(e.Types) != len(e.IDs) || slices.Max(e.IDs) >= vocabulary {
+				if len(e.IDs) == 0 || len(e.IDs) > limit || len(e.Types) != len(e.IDs) ||
+					slices.Max(e.IDs) >= vocabulary {
 					t.Errorf("got %v", e)
 				}
 			}

@@ -19,7 +19,8 @@ func makeRun(t *testing.T, dir string, env ...string) (out, started string) {
 	bin := t.TempDir()
 	calls := filepath.Join(bin, "calls")
 	for name, script := range map[string]string{
-		"snipdb":  fmt.Sprintf("[ $1 != pull ] || exec test \"$2\" != \"$UNAVAILABLE\"\necho \"$@\" >>'%s'\nexec sleep 60", calls),
+		"snipdb": `[ "$1" != pull ] || exec test "$2" != "$UNAVAILABLE"` +
+			fmt.Sprintf("\necho \"$@\" >>'%s'\nexec sleep 60", calls),
 		"snipctl": fmt.Sprintf("until [ -e '%s' ] && [ \"$(wc -l <'%[1]s')\" = 3 ]; do sleep 0.01; done\nexit 1", calls),
 	} {
 		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
