@@ -10,8 +10,8 @@ type SearchInput struct {
 	// Syntax is operators (the default) or plain. With operators, the text may have +required and -excluded words, "a
 	// phrase" and prefix*. With plain, it is only words.
 	Syntax string `json:"syntax,omitempty"`
-	// Typos is true by default: a word of five or more letters that the searched owners' snippets don't have is replaced
-	// by their most frequent word that is one edit away. Numbers, identifiers, quoted text and words with an operator
+	// Typos is true by default: a word that the searched owners' snippets don't have is replaced by their most frequent
+	// word of five or more letters that is one edit away. Numbers, identifiers, quoted text and words with an operator
 	// are never corrected.
 	Typos *bool `json:"typos,omitempty"`
 	// Mode is text, vector or hybrid. Absent: it follows from the request.

@@ -15,8 +15,8 @@ import (
 // two adjacent letters (a Damerau-Levenshtein distance of 1).
 
 const (
-	// minTypoLetters is the length of the shortest word that is corrected. Nearly every shorter word is one edit away
-	// from an unrelated word.
+	// minTypoLetters is the length of the shortest correction. Nearly every shorter word is one edit away from an
+	// unrelated word. The typo may be one letter shorter.
 	minTypoLetters = 5
 	// maxTypoWords is how many words at the beginning of a query are checked. It bounds the work for a pasted text.
 	maxTypoWords = 32
@@ -158,10 +158,10 @@ func quotedSize(s string) int {
 // isOrdinaryWord reports whether s has enough letters and nothing else, and no capital letter but the first.
 func isOrdinaryWord(s string) bool {
 	_, first := utf8.DecodeRuneInString(s)
-	if len(s) < minTypoLetters || strings.ContainsFunc(s[first:], unicode.IsUpper) {
+	if len(s) < minTypoLetters-1 || strings.ContainsFunc(s[first:], unicode.IsUpper) {
 		return false
 	}
-	return wordLength(s) >= minTypoLetters
+	return wordLength(s) >= minTypoLetters-1
 }
 
 // knows reports whether a word of the query needs no correction: it is a stop word, or a snippet has it in some form.
@@ -233,6 +233,9 @@ func (s *search) candidates(word string) (map[string]int, error) {
 	}
 	found := map[string]int{}
 	for _, candidate := range v.neighbours(word) {
+		if wordLength(candidate) < minTypoLetters {
+			continue
+		}
 		n, err := s.docFreq(candidate)
 		if err != nil {
 			return nil, err
@@ -263,7 +266,7 @@ func (s *search) stemmedCandidates(v *Vocabulary, word string) (map[string]int, 
 			return err
 		}
 		for spelling := range spellings {
-			if utf8.ValidString(spelling) && oneEditApart(word, []byte(spelling)) &&
+			if wordLength(spelling) >= minTypoLetters && oneEditApart(word, []byte(spelling)) &&
 				string(s.Analyzer.stemmed([]byte(spelling))) == stem {
 				found[spelling] = n
 				break

@@ -28,6 +28,7 @@ func TestTyposAreCorrected(t *testing.T) {
 			"receeive":                     "receive",
 			"recive":                       "receive",
 			"receuve":                      "receive",
+			"hapy":                         "happy",
 			"eceive":                       "receive",
 			"erceive":                      "receive",
 			"pianting paintnig":            "painting painting",
@@ -43,8 +44,8 @@ func TestTyposAreCorrected(t *testing.T) {
 		}
 		for _, query := range []string{
 			"mouse", "mouses", "painted", "Munchen", // the snippets have these in some form
-			"those",   // a stop word
-			"hose",    // too short
+			"those",        // a stop word
+			"twoo", "wilk", // their corrections would be too short
 			"recievv", // two edits
 			"12346", "sha257sum", "recieve2", "readFlie", "RECIEVE", "recieve_it", "recieve-it", "os.recieve",
 			"recieve()", "@recieve", "--recieve", "/recieve", "`recieve`", "`we recieve it`",
