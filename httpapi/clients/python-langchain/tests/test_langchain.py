@@ -216,3 +216,19 @@ def test_self_query(db: snipdb.Client, name: str, where: Any, ids: str) -> None:
     store.add_texts(["crane", "crane"], about, ids=["a", "b"])
     query, options = SnipdbTranslator().visit_structured_query(StructuredQuery("crane", where))
     assert {doc.id for doc in store.similarity_search(query, **options)} == set(ids)
+
+
+@pytest.mark.parametrize("metric", ["cosine", "dot", "euclidean"])
+async def test_relevance_for_every_metric(db: snipdb.Client, name: str, metric: str) -> None:
+    embedding = DeterministicFakeEmbedding(size=64)
+    store = SnipdbVectorStore.from_texts(["a", "b"], embedding, collection=db.collection(name, metric=metric))
+    (_, same), (_, other) = await store.asimilarity_search_with_relevance_scores("a")
+    assert 0 <= other < 0.5 < same == pytest.approx(1)
+    assert [doc.page_content for doc in store.similarity_search("a", score_threshold=0.8)] == ["a"]
+
+
+def test_unrelated_query_passes_no_threshold(db: snipdb.Client, name: str) -> None:
+    store = SnipdbVectorStore.from_texts(["red apples"], None, collection=db.collection(name, embedder="local"))
+    retriever = store.as_retriever(search_type="similarity_score_threshold", search_kwargs={"score_threshold": 0.8})
+    assert (len(retriever.invoke("red apples")), retriever.invoke("giraffe")) == (1, [])
+    assert store.similarity_search("giraffe", score_threshold=0.8) == []

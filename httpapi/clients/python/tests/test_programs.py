@@ -9,7 +9,9 @@ import multiprocessing
 import pickle
 import ssl
 from collections.abc import Iterator
+from datetime import datetime, timedelta, timezone
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from threading import Thread
 from typing import Any
 from uuid import UUID, uuid4
@@ -151,3 +153,44 @@ def test_numbers_and_uuids_as_ids(notes: Any) -> None:
     with pytest.raises(ValueError, match=r"where\.of is nan"):
         notes.delete(where={"of": float("nan")})
     assert notes.delete(7) == 1
+
+
+def test_files_and_split(notes: Any, tmp_path: Path) -> None:
+    text = "# Manual\n\n" + "The crane was tested. " * 500
+    stored = notes.put("split", text, split=True)
+    notes.append("split", text, split=True)
+    assert len(notes.get("split").texts) == 2 * len(stored.texts) > 2
+    (tmp_path / "manual.md").write_text(text)
+    result = notes.put_file(tmp_path / "manual.md", owner=("agent", "a1"), id_prefix="a1/")
+    assert (result.documents, notes.get(result.ids)[0].owner) == (1, ("agent", "a1"))
+    assert result.ids[0].startswith("a1/manual")
+    rows = f"key,body\nr1,one\n{'r' * 5000},two\n".encode()
+    with pytest.raises(snipdb.PutManyError, match="1 documents were refused"):
+        notes.put_file(rows, name="rows.csv", title_field="key", text_fields=["body"])
+    assert notes.count() == 3
+
+
+def test_options_of_searches(notes: Any) -> None:
+    for year in (2020, 2021, 2022):
+        notes.put(year, "We receive cranes.", created_at=datetime(year, 6, 1, tzinfo=timezone.utc))
+    notes.put("other", "Barges leave early.")
+    assert notes.search("cranes", recency=timedelta(days=30))[0].id == "2022"
+    assert notes.search("cranes", around=("2021-01-01T00:00:00Z", "2021-12-31T00:00:00Z"))[0].id == "2021"
+    hits = notes.search("recieve", partial=True)
+    assert (hits.corrections, hits.missing_shards) == ([("recieve", "receive")], [])
+    assert notes.search("recieve", typos=False) == []
+    weak = notes.search("cranes giraffe zebra")[0].relevance
+    assert weak < 0.5 < notes.search("barges leave")[0].relevance
+    assert notes.search("cranes giraffe zebra", min_relevance=0.5) == []
+
+
+def test_partial_listing() -> None:
+    def answer(request: httpx.Request) -> httpx.Response:
+        assert request.url.params["partial"] == "true"
+        return httpx.Response(200, json={"items": [], "missing_shards": ["b"]})
+
+    db = snipdb.Client("n1")
+    db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
+    missing: set[str] = set()
+    assert list(db.collection("notes").list(partial=True, on_missing_shards=missing.update)) == []
+    assert missing == {"b"}

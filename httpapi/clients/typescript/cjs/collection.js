@@ -70,18 +70,18 @@ class Collection {
         return this.#putRest(stored, more, options);
     }
     async #putRest(stored, more, options) {
-        for (const snippets of more) {
+        for (const body of more) {
             const path = `/docs/${inPath(stored.id)}/snippets`;
-            stored = await this.#store({ method: "POST", path, body: { snippets }, revision: stored.revision, ...options });
+            stored = await this.#store({ method: "POST", path, body, revision: stored.revision, ...options });
         }
         return stored;
     }
-    async append(id, content, { vector, vectors, model, ...options } = {}) {
+    async append(id, content, { vector, vectors, model, split, ...options } = {}) {
         id = (0, values_js_1.idOf)(id);
         if (this.#owner && !(await this.#get(id)))
             throw missing(id);
-        const { fields, more } = (0, documents_js_1.inputOf)({ id, content, vector, vectors, model }, undefined);
-        const body = { snippets: fields.snippets };
+        const { fields, more } = (0, documents_js_1.inputOf)({ id, content, vector, vectors, model, split }, undefined);
+        const body = { snippets: fields.snippets, split };
         const stored = await this.#store({ method: "POST", path: `/docs/${inPath(id)}/snippets`, body, ...options });
         return this.#putRest(stored, more, options);
     }
@@ -134,6 +134,30 @@ class Collection {
             throw new errors_js_1.PutManyError(errors);
         return ids;
     }
+    async putFile(file, { name, owner, idPrefix, idField, titleField, textFields, wait, ...options } = {}) {
+        if (typeof file !== "object")
+            throw new TypeError("snipdb: a file is a Blob or bytes, such as readFile() returns");
+        name ??= (file).name;
+        if (!name)
+            throw new TypeError('snipdb: give the name of the file, such as { name: "notes.md" }');
+        const query = this.#filter({ owner });
+        const parameters = (0, documents_js_1.toJSON)({ name, idPrefix, idField, titleField, textFields: textFields?.join(",") });
+        for (const [key, value] of Object.entries(parameters))
+            if (value)
+                query.set(key, value);
+        await this.#settings.prepare();
+        const { body } = await this.#transport.call({
+            method: "POST", path: `${this.#path}/files`, query, body: new Blob([(file)]),
+            type: "application/octet-stream", write: true, slow: true, ...options,
+        });
+        const { documents, snippets, ids, notes = [], failed, failures = [] } = body;
+        if (wait && (await this.#settings.put({}, options)).embedder)
+            await this.#untilEmbedded(ids, options);
+        if (!failed)
+            return { documents, snippets, ids, notes };
+        const errorOf = ({ detail, code, id }) => new errors_js_1.SnipdbError(detail, { code, id, outcome: "not_applied" });
+        throw new errors_js_1.PutManyError(failures.map(errorOf), failed);
+    }
     async #untilEmbedded(ids, options) {
         const end = performance.now() + (options.timeout ?? this.#transport.timeout);
         while (performance.now() < end) {
@@ -181,10 +205,12 @@ class Collection {
     #owns({ owner }) {
         return !this.#owner || (owner?.type === this.#owner.type && owner.id === this.#owner.id);
     }
-    async *list({ where, owner, updatedSince, updatedBefore, order, limit = Infinity, ...options } = {}) {
+    async *list({ where, owner, updatedSince, updatedBefore, order, partial, limit = Infinity, ...options } = {}) {
         const query = this.#filter({ where, owner, updatedSince, updatedBefore });
         if (order)
             query.set("order", order);
+        if (partial)
+            query.set("partial", "true");
         query.set("limit", String(Math.min(limit, mostOfPage)));
         let left = limit;
         for await (const doc of this.#pages(query, options)) {
@@ -193,13 +219,15 @@ class Collection {
                 return;
         }
     }
-    async *#pages(query, { vectors = false, texts = true, ...call } = {}) {
+    async *#pages(query, { vectors = false, texts = true, onMissingShards, ...call } = {}) {
         if (texts || vectors)
             query.set("with_snippets", "true");
         if (vectors)
             query.set("with_embeddings", "base64");
         for (;;) {
             const { body } = await this.#call({ method: "GET", path: "/docs", query, ...call });
+            if (body.missing_shards)
+                onMissingShards?.(body.missing_shards);
             for (const item of body.items)
                 yield (0, documents_js_1.documentOf)(item);
             if (!body.next_cursor)

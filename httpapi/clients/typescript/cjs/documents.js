@@ -35,7 +35,7 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
         const length = encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64;
         if (size > 0 && size + length > maxWriteBytes) {
             snippets = [];
-            more.push(snippets);
+            more.push({ snippets, split: rest.split });
             size = 0;
         }
         const vectorFields = numbers && { vector_base64: (0, vectors_js_1.encodeVector)(numbers), model: model ?? read[i]?.model };

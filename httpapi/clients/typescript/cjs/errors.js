@@ -20,9 +20,9 @@ class SnipdbError extends Error {
 exports.SnipdbError = SnipdbError;
 class PutManyError extends SnipdbError {
     name = "PutManyError";
-    constructor(errors) {
+    constructor(errors, refused = errors.length) {
         const { code, status, id, detail } = (errors[0]);
-        super(`${detail} (${errors.length} refused, all others are stored)`, {
+        super(`${detail} (${refused} refused, all others are stored)`, {
             code, status, ...(id !== undefined && { id }), outcome: "not_applied",
         });
         this.errors = errors;

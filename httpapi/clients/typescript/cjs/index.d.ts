@@ -105,6 +105,12 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
     options?: PutOptions,
   ): Promise<string[]>;
 
+  /**
+   * Has a node read a file as `snipctl import` does, and store its documents. If only some are refused, a
+   * `PutManyError` lists the first hundred after the others are stored.
+   */
+  putFile(file: Blob | Uint8Array | ArrayBuffer, options?: FileOptions): Promise<FileResult>;
+
   /** Returns a document, or null if there is none. */
   get(id: ID, options?: GetOptions): Promise<Document<Meta> | null>;
   /** Returns the documents with these ids, in this order. Missing ones are left out. */
@@ -158,6 +164,8 @@ export interface DocumentInput<Meta extends object = Record<string, unknown>> {
   id?: ID | null;
   /** One text or several. Each is searched separately. */
   content: string | readonly string[];
+  /** Has the node split each text into snippets that fit the collection's model. */
+  split?: boolean;
   /** The vector of the text, if the collection has no embedder. */
   vector?: Vector;
   /** The vectors of several texts. */
@@ -279,7 +287,30 @@ export interface PutOptions extends CallOptions {
   wait?: "embedded";
 }
 
+export interface FileOptions extends PutOptions {
+  /** Tells the format, and is the id of a document that has none. Default: the name of a `File`. */
+  name?: string;
+  owner?: OwnerInput;
+  /** Is put in front of every id. */
+  idPrefix?: string;
+  /** The fields of records, as in a CSV file. Default: common names. */
+  idField?: string;
+  titleField?: string;
+  textFields?: readonly string[];
+}
+
+/** What `putFile` has stored. */
+export interface FileResult {
+  documents: number;
+  snippets: number;
+  /** Those of the first 1,000 documents. */
+  ids: string[];
+  /** What was left out of the file, or converted. */
+  notes: string[];
+}
+
 export interface AppendOptions extends PutOptions {
+  split?: boolean;
   vector?: Vector;
   vectors?: readonly Vector[];
   model?: string;
@@ -317,6 +348,10 @@ export interface ListOptions<Meta extends object = Record<string, unknown>> exte
   limit?: number;
   /** false leaves the texts out, which is quicker. */
   texts?: boolean;
+  /** Leaves out the shards that are down, instead of failing. */
+  partial?: boolean;
+  /** Is called for each page that lacks shards. */
+  onMissingShards?: (shards: string[]) => void;
 }
 
 export interface SearchOptions<Meta extends object = Record<string, unknown>>
@@ -355,7 +390,7 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   /** Prefers new documents, with this half-life: milliseconds, or a string such as `30d`. */
   recency?: number | string;
   /** Prefers documents that were created in this period. */
-  around?: { from: Date | string; to: Date | string };
+  around?: { from?: Date | string; to?: Date | string };
   /** Returns what the other shards have if one doesn't respond. */
   partial?: boolean;
   highlight?: boolean;
@@ -429,7 +464,7 @@ export class SnipdbError extends Error {
 
 /** putMany stored all documents but some. It has the code and the id of the first. */
 export class PutManyError extends SnipdbError {
-  constructor(errors: readonly SnipdbError[]);
+  constructor(errors: readonly SnipdbError[], refused?: number);
   /** One for each document that was refused. */
   readonly errors: readonly SnipdbError[];
 }

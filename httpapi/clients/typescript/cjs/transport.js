@@ -149,8 +149,8 @@ class Transport {
         }
         return { method, path, query, headers, body };
     }
-    async #attempt(node, { wait, signal, timeout = this.#options.timeout }, init, left) {
-        const time = Math.min(wait ? left : Math.min(left, timeout / attemptShare), maxTimeout);
+    async #attempt(node, { wait, slow, signal, timeout = this.#options.timeout }, init, left) {
+        const time = Math.min(wait || slow ? left : Math.min(left, timeout / attemptShare), maxTimeout);
         init.query.set("timeout", `${Math.max(Math.floor(time - Math.min(time / 10, 250)), 1)}ms`);
         const { fetch } = this.#options;
         const abort = new AbortController();

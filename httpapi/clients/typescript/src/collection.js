@@ -9,7 +9,8 @@ import { encodeVector } from "./vectors.js";
 /**
  * @import {
  *   AppendOptions, CallOptions, Change, CollectionOptions, CollectionSettings, CountOptions, DeleteOptions, Document,
- *   DocumentInput, FilterOptions, GetOptions, Hits, ID, ListOptions, Owner, PutOptions, SearchOptions, Stored, Vector
+ *   DocumentInput, FileOptions, FileResult, FilterOptions, GetOptions, Hits, ID, ListOptions, Owner, PutOptions,
+ *   SearchOptions, Stored, Vector
  * } from "./index.js"
  * @import { Request, Transport } from "./transport.js"
  */
@@ -131,13 +132,13 @@ export class Collection {
    * the texts of both aren't mixed.
    *
    * @param {Stored<Meta>} stored
-   * @param {object[][]} more
+   * @param {object[]} more the bodies of further writes
    * @param {PutOptions} options
    */
   async #putRest(stored, more, options) {
-    for (const snippets of more) {
+    for (const body of more) {
       const path = `/docs/${inPath(stored.id)}/snippets`;
-      stored = await this.#store({ method: "POST", path, body: { snippets }, revision: stored.revision, ...options });
+      stored = await this.#store({ method: "POST", path, body, revision: stored.revision, ...options });
     }
     return stored;
   }
@@ -147,11 +148,11 @@ export class Collection {
    * @param {string | readonly string[]} content
    * @param {AppendOptions} [options]
    */
-  async append(id, content, { vector, vectors, model, ...options } = {}) {
+  async append(id, content, { vector, vectors, model, split, ...options } = {}) {
     id = idOf(id);
     if (this.#owner && !(await this.#get(id))) throw missing(id);
-    const { fields, more } = inputOf({ id, content, vector, vectors, model }, undefined);
-    const body = { snippets: fields.snippets };
+    const { fields, more } = inputOf({ id, content, vector, vectors, model, split }, undefined);
+    const body = { snippets: fields.snippets, split };
     const stored = await this.#store({ method: "POST", path: `/docs/${inPath(id)}/snippets`, body, ...options });
     return this.#putRest(stored, more, options);
   }
@@ -211,6 +212,31 @@ export class Collection {
     await flush();
     if (errors.length > 0) throw new PutManyError(errors);
     return ids;
+  }
+
+  /**
+   * @param {Blob | Uint8Array | ArrayBuffer} file
+   * @param {FileOptions} [options]
+   * @returns {Promise<FileResult>}
+   */
+  async putFile(file, { name, owner, idPrefix, idField, titleField, textFields, wait, ...options } = {}) {
+    if (typeof file !== "object") throw new TypeError("snipdb: a file is a Blob or bytes, such as readFile() returns");
+    name ??= /** @type {Partial<File>} */ (file).name;
+    if (!name) throw new TypeError('snipdb: give the name of the file, such as { name: "notes.md" }');
+    const query = this.#filter({ owner });
+    const parameters = toJSON({ name, idPrefix, idField, titleField, textFields: textFields?.join(",") });
+    for (const [key, value] of Object.entries(parameters)) if (value) query.set(key, value);
+    await this.#settings.prepare();
+    const { body } = await this.#transport.call({
+      method: "POST", path: `${this.#path}/files`, query, body: new Blob([/** @type {BlobPart} */ (file)]),
+      type: "application/octet-stream", write: true, slow: true, ...options,
+    });
+    const { documents, snippets, ids, notes = [], failed, failures = [] } = body;
+    if (wait && (await this.#settings.put({}, options)).embedder) await this.#untilEmbedded(ids, options);
+    if (!failed) return { documents, snippets, ids, notes };
+    /** @param {{ detail: string, code: string, id?: string }} failure */
+    const errorOf = ({ detail, code, id }) => new SnipdbError(detail, { code, id, outcome: "not_applied" });
+    throw new PutManyError(failures.map(errorOf), failed);
   }
 
   /**
@@ -304,9 +330,10 @@ export class Collection {
   }
 
   /** @param {ListOptions<Meta>} [options] */
-  async *list({ where, owner, updatedSince, updatedBefore, order, limit = Infinity, ...options } = {}) {
+  async *list({ where, owner, updatedSince, updatedBefore, order, partial, limit = Infinity, ...options } = {}) {
     const query = this.#filter({ where, owner, updatedSince, updatedBefore });
     if (order) query.set("order", order);
+    if (partial) query.set("partial", "true");
     query.set("limit", String(Math.min(limit, mostOfPage)));
     let left = limit;
     for await (const doc of this.#pages(query, options)) {
@@ -319,14 +346,15 @@ export class Collection {
    * Reads a listing to its end.
    *
    * @param {URLSearchParams} query
-   * @param {GetOptions & { texts?: boolean }} [options]
+   * @param {Pick<ListOptions<Meta>, keyof GetOptions | "texts" | "onMissingShards">} [options]
    * @returns {AsyncGenerator<Document<Meta>, void, undefined>}
    */
-  async *#pages(query, { vectors = false, texts = true, ...call } = {}) {
+  async *#pages(query, { vectors = false, texts = true, onMissingShards, ...call } = {}) {
     if (texts || vectors) query.set("with_snippets", "true");
     if (vectors) query.set("with_embeddings", "base64");
     for (;;) {
       const { body } = await this.#call({ method: "GET", path: "/docs", query, ...call });
+      if (body.missing_shards) onMissingShards?.(body.missing_shards);
       for (const item of body.items) yield documentOf(item);
       if (!body.next_cursor) return;
       query.set("cursor", body.next_cursor);

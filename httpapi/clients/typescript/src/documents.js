@@ -29,7 +29,7 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
   if (given && given.length !== texts.length) {
     throw new TypeError(`snipdb: document "${id}" has ${texts.length} texts and ${given.length} vectors`);
   }
-  /** @type {object[][]} */
+  /** @type {object[]} */
   const more = [];
   /** @type {object[]} */
   let snippets = [];
@@ -41,7 +41,7 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
     const length = encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64; // with what belongs to a snippet
     if (size > 0 && size + length > maxWriteBytes) {
       snippets = [];
-      more.push(snippets);
+      more.push({ snippets, split: rest.split });
       size = 0;
     }
     const vectorFields = numbers && { vector_base64: encodeVector(numbers), model: model ?? read[i]?.model };

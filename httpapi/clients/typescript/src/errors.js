@@ -28,9 +28,9 @@ export class PutManyError extends SnipdbError {
   name = "PutManyError";
 
   /** @param {readonly SnipdbError[]} errors one for each document that was refused */
-  constructor(errors) {
+  constructor(errors, refused = errors.length) {
     const { code, status, id, detail } = /** @type {SnipdbError} */ (errors[0]);
-    super(`${detail} (${errors.length} refused, all others are stored)`, {
+    super(`${detail} (${refused} refused, all others are stored)`, {
       code, status, ...(id !== undefined && { id }), outcome: "not_applied",
     });
     this.errors = errors;

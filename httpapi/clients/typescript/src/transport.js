@@ -14,13 +14,14 @@ import { Nodes } from "./nodes.js";
  * @property {"GET" | "PUT" | "POST" | "PATCH" | "DELETE"} method
  * @property {string} path
  * @property {URLSearchParams} [query]
- * @property {string} [body]
+ * @property {string | Blob} [body]
  * @property {string} [type] of the body, if it isn't JSON
  * @property {boolean} [write] it goes to the leader, with a key, so that it is applied once
  * @property {number} [revision] what it changes must have this revision
  * @property {boolean} [absent] it must not exist
  * @property {boolean} [advancesSession] later reads must include the log index of the response, as after a write
  * @property {boolean} [wait] the texts that it writes are to have their vectors
+ * @property {boolean} [slow] one attempt may take all the time of the call
  * @property {string} [consistency] of a read. Default: it sees the client's own writes
  * @property {number} [timeout] milliseconds
  * @property {AbortSignal} [signal]
@@ -38,7 +39,7 @@ import { Nodes } from "./nodes.js";
  * @property {string} [request_id]
  */
 
-/** @typedef {{ method: string, path: string, query: URLSearchParams, headers: {}, body?: string }} Prepared */
+/** @typedef {{ method: string, path: string, query: URLSearchParams, headers: {}, body?: string | Blob }} Prepared */
 
 /**
  * The outcome of an attempt. Without a status, no node responded.
@@ -216,8 +217,8 @@ export class Transport {
    * @param {number} left the milliseconds that the call has
    * @returns {Promise<Reply>}
    */
-  async #attempt(node, { wait, signal, timeout = this.#options.timeout }, init, left) {
-    const time = Math.min(wait ? left : Math.min(left, timeout / attemptShare), maxTimeout);
+  async #attempt(node, { wait, slow, signal, timeout = this.#options.timeout }, init, left) {
+    const time = Math.min(wait || slow ? left : Math.min(left, timeout / attemptShare), maxTimeout);
     // The node gets a slightly shorter timeout, so that it can report the timeout itself.
     init.query.set("timeout", `${Math.max(Math.floor(time - Math.min(time / 10, 250)), 1)}ms`);
     const { fetch } = this.#options; // browsers refuse it as a method of another object

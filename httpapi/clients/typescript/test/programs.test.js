@@ -88,3 +88,37 @@ test("collections are listed, inspected, changed and deleted", options, async ()
   await assert.rejects(db.collection(name, { owner: ["agent", "a1"] }).drop(), /all owners/);
   assert.deepEqual([await notes.drop(), await notes.drop()], [true, false]);
 });
+
+test("files are stored, and long texts are split", options, async () => {
+  const notes = new Snipdb({ endpoints }).collection(newName(), { owner: ["agent", "a1"] });
+  const content = `# Manual\n\n${"The crane was tested. ".repeat(500)}`;
+  const { snippetCount } = await notes.put({ id: "split", content, split: true });
+  assert.ok(snippetCount > 1);
+  assert.equal((await notes.append("split", content, { split: true })).snippetCount, 2 * snippetCount);
+  const { ids } = await notes.putFile(new File([content], "manual.md"), { idPrefix: "a1/" });
+  assert.match((await notes.get(ids))[0].id, /^a1\/manual/);
+  const rows = new TextEncoder().encode(`key,body\nr1,one\n${"r".repeat(5000)},two\n`);
+  const fields = { name: "rows.csv", titleField: "key", textFields: ["body"] };
+  await assert.rejects(notes.putFile(rows, fields), { name: "PutManyError" });
+  assert.equal(await notes.count(), 3);
+});
+
+test("searches take time, typos and relevance", options, async () => {
+  const notes = new Snipdb({ endpoints }).collection(newName());
+  await notes.putMany([2020, 2021, 2022].map((id) => ({ id, content: "We receive", createdAt: new Date(id, 5) })));
+  assert.equal((await notes.search("receive", { recency: 30 * 86_400_000 }))[0].id, "2022");
+  const around = { from: new Date(2021, 0), to: new Date(2021, 11) };
+  assert.equal((await notes.search("receive", { around }))[0].id, "2021");
+  const hits = await notes.search("recieve", { partial: true });
+  assert.deepEqual([hits.corrections, hits.missingShards], [[{ from: "recieve", to: "receive" }], []]);
+  assert.ok((await notes.search("receive giraffe zebra"))[0].relevance < 0.5);
+  assert.deepEqual(await notes.search("receive giraffe zebra", { minRelevance: 0.5 }), []);
+});
+
+test("a partial listing names the missing shards", async () => {
+  const fetch = (url) => Response.json({ items: [], missing_shards: [new URL(url).searchParams.get("partial")] });
+  const missing = [];
+  const notes = new Snipdb({ endpoints: "n1", fetch }).collection("notes");
+  await notes.list({ partial: true, onMissingShards: (shards) => missing.push(...shards) }).next();
+  assert.deepEqual(missing, ["true"]);
+});

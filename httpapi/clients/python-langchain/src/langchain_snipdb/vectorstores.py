@@ -21,7 +21,7 @@ class SnipdbVectorStore(VectorStore):
     words, too.
 
     A search takes snipdb's `filter`, a `score_threshold` for the relevance, and any other parameter of
-    `snipdb.Collection.search`. The higher a score, the better.
+    `snipdb.Collection.search`. The relevance is snipdb's, or with `embedding` the cosine, as in LangChain's own stores.
     """
 
     def __init__(self, collection: snipdb.Collection, embedding: Embeddings | None = None) -> None:
@@ -85,12 +85,13 @@ class SnipdbVectorStore(VectorStore):
     def similarity_search_with_score(self, query: str, k: int = 4, **kwargs: Any) -> list[tuple[Document, float]]:
         """Return documents with their similarity by the collection's metric, or without `embedding` their relevance."""
         hits = self._search(k, **self._query(query), **kwargs)
-        return [(_document(hit), hit.score if self._embedding else _relevance(hit)) for hit in hits]
+        return [(_document(hit), hit.score if self._embedding else self._relevance(hit, {})) for hit in hits]
 
     def _similarity_search_with_relevance_scores(
         self, query: str, k: int = 4, **kwargs: Any
     ) -> list[tuple[Document, float]]:
-        return [(_document(hit), _relevance(hit)) for hit in self._search(k, **self._query(query), **kwargs)]
+        search = self._query(query) | kwargs
+        return [(_document(hit), self._relevance(hit, search)) for hit in self._search(k, **search)]
 
     async def _asimilarity_search_with_relevance_scores(
         self, query: str, k: int = 4, **kwargs: Any
@@ -115,13 +116,21 @@ class SnipdbVectorStore(VectorStore):
         if not 0 <= lambda_mult <= 1:
             raise ValueError(f"lambda_mult must be from 0 to 1, not {lambda_mult}")
 
-        def similarity(hit: snipdb.Hit) -> float:
-            if "vector" in kwargs:
-                return _mmr.cosine(kwargs["vector"], hit.vector)
-            return hit.similarity if self._cosine and hit.similarity is not None else _relevance(hit)
+        kwargs["vectors"] = True
+        hits = self._search(max(k, fetch_k), **kwargs)
+        similarities = [self._similarity(hit, kwargs) for hit in hits]
+        return [_document(hit) for hit in _mmr.choose(hits, similarities, k, lambda_mult)]
 
-        hits = self._search(max(k, fetch_k), vectors=True, **kwargs)
-        return [_document(hit) for hit in _mmr.choose(hits, [*map(similarity, hits)], k, lambda_mult)]
+    def _similarity(self, hit: snipdb.Hit, search: dict[str, Any]) -> float:
+        """Return the cosine of a hit and the query if that is known, and otherwise the relevance."""
+        if self._cosine and hit.similarity is not None:
+            return hit.similarity
+        return _mmr.cosine(search["vector"], hit.vector) if "vector" in search else self._relevance(hit, search)
+
+    def _relevance(self, hit: snipdb.Hit, search: dict[str, Any]) -> float:
+        if "vector" in search:
+            return min(max(self._similarity(hit, search), 0.0), 1.0)
+        return min(max(hit.score, 0.0), 1.0) if hit.relevance is None else hit.relevance  # older nodes send none
 
     def _query(self, query: str) -> dict[str, Any]:
         return {"vector": self._embedding.embed_query(query)} if self._embedding else {"text": query}
@@ -129,9 +138,12 @@ class SnipdbVectorStore(VectorStore):
     def _search(
         self, k: int, filter: dict[str, Any] | None = None, score_threshold: float | None = None, **kwargs: Any
     ) -> list[snipdb.Hit]:
-        if score_threshold:
+        if "vector" in kwargs and not self._cosine:
+            kwargs["vectors"] = True  # to compute the cosines
+        if "vector" not in kwargs and score_threshold:
             kwargs["min_relevance"] = score_threshold
-        return self.collection.search(where=filter, limit=k, **kwargs) if k else []
+        hits = self.collection.search(where=filter, limit=k, **kwargs) if k else []
+        return [hit for hit in hits if self._relevance(hit, kwargs) >= (score_threshold or 0)]
 
     @classmethod
     def from_texts(  # type: ignore[override]  # a vector store is in a collection
@@ -151,7 +163,3 @@ class SnipdbVectorStore(VectorStore):
 
 def _document(hit: snipdb.Hit) -> Document:
     return Document(id=hit.id, page_content=hit.text, metadata=hit.metadata)
-
-
-def _relevance(hit: snipdb.Hit) -> float:
-    return min(max(hit.score, 0.0), 1.0) if hit.relevance is None else hit.relevance  # older nodes send none

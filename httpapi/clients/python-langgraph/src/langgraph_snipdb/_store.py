@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -204,9 +205,9 @@ class SnipdbStore(BaseStore):
             return [SearchItem(**self._fields_of(doc, refresh=op.refresh_ttl)) for doc in docs]
         where["hidden"] = {"$exists": False}
         query: dict[str, Any] = {"text": op.query, "syntax": "plain"} if vector is None else {"vector": vector}
+        query["vectors"] = vector is not None and not self._cosine
         hits = self._docs.search(**query, where=where, limit=op.limit, offset=op.offset, group_by="document")
-        cosine = self._cosine and vector is not None  # which LangGraph's own stores return
-        scores = {hit.id: hit.score if cosine or hit.relevance is None else hit.relevance for hit in hits}
+        scores = {hit.id: _score(hit, vector) for hit in hits}
         return [
             SearchItem(**self._fields_of(doc, refresh=op.refresh_ttl), score=scores[doc.id])
             for doc in self._docs.get(scores)
@@ -232,6 +233,15 @@ class SnipdbStore(BaseStore):
             if all(_matches(namespace, c) for c in conditions):
                 found.add(namespace[: op.max_depth])
         return sorted(found)[op.offset : op.offset + op.limit]
+
+
+def _score(hit: snipdb.Hit, vector: list[float] | None) -> float:
+    """Return snipdb's relevance, or for the program's own vectors the cosine, as LangGraph's stores do."""
+    if vector is None:
+        return hit.score if hit.relevance is None else hit.relevance  # older nodes send none
+    if hit.vector is None:  # the metric is the cosine
+        return hit.score
+    return sum(a * b for a, b in zip(vector, hit.vector, strict=True)) / (math.hypot(*vector) * math.hypot(*hit.vector))
 
 
 def _in(minutes: float) -> datetime:

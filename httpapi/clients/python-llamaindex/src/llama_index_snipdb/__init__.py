@@ -16,6 +16,7 @@ if find_spec("snipdb") is None:  # it is no declared dependency, because pip wou
     )
 
 import snipdb
+from llama_index.core.base.embeddings.base import similarity
 from llama_index.core.bridge.pydantic import PrivateAttr
 from llama_index.core.indices.query.embedding_utils import get_top_k_mmr_embeddings
 from llama_index.core.schema import BaseNode, MetadataMode
@@ -118,9 +119,8 @@ class SnipdbVectorStore(BasePydanticVectorStore):
             more = {"text": query.query_str, "vector": query.query_embedding, "alpha": query.alpha}
             limit = query.hybrid_top_k or limit
         elif query.mode in BY_VECTOR:
-            more = {"vector": query.query_embedding}
-            if diverse:
-                more["vectors"], limit = True, candidates
+            more = {"vector": query.query_embedding, "vectors": diverse or not self._cosine}
+            limit = candidates if diverse else limit
         else:
             raise ValueError(f"snipdb has no queries of the mode {query.mode.value}")
         where = _where(query.filters)
@@ -137,11 +137,9 @@ class SnipdbVectorStore(BasePydanticVectorStore):
                 mmr_threshold=threshold,
             )
             hits = [hits[i] for i in chosen]
-        # Cutoffs expect a cosine, or at least a number up to 1 that means the same in every query.
-        cosine = self._cosine and query.mode in BY_VECTOR
         return VectorStoreQueryResult(
             nodes=[_node(hit.metadata, hit.text) for hit in hits],
-            similarities=[hit.score if cosine or hit.relevance is None else hit.relevance for hit in hits],
+            similarities=[_score(hit, query) for hit in hits],
             ids=[hit.id for hit in hits],
         )
 
@@ -174,6 +172,13 @@ class SnipdbVectorStore(BasePydanticVectorStore):
             return node_ids
         found = [doc.id for doc in self._collection.list(where=_where(filters), texts=False)]
         return found if node_ids is None else sorted(set(found).intersection(node_ids))
+
+
+def _score(hit: snipdb.Hit, query: VectorStoreQuery) -> float:
+    """Return a number that cutoffs can compare: the cosine for every metric, or with words snipdb's relevance."""
+    if query.mode not in BY_VECTOR:
+        return hit.score if hit.relevance is None else hit.relevance  # older nodes send none
+    return float(similarity(query.query_embedding, hit.vector)) if query.query_embedding and hit.vector else hit.score
 
 
 def _candidates(k: int, prefetch_k: int | None, prefetch_factor: float | None) -> int:

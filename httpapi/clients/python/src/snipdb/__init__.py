@@ -5,7 +5,7 @@ import logging
 from ._calls import new_id
 from ._client import AsyncClient, AsyncCollection, Client, Collection
 from ._cluster import __version__
-from ._data import CollectionInfo, Correction, Document, Hit, Hits, Owner
+from ._data import CollectionInfo, Correction, Document, FileResult, Hit, Hits, Owner
 from ._errors import Error, PutManyError
 from ._local import local
 from ._values import json_value
@@ -21,6 +21,7 @@ __all__ = [
     "Correction",
     "Document",
     "Error",
+    "FileResult",
     "Hit",
     "Hits",
     "Owner",

@@ -102,6 +102,8 @@ class Request:
         """Later reads must include the log index of the response."""
         self.waits_for_vectors = "wait" in self.query
         """The status 202 means that the wait timed out."""
+        self.slow = False
+        """One attempt may take all the time of the call."""
 
     def body_form(self) -> Request | None:
         """Return the request with its filter in the body, or None if the filter can stay in the query.

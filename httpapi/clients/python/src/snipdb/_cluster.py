@@ -164,7 +164,8 @@ class Cluster:
             query = query | self.session.query()
         if query:
             url += "?" + urlencode(query, doseq=True)
-        timeout = max(min(left, self.timeout / 3), 0.001)  # a node that hangs leaves time for another one
+        share = self.timeout if request.slow else self.timeout / 3  # a node that hangs leaves time for another one
+        timeout = max(min(left, share), 0.001)
         node_timeout = timeout - min(timeout / 10, 0.25)  # the node times out first, and can say why
         headers = self.headers | request.headers | {"X-Snipdb-Timeout": f"{node_timeout * 1000:.0f}ms"}
         return Send(request.method, url, headers, request.body, timeout)

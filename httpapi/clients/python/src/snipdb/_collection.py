@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import json
 import math
+import os
 import random
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
+from pathlib import Path
 from time import monotonic
-from typing import Any, Literal, TypeAlias
+from typing import IO, Any, Literal, TypeAlias
 
 from ._calls import Callback, Reply, Request, Sleep, Steps, new_id, quoted, to_json
 from ._cluster import Cluster, log
 from ._data import (
     CollectionInfo,
     Document,
+    FileResult,
     Hits,
     Id,
     Owner,
@@ -41,7 +44,7 @@ Vectors: TypeAlias = Vector | Sequence[Vector | None]
 Given: TypeAlias = Mapping[str, Any] | Document | tuple[Id, str]
 OwnerPair: TypeAlias = Sequence[Id]
 
-PUT_FIELDS = {"text", "title", "metadata", "vectors", "model", "owner", "created_at", "expires_at"}
+PUT_FIELDS = {"text", "title", "metadata", "vectors", "model", "owner", "created_at", "expires_at", "split"}
 
 MAX_PAGE = 1000  # documents of a listing
 
@@ -134,19 +137,24 @@ class Calls:
         expires_at: datetime | None = None,
         wait: Literal["embedded"] | None = None,
         new: bool = False,
+        split: bool = False,
     ) -> Steps[Document]:
         """Create or replace a document with one text, or with several that are searched separately.
 
         Without an id it gets a new one. With wait="embedded", searches by meaning find it when this returns. If
         the call times out first, or the collection has no embedder, the write is still stored, and `embedded` of the
         result is false. With new=True nothing is replaced: if the document exists, the error is "already_exists".
+        With split=True, the node splits each text into snippets that fit the collection's model.
         """
         body = self._input(
             text, title=title, metadata=metadata, vectors=vectors, model=model, owner=owner,
-            created_at=created_at, expires_at=expires_at,
+            created_at=created_at, expires_at=expires_at, split=split,
         )  # fmt: skip
         query = {"wait": wait} if wait else None
-        return (yield from self._put(new_id() if id is None else identifier(id), body, query=query, new=new))
+        stored = yield from self._put(new_id() if id is None else identifier(id), body, query=query, new=new)
+        if split and (found := (yield from self.get(stored.id))):
+            stored.texts = found.texts
+        return stored
 
     def append(
         self,
@@ -156,12 +164,13 @@ class Calls:
         vectors: Vectors | None = None,
         model: str | None = None,
         wait: Literal["embedded"] | None = None,
+        split: bool = False,
     ) -> Steps[None]:
         """Add texts to the end of a document. Concurrent appends are safe: none is lost."""
         id = identifier(id)
         if self.owner and (yield from self.get(id)) is None:
             raise _missing(id)
-        body = {"snippets": snippets(as_texts(text), vectors, model)}
+        body = given({"snippets": snippets(as_texts(text), vectors, model), "split": split or None})
         yield from self._write("POST", f"{_doc(id)}/snippets", body, query={"wait": wait} if wait else None)
 
     def put_many(
@@ -196,6 +205,53 @@ class Calls:
         if request.refused:
             raise PutManyError(request.refused)
         return ids
+
+    def put_file(
+        self,
+        file: str | os.PathLike[str] | bytes | IO[bytes],
+        *,
+        name: str | None = None,
+        owner: OwnerPair | None = None,
+        id_prefix: str | None = None,
+        id_field: str | None = None,
+        title_field: str | None = None,
+        text_fields: Sequence[str] | None = None,
+        wait: Literal["embedded"] | None = None,
+    ) -> Steps[FileResult]:
+        """Have a node read a file as `snipctl import` does, and store its documents.
+
+        The file is a path, bytes, or a file opened in binary mode. Its `name` tells the format, and is the id of a
+        document that has none; the default is the last part of the path. The fields are those of records, as in a CSV
+        file. If only some documents are refused, PutManyError lists them after the others are stored.
+        """
+        path = file if isinstance(file, str | os.PathLike) else getattr(file, "name", None)
+        name = name or (Path(path).name if isinstance(path, str | os.PathLike) else None)
+        if not name:
+            raise ValueError('give the name of the file, such as name="notes.md": it tells the format')
+        data = Path(file).read_bytes() if isinstance(file, str | os.PathLike) else file
+        data = data if isinstance(data, bytes) else data.read()
+        if not isinstance(data, bytes):
+            raise TypeError('open the file in binary mode, with "rb"')
+        fields = text_fields and ",".join(as_texts(text_fields))
+        query = {"id_prefix": id_prefix, "id_field": id_field, "title_field": title_field, "text_fields": fields}
+        query = given(query) | self._filter(None, owner) | {"name": name}
+        request = Request("POST", f"{self._path}/files", query=query, write=True)
+        request.body, request.slow = data, True
+        request.headers["Content-Type"] = "application/octet-stream"
+        yield from self._settings.prepare()
+        raw = json.loads((yield from self._cluster.call(request)).body)
+        result = FileResult(raw["documents"], raw["snippets"], raw["ids"], raw.get("notes", []))
+        for note in result.notes:
+            log.warning("%s: %s", name, note)
+        if wait and (yield from self._embedder()):
+            yield from self._until_embedded(result.ids)
+        if raw["failed"]:
+            errors = [
+                Error(one["detail"], code=one["code"], outcome="not_applied", id=one.get("id", ""))
+                for one in raw["failures"]
+            ]
+            raise PutManyError(errors, raw["failed"])
+        return result
 
     def get(
         self,
@@ -279,7 +335,7 @@ class Calls:
         rerank: bool | None = None,
         typos: bool | None = None,
         recency: timedelta | str | None = None,
-        around: tuple[datetime | str, datetime | str] | None = None,
+        around: tuple[datetime | str | None, datetime | str | None] | None = None,
         partial: bool = False,
         approximate: bool = False,
         exact: bool = False,
@@ -289,7 +345,8 @@ class Calls:
     ) -> Steps[Hits]:
         """Find texts by words, by meaning, or by both, best first. openapi.json explains each parameter.
 
-        `recency` is a half-life, and `around` the beginning and the end of a period.
+        `recency` is a half-life, and `around` the beginning and the end of a period. With `partial`, shards that
+        are down are left out, and `missing_shards` of the result names them.
         """
         if not isinstance(text, str | None):
             raise TypeError(f"search for a text, or for vector=…, not for {type(text).__name__}")
@@ -319,7 +376,7 @@ class Calls:
             "rerank": rerank,
             "typos": typos,
             "recency": f"{recency.total_seconds():f}s" if isinstance(recency, timedelta) else recency,
-            "around": None if around is None else dict(zip(("from", "to"), around, strict=True)),
+            "around": None if around is None else given(dict(zip(("from", "to"), around, strict=True))),
             "partial": partial or None,
             "approximate": approximate or None,
             "exact": exact or None,
@@ -377,12 +434,19 @@ class Calls:
         limit: int | None = None,
         texts: bool = True,
         vectors: bool = False,
+        partial: bool = False,
+        on_missing_shards: Callable[[Sequence[str]], object] | None = None,
         consistency: Consistency | None = None,
     ) -> Iterator[Steps[Iterable[Document]]]:
-        """Go through all documents that match a filter. Without texts it is quicker."""
+        """Go through all documents that match a filter. Without texts it is quicker.
+
+        With `partial`, shards that are down are left out. For each page that lacks some, their names are logged and
+        given to `on_missing_shards`.
+        """
         query = self._filter(where, owner, updated_since, updated_before)
         query |= {"order": order} if order else {}
         query |= {"with_snippets": "true", **_vectors(vectors)} if texts or vectors else {}
+        query |= {"partial": "true"} if partial else {}
         query |= _level(consistency)
 
         left = math.inf if limit is None else limit
@@ -392,6 +456,10 @@ class Calls:
             nonlocal left, more
             query["limit"] = min(left, MAX_PAGE)
             result = yield from self._read("/docs", query)
+            if missing := result.get("missing_shards"):
+                log.warning("the listing of %s lacks the shards %s", self.name, ", ".join(missing))
+                if on_missing_shards:
+                    yield Callback(on_missing_shards, missing)
             left -= len(result["items"])
             more = "next_cursor" in result
             query["cursor"] = result.get("next_cursor")
@@ -491,9 +559,8 @@ class Calls:
             reply = yield from self._write("PUT", path, body, query=query, revision=revision, new=new)
             for part in more:
                 revision = json.loads(reply.body)["revision"]  # so that two writers' texts can't be mixed
-                reply = yield from self._write(
-                    "POST", f"{path}/snippets", {"snippets": part}, query=query, revision=revision
-                )
+                rest = given({"snippets": part, "split": body.get("split")})
+                reply = yield from self._write("POST", f"{path}/snippets", rest, query=query, revision=revision)
         stored = document(json.loads(reply.body))
         stored.texts = [text["content"] for text in texts]
         stored.embedded = all("vector_base64" in text for text in texts) or (bool(query) and reply.status != 202)
@@ -555,12 +622,13 @@ class Calls:
         owner: OwnerPair | None = None,
         created_at: datetime | None = None,
         expires_at: datetime | None = None,
+        split: bool = False,
     ) -> dict[str, Any]:
         owner = owner or self.owner
         fields = {"title": title, "metadata": metadata, "created_at": created_at, "expires_at": expires_at}
         body = {name: json_value(value, name) for name, value in fields.items()}
         body |= {"snippets": snippets(as_texts(text), vectors, model), "owner": owner_json(owner) if owner else None}
-        return given(body)
+        return given(body | {"split": split or None})
 
     def _line(self, source: Given) -> tuple[str, bytes]:
         if isinstance(source, Document):

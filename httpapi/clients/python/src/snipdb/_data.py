@@ -118,6 +118,18 @@ class CollectionInfo:
     updated_at: datetime | None = None
 
 
+@dataclass(slots=True)
+class FileResult:
+    """What put_file has stored."""
+
+    documents: int
+    snippets: int
+    ids: list[str]
+    """Those of the first 1,000 documents."""
+    notes: list[str]
+    """What was left out of the file, or converted."""
+
+
 def as_texts(value: object) -> list[str]:
     """Take one text, or several."""
     if isinstance(value, str):

@@ -54,15 +54,15 @@ class Error(Exception):
 
 
 class PutManyError(Error):
-    """put_many stored all documents but these. It has the code and the id of the first."""
+    """put_many or put_file stored all documents but these. It has the code and the id of the first."""
 
     errors: list[Error]
-    """One error for each document that was refused."""
+    """One error for each document that was refused; of a file, for the first 100."""
 
-    def __init__(self, errors: list[Error]) -> None:
+    def __init__(self, errors: list[Error], refused: int = 0) -> None:
         first = errors[0]
         super().__init__(
-            f"{len(errors)} documents were refused, the others are stored. The first: {first.detail}",
+            f"{refused or len(errors)} documents were refused, the others are stored. The first: {first.detail}",
             code=first.code, outcome="not_applied", status=first.status, id=first.id,
         )  # fmt: skip
         self.errors = errors
