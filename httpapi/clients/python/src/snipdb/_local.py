@@ -105,6 +105,7 @@ class _Node:
         self._lock = os.open(self._dir / "local.lock", os.O_RDWR | os.O_CREAT, 0o600)
         self._supervisor: subprocess.Popen[bytes] | None = None
         self._released = False
+        self._shown: set[bytes] = set()  # lines of the log
         _nodes.add(self)
 
     def start(self, timeout: float) -> str:
@@ -149,7 +150,7 @@ class _Node:
             _supervisors.append(self._supervisor)
 
     def _read_log(self) -> tuple[list[str] | None, str]:
-        """Return the node's flags, and its address if it listens already."""
+        """Return the node's flags, and its address if it listens already. Show the progress of downloads."""
         flags = None
         for line in os.pread(self._log, LOG_HEAD, 0).splitlines():
             with suppress(ValueError):
@@ -158,6 +159,14 @@ class _Node:
                     flags = entry.get("flags") if flags is None else flags
                     if "http" in entry and "raft" in entry:
                         return flags, entry["http"]
+                    if (
+                        self._supervisor
+                        and {"model", "bytes", "total_bytes"} <= entry.keys()
+                        and line not in self._shown
+                    ):
+                        self._shown.add(line)
+                        done, total = entry["bytes"] // 10**6, entry["total_bytes"] // 10**6
+                        sys.stderr.write(f"snipdb: downloading {entry['model']}: {done} of {total} MB\n")
         return flags, ""
 
     def _log_tail(self) -> str:
