@@ -164,10 +164,10 @@ def test_files_and_split(notes: Any, tmp_path: Path) -> None:
     result = notes.put_file(tmp_path / "manual.md", owner=("agent", "a1"), id_prefix="a1/")
     assert (result.documents, notes.get(result.ids)[0].owner) == (1, ("agent", "a1"))
     assert result.ids[0].startswith("a1/manual")
-    rows = f"key,body\nr1,one\n{'r' * 5000},two\n".encode()
+    rows = b'{"key": "r1", "words": "one"}\n{"key": broken}\n'
     with pytest.raises(snipdb.PutManyError, match="1 documents were refused"):
-        notes.put_file(rows, name="rows.csv", title_field="key", text_fields=["body"])
-    assert notes.count() == 3
+        notes.put_file(rows, name="rows.jsonl", id_field="key", text_fields=["words"])
+    assert notes.get("r1").text == "one"
 
 
 def test_options_of_searches(notes: Any) -> None:

@@ -97,10 +97,10 @@ test("files are stored, and long texts are split", options, async () => {
   assert.equal((await notes.append("split", content, { split: true })).snippetCount, 2 * snippetCount);
   const { ids } = await notes.putFile(new File([content], "manual.md"), { idPrefix: "a1/" });
   assert.match((await notes.get(ids))[0].id, /^a1\/manual/);
-  const rows = new TextEncoder().encode(`key,body\nr1,one\n${"r".repeat(5000)},two\n`);
-  const fields = { name: "rows.csv", titleField: "key", textFields: ["body"] };
+  const rows = new TextEncoder().encode('{"key": "r1", "words": "one"}\n{"key": broken}\n');
+  const fields = { name: "rows.jsonl", idField: "key", textFields: ["words"] };
   await assert.rejects(notes.putFile(rows, fields), { name: "PutManyError" });
-  assert.equal(await notes.count(), 3);
+  assert.equal((await notes.get("r1")).content, "one");
 });
 
 test("searches take time, typos and relevance", options, async () => {
