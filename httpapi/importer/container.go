@@ -17,8 +17,12 @@ import (
 
 // Word, Excel, PowerPoint and EPUB files are zip archives of XML parts. This file streams these parts.
 
-// maxXMLDepth is how deeply the elements of a part may be nested.
-const maxXMLDepth = 256
+const (
+	// maxXMLDepth is how deeply the elements of a part may be nested.
+	maxXMLDepth = 256
+	// maxXMLToken bounds a tag or a text between two tags, in bytes. Attributes take many times their size in memory.
+	maxXMLToken = 4 << 20
+)
 
 // container is an opened Office or EPUB file.
 type container struct {
@@ -190,7 +194,8 @@ func (c *container) elements(part string, names ...string) iter.Seq[*element] {
 }
 
 func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
-	dec := xml.NewDecoder(UTF8(r))
+	guard := &limitedReader{r: UTF8(r)}
+	dec := xml.NewDecoder(guard)
 	dec.Entity = xml.HTMLEntity
 	dec.CharsetReader = func(label string, r io.Reader) (io.Reader, error) {
 		if strings.HasPrefix(strings.ToLower(label), "utf-16") {
@@ -202,7 +207,11 @@ func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
 	// skipBelow is the depth of the current Fallback element, which repeats its sibling for older programs.
 	depth, count, skipBelow := 0, 0, 0
 	for {
+		guard.left = maxXMLToken
 		token, err := dec.RawToken()
+		if errors.Is(err, errLarge) {
+			return fmt.Errorf("a tag or text has more than %d MiB", maxXMLToken>>20)
+		}
 		if errors.Is(err, io.EOF) && depth == 0 {
 			return nil
 		}

@@ -21,26 +21,39 @@ import (
 // LangChain and CouchDB.
 var wrappers = []string{"_source", "payload", "properties", "_additional", "kwargs", "doc"}
 
-var errTooDeep = fmt.Errorf("its lists and objects are nested more than %d levels deep", maxDepth)
+var (
+	errTooDeep     = fmt.Errorf("its lists and objects are nested more than %d levels deep", maxDepth)
+	errTooManyJSON = fmt.Errorf("it has more than %d objects, or values in one list; write one document per line",
+		maxObjects)
+)
 
-// tooDeep reports whether JSON is nested more than maxDepth levels deep.
-func tooDeep(raw []byte) bool {
-	if bytes.Count(raw, []byte("["))+bytes.Count(raw, []byte("{")) <= maxDepth {
-		return false
+// checkShape returns an error if JSON is beyond maxDepth or maxObjects. Its syntax is checked later.
+func checkShape(raw []byte) error {
+	if len(raw) <= maxObjects && bytes.Count(raw, []byte("["))+bytes.Count(raw, []byte("{")) <= maxDepth {
+		return nil
 	}
 	dec := jsontext.NewDecoder(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	for dec.StackDepth() <= maxDepth {
-		if _, err := dec.ReadToken(); err != nil {
-			return false
+	for objects := 0; ; {
+		token, err := dec.ReadToken()
+		if err != nil {
+			return nil
+		}
+		if token.Kind() == '{' || token.Kind() == '[' {
+			objects++
+		}
+		if dec.StackDepth() > maxDepth {
+			return errTooDeep
+		}
+		if _, values := dec.StackIndex(dec.StackDepth()); objects > maxObjects || values > maxObjects {
+			return errTooManyJSON
 		}
 	}
-	return true
 }
 
 // topRecords returns the documents of a JSON value that has been read from a file.
 func (in *input) topRecords(raw jsontext.Value, around record) []record {
-	if tooDeep(raw) {
-		return []record{{err: errTooDeep}}
+	if err := checkShape(raw); err != nil {
+		return []record{{err: err}}
 	}
 	return in.records(raw, around, 0)
 }

@@ -94,40 +94,66 @@ func replacing(r *strings.Replacer) converter.HandleTextTransformFunc {
 }
 
 // formatting lists the elements that the parser opens again in each following block until they are closed.
-var formatting = strings.Fields("b big code em font i nobr s small strike strong tt u")
+var formatting = strings.Fields("a b big code em font i nobr s small strike strong tt u")
 
 // tooManyElements reports whether parsing a page may create more than maxElements elements.
 func tooManyElements(page string) bool {
-	const usual = 16 // so many formatting elements are open in pages that people wrote
-	open := map[string][]string{}
-	different := map[string]int{} // of equal elements, the parser opens at most three again
+	const usual = 4 // so many formatting elements are open in well-formed pages
+	type opened struct {
+		name, tag string
+		weight    int // in elements, with its attributes
+	}
+	var open []opened
+	tables, cell := 0, -1 // cell is where the current cell begins in open; what it leaves open ends with it
 	for z, elements := html.NewTokenizer(strings.NewReader(page)), 0; elements <= maxElements; {
 		kind := z.Next()
 		if kind == html.ErrorToken {
 			return false
 		}
-		if kind == html.TextToken {
+		tag, start := z.Raw(), kind == html.StartTagToken || kind == html.SelfClosingTagToken
+		if !start && kind != html.EndTagToken {
 			continue
 		}
-		name, _ := z.TagName()
-		tags := open[string(name)]
-		switch isFormatting := slices.Contains(formatting, string(name)); {
-		case isFormatting && kind != html.EndTagToken:
-			tag := string(z.Raw())
-			open[string(name)] = append(tags, tag)
-			different[tag]++
-		case isFormatting && len(tags) > 0:
-			tag := tags[len(tags)-1]
-			if different[tag]--; different[tag] == 0 {
-				delete(different, tag)
+		raw, _ := z.TagName()
+		switch name := string(raw); {
+		case name == "table" || name == "td" || name == "th":
+			if cell >= 0 && !(start && name == "table") {
+				open, cell = open[:min(cell, len(open))], -1
 			}
-			open[string(name)] = tags[:len(tags)-1]
+			switch {
+			case name == "table" && start:
+				tables++
+			case name == "table":
+				tables = max(tables-1, 0)
+			case start && tables > 0:
+				cell = len(open)
+			}
+		case slices.Contains(formatting, name):
+			equal, last := 0, -1
+			for i := range open {
+				if open[i].name == name {
+					last = i
+				}
+				if open[i].tag == string(tag) {
+					equal++
+				}
+			}
+			if last >= 0 && (!start || name == "a") {
+				open = slices.Delete(open, last, last+1)
+			}
+			if start && equal < 3 { // the parser keeps at most three equal ones
+				open = append(open, opened{name, string(tag), 1 + len(tag)/256 + bytes.Count(tag, []byte(" "))/8})
+			}
 		}
-		if kind != html.EndTagToken || string(name) == "p" || string(name) == "br" {
+		again := 0
+		for _, o := range open {
+			again += o.weight
+		}
+		if again > usual {
+			elements += again
+		}
+		if start || string(raw) == "p" || string(raw) == "br" {
 			elements++
-			if len(different) > usual {
-				elements += len(different)
-			}
 		}
 	}
 	return true
@@ -239,6 +265,7 @@ func (c *cleaner) element(node *html.Node, around surroundings) (structured bool
 		if around.inlines++; around.inlines > maxIndents || plainLink {
 			node.Data = "span"
 		}
+		node.Attr = slices.DeleteFunc(node.Attr, func(a html.Attribute) bool { return a.Key == "title" })
 	case "button", "label":
 		node.Data = "span"
 		node.InsertBefore(&html.Node{Type: html.TextNode, Data: " "}, node.FirstChild)

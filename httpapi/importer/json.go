@@ -26,6 +26,9 @@ const (
 	maxNesting = 12
 	// maxDepth is how deeply lists and objects may be nested in a value. Each level is parsed once more.
 	maxDepth = 40
+	// maxObjects bounds the objects and lists in a value, and the values in one of them. An array that is the whole file
+	// is streamed, and has no limit.
+	maxObjects = 1_000_000
 )
 
 // beginsJSON reports whether a text begins like JSON.
@@ -380,7 +383,7 @@ func (v *values) object(around record, depth int) error {
 // remember records the title or id of an enclosing object, such as a chat, for the documents inside it.
 func (r *record) remember(name string, v value) {
 	if slices.Contains(titleNames, normalizeName(name)) && v.text != "" {
-		r.title = v.text
+		r.title = cutTitle(v.text)
 	}
 	if slices.Contains(idNames, normalizeName(name)) && v.text != "" {
 		r.partOf = v.text
@@ -402,8 +405,8 @@ func (v *values) column(lists columns, name string) error {
 		if err != nil {
 			return err
 		}
-		if tooDeep(value) {
-			return errTooDeep
+		if err := checkShape(value); err != nil {
+			return err
 		}
 		if size += len(value); size > maxColumns {
 			return fmt.Errorf("the list %q has more than %d bytes; export fewer documents at a time", name, maxColumns)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/gzip"
+	"github.com/parquet-go/parquet-go"
 )
 
 // allocated reads a file, and returns how many bytes that has allocated, and its first error.
@@ -43,6 +44,12 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 		{"cell.html", `<table><tr><th>a<th>b<tr><td colspan="20000" rowspan="20000">x</table>`, ""},
 		{"lists.html", r("<ul><li>", 2500) + "x", "512"},
 		{"reopened.html", "<p>" + numbered("<b id=%d>", 400) + r("<p>x", 50_000), "elements"},
+		{"attributes.html", "<p><b" + numbered(" a%d=1", 12_000) + ">" + r("<p>x", 25_000), "elements"},
+		{"sloppy.html", "<table>" + numbered("<tr><td><font size=%d>x<td><b>y", 2000), ""},
+		{"objects.json", `{"a":[` + r("{},", maxObjects) + "{}]}", "objects"},
+		{"separators.csv", "text,a\n" + r("x,1\n", 10) + `"` + r("x", sampleBytes) + `"` + r(",", 2*maxObjects), "separators"},
+		{"dictionary.xz", "\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46\x02\x00\x21\x01\x28\x00\x00\x00crc.", "dictionary"},
+		{"list.parquet", parquetOf(t, []struct{ List []bool }{{make([]bool, maxObjects+100_000)}}, parquet.Compression(&parquet.Zstd)), "lists"},
 		{"lists.json", r("[", 2500) + `{"text":"` + r("a b ", 50_000) + `"}` + r("]", 2500), "nested"},
 		{"quotes.md", r(">", 100_000) + " x\n" + r("y\n", 50_000), ""},
 		{"aliases.md", laughs + "---\nx", ""},

@@ -49,7 +49,10 @@ var errLargeMatter = errors.New("the front matter is too large or too deeply nes
 const maxMatterBrackets = 1000
 
 func (m *matter) fields() (fields, error) {
-	nesting := strings.Count(m.text, "[") + strings.Count(m.text, "{") + strings.Count(m.text, "- -")
+	nesting := strings.Count(m.text, "[") + strings.Count(m.text, "{")
+	for line := range strings.Lines(m.text) { // "- - - a" in YAML, and "a.a.a = 1" in TOML
+		nesting += max(strings.Count(line, "- ")+strings.Count(line, "? ")+strings.Count(line, ".")-maxDepth, 0)
+	}
 	if len(m.text) > snippet.MaxMetadataBytes/2 || nesting > maxMatterBrackets {
 		return nil, errLargeMatter
 	}
@@ -78,7 +81,7 @@ func (m *matter) fields() (fields, error) {
 	if err != nil {
 		return nil, err
 	}
-	if tooDeep(raw) {
+	if checkShape(raw) != nil {
 		return nil, errLargeMatter
 	}
 	return jsonFields(raw)

@@ -101,15 +101,18 @@ func (in *input) checkParquet(meta *format.FileMetaData) error {
 	}
 	left := in.unpacked.left()
 	for _, group := range meta.RowGroups {
+		// One row may have all values of its group's lists, and is read at once. Real values take a bit each, at least.
+		listed := int64(maxObjects)
 		for _, column := range group.Columns {
 			size, values := column.MetaData.TotalUncompressedSize, column.MetaData.NumValues
 			if size < 0 || size > left || values < 0 || values > left {
 				return errUnpacked
 			}
 			left -= max(size, values)
-			if values/max(group.NumRows, 1) > maxElements {
-				return fmt.Errorf("its rows have lists of more than %d values", maxElements)
-			}
+			listed += 8*min(column.MetaData.TotalCompressedSize, size) - max(values-group.NumRows, 0)
+		}
+		if listed < 0 {
+			return fmt.Errorf("it has lists of more than %d repeated values", maxObjects)
 		}
 	}
 	return nil

@@ -13,6 +13,9 @@ import (
 // number of lines times the depth, so a text that is nested deeper is split as plain text.
 const maxMarkdownNesting = 32
 
+// maxMarkdownBlocks likewise bounds the blocks, each of which takes up to a kilobyte of memory.
+const maxMarkdownBlocks = 250_000
+
 // markdownParser finds blocks only. Snippets are slices of the source, so inline markup needs no parsing. It is safe
 // for concurrent use.
 var markdownParser = parser.NewParser(parser.WithBlockParsers(parser.DefaultBlockParsers()...))
@@ -80,7 +83,7 @@ func headingText(heading *ast.Heading, source string) string {
 }
 
 // tooIntricate reports whether a line may be inside more than maxMarkdownNesting lists and quotations, or the text may
-// have more than maxElements blocks.
+// have more than maxMarkdownBlocks blocks.
 func tooIntricate(text string) bool {
 	blocks := 0
 	for line := range strings.Lines(text) {
@@ -98,7 +101,7 @@ func tooIntricate(text string) bool {
 				break markers
 			}
 		}
-		if blocks += 1 + 2*depth; blocks > maxElements {
+		if blocks += 1 + 2*depth; blocks > maxMarkdownBlocks {
 			return true
 		}
 		if depth > maxMarkdownNesting && strings.Trim(line, "-*_ \n") != "" || depth > 4*maxMarkdownNesting ||

@@ -264,7 +264,8 @@ func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yi
 		line++
 	}
 	guard := &limitedReader{r: r, left: maxValue}
-	table := rows(guard, l.separator, l.lazy)
+	separators := &separatorCounter{r: guard, separator: []byte(string(l.separator))}
+	table := rows(separators, l.separator, l.lazy)
 	for at := 0; ; at++ {
 		row, err := table.Read()
 		if errors.Is(err, io.EOF) {
@@ -273,7 +274,10 @@ func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yi
 		if errors.Is(err, errLarge) {
 			return fmt.Errorf("a row has more than %d bytes; a quotation mark may not be closed", maxValue)
 		}
-		guard.left = maxValue
+		if errors.Is(err, errWideRow) {
+			return err
+		}
+		guard.left, separators.count = maxValue, 0
 		if wrong, ok := errors.AsType[*csv.ParseError](err); ok {
 			if !yield(record{line: line + wrong.StartLine, err: openQuote(line+wrong.StartLine, line+wrong.Line)}) {
 				return nil
@@ -298,6 +302,24 @@ func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yi
 			return nil
 		}
 	}
+}
+
+var errWideRow = fmt.Errorf("a row has more than %d separators", maxObjects)
+
+// separatorCounter ends a row with too many values before the CSV reader has them all in memory.
+type separatorCounter struct {
+	r         io.Reader
+	separator []byte
+	count     int
+}
+
+func (s *separatorCounter) Read(p []byte) (int, error) {
+	if s.count > maxObjects {
+		return 0, errWideRow
+	}
+	n, err := s.r.Read(p)
+	s.count += bytes.Count(p[:n], s.separator)
+	return n, err
 }
 
 func openQuote(from, to int) error {

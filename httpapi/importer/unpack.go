@@ -20,6 +20,9 @@ import (
 // maxCompressions is how many layers of compression are removed.
 const maxCompressions = 3
 
+// maxWindow bounds the history that a decompressor keeps, in bytes.
+const maxWindow = 128 << 20
+
 // A file may have freeUnpacked bytes after decompression, and maxRatio more for each of its own bytes. Text shrinks to a
 // third and spreadsheets to a twentieth; only files that were made to exhaust their reader come near this limit.
 const (
@@ -78,7 +81,7 @@ type compression struct {
 	name       string
 	extensions []string
 	begins     func(head []byte) bool
-	open       func(io.Reader) (io.Reader, error)
+	open       func(*bufio.Reader) (io.Reader, error)
 }
 
 func begins(with string) func([]byte) bool {
@@ -87,16 +90,31 @@ func begins(with string) func([]byte) bool {
 
 var compressions = []compression{
 	{"gzip", []string{".gz", ".tgz"}, begins("\x1f\x8b\x08"),
-		func(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) }},
+		func(r *bufio.Reader) (io.Reader, error) { return gzip.NewReader(r) }},
 	{"zstd", []string{".zst", ".zstd", ".tzst"}, begins("\x28\xb5\x2f\xfd"),
-		func(r io.Reader) (io.Reader, error) {
-			return zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(128<<20))
+		func(r *bufio.Reader) (io.Reader, error) {
+			return zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 		}},
 	{"bzip2", []string{".bz2", ".tbz2"},
 		func(head []byte) bool { return len(head) == 10 && string(head[:3])+string(head[4:]) == "BZh1AY&SY" },
-		func(r io.Reader) (io.Reader, error) { return bzip2.NewReader(r), nil }},
-	{"xz", []string{".xz", ".txz"}, begins("\xfd7zXZ\x00"),
-		func(r io.Reader) (io.Reader, error) { return xz.NewReader(r) }},
+		func(r *bufio.Reader) (io.Reader, error) { return bzip2.NewReader(r), nil }},
+	{"xz", []string{".xz", ".txz"}, begins("\xfd7zXZ\x00"), openXZ},
+}
+
+// openXZ refuses a dictionary above maxWindow, which the library would allocate at once. Only the header of the first
+// block is examined: it follows the 12 bytes of the stream's header, and has the size after the id of the LZMA2 filter.
+func openXZ(r *bufio.Reader) (io.Reader, error) {
+	const streamHeader, lzma2 = 12, "\x21\x01"
+	if head, _ := r.Peek(streamHeader + 32); len(head) > streamHeader {
+		block := head[streamHeader:]
+		block = block[:min(len(block), 4*int(block[0]))] // without its checksum
+		if at := bytes.LastIndex(block, []byte(lzma2)); at >= 0 && at+len(lzma2) < len(block) {
+			if code := block[at+len(lzma2)] & 0x3f; int64(2|code&1)<<(code/2+11) > maxWindow {
+				return nil, fmt.Errorf("its dictionary has more than %d MiB; unpack it first", maxWindow>>20)
+			}
+		}
+	}
+	return xz.NewReader(r)
 }
 
 // unpack replaces in.raw with a decompressing reader if the file is compressed, which it detects by magic bytes and not
