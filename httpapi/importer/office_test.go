@@ -223,13 +223,19 @@ func TestParquet(t *testing.T) {
 		"\nleft out: [binary values:1]"
 	for i, option := range []parquet.WriterOption{
 		parquet.Compression(&parquet.Snappy), parquet.Compression(&parquet.Zstd), parquet.Compression(&parquet.Gzip),
-		parquet.DataPageVersion(1), parquet.MaxRowsPerRowGroup(1),
+		parquet.Compression(&parquet.Lz4Raw), parquet.DataPageVersion(1), parquet.MaxRowsPerRowGroup(1),
 	} {
 		if got := remarked(t, "f.parquet", parquetOf(t, parquetRows(), option)); got != want {
 			t.Errorf("form %d:\n got %s\nwant %s", i, got, want)
 		}
 	}
-	if got := read(t, "f.parquet", parquetOf(t, parquetRows())[:200], Options{}); !strings.Contains(got, "can't be read") {
+	file := parquetOf(t, parquetRows(), parquet.Compression(&parquet.Lz4Raw))
+	for at := range file { // any of these bytes may be a length
+		if bytes, _ := allocated("f.parquet", file[:at]+"\xff\xff\xff\x7f"+file[min(at+4, len(file)):]); bytes > 100<<20 {
+			t.Errorf("with damage at byte %d: %d MiB", at, bytes>>20)
+		}
+	}
+	if got := read(t, "f.parquet", file[:200], Options{}); !strings.Contains(got, "can't be read") {
 		t.Errorf("half a file: %s", got)
 	}
 }

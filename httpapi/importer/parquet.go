@@ -32,11 +32,14 @@ func readParquet(in *input, yield func(record) bool) error {
 	}
 	var reader *parquet.Reader
 	err = withoutPanic(func() error {
+		if err := checkFooter(file); err != nil {
+			return err
+		}
 		opened, err := parquet.OpenFile(file, file.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
 		if err != nil {
 			return err
 		}
-		if err := in.checkParquet(opened.Metadata()); err != nil {
+		if err := in.checkParquet(file, opened.Metadata()); err != nil {
 			return err
 		}
 		if isDeeper(opened.Schema(), maxDepth) {
@@ -92,30 +95,6 @@ func withoutPanic(call func() error) (err error) {
 		}
 	}()
 	return call()
-}
-
-// checkParquet refuses a file whose footer shows that it is beyond the limits.
-func (in *input) checkParquet(meta *format.FileMetaData) error {
-	if len(meta.Schema) > maxTableColumns {
-		return fmt.Errorf("it has more than %d columns", maxTableColumns)
-	}
-	left := in.unpacked.left()
-	for _, group := range meta.RowGroups {
-		// One row may have all values of its group's lists, and is read at once. Real values take a bit each, at least.
-		listed := int64(maxObjects)
-		for _, column := range group.Columns {
-			size, values := column.MetaData.TotalUncompressedSize, column.MetaData.NumValues
-			if size < 0 || size > left || values < 0 || values > left {
-				return errUnpacked
-			}
-			left -= max(size, values)
-			listed += 8*min(column.MetaData.TotalCompressedSize, size) - max(values-group.NumRows, 0)
-		}
-		if listed < 0 {
-			return fmt.Errorf("it has lists of more than %d repeated values", maxObjects)
-		}
-	}
-	return nil
 }
 
 // rowWriter writes a row as JSON. The library can fill a map, but with the physical types: a date or a decimal would
