@@ -144,7 +144,7 @@ func (u *upload) parse() (err error) {
 	if fields := c.params.Get(wire.ParamTextFields); fields != "" {
 		o.Text = strings.Split(fields, ",")
 	}
-	u.result.Notes, err = c.s.opts.Parser.File(c.ctx(), u.name, c.body, o, u.keep)
+	u.result.Notes, err = c.s.opts.Parser.File(c.ctx(), u.name, c.body, o, int(c.s.opts.fileLimit()), u.keep)
 	return c.s.parserError(err, c.requestID, fmt.Sprintf("the file %.200q can't be imported", u.name))
 }
 

@@ -48,6 +48,14 @@ const (
 // ReadFile returns the documents of one file or archive. name determines the format and the ids, and may have folders in
 // it. An error means that the file is damaged, of an unknown format or beyond a limit. Its text is for the user.
 func ReadFile(name string, data []byte, o Options) (*Result, error) {
+	return ReadFileWithin(name, data, o, maxResultBytes)
+}
+
+// ErrResultTooLarge means that the documents of a file exceed the memory that they may take.
+var ErrResultTooLarge = errors.New("its documents are too large")
+
+// ReadFileWithin is ReadFile for documents of at most maxBytes. With more, it stops early with ErrResultTooLarge.
+func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result, error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
@@ -69,8 +77,8 @@ func ReadFile(name string, data []byte, o Options) (*Result, error) {
 		case item.Err != nil:
 			result.Failures = append(result.Failures, Failure{item.Number, item.Doc.ID, item.Err.Error()})
 		default:
-			if held += item.Size(); held > maxResultBytes {
-				return nil, fmt.Errorf("its documents have more than %d MiB; split the file", maxResultBytes>>20)
+			if held += item.Size(); held > maxBytes {
+				return nil, fmt.Errorf("%w: more than %d MiB", ErrResultTooLarge, maxBytes>>20)
 			}
 			if guess := Guessed(item.From); guess != "" {
 				f.remarks.note("some text is " + guess)

@@ -21,6 +21,8 @@ type job struct {
 	// Name and Options are those of a file.
 	Name    string
 	Options importer.Options
+	// MaxResult bounds the bytes of the file's documents.
+	MaxResult int
 	// Split is set if the input is a text to split, and not a file.
 	Split *importer.SplitOptions
 
@@ -36,6 +38,8 @@ type message struct {
 	Notes    []string
 	Snippets []string
 	Problem  string
+	// Limit is set if the problem is that the documents exceed MaxResult.
+	Limit bool
 }
 
 const (
@@ -75,7 +79,7 @@ func serve(stdin io.Reader, stdout io.Writer, parse parseFunc) error {
 	encoder := gob.NewEncoder(out)
 	last, err := parse(j, data, func(item Item) error { return encoder.Encode(message{Item: &item}) })
 	if err != nil {
-		last = message{Problem: err.Error()}
+		last = message{Problem: err.Error(), Limit: errors.Is(err, importer.ErrResultTooLarge)}
 	}
 	return errors.Join(encoder.Encode(last), out.Flush())
 }
@@ -84,7 +88,7 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 	if j.Split != nil {
 		return message{Snippets: importer.SplitText(string(data), *j.Split)}, nil
 	}
-	file, err := importer.ReadFile(j.Name, data, j.Options)
+	file, err := importer.ReadFileWithin(j.Name, data, j.Options, j.MaxResult)
 	if err != nil {
 		return message{}, err
 	}

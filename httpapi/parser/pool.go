@@ -76,7 +76,7 @@ var ErrNoMemory = errors.New("parser: the node has too little free memory")
 type InputError struct {
 	// Reason is for the client.
 	Reason string
-	// Limit is set if the input exceeds the memory or the time of a child.
+	// Limit is set if the input exceeds a limit on memory or time.
 	Limit bool
 	// Crash has the beginning of the standard error of a child that crashed, for the log.
 	Crash string
@@ -93,11 +93,11 @@ type Item struct {
 
 // File parses a file and calls each with its items. An error of each ends the job and is returned. Other errors are
 // *InputError, ErrNoMemory, that of ctx, or the failure to start a process. The notes say what was left out or
-// converted.
+// converted. The child gives up when the documents have more than maxResult bytes.
 func (p *Pool) File(
-	ctx context.Context, name string, data []byte, o importer.Options, each func(Item) error,
+	ctx context.Context, name string, data []byte, o importer.Options, maxResult int, each func(Item) error,
 ) (notes []string, err error) {
-	last, err := p.run(ctx, job{Name: name, Options: o}, data, each)
+	last, err := p.run(ctx, job{Name: name, Options: o, MaxResult: maxResult}, data, each)
 	return last.Notes, err
 }
 
@@ -138,7 +138,7 @@ func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) erro
 	_ = c.cmd.Wait() // the child was killed, unless it has ended by itself
 	switch {
 	case err == nil && last.Problem != "":
-		return message{}, &InputError{Reason: last.Problem}
+		return message{}, &InputError{Reason: last.Problem, Limit: last.Limit}
 	case !errors.Is(err, errChildLost):
 		return last, err
 	case ctx.Err() != nil:
@@ -206,8 +206,12 @@ func (c *child) exchange(j job, data []byte, each func(Item) error) (message, er
 	}
 }
 
-// outOfMemory has the words with which Go's runtime and the C library report a failed allocation.
-var outOfMemory = []string{"out of memory", "cannot allocate memory", "stack overflow", "pthread_create failed"}
+// outOfMemory has the words with which Go's runtime, also with the race detector, and the C library report a failed
+// allocation.
+var outOfMemory = []string{
+	"out of memory", "cannot allocate memory", "stack overflow", "pthread_create failed",
+	"address space collisions", "failed to allocate",
+}
 
 // crash returns the error for a child that has ended early. Wait must have returned.
 func (c *child) crash(j job) error {

@@ -70,7 +70,7 @@ func discard(Item) error { return nil }
 func TestFile(t *testing.T) {
 	var got []string
 	const lines = "{\"id\":\"a\",\"text\":\"one\"}\n{\"id\":\n{\"id\":\"c\",\"text\":\"three\"}\n"
-	_, err := testPool(Options{}).File(t.Context(), "x.ndjson", []byte(lines), importer.Options{Prefix: "p/"},
+	_, err := testPool(Options{}).File(t.Context(), "x.ndjson", []byte(lines), importer.Options{Prefix: "p/"}, 1<<20,
 		func(item Item) error {
 			got = append(got, fmt.Sprint(item.Document.Number, item.Document.First.Snippets, item.Problem != ""))
 			return nil
@@ -101,7 +101,7 @@ func TestFaultsStayInTheChild(t *testing.T) {
 		"recursion":            "more than 512 MiB",
 		"panic":                "crashed",
 	} {
-		_, err := pool.File(t.Context(), name, []byte("x"), importer.Options{}, discard)
+		_, err := pool.File(t.Context(), name, []byte("x"), importer.Options{}, 1<<20, discard)
 		input, ok := errors.AsType[*InputError](err)
 		if !ok || !strings.Contains(input.Reason, want) || input.Limit == (name == "panic") {
 			t.Errorf("%s: %#v", name, err)
@@ -110,16 +110,16 @@ func TestFaultsStayInTheChild(t *testing.T) {
 		}
 	}
 	enough := errors.New("enough")
-	if _, err := pool.File(t.Context(), "endless", nil, importer.Options{}, func(Item) error { return enough }); err != enough {
+	if _, err := pool.File(t.Context(), "endless", nil, importer.Options{}, 1<<20, func(Item) error { return enough }); err != enough {
 		t.Errorf("endless output: %v", err)
 	}
-	if _, err := pool.File(t.Context(), "a.txt", []byte("x"), importer.Options{}, discard); err != nil {
+	if _, err := pool.File(t.Context(), "a.txt", []byte("x"), importer.Options{}, 1<<20, discard); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestTimeout(t *testing.T) {
-	_, err := testPool(Options{Timeout: 200 * time.Millisecond}).File(t.Context(), "hang", nil, importer.Options{}, discard)
+	_, err := testPool(Options{Timeout: 200 * time.Millisecond}).File(t.Context(), "hang", nil, importer.Options{}, 1<<20, discard)
 	if input, ok := errors.AsType[*InputError](err); !ok || !input.Limit || !strings.Contains(input.Reason, "200ms") {
 		t.Errorf("got %v", err)
 	}
@@ -128,10 +128,10 @@ func TestTimeout(t *testing.T) {
 func TestJobsWaitForAWorker(t *testing.T) {
 	pool := testPool(Options{Workers: 1})
 	done := errors.New("done")
-	_, err := pool.File(t.Context(), "endless", nil, importer.Options{}, func(Item) error {
+	_, err := pool.File(t.Context(), "endless", nil, importer.Options{}, 1<<20, func(Item) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
-		if _, err := pool.File(ctx, "a.txt", []byte("x"), importer.Options{}, discard); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := pool.File(ctx, "a.txt", []byte("x"), importer.Options{}, 1<<20, discard); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a second job, while the only worker is busy: %v", err)
 		}
 		return done
@@ -143,14 +143,14 @@ func TestJobsWaitForAWorker(t *testing.T) {
 
 func TestNoChildWithoutMemory(t *testing.T) {
 	pool := testPool(Options{Memory: func() int64 { return MinMemory - 1 }})
-	if _, err := pool.File(t.Context(), "a.txt", []byte("x"), importer.Options{}, discard); !errors.Is(err, ErrNoMemory) {
+	if _, err := pool.File(t.Context(), "a.txt", []byte("x"), importer.Options{}, 1<<20, discard); !errors.Is(err, ErrNoMemory) {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestChildrenGetNoSecrets(t *testing.T) {
 	t.Setenv("API_KEY", "secret")
-	environment, err := testPool(Options{}).File(t.Context(), "environment", nil, importer.Options{}, discard)
+	environment, err := testPool(Options{}).File(t.Context(), "environment", nil, importer.Options{}, 1<<20, discard)
 	if err != nil || len(environment) == 0 || slices.Contains(environment, "API_KEY=secret") {
 		t.Errorf("got %q, %v", environment, err)
 	}
@@ -159,14 +159,14 @@ func TestChildrenGetNoSecrets(t *testing.T) {
 func TestTemporaryFilesAreRemoved(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
-	_, err := testPool(Options{}).File(t.Context(), "temporary file", nil, importer.Options{}, discard)
+	_, err := testPool(Options{}).File(t.Context(), "temporary file", nil, importer.Options{}, 1<<20, discard)
 	if left, _ := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("%v; left: %v", err, left)
 	}
 }
 
 func TestProgramsOfAChildEndWithIt(t *testing.T) {
-	notes, err := testPool(Options{}).File(t.Context(), "grandchild", nil, importer.Options{}, discard)
+	notes, err := testPool(Options{}).File(t.Context(), "grandchild", nil, importer.Options{}, 1<<20, discard)
 	if err != nil {
 		t.Fatal(err)
 	}
