@@ -71,7 +71,7 @@ function wordSplitter(hit) {
 
 /**
  * Renders the Markdown of a hit. Of a long text, it shows the first block if that is short, as the path of headings
- * is, and then the blocks from the one with the most found words on.
+ * is, and then the blocks around the one with the most found words.
  * @param {Hit} hit
  */
 function passage(hit) {
@@ -82,10 +82,9 @@ function passage(hit) {
   const from = blocks.length > 1 && blocks[0].source.length < shown / 2 ? 1 : 0;
   const found = blocks.slice(from).map((block) => split(block.source).length);
   let start = from + found.indexOf(Math.max(...found));
-  const before = blocks.slice(from, start).reduce((sum, block) => sum + block.source.length, 0);
-  if (before < shown / 2) start = from;
-  let end = start;
-  for (let size = 0; end < blocks.length && size < rendered; end++) size += blocks[end].source.length;
+  let [end, size] = [start, 0];
+  while (end < blocks.length && size < rendered) size += blocks[end++].source.length;
+  while (start > from && size + blocks[start - 1].source.length <= rendered) size += blocks[--start].source.length;
   const gap = h("p.quiet", null, "…");
   return h(
     "div.markdown",
