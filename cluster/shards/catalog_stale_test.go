@@ -122,6 +122,9 @@ func TestAReplacedShardLearnsItWithoutTheDefaultShard(t *testing.T) {
 	})
 	b.join = nil
 	b.open()
+	if b.serves() {
+		t.Error("it serves before it has asked the other shards")
+	}
 	checkExcluded(t, b)
 
 	for _, n := range all {
@@ -131,4 +134,26 @@ func TestAReplacedShardLearnsItWithoutTheDefaultShard(t *testing.T) {
 	if b.serves() {
 		t.Error("it serves after a restart")
 	}
+}
+
+// While the default shard is down, a restored copy of it rejects another shard. That must not outlast the copy.
+func TestAShardReturnsToTheOriginalDefaultShard(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	first, b := all[0], all[1]
+	first.propose(put(first.idIn("b"), "kept", ""))
+	must(t, first.close(t.Context()))
+	must(t, b.close(t.Context()))
+	copied := restored(t, first, time.Now().Add(time.Hour).UnixMilli())
+	b.join = []*node{copied}
+	b.open()
+	eventually(t, "the copy rejects the shard", func() error {
+		if err := b.shards.Excluded(); !strings.Contains(fmt.Sprint(err), "the cluster was restored") {
+			return fmt.Errorf("the error is %v", err)
+		}
+		return nil
+	})
+	must(t, copied.close(t.Context()))
+	first.open()
+	eventually(t, "the shard serves again", b.shards.Ready)
 }

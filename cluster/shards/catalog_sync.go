@@ -234,7 +234,9 @@ func (s *Shards) fetchCatalog(ctx context.Context, n *command.Member, sendCopy b
 	}
 	var out catalogResponse
 	err := s.conns.CallJSON(ctx, n.GetRaftAddr(), n.GetNodeId(), routeCatalog, &in, &out)
-	if why := asRejection(err); why != nil {
+	if why := asRejection(err); why != nil && sendCopy {
+		s.rejection.Store(&why) // the copy stays as it is, because the original default shard may come back
+	} else if why != nil {
 		s.reject(why)
 	}
 	if err == nil && len(out.Catalog) > 0 {

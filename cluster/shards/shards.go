@@ -191,11 +191,13 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 			err = s.checkMayJoin()
 		}
 	} else if err == nil {
-		ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
+		refreshCtx, cancel := context.WithTimeout(ctx, rpcTimeout)
 		defer cancel()
 		// Find out before serving whether the shard was excluded while the node was down. If the default shard doesn't
-		// respond, the stored copy has to do.
-		_ = s.Refresh(ctx)
+		// respond, another shard may know. Otherwise the stored copy has to do.
+		if s.Refresh(refreshCtx) != nil {
+			s.gossipWithAll(ctx)
+		}
 	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rpcTimeout)
