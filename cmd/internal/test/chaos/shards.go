@@ -28,7 +28,7 @@ type shardRun struct {
 	nodes   []*proctest.Node   // of the shards that stay
 	load    *workload.Workload
 	random  *rand.Rand
-	grown   int // number of shards that were added and drained
+	grown   int // number of shards that were added, and then drained or removed
 	overlap int // the most faults while a shard is added, and again while it is drained
 }
 
@@ -38,11 +38,17 @@ type shardFault struct {
 	run  func(*shardRun)
 }
 
-// growAndDrain names the one long-running fault. The other faults continue while it runs.
-const growAndDrain = "grow_and_drain"
-
 // shardFaults returns all kinds of faults. Each round runs them in random order.
 func shardFaults() []shardFault {
+	return append(shardAccidents(),
+		shardFault{"grow_and_drain", (*shardRun).growAndDrain},
+		shardFault{"replace_volumes", (*shardRun).replaceVolumes},
+		shardFault{"lose_new_shard", (*shardRun).loseNewShard},
+	)
+}
+
+// shardAccidents returns the faults that are no operator's procedure. They also strike during grow_and_drain.
+func shardAccidents() []shardFault {
 	return []shardFault{
 		{"kill_one", func(r *shardRun) { r.crash(r.one(r.shard())) }},
 		{"kill_leaders", (*shardRun).killLeaders},
@@ -51,7 +57,6 @@ func shardFaults() []shardFault {
 		{"cut_off", (*shardRun).cutOff},
 		{"cut_shard", (*shardRun).cutShard},
 		{"kill_in_write", (*shardRun).killInWrite},
-		{growAndDrain, (*shardRun).growAndDrain},
 	}
 }
 
@@ -87,6 +92,7 @@ func runShards(t *testing.T, o Options, n int) {
 			t.Logf("logs, data and history are in %s: %v", o.Keep, r.load.History.Save(filepath.Join(o.Keep, "history.jsonl")))
 		}
 	})
+	r.writePagedDocuments()
 	r.load.Start()
 	r.load.WaitWrites(5 * phaseOps) // collections can't be made while a shard is cut off
 	for start, round := time.Now(), 0; time.Since(start) < o.Duration && !t.Failed(); round++ {
@@ -103,6 +109,7 @@ func runShards(t *testing.T, o Options, n int) {
 	}
 	r.load.Finish(settleWait)
 	r.waitTxnsResolved()
+	r.checkNoInternalErrors()
 	verdict := r.load.Verify(r.nodes...)
 	for _, c := range verdict.Checks {
 		t.Logf("%6d %s", c.Looked, c.What)
@@ -219,7 +226,7 @@ func (r *shardRun) growAndDrain() {
 	r.grown++
 	name := fmt.Sprint("g", r.grown)
 	var added []*proctest.Node
-	r.withFaults(func() { added = r.cluster.AddShard(name, 1) })
+	r.pageAcross(func() { r.withFaults(func() { added = r.cluster.AddShard(name, 1) }) })
 	r.cluster.WaitReady()
 	r.load.WaitWrites(phaseOps)
 	added[0].Must(http.StatusNoContent, http.MethodPost, "/v1/cluster/shards/"+name+"/drain", nil, nil)
@@ -258,7 +265,7 @@ func (r *shardRun) withFaults(do func()) {
 				return
 			case <-time.After(1500 * time.Millisecond):
 			}
-			others := slices.DeleteFunc(shardFaults(), func(f shardFault) bool { return f.name == growAndDrain })
+			others := shardAccidents()
 			f := others[r.random.IntN(len(others))]
 			r.tb.Logf("  meanwhile: %s", f.name)
 			f.run(r)
