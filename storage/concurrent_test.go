@@ -79,6 +79,7 @@ func windowSearches(tb testing.TB, recent windowDocument) []windowSearch {
 		{"terms", search{Text: "Größe Москва مدرسة"}, first},
 		{"a new term", search{Text: fmt.Sprintf("+ĞÜL%d", recent)},
 			func(n windowDocument, index int) bool { return n == recent && index == 0 }},
+		{"typo", search{Text: "Мосвка", Typos: true}, first},
 		{"title", search{Text: "BAŞLIĞI"}, both},
 		{"required term", search{Text: "ÇİÇEKLİ +élèves"}, second},
 		{"excluded term", search{Text: "ÇİÇEKLİ -Ελλάδα"}, second},

@@ -107,6 +107,11 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 	*lists = rank.Candidates{Exact: true, Snippets: x.counts.Snippets, Embedded: x.counts.Embedded}
 	lists.Outdated, lists.Exact = x.outdated, x.exactly()
 	x.merged = true
+	if x.index != nil && x.textQuery == nil { // usually Count has parsed it
+		if err := x.parse(x.q.Text); err != nil {
+			return err
+		}
+	}
 	found, err := x.mayFind()
 	if err == nil && !found {
 		lists.Warning, err = x.warning()

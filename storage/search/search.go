@@ -70,9 +70,6 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search,
 		if err = x.prepare(); err == nil && from.Text.Swaps() != swaps {
 			err = textindex.ErrStale
 		}
-		if err == nil && x.index != nil {
-			err = x.parse(q.Text)
-		}
 	}
 	if err != nil {
 		x.close()
@@ -147,7 +144,7 @@ func (x *searcher) result() (*snippet.SearchResult, error) {
 	if x.coll == nil {
 		return nil, nil
 	}
-	corrections, err := x.correct()
+	corrections, err := x.parseCorrected()
 	if err != nil {
 		return nil, err
 	}

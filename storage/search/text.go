@@ -1,6 +1,7 @@
 package search
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"math"
@@ -28,7 +29,7 @@ func (x *searcher) prepareText(words *textindex.Search) error {
 	return nil
 }
 
-// parse sets the text query. It may read the index, so the index must be known to match the view.
+// parse sets the text query. It may read the index, which prepare must not do: the index may not match the view yet.
 func (x *searcher) parse(query string) error {
 	if x.q.Syntax == snippet.Plain {
 		x.textQuery = text.ParsePlain(x.index.Analyzer, query)
@@ -40,28 +41,31 @@ func (x *searcher) parse(query string) error {
 
 // unknownWords returns the words of the query that may be typos, if the search allows correcting them.
 func (x *searcher) unknownWords() ([]text.UnknownWord, error) {
-	if x.index == nil || !x.q.Typos {
+	if !x.q.Typos {
 		return nil, nil
 	}
 	return x.index.UnknownWords(x.ctx, x.q.Text)
 }
 
-// correct corrects the typos of a search in this database alone.
-func (x *searcher) correct() ([]snippet.Correction, error) {
+// parseCorrected corrects and parses the text of a search in this database alone.
+func (x *searcher) parseCorrected() ([]snippet.Correction, error) {
+	if x.index == nil {
+		return nil, nil
+	}
 	unknown, err := x.unknownWords()
-	corrections := rank.Corrections(unknown)
-	if err != nil || len(corrections) == 0 {
+	if err != nil {
 		return nil, err
 	}
-	return corrections, x.parse(text.Correct(x.q.Text, unknown))
+	return rank.Corrections(unknown), x.parse(text.Correct(x.q.Text, unknown))
 }
 
 // countText is the text's part of rank.Shard.Count.
 func (x *searcher) countText(counts *rank.Counts, corrected string) (err error) {
-	if corrected != "" {
-		err = x.parse(corrected)
-	} else {
+	if corrected == "" {
 		counts.Unknown, err = x.unknownWords()
+	}
+	if err == nil {
+		err = x.parse(cmp.Or(corrected, x.q.Text))
 	}
 	if err == nil {
 		counts.Text, err = x.index.Count(x.ctx, x.textQuery)

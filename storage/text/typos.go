@@ -18,8 +18,9 @@ const (
 	// minTypoLetters is the length of the shortest correction. Nearly every shorter word is one edit away from an
 	// unrelated word. The typo may be one letter shorter.
 	minTypoLetters = 5
-	// maxTypoWords is how many words at the beginning of a query are checked. It bounds the work for a pasted text.
-	maxTypoWords = 32
+	// maxTypoWords is how many words at the beginning of a query are checked. It bounds the work for a pasted text,
+	// whose ranking a single typo hardly changes.
+	maxTypoWords = 16
 )
 
 // UnknownWord is a word of a query that the searched snippets don't have.
@@ -62,6 +63,9 @@ func UnknownToBoth(a, b []UnknownWord) []UnknownWord {
 
 // Correct returns a query in which the unknown words are replaced by their corrections.
 func Correct(query string, unknown []UnknownWord) string {
+	if len(unknown) == 0 {
+		return query
+	}
 	corrections := map[string]string{}
 	for i := range unknown {
 		corrections[unknown[i].Word] = unknown[i].Correction()
