@@ -89,10 +89,10 @@ func (c *call) search(q *snippet.Search) (*snippet.SearchResult, time.Duration, 
 	return result, took, nil
 }
 
-// searchSettings returns the collection of a search, and gives the search the collection's alpha unless it has its own.
-// The result is nil if there is no such collection, or if the search has no text, to which all these settings apply.
+// searchSettings returns the collection of a search, and gives the search the collection's alpha unless it has its own,
+// and the baseline of its model. The result is nil if there is no such collection, or if no setting can apply.
 func (c *call) searchSettings(want contract.Consistency, q *snippet.Search) (*snippet.Collection, error) {
-	if q.Text == "" {
+	if q.Text == "" && len(c.s.opts.BaselineCosines) == 0 {
 		return nil, nil
 	}
 	v, _, err := c.s.backend.View(c.ctx(), want)
@@ -104,6 +104,9 @@ func (c *call) searchSettings(want contract.Consistency, q *snippet.Search) (*sn
 	if coll != nil && coll.Alpha != 0 && q.Alpha == nil {
 		q.Alpha = new(coll.Alpha)
 	}
+	if coll != nil {
+		q.BaselineCosine = c.s.opts.BaselineCosines[coll.Embedder]
+	}
 	return coll, err
 }
 
@@ -112,7 +115,7 @@ func (c *call) searchSettings(want contract.Consistency, q *snippet.Search) (*sn
 // warning says why.
 func (c *call) embedText(coll *snippet.Collection, q *snippet.Search) (warning string, err error) {
 	embedders := c.s.opts.Embedders
-	if coll == nil || coll.Embedder == "" ||
+	if coll == nil || coll.Embedder == "" || q.Text == "" ||
 		len(q.Text) > snippet.MaxSearchText || len(q.Vector) > 0 || q.Mode == snippet.ByText {
 		return "", nil
 	}

@@ -45,6 +45,9 @@ type Options struct {
 	// MaxTokens is how many tokens of a text the model reads; 0 if that is unknown. Texts that are split into snippets
 	// are split so that they fit.
 	MaxTokens int
+	// BaselineCosine is the cosine that the model gives unrelated texts, from which the relevance of hits counts. It is
+	// about 0 for most models, and 0.7 for e5.
+	BaselineCosine float64
 
 	// local, if not nil, is called instead of URL. WithLocal sets it.
 	local *bert.Encoder
@@ -102,6 +105,9 @@ func (o Options) Validate() error {
 	bound("max_tokens", o.MaxTokens, 0, math.MaxInt32)
 	bound("the length of document_prefix", len(o.DocumentPrefix), 0, maxPrefix)
 	bound("the length of query_prefix", len(o.QueryPrefix), 0, maxPrefix)
+	if !(o.BaselineCosine >= 0 && o.BaselineCosine <= maxBaselineCosine) {
+		errs = append(errs, fmt.Errorf("baseline_cosine is %v; it must be 0 to %v", o.BaselineCosine, maxBaselineCosine))
+	}
 	if o.Timeout < 10*time.Millisecond {
 		errs = append(errs, fmt.Errorf("timeout is %v; at least 10ms", o.Timeout))
 	}

@@ -19,8 +19,8 @@ import (
 //
 // Invariant: a node never runs a search with an option left out. The encoder of the positional format refuses an option
 // that the format can't carry, and the decoder of protobuf refuses an option that this release doesn't know. Both end
-// in contract.ErrOldRelease, which tells the client to retry after the upgrade. The one exception is in
-// withoutTypos.
+// in contract.ErrOldRelease, which tells the client to retry after the upgrade. The exceptions are in
+// withoutTypos and withoutBaseline.
 
 // searchStep is what a searchRequest asks for: the whole search, or one method of rank.Shard.
 type searchStep = searchpb.Step
@@ -283,7 +283,7 @@ func (c searchClient) send(ctx context.Context, n *command.Member, request *sear
 func (c searchClient) sendPositional(
 	ctx context.Context, n *command.Member, request *searchRequest,
 ) (*searchResponse, error) {
-	body, err := encodePositionalRequest(withoutTypos(request))
+	body, err := encodePositionalRequest(withoutBaseline(withoutTypos(request)))
 	if err != nil {
 		return nil, err
 	}
@@ -291,4 +291,16 @@ func (c searchClient) sendPositional(
 		return nil, err
 	}
 	return decodePositionalResponse(body)
+}
+
+// withoutBaseline returns the request for a node of the release that computes no relevance. The coordinator does that
+// for its hits, so the node needs no baseline.
+func withoutBaseline(r *searchRequest) *searchRequest {
+	if r.Query == nil || r.Query.Search.BaselineCosine == 0 {
+		return r
+	}
+	r = new(*r)
+	r.Query = new(*r.Query)
+	r.Query.Search.BaselineCosine = 0
+	return r
 }

@@ -156,6 +156,7 @@ func (m *mixedShard) search(t *testing.T, q *snippet.Search, nodes string, wantE
 
 func TestSearchUsesTheNewestFormatThatANodeKnows(t *testing.T) {
 	m, q := newMixedShard(t, map[string]string{"old": "positional"}), textSearch(t, "word")
+	q.BaselineCosine = 0.7 // which only the newest format carries, and only its nodes need
 	m.search(t, q, "new", nil, "new search")
 	m.search(t, q, "old", nil, "old search", "old ask")
 	m.search(t, q, "old", nil, "old ask")

@@ -11,14 +11,14 @@ import (
 // doesn't depend on the other hits. The text and the vector each give a relevance on the same scale, where 0.5 is a
 // doubtful match, and a hybrid search takes the higher of the two.
 
-// halfRelevantCosine is the cosine that has the relevance 0.5. Sentence embedding models give unrelated texts a cosine of
-// up to about 0.3, and a question and its answer one of 0.5 or more.
+// halfRelevantCosine is the cosine that has the relevance 0.5. Most sentence embedding models give unrelated texts a
+// cosine of up to about 0.3, and a question and its answer one of 0.5 or more. Those of the others are scaled to that.
 const halfRelevantCosine = 0.4
 
 // VectorRelevance returns the relevance of a hit from the cosine of its vector and the query's. It is an S-curve from 0
-// for orthogonal vectors to 1 for parallel ones.
-func VectorRelevance(cosine float64) float64 {
-	cosine = min(max(cosine, 0), 1)
+// at the baseline (snippet.Search.BaselineCosine) to 1 for parallel vectors.
+func VectorRelevance(cosine, baseline float64) float64 {
+	cosine = min(max((cosine-baseline)/(1-baseline), 0), 1)
 	near, far := cosine/halfRelevantCosine, (1-cosine)/(1-halfRelevantCosine)
 	return near * near / (float64(near*near) + float64(far*far))
 }
@@ -46,18 +46,6 @@ func TextRelevance(score, highest float64, snippets int64) float64 {
 // highestIDF is about the IDF of a word that none of so many snippets has.
 func highestIDF(snippets int64) float64 { return math.Log(1 + 2*float64(max(snippets, 1))) }
 
-// Cosine returns the cosine of two valid vectors of the same dimension, whatever their lengths.
-func Cosine(a, b snippet.Vector) float64 {
-	var product, squareA, squareB float64
-	for i := range a.Dimension() {
-		x, y := float64(a.At(i)), float64(b.At(i))
-		product += float64(x * y)
-		squareA += float64(x * x)
-		squareB += float64(y * y)
-	}
-	return product / (math.Sqrt(squareA) * math.Sqrt(squareB))
-}
-
 // estimatedRelevance returns the relevance of a hit from a shard whose release doesn't compute it. With a metric other
 // than cosine, it assumes that the hit's vector is as long as the query's.
 func (r *Ranking) estimatedRelevance(hit *snippet.Hit) (relevance float64) {
@@ -71,7 +59,7 @@ func (r *Ranking) estimatedRelevance(hit *snippet.Hit) (relevance float64) {
 	if r.Metric != snippet.Cosine {
 		cosine = 1 - r.distance()(*hit.Similarity)
 	}
-	return max(relevance, VectorRelevance(cosine))
+	return max(relevance, VectorRelevance(cosine, r.Search.BaselineCosine))
 }
 
 // distance returns a function that converts a similarity by the collection's metric to a distance from the query's

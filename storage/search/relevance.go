@@ -26,7 +26,7 @@ func (x *searcher) relevance(number uint64) (relevance float64, err error) {
 	}
 	cosine, ok, err := x.cosine(number)
 	if ok {
-		relevance = max(relevance, rank.VectorRelevance(cosine))
+		relevance = max(relevance, rank.VectorRelevance(cosine, x.q.BaselineCosine))
 	}
 	return relevance, err
 }
@@ -41,5 +41,5 @@ func (x *searcher) cosine(number uint64) (cosine float64, ok bool, err error) {
 	if err != nil || v == nil {
 		return 0, false, err
 	}
-	return rank.Cosine(x.q.Vector, v), true, nil
+	return x.q.Vector.Cosine(v), true, nil
 }

@@ -102,6 +102,9 @@ type Search struct {
 	MinSimilarity *float64
 	// MinRelevance, 0 to 1, drops hits with a lower Relevance.
 	MinRelevance float64
+	// BaselineCosine is the cosine that the collection's model gives unrelated texts, at least 0 and below 1. Vectors that
+	// are no nearer have the relevance 0.
+	BaselineCosine float64
 	// RecencyMs, if not 0, prefers new documents. It is the half-life of that preference.
 	RecencyMs int64
 	// Around, if it is bounded, prefers the documents that were created in or near that period.

@@ -155,3 +155,15 @@ func float16(bits uint16) float64 {
 	}
 	return sign * math.Ldexp(1+fraction, exponent-15)
 }
+
+// Cosine returns the cosine of two valid vectors of the same dimension, whatever their lengths.
+func (v Vector) Cosine(w Vector) float64 {
+	var product, squareV, squareW float64
+	for i := range v.Dimension() {
+		x, y := float64(v.At(i)), float64(w.At(i))
+		product += float64(x * y)
+		squareV += float64(x * x)
+		squareW += float64(y * y)
+	}
+	return product / (math.Sqrt(squareV) * math.Sqrt(squareW))
+}

@@ -318,6 +318,7 @@ type Search struct {
 	RecencyMs       int64                  `protobuf:"varint,26,opt,name=recency_ms,json=recencyMs,proto3" json:"recency_ms,omitempty"`
 	AroundSinceMs   *int64                 `protobuf:"varint,27,opt,name=around_since_ms,json=aroundSinceMs,proto3,oneof" json:"around_since_ms,omitempty"`
 	AroundBeforeMs  *int64                 `protobuf:"varint,28,opt,name=around_before_ms,json=aroundBeforeMs,proto3,oneof" json:"around_before_ms,omitempty"`
+	BaselineCosine  float64                `protobuf:"fixed64,29,opt,name=baseline_cosine,json=baselineCosine,proto3" json:"baseline_cosine,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -544,6 +545,13 @@ func (x *Search) GetAroundSinceMs() int64 {
 func (x *Search) GetAroundBeforeMs() int64 {
 	if x != nil && x.AroundBeforeMs != nil {
 		return *x.AroundBeforeMs
+	}
+	return 0
+}
+
+func (x *Search) GetBaselineCosine() float64 {
+	if x != nil {
+		return x.BaselineCosine
 	}
 	return 0
 }
@@ -1829,7 +1837,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"collection\x18\x04 \x01(\tR\n" +
 	"collection\x120\n" +
-	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\xba\b\n" +
+	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\xe3\b\n" +
 	"\x06Search\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\fR\x04text\x12\x16\n" +
@@ -1860,7 +1868,8 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"recency_ms\x18\x1a \x01(\x03R\trecencyMs\x12+\n" +
 	"\x0faround_since_ms\x18\x1b \x01(\x03H\x06R\raroundSinceMs\x88\x01\x01\x12-\n" +
-	"\x10around_before_ms\x18\x1c \x01(\x03H\aR\x0earoundBeforeMs\x88\x01\x01B\x13\n" +
+	"\x10around_before_ms\x18\x1c \x01(\x03H\aR\x0earoundBeforeMs\x88\x01\x01\x12'\n" +
+	"\x0fbaseline_cosine\x18\x1d \x01(\x01R\x0ebaselineCosineB\x13\n" +
 	"\x11_updated_since_msB\x14\n" +
 	"\x12_updated_before_msB\b\n" +
 	"\x06_alphaB\x11\n" +

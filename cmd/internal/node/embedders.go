@@ -39,6 +39,7 @@ type EmbedderConfig struct {
 	Timeout        string         `yaml:"timeout"`
 	MaxBytes       settings.Bytes `yaml:"max_bytes"`
 	MaxTokens      int            `yaml:"max_tokens,omitempty"`
+	BaselineCosine float64        `yaml:"baseline_cosine,omitempty"`
 
 	options embedder.Options
 }
@@ -74,6 +75,7 @@ func (c *EmbedderConfig) complete(environ []string) error {
 		Concurrency:    c.Concurrency,
 		MaxBytes:       int(c.MaxBytes),
 		MaxTokens:      c.MaxTokens,
+		BaselineCosine: c.BaselineCosine,
 	}
 	var errs []error
 	if c.Timeout != "" {

@@ -34,11 +34,14 @@ func (s *server) loadModels(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if options, err = options.WithLocal(encoder); err != nil {
+			if options, err = options.WithLocal(encoder); err == nil {
+				options, err = options.WithMeasuredBaseline(ctx)
+			}
+			if err != nil {
 				return fmt.Errorf("embedder %s: %w", name, err)
 			}
 			s.log.Info("loaded a model", "embedder", name, "model", options.Model, "dimensions", options.Dimensions,
-				"max_tokens", options.MaxTokens, "kernel", encoder.Kernel())
+				"max_tokens", options.MaxTokens, "baseline_cosine", options.BaselineCosine, "kernel", encoder.Kernel())
 		}
 		s.embedderOptions[name] = options
 	}

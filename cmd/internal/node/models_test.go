@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"strings"
 	"testing"
 
@@ -217,5 +218,34 @@ func TestPull(t *testing.T) {
 		if _, err := node.Pull(t.Context(), model.Write(t), nil, io.Discard); err == nil {
 			t.Error("a model without weights passes the check")
 		}
+	}
+}
+
+// The vectors of a model with random weights are all alike, as those of e5 are.
+func TestRelevanceCountsFromTheBaselineOfTheModel(t *testing.T) {
+	t.Parallel()
+	yaml := fmt.Sprintf("embedders:\n  measured: {model: %q}\n  set: {model: %[1]q, baseline_cosine: 0.001}\n",
+		berttest.Encoder(1).Write(t))
+	base, _ := startWith(t, modelConfig(t, "n1", t.TempDir(), yaml))
+	hits := map[string]wire.Hit{}
+	for _, embedder := range []string{"measured", "set"} {
+		collection := base + "/v1/collections/" + embedder
+		nodetest.Request(t, "PUT", collection, `{"embedder":"`+embedder+`"}`)
+		nodetest.Request(t, "PUT", collection+"/docs/a?wait=embedded", `{"content":"crane"}`)
+		search := func(body string) wire.Hit {
+			return request[wire.SearchResult](t, "POST", collection+"/search", body).Hits[0]
+		}
+		same := search(`{"text":"crane","mode":"vector","embeddings_base64":true}`)
+		nodetest.Request(t, "PUT", collection+"/docs/a?wait=embedded", `{"content":"x x"}`)
+		hits[embedder] = search(`{"text":"crane","mode":"vector"}`)
+		byVector := search(`{"vector_base64":"` + same.VectorBase64 + `"}`)
+		if same.Relevance < 0.99 || math.Abs(byVector.Relevance-hits[embedder].Relevance) > 1e-4 {
+			t.Errorf("%s: the same text has the relevance %v; another has %v, and %v by the query's vector",
+				embedder, same.Relevance, hits[embedder].Relevance, byVector.Relevance)
+		}
+	}
+	if measured, set := hits["measured"], hits["set"]; measured.Relevance >= set.Relevance {
+		t.Errorf("the cosine %v has the relevance %v with the baseline, and %v without",
+			*set.Similarity, measured.Relevance, set.Relevance)
 	}
 }

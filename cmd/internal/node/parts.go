@@ -138,6 +138,12 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 	if s.embedders != nil {
 		o.Embedders = s.embedders
 		o.DefaultEmbedder = s.config.DefaultEmbedder
+		o.BaselineCosines = map[string]float64{}
+		for name, options := range s.embedderOptions {
+			if options.BaselineCosine != 0 {
+				o.BaselineCosines[name] = options.BaselineCosine
+			}
+		}
 	}
 	return o, err
 }

@@ -1,0 +1,58 @@
+package embedder
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// maxBaselineCosine leaves room for the cosines of related texts.
+const maxBaselineCosine = 0.9
+
+// unrelatedQueries have nothing to do with unrelatedTexts.
+var (
+	unrelatedQueries = []string{
+		"how do I renew my passport", "best soil for tomatoes", "why is the build failing", "who wrote this symphony",
+	}
+	unrelatedTexts = []string{
+		"The ferry leaves the harbour at nine.",
+		"Copper conducts heat better than steel.",
+		"She told me that her brother plays chess on Sundays.",
+		"Invoices are due within thirty days of delivery.",
+	}
+)
+
+// WithMeasuredBaseline sets BaselineCosine of a local model to the mean cosine of some unrelated queries and texts,
+// unless it is set. The mean is rounded down to a tenth, so that all nodes get the same number, and 0 for the many models
+// that need no baseline.
+func (o Options) WithMeasuredBaseline(ctx context.Context) (Options, error) {
+	if o.BaselineCosine != 0 {
+		return o, nil
+	}
+	inputs := slices.Concat(unrelatedQueries, unrelatedTexts)
+	for i := range inputs {
+		if i < len(unrelatedQueries) {
+			inputs[i] = o.QueryPrefix + inputs[i]
+		} else {
+			inputs[i] = o.DocumentPrefix + inputs[i]
+		}
+	}
+	embeddings, err := o.local.Embed(ctx, bert.Interactive, inputs)
+	if err != nil {
+		return o, fmt.Errorf("measure the baseline cosine: %w", err)
+	}
+	sum := 0.0
+	for _, query := range embeddings[:len(unrelatedQueries)] {
+		for _, text := range embeddings[len(unrelatedQueries):] {
+			sum += snippet.VectorOf(query).Cosine(snippet.VectorOf(text))
+		}
+	}
+	if mean := sum / float64(len(unrelatedQueries)*len(unrelatedTexts)); mean > 0 { // not NaN either
+		o.BaselineCosine = min(math.Floor(10*mean)/10, maxBaselineCosine)
+	}
+	return o, nil
+}
