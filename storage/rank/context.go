@@ -1,8 +1,6 @@
 package rank
 
-import (
-	"slices"
-)
+import "slices"
 
 // A snippet often depends on those around it: the reply "Yes, last May!" has none of the words of the question that it
 // answers. So in a hybrid search, a hit gains a share of the scores of its neighbours in the document.
@@ -30,24 +28,22 @@ func (r *Ranking) addContext(hits []Scored) error {
 	if err != nil || len(places) == 0 {
 		return err
 	}
-	scores := make(map[Place]float64, sources)
-	for i, place := range places[:sources] {
-		scores[place] = hits[i].Score
-	}
+	given := slices.Clone(hits[:sources])
 	for i, place := range places {
 		if place.Document == "" {
 			continue
 		}
 		sum := 0.0
-		for offset := -contextReach; offset <= contextReach; offset++ {
-			if offset != 0 {
-				sum += scores[Place{place.Document, place.Index + offset}]
+		for k, source := range places[:sources] {
+			apart := source.Index - place.Index
+			if k != i && -contextReach <= apart && apart <= contextReach && source.Document == place.Document {
+				sum += given[k].Score
 			}
 		}
 		hits[i].Score += float64(contextWeight * sum)
 	}
 	scaleToOne(hits)
-	slices.SortFunc(hits, compare)
+	slices.SortFunc(hits[:targets], compare) // the others were behind these already
 	return nil
 }
 

@@ -198,8 +198,8 @@ const rankConstant = 60
 //	relative  see relative
 //	dbsf      the sum of weight·(score − mean + 3σ)/(6σ), within 0 and 1
 func Fuse(how snippet.Fusion, text, vector Side, weight float64) []Scored {
-	var fused []Scored
-	at := make(map[uint64]int)
+	fused := make([]Scored, 0, len(text.Best)+len(vector.Best))
+	at := make(map[uint64]int, cap(fused))
 	for _, side := range []Side{text, vector} {
 		for _, hit := range side.Best {
 			if _, ok := at[hit.Number]; !ok {

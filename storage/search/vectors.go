@@ -54,7 +54,7 @@ func (x *searcher) prepareVectors() error {
 	}
 	if x.q.Mode == snippet.Hybrid {
 		x.quantized = x.coll.Metric == snippet.Cosine && x.coll.Dimension >= minQuantizedDimension
-		x.fusionScores = make(map[uint64]float64, fusedHits)
+		x.fusionScores, x.textScores = make(map[uint64]float64, fusedHits), make(textScores, fusedHits)
 	}
 	if x.uncached {
 		return nil
