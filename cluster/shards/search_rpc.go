@@ -277,6 +277,10 @@ func (c searchClient) send(ctx context.Context, n *command.Member, request *sear
 	if err != nil {
 		return nil, err
 	}
+	if ok {
+		// The later steps of this search must use protobuf too: their responses may have fields for a new option.
+		c.shard.positionalUntil.Delete(n.GetNodeId())
+	}
 	return decodeSearchResponse(body)
 }
 

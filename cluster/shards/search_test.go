@@ -178,6 +178,8 @@ func TestSearchWithANewOptionNeedsAnUpgradedNode(t *testing.T) {
 	m.search(t, q, "old new", nil, "old search", "new search")
 	m.releases["old"] = "upgraded"
 	m.search(t, q, "old", nil, "old search") // without waiting for positionalFor
+	// The later steps of that search don't name the option, but only protobuf can carry their responses.
+	m.search(t, textSearch(t, "word"), "old", nil, "old search")
 }
 
 func TestThePreviousReleaseIsNeverAskedForTimeOrRelevance(t *testing.T) {
