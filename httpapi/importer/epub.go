@@ -14,11 +14,11 @@ func readEPUB(in *input, yield func(record) bool) error {
 	if err != nil {
 		return err
 	}
-	root := "the package document"
+	root := ""
 	for e := range c.elements("META-INF/container.xml", "rootfile") {
-		root = c.resolve("", e.attr("full-path"))
-		break
+		root = cmp.Or(root, c.resolve("", e.attr("full-path"))) // further ones are other renditions
 	}
+	root = cmp.Or(root, "the package document")
 	encrypted := map[string]bool{} // fonts are often encrypted in books without DRM, too
 	if part := "META-INF/encryption.xml"; c.has(part) {
 		for e := range c.elements(part, "CipherReference") {

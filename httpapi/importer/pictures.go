@@ -12,8 +12,32 @@ const minPicture = 64
 // dataURL matches the beginning of a data: URL, up to the comma before its data.
 var dataURL = regexp.MustCompile(`^data:[a-z]+/[\w.+-]+(;[\w=.+-]+)*,`)
 
-// withoutPictures replaces the data of data: URLs with "…", and returns how many there were.
-func withoutPictures(text string) (_ string, pictures int) {
+// withoutPictures replaces embedded pictures with "…", and returns how many there were.
+func withoutPictures(text string) (string, int) {
+	text, drawings := withoutSVG(text)
+	text, urls := withoutDataURLs(text)
+	return text, drawings + urls
+}
+
+// minSVG is the length of the shortest SVG element that is removed. A shorter one may be an example.
+const minSVG = 1000
+
+func withoutSVG(text string) (_ string, pictures int) {
+	const closing = "</svg>"
+	if !strings.Contains(text, closing) {
+		return text, 0
+	}
+	var out strings.Builder
+	for part := range strings.SplitAfterSeq(text, closing) {
+		if at := strings.LastIndex(part, "<svg "); at >= 0 && len(part)-at >= minSVG && strings.HasSuffix(part, closing) {
+			part, pictures = part[:at]+"<svg>…"+closing, pictures+1
+		}
+		out.WriteString(part)
+	}
+	return out.String(), pictures
+}
+
+func withoutDataURLs(text string) (_ string, pictures int) {
 	const longestPrefix = 160
 	var out strings.Builder
 	done := 0

@@ -40,7 +40,7 @@ type SplitOptions struct {
 //   - Paragraphs, lists, tables and code stay whole if they fit. Otherwise they are cut at the end of a line, a sentence
 //     or a word.
 //   - The parts of a table repeat its header. Code and lists stay with the sentence that introduces them, or repeat it.
-//   - Embedded pictures (data: URLs) are left out.
+//   - Embedded pictures (data: URLs and SVG) are left out.
 //
 // Time and memory are linear in the length of the text.
 func SplitText(text string, o SplitOptions) []string {

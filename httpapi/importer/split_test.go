@@ -33,6 +33,7 @@ func TestSplit(t *testing.T) {
 			slices.Repeat([]string{"Wipe it.\n\n```\n" + strings.TrimSpace(long) + "\n```"}, 2)},
 		{"the parts of code have its fences and its sentence", "Run:\n\n```sh\n" + strings.Repeat("  command --flag\n", 4) + "```", 32,
 			slices.Repeat([]string{"Run:\n\n```sh\n  command --flag\n```"}, 4)},
+		{"a drawing is no text", `a <svg width="1"><path d="` + strings.Repeat("M1 2 ", 200) + `"/></svg> b`, 100, []string{"a <svg>…</svg> b"}},
 		{"a picture is no text", "a ![b](data:image/png;base64," + strings.Repeat(strings.Repeat("AbC/", 19)+"\n", 9) + "AA==) c", 100,
 			[]string{"a ![b](data:image/png;base64,…) c"}},
 		{"code stays whole, and with its sentence", "one\n\ntwo\n\n```go\nx\n\ny\n```\n\nb", 12, []string{"one", "two\n\n```go\nx\n\ny\n```", "b"}},

@@ -12,7 +12,7 @@ import (
 
 // The estimate counts in twelfths of a token.
 const (
-	token1 = 12
+	oneToken = 12
 	// A word of ASCII letters takes one token, and so much more for each letter after its third or second.
 	perEnglishLetter = 2
 	perForeignLetter = 6
@@ -42,13 +42,13 @@ func estimateTokens(text string) int {
 
 // fitTokens returns the length of the longest prefix of text that has at most limit tokens, and its tokens.
 func fitTokens(text string, limit int) (length, tokens int) {
-	left, english := limit*token1, 0
+	left, english := limit*oneToken, 0
 	for length < len(text) {
 		n, cost := wordLength(text[length:]), 0
 		if n > 0 {
 			word := text[length : length+n]
 			if functionWords[word] || word == "The" {
-				cost, english = token1, englishRun
+				cost, english = oneToken, englishRun
 			} else {
 				cost = wordCost(word, english > 0)
 				english--
@@ -63,7 +63,7 @@ func fitTokens(text string, limit int) (length, tokens int) {
 		}
 		length, left = length+n, left-cost
 	}
-	return length, limit - left/token1
+	return length, limit - left/oneToken
 }
 
 // wordLength returns the number of ASCII letters and digits at the start of text. A very long word counts as several,
@@ -93,11 +93,11 @@ func wordCost(word string, english bool) int {
 	}
 	switch n := len(word); {
 	case digits > 0, vowels*4 < n && (!english || vowels == 0):
-		return max(token1, n*perCodeLetter)
+		return max(oneToken, n*perCodeLetter)
 	case english && capitals == 0 && n <= longWord:
-		return token1 + max(0, n-3)*perEnglishLetter
+		return oneToken + max(0, n-3)*perEnglishLetter
 	default:
-		return token1 + max(0, n-2)*perForeignLetter
+		return oneToken + max(0, n-2)*perForeignLetter
 	}
 }
 
@@ -107,7 +107,7 @@ func runeCost(r rune) int {
 	case unicode.IsSpace(r):
 		return 0
 	case r >= 0xac00 && r <= 0xd7a3: // a Korean syllable is decomposed into up to three letters
-		return 3 * token1
+		return 3 * oneToken
 	}
-	return token1
+	return oneToken
 }
