@@ -237,7 +237,7 @@ func (s *Shards) allCollections(
 ) (names, down []string, err error) {
 	holders := map[string][]string{} // the shards that have each collection
 	var errs []error
-	responded := 0
+	var responded []string
 	for _, shard := range shards {
 		err := s.retry(ctx, func(ctx context.Context) error {
 			names, err := s.collectionsIn(ctx, shard)
@@ -245,7 +245,7 @@ func (s *Shards) allCollections(
 				return nil // assume that it has the same collections
 			}
 			if err == nil {
-				responded++
+				responded = append(responded, shard)
 				for _, name := range names {
 					holders[name] = append(holders[name], shard)
 				}
@@ -261,10 +261,13 @@ func (s *Shards) allCollections(
 		return names, down, err // a change of a collection needs all shards
 	}
 	for _, name := range names {
-		if len(holders[name]) == responded {
+		lacking := slices.IndexFunc(responded, func(shard string) bool { return !slices.Contains(holders[name], shard) })
+		if lacking < 0 {
 			continue
 		}
-		err := s.retry(ctx, func(ctx context.Context) error { return s.recreateCollection(ctx, name, holders[name][0]) })
+		err := s.retry(ctx, func(ctx context.Context) error {
+			return s.recreateCollection(ctx, name, holders[name][0], responded[lacking])
+		})
 		if err != nil {
 			return names, nil, fmt.Errorf("create collection %q in all shards: %w", name, err)
 		}
@@ -272,21 +275,36 @@ func (s *Shards) allCollections(
 	return names, nil, nil
 }
 
-// recreateCollection writes the settings that a collection has in one shard to all shards.
-func (s *Shards) recreateCollection(ctx context.Context, name, from string) error {
-	var c *snippet.Collection
-	err := s.withView(ctx, name, func(v *view) (err error) {
-		if f := v.remote(from); f != nil {
+// settledCollection returns a collection as a shard has it, or nil. It fails while a transaction on the collection is
+// prepared there, because the transaction may create or delete it.
+func (s *Shards) settledCollection(ctx context.Context, name, shard string) (c *snippet.Collection, err error) {
+	err = s.withView(ctx, name, func(v *view) (err error) {
+		if f := v.remote(shard); f != nil {
 			c, err = f.collection(ctx, name)
 		} else {
 			c, err = v.View.Collection(name)
 		}
-		if err == nil && len(v.positions([]string{from})[from].Txns.GetWaiting()) > 0 {
-			err = errors.New("a cross-shard transaction may be deleting it")
+		if err == nil && len(v.positions([]string{shard})[shard].Txns.GetWaiting()) > 0 {
+			err = errors.New("a cross-shard transaction is changing it")
 		}
 		return err
 	})
-	if err != nil || c == nil {
+	return c, err
+}
+
+// recreateCollection writes the settings that a collection has in the shard holder to all shards. It does so only if
+// holder has the collection both before and after the shard lacking is seen without it. Otherwise a client has created
+// or deleted the collection meanwhile.
+func (s *Shards) recreateCollection(ctx context.Context, name, holder, lacking string) error {
+	before, err := s.settledCollection(ctx, name, holder)
+	if err != nil || before == nil {
+		return err
+	}
+	if there, err := s.settledCollection(ctx, name, lacking); err != nil || there != nil {
+		return err
+	}
+	c, err := s.settledCollection(ctx, name, holder)
+	if err != nil || c == nil || c.ID != before.ID {
 		return err
 	}
 	r, err := s.ProposeFor(ctx, contract.Write{Authenticated: true}, &command.Command{
