@@ -53,11 +53,10 @@ func (r *Run) restoreMember(p Planned) {
 // backupFaults returns the faults of this file for a cluster of several shards. They need all nodes, so they never
 // overlap with another fault.
 func backupFaults(o Options) []shardFault {
-	faults := []shardFault{{"back_up", (*shardRun).backUp}}
-	if o.Duration >= time.Minute || len(o.Faults) > 0 {
-		faults = append(faults, shardFault{"recover_shard", (*shardRun).recoverShard})
+	if o.Duration < time.Minute && len(o.Faults) == 0 {
+		return nil // they take too long for a short run, unless it names them
 	}
-	return faults
+	return []shardFault{{"back_up", (*shardRun).backUp}, {"recover_shard", (*shardRun).recoverShard}}
 }
 
 // command runs snipdb or snipctl, which must succeed, and returns its output.
