@@ -261,7 +261,7 @@ func (s *Shards) allCollections(
 		return names, down, err // a change of a collection needs all shards
 	}
 	for _, name := range names {
-		lacking := slices.IndexFunc(responded, func(shard string) bool { return !slices.Contains(holders[name], shard) })
+		lacking := slices.IndexFunc(responded, func(in string) bool { return !slices.Contains(holders[name], in) })
 		if lacking < 0 {
 			continue
 		}

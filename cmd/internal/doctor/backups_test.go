@@ -36,7 +36,7 @@ func TestBackups(t *testing.T) {
 		{"all is well", aged(time.Hour, time.Second), scheduled, OK, "1h0m0s old"},
 		{"the chosen node has no schedule", nil, scheduled, Fail, "no backups are being made: it is the turn of n1"},
 		{"another node has none", aged(time.Hour, time.Second), nil, Warn, "no backup section"},
-		{"the store fails", values{"scheduled": 1, "schedule_failing": 1}, scheduled, Fail, "no backups are being made"},
+		{"the store fails", values{"scheduled": 1, "schedule_failing": 1}, scheduled, Fail, "has failed"},
 		{"the first backup is running", scheduled, scheduled, Warn, "no backup yet"},
 		{"the log is old", aged(time.Hour, time.Hour), scheduled, Fail, "ends 1h0m0s ago"},
 		{"the backup is old", aged(48*time.Hour, time.Second), scheduled, Warn, "48h0m0s old"},

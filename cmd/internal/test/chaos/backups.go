@@ -18,8 +18,9 @@ import (
 
 // The faults in this file are an operator's steps with backups and recoveries, right and wrong, while clients write.
 
-// restoreMember restores a backup onto the lost disk of a member, and starts it without --join. Clients send their
-// writes there at once, and the checkers notice if it acknowledges one.
+// restoreMember restores a backup onto the lost disk of a member, and starts it without --join. It must refuse its
+// very first write. The copy has the member's Raft address, but its API is elsewhere: the checkers would take its log
+// index for one of the cluster.
 func (r *Run) restoreMember(p Planned) {
 	time.Sleep(p.Hold) // build up leader uptime: of two copies, the one with less of it is fenced
 	store := "file://" + r.tb.TempDir()
@@ -38,16 +39,30 @@ func (r *Run) restoreMember(p Planned) {
 		r.violate("progress", "", "the backup can't be restored: %v: %s", err, out)
 	} else {
 		r.checkAvailableDuring("a copy ran at a member's address", func() {
-			n.StartWithoutJoin()
-			if err := proctest.Until(recoverWait, func() error { return copyStopped(n) }); err != nil {
+			n.StartWithoutJoin("--http-addr", r.extra.HTTPAddr)
+			if err := proctest.Until(recoverWait, r.copyRefusesWrites); err != nil {
 				r.violate("progress", "", "%s is a copy of the cluster: %v", n.ID, err)
 			}
-			time.Sleep(time.Second) // for the clients' requests
 		})
 		n.Kill()
 	}
 	n.Wipe()
 	r.start(n)
+}
+
+// copyRefusesWrites sends a write to the copy, which must not acknowledge it. It returns an error until the copy has
+// responded.
+func (r *Run) copyRefusesWrites() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+	response, err := r.extra.Do(ctx, http.MethodPut, "/v1/collections/copy/docs/d", map[string]any{"content": "x"})
+	if err != nil {
+		return err
+	}
+	if response.Status != http.StatusServiceUnavailable || !strings.Contains(string(response.Body), "the same data") {
+		r.violate("durability", "", "a restored member responds to a write with %d %s", response.Status, response.Body)
+	}
+	return nil
 }
 
 // backupFaults returns the faults of this file for a cluster of several shards. They need all nodes, so they never
@@ -118,7 +133,8 @@ func (r *shardRun) recoverShard() {
 	var last Entry
 	for _, n := range nodes {
 		var log entriesOf
-		if err := json.Unmarshal(r.command("snipdb", "inspect-log", "--data-dir", n.Dir, "-o", "json"), &log); err != nil {
+		out := r.command("snipdb", "inspect-log", "--data-dir", n.Dir, "-o", "json")
+		if err := json.Unmarshal(out, &log); err != nil {
 			r.tb.Fatal(err)
 		}
 		for _, e := range log.Entries {

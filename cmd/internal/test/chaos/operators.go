@@ -95,7 +95,7 @@ func (r *Run) restoreBeside(p Planned) {
 	}
 	r.checkAvailableDuring("a copy ran beside the cluster", func() {
 		r.start(r.extra)
-		if err := proctest.Until(recoverWait, func() error { return copyStopped(r.extra) }); err != nil {
+		if err := proctest.Until(recoverWait, r.copyStopped); err != nil {
 			r.violate("progress", "", "%s is a copy of the cluster: %v", r.extra.ID, err)
 		}
 	})
@@ -104,10 +104,10 @@ func (r *Run) restoreBeside(p Planned) {
 }
 
 // copyStopped returns an error unless the copy reports that it is fenced because the original is running.
-func copyStopped(n *proctest.Node) error {
+func (r *Run) copyStopped() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
-	response, err := n.Do(ctx, http.MethodGet, "/readyz", nil)
+	response, err := r.extra.Do(ctx, http.MethodGet, "/readyz", nil)
 	if err != nil {
 		return err
 	}

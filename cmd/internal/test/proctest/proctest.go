@@ -308,12 +308,12 @@ func (c *Cluster) newNode(id string) *Node {
 }
 
 // StartWithoutJoin is Start without the flags with which the node finds its cluster.
-func (n *Node) StartWithoutJoin() {
+func (n *Node) StartWithoutJoin(more ...string) {
 	n.tb.Helper()
 	extra := n.extra
 	defer func() { n.extra = extra }()
 	n.extra = nil
-	n.Start()
+	n.Start(more...)
 }
 
 // taken has the addresses that freeAddr returned. Each belongs to one node, also
