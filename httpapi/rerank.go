@@ -102,26 +102,22 @@ func (c *call) reorder(query string, hits []snippet.Hit) error {
 	return nil
 }
 
-// mixScores sorts hits by a mix of their logits and their first scores. The new scores span the same range as the first
-// ones, so that scores still fall from one page to the next.
+// mixScores sorts hits by a mix of their logits and their first scores. The first scores stay at their ranks, so that
+// scores keep their scale, and still fall from one page to the next.
 func mixScores(hits []snippet.Hit, logits []float32) {
-	best, worst := hits[0].Score, hits[len(hits)-1].Score
+	scores := make([]float64, len(hits))
 	for i := range hits {
 		h, logit := &hits[i], float64(logits[i])
+		scores[i] = h.Score
 		ratio := 1.0
-		if best > 0 {
+		if best := scores[0]; best > 0 {
 			ratio = max(h.Score/best, minScoreRatio)
 		}
 		h.Score = logit + firstStageWeight*math.Log(ratio)
 		h.RerankScore = new(1 / (1 + math.Exp(-logit)))
 	}
 	slices.SortStableFunc(hits, func(a, b snippet.Hit) int { return cmp.Compare(b.Score, a.Score) })
-	highest, lowest := hits[0].Score, hits[len(hits)-1].Score
 	for i := range hits {
-		below := 0.0
-		if highest > lowest {
-			below = (highest - hits[i].Score) / (highest - lowest)
-		}
-		hits[i].Score = max(best-below*(best-worst), worst)
+		hits[i].Score = scores[i]
 	}
 }

@@ -137,7 +137,7 @@ func (j *importJob) sync(ctx context.Context, files []importer.File, untouched m
 	if err != nil {
 		return nil, err
 	}
-	s := &folderSync{cl: j.cl, collection: j.collection, untouched: untouched, notes: map[string]int{}}
+	s := &folderSync{cl: j.cl, collection: j.collection, hash: o.Hash, untouched: untouched, notes: map[string]int{}}
 	if s.origin, err = newOrigin(j.name, o.Prefix, j.flags.owner.one()); err != nil {
 		return nil, err
 	}

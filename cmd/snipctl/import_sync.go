@@ -38,6 +38,7 @@ type folderSync struct {
 	cl         *client.Client
 	collection string
 	origin     origin
+	hash       func(importer.File) string
 	// untouched has the files that are known not to have changed since the last run.
 	untouched map[string]bool
 
@@ -119,7 +120,8 @@ func (s *folderSync) list(ctx context.Context, query client.ListQuery, use func(
 }
 
 // isThisFolder reports whether the folder from which docs were imported is the one that is imported now: it has the
-// same path, or it is gone and its files are here.
+// same path, or it is gone and its files are here. A folder of another machine seems to be gone too, and unrelated folders
+// share names such as README.md. So one of the files must also have the same content, unless all of them are tables.
 func (s *folderSync) isThisFolder(folder string, docs map[string]*storedDocument, files []importer.File) bool {
 	if folder == s.origin.Folder {
 		return true
@@ -129,20 +131,26 @@ func (s *folderSync) isThisFolder(folder string, docs map[string]*storedDocument
 		here, _ := os.Stat(s.origin.Folder)
 		return err == nil && os.SameFile(there, here)
 	}
-	had := map[string]bool{}
+	had := map[string]string{} // the hash, by file
 	for _, doc := range docs {
-		had[doc.File] = true
+		had[doc.File] = doc.Hash
 	}
-	shared := 0
+	shared, compared, identical := 0, false, false
 	for _, file := range files {
-		if had[file.Path] {
-			shared++
+		stored, ok := had[file.Path]
+		if !ok {
+			continue
+		}
+		if shared++; !identical {
+			hash := s.hash(file)
+			compared, identical = compared || hash != "", hash == stored
 		}
 	}
-	if movedShare*shared < len(had) {
+	moved := movedShare*shared >= len(had) && (identical || !compared)
+	if !moved {
 		s.notes[fmt.Sprintf("the document stays, because it came from another folder, %q", folder)] += len(docs)
 	}
-	return movedShare*shared >= len(had)
+	return moved
 }
 
 // Unchanged implements importer.Previous.

@@ -115,6 +115,14 @@ func (f *files) skipUnchanged(local string) bool {
 	return false
 }
 
+// Hash returns the Item.Hash of a file that List has returned; "" if its format has several documents.
+func (o *Options) Hash(f File) string {
+	if k := kindOfName(f.Path); k == nil || !k.whole {
+		return ""
+	}
+	return o.hashFile(f.local)
+}
+
 // hashFile returns a hash of a file and of the options that shape its document; "" if it can't be read.
 func (o *Options) hashFile(name string) string {
 	file, err := os.Open(name)

@@ -136,6 +136,16 @@ func TestSyncOfAFolder(t *testing.T) {
 		f.want("a.md~=A b.md=typed c.md=C p/a.md=other p/o.md=O x.md=X")
 	})
 
+	t.Run("doesn't take a folder for another one that has the same names", func(t *testing.T) {
+		gone, f := folder(t, "names", "README.md", "one", "o.md", "O"), folder(t, "names", "README.md", "two")
+		gone.run("2 0 0 0", "--sync")
+		if err := os.RemoveAll(gone.dir); err != nil {
+			t.Fatal(err)
+		}
+		f.run("1 0 0 0", "--sync")
+		f.want("README.md=one README.md~=two o.md=O")
+	})
+
 	t.Run("takes an empty folder for a missing drive", func(t *testing.T) {
 		f := folder(t, "empty", "t.csv", "text\n"+strings.Repeat("x\n", 21))
 		f.run("21 0 0 0", "--sync")
