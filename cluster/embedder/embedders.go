@@ -120,7 +120,7 @@ func (e *Embedders) Query(ctx context.Context, c *snippet.Collection, text strin
 }
 
 func (e *Embedders) unknown(name string) error {
-	return fmt.Errorf("the configuration of this node has no embedder %q, only %s; see --model and embedders:",
+	return fmt.Errorf("the configuration of this node has no embedder %q, only %s; see --model and the setting embedders",
 		name, strings.Join(e.Names(), ", "))
 }
 

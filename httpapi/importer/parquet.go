@@ -30,7 +30,7 @@ func readParquet(in *input, yield func(record) bool) error {
 	if err != nil {
 		return err
 	}
-	var reader *parquet.Reader
+	var reader *parquet.GenericReader[any]
 	err = withoutPanic(func() error {
 		if err := checkFooter(file); err != nil {
 			return err
@@ -45,7 +45,7 @@ func readParquet(in *input, yield func(record) bool) error {
 		if isDeeper(opened.Schema(), maxDepth) {
 			return errTooDeep
 		}
-		reader = parquet.NewReader(opened)
+		reader = parquet.NewGenericReader[any](opened)
 		return nil
 	})
 	if err != nil {
