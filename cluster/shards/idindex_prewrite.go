@@ -25,6 +25,11 @@ func (s *Shards) prewriteIDEntry(ctx context.Context, w contract.Write, p *plan)
 	if owner == nil {
 		owner = p.cmd.GetScope()
 	}
+	if scope := p.cmd.GetScope(); scope != nil && ownerOf(scope) != ownerOf(owner) {
+		// The put will be refused. It must not take an id for another owner, and each retry must reach the shard that
+		// has stored the refusal, whatever the prediction is.
+		return nil
+	}
 	w.Operations = 0 // index maintenance doesn't count against the client's rate limit
 	return s.ensureIDEntry(ctx, w, p, &command.IDEntry{Id: put.GetId(), Owner: owner})
 }
