@@ -36,7 +36,7 @@ func search(n *proctest.Node, text string, index uint64) ([]string, error) {
 // reindexUnderLoad changes the analyzer of a collection while clients write to it and search it on every
 // node.
 func reindexUnderLoad(t *testing.T, c *proctest.Cluster) {
-	runner := put(c.Nodes[0], "runner", "she was running home")
+	runner := put(c.Nodes[0], "runner", "ella estaba corriendo")
 	want := func(text string, ids ...string) error {
 		for _, n := range c.Nodes {
 			got, err := search(n, text, runner.index)
@@ -49,11 +49,11 @@ func reindexUnderLoad(t *testing.T, c *proctest.Cluster) {
 		}
 		return nil
 	}
-	if err := want("run"); err != nil {
+	if err := want("correr"); err != nil {
 		t.Fatal(err)
 	}
 	c.Nodes[1].Must(http.StatusConflict, http.MethodPut, "/v1/collections/e2e",
-		map[string]any{"analyzer": "english"}, nil)
+		map[string]any{"analyzer": "spanish"}, nil)
 
 	writes := newFlood(c.Nodes[0])
 	done := make(chan struct{})
@@ -67,17 +67,17 @@ func reindexUnderLoad(t *testing.T, c *proctest.Cluster) {
 				return
 			default:
 			}
-			if err := want("running", "runner"); err != nil {
+			if err := want("corriendo", "runner"); err != nil {
 				t.Error(err)
 				return
 			}
 			searches++
 		}
 	})
-	if code, out := snipctl(t, c.Nodes, "collection", "reindex", "e2e", "--analyzer", "english", "--wait"); code != 0 {
+	if code, out := snipctl(t, c.Nodes, "collection", "reindex", "e2e", "--analyzer", "spanish", "--wait"); code != 0 {
 		t.Errorf("snipctl: code %d: %s", code, out)
 	}
-	if err := want("run", "runner"); err != nil { // --wait waits for every node
+	if err := want("correr", "runner"); err != nil { // --wait waits for every node
 		t.Error(err)
 	}
 	close(done)
@@ -87,9 +87,9 @@ func reindexUnderLoad(t *testing.T, c *proctest.Cluster) {
 	if searches == 0 || len(writes.accepted) == 0 {
 		t.Errorf("during the reindex %d searches and %d writes succeeded", searches, len(writes.accepted))
 	}
-	late := put(c.Nodes[2], "late", "others run too")
+	late := put(c.Nodes[2], "late", "otros corren también")
 	runner.index = late.index
-	if err := want("runs", "late", "runner"); err != nil {
+	if err := want("corres", "late", "runner"); err != nil {
 		t.Error(err)
 	}
 }
