@@ -267,12 +267,64 @@ __attribute__((target("avx512f,avx512bw"))) static uint32_t block_avx512(
                                        _mm512_extracti64x4_epi64(odd, 1)),
                       p, estimates);
 }
+#elif defined(__aarch64__)
+#include <arm_neon.h>
+
+// look_up returns the sums of the two lookups for each of 16 bytes of a column.
+static inline uint8x16_t look_up(uint8x16_t codes, const uint8_t* low,
+                                 const uint8_t* high) {
+  return vqtbl1q_u8(vld1q_u8(low), codes & 15) +
+         vqtbl1q_u8(vld1q_u8(high), codes >> 4);
+}
+
+static uint32_t block_neon(const snip_block* block, const uint8_t* soon,
+                           int columns, const uint8_t* tables,
+                           const snip_probe* p, float* estimates) {
+  const uint8_t* codes = (const uint8_t*)(block + 1);
+  const uint8_t* high_tables = tables + columns * SNIP_BLOCK;
+  uint16x8_t sums[4] = {{0}};
+  for (int i = 0; i < columns * SNIP_BLOCK; i += 64) {
+    __builtin_prefetch(soon + sizeof(snip_block) + i);
+    // vld2q separates the even and the odd bytes, which undoes byte_of.
+    uint8x16x2_t first = vld2q_u8(codes + i), second = vld2q_u8(codes + i + 32);
+    for (int half = 0; half < 2; half++) {
+      uint8x16_t sum =
+          look_up(first.val[half], tables + i, high_tables + i) +
+          look_up(second.val[half], tables + i + 32, high_tables + i + 32);
+      sums[2 * half] = vaddw_u8(sums[2 * half], vget_low_u8(sum));
+      sums[2 * half + 1] = vaddw_high_u8(sums[2 * half + 1], sum);
+    }
+  }
+  for (size_t i = 0; i < sizeof(snip_block); i += 64) {
+    __builtin_prefetch(soon + i);
+  }
+  const snip_probe q = *p;
+  const uint32x4_t bits = {1, 2, 4, 8};
+  uint32x4_t mask = vdupq_n_u32(0);
+  for (int j = 0; j < SNIP_BLOCK; j += 4) {
+    uint16x4_t four =
+        j % 8 ? vget_high_u16(sums[j / 8]) : vget_low_u16(sums[j / 8]);
+    float32x4_t sum = vcvtq_f32_u32(vmovl_u16(four));
+    float32x4_t factor = vld1q_f32(block->factor + j);
+    float32x4_t estimate = vld1q_f32(block->along + j) * q.centroid +
+                           vld1q_f32(block->offset + j) +
+                           factor * (q.step * sum + q.bias);
+    vst1q_f32(estimates + j, estimate);
+    mask |= vcgeq_f32(estimate + factor * q.spread, vdupq_n_f32(q.floor)) &
+            bits << j;
+  }
+  return vaddvq_u32(mask);
+}
 #endif
 
 static block_kernel kernel_of(int level) {
 #if defined(__x86_64__)
   if (level >= SNIP_AVX2) {
     return level >= SNIP_AVX512 ? block_avx512 : block_avx2;
+  }
+#elif defined(__aarch64__)
+  if (level >= SNIP_NEON) {
+    return block_neon;
   }
 #endif
   (void)level;

@@ -17,5 +17,10 @@
 #endif
 
 // The instruction sets of hand-written kernels. Each includes those before it.
+// On arm64 the compiler also uses NEON for the loops that have no such kernel.
+#if defined(__aarch64__)
+enum { SNIP_PORTABLE = 1, SNIP_NEON };
+#else
 enum { SNIP_PORTABLE = 1, SNIP_AVX2, SNIP_AVX512 };
+#endif
 #endif

@@ -95,6 +95,33 @@ static dot_kernel dot_of(int level) {
          : level == SNIP_AVX2 ? dot_avx2
                               : dot_portable;
 }
+#elif defined(__aarch64__)
+#include <arm_neon.h>
+
+// Like the AVX2 kernel, it has sixteen 32-bit sums, which can't overflow.
+static int64_t dot_neon(const int8_t* a, const int16_t* b, int dim,
+                        const int8_t* next) {
+  int32x4_t s0 = vdupq_n_s32(0), s1 = s0, s2 = s0, s3 = s0;
+  for (int i = 0; i < dim; i += 64) {
+    __builtin_prefetch(next + i);
+    for (int j = i; j < i + 64; j += 16) {
+      int8x16_t bytes = vld1q_s8(a + j);
+      int16x8_t a0 = vmovl_s8(vget_low_s8(bytes)), a1 = vmovl_high_s8(bytes);
+      int16x8_t b0 = vld1q_s16(b + j), b1 = vld1q_s16(b + j + 8);
+      s0 = vmlal_s16(s0, vget_low_s16(a0), vget_low_s16(b0));
+      s1 = vmlal_high_s16(s1, a0, b0);
+      s2 = vmlal_s16(s2, vget_low_s16(a1), vget_low_s16(b1));
+      s3 = vmlal_high_s16(s3, a1, b1);
+    }
+  }
+  return vaddlvq_s32(s0) + vaddlvq_s32(s1) + vaddlvq_s32(s2) + vaddlvq_s32(s3);
+}
+
+int snip_level(void) { return SNIP_NEON; }  // every arm64 CPU has it
+
+static dot_kernel dot_of(int level) {
+  return level >= SNIP_NEON ? dot_neon : dot_portable;
+}
 #else
 int snip_level(void) { return SNIP_PORTABLE; }
 #define dot_of(level) dot_portable
