@@ -113,7 +113,7 @@ func mixScores(hits []snippet.Hit, logits []float32) {
 		if best := scores[0]; best > 0 {
 			ratio = max(h.Score/best, minScoreRatio)
 		}
-		h.Score = logit + firstStageWeight*math.Log(ratio)
+		h.Score = logit + float64(firstStageWeight*math.Log(ratio))
 		h.RerankScore = new(1 / (1 + math.Exp(-logit)))
 	}
 	slices.SortStableFunc(hits, func(a, b snippet.Hit) int { return cmp.Compare(b.Score, a.Score) })

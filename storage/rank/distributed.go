@@ -209,7 +209,7 @@ func (c *coordinator) list(want int) error {
 	}
 	c.depth, c.lists = want, make([]*Candidates, len(c.shards))
 	share := float64(want) / float64(len(c.shards))
-	depths := slices.Repeat([]int{min(want, 1+int(share+3*math.Sqrt(share)))}, len(c.shards))
+	depths := slices.Repeat([]int{min(want, 1+int(share+float64(3*math.Sqrt(share))))}, len(c.shards))
 	full := make([][2]bool, len(c.shards)) // whether a shard's Near and Match lists reached their limit
 	for limits := depths; slices.Max(limits) > 0; {
 		err := c.scatter(func(i int, shard Shard) error {

@@ -3,6 +3,7 @@ package rank
 import (
 	"math"
 
+	"github.com/snipdb/snipdb/storage/internal/portable"
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
 )
@@ -44,7 +45,7 @@ func TextRelevance(score, highest float64, snippets int64) float64 {
 }
 
 // highestIDF is about the IDF of a word that none of so many snippets has.
-func highestIDF(snippets int64) float64 { return math.Log(1 + 2*float64(max(snippets, 1))) }
+func highestIDF(snippets int64) float64 { return portable.Log(1 + 2*float64(max(snippets, 1))) }
 
 // estimatedRelevance returns the relevance of a hit from a shard whose release doesn't compute it. With a metric other
 // than cosine, it assumes that the hit's vector is as long as the query's.

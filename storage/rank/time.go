@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/snipdb/snipdb/storage/internal/portable"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -30,7 +31,7 @@ const (
 // the order of their times when the exponential part has vanished.
 func decay(ms, halfLifeMs int64) float64 {
 	x := float64(ms) / float64(halfLifeMs)
-	return float64(0.99*math.Exp2(-x)) + 0.01/(1+x)
+	return float64(0.99*portable.Exp2(-x)) + 0.01/(1+x)
 }
 
 // aroundHalfLifeMs returns the half-life of the boost outside a period.

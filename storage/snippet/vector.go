@@ -83,7 +83,7 @@ func (v Vector) Normalize() Vector {
 	var sum float64
 	for i := range v.Dimension() {
 		x := float64(v.At(i))
-		sum += x * x
+		sum += float64(x * x)
 	}
 	if math.Abs(sum-1) < unitError {
 		return v
@@ -153,7 +153,7 @@ func float16(bits uint16) float64 {
 	case 31:
 		return math.Inf(int(sign))
 	}
-	return sign * math.Ldexp(1+fraction, exponent-15)
+	return sign * math.Ldexp(1+float64(fraction), exponent-15)
 }
 
 // Cosine returns the cosine of two valid vectors of the same dimension, whatever their lengths.

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/snipdb/snipdb/storage/internal/bitset"
+	"github.com/snipdb/snipdb/storage/internal/portable"
 )
 
 // The constants of BM25.
@@ -361,7 +362,7 @@ func byNumber(p Posting, number uint64) int { return cmp.Compare(p.Number, numbe
 // weigh sets the weight of a term with the document frequency n.
 func (s *search) weigh(t *term, n int) {
 	count := min(float64(n), s.snippets) // snippets with two forms of a word were counted twice
-	idf := math.Log(1 + (s.snippets-count+0.5)/(count+0.5))
+	idf := portable.Log(1 + (s.snippets-count+0.5)/(count+0.5))
 	t.docFreq, t.weight = n, idf*(k1+1)*float64(t.Times)
 	if t.StopWord {
 		t.weight *= stopWordWeight

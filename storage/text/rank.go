@@ -329,7 +329,7 @@ func (r *ranker) estimator(t *term) estimator { return estimator{float32(t.weigh
 
 func (e estimator) of(k impact) float32 {
 	f := float32(k.count)
-	return e.weight * f / (f + k1*(1-b) + e.norm*float32(k.length))
+	return e.weight * f / (f + k1*(1-b) + float32(e.norm*float32(k.length)))
 }
 
 // exact computes the BM25 score of one term. The conversions prevent fused operations, which round differently on some
@@ -406,7 +406,7 @@ func (r *ranker) complete(block *pendingBlock, candidates []candidate, dense []*
 			}
 			batch = r.lookUp(c, batch)
 			// Subtracting could cancel a small bound that follows a large one, so leave a margin.
-			rest = rest - c.bound + (1-slack)/16*rest
+			rest = rest - c.bound + float32((1-slack)/16*rest)
 		}
 		for _, c := range batch {
 			if c.estimate >= r.threshold && r.matches(block, c.at) {

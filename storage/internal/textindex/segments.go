@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/snipdb/snipdb/storage/failpoint"
+	"github.com/snipdb/snipdb/storage/internal/portable"
 	"github.com/snipdb/snipdb/storage/snippet"
 	"github.com/snipdb/snipdb/storage/text"
 )
@@ -508,7 +509,7 @@ func (w *Indexes) mergeable(x *Index) (from, to int) {
 	state := x.state.Load()
 	level := func(s *SegmentRecord) int {
 		size := float64(max(s.To-s.From, 1)) / float64(w.segmentSnippets)
-		return int(math.Log(size*2) / math.Log(float64(mergeSegments)))
+		return int(portable.Log(size*2) / portable.Log(float64(mergeSegments)))
 	}
 	segments := state.segments
 	for from = 0; from < len(segments); from = to {

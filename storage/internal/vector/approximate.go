@@ -185,7 +185,7 @@ func (p *prober) begin(s *Search, k int, effort Effort) bool {
 	p.base = 0
 	for i, value := range s.Query.values {
 		p.x[i] = float32(value)
-		p.base += value * float64(p.mean[i])
+		p.base += float64(value * float64(p.mean[i]))
 	}
 	p.rotate()
 	p.prepare()
@@ -238,7 +238,7 @@ func (p *prober) sortLists(ids []int32) {
 	const buckets = 1024
 	// The scores are within ± the norm of the query.
 	scale, scores := float32(buckets/2/(math.Sqrt(float64(p.square))+1e-20)), p.scores
-	bucket := func(id int32) int { return min(max(int(buckets/2-scores[id]*scale), 0), buckets-1) }
+	bucket := func(id int32) int { return min(max(int(buckets/2-float32(scores[id]*scale)), 0), buckets-1) }
 	var starts [buckets + 1]uint16
 	for _, id := range ids {
 		starts[bucket(id)+1]++
@@ -306,7 +306,7 @@ func (p *prober) scanList(at int) {
 	// The error of an estimate is the entry's factor times two independent parts. Binary quantization adds the norm of
 	// the query's part that is orthogonal to the centroid, times √(1 − 2/π). Rounding adds step/√12 for each table.
 	along, step := p.scores[id], float32(p.probe.step)
-	variance := max(p.square-along*along, 0)*(1-2/math.Pi) + step*step/12*float32(p.dim/4)
+	variance := float32(max(p.square-float32(along*along), 0)*(1-2/math.Pi)) + float32(step*step/12*float32(p.dim/4))
 	p.probe.spread = C.float(p.effort.deviations * float32(math.Sqrt(float64(variance))))
 	p.probe.centroid, p.probe.floor = C.float(along), C.float(p.floor()-p.base)
 	p.found = resized(p.found, list.entries)

@@ -315,13 +315,13 @@ func train(ctx context.Context, v *View, vectors int) (*codebook, error) {
 
 func addTo(sum, x []float32, weight float32) {
 	for i := range sum {
-		sum[i] += weight * x[i]
+		sum[i] += float32(weight * x[i])
 	}
 }
 
 func squaredNorm(x []float32) (sum float32) {
 	for _, value := range x {
-		sum += value * value
+		sum += float32(value * value)
 	}
 	return sum
 }
@@ -465,7 +465,7 @@ func (w *workspace) nearestCentroids() (nearest int) {
 func (w *workspace) assign() assignment {
 	nearest := w.nearestCentroids()
 	first, t := int(w.ids[nearest]), w.dots[nearest]
-	residual := max(squaredNorm(w.x[:w.dim])-t*t, 1e-12) // |r|²
+	residual := max(squaredNorm(w.x[:w.dim])-float32(t*t), 1e-12) // |r|²
 	for i, value := range w.centroids[first*w.dim : (first+1)*w.dim] {
 		w.quantized[i] = int16(value)
 	}
@@ -475,8 +475,9 @@ func (w *workspace) assign() assignment {
 	a, least := assignment{uint16(first + 1)}, float32(math.MaxFloat32)
 	for i, id := range w.ids {
 		along := w.dots[i]
-		overlap := residual - along*(along-t*cosines[i]) // <r',r>
-		if loss := soarLambda*overlap*overlap/residual - along*along; i != nearest && along > 0 && loss < least {
+		overlap := residual - float32(along*(along-float32(t*cosines[i]))) // <r',r>
+		loss := soarLambda*overlap*overlap/residual - float32(along*along)
+		if i != nearest && along > 0 && loss < least {
 			a[1], least = uint16(id+1), loss
 		}
 	}

@@ -37,11 +37,12 @@ var mayImport = map[string][]string{
 
 	// Search.
 	"storage/internal/bitset": {},
-	"storage/text":            {"storage/internal/bitset"},
+	"storage/text":            {"storage/internal/bitset", "storage/internal/portable"},
 	"storage/internal/vector": {"storage/snippet", "storage/internal/bitset"},
-	"storage/rank":            {"storage/snippet", "storage/text"},
+	"storage/rank":            {"storage/snippet", "storage/text", "storage/internal/portable"},
 
-	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text"},
+	"storage/internal/portable":  {},
+	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/portable"},
 
 	"storage/internal/vectorcache": {"storage/snippet", "storage/internal/vector"},
 	"storage/internal/docindex":    {"storage/snippet", "storage/internal/bitset"},
