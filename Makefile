@@ -12,6 +12,12 @@ STATIC      := -linkmode external -extldflags "-static"
 GOFLAGS_ALL := -trimpath -tags=$(TAGS) -buildvcs=false
 FUZZ_TIME   ?= 10s
 
+# ARM64 runs a command with the cross compiler. CROSS is ARCH if that isn't this machine's architecture. ARCH counts
+# only on make's command line, because other tools set it in the environment.
+ARM64 := deploy/package/arm64.sh
+ARCH  :=
+CROSS := $(if $(ARCH),$(filter-out $(shell go env GOHOSTARCH),$(ARCH)))
+
 # The last released version: the newest tag, or this commit as long as there is no tag. A cluster must be able to
 # upgrade from it, and its golden files must not change.
 LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 2>/dev/null),8bf4aba)
@@ -29,7 +35,7 @@ PROTOC_GEN  := google.golang.org/protobuf/cmd/protoc-gen-go@v1.36.12
 .DEFAULT_GOAL := help
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## install missing Debian packages; build does this too
 	@deploy/setup.sh
@@ -39,8 +45,12 @@ build: setup ## build bin/snipdb and bin/snipctl
 	go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS) $(STATIC)' -o bin/snipdb ./cmd/snipdb
 	CGO_ENABLED=0 go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o bin/snipctl ./cmd/snipctl
 
-package: build ## make a .deb, an .rpm, a tarball, an image, the wheels and the npm package in bin/packages
-	@deploy/package/build.sh '$(VERSION)'
+build-arm64: ## cross-compile bin/arm64/snipdb and bin/arm64/snipctl
+	$(ARM64) go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS) $(STATIC)' -o bin/arm64/snipdb ./cmd/snipdb
+	GOARCH=arm64 CGO_ENABLED=0 go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o bin/arm64/snipctl ./cmd/snipctl
+
+package: build $(if $(filter arm64,$(CROSS)),build-arm64) ## make a .deb, an .rpm, a tarball, an image and the clients' packages; ARCH=arm64
+	@deploy/package/build.sh '$(VERSION)' $(CROSS)
 
 run: build ## start three nodes with some data; DIR=dir keeps it
 	@deploy/run.sh $${DIR:+"$$DIR"}
@@ -75,7 +85,7 @@ GOTEST := go run ./cmd/internal/test/gotest -timeout 15m
 # exclude. A new package belongs to test-unit, and a new test in $(E2E) to test-e2e, unless a pattern here matches it.
 HARNESSES     := ./cmd/internal/test
 E2E           := $(HARNESSES)/e2e
-NOT_UNIT      := /cluster$$|/cluster/shards$$|/test/(e2e|chaos|crashmatrix|mutants)$$
+NOT_UNIT      := /cluster$$|/cluster/shards$$|/test/(e2e|chaos|crashmatrix|mutants|arm64)$$
 SMOKE_TESTS   := ^TestWriteAndReadAtEveryNode$$|^TestLeaderKilledUnderLoadLosesNothing$$
 SHARD_TESTS   := Shard
 CLIENT_TESTS  := ^TestConsole|^TestGenerated|^TestPython|^TestTypeScript|^TestS3$$
@@ -231,6 +241,13 @@ upgrade: setup ## upgrade a cluster to these sources under load, from the last r
 	LAST_RELEASE=$(or $(FROM),$(LAST_RELEASE)) \
 		go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m -run '^TestUpgradeFromTheLastRelease$$' $(E2E)
 
+# The emulator is too slow for the published models, and for the vector tests that only measure recall.
+test-arm64: setup build-arm64 ## test the arm64 kernels, and a cluster of both architectures, under qemu-user
+	@command -v qemu-aarch64 >/dev/null || { echo "qemu-aarch64 is missing: apt-get install qemu-user"; exit 1; }
+	$(ARM64) go test $(GOFLAGS_ALL) -count 1 -timeout 60m -ldflags '$(STATIC)' -exec qemu-aarch64 \
+		-skip '$(MODEL_TESTS)|^TestRecall$$' ./storage/internal/portable ./storage/internal/vector ./cluster/embedder/bert
+	SNIPDB_ARM64=$(CURDIR)/bin/arm64/snipdb go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m $(HARNESSES)/arm64
+
 # Package proctest reads the name of the last release from here.
 last-release:
 	@echo $(LAST_RELEASE)
@@ -267,4 +284,4 @@ clean: ## delete bin
 
 .PHONY: help setup build package run lint test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
-.PHONY: bench bench-compare bench-shards clean
+.PHONY: build-arm64 test-arm64 bench bench-compare bench-shards clean

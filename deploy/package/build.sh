@@ -1,18 +1,22 @@
 #!/usr/bin/env bash
 # `make package`: packs bin/snipdb and bin/snipctl as a .deb, an .rpm, a tarball, a container image and a wheel, and
-# makes the packages of the Python and TypeScript clients.
+# makes the packages of the Python and TypeScript clients. The files go to bin/packages.
 #
-#   deploy/package/build.sh VERSION
+#   deploy/package/build.sh VERSION [arm64]
 #
-# The files go to bin/packages. The image is made without a container engine: it is one layer with the two static
-# programs, in the format that `docker load`, `podman load` and `crane push` read.
+# With arm64, it packs the cross-compiled programs in bin/arm64, and the files go to bin/arm64/packages. The man pages
+# and completions still come from the programs in bin, which run on this machine.
+#
+# The image is made without a container engine: it is one layer with the two static programs,
+# in the format that `docker load`, `podman load` and `crane push` read.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 readonly nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 readonly uid=10001 # of the user in the image
-readonly out=bin/packages
-readonly version=$1
+readonly version=$1 cross=${2:-}
+readonly programs=bin${cross:+/$cross}
+readonly out=$programs/packages
 
 # release prints a version that Debian and RPM can order. A build between two releases is newer than the first one;
 # one without any release has its date.
@@ -37,10 +41,10 @@ stage() {
   install -D -m 644 LICENSE "$1/usr/share/doc/snipdb/copyright"
   mkdir -p "$1"/usr/share/{man/man1,bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
   for name in snipdb snipctl; do
-    install -D -m 755 "bin/$name" "$1/usr/bin/$name"
-    strip "$1/usr/bin/$name" # of what only debuggers read
+    install -D -m 755 "$programs/$name" "$1/usr/bin/$name"
+    "${cross:+aarch64-linux-gnu-}strip" "$1/usr/bin/$name" # of what only debuggers read
     if readelf --dynamic "$1/usr/bin/$name" | grep -q NEEDED; then
-      echo "deploy/package/build.sh: bin/$name needs shared libraries; build it with make build" >&2
+      echo "deploy/package/build.sh: $programs/$name needs shared libraries; build it with make build" >&2
       exit 1
     fi
     deploy/package/manpage.sh "bin/$name" "$version" | gzip -9n >"$1/usr/share/man/man1/$name.1.gz"
@@ -98,9 +102,13 @@ npm_package() {
 
 main() {
   local format folder
+  if [ -n "$cross" ] && [ "$cross" != arm64 ]; then
+    echo "deploy/package/build.sh: ARCH=$cross can't be built here; use ARCH=arm64, or no ARCH for this machine's" >&2
+    exit 1
+  fi
   dir=$(mktemp -d)
   trap 'rm -rf "$dir"' EXIT
-  arch=$(go env GOARCH)
+  arch=${cross:-$(go env GOARCH)}
   time=$(git log -1 --format=%ct 2>/dev/null || date +%s)
   release=$(release "$version")
   tag=${release//+/-} # a tag has no plus sign
