@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// On amd64 the results have the bits of package math, which released nodes use. Elsewhere they are within rounding of it.
+// On amd64 the results have the bits of package math, which released nodes use. Elsewhere they differ by rounding.
 func TestResultsEqualThoseOfPackageMath(t *testing.T) {
 	check := func(name string, x, got, want float64) {
 		near := runtime.GOARCH != "amd64" && math.Abs(got-want) <= 1e-15*math.Abs(want)+math.SmallestNonzeroFloat64

@@ -156,7 +156,8 @@ func compare(t *testing.T, c *proctest.Cluster) {
 					}
 					for i := range got {
 						if compared++; string(got[i]) != string(want[i]) {
-							t.Errorf("%s, search %d, hit %d at %s:\ngot  %.200s\nwant %.200s", metric, kind, i, n.ID, got[i], want[i])
+							t.Errorf("%s, search %d, hit %d at %s:\ngot  %.200s\nwant %.200s", metric, kind, i, n.ID,
+								got[i], want[i])
 							break
 						}
 					}

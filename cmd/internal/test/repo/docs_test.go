@@ -11,12 +11,12 @@ import (
 
 var (
 	testFunc    = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
-	makeTarget  = regexp.MustCompile(`(?m)^([a-z-]+):`)
+	makeTarget  = regexp.MustCompile(`(?m)^([a-z0-9-]+):`)
 	flagDefined = regexp.MustCompile(`VarP?\((?:\w+\(.*?\)|[^,]+), "([a-z-]+)"`)
 
 	// What a page mentions.
 	namedTest = regexp.MustCompile(`\b(?:Test|Fuzz|Benchmark)[A-Z]\w+`)
-	namedMake = regexp.MustCompile("`make ([a-z-]+)")
+	namedMake = regexp.MustCompile("`make ([a-z0-9-]+)")
 	namedFlag = regexp.MustCompile("`--([a-z-]*[a-z])[` =]")
 	link      = regexp.MustCompile(`\]\(([^)#:]*)#?([^):]*)\)`) // a relative link, with a heading
 	heading   = regexp.MustCompile(`(?m)^#+ (.*)$`)
