@@ -1,0 +1,51 @@
+package snippet
+
+import (
+	"cmp"
+	"strings"
+)
+
+// A collection with ids per owner stores each document under its document key: the id, \x01, the owner's type, \x01,
+// and the owner's id. The key of an ownerless document is its id, and so is every key of a collection with global ids.
+// Ids and owners have no control characters, so a key is unambiguous, and keys sort by id and then by owner.
+//
+// Inside the server, the key takes the place of the id: in Document.ID, commands, locks, cursors and hits. Package
+// httpapi composes it from a request, and clients never see it.
+const keySeparator = "\x01"
+
+// MaxKeyBytes bounds a document key.
+const MaxKeyBytes = MaxIDBytes + 2*(len(keySeparator)+MaxOwnerBytes)
+
+// DocumentKey returns the key of an owner's document in a collection with ids per owner.
+func DocumentKey(id string, owner Owner) string {
+	if owner.IsZero() {
+		return id
+	}
+	return id + keySeparator + owner.Type + keySeparator + owner.ID
+}
+
+// DocumentID returns the id in a document key. An id is returned unchanged.
+func DocumentID(key string) string {
+	id, _, _ := strings.Cut(key, keySeparator)
+	return id
+}
+
+// KeyOwner returns the owner in a document key. It is zero if the key is just an id.
+func KeyOwner(key string) Owner {
+	_, owner, _ := strings.Cut(key, keySeparator)
+	typ, id, _ := strings.Cut(owner, keySeparator)
+	return Owner{Type: typ, ID: id}
+}
+
+// KeyHasOwner reports whether a document key is more than an id.
+func KeyHasOwner(key string) bool { return strings.Contains(key, keySeparator) }
+
+// ValidateDocumentKey checks a document key. What comes from a client is checked with ValidateID instead.
+func ValidateDocumentKey(field, key string) error {
+	if !KeyHasOwner(key) {
+		return ValidateID(field, key)
+	}
+	owner := KeyOwner(key)
+	return cmp.Or(ValidateID(field, DocumentID(key)),
+		validateKey("owner.type", owner.Type, MaxOwnerBytes), validateKey("owner.id", owner.ID, MaxOwnerBytes))
+}
