@@ -122,6 +122,7 @@ var wordSchemas = map[string]object{
 		snippet.ByID, snippet.ByIDDesc, snippet.ByCreated, snippet.ByCreatedDesc, snippet.ByUpdated, snippet.ByUpdatedDesc,
 	),
 	"Fusion":     oneOf(snippet.RRF, snippet.DBSF, snippet.Relative),
+	"IDScope":    oneOf(wire.IDsGlobal, wire.IDsPerOwner),
 	"Metric":     oneOf(snippet.Cosine, snippet.Dot, snippet.Euclidean),
 	"SearchMode": oneOf(snippet.ByText, snippet.ByVector, snippet.Hybrid),
 	"OperationName": oneOf(
@@ -142,6 +143,7 @@ func schemaRef(name string) object { return object{"$ref": "#/components/schemas
 var fieldSchemas = map[string]object{
 	"CollectionInput.Metric":   schemaRef("Metric"),
 	"CollectionInput.Analyzer": schemaRef("Analyzer"),
+	"CollectionInput.IDs":      schemaRef("IDScope"),
 	"CountGroup.Value":         {},
 	"DocumentPatch.ExpiresAt":  {"type": []string{"string", "null"}, "format": "date-time"},
 	"Operation.Op":             schemaRef("OperationName"),
@@ -180,4 +182,7 @@ var parameterSchemas = map[string]object{
 	wire.ParamUpdatedSince:   timeSchema,
 	wire.ParamWithEmbeddings: schemaRef("VectorForm"),
 	wire.ParamWithSnippets:   flagSchema,
+
+	wire.ParamCreateCollection: flagSchema,
+	wire.ParamMaxWait:          durationSchema,
 }

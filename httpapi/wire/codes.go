@@ -22,6 +22,8 @@ type Problem struct {
 	CurrentRevision uint64 `json:"current_revision,omitempty"`
 	// Leader is the base URL of the leader's API, where that helps.
 	Leader string `json:"leader,omitempty"`
+	// Quota has the figures of quota_exceeded.
+	Quota *QuotaViolation `json:"quota,omitempty"`
 }
 
 // Code is the stable name of an error.
@@ -52,6 +54,8 @@ const (
 	CodeCollectionConflict Code = "collection_conflict"
 	CodeWriteConflict      Code = "write_conflict"
 	CodeLimitExceeded      Code = "limit_exceeded"
+	CodeQuotaExceeded      Code = "quota_exceeded"
+	CodeCursorExpired      Code = "cursor_expired"
 	CodeSnippetGap         Code = "snippet_gap"
 	CodeEmbeddingIndex     Code = "embedding_index"
 	CodeKeyReused          Code = "idempotency_key_reused"
@@ -147,11 +151,15 @@ var Codes = []CodeInfo{
 	{CodeUnauthorized, 401, RetryNever, "The request has no valid token",
 		"Send Authorization: Bearer TOKEN, with a token that still works."},
 	{CodeForbidden, 403, RetryNever, "The token does not allow this", "Use a token with another role or scope."},
+	{CodeQuotaExceeded, 403, RetryNever, "The write would exceed the owner's quota",
+		"Delete some of the owner's documents, or raise the collection's quota."},
 	{CodeCrossSite, 403, RetryNever, "The request comes from a web page that may not use this node",
 		"See the detail."},
 	{CodeNotFound, 404, RetryNever, "There is no such collection, document, snippet or token", "Check the name."},
 	{CodeRouteNotFound, 404, RetryNever, "There is no such route", "See /openapi.json."},
 	{CodeMethodNotAllowed, 405, RetryNever, "The route does not support this method", "See the Allow header."},
+	{CodeCursorExpired, 410, RetryNever, "The change feed can't continue from this cursor",
+		"Discard what was read from the feed, and start over without a cursor."},
 	{CodeAlreadyExists, 412, RetryNever, "It already exists",
 		"Read it, or write without the condition; to create a document, choose another id."},
 	{CodeRevisionMismatch, 412, RetryNever, "If-Match failed: the revision is a different one",

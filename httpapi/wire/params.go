@@ -38,6 +38,13 @@ const (
 	ParamIDField        = "id_field"       // upload: the field of records that has the id
 	ParamTitleField     = "title_field"    // upload: the field with the title
 	ParamTextFields     = "text_fields"    // upload: the fields with the text, comma-separated
+	// ParamAfterOwnerType and ParamAfterOwnerID name the owner of the document in ParamAfter, if ids are per owner.
+	ParamAfterOwnerType = "after_owner_type"
+	ParamAfterOwnerID   = "after_owner_id"
+	// ParamCreateCollection is false if a write must fail rather than create its collection.
+	ParamCreateCollection = "create_collection"
+	// ParamMaxWait is how long a request for changes waits if there are none, as a Go duration.
+	ParamMaxWait = "max_wait"
 	// ParamMetadataPrefix begins a filter on a top-level field of the metadata.
 	ParamMetadataPrefix = "metadata."
 )

@@ -44,6 +44,12 @@ type Owner struct {
 	ID   string `json:"id"`
 }
 
+// The values of a collection's setting ids.
+const (
+	IDsGlobal   = "global"    // an id names one document of the collection
+	IDsPerOwner = "per_owner" // each owner has its own ids
+)
+
 // CollectionInput is the body of PUT /v1/collections/{c}. An absent field is
 // left as it is, or takes its default on creation.
 type CollectionInput struct {
@@ -61,6 +67,11 @@ type CollectionInput struct {
 	Alpha *float64 `json:"alpha,omitempty"`
 	// Rerank has all searches with a text reranked, except those with "rerank": false. The default is false.
 	Rerank *bool `json:"rerank,omitempty"`
+	// IDs is "global" (the default), where an id names one document of the collection, or "per_owner", where each owner
+	// has its own ids. It can't change after the collection is created.
+	IDs *string `json:"ids,omitempty"`
+	// Quota limits what each owner may store. It replaces the whole quota, so {} removes it.
+	Quota *Quota `json:"quota,omitempty"`
 }
 
 // Collection is the response for a collection.
@@ -82,6 +93,10 @@ type Collection struct {
 	Alpha float64 `json:"alpha,omitempty"`
 	// Rerank: searches with a text are reranked, unless they opt out.
 	Rerank bool `json:"rerank,omitempty"`
+	// IDs is "global" or "per_owner". Nodes of releases without the setting leave it out.
+	IDs string `json:"ids,omitempty"`
+	// Quota limits what each owner may store; absent if there is no limit.
+	Quota *Quota `json:"quota,omitempty"`
 	// Normalized: vectors are returned with length 1, as the metric cosine stores them.
 	Normalized bool `json:"normalized,omitempty"`
 	// Embedding is the progress of the embedder, if there is one.
@@ -328,7 +343,8 @@ type Operation struct {
 	Embeddings []EmbeddingInput `json:"embeddings,omitempty"`
 	// MissingOK is for delete_doc: a document that doesn't exist is no error.
 	MissingOK bool `json:"missing_ok,omitempty"`
-	// Owner is for delete_owner, which takes no condition.
+	// Owner is the owner of the document with the id. In a collection with ids per owner, an operation without one
+	// addresses the ownerless document. For delete_owner, which takes no condition, it is the owner to delete.
 	Owner *Owner `json:"owner,omitempty"`
 	// Collection is for put_collection. Absent: all settings stay, or get their defaults on
 	// creation.
@@ -378,6 +394,8 @@ type ImportResult struct {
 	LastLine int    `json:"last_line,omitempty"`
 	Applied  int    `json:"applied,omitempty"`
 	Failed   int    `json:"failed,omitempty"`
+	// Quota has the figures of a line that was refused with quota_exceeded.
+	Quota *QuotaViolation `json:"quota,omitempty"`
 }
 
 // RateLimit limits the writes of one collection or one token. A batch counts as many
