@@ -225,22 +225,41 @@ func (s *MoveStep) addIDEntry(id string, idEntry *storage.IDEntry) {
 
 // idEntries adds steps for the id index entries in the leaving slots. Fences stay behind.
 func (p *pass) idEntries(c *snippet.Collection) (more bool, err error) {
-	found := 0
+	type leavingEntry struct {
+		id string
+		storage.IDEntry
+	}
+	var found []leavingEntry
 	err = p.EachIDEntry(p.ctx, c.ID, p.after, func(id string, s *storage.IDEntry) bool {
-		if more = found == maxMovedPerCall || p.read == maxScannedPerCall; more {
+		if more = len(found) == maxMovedPerCall || p.read == maxScannedPerCall; more {
 			return false
 		}
 		p.read++
 		p.after = id
-		if slot := command.Slot(c.Name, id); !s.Owner.IsZero() && p.shard.leaving(slot) {
-			found++
-			step := stepTo(&p.entrySteps, c, p.to(slot))
-			step.addIDEntry(id, s)
-			step.add(&command.MovedID{Id: id, IdEntryVersion: s.Version})
+		if !s.Owner.IsZero() && p.shard.leaving(command.Slot(c.Name, id)) {
+			found = append(found, leavingEntry{id, *s})
 		}
 		return true
 	})
-	return more, err
+	if err != nil {
+		return false, err
+	}
+	for _, entry := range found {
+		// A creation clears a stale entry only while the shard owns the id's slot. If the slot began to leave between
+		// Prepare and Finish, the entry still names a former owner. That is harmless here, where the document is found
+		// first, but the new shard must get the document's owner.
+		d, err := p.Document(c.ID, entry.id)
+		if err != nil {
+			return false, err
+		}
+		if d != nil {
+			entry.Owner = d.Owner
+		}
+		step := stepTo(&p.entrySteps, c, p.to(command.Slot(c.Name, entry.id)))
+		step.addIDEntry(entry.id, &entry.IDEntry)
+		step.add(&command.MovedID{Id: entry.id, IdEntryVersion: entry.Version})
+	}
+	return more, nil
 }
 
 // documents adds steps for the documents in the leaving slots. If an id's slot leaves and its document stays, or goes

@@ -154,6 +154,31 @@ func TestOnlyOneShardCreatesWhileSlotsMove(t *testing.T) {
 	}
 }
 
+// A creation that is prepared before its id's slot begins to leave, and finished afterwards, leaves a stale id index
+// entry beside the new document. The slot's new shard must get the document's owner, not the entry's.
+func TestAStaleIDEntryDoesNotHideADocumentAfterAMove(t *testing.T) {
+	s, old, next := twoShards(t)
+	stale := &command.IDEntry{Id: "d", Owner: &command.Owner{Type: "agent", Id: "former"}}
+	old.one(proposed(&command.Command{Op: &command.Command_SetIdEntries{
+		SetIdEntries: &command.IDEntries{Collection: "c", IdEntries: []*command.IDEntry{stale}},
+	}}))
+	ownerSlot := command.DocumentSlot("c", "d", snippet.Owner{Type: "agent", ID: "current"})
+	old.one(prepare("j", placed(ownedDoc("d", "current"), &command.Place{Slot: uint32(ownerSlot)})))
+
+	s.move, s.next[command.Slot("c", "d")] = s.version+1, 1
+	s.publishSlots()
+	if old.one(finish("j", false)); !old.has("c", "d") || !s.moveData(0) {
+		t.Fatal("the document was not created, or a step of the move was refused")
+	}
+	s.owner = s.next
+	s.publishSlots()
+
+	r := next.one(mutation(patchDoc("d", "T", "")))
+	if entries := r.GetIdEntries(); len(entries) != 1 || entries[0].GetOwner().GetId() != "current" {
+		t.Errorf("a write by id is not redirected to the document's owner: %s", show(r))
+	}
+}
+
 // The collections are copied to a new shard one by one. Meanwhile it must not refuse changes of those that it still
 // lacks.
 func TestAShardThatLacksACollectionStopsNoChange(t *testing.T) {

@@ -456,8 +456,41 @@ func (d *differential) compareDocuments() {
 			if want := describeCopies(name, id, sameRevision, d.reference); !slices.Equal(got, want) {
 				d.fatalf("document %s of %s\nseveral shards: %q\nreference:      %q", id, name, got, want)
 			}
+			d.checkIDEntries(name, id)
 		}
 	}
+}
+
+// checkIDEntries checks that no shard would redirect a request for an existing document to another owner. That finds a
+// wrong id index entry at once, also if no write follows it. mu must be held.
+func (d *differential) checkIDEntries(collection, id string) {
+	doc, _ := d.reference.storedDocument(collection, id)
+	if doc == nil {
+		return
+	}
+	for _, n := range d.nodes {
+		if here, _ := n.storedDocument(collection, id); here != nil {
+			continue // a document hides the entry in its own shard
+		}
+		if owner := n.storedIDEntry(collection, id); !owner.IsZero() && owner != doc.Owner {
+			d.fatalf("document %s of %s has the owner %v, but its id index entry in shard %s names %v",
+				id, collection, doc.Owner, n.name, owner)
+		}
+	}
+}
+
+// storedIDEntry returns the owner that the id index entry in the node's own shard names, regardless of slots and locks.
+func (n *node) storedIDEntry(collection, id string) snippet.Owner {
+	v, err := n.state.View(n.tb.Context(), 0)
+	must(n.tb, err)
+	defer v.Close()
+	c, err := v.Collection(collection)
+	if must(n.tb, err); c == nil {
+		return snippet.Owner{}
+	}
+	owner, err := testView{View: v}.IDEntry(c.ID, id)
+	must(n.tb, err)
+	return owner
 }
 
 // describeCollection formats the distinct settings that a collection has on some nodes, and the sums of its counters.
