@@ -28,6 +28,8 @@ type BulkOptions struct {
 	MaxInFlight int
 	// MaxResumes is as in ImportOptions.
 	MaxResumes int
+	// NoCreateCollection is as in ImportOptions.
+	NoCreateCollection bool
 	// OnResult, if set, gets the result of each document, in the goroutine that
 	// sent it, one call at a time. It must not call the BulkWriter.
 	OnResult func(BulkItem)
@@ -36,6 +38,8 @@ type BulkOptions struct {
 // BulkItem is the result of one document.
 type BulkItem struct {
 	ID string
+	// Owner is the one that the document named, zero for none.
+	Owner wire.Owner
 	// Status is the node's: 201 created, 200 replaced, or that of the error.
 	Status   int
 	Revision uint64
@@ -89,13 +93,13 @@ type BulkWriter struct {
 
 // bulkDoc is a document, or the end of those that a Flush waits for.
 type bulkDoc struct {
-	id      string
+	item    BulkItem // its ID and Owner
 	line    []byte
 	flushed chan<- struct{}
 }
 
 type bulkRequest struct {
-	ids     []string
+	items   []BulkItem
 	lines   lines
 	bytes   int
 	flushed []chan<- struct{}
@@ -110,7 +114,8 @@ func (c *Client) NewBulkWriter(coll string, o BulkOptions) (*BulkWriter, error) 
 	if o.MaxBytes < 1 || o.MaxCount < 1 || o.MaxInFlight < 1 || o.MaxResumes < 1 {
 		return nil, errors.New("client: BulkOptions must not be negative")
 	}
-	b := &BulkWriter{c: c, o: o, req: importRequest(c.session, coll, "", false), seed: maphash.MakeSeed()}
+	req := importRequest(c.session, coll, ImportOptions{NoCreateCollection: o.NoCreateCollection})
+	b := &BulkWriter{c: c, o: o, req: req, seed: maphash.MakeSeed()}
 	b.ctx, b.stop = context.WithCancel(c.core.ctx)
 	for range o.MaxInFlight {
 		lane, requests := make(chan bulkDoc), make(chan bulkRequest)
@@ -141,7 +146,11 @@ func (b *BulkWriter) Put(ctx context.Context, doc wire.DocumentInput) error {
 		return err
 	}
 	lane := b.lanes[maphash.String(b.seed, doc.ID)%uint64(len(b.lanes))]
-	return b.queue(ctx, lane, bulkDoc{id: doc.ID, line: line})
+	item := BulkItem{ID: doc.ID}
+	if doc.Owner != nil {
+		item.Owner = *doc.Owner
+	}
+	return b.queue(ctx, lane, bulkDoc{item: item, line: line})
 }
 
 func (b *BulkWriter) queue(ctx context.Context, lane chan<- bulkDoc, d bulkDoc) error {
@@ -174,7 +183,7 @@ func (b *BulkWriter) collect(lane <-chan bulkDoc, requests chan<- bulkRequest) {
 				next.flushed = append(next.flushed, d.flushed)
 				continue
 			}
-			next.ids = append(next.ids, d.id)
+			next.items = append(next.items, d.item)
 			next.lines = append(next.lines, d.line)
 			next.bytes += len(d.line)
 		case out <- next:
@@ -201,7 +210,8 @@ func (b *BulkWriter) send(requests <-chan bulkRequest) {
 func (b *BulkWriter) sendLines(r bulkRequest) {
 	answered := 0
 	resumes, err := b.c.core.sendLines(b.ctx, b.req, b.o.MaxResumes, r.lines, func(i int, res wire.ImportResult) error {
-		item := BulkItem{ID: r.ids[i], Status: res.Status, Revision: res.Revision}
+		item := r.items[i]
+		item.Status, item.Revision = res.Status, res.Revision
 		if !applied(res) {
 			item.Err = lineError(b.req, "", &res)
 		}
@@ -214,8 +224,9 @@ func (b *BulkWriter) sendLines(r bulkRequest) {
 	if errors.As(err, &e) {
 		status = e.Status
 	}
-	for _, id := range r.ids[answered:] {
-		b.result(BulkItem{ID: id, Status: status, Err: err})
+	for _, item := range r.items[answered:] {
+		item.Status, item.Err = status, err
+		b.result(item)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -56,6 +56,8 @@ type request struct {
 	once bool
 	// also is a status to accept besides 2xx, 0 for none.
 	also int
+	// wait is how long the node may hold a long poll. It extends the timeouts.
+	wait time.Duration
 }
 
 // repeatable reports whether the request can be sent again even though it may
@@ -88,17 +90,29 @@ type answer struct {
 }
 
 func read[T any](ctx context.Context, c *Client, path string, q url.Values, opts []ReadOption) (*T, Meta, error) {
+	r, err := c.readRequest(path, q, opts)
+	if err != nil {
+		return nil, Meta{}, err
+	}
+	return call[T](ctx, c, r)
+}
+
+// readRequest returns the GET request of a read with these options.
+func (c *Client) readRequest(path string, q url.Values, opts []ReadOption) (*request, error) {
 	cfg := readConfig(opts)
 	if q == nil {
 		q = url.Values{}
 	}
 	if err := c.addConsistency(cfg, q); err != nil {
-		return nil, Meta{}, err
+		return nil, err
+	}
+	if err := cfg.addOwner(q); err != nil {
+		return nil, err
 	}
 	if cfg.embeddings != "" {
 		q.Set(wire.ParamWithEmbeddings, cfg.embeddings)
 	}
-	return call[T](ctx, c, &request{method: http.MethodGet, path: path, query: q, kind: kindRead, pin: cfg.endpoint})
+	return &request{method: http.MethodGet, path: path, query: q, kind: kindRead, pin: cfg.endpoint}, nil
 }
 
 // addConsistency sets the consistency parameters of a read: those of the call, or else the
@@ -155,11 +169,21 @@ func send[T any](ctx context.Context, c *Client, r *request, in any, opts []Writ
 	if err := cfg.conditions(r.header); err != nil {
 		return nil, Meta{}, err
 	}
+	if r.query == nil {
+		r.query = url.Values{}
+	}
 	if cfg.waitEmbedded {
-		if r.query == nil {
-			r.query = url.Values{}
-		}
 		r.query.Set(wire.ParamWait, "embedded")
+	}
+	if cfg.noCreate {
+		r.query.Set(wire.ParamCreateCollection, "false")
+	}
+	in, err := cfg.moveOwnerToBody(in)
+	if err != nil {
+		return nil, Meta{}, err
+	}
+	if err := cfg.addOwner(r.query); err != nil {
+		return nil, Meta{}, err
 	}
 	if raw, ok := in.(rawVector); ok {
 		r.body, r.contentType = raw, wire.TypeVector
@@ -216,7 +240,7 @@ func (c *core) do(ctx context.Context, r *request) (*answer, Meta, error) {
 	if c.isClosed() {
 		return nil, Meta{}, ErrClosed
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.opts.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.opts.Timeout+r.wait)
 	defer cancel()
 	t := newTrial(c, r)
 	for {
@@ -294,7 +318,7 @@ func (r *request) lost(ep *endpoint, cause error, sent bool) *failure {
 
 // attempt sends the request to one node, once.
 func (c *core) attempt(ctx context.Context, ep *endpoint, r *request) (*answer, *failure) {
-	ctx, cancel := context.WithTimeout(ctx, c.opts.AttemptTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.opts.AttemptTimeout+r.wait)
 	defer cancel()
 	resp, fail := c.open(ctx, ep, r)
 	if fail != nil {

@@ -82,6 +82,8 @@ type callConfig struct {
 	ifAbsent       bool
 	force          bool
 	waitEmbedded   bool
+	noCreate       bool
+	owner          *wire.Owner
 }
 
 // ReadOption is an option of a read.
@@ -164,6 +166,13 @@ func Force() WriteOption { return writeOption(func(cfg *callConfig) { cfg.force 
 // call times out first, or the collection has no embedder, the write is still stored and Meta.Status is 202.
 func WaitEmbedded() WriteOption {
 	return writeOption(func(cfg *callConfig) { cfg.waitEmbedded = true })
+}
+
+// NoCreateCollection makes a write fail, with an error that matches IsNotFound, rather than create its collection. So
+// a late write can't bring back a deleted collection. It is for the calls that can create one: PutDocument,
+// CreateDocument, Batch and ImportFile.
+func NoCreateCollection() WriteOption {
+	return writeOption(func(cfg *callConfig) { cfg.noCreate = true })
 }
 
 func readConfig(opts []ReadOption) *callConfig {

@@ -33,6 +33,15 @@
 // Search finds snippets by words, by vector, or by both. Consistency and retries
 // work as for other reads.
 //
+// # Owners
+//
+// In a collection with ids per owner, the option OwnedBy says whose document an id
+// means. ListUsage shows how much of its quota each owner uses.
+//
+// # Change feed
+//
+// Changes iterates over the documents that change, to keep a copy up to date.
+//
 // # Bulk loading
 //
 // Import sends a stream of documents and resumes after a lost connection. A

@@ -59,7 +59,9 @@ func (c *Client) GetDocument(ctx context.Context, coll, id string, opts ...ReadO
 // Filter selects documents. They must match all fields that are set.
 type Filter struct {
 	// IDs selects these documents, up to 1,000, for ListDocuments, in this order, and for
-	// DeleteDocuments. It can't be combined with other fields.
+	// DeleteDocuments. It can't be combined with other fields, except Owner. If ids are per owner
+	// and Owner is nil, a listing has these ids of all owners, and a deletion deletes only
+	// ownerless documents.
 	IDs []string
 	// Owner selects the documents of one owner.
 	Owner *wire.Owner
@@ -77,10 +79,7 @@ func (f Filter) values() url.Values {
 	if len(f.IDs) > 0 {
 		v[wire.ParamID] = f.IDs
 	}
-	if f.Owner != nil {
-		v.Set(wire.ParamOwnerType, f.Owner.Type)
-		v.Set(wire.ParamOwnerID, f.Owner.ID)
-	}
+	setOwner(v, f.Owner)
 	if f.Match != "" {
 		v.Set(wire.ParamFilter, f.Match)
 	}
@@ -323,6 +322,12 @@ func (c *Client) Search(
 	cfg := readConfig(opts)
 	if cfg.embeddings != "" {
 		return nil, Meta{}, errors.New("client: Search does not take WithEmbeddings: set SearchInput.WithEmbeddings")
+	}
+	if cfg.owner != nil {
+		if len(in.Owners) > 0 {
+			return nil, Meta{}, errors.New("client: Search takes either OwnedBy or SearchInput.Owners")
+		}
+		in.Owners = []wire.Owner{*cfg.owner}
 	}
 	r := &request{
 		method: http.MethodPost,

@@ -128,6 +128,13 @@ func IsOverloaded(err error) bool {
 	return code == wire.CodeOverloaded || code == wire.CodeRateLimited
 }
 
+// IsQuotaExceeded reports whether a write was refused because of its owner's quota. Error.Problem.Quota has the
+// figures.
+func IsQuotaExceeded(err error) bool { return CodeOf(err) == wire.CodeQuotaExceeded }
+
+// IsCursorExpired reports whether the change feed can't continue from a cursor, so that its consumer has to start over.
+func IsCursorExpired(err error) bool { return CodeOf(err) == wire.CodeCursorExpired }
+
 // IsWrongCluster reports whether the response came from a different cluster than
 // the session's. The session has been reset.
 func IsWrongCluster(err error) bool { return CodeOf(err) == wire.CodeWrongCluster }

@@ -20,6 +20,8 @@ type ExportQuery struct {
 	Filter
 	// After resumes an export after this id: the LastID of the one that failed.
 	After string
+	// AfterOwner is the owner of that document, its LastOwner. Set it only if the collection has ids per owner.
+	AfterOwner wire.Owner
 	// Partial leaves out the shards that are down, instead of failing. The summary names them.
 	Partial bool
 }
@@ -29,6 +31,8 @@ type ExportSummary struct {
 	Documents int
 	// LastID is the id of the last document written.
 	LastID string
+	// LastOwner is the owner of that document, zero if it has none.
+	LastOwner wire.Owner
 	// missingShards is a string so that summaries can be compared with ==.
 	missingShards string
 }
@@ -44,8 +48,9 @@ func (s ExportSummary) MissingShards() []string {
 // Export writes the documents of a collection to w, one JSON object per line, in
 // order of id. Import reads this format. The documents are a consistent snapshot.
 //
-// If the export fails midway, w contains only complete lines. Set After to LastID to
-// continue; the remaining documents then come from a newer snapshot.
+// If the export fails midway, w contains only complete lines. To continue, set After to LastID
+// and, if ids are per owner, AfterOwner to LastOwner. The remaining documents then come from a
+// newer snapshot.
 func (c *Client) Export(
 	ctx context.Context, coll string, w io.Writer, query ExportQuery, opts ...ReadOption,
 ) (ExportSummary, error) {
@@ -57,6 +62,13 @@ func (c *Client) Export(
 	q := query.values()
 	if query.After != "" {
 		q.Set(wire.ParamAfter, query.After)
+	}
+	if query.AfterOwner != (wire.Owner{}) {
+		q.Set(wire.ParamAfterOwnerType, query.AfterOwner.Type)
+		q.Set(wire.ParamAfterOwnerID, query.AfterOwner.ID)
+	}
+	if err := cfg.addOwner(q); err != nil {
+		return sum, err
 	}
 	if query.Partial {
 		q.Set(wire.ParamPartial, "true")
@@ -141,7 +153,8 @@ func (s *ExportSummary) copy(w io.Writer, from io.Reader) error {
 			return err
 		}
 		var doc struct {
-			ID string `json:"id"`
+			ID    string     `json:"id"`
+			Owner wire.Owner `json:"owner"`
 		}
 		if err := json.Unmarshal(line, &doc); err != nil {
 			return fmt.Errorf("decode line %.100q of the export: %w", line, err)
@@ -149,6 +162,6 @@ func (s *ExportSummary) copy(w io.Writer, from io.Reader) error {
 		if _, err := w.Write(line); err != nil {
 			return err
 		}
-		s.Documents, s.LastID = s.Documents+1, doc.ID
+		s.Documents, s.LastID, s.LastOwner = s.Documents+1, doc.ID, doc.Owner
 	}
 }

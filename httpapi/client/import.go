@@ -38,6 +38,8 @@ type ImportOptions struct {
 	// refuses. Later documents that were already sent may have been applied; OnResult
 	// is called for those with a known result.
 	StopOnError bool
+	// NoCreateCollection refuses the documents if the collection doesn't exist, rather than create it.
+	NoCreateCollection bool
 	// OnResult, if set, is called once with the result of each document, in order. If
 	// it returns an error, the import ends. Line numbers start at 1 and refer to the
 	// whole input.
@@ -118,13 +120,17 @@ func encodeLine(doc wire.DocumentInput) ([]byte, error) {
 }
 
 // importRequest returns the request of an import without its body.
-func importRequest(session *sessionState, coll, endpoint string, stopOnError bool) *request {
+func importRequest(session *sessionState, coll string, o ImportOptions) *request {
 	r := &request{
 		method: http.MethodPost, path: path("collections", coll, "import"), contentType: wire.TypeNDJSON,
-		kind: kindWrite, resumes: true, pin: endpoint, stopOnError: stopOnError, session: session,
+		kind: kindWrite, resumes: true, pin: o.Endpoint, stopOnError: o.StopOnError, session: session,
+		query: url.Values{},
 	}
-	if stopOnError {
-		r.query = url.Values{wire.ParamStopOnError: {"true"}}
+	if o.StopOnError {
+		r.query.Set(wire.ParamStopOnError, "true")
+	}
+	if o.NoCreateCollection {
+		r.query.Set(wire.ParamCreateCollection, "false")
 	}
 	return r
 }
@@ -143,7 +149,7 @@ func (c *Client) importAll(
 	if o.MaxBytes < 1 || o.MaxLines < 1 || o.MaxResumes < 1 {
 		return sum, errors.New("client: ImportOptions must not be negative")
 	}
-	req := importRequest(c.session, coll, o.Endpoint, o.StopOnError)
+	req := importRequest(c.session, coll, o)
 	var (
 		chunk   lines
 		numbers []int

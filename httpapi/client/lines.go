@@ -173,6 +173,7 @@ func lineError(r *request, endpoint string, res *wire.ImportResult) *Error {
 		Code:    wire.Code(res.Code),
 		Detail:  fmt.Sprintf("%s (document %q)", res.Detail, res.ID),
 		Outcome: res.Outcome,
+		Quota:   res.Quota,
 	}
 	return e
 }

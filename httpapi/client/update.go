@@ -14,10 +14,17 @@ import (
 func (c *Client) UpdateDocument(
 	ctx context.Context, coll, id string, fn func(*wire.Document) (wire.DocumentPatch, error),
 ) (*wire.Document, Meta, error) {
+	return c.UpdateOwnedDocument(ctx, coll, nil, id, fn)
+}
+
+// UpdateOwnedDocument is UpdateDocument for the document of an owner: see OwnedBy.
+func (c *Client) UpdateOwnedDocument(
+	ctx context.Context, coll string, owner *wire.Owner, id string, fn func(*wire.Document) (wire.DocumentPatch, error),
+) (*wire.Document, Meta, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.core.opts.Timeout)
 	defer cancel()
 	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
-		doc, meta, err := c.GetDocument(ctx, coll, id)
+		doc, meta, err := c.GetDocument(ctx, coll, id, OwnedBy(owner))
 		if err != nil {
 			return nil, meta, err
 		}
@@ -25,7 +32,7 @@ func (c *Client) UpdateDocument(
 		if err != nil {
 			return nil, meta, err
 		}
-		out, meta, err := c.PatchDocument(ctx, coll, id, patch, IfMatch(doc.Revision))
+		out, meta, err := c.PatchDocument(ctx, coll, id, patch, IfMatch(doc.Revision), OwnedBy(owner))
 		// The jitter keeps competing updates from colliding again and again.
 		if CodeOf(err) != wire.CodeRevisionMismatch || !sleep(ctx, rand.N(pause)) {
 			return out, meta, err

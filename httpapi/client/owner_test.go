@@ -1,0 +1,72 @@
+package client
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func TestOwnersAndNoCreateInRequests(t *testing.T) {
+	c := newFakeCluster(t, 1)
+	c.setHook(func(_ *fakeNode, w http.ResponseWriter, _ *http.Request, _ []byte) bool {
+		_, _ = io.WriteString(w, `{"id":"d","owner":{"type":"t","id":"o"},"line":1,"status":200}`+"\n")
+		return true
+	})
+	cl, ctx := c.client(nil), t.Context()
+	owner, other := &wire.Owner{Type: "t", ID: "o"}, &wire.Owner{Type: "t", ID: "p"}
+	by := OwnedBy(owner)
+	const query, body = "owner_id=o&owner_type=t ", `"owner":{"type":"t","id":"o"}`
+	seen := 0
+	sent := func(want ...string) {
+		t.Helper()
+		var got []string
+		for _, r := range c.requests()[seen:] {
+			got = append(got, r.method+" "+strings.TrimPrefix(r.path, "/v1/collections/c/")+"?"+r.query+" "+r.body)
+			seen++
+		}
+		if strings.Join(got, "\n") != strings.Join(want, "\n") {
+			t.Errorf("sent %q\nwant %q", got, want)
+		}
+	}
+	cl.GetDocument(ctx, "c", "d", by)
+	cl.GetDocument(ctx, "c", "d", OwnedBy(nil))
+	cl.DeleteSnippet(ctx, "c", "d", 0, by)
+	cl.PutDocument(ctx, "c", "d", wire.DocumentInput{}, by, NoCreateCollection())
+	sent("GET docs/d?"+query, "GET docs/d? ", "DELETE docs/d/snippets/0?"+query,
+		"PUT docs/d?create_collection=false {"+body+"}")
+
+	cl.UpdateOwnedDocument(ctx, "c", owner, "d", func(*wire.Document) (wire.DocumentPatch, error) {
+		return wire.DocumentPatch{}, nil
+	})
+	cl.Search(ctx, "c", wire.SearchInput{}, by)
+	cl.ListUsage(ctx, "c", UsageQuery{Owner: owner, Limit: 1, Cursor: "x"})
+	sent("GET docs/d?"+query, "PATCH docs/d?"+query+"{}", `POST search? {"owners":[{"type":"t","id":"o"}]}`,
+		"GET usage?cursor=x&limit=1&"+query)
+
+	ops := []wire.Operation{{Op: "a", ID: "d"}, {Op: "b", ID: "d", Owner: other}, {Op: "c"}}
+	cl.Batch(ctx, "c", ops, by)
+	sent(`POST batch? {"operations":[{"op":"a","id":"d",` + body +
+		`},{"op":"b","id":"d","owner":{"type":"t","id":"p"}},{"op":"c"}]}`)
+	if ops[0].Owner != nil {
+		t.Error("Batch changed its argument")
+	}
+
+	sum, err := cl.Export(ctx, "c", io.Discard, ExportQuery{After: "d", AfterOwner: *other})
+	if err != nil || sum.LastOwner != *owner {
+		t.Errorf("export: %+v, %v", sum, err)
+	}
+	cl.Import(ctx, "c", strings.NewReader("{}"), ImportOptions{NoCreateCollection: true})
+	sent("GET export?after=d&after_owner_id=p&after_owner_type=t ", "POST import?create_collection=false ")
+
+	// Two different owners are a mistake, and nothing is sent.
+	_, _, putErr := cl.PutDocument(ctx, "c", "d", wire.DocumentInput{Owner: other}, by)
+	_, _, deleteErr := cl.DeleteOwner(ctx, "c", *other, by)
+	_, _, searchErr := cl.Search(ctx, "c", wire.SearchInput{Owners: []wire.Owner{*other}}, by)
+	if putErr == nil || deleteErr == nil || searchErr == nil {
+		t.Errorf("errors: %v, %v, %v", putErr, deleteErr, searchErr)
+	}
+	sent()
+}
