@@ -70,6 +70,9 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 			c.coll.CreatedMs = in.GetCreatedMs()
 		}
 	}
+	if err := c.configureIDs(in, outcome == command.Outcome_CREATED); err != nil {
+		return nil, err
+	}
 	if err := c.configure(in); err != nil {
 		return nil, err
 	}
@@ -87,7 +90,7 @@ func (c *change) changesNothing(in *command.PutCollection) bool {
 		return false
 	}
 	before := *c.coll
-	err := c.configure(in)
+	err := cmp.Or(c.configureIDs(in, false), c.configure(in))
 	same := *c.coll == before
 	*c.coll = before
 	return err == nil && same
@@ -221,7 +224,8 @@ func (c *change) deleteOwner(owner snippet.Owner) (*command.Result, error) {
 			return nil, err
 		}
 		if d == nil {
-			return nil, fmt.Errorf("fsm: F10 violated: document %q of collection %q is listed but does not exist", id, c.name)
+			return nil, fmt.Errorf("fsm: F10 violated: document %s of collection %q is listed but does not exist",
+				snippet.QuoteDocument(id), c.name)
 		}
 		if !c.mayDelete(d) {
 			more = true
@@ -277,7 +281,7 @@ func (c *change) deleteDocuments(in *command.DeleteDocuments) (*command.Result, 
 // readNamed reads a document that the proposer has named. It returns nil if the document is missing or out of the
 // command's scope.
 func (c *change) readNamed(id string) (*snippet.Document, error) {
-	if err := snippet.ValidateID("id", id); err != nil {
+	if err := c.validateKey(id); err != nil {
 		return nil, invalid(err)
 	}
 	if err := c.checkUnlocked(target{collection: c.name, id: id}); err != nil {
@@ -285,7 +289,8 @@ func (c *change) readNamed(id string) (*snippet.Document, error) {
 	}
 	d, err := c.b.Document(c.coll.ID, id)
 	if d == nil && err == nil && c.where.GetMove() < c.sys.shard.move() && !c.finishing {
-		return nil, refuse(command.Outcome_WRONG_SHARD, "document %q may have moved to another shard", id)
+		return nil, refuse(command.Outcome_WRONG_SHARD,
+			"document %s may have moved to another shard", snippet.QuoteDocument(id))
 	}
 	if c.hides(d) {
 		return nil, err
@@ -363,6 +368,7 @@ func (c *change) documentsDeleted(deleted int, more bool) (*command.Result, erro
 func collectionResult(c *snippet.Collection) *command.ResultCollection {
 	return &command.ResultCollection{
 		Name:        c.Name,
+		IdsPerOwner: c.IDsPerOwner,
 		Dimension:   uint32(c.Dimension),
 		Metric:      string(c.Metric),
 		Analyzer:    string(c.Analyzer),

@@ -12,7 +12,7 @@ import (
 // claimExisting claims and reads a document that must exist, and checks the mutation's
 // condition on it.
 func (c *change) claimExisting(id string) (*snippet.Document, error) {
-	if err := snippet.ValidateID("id", id); err != nil {
+	if err := c.validateKey(id); err != nil {
 		return nil, invalid(err)
 	}
 	if err := cmp.Or(c.requireCollection(), c.claimDocument(c.name, id)); err != nil {
@@ -27,8 +27,9 @@ func (c *change) claimExisting(id string) (*snippet.Document, error) {
 			return nil, err
 		}
 	}
-	if d == nil || c.hides(d) {
-		return nil, refuse(command.Outcome_DOCUMENT_NOT_FOUND, "document %q does not exist in collection %q", id, c.name)
+	if d == nil || c.hides(d) || c.failsOwnerCondition(d) {
+		return nil, refuse(command.Outcome_DOCUMENT_NOT_FOUND,
+			"document %s does not exist in collection %q", snippet.QuoteDocument(id), c.name)
 	}
 	return d, c.checkCondition("document", id, d.Revision)
 }
@@ -129,7 +130,7 @@ func (c *change) ownerFor(in *command.PutDocument) snippet.Owner {
 // validateDocument refuses what can't be stored. The proposer has checked the same, with
 // better messages; this protects the state from one that didn't.
 func (c *change) validateDocument(in *command.PutDocument) error {
-	err := cmp.Or(snippet.ValidateID("id", in.GetId()), snippet.ValidateOwner("owner", ownerOf(in.GetOwner())),
+	err := cmp.Or(c.validateKey(in.GetId()), snippet.ValidateOwner("owner", ownerOf(in.GetOwner())),
 		snippet.ValidateTitle("title", in.GetTitle()))
 	if err != nil {
 		return invalid(err)
@@ -142,7 +143,7 @@ func (c *change) validateDocument(in *command.PutDocument) error {
 		return refuse(command.Outcome_LIMIT_EXCEEDED, "a document has at most %d snippets, this one has %d",
 			c.f.rules.maxSnippets, n)
 	}
-	return nil
+	return checkKeyOwner(in.GetId(), c.ownerFor(in))
 }
 
 // newDocument returns a new document with the next ordinal of the collection.

@@ -297,7 +297,11 @@ func (t target) String() string {
 	if t.id == "" {
 		return fmt.Sprintf("collection %q", t.collection)
 	}
-	return fmt.Sprintf("document %q of collection %q", t.id, t.collection)
+	if snippet.DocumentID(t.id) == "" { // command.OwnerKey
+		owner := snippet.KeyOwner(t.id)
+		return fmt.Sprintf("the documents of %s %q in collection %q", owner.Type, owner.ID, t.collection)
+	}
+	return fmt.Sprintf("document %s of collection %q", snippet.QuoteDocument(t.id), t.collection)
 }
 
 // tooMuchWork refuses a command that would exceed a limit on the work of one entry.

@@ -105,6 +105,13 @@ func level6Entries() [][]*command.Command {
 		{mutation(putColl(&command.PutCollection{Alpha: proto.Float64(1.5)}))},
 		{mutation(putColl(&command.PutCollection{Alpha: proto.Float64(0), Rerank: proto.Bool(false)}))},
 		{keyed("k1", "r1", mutation(putColl(settings)))},
+		{keyed("i1", "r", mutation(in("own", putColl(&command.PutCollection{IdsPerOwner: proto.Bool(true)}))))},
+		{keyed("i2", "r", mutation(in("own", putColl(&command.PutCollection{IdsPerOwner: proto.Bool(false)}))))},
+		{keyed("i3", "r", mutation(in("own", ownedDoc("d", "o1"))))},
+		{keyed("i3", "r", mutation(in("own", ownedDoc("d\x01agent\x01o1", "o1"))))},
+		{keyed("i4", "r", mutation(in("own", ownedDoc("d\x01agent\x01o1", "o2"))))},
+		{keyed("i5", "r", mutation(in("own", deleteDoc("d\x01agent\x01o2"))))},
+		{mutation(ownedDoc("d\x01agent\x01o1", "o1"))},
 	}
 }
 

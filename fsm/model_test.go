@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/fsm/command"
 )
+
+const idsConflict = command.Outcome_IDS_CONFLICT
 
 // model is the state machine as simple as possible: maps, and a deep copy for each command
 // because it may fail. It shares only the protobuf types with the real one.
@@ -32,6 +35,7 @@ type modelColl struct {
 	Analyzer    string
 	Embedder    string
 	Approximate bool
+	PerOwner    bool
 	Rev         uint64
 	Next        uint64 // the number of the next text
 	Stale       uint64 // texts with lower numbers will lose their vectors
@@ -126,7 +130,7 @@ func (m *model) apply(index, term uint64, r rules, commands []*command.Command) 
 			maps.Copy(touched, trial.mine)
 			ownerDocs = trial.ownerDocs
 		}
-		if idem != nil && outcome != writeConflict && outcome != metricConflict {
+		if idem != nil && outcome != writeConflict && outcome != metricConflict && outcome != idsConflict {
 			m.Keys[idem.Key] = &modelRow{fmt.Sprintf("%x", idem.RequestHash), outcome, index, m.Clock + r.retentionMs}
 			m.Queue = append(m.Queue, idem.Key)
 		}
@@ -216,6 +220,13 @@ func (t *trial) newColl(name string) (*modelColl, command.Outcome) {
 
 func (t *trial) mutation(m *command.Mutation) command.Outcome {
 	name, coll := m.Collection, t.Colls[m.Collection]
+	perOwner := coll != nil && coll.PerOwner
+	namesOwner := m.GetPutDocument().GetOwner() != nil || m.GetCondition().GetIfOwner() != nil
+	for _, key := range append([]string{m.DocumentID()}, m.GetDeleteDocuments().GetIds()...) {
+		if owned := strings.Contains(key, "\x01"); owned && !perOwner || key != "" && !owned && perOwner && namesOwner {
+			return idsConflict
+		}
+	}
 	switch op := m.Op.(type) {
 	case *command.Mutation_PutCollection:
 		return t.putColl(name, coll, m.Condition, op.PutCollection)
@@ -251,6 +262,9 @@ func (t *trial) mutation(m *command.Mutation) command.Outcome {
 		return writeConflict
 	}
 	d := t.live(coll, m.DocumentID())
+	if only := m.GetCondition().GetIfOwner(); d != nil && only != nil && only.Id != d.Owner {
+		d = nil
+	}
 	if d == nil && m.GetDeleteDocument().GetMissingOk() {
 		return doneOutcome
 	}
@@ -298,7 +312,10 @@ func (t *trial) putColl(name string, coll *modelColl, cond *command.Condition, p
 		if coll, no = t.newColl(name); no != 0 {
 			return no
 		}
-		o = created
+		o, coll.PerOwner = created, p.GetIdsPerOwner()
+	}
+	if p.IdsPerOwner != nil && *p.IdsPerOwner != coll.PerOwner {
+		return collectionConflict
 	}
 	vectors := coll.vectors()
 	if p.Dimension != nil {

@@ -82,7 +82,7 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 }
 
 func changedSinceRead(id string) error {
-	return refuse(command.Outcome_WRITE_CONFLICT, "%q has changed since it was to be moved", id)
+	return refuse(command.Outcome_WRITE_CONFLICT, "%s has changed since it was to be moved", snippet.QuoteDocument(id))
 }
 
 // matchesMove reports whether the mover's plan for a document agrees with this shard's current slots.
@@ -181,7 +181,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 		}
 		if row == nil {
 			return false, refuse(command.Outcome_WRITE_CONFLICT,
-				"part %d of document %q is missing: send all again", n, d.ID)
+				"part %d of document %s is missing: send all again", n, snippet.QuoteDocument(d.ID))
 		}
 		var chunk command.StageSnippets
 		if err := proto.Unmarshal(row, &chunk); err != nil {
@@ -236,7 +236,7 @@ func (c *change) moveSnippets(d *snippet.Document, list []*command.MovedSnippet)
 
 // stageSnippets stores a chunk of a large document's snippets until moveHere assembles the document.
 func (x *execution) stageSnippets(in *command.StageSnippets) (*command.Result, error) {
-	if err := cmp.Or(x.requireShard(), invalid(snippet.ValidateID("id", in.GetId()))); err != nil {
+	if err := cmp.Or(x.requireShard(), invalid(x.validateKey(in.GetId()))); err != nil {
 		return nil, err
 	}
 	if empty(x.sys.shard.row.GetArriving()) { // only the end of a move removes staged chunks

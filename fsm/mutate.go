@@ -38,6 +38,9 @@ func (x *execution) mutate(m *command.Mutation) (*command.Result, error) {
 	if err == nil && x.sys.shard != nil {
 		err = c.checkTargetSlot(m)
 	}
+	if err == nil {
+		err = c.checkKeys(m)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -120,12 +123,12 @@ func (c *change) checkCondition(kind, name string, revision uint64) error {
 	case want == nil:
 	case want.GetIfAbsent() && revision != 0:
 		return refuseMismatch(command.Outcome_ALREADY_EXISTS, revision,
-			"%s %q exists already, at revision %d", kind, name, revision)
+			"%s %s exists already, at revision %d", kind, snippet.QuoteDocument(name), revision)
 	case revision == 0 && (want.GetIfPresent() || want.GetIfRevision() != 0):
-		return refuseMismatch(command.Outcome_REVISION_MISMATCH, 0, "%s %q does not exist", kind, name)
+		return refuseMismatch(command.Outcome_REVISION_MISMATCH, 0, "%s %s does not exist", kind, snippet.QuoteDocument(name))
 	case want.GetIfRevision() != 0 && want.GetIfRevision() != revision:
 		return refuseMismatch(command.Outcome_REVISION_MISMATCH, revision,
-			"%s %q is at revision %d, not %d", kind, name, revision, want.GetIfRevision())
+			"%s %s is at revision %d, not %d", kind, snippet.QuoteDocument(name), revision, want.GetIfRevision())
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 // only an id. The id index is the global secondary index that solves both: the shard with the id's slot maps the id to
 // the owner. Entries are written before their documents and are not removed with them, so an entry may be stale. Before
 // a stale entry is replaced, its version is fenced in the old owner's shard, so that a delayed creation can't use it.
+// In a collection with ids per owner, the slot of a document's key is the slot that stores it, so there are no entries.
 //
 // A shard that can't serve a command refuses it with an outcome that tells the router (package cluster/shards) what to
 // do next. In a cluster without shards, none of these checks refuses anything. Refusal texts are part of the stored
@@ -64,7 +65,7 @@ func (c *change) checkMissingDocument(id string) error {
 	if targetSlot != idSlot && wrong == nil && !c.finishing {
 		return c.checkNotReassigned(id)
 	}
-	if targetSlot != idSlot || wrong != nil && !c.sys.shard.leaving(idSlot) {
+	if targetSlot != idSlot || snippet.KeyHasOwner(id) || wrong != nil && !c.sys.shard.leaving(idSlot) {
 		return wrong
 	}
 	if !c.scope.IsZero() {
@@ -158,6 +159,9 @@ func (c *change) requireSlot(docSlot byte) error {
 
 // idEntry returns the id index entry of an id. If there is none, the entry has version 0 and no owner.
 func (c *change) idEntry(id string) (*storage.IDEntry, error) {
+	if snippet.KeyHasOwner(id) {
+		return &storage.IDEntry{}, nil
+	}
 	s, err := c.b.IDEntry(c.coll.ID, id)
 	if s == nil {
 		s = &storage.IDEntry{}

@@ -230,6 +230,37 @@ func genCommand(t *rapid.T, last uint64, ms int64) *command.Command {
 	return c
 }
 
+// genKeys turns a command into one for a collection with ids per owner. Some of its keys are for the other kind of ids.
+// It also removes the titles, because the model doesn't know that they renumber snippets at this format level.
+func genKeys(t *rapid.T, c *command.Command) {
+	for _, m := range append(c.GetBatch().GetMutations(), c.GetMutation()) {
+		if put := m.GetPutCollection(); put != nil {
+			put.IdsPerOwner = pick(t, "ids", []*bool{nil, proto.Bool(true), proto.Bool(true), proto.Bool(false)})
+		}
+		if patch := m.GetPatchDocument(); patch != nil {
+			patch.Title = nil
+		}
+		owner := ownerOf(m.GetPutDocument().GetOwner())
+		if put := m.GetPutDocument(); put != nil {
+			put.Title = ""
+		} else if o := pick(t, "owner", []string{"", "o1", "o1", "o2"}); o != "" {
+			owner = snippet.Owner{Type: "agent", ID: o}
+			if m.DocumentID() != "" && m.GetCondition() == nil {
+				m.Condition = &command.Condition{IfOwner: ownerMessage(owner)}
+			}
+		}
+		for _, f := range append(m.GetDeleteDocuments().GetDocuments(), m.GetPatchDocuments().GetDocuments()...) {
+			f.Id = snippet.DocumentKey(f.GetId(), owner)
+		}
+		if between(t, "built for global ids", 0, 7) == 0 {
+			continue
+		}
+		for key := range m.ClientKeys() {
+			*key = snippet.DocumentKey(*key, owner)
+		}
+	}
+}
+
 // plan is a log with its decoded commands.
 type plan struct {
 	logs     []*raft.Log
@@ -241,6 +272,12 @@ func genPlan(t *rapid.T, tb testing.TB) plan {
 	index, term, ms := uint64(1), uint64(1), t0
 	first := []*command.Command{mutation(putDoc("d1", text("x"), text("y"), text("z"))),
 		mutation(ownedDoc("d2", "o1", embedded("x", 2), text("y")))}
+	perOwner := between(t, "ids per owner", 0, 2) == 0
+	if perOwner {
+		create := putColl(&command.PutCollection{IdsPerOwner: proto.Bool(true)})
+		first[1].GetMutation().GetPutDocument().Id = snippet.DocumentKey("d2", snippet.Owner{Type: "agent", ID: "o1"})
+		first = append([]*command.Command{setLevel(command.DocumentKeysLevel), mutation(create)}, first...)
+	}
 	p.logs = append(p.logs, logOf(index, term, entryOf(tb, first...)))
 	p.commands = append(p.commands, first)
 	for range between(t, "entries", 1, 80) {
@@ -256,7 +293,11 @@ func genPlan(t *rapid.T, tb testing.TB) plan {
 		var commands []*command.Command
 		for range between(t, "commands", 1, 4) {
 			ms += int64(pick(t, "time", []int{0, 1, 500, -300, 2 * MaxClockJumpMs}))
-			commands = append(commands, genCommand(t, index, ms))
+			c := genCommand(t, index, ms)
+			if perOwner {
+				genKeys(t, c)
+			}
+			commands = append(commands, c)
 		}
 		p.logs = append(p.logs, logOf(index, term, entryOf(tb, commands...)))
 		p.commands = append(p.commands, commands)

@@ -161,8 +161,8 @@ func (c *change) embeddedDocument(id string) (*embeddedDocument, error) {
 		return nil, err
 	}
 	if d == nil {
-		return nil, fmt.Errorf("fsm: F10 violated: a text of collection %q belongs to document %q, which does not exist",
-			c.name, id)
+		return nil, fmt.Errorf("fsm: F10 violated: a text of collection %q belongs to document %s, which does not exist",
+			c.name, snippet.QuoteDocument(id))
 	}
 	return &embeddedDocument{Document: *d, stored: *d}, nil
 }
@@ -187,8 +187,8 @@ func (c *change) place(d *embeddedDocument, number uint64, guess int) (int, *sto
 	}
 	index, ok := d.places[number]
 	if !ok {
-		return 0, nil, fmt.Errorf("fsm: F10 violated: text %d of collection %q belongs to no snippet of document %q",
-			number, c.name, d.ID)
+		return 0, nil, fmt.Errorf("fsm: F10 violated: text %d of collection %q belongs to no snippet of document %s",
+			number, c.name, snippet.QuoteDocument(d.ID))
 	}
 	m, err := c.snippetMeta(&d.Document, index)
 	return index, m, err

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -164,16 +165,19 @@ func (x *exchange) authorize() error {
 }
 
 // allowOwner refuses an owner whose documents the request may not touch.
-func (c *call) allowOwner(o snippet.Owner) error {
-	if c.scope.IsZero() || o == c.scope {
+func (c *call) allowOwner(o snippet.Owner) error { return allowOwner(c.scope, o) }
+
+func allowOwner(scope, o snippet.Owner) error {
+	if scope.IsZero() || o == scope {
 		return nil
 	}
-	return badRequest(wire.CodeForbidden, "", "the token is only for documents of %s %q", c.scope.Type, c.scope.ID)
+	return badRequest(wire.CodeForbidden, "", "the token is only for documents of %s %q", scope.Type, scope.ID)
 }
 
 // hides reports whether the document does not exist for this request.
 func (c *call) hides(d *snippet.Document) bool {
-	return d != nil && !c.scope.IsZero() && d.Owner != c.scope
+	owner := cmp.Or(c.documentOwner, c.scope)
+	return d != nil && !owner.IsZero() && d.Owner != owner
 }
 
 // missing reports whether the document counts as absent for this request.

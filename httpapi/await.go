@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -115,17 +116,19 @@ func textsOf(c *command.Command, result *command.Result) (all []writtenTexts) {
 		if i < len(result.GetItems()) {
 			r = result.GetItems()[i]
 		}
+		// The result of a replay has the key that was written, even if this node has assumed the other kind of ids.
+		id := cmp.Or(r.GetDocument().GetId(), m.DocumentID())
 		switch op := m.GetOp().(type) {
 		case *command.Mutation_PutDocument:
-			add(op.PutDocument.GetId(), 0, op.PutDocument.GetSnippets()...)
+			add(id, 0, op.PutDocument.GetSnippets()...)
 		case *command.Mutation_AppendSnippets:
 			appended := op.AppendSnippets.GetSnippets()
-			add(op.AppendSnippets.GetId(), int(r.GetDocument().GetSnippetCount())-len(appended), appended...)
+			add(id, int(r.GetDocument().GetSnippetCount())-len(appended), appended...)
 		case *command.Mutation_PutSnippet:
-			add(op.PutSnippet.GetId(), int(op.PutSnippet.GetIndex()), op.PutSnippet.GetSnippet())
+			add(id, int(op.PutSnippet.GetIndex()), op.PutSnippet.GetSnippet())
 		case *command.Mutation_PatchSnippet:
 			if patch := op.PatchSnippet; patch.Content != nil {
-				add(patch.GetId(), int(patch.GetIndex()), &command.SnippetInput{ContentHash: patch.GetContentHash()})
+				add(id, int(patch.GetIndex()), &command.SnippetInput{ContentHash: patch.GetContentHash()})
 			}
 		}
 	}

@@ -92,7 +92,7 @@ func (o *operationBody) optionalFields() []optionalField {
 		{"index", o.Index != nil},
 		{"missing_ok", o.MissingOK},
 		{"model", o.Model != ""},
-		{"owner", o.Owner != nil},
+		{"owner", o.Owner != nil && operationKinds[o.Op].whole}, // every operation with an id may have one
 		{"patch", o.Patch != nil},
 		{"snippet", o.Snippet != nil},
 		{"snippet_patch", o.SnipPatch != nil},
@@ -110,14 +110,34 @@ func (b *builder) mutation(o *operationBody) (*command.Mutation, error) {
 	if err := b.checkOperation(o); err != nil {
 		return nil, err
 	}
+	ifOwner, err := b.ownerCondition(o)
+	if err != nil {
+		return nil, err
+	}
 	m, err := b.buildOperation(o)
 	if err != nil {
 		return nil, err
 	}
-	if o.IfAbsent || o.IfRevision != 0 {
-		m.Condition = &command.Condition{IfAbsent: o.IfAbsent, IfRevision: o.IfRevision}
+	if o.IfAbsent || o.IfRevision != 0 || ifOwner != nil {
+		m.Condition = &command.Condition{IfAbsent: o.IfAbsent, IfRevision: o.IfRevision, IfOwner: ifOwner}
 	}
 	return m, nil
+}
+
+// ownerCondition checks the owner that an operation names for its document. It returns the owner if the mutation needs
+// it as a condition, which it doesn't if the owner is in the document of a put or in the command's scope.
+func (b *builder) ownerCondition(o *operationBody) (*command.Owner, error) {
+	if o.Owner == nil || operationKinds[o.Op].whole {
+		return nil, nil
+	}
+	owner, err := b.owner(o.Owner)
+	if err == nil {
+		err = allowOwner(b.scope, ownerOf(owner))
+	}
+	if err != nil || o.Op == wire.OpPutDoc || !b.scope.IsZero() {
+		return nil, err
+	}
+	return owner, nil
 }
 
 // checkOperation checks that the operation has its fields and no others.
@@ -161,6 +181,11 @@ func (b *builder) buildOperation(o *operationBody) (*command.Mutation, error) {
 		b.prefix += "doc."
 		if o.Doc.ID != "" && o.Doc.ID != o.ID {
 			return nil, b.wrong("id", "is %q, and the operation's id is %q; leave it out", o.Doc.ID, o.ID)
+		}
+		if o.Owner != nil {
+			if err := b.setOwner(o.Doc, o.Owner); err != nil {
+				return nil, err
+			}
 		}
 		return b.putDocument(o.ID, o.Doc)
 	case wire.OpPatchDoc:

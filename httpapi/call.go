@@ -35,6 +35,10 @@ type call struct {
 	key        string // Idempotency-Key
 	body       []byte
 
+	// documentOwner is the owner whose documents a request by id or ids means, from the query or else the token. Zero
+	// means any owner, or with ids per owner the ownerless document.
+	documentOwner snippet.Owner
+
 	// build makes the mutations of a write.
 	build *builder
 	// begun is set before a write may reach the log. An error before that means

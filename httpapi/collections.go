@@ -50,7 +50,7 @@ func (c *call) confirmCollection(in *wire.CollectionInput) (*reply, error) {
 	same := c.condition == nil && isOrAbsent(in.Dimension, out.Dimension) && isOrAbsent(in.Metric, out.Metric) &&
 		isOrAbsent(in.Analyzer, out.Analyzer) && isOrAbsent(in.Embedder, out.Embedder) &&
 		isOrAbsent(in.Approximate, out.Approximate) && isOrAbsent(in.Alpha, out.Alpha) &&
-		isOrAbsent(in.Rerank, out.Rerank)
+		isOrAbsent(in.Rerank, out.Rerank) && isOrAbsent(in.IDs, out.IDs)
 	if !same {
 		return nil, badRequest(wire.CodeForbidden, "",
 			"the collection %q has other settings, and the token may not change them", c.collection)

@@ -150,9 +150,15 @@ func (c *call) openDocument(v View) (*snippet.Collection, *snippet.Document, err
 	if err != nil {
 		return nil, nil, err
 	}
-	doc, err := v.Document(coll.ID, c.id)
-	if err == nil && (c.missing(doc)) {
-		err = badRequest(wire.CodeNotFound, "", "there is no document %q in collection %q", c.id, c.collection)
+	key := c.keyIn(coll, c.id)
+	doc, err := v.Document(coll.ID, key)
+	if err == nil && c.missing(doc) {
+		hint := ""
+		if coll.IDsPerOwner && !snippet.KeyHasOwner(key) {
+			hint = "; its ids are per owner, so name the document's owner with owner_type and owner_id"
+		}
+		err = badRequest(wire.CodeNotFound, "", "there is no document %s in collection %q%s",
+			snippet.QuoteDocument(key), c.collection, hint)
 	}
 	return coll, doc, err
 }

@@ -107,8 +107,8 @@ func (w *contentWriter) list(
 			return err
 		}
 		if len(piece) == 0 {
-			return fmt.Errorf(
-				"httpapi: document %q has %d snippets, number %d is missing", doc.ID, doc.SnippetCount, from)
+			return fmt.Errorf("httpapi: document %s has %d snippets, number %d is missing",
+				snippet.QuoteDocument(doc.ID), doc.SnippetCount, from)
 		}
 		for i := range piece {
 			w.comma(from + i)
@@ -194,21 +194,21 @@ func (c *call) startStream(contentType string) {
 }
 
 // exportDocuments streams all documents that match the filter, in the format of an import. They come from
-// one snapshot of the state, ordered by id.
+// one snapshot of the state, ordered by id and then by owner.
 func exportDocuments(c *call, v View) (*reply, error) {
 	query, err := c.filter()
 	if err != nil {
 		return nil, err
 	}
-	if c.params.Has(wire.ParamAfter) {
-		query.After = c.params.Get(wire.ParamAfter)
-		if err := snippet.ValidateID(wire.ParamAfter, query.After); err != nil {
-			return nil, badParameter(wire.ParamAfter, err)
-		}
+	if query.After, err = c.exportStart(query.Owner); err != nil {
+		return nil, err
 	}
 	coll, err := c.openCollection(v)
 	if err != nil {
 		return nil, err
+	}
+	if !coll.IDsPerOwner {
+		query.After = snippet.DocumentID(query.After)
 	}
 	_ = http.NewResponseController(c.g.Writer).SetReadDeadline(time.Time{}) // it would end the request
 	w := newContentWriter(c, v, coll, wire.TypeNDJSON)
@@ -243,7 +243,7 @@ func exportDocuments(c *call, v View) (*reply, error) {
 func (w *contentWriter) exportLine(doc *snippet.Document) error {
 	created := timeOf(doc.CreatedMs)
 	head := wire.DocumentInput{
-		ID:        doc.ID,
+		ID:        snippet.DocumentID(doc.ID),
 		Owner:     renderOwner(doc.Owner),
 		Title:     doc.Title,
 		Metadata:  doc.Metadata,

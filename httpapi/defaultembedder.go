@@ -28,6 +28,9 @@ func (c *call) applyDefaultEmbedder(ctx context.Context, p *proposal) error {
 	if !slices.ContainsFunc(mutations, creates) {
 		return nil
 	}
+	if mutations[0].GetPutCollection().GetIdsPerOwner() && !creates(mutations[0]) {
+		return nil // a collection that is created before this batch would have global ids
+	}
 	v, _, err := c.s.backend.View(ctx, contract.Consistency{Level: contract.Local})
 	if err != nil {
 		return err

@@ -19,6 +19,11 @@ func putDocument(c *call) (*reply, error) {
 	if in.ID != "" && in.ID != c.id {
 		return nil, wrongField("id", "is %q, and the path says %q; leave it out", in.ID, c.id)
 	}
+	if c.params.Has(wire.ParamOwnerType) {
+		if err := c.build.setOwner(&in, renderOwner(c.documentOwner)); err != nil {
+			return nil, err
+		}
+	}
 	return c.changeDocument(c.build.putDocument(c.id, &in))
 }
 

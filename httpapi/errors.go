@@ -188,6 +188,7 @@ var refusedCode = map[command.Outcome]wire.Code{
 	command.Outcome_REVISION_MISMATCH:    wire.CodeRevisionMismatch,
 	command.Outcome_DIMENSION_MISMATCH:   wire.CodeDimensionMismatch,
 	command.Outcome_METRIC_CONFLICT:      wire.CodeWriteConflict,
+	command.Outcome_IDS_CONFLICT:         wire.CodeWriteConflict,
 	command.Outcome_OWNER_CONFLICT:       wire.CodeOwnerConflict,
 	command.Outcome_LIMIT_EXCEEDED:       wire.CodeLimitExceeded,
 	command.Outcome_COLLECTION_CONFLICT:  wire.CodeCollectionConflict,
@@ -221,6 +222,9 @@ func refusal(r *command.Result, batch bool) error {
 		detail:          cmp.Or(r.GetDetail(), code.Info().Title),
 		currentRevision: r.GetCurrentRevision(),
 		firstRequest:    r.GetRequestId(),
+	}
+	if code == wire.CodeOwnerConflict { // the state machine's text is part of the stored format
+		e.detail += `; for each owner to have its own ids, create the collection with {"ids": "per_owner"}`
 	}
 	if !batch {
 		return e

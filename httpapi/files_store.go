@@ -163,7 +163,11 @@ func (u *upload) appendGroup(
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	m.Condition = &command.Condition{IfRevision: revision}
-	return u.step(newProposal(b, m))
+	p := newProposal(b, m)
+	if owner := doc.First.Owner; owner != nil {
+		p.limitTo(snippet.Owner{Type: owner.Type, ID: owner.ID})
+	}
+	return u.step(p)
 }
 
 // step proposes the next command. Until the request's deadline, it waits out overload, rate limits and write conflicts.

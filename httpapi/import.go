@@ -44,7 +44,9 @@ type importLine struct {
 	wrong error
 	// placed is closed when before is set.
 	placed chan struct{}
-	// before is the line before it with the same id, still in flight: the two
+	// key identifies the line's document.
+	key string
+	// before is the line before it with the same key, still in flight: the two
 	// must be applied in their order.
 	before *importLine
 	result wire.ImportResult
@@ -77,8 +79,10 @@ type importRun struct {
 	workers sync.WaitGroup
 	// mu guards inFlight, and makes "still reading, so put it into the queue" one step.
 	mu sync.Mutex
-	// inFlight is the newest line of each id that is in flight.
+	// inFlight is the newest line of each document key that is in flight.
 	inFlight map[string]*importLine
+	// idsPerOwner is set if the collection had ids per owner when the import began.
+	idsPerOwner bool
 	// newest is the line that was read last; only the reader uses it.
 	newest *importLine
 	body   *deadlineReader
@@ -104,7 +108,20 @@ func importDocuments(x *exchange) (*reply, error) {
 		turn:     semaphore.NewWeighted(1),
 		inFlight: map[string]*importLine{},
 	}
+	im.idsPerOwner = x.importsPerOwner()
 	return &reply{written: true}, im.run()
+}
+
+// importsPerOwner reports whether lines with the same id and different owners are independent, so that they need not
+// wait for each other. In doubt it says no, which is only slower.
+func (x *exchange) importsPerOwner() bool {
+	ctx, cancel := context.WithTimeout(x.ctx(), x.timeout)
+	defer cancel()
+	if coll, _ := x.s.collectionAt(ctx, x.collection, contract.Local); coll != nil && !coll.IDsPerOwner {
+		return false
+	}
+	coll, _ := x.s.collectionAt(ctx, x.collection, contract.Linearizable)
+	return coll != nil && coll.IDsPerOwner
 }
 
 // admitStream refuses an import that would begin with a wait. What is refused
@@ -204,16 +221,20 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte) 
 	return true
 }
 
-// place puts the line behind the one before it with the same id.
+// place puts the line behind the one before it with the same key.
 func (im *importRun) place(line *importLine) {
 	defer close(line.placed)
 	if line.wrong != nil {
 		return
 	}
+	line.key = line.in.ID
+	if owner := line.in.Owner; im.idsPerOwner && owner != nil && im.x.scope.IsZero() {
+		line.key = snippet.DocumentKey(line.in.ID, snippet.Owner{Type: owner.Type, ID: owner.ID})
+	}
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	line.before = im.inFlight[line.in.ID]
-	im.inFlight[line.in.ID] = line
+	line.before = im.inFlight[line.key]
+	im.inFlight[line.key] = line
 }
 
 // safely turns a panic into an error: no handler is above the goroutines of an
@@ -251,12 +272,12 @@ func (im *importRun) serve(ctx, waits context.Context, line *importLine) {
 	err := im.safely(func() error { return im.apply(ctx, waits, line) })
 	id := line.in.ID
 	im.mu.Lock()
-	if im.inFlight[id] == line {
-		delete(im.inFlight, id)
+	if im.inFlight[line.key] == line {
+		delete(im.inFlight, line.key)
 	}
 	im.mu.Unlock()
 	// The window may wait for the client; it needs no more than the result.
-	line.in, line.before = wire.DocumentInput{}, nil
+	line.in, line.key, line.before = wire.DocumentInput{}, "", nil
 	line.result.Line = line.number
 	if len(id) <= snippet.MaxIDBytes {
 		line.result.ID = id

@@ -18,6 +18,8 @@ import (
 type builder struct {
 	collection string
 	vectors    vectors
+	// scope is the owner to whose documents the request is limited, or zero.
+	scope snippet.Owner
 	// prefix and operation are set in a batch: the path in front of the names of
 	// fields, and the number of the operation.
 	prefix    string
@@ -211,6 +213,10 @@ func (b *builder) putCollection(in *wire.CollectionInput) (*command.Mutation, er
 	put := &command.PutCollection{
 		Metric: in.Metric, Analyzer: in.Analyzer, Embedder: in.Embedder, Approximate: in.Approximate,
 		Alpha: in.Alpha, Rerank: in.Rerank,
+	}
+	var err error
+	if put.IdsPerOwner, err = b.idsPerOwner(in.IDs); err != nil {
+		return nil, err
 	}
 	if in.Alpha != nil {
 		if err := snippet.ValidateAlpha(b.field("alpha"), *in.Alpha); err != nil {

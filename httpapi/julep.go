@@ -107,7 +107,7 @@ func createJulepDoc(c *call) (*reply, error) {
 	doc := result.GetDocument()
 	created := julepCreated{
 		julepDoc: julepDoc{
-			ID:        doc.GetId(),
+			ID:        snippet.DocumentID(doc.GetId()),
 			Title:     doc.GetTitle(),
 			Metadata:  metadataOf(doc.GetMetadata()),
 			CreatedAt: timeOf(doc.GetCreatedMs()),
@@ -121,7 +121,9 @@ func createJulepDoc(c *call) (*reply, error) {
 // julepDocument writes a document as Julep's Doc: texts and vectors are two lists.
 // The second one is null until every snippet has its vector.
 func (w *contentWriter) julepDocument(d *snippet.Document) error {
-	head := julepDoc{ID: d.ID, Title: d.Title, Metadata: metadataOf(d.Metadata), CreatedAt: timeOf(d.CreatedMs)}
+	head := julepDoc{
+		ID: snippet.DocumentID(d.ID), Title: d.Title, Metadata: metadataOf(d.Metadata), CreatedAt: timeOf(d.CreatedMs),
+	}
 	if err := w.open(head); err != nil {
 		return err
 	}
@@ -143,8 +145,27 @@ func (w *contentWriter) julepDocument(d *snippet.Document) error {
 	return nil
 }
 
+// openJulepDocument is openDocument for a path that can't name an owner. With ids per owner, it finds the document of
+// any owner, provided that only one has the id. That holds for the ids that createJulepDoc generates.
+func (c *call) openJulepDocument(v View) (*snippet.Collection, *snippet.Document, error) {
+	coll, err := c.openCollection(v)
+	if err != nil {
+		return nil, nil, err
+	}
+	if coll.IDsPerOwner && c.scope.IsZero() {
+		page, err := documents(c.ctx(), v, coll, snippet.ListQuery{IDs: []string{c.id}, Limit: 2, NowMs: c.nowMs()})
+		if err != nil {
+			return nil, nil, err
+		}
+		if len(page.Documents) == 1 {
+			return coll, &page.Documents[0], nil
+		}
+	}
+	return c.openDocument(v)
+}
+
 func getJulepDoc(c *call, v View) (*reply, error) {
-	coll, doc, err := c.openDocument(v)
+	coll, doc, err := c.openJulepDocument(v)
 	if err != nil {
 		return nil, err
 	}
@@ -335,7 +356,7 @@ func (c *call) gone(found []*command.FoundDocument, deletion uint64) (ids []stri
 			}
 		}
 		if left == nil {
-			ids = append(ids, f.GetId())
+			ids = append(ids, snippet.DocumentID(f.GetId()))
 		}
 	}
 	return ids, nil
@@ -432,7 +453,7 @@ func parseJulepSearch(body []byte) (*snippet.Search, error) {
 
 func renderJulepHit(h *snippet.Hit, mode snippet.Mode) julepHit {
 	out := julepHit{
-		ID:       h.Document.ID,
+		ID:       snippet.DocumentID(h.Document.ID),
 		Title:    h.Document.Title,
 		Metadata: metadataOf(h.Document.Metadata),
 		Distance: 1 - h.Score,

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"net/http"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/snipdb/snipdb/fsm/command"
@@ -12,7 +11,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// idsCursor marks a cursor into a list of ids. The cursor's text is the position of the next id in that list.
+// idsCursor marks a cursor into a list of ids. The cursor's text is an idsPlace.
 const idsCursor = "ids"
 
 // getByIDs returns the documents whose ids are in the query, in that order. Missing documents are left out.
@@ -21,50 +20,66 @@ func getByIDs(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	from, err := parseCursor(idsCursor, c.params.Get(wire.ParamCursor))
+	place, err := parseIDsCursor(c.params.Get(wire.ParamCursor), ids)
 	if err != nil {
 		return nil, err
-	}
-	next := 0
-	if from != "" {
-		if next, err = strconv.Atoi(from); err != nil || next < 0 || next > len(ids) {
-			return nil, wrongParam(wire.ParamCursor, "is of another list of ids")
-		}
 	}
 	coll, err := c.openCollection(v)
 	if err != nil {
 		return nil, err
 	}
-	if err := v.Gather(c.ctx(), ids[next:]); err != nil {
-		return nil, err
-	}
 	w := newContentWriter(c, v, coll, wire.TypeJSON)
 	w.text(`{"items":[`)
-	written := 0
-	for ; next < len(ids) && w.size() < contentPageBytes; next++ {
-		doc, err := v.Document(coll.ID, ids[next])
-		if err != nil {
-			return nil, err
-		}
-		if c.missing(doc) {
-			continue
-		}
-		w.comma(written)
-		written++
-		if err := w.document(doc, c.query.withSnippets); err != nil {
-			return nil, err
-		}
+	if coll.IDsPerOwner && c.documentOwner.IsZero() {
+		place, err = w.writeAllOwners(ids, place)
+	} else {
+		place, err = w.writeByIDs(ids, place.next)
+	}
+	if err != nil {
+		return nil, err
 	}
 	w.text("]")
-	if next < len(ids) {
-		w.text(`,"next_cursor":"` + cursorOf(idsCursor, strconv.Itoa(next)) + `"`)
+	if place.next < len(ids) {
+		w.text(`,"next_cursor":"` + place.cursor() + `"`)
 	}
 	w.text("}\n")
 	return w.end()
 }
 
-// ids returns the ids of the query without duplicates. with lists the only parameters that may be combined with ids.
-func (c *call) ids(with ...string) ([]string, error) {
+// writeByIDs writes a page of the documents that have the ids from position next on, each of which means at most one
+// document. It returns where the next page begins.
+func (w *contentWriter) writeByIDs(ids []string, next int) (idsPlace, error) {
+	keys := make([]string, len(ids))
+	for i, id := range ids {
+		keys[i] = w.c.keyIn(w.coll, id)
+	}
+	if err := w.view.Gather(w.c.ctx(), keys[next:]); err != nil {
+		return idsPlace{}, err
+	}
+	for written := 0; next < len(keys) && w.size() < contentPageBytes; next++ {
+		doc, err := w.view.Document(w.coll.ID, keys[next])
+		if err != nil {
+			return idsPlace{}, err
+		}
+		if w.c.missing(doc) {
+			continue
+		}
+		w.comma(written)
+		written++
+		if err := w.document(doc, w.c.query.withSnippets); err != nil {
+			return idsPlace{}, err
+		}
+	}
+	return idsPlace{next: next}, nil
+}
+
+// ids returns the ids of the query without duplicates, and notes whose documents they mean. with lists the only other
+// parameters that may be combined with ids.
+func (c *call) ids(with ...string) (_ []string, err error) {
+	with = append(with, ownerParams...)
+	if c.documentOwner, err = c.owner(); err != nil {
+		return nil, err
+	}
 	for name := range c.params {
 		if name != wire.ParamID && !slices.Contains(with, name) && !slices.Contains(c.route.kindParams(), name) {
 			return nil, wrongParam(name, "and id exclude each other: the ids say which documents are meant")

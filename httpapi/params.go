@@ -171,6 +171,9 @@ func (r *route) kindParams() []string {
 	if r.writes() {
 		params = append(params, wire.ParamRedirect)
 	}
+	if r.namesDocument() {
+		params = append(params, ownerParams...)
+	}
 	return params
 }
 
@@ -258,23 +261,33 @@ func (x *exchange) checkPath() error {
 
 // owner parses owner_type and owner_id: both or none. A token for one owner needs none.
 func (c *call) owner() (snippet.Owner, error) {
-	hasKind, hasID := c.params.Has(wire.ParamOwnerType), c.params.Has(wire.ParamOwnerID)
-	o := snippet.Owner{Type: c.params.Get(wire.ParamOwnerType), ID: c.params.Get(wire.ParamOwnerID)}
+	o, err := c.ownerIn(wire.ParamOwnerType, wire.ParamOwnerID)
+	if err != nil {
+		return o, err
+	}
+	o = cmp.Or(o, c.scope)
+	return o, c.allowOwner(o)
+}
+
+// ownerIn parses an owner from two parameters. It is zero if both are absent.
+func (c *call) ownerIn(typeParam, idParam string) (snippet.Owner, error) {
+	hasKind, hasID := c.params.Has(typeParam), c.params.Has(idParam)
+	o := snippet.Owner{Type: c.params.Get(typeParam), ID: c.params.Get(idParam)}
 	if !hasKind && !hasID {
-		return c.scope, nil
+		return o, nil
 	}
 	if hasKind != hasID || o.IsZero() {
-		return o, wrongParam(wire.ParamOwnerType, "and owner_id go together")
+		return o, wrongParam(typeParam, "and %s go together", idParam)
 	}
 	err := snippet.ValidateOwner("owner", o)
 	var fe *snippet.FieldError
 	if errors.As(err, &fe) && fe.Field == "owner.id" {
-		return o, badParameter(wire.ParamOwnerID, err)
+		return o, badParameter(idParam, err)
 	}
 	if err != nil {
-		return o, badParameter(wire.ParamOwnerType, err)
+		return o, badParameter(typeParam, err)
 	}
-	return o, c.allowOwner(o)
+	return o, nil
 }
 
 // listQuery parses the parameters of a listing of documents.

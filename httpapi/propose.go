@@ -8,6 +8,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // proposal is a checked command. Its vectors are still as the client sent them.
@@ -25,6 +26,13 @@ func newProposal(b *builder, m *command.Mutation) *proposal {
 	}
 }
 
+// limitTo makes the command see only the documents of an owner, unless that is zero.
+func (p *proposal) limitTo(owner snippet.Owner) {
+	if !owner.IsZero() {
+		p.command.Scope = &command.Owner{Type: owner.Type, Id: owner.ID}
+	}
+}
+
 // propose sends a mutation through the log, with the request's condition. It takes what a method of c.build
 // returns: an error there is the request's. The error may also be a refusal of the state machine.
 func (c *call) propose(m *command.Mutation, err error) (*command.Result, error) {
@@ -32,7 +40,11 @@ func (c *call) propose(m *command.Mutation, err error) (*command.Result, error) 
 		return nil, err
 	}
 	m.Condition = c.condition
-	return c.proposeCommand(newProposal(c.build, m))
+	p := newProposal(c.build, m)
+	if m.GetPutDocument() == nil { // a put has the owner in its document
+		p.limitTo(c.documentOwner)
+	}
+	return c.proposeCommand(p)
 }
 
 // proposeCommand sends the command of a request through the log. With an idempotency
@@ -60,20 +72,24 @@ func (c *call) proposeCommand(p *proposal) (*command.Result, error) {
 
 // submit sends a command through the log, limited to the documents that the request may
 // touch. If the collection's metric changes while the vectors are prepared, it prepares and
-// proposes them once more.
+// proposes them once more. Likewise, it makes the documents' keys again if the collection
+// has the other kind of ids than this node assumed.
 func (c *call) submit(ctx context.Context, p *proposal) (*command.Result, error) {
 	s := c.s
-	if !c.scope.IsZero() {
-		p.command.Scope = &command.Owner{Type: c.scope.Type, Id: c.scope.ID}
-	}
+	p.limitTo(c.scope)
 	if err := c.applyDefaultEmbedder(ctx, p); err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	if err := c.checkEmbedderChange(ctx, p); err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
+	perOwner, err := s.assumeIDs(ctx, p)
+	if err != nil {
+		return nil, &contract.NotAppliedError{Cause: err}
+	}
 	state := contract.Consistency{Level: contract.Local}
-	for attempt := 0; ; attempt++ {
+	for metricRetried, idsRetried := false, false; ; {
+		setKeys(p.command, perOwner)
 		if err := s.prepareVectors(ctx, p, state); err != nil {
 			return nil, &contract.NotAppliedError{Cause: err}
 		}
@@ -86,10 +102,14 @@ func (c *call) submit(ctx context.Context, p *proposal) (*command.Result, error)
 		if _, forwards := s.forwardsTo(); forwards {
 			s.metrics.forward(err)
 		}
-		if err != nil || result.GetOutcome() != command.Outcome_METRIC_CONFLICT || attempt > 0 {
+		switch outcome := result.GetOutcome(); {
+		case err == nil && outcome == command.Outcome_METRIC_CONFLICT && !metricRetried:
+			metricRetried, state = true, contract.Consistency{Level: contract.Session, MinIndex: result.GetIndex()}
+		case err == nil && outcome == command.Outcome_IDS_CONFLICT && !idsRetried:
+			idsRetried, perOwner = true, !perOwner
+		default:
 			return result, err
 		}
-		state = contract.Consistency{Level: contract.Session, MinIndex: result.GetIndex()}
 	}
 }
 

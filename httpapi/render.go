@@ -50,7 +50,7 @@ func renderOwner(o snippet.Owner) *wire.Owner {
 func renderDocument(collection string, d *snippet.Document) wire.Document {
 	return wire.Document{
 		Collection:   collection,
-		ID:           d.ID,
+		ID:           snippet.DocumentID(d.ID),
 		Owner:        renderOwner(d.Owner),
 		Title:        d.Title,
 		Metadata:     metadataOf(d.Metadata),
@@ -66,8 +66,8 @@ func renderDocument(collection string, d *snippet.Document) wire.Document {
 func renderResultDocument(d *command.ResultDocument) wire.Document {
 	return wire.Document{
 		Collection:   d.GetCollection(),
-		ID:           d.GetId(),
-		Owner:        renderOwner(snippet.Owner{Type: d.GetOwner().GetType(), ID: d.GetOwner().GetId()}),
+		ID:           snippet.DocumentID(d.GetId()),
+		Owner:        renderOwner(ownerOf(d.GetOwner())),
 		Title:        d.GetTitle(),
 		Metadata:     metadataOf(d.GetMetadata()),
 		CreatedAt:    timeOf(d.GetCreatedMs()),
@@ -117,6 +117,7 @@ func renderResultSnippet(s *command.ResultSnippet) wire.Snippet {
 func (s *service) renderCollection(v View, c *snippet.Collection) wire.Collection {
 	out := wire.Collection{
 		Name:        c.Name,
+		IDs:         renderIDs(c.IDsPerOwner),
 		Dimension:   c.Dimension,
 		Metric:      string(c.Metric),
 		Approximate: c.Approximate,
@@ -146,6 +147,7 @@ func (s *service) renderCollection(v View, c *snippet.Collection) wire.Collectio
 func renderResultCollection(c *command.ResultCollection) wire.Collection {
 	return wire.Collection{
 		Name:        c.GetName(),
+		IDs:         renderIDs(c.GetIdsPerOwner()),
 		Approximate: c.GetApproximate(),
 		Alpha:       c.GetAlpha(),
 		Rerank:      c.GetRerank(),
@@ -163,7 +165,11 @@ func renderResultCollection(c *command.ResultCollection) wire.Collection {
 	}
 }
 
-// documentPath returns where a document is found.
-func documentPath(collection, id string) string {
-	return "/v1/collections/" + url.PathEscape(collection) + "/docs/" + url.PathEscape(id)
+// documentPath returns where the document with a key is found.
+func documentPath(collection, key string) string {
+	path := "/v1/collections/" + url.PathEscape(collection) + "/docs/" + url.PathEscape(snippet.DocumentID(key))
+	if owner := snippet.KeyOwner(key); !owner.IsZero() {
+		path += "?" + url.Values{wire.ParamOwnerType: {owner.Type}, wire.ParamOwnerID: {owner.ID}}.Encode()
+	}
+	return path
 }

@@ -121,9 +121,11 @@ var (
 	countParams   = append([]string{wire.ParamGroupBy}, filterParams...)
 	listParams    = append([]string{wire.ParamID, wire.ParamLimit, wire.ParamCursor, wire.ParamOrder, wire.ParamWithSnippets, wire.ParamWithEmbeddings, wire.ParamPartial}, filterParams...)
 	snippetParams = []string{wire.ParamWithEmbeddings, wire.ParamLimit, wire.ParamCursor}
-	exportParams  = append([]string{wire.ParamAfter, wire.ParamPartial}, filterParams...)
-	importParams  = []string{wire.ParamStopOnError, wire.ParamResults}
-	fileParams    = []string{
+	exportParams  = append([]string{
+		wire.ParamAfter, wire.ParamAfterOwnerType, wire.ParamAfterOwnerID, wire.ParamPartial,
+	}, filterParams...)
+	importParams = []string{wire.ParamStopOnError, wire.ParamResults}
+	fileParams   = []string{
 		wire.ParamName, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamWait,
 		wire.ParamIDPrefix, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields,
 	}

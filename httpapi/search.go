@@ -260,7 +260,7 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 	for i := range r.Hits {
 		h := &r.Hits[i]
 		out.Hits[i] = wire.Hit{
-			ID:           h.Document.ID,
+			ID:           snippet.DocumentID(h.Document.ID),
 			Index:        h.Index,
 			Score:        h.Score,
 			Similarity:   h.Similarity,

@@ -62,6 +62,7 @@ var checks = []func(*exchange) error{
 	(*exchange).unpack,
 	(*exchange).checkKey,
 	(*exchange).authorize,
+	(*exchange).checkDocumentOwner,
 	(*exchange).checkState,
 }
 

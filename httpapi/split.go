@@ -92,7 +92,7 @@ type splitter struct {
 // newBuilder returns a builder for the request's collection that can split texts until ctx ends.
 func (c *call) newBuilder(ctx context.Context) *builder {
 	b := newBuilder(c.collection)
-	b.embedders = c.s.opts.Embedders
+	b.scope, b.embedders = c.scope, c.s.opts.Embedders
 	s := &splitter{c: c}
 	b.split = func(in *wire.DocumentInput, text string) ([]wire.SnippetInput, error) { return s.split(ctx, in, text) }
 	return b

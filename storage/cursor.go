@@ -17,7 +17,7 @@ import (
 //
 //	1 byte   version
 //	8 bytes  binding: hash of collection, owner, filter and order
-//	n bytes  place: the last document's id, or its time and first ordinal (16 bytes, as in the key)
+//	n bytes  place: the last document's key, or its time and first ordinal (16 bytes, as in the key)
 //	4 bytes  CRC-32C of all before, big-endian
 //
 // In a listing over several shards, the binding has 0 for the collection, because each shard has its own id for it, and
@@ -28,7 +28,7 @@ const (
 	cursorBinding = 8
 	cursorCRC     = 4
 	// maxCursorText limits what is decoded.
-	maxCursorText = 2 * (1 + cursorBinding + snippet.MaxIDBytes + cursorCRC)
+	maxCursorText = 2 * (1 + cursorBinding + snippet.MaxKeyBytes + cursorCRC)
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -101,7 +101,7 @@ func decodeCursor(coll uint32, q *snippet.ListQuery) ([]byte, error) {
 	}
 	place := body[1+cursorBinding:]
 	if !byID(q.Order) && len(place) != timePlaceBytes ||
-		byID(q.Order) && snippet.ValidateID("cursor", string(place)) != nil {
+		byID(q.Order) && snippet.ValidateDocumentKey("cursor", string(place)) != nil {
 		return bad("is not a cursor of this server")
 	}
 	return place, nil

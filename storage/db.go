@@ -396,7 +396,8 @@ func readContent(
 		return nil, err
 	}
 	if vector == nil {
-		return nil, fmt.Errorf("storage: read document %q: snippet %d has no vector row: %w", d.ID, index, ErrCorrupt)
+		return nil, fmt.Errorf("storage: read document %s: snippet %d has no vector row: %w",
+			snippet.QuoteDocument(d.ID), index, ErrCorrupt)
 	}
 	s.Vector = bytes.Clone(vector)
 	return s, nil

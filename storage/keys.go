@@ -214,15 +214,16 @@ func parseTime(b []byte) int64 { return int64(binary.BigEndian.Uint64(b) ^ (1 <<
 //	%h   32 bytes: a hash
 //	%o   an owner
 //	%q   a text, up to the parts after it
+//	%d   a document key, likewise
 //	%x   other bytes, up to the parts after them
 var keyForms = [familyCount][]string{
 	cfMeta: {
 		"[f]format level", "[p]position", "[n]next collection id", "[k]number of collections", "[c]collection %q",
 		"[s]system %q", "[h]state hash", "[h]collection %i sum", "[t]points of the state hash",
 	},
-	cfDocs: {"collection %i document %q"},
+	cfDocs: {"collection %i document %d"},
 	cfListing: {
-		"collection %i[i] owner %o document %q",
+		"collection %i[i] owner %o document %d",
 		"collection %i[o] owner %o created %t ordinal %n", "collection %i[v] owner %o updated %t ordinal %n",
 		"collection %i[t] created %t ordinal %n", "collection %i[u] updated %t ordinal %n",
 		"collection %i[o] owner %o created %t first ordinal %n ordinal %n",
@@ -312,6 +313,8 @@ func formatPart(verb byte, part []byte) string {
 		return strconv.FormatInt(parseTime(part), 10)
 	case 'q':
 		return strconv.Quote(string(part))
+	case 'd':
+		return snippet.QuoteDocument(string(part))
 	}
 	return hex.EncodeToString(part)
 }

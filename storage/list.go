@@ -137,6 +137,9 @@ func newListing(coll uint32, q snippet.ListQuery) (*listing, error) {
 // page reads the page. It begins with a scan, which is the quickest way for a filter that keeps many documents. If the
 // filter keeps few, it goes on with the matches of an index.
 func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error) {
+	if len(l.q.IDs) > 0 {
+		return l.pageOfRanges(ctx, s)
+	}
 	// The scan of a listing by the time of the last change begins and ends at the bounds of that time.
 	byUpdated := l.q.Order == snippet.ByUpdated || l.q.Order == snippet.ByUpdatedDesc
 	indexable := l.q.Filter != nil || !byUpdated && l.selector.Updated.Bounded()
@@ -161,6 +164,29 @@ func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error
 	p = l.newPager(ctx)
 	_, err = p.scan(ctx, s, false)
 	return &p.page, err
+}
+
+// pageOfRanges reads the page of a query with ids. It scans the range of keys of each id.
+func (l *listing) pageOfRanges(ctx context.Context, s session) (*snippet.ListPage, error) {
+	p, from := l.newPager(ctx), l.lo
+	for _, id := range l.q.IDs {
+		l.lo, l.hi = idRange(l.prefix, id)
+		if bytes.Compare(l.hi, from) <= 0 {
+			continue
+		}
+		if bytes.Compare(l.lo, from) < 0 {
+			l.lo = from
+		}
+		if _, err := p.scan(ctx, s, false); err != nil || p.page.NextCursor != "" {
+			return &p.page, err
+		}
+	}
+	return &p.page, nil
+}
+
+// idRange returns the range of the rows, below a prefix, of all documents with an id.
+func idRange(prefix []byte, id string) (lo, hi []byte) {
+	return append(bytes.Clone(prefix), id...), append(bytes.Clone(prefix), snippet.KeysEnd(id)...)
 }
 
 // pager fills a page with documents that come in the order of the listing.
@@ -327,7 +353,7 @@ func (l *listing) document(s session, place, value []byte) (*snippet.Document, e
 func (s session) listedDocument(coll uint32, id string) (*snippet.Document, error) {
 	d, err := readDocument(s, coll, id)
 	if err == nil && d == nil {
-		err = fmt.Errorf("storage: document %q is listed but does not exist: %w", id, ErrCorrupt)
+		err = fmt.Errorf("storage: document %s is listed but does not exist: %w", snippet.QuoteDocument(id), ErrCorrupt)
 	}
 	return d, err
 }

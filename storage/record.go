@@ -66,6 +66,7 @@ func unmarshalRecord(what string, b []byte, m proto.Message) error {
 func (r *CollectionRecord) set(c *snippet.Collection) {
 	r.Id = c.ID
 	r.Dimension = uint32(c.Dimension)
+	r.IdsPerOwner = c.IDsPerOwner
 	r.Metric = string(c.Metric)
 	r.Analyzer = string(c.Analyzer)
 	r.CreatedMs = c.CreatedMs
@@ -93,6 +94,7 @@ func decodeCollection(name string, b []byte) (*snippet.Collection, error) {
 	return &snippet.Collection{
 		Name:        name,
 		ID:          r.Id,
+		IDsPerOwner: r.IdsPerOwner,
 		Dimension:   int(r.Dimension),
 		Metric:      snippet.Metric(r.Metric),
 		Analyzer:    snippet.Analyzer(r.Analyzer),

@@ -39,15 +39,16 @@ type CollectionRecord struct {
 	Documents     uint64                 `protobuf:"varint,8,opt,name=documents,proto3" json:"documents,omitempty"`
 	Snippets      uint64                 `protobuf:"varint,9,opt,name=snippets,proto3" json:"snippets,omitempty"`
 	Embedded      uint64                 `protobuf:"varint,10,opt,name=embedded,proto3" json:"embedded,omitempty"`
-	NextSnippet   uint64                 `protobuf:"varint,11,opt,name=next_snippet,json=nextSnippet,proto3" json:"next_snippet,omitempty"` // the next snippet's number
-	Embedder      string                 `protobuf:"bytes,12,opt,name=embedder,proto3" json:"embedder,omitempty"`                           // what makes its vectors; empty: nothing
-	StaleBelow    uint64                 `protobuf:"varint,13,opt,name=stale_below,json=staleBelow,proto3" json:"stale_below,omitempty"`    // snippets with lower numbers still have to lose their vectors
-	LastOrdinal   uint64                 `protobuf:"varint,14,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"` // of the newest document
-	Expiring      uint64                 `protobuf:"varint,15,opt,name=expiring,proto3" json:"expiring,omitempty"`                          // documents with a time at which they expire
-	Approximate   bool                   `protobuf:"varint,16,opt,name=approximate,proto3" json:"approximate,omitempty"`                    // searches may miss some of the nearest vectors
-	Alpha         float64                `protobuf:"fixed64,17,opt,name=alpha,proto3" json:"alpha,omitempty"`                               // of hybrid searches that give none; 0: the default
-	Rerank        bool                   `protobuf:"varint,18,opt,name=rerank,proto3" json:"rerank,omitempty"`                              // searches are reranked unless they opt out
-	Model         string                 `protobuf:"bytes,19,opt,name=model,proto3" json:"model,omitempty"`                                 // with which the embedder made the stored vectors; empty: unknown
+	NextSnippet   uint64                 `protobuf:"varint,11,opt,name=next_snippet,json=nextSnippet,proto3" json:"next_snippet,omitempty"`   // the next snippet's number
+	Embedder      string                 `protobuf:"bytes,12,opt,name=embedder,proto3" json:"embedder,omitempty"`                             // what makes its vectors; empty: nothing
+	StaleBelow    uint64                 `protobuf:"varint,13,opt,name=stale_below,json=staleBelow,proto3" json:"stale_below,omitempty"`      // snippets with lower numbers still have to lose their vectors
+	LastOrdinal   uint64                 `protobuf:"varint,14,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"`   // of the newest document
+	Expiring      uint64                 `protobuf:"varint,15,opt,name=expiring,proto3" json:"expiring,omitempty"`                            // documents with a time at which they expire
+	Approximate   bool                   `protobuf:"varint,16,opt,name=approximate,proto3" json:"approximate,omitempty"`                      // searches may miss some of the nearest vectors
+	Alpha         float64                `protobuf:"fixed64,17,opt,name=alpha,proto3" json:"alpha,omitempty"`                                 // of hybrid searches that give none; 0: the default
+	Rerank        bool                   `protobuf:"varint,18,opt,name=rerank,proto3" json:"rerank,omitempty"`                                // searches are reranked unless they opt out
+	Model         string                 `protobuf:"bytes,19,opt,name=model,proto3" json:"model,omitempty"`                                   // with which the embedder made the stored vectors; empty: unknown
+	IdsPerOwner   bool                   `protobuf:"varint,40,opt,name=ids_per_owner,json=idsPerOwner,proto3" json:"ids_per_owner,omitempty"` // the documents are stored under their ids and owners
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -213,6 +214,13 @@ func (x *CollectionRecord) GetModel() string {
 		return x.Model
 	}
 	return ""
+}
+
+func (x *CollectionRecord) GetIdsPerOwner() bool {
+	if x != nil {
+		return x.IdsPerOwner
+	}
+	return false
 }
 
 // DocumentRecord is the value of a row of docs; the key has the id.
@@ -490,7 +498,7 @@ var File_storage_record_proto protoreflect.FileDescriptor
 
 const file_storage_record_proto_rawDesc = "" +
 	"\n" +
-	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xa9\x04\n" +
+	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xcd\x04\n" +
 	"\x10CollectionRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -514,7 +522,8 @@ const file_storage_record_proto_rawDesc = "" +
 	"\vapproximate\x18\x10 \x01(\bR\vapproximate\x12\x14\n" +
 	"\x05alpha\x18\x11 \x01(\x01R\x05alpha\x12\x16\n" +
 	"\x06rerank\x18\x12 \x01(\bR\x06rerank\x12\x14\n" +
-	"\x05model\x18\x13 \x01(\tR\x05model\"\xde\x03\n" +
+	"\x05model\x18\x13 \x01(\tR\x05model\x12\"\n" +
+	"\rids_per_owner\x18( \x01(\bR\vidsPerOwner\"\xde\x03\n" +
 	"\x0eDocumentRecord\x12\x1d\n" +
 	"\n" +
 	"owner_type\x18\x01 \x01(\tR\townerType\x12\x19\n" +

@@ -135,13 +135,15 @@ func (s session) selectByScan(
 	return found, nil
 }
 
-// candidateIDs returns the sorted ids of all documents that a selector may choose, from the selector itself or from a
-// stored index. It returns nil if no index narrows them down to most. Among owners it reads only the owners' listings.
+// candidateIDs returns the sorted ids of all documents that a selector may choose, from a stored index.
+// It returns nil if no index narrows them down to most. Among owners it reads only the owners' listings.
 func (s session) candidateIDs(
 	ctx context.Context, coll uint32, selector *snippet.Selector, most int,
 ) (ids []string, err error) {
 	if len(selector.IDs) > 0 {
-		return slices.Compact(slices.Clone(selector.IDs)), nil
+		if ids, err = s.keysOfIDs(ctx, coll, selector.IDs, len(selector.IDs)+most); ids != nil || err != nil {
+			return ids, err
+		}
 	}
 	if len(selector.Owners) > 0 {
 		return s.ownedIDs(ctx, coll, selector.Owners, most)
@@ -157,6 +159,25 @@ func (s session) candidateIDs(
 		found, err = s.inPeriod(ctx, appendListingPrefix(nil, coll, listCreated), selector.Created, most)
 	}
 	return found.ids(), err
+}
+
+// keysOfIDs returns the sorted keys of the documents that have one of some sorted ids, or nil if there are more than
+// most. With ids per owner, any number of documents may have the same id.
+func (s session) keysOfIDs(ctx context.Context, coll uint32, ids []string, most int) (_ []string, err error) {
+	keys, prefix := []string{}, appendCollectionPrefix(nil, coll)
+	for _, id := range slices.Compact(slices.Clone(ids)) {
+		lo, hi := idRange(prefix, id)
+		for key := range s.rows(ctx, cfDocs, lo, hi, scanKeysOnly, &err) {
+			if len(keys) == most {
+				return nil, nil
+			}
+			keys = append(keys, string(key[len(prefix):]))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return keys, nil
 }
 
 // inPeriod returns the documents of a listing by time that are in a period, or nil if there are more than most.

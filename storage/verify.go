@@ -206,7 +206,7 @@ func (r *verifier) documents() error {
 		}
 		d, err := decodeDocument(string(key[4:]), value)
 		if err != nil {
-			r.problem("document %q: %v", key[4:], err)
+			r.problem("document %s: %v", snippet.QuoteDocument(string(key[4:])), err)
 			return nil
 		}
 		c := r.collection(binary.BigEndian.Uint32(key))

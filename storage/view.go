@@ -152,7 +152,8 @@ func (s session) texts(
 			if d == nil || d.ID != string(t.id) {
 				var err error
 				if d, err = readDocument(s, coll, string(t.id)); err == nil && d == nil {
-					err = fmt.Errorf("storage: a text belongs to document %q, which does not exist: %w", t.id, ErrCorrupt)
+					err = fmt.Errorf("storage: a text belongs to document %s, which does not exist: %w",
+						snippet.QuoteDocument(string(t.id)), ErrCorrupt)
 				}
 				if err != nil {
 					*failed = err
@@ -279,8 +280,8 @@ func (v *View) Snippets(
 }
 
 func missingSnippet(d *snippet.Document, index int) error {
-	return fmt.Errorf("storage: read document %q: snippet %d of %d is missing: %w",
-		d.ID, index, d.SnippetCount, ErrCorrupt)
+	return fmt.Errorf("storage: read document %s: snippet %d of %d is missing: %w",
+		snippet.QuoteDocument(d.ID), index, d.SnippetCount, ErrCorrupt)
 }
 
 // snippetMetas reads the meta rows of the indexes in [from, to).
@@ -306,7 +307,7 @@ func (s session) snippetMetas(
 	for i := from; i < to; i++ {
 		if i%checkEvery == 0 {
 			if err := ctx.Err(); err != nil {
-				return nil, fmt.Errorf("storage: read document %q: %w", d.ID, err)
+				return nil, fmt.Errorf("storage: read document %s: %w", snippet.QuoteDocument(d.ID), err)
 			}
 		}
 		row, ok := sc.at(appendSnippetKey(s.key(), coll, d, i))
@@ -360,7 +361,7 @@ func (s session) contents(
 	for i, m := range metas {
 		if i%checkEvery == 0 {
 			if err := ctx.Err(); err != nil {
-				return nil, fmt.Errorf("storage: read document %q: %w", d.ID, err)
+				return nil, fmt.Errorf("storage: read document %s: %w", snippet.QuoteDocument(d.ID), err)
 			}
 		}
 		text, ok := texts.at(appendTextKey(s.key(), coll, m.Number))
@@ -375,7 +376,7 @@ func (s session) contents(
 		}
 		sn, err := joinSnippet(from+i, m, text, vector, withVectors)
 		if err != nil {
-			return nil, fmt.Errorf("storage: document %q: %w", d.ID, err)
+			return nil, fmt.Errorf("storage: document %s: %w", snippet.QuoteDocument(d.ID), err)
 		}
 		list = append(list, *sn)
 	}

@@ -172,11 +172,12 @@ func (t *term) giveUp(b *batch, err error) {
 	t.note(b.coll.ID, func(p *progress) {
 		first = p.Error == ""
 		p.Refused++
-		p.Error = fmt.Sprintf("the embedder %q can't embed a snippet of document %q: %v", b.name, document, err)
+		p.Error = fmt.Sprintf("the embedder %q can't embed a snippet of document %s: %v",
+			b.name, snippet.QuoteDocument(document), err)
 	})
 	if first {
 		t.log.Warn("a snippet gets no vector, because the model fails for its text; more of them are only counted",
-			"embedder", b.name, "collection", b.coll.Name, "document", document, "error", err)
+			"embedder", b.name, "collection", b.coll.Name, "document", snippet.DocumentID(document), "error", err)
 	}
 }
 

@@ -42,6 +42,7 @@ func TestShardsAnswerAsOne(t *testing.T) {
 		running.Go(func() {
 			t.Run(fmt.Sprint("cluster ", i), func(t *testing.T) {
 				d := newDifferential(t, []string{Default, "b", "c"}[:2+i%2], rand.NewPCG(seed(t), uint64(i)))
+				d.generate.perOwner = i%3 == 1
 				d.run(writes)
 			})
 		})
@@ -145,6 +146,14 @@ func newDifferential(t *testing.T, names []string, source rand.Source) *differen
 		doc, _ := d.reference.storedDocument(collection, id)
 		return doc != nil
 	}
+	d.generate.hasIDsPerOwner = func(collection string) bool {
+		v, err := d.reference.state.View(t.Context(), 0)
+		must(t, err)
+		defer v.Close()
+		c, err := v.Collection(collection)
+		must(t, err)
+		return c != nil && c.IDsPerOwner
+	}
 	d.generate.revisions = func(collection, id string) []uint64 {
 		key := [2]string{collection, id}
 		for _, n := range d.nodes {
@@ -209,7 +218,11 @@ func (d *differential) run(writes int) {
 		d.checkReplay(n)
 	}
 	d.t.Log(d.seen)
-	for _, event := range []string{"documents moved", "outages", "REDIRECTED", "writes sent on by a leaving slot"} {
+	typical := "REDIRECTED"
+	if g.perOwner {
+		typical = "documents with owners in their keys moved"
+	}
+	for _, event := range []string{"documents moved", "outages", typical, "writes sent on by a leaving slot"} {
 		if d.seen[event] == 0 {
 			d.t.Errorf("the run had no %s", event)
 		}
@@ -335,6 +348,11 @@ func (d *differential) apply(n *node, c *command.Command, w *trackedWrite) *comm
 	d.record(n, d.index, c)
 	d.trace = append(d.trace, fmt.Sprintf("%s: %v\n    %v", n.name, c, r))
 	d.seen[r.GetOutcome().String()]++
+	for _, entry := range slices.Concat(c.GetSetIdEntries().GetIdEntries(), c.GetFenceIdEntries().GetIdEntries()) {
+		if snippet.KeyHasOwner(entry.GetId()) {
+			d.t.Errorf("a key with an owner has reached the id index: %v", c)
+		}
+	}
 	if w != nil && r.GetMove() != 0 {
 		d.seen["writes sent on by a leaving slot"]++
 	}
@@ -353,6 +371,11 @@ func (d *differential) apply(n *node, c *command.Command, w *trackedWrite) *comm
 		d.seen["catalog changes"]++
 	case first.GetMoveHere() != nil:
 		d.seen["documents moved"] += len(first.GetMoveHere().GetDocuments())
+		for _, moved := range first.GetMoveHere().GetDocuments() {
+			if snippet.KeyHasOwner(moved.GetDocument().GetId()) {
+				d.seen["documents with owners in their keys moved"]++
+			}
+		}
 	case w == nil || first == nil && c.GetBatch() == nil && c.GetCommit() == nil:
 	case first.GetPutCollection() != nil && first.GetPlace() != nil:
 		// The router has prepared the collection for the write. That stays, even if the write is never applied.
@@ -451,7 +474,7 @@ func (d *differential) compareDocuments() {
 		if got, want := describeCollection(name, d.nodes...), describeCollection(name, d.reference); got != want {
 			d.fatalf("collection %s\nseveral shards: %s\nreference:      %s", name, got, want)
 		}
-		for _, id := range generatedIDs {
+		for _, id := range d.generate.generatedKeys() {
 			got := describeCopies(name, id, d.toReference, d.nodes...)
 			if want := describeCopies(name, id, sameRevision, d.reference); !slices.Equal(got, want) {
 				d.fatalf("document %s of %s\nseveral shards: %q\nreference:      %q", id, name, got, want)
@@ -464,6 +487,11 @@ func (d *differential) compareDocuments() {
 // checkIDEntries checks that no shard would redirect a request for an existing document to another owner. That finds a
 // wrong id index entry at once, also if no write follows it. mu must be held.
 func (d *differential) checkIDEntries(collection, id string) {
+	for _, n := range d.nodes {
+		if snippet.KeyHasOwner(id) && !n.storedIDEntry(collection, id).IsZero() {
+			d.fatalf("shard %s has an id index entry for the key %q", n.name, id)
+		}
+	}
 	doc, _ := d.reference.storedDocument(collection, id)
 	if doc == nil {
 		return
@@ -507,7 +535,8 @@ func describeCollection(name string, nodes ...*node) string {
 			settings = append(settings, "missing")
 			continue
 		}
-		settings = append(settings, fmt.Sprintln(c.Dimension, c.Metric, c.Analyzer, c.Embedder, c.Approximate))
+		settings = append(settings, fmt.Sprintln(c.Dimension, c.Metric, c.Analyzer, c.Embedder, c.Approximate,
+			c.IDsPerOwner))
 		documents, snippets, embedded = documents+c.Documents, snippets+c.Snippets, embedded+c.Embedded
 	}
 	return fmt.Sprintf("%q %d %d %d", slices.Compact(settings), documents, snippets, embedded)

@@ -1,8 +1,10 @@
 package shards
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -21,6 +23,58 @@ type writeGenerator struct {
 	// revisions returns the revisions that a document has had, oldest first.
 	revisions func(collection, id string) []uint64
 	exists    func(collection, id string) bool
+	// perOwner makes the generator create collections with ids per owner, and address their documents by key.
+	perOwner bool
+	// hasIDsPerOwner returns the current setting of a collection.
+	hasIDsPerOwner func(collection string) bool
+}
+
+// generatedKeys returns the keys of all documents that a generator may write.
+func (g *writeGenerator) generatedKeys() []string {
+	keys := slices.Clone(generatedIDs)
+	for _, id := range generatedIDs {
+		for _, owner := range []string{"o1", "o2"} {
+			if g.perOwner {
+				keys = append(keys, snippet.DocumentKey(id, snippet.Owner{Type: "agent", ID: owner}))
+			}
+		}
+	}
+	return keys
+}
+
+// key returns the key of some document that a collection may have.
+func (g *writeGenerator) key(collection string) string {
+	if g.perOwner && g.hasIDsPerOwner(collection) {
+		return oneOf(g, g.generatedKeys()...)
+	}
+	return oneOf(g, generatedIDs...)
+}
+
+// nameOwners makes the owners that a command names fit its keys, as the API does. Now and then it leaves a mutation as
+// a node would build it that takes the collection for one with global ids.
+func (g *writeGenerator) nameOwners(c *command.Command) {
+	scope := ownerOf(c.GetScope())
+	for _, m := range append(c.GetBatch().GetMutations(), c.GetMutation()) {
+		if !g.hasIDsPerOwner(m.GetCollection()) {
+			continue
+		}
+		for key := range m.ClientKeys() {
+			owner := cmp.Or(scope, snippet.KeyOwner(*key))
+			var named *command.Owner
+			if !owner.IsZero() {
+				named = &command.Owner{Type: owner.Type, Id: owner.ID}
+			}
+			if put := m.GetPutDocument(); put != nil {
+				put.Owner = named
+			} else if m.DocumentID() != "" && scope.IsZero() && named != nil {
+				m.Condition = cmp.Or(m.GetCondition(), &command.Condition{})
+				m.Condition.IfOwner = named
+			}
+			if *key = snippet.DocumentID(*key); m.DocumentID() == "" || !g.chance(20) {
+				*key = snippet.DocumentKey(*key, owner)
+			}
+		}
+	}
 }
 
 func oneOf[T any](g *writeGenerator, options ...T) T { return options[g.IntN(len(options))] }
@@ -31,6 +85,9 @@ func (g *writeGenerator) chance(n int) bool { return g.IntN(n) == 0 }
 // command returns a mutation or a batch. number makes its idempotency key unique.
 func (g *writeGenerator) command(number int) *command.Command {
 	batch := &command.Batch{}
+	if g.perOwner && !g.hasIDsPerOwner("c") && (number == 0 || g.chance(2)) {
+		return g.recreate(number)
+	}
 	if g.chance(3) {
 		for range 1 + g.IntN(4) {
 			if m := g.mutation("c"); m.DocumentID() != "" {
@@ -52,14 +109,27 @@ func (g *writeGenerator) command(number int) *command.Command {
 			deletion.Owner = c.GetScope() // the API refuses any other owner
 		}
 	}
+	if g.perOwner {
+		g.nameOwners(c)
+	}
 	if g.chance(3) {
 		c.Idempotency = &command.Idempotency{Key: fmt.Sprint("key ", number), RequestHash: []byte{1}, RequestId: "r"}
 	}
 	return c
 }
 
+// recreate returns a command on the way to a collection "c" with ids per owner: its creation, or a deletion.
+func (g *writeGenerator) recreate(number int) *command.Command {
+	m := &command.Mutation{Collection: "c"}
+	m.Op = &command.Mutation_PutCollection{PutCollection: &command.PutCollection{IdsPerOwner: new(true)}}
+	if number > 0 && g.chance(2) {
+		m.Op = &command.Mutation_DeleteCollection{DeleteCollection: &command.DeleteCollection{}}
+	}
+	return &command.Command{Op: &command.Command_Mutation{Mutation: m}}
+}
+
 func (g *writeGenerator) mutation(collection string) *command.Mutation {
-	id, index := oneOf(g, generatedIDs...), g.Uint32N(5)
+	id, index := g.key(collection), g.Uint32N(5)
 	m := &command.Mutation{Collection: collection}
 	switch g.IntN(15) {
 	case 0:
@@ -131,7 +201,7 @@ func (g *writeGenerator) revision(collection, id string) uint64 {
 // found returns documents as a filter would have found them.
 func (g *writeGenerator) found(collection string) (found []*command.FoundDocument) {
 	for range g.IntN(4) {
-		id := oneOf(g, generatedIDs...)
+		id := g.key(collection)
 		found = append(found, &command.FoundDocument{Id: id, Revision: g.revision(collection, id)})
 	}
 	return found

@@ -59,7 +59,7 @@ func (s *Shards) likelyNew(ctx context.Context, p *plan) (bool, error) {
 		return false, err
 	}
 	defer v.Close()
-	if coll, err := v.Collection(p.collection); err != nil || coll == nil {
+	if coll, err := v.Collection(p.collection); err != nil || coll == nil || coll.IDsPerOwner {
 		return false, err
 	}
 	id, catalog := p.cmd.GetMutation().DocumentID(), s.catalog()

@@ -107,7 +107,7 @@ func (sc *idScan) suspects(
 	probes := map[string]probe{}
 	for _, d := range documents {
 		slot := command.Slot(collection, d.ID)
-		if shardOf(c, slot) != shard && (sc.wanted == nil || sc.wanted(shard, slot)) {
+		if !snippet.KeyHasOwner(d.ID) && shardOf(c, slot) != shard && (sc.wanted == nil || sc.wanted(shard, slot)) {
 			d.Title, d.Metadata = "", nil
 			open[d.ID], probes[d.ID] = d, probe{slot: slot}
 		}

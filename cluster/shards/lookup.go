@@ -46,7 +46,7 @@ func lookup(v View, collection string, slot byte, id string) (*lookupResult, err
 	coll, err := v.Collection(collection)
 	if coll != nil && err == nil {
 		f.Document, err = v.Document(coll.ID, id)
-		if f.Document == nil && err == nil && slot == command.Slot(collection, id) {
+		if f.Document == nil && err == nil && slot == command.Slot(collection, id) && !snippet.KeyHasOwner(id) {
 			f.IDEntry, err = v.IDEntry(coll.ID, id)
 		}
 	}

@@ -401,6 +401,9 @@ func settingsOf(c *snippet.Collection) *command.PutCollection {
 	if c.Alpha != 0 || c.Rerank { // otherwise they are left out, because the new shard may have an older release
 		put.Alpha, put.Rerank = &c.Alpha, &c.Rerank
 	}
+	if c.IDsPerOwner {
+		put.IdsPerOwner = &c.IDsPerOwner
+	}
 	if c.Dimension > 0 {
 		put.Dimension = proto.Uint32(uint32(c.Dimension))
 	}

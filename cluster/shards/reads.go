@@ -251,7 +251,8 @@ func (s *Shards) awaitUnlocked(
 		}
 		if age := time.Since(time.UnixMilli(p.Ms)); age >= s.o.lockTimeout && time.Since(begun) >= minLockWait {
 			return v, lockedError(fmt.Sprintf(
-				"a cross-shard transaction locks document %q, and waits for shard %q", id, p.CommitShard))
+				"a cross-shard transaction locks document %s, and waits for shard %q",
+				snippet.QuoteDocument(id), p.CommitShard))
 		}
 		g, err := s.servingGroup()
 		if err == nil && !contract.Pause(ctx, lockPollInterval) {

@@ -99,8 +99,9 @@ func (p *plan) planDocument(before *batchState, i int, m *command.Mutation) {
 	id, put := m.DocumentID(), m.GetPutDocument() != nil
 	doc := p.documentOf(before, i, m)
 	// A command that is scoped to one owner can't give an id to another owner, so it never needs a reassignment.
+	// Neither does a key with an owner, which stays in that owner's slot.
 	deleted := doc.deleted && (p.reassignAll || doc.written || doc.route.idReleased) || p.guessedDeleted[i]
-	reassign := put && deleted && p.cmd.GetScope() == nil
+	reassign := put && deleted && p.cmd.GetScope() == nil && !snippet.KeyHasOwner(id)
 	if !reassign {
 		p.operations = append(p.operations, operation{mutation: m, clientOp: i, route: doc.route})
 		switch {
@@ -109,7 +110,8 @@ func (p *plan) planDocument(before *batchState, i int, m *command.Mutation) {
 		case put:
 			doc.owner, doc.written = cmp.Or(p.owner(m), doc.owner), true
 		case m.GetDeleteDocument() != nil:
-			doc.deleted = true
+			only := ownerOf(m.GetCondition().GetIfOwner())
+			doc.deleted = doc.deleted || only.IsZero() || doc.owner.IsZero() && !doc.written || only == doc.owner
 		}
 		return
 	}
@@ -198,7 +200,8 @@ func (p *plan) learnReassignment(r *command.Result) bool {
 		}
 		p.neededCollections[o.clientOp] = r.GetCollection()
 		return true
-	case o.mutation.GetPutDocument() == nil || o.route.pinned || !p.refusedAtOldSlot(o, r):
+	case o.mutation.GetPutDocument() == nil || o.route.pinned || !p.refusedAtOldSlot(o, r),
+		snippet.KeyHasOwner(o.mutation.DocumentID()):
 		return false
 	case !p.reassignAll && (deleted || ownerDeleted):
 		p.reassignAll = true

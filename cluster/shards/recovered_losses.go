@@ -6,6 +6,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 const (
@@ -116,7 +117,11 @@ func documentNames(mutations []*command.Mutation) []string {
 			ids = append(ids, id)
 		}
 		for _, id := range ids {
-			out = append(out, m.GetCollection()+"/"+id)
+			name := m.GetCollection() + "/" + snippet.DocumentID(id)
+			if owner := snippet.KeyOwner(id); !owner.IsZero() {
+				name += " of " + owner.Type + " " + owner.ID
+			}
+			out = append(out, name)
 		}
 	}
 	return out

@@ -115,6 +115,16 @@ func level6Commands() []*Command {
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: put}}},
 		{Op: &Command_Commit{Commit: &Commit{Operations: []*TxnOperation{prepared}}}},
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_MoveHere{MoveHere: moved}}}},
+		{Op: &Command_Mutation{Mutation: &Mutation{
+			Collection: "c", Op: &Mutation_PutCollection{PutCollection: &PutCollection{IdsPerOwner: proto.Bool(true)}},
+		}}},
+		{Op: &Command_Commit{Commit: &Commit{Operations: []*TxnOperation{
+			{Result: &Result{Collection: &ResultCollection{IdsPerOwner: true}}},
+		}}}},
+		{Op: &Command_Mutation{Mutation: &Mutation{
+			Collection: "c", Condition: &Condition{IfOwner: &Owner{Type: "agent", Id: "a"}},
+			Op: &Mutation_DeleteDocument{DeleteDocument: &DeleteDocument{Id: "d\x01agent\x01a"}},
+		}}},
 	}
 }
 

@@ -56,6 +56,7 @@ const (
 	Outcome_INVALID              Outcome = 34 // refused by the state machine's own check
 	Outcome_OUT_OF_SCOPE         Outcome = 35 // a change that a command with a scope may not make
 	Outcome_TOKEN_NOT_FOUND      Outcome = 36
+	Outcome_IDS_CONFLICT         Outcome = 43 // the document's key was made for a collection with the other kind of ids: retry
 	// Only with several shards. These tell the router what to do next, and never reach a client.
 	Outcome_WRONG_SHARD       Outcome = 37 // the target slot is in another shard
 	Outcome_REDIRECTED        Outcome = 38 // the id index points at another owner's slot: see Result.id_entries
@@ -88,6 +89,7 @@ var (
 		34: "INVALID",
 		35: "OUT_OF_SCOPE",
 		36: "TOKEN_NOT_FOUND",
+		43: "IDS_CONFLICT",
 		37: "WRONG_SHARD",
 		38: "REDIRECTED",
 		39: "ID_ENTRY_NEEDED",
@@ -116,6 +118,7 @@ var (
 		"INVALID":              34,
 		"OUT_OF_SCOPE":         35,
 		"TOKEN_NOT_FOUND":      36,
+		"IDS_CONFLICT":         43,
 		"WRONG_SHARD":          37,
 		"REDIRECTED":           38,
 		"ID_ENTRY_NEEDED":      39,
@@ -725,7 +728,8 @@ func (x *Idempotency) GetRequestId() string {
 	return ""
 }
 
-// Mutation changes one document or one collection.
+// Mutation changes one document or one collection. Wherever a command has the id of a document, that is the document's
+// key: see snippet.DocumentKey.
 type Mutation struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -1113,6 +1117,7 @@ type Condition struct {
 	IfAbsent      bool                   `protobuf:"varint,1,opt,name=if_absent,json=ifAbsent,proto3" json:"if_absent,omitempty"`       // If-None-Match: *
 	IfPresent     bool                   `protobuf:"varint,2,opt,name=if_present,json=ifPresent,proto3" json:"if_present,omitempty"`    // If-Match: *
 	IfRevision    uint64                 `protobuf:"varint,3,opt,name=if_revision,json=ifRevision,proto3" json:"if_revision,omitempty"` // If-Match: "42"; 0 = none
+	IfOwner       *Owner                 `protobuf:"bytes,40,opt,name=if_owner,json=ifOwner,proto3" json:"if_owner,omitempty"`          // the document counts as missing unless it has this owner; not for PutDocument
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1166,6 +1171,13 @@ func (x *Condition) GetIfRevision() uint64 {
 		return x.IfRevision
 	}
 	return 0
+}
+
+func (x *Condition) GetIfOwner() *Owner {
+	if x != nil {
+		return x.IfOwner
+	}
+	return nil
 }
 
 // Batch is atomic: one failing mutation, and none is applied.
@@ -1225,10 +1237,11 @@ type PutCollection struct {
 	// The collection must exist and have an embedder. Its vectors are dropped, by
 	// DropVectors, and made again.
 	Reembed       bool     `protobuf:"varint,6,opt,name=reembed,proto3" json:"reembed,omitempty"`
-	Approximate   *bool    `protobuf:"varint,7,opt,name=approximate,proto3,oneof" json:"approximate,omitempty"`        // allows approximate vector search; absent: unchanged, or false on creation
-	CreatedMs     int64    `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"` // on creation: the time at which other shards created it; 0: now
-	Alpha         *float64 `protobuf:"fixed64,9,opt,name=alpha,proto3,oneof" json:"alpha,omitempty"`                   // of hybrid searches that give none; 0: the default; absent: unchanged
-	Rerank        *bool    `protobuf:"varint,10,opt,name=rerank,proto3,oneof" json:"rerank,omitempty"`                 // searches are reranked unless they opt out; absent: unchanged, or false on creation
+	Approximate   *bool    `protobuf:"varint,7,opt,name=approximate,proto3,oneof" json:"approximate,omitempty"`                       // allows approximate vector search; absent: unchanged, or false on creation
+	CreatedMs     int64    `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`                // on creation: the time at which other shards created it; 0: now
+	Alpha         *float64 `protobuf:"fixed64,9,opt,name=alpha,proto3,oneof" json:"alpha,omitempty"`                                  // of hybrid searches that give none; 0: the default; absent: unchanged
+	Rerank        *bool    `protobuf:"varint,10,opt,name=rerank,proto3,oneof" json:"rerank,omitempty"`                                // searches are reranked unless they opt out; absent: unchanged, or false on creation
+	IdsPerOwner   *bool    `protobuf:"varint,40,opt,name=ids_per_owner,json=idsPerOwner,proto3,oneof" json:"ids_per_owner,omitempty"` // fixed at creation; absent: unchanged, or false on creation
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1329,6 +1342,13 @@ func (x *PutCollection) GetAlpha() float64 {
 func (x *PutCollection) GetRerank() bool {
 	if x != nil && x.Rerank != nil {
 		return *x.Rerank
+	}
+	return false
+}
+
+func (x *PutCollection) GetIdsPerOwner() bool {
+	if x != nil && x.IdsPerOwner != nil {
+		return *x.IdsPerOwner
 	}
 	return false
 }
@@ -3479,6 +3499,7 @@ type ResultCollection struct {
 	Approximate   bool                   `protobuf:"varint,12,opt,name=approximate,proto3" json:"approximate,omitempty"`
 	Alpha         float64                `protobuf:"fixed64,13,opt,name=alpha,proto3" json:"alpha,omitempty"`
 	Rerank        bool                   `protobuf:"varint,14,opt,name=rerank,proto3" json:"rerank,omitempty"`
+	IdsPerOwner   bool                   `protobuf:"varint,40,opt,name=ids_per_owner,json=idsPerOwner,proto3" json:"ids_per_owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3607,6 +3628,13 @@ func (x *ResultCollection) GetAlpha() float64 {
 func (x *ResultCollection) GetRerank() bool {
 	if x != nil {
 		return x.Rerank
+	}
+	return false
+}
+
+func (x *ResultCollection) GetIdsPerOwner() bool {
+	if x != nil {
+		return x.IdsPerOwner
 	}
 	return false
 }
@@ -5635,15 +5663,16 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"release_id\x18\x1b \x01(\v2\x1c.snipdb.command.v1.ReleaseIDH\x00R\treleaseId\x129\n" +
 	"\tassign_id\x18\x1c \x01(\v2\x1a.snipdb.command.v1.IDEntryH\x00R\bassignIdB\x04\n" +
-	"\x02op\"h\n" +
+	"\x02op\"\x9d\x01\n" +
 	"\tCondition\x12\x1b\n" +
 	"\tif_absent\x18\x01 \x01(\bR\bifAbsent\x12\x1d\n" +
 	"\n" +
 	"if_present\x18\x02 \x01(\bR\tifPresent\x12\x1f\n" +
 	"\vif_revision\x18\x03 \x01(\x04R\n" +
-	"ifRevision\"B\n" +
+	"ifRevision\x123\n" +
+	"\bif_owner\x18( \x01(\v2\x18.snipdb.command.v1.OwnerR\aifOwner\"B\n" +
 	"\x05Batch\x129\n" +
-	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\x9b\x03\n" +
+	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\xd6\x03\n" +
 	"\rPutCollection\x12!\n" +
 	"\tdimension\x18\x01 \x01(\rH\x00R\tdimension\x88\x01\x01\x12\x1b\n" +
 	"\x06metric\x18\x02 \x01(\tH\x01R\x06metric\x88\x01\x01\x12\x1f\n" +
@@ -5656,7 +5685,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"created_ms\x18\b \x01(\x03R\tcreatedMs\x12\x19\n" +
 	"\x05alpha\x18\t \x01(\x01H\x05R\x05alpha\x88\x01\x01\x12\x1b\n" +
 	"\x06rerank\x18\n" +
-	" \x01(\bH\x06R\x06rerank\x88\x01\x01B\f\n" +
+	" \x01(\bH\x06R\x06rerank\x88\x01\x01\x12'\n" +
+	"\rids_per_owner\x18( \x01(\bH\aR\vidsPerOwner\x88\x01\x01B\f\n" +
 	"\n" +
 	"_dimensionB\t\n" +
 	"\a_metricB\v\n" +
@@ -5664,7 +5694,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\t_embedderB\x0e\n" +
 	"\f_approximateB\b\n" +
 	"\x06_alphaB\t\n" +
-	"\a_rerank\"\x12\n" +
+	"\a_rerankB\x10\n" +
+	"\x0e_ids_per_owner\"\x12\n" +
 	"\x10DeleteCollection\"+\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x0e\n" +
@@ -5843,7 +5874,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\rsnippet_count\x18\t \x01(\rR\fsnippetCount\x12\x1d\n" +
 	"\n" +
 	"expires_ms\x18\n" +
-	" \x01(\x03R\texpiresMs\"\x94\x03\n" +
+	" \x01(\x03R\texpiresMs\"\xb8\x03\n" +
 	"\x10ResultCollection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -5861,7 +5892,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\bembedder\x18\v \x01(\tR\bembedder\x12 \n" +
 	"\vapproximate\x18\f \x01(\bR\vapproximate\x12\x14\n" +
 	"\x05alpha\x18\r \x01(\x01R\x05alpha\x12\x16\n" +
-	"\x06rerank\x18\x0e \x01(\bR\x06rerank\"\xb0\x01\n" +
+	"\x06rerank\x18\x0e \x01(\bR\x06rerank\x12\"\n" +
+	"\rids_per_owner\x18( \x01(\bR\vidsPerOwner\"\xb0\x01\n" +
 	"\rResultSnippet\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x18\n" +
 	"\acontent\x18\x02 \x01(\tR\acontent\x12!\n" +
@@ -6024,7 +6056,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12 \n" +
 	"\vcoordinator\x18\x04 \x01(\tR\vcoordinator\x12\x1f\n" +
 	"\vabort_index\x18\x05 \x01(\x04R\n" +
-	"abortIndex*\x80\x04\n" +
+	"abortIndex*\x92\x04\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aCREATED\x10\x01\x12\v\n" +
@@ -6048,7 +6080,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x0fEMBEDDING_INDEX\x10!\x12\v\n" +
 	"\aINVALID\x10\"\x12\x10\n" +
 	"\fOUT_OF_SCOPE\x10#\x12\x13\n" +
-	"\x0fTOKEN_NOT_FOUND\x10$\x12\x0f\n" +
+	"\x0fTOKEN_NOT_FOUND\x10$\x12\x10\n" +
+	"\fIDS_CONFLICT\x10+\x12\x0f\n" +
 	"\vWRONG_SHARD\x10%\x12\x0e\n" +
 	"\n" +
 	"REDIRECTED\x10&\x12\x13\n" +
@@ -6194,57 +6227,58 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	59, // 42: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
 	45, // 43: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
 	47, // 44: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
-	5,  // 45: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
-	10, // 46: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
-	11, // 47: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
-	11, // 48: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
-	11, // 49: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	19, // 50: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
-	10, // 51: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
-	23, // 52: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	23, // 53: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	27, // 54: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
-	32, // 55: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
-	34, // 56: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	38, // 57: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
-	10, // 58: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
-	0,  // 59: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
-	40, // 60: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
-	41, // 61: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
-	42, // 62: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
-	39, // 63: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
-	47, // 64: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
-	10, // 65: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
-	47, // 66: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
-	10, // 67: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
-	5,  // 68: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
-	51, // 69: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
-	50, // 70: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
-	5,  // 71: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
-	39, // 72: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
-	50, // 73: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
-	50, // 74: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
-	58, // 75: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
-	60, // 76: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
-	47, // 77: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
-	12, // 78: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
-	61, // 79: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	11, // 80: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	61, // 81: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	64, // 82: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
-	66, // 83: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
-	67, // 84: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
-	38, // 85: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
-	34, // 86: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	32, // 87: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
-	1,  // 88: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
-	3,  // 89: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
-	5,  // 90: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
-	91, // [91:91] is the sub-list for method output_type
-	91, // [91:91] is the sub-list for method input_type
-	91, // [91:91] is the sub-list for extension type_name
-	91, // [91:91] is the sub-list for extension extendee
-	0,  // [0:91] is the sub-list for field type_name
+	10, // 45: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
+	5,  // 46: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
+	10, // 47: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
+	11, // 48: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
+	11, // 49: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
+	11, // 50: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	19, // 51: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
+	10, // 52: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
+	23, // 53: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	23, // 54: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	27, // 55: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
+	32, // 56: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
+	34, // 57: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	38, // 58: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
+	10, // 59: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
+	0,  // 60: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
+	40, // 61: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
+	41, // 62: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
+	42, // 63: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
+	39, // 64: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
+	47, // 65: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
+	10, // 66: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
+	47, // 67: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
+	10, // 68: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
+	5,  // 69: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
+	51, // 70: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
+	50, // 71: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
+	5,  // 72: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
+	39, // 73: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
+	50, // 74: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
+	50, // 75: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
+	58, // 76: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
+	60, // 77: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
+	47, // 78: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
+	12, // 79: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
+	61, // 80: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	11, // 81: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	61, // 82: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	64, // 83: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
+	66, // 84: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
+	67, // 85: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
+	38, // 86: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
+	34, // 87: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	32, // 88: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
+	1,  // 89: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
+	3,  // 90: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
+	5,  // 91: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
+	92, // [92:92] is the sub-list for method output_type
+	92, // [92:92] is the sub-list for method input_type
+	92, // [92:92] is the sub-list for extension type_name
+	92, // [92:92] is the sub-list for extension extendee
+	0,  // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }

@@ -50,6 +50,10 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.ResultCollection.alpha":  6,
 	"snipdb.command.v1.ResultCollection.rerank": 6,
 
+	"snipdb.command.v1.PutCollection.ids_per_owner":    DocumentKeysLevel,
+	"snipdb.command.v1.ResultCollection.ids_per_owner": DocumentKeysLevel,
+	"snipdb.command.v1.Condition.if_owner":             DocumentKeysLevel,
+
 	"snipdb.command.v1.MovedDocument.origin_shard":   OriginLevel,
 	"snipdb.command.v1.MovedDocument.origin_ordinal": OriginLevel,
 }
@@ -62,6 +66,9 @@ const (
 
 // OriginLevel is the format level from which a document keeps its origin when it migrates to another shard.
 const OriginLevel = 6
+
+// DocumentKeysLevel is the format level from which a collection may have ids per owner.
+const DocumentKeysLevel = 6
 
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))

@@ -8,7 +8,12 @@ import (
 
 // Slot returns the hash slot of an id: the top byte of XXH64 over the collection, a zero byte and the id. The slots are
 // divided among the shards and decide where data is stored, so this function must never change.
+//
+// The slot of a document key with an owner is the owner's slot. Such a document needs no id index entry.
 func Slot(collection, id string) byte {
+	if n := len(snippet.DocumentID(id)); n < len(id) {
+		id = id[n:] // OwnerKey of the key's owner
+	}
 	return byte(xxhash.Sum64String(collection+"\x00"+id) >> 56)
 }
 

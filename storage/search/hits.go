@@ -43,7 +43,8 @@ func (x *searcher) documentByID(id string) (*foundDocument, error) {
 		return nil, err
 	}
 	if d == nil {
-		return nil, fmt.Errorf("storage: search: document %q is in an index and does not exist: %w", id, snippet.ErrCorrupt)
+		return nil, fmt.Errorf("storage: search: document %s is in an index and does not exist: %w",
+			snippet.QuoteDocument(id), snippet.ErrCorrupt)
 	}
 	found := &foundDocument{Document: d}
 	x.docs[id] = found

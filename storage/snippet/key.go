@@ -2,6 +2,8 @@ package snippet
 
 import (
 	"cmp"
+	"fmt"
+	"strconv"
 	"strings"
 )
 
@@ -48,4 +50,17 @@ func ValidateDocumentKey(field, key string) error {
 	owner := KeyOwner(key)
 	return cmp.Or(ValidateID(field, DocumentID(key)),
 		validateKey("owner.type", owner.Type, MaxOwnerBytes), validateKey("owner.id", owner.ID, MaxOwnerBytes))
+}
+
+// KeysEnd returns the smallest string that sorts after the keys of all documents with an id. Those keys are the range
+// from the id itself up to that string.
+func KeysEnd(id string) string { return id + "\x02" }
+
+// QuoteDocument names the document with a key in a message: its quoted id and, if the key has one, its owner.
+func QuoteDocument(key string) string {
+	if !KeyHasOwner(key) {
+		return strconv.Quote(key)
+	}
+	owner := KeyOwner(key)
+	return fmt.Sprintf("%q of %s %q", DocumentID(key), owner.Type, owner.ID)
 }

@@ -10,7 +10,7 @@ import (
 type Selector struct {
 	// Owners, if not empty, chooses the documents of these owners.
 	Owners []Owner
-	// IDs, if not empty, chooses the documents with these ids. It is sorted.
+	// IDs, if not empty, chooses the documents with these ids, whatever owner is in their keys. It is sorted.
 	IDs              []string
 	Filter           *Filter
 	Created, Updated Period
@@ -33,7 +33,7 @@ func (p Period) Has(ms int64) bool {
 // is evaluated.
 func (s *Selector) Matches(ctx context.Context, d *Document) (bool, error) {
 	if len(s.IDs) > 0 {
-		if _, named := slices.BinarySearch(s.IDs, d.ID); !named {
+		if _, named := slices.BinarySearch(s.IDs, DocumentID(d.ID)); !named {
 			return false, nil
 		}
 	}

@@ -48,6 +48,8 @@ type Collection struct {
 	// ID is the collection's number in storage keys. It is never reused, so a collection that
 	// is deleted and created again shares no keys with the old one.
 	ID uint32
+	// IDsPerOwner means that each owner has its own ids: see DocumentKey. It is fixed when the collection is created.
+	IDsPerOwner bool `json:",omitzero"`
 	// Dimension is the length of every vector; 0 until the first one is stored.
 	Dimension int
 	Metric    Metric
@@ -115,6 +117,7 @@ func CutOwner(key []byte) (o Owner, rest []byte, ok bool) {
 
 // Document is a document without its snippets.
 type Document struct {
+	// ID is the document's key, which is more than the id that clients know if the collection has ids per owner.
 	ID    string
 	Owner Owner
 	// Ordinal is the document's number within its collection. It is never reused.
@@ -183,7 +186,7 @@ type Snippet struct {
 // NumberedText is the text of a snippet with its number.
 type NumberedText struct {
 	Number   uint64
-	Document string // the id
+	Document string // the key
 	Title    string // the document's
 	Content  string
 }
@@ -220,9 +223,12 @@ type ListQuery struct {
 	Limit int
 	// Cursor is the NextCursor of the page before, or empty.
 	Cursor string
-	// After begins a listing by id behind that id, whether it exists or not. It
+	// After begins a listing by id behind that document key, whether it exists or not. It
 	// is for a listing without a cursor.
 	After string
+	// IDs, if not empty, keeps the documents that have one of these ids, whatever their owners. It must be sorted and
+	// without duplicates, and needs the order ByID and no Owner.
+	IDs []string `json:",omitempty"`
 }
 
 // ListPage is a page of documents.

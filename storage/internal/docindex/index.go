@@ -77,8 +77,9 @@ type field struct {
 
 // The fields that are not in the metadata, and the id of the first field that is.
 const (
-	idField = iota
+	idField = iota // the document's key
 	ownerField
+	ownedIDField // the id in a key that has an owner
 	firstField
 )
 
@@ -194,6 +195,9 @@ func (x *index) appendRow(d *snippet.Document, snippets span, at uint64) {
 		x.dead = append(x.dead, 0)
 	}
 	x.addTerm(row, idField, []byte(d.ID))
+	if snippet.KeyHasOwner(d.ID) {
+		x.addTerm(row, ownedIDField, []byte(snippet.DocumentID(d.ID)))
+	}
 	if !d.Owner.IsZero() {
 		var key [64]byte
 		x.addTerm(row, ownerField, snippet.AppendOwner(key[:0], d.Owner))

@@ -129,12 +129,21 @@ func (s *Snapshot) eachList(terms []uint32, fn func(rows []uint32)) {
 func (s *Snapshot) scope(selector *snippet.Selector) []uint32 {
 	var ids, owners []uint32
 	var key []byte
-	for _, id := range selector.IDs {
-		key = append(key[:0], id...)
-		if t, ok := s.find(idField, key); ok {
+	addID := func(field uint32, value string) {
+		key = append(key[:0], value...)
+		if t, ok := s.find(field, key); ok {
 			ids = append(ids, t)
 		}
 	}
+	for _, id := range selector.IDs {
+		addID(idField, id)
+		if len(selector.Owners) == 1 { // every owner may have the id, so don't go through all of their documents
+			addID(idField, snippet.DocumentKey(id, selector.Owners[0]))
+		} else {
+			addID(ownedIDField, id)
+		}
+	}
+	slices.Sort(ids)
 	for _, o := range selector.Owners {
 		key = snippet.AppendOwner(key[:0], o)
 		if t, ok := s.find(ownerField, key); ok {

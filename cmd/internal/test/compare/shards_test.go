@@ -215,6 +215,10 @@ func shardLoads() []shardLoad {
 		{"write, an owner's, id of the client", false, false, func(c *sharded, client int) error {
 			return put(c, client, &wire.DocumentInput{Content: wire.Content{text()}, Owner: owner()})
 		}},
+		{"write, an owner's, id of the client, ids per owner", false, false, func(c *sharded, client int) error {
+			in := &wire.DocumentInput{Content: wire.Content{text()}, Owner: owner()}
+			return c.send(client, http.MethodPut, fmt.Sprint("/v1/collections/owned/docs/d", c.written.Add(1)), in)
+		}},
 		search("vector", true), search("text", true), search("hybrid", true),
 		search("vector", false), search("text", false), search("hybrid", false),
 	}
@@ -315,6 +319,12 @@ func startShards(tb testing.TB, what string) *sharded {
 		tb.Cleanup(func() { _ = os.Remove(controlGroup(n.Pid())) })
 		tb.Cleanup(n.Kill)
 		c.clients = append(c.clients, &http.Client{Transport: transport})
+	}
+	if !other { // another build may not know the setting
+		err := c.send(0, http.MethodPut, "/v1/collections/owned", wire.CollectionInput{IDs: new(wire.IDsPerOwner)})
+		if err != nil {
+			tb.Fatal(err)
+		}
 	}
 	return c
 }

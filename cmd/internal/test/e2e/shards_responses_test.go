@@ -54,9 +54,15 @@ func TestTwoShardsRespondLikeOne(t *testing.T) {
 			return err
 		})
 	}
+	for _, base := range []string{one, two[1]} {
+		nodetest.Request(t, http.MethodPut, base+ownedCollection, `{"ids":"per_owner"}`)
+	}
 	random := rand.New(rand.NewPCG(1, 2))
 	for i, wrong := 0, 0; i < 500 && wrong < 5; i++ {
 		r, node := randomRequest(random), random.IntN(2)
+		if i%3 == 0 {
+			r = withIDsPerOwner(r, random)
+		}
 		want, err := sendTo(t, one, "", r)
 		if err != nil {
 			t.Fatal(err)
@@ -184,6 +190,26 @@ func randomRequest(random *rand.Rand) shardRequest {
 	case 12:
 		return shardRequest{http.MethodGet, collection, nil}
 	}
+}
+
+const ownedCollection = "/v1/collections/owned"
+
+// withIDsPerOwner turns a request into one for a collection with ids per owner.
+func withIDsPerOwner(r shardRequest, random *rand.Rand) shardRequest {
+	r.path = strings.Replace(r.path, "/v1/collections/e2e", ownedCollection, 1)
+	owner := fmt.Sprintf("owner_type=agent&owner_id=a%d", 1+random.IntN(3))
+	switch {
+	case strings.Contains(r.path, "/docs/"):
+		r.path = fmt.Sprintf("%s/docs/d%d", ownedCollection, 1+random.IntN(4)) // so that owners share ids
+		if r.method != http.MethodPut && random.IntN(4) > 0 {
+			r.path += "?" + owner
+		}
+	case strings.Contains(r.path, "?id=") && random.IntN(2) == 0:
+		r.method, r.path = []string{http.MethodGet, http.MethodDelete}[random.IntN(2)], r.path+"&"+owner
+	case strings.HasSuffix(r.path, "/search") && random.IntN(2) == 0:
+		r.body.(map[string]any)["ids"] = []string{"d1", "d2"}
+	}
+	return r
 }
 
 // comparableBody returns the body without the fields that differ between clusters.

@@ -1,0 +1,95 @@
+package httpapi
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A multi-get that names no owner returns the documents of all owners. With ids per owner, each id then stands for any
+// number of documents, which are found by a listing.
+
+// idsPlace is a position in the response to a multi-get.
+type idsPlace struct {
+	next int // the position of an id in the request's list
+	// after is the key of the last document with that id that was returned already, or "".
+	after string
+}
+
+// cursor returns the cursor of the place.
+func (p idsPlace) cursor() string {
+	if p.after == "" {
+		return cursorOf(idsCursor, strconv.Itoa(p.next))
+	}
+	return cursorOf(idsCursor, strconv.Itoa(p.next)+":"+p.after)
+}
+
+// parseIDsCursor is the inverse of idsPlace.cursor.
+func parseIDsCursor(cursor string, ids []string) (p idsPlace, err error) {
+	text, err := parseCursor(idsCursor, cursor)
+	if err != nil || text == "" {
+		return p, err
+	}
+	text, p.after, _ = strings.Cut(text, ":")
+	p.next, err = strconv.Atoi(text)
+	if err != nil || p.next < 0 || p.next > len(ids) ||
+		p.after != "" && (p.next == len(ids) || snippet.DocumentID(p.after) != ids[p.next] ||
+			snippet.ValidateDocumentKey(wire.ParamCursor, p.after) != nil) {
+		return p, wrongParam(wire.ParamCursor, "is of another list of ids")
+	}
+	return p, nil
+}
+
+// writeAllOwners writes a page of the documents that have the ids, in the order of the ids and then by owner. It
+// returns where the next page begins.
+func (w *contentWriter) writeAllOwners(ids []string, from idsPlace) (idsPlace, error) {
+	if from.next == len(ids) {
+		return from, nil
+	}
+	position := make(map[string]int, len(ids))
+	for i, id := range ids {
+		position[id] = i
+	}
+	positionOf := func(d snippet.Document) int { return position[snippet.DocumentID(d.ID)] }
+	// A listing is sorted by id, so it can be put into the request's order only if it is complete. Otherwise this page
+	// covers fewer ids, and at last only a part of the documents with one id.
+	count := len(ids) - from.next
+	if from.after != "" {
+		count = 1
+	}
+	var page *snippet.ListPage
+	for ; ; count = (count + 3) / 4 {
+		var err error
+		page, err = documents(w.c.ctx(), w.view, w.coll, snippet.ListQuery{
+			IDs:   slices.Sorted(slices.Values(ids[from.next : from.next+count])),
+			After: from.after, Order: snippet.ByID, Limit: snippet.MaxPage, NowMs: w.c.nowMs(),
+		})
+		if err != nil {
+			return from, err
+		}
+		if page.NextCursor == "" || count == 1 {
+			break
+		}
+	}
+	found := page.Documents
+	slices.SortStableFunc(found, func(a, b snippet.Document) int { return cmp.Compare(positionOf(a), positionOf(b)) })
+	end := from
+	for i := range found {
+		if w.size() >= contentPageBytes {
+			return end, nil
+		}
+		w.comma(i)
+		if err := w.document(&found[i], w.c.query.withSnippets); err != nil {
+			return from, err
+		}
+		end = idsPlace{next: positionOf(found[i]), after: found[i].ID}
+	}
+	if page.NextCursor != "" {
+		return end, nil
+	}
+	return idsPlace{next: from.next + count}, nil
+}
