@@ -6,6 +6,7 @@ import asyncio
 import json
 import random
 from collections.abc import AsyncIterator, Callable, Iterator
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +23,9 @@ NODES = ["http://n1:8001", "http://n2:8001"]
 
 
 def cases() -> Iterator[Any]:
-    for case in json.loads((CLIENTS / "cases.json").read_text()):
+    for case in (
+        case for file in ("cases.json", "owner-cases.json") for case in json.loads((CLIENTS / file).read_text())
+    ):
         if "codes" not in case:
             yield pytest.param(case, id=case["name"])
             continue
@@ -119,6 +122,8 @@ class Nodes:
             ids = [json.loads(line)["id"] for line in request.content.splitlines()]
             results = [{"line": i, "id": id, "status": 201, "revision": 7} for i, id in enumerate(ids, 1)]
             answer = {"status": 200, "lines": [*results, {"done": True, "last_line": len(ids)}]}
+        assert answer.get("after", 0) < request.extensions["timeout"]["read"], "the client gives up too early"
+        self.now += answer.get("after", 0)
         headers = answer.get("headers", {})
         if "lines" in answer:
             body = "".join(json.dumps(line) + "\n" for line in answer["lines"]).encode()
@@ -148,6 +153,8 @@ def common(value: Any) -> Any:
         return [common(item) for item in value]
     if isinstance(value, snipdb.Hit):
         return {"id": value.id, "content": value.text, "score": value.score}
+    if isinstance(value, snipdb.Change):
+        return asdict(value)
     if isinstance(value, snipdb.Document):
         vectors = value.vectors or [None] * len(value.texts)
         snippets = [{"content": text, "vector": vector} for text, vector in zip(value.texts, vectors, strict=True)]
@@ -160,6 +167,8 @@ def arguments(call: str, args: dict[str, Any]) -> tuple[list[Any], dict[str, Any
     if call == "put":
         vector = args.pop("vector", None)
         return [args.pop("id"), args.pop("content")], {"vectors": vector, **args}
+    if call == "append":
+        return [args["id"], args["content"]], {}
     if call == "put_many":
         text = "x" * args["bytes"]
         return [[{"id": f"n{i + 1}", "text": text} for i in range(args["count"])]], {}
@@ -169,28 +178,28 @@ def arguments(call: str, args: dict[str, Any]) -> tuple[list[Any], dict[str, Any
     return ([args.pop("id")] if call == "get" else []), args
 
 
-def blocking(nodes: Nodes, timeout: float) -> Callable[[dict[str, Any]], Any]:
+def blocking(nodes: Nodes, timeout: float, **options: Any) -> Callable[[dict[str, Any]], Any]:
     db = snipdb.Client(NODES, timeout=timeout)
     db._http = Connections(transport=httpx.MockTransport(nodes), verify=False)
-    notes = db.collection("notes")
+    notes = db.collection("notes", **options)
 
     def run(call: dict[str, Any]) -> Any:
         args, more = arguments(call["call"], call["args"])
         result = getattr(notes, call["call"])(*args, **more)
-        return list(result) if call["call"] == "list" else result
+        return list(result) if call["call"] in ("list", "changes") else result
 
     return run
 
 
-def awaitable(nodes: Nodes, timeout: float) -> Callable[[dict[str, Any]], Any]:
+def awaitable(nodes: Nodes, timeout: float, **options: Any) -> Callable[[dict[str, Any]], Any]:
     db = snipdb.AsyncClient(NODES, timeout=timeout)
     db._http = AsyncConnections(transport=httpx.MockTransport(nodes), verify=False)
-    notes = db.collection("notes")
+    notes = db.collection("notes", **options)
 
     async def run(call: dict[str, Any]) -> Any:
         args, more = arguments(call["call"], call["args"])
         result = getattr(notes, call["call"])(*args, **more)
-        return [doc async for doc in result] if call["call"] == "list" else await result
+        return [doc async for doc in result] if call["call"] in ("list", "changes") else await result
 
     return lambda call: asyncio.run(run(call))
 
@@ -226,7 +235,7 @@ def test_case(case: dict[str, Any], client: Callable[..., Any], monkeypatch: pyt
     random.seed(case["name"])
     nodes = Nodes()
     use_clock(nodes, monkeypatch)
-    run = client(nodes, case.get("timeout", 30))
+    run = client(nodes, case.get("timeout", 30), **case.get("collection", {}))
     for call in case["calls"]:
         nodes.expected = list(call["requests"])
         begin = nodes.now

@@ -3,6 +3,8 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Collection = void 0;
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
+const feed_js_1 = require("./feed.js");
+const ids_js_1 = require("./ids.js");
 const settings_js_1 = require("./settings.js");
 const transport_js_1 = require("./transport.js");
 const update_queue_js_1 = require("./update-queue.js");
@@ -32,6 +34,11 @@ class Collection {
     }
     get owner() {
         return this.#owner && { ...this.#owner };
+    }
+    forOwner(owner) {
+        const other = new Collection(this.#transport, this.#name, { owner });
+        other.#settings = this.#settings;
+        return other;
     }
     [Symbol.for("nodejs.util.inspect.custom")]() {
         return `Collection ${JSON.stringify({ name: this.#name, owner: this.#owner })}`;
@@ -64,29 +71,29 @@ class Collection {
     }
     async #put(doc, { revision, new: absent, ...options } = {}) {
         const { id, fields, more } = (0, documents_js_1.inputOf)(doc, this.#owner);
-        await this.#settings.prepare();
         const path = `/docs/${inPath(id)}`;
         const stored = await this.#store({ method: "PUT", path, body: fields, revision, absent, ...options });
         return this.#putRest(stored, more, options);
     }
     async #putRest(stored, more, options) {
+        const ofOwner = this.forOwner(stored.owner);
         for (const body of more) {
             const path = `/docs/${inPath(stored.id)}/snippets`;
-            stored = await this.#store({ method: "POST", path, body, revision: stored.revision, ...options });
+            stored = await ofOwner.#store({ method: "POST", path, body, revision: stored.revision, ...options });
         }
         return stored;
     }
     async append(id, content, { vector, vectors, model, split, ...options } = {}) {
         id = (0, values_js_1.idOf)(id);
-        if (this.#owner && !(await this.#get(id)))
-            throw missing(id);
         const { fields, more } = (0, documents_js_1.inputOf)({ id, content, vector, vectors, model, split }, undefined);
         const body = { snippets: fields.snippets, split };
-        const stored = await this.#store({ method: "POST", path: `/docs/${inPath(id)}/snippets`, body, ...options });
+        const path = `/docs/${inPath(id)}/snippets`;
+        const stored = await this.#store({ method: "POST", path, body, ...options }, id);
         return this.#putRest(stored, more, options);
     }
-    async #store({ wait, ...request }) {
-        const { status, body } = await this.#call({ ...request, write: true, wait: wait === "embedded" });
+    async #store({ wait, ...given }, check) {
+        const request = { ...given, write: true, wait: wait === "embedded" };
+        const { status, body } = await (request.method === "PUT" ? this.#create(request) : this.#byID(request, check));
         const stored = (0, documents_js_1.fromJSON)(body);
         if (wait)
             stored.embedded = status !== 202;
@@ -99,21 +106,23 @@ class Collection {
         let size = 0;
         let revision = 0;
         await this.#settings.prepare();
-        const embedder = wait && (await this.#settings.put({}, options)).embedder;
+        const embedder = wait && (await this.#settings.embedder(options));
         const flush = async () => {
             const sent = waiting.map(({ id }) => id);
+            const scope = waiting.every((doc) => this.#owns(doc)) ? this : this.forOwner(undefined);
             while (waiting.length > 0) {
                 const results = await this.#import(waiting, options);
-                for (const [i, { code, detail, status }] of results.entries()) {
+                for (const [i, result] of results.entries()) {
+                    const { code, detail, status } = result;
                     if (code)
-                        errors.push(new errors_js_1.SnipdbError(detail, { code, status, id: waiting[i]?.id, outcome: "not_applied" }));
+                        errors.push((0, errors_js_1.errorOf)(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
                 }
                 revision = results.at(-1).revision;
                 waiting = waiting.slice(results.length);
             }
             size = 0;
             if (embedder)
-                await this.#untilEmbedded(sent, options);
+                await scope.#untilEmbedded(sent, options);
         };
         for await (const doc of docs) {
             const { id, fields, more } = (0, documents_js_1.inputOf)(doc, this.#owner);
@@ -121,13 +130,14 @@ class Collection {
             if (waiting.length === maxImportLines || size + line.length > maxImportChars)
                 await flush();
             ids.push(id);
-            waiting.push({ id, line });
+            waiting.push({ id, owner: fields.owner, line });
             size += line.length + 1;
             if (more.length === 0)
                 continue;
             await flush();
+            const stored = ({ id, owner: fields.owner, revision });
             if (revision)
-                await this.#putRest(({ id, revision }), more, { wait, ...options });
+                await this.#putRest(stored, more, { wait, ...options });
         }
         await flush();
         if (errors.length > 0)
@@ -145,18 +155,18 @@ class Collection {
         for (const [key, value] of Object.entries(parameters))
             if (value)
                 query.set(key, value);
-        await this.#settings.prepare();
-        const { body } = await this.#transport.call({
+        const { body } = await this.#settings.write({
             method: "POST", path: `${this.#path}/files`, query, body: new Blob([(file)]),
-            type: "application/octet-stream", write: true, slow: true, ...options,
+            type: "application/octet-stream", slow: true, ...options,
         });
         const { documents, snippets, ids, notes = [], failed, failures = [] } = body;
-        if (wait && (await this.#settings.put({}, options)).embedder)
-            await this.#untilEmbedded(ids, options);
+        if (wait && (await this.#settings.embedder(options))) {
+            await this.forOwner(owner ?? this.#owner).#untilEmbedded(ids, options);
+        }
         if (!failed)
             return { documents, snippets, ids, notes };
-        const errorOf = ({ detail, code, id }) => new errors_js_1.SnipdbError(detail, { code, id, outcome: "not_applied" });
-        throw new errors_js_1.PutManyError(failures.map(errorOf), failed);
+        const refusal = (failure) => (0, errors_js_1.errorOf)(failure, failure.detail, { id: failure.id, outcome: "not_applied" });
+        throw new errors_js_1.PutManyError(failures.map(refusal), failed);
     }
     async #untilEmbedded(ids, options) {
         const end = performance.now() + (options.timeout ?? this.#transport.timeout);
@@ -175,7 +185,7 @@ class Collection {
     async #import(docs, options) {
         const lines = docs.map(({ line }) => line).join("\n");
         const type = "application/x-ndjson";
-        return (await this.#call({ method: "POST", path: "/import", type, body: lines, write: true, ...options })).body;
+        return (await this.#create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
     }
     async get(ids, options) {
         return await ((0, values_js_1.isList)(ids) ? this.#getMany((0, values_js_1.idsOf)(ids), options) : this.#get((0, values_js_1.idOf)(ids), options));
@@ -183,11 +193,11 @@ class Collection {
     async #get(id, { vectors, ...call } = {}) {
         const query = new URLSearchParams(vectors ? { with_embeddings: "base64" } : {});
         try {
-            const { body } = await this.#call({ method: "GET", path: `/docs/${inPath(id)}`, query, ...call });
+            const { body } = await this.#byID({ method: "GET", path: `/docs/${inPath(id)}`, query, ...call });
             return this.#owns(body) ? (0, documents_js_1.documentOf)(body) : null;
         }
         catch (error) {
-            if (error instanceof errors_js_1.SnipdbError && error.code === "not_found")
+            if ((0, errors_js_1.hasCode)(error, "not_found"))
                 return null;
             throw error;
         }
@@ -225,7 +235,8 @@ class Collection {
         if (vectors)
             query.set("with_embeddings", "base64");
         for (;;) {
-            const { body } = await this.#call({ method: "GET", path: "/docs", query, ...call });
+            const request = { method: "GET", path: "/docs", query, ...call };
+            const { body } = await (query.has("id") ? this.#byID(request) : this.#call(request));
             if (body.missing_shards)
                 onMissingShards?.(body.missing_shards);
             for (const item of body.items)
@@ -251,6 +262,28 @@ class Collection {
         const detail = `only ${body.documents} documents could be counted in time; give the call a longer timeout`;
         throw new errors_js_1.SnipdbError(detail, { code: "timeout" });
     }
+    async usage(options) {
+        const total = { documents: 0, bytes: 0 };
+        for await (const { documents, bytes } of this.usageByOwner(options)) {
+            total.documents += documents;
+            total.bytes += bytes;
+        }
+        return total;
+    }
+    async *usageByOwner(options) {
+        const query = this.#filter({});
+        query.set("limit", String(mostOfPage));
+        for (;;) {
+            const { body } = await this.#call({ ...options, method: "GET", path: "/usage", query });
+            yield* body.items;
+            if (!body.next_cursor)
+                return;
+            query.set("cursor", body.next_cursor);
+        }
+    }
+    changes(options = {}) {
+        return (0, feed_js_1.changesOf)(this.#transport, this.#path, this.#filter({}), options);
+    }
     #filter({ where, owner, ...times }) {
         const query = new URLSearchParams();
         if (where)
@@ -267,27 +300,36 @@ class Collection {
         if (Boolean(ids) === Boolean(where ?? owner ?? updatedSince ?? updatedBefore)) {
             throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
         }
-        let queries = [this.#filter({ where, owner, updatedSince, updatedBefore })];
-        if (ids && this.#owner) {
-            const own = await this.#getMany((0, values_js_1.idsOf)(ids), { consistency: "linearizable", texts: false, ...call });
-            queries = inURLs(own.map(({ id }) => id));
-        }
-        else if (ids)
-            queries = inURLs((0, values_js_1.idsOf)(ids));
+        if (!ids)
+            return await this.#delete(this.#filter({ where, owner, updatedSince, updatedBefore }), call);
         let deleted = 0;
-        for (const query of queries) {
-            for (let more = true; more;) {
-                const { body } = await this.#call({ method: "DELETE", path: "/docs", query, write: true, ...call });
-                deleted += body.deleted;
-                more = body.more;
+        for (const query of inURLs((0, values_js_1.idsOf)(ids))) {
+            try {
+                deleted += await this.#delete(this.#withOwner(query), call);
             }
+            catch (error) {
+                if (!refusesOwner(error))
+                    throw error;
+                const own = await this.#getMany(query.getAll("id"), { consistency: "linearizable", texts: false, ...call });
+                for (const rest of inURLs(own.map(({ id }) => id)))
+                    deleted += await this.#delete(rest, call);
+            }
+        }
+        return deleted;
+    }
+    async #delete(query, options) {
+        let deleted = 0;
+        for (let more = true; more;) {
+            const { body } = await this.#call({ method: "DELETE", path: "/docs", query, write: true, ...options });
+            deleted += body.deleted;
+            more = body.more;
         }
         return deleted;
     }
     async update(id, change, options = {}) {
         id = (0, values_js_1.idOf)(id);
         const end = performance.now() + (options.timeout ?? this.#transport.timeout);
-        const ticket = new update_queue_js_1.UpdateTicket(`${this.#path}/${id}`, end);
+        const ticket = new update_queue_js_1.UpdateTicket(JSON.stringify([this.#path, this.#owner, id]), end);
         try {
             for (let pause = 1;; pause = Math.min(2 * pause, maxPause)) {
                 await ticket.wait(options.signal);
@@ -301,8 +343,7 @@ class Collection {
                     return await this.#change(doc, changes, options);
                 }
                 catch (error) {
-                    const outdated = error instanceof errors_js_1.SnipdbError && error.code === "revision_mismatch";
-                    if (!outdated || performance.now() > end)
+                    if (!(0, errors_js_1.hasCode)(error, "revision_mismatch") || performance.now() > end)
                         throw error;
                 }
                 ticket.enqueue();
@@ -343,12 +384,34 @@ class Collection {
         const about = Object.entries({ exact, warning, corrections, missingShards });
         return Object.defineProperties(hits.map(documents_js_1.fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
     }
-    #call({ path, body, ...request }) {
-        const text = typeof body === "object" ? JSON.stringify(body) : body;
-        return this.#transport.call({ ...request, path: this.#path + path, body: text });
+    async #byID(request, check) {
+        const shared = request.write ? { key: (0, ids_js_1.newID)(), mayBeApplied: false } : undefined;
+        try {
+            return await this.#call({ ...request, shared, query: this.#withOwner(request.query) });
+        }
+        catch (error) {
+            if (!refusesOwner(error))
+                throw error;
+        }
+        if (check && !(await this.#get(check, { timeout: request.timeout, signal: request.signal })))
+            throw missing(check);
+        return await this.#call({ ...request, shared });
+    }
+    #withOwner(query) {
+        return new URLSearchParams([...(query ?? []), ...this.#filter({})]);
+    }
+    #create(request) {
+        return this.#settings.write(this.#absolute(request));
+    }
+    #call(request) {
+        return this.#transport.call(this.#absolute(request));
+    }
+    #absolute({ path, body, ...request }) {
+        return { ...request, path: this.#path + path, body: typeof body === "object" ? JSON.stringify(body) : body };
     }
 }
 exports.Collection = Collection;
+const refusesOwner = (error) => error instanceof errors_js_1.SnipdbError && error.code === "invalid_parameter" && /^owner_(type|id)$/.test(error.field ?? "");
 const missing = (id) => new errors_js_1.SnipdbError("there is no such document", { code: "not_found", status: 404, id });
 function inPath(name) {
     (0, values_js_1.idOf)(name, "a name");

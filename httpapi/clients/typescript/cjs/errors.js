@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.PutManyError = exports.SnipdbError = void 0;
+exports.PutManyError = exports.hasCode = exports.errorOf = exports.QuotaError = exports.SnipdbError = void 0;
 class SnipdbError extends Error {
     name = "SnipdbError";
     constructor(detail, { code = "", status = 0, outcome, field, id, requestID, attempts = 0, cause } = {}) {
@@ -18,6 +18,21 @@ class SnipdbError extends Error {
     }
 }
 exports.SnipdbError = SnipdbError;
+class QuotaError extends SnipdbError {
+    name = "QuotaError";
+    constructor(detail, { resource = "", limit = 0, used = 0, requested = 0 }, more) {
+        super(detail, { ...more, code: "quota_exceeded" });
+        this.resource = resource;
+        this.limit = limit;
+        this.used = used;
+        this.requested = requested;
+    }
+}
+exports.QuotaError = QuotaError;
+const errorOf = ({ code, quota }, detail, more) => code === "quota_exceeded" ? new QuotaError(detail, quota ?? {}, more) : new SnipdbError(detail, { ...more, code });
+exports.errorOf = errorOf;
+const hasCode = (error, ...codes) => error instanceof SnipdbError && codes.includes(error.code);
+exports.hasCode = hasCode;
 class PutManyError extends SnipdbError {
     name = "PutManyError";
     constructor(errors, refused = errors.length) {

@@ -44,8 +44,8 @@ class Transport {
         return this.#options.timeout;
     }
     async call(request) {
-        const { write = false, signal } = request;
-        const deadline = performance.now() + (request.timeout ?? this.#options.timeout);
+        const { write = false, signal, shared } = request;
+        let deadline = performance.now() + (request.timeout ?? this.#options.timeout);
         const left = () => deadline - performance.now();
         const init = this.#prepare(request);
         const inBody = bodyForm(init);
@@ -53,14 +53,17 @@ class Transport {
         const tried = new Set();
         const untrusted = new Set();
         let [hops, delays, spent, attempts] = [0, 0, 0, 0];
-        let [mayBeApplied, lostOne] = [false, false];
+        let mayBeApplied = shared?.mayBeApplied ?? false;
+        let lostOne = false;
         let said;
         let stored;
         for (;;) {
             signal?.throwIfAborted();
             const node = this.#nodes.pick(write, tried);
             const began = left();
-            let reply = await this.#attempt(node, request, inBody ?? init, left());
+            const maxWait = attempts === 0 ? (request.maxWait ?? 0) : 0;
+            let reply = await this.#attempt(node, request, inBody ?? init, left(), maxWait);
+            deadline += Math.min(began - left(), maxWait);
             if (inBody && noRoute.includes(problemOf(reply)?.code ?? "") && !signal?.aborted) {
                 reply = await this.#attempt(node, request, init, left());
             }
@@ -84,6 +87,8 @@ class Transport {
             const sent = !reply.lost || !wasRefused(reply.lost);
             const inDoubt = write && sent && problem?.outcome !== "not_applied";
             mayBeApplied ||= inDoubt;
+            if (shared)
+                shared.mayBeApplied = mayBeApplied;
             tried.add(node);
             if (reply.lost || code === "diverged")
                 this.#nodes.down(node);
@@ -137,7 +142,7 @@ class Transport {
         if (absent)
             headers["If-None-Match"] = "*";
         if (write)
-            headers["Idempotency-Key"] = (0, ids_js_1.newID)();
+            headers["Idempotency-Key"] = request.shared?.key ?? (0, ids_js_1.newID)();
         if (wait)
             query.set("wait", "embedded");
         if (consistency)
@@ -149,13 +154,17 @@ class Transport {
         }
         return { method, path, query, headers, body };
     }
-    async #attempt(node, { wait, slow, signal, timeout = this.#options.timeout }, init, left) {
+    async #attempt(node, { wait, slow, signal, timeout = this.#options.timeout }, init, left, maxWait = 0) {
         const time = Math.min(wait || slow ? left : Math.min(left, timeout / attemptShare), maxTimeout);
-        init.query.set("timeout", `${Math.max(Math.floor(time - Math.min(time / 10, 250)), 1)}ms`);
+        init.query.set("timeout", `${Math.max(Math.floor(maxWait + time - Math.min(time / 10, 250)), 1)}ms`);
+        if (maxWait)
+            init.query.set("max_wait", `${Math.ceil(maxWait)}ms`);
+        else
+            init.query.delete("max_wait");
         const { fetch } = this.#options;
         const abort = new AbortController();
         const stop = () => abort.abort();
-        const timer = setTimeout(stop, time);
+        const timer = setTimeout(stop, maxWait + time);
         signal?.addEventListener("abort", stop);
         try {
             const response = await fetch(`${node.url}${init.path}?${init.query}`, {
@@ -211,11 +220,13 @@ function retryOf(code, status) {
     return status >= 502 && status <= 504 ? "node" : "never";
 }
 const problemOf = ({ body }) => (typeof body?.code === "string" ? body : undefined);
+const noProof = ["idempotency_key_reused", "route_not_found", "write_conflict"];
 function failure({ write }, node, reply, attempts, mayBeApplied) {
     const { status, lost } = reply;
     const problem = problemOf(reply);
     const { code, field, request_id: requestID } = problem ?? {};
-    const refused = code && !field && [404, 409, 412, 422].includes(status) && !["write_conflict", "route_not_found"].includes(code);
+    const stored = code === "quota_exceeded" || [404, 409, 412, 422].includes(status);
+    const refused = code && !field && stored && !noProof.includes(code);
     const outcome = !write ? undefined : mayBeApplied && !refused ? "unknown" : "not_applied";
     let detail = problem?.detail ?? `${node.url} answered with status ${status}, and not as snipdb does`;
     if (lost)
@@ -223,7 +234,7 @@ function failure({ write }, node, reply, attempts, mayBeApplied) {
     if (tlsRefused(lost)) {
         detail = `no TLS connection to ${node.url}: ${reason(lost)}. Check the address and NODE_EXTRA_CA_CERTS`;
     }
-    return new errors_js_1.SnipdbError(detail, { code, status, outcome, field, requestID, attempts, cause: lost });
+    return (0, errors_js_1.errorOf)(problem ?? {}, detail, { status, outcome, field, requestID, attempts, cause: lost });
 }
 const reason = (error) => error?.cause?.message || error?.cause?.code || error?.message || String(error);
 const wasRefused = (error) => /REFUSED|NOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT/.test(error?.cause?.code) || tlsRefused(error);
@@ -254,7 +265,7 @@ async function readLines(response) {
     return text.split("\n").slice(0, -1).map((line) => JSON.parse(line));
 }
 function resultsOf(headers, lines) {
-    const again = lines.findIndex(({ done, code, status }) => done || retryOf(code ?? "", status) !== "never");
+    const again = lines.findIndex(({ done, code = "", status }) => done || code === "not_found" || retryOf(code, status) !== "never");
     const results = again < 0 ? lines : lines.slice(0, again);
     const index = Math.max(0, ...results.map(({ revision = 0 }) => revision));
     const first = lines[0];

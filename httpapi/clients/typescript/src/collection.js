@@ -1,5 +1,7 @@
 import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
-import { PutManyError, SnipdbError } from "./errors.js";
+import { PutManyError, SnipdbError, errorOf, hasCode } from "./errors.js";
+import { changesOf } from "./feed.js";
+import { newID } from "./ids.js";
 import { Settings } from "./settings.js";
 import { sleep } from "./transport.js";
 import { UpdateTicket } from "./update-queue.js";
@@ -8,11 +10,11 @@ import { encodeVector } from "./vectors.js";
 
 /**
  * @import {
- *   AppendOptions, CallOptions, Change, CollectionOptions, CollectionSettings, CountOptions, DeleteOptions, Document,
- *   DocumentInput, FileOptions, FileResult, FilterOptions, GetOptions, Hits, ID, ListOptions, Owner, PutOptions,
- *   SearchOptions, Stored, Vector
+ *   AppendOptions, CallOptions, Change, ChangesOptions, CollectionOptions, CollectionSettings, CountOptions,
+ *   DeleteOptions, Document, DocumentInput, FeedEvent, FileOptions, FileResult, FilterOptions, GetOptions, Hits, ID,
+ *   ListOptions, Owner, OwnerInput, OwnerUsage, PutOptions, ReadOptions, SearchOptions, Stored, Vector
  * } from "./index.js"
- * @import { Request, Transport } from "./transport.js"
+ * @import { Reply, Request, Transport } from "./transport.js"
  */
 
 // Limits of one putMany request, in lines and characters. Browsers read no response until they have sent the whole
@@ -55,6 +57,14 @@ export class Collection {
 
   get owner() {
     return this.#owner && { ...this.#owner };
+  }
+
+  /** @param {OwnerInput | undefined} owner */
+  forOwner(owner) {
+    /** @type {Collection<Meta>} */
+    const other = new Collection(this.#transport, this.#name, { owner });
+    other.#settings = this.#settings;
+    return other;
   }
 
   /** What console.log shows in Node.js. */
@@ -121,7 +131,6 @@ export class Collection {
    */
   async #put(doc, { revision, new: absent, ...options } = {}) {
     const { id, fields, more } = inputOf(doc, this.#owner);
-    await this.#settings.prepare();
     const path = `/docs/${inPath(id)}`;
     const stored = await this.#store({ method: "PUT", path, body: fields, revision, absent, ...options });
     return this.#putRest(stored, more, options);
@@ -136,9 +145,10 @@ export class Collection {
    * @param {PutOptions} options
    */
   async #putRest(stored, more, options) {
+    const ofOwner = this.forOwner(stored.owner);
     for (const body of more) {
       const path = `/docs/${inPath(stored.id)}/snippets`;
-      stored = await this.#store({ method: "POST", path, body, revision: stored.revision, ...options });
+      stored = await ofOwner.#store({ method: "POST", path, body, revision: stored.revision, ...options });
     }
     return stored;
   }
@@ -150,10 +160,10 @@ export class Collection {
    */
   async append(id, content, { vector, vectors, model, split, ...options } = {}) {
     id = idOf(id);
-    if (this.#owner && !(await this.#get(id))) throw missing(id);
     const { fields, more } = inputOf({ id, content, vector, vectors, model, split }, undefined);
     const body = { snippets: fields.snippets, split };
-    const stored = await this.#store({ method: "POST", path: `/docs/${inPath(id)}/snippets`, body, ...options });
+    const path = `/docs/${inPath(id)}/snippets`;
+    const stored = await this.#store({ method: "POST", path, body, ...options }, id);
     return this.#putRest(stored, more, options);
   }
 
@@ -161,10 +171,13 @@ export class Collection {
    * Writes a document.
    *
    * @param {Omit<Request, "body" | "wait"> & PutOptions & { body: object }} request
+   * @param {string} [check] see #byID
    * @returns {Promise<Stored<Meta>>}
    */
-  async #store({ wait, ...request }) {
-    const { status, body } = await this.#call({ ...request, write: true, wait: wait === "embedded" });
+  async #store({ wait, ...given }, check) {
+    const request = { ...given, write: true, wait: wait === "embedded" };
+    // A PUT has the owner in its body.
+    const { status, body } = await (request.method === "PUT" ? this.#create(request) : this.#byID(request, check));
     const stored = fromJSON(body);
     if (wait) stored.embedded = status !== 202;
     return stored;
@@ -179,35 +192,39 @@ export class Collection {
     const ids = [];
     /** @type {SnipdbError[]} */
     const errors = [];
-    /** @type {{ id: string, line: string }[]} */
+    /** @type {{ id: string, owner: Owner | undefined, line: string }[]} */
     let waiting = [];
     let size = 0;
     let revision = 0; // of the last document
     await this.#settings.prepare();
-    const embedder = wait && (await this.#settings.put({}, options)).embedder; // every token that may write may ask so
+    const embedder = wait && (await this.#settings.embedder(options));
     const flush = async () => {
       const sent = waiting.map(({ id }) => id);
+      // Without an owner, ids find the documents of all owners.
+      const scope = waiting.every((doc) => this.#owns(doc)) ? this : this.forOwner(undefined);
       while (waiting.length > 0) {
         const results = await this.#import(waiting, options);
-        for (const [i, { code, detail, status }] of results.entries()) {
-          if (code) errors.push(new SnipdbError(detail, { code, status, id: waiting[i]?.id, outcome: "not_applied" }));
+        for (const [i, result] of results.entries()) {
+          const { code, detail, status } = result;
+          if (code) errors.push(errorOf(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
         }
         revision = results.at(-1).revision;
         waiting = waiting.slice(results.length);
       }
       size = 0;
-      if (embedder) await this.#untilEmbedded(sent, options);
+      if (embedder) await scope.#untilEmbedded(sent, options);
     };
     for await (const doc of docs) {
       const { id, fields, more } = inputOf(doc, this.#owner);
       const line = JSON.stringify({ id, ...fields });
       if (waiting.length === maxImportLines || size + line.length > maxImportChars) await flush();
       ids.push(id);
-      waiting.push({ id, line });
+      waiting.push({ id, owner: fields.owner, line });
       size += line.length + 1;
       if (more.length === 0) continue;
       await flush();
-      if (revision) await this.#putRest(/** @type {Stored<Meta>} */ ({ id, revision }), more, { wait, ...options });
+      const stored = /** @type {Stored<Meta>} */ ({ id, owner: fields.owner, revision });
+      if (revision) await this.#putRest(stored, more, { wait, ...options });
     }
     await flush();
     if (errors.length > 0) throw new PutManyError(errors);
@@ -226,17 +243,18 @@ export class Collection {
     const query = this.#filter({ owner });
     const parameters = toJSON({ name, idPrefix, idField, titleField, textFields: textFields?.join(",") });
     for (const [key, value] of Object.entries(parameters)) if (value) query.set(key, value);
-    await this.#settings.prepare();
-    const { body } = await this.#transport.call({
+    const { body } = await this.#settings.write({
       method: "POST", path: `${this.#path}/files`, query, body: new Blob([/** @type {BlobPart} */ (file)]),
-      type: "application/octet-stream", write: true, slow: true, ...options,
+      type: "application/octet-stream", slow: true, ...options,
     });
     const { documents, snippets, ids, notes = [], failed, failures = [] } = body;
-    if (wait && (await this.#settings.put({}, options)).embedder) await this.#untilEmbedded(ids, options);
+    if (wait && (await this.#settings.embedder(options))) {
+      await this.forOwner(owner ?? this.#owner).#untilEmbedded(ids, options);
+    }
     if (!failed) return { documents, snippets, ids, notes };
     /** @param {{ detail: string, code: string, id?: string }} failure */
-    const errorOf = ({ detail, code, id }) => new SnipdbError(detail, { code, id, outcome: "not_applied" });
-    throw new PutManyError(failures.map(errorOf), failed);
+    const refusal = (failure) => errorOf(failure, failure.detail, { id: failure.id, outcome: "not_applied" });
+    throw new PutManyError(failures.map(refusal), failed);
   }
 
   /**
@@ -271,7 +289,7 @@ export class Collection {
   async #import(docs, options) {
     const lines = docs.map(({ line }) => line).join("\n");
     const type = "application/x-ndjson";
-    return (await this.#call({ method: "POST", path: "/import", type, body: lines, write: true, ...options })).body;
+    return (await this.#create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
   }
 
   /**
@@ -302,10 +320,10 @@ export class Collection {
   async #get(id, { vectors, ...call } = {}) {
     const query = new URLSearchParams(vectors ? { with_embeddings: "base64" } : {});
     try {
-      const { body } = await this.#call({ method: "GET", path: `/docs/${inPath(id)}`, query, ...call });
+      const { body } = await this.#byID({ method: "GET", path: `/docs/${inPath(id)}`, query, ...call });
       return this.#owns(body) ? documentOf(body) : null;
     } catch (error) {
-      if (error instanceof SnipdbError && error.code === "not_found") return null;
+      if (hasCode(error, "not_found")) return null;
       throw error;
     }
   }
@@ -353,7 +371,9 @@ export class Collection {
     if (texts || vectors) query.set("with_snippets", "true");
     if (vectors) query.set("with_embeddings", "base64");
     for (;;) {
-      const { body } = await this.#call({ method: "GET", path: "/docs", query, ...call });
+      /** @type {Request} */
+      const request = { method: "GET", path: "/docs", query, ...call };
+      const { body } = await (query.has("id") ? this.#byID(request) : this.#call(request));
       if (body.missing_shards) onMissingShards?.(body.missing_shards);
       for (const item of body.items) yield documentOf(item);
       if (!body.next_cursor) return;
@@ -388,6 +408,39 @@ export class Collection {
     throw new SnipdbError(detail, { code: "timeout" });
   }
 
+  /** @param {ReadOptions} [options] */
+  async usage(options) {
+    const total = { documents: 0, bytes: 0 };
+    for await (const { documents, bytes } of this.usageByOwner(options)) {
+      total.documents += documents;
+      total.bytes += bytes;
+    }
+    return total;
+  }
+
+  /**
+   * @param {ReadOptions} [options]
+   * @returns {AsyncGenerator<OwnerUsage, void, undefined>}
+   */
+  async *usageByOwner(options) {
+    const query = this.#filter({});
+    query.set("limit", String(mostOfPage));
+    for (;;) {
+      const { body } = await this.#call({ ...options, method: "GET", path: "/usage", query });
+      yield* body.items;
+      if (!body.next_cursor) return;
+      query.set("cursor", body.next_cursor);
+    }
+  }
+
+  /**
+   * @param {ChangesOptions} [options]
+   * @returns {AsyncGenerator<FeedEvent<Meta>, void, undefined>}
+   */
+  changes(options = {}) {
+    return changesOf(this.#transport, this.#path, this.#filter({}), options);
+  }
+
   /**
    * Returns the query that selects documents.
    *
@@ -408,19 +461,31 @@ export class Collection {
     if (Boolean(ids) === Boolean(where ?? owner ?? updatedSince ?? updatedBefore)) {
       throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
     }
-    let queries = [this.#filter({ where, owner, updatedSince, updatedBefore })];
-    if (ids && this.#owner) {
-      // Don't delete other owners' documents.
-      const own = await this.#getMany(idsOf(ids), { consistency: "linearizable", texts: false, ...call });
-      queries = inURLs(own.map(({ id }) => id));
-    } else if (ids) queries = inURLs(idsOf(ids));
+    if (!ids) return await this.#delete(this.#filter({ where, owner, updatedSince, updatedBefore }), call);
     let deleted = 0;
-    for (const query of queries) {
-      for (let more = true; more; ) {
-        const { body } = await this.#call({ method: "DELETE", path: "/docs", query, write: true, ...call });
-        deleted += body.deleted;
-        more = body.more;
+    for (const query of inURLs(idsOf(ids))) {
+      try {
+        deleted += await this.#delete(this.#withOwner(query), call);
+      } catch (error) {
+        if (!refusesOwner(error)) throw error;
+        // Don't delete other owners' documents.
+        const own = await this.#getMany(query.getAll("id"), { consistency: "linearizable", texts: false, ...call });
+        for (const rest of inURLs(own.map(({ id }) => id))) deleted += await this.#delete(rest, call);
       }
+    }
+    return deleted;
+  }
+
+  /**
+   * @param {URLSearchParams} query
+   * @param {CallOptions} options
+   */
+  async #delete(query, options) {
+    let deleted = 0;
+    for (let more = true; more; ) {
+      const { body } = await this.#call({ method: "DELETE", path: "/docs", query, write: true, ...options });
+      deleted += body.deleted;
+      more = body.more;
     }
     return deleted;
   }
@@ -434,7 +499,7 @@ export class Collection {
   async update(id, change, options = {}) {
     id = idOf(id);
     const end = performance.now() + (options.timeout ?? this.#transport.timeout);
-    const ticket = new UpdateTicket(`${this.#path}/${id}`, end);
+    const ticket = new UpdateTicket(JSON.stringify([this.#path, this.#owner, id]), end);
     try {
       for (let pause = 1; ; pause = Math.min(2 * pause, maxPause)) {
         await ticket.wait(options.signal);
@@ -445,8 +510,7 @@ export class Collection {
         try {
           return await this.#change(doc, changes, options);
         } catch (error) {
-          const outdated = error instanceof SnipdbError && error.code === "revision_mismatch";
-          if (!outdated || performance.now() > end) throw error;
+          if (!hasCode(error, "revision_mismatch") || performance.now() > end) throw error;
         }
         ticket.enqueue();
         await sleep(Math.random() * pause, options.signal); // jitter, so that competing updates don't collide again
@@ -499,12 +563,66 @@ export class Collection {
     return Object.defineProperties(hits.map(fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
   }
 
-  /** @param {Omit<Request, "body"> & { body?: object | string }} request */
-  #call({ path, body, ...request }) {
-    const text = typeof body === "object" ? JSON.stringify(body) : body;
-    return this.#transport.call({ ...request, path: this.#path + path, body: text });
+  /**
+   * Sends a request that names documents by id, and names the owner in it.
+   *
+   * The owner is always named, because the collection may have ids per owner whatever it was opened with. A node of an
+   * older release refuses that. Its cluster has only global ids, so the request is repeated without the owner, and the
+   * client must compare the owner itself.
+   *
+   * @param {Relative} request
+   * @param {string} [check] the id of a document whose owner is compared here in that case
+   * @returns {Promise<Reply>}
+   */
+  async #byID(request, check) {
+    const shared = request.write ? { key: newID(), mayBeApplied: false } : undefined;
+    try {
+      return await this.#call({ ...request, shared, query: this.#withOwner(request.query) });
+    } catch (error) {
+      if (!refusesOwner(error)) throw error;
+    }
+    if (check && !(await this.#get(check, { timeout: request.timeout, signal: request.signal }))) throw missing(check);
+    return await this.#call({ ...request, shared });
+  }
+
+  /** @param {URLSearchParams} [query] */
+  #withOwner(query) {
+    return new URLSearchParams([...(query ?? []), ...this.#filter({})]);
+  }
+
+  /**
+   * Sends a write that can create the collection.
+   *
+   * @param {Relative} request
+   */
+  #create(request) {
+    return this.#settings.write(this.#absolute(request));
+  }
+
+  /** @param {Relative} request */
+  #call(request) {
+    return this.#transport.call(this.#absolute(request));
+  }
+
+  /** @param {Relative} request */
+  #absolute({ path, body, ...request }) {
+    return { ...request, path: this.#path + path, body: typeof body === "object" ? JSON.stringify(body) : body };
   }
 }
+
+/**
+ * A request with a path below that of the collection, and with a body that need not be encoded yet.
+ *
+ * @typedef {Omit<Request, "body"> & { body?: object | string }} Relative
+ */
+
+/**
+ * Reports whether a node takes no owner in a request by id, as those of older releases don't.
+ *
+ * @param {unknown} error
+ */
+const refusesOwner = (error) =>
+  error instanceof SnipdbError && error.code === "invalid_parameter" && /^owner_(type|id)$/.test(error.field ?? "");
 
 /** @param {string} id */
 const missing = (id) => new SnipdbError("there is no such document", { code: "not_found", status: 404, id });

@@ -1,4 +1,4 @@
-/** @import { ErrorFields } from "./index.js" */
+/** @import { ErrorFields, QuotaFigures } from "./index.js" */
 
 /** The error of a failed call. */
 export class SnipdbError extends Error {
@@ -22,6 +22,40 @@ export class SnipdbError extends Error {
     this.attempts = attempts;
   }
 }
+
+/** A write that would take its owner beyond the collection's quota. */
+export class QuotaError extends SnipdbError {
+  name = "QuotaError";
+
+  /**
+   * @param {string} detail
+   * @param {Partial<QuotaFigures>} figures
+   * @param {ErrorFields} [more]
+   */
+  constructor(detail, { resource = "", limit = 0, used = 0, requested = 0 }, more) {
+    super(detail, { ...more, code: "quota_exceeded" });
+    this.resource = resource;
+    this.limit = limit;
+    this.used = used;
+    this.requested = requested;
+  }
+}
+
+/**
+ * Returns the error for a node's problem details, or for the result of an import's line.
+ *
+ * @param {{ code?: string, quota?: QuotaFigures }} problem
+ * @param {string} detail
+ * @param {ErrorFields} more
+ */
+export const errorOf = ({ code, quota }, detail, more) =>
+  code === "quota_exceeded" ? new QuotaError(detail, quota ?? {}, more) : new SnipdbError(detail, { ...more, code });
+
+/**
+ * @param {unknown} error
+ * @param {string[]} codes
+ */
+export const hasCode = (error, ...codes) => error instanceof SnipdbError && codes.includes(error.code);
 
 /** putMany stored all documents but some. */
 export class PutManyError extends SnipdbError {

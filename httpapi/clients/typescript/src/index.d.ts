@@ -32,6 +32,10 @@ export interface SnipdbOptions {
 export interface CollectionOptions extends CollectionSettings {
   /** Limits the collection to the documents of one owner, for example an agent. New documents get this owner. */
   owner?: OwnerInput;
+  /** `per_owner`: each owner has its own ids. This is fixed when the collection is created. Default: `global`. */
+  ids?: "global" | "per_owner";
+  /** false: only `create` creates the collection, and a write to a missing one is the error `not_found`. */
+  createCollection?: boolean;
 }
 
 export interface CollectionSettings {
@@ -48,11 +52,24 @@ export interface CollectionSettings {
   alpha?: number;
   /** Searches use the nodes' reranker, unless they say otherwise. */
   rerank?: boolean;
+  /** What each owner may store. A limit that is absent or 0 is no limit, so `{}` removes the quota. */
+  quota?: Partial<Usage>;
+}
+
+/** What is stored, as quotas count it. */
+export interface Usage {
+  documents: number;
+  bytes: number;
+}
+
+export interface OwnerUsage extends Usage {
+  owner: Owner;
 }
 
 /** The settings of a collection, and how much it holds. */
 export interface CollectionInfo extends Required<Omit<CollectionSettings, "alpha">> {
   name: string;
+  ids: "global" | "per_owner";
   alpha?: number;
   documents: number;
   snippets: number;
@@ -71,6 +88,9 @@ export interface CollectionInfo extends Required<Omit<CollectionSettings, "alpha
 export interface Collection<Meta extends object = Record<string, unknown>> {
   readonly name: string;
   readonly owner: Owner | undefined;
+
+  /** Returns the same collection, with the same settings, for another owner or for none. This sends no request. */
+  forOwner(owner: OwnerInput | undefined): Collection<Meta>;
 
   /** Creates the collection if there is none, or gives it the settings, even if that replaces its embedder. */
   create(options?: CallOptions): Promise<void>;
@@ -113,7 +133,11 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
 
   /** Returns a document, or null if there is none. */
   get(id: ID, options?: GetOptions): Promise<Document<Meta> | null>;
-  /** Returns the documents with these ids, in this order. Missing ones are left out. */
+  /**
+   * Returns the documents with these ids, in this order. Missing ones are left out. If ids are per owner and the
+   * collection was opened without an owner, this finds those of all owners, while other calls by id mean the documents
+   * without an owner.
+   */
   get(ids: readonly ID[], options?: GetOptions): Promise<Document<Meta>[]>;
 
   /** Deletes the documents with these ids, or those that match a filter, and returns how many there were. */
@@ -143,6 +167,52 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
 
   /** Counts the documents by the values of a metadata field, the most frequent first. There may be 1,000 values. */
   countBy(field: string, options?: CountOptions<Meta>): Promise<{ value: unknown; documents: number }[]>;
+
+  /** Returns what the owner stores, as quotas count it. Without an owner: the sum of `usageByOwner`. */
+  usage(options?: ReadOptions): Promise<Usage>;
+
+  /** Reads the owners that have documents, with what each of them stores. */
+  usageByOwner(options?: ReadOptions): AsyncGenerator<OwnerUsage, void, undefined>;
+
+  /**
+   * Reads the documents that have changed since a cursor, or without one all documents. If the nodes can't continue
+   * from a cursor, an event with `reset` comes, and then all documents again.
+   */
+  changes(options?: ChangesOptions): AsyncGenerator<FeedEvent<Meta>, void, undefined>;
+}
+
+export interface ChangesOptions extends GetOptions {
+  cursor?: string | null | undefined;
+  /** Waits for further changes, also through outages, until `signal` aborts or the loop is left. */
+  follow?: boolean;
+  /**
+   * Is called with the newest cursor whenever all changes are handled, also if there were none. Store that cursor too,
+   * or it may expire while nothing changes.
+   */
+  onCaughtUp?: (cursor: string) => unknown;
+  /** How many milliseconds a long poll waits, in addition to `timeout`. Default: 25,000. */
+  maxWait?: number;
+}
+
+/** An event of the change feed: the current state of a document, its deletion or expiry, or a reset. */
+export type FeedEvent<Meta extends object = Record<string, unknown>> =
+  | (FeedChange & { deleted: false; document: Document<Meta> })
+  | (FeedChange & { deleted: true; document?: undefined })
+  | FeedReset;
+
+export interface FeedChange {
+  reset: false;
+  id: string;
+  /** Key documents by owner and id: several owners may have the same id. */
+  owner?: Owner;
+  /** Store this once the event is handled. A feed that resumes from it misses nothing, but may repeat changes. */
+  cursor: string;
+}
+
+/** The feed starts over: discard what it has delivered so far, and the stored cursor. All documents follow. */
+export interface FeedReset {
+  reset: true;
+  cursor: undefined;
 }
 
 /** A whole number is stored as a string. */
@@ -274,7 +344,7 @@ export interface Hits<Meta extends object = Record<string, unknown>> extends Arr
 }
 
 export interface CallOptions {
-  /** How many milliseconds the call may take, including its retries. For putMany and list, it is per request. */
+  /** How many milliseconds the call may take, including its retries. For putMany and iterators: per request. */
   timeout?: number;
   signal?: AbortSignal;
 }
@@ -461,6 +531,22 @@ export class SnipdbError extends Error {
   /** How many requests were sent. */
   readonly attempts: number;
 }
+
+export interface QuotaFigures {
+  /** Which limit it is: `documents` or `bytes`. */
+  resource: string;
+  limit: number;
+  /** How much the owner had before the write. */
+  used: number;
+  /** How much the write would have added. */
+  requested: number;
+}
+
+/** A write that would take its owner beyond the collection's quota. The code is `quota_exceeded`. */
+export class QuotaError extends SnipdbError {
+  constructor(detail: string, figures: Partial<QuotaFigures>, more?: ErrorFields);
+}
+export interface QuotaError extends Readonly<QuotaFigures> {}
 
 /** putMany stored all documents but some. It has the code and the id of the first. */
 export class PutManyError extends SnipdbError {

@@ -1,3 +1,3 @@
 export { Collection } from "./collection.js";
-export { PutManyError, SnipdbError } from "./errors.js";
+export { PutManyError, QuotaError, SnipdbError } from "./errors.js";
 export { Snipdb } from "./snipdb.js";

@@ -1,9 +1,9 @@
-import { SnipdbError } from "./errors.js";
+import { errorOf } from "./errors.js";
 import { newID } from "./ids.js";
 import { Nodes } from "./nodes.js";
 
 /**
- * @import { Outcome, SnipdbOptions } from "./index.js"
+ * @import { Outcome, QuotaFigures, SnipdbOptions } from "./index.js"
  * @import { Node } from "./nodes.js"
  */
 
@@ -22,9 +22,19 @@ import { Nodes } from "./nodes.js";
  * @property {boolean} [advancesSession] later reads must include the log index of the response, as after a write
  * @property {boolean} [wait] the texts that it writes are to have their vectors
  * @property {boolean} [slow] one attempt may take all the time of the call
+ * @property {number} [maxWait] for a long poll: how many milliseconds the node may hold it, in addition to `timeout`
+ * @property {Write} [shared] with other forms of the same write
  * @property {string} [consistency] of a read. Default: it sees the client's own writes
  * @property {number} [timeout] milliseconds
  * @property {AbortSignal} [signal]
+ */
+
+/**
+ * What several calls share if they are forms of one write, of which at most one may be applied.
+ *
+ * @typedef {object} Write
+ * @property {string} key the idempotency key
+ * @property {boolean} mayBeApplied an attempt may have been applied
  */
 
 /**
@@ -37,6 +47,7 @@ import { Nodes } from "./nodes.js";
  * @property {string} [field]
  * @property {string} [leader]
  * @property {string} [request_id]
+ * @property {QuotaFigures} [quota]
  */
 
 /** @typedef {{ method: string, path: string, query: URLSearchParams, headers: {}, body?: string | Blob }} Prepared */
@@ -103,8 +114,8 @@ export class Transport {
    * @returns {Promise<Reply>}
    */
   async call(request) {
-    const { write = false, signal } = request;
-    const deadline = performance.now() + (request.timeout ?? this.#options.timeout);
+    const { write = false, signal, shared } = request;
+    let deadline = performance.now() + (request.timeout ?? this.#options.timeout);
     const left = () => deadline - performance.now();
     const init = this.#prepare(request);
     const inBody = bodyForm(init);
@@ -114,7 +125,8 @@ export class Transport {
     /** @type {Set<Node>} */
     const untrusted = new Set(); // TLS can't succeed with these
     let [hops, delays, spent, attempts] = [0, 0, 0, 0];
-    let [mayBeApplied, lostOne] = [false, false]; // an attempt may have been applied, or was lost
+    let mayBeApplied = shared?.mayBeApplied ?? false;
+    let lostOne = false; // an attempt was lost
     /** @type {{ node: Node, reply: Reply } | undefined} */
     let said;
     /** @type {Reply | undefined} */
@@ -123,7 +135,10 @@ export class Transport {
       signal?.throwIfAborted();
       const node = this.#nodes.pick(write, tried);
       const began = left();
-      let reply = await this.#attempt(node, request, inBody ?? init, left());
+      // Only the first attempt of a long poll waits. After a failure, the next node responds at once.
+      const maxWait = attempts === 0 ? (request.maxWait ?? 0) : 0;
+      let reply = await this.#attempt(node, request, inBody ?? init, left(), maxWait);
+      deadline += Math.min(began - left(), maxWait);
       if (inBody && noRoute.includes(problemOf(reply)?.code ?? "") && !signal?.aborted) {
         reply = await this.#attempt(node, request, init, left()); // a node of an older release
       }
@@ -145,6 +160,7 @@ export class Transport {
       const sent = !reply.lost || !wasRefused(reply.lost);
       const inDoubt = write && sent && problem?.outcome !== "not_applied";
       mayBeApplied ||= inDoubt;
+      if (shared) shared.mayBeApplied = mayBeApplied;
       tried.add(node);
       if (reply.lost || code === "diverged") this.#nodes.down(node);
       else this.#nodes.up(node);
@@ -152,6 +168,7 @@ export class Transport {
       // A retry is exempt from the budget if it adds no load to the cluster, or if a leader has failed: all calls then
       // retry at once, which would exhaust the budget.
       const refused = retry === "node" && code !== "";
+      /** @type {boolean} */
       const firstLoss = !lostOne && !reply.late && (Boolean(reply.lost) || code === "outcome_unknown");
       lostOne ||= firstLoss;
       const free = refused || firstLoss || (Boolean(reply.lost) && !sent);
@@ -197,7 +214,7 @@ export class Transport {
     if (body) headers["Content-Type"] = type;
     if (revision) headers["If-Match"] = `"${revision}"`;
     if (absent) headers["If-None-Match"] = "*";
-    if (write) headers["Idempotency-Key"] = newID();
+    if (write) headers["Idempotency-Key"] = request.shared?.key ?? newID();
     if (wait) query.set("wait", "embedded");
     if (consistency) query.set("consistency", consistency);
     else if (!write && this.#index > 0) {
@@ -215,16 +232,19 @@ export class Transport {
    * @param {Request} request
    * @param {Prepared} init
    * @param {number} left the milliseconds that the call has
+   * @param {number} [maxWait] further milliseconds, for which the node may hold a long poll
    * @returns {Promise<Reply>}
    */
-  async #attempt(node, { wait, slow, signal, timeout = this.#options.timeout }, init, left) {
+  async #attempt(node, { wait, slow, signal, timeout = this.#options.timeout }, init, left, maxWait = 0) {
     const time = Math.min(wait || slow ? left : Math.min(left, timeout / attemptShare), maxTimeout);
     // The node gets a slightly shorter timeout, so that it can report the timeout itself.
-    init.query.set("timeout", `${Math.max(Math.floor(time - Math.min(time / 10, 250)), 1)}ms`);
+    init.query.set("timeout", `${Math.max(Math.floor(maxWait + time - Math.min(time / 10, 250)), 1)}ms`);
+    if (maxWait) init.query.set("max_wait", `${Math.ceil(maxWait)}ms`);
+    else init.query.delete("max_wait");
     const { fetch } = this.#options; // browsers refuse it as a method of another object
     const abort = new AbortController();
     const stop = () => abort.abort();
-    const timer = setTimeout(stop, time);
+    const timer = setTimeout(stop, maxWait + time);
     signal?.addEventListener("abort", stop);
     try {
       const response = await fetch(`${node.url}${init.path}?${init.query}`, {
@@ -308,6 +328,8 @@ export function retryOf(code, status) {
  */
 const problemOf = ({ body }) => (typeof body?.code === "string" ? body : undefined);
 
+const noProof = ["idempotency_key_reused", "route_not_found", "write_conflict"];
+
 /**
  * Returns the error of a call after its last attempt.
  *
@@ -322,9 +344,9 @@ function failure({ write }, node, reply, attempts, mayBeApplied) {
   const problem = problemOf(reply);
   const { code, field, request_id: requestID } = problem ?? {};
   // The cluster stores a refusal under the request's idempotency key, so a refusal proves that no earlier attempt was
-  // applied. That doesn't hold for write_conflict, or for refusals before the log, such as an invalid field.
-  const refused =
-    code && !field && [404, 409, 412, 422].includes(status) && !["write_conflict", "route_not_found"].includes(code);
+  // applied. That doesn't hold for the codes in noProof, or for refusals before the log, such as an invalid field.
+  const stored = code === "quota_exceeded" || [404, 409, 412, 422].includes(status);
+  const refused = code && !field && stored && !noProof.includes(code);
   /** @type {Outcome | undefined} */
   const outcome = !write ? undefined : mayBeApplied && !refused ? "unknown" : "not_applied";
   let detail = problem?.detail ?? `${node.url} answered with status ${status}, and not as snipdb does`;
@@ -332,7 +354,7 @@ function failure({ write }, node, reply, attempts, mayBeApplied) {
   if (tlsRefused(lost)) {
     detail = `no TLS connection to ${node.url}: ${reason(lost)}. Check the address and NODE_EXTRA_CA_CERTS`;
   }
-  return new SnipdbError(detail, { code, status, outcome, field, requestID, attempts, cause: lost });
+  return errorOf(problem ?? {}, detail, { status, outcome, field, requestID, attempts, cause: lost });
 }
 
 /**
@@ -401,7 +423,10 @@ async function readLines(response) {
  * @returns {Reply}
  */
 function resultsOf(headers, lines) {
-  const again = lines.findIndex(({ done, code, status }) => done || retryOf(code ?? "", status) !== "never");
+  // A line can only get not_found for its collection, and then the others would get it too.
+  const again = lines.findIndex(
+    ({ done, code = "", status }) => done || code === "not_found" || retryOf(code, status) !== "never",
+  );
   const results = again < 0 ? lines : lines.slice(0, again);
   const index = Math.max(0, ...results.map(({ revision = 0 }) => revision));
   const first = lines[0];

@@ -6,7 +6,7 @@ import { run, seconds } from "./clock.js";
 import { Snipdb } from "snipdb";
 
 const load = async (path) => JSON.parse(await readFile(new URL(path, import.meta.url), "utf8"));
-const cases = await load("../../cases.json");
+const cases = [...(await load("../../cases.json")), ...(await load("../../owner-cases.json"))];
 const openAPI = await load("../../../openapi.json");
 
 for (const one of cases) {
@@ -22,14 +22,14 @@ for (const one of cases) {
   }
 }
 
-async function runCase({ calls, timeout }) {
+async function runCase({ calls, timeout, collection }) {
   const nodes = new Nodes();
   const db = new Snipdb({
     endpoints: ["http://n1:8001", "http://n2:8001"],
     fetch: (url, init) => nodes.answer(new URL(url), init),
     ...(timeout && { timeout: 1000 * timeout }),
   });
-  const notes = db.collection("notes");
+  const notes = db.collection("notes", collection);
   for (const { call, args, requests, returns, raises, within = Infinity } of calls) {
     nodes.expect(requests);
     const began = seconds();
@@ -95,11 +95,13 @@ const make = {
   put: (notes, args) => notes.put(args),
   put_many: (notes, { count, bytes }) =>
     notes.putMany(idsOf(count).map((id) => ({ id, content: "x".repeat(bytes) }))),
+  append: (notes, { id, content }) => notes.append(id, content),
   get: (notes, { id, ...options }) => notes.get(id, options),
   search: (notes, { text, vector, ...options }) => notes.search(text ?? vector, options),
   update: (notes, { id, increment }) =>
     notes.update(id, ({ metadata }) => ({ metadata: { [increment]: metadata[increment] + 1 } })),
   list: (notes, options) => collect(notes.list(options)),
+  changes: (notes, options) => collect(notes.changes(options)),
   delete: (notes, options) => notes.delete(options),
   count: (notes, options) => notes.count(options),
 };
@@ -187,7 +189,9 @@ class Nodes {
       const lines = ids.map((id, i) => ({ line: i + 1, id, status: 201, revision: i + 1 }));
       answer = { status: 200, lines: [...lines, { done: true, last_line: ids.length }] };
     }
-    const { status, headers, body, lines, then } = answer;
+    const { status, headers, body, lines, then, after } = answer;
+    if (after) await new Promise((resolve) => setTimeout(resolve, 1000 * after));
+    signal.throwIfAborted();
     let [type, text] = typeof body === "string" ? ["text/html", body] : ["application/json", JSON.stringify(body)];
     if (lines) [type, text] = ["application/x-ndjson", lines.map((line) => `${JSON.stringify(line)}\n`).join("")];
     for (const line of lines ?? []) if (line.status < 300) this.stored.push(line.id);

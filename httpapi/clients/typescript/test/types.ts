@@ -1,15 +1,16 @@
 // tsc checks here that the classes are as index.d.ts and langchain.d.ts declare them, and that the types find mistakes.
 import type { EmbeddingsInterface } from "@langchain/core/embeddings";
-import { PutManyError, Snipdb, SnipdbError } from "../src/index.js";
+import { PutManyError, QuotaError, Snipdb, SnipdbError } from "../src/index.js";
 import * as errors from "../src/errors.js";
 import { SnipdbVectorStore } from "../src/langchain.js";
 import * as client from "../src/snipdb.js";
 import * as vectorstore from "../src/vectorstore.js";
 
-export const declared: [typeof Snipdb, typeof SnipdbError, typeof PutManyError] = [
+export const declared: [typeof Snipdb, typeof SnipdbError, typeof PutManyError, typeof QuotaError] = [
   client.Snipdb,
   errors.SnipdbError,
   errors.PutManyError,
+  errors.QuotaError,
 ];
 
 export const declaredForLangChain: typeof SnipdbVectorStore = vectorstore.SnipdbVectorStore;
@@ -37,6 +38,14 @@ export async function use(db: Snipdb): Promise<void> {
   await notes.put({ id: "n1" });
   // @ts-expect-error: several ids give several documents
   (await notes.get(["n1"])).metadata;
+
+  for await (const change of notes.changes({ cursor: null })) {
+    // @ts-expect-error: a reset has no id
+    change.id;
+    if (!change.reset && !change.deleted) await notes.forOwner(change.owner).put(change.document);
+  }
+  // @ts-expect-error: the ids are fixed when a collection is created
+  await notes.configure({ ids: "per_owner" });
 }
 
 export async function useWithLangChain(db: Snipdb, embeddings: EmbeddingsInterface): Promise<string[]> {

@@ -15,5 +15,8 @@ def blocking(collection: snipdb.Collection) -> snipdb.Collection:
 
 
 def owned_id(owner: snipdb.Owner, *names: str) -> str:
-    """Return an id for a key of one owner. Ids are unique among all owners of a collection, but keys are not."""
+    """Return an id for a key of one owner. It is unique among all owners, as a collection with global ids needs.
+
+    Collections with ids per owner get the same ids, so that documents can be copied from one kind to the other.
+    """
     return "owned/" + blake2b("\0".join((*owner, *names)).encode(), digest_size=20).hexdigest()

@@ -59,7 +59,7 @@ class SnipdbChatMessageHistory(BaseChatMessageHistory):
             self.collection.put_many(docs)
         except snipdb.PutManyError:
             with suppress(snipdb.Error):
-                self.collection.delete([doc["id"] for doc in docs])
+                self.collection.for_owner(self._owner).delete([doc["id"] for doc in docs])
             raise
 
     def clear(self) -> None:

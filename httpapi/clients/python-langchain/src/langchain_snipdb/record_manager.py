@@ -59,7 +59,7 @@ class SnipdbRecordManager(RecordManager):
         )
 
     def exists(self, keys: Sequence[str]) -> list[bool]:
-        found = {doc.id for doc in self.collection.get([self._id(key) for key in keys])}
+        found = {doc.id for doc in self.collection.for_owner(self._owner).get([self._id(key) for key in keys])}
         return [self._id(key) in found for key in keys]
 
     def list_keys(
@@ -78,7 +78,7 @@ class SnipdbRecordManager(RecordManager):
         return [doc.metadata["key"] for doc in found]
 
     def delete_keys(self, keys: Sequence[str]) -> None:
-        self.collection.delete([self._id(key) for key in keys])
+        self.collection.for_owner(self._owner).delete([self._id(key) for key in keys])
 
     def _id(self, key: str) -> str:
         owner = self.collection.owner

@@ -18,10 +18,15 @@ class SnipdbByteStore(ByteStore):
 
     def __init__(self, collection: snipdb.Collection) -> None:
         self.collection = blocking(collection)
-        collection.open(analyzer="none", embedder="")  # nobody searches for bytes
+        info = collection.open(analyzer="none", embedder="")  # nobody searches for bytes
+        self._ambiguous = info is not None and info.ids == "per_owner" and not collection.owner
 
     def mget(self, keys: Sequence[str]) -> list[bytes | None]:
-        found = {_key(doc): from_texts(doc.texts) for doc in self.collection.get(self._ids(keys))}
+        docs = self.collection.get(self._ids(keys))
+        if self._ambiguous:  # a list of ids finds the documents of all owners, but one id only what mset writes
+            again = map(self.collection.get, {doc.id for doc in docs if doc.owner})
+            docs = [doc for doc in docs if not doc.owner] + [doc for doc in again if doc]
+        found = {_key(doc): from_texts(doc.texts) for doc in docs}
         return [found.get(key) for key in keys]
 
     def mset(self, key_value_pairs: Sequence[tuple[str, bytes]]) -> None:

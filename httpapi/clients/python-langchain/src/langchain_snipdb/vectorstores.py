@@ -69,9 +69,14 @@ class SnipdbVectorStore(VectorStore):
         """Delete documents by their ids, or all."""
         if other:  # an unknown argument may be a filter, so don't delete everything
             raise TypeError(f"delete takes ids, not {', '.join(other)}. For a filter: collection.delete(where=...)")
-        if ids is None:
-            ids = [doc.id for doc in self.collection.list(texts=False)]
-        self.collection.delete(ids)
+        if ids is not None:
+            self.collection.delete(ids)
+            return True
+        by_owner: dict[snipdb.Owner | None, list[str]] = {}  # several owners may have the same id
+        for doc in self.collection.list(texts=False):
+            by_owner.setdefault(doc.owner, []).append(doc.id)
+        for owner, owned in by_owner.items():
+            self.collection.for_owner(owner).delete(owned)
         return True
 
     def get_by_ids(self, ids: Sequence[str], /) -> list[Document]:

@@ -83,6 +83,7 @@ class SnipdbStore(BaseStore):
         self._fields = (index.get("fields") if index else None) or fields
         info = collection.open(embedder="" if index else None)
         self._cosine = info is not None and info.metric == "cosine"
+        self._ambiguous = info is not None and info.ids == "per_owner" and not owner
 
     def batch(self, ops: Iterable[Op]) -> list[Result]:
         """Run several operations. All reads see the state from before the batch's writes."""
@@ -116,7 +117,7 @@ class SnipdbStore(BaseStore):
         ops, queries = batch.ops, dict(zip(batch.queries, of_queries, strict=True))
         results: list[Result] = [None] * len(ops)
         gets = {i: op for i, op in enumerate(ops) if isinstance(op, GetOp)}
-        found = {doc.id: doc for doc in self._docs.get([self._id(op.namespace, op.key) for op in gets.values()])}
+        found = {doc.id: doc for doc in self._get([self._id(op.namespace, op.key) for op in gets.values()])}
         for i, get in gets.items():
             if doc := found.get(self._id(get.namespace, get.key)):
                 results[i] = Item(**self._fields_of(doc, refresh=get.refresh_ttl))
@@ -132,6 +133,14 @@ class SnipdbStore(BaseStore):
         """Return an id that no other item has, nor one of another owner. No label is empty or has a dot."""
         id = f"{self._prefix}{'.'.join(namespace)}..{key}"
         return id if len(id.encode()) <= MAX_ID and id.isprintable() else blake2b(id.encode()).hexdigest()
+
+    def _get(self, ids: list[str]) -> list[snipdb.Document]:
+        docs = self._docs.get(ids)
+        if not self._ambiguous:
+            return docs
+        # A list of ids finds the documents of all owners, but one id only what _put writes.
+        again = map(self._docs.get, {doc.id for doc in docs if doc.owner})
+        return [doc for doc in docs if not doc.owner] + [doc for doc in again if doc]
 
     def _put(self, ops: Mapping[str, PutOp], vectors: Mapping[str, list[float]]) -> None:
         docs = [self._document(id, op, vectors) for id, op in ops.items() if op.value is not None]
@@ -182,7 +191,7 @@ class SnipdbStore(BaseStore):
         written = about.get("written_at") or doc.updated_at
         if refresh and "ttl" in about and doc.expires_at and doc.expires_at < _in(about["ttl"] * REFRESH):
             try:
-                self._docs.update(doc.id, _refreshed)
+                self._docs.for_owner(doc.owner).update(doc.id, _refreshed)
             except snipdb.Error as error:
                 if error.code not in ("not_found", "forbidden"):  # it has expired, or the token only reads
                     raise
@@ -207,10 +216,11 @@ class SnipdbStore(BaseStore):
         query: dict[str, Any] = {"text": op.query, "syntax": "plain"} if vector is None else {"vector": vector}
         query["vectors"] = vector is not None and not self._cosine
         hits = self._docs.search(**query, where=where, limit=op.limit, offset=op.offset, group_by="document")
-        scores = {hit.id: _score(hit, vector) for hit in hits}
+        found = {(doc.owner, doc.id): doc for doc in self._docs.get([hit.id for hit in hits])}
         return [
-            SearchItem(**self._fields_of(doc, refresh=op.refresh_ttl), score=scores[doc.id])
-            for doc in self._docs.get(scores)
+            SearchItem(**self._fields_of(doc, refresh=op.refresh_ttl), score=_score(hit, vector))
+            for hit in hits
+            if (doc := found.get((hit.owner, hit.id)))
         ]
 
     def _namespaces(self, op: ListNamespacesOp) -> list[tuple[str, ...]]:

@@ -93,14 +93,21 @@ class SnipdbVectorStore(BasePydanticVectorStore):
     def get_nodes(self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None) -> list[BaseNode]:
         if node_ids is None:
             return [_node(doc.metadata, doc.text) for doc in self._collection.list(where=_where(filters))]
-        wanted = set(self._matching(node_ids, filters)) if filters else set(node_ids)
-        return [_node(doc.metadata, doc.text) for doc in self._collection.get(node_ids) if doc.id in wanted]
+        docs = self._collection.get(node_ids)
+        if filters:
+            wanted = self._matching(node_ids, filters)
+            docs = [doc for doc in docs if doc.id in wanted.get(doc.owner, ())]
+        return [_node(doc.metadata, doc.text) for doc in docs]
 
     def delete(self, ref_doc_id: str, **_: Any) -> None:
         self._collection.delete(where={"ref_doc_id": ref_doc_id})
 
     def delete_nodes(self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None, **_: Any) -> None:
-        self._collection.delete(self._matching(node_ids, filters))
+        if node_ids is not None and filters is None:
+            self._collection.delete(node_ids)
+            return
+        for owner, ids in self._matching(node_ids, filters).items():
+            self._collection.for_owner(owner).delete(ids)
 
     def clear(self) -> None:
         self.delete_nodes()
@@ -167,11 +174,16 @@ class SnipdbVectorStore(BasePydanticVectorStore):
     async def aquery(self, query: VectorStoreQuery, **more: Any) -> VectorStoreQueryResult:
         return await to_thread(self.query, query, **more)
 
-    def _matching(self, node_ids: list[str] | None, filters: MetadataFilters | None) -> list[str]:
-        if node_ids is not None and filters is None:
-            return node_ids
-        found = [doc.id for doc in self._collection.list(where=_where(filters), texts=False)]
-        return found if node_ids is None else sorted(set(found).intersection(node_ids))
+    def _matching(
+        self, node_ids: list[str] | None, filters: MetadataFilters | None
+    ) -> dict[snipdb.Owner | None, set[str]]:
+        """Return the ids of the matching nodes by owner, because several owners may have the same id."""
+        wanted = None if node_ids is None else set(node_ids)
+        found: dict[snipdb.Owner | None, set[str]] = {}
+        for doc in self._collection.list(where=_where(filters), texts=False):
+            if wanted is None or doc.id in wanted:
+                found.setdefault(doc.owner, set()).add(doc.id)
+        return found
 
 
 def _score(hit: snipdb.Hit, query: VectorStoreQuery) -> float:

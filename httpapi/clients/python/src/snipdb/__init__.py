@@ -5,8 +5,8 @@ import logging
 from ._calls import new_id
 from ._client import AsyncClient, AsyncCollection, Client, Collection
 from ._cluster import __version__
-from ._data import CollectionInfo, Correction, Document, FileResult, Hit, Hits, Owner
-from ._errors import Error, PutManyError
+from ._data import Change, CollectionInfo, Correction, Document, FileResult, Hit, Hits, Owner, Quota, Usage
+from ._errors import Error, PutManyError, QuotaError
 from ._local import local
 from ._values import json_value
 
@@ -15,6 +15,7 @@ logging.getLogger(__name__).addHandler(logging.NullHandler())
 __all__ = [
     "AsyncClient",
     "AsyncCollection",
+    "Change",
     "Client",
     "Collection",
     "CollectionInfo",
@@ -26,6 +27,9 @@ __all__ = [
     "Hits",
     "Owner",
     "PutManyError",
+    "Quota",
+    "QuotaError",
+    "Usage",
     "__version__",
     "json_value",
     "local",

@@ -104,6 +104,13 @@ class Request:
         """The status 202 means that the wait timed out."""
         self.slow = False
         """One attempt may take all the time of the call."""
+        self.max_wait = 0.0
+        """For a long poll: how many seconds the node may hold the request, in addition to the time of the call."""
+
+    def renew_key(self) -> None:
+        """Make it a new write. The nodes would answer the old idempotency key with the refusal that they stored."""
+        if "Idempotency-Key" in self.headers:
+            self.headers["Idempotency-Key"] = new_id()
 
     def body_form(self) -> Request | None:
         """Return the request with its filter in the body, or None if the filter can stay in the query.

@@ -15,21 +15,22 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 from ._calls import Callback, Reply, Send, Steps
 from ._cluster import Cluster
 from ._collection import Calls, Consistency, Documents, OwnerPair
-from ._data import CollectionInfo, Document, Id
+from ._data import CollectionInfo, Document, Id, Ids, Quota
 from ._http import AsyncConnections, Connections, ResponseReader, options, request
-from ._settings import list_collections
+from ._settings import Settings, list_collections
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 H = TypeVar("H")
 C = TypeVar("C")
+S = TypeVar("S", bound="_Collection[Any]")
 F = TypeVar("F", bound=Callable[..., Any])
 
 
 def _like(calls: Callable[..., Any]) -> Callable[[F], F]:
     """Do what functools.wraps does, but show the result that users get."""
-    result = calls.__annotations__["return"].replace("Steps[Iterable[Document]]", "Document")
+    result = re.sub(r"Steps\[Iterable\[(\w+)\]\]", r"\1", calls.__annotations__["return"])
 
     def decorate(method: F) -> F:
         functools.update_wrapper(method, calls)
@@ -90,6 +91,10 @@ class _Collection(Generic[C]):
         self.name = calls.name
         self.owner = calls.owner
 
+    def for_owner(self: S, owner: OwnerPair | None) -> S:  # noqa: PYI019  # Python 3.10 has no Self
+        """Return the same collection, with the same settings, for another owner or for none. This sends no request."""
+        return type(self)(self._client, self._calls.for_owner(owner))
+
     def __repr__(self) -> str:
         owner = f", owner={tuple(self.owner)!r}" if self.owner else ""
         return f"{self._client!r}.collection({self.name!r}{owner})"
@@ -114,6 +119,9 @@ class Collection(_Collection["Client"]):
     update = _blocking(Calls.update)
     count = _blocking(Calls.count)
     count_by = _blocking(Calls.count_by)
+    usage = _blocking(Calls.usage)
+    usage_by_owner = _iterator(Calls.usage_by_owner)
+    changes = _iterator(Calls.changes)
     list = _iterator(Calls.list)
 
     @overload
@@ -162,6 +170,9 @@ class AsyncCollection(_Collection["AsyncClient"]):
     update = _awaitable(Calls.update)
     count = _awaitable(Calls.count)
     count_by = _awaitable(Calls.count_by)
+    usage = _awaitable(Calls.usage)
+    usage_by_owner = _async_iterator(Calls.usage_by_owner)
+    changes = _async_iterator(Calls.changes)
     list = _async_iterator(Calls.list)
 
     @overload
@@ -241,6 +252,7 @@ class _Client(Generic[H, C]):
         name: str,
         *,
         owner: OwnerPair | None = None,
+        ids: Ids | None = None,
         embedder: str | None = None,
         analyzer: str | None = None,
         metric: str | None = None,
@@ -248,11 +260,15 @@ class _Client(Generic[H, C]):
         approximate: bool | None = None,
         alpha: float | None = None,
         rerank: bool | None = None,
+        quota: Quota | None = None,
+        create_collection: bool = True,
     ) -> C:
         """Return a collection, which the first write creates. With an owner: only the owner's documents.
 
         The first write also gives it the settings, if there are any, but never removes or replaces its embedder. An
-        embedder is one that the nodes know.
+        embedder is one that the nodes know. With ids="per_owner", each owner has its own ids; that is fixed when the
+        collection is created. With create_collection=False, only `create` creates it, and a write to a missing
+        collection is the error "not_found".
         """
         settings = {
             "embedder": embedder,
@@ -262,8 +278,11 @@ class _Client(Generic[H, C]):
             "approximate": approximate,
             "alpha": alpha,
             "rerank": rerank,
+            "ids": ids,
+            "quota": quota,
         }
-        return self._collection_type(self, Calls(self._cluster, name, owner, settings))
+        wanted = Settings(self._cluster, name, settings, may_create=create_collection)
+        return self._collection_type(self, Calls(self._cluster, wanted, owner))
 
 
 class Client(_Client[Connections, Collection]):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import math
 import random
 from collections.abc import Mapping
 from time import monotonic
@@ -11,7 +12,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from ._calls import Reply, Request, Send, Sleep, Steps
-from ._errors import Error, Outcome
+from ._errors import Error, Outcome, error_of
 from ._nodes import Node, Nodes
 from ._process import PerProcess, new_lock
 
@@ -39,6 +40,7 @@ RETRY = {
 # The same for responses of proxies, and for codes of later releases.
 RETRY_STATUS = {429: "pause", 502: "node", 503: "node", 504: "node"}
 NO_ROUTE = ("route_not_found", "method_not_allowed")
+NO_PROOF = ("", "idempotency_key_reused", "route_not_found", "write_conflict")
 CALL_HEADERS = ("content-length", "content-type", "idempotency-key", "if-match", "if-none-match", "x-snipdb-timeout")
 
 MAX_SPENT = 10  # failed attempts of one call, not counting free retries
@@ -136,7 +138,10 @@ class Cluster:
         while True:
             node = self.nodes.pick(retries.tried, write=request.write)
             begin = monotonic()
-            reply: Reply = yield self._attempt(node, body_form or request, retries.deadline - begin)
+            # Only the first attempt of a long poll waits. After a failure, the next node responds at once.
+            wait = 0 if retries.attempts else request.max_wait
+            reply: Reply = yield self._attempt(node, body_form or request, retries.deadline - begin, wait)
+            retries.deadline += min(monotonic() - begin, wait)
             if body_form and not reply.ok and _problem(reply).get("code") in NO_ROUTE:  # a node of an older release
                 reply = yield self._attempt(node, request, retries.deadline - monotonic())
             retries.attempts += 1
@@ -157,16 +162,19 @@ class Cluster:
             if pause:
                 yield Sleep(pause)
 
-    def _attempt(self, node: Node, request: Request, left: float) -> Send:
+    def _attempt(self, node: Node, request: Request, left: float, wait: float = 0) -> Send:
         url = node.url + request.path
         query = request.query
         if not request.write and "consistency" not in query:
             query = query | self.session.query()
+        if wait:
+            query = query | {"max_wait": f"{math.ceil(wait * 1000)}ms"}
         if query:
             url += "?" + urlencode(query, doseq=True)
         share = self.timeout if request.slow else self.timeout / 3  # a node that hangs leaves time for another one
         timeout = max(min(left, share), 0.001)
         node_timeout = timeout - min(timeout / 10, 0.25)  # the node times out first, and can say why
+        timeout, node_timeout = timeout + wait, node_timeout + wait
         headers = self.headers | request.headers | {"X-Snipdb-Timeout": f"{node_timeout * 1000:.0f}ms"}
         return Send(request.method, url, headers, request.body, timeout)
 
@@ -276,9 +284,9 @@ class _RetryState:
             detail = f"{node.url} did not answer: {reply.error or type(reply.error).__name__}"
         else:
             detail = problem.get("detail") or f"{node.url} answered with status {reply.status}: {reply.body[:200]!r}"
-        return Error(
+        return error_of(
+            problem,
             detail,
-            code=code,
             outcome=self._outcome(reply, code, problem.get("field", "")) if self.request.write else None,
             status=reply.status,
             request_id=problem.get("request_id") or reply.headers.get("x-request-id", ""),
@@ -289,8 +297,8 @@ class _RetryState:
     def _outcome(self, reply: Reply, code: str, field: str) -> Outcome:
         # The state machine checks the idempotency key first, and stores its refusals under the key. So if it refused
         # this attempt, no earlier attempt was applied. A refusal from before the state machine proves nothing about
-        # them.
-        refused = reply.status in (404, 409, 412, 422) and code not in ("", "write_conflict", "route_not_found")
+        # them, and neither does a reused key.
+        refused = code == "quota_exceeded" or (reply.status in (404, 409, 412, 422) and code not in NO_PROOF)
         return "unknown" if self.request.in_doubt and not (refused and not field) else "not_applied"
 
 

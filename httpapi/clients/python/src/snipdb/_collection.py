@@ -9,29 +9,35 @@ import random
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from pathlib import Path
+from threading import Event
 from time import monotonic
 from typing import IO, Any, Literal, TypeAlias
 
 from ._calls import Callback, Reply, Request, Sleep, Steps, new_id, quoted, to_json
 from ._cluster import Cluster, log
 from ._data import (
+    Change,
     CollectionInfo,
     Document,
     FileResult,
     Hits,
     Id,
-    Owner,
+    Quota,
+    Usage,
     Vector,
     as_ids,
+    as_owner,
     as_texts,
     document,
     hits,
     is_one_id,
     owner_json,
+    owner_of,
     snippets,
     to_base64,
 )
-from ._errors import Error, PutManyError
+from ._errors import Error, PutManyError, error_of
+from ._feed import MAX_WAIT, Feed
 from ._import import TOO_LARGE, Import
 from ._settings import Settings, given
 from ._update_queue import UpdateTicket
@@ -59,12 +65,15 @@ PART_BYTES = 1 << 20
 class Calls:
     """The calls of a collection."""
 
-    def __init__(self, cluster: Cluster, name: str, owner: OwnerPair | None, settings: Mapping[str, object]) -> None:
+    def __init__(self, cluster: Cluster, settings: Settings, owner: OwnerPair | None) -> None:
         self._cluster = cluster
-        self._settings = Settings(cluster, name, settings)
-        self._path = self._settings.path
-        self.name = name
-        self.owner = None if owner is None or owner == () else Owner(**owner_json(owner))
+        self._settings = settings
+        self._path = settings.path
+        self.name = settings.name
+        self.owner = as_owner(owner)
+
+    def for_owner(self, owner: OwnerPair | None) -> Calls:
+        return Calls(self._cluster, self._settings, owner)
 
     def create(self) -> Steps[None]:
         """Create the collection if there is none, or give it the settings, even if that replaces its embedder."""
@@ -81,7 +90,7 @@ class Calls:
             try:
                 return (yield from steps)
             except Error as error:  # noqa: PERF203
-                if error.code not in ("forbidden", "not_found"):
+                if error.code != "forbidden" and not (error.code == "not_found" and self._settings.may_create):
                     raise
         return None
 
@@ -99,12 +108,16 @@ class Calls:
         approximate: bool | None = None,
         alpha: float | None = None,
         rerank: bool | None = None,
+        quota: Quota | None = None,
     ) -> Steps[CollectionInfo]:
-        """Change these settings for all programs. If documents are in the way, use reindex or reembed."""
+        """Change these settings for all programs. If documents are in the way, use reindex or reembed.
+
+        `quota` replaces the whole quota, so {} removes it.
+        """
         self._whole("configure")
         settings = {
             "embedder": embedder, "analyzer": analyzer, "metric": metric, "dimension": dimension,
-            "approximate": approximate, "alpha": alpha, "rerank": rerank,
+            "approximate": approximate, "alpha": alpha, "rerank": rerank, "quota": quota,
         }  # fmt: skip
         return (yield from self._settings.change(given(settings)))
 
@@ -152,7 +165,7 @@ class Calls:
         )  # fmt: skip
         query = {"wait": wait} if wait else None
         stored = yield from self._put(new_id() if id is None else identifier(id), body, query=query, new=new)
-        if split and (found := (yield from self.get(stored.id))):
+        if split and (found := (yield from self.for_owner(stored.owner).get(stored.id))):
             stored.texts = found.texts
         return stored
 
@@ -168,10 +181,9 @@ class Calls:
     ) -> Steps[None]:
         """Add texts to the end of a document. Concurrent appends are safe: none is lost."""
         id = identifier(id)
-        if self.owner and (yield from self.get(id)) is None:
-            raise _missing(id)
         body = given({"snippets": snippets(as_texts(text), vectors, model), "split": split or None})
-        yield from self._write("POST", f"{_doc(id)}/snippets", body, query={"wait": wait} if wait else None)
+        request = self._request("POST", f"{_doc(id)}/snippets", body, query={"wait": wait} if wait else None)
+        yield from self._by_id(request, check=id)
 
     def put_many(
         self, documents: Iterable[Given] | AsyncIterable[Given], *, wait: Literal["embedded"] | None = None
@@ -183,7 +195,7 @@ class Calls:
         they are stored. AsyncClient also takes an asynchronous iterable.
         """
         yield from self._settings.prepare()
-        embedder = wait and (yield from self._embedder())
+        embedder = wait and (yield from self._settings.embedder())
         request = Import(self._path)
         ids: list[str] = []
 
@@ -238,17 +250,15 @@ class Calls:
         request = Request("POST", f"{self._path}/files", query=query, write=True)
         request.body, request.slow = data, True
         request.headers["Content-Type"] = "application/octet-stream"
-        yield from self._settings.prepare()
-        raw = json.loads((yield from self._cluster.call(request)).body)
+        raw = json.loads((yield from self._settings.write(request)).body)
         result = FileResult(raw["documents"], raw["snippets"], raw["ids"], raw.get("notes", []))
         for note in result.notes:
             log.warning("%s: %s", name, note)
-        if wait and (yield from self._embedder()):
-            yield from self._until_embedded(result.ids)
+        if wait and (yield from self._settings.embedder()):
+            yield from self.for_owner(owner or self.owner)._until_embedded(result.ids)
         if raw["failed"]:
             errors = [
-                Error(one["detail"], code=one["code"], outcome="not_applied", id=one.get("id", ""))
-                for one in raw["failures"]
+                error_of(one, one["detail"], outcome="not_applied", id=one.get("id", "")) for one in raw["failures"]
             ]
             raise PutManyError(errors, raw["failed"])
         return result
@@ -261,11 +271,15 @@ class Calls:
         vectors: bool = False,
         consistency: Consistency | None = None,
     ) -> Steps[Any]:
-        """Return the document with an id, or None; of several ids, a list of the documents that exist."""
+        """Return the document with an id, or None; of several ids, a list of the documents that exist.
+
+        If ids are per owner and the collection was opened without an owner, one id means the document without an owner,
+        but a list of ids finds those of all owners.
+        """
         query = {**_vectors(vectors), **_level(consistency)}
         if is_one_id(ids):
             try:
-                found = document((yield from self._read(_doc(identifier(ids)), query)))
+                found = document((yield from self._read_by_id(_doc(identifier(ids)), query)))
             except Error as error:
                 if error.code == "not_found":
                     return None
@@ -275,7 +289,7 @@ class Calls:
         for some in _portions(as_ids(ids)):
             portion = query | {"id": some} | ({"with_snippets": "true"} if texts or vectors else {})
             while True:
-                page = yield from self._read("/docs", portion)
+                page = yield from self._read_by_id("/docs", portion)
                 documents += map(document, page["items"])
                 if "next_cursor" not in page:
                     break
@@ -291,7 +305,8 @@ class Calls:
     ) -> Steps[int]:
         """Delete documents by their ids, or all that match a filter, and return how many there were.
 
-        All documents of an owner are deleted if the call names the owner, and no filter.
+        All documents of an owner are deleted if the call names the owner, and no filter. If ids are per owner and
+        the collection was opened without an owner, ids mean the documents without an owner.
         """
         if (ids is None) == (where is None and owner is None):
             raise ValueError("say which documents to delete: ids, or where, or owner")
@@ -302,12 +317,14 @@ class Calls:
             return (yield from self._delete(query))
         deleted = 0
         for some in _portions(as_ids(ids)):
-            if self.owner:  # don't delete other owners' documents
-                query = {"id": some, **_level("linearizable")}
-                page = yield from self._read("/docs", query)
-                some = [raw["id"] for raw in page["items"] if document(raw).owner == self.owner]  # noqa: PLW2901
-            if some:
-                deleted += yield from self._delete({"id": some})
+            try:
+                deleted += yield from self._delete({"id": some, **_owner_query(self.owner)})
+            except Error as error:  # noqa: PERF203
+                if not _refuses_owner(error):
+                    raise
+                own = yield from self.get(some, texts=False, consistency="linearizable")
+                if own:  # don't delete other owners' documents
+                    deleted += yield from self._delete({"id": [found.id for found in own]})
         return deleted
 
     def search(
@@ -399,7 +416,7 @@ class Calls:
         """
         id = identifier(id)
         deadline = monotonic() + self._cluster.timeout
-        ticket = UpdateTicket(self._path + _doc(id), deadline)
+        ticket = UpdateTicket((self._path, self.owner, id), deadline)
         pause = 0.001
         try:
             while True:
@@ -496,6 +513,67 @@ class Calls:
         result = yield from self._count(self._filter(where, owner) | {"group_by": field} | _level(consistency))
         return [(group["value"], group["documents"]) for group in result.get("groups", ())]
 
+    def usage(self, *, consistency: Consistency | None = None) -> Steps[Usage]:
+        """Return what the owner stores, as quotas count it. Without an owner: the sum of usage_by_owner."""
+        total = Usage(self.owner, 0, 0)
+        for page in self.usage_by_owner(consistency=consistency):
+            for one in (yield from page):
+                total.documents += one.documents
+                total.bytes += one.bytes
+        return total
+
+    def usage_by_owner(self, *, consistency: Consistency | None = None) -> Iterator[Steps[Iterable[Usage]]]:
+        """Go through the owners that have documents, with what each of them stores."""
+        query = {"limit": MAX_PAGE, **_owner_query(self.owner), **_level(consistency)}
+        more = True
+
+        def page() -> Steps[Iterable[Usage]]:
+            nonlocal more
+            result = yield from self._read("/usage", query)
+            more = "next_cursor" in result
+            query["cursor"] = result.get("next_cursor")
+            return [Usage(owner_of(raw), raw["documents"], raw["bytes"]) for raw in result["items"]]
+
+        while more:
+            yield page()
+
+    def changes(
+        self,
+        cursor: str | None = None,
+        *,
+        follow: bool = False,
+        vectors: bool = False,
+        on_caught_up: Callable[[str], object] | None = None,
+        stop: Event | None = None,
+        max_wait: float = MAX_WAIT,
+        consistency: Consistency | None = None,
+    ) -> Iterator[Steps[Iterable[Change]]]:
+        """Go through the documents that have changed since a cursor, or without one through all documents.
+
+        If the nodes can't continue from a cursor, a Change with `reset` comes, and then all documents again.
+
+        With `follow`, the iterator waits for further changes, also through outages. Each of its long polls takes up to
+        `max_wait` seconds, and it ends after one if `stop` is set. With asyncio, cancel the task instead.
+
+        `on_caught_up` is called with the newest cursor whenever all changes are handled, also if there were none. Store
+        that cursor too, or it may expire while nothing changes.
+        """
+        if not isinstance(cursor, str | None):
+            raise TypeError(f"a cursor is a text, such as the cursor of a Change, not {cursor!r:.100}")
+        if not 0 < max_wait < math.inf:
+            raise ValueError(f"max_wait must be more than 0 seconds, not {max_wait}")
+        query = _owner_query(self.owner) | _vectors(vectors) | _level(consistency)
+        feed = Feed(self._cluster, self._path, query, cursor or "", max_wait if follow else 0)
+
+        def report(function: Callable[[str], object]) -> Steps[Iterable[Change]]:
+            yield Callback(function, feed.cursor)
+            return ()
+
+        while (follow or not feed.caught_up) and not (stop and stop.is_set()):
+            yield feed.page()
+            if feed.caught_up and on_caught_up:
+                yield report(on_caught_up)
+
     # Helpers of the operations above.
 
     def _whole(self, call: str) -> None:
@@ -516,7 +594,31 @@ class Calls:
         reply = yield from self._cluster.call(request)
         return json.loads(reply.body)
 
-    def _write(
+    def _read_by_id(self, path: str, query: dict[str, Any]) -> Steps[Any]:
+        reply = yield from self._by_id(Request("GET", self._path + path, query=query))
+        return json.loads(reply.body)
+
+    def _by_id(self, request: Request, *, check: str | None = None) -> Steps[Reply]:
+        """Send a request that names documents by id, and name the owner in it.
+
+        The owner is always named, because the collection may have ids per owner whatever it was opened with. A node of
+        an older release refuses that. Its cluster has only global ids, so the request is repeated without the owner,
+        and the client must compare the owner itself. It does so here for the document `check`.
+        """
+        if request.write:
+            yield from self._settings.prepare()
+        plain, request.query = request.query, request.query | _owner_query(self.owner)
+        try:
+            return (yield from self._cluster.call(request))
+        except Error as error:
+            if not _refuses_owner(error):
+                raise
+        if check and (yield from self.get(check)) is None:
+            raise _missing(check)
+        request.query = plain
+        return (yield from self._cluster.call(request))
+
+    def _request(
         self,
         method: str,
         path: str,
@@ -525,18 +627,14 @@ class Calls:
         query: dict[str, Any] | None = None,
         revision: int = 0,
         new: bool = False,
-    ) -> Steps[Reply]:
+    ) -> Request:
+        """Return a write."""
         request = Request(method, self._path + path, query=query, body=body, write=True)
         if revision:
             request.headers["If-Match"] = f'"{revision}"'
         if new:
             request.headers["If-None-Match"] = "*"
-        yield from self._settings.prepare()
-        return (yield from self._cluster.call(request))
-
-    def _embedder(self) -> Steps[str]:
-        """Return the name of the collection's embedder. This request is allowed to every token that may write."""
-        return (yield from self._settings.put({})).embedder
+        return request
 
     def _put(
         self,
@@ -549,18 +647,23 @@ class Calls:
     ) -> Steps[Document]:
         """Put a document. One that is too large for a write is written in several."""
         path, texts = _doc(id), body["snippets"]
+
+        def put(body: dict[str, Any]) -> Steps[Reply]:
+            return self._settings.write(self._request("PUT", path, body, query=query, revision=revision, new=new))
+
         try:
-            reply = yield from self._write("PUT", path, body, query=query, revision=revision, new=new)
+            reply = yield from put(body)
         except Error as error:
             first, *more = _parts(texts)
             if error.code not in TOO_LARGE or not more:
                 raise
-            body = body | {"snippets": first}
-            reply = yield from self._write("PUT", path, body, query=query, revision=revision, new=new)
+            reply = yield from put(body | {"snippets": first})
+            of_owner = self.for_owner(body.get("owner"))
             for part in more:
-                revision = json.loads(reply.body)["revision"]  # so that two writers' texts can't be mixed
+                last = json.loads(reply.body)["revision"]  # so that two writers' texts can't be mixed
                 rest = given({"snippets": part, "split": body.get("split")})
-                reply = yield from self._write("POST", f"{path}/snippets", rest, query=query, revision=revision)
+                request = self._request("POST", f"{path}/snippets", rest, query=query, revision=last)
+                reply = yield from of_owner._by_id(request)
         stored = document(json.loads(reply.body))
         stored.texts = [text["content"] for text in texts]
         stored.embedded = all("vector_base64" in text for text in texts) or (bool(query) and reply.status != 202)
@@ -568,8 +671,8 @@ class Calls:
 
     def _send(self, request: Import, embedder: str | None) -> Steps[None]:
         """Send the lines of an import."""
-        ids = [id for id, _ in [*request.lines, *request.too_large]]
-        yield from request.send(self._cluster)
+        lines = [*request.lines, *request.too_large]
+        yield from request.send(self._settings.write)
         for id, line in request.too_large:
             body = json.loads(line)
             del body["id"]
@@ -580,7 +683,10 @@ class Calls:
                 request.refused.append(error)
         request.too_large.clear()
         if embedder:
-            yield from self._until_embedded(ids)
+            owners = [json.loads(line).get("owner") for _, line in lines]
+            own = self.owner and all(owner == owner_json(self.owner) for owner in owners)
+            scope = self if own else self.for_owner(None)  # which finds the documents of all owners
+            yield from scope._until_embedded([id for id, _ in lines])
 
     def _until_embedded(self, ids: Iterable[str]) -> Steps[None]:
         deadline = monotonic() + self._cluster.timeout
@@ -602,7 +708,7 @@ class Calls:
         for name in changes.keys() & {"metadata", "title", "expires_at"}:
             changes[name] = json_value(changes[name], name)
         if "text" not in changes and "vectors" not in changes:
-            reply = yield from self._write("PATCH", _doc(old.id), changes, revision=old.revision)
+            reply = yield from self._by_id(self._request("PATCH", _doc(old.id), changes, revision=old.revision))
             new = document(json.loads(reply.body))
             new.texts, new.embedded = old.texts, old.embedded
             return new
@@ -666,9 +772,10 @@ class Calls:
             raise type(error)(f"document {id!r}: {error}") from None
 
     def _delete(self, query: dict[str, Any]) -> Steps[int]:
+        yield from self._settings.prepare()
         deleted = 0
         while True:
-            reply = yield from self._write("DELETE", "/docs", query=query)
+            reply = yield from self._cluster.call(self._request("DELETE", "/docs", query=query))
             result = json.loads(reply.body)
             deleted += result["deleted"]
             if not result["more"]:
@@ -681,16 +788,22 @@ class Calls:
         updated_since: datetime | None = None,
         updated_before: datetime | None = None,
     ) -> dict[str, Any]:
-        query: dict[str, Any] = {}
-        owner = owner or self.owner
-        if owner:
-            query = {f"owner_{name}": value for name, value in owner_json(owner).items()}
+        query = _owner_query(owner or self.owner)
         if where is not None and (conditions := _where(where)):
             query["filter"] = to_json(conditions)
         for name, time in (("updated_since", updated_since), ("updated_before", updated_before)):
             if time:
                 query[name] = json_value(time, name, allow_missing=False)
         return query
+
+
+def _owner_query(owner: OwnerPair | None) -> dict[str, Any]:
+    return {f"owner_{name}": value for name, value in owner_json(owner).items()} if owner else {}
+
+
+def _refuses_owner(error: Error) -> bool:
+    """Tell whether a node takes no owner in a request by id, as those of older releases don't."""
+    return error.code == "invalid_parameter" and error.field in ("owner_type", "owner_id")
 
 
 def _where(where: Where) -> Any:

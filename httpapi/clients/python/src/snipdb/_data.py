@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field, fields
 from datetime import datetime
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, Literal, NamedTuple, TypeAlias, TypedDict
 from uuid import UUID
 
 from ._values import identifier
@@ -15,6 +15,7 @@ from ._values import identifier
 Metadata: TypeAlias = dict[str, Any]
 Vector: TypeAlias = Sequence[float]
 Id: TypeAlias = str | int | UUID
+Ids: TypeAlias = Literal["global", "per_owner"]
 
 
 class Owner(NamedTuple):
@@ -95,6 +96,39 @@ class Hits(list[Hit]):
 
 
 @dataclass(slots=True)
+class Change:
+    """An event of the change feed: the current state of a document, its deletion, or a reset."""
+
+    id: str = ""
+    owner: Owner | None = None
+    """Key documents by owner and id: several owners may have the same id."""
+    deleted: bool = False
+    """The document was deleted or has expired."""
+    document: Document | None = None
+    """None for a deletion or a reset."""
+    cursor: str | None = None
+    """Store this once the event is handled. A feed that resumes from it misses nothing, but may repeat changes."""
+    reset: bool = False
+    """The feed starts over: discard what it has delivered so far. All documents follow. A reset has no id or cursor."""
+
+
+class Quota(TypedDict, total=False):
+    """What each owner may store in a collection. A limit that is absent or 0 is no limit."""
+
+    documents: int
+    bytes: int
+
+
+@dataclass(slots=True)
+class Usage:
+    """What is stored, as quotas count it."""
+
+    owner: Owner | None
+    documents: int
+    bytes: int
+
+
+@dataclass(slots=True)
 class CollectionInfo:
     """The settings of a collection, and how much it holds."""
 
@@ -116,6 +150,8 @@ class CollectionInfo:
     """The progress of a reindex, while it runs."""
     created_at: datetime | None = None
     updated_at: datetime | None = None
+    ids: Ids = "global"
+    quota: Quota = field(default_factory=Quota)
 
 
 @dataclass(slots=True)
@@ -205,6 +241,15 @@ def owner_json(owner: Any) -> dict[str, str]:
     return {"type": identifier(kind, "owner.type"), "id": identifier(id, "owner.id")}
 
 
+def as_owner(owner: Any) -> Owner | None:
+    return None if owner is None or owner == () else Owner(**owner_json(owner))
+
+
+def owner_of(raw: Mapping[str, Any]) -> Owner | None:
+    """Return the owner of a document, a hit or a change in a response."""
+    return Owner(**raw["owner"]) if raw.get("owner") else None
+
+
 def _time(text: str | None) -> datetime | None:
     return datetime.fromisoformat(text.replace("Z", "+00:00")) if text else None  # Python 3.10 knows no Z
 
@@ -219,7 +264,7 @@ def document(raw: Mapping[str, Any]) -> Document:
         texts=[snippet["content"] for snippet in found],
         title=raw.get("title", ""),
         metadata=raw.get("metadata") or {},
-        owner=Owner(**raw["owner"]) if raw.get("owner") else None,
+        owner=owner_of(raw),
         vectors=vectors,
         embedded=bool(found) and all(snippet["embedded"] for snippet in found),
         revision=raw["revision"],
@@ -230,7 +275,6 @@ def document(raw: Mapping[str, Any]) -> Document:
 
 
 def hit(raw: Mapping[str, Any]) -> Hit:
-    owner = raw.get("owner")
     vector = raw.get("vector_base64")
     return Hit(
         id=raw["id"],
@@ -239,7 +283,7 @@ def hit(raw: Mapping[str, Any]) -> Hit:
         index=raw["index"],
         title=raw["title"],
         metadata=raw["metadata"],
-        owner=Owner(**owner) if owner else None,
+        owner=owner_of(raw),
         revision=raw["revision"],
         similarity=raw.get("similarity"),
         text_score=raw.get("text_score"),

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, Literal
 
 Outcome = Literal["not_applied", "unknown"]
@@ -51,6 +52,33 @@ class Error(Exception):
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Exception.__new__, (type(self), *self.args), vars(self)  # subclasses have other parameters
+
+
+class QuotaError(Error):
+    """A write that would take its owner beyond the collection's quota. The code is "quota_exceeded"."""
+
+    resource: str
+    """Which limit it is: "documents" or "bytes"."""
+    limit: int
+    used: int
+    """How much the owner had before the write."""
+    requested: int
+    """How much the write would have added."""
+
+    def __init__(self, detail: str, quota: Mapping[str, Any], **more: Any) -> None:
+        super().__init__(detail, code="quota_exceeded", **more)
+        self.resource = quota.get("resource", "")
+        self.limit = quota.get("limit", 0)
+        self.used = quota.get("used", 0)
+        self.requested = quota.get("requested", 0)
+
+
+def error_of(problem: Mapping[str, Any], detail: str, **more: Any) -> Error:
+    """Return the error for a node's problem details, or for the result of an import's line."""
+    code = problem.get("code", "")
+    if code == "quota_exceeded":
+        return QuotaError(detail, problem.get("quota", {}), **more)
+    return Error(detail, code=code, **more)
 
 
 class PutManyError(Error):

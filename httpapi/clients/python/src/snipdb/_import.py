@@ -1,11 +1,12 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from typing import Any
 
 from ._calls import Reply, Request, Steps, to_json
-from ._cluster import Cluster, retry_of
-from ._errors import Error
+from ._cluster import retry_of
+from ._errors import Error, error_of
 
 # A node sends each line's result while later lines are still arriving, but httpx reads no response until it has sent
 # the whole request. To avoid a deadlock, the results of one request must fit into the connection's buffers.
@@ -40,10 +41,10 @@ class Import(Request):
         self.lines.append((id, line))
         self.size += len(line) + 1
 
-    def send(self, cluster: Cluster) -> Steps[None]:
+    def send(self, call: Callable[[Request], Steps[Reply]]) -> Steps[None]:
         while self.lines:
             self.body = b"".join(line + b"\n" for _, line in self.lines)
-            yield from cluster.call(self)
+            yield from call(self)
 
     def received(self, reply: Reply) -> Reply:
         """Take the results, in the order of the lines. It is a success if there is at least one."""
@@ -52,12 +53,14 @@ class Import(Request):
         done, revision, failed = 0, 0, None
         for text in reply.body.split(b"\n")[:-1]:  # after the last line end, there is nothing or half a line
             result = json.loads(text)
-            if result.get("done") or retry_of(result.get("code", ""), result["status"]):
+            code = result.get("code", "")
+            # A line can only get "not_found" for its collection, and then the others would get it too.
+            if result.get("done") or code == "not_found" or retry_of(code, result["status"]):
                 failed = result
                 break
             if result["status"] < 300:
                 revision = max(revision, result["revision"])  # the nodes write the lines concurrently
-            elif result.get("code") in TOO_LARGE:
+            elif code in TOO_LARGE:
                 self.too_large.append(self.lines[done])
             else:
                 self.refused.append(_refusal(result, self.lines[done][0]))
@@ -73,4 +76,4 @@ class Import(Request):
 
 
 def _refusal(result: dict[str, Any], id: str) -> Error:
-    return Error(result.get("detail", ""), code=result["code"], outcome="not_applied", status=result["status"], id=id)
+    return error_of(result, result.get("detail", ""), outcome="not_applied", status=result["status"], id=id)

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Hashable
 from time import monotonic
 
 from ._calls import Sleep, Steps
@@ -16,7 +17,7 @@ class UpdateTicket:
     After its first failure, an update therefore joins a FIFO queue that this process shares.
     """
 
-    def __init__(self, document: str, deadline: float) -> None:
+    def __init__(self, document: Hashable, deadline: float) -> None:
         self.document = (os.getpid(), document)  # a forked child doesn't wait for its parent's updates
         self.deadline = deadline
         self.until = 0.0
