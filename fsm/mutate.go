@@ -125,7 +125,8 @@ func (c *change) checkCondition(kind, name string, revision uint64) error {
 		return refuseMismatch(command.Outcome_ALREADY_EXISTS, revision,
 			"%s %s exists already, at revision %d", kind, snippet.QuoteDocument(name), revision)
 	case revision == 0 && (want.GetIfPresent() || want.GetIfRevision() != 0):
-		return refuseMismatch(command.Outcome_REVISION_MISMATCH, 0, "%s %s does not exist", kind, snippet.QuoteDocument(name))
+		return refuseMismatch(command.Outcome_REVISION_MISMATCH, 0,
+			"%s %s does not exist", kind, snippet.QuoteDocument(name))
 	case want.GetIfRevision() != 0 && want.GetIfRevision() != revision:
 		return refuseMismatch(command.Outcome_REVISION_MISMATCH, revision,
 			"%s %s is at revision %d, not %d", kind, snippet.QuoteDocument(name), revision, want.GetIfRevision())

@@ -281,11 +281,14 @@ var ownedRequests = map[string][]struct {
 	query, body string
 	status      int
 }{
-	"GET /docs":                        {{"?OWNER", "", 200}, {"?id=p&with_snippets=true", "", 200}},
-	"POST /list":                       {{"?OWNER", `{"ids":["p"]}`, 200}},
-	"GET /export":                      {{"?OWNER", "", 200}},
-	"POST /export":                     {{"", `{"filter":{"k":1}}`, 200}},
-	"POST /search":                     {{"", `{"text":"apple","ids":["p"]}`, 200}, {"", `{"ids":["p\u0001a\u0001b"]}`, 422}},
+	"GET /docs":    {{"?OWNER", "", 200}, {"?id=p&with_snippets=true", "", 200}},
+	"POST /list":   {{"?OWNER", `{"ids":["p"]}`, 200}},
+	"GET /export":  {{"?OWNER", "", 200}},
+	"POST /export": {{"", `{"filter":{"k":1}}`, 200}},
+	"POST /search": {
+		{"", `{"text":"apple","ids":["p"]}`, 200},
+		{"", `{"text":"apple","ids":["p\u0001agent\u0001bob"]}`, 422},
+	},
 	"GET /docs/:id":                    {{"?OWNER", "", 200}, {"x?OWNER", "", 404}, {"%01agent%01bob", "", 400}},
 	"PUT /docs/:id":                    {{"?OWNER", `{}`, 200}, {"x?OWNER", `{}`, 201}},
 	"PATCH /docs/:id":                  {{"?OWNER", `{"title":"t"}`, 200}, {"x?OWNER", `{"title":"t"}`, 404}},

@@ -172,7 +172,8 @@ func (b *Batch) RenewText(coll uint32, d *snippet.Document, index int, m *Snippe
 	row, err := b.get(cfText, appendTextKey(b.key(), coll, m.Number))
 	t := cutText(row)
 	if err == nil && t.content == nil {
-		err = fmt.Errorf("storage: text %d of document %s is missing: %w", m.Number, snippet.QuoteDocument(d.ID), ErrCorrupt)
+		err = fmt.Errorf("storage: text %d of document %s is missing: %w",
+			m.Number, snippet.QuoteDocument(d.ID), ErrCorrupt)
 	}
 	content := string(t.content)
 	var v snippet.Vector

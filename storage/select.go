@@ -135,8 +135,9 @@ func (s session) selectByScan(
 	return found, nil
 }
 
-// candidateIDs returns the sorted ids of all documents that a selector may choose, from a stored index.
-// It returns nil if no index narrows them down to most. Among owners it reads only the owners' listings.
+// candidateIDs returns the sorted keys of all documents that a selector may choose, from a stored index. It returns nil
+// if no index narrows them down to most, plus one for each id of the selector. Among owners it reads only the owners'
+// listings.
 func (s session) candidateIDs(
 	ctx context.Context, coll uint32, selector *snippet.Selector, most int,
 ) (ids []string, err error) {
