@@ -78,12 +78,16 @@ func (a *app) examine(ctx context.Context) []doctor.Check {
 	views := a.survey(ctx)
 	status, err := merge(views)
 	if err != nil {
+		advice := "Start the nodes, or give their addresses with --endpoints."
+		if code := client.CodeOf(err); code == wire.CodeUnauthorized || code == wire.CodeForbidden {
+			advice = "Give a valid admin token with --token-file."
+		}
 		return []doctor.Check{{
 			Name:    "reachable",
 			Where:   strings.Join(a.endpoints, ","),
 			Verdict: doctor.Fail,
 			Found:   err.Error(),
-			Advice:  "Start the nodes, or give their addresses with --endpoints.",
+			Advice:  advice,
 		}}
 	}
 	views = append(views, a.surveyOf(ctx, unasked(status, views))...)

@@ -258,6 +258,26 @@ func TestWaitForVotes(t *testing.T) {
 	}
 }
 
+// Without a token, the nodes are running and no amount of waiting helps.
+func TestWaitAndDoctorAskForAMissingToken(t *testing.T) {
+	node := fakeNode(t, "n1", func(w http.ResponseWriter, r *http.Request) any {
+		if r.URL.Path == "/readyz" {
+			return wire.Ready{Status: "ok", Node: "n1"}
+		}
+		w.Header().Set("Content-Type", wire.TypeProblem)
+		w.WriteHeader(http.StatusUnauthorized)
+		return wire.Problem{Status: http.StatusUnauthorized, Code: wire.CodeUnauthorized, Detail: "needs a token"}
+	})
+	if got := snipctl(t, node, "", "wait", "--timeout", "5s"); got.code != exitUnavailable ||
+		!strings.Contains(got.errOut, "needs a token") || strings.Contains(got.errOut, "after 5s") {
+		t.Errorf("wait: %+v", got)
+	}
+	if got := snipctl(t, node, "", "doctor"); !strings.Contains(got.out, "--token-file") ||
+		strings.Contains(got.out, "Start the nodes") {
+		t.Errorf("doctor: %+v", got)
+	}
+}
+
 // After an upgrade a node is ready while it rebuilds its text indexes, but its searches may miss hits.
 func TestWaitForTextIndexes(t *testing.T) {
 	for reindexing, want := range []int{exitOK, exitUnavailable} {

@@ -57,6 +57,10 @@ func (a *app) wait(ctx context.Context, nodes int, quiet bool) error {
 				map[string]any{"waited_seconds": took.Seconds(), "leader": status.Leader, "nodes": len(status.Nodes)},
 				fields("waited", took.Round(time.Millisecond), "leader", status.Leader, "nodes", len(status.Nodes)))
 		}
+		// A token that the nodes don't know may yet be created, but waiting can't make up for a missing one.
+		if a.token == "" && client.CodeOf(err) == wire.CodeUnauthorized {
+			return &exitError{exitUnavailable, err}
+		}
 		select {
 		case <-ctx.Done():
 			if errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
