@@ -12,6 +12,11 @@ import (
 // machine then applies many at once, which takes less than half the CPU time.
 const commitEvery = 25 * time.Millisecond
 
+// askCommitAfter is how long a follower waits for the leader's next request before it asks for the commit index
+// itself, if it has uncommitted entries and consumers of the change feed are waiting. After the last write, the leader
+// would tell it only after one or two times CommitTimeout.
+const askCommitAfter = 10 * time.Millisecond
+
 // inbox is the transport from which Raft gets its requests. It drops those that are not for Raft,
 // and adds some of this node's own.
 type inbox struct {
@@ -23,6 +28,9 @@ type inbox struct {
 	commits chan namedCommit
 	// install is the snapshot that Raft is installing, or nil.
 	install atomic.Pointer[install]
+	// askCommit starts a read round if consumers of the change feed are waiting, and reports whether they are. It may
+	// be nil.
+	askCommit func() bool
 }
 
 func newInbox(t *transport, admit func(raft.RPC) bool) *inbox {
@@ -45,6 +53,8 @@ func (b *inbox) tellCommit(c namedCommit) {
 // run passes requests to Raft until the context ends.
 func (b *inbox) run(ctx context.Context) {
 	var last lastAppend
+	quiet := time.NewTimer(askCommitAfter)
+	defer quiet.Stop()
 	for {
 		var rpc raft.RPC
 		var snapshot *install
@@ -58,10 +68,18 @@ func (b *inbox) run(ctx context.Context) {
 			switch request := rpc.Command.(type) {
 			case *raft.AppendEntriesRequest:
 				last.pass(request)
+				quiet.Reset(askCommitAfter)
 			case *raft.InstallSnapshotRequest:
 				snapshot = newInstall(&rpc, request)
 			}
+		case <-quiet.C:
+			// A consumer that is between two requests may begin to wait before the leader's next request comes.
+			if last.uncommitted() && b.askCommit != nil && !b.askCommit() && time.Since(last.told) < 10*askCommitAfter {
+				quiet.Reset(askCommitAfter)
+			}
+			continue
 		case commit := <-b.commits:
+			quiet.Reset(askCommitAfter)
 			a := last.repeat(commit)
 			if a == nil {
 				continue
@@ -141,6 +159,9 @@ func (l *lastAppend) pass(a *raft.AppendEntriesRequest) {
 	l.request = *a
 	l.request.PrevLogEntry, l.request.PrevLogTerm, l.request.Entries = end, endTerm, nil
 }
+
+// uncommitted reports whether Raft has entries that it doesn't know to be committed.
+func (l *lastAppend) uncommitted() bool { return l.request.LeaderCommitIndex < l.request.PrevLogEntry }
 
 // repeat returns a request with a new commit index, or nil if it wouldn't tell Raft anything new.
 func (l *lastAppend) repeat(c namedCommit) *raft.AppendEntriesRequest {

@@ -149,4 +149,6 @@ type Parts struct {
 	// Expired returns a command that deletes documents that have expired by ms (Unix milliseconds), or nil if there
 	// are none.
 	Expired func(ctx context.Context, ms int64) (*command.Command, error)
+	// Watched reports whether consumers of the change feed wait for the next entries to be applied.
+	Watched func() bool
 }

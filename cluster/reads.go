@@ -131,6 +131,15 @@ func (g *reads) enter(readers int) (*round, error) {
 	return g.next, nil
 }
 
+// askCommitIfWatched implements inbox.askCommit.
+func (g *Group) askCommitIfWatched() bool {
+	if g.parts.Watched == nil || !g.parts.Watched() || g.replica.leads() {
+		return false
+	}
+	_, _ = g.reads.enter(0)
+	return true
+}
+
 // join waits for a round that starts after this call.
 func (g *reads) join(ctx context.Context) (*round, error) {
 	r, err := g.enter(1)

@@ -165,6 +165,7 @@ func (g *Group) startRaft() error {
 		gate:    g.gate, entries: g.entries, snapshots: g.parts.Snapshots,
 	}
 	inbox := newInbox(transport, filter.admit)
+	inbox.askCommit = g.askCommitIfWatched
 	cache, err := raft.NewLogCache(logCacheEntries, leaderLog{g.entries, g.replica.leads, &g.snapshots.sent})
 	if err != nil {
 		return fmt.Errorf("cluster: log cache: %w", err)

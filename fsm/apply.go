@@ -9,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/failpoint"
+	"github.com/snipdb/snipdb/storage/feed"
 )
 
 // Apply implements raft.FSM. Raft calls ApplyBatch instead.
@@ -76,6 +77,8 @@ type pending struct {
 	b   *storage.Batch // nil if there are none
 	at  storage.Position
 	sys system
+	// topics are those of the change feed's consumers that the commit wakes. A refused command may leave some behind.
+	topics []feed.Topic
 }
 
 // apply checks the order of one entry, decodes it, and runs its commands.
@@ -129,6 +132,8 @@ func (p *pending) commit() error {
 	failpoint.Hit(failpoint.CommitAfter)
 	hash := stateHash{sum: p.b.StateSum(), points: p.b.Points()}
 	p.discard()
+	p.f.notifier.Record(p.at.Index, p.topics...) // first, because View.Feed relies on it for the view's position
+	p.topics = p.topics[:0]
 	p.f.publish(p.at, p.sys, hash)
 	return nil
 }

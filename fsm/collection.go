@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -34,6 +36,7 @@ func (c *change) createCollection() error {
 		UpdatedMs: c.proposedMs,
 		Revision:  c.revision,
 	}
+	c.coll.FeedSinceCreation = c.sys.level >= storage.FeedLevel
 	return nil
 }
 
@@ -194,6 +197,7 @@ func (c *change) deleteCollection() (*command.Result, error) {
 	}
 	r := &command.Result{Outcome: command.Outcome_DELETED, Collection: collectionResult(c.coll)}
 	c.collectionDeleted = c.atReassignmentLevel()
+	c.topics = append(c.topics, feed.Deleted(c.name))
 	return r, c.b.DeleteCollection(c.coll)
 }
 

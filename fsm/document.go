@@ -50,7 +50,7 @@ func (c *change) read(id string) (*snippet.Document, error) {
 
 // store writes the changed document and its collection's counters, and returns the result.
 func (c *change) store(d *snippet.Document, outcome command.Outcome) (*command.Result, error) {
-	d.Revision = c.revision
+	d.Revision, d.Change = c.revision, c.nextChange(d.Owner)
 	d.UpdatedMs = max(d.UpdatedMs, c.proposedMs)
 	if c.stored != nil && c.stored.ExpiresMs != 0 {
 		c.coll.Expiring--
@@ -333,9 +333,15 @@ func (c *change) deleteDocument(in *command.DeleteDocument) (*command.Result, er
 	return r, c.b.PutCollection(c.coll)
 }
 
-// remove deletes the document's rows and updates the collection's counters. The caller writes
-// the collection.
+// remove deletes a document, and records that in the change feed. The caller writes the collection.
 func (c *change) remove(d *snippet.Document) error {
+	c.leaveTombstone(d)
+	return c.removeRows(d)
+}
+
+// removeRows deletes the document's rows and updates the collection's counters. The caller writes
+// the collection.
+func (c *change) removeRows(d *snippet.Document) error {
 	c.coll.Documents--
 	c.coll.Snippets -= uint64(d.SnippetCount)
 	c.coll.Embedded -= uint64(d.EmbeddedCount)

@@ -19,6 +19,7 @@ type entry struct {
 	work      work
 	ticked    bool   // the entry has a Tick
 	movedKeys uint32 // how many idempotency keys the entry has copied from other shards
+	changes   uint32 // how many changes the entry has added to the change feed
 }
 
 // work is how much of its limits an entry has used: MaxVisitedSnippets and
@@ -201,6 +202,8 @@ func (x *execution) command(c *command.Command) (*command.Result, error) {
 		return x.initCluster(op.InitCluster)
 	case *command.Command_SetLevel:
 		return x.setLevel(op.SetLevel)
+	case *command.Command_RemoveTombstones:
+		return x.removeTombstones(op.RemoveTombstones)
 	case *command.Command_SetMember:
 		return x.setMember(op.SetMember.GetMember())
 	case *command.Command_RemoveMember:

@@ -9,7 +9,7 @@ import (
 
 // Expired returns a command that deletes documents that have expired by a time, in Unix milliseconds, or nil if there
 // are none. The leader proposes it. The command covers one collection and at most snippet.MaxOwnerDelete documents;
-// later calls return the rest.
+// later calls return the rest. After the documents, it removes the tombstones that are past their retention.
 func (f *FSM) Expired(ctx context.Context, ms int64) (*command.Command, error) {
 	v, err := f.View(ctx, 0)
 	if err != nil {
@@ -40,5 +40,5 @@ func (f *FSM) Expired(ctx context.Context, ms int64) (*command.Command, error) {
 			Collection: c.Name, Op: &command.Mutation_DeleteDocuments{DeleteDocuments: found},
 		}}}, nil
 	}
-	return nil, nil
+	return f.expiredTombstones(ctx, v, collections)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/fsm/snapshot"
 	"github.com/snipdb/snipdb/storage"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -74,6 +75,7 @@ type FSM struct {
 	newest    atomic.Pointer[View]
 	restoring atomic.Bool
 	waiters   waiters
+	notifier  feed.Notifier
 }
 
 // published is a committed position with the system rows at that position.
@@ -123,6 +125,7 @@ func (f *FSM) reload() error {
 	if err != nil {
 		return fmt.Errorf("fsm: read state: %w", err)
 	}
+	f.notifier.Skip(view.Position().Index)
 	f.publish(view.Position(), sys, stateHash{sum: sum, points: points})
 	return nil
 }
@@ -188,7 +191,7 @@ func (f *FSM) View(ctx context.Context, index uint64) (*View, error) {
 		view.Close()
 		return nil, err
 	}
-	v := &View{View: view}
+	v := &View{View: view, notifier: &f.notifier}
 	if now := f.now.Load(); now.sys.shard != nil {
 		if v.shard, err = shardAt(view, now); err != nil {
 			view.Close()

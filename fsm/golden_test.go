@@ -104,6 +104,7 @@ func level6Entries() [][]*command.Command {
 		{keyed("k2", "r2", mutation(putColl(&command.PutCollection{Dimension: proto.Uint32(2)})))},
 		{mutation(putColl(&command.PutCollection{Alpha: proto.Float64(1.5)}))},
 		{mutation(putColl(&command.PutCollection{Alpha: proto.Float64(0), Rerank: proto.Bool(false)}))},
+		{batchOf(in("feed", ownedDoc("d", "o")), in("feed", deleteDoc("d"))), removeTombstones(1), removeTombstones(99)},
 		{keyed("k1", "r1", mutation(putColl(settings)))},
 		{keyed("i1", "r", mutation(in("own", putColl(&command.PutCollection{IdsPerOwner: proto.Bool(true)}))))},
 		{keyed("i2", "r", mutation(in("own", putColl(&command.PutCollection{IdsPerOwner: proto.Bool(false)}))))},

@@ -70,7 +70,7 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 		if m.GetDocumentStays() {
 			continue
 		}
-		if err := c.remove(d); err != nil {
+		if err := c.removeRows(d); err != nil { // a move is no deletion
 			return nil, err
 		}
 		if m.GetLeaveIdEntry() {
@@ -163,6 +163,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 		return false, err
 	}
 	d := c.newDocument(in.GetId(), owner)
+	d.Change = c.nextChange(owner)
 	d.Origin = snippet.Origin{Shard: m.GetOriginShard(), Ordinal: m.GetOriginOrdinal()}
 	d.CreatedMs, d.UpdatedMs, d.ExpiresMs = in.GetCreatedMs(), m.GetUpdatedMs(), in.GetExpiresMs()
 	d.Title, d.Metadata, d.Revision = in.GetTitle(), in.GetMetadata(), m.GetRevision()

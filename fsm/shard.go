@@ -182,6 +182,9 @@ func (x *execution) setSlots(in *command.SetSlots) (*command.Result, error) {
 	if in.GetMove() != x.sys.shard.move() {
 		row.Since = x.revision
 	}
+	if err := x.recordDepartures(row); err != nil {
+		return nil, err
+	}
 	x.sys.shard = x.sys.shard.withSlots(row)
 	if empty(in.GetArriving()) {
 		if err := x.b.DeleteSystemPrefix(stagedPrefix); err != nil {

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/snipdb/snipdb/storage"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -17,6 +18,7 @@ type View struct {
 	// collection is the last one that was read. Most readers begin with the same one.
 	collection atomic.Pointer[snippet.Collection]
 	shard      *shard // nil in a cluster without shards
+	notifier   *feed.Notifier
 }
 
 // Loading returns how many collections are still waiting for their vectors to be loaded into memory after the start.
@@ -63,7 +65,7 @@ func (f *FSM) Part(ctx context.Context, collection string, q *snippet.Search) (*
 	if err != nil {
 		return nil, err
 	}
-	state := &View{View: p.View()}
+	state := &View{View: p.View(), notifier: &f.notifier}
 	// As in View. Otherwise, the next view could be older than this search.
 	if err = f.WaitApplied(ctx, state.Position().Index); err == nil && f.now.Load().sys.shard != nil {
 		state.shard, err = shardAt(state.View, f.now.Load())

@@ -20,6 +20,8 @@ func newGates(o settings, m *metrics) map[class]*gate {
 		classRead:  newGate(classRead, o.ReadConcurrency, o.ReadConcurrency, o.QueueWait, m),
 		classBulk:  newGate(classBulk, o.BulkConcurrency, o.BulkConcurrency, o.QueueWait, m),
 		classAdmin: newGate(classAdmin, o.AdminConcurrency, o.AdminConcurrency, o.QueueWait, m),
+		// One change can wake all consumers at once, so all of them may wait, and not in the queue of other reads.
+		classFeed: newGate(classFeed, o.ReadConcurrency, o.MaxConnections, o.QueueWait, m),
 		// All writes may wait. They have a connection already, and refused clients would
 		// only retry sooner.
 		classWrite: newGate(classWrite, o.WriteConcurrency, max(o.WriteConcurrency, o.MaxConnections), o.QueueWait, m),

@@ -6,6 +6,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -28,6 +29,12 @@ type Backend interface {
 	// is nil if the collection does not exist.
 	Search(ctx context.Context, c contract.Consistency, collection string, q *snippet.Search) (
 		result *snippet.SearchResult, index, term uint64, err error)
+	// Changes waits like View, and returns the next page of a change feed, which the caller closes. Its errors include
+	// feed.ErrExpired and feed.ErrNoCollection.
+	Changes(ctx context.Context, c contract.Consistency, in *feed.Request) (*feed.Page, error)
+	// AwaitChange blocks until the feed may have a change after the request's cursor, or ctx ends. The cursor must be
+	// the end of a page without More.
+	AwaitChange(ctx context.Context, in *feed.Request)
 	// AppliedPosition returns the position of the newest state that reads see.
 	AppliedPosition() (index, term uint64)
 	// Leader returns what this node knows about the leader, for clients that want to go there.

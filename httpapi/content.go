@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -37,6 +38,7 @@ const (
 type contentWriter struct {
 	c           *call
 	view        View
+	snippets    feed.SnippetReader // the view, unless the documents come from several
 	coll        *snippet.Collection
 	contentType string
 	etag        uint64 // 0: none
@@ -51,7 +53,9 @@ type contentWriter struct {
 }
 
 func newContentWriter(c *call, v View, coll *snippet.Collection, contentType string) *contentWriter {
-	return &contentWriter{c: c, view: v, coll: coll, contentType: contentType, buf: make([]byte, 0, smallResponse)}
+	return &contentWriter{
+		c: c, view: v, snippets: v, coll: coll, contentType: contentType, buf: make([]byte, 0, smallResponse),
+	}
 }
 
 // errHeadOnly ends a streamed response to a HEAD request after its header.
@@ -102,7 +106,7 @@ func (w *contentWriter) list(
 ) error {
 	w.text(`,"` + name + `":[`)
 	for from := 0; from < doc.SnippetCount; {
-		piece, err := w.view.Snippets(w.c.ctx(), w.coll.ID, doc, from, snippetPiece, withVectors)
+		piece, err := w.snippets.Snippets(w.c.ctx(), w.coll.ID, doc, from, snippetPiece, withVectors)
 		if err != nil {
 			return err
 		}

@@ -99,13 +99,13 @@ func (m *metrics) forward(err error) {
 // appears with its first event. Durations are left out: there are too many.
 func (m *metrics) fill() {
 	overload := string(contract.Concurrency)
-	for _, c := range []class{classRead, classWrite, classBulk, classAdmin} {
+	for _, c := range []class{classRead, classWrite, classBulk, classFeed, classAdmin} {
 		m.inFlight.WithLabelValues(string(c))
 		m.waiting.WithLabelValues(string(c))
 		m.refused.WithLabelValues(string(c), overload)
 		m.refused.WithLabelValues(string(c), reasonDeadline)
 	}
-	for _, c := range []class{classRead, classWrite, classBulk, classAdmin, classHealth} {
+	for _, c := range []class{classRead, classWrite, classBulk, classFeed, classAdmin, classHealth} {
 		m.received.WithLabelValues(string(c))
 		m.sent.WithLabelValues(string(c))
 	}

@@ -73,6 +73,9 @@ var operations = map[string]operation{
 	"GET /readyz":                                                    {status: []int{200, 503}, out: wire.Ready{}},
 	"GET /metrics":                                                   {status: []int{200}, out: "", media: "text/plain"},
 	"GET /openapi.json":                                              {status: []int{200}, out: json.RawMessage{}},
+	"GET /v1/collections/{collection}/changes": {
+		status: []int{200}, out: wire.ChangeList{}, codes: "not_found cursor_expired",
+	},
 	"POST /v1/collections/{collection}/list": {
 		status: []int{200}, in: wire.SelectionInput{}, out: wire.DocumentList{},
 		codes: "not_found invalid_field",

@@ -107,6 +107,8 @@ type settings struct {
 	ReadConcurrency  int
 	BulkConcurrency  int
 	AdminConcurrency int
+	// MaxConsumers bounds the requests that wait for a change. Each has a connection, unless it uses HTTP/2.
+	MaxConsumers int
 	// QueueWait is how long a request waits for a free place of its class.
 	QueueWait time.Duration
 
@@ -151,6 +153,7 @@ func newSettings(o Options) settings {
 		ReadConcurrency:     256,
 		BulkConcurrency:     16,
 		AdminConcurrency:    32,
+		MaxConsumers:        connections / 2,
 		QueueWait:           250 * time.Millisecond,
 		DefaultTimeout:      10 * time.Second,
 		MaxTimeout:          time.Minute,

@@ -23,6 +23,7 @@ const maxMetadataFilters = 16
 type query struct {
 	timeout       time.Duration
 	maxStaleness  time.Duration
+	maxWait       time.Duration
 	minIndex      uint64
 	limit         int
 	offset        int
@@ -83,6 +84,10 @@ func (q *query) set(name, text string) (err error) {
 		q.timeout, err = parseDuration(name, text)
 	case wire.ParamMaxStaleness:
 		q.maxStaleness, err = parseDuration(name, text)
+	case wire.ParamMaxWait:
+		if q.maxWait, err = time.ParseDuration(text); err != nil || q.maxWait < 0 {
+			return wrongParam(name, "must be a duration, for example 30s")
+		}
 	case wire.ParamMinIndex:
 		if q.minIndex, err = strconv.ParseUint(text, 10, 64); err != nil {
 			return wrongParam(name, "must be an index from %s", wire.HeaderIndex)
@@ -188,7 +193,9 @@ func (x *exchange) checkTimeout() (err error) {
 	if text := x.g.GetHeader(wire.HeaderTimeout); x.timeout == 0 && text != "" {
 		x.timeout, err = parseDuration(wire.HeaderTimeout, text)
 	}
+	chosen := x.timeout != 0
 	x.timeout = min(cmp.Or(x.timeout, x.defaultTimeout()), x.s.opts.MaxTimeout)
+	x.fitMaxWait(chosen)
 	return err
 }
 

@@ -21,6 +21,8 @@ type route struct {
 	Serve func(c *call) (*reply, error)
 	// Stream is Serve for byStream: it reads the body itself.
 	Stream func(x *exchange) (*reply, error)
+	// Poll is Serve for a read that may wait. It takes a place of its class itself, and only while it reads.
+	Poll func(x *exchange) (*reply, error)
 	// Read is the same for reads of one state, which has the consistency that the client asked for.
 	Read func(c *call, v View) (*reply, error)
 	Body body
@@ -63,6 +65,7 @@ const (
 	classRead   class = "read"
 	classWrite  class = "write"
 	classBulk   class = "bulk"
+	classFeed   class = "feed"
 	classAdmin  class = "admin"
 	classHealth class = "health" // has no limit: probes and metrics must always work
 )
@@ -128,6 +131,10 @@ var (
 	fileParams   = []string{
 		wire.ParamName, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamWait,
 		wire.ParamIDPrefix, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields,
+	}
+	changesParams = []string{
+		wire.ParamCursor, wire.ParamMaxWait, wire.ParamLimit, wire.ParamOwnerType, wire.ParamOwnerID,
+		wire.ParamWithEmbeddings,
 	}
 )
 

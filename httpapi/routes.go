@@ -43,6 +43,8 @@ var routes = []route{
 	{Method: "POST", Path: "/v1/collections/:collection/files", Kind: byProposal, Class: classBulk, Role: roleWrite,
 		Serve: importFile, Body: fileBody, Params: fileParams},
 	{Method: "GET", Path: "/v1/collections/:collection/export", Kind: onAnyNode, Class: classBulk, Role: roleRead, Read: exportDocuments, Params: exportParams, Endless: true},
+	{Method: "GET", Path: "/v1/collections/:collection/changes", Kind: onAnyNode, Class: classFeed, Role: roleRead,
+		Poll: followChanges, Params: changesParams},
 
 	{Method: "POST", Path: "/v1/collections/:collection/list", Kind: onAnyNode, Class: classRead, Role: roleRead,
 		Read: listDocuments, Body: searchJSON, BodyForm: listForm, Params: shortParams(listParams)},

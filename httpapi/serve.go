@@ -85,6 +85,10 @@ func (x *exchange) serve() (*reply, error) {
 		defer cancel()
 		x.g.Request = x.g.Request.WithContext(ctx)
 	}
+	if x.route.Poll != nil {
+		x.setDeadlines()
+		return x.route.Poll(x)
+	}
 	leave, err := x.enter()
 	if err != nil {
 		return nil, err

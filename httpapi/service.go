@@ -27,6 +27,8 @@ type service struct {
 	// imported bounds the lines of all imports that are proposed at the same time.
 	imported *semaphore.Weighted
 
+	// consumers counts the requests that wait for a change.
+	consumers atomic.Int64
 	// written is the highest index of a write that was answered through this node.
 	written atomic.Uint64
 	// running ends when Shutdown begins.

@@ -39,6 +39,10 @@ func (b *Batch) PutDocument(coll uint32, d, before *snippet.Document) error {
 			b.deleteTime(coll, before, listUpdated, listOwnerUpdated, before.UpdatedMs)
 			b.putTime(coll, d, listUpdated, listOwnerUpdated, d.UpdatedMs)
 		}
+		if before.Change != d.Change {
+			changeRows.delete(b, coll, d.Owner, before.Change, d.ID)
+			changeRows.put(b, coll, d.Owner, d.Change, d.ID)
+		}
 		if before.ExpiresMs != d.ExpiresMs {
 			b.deleteExpiry(coll, before)
 			b.putExpiry(coll, d)
@@ -47,6 +51,7 @@ func (b *Batch) PutDocument(coll uint32, d, before *snippet.Document) error {
 	}
 	putNew(b, cfDocs, appendDocumentKey(b.key(), coll, d.ID), row)
 	b.putFields(coll, d, nil, d.Metadata)
+	changeRows.put(b, coll, d.Owner, d.Change, d.ID)
 	b.putTime(coll, d, listCreated, listOwnerCreated, d.CreatedMs)
 	b.putTime(coll, d, listUpdated, listOwnerUpdated, d.UpdatedMs)
 	b.putExpiry(coll, d)
@@ -102,6 +107,7 @@ func (b *Batch) DeleteDocument(coll uint32, d *snippet.Document) error {
 	}
 	b.delete(cfDocs, appendDocumentKey(b.key(), coll, d.ID))
 	b.putFields(coll, d, d.Metadata, nil)
+	changeRows.delete(b, coll, d.Owner, d.Change, d.ID)
 	b.deleteTime(coll, d, listCreated, listOwnerCreated, d.CreatedMs)
 	b.deleteTime(coll, d, listUpdated, listOwnerUpdated, d.UpdatedMs)
 	b.deleteExpiry(coll, d)

@@ -74,6 +74,10 @@ const (
 	listUpdated      = 'u' // all documents by time of the last change
 	listField        = 'm' // all documents by the values of their metadata
 	listExpires      = 'x' // documents that expire, by that time
+	listChanged      = 'c' // the change feed: all documents by their last change
+	listOwnerChanged = 'w' // the change feed: an owner's documents by their last change
+	listDeleted      = 'd' // the change feed: all tombstones
+	listOwnerDeleted = 'e' // the change feed: an owner's tombstones
 	listIDEntry      = 's' // the id index: only with several shards
 )
 
@@ -229,6 +233,8 @@ var keyForms = [familyCount][]string{
 		"collection %i[o] owner %o created %t first ordinal %n ordinal %n",
 		"collection %i[v] owner %o updated %t first ordinal %n ordinal %n",
 		"collection %i[t] created %t first ordinal %n ordinal %n", "collection %i[u] updated %t first ordinal %n ordinal %n",
+		"collection %i[c] changed at index %n sequence %i", "collection %i[w] owner %o changed at index %n sequence %i",
+		"collection %i[d] deleted at index %n sequence %i", "collection %i[e] owner %o deleted at index %n sequence %i",
 		"collection %i[m] field %x ordinal %n", "collection %i[x] expires %t ordinal %n",
 		"collection %i[s] signpost of document %q", // an id index entry; a golden file has this text
 	},

@@ -78,6 +78,9 @@ func (r *CollectionRecord) set(c *snippet.Collection) {
 	r.NextSnippet = c.NextSnippet
 	r.Embedder = c.Embedder
 	r.StaleBelow = c.StaleBelow
+	r.FeedSinceCreation = c.FeedSinceCreation
+	r.Tombstones = c.Tombstones
+	r.FeedHorizon = c.FeedHorizon
 	r.LastOrdinal = c.LastOrdinal
 	r.Expiring = c.Expiring
 	r.Approximate = c.Approximate
@@ -113,6 +116,10 @@ func decodeCollection(name string, b []byte) (*snippet.Collection, error) {
 		Alpha:       r.Alpha,
 		Rerank:      r.Rerank,
 		Model:       r.Model,
+
+		FeedSinceCreation: r.FeedSinceCreation,
+		Tombstones:        r.Tombstones,
+		FeedHorizon:       r.FeedHorizon,
 	}, nil
 }
 
@@ -122,6 +129,8 @@ func (r *DocumentRecord) set(d *snippet.Document) {
 	r.Ordinal = d.Ordinal
 	r.OriginShard = d.Origin.Shard
 	r.OriginOrdinal = d.Origin.Ordinal
+	r.ChangeIndex = d.Change.Index
+	r.ChangeSequence = d.Change.Sequence
 	r.Title = d.Title
 	r.Metadata = d.Metadata
 	r.CreatedMs = d.CreatedMs
@@ -147,6 +156,7 @@ func decodeDocument(id string, b []byte) (*snippet.Document, error) {
 		Owner:         snippet.Owner{Type: r.OwnerType, ID: r.OwnerId},
 		Ordinal:       r.Ordinal,
 		Origin:        snippet.Origin{Shard: r.OriginShard, Ordinal: r.OriginOrdinal},
+		Change:        snippet.ChangeKey{Index: r.ChangeIndex, Sequence: r.ChangeSequence},
 		Title:         r.Title,
 		CreatedMs:     r.CreatedMs,
 		UpdatedMs:     r.UpdatedMs,

@@ -28,29 +28,33 @@ const (
 
 // CollectionRecord is the value of a "c" row of meta; the key has the name.
 type CollectionRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Dimension     uint32                 `protobuf:"varint,2,opt,name=dimension,proto3" json:"dimension,omitempty"`
-	Metric        string                 `protobuf:"bytes,3,opt,name=metric,proto3" json:"metric,omitempty"`
-	Analyzer      string                 `protobuf:"bytes,4,opt,name=analyzer,proto3" json:"analyzer,omitempty"`
-	CreatedMs     int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	UpdatedMs     int64                  `protobuf:"varint,6,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`
-	Revision      uint64                 `protobuf:"varint,7,opt,name=revision,proto3" json:"revision,omitempty"`
-	Documents     uint64                 `protobuf:"varint,8,opt,name=documents,proto3" json:"documents,omitempty"`
-	Snippets      uint64                 `protobuf:"varint,9,opt,name=snippets,proto3" json:"snippets,omitempty"`
-	Embedded      uint64                 `protobuf:"varint,10,opt,name=embedded,proto3" json:"embedded,omitempty"`
-	NextSnippet   uint64                 `protobuf:"varint,11,opt,name=next_snippet,json=nextSnippet,proto3" json:"next_snippet,omitempty"`   // the next snippet's number
-	Embedder      string                 `protobuf:"bytes,12,opt,name=embedder,proto3" json:"embedder,omitempty"`                             // what makes its vectors; empty: nothing
-	StaleBelow    uint64                 `protobuf:"varint,13,opt,name=stale_below,json=staleBelow,proto3" json:"stale_below,omitempty"`      // snippets with lower numbers still have to lose their vectors
-	LastOrdinal   uint64                 `protobuf:"varint,14,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"`   // of the newest document
-	Expiring      uint64                 `protobuf:"varint,15,opt,name=expiring,proto3" json:"expiring,omitempty"`                            // documents with a time at which they expire
-	Approximate   bool                   `protobuf:"varint,16,opt,name=approximate,proto3" json:"approximate,omitempty"`                      // searches may miss some of the nearest vectors
-	Alpha         float64                `protobuf:"fixed64,17,opt,name=alpha,proto3" json:"alpha,omitempty"`                                 // of hybrid searches that give none; 0: the default
-	Rerank        bool                   `protobuf:"varint,18,opt,name=rerank,proto3" json:"rerank,omitempty"`                                // searches are reranked unless they opt out
-	Model         string                 `protobuf:"bytes,19,opt,name=model,proto3" json:"model,omitempty"`                                   // with which the embedder made the stored vectors; empty: unknown
-	IdsPerOwner   bool                   `protobuf:"varint,40,opt,name=ids_per_owner,json=idsPerOwner,proto3" json:"ids_per_owner,omitempty"` // the documents are stored under their ids and owners
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Dimension   uint32                 `protobuf:"varint,2,opt,name=dimension,proto3" json:"dimension,omitempty"`
+	Metric      string                 `protobuf:"bytes,3,opt,name=metric,proto3" json:"metric,omitempty"`
+	Analyzer    string                 `protobuf:"bytes,4,opt,name=analyzer,proto3" json:"analyzer,omitempty"`
+	CreatedMs   int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	UpdatedMs   int64                  `protobuf:"varint,6,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`
+	Revision    uint64                 `protobuf:"varint,7,opt,name=revision,proto3" json:"revision,omitempty"`
+	Documents   uint64                 `protobuf:"varint,8,opt,name=documents,proto3" json:"documents,omitempty"`
+	Snippets    uint64                 `protobuf:"varint,9,opt,name=snippets,proto3" json:"snippets,omitempty"`
+	Embedded    uint64                 `protobuf:"varint,10,opt,name=embedded,proto3" json:"embedded,omitempty"`
+	NextSnippet uint64                 `protobuf:"varint,11,opt,name=next_snippet,json=nextSnippet,proto3" json:"next_snippet,omitempty"`   // the next snippet's number
+	Embedder    string                 `protobuf:"bytes,12,opt,name=embedder,proto3" json:"embedder,omitempty"`                             // what makes its vectors; empty: nothing
+	StaleBelow  uint64                 `protobuf:"varint,13,opt,name=stale_below,json=staleBelow,proto3" json:"stale_below,omitempty"`      // snippets with lower numbers still have to lose their vectors
+	LastOrdinal uint64                 `protobuf:"varint,14,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"`   // of the newest document
+	Expiring    uint64                 `protobuf:"varint,15,opt,name=expiring,proto3" json:"expiring,omitempty"`                            // documents with a time at which they expire
+	Approximate bool                   `protobuf:"varint,16,opt,name=approximate,proto3" json:"approximate,omitempty"`                      // searches may miss some of the nearest vectors
+	Alpha       float64                `protobuf:"fixed64,17,opt,name=alpha,proto3" json:"alpha,omitempty"`                                 // of hybrid searches that give none; 0: the default
+	Rerank      bool                   `protobuf:"varint,18,opt,name=rerank,proto3" json:"rerank,omitempty"`                                // searches are reranked unless they opt out
+	Model       string                 `protobuf:"bytes,19,opt,name=model,proto3" json:"model,omitempty"`                                   // with which the embedder made the stored vectors; empty: unknown
+	IdsPerOwner bool                   `protobuf:"varint,40,opt,name=ids_per_owner,json=idsPerOwner,proto3" json:"ids_per_owner,omitempty"` // the documents are stored under their ids and owners
+	// The change feed, from format level 6 on.
+	FeedSinceCreation bool   `protobuf:"varint,55,opt,name=feed_since_creation,json=feedSinceCreation,proto3" json:"feed_since_creation,omitempty"` // all documents have feed rows
+	Tombstones        uint64 `protobuf:"varint,56,opt,name=tombstones,proto3" json:"tombstones,omitempty"`
+	FeedHorizon       uint64 `protobuf:"varint,57,opt,name=feed_horizon,json=feedHorizon,proto3" json:"feed_horizon,omitempty"` // the log index of the newest tombstone that was removed
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *CollectionRecord) Reset() {
@@ -223,6 +227,27 @@ func (x *CollectionRecord) GetIdsPerOwner() bool {
 	return false
 }
 
+func (x *CollectionRecord) GetFeedSinceCreation() bool {
+	if x != nil {
+		return x.FeedSinceCreation
+	}
+	return false
+}
+
+func (x *CollectionRecord) GetTombstones() uint64 {
+	if x != nil {
+		return x.Tombstones
+	}
+	return 0
+}
+
+func (x *CollectionRecord) GetFeedHorizon() uint64 {
+	if x != nil {
+		return x.FeedHorizon
+	}
+	return 0
+}
+
 // DocumentRecord is the value of a row of docs; the key has the id.
 type DocumentRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -242,8 +267,11 @@ type DocumentRecord struct {
 	// From format level 6 on, for a document that has migrated: where it was created, and its ordinal there.
 	OriginShard   string `protobuf:"bytes,14,opt,name=origin_shard,json=originShard,proto3" json:"origin_shard,omitempty"`
 	OriginOrdinal uint64 `protobuf:"varint,15,opt,name=origin_ordinal,json=originOrdinal,proto3" json:"origin_ordinal,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// From format level 6 on: the end of the keys of its rows in the change feed.
+	ChangeIndex    uint64 `protobuf:"varint,55,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
+	ChangeSequence uint32 `protobuf:"varint,56,opt,name=change_sequence,json=changeSequence,proto3" json:"change_sequence,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DocumentRecord) Reset() {
@@ -381,6 +409,20 @@ func (x *DocumentRecord) GetOriginOrdinal() uint64 {
 	return 0
 }
 
+func (x *DocumentRecord) GetChangeIndex() uint64 {
+	if x != nil {
+		return x.ChangeIndex
+	}
+	return 0
+}
+
+func (x *DocumentRecord) GetChangeSequence() uint32 {
+	if x != nil {
+		return x.ChangeSequence
+	}
+	return 0
+}
+
 // SnippetRecord is the value of a row of snippet_meta. The text and the
 // vector have rows of their own under the snippet's number, so that neither is
 // written again when the other one changes, or when the snippet moves.
@@ -498,7 +540,7 @@ var File_storage_record_proto protoreflect.FileDescriptor
 
 const file_storage_record_proto_rawDesc = "" +
 	"\n" +
-	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xcd\x04\n" +
+	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xc0\x05\n" +
 	"\x10CollectionRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -523,7 +565,12 @@ const file_storage_record_proto_rawDesc = "" +
 	"\x05alpha\x18\x11 \x01(\x01R\x05alpha\x12\x16\n" +
 	"\x06rerank\x18\x12 \x01(\bR\x06rerank\x12\x14\n" +
 	"\x05model\x18\x13 \x01(\tR\x05model\x12\"\n" +
-	"\rids_per_owner\x18( \x01(\bR\vidsPerOwner\"\xde\x03\n" +
+	"\rids_per_owner\x18( \x01(\bR\vidsPerOwner\x12.\n" +
+	"\x13feed_since_creation\x187 \x01(\bR\x11feedSinceCreation\x12\x1e\n" +
+	"\n" +
+	"tombstones\x188 \x01(\x04R\n" +
+	"tombstones\x12!\n" +
+	"\ffeed_horizon\x189 \x01(\x04R\vfeedHorizon\"\xaa\x04\n" +
 	"\x0eDocumentRecord\x12\x1d\n" +
 	"\n" +
 	"owner_type\x18\x01 \x01(\tR\townerType\x12\x19\n" +
@@ -544,7 +591,9 @@ const file_storage_record_proto_rawDesc = "" +
 	"\n" +
 	"expires_ms\x18\r \x01(\x03R\texpiresMs\x12!\n" +
 	"\forigin_shard\x18\x0e \x01(\tR\voriginShard\x12%\n" +
-	"\x0eorigin_ordinal\x18\x0f \x01(\x04R\roriginOrdinal\"\xa6\x02\n" +
+	"\x0eorigin_ordinal\x18\x0f \x01(\x04R\roriginOrdinal\x12!\n" +
+	"\fchange_index\x187 \x01(\x04R\vchangeIndex\x12'\n" +
+	"\x0fchange_sequence\x188 \x01(\rR\x0echangeSequence\"\xa6\x02\n" +
 	"\rSnippetRecord\x12!\n" +
 	"\fcontent_hash\x18\x01 \x01(\fR\vcontentHash\x12%\n" +
 	"\x0econtent_length\x18\x02 \x01(\rR\rcontentLength\x12\x14\n" +

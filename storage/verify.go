@@ -58,6 +58,7 @@ func (v *View) Verify(ctx context.Context, o VerifyOptions) (*Verification, erro
 		}
 	}
 	r.compareSums()
+	r.compareFeeds()
 	return &r.out, nil
 }
 
@@ -78,6 +79,7 @@ type verifiedCollection struct {
 	// metas is the sum of the snippets' meta rows, and listed the one that the documents
 	// have.
 	metas, listed snippet.Sum
+	feed          verifiedFeed
 }
 
 func (r *verifier) collection(id uint32) *verifiedCollection {
@@ -211,13 +213,14 @@ func (r *verifier) documents() error {
 		}
 		c := r.collection(binary.BigEndian.Uint32(key))
 		c.listed = c.listed.Add(d.SnippetsSum)
+		r.feedDocument(binary.BigEndian.Uint32(key), d)
 		return nil
 	})
 }
 
 func (r *verifier) listing() error {
 	return r.each(cfListing, func(key, value []byte) error {
-		r.count(cfListing, key, value)
+		r.feedRow(key, value, r.count(cfListing, key, value))
 		return nil
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -30,6 +31,8 @@ type View interface {
 	// Count counts the documents that Documents would list, grouped by a metadata field unless groupBy is empty. It
 	// returns nil, nil if that takes a list.
 	Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error)
+	// Feed reads the change feed of this view's own shard. Shards.Changes reads that of the cluster.
+	Feed(ctx context.Context, q *feed.Query) (*feed.Batch, error)
 	// IDEntry returns the owner that the id index entry of an id names, or the zero owner if there is no entry. The
 	// entry may be stale.
 	IDEntry(coll uint32, id string) (snippet.Owner, error)
@@ -76,6 +79,8 @@ type readRequest struct {
 	Partial bool          `json:"partial,omitempty"`
 	List    *listRequest  `json:"list,omitempty"`
 	Count   *countRequest `json:"count,omitempty"`
+	// Feed reads the change feed, always from a new view.
+	Feed *feed.Query `json:"feed,omitempty"`
 }
 
 // readResponse has the id of the view, its position, and the result of the operation. After a request for a Document,
@@ -89,6 +94,7 @@ type readResponse struct {
 	Located    []*lookupResult     `json:"located,omitempty"`
 	List       *listResponse       `json:"list,omitempty"`
 	Count      *countResponse      `json:"count,omitempty"`
+	Feed       *feedResponse       `json:"feed,omitempty"`
 }
 
 // maxReadBytes bounds the metadata in one readResponse. With its encoding and the titles, the response then fits into

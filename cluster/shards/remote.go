@@ -45,6 +45,8 @@ type remoteShard struct {
 	missingUntil atomic.Int64
 	// released queues the views that the shard's nodes no longer need to keep for this node.
 	released releases
+	// watch wakes the consumers on this node that wait for changes in the shard.
+	watch watch
 	// idEntries batches the id index entries to be written in the shard. This is the only field that is also used for
 	// this node's own shard.
 	idEntries idEntryBatcher

@@ -31,6 +31,8 @@ const (
 
 	// routeCollections returns a page of the names of the shard's collections, also over the multiplexed connection.
 	routeCollections = "collections"
+	// routeWatch is a long poll for the events of the shard's change feed: see feed_wait.go.
+	routeWatch = "watch"
 	// routeBackup carries the RPCs with which the shards are backed up together: see backup_rpc.go.
 	routeBackup = "backup"
 
@@ -70,6 +72,7 @@ func (s *Shards) muxHandlers() map[string]func(context.Context, []byte) ([]byte,
 		routeSearchPositional: s.onSearchPositional,
 		routeActiveTxns:       peers.JSON(routeActiveTxns, s.onActiveTxns),
 		routeCollections:      peers.JSON(routeCollections, s.onCollections),
+		routeWatch:            peers.JSON(routeWatch, s.onWatch),
 		routeBackup:           peers.JSON(routeBackup, s.onBackup),
 	}
 }

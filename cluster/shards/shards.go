@@ -18,6 +18,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/feed"
 )
 
 // Default is the name of the first shard. Its state holds the catalog, the tokens and the rate limits.
@@ -73,6 +74,8 @@ type State interface {
 	PreparedParts() []PreparedPart
 	// CommitRecords returns the commit and abort records that this shard stores, oldest first.
 	CommitRecords() []*command.CommitRecord
+	// Notifier returns the notifier that the consumers of the shard's change feed wait on.
+	Notifier() *feed.Notifier
 }
 
 // Group is this node's membership in its shard's Raft group.

@@ -102,6 +102,9 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 	if err := json.Unmarshal(body, in); err != nil {
 		return nil, fmt.Errorf("shards: decode a read request: %w", err)
 	}
+	if in.Feed != nil {
+		return s.onFeed(ctx, g, in)
+	}
 	var v View
 	if in.View == 0 {
 		v, err = g.ReadView(ctx, in.Consistency)

@@ -125,6 +125,7 @@ func level6Commands() []*Command {
 			Collection: "c", Condition: &Condition{IfOwner: &Owner{Type: "agent", Id: "a"}},
 			Op: &Mutation_DeleteDocument{DeleteDocument: &DeleteDocument{Id: "d\x01agent\x01a"}},
 		}}},
+		{Op: &Command_RemoveTombstones{RemoveTombstones: &RemoveTombstones{UpToIndex: 7, BeforeMs: 8}}},
 	}
 }
 

@@ -273,6 +273,7 @@ type Command struct {
 	//	*Command_CreateToken
 	//	*Command_RevokeToken
 	//	*Command_SetLevel
+	//	*Command_RemoveTombstones
 	//	*Command_SetSlots
 	//	*Command_SetIdEntries
 	//	*Command_FenceIdEntries
@@ -437,6 +438,15 @@ func (x *Command) GetSetLevel() *SetLevel {
 	return nil
 }
 
+func (x *Command) GetRemoveTombstones() *RemoveTombstones {
+	if x != nil {
+		if x, ok := x.Op.(*Command_RemoveTombstones); ok {
+			return x.RemoveTombstones
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSetSlots() *SetSlots {
 	if x != nil {
 		if x, ok := x.Op.(*Command_SetSlots); ok {
@@ -580,6 +590,10 @@ type Command_SetLevel struct {
 	SetLevel *SetLevel `protobuf:"bytes,19,opt,name=set_level,json=setLevel,proto3,oneof"`
 }
 
+type Command_RemoveTombstones struct {
+	RemoveTombstones *RemoveTombstones `protobuf:"bytes,55,opt,name=remove_tombstones,json=removeTombstones,proto3,oneof"`
+}
+
 type Command_SetSlots struct {
 	// Only with several shards: see the end of this file.
 	SetSlots *SetSlots `protobuf:"bytes,20,opt,name=set_slots,json=setSlots,proto3,oneof"`
@@ -644,6 +658,8 @@ func (*Command_CreateToken) isCommand_Op() {}
 func (*Command_RevokeToken) isCommand_Op() {}
 
 func (*Command_SetLevel) isCommand_Op() {}
+
+func (*Command_RemoveTombstones) isCommand_Op() {}
 
 func (*Command_SetSlots) isCommand_Op() {}
 
@@ -3091,6 +3107,60 @@ func (x *SetLevel) GetRelease() string {
 	return ""
 }
 
+// RemoveTombstones removes up to fsm.MaxRemovedTombstones tombstones from the change feeds of all collections: those
+// that meet either condition. Result.updated counts them, and Result.more says whether some are left.
+type RemoveTombstones struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	UpToIndex     uint64                 `protobuf:"varint,1,opt,name=up_to_index,json=upToIndex,proto3" json:"up_to_index,omitempty"` // made by the log entry at this index, or earlier
+	BeforeMs      int64                  `protobuf:"varint,2,opt,name=before_ms,json=beforeMs,proto3" json:"before_ms,omitempty"`      // made before this time of the replicated clock
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveTombstones) Reset() {
+	*x = RemoveTombstones{}
+	mi := &file_fsm_command_command_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveTombstones) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveTombstones) ProtoMessage() {}
+
+func (x *RemoveTombstones) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveTombstones.ProtoReflect.Descriptor instead.
+func (*RemoveTombstones) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *RemoveTombstones) GetUpToIndex() uint64 {
+	if x != nil {
+		return x.UpToIndex
+	}
+	return 0
+}
+
+func (x *RemoveTombstones) GetBeforeMs() int64 {
+	if x != nil {
+		return x.BeforeMs
+	}
+	return 0
+}
+
 // Token lets its bearer use the API. Only the API looks at it: the state machine
 // stores it, and checks the scope of commands.
 type Token struct {
@@ -3108,7 +3178,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3120,7 +3190,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3133,7 +3203,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Token) GetId() string {
@@ -3213,7 +3283,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3225,7 +3295,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3238,7 +3308,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Result) GetOutcome() Outcome {
@@ -3385,7 +3455,7 @@ type ResultDocument struct {
 
 func (x *ResultDocument) Reset() {
 	*x = ResultDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3397,7 +3467,7 @@ func (x *ResultDocument) String() string {
 func (*ResultDocument) ProtoMessage() {}
 
 func (x *ResultDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3410,7 +3480,7 @@ func (x *ResultDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultDocument.ProtoReflect.Descriptor instead.
 func (*ResultDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ResultDocument) GetCollection() string {
@@ -3506,7 +3576,7 @@ type ResultCollection struct {
 
 func (x *ResultCollection) Reset() {
 	*x = ResultCollection{}
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3518,7 +3588,7 @@ func (x *ResultCollection) String() string {
 func (*ResultCollection) ProtoMessage() {}
 
 func (x *ResultCollection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3531,7 +3601,7 @@ func (x *ResultCollection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultCollection.ProtoReflect.Descriptor instead.
 func (*ResultCollection) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ResultCollection) GetName() string {
@@ -3653,7 +3723,7 @@ type ResultSnippet struct {
 
 func (x *ResultSnippet) Reset() {
 	*x = ResultSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +3735,7 @@ func (x *ResultSnippet) String() string {
 func (*ResultSnippet) ProtoMessage() {}
 
 func (x *ResultSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +3748,7 @@ func (x *ResultSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultSnippet.ProtoReflect.Descriptor instead.
 func (*ResultSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ResultSnippet) GetIndex() uint32 {
@@ -3744,7 +3814,7 @@ type SetSlots struct {
 
 func (x *SetSlots) Reset() {
 	*x = SetSlots{}
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3756,7 +3826,7 @@ func (x *SetSlots) String() string {
 func (*SetSlots) ProtoMessage() {}
 
 func (x *SetSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3769,7 +3839,7 @@ func (x *SetSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSlots.ProtoReflect.Descriptor instead.
 func (*SetSlots) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetSlots) GetShard() string {
@@ -3860,7 +3930,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +3942,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +3955,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Place) GetSlot() uint32 {
@@ -3943,7 +4013,7 @@ type ReleaseID struct {
 
 func (x *ReleaseID) Reset() {
 	*x = ReleaseID{}
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3955,7 +4025,7 @@ func (x *ReleaseID) String() string {
 func (*ReleaseID) ProtoMessage() {}
 
 func (x *ReleaseID) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3968,7 +4038,7 @@ func (x *ReleaseID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseID.ProtoReflect.Descriptor instead.
 func (*ReleaseID) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReleaseID) GetId() string {
@@ -4005,7 +4075,7 @@ type IDEntries struct {
 
 func (x *IDEntries) Reset() {
 	*x = IDEntries{}
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4017,7 +4087,7 @@ func (x *IDEntries) String() string {
 func (*IDEntries) ProtoMessage() {}
 
 func (x *IDEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4030,7 +4100,7 @@ func (x *IDEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IDEntries.ProtoReflect.Descriptor instead.
 func (*IDEntries) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *IDEntries) GetCollection() string {
@@ -4070,7 +4140,7 @@ type IDEntry struct {
 
 func (x *IDEntry) Reset() {
 	*x = IDEntry{}
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4082,7 +4152,7 @@ func (x *IDEntry) String() string {
 func (*IDEntry) ProtoMessage() {}
 
 func (x *IDEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4095,7 +4165,7 @@ func (x *IDEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IDEntry.ProtoReflect.Descriptor instead.
 func (*IDEntry) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *IDEntry) GetId() string {
@@ -4142,7 +4212,7 @@ type Prepare struct {
 
 func (x *Prepare) Reset() {
 	*x = Prepare{}
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4154,7 +4224,7 @@ func (x *Prepare) String() string {
 func (*Prepare) ProtoMessage() {}
 
 func (x *Prepare) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4167,7 +4237,7 @@ func (x *Prepare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepare.ProtoReflect.Descriptor instead.
 func (*Prepare) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Prepare) GetId() string {
@@ -4215,7 +4285,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4227,7 +4297,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4240,7 +4310,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Commit) GetId() string {
@@ -4289,7 +4359,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4301,7 +4371,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4314,7 +4384,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Position) GetShard() string {
@@ -4344,7 +4414,7 @@ type TxnOperation struct {
 
 func (x *TxnOperation) Reset() {
 	*x = TxnOperation{}
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4356,7 +4426,7 @@ func (x *TxnOperation) String() string {
 func (*TxnOperation) ProtoMessage() {}
 
 func (x *TxnOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4369,7 +4439,7 @@ func (x *TxnOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnOperation.ProtoReflect.Descriptor instead.
 func (*TxnOperation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TxnOperation) GetMutation() *Mutation {
@@ -4404,7 +4474,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4416,7 +4486,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4429,7 +4499,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Resolve) GetId() string {
@@ -4452,7 +4522,7 @@ type Finish struct {
 
 func (x *Finish) Reset() {
 	*x = Finish{}
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4464,7 +4534,7 @@ func (x *Finish) String() string {
 func (*Finish) ProtoMessage() {}
 
 func (x *Finish) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4477,7 +4547,7 @@ func (x *Finish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finish.ProtoReflect.Descriptor instead.
 func (*Finish) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Finish) GetId() string {
@@ -4513,7 +4583,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4525,7 +4595,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4538,7 +4608,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Forget) GetIds() []string {
@@ -4571,7 +4641,7 @@ type TxnState struct {
 
 func (x *TxnState) Reset() {
 	*x = TxnState{}
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4583,7 +4653,7 @@ func (x *TxnState) String() string {
 func (*TxnState) ProtoMessage() {}
 
 func (x *TxnState) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4596,7 +4666,7 @@ func (x *TxnState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnState.ProtoReflect.Descriptor instead.
 func (*TxnState) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TxnState) GetSettled() uint64 {
@@ -4646,7 +4716,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4658,7 +4728,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4671,7 +4741,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Reservation) GetCollection() string {
@@ -4699,7 +4769,7 @@ type MoveAway struct {
 
 func (x *MoveAway) Reset() {
 	*x = MoveAway{}
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4711,7 +4781,7 @@ func (x *MoveAway) String() string {
 func (*MoveAway) ProtoMessage() {}
 
 func (x *MoveAway) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4724,7 +4794,7 @@ func (x *MoveAway) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAway.ProtoReflect.Descriptor instead.
 func (*MoveAway) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *MoveAway) GetIds() []*MovedID {
@@ -4749,7 +4819,7 @@ type MovedID struct {
 
 func (x *MovedID) Reset() {
 	*x = MovedID{}
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4761,7 +4831,7 @@ func (x *MovedID) String() string {
 func (*MovedID) ProtoMessage() {}
 
 func (x *MovedID) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4774,7 +4844,7 @@ func (x *MovedID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedID.ProtoReflect.Descriptor instead.
 func (*MovedID) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *MovedID) GetId() string {
@@ -4830,7 +4900,7 @@ type MoveHere struct {
 
 func (x *MoveHere) Reset() {
 	*x = MoveHere{}
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4842,7 +4912,7 @@ func (x *MoveHere) String() string {
 func (*MoveHere) ProtoMessage() {}
 
 func (x *MoveHere) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4855,7 +4925,7 @@ func (x *MoveHere) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveHere.ProtoReflect.Descriptor instead.
 func (*MoveHere) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *MoveHere) GetDocuments() []*MovedDocument {
@@ -4890,7 +4960,7 @@ type MovedDocument struct {
 
 func (x *MovedDocument) Reset() {
 	*x = MovedDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4902,7 +4972,7 @@ func (x *MovedDocument) String() string {
 func (*MovedDocument) ProtoMessage() {}
 
 func (x *MovedDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4915,7 +4985,7 @@ func (x *MovedDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedDocument.ProtoReflect.Descriptor instead.
 func (*MovedDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MovedDocument) GetDocument() *PutDocument {
@@ -4985,7 +5055,7 @@ type MovedSnippet struct {
 
 func (x *MovedSnippet) Reset() {
 	*x = MovedSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4997,7 +5067,7 @@ func (x *MovedSnippet) String() string {
 func (*MovedSnippet) ProtoMessage() {}
 
 func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5010,7 +5080,7 @@ func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedSnippet.ProtoReflect.Descriptor instead.
 func (*MovedSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MovedSnippet) GetSnippet() *SnippetInput {
@@ -5049,7 +5119,7 @@ type StageSnippets struct {
 
 func (x *StageSnippets) Reset() {
 	*x = StageSnippets{}
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5061,7 +5131,7 @@ func (x *StageSnippets) String() string {
 func (*StageSnippets) ProtoMessage() {}
 
 func (x *StageSnippets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5074,7 +5144,7 @@ func (x *StageSnippets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageSnippets.ProtoReflect.Descriptor instead.
 func (*StageSnippets) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *StageSnippets) GetCollection() string {
@@ -5122,7 +5192,7 @@ type MoveKeys struct {
 
 func (x *MoveKeys) Reset() {
 	*x = MoveKeys{}
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5134,7 +5204,7 @@ func (x *MoveKeys) String() string {
 func (*MoveKeys) ProtoMessage() {}
 
 func (x *MoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5147,7 +5217,7 @@ func (x *MoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveKeys.ProtoReflect.Descriptor instead.
 func (*MoveKeys) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MoveKeys) GetKeys() []*MovedKey {
@@ -5168,7 +5238,7 @@ type MovedKey struct {
 
 func (x *MovedKey) Reset() {
 	*x = MovedKey{}
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5180,7 +5250,7 @@ func (x *MovedKey) String() string {
 func (*MovedKey) ProtoMessage() {}
 
 func (x *MovedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5193,7 +5263,7 @@ func (x *MovedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedKey.ProtoReflect.Descriptor instead.
 func (*MovedKey) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *MovedKey) GetHash() []byte {
@@ -5227,7 +5297,7 @@ type SetCatalog struct {
 
 func (x *SetCatalog) Reset() {
 	*x = SetCatalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5239,7 +5309,7 @@ func (x *SetCatalog) String() string {
 func (*SetCatalog) ProtoMessage() {}
 
 func (x *SetCatalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5252,7 +5322,7 @@ func (x *SetCatalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCatalog.ProtoReflect.Descriptor instead.
 func (*SetCatalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SetCatalog) GetCatalog() *Catalog {
@@ -5280,7 +5350,7 @@ type Catalog struct {
 
 func (x *Catalog) Reset() {
 	*x = Catalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5292,7 +5362,7 @@ func (x *Catalog) String() string {
 func (*Catalog) ProtoMessage() {}
 
 func (x *Catalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5305,7 +5375,7 @@ func (x *Catalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Catalog.ProtoReflect.Descriptor instead.
 func (*Catalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Catalog) GetVersion() uint64 {
@@ -5381,7 +5451,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5393,7 +5463,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5406,7 +5476,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Shard) GetName() string {
@@ -5464,7 +5534,7 @@ type PreparedPart struct {
 
 func (x *PreparedPart) Reset() {
 	*x = PreparedPart{}
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5476,7 +5546,7 @@ func (x *PreparedPart) String() string {
 func (*PreparedPart) ProtoMessage() {}
 
 func (x *PreparedPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5489,7 +5559,7 @@ func (x *PreparedPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreparedPart.ProtoReflect.Descriptor instead.
 func (*PreparedPart) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *PreparedPart) GetCommand() *Command {
@@ -5528,7 +5598,7 @@ type CommitRecord struct {
 
 func (x *CommitRecord) Reset() {
 	*x = CommitRecord{}
-	mi := &file_fsm_command_command_proto_msgTypes[67]
+	mi := &file_fsm_command_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5540,7 +5610,7 @@ func (x *CommitRecord) String() string {
 func (*CommitRecord) ProtoMessage() {}
 
 func (x *CommitRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[67]
+	mi := &file_fsm_command_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5553,7 +5623,7 @@ func (x *CommitRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRecord.ProtoReflect.Descriptor instead.
 func (*CommitRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CommitRecord) GetMs() int64 {
@@ -5597,7 +5667,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"\x19fsm/command/command.proto\x12\x11snipdb.command.v1\"?\n" +
 	"\x05Entry\x126\n" +
-	"\bcommands\x18\x01 \x03(\v2\x1a.snipdb.command.v1.CommandR\bcommands\"\xb3\v\n" +
+	"\bcommands\x18\x01 \x03(\v2\x1a.snipdb.command.v1.CommandR\bcommands\"\x87\f\n" +
 	"\aCommand\x12\x1f\n" +
 	"\vproposed_ms\x18\x01 \x01(\x03R\n" +
 	"proposedMs\x12@\n" +
@@ -5615,7 +5685,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"set_limits\x18\x10 \x01(\v2\x1c.snipdb.command.v1.SetLimitsH\x00R\tsetLimits\x12C\n" +
 	"\fcreate_token\x18\x11 \x01(\v2\x1e.snipdb.command.v1.CreateTokenH\x00R\vcreateToken\x12C\n" +
 	"\frevoke_token\x18\x12 \x01(\v2\x1e.snipdb.command.v1.RevokeTokenH\x00R\vrevokeToken\x12:\n" +
-	"\tset_level\x18\x13 \x01(\v2\x1b.snipdb.command.v1.SetLevelH\x00R\bsetLevel\x12:\n" +
+	"\tset_level\x18\x13 \x01(\v2\x1b.snipdb.command.v1.SetLevelH\x00R\bsetLevel\x12R\n" +
+	"\x11remove_tombstones\x187 \x01(\v2#.snipdb.command.v1.RemoveTombstonesH\x00R\x10removeTombstones\x12:\n" +
 	"\tset_slots\x18\x14 \x01(\v2\x1b.snipdb.command.v1.SetSlotsH\x00R\bsetSlots\x12D\n" +
 	"\x0eset_id_entries\x18\x15 \x01(\v2\x1c.snipdb.command.v1.IDEntriesH\x00R\fsetIdEntries\x12H\n" +
 	"\x10fence_id_entries\x18\x16 \x01(\v2\x1c.snipdb.command.v1.IDEntriesH\x00R\x0efenceIdEntries\x126\n" +
@@ -5823,7 +5894,10 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\":\n" +
 	"\bSetLevel\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x18\n" +
-	"\arelease\x18\x02 \x01(\tR\arelease\"\xcf\x01\n" +
+	"\arelease\x18\x02 \x01(\tR\arelease\"O\n" +
+	"\x10RemoveTombstones\x12\x1e\n" +
+	"\vup_to_index\x18\x01 \x01(\x04R\tupToIndex\x12\x1b\n" +
+	"\tbefore_ms\x18\x02 \x01(\x03R\bbeforeMs\"\xcf\x01\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x12\n" +
@@ -6108,7 +6182,7 @@ func file_fsm_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_fsm_command_command_proto_goTypes = []any{
 	(Outcome)(0),             // 0: snipdb.command.v1.Outcome
 	(ShardState)(0),          // 1: snipdb.command.v1.ShardState
@@ -6148,38 +6222,39 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*CreateToken)(nil),      // 35: snipdb.command.v1.CreateToken
 	(*RevokeToken)(nil),      // 36: snipdb.command.v1.RevokeToken
 	(*SetLevel)(nil),         // 37: snipdb.command.v1.SetLevel
-	(*Token)(nil),            // 38: snipdb.command.v1.Token
-	(*Result)(nil),           // 39: snipdb.command.v1.Result
-	(*ResultDocument)(nil),   // 40: snipdb.command.v1.ResultDocument
-	(*ResultCollection)(nil), // 41: snipdb.command.v1.ResultCollection
-	(*ResultSnippet)(nil),    // 42: snipdb.command.v1.ResultSnippet
-	(*SetSlots)(nil),         // 43: snipdb.command.v1.SetSlots
-	(*Place)(nil),            // 44: snipdb.command.v1.Place
-	(*ReleaseID)(nil),        // 45: snipdb.command.v1.ReleaseID
-	(*IDEntries)(nil),        // 46: snipdb.command.v1.IDEntries
-	(*IDEntry)(nil),          // 47: snipdb.command.v1.IDEntry
-	(*Prepare)(nil),          // 48: snipdb.command.v1.Prepare
-	(*Commit)(nil),           // 49: snipdb.command.v1.Commit
-	(*Position)(nil),         // 50: snipdb.command.v1.Position
-	(*TxnOperation)(nil),     // 51: snipdb.command.v1.TxnOperation
-	(*Resolve)(nil),          // 52: snipdb.command.v1.Resolve
-	(*Finish)(nil),           // 53: snipdb.command.v1.Finish
-	(*Forget)(nil),           // 54: snipdb.command.v1.Forget
-	(*TxnState)(nil),         // 55: snipdb.command.v1.TxnState
-	(*Reservation)(nil),      // 56: snipdb.command.v1.Reservation
-	(*MoveAway)(nil),         // 57: snipdb.command.v1.MoveAway
-	(*MovedID)(nil),          // 58: snipdb.command.v1.MovedID
-	(*MoveHere)(nil),         // 59: snipdb.command.v1.MoveHere
-	(*MovedDocument)(nil),    // 60: snipdb.command.v1.MovedDocument
-	(*MovedSnippet)(nil),     // 61: snipdb.command.v1.MovedSnippet
-	(*StageSnippets)(nil),    // 62: snipdb.command.v1.StageSnippets
-	(*MoveKeys)(nil),         // 63: snipdb.command.v1.MoveKeys
-	(*MovedKey)(nil),         // 64: snipdb.command.v1.MovedKey
-	(*SetCatalog)(nil),       // 65: snipdb.command.v1.SetCatalog
-	(*Catalog)(nil),          // 66: snipdb.command.v1.Catalog
-	(*Shard)(nil),            // 67: snipdb.command.v1.Shard
-	(*PreparedPart)(nil),     // 68: snipdb.command.v1.PreparedPart
-	(*CommitRecord)(nil),     // 69: snipdb.command.v1.CommitRecord
+	(*RemoveTombstones)(nil), // 38: snipdb.command.v1.RemoveTombstones
+	(*Token)(nil),            // 39: snipdb.command.v1.Token
+	(*Result)(nil),           // 40: snipdb.command.v1.Result
+	(*ResultDocument)(nil),   // 41: snipdb.command.v1.ResultDocument
+	(*ResultCollection)(nil), // 42: snipdb.command.v1.ResultCollection
+	(*ResultSnippet)(nil),    // 43: snipdb.command.v1.ResultSnippet
+	(*SetSlots)(nil),         // 44: snipdb.command.v1.SetSlots
+	(*Place)(nil),            // 45: snipdb.command.v1.Place
+	(*ReleaseID)(nil),        // 46: snipdb.command.v1.ReleaseID
+	(*IDEntries)(nil),        // 47: snipdb.command.v1.IDEntries
+	(*IDEntry)(nil),          // 48: snipdb.command.v1.IDEntry
+	(*Prepare)(nil),          // 49: snipdb.command.v1.Prepare
+	(*Commit)(nil),           // 50: snipdb.command.v1.Commit
+	(*Position)(nil),         // 51: snipdb.command.v1.Position
+	(*TxnOperation)(nil),     // 52: snipdb.command.v1.TxnOperation
+	(*Resolve)(nil),          // 53: snipdb.command.v1.Resolve
+	(*Finish)(nil),           // 54: snipdb.command.v1.Finish
+	(*Forget)(nil),           // 55: snipdb.command.v1.Forget
+	(*TxnState)(nil),         // 56: snipdb.command.v1.TxnState
+	(*Reservation)(nil),      // 57: snipdb.command.v1.Reservation
+	(*MoveAway)(nil),         // 58: snipdb.command.v1.MoveAway
+	(*MovedID)(nil),          // 59: snipdb.command.v1.MovedID
+	(*MoveHere)(nil),         // 60: snipdb.command.v1.MoveHere
+	(*MovedDocument)(nil),    // 61: snipdb.command.v1.MovedDocument
+	(*MovedSnippet)(nil),     // 62: snipdb.command.v1.MovedSnippet
+	(*StageSnippets)(nil),    // 63: snipdb.command.v1.StageSnippets
+	(*MoveKeys)(nil),         // 64: snipdb.command.v1.MoveKeys
+	(*MovedKey)(nil),         // 65: snipdb.command.v1.MovedKey
+	(*SetCatalog)(nil),       // 66: snipdb.command.v1.SetCatalog
+	(*Catalog)(nil),          // 67: snipdb.command.v1.Catalog
+	(*Shard)(nil),            // 68: snipdb.command.v1.Shard
+	(*PreparedPart)(nil),     // 69: snipdb.command.v1.PreparedPart
+	(*CommitRecord)(nil),     // 70: snipdb.command.v1.CommitRecord
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
 	3,  // 0: snipdb.command.v1.Entry.commands:type_name -> snipdb.command.v1.Command
@@ -6195,90 +6270,91 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	35, // 10: snipdb.command.v1.Command.create_token:type_name -> snipdb.command.v1.CreateToken
 	36, // 11: snipdb.command.v1.Command.revoke_token:type_name -> snipdb.command.v1.RevokeToken
 	37, // 12: snipdb.command.v1.Command.set_level:type_name -> snipdb.command.v1.SetLevel
-	43, // 13: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
-	46, // 14: snipdb.command.v1.Command.set_id_entries:type_name -> snipdb.command.v1.IDEntries
-	46, // 15: snipdb.command.v1.Command.fence_id_entries:type_name -> snipdb.command.v1.IDEntries
-	48, // 16: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
-	49, // 17: snipdb.command.v1.Command.commit:type_name -> snipdb.command.v1.Commit
-	52, // 18: snipdb.command.v1.Command.resolve:type_name -> snipdb.command.v1.Resolve
-	53, // 19: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
-	54, // 20: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
-	65, // 21: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
-	62, // 22: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
-	63, // 23: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
-	6,  // 24: snipdb.command.v1.Mutation.condition:type_name -> snipdb.command.v1.Condition
-	44, // 25: snipdb.command.v1.Mutation.place:type_name -> snipdb.command.v1.Place
-	8,  // 26: snipdb.command.v1.Mutation.put_collection:type_name -> snipdb.command.v1.PutCollection
-	9,  // 27: snipdb.command.v1.Mutation.delete_collection:type_name -> snipdb.command.v1.DeleteCollection
-	12, // 28: snipdb.command.v1.Mutation.put_document:type_name -> snipdb.command.v1.PutDocument
-	13, // 29: snipdb.command.v1.Mutation.patch_document:type_name -> snipdb.command.v1.PatchDocument
-	14, // 30: snipdb.command.v1.Mutation.delete_document:type_name -> snipdb.command.v1.DeleteDocument
-	16, // 31: snipdb.command.v1.Mutation.put_snippet:type_name -> snipdb.command.v1.PutSnippet
-	17, // 32: snipdb.command.v1.Mutation.patch_snippet:type_name -> snipdb.command.v1.PatchSnippet
-	18, // 33: snipdb.command.v1.Mutation.delete_snippet:type_name -> snipdb.command.v1.DeleteSnippet
-	20, // 34: snipdb.command.v1.Mutation.put_embeddings:type_name -> snipdb.command.v1.PutEmbeddings
-	21, // 35: snipdb.command.v1.Mutation.delete_owner:type_name -> snipdb.command.v1.DeleteOwner
-	22, // 36: snipdb.command.v1.Mutation.delete_documents:type_name -> snipdb.command.v1.DeleteDocuments
-	25, // 37: snipdb.command.v1.Mutation.set_vectors:type_name -> snipdb.command.v1.SetVectors
-	26, // 38: snipdb.command.v1.Mutation.drop_vectors:type_name -> snipdb.command.v1.DropVectors
-	15, // 39: snipdb.command.v1.Mutation.append_snippets:type_name -> snipdb.command.v1.AppendSnippets
-	24, // 40: snipdb.command.v1.Mutation.patch_documents:type_name -> snipdb.command.v1.PatchDocuments
-	57, // 41: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
-	59, // 42: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
-	45, // 43: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
-	47, // 44: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
-	10, // 45: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
-	5,  // 46: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
-	10, // 47: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
-	11, // 48: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
-	11, // 49: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
-	11, // 50: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	19, // 51: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
-	10, // 52: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
-	23, // 53: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	23, // 54: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	27, // 55: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
-	32, // 56: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
-	34, // 57: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	38, // 58: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
-	10, // 59: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
-	0,  // 60: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
-	40, // 61: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
-	41, // 62: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
-	42, // 63: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
-	39, // 64: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
-	47, // 65: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
-	10, // 66: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
-	47, // 67: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
-	10, // 68: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
-	5,  // 69: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
-	51, // 70: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
-	50, // 71: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
-	5,  // 72: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
-	39, // 73: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
-	50, // 74: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
-	50, // 75: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
-	58, // 76: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
-	60, // 77: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
-	47, // 78: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
-	12, // 79: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
-	61, // 80: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	11, // 81: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	61, // 82: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	64, // 83: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
-	66, // 84: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
-	67, // 85: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
-	38, // 86: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
-	34, // 87: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	32, // 88: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
-	1,  // 89: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
-	3,  // 90: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
-	5,  // 91: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
-	92, // [92:92] is the sub-list for method output_type
-	92, // [92:92] is the sub-list for method input_type
-	92, // [92:92] is the sub-list for extension type_name
-	92, // [92:92] is the sub-list for extension extendee
-	0,  // [0:92] is the sub-list for field type_name
+	38, // 13: snipdb.command.v1.Command.remove_tombstones:type_name -> snipdb.command.v1.RemoveTombstones
+	44, // 14: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
+	47, // 15: snipdb.command.v1.Command.set_id_entries:type_name -> snipdb.command.v1.IDEntries
+	47, // 16: snipdb.command.v1.Command.fence_id_entries:type_name -> snipdb.command.v1.IDEntries
+	49, // 17: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
+	50, // 18: snipdb.command.v1.Command.commit:type_name -> snipdb.command.v1.Commit
+	53, // 19: snipdb.command.v1.Command.resolve:type_name -> snipdb.command.v1.Resolve
+	54, // 20: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
+	55, // 21: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
+	66, // 22: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
+	63, // 23: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
+	64, // 24: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
+	6,  // 25: snipdb.command.v1.Mutation.condition:type_name -> snipdb.command.v1.Condition
+	45, // 26: snipdb.command.v1.Mutation.place:type_name -> snipdb.command.v1.Place
+	8,  // 27: snipdb.command.v1.Mutation.put_collection:type_name -> snipdb.command.v1.PutCollection
+	9,  // 28: snipdb.command.v1.Mutation.delete_collection:type_name -> snipdb.command.v1.DeleteCollection
+	12, // 29: snipdb.command.v1.Mutation.put_document:type_name -> snipdb.command.v1.PutDocument
+	13, // 30: snipdb.command.v1.Mutation.patch_document:type_name -> snipdb.command.v1.PatchDocument
+	14, // 31: snipdb.command.v1.Mutation.delete_document:type_name -> snipdb.command.v1.DeleteDocument
+	16, // 32: snipdb.command.v1.Mutation.put_snippet:type_name -> snipdb.command.v1.PutSnippet
+	17, // 33: snipdb.command.v1.Mutation.patch_snippet:type_name -> snipdb.command.v1.PatchSnippet
+	18, // 34: snipdb.command.v1.Mutation.delete_snippet:type_name -> snipdb.command.v1.DeleteSnippet
+	20, // 35: snipdb.command.v1.Mutation.put_embeddings:type_name -> snipdb.command.v1.PutEmbeddings
+	21, // 36: snipdb.command.v1.Mutation.delete_owner:type_name -> snipdb.command.v1.DeleteOwner
+	22, // 37: snipdb.command.v1.Mutation.delete_documents:type_name -> snipdb.command.v1.DeleteDocuments
+	25, // 38: snipdb.command.v1.Mutation.set_vectors:type_name -> snipdb.command.v1.SetVectors
+	26, // 39: snipdb.command.v1.Mutation.drop_vectors:type_name -> snipdb.command.v1.DropVectors
+	15, // 40: snipdb.command.v1.Mutation.append_snippets:type_name -> snipdb.command.v1.AppendSnippets
+	24, // 41: snipdb.command.v1.Mutation.patch_documents:type_name -> snipdb.command.v1.PatchDocuments
+	58, // 42: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
+	60, // 43: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
+	46, // 44: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
+	48, // 45: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
+	10, // 46: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
+	5,  // 47: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
+	10, // 48: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
+	11, // 49: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
+	11, // 50: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
+	11, // 51: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	19, // 52: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
+	10, // 53: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
+	23, // 54: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	23, // 55: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	27, // 56: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
+	32, // 57: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
+	34, // 58: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	39, // 59: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
+	10, // 60: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
+	0,  // 61: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
+	41, // 62: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
+	42, // 63: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
+	43, // 64: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
+	40, // 65: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
+	48, // 66: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
+	10, // 67: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
+	48, // 68: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
+	10, // 69: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
+	5,  // 70: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
+	52, // 71: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
+	51, // 72: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
+	5,  // 73: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
+	40, // 74: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
+	51, // 75: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
+	51, // 76: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
+	59, // 77: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
+	61, // 78: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
+	48, // 79: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
+	12, // 80: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
+	62, // 81: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	11, // 82: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	62, // 83: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	65, // 84: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
+	67, // 85: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
+	68, // 86: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
+	39, // 87: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
+	34, // 88: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	32, // 89: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
+	1,  // 90: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
+	3,  // 91: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
+	5,  // 92: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
+	93, // [93:93] is the sub-list for method output_type
+	93, // [93:93] is the sub-list for method input_type
+	93, // [93:93] is the sub-list for extension type_name
+	93, // [93:93] is the sub-list for extension extendee
+	0,  // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -6297,6 +6373,7 @@ func file_fsm_command_command_proto_init() {
 		(*Command_CreateToken)(nil),
 		(*Command_RevokeToken)(nil),
 		(*Command_SetLevel)(nil),
+		(*Command_RemoveTombstones)(nil),
 		(*Command_SetSlots)(nil),
 		(*Command_SetIdEntries)(nil),
 		(*Command_FenceIdEntries)(nil),
@@ -6340,7 +6417,7 @@ func file_fsm_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_command_command_proto_rawDesc), len(file_fsm_command_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   68,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

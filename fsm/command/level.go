@@ -54,6 +54,8 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.ResultCollection.ids_per_owner": DocumentKeysLevel,
 	"snipdb.command.v1.Condition.if_owner":             DocumentKeysLevel,
 
+	"snipdb.command.v1.Command.remove_tombstones": 6,
+
 	"snipdb.command.v1.MovedDocument.origin_shard":   OriginLevel,
 	"snipdb.command.v1.MovedDocument.origin_ordinal": OriginLevel,
 }

@@ -82,6 +82,12 @@ type Collection struct {
 	// StaleBelow is 0, unless the collection is being embedded again. Then snippets with lower
 	// numbers still have to lose their vectors.
 	StaleBelow uint64
+	// FeedSinceCreation says that the change feed has recorded all changes of the collection. An older collection may
+	// have documents without feed rows.
+	FeedSinceCreation bool
+	// Tombstones is the number of deletions in the change feed, and FeedHorizon the log index of the newest one that
+	// was removed from it.
+	Tombstones, FeedHorizon uint64
 }
 
 // Unembedded returns how many snippets need a vector. While old vectors are being removed, all do.
@@ -142,7 +148,19 @@ type Document struct {
 	Moved bool
 	// SnippetsSum is the sum of the snippets' meta rows. Only package storage sets it.
 	SnippetsSum Sum
+	// Change is the place of the last mutation in this shard's change feed; zero if that was before the feed existed.
+	Change ChangeKey `json:"-"`
 }
+
+// ChangeKey orders the changes in a shard's change feed. A revision can't do that: a cross-shard transaction gets its
+// revision when it is prepared, and a document that migrates keeps an old one.
+type ChangeKey struct {
+	Index    uint64 // of the log entry that applied the change
+	Sequence uint32 // within that entry, from 1
+}
+
+// IsZero reports whether k is the key of no change.
+func (k ChangeKey) IsZero() bool { return k.Index == 0 }
 
 // Origin is the shard in which a document was created, and its ordinal there. A migration gives the document a new
 // ordinal, but keeps its origin.

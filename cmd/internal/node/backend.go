@@ -13,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -52,6 +53,12 @@ func (b *backend) Search(
 ) (result *snippet.SearchResult, index, term uint64, err error) {
 	return b.shards.Search(ctx, c, collection, q)
 }
+
+func (b *backend) Changes(ctx context.Context, c contract.Consistency, in *feed.Request) (*feed.Page, error) {
+	return b.shards.Changes(ctx, c, in)
+}
+
+func (b *backend) AwaitChange(ctx context.Context, in *feed.Request) { b.shards.AwaitChange(ctx, in) }
 
 // RefreshTokens fetches the newest tokens from the default shard. The API calls it before it refuses an unknown token.
 func (b *backend) RefreshTokens(ctx context.Context) error { return b.shards.Refresh(ctx) }

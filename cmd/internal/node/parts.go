@@ -88,6 +88,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		// them before keeps that pause short.
 		BeforeSnapshot: s.store.Flush,
 		Expired:        s.fsm.Expired,
+		Watched:        s.fsm.Notifier().Watched,
 		Level:          storage.UnshardedLevel,
 	}
 }

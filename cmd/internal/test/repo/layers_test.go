@@ -27,6 +27,7 @@ const module = "github.com/snipdb/snipdb/"
 //	L0  storage/snippet  storage/failpoint  fsm/command  cluster/contract  cluster/certs  httpapi/wire
 var mayImport = map[string][]string{
 	"storage/snippet":  {},
+	"storage/feed":     {"storage/snippet"},
 	"fsm/command":      {"storage/snippet"},
 	"cluster/contract": {},
 	"cluster/certs":    {},
@@ -55,13 +56,13 @@ var mayImport = map[string][]string{
 	"storage": {
 		"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/textindex", "storage/search",
 		"storage/internal/vectorcache", "storage/internal/docindex", "storage/internal/rowcache",
-		"storage/requires-gcc-and-rocksdb-7.8",
+		"storage/requires-gcc-and-rocksdb-7.8", "storage/feed",
 	},
 	"storage/requires-gcc-and-rocksdb-7.8": {},
 
 	"fsm/snapshot": {"storage/failpoint"},
 	"fsm/backup":   {},
-	"fsm":          {"storage", "storage/snippet", "storage/failpoint", "fsm/command", "fsm/snapshot"},
+	"fsm":          {"storage", "storage/feed", "storage/snippet", "storage/failpoint", "fsm/command", "fsm/snapshot"},
 
 	// cluster/DESIGN.md explains these packages.
 	"cluster/raftlog":             {"storage/failpoint"},
@@ -73,7 +74,7 @@ var mayImport = map[string][]string{
 	"cluster/shards": {
 		"cluster/contract", "cluster/internal/peers", "cluster/internal/outbox",
 		"fsm/command", "httpapi/wire", "storage/failpoint", "storage/snippet",
-		"cluster/internal/searchpb", "storage/rank", "storage/text",
+		"cluster/internal/searchpb", "storage/rank", "storage/text", "storage/feed",
 	},
 	"cluster/internal/searchpb": {"fsm/command"},
 	"cluster": {
@@ -86,7 +87,7 @@ var mayImport = map[string][]string{
 	"httpapi/parser":   {"httpapi/importer", "httpapi/wire"},
 	"httpapi": {
 		"httpapi/wire", "httpapi/console", "httpapi/importer", "httpapi/parser", "cluster/contract", "fsm/command",
-		"storage/snippet",
+		"storage/snippet", "storage/feed",
 	},
 
 	// Models that run in the server.
@@ -124,7 +125,7 @@ var mayImport = map[string][]string{
 		"cmd/internal/backups", "cmd/internal/datadir", "cmd/internal/settings",
 	},
 	"cmd/internal/node": {
-		"storage", "storage/failpoint", "storage/snippet",
+		"storage", "storage/failpoint", "storage/snippet", "storage/feed",
 		"fsm", "fsm/snapshot", "fsm/command",
 		"cluster", "cluster/shards", "cluster/certs", "cluster/contract", "cluster/embedder", "cluster/raftlog",
 		"cluster/admission", "httpapi", "httpapi/parser", "httpapi/wire",
@@ -138,7 +139,9 @@ var mayImport = map[string][]string{
 }
 
 // leaves may import only the standard library, other leaves, protobuf, and a hash.
-var leaves = []string{"storage/snippet", "storage/failpoint", "fsm/command", "cluster/contract", "httpapi/wire"}
+var leaves = []string{
+	"storage/snippet", "storage/feed", "storage/failpoint", "fsm/command", "cluster/contract", "httpapi/wire",
+}
 
 // never lists what a package must not depend on, not even indirectly. So the client, the command line and the
 // API can be built and tested without RocksDB and Raft.

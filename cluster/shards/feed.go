@@ -1,0 +1,337 @@
+package shards
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/feed"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The change feed of a cluster joins those of its shards, and its cursor has a position in each. A document that
+// migrates leaves the source's feed without a tombstone and enters the target's, so the feeds of two shards can both
+// speak of one document. One rule keeps them from contradicting each other: a page only has states that were current
+// while it was read. So the shards are read one after the other, from linearizable views, and a deletion in a slot that
+// has moved is first looked up. DESIGN.md has the details.
+
+// Changes returns the next page of a change feed, which the caller closes. With several shards, each is read from a
+// linearizable view, whatever c says. The errors are those of packages feed and contract, and command.ErrLevel.
+func (s *Shards) Changes(ctx context.Context, c contract.Consistency, in *feed.Request) (*feed.Page, error) {
+	g, err := s.servingGroup()
+	if err == nil && in.Cursor != nil {
+		err = s.catchUpWith(ctx, g, in.Cursor)
+	}
+	for err == nil {
+		r := &pageReader{s: s, g: g, in: in, catalog: s.catalog(), want: c}
+		if r.catalog != nil {
+			r.want = linearizable
+		}
+		var page *feed.Page
+		if page, err = r.read(ctx); err == nil {
+			return page, nil
+		}
+		r.close()
+		if errors.Is(err, errMoved) {
+			err = s.awaitNewerCatalog(ctx)
+		}
+	}
+	return nil, err
+}
+
+// catchUpWith makes sure that this node's catalog is at least as new as a cursor. It returns feed.ErrExpired if the
+// cursor is from before a restore or a recovery of the default shard.
+func (s *Shards) catchUpWith(ctx context.Context, g Group, cursor *feed.Cursor) error {
+	if cursor.Cluster == feed.GroupID(s.ClusterID()) && cursor.Catalog <= s.catalog().GetVersion() {
+		return nil
+	}
+	v, err := g.ReadView(ctx, linearizable)
+	if err != nil {
+		return err
+	}
+	v.Close()
+	if err := s.Refresh(ctx); err != nil {
+		return err
+	}
+	behind := cursor.Catalog > s.catalog().GetVersion()
+	switch {
+	case cursor.Cluster != feed.GroupID(s.ClusterID()), behind && s.o.Name == Default:
+		return feed.ErrExpired
+	case behind: // the copy may have come from a follower
+		return fmt.Errorf("%w: the cursor is newer than this node's catalog", contract.ErrBehind)
+	}
+	return nil
+}
+
+// pageReader is one attempt of Changes, with one version of the catalog.
+type pageReader struct {
+	s       *Shards
+	g       Group
+	in      *feed.Request
+	catalog *command.Catalog // nil in a cluster of one shard
+	want    contract.Consistency
+	readers []shardReader // to close
+}
+
+func (r *pageReader) close() {
+	for _, reader := range r.readers {
+		reader.close()
+	}
+}
+
+// read returns the page, or errMoved if the catalog is stale.
+func (r *pageReader) read(ctx context.Context) (*feed.Page, error) {
+	from, err := r.firstCursor(ctx)
+	if err != nil {
+		return nil, err
+	}
+	page := &feed.Page{Close: r.close}
+	left, slotLeft := r.in.Limit, false
+	for i, p := range from.Positions {
+		// Each shard gets its share of the limit, so that a busy one doesn't hold up the others.
+		shards := len(from.Positions) - i
+		part, err := r.readShard(ctx, p, r.in.Cursor == nil && p.Collection == 0, (left+shards-1)/shards)
+		if err == nil {
+			err = r.dropRecreated(ctx, part.Batch)
+		}
+		if err != nil {
+			return nil, err
+		}
+		left -= len(part.Changes)
+		page.Parts = append(page.Parts, part)
+		page.More, slotLeft = page.More || part.More, slotLeft || part.SlotLeft
+	}
+	if slotLeft {
+		// The owner's slot may have passed through any shard on its way, and left tombstones there.
+		if r.in.Cursor != nil && r.in.Cursor.Drained != from.Drained {
+			return nil, feed.ErrExpired
+		}
+		addShards(&from, dataShards(r.catalog))
+		page.More = page.More || len(from.Positions) > len(page.Parts)
+	}
+	from.Cluster = feed.GroupID(r.s.ClusterID())
+	page.From, page.End = from, from
+	page.End.Positions = slices.Clone(from.Positions)
+	for _, part := range page.Parts {
+		page.End.Set(part.End)
+	}
+	// An owner's cursor forgets the shards that the slot has left, once it has read them to the end. It keeps them for
+	// another page if a shard was read for the first time, because only they can tell that the collection is the same.
+	unread := func(p feed.Position) bool { return p.Collection == 0 }
+	if !r.in.Owner.IsZero() && !page.More && !slotLeft && !slices.ContainsFunc(from.Positions, unread) {
+		needed := r.neededShards()
+		page.End.Positions = slices.DeleteFunc(page.End.Positions,
+			func(p feed.Position) bool { return !slices.Contains(needed, p.Shard) })
+	}
+	return page, nil
+}
+
+// neededShards returns the shards that may have documents of the feed now.
+func (r *pageReader) neededShards() []string {
+	if r.in.Owner.IsZero() {
+		return dataShards(r.catalog)
+	}
+	slot := command.Slot(r.in.Collection, command.OwnerKey(r.in.Owner))
+	return []string{shardOf(r.catalog, slot), targetOf(r.catalog, slot)}
+}
+
+// addShards adds the shards that a cursor lacks, to be read from their beginning.
+func addShards(cursor *feed.Cursor, names []string) {
+	for _, name := range names {
+		if !cursor.Has(name) {
+			cursor.Set(feed.Position{Shard: name})
+		}
+	}
+}
+
+// firstCursor returns the positions from which the page is read, in the order of reading.
+func (r *pageReader) firstCursor(ctx context.Context) (feed.Cursor, error) {
+	live := liveShards(r.catalog)
+	from := feed.Cursor{Catalog: r.catalog.GetVersion(), Drained: uint64(max(0, len(r.catalog.GetShards())-len(live)))}
+	if old := r.in.Cursor; old != nil {
+		// The last tombstones of a drained shard are gone with it. That includes a shard that has come and gone since
+		// the cursor was made.
+		gone := func(p feed.Position) bool { return !slices.Contains(live, p.Shard) }
+		if slices.ContainsFunc(old.Positions, gone) || r.in.Owner.IsZero() && old.Drained != from.Drained {
+			return from, feed.ErrExpired
+		}
+		from.Positions = slices.Clone(old.Positions)
+	}
+	addShards(&from, r.neededShards())
+	// With the sources of a migration first, a page that reaches the end can't miss a document on its way.
+	slices.SortStableFunc(from.Positions, func(a, b feed.Position) int { return r.turn(a.Shard) - r.turn(b.Shard) })
+	if r.in.Cursor != nil {
+		return from, nil
+	}
+	// A new consumer skips older tombstones, so it must begin in all shards before it gets a document from any. The
+	// first shard begins when it is read.
+	for i := 1; i < len(from.Positions); i++ {
+		part, err := r.readShard(ctx, from.Positions[i], true, 0)
+		if err != nil {
+			return from, err
+		}
+		from.Positions[i] = part.From
+	}
+	return from, nil
+}
+
+// turn is 0 for the source of a running migration, and 1 for any other shard.
+func (r *pageReader) turn(shard string) int {
+	if r.catalog != nil && len(migrationTargets(r.catalog, shard)) > 0 {
+		return 0
+	}
+	return 1
+}
+
+// readShard reads the feed of one shard from a new view, which stays open for the snippets.
+func (r *pageReader) readShard(ctx context.Context, from feed.Position, begin bool, limit int) (feed.Part, error) {
+	q := &feed.Query{Collection: r.in.Collection, Owner: r.in.Owner, From: from, Begin: begin, Limit: limit}
+	var batch *feed.Batch
+	var reader shardReader
+	if from.Shard == r.s.o.Name {
+		v, b, err := r.s.readFeed(ctx, r.g, r.want, q)
+		if err != nil {
+			return feed.Part{}, err
+		}
+		batch, reader = b, localReader{&v, r.s, r.want}
+	} else {
+		f := &remoteView{shard: r.s.remote(from.Shard), want: r.want}
+		b, err := f.feed(ctx, q)
+		if err != nil {
+			f.close()
+			return feed.Part{}, err
+		}
+		batch, reader = b, f
+	}
+	r.readers = append(r.readers, reader)
+	if batch.Move > r.catalog.GetMove() {
+		return feed.Part{}, errMoved
+	}
+	return feed.Part{Batch: batch, Reader: snippetReader{reader, r.in.Collection}}, nil
+}
+
+// snippetReader implements feed.SnippetReader.
+type snippetReader struct {
+	shardReader
+	collection string
+}
+
+func (r snippetReader) Snippets(
+	ctx context.Context, _ uint32, d *snippet.Document, from, limit int, withVectors bool,
+) ([]snippet.Snippet, error) {
+	return r.snippets(ctx, r.collection, d, from, limit, withVectors)
+}
+
+// dropRecreated removes the deletions of documents that exist again in another shard. The consumer gets those documents
+// from that shard's feed, and may have them already.
+func (r *pageReader) dropRecreated(ctx context.Context, b *feed.Batch) error {
+	if !slices.ContainsFunc(b.Changes, func(c feed.Change) bool { return c.MaybeElsewhere }) {
+		return nil
+	}
+	own, err := r.g.ReadView(ctx, linearizable)
+	if err != nil {
+		return err
+	}
+	v := &view{View: own, s: r.s, want: linearizable, collection: r.in.Collection, remotes: map[string]*remoteView{}}
+	defer v.Close()
+	var kept []feed.Change
+	for _, c := range b.Changes {
+		if c.MaybeElsewhere {
+			f, err := v.lookup(ctx, command.DocumentSlot(v.collection, c.ID, c.Owner), c.ID)
+			if err != nil {
+				return err
+			}
+			if f.Document != nil && f.Document.Owner == c.Owner {
+				continue
+			}
+		}
+		kept = append(kept, c)
+	}
+	b.Changes = kept
+	return nil
+}
+
+// readFeed reads the feed of this node's shard. Unless there is an error, the caller closes the view.
+func (s *Shards) readFeed(
+	ctx context.Context, g Group, c contract.Consistency, q *feed.Query,
+) (View, *feed.Batch, error) {
+	// If the position is not in this node's past, the node either lags or has another history. A linearizable view
+	// rules out the first.
+	applied, _ := s.o.State.Applied()
+	if !q.Begin && (applied < q.From.Needs() || q.From.Group != feed.GroupID(s.o.State.ClusterID())) {
+		c = linearizable
+	}
+	v, err := g.ReadView(ctx, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	for locked := ""; ; { // at first, wait only for a transaction that creates or deletes the collection
+		var b *feed.Batch
+		if v, err = s.awaitUnlocked(ctx, v, c, q.Collection, locked); err == nil {
+			b, err = v.Feed(ctx, q)
+		}
+		if err != nil {
+			v.Close()
+			return nil, nil, err
+		}
+		if b.Locked == "" || len(b.Changes) > 0 || c.Level == contract.Local {
+			return v, b, nil
+		}
+		locked = b.Locked
+	}
+}
+
+// feedResponse is the result of readRequest.Feed: a batch, or the name of one of feedErrors.
+type feedResponse struct {
+	Batch *feed.Batch `json:"batch,omitempty"`
+	Error string      `json:"error,omitempty"`
+}
+
+var feedErrors = map[string]error{
+	"expired":       feed.ErrExpired,
+	"no_collection": feed.ErrNoCollection,
+	"level":         command.ErrLevel,
+}
+
+// onFeed serves a readRequest with a Feed. It pins the view only if the caller may come back for snippets.
+func (s *Shards) onFeed(ctx context.Context, g Group, in *readRequest) ([]byte, error) {
+	v, b, err := s.readFeed(ctx, g, in.Consistency, in.Feed)
+	for name, known := range feedErrors {
+		if errors.Is(err, known) {
+			return json.Marshal(&readResponse{Feed: &feedResponse{Error: name}})
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	out := &readResponse{Feed: &feedResponse{Batch: b}}
+	out.Index, _ = v.AppliedPosition()
+	if len(b.Changes) == 0 || ctx.Err() != nil {
+		v.Close()
+	} else if out.View, err = s.views.put(0, v); err != nil {
+		return nil, err
+	}
+	return json.Marshal(out)
+}
+
+// feed opens the view and reads the shard's feed.
+func (f *remoteView) feed(ctx context.Context, q *feed.Query) (*feed.Batch, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	out, err := f.call(ctx, &readRequest{Collection: q.Collection, Feed: q})
+	switch {
+	case err != nil:
+		return nil, err
+	case out.Feed == nil: // a release without the feed ignores the field
+		return nil, command.ErrLevel
+	case out.Feed.Batch != nil:
+		return out.Feed.Batch, nil
+	case feedErrors[out.Feed.Error] != nil:
+		return nil, feedErrors[out.Feed.Error]
+	}
+	return nil, fmt.Errorf("shards: shard %s refuses to read its feed: %q", f.shard.name, out.Feed.Error)
+}
