@@ -37,16 +37,20 @@ func (c *change) createCollection() error {
 		Revision:  c.revision,
 	}
 	c.coll.FeedSinceCreation = c.sys.level >= storage.FeedLevel
-	return nil
+	return c.recordCreator()
 }
 
 // putCollection creates a collection or changes its settings.
 func (c *change) putCollection(in *command.PutCollection) (*command.Result, error) {
 	if c.changesNothing(in) {
-		err := cmp.Or(c.checkScope(snippet.Owner{}), c.checkCondition("collection", c.name, c.coll.Revision))
+		err := cmp.Or(c.checkCollectionScope(in), c.checkCondition("collection", c.name, c.coll.Revision))
 		return &command.Result{Outcome: command.Outcome_UPDATED, Collection: collectionResult(c.coll)}, err
 	}
-	if err := cmp.Or(c.checkScope(snippet.Owner{}), c.claimCollection(c.name)); err != nil {
+	outOfScope := c.checkCollectionScope(in)
+	if outOfScope != nil && c.sys.level >= command.QuotaLevel {
+		return nil, outOfScope // before the claim, whose failure would reserve the collection
+	}
+	if err := cmp.Or(outOfScope, c.claimCollection(c.name)); err != nil {
 		return nil, err
 	}
 	if in.GetReindex() || in.GetReembed() {
@@ -170,6 +174,9 @@ func (c *change) configure(op *command.PutCollection) error {
 	if op.Rerank != nil {
 		c.coll.Rerank = op.GetRerank()
 	}
+	if op.Quota != nil {
+		c.setQuota(op.GetQuota())
+	}
 	if op.GetReembed() {
 		c.coll.StaleBelow = c.coll.NextSnippet
 		c.coll.Model = ""
@@ -196,6 +203,9 @@ func (c *change) deleteCollection() (*command.Result, error) {
 		return nil, err
 	}
 	r := &command.Result{Outcome: command.Outcome_DELETED, Collection: collectionResult(c.coll)}
+	if _, err := c.countCreated(-1); err != nil {
+		return nil, err
+	}
 	c.collectionDeleted = c.atReassignmentLevel()
 	c.topics = append(c.topics, feed.Deleted(c.name))
 	return r, c.b.DeleteCollection(c.coll)
@@ -386,5 +396,6 @@ func collectionResult(c *snippet.Collection) *command.ResultCollection {
 		Approximate: c.Approximate,
 		Alpha:       c.Alpha,
 		Rerank:      c.Rerank,
+		Quota:       quotaMessage(c.Quota),
 	}
 }

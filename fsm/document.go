@@ -58,7 +58,7 @@ func (c *change) store(d *snippet.Document, outcome command.Outcome) (*command.R
 	if d.ExpiresMs != 0 {
 		c.coll.Expiring++
 	}
-	if err := c.b.PutDocument(c.coll.ID, d, c.stored); err != nil {
+	if err := cmp.Or(c.b.PutDocument(c.coll.ID, d, c.stored), c.meterStored(d)); err != nil {
 		return nil, err
 	}
 	return &command.Result{Outcome: outcome, Document: c.documentResult(d)}, c.b.PutCollection(c.coll)
@@ -248,6 +248,7 @@ func (c *change) renumber(d *snippet.Document, index int, m *storage.SnippetMeta
 	}
 	if m.Embedded && (m.ByEmbedder && c.coll.Embedder != "" || m.Number < c.coll.StaleBelow) {
 		c.countEmbedding(d, true, false)
+		c.snippetBytes -= m.ClientVectorBytes(c.coll.Dimension)
 		c.b.DropVector(c.coll.ID, d, m)
 	}
 	c.work.visited += RenumberVisits
@@ -349,6 +350,9 @@ func (c *change) removeRows(d *snippet.Document) error {
 		c.coll.Expiring--
 	}
 	c.noteRemoved(d)
+	if err := c.meterRemoved(d); err != nil {
+		return err
+	}
 	return c.b.DeleteDocument(c.coll.ID, d)
 }
 

@@ -20,6 +20,8 @@ type entry struct {
 	ticked    bool   // the entry has a Tick
 	movedKeys uint32 // how many idempotency keys the entry has copied from other shards
 	changes   uint32 // how many changes the entry has added to the change feed
+	// countedRows is how much of MaxCountedRows the entry has used.
+	countedRows int
 }
 
 // work is how much of its limits an entry has used: MaxVisitedSnippets and
@@ -45,6 +47,7 @@ type execution struct {
 	scope      snippet.Owner // whose documents the command may touch; zero: everybody's
 	workBefore work          // of earlier commands of the entry
 	touching   []target
+	quota      quotaState
 
 	// The remaining fields are used only with several shards.
 	removed           map[target]snippet.Owner  // the documents that the command has deleted
@@ -65,6 +68,7 @@ type refusal struct {
 	outcome command.Outcome
 	detail  string
 	current uint64 // the current revision, for REVISION_MISMATCH and ALREADY_EXISTS
+	quota   *command.QuotaViolation
 
 	// With several shards, these tell the router what to do next. See the fields of command.Result.
 	idEntries  []*command.IDEntry
@@ -146,6 +150,7 @@ func (e *entry) execute(c *command.Command) (*command.Result, error) {
 		revision:   e.sys.shard.revision(e.at.Index),
 		scope:      ownerOf(c.GetScope()),
 		workBefore: e.work,
+		quota:      quotaState{countedBefore: e.countedRows},
 	}
 	savepoint, shard := e.b.Savepoint(), e.sys.shard
 	r, err := x.command(c)
@@ -161,6 +166,9 @@ func (e *entry) execute(c *command.Command) (*command.Result, error) {
 	case errors.As(err, &refused):
 		e.b.Rollback(savepoint)
 		e.sys.shard = shard
+		if err := x.recountUsage(); err != nil {
+			return nil, err
+		}
 		if x.blockedCollection != "" && shard != nil {
 			if err := x.reserve(x.blockedCollection); err != nil {
 				return nil, err
@@ -178,6 +186,7 @@ func (e *entry) execute(c *command.Command) (*command.Result, error) {
 		r.Collection = refused.collection
 		r.Move = refused.move
 		r.LockedMs = refused.lockedMs
+		r.Quota = refused.quota
 	default:
 		return nil, err
 	}
@@ -193,7 +202,14 @@ func (x *execution) command(c *command.Command) (*command.Result, error) {
 		if err := x.requireAllShards(op.Mutation, nil); err != nil {
 			return nil, err
 		}
-		return x.mutate(op.Mutation)
+		r, err := x.mutate(op.Mutation)
+		if err != nil {
+			return r, err
+		}
+		if _, err := x.checkQuotas(); err != nil {
+			return nil, err
+		}
+		return r, nil
 	case *command.Command_Batch:
 		return x.batch(op.Batch)
 	case *command.Command_Tick:
@@ -261,6 +277,11 @@ func (x *execution) batch(op *command.Batch) (*command.Result, error) {
 		item.Index = x.at.Index
 		item.Term = x.at.Term
 		items[i] = item
+	}
+	if !x.finishing {
+		if i, err := x.checkQuotas(); err != nil {
+			return &command.Result{FailedOperation: uint32(i)}, err
+		}
 	}
 	return &command.Result{Outcome: command.Outcome_DONE, Items: items}, nil
 }

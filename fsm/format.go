@@ -40,6 +40,9 @@ const (
 	// MaxDropVectors limits the texts that one command looks at for vectors to remove, so that
 	// writes don't wait for more than some milliseconds.
 	MaxDropVectors = 256
+	// MaxCountedRows limits the documents and snippets that the commands of one entry read to count owners for a quota,
+	// so that other writes wait for no more than about a tenth of a second.
+	MaxCountedRows = 10_000
 	// MaxKeyBytes limits an idempotency key: the client's, and the id of its token.
 	MaxKeyBytes = 192
 	// MaxHashBytes limits a request hash, which is a SHA-256.
@@ -66,6 +69,9 @@ type rules struct {
 	maxColls     int
 	maxOwnerDocs int
 	batchBytes   int
+
+	maxCounted    int
+	maxOwnerColls int
 }
 
 func formatRules() rules {
@@ -77,6 +83,9 @@ func formatRules() rules {
 		maxColls:     snippet.MaxCollections,
 		maxOwnerDocs: snippet.MaxOwnerDelete,
 		batchBytes:   maxBatchBytes,
+
+		maxCounted:    MaxCountedRows,
+		maxOwnerColls: snippet.MaxOwnerCollections,
 	}
 }
 

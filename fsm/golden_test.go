@@ -120,6 +120,8 @@ func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 	for name, log := range map[string][][]*command.Command{
 		"golden-v1.txt": goldenEntries(), "golden-v2.txt": newEntries(), "golden-v3.txt": settingEntries(),
 		"golden-v6.txt": level6Entries(),
+
+		"golden-v6-quota.txt": quotaEntries(),
 	} {
 		t.Run(name, func(t *testing.T) { checkGolden(t, name, log) })
 	}

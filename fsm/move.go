@@ -197,7 +197,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 			return false, err
 		}
 	}
-	return existing == nil, c.b.PutDocument(c.coll.ID, d, nil)
+	return existing == nil, cmp.Or(c.b.PutDocument(c.coll.ID, d, nil), c.meterArrived(d))
 }
 
 // moveSnippets adds snippets that come from another shard to the end of a new document.

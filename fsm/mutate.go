@@ -17,6 +17,8 @@ type change struct {
 	where     *command.Place      // nil unless there are several shards
 	coll      *snippet.Collection // nil if there is no collection of that name
 	stored    *snippet.Document   // the document before the change; nil if it is new
+	// snippetBytes is by how much the document's snippets have grown, as a quota counts them.
+	snippetBytes int
 }
 
 // change begins a mutation: it checks that the collection is available, and reads it.
@@ -37,6 +39,9 @@ func (x *execution) mutate(m *command.Mutation) (*command.Result, error) {
 	c, err := x.change(m)
 	if err == nil && x.sys.shard != nil {
 		err = c.checkTargetSlot(m)
+	}
+	if err == nil && m.GetExistingCollection() {
+		err = c.requireCollection()
 	}
 	if err == nil {
 		err = c.checkKeys(m)

@@ -112,6 +112,7 @@ func (c *change) addSnippet(d *snippet.Document, index int, in *command.SnippetI
 		s.Model, s.Vector = in.GetModel(), in.GetVector()
 		c.countEmbedding(d, false, true)
 	}
+	c.snippetBytes += len(s.Content) + len(s.Vector)
 	return c.b.PutSnippet(c.coll.ID, d, s, index >= d.SnippetCount)
 }
 
@@ -138,6 +139,7 @@ func (c *change) putEmbedding(
 	d *snippet.Document, index int, model string, vector []byte, m *storage.SnippetMeta,
 ) error {
 	c.countEmbedding(d, m.Embedded, true)
+	c.snippetBytes += len(vector) - m.ClientVectorBytes(c.coll.Dimension)
 	c.b.PutVector(c.coll.ID, d, m, model, vector)
 	return c.putMeta(d, index, m)
 }
@@ -151,6 +153,7 @@ func (c *change) putMeta(d *snippet.Document, index int, m *storage.SnippetMeta)
 // dropContent deletes text and embedding of a snippet that is replaced or deleted.
 func (c *change) dropContent(d *snippet.Document, m *storage.SnippetMeta) {
 	c.countEmbedding(d, m.Embedded, false)
+	c.snippetBytes -= m.UsedBytes(c.coll.Dimension)
 	c.b.DeleteContent(c.coll.ID, d, m)
 }
 

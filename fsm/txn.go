@@ -42,6 +42,8 @@ type part struct {
 	// the owner of each document that the part puts; and an ownerDeletionLock for each owner whose documents it
 	// deletes.
 	locks map[target]struct{}
+	// reservations are how the part changes the usage of owners.
+	reservations []*command.QuotaReservation
 }
 
 // newPart computes the locks of a stored part. They depend only on what the mutations name, whether or not it exists,
@@ -58,6 +60,7 @@ func newPart(in *command.PreparedPart) *part {
 		revision: in.GetIndex(),
 		locks:    map[target]struct{}{},
 	}
+	p.reservations = in.GetReservations()
 	for _, m := range prepare.GetMutations() {
 		name := m.GetCollection()
 		p.locks[target{collection: name, all: true}] = struct{}{}
@@ -172,6 +175,9 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 		return &command.Result{FailedOperation: x.neededBy}, x.collectionNeeded()
 	}
 	x.b.Rollback(savepoint)
+	if err := x.recountUsage(); err != nil {
+		return nil, err
+	}
 	// Running the part raised the shard's revision base, and the result has a revision above the new base. The rollback
 	// undid that write, so repeat it.
 	if x.sys.shard.row != row {
@@ -183,6 +189,7 @@ func (x *execution) prepare(c *command.Command) (*command.Result, error) {
 		Command: &command.Command{ProposedMs: c.GetProposedMs(), Scope: c.GetScope(), Op: c.GetOp()},
 		Index:   x.revision,
 	}
+	p.Reservations = x.quotaReservations()
 	x.expandOwnerDeletions(p)
 	failpoint.Hit(failpoint.PartPrepare)
 	x.sys.shard = x.sys.shard.withParts(append(slices.Clone(parts), newPart(p)))
@@ -309,10 +316,26 @@ func (x *execution) commit(in *command.Commit) (*command.Result, error) {
 		return nil, refuse(command.Outcome_INVALID,
 			"joint write %q has %d operations, or one without a result", in.GetId(), n)
 	}
+	if i, err := x.checkQuotas(); err != nil {
+		if refused := (*refusal)(nil); errors.As(err, &refused) && refused.outcome.Kept() {
+			i = clientOperation(in.GetOperations(), i)
+		}
+		return &command.Result{FailedOperation: uint32(i)}, err
+	}
 	if err := x.dependOn(in.GetParts()...); err != nil {
 		return nil, err
 	}
 	return &command.Result{Outcome: command.Outcome_DONE, Items: items}, x.putCommitRecord(record)
+}
+
+// clientOperation returns the index of the client's operation to which operation i of a transaction belongs.
+func clientOperation(operations []*command.TxnOperation, i int) (n int) {
+	for _, o := range operations[1 : i+1] {
+		if !o.GetSameOperation() {
+			n++
+		}
+	}
+	return n
 }
 
 // mergeResult adds one shard's share of an operation to the operation's total result.
@@ -370,6 +393,7 @@ func (x *execution) txnOperation(o *command.TxnOperation) (*command.Result, erro
 		idEntries:  r.GetIdEntries(),
 		collection: r.GetCollection(),
 		move:       r.GetMove(),
+		quota:      r.GetQuota(),
 	}
 	if refused.current == r.GetIndex() {
 		refused.current = x.at.Index // an earlier operation of the batch made that revision

@@ -83,6 +83,9 @@ func (c *change) dropVectors(in *command.DropVectors) (*command.Result, error) {
 			continue
 		}
 		c.countEmbedding(&d.Document, true, false)
+		if err := c.meter(&d.Document, 0, -m.ClientVectorBytes(c.coll.Dimension)); err != nil {
+			return nil, err
+		}
 		c.b.DropVector(c.coll.ID, &d.Document, m)
 		if err := c.b.PutSnippetMeta(c.coll.ID, &d.Document, index, m, false); err != nil {
 			return nil, err

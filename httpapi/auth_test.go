@@ -119,6 +119,7 @@ var foreignRequests = map[string]struct {
 	"POST /v1/collections/:collection/files":  {"?name=a.json", `{"id":"theirs","content":"x"}`, 409},
 	"GET /v1/collections/:collection/export":  {"", "", 200},
 	"GET /v1/collections/:collection/changes": {"", "", 200},
+	"GET /v1/collections/:collection/usage":   {"", "", 200},
 
 	"POST /v1/collections/:collection/list":   {"", `{"ids":["theirs"]}`, 200},
 	"POST /v1/collections/:collection/export": {"", `{"filter":{}}`, 200},

@@ -95,6 +95,8 @@ type View interface {
 	// Count counts the documents that Documents would list, grouped by a metadata field unless groupBy is empty. It
 	// returns nil, nil if no index can tell; the caller then counts the pages of Documents.
 	Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error)
+	// Usage returns a page of what the owners store in a collection.
+	Usage(ctx context.Context, c *snippet.Collection, q snippet.UsageQuery) (*snippet.UsagePage, error)
 	Close()
 }
 

@@ -29,6 +29,10 @@ func applyBatch(c *call) (*reply, error) {
 		if err != nil {
 			return nil, inOperation(i, err)
 		}
+		if m.GetPutCollection() != nil && !c.scope.IsZero() {
+			return nil, inOperation(i, badRequest(wire.CodeForbidden, "",
+				"a token for one owner may not use put_collection; it can create a collection with PUT"))
+		}
 		mutations[i] = m
 	}
 	result, err := c.proposeCommand(&proposal{

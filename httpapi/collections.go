@@ -15,10 +15,24 @@ func putCollection(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	if !c.scope.IsZero() {
-		return c.confirmCollection(&in)
+	// The state machine lets a token for one owner create a collection, but not change one. It also checks conditions.
+	if c.scope.IsZero() || c.condition != nil {
+		return c.proposeCollection(&in)
 	}
-	result, err := c.propose(c.build.putCollection(&in))
+	if rep, err := c.confirmCollection(&in); rep != nil || err != nil {
+		return rep, err
+	}
+	rep, err := c.proposeCollection(&in)
+	if err != nil && translate(err).code == wire.CodeForbidden { // another request may just have created it
+		if rep, err := c.confirmCollection(&in); rep != nil || err != nil {
+			return rep, err
+		}
+	}
+	return rep, err
+}
+
+func (c *call) proposeCollection(in *wire.CollectionInput) (*reply, error) {
+	result, err := c.propose(c.build.putCollection(in))
 	if err != nil {
 		return nil, err
 	}
@@ -29,9 +43,9 @@ func putCollection(c *call) (*reply, error) {
 	return rep, nil
 }
 
-// confirmCollection serves a PUT of a collection for a token that is limited to one owner. Such a token may not
-// create or change a collection, but programs commonly PUT a collection before they use it. So the request succeeds
-// if the collection already exists with the requested settings. The response has no counts.
+// confirmCollection serves a PUT of an existing collection for a token that is limited to one owner. Such a token may
+// not change a collection, but programs commonly PUT a collection before they use it. So the request succeeds if the
+// collection has the requested settings. The response has no counts. It returns nil, nil if there is no collection.
 func (c *call) confirmCollection(in *wire.CollectionInput) (*reply, error) {
 	v, _, err := c.s.backend.View(c.ctx(), contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
@@ -43,14 +57,15 @@ func (c *call) confirmCollection(in *wire.CollectionInput) (*reply, error) {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	if coll == nil {
-		return nil, badRequest(wire.CodeForbidden, "", "there is no collection %q, and the token may not create one", c.collection)
+		return nil, nil
 	}
 	out := c.s.renderCollection(v, coll)
 	out.Documents, out.Snippets, out.Embedded, out.Embedding = 0, 0, 0, nil
-	same := c.condition == nil && isOrAbsent(in.Dimension, out.Dimension) && isOrAbsent(in.Metric, out.Metric) &&
+	same := isOrAbsent(in.Dimension, out.Dimension) && isOrAbsent(in.Metric, out.Metric) &&
 		isOrAbsent(in.Analyzer, out.Analyzer) && isOrAbsent(in.Embedder, out.Embedder) &&
 		isOrAbsent(in.Approximate, out.Approximate) && isOrAbsent(in.Alpha, out.Alpha) &&
-		isOrAbsent(in.Rerank, out.Rerank) && isOrAbsent(in.IDs, out.IDs)
+		isOrAbsent(in.Rerank, out.Rerank) && isOrAbsent(in.IDs, out.IDs) &&
+		isOrAbsent(in.Quota, wire.Quota(coll.Quota))
 	if !same {
 		return nil, badRequest(wire.CodeForbidden, "",
 			"the collection %q has other settings, and the token may not change them", c.collection)

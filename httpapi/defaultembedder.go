@@ -16,7 +16,7 @@ import (
 // between this check and the command, that write's choice stands.
 func (c *call) applyDefaultEmbedder(ctx context.Context, p *proposal) error {
 	name := c.s.opts.DefaultEmbedder
-	if name == "" || len(p.vectors.slots) > 0 {
+	if name == "" || len(p.vectors.slots) > 0 || c.query.existingCollection {
 		return nil
 	}
 	mutations := mutationsOf(p.command)
@@ -53,7 +53,13 @@ func (c *call) applyDefaultEmbedder(ctx context.Context, p *proposal) error {
 			PutCollection: &command.PutCollection{Embedder: &name, Dimension: dimension},
 		},
 	}
-	_, err = c.s.backend.ProposeFor(ctx, c.origin(0), &command.Command{Op: &command.Command_Mutation{Mutation: first}})
+	// With the scope, the collection counts against the owner's limit. Below command.QuotaLevel there is no such limit,
+	// and the scope is refused.
+	op := &command.Command_Mutation{Mutation: first}
+	r, err := c.s.backend.ProposeFor(ctx, c.origin(0), &command.Command{Scope: p.command.GetScope(), Op: op})
+	if r.GetOutcome() == command.Outcome_OUT_OF_SCOPE {
+		_, err = c.s.backend.ProposeFor(ctx, c.origin(0), &command.Command{Op: op})
+	}
 	return err
 }
 

@@ -27,6 +27,7 @@ type requestError struct {
 	operation       *int
 	currentRevision uint64
 	retryAfter      time.Duration
+	quota           *wire.QuotaViolation
 	// firstRequest is the request id of the first attempt, for a replayed refusal.
 	firstRequest string
 }
@@ -199,6 +200,8 @@ var refusedCode = map[command.Outcome]wire.Code{
 	command.Outcome_INVALID:              wire.CodeInvalidField,
 	command.Outcome_OUT_OF_SCOPE:         wire.CodeForbidden,
 	command.Outcome_TOKEN_NOT_FOUND:      wire.CodeNotFound,
+	command.Outcome_QUOTA_EXCEEDED:       wire.CodeQuotaExceeded,
+	command.Outcome_USAGE_PENDING:        wire.CodeWriteConflict,
 	// The routing between shards handles these outcomes. Clients see them only if the shards change faster than the
 	// node can follow.
 	command.Outcome_WRONG_SHARD:       wire.CodeWriteConflict,
@@ -222,6 +225,7 @@ func refusal(r *command.Result, batch bool) error {
 		detail:          cmp.Or(r.GetDetail(), code.Info().Title),
 		currentRevision: r.GetCurrentRevision(),
 		firstRequest:    r.GetRequestId(),
+		quota:           renderQuotaViolation(r.GetQuota()),
 	}
 	if code == wire.CodeOwnerConflict { // the state machine's text is part of the stored format
 		e.detail += `; for each owner to have its own ids, create the collection with {"ids": "per_owner"}`
@@ -257,6 +261,7 @@ func (e *requestError) problem(requestID, outcome string) *wire.Problem {
 		Operation:       e.operation,
 		CurrentRevision: e.currentRevision,
 		Leader:          e.leader,
+		Quota:           e.quota,
 	}
 }
 

@@ -104,6 +104,8 @@ type upload struct {
 	// fresh is set if a step was not a replay.
 	fresh  bool
 	result wire.FileResult
+	// firstQuota has the figures of the first failure, if that is quota_exceeded.
+	firstQuota *wire.QuotaViolation
 }
 
 // newUpload validates the request's parameters.
@@ -200,7 +202,7 @@ func (u *upload) nothingStored() error {
 	if u.applied > 0 { // the beginning of a large document
 		return &contract.OutcomeUnknownError{Cause: errors.New(what), Detail: what}
 	}
-	return badRequest(first.Code, "", "%s", what)
+	return &requestError{code: first.Code, detail: what, quota: u.firstQuota}
 }
 
 // defaultTimeout returns the timeout of a request that names none.

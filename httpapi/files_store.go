@@ -34,6 +34,7 @@ const (
 var documentFaults = []wire.Code{
 	wire.CodeInvalidField, wire.CodeInvalidVector, wire.CodeDimensionMismatch, wire.CodeLimitExceeded,
 	wire.CodeDocumentTooLarge, wire.CodeOwnerConflict, wire.CodeForbidden, wire.CodeRevisionMismatch, wire.CodeNotFound,
+	wire.CodeQuotaExceeded,
 }
 
 func isDocumentFault(err error) bool {
@@ -243,6 +244,9 @@ func (u *upload) refused(doc *importer.Document, err error) {
 		return
 	}
 	e := translate(err)
+	if len(u.result.Failures) == 0 {
+		u.firstQuota = e.quota
+	}
 	u.result.Failures = append(u.result.Failures, wire.FileFailure{
 		Number: doc.Number,
 		ID:     fmt.Sprintf("%.*s", snippet.MaxIDBytes, doc.First.ID),

@@ -96,7 +96,11 @@ func importDocuments(x *exchange) (*reply, error) {
 	if rep, err := x.redirect(); rep != nil || err != nil {
 		return rep, err
 	}
-	if err := x.admitStream(); err != nil {
+	err := x.admitStream()
+	if err == nil {
+		err = x.checkCollectionExists()
+	}
+	if err != nil {
 		x.endConnection() // the body is not read to its end
 		return nil, err
 	}
@@ -143,6 +147,23 @@ func (x *exchange) admitStream() error {
 		return err
 	}
 	return nil
+}
+
+// checkCollectionExists refuses an import with create_collection=false as a whole if there is no collection. If the
+// collection is deleted later, the state machine refuses each line.
+func (x *exchange) checkCollectionExists() error {
+	if !x.query.existingCollection {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(x.ctx(), x.timeout)
+	defer cancel()
+	v, _, err := x.s.backend.View(ctx, contract.Consistency{Level: contract.Linearizable})
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	_, err = x.openCollection(v)
+	return err
 }
 
 // run reads in the background and writes here. It returns when both are done.
@@ -288,7 +309,7 @@ func (im *importRun) serve(ctx, waits context.Context, line *importLine) {
 	}
 	e, outcome := translateWrite(err)
 	line.result.Status, line.result.Code, line.result.Detail = e.code.Info().Status, string(e.code), e.detail
-	line.result.Outcome = outcome
+	line.result.Outcome, line.result.Quota = outcome, e.quota
 	if nodesTrouble(&line.result) {
 		line.stops = true
 		im.giveUp(err)
@@ -355,7 +376,7 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 		case errors.Is(err, errGaveUp):
 			return gaveUp(waits)
 		case err == nil:
-			if result.GetOutcome() == command.Outcome_WRITE_CONFLICT && time.Now().Before(giveUp) {
+			if !result.GetOutcome().Kept() && time.Now().Before(giveUp) {
 				break // it asks to be repeated
 			}
 			if err := refusal(result, false); err != nil {

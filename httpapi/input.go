@@ -212,7 +212,7 @@ func (b *builder) addVector(field string, v snippet.Vector, packed bool, place *
 func (b *builder) putCollection(in *wire.CollectionInput) (*command.Mutation, error) {
 	put := &command.PutCollection{
 		Metric: in.Metric, Analyzer: in.Analyzer, Embedder: in.Embedder, Approximate: in.Approximate,
-		Alpha: in.Alpha, Rerank: in.Rerank,
+		Alpha: in.Alpha, Rerank: in.Rerank, Quota: quotaInput(in.Quota),
 	}
 	var err error
 	if put.IdsPerOwner, err = b.idsPerOwner(in.IDs); err != nil {

@@ -228,11 +228,10 @@ func TestVectorsOfHitsAsBase64(t *testing.T) {
 	}
 }
 
-// Programs ask for a collection before they use it, also with a token that may not create one.
+// Programs ask for a collection before they use it, also with a token that may not change it.
 func TestTokenOfAnOwnerConfirmsACollection(t *testing.T) {
 	n := startSecured(t)
 	agent := n.as(n.token(t, `{"role":"write","owner":{"type":"agent","id":"a9"}}`))
-	n.want(t, 403, nil, "PUT", "/v1/collections/fresh", `{}`, agent...)
 	n.want(t, 201, nil, "PUT", "/v1/collections/fresh", `{"dimension":3}`, n.as(rootToken)...)
 	n.want(t, 201, nil, "PUT", "/v1/collections/fresh/docs/d", `{}`, n.as(rootToken)...)
 	var coll wire.Collection

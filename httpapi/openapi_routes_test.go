@@ -18,7 +18,8 @@ type operation struct {
 }
 
 // documentCodes are the errors of every write with texts or vectors.
-const documentCodes = "invalid_field invalid_vector dimension_mismatch limit_exceeded document_too_large write_conflict "
+const documentCodes = "invalid_field invalid_vector dimension_mismatch limit_exceeded document_too_large " +
+	"write_conflict quota_exceeded "
 
 var operations = map[string]operation{
 	"GET /v1/collections":                                            {status: []int{200}, out: wire.CollectionList{}},
@@ -28,13 +29,13 @@ var operations = map[string]operation{
 	"GET /v1/collections/{collection}/docs":                          {status: []int{200}, out: wire.DocumentList{}, codes: "not_found"},
 	"POST /v1/collections/{collection}/docs":                         {status: []int{201, 202}, in: wire.DocumentInput{}, out: wire.Document{}, codes: documentCodes + "already_exists"},
 	"DELETE /v1/collections/{collection}/docs":                       {status: []int{200}, out: wire.DeleteDocumentsResult{}, codes: "not_found"},
-	"PATCH /v1/collections/{collection}/docs":                        {status: []int{200}, in: wire.MetadataPatch{}, out: wire.PatchDocumentsResult{}, codes: "not_found invalid_field"},
+	"PATCH /v1/collections/{collection}/docs":                        {status: []int{200}, in: wire.MetadataPatch{}, out: wire.PatchDocumentsResult{}, codes: "not_found invalid_field quota_exceeded"},
 	"GET /v1/collections/{collection}/count":                         {status: []int{200}, out: wire.CountResult{}, codes: "not_found limit_exceeded"},
 	"POST /v1/collections/{collection}/docs/{id}/snippets":           {status: []int{200, 202}, in: wire.SnippetsInput{}, out: wire.Document{}, codes: documentCodes + "not_found revision_mismatch"},
 	"GET /v1/collections/{collection}/export":                        {status: []int{200}, out: wire.DocumentInput{}, media: wire.TypeNDJSON, codes: "not_found"},
 	"GET /v1/collections/{collection}/docs/{id}":                     {status: []int{200, 304}, out: wire.Document{}, codes: "not_found"},
 	"PUT /v1/collections/{collection}/docs/{id}":                     {status: []int{201, 200, 202}, in: wire.DocumentInput{}, out: wire.Document{}, codes: documentCodes + "already_exists revision_mismatch owner_conflict"},
-	"PATCH /v1/collections/{collection}/docs/{id}":                   {status: []int{200}, in: wire.DocumentPatch{}, out: wire.Document{}, codes: "not_found invalid_field revision_mismatch"},
+	"PATCH /v1/collections/{collection}/docs/{id}":                   {status: []int{200}, in: wire.DocumentPatch{}, out: wire.Document{}, codes: "not_found invalid_field revision_mismatch quota_exceeded"},
 	"DELETE /v1/collections/{collection}/docs/{id}":                  {status: []int{204}, codes: "not_found revision_mismatch"},
 	"GET /v1/collections/{collection}/docs/{id}/snippets":            {status: []int{200}, out: wire.SnippetList{}, codes: "not_found"},
 	"GET /v1/collections/{collection}/docs/{id}/snippets/{index}":    {status: []int{200, 304}, out: wire.Snippet{}, codes: "not_found"},
@@ -90,7 +91,7 @@ var operations = map[string]operation{
 	},
 	"POST /v1/collections/{collection}/patch": {
 		status: []int{200}, in: wire.FilteredPatch{}, out: wire.PatchDocumentsResult{},
-		codes: "not_found invalid_field",
+		codes: "not_found invalid_field quota_exceeded",
 	},
 	"POST /v1/collections/{collection}/delete": {
 		status: []int{200}, in: wire.SelectionInput{}, out: wire.DeleteDocumentsResult{},
@@ -99,6 +100,9 @@ var operations = map[string]operation{
 	"POST /v1/collections/{collection}/files": {
 		status: []int{200, 202}, in: "", out: wire.FileResult{},
 		codes: documentCodes + "invalid_file owner_conflict rate_limited",
+	},
+	"GET /v1/collections/{collection}/usage": {
+		status: []int{200}, out: wire.UsageList{}, codes: "not_found",
 	},
 	"DELETE /v1/cluster/shards/{shard}": {
 		status: []int{204}, codes: "not_found membership_conflict",

@@ -103,6 +103,9 @@ func codesOf(r *route) []wire.Code {
 	if slices.Contains(r.Params, wire.ParamFilter) {
 		codes = append(codes, wire.CodeQueryTooLong)
 	}
+	if r.takesParam(wire.ParamCreateCollection) && !slices.Contains(codes, wire.CodeNotFound) {
+		codes = append(codes, wire.CodeNotFound)
+	}
 	if r.Class != classHealth {
 		codes = append(codes, wire.CodeOverloaded)
 	}

@@ -40,6 +40,8 @@ type query struct {
 	stopOnError   bool
 	errorsOnly    bool
 	julepVectors  bool
+	// existingCollection forbids a write to create its collection.
+	existingCollection bool
 }
 
 // vectorForm is the format of vectors in a response.
@@ -116,6 +118,8 @@ func (q *query) set(name, text string) (err error) {
 		q.wait, err = parseWord(name, text, map[string]bool{"embedded": true})
 	case wire.ParamRedirect:
 		q.redirect, err = parseWord(name, text, flagWords)
+	case wire.ParamCreateCollection:
+		q.existingCollection, err = parseWord(name, text, map[string]bool{"true": false, "false": true})
 	case wire.ParamPartial:
 		q.partial, err = parseWord(name, text, flagWords)
 	case wire.ParamForce:
@@ -178,6 +182,10 @@ func (r *route) kindParams() []string {
 	}
 	if r.namesDocument() {
 		params = append(params, ownerParams...)
+	}
+	// Writes that never create a collection take it too, so that a client can send it with all of them.
+	if r.writes() && r.Role == roleWrite {
+		params = append(params, wire.ParamCreateCollection)
 	}
 	return params
 }

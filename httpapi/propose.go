@@ -77,6 +77,9 @@ func (c *call) proposeCommand(p *proposal) (*command.Result, error) {
 func (c *call) submit(ctx context.Context, p *proposal) (*command.Result, error) {
 	s := c.s
 	p.limitTo(c.scope)
+	for _, m := range mutationsOf(p.command) {
+		m.ExistingCollection = c.query.existingCollection
+	}
 	if err := c.applyDefaultEmbedder(ctx, p); err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
@@ -97,7 +100,7 @@ func (c *call) submit(ctx context.Context, p *proposal) (*command.Result, error)
 			s.metrics.refused.WithLabelValues("deadline", reasonDeadline).Inc()
 			return nil, contract.ErrExpired
 		}
-		result, err := s.backend.ProposeFor(ctx, c.origin(len(mutationsOf(p.command))), p.command)
+		result, err := c.proposeUntilCounted(ctx, p.command)
 		s.noteWritten(result.GetIndex())
 		if _, forwards := s.forwardsTo(); forwards {
 			s.metrics.forward(err)

@@ -132,6 +132,7 @@ func (s *service) renderCollection(v View, c *snippet.Collection) wire.Collectio
 		Embedded:    c.Embedded,
 		Embedder:    c.Embedder,
 		Normalized:  c.Metric == snippet.Cosine,
+		Quota:       renderQuota(c.Quota.Documents, c.Quota.Bytes),
 	}
 	if now := v.Indexing(c); now != nil {
 		out.Indexing = &wire.Indexing{Analyzer: string(now.Analyzer), Done: now.Done}
@@ -162,6 +163,7 @@ func renderResultCollection(c *command.ResultCollection) wire.Collection {
 		Embedded:    c.GetEmbedded(),
 		Embedder:    c.GetEmbedder(),
 		Normalized:  c.GetMetric() == string(snippet.Cosine),
+		Quota:       renderQuota(c.GetQuota().GetDocuments(), c.GetQuota().GetBytes()),
 	}
 }
 

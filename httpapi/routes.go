@@ -22,6 +22,8 @@ var routes = []route{
 	{Method: "DELETE", Path: "/v1/collections/:collection/docs", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: deleteDocuments, Params: deleteParams},
 	{Method: "PATCH", Path: "/v1/collections/:collection/docs", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: patchDocuments, Body: commandJSON, Params: filterParams},
 	{Method: "GET", Path: "/v1/collections/:collection/count", Kind: onAnyNode, Class: classRead, Role: roleRead, Read: countDocuments, Params: countParams},
+	{Method: "GET", Path: "/v1/collections/:collection/usage", Kind: onAnyNode, Class: classRead, Role: roleRead,
+		Read: getUsage, Params: usageParams},
 	{Method: "GET", Path: "/v1/collections/:collection/docs/:id", Kind: onAnyNode, Class: classRead, Role: roleRead, Read: getDocument, Params: vectorParams},
 	{Method: "PUT", Path: "/v1/collections/:collection/docs/:id", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: putDocument, Body: commandJSON, Params: waitParams, Conditional: true},
 	{Method: "PATCH", Path: "/v1/collections/:collection/docs/:id", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: patchDocument, Body: commandJSON, Conditional: true},

@@ -79,6 +79,7 @@ const (
 	listDeleted      = 'd' // the change feed: all tombstones
 	listOwnerDeleted = 'e' // the change feed: an owner's tombstones
 	listIDEntry      = 's' // the id index: only with several shards
+	listUsage        = 'q' // the usage of owners: only in collections that have had a quota
 )
 
 // Keys of single rows. They must not be modified or appended to.
@@ -236,6 +237,7 @@ var keyForms = [familyCount][]string{
 		"collection %i[c] changed at index %n sequence %i", "collection %i[w] owner %o changed at index %n sequence %i",
 		"collection %i[d] deleted at index %n sequence %i", "collection %i[e] owner %o deleted at index %n sequence %i",
 		"collection %i[m] field %x ordinal %n", "collection %i[x] expires %t ordinal %n",
+		"collection %i[q] usage of owner %o",
 		"collection %i[s] signpost of document %q", // an id index entry; a golden file has this text
 	},
 	cfIdempotency: {

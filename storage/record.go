@@ -87,6 +87,11 @@ func (r *CollectionRecord) set(c *snippet.Collection) {
 	r.Alpha = c.Alpha
 	r.Rerank = c.Rerank
 	r.Model = c.Model
+	r.QuotaDocuments = c.Quota.Documents
+	r.QuotaBytes = c.Quota.Bytes
+	r.Metered = c.Metered
+	r.CreatorType = c.Creator.Type
+	r.CreatorId = c.Creator.ID
 }
 
 func decodeCollection(name string, b []byte) (*snippet.Collection, error) {
@@ -116,6 +121,9 @@ func decodeCollection(name string, b []byte) (*snippet.Collection, error) {
 		Alpha:       r.Alpha,
 		Rerank:      r.Rerank,
 		Model:       r.Model,
+		Quota:       snippet.Quota{Documents: r.QuotaDocuments, Bytes: r.QuotaBytes},
+		Metered:     r.Metered,
+		Creator:     snippet.Owner{Type: r.CreatorType, ID: r.CreatorId},
 
 		FeedSinceCreation: r.FeedSinceCreation,
 		Tombstones:        r.Tombstones,

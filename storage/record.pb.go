@@ -49,6 +49,12 @@ type CollectionRecord struct {
 	Rerank      bool                   `protobuf:"varint,18,opt,name=rerank,proto3" json:"rerank,omitempty"`                                // searches are reranked unless they opt out
 	Model       string                 `protobuf:"bytes,19,opt,name=model,proto3" json:"model,omitempty"`                                   // with which the embedder made the stored vectors; empty: unknown
 	IdsPerOwner bool                   `protobuf:"varint,40,opt,name=ids_per_owner,json=idsPerOwner,proto3" json:"ids_per_owner,omitempty"` // the documents are stored under their ids and owners
+	// Quotas and creators, from format level 6 on.
+	QuotaDocuments uint64 `protobuf:"varint,45,opt,name=quota_documents,json=quotaDocuments,proto3" json:"quota_documents,omitempty"` // for each owner; 0: no limit
+	QuotaBytes     uint64 `protobuf:"varint,46,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
+	Metered        bool   `protobuf:"varint,47,opt,name=metered,proto3" json:"metered,omitempty"`                           // it has had a quota, so owners may have usage rows
+	CreatorType    string `protobuf:"bytes,48,opt,name=creator_type,json=creatorType,proto3" json:"creator_type,omitempty"` // the owner whose token has created it; empty: none
+	CreatorId      string `protobuf:"bytes,49,opt,name=creator_id,json=creatorId,proto3" json:"creator_id,omitempty"`
 	// The change feed, from format level 6 on.
 	FeedSinceCreation bool   `protobuf:"varint,55,opt,name=feed_since_creation,json=feedSinceCreation,proto3" json:"feed_since_creation,omitempty"` // all documents have feed rows
 	Tombstones        uint64 `protobuf:"varint,56,opt,name=tombstones,proto3" json:"tombstones,omitempty"`
@@ -225,6 +231,41 @@ func (x *CollectionRecord) GetIdsPerOwner() bool {
 		return x.IdsPerOwner
 	}
 	return false
+}
+
+func (x *CollectionRecord) GetQuotaDocuments() uint64 {
+	if x != nil {
+		return x.QuotaDocuments
+	}
+	return 0
+}
+
+func (x *CollectionRecord) GetQuotaBytes() uint64 {
+	if x != nil {
+		return x.QuotaBytes
+	}
+	return 0
+}
+
+func (x *CollectionRecord) GetMetered() bool {
+	if x != nil {
+		return x.Metered
+	}
+	return false
+}
+
+func (x *CollectionRecord) GetCreatorType() string {
+	if x != nil {
+		return x.CreatorType
+	}
+	return ""
+}
+
+func (x *CollectionRecord) GetCreatorId() string {
+	if x != nil {
+		return x.CreatorId
+	}
+	return ""
 }
 
 func (x *CollectionRecord) GetFeedSinceCreation() bool {
@@ -540,7 +581,7 @@ var File_storage_record_proto protoreflect.FileDescriptor
 
 const file_storage_record_proto_rawDesc = "" +
 	"\n" +
-	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xc0\x05\n" +
+	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xe6\x06\n" +
 	"\x10CollectionRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -565,7 +606,14 @@ const file_storage_record_proto_rawDesc = "" +
 	"\x05alpha\x18\x11 \x01(\x01R\x05alpha\x12\x16\n" +
 	"\x06rerank\x18\x12 \x01(\bR\x06rerank\x12\x14\n" +
 	"\x05model\x18\x13 \x01(\tR\x05model\x12\"\n" +
-	"\rids_per_owner\x18( \x01(\bR\vidsPerOwner\x12.\n" +
+	"\rids_per_owner\x18( \x01(\bR\vidsPerOwner\x12'\n" +
+	"\x0fquota_documents\x18- \x01(\x04R\x0equotaDocuments\x12\x1f\n" +
+	"\vquota_bytes\x18. \x01(\x04R\n" +
+	"quotaBytes\x12\x18\n" +
+	"\ametered\x18/ \x01(\bR\ametered\x12!\n" +
+	"\fcreator_type\x180 \x01(\tR\vcreatorType\x12\x1d\n" +
+	"\n" +
+	"creator_id\x181 \x01(\tR\tcreatorId\x12.\n" +
 	"\x13feed_since_creation\x187 \x01(\bR\x11feedSinceCreation\x12\x1e\n" +
 	"\n" +
 	"tombstones\x188 \x01(\x04R\n" +

@@ -137,8 +137,10 @@ func (s *Shards) ensureIDEntry(ctx context.Context, w contract.Write, p *plan, w
 		at.slot, at.redirect = at.idSlot, nil
 	case command.Outcome_REDIRECTED:
 		at.follow(item.GetIdEntries()[0], p.collection)
+	case command.Outcome_COLLECTION_NOT_FOUND: // an earlier operation of the batch creates it, or it was just deleted
+		_, err = s.putCollection(ctx, w, p, &command.ResultCollection{Name: p.collection}) // a refusal comes again
 	}
-	return nil
+	return err
 }
 
 // fenceStaleEntry fences the id index entry that a route has followed without finding a document. Afterwards the old
@@ -163,8 +165,8 @@ func (s *Shards) fenceStaleEntry(ctx context.Context, w contract.Write, p *plan,
 }
 
 // writeIDEntry sets or, with fence, fences an id index entry in the shard that owns a slot, and returns the entry's
-// result. Both commands are idempotent. It retries after lock conflicts and a stale catalog, and follows a migrating
-// slot to its target.
+// result, or COLLECTION_NOT_FOUND. Both commands are idempotent. It retries after lock conflicts and a stale catalog,
+// and follows a migrating slot to its target.
 func (s *Shards) writeIDEntry(
 	ctx context.Context, w contract.Write, collection string, slot byte, fence bool, entry *command.IDEntry,
 ) (*command.Result, error) {
@@ -203,10 +205,8 @@ func (s *Shards) writeIDEntry(
 			if err := s.refreshAfterPause(ctx); err != nil {
 				return nil, err
 			}
-		case command.Outcome_COLLECTION_NOT_FOUND: // an earlier operation of the batch creates it
-			if err := s.putCollection(ctx, w, &command.ResultCollection{Name: collection}); err != nil {
-				return nil, err
-			}
+		case command.Outcome_COLLECTION_NOT_FOUND:
+			return r, nil
 		default:
 			return nil, fmt.Errorf("shards: write an id index entry: %v: %s", r.GetOutcome(), r.GetDetail())
 		}

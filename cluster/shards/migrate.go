@@ -404,6 +404,9 @@ func settingsOf(c *snippet.Collection) *command.PutCollection {
 	if c.IDsPerOwner {
 		put.IdsPerOwner = &c.IDsPerOwner
 	}
+	if !c.Quota.IsZero() {
+		put.Quota = &command.Quota{Documents: c.Quota.Documents, Bytes: c.Quota.Bytes}
+	}
 	if c.Dimension > 0 {
 		put.Dimension = proto.Uint32(uint32(c.Dimension))
 	}

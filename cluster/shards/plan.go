@@ -88,6 +88,7 @@ func (p *plan) routed(c *command.Catalog, i int) (*command.Mutation, string) {
 	}
 	m := &command.Mutation{
 		Collection: o.mutation.GetCollection(), Condition: o.mutation.GetCondition(), Op: o.mutation.GetOp(),
+		ExistingCollection: o.mutation.GetExistingCollection(),
 	}
 	if at.slot != at.idSlot || at.fencedVersion != 0 || at.redirect != nil || at.idReleased {
 		m.Place = &command.Place{
@@ -139,7 +140,8 @@ func (s *Shards) buildOperations(ctx context.Context, p *plan) error {
 	p.operations = nil
 	var before batchState
 	for i, m := range mutations {
-		if needed := p.neededCollections[i]; needed != nil || before.collectionMissing && m.GetPutDocument() != nil {
+		recreates := before.collectionMissing && m.GetPutDocument() != nil && !m.GetExistingCollection()
+		if needed := p.neededCollections[i]; needed != nil || recreates {
 			// The batch has deleted the collection, and this put creates it again or sets its dimension, which must
 			// happen in all shards. The change is attributed to the previous mutation, because the client receives the
 			// result of the first operation of each mutation.
@@ -159,10 +161,10 @@ func (s *Shards) buildOperations(ctx context.Context, p *plan) error {
 func (s *Shards) planCollection(p *plan, i int, m *command.Mutation) {
 	for n, name := range liveShards(s.catalog()) {
 		part := &command.Mutation{Collection: m.GetCollection(), Place: m.GetPlace(), Op: m.GetOp()}
-		// Only the default shard checks the condition: a collection has the same settings in all shards, but not the
-		// same revision.
+		// Only the default shard checks the conditions: a collection has the same settings in all shards, but not the
+		// same revision, and a joining shard may not have it yet.
 		if n == 0 {
-			part.Condition = m.GetCondition()
+			part.Condition, part.ExistingCollection = m.GetCondition(), m.GetExistingCollection()
 		}
 		p.operations = append(p.operations, operation{mutation: part, clientOp: i, shard: name})
 	}

@@ -172,7 +172,12 @@ func (s *Shards) handleResult(
 		// Back off with jitter. If ctx ends first, the conflict is the client's result.
 		return contract.Pause(ctx, rand.N(retryPause)), s.checkLockAge(r)
 	case command.Outcome_COLLECTION_NEEDED:
-		return true, s.putCollection(ctx, w, r.GetCollection())
+		refused, err := s.putCollection(ctx, w, p, r.GetCollection())
+		if refused != nil { // that is the client's result
+			r.FailedOperation = uint32(p.operations[r.GetFailedOperation()].clientOp)
+			r.Outcome, r.Detail, r.Collection = refused.GetOutcome(), refused.GetDetail(), nil
+		}
+		return refused == nil, err
 	case command.Outcome_REDIRECTED:
 		for _, entry := range r.GetIdEntries() {
 			if at := p.routes[entry.GetId()]; at != nil {
@@ -247,38 +252,50 @@ func (s *Shards) refreshAfterPause(ctx context.Context) error {
 	return nil
 }
 
-// putCollection creates a collection in all shards, or sets its dimension, because a put needs that. This is a
-// transaction of its own, so the collection stays even if the put is refused later. The caller must try its
-// write again, and may then still need the collection.
+// putCollection creates a collection in all shards, or sets its dimension, because the write of a plan needs that. This
+// is a transaction of its own, so the collection stays even if the write is refused later. If a limit on collections
+// forbids the creation, putCollection returns the refusal. Otherwise the caller must try its write again, and may then
+// still need the collection.
 //
 // A node runs one such transaction per collection at a time, and other callers only wait for it. Otherwise the first
 // thousand lines of an import would each start one, and all would conflict with each other until their deadlines.
-func (s *Shards) putCollection(ctx context.Context, w contract.Write, needed *command.ResultCollection) error {
+func (s *Shards) putCollection(
+	ctx context.Context, w contract.Write, p *plan, needed *command.ResultCollection,
+) (refused *command.Result, err error) {
 	done := make(chan struct{})
 	if other, running := s.creating.LoadOrStore(needed.GetName(), done); running {
 		select {
 		case <-other.(chan struct{}):
-			return nil
+			return nil, nil
 		case <-ctx.Done():
-			return contract.ErrExpired
+			return nil, contract.ErrExpired
 		}
 	}
 	defer close(done)
 	defer s.creating.Delete(needed.GetName())
 	put := implicitCollection(needed.GetName(), needed.GetDimension())
-	r, err := s.ProposeFor(ctx, w, &command.Command{Op: &command.Command_Mutation{Mutation: put}})
+	put.ExistingCollection = p.mutations()[0].GetExistingCollection()
+	// With the scope, a new collection counts against the owner's limit. Shards below command.QuotaLevel have no such
+	// limit, and refuse the scope.
+	op := &command.Command_Mutation{Mutation: put}
+	r, err := s.ProposeFor(ctx, w, &command.Command{Scope: p.cmd.GetScope(), Op: op})
+	if r.GetOutcome() == command.Outcome_OUT_OF_SCOPE {
+		r, err = s.ProposeFor(ctx, w, &command.Command{Op: op})
+	}
 	if err != nil || r.GetOutcome().Applied() {
-		return err
+		return nil, err
 	}
 	err = fmt.Errorf("shards: collection %q can't be created in all shards: %v: %s",
 		needed.GetName(), r.GetOutcome(), r.GetDetail())
 	switch r.GetOutcome() {
-	case command.Outcome_WRITE_CONFLICT, command.Outcome_COLLECTION_CONFLICT, command.Outcome_LIMIT_EXCEEDED:
+	case command.Outcome_LIMIT_EXCEEDED:
+		return r, nil
+	case command.Outcome_WRITE_CONFLICT, command.Outcome_COLLECTION_CONFLICT, command.Outcome_COLLECTION_NOT_FOUND:
 		// Another write was first. The caller's next attempt finds out what that means for its own write.
 		if contract.Pause(ctx, rand.N(retryPause)) {
-			return nil
+			return nil, nil
 		}
-		return fmt.Errorf("%w: %v", contract.ErrExpired, err)
+		return nil, fmt.Errorf("%w: %v", contract.ErrExpired, err)
 	}
-	return err
+	return nil, err
 }

@@ -33,6 +33,8 @@ type View interface {
 	Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error)
 	// Feed reads the change feed of this view's own shard. Shards.Changes reads that of the cluster.
 	Feed(ctx context.Context, q *feed.Query) (*feed.Batch, error)
+	// Usage returns a page of what the owners store in a collection.
+	Usage(ctx context.Context, c *snippet.Collection, q snippet.UsageQuery) (*snippet.UsagePage, error)
 	// IDEntry returns the owner that the id index entry of an id names, or the zero owner if there is no entry. The
 	// entry may be stale.
 	IDEntry(coll uint32, id string) (snippet.Owner, error)
@@ -56,8 +58,8 @@ type View interface {
 }
 
 // readRequest reads from a view of the receiving node's shard. The node keeps the view open, so that later requests can
-// read from the same snapshot. The fields that are set select the operation: Locate, List, Count, Document, or with
-// none of them the collection itself.
+// read from the same snapshot. The fields that are set select the operation: Locate, List, Count, Usage, Document, or
+// with none of them the collection itself.
 type readRequest struct {
 	// View is the id from an earlier response. 0 opens a new view with Consistency.
 	View        uint64               `json:"view,omitempty"`
@@ -81,6 +83,8 @@ type readRequest struct {
 	Count   *countRequest `json:"count,omitempty"`
 	// Feed reads the change feed, always from a new view.
 	Feed *feed.Query `json:"feed,omitempty"`
+	// Usage reads a page of the owners' usage.
+	Usage *snippet.UsageQuery `json:"usage,omitempty"`
 }
 
 // readResponse has the id of the view, its position, and the result of the operation. After a request for a Document,
@@ -95,6 +99,7 @@ type readResponse struct {
 	List       *listResponse       `json:"list,omitempty"`
 	Count      *countResponse      `json:"count,omitempty"`
 	Feed       *feedResponse       `json:"feed,omitempty"`
+	Usage      *snippet.UsagePage  `json:"usage,omitempty"`
 }
 
 // maxReadBytes bounds the metadata in one readResponse. With its encoding and the titles, the response then fits into

@@ -152,6 +152,9 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 	case in.Count != nil:
 		out.Count, err = countShard(ctx, v, in.Collection, in.Count)
 		return err
+	case in.Usage != nil:
+		out.Usage, err = shardUsage(ctx, v, in.Collection, *in.Usage)
+		return err
 	case in.List != nil:
 		out.List, err = listShard(ctx, v, shard, in.Collection, in.List)
 		return err

@@ -136,7 +136,7 @@ func (o Outcome) Applied() bool {
 // the router to retry, and the retry must be able to run under the same key.
 func (o Outcome) Kept() bool {
 	switch o {
-	case Outcome_WRITE_CONFLICT, Outcome_METRIC_CONFLICT, Outcome_IDS_CONFLICT:
+	case Outcome_WRITE_CONFLICT, Outcome_METRIC_CONFLICT, Outcome_IDS_CONFLICT, Outcome_USAGE_PENDING:
 		return false
 	}
 	return !o.OfShards()

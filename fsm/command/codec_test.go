@@ -110,10 +110,18 @@ func settingCommands() []*Command {
 func level6Commands() []*Command {
 	put := &Mutation_PutCollection{PutCollection: &PutCollection{Alpha: proto.Float64(0.3), Rerank: proto.Bool(true)}}
 	prepared := &TxnOperation{Result: &Result{Collection: &ResultCollection{Alpha: 0.3, Rerank: true}}}
+	quota := &Quota{Documents: 3, Bytes: 1000}
+	putQuota := &Mutation_PutCollection{PutCollection: &PutCollection{Quota: quota}}
+	overQuota := &TxnOperation{Result: &Result{
+		Collection: &ResultCollection{Quota: quota},
+		Quota:      &QuotaViolation{Resource: "bytes", Limit: 1000, Used: 990, Requested: 20},
+	}}
 	moved := &MoveHere{Documents: []*MovedDocument{{OriginShard: "b", OriginOrdinal: 7}}}
 	return []*Command{
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: put}}},
 		{Op: &Command_Commit{Commit: &Commit{Operations: []*TxnOperation{prepared}}}},
+		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", ExistingCollection: true, Op: putQuota}}},
+		{Op: &Command_Commit{Commit: &Commit{Operations: []*TxnOperation{overQuota}}}},
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_MoveHere{MoveHere: moved}}}},
 		{Op: &Command_Mutation{Mutation: &Mutation{
 			Collection: "c", Op: &Mutation_PutCollection{PutCollection: &PutCollection{IdsPerOwner: proto.Bool(true)}},

@@ -56,6 +56,8 @@ const (
 	Outcome_INVALID              Outcome = 34 // refused by the state machine's own check
 	Outcome_OUT_OF_SCOPE         Outcome = 35 // a change that a command with a scope may not make
 	Outcome_TOKEN_NOT_FOUND      Outcome = 36
+	Outcome_QUOTA_EXCEEDED       Outcome = 41 // see Result.quota
+	Outcome_USAGE_PENDING        Outcome = 42 // an owner's documents are still being counted for a quota: retry
 	Outcome_IDS_CONFLICT         Outcome = 43 // the document's key was made for a collection with the other kind of ids: retry
 	// Only with several shards. These tell the router what to do next, and never reach a client.
 	Outcome_WRONG_SHARD       Outcome = 37 // the target slot is in another shard
@@ -89,6 +91,8 @@ var (
 		34: "INVALID",
 		35: "OUT_OF_SCOPE",
 		36: "TOKEN_NOT_FOUND",
+		41: "QUOTA_EXCEEDED",
+		42: "USAGE_PENDING",
 		43: "IDS_CONFLICT",
 		37: "WRONG_SHARD",
 		38: "REDIRECTED",
@@ -118,6 +122,8 @@ var (
 		"INVALID":              34,
 		"OUT_OF_SCOPE":         35,
 		"TOKEN_NOT_FOUND":      36,
+		"QUOTA_EXCEEDED":       41,
+		"USAGE_PENDING":        42,
 		"IDS_CONFLICT":         43,
 		"WRONG_SHARD":          37,
 		"REDIRECTED":           38,
@@ -747,10 +753,11 @@ func (x *Idempotency) GetRequestId() string {
 // Mutation changes one document or one collection. Wherever a command has the id of a document, that is the document's
 // key: see snippet.DocumentKey.
 type Mutation struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	Condition  *Condition             `protobuf:"bytes,2,opt,name=condition,proto3" json:"condition,omitempty"`
-	Place      *Place                 `protobuf:"bytes,3,opt,name=place,proto3" json:"place,omitempty"` // only with several shards
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Collection         string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	Condition          *Condition             `protobuf:"bytes,2,opt,name=condition,proto3" json:"condition,omitempty"`
+	Place              *Place                 `protobuf:"bytes,3,opt,name=place,proto3" json:"place,omitempty"`                                                       // only with several shards
+	ExistingCollection bool                   `protobuf:"varint,45,opt,name=existing_collection,json=existingCollection,proto3" json:"existing_collection,omitempty"` // a missing collection is not created: COLLECTION_NOT_FOUND
 	// Types that are valid to be assigned to Op:
 	//
 	//	*Mutation_PutCollection
@@ -826,6 +833,13 @@ func (x *Mutation) GetPlace() *Place {
 		return x.Place
 	}
 	return nil
+}
+
+func (x *Mutation) GetExistingCollection() bool {
+	if x != nil {
+		return x.ExistingCollection
+	}
+	return false
 }
 
 func (x *Mutation) GetOp() isMutation_Op {
@@ -1258,6 +1272,7 @@ type PutCollection struct {
 	Alpha         *float64 `protobuf:"fixed64,9,opt,name=alpha,proto3,oneof" json:"alpha,omitempty"`                                  // of hybrid searches that give none; 0: the default; absent: unchanged
 	Rerank        *bool    `protobuf:"varint,10,opt,name=rerank,proto3,oneof" json:"rerank,omitempty"`                                // searches are reranked unless they opt out; absent: unchanged, or false on creation
 	IdsPerOwner   *bool    `protobuf:"varint,40,opt,name=ids_per_owner,json=idsPerOwner,proto3,oneof" json:"ids_per_owner,omitempty"` // fixed at creation; absent: unchanged, or false on creation
+	Quota         *Quota   `protobuf:"bytes,45,opt,name=quota,proto3" json:"quota,omitempty"`                                         // replaces the whole quota; absent: unchanged, or none on creation
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1369,6 +1384,66 @@ func (x *PutCollection) GetIdsPerOwner() bool {
 	return false
 }
 
+func (x *PutCollection) GetQuota() *Quota {
+	if x != nil {
+		return x.Quota
+	}
+	return nil
+}
+
+// Quota limits what each owner may store in a collection. A limit of 0 is no limit.
+type Quota struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Documents     uint64                 `protobuf:"varint,1,opt,name=documents,proto3" json:"documents,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Quota) Reset() {
+	*x = Quota{}
+	mi := &file_fsm_command_command_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Quota) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Quota) ProtoMessage() {}
+
+func (x *Quota) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Quota.ProtoReflect.Descriptor instead.
+func (*Quota) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Quota) GetDocuments() uint64 {
+	if x != nil {
+		return x.Documents
+	}
+	return 0
+}
+
+func (x *Quota) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 type DeleteCollection struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1377,7 +1452,7 @@ type DeleteCollection struct {
 
 func (x *DeleteCollection) Reset() {
 	*x = DeleteCollection{}
-	mi := &file_fsm_command_command_proto_msgTypes[7]
+	mi := &file_fsm_command_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1389,7 +1464,7 @@ func (x *DeleteCollection) String() string {
 func (*DeleteCollection) ProtoMessage() {}
 
 func (x *DeleteCollection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[7]
+	mi := &file_fsm_command_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1402,7 +1477,7 @@ func (x *DeleteCollection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCollection.ProtoReflect.Descriptor instead.
 func (*DeleteCollection) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{7}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{8}
 }
 
 type Owner struct {
@@ -1415,7 +1490,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_fsm_command_command_proto_msgTypes[8]
+	mi := &file_fsm_command_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1427,7 +1502,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[8]
+	mi := &file_fsm_command_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1440,7 +1515,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{8}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Owner) GetType() string {
@@ -1469,7 +1544,7 @@ type SnippetInput struct {
 
 func (x *SnippetInput) Reset() {
 	*x = SnippetInput{}
-	mi := &file_fsm_command_command_proto_msgTypes[9]
+	mi := &file_fsm_command_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1556,7 @@ func (x *SnippetInput) String() string {
 func (*SnippetInput) ProtoMessage() {}
 
 func (x *SnippetInput) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[9]
+	mi := &file_fsm_command_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1569,7 @@ func (x *SnippetInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnippetInput.ProtoReflect.Descriptor instead.
 func (*SnippetInput) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{9}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SnippetInput) GetContent() string {
@@ -1544,7 +1619,7 @@ type PutDocument struct {
 
 func (x *PutDocument) Reset() {
 	*x = PutDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[10]
+	mi := &file_fsm_command_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1556,7 +1631,7 @@ func (x *PutDocument) String() string {
 func (*PutDocument) ProtoMessage() {}
 
 func (x *PutDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[10]
+	mi := &file_fsm_command_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1569,7 +1644,7 @@ func (x *PutDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDocument.ProtoReflect.Descriptor instead.
 func (*PutDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{10}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PutDocument) GetId() string {
@@ -1640,7 +1715,7 @@ type PatchDocument struct {
 
 func (x *PatchDocument) Reset() {
 	*x = PatchDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[11]
+	mi := &file_fsm_command_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1652,7 +1727,7 @@ func (x *PatchDocument) String() string {
 func (*PatchDocument) ProtoMessage() {}
 
 func (x *PatchDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[11]
+	mi := &file_fsm_command_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1665,7 +1740,7 @@ func (x *PatchDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchDocument.ProtoReflect.Descriptor instead.
 func (*PatchDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{11}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PatchDocument) GetId() string {
@@ -1706,7 +1781,7 @@ type DeleteDocument struct {
 
 func (x *DeleteDocument) Reset() {
 	*x = DeleteDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[12]
+	mi := &file_fsm_command_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1793,7 @@ func (x *DeleteDocument) String() string {
 func (*DeleteDocument) ProtoMessage() {}
 
 func (x *DeleteDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[12]
+	mi := &file_fsm_command_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1806,7 @@ func (x *DeleteDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDocument.ProtoReflect.Descriptor instead.
 func (*DeleteDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{12}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteDocument) GetId() string {
@@ -1760,7 +1835,7 @@ type AppendSnippets struct {
 
 func (x *AppendSnippets) Reset() {
 	*x = AppendSnippets{}
-	mi := &file_fsm_command_command_proto_msgTypes[13]
+	mi := &file_fsm_command_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1772,7 +1847,7 @@ func (x *AppendSnippets) String() string {
 func (*AppendSnippets) ProtoMessage() {}
 
 func (x *AppendSnippets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[13]
+	mi := &file_fsm_command_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1785,7 +1860,7 @@ func (x *AppendSnippets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendSnippets.ProtoReflect.Descriptor instead.
 func (*AppendSnippets) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{13}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AppendSnippets) GetId() string {
@@ -1823,7 +1898,7 @@ type PutSnippet struct {
 
 func (x *PutSnippet) Reset() {
 	*x = PutSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[14]
+	mi := &file_fsm_command_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +1910,7 @@ func (x *PutSnippet) String() string {
 func (*PutSnippet) ProtoMessage() {}
 
 func (x *PutSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[14]
+	mi := &file_fsm_command_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +1923,7 @@ func (x *PutSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSnippet.ProtoReflect.Descriptor instead.
 func (*PutSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{14}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PutSnippet) GetId() string {
@@ -1894,7 +1969,7 @@ type PatchSnippet struct {
 
 func (x *PatchSnippet) Reset() {
 	*x = PatchSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[15]
+	mi := &file_fsm_command_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +1981,7 @@ func (x *PatchSnippet) String() string {
 func (*PatchSnippet) ProtoMessage() {}
 
 func (x *PatchSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[15]
+	mi := &file_fsm_command_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +1994,7 @@ func (x *PatchSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchSnippet.ProtoReflect.Descriptor instead.
 func (*PatchSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{15}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PatchSnippet) GetId() string {
@@ -1982,7 +2057,7 @@ type DeleteSnippet struct {
 
 func (x *DeleteSnippet) Reset() {
 	*x = DeleteSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[16]
+	mi := &file_fsm_command_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2069,7 @@ func (x *DeleteSnippet) String() string {
 func (*DeleteSnippet) ProtoMessage() {}
 
 func (x *DeleteSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[16]
+	mi := &file_fsm_command_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2082,7 @@ func (x *DeleteSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnippet.ProtoReflect.Descriptor instead.
 func (*DeleteSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{16}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteSnippet) GetId() string {
@@ -2034,7 +2109,7 @@ type EmbeddingInput struct {
 
 func (x *EmbeddingInput) Reset() {
 	*x = EmbeddingInput{}
-	mi := &file_fsm_command_command_proto_msgTypes[17]
+	mi := &file_fsm_command_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2121,7 @@ func (x *EmbeddingInput) String() string {
 func (*EmbeddingInput) ProtoMessage() {}
 
 func (x *EmbeddingInput) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[17]
+	mi := &file_fsm_command_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2134,7 @@ func (x *EmbeddingInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbeddingInput.ProtoReflect.Descriptor instead.
 func (*EmbeddingInput) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{17}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EmbeddingInput) GetIndex() uint32 {
@@ -2092,7 +2167,7 @@ type PutEmbeddings struct {
 
 func (x *PutEmbeddings) Reset() {
 	*x = PutEmbeddings{}
-	mi := &file_fsm_command_command_proto_msgTypes[18]
+	mi := &file_fsm_command_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2104,7 +2179,7 @@ func (x *PutEmbeddings) String() string {
 func (*PutEmbeddings) ProtoMessage() {}
 
 func (x *PutEmbeddings) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[18]
+	mi := &file_fsm_command_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2117,7 +2192,7 @@ func (x *PutEmbeddings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutEmbeddings.ProtoReflect.Descriptor instead.
 func (*PutEmbeddings) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{18}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PutEmbeddings) GetId() string {
@@ -2165,7 +2240,7 @@ type DeleteOwner struct {
 
 func (x *DeleteOwner) Reset() {
 	*x = DeleteOwner{}
-	mi := &file_fsm_command_command_proto_msgTypes[19]
+	mi := &file_fsm_command_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2177,7 +2252,7 @@ func (x *DeleteOwner) String() string {
 func (*DeleteOwner) ProtoMessage() {}
 
 func (x *DeleteOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[19]
+	mi := &file_fsm_command_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2190,7 +2265,7 @@ func (x *DeleteOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOwner.ProtoReflect.Descriptor instead.
 func (*DeleteOwner) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{19}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteOwner) GetOwner() *Owner {
@@ -2214,7 +2289,7 @@ type DeleteDocuments struct {
 
 func (x *DeleteDocuments) Reset() {
 	*x = DeleteDocuments{}
-	mi := &file_fsm_command_command_proto_msgTypes[20]
+	mi := &file_fsm_command_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2226,7 +2301,7 @@ func (x *DeleteDocuments) String() string {
 func (*DeleteDocuments) ProtoMessage() {}
 
 func (x *DeleteDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[20]
+	mi := &file_fsm_command_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2239,7 +2314,7 @@ func (x *DeleteDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDocuments.ProtoReflect.Descriptor instead.
 func (*DeleteDocuments) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{20}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteDocuments) GetDocuments() []*FoundDocument {
@@ -2273,7 +2348,7 @@ type FoundDocument struct {
 
 func (x *FoundDocument) Reset() {
 	*x = FoundDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[21]
+	mi := &file_fsm_command_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2285,7 +2360,7 @@ func (x *FoundDocument) String() string {
 func (*FoundDocument) ProtoMessage() {}
 
 func (x *FoundDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[21]
+	mi := &file_fsm_command_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2298,7 +2373,7 @@ func (x *FoundDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundDocument.ProtoReflect.Descriptor instead.
 func (*FoundDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{21}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FoundDocument) GetId() string {
@@ -2328,7 +2403,7 @@ type PatchDocuments struct {
 
 func (x *PatchDocuments) Reset() {
 	*x = PatchDocuments{}
-	mi := &file_fsm_command_command_proto_msgTypes[22]
+	mi := &file_fsm_command_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2415,7 @@ func (x *PatchDocuments) String() string {
 func (*PatchDocuments) ProtoMessage() {}
 
 func (x *PatchDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[22]
+	mi := &file_fsm_command_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2428,7 @@ func (x *PatchDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchDocuments.ProtoReflect.Descriptor instead.
 func (*PatchDocuments) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{22}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PatchDocuments) GetDocuments() []*FoundDocument {
@@ -2393,7 +2468,7 @@ type SetVectors struct {
 
 func (x *SetVectors) Reset() {
 	*x = SetVectors{}
-	mi := &file_fsm_command_command_proto_msgTypes[23]
+	mi := &file_fsm_command_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2480,7 @@ func (x *SetVectors) String() string {
 func (*SetVectors) ProtoMessage() {}
 
 func (x *SetVectors) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[23]
+	mi := &file_fsm_command_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2493,7 @@ func (x *SetVectors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVectors.ProtoReflect.Descriptor instead.
 func (*SetVectors) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{23}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetVectors) GetCollectionId() uint32 {
@@ -2461,7 +2536,7 @@ type DropVectors struct {
 
 func (x *DropVectors) Reset() {
 	*x = DropVectors{}
-	mi := &file_fsm_command_command_proto_msgTypes[24]
+	mi := &file_fsm_command_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2473,7 +2548,7 @@ func (x *DropVectors) String() string {
 func (*DropVectors) ProtoMessage() {}
 
 func (x *DropVectors) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[24]
+	mi := &file_fsm_command_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2486,7 +2561,7 @@ func (x *DropVectors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropVectors.ProtoReflect.Descriptor instead.
 func (*DropVectors) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{24}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DropVectors) GetCollectionId() uint32 {
@@ -2513,7 +2588,7 @@ type NumberedVector struct {
 
 func (x *NumberedVector) Reset() {
 	*x = NumberedVector{}
-	mi := &file_fsm_command_command_proto_msgTypes[25]
+	mi := &file_fsm_command_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2600,7 @@ func (x *NumberedVector) String() string {
 func (*NumberedVector) ProtoMessage() {}
 
 func (x *NumberedVector) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[25]
+	mi := &file_fsm_command_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2613,7 @@ func (x *NumberedVector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NumberedVector.ProtoReflect.Descriptor instead.
 func (*NumberedVector) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{25}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NumberedVector) GetNumber() uint64 {
@@ -2570,7 +2645,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_fsm_command_command_proto_msgTypes[26]
+	mi := &file_fsm_command_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2582,7 +2657,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[26]
+	mi := &file_fsm_command_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2595,7 +2670,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{26}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Tick) GetNodeId() string {
@@ -2629,7 +2704,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_fsm_command_command_proto_msgTypes[27]
+	mi := &file_fsm_command_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +2716,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[27]
+	mi := &file_fsm_command_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +2729,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{27}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2696,7 +2771,7 @@ type SetMember struct {
 
 func (x *SetMember) Reset() {
 	*x = SetMember{}
-	mi := &file_fsm_command_command_proto_msgTypes[28]
+	mi := &file_fsm_command_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2708,7 +2783,7 @@ func (x *SetMember) String() string {
 func (*SetMember) ProtoMessage() {}
 
 func (x *SetMember) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[28]
+	mi := &file_fsm_command_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2721,7 +2796,7 @@ func (x *SetMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMember.ProtoReflect.Descriptor instead.
 func (*SetMember) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{28}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetMember) GetMember() *Member {
@@ -2740,7 +2815,7 @@ type RemoveMember struct {
 
 func (x *RemoveMember) Reset() {
 	*x = RemoveMember{}
-	mi := &file_fsm_command_command_proto_msgTypes[29]
+	mi := &file_fsm_command_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2752,7 +2827,7 @@ func (x *RemoveMember) String() string {
 func (*RemoveMember) ProtoMessage() {}
 
 func (x *RemoveMember) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[29]
+	mi := &file_fsm_command_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2765,7 +2840,7 @@ func (x *RemoveMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMember.ProtoReflect.Descriptor instead.
 func (*RemoveMember) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{29}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RemoveMember) GetNodeId() string {
@@ -2788,7 +2863,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_fsm_command_command_proto_msgTypes[30]
+	mi := &file_fsm_command_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +2875,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[30]
+	mi := &file_fsm_command_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +2888,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{30}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Member) GetNodeId() string {
@@ -2861,7 +2936,7 @@ type SetLimits struct {
 
 func (x *SetLimits) Reset() {
 	*x = SetLimits{}
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2873,7 +2948,7 @@ func (x *SetLimits) String() string {
 func (*SetLimits) ProtoMessage() {}
 
 func (x *SetLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2886,7 +2961,7 @@ func (x *SetLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimits.ProtoReflect.Descriptor instead.
 func (*SetLimits) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetLimits) GetRateLimits() []*RateLimit {
@@ -2909,7 +2984,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2921,7 +2996,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2934,7 +3009,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RateLimit) GetScope() string {
@@ -2974,7 +3049,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2986,7 +3061,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2999,7 +3074,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -3018,7 +3093,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3105,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3118,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -3065,7 +3140,7 @@ type SetLevel struct {
 
 func (x *SetLevel) Reset() {
 	*x = SetLevel{}
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3077,7 +3152,7 @@ func (x *SetLevel) String() string {
 func (*SetLevel) ProtoMessage() {}
 
 func (x *SetLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3090,7 +3165,7 @@ func (x *SetLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLevel.ProtoReflect.Descriptor instead.
 func (*SetLevel) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetLevel) GetLevel() uint32 {
@@ -3119,7 +3194,7 @@ type RemoveTombstones struct {
 
 func (x *RemoveTombstones) Reset() {
 	*x = RemoveTombstones{}
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3131,7 +3206,7 @@ func (x *RemoveTombstones) String() string {
 func (*RemoveTombstones) ProtoMessage() {}
 
 func (x *RemoveTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3144,7 +3219,7 @@ func (x *RemoveTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTombstones.ProtoReflect.Descriptor instead.
 func (*RemoveTombstones) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RemoveTombstones) GetUpToIndex() uint64 {
@@ -3178,7 +3253,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3190,7 +3265,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3203,7 +3278,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Token) GetId() string {
@@ -3277,13 +3352,14 @@ type Result struct {
 	Ms              int64                  `protobuf:"varint,16,opt,name=ms,proto3" json:"ms,omitempty"`                                                  // only with several shards: the latest proposed_ms of its entry
 	Move            uint64                 `protobuf:"varint,17,opt,name=move,proto3" json:"move,omitempty"`                                              // WRONG_SHARD: the data is gone from this leaving slot: see Place.move
 	LockedMs        int64                  `protobuf:"varint,18,opt,name=locked_ms,json=lockedMs,proto3" json:"locked_ms,omitempty"`                      // WRITE_CONFLICT: how long a transaction has held the lock
+	Quota           *QuotaViolation        `protobuf:"bytes,45,opt,name=quota,proto3" json:"quota,omitempty"`                                             // QUOTA_EXCEEDED
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3371,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3384,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Result) GetOutcome() Outcome {
@@ -3437,6 +3513,82 @@ func (x *Result) GetLockedMs() int64 {
 	return 0
 }
 
+func (x *Result) GetQuota() *QuotaViolation {
+	if x != nil {
+		return x.Quota
+	}
+	return nil
+}
+
+// QuotaViolation has the figures of a command that would take an owner beyond its quota.
+type QuotaViolation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Resource      string                 `protobuf:"bytes,1,opt,name=resource,proto3" json:"resource,omitempty"` // "documents" or "bytes"
+	Limit         uint64                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	Used          uint64                 `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`           // before the command
+	Requested     uint64                 `protobuf:"varint,4,opt,name=requested,proto3" json:"requested,omitempty"` // the command's net growth
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaViolation) Reset() {
+	*x = QuotaViolation{}
+	mi := &file_fsm_command_command_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaViolation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaViolation) ProtoMessage() {}
+
+func (x *QuotaViolation) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaViolation.ProtoReflect.Descriptor instead.
+func (*QuotaViolation) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *QuotaViolation) GetResource() string {
+	if x != nil {
+		return x.Resource
+	}
+	return ""
+}
+
+func (x *QuotaViolation) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *QuotaViolation) GetUsed() uint64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *QuotaViolation) GetRequested() uint64 {
+	if x != nil {
+		return x.Requested
+	}
+	return 0
+}
+
 type ResultDocument struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Collection    string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -3455,7 +3607,7 @@ type ResultDocument struct {
 
 func (x *ResultDocument) Reset() {
 	*x = ResultDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3467,7 +3619,7 @@ func (x *ResultDocument) String() string {
 func (*ResultDocument) ProtoMessage() {}
 
 func (x *ResultDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3480,7 +3632,7 @@ func (x *ResultDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultDocument.ProtoReflect.Descriptor instead.
 func (*ResultDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ResultDocument) GetCollection() string {
@@ -3570,13 +3722,14 @@ type ResultCollection struct {
 	Alpha         float64                `protobuf:"fixed64,13,opt,name=alpha,proto3" json:"alpha,omitempty"`
 	Rerank        bool                   `protobuf:"varint,14,opt,name=rerank,proto3" json:"rerank,omitempty"`
 	IdsPerOwner   bool                   `protobuf:"varint,40,opt,name=ids_per_owner,json=idsPerOwner,proto3" json:"ids_per_owner,omitempty"`
+	Quota         *Quota                 `protobuf:"bytes,45,opt,name=quota,proto3" json:"quota,omitempty"` // absent: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResultCollection) Reset() {
 	*x = ResultCollection{}
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3588,7 +3741,7 @@ func (x *ResultCollection) String() string {
 func (*ResultCollection) ProtoMessage() {}
 
 func (x *ResultCollection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3601,7 +3754,7 @@ func (x *ResultCollection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultCollection.ProtoReflect.Descriptor instead.
 func (*ResultCollection) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ResultCollection) GetName() string {
@@ -3709,6 +3862,13 @@ func (x *ResultCollection) GetIdsPerOwner() bool {
 	return false
 }
 
+func (x *ResultCollection) GetQuota() *Quota {
+	if x != nil {
+		return x.Quota
+	}
+	return nil
+}
+
 type ResultSnippet struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint32                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -3723,7 +3883,7 @@ type ResultSnippet struct {
 
 func (x *ResultSnippet) Reset() {
 	*x = ResultSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3735,7 +3895,7 @@ func (x *ResultSnippet) String() string {
 func (*ResultSnippet) ProtoMessage() {}
 
 func (x *ResultSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3748,7 +3908,7 @@ func (x *ResultSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultSnippet.ProtoReflect.Descriptor instead.
 func (*ResultSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ResultSnippet) GetIndex() uint32 {
@@ -3814,7 +3974,7 @@ type SetSlots struct {
 
 func (x *SetSlots) Reset() {
 	*x = SetSlots{}
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3826,7 +3986,7 @@ func (x *SetSlots) String() string {
 func (*SetSlots) ProtoMessage() {}
 
 func (x *SetSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3839,7 +3999,7 @@ func (x *SetSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSlots.ProtoReflect.Descriptor instead.
 func (*SetSlots) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SetSlots) GetShard() string {
@@ -3930,7 +4090,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3942,7 +4102,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3955,7 +4115,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Place) GetSlot() uint32 {
@@ -4013,7 +4173,7 @@ type ReleaseID struct {
 
 func (x *ReleaseID) Reset() {
 	*x = ReleaseID{}
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4025,7 +4185,7 @@ func (x *ReleaseID) String() string {
 func (*ReleaseID) ProtoMessage() {}
 
 func (x *ReleaseID) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4038,7 +4198,7 @@ func (x *ReleaseID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseID.ProtoReflect.Descriptor instead.
 func (*ReleaseID) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReleaseID) GetId() string {
@@ -4075,7 +4235,7 @@ type IDEntries struct {
 
 func (x *IDEntries) Reset() {
 	*x = IDEntries{}
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4087,7 +4247,7 @@ func (x *IDEntries) String() string {
 func (*IDEntries) ProtoMessage() {}
 
 func (x *IDEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4100,7 +4260,7 @@ func (x *IDEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IDEntries.ProtoReflect.Descriptor instead.
 func (*IDEntries) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *IDEntries) GetCollection() string {
@@ -4140,7 +4300,7 @@ type IDEntry struct {
 
 func (x *IDEntry) Reset() {
 	*x = IDEntry{}
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4152,7 +4312,7 @@ func (x *IDEntry) String() string {
 func (*IDEntry) ProtoMessage() {}
 
 func (x *IDEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4165,7 +4325,7 @@ func (x *IDEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IDEntry.ProtoReflect.Descriptor instead.
 func (*IDEntry) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *IDEntry) GetId() string {
@@ -4212,7 +4372,7 @@ type Prepare struct {
 
 func (x *Prepare) Reset() {
 	*x = Prepare{}
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4224,7 +4384,7 @@ func (x *Prepare) String() string {
 func (*Prepare) ProtoMessage() {}
 
 func (x *Prepare) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4237,7 +4397,7 @@ func (x *Prepare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepare.ProtoReflect.Descriptor instead.
 func (*Prepare) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Prepare) GetId() string {
@@ -4285,7 +4445,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4297,7 +4457,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4310,7 +4470,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Commit) GetId() string {
@@ -4359,7 +4519,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4371,7 +4531,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4384,7 +4544,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Position) GetShard() string {
@@ -4414,7 +4574,7 @@ type TxnOperation struct {
 
 func (x *TxnOperation) Reset() {
 	*x = TxnOperation{}
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4426,7 +4586,7 @@ func (x *TxnOperation) String() string {
 func (*TxnOperation) ProtoMessage() {}
 
 func (x *TxnOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4439,7 +4599,7 @@ func (x *TxnOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnOperation.ProtoReflect.Descriptor instead.
 func (*TxnOperation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *TxnOperation) GetMutation() *Mutation {
@@ -4474,7 +4634,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4486,7 +4646,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4499,7 +4659,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Resolve) GetId() string {
@@ -4522,7 +4682,7 @@ type Finish struct {
 
 func (x *Finish) Reset() {
 	*x = Finish{}
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4694,7 @@ func (x *Finish) String() string {
 func (*Finish) ProtoMessage() {}
 
 func (x *Finish) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4707,7 @@ func (x *Finish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finish.ProtoReflect.Descriptor instead.
 func (*Finish) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Finish) GetId() string {
@@ -4583,7 +4743,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4595,7 +4755,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4608,7 +4768,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Forget) GetIds() []string {
@@ -4641,7 +4801,7 @@ type TxnState struct {
 
 func (x *TxnState) Reset() {
 	*x = TxnState{}
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4653,7 +4813,7 @@ func (x *TxnState) String() string {
 func (*TxnState) ProtoMessage() {}
 
 func (x *TxnState) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4666,7 +4826,7 @@ func (x *TxnState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnState.ProtoReflect.Descriptor instead.
 func (*TxnState) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *TxnState) GetSettled() uint64 {
@@ -4716,7 +4876,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4728,7 +4888,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4741,7 +4901,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Reservation) GetCollection() string {
@@ -4769,7 +4929,7 @@ type MoveAway struct {
 
 func (x *MoveAway) Reset() {
 	*x = MoveAway{}
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4781,7 +4941,7 @@ func (x *MoveAway) String() string {
 func (*MoveAway) ProtoMessage() {}
 
 func (x *MoveAway) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4794,7 +4954,7 @@ func (x *MoveAway) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAway.ProtoReflect.Descriptor instead.
 func (*MoveAway) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *MoveAway) GetIds() []*MovedID {
@@ -4819,7 +4979,7 @@ type MovedID struct {
 
 func (x *MovedID) Reset() {
 	*x = MovedID{}
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4831,7 +4991,7 @@ func (x *MovedID) String() string {
 func (*MovedID) ProtoMessage() {}
 
 func (x *MovedID) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4844,7 +5004,7 @@ func (x *MovedID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedID.ProtoReflect.Descriptor instead.
 func (*MovedID) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MovedID) GetId() string {
@@ -4900,7 +5060,7 @@ type MoveHere struct {
 
 func (x *MoveHere) Reset() {
 	*x = MoveHere{}
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4912,7 +5072,7 @@ func (x *MoveHere) String() string {
 func (*MoveHere) ProtoMessage() {}
 
 func (x *MoveHere) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4925,7 +5085,7 @@ func (x *MoveHere) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveHere.ProtoReflect.Descriptor instead.
 func (*MoveHere) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MoveHere) GetDocuments() []*MovedDocument {
@@ -4960,7 +5120,7 @@ type MovedDocument struct {
 
 func (x *MovedDocument) Reset() {
 	*x = MovedDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4972,7 +5132,7 @@ func (x *MovedDocument) String() string {
 func (*MovedDocument) ProtoMessage() {}
 
 func (x *MovedDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4985,7 +5145,7 @@ func (x *MovedDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedDocument.ProtoReflect.Descriptor instead.
 func (*MovedDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MovedDocument) GetDocument() *PutDocument {
@@ -5055,7 +5215,7 @@ type MovedSnippet struct {
 
 func (x *MovedSnippet) Reset() {
 	*x = MovedSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5067,7 +5227,7 @@ func (x *MovedSnippet) String() string {
 func (*MovedSnippet) ProtoMessage() {}
 
 func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5080,7 +5240,7 @@ func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedSnippet.ProtoReflect.Descriptor instead.
 func (*MovedSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MovedSnippet) GetSnippet() *SnippetInput {
@@ -5119,7 +5279,7 @@ type StageSnippets struct {
 
 func (x *StageSnippets) Reset() {
 	*x = StageSnippets{}
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5131,7 +5291,7 @@ func (x *StageSnippets) String() string {
 func (*StageSnippets) ProtoMessage() {}
 
 func (x *StageSnippets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5144,7 +5304,7 @@ func (x *StageSnippets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageSnippets.ProtoReflect.Descriptor instead.
 func (*StageSnippets) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *StageSnippets) GetCollection() string {
@@ -5192,7 +5352,7 @@ type MoveKeys struct {
 
 func (x *MoveKeys) Reset() {
 	*x = MoveKeys{}
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5204,7 +5364,7 @@ func (x *MoveKeys) String() string {
 func (*MoveKeys) ProtoMessage() {}
 
 func (x *MoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5217,7 +5377,7 @@ func (x *MoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveKeys.ProtoReflect.Descriptor instead.
 func (*MoveKeys) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *MoveKeys) GetKeys() []*MovedKey {
@@ -5238,7 +5398,7 @@ type MovedKey struct {
 
 func (x *MovedKey) Reset() {
 	*x = MovedKey{}
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5250,7 +5410,7 @@ func (x *MovedKey) String() string {
 func (*MovedKey) ProtoMessage() {}
 
 func (x *MovedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5263,7 +5423,7 @@ func (x *MovedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedKey.ProtoReflect.Descriptor instead.
 func (*MovedKey) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *MovedKey) GetHash() []byte {
@@ -5297,7 +5457,7 @@ type SetCatalog struct {
 
 func (x *SetCatalog) Reset() {
 	*x = SetCatalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5309,7 +5469,7 @@ func (x *SetCatalog) String() string {
 func (*SetCatalog) ProtoMessage() {}
 
 func (x *SetCatalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5322,7 +5482,7 @@ func (x *SetCatalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCatalog.ProtoReflect.Descriptor instead.
 func (*SetCatalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SetCatalog) GetCatalog() *Catalog {
@@ -5350,7 +5510,7 @@ type Catalog struct {
 
 func (x *Catalog) Reset() {
 	*x = Catalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5362,7 +5522,7 @@ func (x *Catalog) String() string {
 func (*Catalog) ProtoMessage() {}
 
 func (x *Catalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5375,7 +5535,7 @@ func (x *Catalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Catalog.ProtoReflect.Descriptor instead.
 func (*Catalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Catalog) GetVersion() uint64 {
@@ -5451,7 +5611,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5463,7 +5623,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5476,7 +5636,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Shard) GetName() string {
@@ -5527,14 +5687,15 @@ type PreparedPart struct {
 	Command *Command               `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"` // the Prepare command
 	Index   uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`    // the revision of the Prepare entry, which the changed documents get
 	// The original DeleteOwner mutations. In command, each is replaced by a DeleteDocuments with the ids that it found.
-	ByOwner       []*Mutation `protobuf:"bytes,3,rep,name=by_owner,json=byOwner,proto3" json:"by_owner,omitempty"`
+	ByOwner       []*Mutation         `protobuf:"bytes,3,rep,name=by_owner,json=byOwner,proto3" json:"by_owner,omitempty"`
+	Reservations  []*QuotaReservation `protobuf:"bytes,45,rep,name=reservations,proto3" json:"reservations,omitempty"` // only in collections that have had a quota
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PreparedPart) Reset() {
 	*x = PreparedPart{}
-	mi := &file_fsm_command_command_proto_msgTypes[67]
+	mi := &file_fsm_command_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5546,7 +5707,7 @@ func (x *PreparedPart) String() string {
 func (*PreparedPart) ProtoMessage() {}
 
 func (x *PreparedPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[67]
+	mi := &file_fsm_command_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5559,7 +5720,7 @@ func (x *PreparedPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreparedPart.ProtoReflect.Descriptor instead.
 func (*PreparedPart) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *PreparedPart) GetCommand() *Command {
@@ -5583,6 +5744,82 @@ func (x *PreparedPart) GetByOwner() []*Mutation {
 	return nil
 }
 
+func (x *PreparedPart) GetReservations() []*QuotaReservation {
+	if x != nil {
+		return x.Reservations
+	}
+	return nil
+}
+
+// QuotaReservation is what a prepared part will add to an owner's usage. A negative amount is freed.
+type QuotaReservation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Collection    string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	Owner         *Owner                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Documents     int64                  `protobuf:"zigzag64,3,opt,name=documents,proto3" json:"documents,omitempty"`
+	Bytes         int64                  `protobuf:"zigzag64,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaReservation) Reset() {
+	*x = QuotaReservation{}
+	mi := &file_fsm_command_command_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaReservation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaReservation) ProtoMessage() {}
+
+func (x *QuotaReservation) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaReservation.ProtoReflect.Descriptor instead.
+func (*QuotaReservation) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *QuotaReservation) GetCollection() string {
+	if x != nil {
+		return x.Collection
+	}
+	return ""
+}
+
+func (x *QuotaReservation) GetOwner() *Owner {
+	if x != nil {
+		return x.Owner
+	}
+	return nil
+}
+
+func (x *QuotaReservation) GetDocuments() int64 {
+	if x != nil {
+		return x.Documents
+	}
+	return 0
+}
+
+func (x *QuotaReservation) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 // CommitRecord is the outcome of a transaction, as the commit-record shard stores it. With an abort_index, it is an
 // abort record.
 type CommitRecord struct {
@@ -5598,7 +5835,7 @@ type CommitRecord struct {
 
 func (x *CommitRecord) Reset() {
 	*x = CommitRecord{}
-	mi := &file_fsm_command_command_proto_msgTypes[68]
+	mi := &file_fsm_command_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5610,7 +5847,7 @@ func (x *CommitRecord) String() string {
 func (*CommitRecord) ProtoMessage() {}
 
 func (x *CommitRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[68]
+	mi := &file_fsm_command_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5623,7 +5860,7 @@ func (x *CommitRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRecord.ProtoReflect.Descriptor instead.
 func (*CommitRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{68}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CommitRecord) GetMs() int64 {
@@ -5704,13 +5941,14 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12!\n" +
 	"\frequest_hash\x18\x02 \x01(\fR\vrequestHash\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x03 \x01(\tR\trequestId\"\xe4\v\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\"\x95\f\n" +
 	"\bMutation\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12:\n" +
 	"\tcondition\x18\x02 \x01(\v2\x1c.snipdb.command.v1.ConditionR\tcondition\x12.\n" +
-	"\x05place\x18\x03 \x01(\v2\x18.snipdb.command.v1.PlaceR\x05place\x12I\n" +
+	"\x05place\x18\x03 \x01(\v2\x18.snipdb.command.v1.PlaceR\x05place\x12/\n" +
+	"\x13existing_collection\x18- \x01(\bR\x12existingCollection\x12I\n" +
 	"\x0eput_collection\x18\n" +
 	" \x01(\v2 .snipdb.command.v1.PutCollectionH\x00R\rputCollection\x12R\n" +
 	"\x11delete_collection\x18\v \x01(\v2#.snipdb.command.v1.DeleteCollectionH\x00R\x10deleteCollection\x12C\n" +
@@ -5743,7 +5981,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"ifRevision\x123\n" +
 	"\bif_owner\x18( \x01(\v2\x18.snipdb.command.v1.OwnerR\aifOwner\"B\n" +
 	"\x05Batch\x129\n" +
-	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\xd6\x03\n" +
+	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\x86\x04\n" +
 	"\rPutCollection\x12!\n" +
 	"\tdimension\x18\x01 \x01(\rH\x00R\tdimension\x88\x01\x01\x12\x1b\n" +
 	"\x06metric\x18\x02 \x01(\tH\x01R\x06metric\x88\x01\x01\x12\x1f\n" +
@@ -5757,7 +5995,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x05alpha\x18\t \x01(\x01H\x05R\x05alpha\x88\x01\x01\x12\x1b\n" +
 	"\x06rerank\x18\n" +
 	" \x01(\bH\x06R\x06rerank\x88\x01\x01\x12'\n" +
-	"\rids_per_owner\x18( \x01(\bH\aR\vidsPerOwner\x88\x01\x01B\f\n" +
+	"\rids_per_owner\x18( \x01(\bH\aR\vidsPerOwner\x88\x01\x01\x12.\n" +
+	"\x05quota\x18- \x01(\v2\x18.snipdb.command.v1.QuotaR\x05quotaB\f\n" +
 	"\n" +
 	"_dimensionB\t\n" +
 	"\a_metricB\v\n" +
@@ -5766,7 +6005,10 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\f_approximateB\b\n" +
 	"\x06_alphaB\t\n" +
 	"\a_rerankB\x10\n" +
-	"\x0e_ids_per_owner\"\x12\n" +
+	"\x0e_ids_per_owner\";\n" +
+	"\x05Quota\x12\x1c\n" +
+	"\tdocuments\x18\x01 \x01(\x04R\tdocuments\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\x12\n" +
 	"\x10DeleteCollection\"+\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x0e\n" +
@@ -5907,7 +6149,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\x06 \x01(\x03R\tcreatedMs\x12\x1d\n" +
 	"\n" +
-	"expires_ms\x18\a \x01(\x03R\texpiresMs\"\xac\x05\n" +
+	"expires_ms\x18\a \x01(\x03R\texpiresMs\"\xe5\x05\n" +
 	"\x06Result\x124\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x1a.snipdb.command.v1.OutcomeR\aoutcome\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x14\n" +
@@ -5931,7 +6173,13 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"id_entries\x18\x0f \x03(\v2\x1a.snipdb.command.v1.IDEntryR\tidEntries\x12\x0e\n" +
 	"\x02ms\x18\x10 \x01(\x03R\x02ms\x12\x12\n" +
 	"\x04move\x18\x11 \x01(\x04R\x04move\x12\x1b\n" +
-	"\tlocked_ms\x18\x12 \x01(\x03R\blockedMs\"\xc0\x02\n" +
+	"\tlocked_ms\x18\x12 \x01(\x03R\blockedMs\x127\n" +
+	"\x05quota\x18- \x01(\v2!.snipdb.command.v1.QuotaViolationR\x05quota\"t\n" +
+	"\x0eQuotaViolation\x12\x1a\n" +
+	"\bresource\x18\x01 \x01(\tR\bresource\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12\x12\n" +
+	"\x04used\x18\x03 \x01(\x04R\x04used\x12\x1c\n" +
+	"\trequested\x18\x04 \x01(\x04R\trequested\"\xc0\x02\n" +
 	"\x0eResultDocument\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -5948,7 +6196,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\rsnippet_count\x18\t \x01(\rR\fsnippetCount\x12\x1d\n" +
 	"\n" +
 	"expires_ms\x18\n" +
-	" \x01(\x03R\texpiresMs\"\xb8\x03\n" +
+	" \x01(\x03R\texpiresMs\"\xe8\x03\n" +
 	"\x10ResultCollection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -5967,7 +6215,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\vapproximate\x18\f \x01(\bR\vapproximate\x12\x14\n" +
 	"\x05alpha\x18\r \x01(\x01R\x05alpha\x12\x16\n" +
 	"\x06rerank\x18\x0e \x01(\bR\x06rerank\x12\"\n" +
-	"\rids_per_owner\x18( \x01(\bR\vidsPerOwner\"\xb0\x01\n" +
+	"\rids_per_owner\x18( \x01(\bR\vidsPerOwner\x12.\n" +
+	"\x05quota\x18- \x01(\v2\x18.snipdb.command.v1.QuotaR\x05quota\"\xb0\x01\n" +
 	"\rResultSnippet\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x18\n" +
 	"\acontent\x18\x02 \x01(\tR\acontent\x12!\n" +
@@ -6119,18 +6368,26 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"awaited_ms\x18\t \x01(\x03R\tawaitedMs\x12\x1b\n" +
 	"\tend_index\x18\n" +
-	" \x01(\x04R\bendIndex\"\x92\x01\n" +
+	" \x01(\x04R\bendIndex\"\xdb\x01\n" +
 	"\fPreparedPart\x124\n" +
 	"\acommand\x18\x01 \x01(\v2\x1a.snipdb.command.v1.CommandR\acommand\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x126\n" +
-	"\bby_owner\x18\x03 \x03(\v2\x1b.snipdb.command.v1.MutationR\abyOwner\"\x95\x01\n" +
+	"\bby_owner\x18\x03 \x03(\v2\x1b.snipdb.command.v1.MutationR\abyOwner\x12G\n" +
+	"\freservations\x18- \x03(\v2#.snipdb.command.v1.QuotaReservationR\freservations\"\x96\x01\n" +
+	"\x10QuotaReservation\x12\x1e\n" +
+	"\n" +
+	"collection\x18\x01 \x01(\tR\n" +
+	"collection\x12.\n" +
+	"\x05owner\x18\x02 \x01(\v2\x18.snipdb.command.v1.OwnerR\x05owner\x12\x1c\n" +
+	"\tdocuments\x18\x03 \x01(\x12R\tdocuments\x12\x14\n" +
+	"\x05bytes\x18\x04 \x01(\x12R\x05bytes\"\x95\x01\n" +
 	"\fCommitRecord\x12\x0e\n" +
 	"\x02ms\x18\x01 \x01(\x03R\x02ms\x12\"\n" +
 	"\fparticipants\x18\x02 \x03(\tR\fparticipants\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12 \n" +
 	"\vcoordinator\x18\x04 \x01(\tR\vcoordinator\x12\x1f\n" +
 	"\vabort_index\x18\x05 \x01(\x04R\n" +
-	"abortIndex*\x92\x04\n" +
+	"abortIndex*\xb9\x04\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aCREATED\x10\x01\x12\v\n" +
@@ -6154,7 +6411,9 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x0fEMBEDDING_INDEX\x10!\x12\v\n" +
 	"\aINVALID\x10\"\x12\x10\n" +
 	"\fOUT_OF_SCOPE\x10#\x12\x13\n" +
-	"\x0fTOKEN_NOT_FOUND\x10$\x12\x10\n" +
+	"\x0fTOKEN_NOT_FOUND\x10$\x12\x12\n" +
+	"\x0eQUOTA_EXCEEDED\x10)\x12\x11\n" +
+	"\rUSAGE_PENDING\x10*\x12\x10\n" +
 	"\fIDS_CONFLICT\x10+\x12\x0f\n" +
 	"\vWRONG_SHARD\x10%\x12\x0e\n" +
 	"\n" +
@@ -6182,7 +6441,7 @@ func file_fsm_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
 var file_fsm_command_command_proto_goTypes = []any{
 	(Outcome)(0),             // 0: snipdb.command.v1.Outcome
 	(ShardState)(0),          // 1: snipdb.command.v1.ShardState
@@ -6193,168 +6452,176 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*Condition)(nil),        // 6: snipdb.command.v1.Condition
 	(*Batch)(nil),            // 7: snipdb.command.v1.Batch
 	(*PutCollection)(nil),    // 8: snipdb.command.v1.PutCollection
-	(*DeleteCollection)(nil), // 9: snipdb.command.v1.DeleteCollection
-	(*Owner)(nil),            // 10: snipdb.command.v1.Owner
-	(*SnippetInput)(nil),     // 11: snipdb.command.v1.SnippetInput
-	(*PutDocument)(nil),      // 12: snipdb.command.v1.PutDocument
-	(*PatchDocument)(nil),    // 13: snipdb.command.v1.PatchDocument
-	(*DeleteDocument)(nil),   // 14: snipdb.command.v1.DeleteDocument
-	(*AppendSnippets)(nil),   // 15: snipdb.command.v1.AppendSnippets
-	(*PutSnippet)(nil),       // 16: snipdb.command.v1.PutSnippet
-	(*PatchSnippet)(nil),     // 17: snipdb.command.v1.PatchSnippet
-	(*DeleteSnippet)(nil),    // 18: snipdb.command.v1.DeleteSnippet
-	(*EmbeddingInput)(nil),   // 19: snipdb.command.v1.EmbeddingInput
-	(*PutEmbeddings)(nil),    // 20: snipdb.command.v1.PutEmbeddings
-	(*DeleteOwner)(nil),      // 21: snipdb.command.v1.DeleteOwner
-	(*DeleteDocuments)(nil),  // 22: snipdb.command.v1.DeleteDocuments
-	(*FoundDocument)(nil),    // 23: snipdb.command.v1.FoundDocument
-	(*PatchDocuments)(nil),   // 24: snipdb.command.v1.PatchDocuments
-	(*SetVectors)(nil),       // 25: snipdb.command.v1.SetVectors
-	(*DropVectors)(nil),      // 26: snipdb.command.v1.DropVectors
-	(*NumberedVector)(nil),   // 27: snipdb.command.v1.NumberedVector
-	(*Tick)(nil),             // 28: snipdb.command.v1.Tick
-	(*InitCluster)(nil),      // 29: snipdb.command.v1.InitCluster
-	(*SetMember)(nil),        // 30: snipdb.command.v1.SetMember
-	(*RemoveMember)(nil),     // 31: snipdb.command.v1.RemoveMember
-	(*Member)(nil),           // 32: snipdb.command.v1.Member
-	(*SetLimits)(nil),        // 33: snipdb.command.v1.SetLimits
-	(*RateLimit)(nil),        // 34: snipdb.command.v1.RateLimit
-	(*CreateToken)(nil),      // 35: snipdb.command.v1.CreateToken
-	(*RevokeToken)(nil),      // 36: snipdb.command.v1.RevokeToken
-	(*SetLevel)(nil),         // 37: snipdb.command.v1.SetLevel
-	(*RemoveTombstones)(nil), // 38: snipdb.command.v1.RemoveTombstones
-	(*Token)(nil),            // 39: snipdb.command.v1.Token
-	(*Result)(nil),           // 40: snipdb.command.v1.Result
-	(*ResultDocument)(nil),   // 41: snipdb.command.v1.ResultDocument
-	(*ResultCollection)(nil), // 42: snipdb.command.v1.ResultCollection
-	(*ResultSnippet)(nil),    // 43: snipdb.command.v1.ResultSnippet
-	(*SetSlots)(nil),         // 44: snipdb.command.v1.SetSlots
-	(*Place)(nil),            // 45: snipdb.command.v1.Place
-	(*ReleaseID)(nil),        // 46: snipdb.command.v1.ReleaseID
-	(*IDEntries)(nil),        // 47: snipdb.command.v1.IDEntries
-	(*IDEntry)(nil),          // 48: snipdb.command.v1.IDEntry
-	(*Prepare)(nil),          // 49: snipdb.command.v1.Prepare
-	(*Commit)(nil),           // 50: snipdb.command.v1.Commit
-	(*Position)(nil),         // 51: snipdb.command.v1.Position
-	(*TxnOperation)(nil),     // 52: snipdb.command.v1.TxnOperation
-	(*Resolve)(nil),          // 53: snipdb.command.v1.Resolve
-	(*Finish)(nil),           // 54: snipdb.command.v1.Finish
-	(*Forget)(nil),           // 55: snipdb.command.v1.Forget
-	(*TxnState)(nil),         // 56: snipdb.command.v1.TxnState
-	(*Reservation)(nil),      // 57: snipdb.command.v1.Reservation
-	(*MoveAway)(nil),         // 58: snipdb.command.v1.MoveAway
-	(*MovedID)(nil),          // 59: snipdb.command.v1.MovedID
-	(*MoveHere)(nil),         // 60: snipdb.command.v1.MoveHere
-	(*MovedDocument)(nil),    // 61: snipdb.command.v1.MovedDocument
-	(*MovedSnippet)(nil),     // 62: snipdb.command.v1.MovedSnippet
-	(*StageSnippets)(nil),    // 63: snipdb.command.v1.StageSnippets
-	(*MoveKeys)(nil),         // 64: snipdb.command.v1.MoveKeys
-	(*MovedKey)(nil),         // 65: snipdb.command.v1.MovedKey
-	(*SetCatalog)(nil),       // 66: snipdb.command.v1.SetCatalog
-	(*Catalog)(nil),          // 67: snipdb.command.v1.Catalog
-	(*Shard)(nil),            // 68: snipdb.command.v1.Shard
-	(*PreparedPart)(nil),     // 69: snipdb.command.v1.PreparedPart
-	(*CommitRecord)(nil),     // 70: snipdb.command.v1.CommitRecord
+	(*Quota)(nil),            // 9: snipdb.command.v1.Quota
+	(*DeleteCollection)(nil), // 10: snipdb.command.v1.DeleteCollection
+	(*Owner)(nil),            // 11: snipdb.command.v1.Owner
+	(*SnippetInput)(nil),     // 12: snipdb.command.v1.SnippetInput
+	(*PutDocument)(nil),      // 13: snipdb.command.v1.PutDocument
+	(*PatchDocument)(nil),    // 14: snipdb.command.v1.PatchDocument
+	(*DeleteDocument)(nil),   // 15: snipdb.command.v1.DeleteDocument
+	(*AppendSnippets)(nil),   // 16: snipdb.command.v1.AppendSnippets
+	(*PutSnippet)(nil),       // 17: snipdb.command.v1.PutSnippet
+	(*PatchSnippet)(nil),     // 18: snipdb.command.v1.PatchSnippet
+	(*DeleteSnippet)(nil),    // 19: snipdb.command.v1.DeleteSnippet
+	(*EmbeddingInput)(nil),   // 20: snipdb.command.v1.EmbeddingInput
+	(*PutEmbeddings)(nil),    // 21: snipdb.command.v1.PutEmbeddings
+	(*DeleteOwner)(nil),      // 22: snipdb.command.v1.DeleteOwner
+	(*DeleteDocuments)(nil),  // 23: snipdb.command.v1.DeleteDocuments
+	(*FoundDocument)(nil),    // 24: snipdb.command.v1.FoundDocument
+	(*PatchDocuments)(nil),   // 25: snipdb.command.v1.PatchDocuments
+	(*SetVectors)(nil),       // 26: snipdb.command.v1.SetVectors
+	(*DropVectors)(nil),      // 27: snipdb.command.v1.DropVectors
+	(*NumberedVector)(nil),   // 28: snipdb.command.v1.NumberedVector
+	(*Tick)(nil),             // 29: snipdb.command.v1.Tick
+	(*InitCluster)(nil),      // 30: snipdb.command.v1.InitCluster
+	(*SetMember)(nil),        // 31: snipdb.command.v1.SetMember
+	(*RemoveMember)(nil),     // 32: snipdb.command.v1.RemoveMember
+	(*Member)(nil),           // 33: snipdb.command.v1.Member
+	(*SetLimits)(nil),        // 34: snipdb.command.v1.SetLimits
+	(*RateLimit)(nil),        // 35: snipdb.command.v1.RateLimit
+	(*CreateToken)(nil),      // 36: snipdb.command.v1.CreateToken
+	(*RevokeToken)(nil),      // 37: snipdb.command.v1.RevokeToken
+	(*SetLevel)(nil),         // 38: snipdb.command.v1.SetLevel
+	(*RemoveTombstones)(nil), // 39: snipdb.command.v1.RemoveTombstones
+	(*Token)(nil),            // 40: snipdb.command.v1.Token
+	(*Result)(nil),           // 41: snipdb.command.v1.Result
+	(*QuotaViolation)(nil),   // 42: snipdb.command.v1.QuotaViolation
+	(*ResultDocument)(nil),   // 43: snipdb.command.v1.ResultDocument
+	(*ResultCollection)(nil), // 44: snipdb.command.v1.ResultCollection
+	(*ResultSnippet)(nil),    // 45: snipdb.command.v1.ResultSnippet
+	(*SetSlots)(nil),         // 46: snipdb.command.v1.SetSlots
+	(*Place)(nil),            // 47: snipdb.command.v1.Place
+	(*ReleaseID)(nil),        // 48: snipdb.command.v1.ReleaseID
+	(*IDEntries)(nil),        // 49: snipdb.command.v1.IDEntries
+	(*IDEntry)(nil),          // 50: snipdb.command.v1.IDEntry
+	(*Prepare)(nil),          // 51: snipdb.command.v1.Prepare
+	(*Commit)(nil),           // 52: snipdb.command.v1.Commit
+	(*Position)(nil),         // 53: snipdb.command.v1.Position
+	(*TxnOperation)(nil),     // 54: snipdb.command.v1.TxnOperation
+	(*Resolve)(nil),          // 55: snipdb.command.v1.Resolve
+	(*Finish)(nil),           // 56: snipdb.command.v1.Finish
+	(*Forget)(nil),           // 57: snipdb.command.v1.Forget
+	(*TxnState)(nil),         // 58: snipdb.command.v1.TxnState
+	(*Reservation)(nil),      // 59: snipdb.command.v1.Reservation
+	(*MoveAway)(nil),         // 60: snipdb.command.v1.MoveAway
+	(*MovedID)(nil),          // 61: snipdb.command.v1.MovedID
+	(*MoveHere)(nil),         // 62: snipdb.command.v1.MoveHere
+	(*MovedDocument)(nil),    // 63: snipdb.command.v1.MovedDocument
+	(*MovedSnippet)(nil),     // 64: snipdb.command.v1.MovedSnippet
+	(*StageSnippets)(nil),    // 65: snipdb.command.v1.StageSnippets
+	(*MoveKeys)(nil),         // 66: snipdb.command.v1.MoveKeys
+	(*MovedKey)(nil),         // 67: snipdb.command.v1.MovedKey
+	(*SetCatalog)(nil),       // 68: snipdb.command.v1.SetCatalog
+	(*Catalog)(nil),          // 69: snipdb.command.v1.Catalog
+	(*Shard)(nil),            // 70: snipdb.command.v1.Shard
+	(*PreparedPart)(nil),     // 71: snipdb.command.v1.PreparedPart
+	(*QuotaReservation)(nil), // 72: snipdb.command.v1.QuotaReservation
+	(*CommitRecord)(nil),     // 73: snipdb.command.v1.CommitRecord
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
 	3,  // 0: snipdb.command.v1.Entry.commands:type_name -> snipdb.command.v1.Command
 	4,  // 1: snipdb.command.v1.Command.idempotency:type_name -> snipdb.command.v1.Idempotency
-	10, // 2: snipdb.command.v1.Command.scope:type_name -> snipdb.command.v1.Owner
+	11, // 2: snipdb.command.v1.Command.scope:type_name -> snipdb.command.v1.Owner
 	5,  // 3: snipdb.command.v1.Command.mutation:type_name -> snipdb.command.v1.Mutation
 	7,  // 4: snipdb.command.v1.Command.batch:type_name -> snipdb.command.v1.Batch
-	28, // 5: snipdb.command.v1.Command.tick:type_name -> snipdb.command.v1.Tick
-	29, // 6: snipdb.command.v1.Command.init_cluster:type_name -> snipdb.command.v1.InitCluster
-	30, // 7: snipdb.command.v1.Command.set_member:type_name -> snipdb.command.v1.SetMember
-	31, // 8: snipdb.command.v1.Command.remove_member:type_name -> snipdb.command.v1.RemoveMember
-	33, // 9: snipdb.command.v1.Command.set_limits:type_name -> snipdb.command.v1.SetLimits
-	35, // 10: snipdb.command.v1.Command.create_token:type_name -> snipdb.command.v1.CreateToken
-	36, // 11: snipdb.command.v1.Command.revoke_token:type_name -> snipdb.command.v1.RevokeToken
-	37, // 12: snipdb.command.v1.Command.set_level:type_name -> snipdb.command.v1.SetLevel
-	38, // 13: snipdb.command.v1.Command.remove_tombstones:type_name -> snipdb.command.v1.RemoveTombstones
-	44, // 14: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
-	47, // 15: snipdb.command.v1.Command.set_id_entries:type_name -> snipdb.command.v1.IDEntries
-	47, // 16: snipdb.command.v1.Command.fence_id_entries:type_name -> snipdb.command.v1.IDEntries
-	49, // 17: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
-	50, // 18: snipdb.command.v1.Command.commit:type_name -> snipdb.command.v1.Commit
-	53, // 19: snipdb.command.v1.Command.resolve:type_name -> snipdb.command.v1.Resolve
-	54, // 20: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
-	55, // 21: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
-	66, // 22: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
-	63, // 23: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
-	64, // 24: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
+	29, // 5: snipdb.command.v1.Command.tick:type_name -> snipdb.command.v1.Tick
+	30, // 6: snipdb.command.v1.Command.init_cluster:type_name -> snipdb.command.v1.InitCluster
+	31, // 7: snipdb.command.v1.Command.set_member:type_name -> snipdb.command.v1.SetMember
+	32, // 8: snipdb.command.v1.Command.remove_member:type_name -> snipdb.command.v1.RemoveMember
+	34, // 9: snipdb.command.v1.Command.set_limits:type_name -> snipdb.command.v1.SetLimits
+	36, // 10: snipdb.command.v1.Command.create_token:type_name -> snipdb.command.v1.CreateToken
+	37, // 11: snipdb.command.v1.Command.revoke_token:type_name -> snipdb.command.v1.RevokeToken
+	38, // 12: snipdb.command.v1.Command.set_level:type_name -> snipdb.command.v1.SetLevel
+	39, // 13: snipdb.command.v1.Command.remove_tombstones:type_name -> snipdb.command.v1.RemoveTombstones
+	46, // 14: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
+	49, // 15: snipdb.command.v1.Command.set_id_entries:type_name -> snipdb.command.v1.IDEntries
+	49, // 16: snipdb.command.v1.Command.fence_id_entries:type_name -> snipdb.command.v1.IDEntries
+	51, // 17: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
+	52, // 18: snipdb.command.v1.Command.commit:type_name -> snipdb.command.v1.Commit
+	55, // 19: snipdb.command.v1.Command.resolve:type_name -> snipdb.command.v1.Resolve
+	56, // 20: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
+	57, // 21: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
+	68, // 22: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
+	65, // 23: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
+	66, // 24: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
 	6,  // 25: snipdb.command.v1.Mutation.condition:type_name -> snipdb.command.v1.Condition
-	45, // 26: snipdb.command.v1.Mutation.place:type_name -> snipdb.command.v1.Place
+	47, // 26: snipdb.command.v1.Mutation.place:type_name -> snipdb.command.v1.Place
 	8,  // 27: snipdb.command.v1.Mutation.put_collection:type_name -> snipdb.command.v1.PutCollection
-	9,  // 28: snipdb.command.v1.Mutation.delete_collection:type_name -> snipdb.command.v1.DeleteCollection
-	12, // 29: snipdb.command.v1.Mutation.put_document:type_name -> snipdb.command.v1.PutDocument
-	13, // 30: snipdb.command.v1.Mutation.patch_document:type_name -> snipdb.command.v1.PatchDocument
-	14, // 31: snipdb.command.v1.Mutation.delete_document:type_name -> snipdb.command.v1.DeleteDocument
-	16, // 32: snipdb.command.v1.Mutation.put_snippet:type_name -> snipdb.command.v1.PutSnippet
-	17, // 33: snipdb.command.v1.Mutation.patch_snippet:type_name -> snipdb.command.v1.PatchSnippet
-	18, // 34: snipdb.command.v1.Mutation.delete_snippet:type_name -> snipdb.command.v1.DeleteSnippet
-	20, // 35: snipdb.command.v1.Mutation.put_embeddings:type_name -> snipdb.command.v1.PutEmbeddings
-	21, // 36: snipdb.command.v1.Mutation.delete_owner:type_name -> snipdb.command.v1.DeleteOwner
-	22, // 37: snipdb.command.v1.Mutation.delete_documents:type_name -> snipdb.command.v1.DeleteDocuments
-	25, // 38: snipdb.command.v1.Mutation.set_vectors:type_name -> snipdb.command.v1.SetVectors
-	26, // 39: snipdb.command.v1.Mutation.drop_vectors:type_name -> snipdb.command.v1.DropVectors
-	15, // 40: snipdb.command.v1.Mutation.append_snippets:type_name -> snipdb.command.v1.AppendSnippets
-	24, // 41: snipdb.command.v1.Mutation.patch_documents:type_name -> snipdb.command.v1.PatchDocuments
-	58, // 42: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
-	60, // 43: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
-	46, // 44: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
-	48, // 45: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
-	10, // 46: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
+	10, // 28: snipdb.command.v1.Mutation.delete_collection:type_name -> snipdb.command.v1.DeleteCollection
+	13, // 29: snipdb.command.v1.Mutation.put_document:type_name -> snipdb.command.v1.PutDocument
+	14, // 30: snipdb.command.v1.Mutation.patch_document:type_name -> snipdb.command.v1.PatchDocument
+	15, // 31: snipdb.command.v1.Mutation.delete_document:type_name -> snipdb.command.v1.DeleteDocument
+	17, // 32: snipdb.command.v1.Mutation.put_snippet:type_name -> snipdb.command.v1.PutSnippet
+	18, // 33: snipdb.command.v1.Mutation.patch_snippet:type_name -> snipdb.command.v1.PatchSnippet
+	19, // 34: snipdb.command.v1.Mutation.delete_snippet:type_name -> snipdb.command.v1.DeleteSnippet
+	21, // 35: snipdb.command.v1.Mutation.put_embeddings:type_name -> snipdb.command.v1.PutEmbeddings
+	22, // 36: snipdb.command.v1.Mutation.delete_owner:type_name -> snipdb.command.v1.DeleteOwner
+	23, // 37: snipdb.command.v1.Mutation.delete_documents:type_name -> snipdb.command.v1.DeleteDocuments
+	26, // 38: snipdb.command.v1.Mutation.set_vectors:type_name -> snipdb.command.v1.SetVectors
+	27, // 39: snipdb.command.v1.Mutation.drop_vectors:type_name -> snipdb.command.v1.DropVectors
+	16, // 40: snipdb.command.v1.Mutation.append_snippets:type_name -> snipdb.command.v1.AppendSnippets
+	25, // 41: snipdb.command.v1.Mutation.patch_documents:type_name -> snipdb.command.v1.PatchDocuments
+	60, // 42: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
+	62, // 43: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
+	48, // 44: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
+	50, // 45: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
+	11, // 46: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
 	5,  // 47: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
-	10, // 48: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
-	11, // 49: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
-	11, // 50: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
-	11, // 51: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	19, // 52: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
-	10, // 53: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
-	23, // 54: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	23, // 55: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	27, // 56: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
-	32, // 57: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
-	34, // 58: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	39, // 59: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
-	10, // 60: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
-	0,  // 61: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
-	41, // 62: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
-	42, // 63: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
-	43, // 64: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
-	40, // 65: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
-	48, // 66: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
-	10, // 67: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
-	48, // 68: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
-	10, // 69: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
-	5,  // 70: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
-	52, // 71: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
-	51, // 72: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
-	5,  // 73: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
-	40, // 74: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
-	51, // 75: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
-	51, // 76: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
-	59, // 77: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
-	61, // 78: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
-	48, // 79: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
-	12, // 80: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
-	62, // 81: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	11, // 82: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	62, // 83: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	65, // 84: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
-	67, // 85: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
-	68, // 86: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
-	39, // 87: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
-	34, // 88: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	32, // 89: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
-	1,  // 90: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
-	3,  // 91: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
-	5,  // 92: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
-	93, // [93:93] is the sub-list for method output_type
-	93, // [93:93] is the sub-list for method input_type
-	93, // [93:93] is the sub-list for extension type_name
-	93, // [93:93] is the sub-list for extension extendee
-	0,  // [0:93] is the sub-list for field type_name
+	9,  // 48: snipdb.command.v1.PutCollection.quota:type_name -> snipdb.command.v1.Quota
+	11, // 49: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
+	12, // 50: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
+	12, // 51: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
+	12, // 52: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	20, // 53: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
+	11, // 54: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
+	24, // 55: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	24, // 56: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	28, // 57: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
+	33, // 58: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
+	35, // 59: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	40, // 60: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
+	11, // 61: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
+	0,  // 62: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
+	43, // 63: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
+	44, // 64: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
+	45, // 65: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
+	41, // 66: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
+	50, // 67: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
+	42, // 68: snipdb.command.v1.Result.quota:type_name -> snipdb.command.v1.QuotaViolation
+	11, // 69: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
+	9,  // 70: snipdb.command.v1.ResultCollection.quota:type_name -> snipdb.command.v1.Quota
+	50, // 71: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
+	11, // 72: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
+	5,  // 73: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
+	54, // 74: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
+	53, // 75: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
+	5,  // 76: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
+	41, // 77: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
+	53, // 78: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
+	53, // 79: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
+	61, // 80: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
+	63, // 81: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
+	50, // 82: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
+	13, // 83: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
+	64, // 84: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	12, // 85: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	64, // 86: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	67, // 87: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
+	69, // 88: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
+	70, // 89: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
+	40, // 90: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
+	35, // 91: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	33, // 92: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
+	1,  // 93: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
+	3,  // 94: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
+	5,  // 95: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
+	72, // 96: snipdb.command.v1.PreparedPart.reservations:type_name -> snipdb.command.v1.QuotaReservation
+	11, // 97: snipdb.command.v1.QuotaReservation.owner:type_name -> snipdb.command.v1.Owner
+	98, // [98:98] is the sub-list for method output_type
+	98, // [98:98] is the sub-list for method input_type
+	98, // [98:98] is the sub-list for extension type_name
+	98, // [98:98] is the sub-list for extension extendee
+	0,  // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -6408,16 +6675,16 @@ func file_fsm_command_command_proto_init() {
 		(*Mutation_AssignId)(nil),
 	}
 	file_fsm_command_command_proto_msgTypes[6].OneofWrappers = []any{}
-	file_fsm_command_command_proto_msgTypes[10].OneofWrappers = []any{}
 	file_fsm_command_command_proto_msgTypes[11].OneofWrappers = []any{}
-	file_fsm_command_command_proto_msgTypes[15].OneofWrappers = []any{}
+	file_fsm_command_command_proto_msgTypes[12].OneofWrappers = []any{}
+	file_fsm_command_command_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_command_command_proto_rawDesc), len(file_fsm_command_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   69,
+			NumMessages:   72,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -56,6 +56,11 @@ var newFields = map[protoreflect.FullName]uint32{
 
 	"snipdb.command.v1.Command.remove_tombstones": 6,
 
+	"snipdb.command.v1.Mutation.existing_collection": QuotaLevel,
+	"snipdb.command.v1.PutCollection.quota":          QuotaLevel,
+	"snipdb.command.v1.ResultCollection.quota":       QuotaLevel,
+	"snipdb.command.v1.Result.quota":                 QuotaLevel,
+
 	"snipdb.command.v1.MovedDocument.origin_shard":   OriginLevel,
 	"snipdb.command.v1.MovedDocument.origin_ordinal": OriginLevel,
 }
@@ -71,6 +76,10 @@ const OriginLevel = 6
 
 // DocumentKeysLevel is the format level from which a collection may have ids per owner.
 const DocumentKeysLevel = 6
+
+// QuotaLevel is the format level from which collections have quotas, a write can demand that its collection exists, and
+// the collections that one owner creates are counted.
+const QuotaLevel = 6
 
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))

@@ -225,6 +225,7 @@ func TestEveryRouteHasAMethod(t *testing.T) {
 		t.Fatal(err)
 	}
 	called := []string{"POST /v1/collections/c/import", "GET /v1/collections/c/export"} // these have their own tests
+	called = append(called, "GET /v1/collections/c/usage")
 	for _, segment := range bodyForms {
 		called = append(called, "POST /v1/collections/c/"+segment)
 	}

@@ -31,6 +31,8 @@ const (
 	MaxBatch = 1_000
 	// MaxCollections bounds the collections of a cluster.
 	MaxCollections = 10_000
+	// MaxOwnerCollections bounds the collections that the tokens of one owner may create.
+	MaxOwnerCollections = 100
 	// DefaultPage and MaxPage bound a listing's limit.
 	DefaultPage = 100
 	MaxPage     = 1_000

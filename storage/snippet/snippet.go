@@ -65,6 +65,12 @@ type Collection struct {
 	// Model is the model with which the embedder made the stored vectors. It is empty if that is unknown, and has no
 	// meaning while Embedded is 0. Each shard records it when its embedder stores vectors.
 	Model string
+	// Quota limits what each owner may store.
+	Quota Quota `json:",omitzero"`
+	// Metered is set with the first quota, and stays set. Only then do writes update the usage rows of their owners.
+	Metered bool `json:",omitzero"`
+	// Creator is the owner whose token has created the collection, if any. Shards that have joined since don't have it.
+	Creator Owner `json:",omitzero"`
 	// CreatedMs and UpdatedMs are Unix milliseconds, given by the leader.
 	CreatedMs, UpdatedMs int64
 	// Revision is the Raft index of the last change of the collection itself,

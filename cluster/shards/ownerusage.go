@@ -1,0 +1,97 @@
+package shards
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Reading the usage of owners is a scatter-gather. While an owner's slot migrates, two shards have a share of its
+// documents, and the coordinator adds them up. Documents migrate in transactions, so a consistent cut has each of them
+// once.
+
+// shardUsage returns a page of one shard's usage from its view.
+func shardUsage(ctx context.Context, v View, collection string, q snippet.UsageQuery) (*snippet.UsagePage, error) {
+	coll, err := v.Collection(collection)
+	if err != nil || coll == nil {
+		return &snippet.UsagePage{}, err
+	}
+	return v.Usage(ctx, coll, q)
+}
+
+// Usage implements View.
+func (v *view) Usage(ctx context.Context, _ *snippet.Collection, q snippet.UsageQuery) (*snippet.UsagePage, error) {
+	var owners []snippet.Owner
+	if !q.Owner.IsZero() {
+		owners = []snippet.Owner{q.Owner}
+	}
+	for {
+		names := v.s.shardsOfOwners(v.collection, owners)
+		pages, errs := make([]*snippet.UsagePage, len(names)), make([]error, len(names))
+		var wait sync.WaitGroup
+		for i, name := range names {
+			wait.Go(func() { pages[i], errs[i] = v.usageIn(ctx, name, q) })
+		}
+		wait.Wait()
+		if err := cmp.Or(errs...); err != nil {
+			return nil, err
+		}
+		if consistent, err := v.ensureConsistent(ctx, names, owners); err != nil {
+			return nil, err
+		} else if consistent {
+			return mergeUsage(pages, q.Limit), nil
+		}
+	}
+}
+
+func (v *view) usageIn(ctx context.Context, shard string, q snippet.UsageQuery) (*snippet.UsagePage, error) {
+	f := v.remote(shard)
+	if f == nil {
+		return shardUsage(ctx, v.View, v.collection, q)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	out, err := f.call(ctx, &readRequest{Collection: v.collection, Usage: &q})
+	if err != nil {
+		return nil, err
+	}
+	if out.Usage == nil { // an older release takes the request for a read of the collection
+		return nil, fmt.Errorf("shards: read the usage in shard %s: %w", shard, contract.ErrOldRelease)
+	}
+	return out.Usage, nil
+}
+
+// mergeUsage merges the pages of several shards. The result ends no later than the page of any shard that has more,
+// because that shard may have documents of the owners that follow.
+func mergeUsage(pages []*snippet.UsagePage, limit int) *snippet.UsagePage {
+	var all []snippet.Usage
+	for _, p := range pages {
+		all = append(all, p.Owners...)
+	}
+	merged := &snippet.UsagePage{}
+	for _, p := range pages {
+		if p.More {
+			merged.More = true
+			last := p.Owners[len(p.Owners)-1].Owner
+			all = slices.DeleteFunc(all, func(u snippet.Usage) bool { return snippet.CompareOwners(u.Owner, last) > 0 })
+		}
+	}
+	slices.SortFunc(all, func(a, b snippet.Usage) int { return snippet.CompareOwners(a.Owner, b.Owner) })
+	for _, u := range all {
+		switch n := len(merged.Owners); {
+		case n > 0 && merged.Owners[n-1].Owner == u.Owner:
+			merged.Owners[n-1].Documents += u.Documents
+			merged.Owners[n-1].Bytes += u.Bytes
+		case n == limit:
+			merged.More = true
+		default:
+			merged.Owners = append(merged.Owners, u)
+		}
+	}
+	return merged
+}

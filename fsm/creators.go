@@ -1,0 +1,74 @@
+package fsm
+
+import (
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A command that is limited to one owner may create a collection, by a write or by PutCollection. The collection
+// records that owner as its creator, and a system row counts the collections of each creator. With several shards, the
+// shard "default" takes part in every creation and deletion, so its counts are complete. A shard that has joined later
+// counts fewer collections, and so never refuses one that "default" accepts.
+
+// creatorPrefix begins the key of a creator's row. The owner follows as in storage's keys, and the value is the number
+// of its collections, 8 bytes big-endian.
+const creatorPrefix = "creator/"
+
+// checkCollectionScope refuses a PutCollection that the command's scope doesn't allow. A command for one owner may
+// create a collection without a quota, and change none. The router's own PutCollection is exempt: it does what a write
+// of the owner would have done in a single shard.
+func (c *change) checkCollectionScope(in *command.PutCollection) error {
+	switch {
+	case c.scope.IsZero() || c.sys.level < command.QuotaLevel:
+		return c.checkScope(snippet.Owner{})
+	case c.where != nil:
+		return nil
+	case in.GetQuota().GetDocuments() > 0 || in.GetQuota().GetBytes() > 0:
+		return refuse(command.Outcome_OUT_OF_SCOPE, "a token for one owner may not set a quota")
+	case c.coll == nil:
+		return nil
+	}
+	if err := c.checkCondition("collection", c.name, c.coll.Revision); err != nil {
+		return err
+	}
+	return refuse(command.Outcome_OUT_OF_SCOPE,
+		"collection %q exists already, and a token for one owner may not change it", c.name)
+}
+
+// recordCreator makes the command's owner, if it has one, the creator of the new collection. It refuses an owner that
+// has created too many.
+func (c *change) recordCreator() error {
+	if c.scope.IsZero() || c.sys.level < command.QuotaLevel {
+		return nil
+	}
+	c.coll.Creator = c.scope
+	n, err := c.countCreated(1)
+	if err == nil && n > uint64(c.f.rules.maxOwnerColls) && !c.finishing {
+		return refuse(command.Outcome_LIMIT_EXCEEDED,
+			"one owner may create %d collections, and %s %q has created %d: use one of them, or have an administrator "+
+				"create collection %q or delete another", c.f.rules.maxOwnerColls, c.scope.Type, c.scope.ID, n-1, c.name)
+	}
+	return err
+}
+
+// countCreated changes the number of collections of this collection's creator, if it has one, and returns the number.
+func (c *change) countCreated(by int) (uint64, error) {
+	if c.coll.Creator.IsZero() {
+		return 0, nil
+	}
+	key := string(snippet.AppendOwner([]byte(creatorPrefix), c.coll.Creator))
+	row, err := c.b.System(key)
+	if err != nil {
+		return 0, err
+	}
+	n, err := decodeNumber(key, row)
+	if err != nil {
+		return 0, err
+	}
+	if n += uint64(by); n == 0 {
+		c.b.DeleteSystem(key)
+	} else {
+		c.b.PutSystem(key, encodeNumber(n))
+	}
+	return n, nil
+}
