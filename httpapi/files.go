@@ -137,12 +137,17 @@ func (u *upload) parse() (err error) {
 	if u.model, err = c.s.modelWindow(c.ctx(), c.collection); err != nil {
 		return err
 	}
+	coll, err := c.s.collectionAt(c.ctx(), c.collection, contract.Linearizable)
+	if err != nil {
+		return &contract.NotAppliedError{Cause: err}
+	}
 	o := importer.Options{
 		Window: u.model.tokens,
 		Prefix: c.params.Get(wire.ParamIDPrefix),
 		ID:     c.params.Get(wire.ParamIDField),
 		Title:  c.params.Get(wire.ParamTitleField),
 	}
+	o.IDsPerOwner, o.Owner = coll != nil && coll.IDsPerOwner, u.owner
 	if fields := c.params.Get(wire.ParamTextFields); fields != "" {
 		o.Text = strings.Split(fields, ",")
 	}

@@ -73,6 +73,17 @@ func TestUpload(t *testing.T) {
 	}
 }
 
+func TestUploadOfOneIDForTwoOwners(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"per_owner"}`)
+	var got wire.FileResult
+	n.want(t, 200, &got, "POST", filesPath+"?name=a.ndjson&owner_type=t&owner_id=1",
+		`{"id":"p","text":"one"}`+"\n"+`{"id":"p","text":"two","owner":{"type":"t","id":"2"}}`)
+	if !slices.Equal(got.IDs, []string{"p", "p"}) || got.Failed != 0 || len(got.Notes) != 0 {
+		t.Errorf("got %+v", got)
+	}
+}
+
 // A refused document is reported, and the others of its batch are stored.
 func TestUploadWithRefusedDocuments(t *testing.T) {
 	n := startSecured(t)

@@ -83,11 +83,11 @@ func listFolder(dir string, o *Options, passedOver map[string]int) ([]File, erro
 
 // Previous is what an earlier import of a folder has stored.
 type Previous interface {
-	// Unchanged reports whether a file needn't be read, and returns the ids of its documents. hash is what Item.Hash
+	// Unchanged reports whether a file needn't be read, and returns the keys of its documents. hash is what Item.Hash
 	// would be; calling it reads the file.
-	Unchanged(file string, hash func() string) (ids []string, ok bool)
-	// FileOf returns the file that the document with this id came from, or "".
-	FileOf(id string) string
+	Unchanged(file string, hash func() string) (keys []string, ok bool)
+	// FileOf returns the file that the document with this key came from, or "". See Options.Key.
+	FileOf(key string) string
 }
 
 // version is part of Item.Hash. Increase it when the same file becomes a different document, so that folders are read
@@ -103,10 +103,10 @@ func (f *files) skipUnchanged(local string) bool {
 		return f.hash
 	}
 	if f.Previous != nil {
-		if ids, ok := f.Previous.Unchanged(f.file, hash); ok {
+		if keys, ok := f.Previous.Unchanged(f.file, hash); ok {
 			f.inputs++
-			for _, id := range ids {
-				f.seen.add(id, origin{f.number + 1, f.inputs})
+			for _, key := range keys {
+				f.seen.add(key, origin{f.number + 1, f.inputs})
 			}
 			return true
 		}
@@ -140,6 +140,7 @@ func (o *Options) hashFile(name string) string {
 
 // reserved reports whether a document that wants id must take the id qualified with its path, so that the documents of
 // an earlier import keep theirs: it had the qualified id then, or id belongs to a file that is yet to be read.
+// Both arguments are keys.
 func (f *files) reserved(id, qualified string) bool {
 	if f.Previous == nil {
 		return false

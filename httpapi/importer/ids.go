@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -54,18 +56,27 @@ func FitID(id string) string {
 	return strings.ToValidUTF8(id[:min(len(id), snippet.MaxIDBytes-len(hash))], "") + hash
 }
 
+// Key returns what identifies a document in the collection: its id and, if ids are per owner, its owner.
+func (o *Options) Key(id string, owner *wire.Owner) string {
+	if owner = cmp.Or(owner, o.Owner); !o.IDsPerOwner || owner == nil {
+		return id
+	}
+	return snippet.DocumentKey(id, snippet.Owner{Type: owner.Type, ID: owner.ID})
+}
+
 // uniqueID returns the id under which a document is stored, so that it replaces no other document of the import. If
 // another file has the id, it becomes "PATH#ID".
-func (f *files) uniqueID(in *input, rec *record, id string, number int) (string, error) {
+func (f *files) uniqueID(in *input, rec *record, doc *wire.DocumentInput, number int) (string, error) {
+	id, key := doc.ID, func(id string) string { return f.Key(id, doc.Owner) }
 	qualified := FitID(in.Prefix + in.path + "#" + strings.TrimPrefix(id, in.Prefix))
 	if rec.doc == nil || len(id) > snippet.MaxIDBytes {
 		id = FitID(id)
 	}
-	first, taken := f.seen.find(id)
-	if taken && first.input != in.serial || !taken && f.reserved(id, qualified) {
+	first, taken := f.seen.find(key(id))
+	if taken && first.input != in.serial || !taken && f.reserved(key(id), key(qualified)) {
 		in.note(`the id is "PATH#ID", because another file has the same id`)
 		id = qualified
-		first, taken = f.seen.find(id)
+		first, taken = f.seen.find(key(id))
 	}
 	switch {
 	case !taken:
@@ -77,7 +88,7 @@ func (f *files) uniqueID(in *input, rec *record, id string, number int) (string,
 	default:
 		return id, fmt.Errorf("document %d has this id, too; name a field with different values with --id", first.number)
 	}
-	f.seen.add(id, origin{number, in.serial})
+	f.seen.add(key(id), origin{number, in.serial})
 	return id, nil
 }
 

@@ -571,7 +571,7 @@ func (f *files) record(in *input, rec record) bool {
 	}
 	item.Doc, item.Err = in.document(&rec)
 	if item.Err == nil {
-		item.Doc.ID, item.Err = f.uniqueID(in, &rec, item.Doc.ID, item.Number)
+		item.Doc.ID, item.Err = f.uniqueID(in, &rec, &item.Doc, item.Number)
 	}
 	if item.Err != nil && !errors.Is(item.Err, ErrSkip) && rec.line > 0 && !f.single {
 		item.Err = fmt.Errorf("line %d: %w", rec.line, item.Err)

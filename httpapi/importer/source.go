@@ -110,6 +110,10 @@ type Options struct {
 	Dates, Decimals string
 	// NoIgnore also reads the files of a folder that .gitignore names.
 	NoIgnore bool
+	// IDsPerOwner is set if the collection has ids per owner, so that documents of different owners may share an id.
+	// Owner is then the owner that the caller gives to documents which name none.
+	IDsPerOwner bool
+	Owner       *wire.Owner
 	// Previous is what an earlier import of the same folder has stored; nil if that is not known.
 	Previous Previous
 }
