@@ -16,7 +16,8 @@ func (a *app) collectionCommand() *cobra.Command {
 	cmd := group("collection", "Manage collections",
 		a.collectionPut("create", "NAME", "Create a collection"),
 		a.collectionPut("update", argCollection, "Change settings of a collection"),
-		a.collectionReindex(), a.collectionReembed(), a.collectionGet(), a.collectionList(), a.collectionDelete())
+		a.collectionReindex(), a.collectionReembed(), a.collectionGet(), a.collectionList(), a.collectionUsage(),
+		a.collectionDelete())
 	cmd.Aliases = []string{"collections"}
 	return cmd
 }
@@ -29,6 +30,8 @@ func (a *app) collectionPut(use, argument, short string) *cobra.Command {
 		metric, analyzer, embedder string
 		approximate, rerank        bool
 		alpha                      float64
+		ids                        string
+		quota                      quotaFlags
 	)
 	cmd := &cobra.Command{Use: use + " " + argument, Short: short}
 	f := cmd.Flags()
@@ -41,8 +44,19 @@ func (a *app) collectionPut(use, argument, short string) *cobra.Command {
 		"allow searches to miss about one in a hundred of the ten nearest vectors; faster if there are millions")
 	f.Float64Var(&alpha, "alpha", 0, "weight of the vector in hybrid searches, up to 1; 0 for the default")
 	f.BoolVar(&rerank, "rerank", false, "rerank the best hits of searches with the nodes' reranker")
-	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
+	if use == "create" {
+		f.Var(oneOf(&ids, "", wire.IDsGlobal, wire.IDsPerOwner), "ids",
+			"global, or per_owner if each owner has its own ids; can't be changed later (default global)")
+	}
+	quota.add(f)
+	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) (err error) {
 		var in wire.CollectionInput
+		if ids != "" {
+			in.IDs = &ids
+		}
+		if in.Quota, err = quota.quota(ctx, cl, args[0]); err != nil {
+			return err
+		}
 		if f.Changed("alpha") {
 			in.Alpha = &alpha
 		}
@@ -67,8 +81,8 @@ func (a *app) collectionPut(use, argument, short string) *cobra.Command {
 		condition := client.IfAbsent()
 		if use == "update" {
 			if in == (wire.CollectionInput{}) {
-				return usagef("nothing to change: " +
-					"give --dimension, --metric, --analyzer, --embedder, --approximate, --alpha or --rerank")
+				return usagef("nothing to change: give --dimension, --metric, --analyzer, --embedder, " +
+					"--approximate, --alpha, --rerank, --quota-documents or --quota-bytes")
 			}
 			condition = client.IfPresent()
 		}
@@ -88,6 +102,12 @@ func collectionFields(c *wire.Collection) *table {
 	t := fields("name", c.Name, "dimension", c.Dimension, "metric", c.Metric, "analyzer", c.Analyzer,
 		"documents", c.Documents, "snippets", c.Snippets, "embedded", c.Embedded,
 		"created", c.CreatedAt.Format(time.RFC3339), "updated", c.UpdatedAt.Format(time.RFC3339), "revision", c.Revision)
+	if c.IDs == wire.IDsPerOwner {
+		t.add("ids", c.IDs)
+	}
+	if c.Quota != nil {
+		t.add("quota", quotaText(c.Quota))
+	}
 	if c.Approximate {
 		t.add("searches", "may be approximate")
 	}

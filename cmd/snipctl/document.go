@@ -144,10 +144,7 @@ func (a *app) documentInput(d *docFlags) (wire.DocumentInput, error) {
 }
 
 func documentFields(d *wire.Document, meta client.Meta) *table {
-	owner := "-"
-	if d.Owner != nil {
-		owner = d.Owner.Type + "/" + d.Owner.ID
-	}
+	owner := orDash(ownerText(d.Owner))
 	expires := "-"
 	if d.ExpiresAt != nil {
 		expires = d.ExpiresAt.Format(time.RFC3339)
@@ -164,13 +161,15 @@ func (a *app) docGet() *cobra.Command {
 		read       readFlags
 		embeddings bool
 		text       bool
+		owner      ownerFlag
 	)
 	cmd := &cobra.Command{Use: "get COLLECTION ID [ID...]", Short: "Show documents with their snippets"}
 	read.add(cmd, client.LevelLinearizable)
+	owner.addByID(cmd)
 	cmd.Flags().BoolVar(&embeddings, "embeddings", false, "include the vectors, with -o json")
 	cmd.Flags().BoolVar(&text, "text", false, "print only the text")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
-		opts := read.options()
+		opts := append(read.options(), client.OwnedBy(owner.one()))
 		if embeddings {
 			opts = append(opts, client.WithEmbeddings("array"))
 		}
@@ -273,10 +272,7 @@ func (a *app) listDocuments(
 func (a *app) documentTable(list *wire.DocumentList) error {
 	t := newTable("ID", "OWNER", "TITLE", ">SNIPPETS", ">REVISION", "UPDATED")
 	for _, d := range list.Items {
-		owner := "-"
-		if d.Owner != nil {
-			owner = d.Owner.Type + "/" + d.Owner.ID
-		}
+		owner := orDash(ownerText(d.Owner))
 		t.add(d.ID, owner, clip(orDash(d.Title), 40), d.SnippetCount, d.Revision, d.UpdatedAt.Format(time.RFC3339))
 	}
 	if err := t.render(a.stdout); err != nil {
@@ -305,7 +301,7 @@ func (a *app) docPatch() *cobra.Command {
   snipctl doc patch notes --filter '{"lang":"en"}' --metadata '{"reviewed":true}'`,
 	}
 	f := cmd.Flags()
-	f.Var(&owner, "owner", "without an ID: documents of this owner, as TYPE/ID")
+	f.Var(&owner, "owner", "owner of the document, or without an ID of all to change, as TYPE/ID")
 	f.StringVar(&filter.Match, "filter", "", "without an ID: documents whose metadata matches this JSON; {} is all")
 	f.StringVar(&title, "title", "", "new title")
 	f.Var(&metadata, "metadata", "JSON merge patch (RFC 7396) for the metadata; null removes a key")
@@ -326,9 +322,10 @@ func (a *app) docPatch() *cobra.Command {
 			}
 			return a.patchFound(ctx, cl, args[0], filter, wire.MetadataPatch{Metadata: in.Metadata})
 		}
-		if filter.Owner != nil || filter.Match != "" {
+		if filter.Match != "" {
 			return usagef("give an ID or a filter, not both")
 		}
+		opts = append(opts, client.OwnedBy(filter.Owner))
 		doc, meta, err := cl.PatchDocument(ctx, args[0], args[1], in, opts...)
 		if err != nil {
 			return err
@@ -349,7 +346,8 @@ func (a *app) docDelete() *cobra.Command {
 		Long: `Deletes documents by ID, or all that match the filters.
 
   snipctl doc delete notes first
-  snipctl doc delete notes --owner agent/a1`,
+  snipctl doc delete notes first --owner agent/a1    # if the collection has ids per owner
+  snipctl doc delete notes --owner agent/a1          # all documents of this owner`,
 	}
 	write.add(cmd, false)
 	filter.add(cmd)
@@ -361,15 +359,16 @@ func (a *app) docDelete() *cobra.Command {
 			}
 			return a.deleteDocuments(ctx, cl, args[0], &filter)
 		}
-		if filter.set() {
+		if filter.hasConditions() {
 			return usagef("give an ID or a filter, not both")
 		}
 		if len(args) > 2 {
 			if write.ifRevision > 0 || write.key != "" {
 				return usagef("--if-revision and --idempotency-key need one document ID")
 			}
-			return a.deleteFound(ctx, cl, args[0], client.Filter{IDs: args[1:]})
+			return a.deleteFound(ctx, cl, args[0], client.Filter{IDs: args[1:], Owner: filter.owner.one()})
 		}
+		opts = append(opts, client.OwnedBy(filter.owner.one()))
 		meta, err := cl.DeleteDocument(ctx, args[0], args[1], opts...)
 		if err != nil {
 			return err

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // filterFlags are the flags that select documents.
@@ -33,9 +33,11 @@ func (f *filterFlags) add(cmd *cobra.Command) {
 }
 
 // set reports whether there is a filter.
-func (f *filterFlags) set() bool {
-	return len(f.owner) > 0 || f.Match != "" || len(f.Metadata) > 0 ||
-		!f.UpdatedSince.IsZero() || !f.UpdatedBefore.IsZero()
+func (f *filterFlags) set() bool { return len(f.owner) > 0 || f.hasConditions() }
+
+// hasConditions reports whether there is a filter other than the owner.
+func (f *filterFlags) hasConditions() bool {
+	return f.Match != "" || len(f.Metadata) > 0 || !f.UpdatedSince.IsZero() || !f.UpdatedBefore.IsZero()
 }
 
 func (f *filterFlags) filter() client.Filter {
@@ -45,17 +47,20 @@ func (f *filterFlags) filter() client.Filter {
 
 func (a *app) exportCommand() *cobra.Command {
 	var (
-		read    readFlags
-		filter  filterFlags
-		after   string
-		partial bool
+		read       readFlags
+		filter     filterFlags
+		after      string
+		afterOwner ownerFlag
+		partial    bool
 	)
 	cmd := &cobra.Command{
 		Use:   "export COLLECTION [FILE|-]",
 		Short: "Export documents as NDJSON",
 		Long: `Writes documents with their snippets and vectors, one JSON object per line, to FILE or
 standard output. "snipctl import" reads them back. The export is a consistent snapshot. It doesn't
-have the collection's settings, so the command prints how to create one with the same.
+have the collection's settings, so the command prints how to create one with the same. If the
+collection has ids per owner or a quota, they go to FILE` + settingsSuffix + ` instead, from which
+"snipctl import" creates the collection.
 
   snipctl export notes notes.ndjson
 
@@ -65,12 +70,24 @@ off, it prints how to continue.`,
 	read.add(cmd, client.LevelLinearizable)
 	filter.add(cmd)
 	cmd.Flags().StringVar(&after, "after", "", "start after this id")
+	cmd.Flags().Var(&afterOwner, "after-owner", "with --after, if ids are per owner: that document's owner, as TYPE/ID")
 	addPartialFlag(cmd, &partial)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		opts := read.options()
 		query := client.ExportQuery{After: after, Filter: filter.filter(), Partial: partial}
+		if owner := afterOwner.one(); owner != nil {
+			if after == "" {
+				return usagef("--after-owner needs --after")
+			}
+			query.AfterOwner = *owner
+		}
+		var settings *wire.Collection
 		export := func(w io.Writer) error {
 			sum, err := cl.Export(ctx, args[0], w, query, opts...)
+			if err != nil && sum.LastOwner != (wire.Owner{}) {
+				return fmt.Errorf("%w; to continue, add --after %q and, if ids are per owner, --after-owner %q",
+					err, sum.LastID, ownerText(&sum.LastOwner))
+			}
 			if err != nil && sum.Documents > 0 {
 				return fmt.Errorf("%w; to continue, add --after %q", err, sum.LastID)
 			}
@@ -80,47 +97,24 @@ off, it prints how to continue.`,
 			fmt.Fprintf(a.stderr, "%d documents\n", sum.Documents)
 			if missing := sum.MissingShards(); len(missing) > 0 { // then the collection can't be read either
 				a.warnOfMissingShards(missing)
-				fmt.Fprintln(a.stderr, noSettings)
 			} else {
-				a.printSettings(ctx, cl, args[0], opts)
+				settings, _, _ = cl.GetCollection(ctx, args[0], opts...) // exportSettings tells if there are none
 			}
 			return nil
 		}
+		var file string
+		var err error
 		if len(args) == 1 || args[1] == "-" {
-			return export(a.stdout)
+			err = export(a.stdout)
+		} else {
+			file, err = args[1], writeFile(args[1], export)
 		}
-		return writeFile(args[1], export)
+		if err != nil {
+			return err
+		}
+		return a.exportSettings(settings, file)
 	})
 	return cmd
-}
-
-const noSettings = "the collection's settings, such as its analyzer, are not in the export"
-
-// printSettings prints the command that creates a collection with the same settings, which the export doesn't contain.
-// If they can't be read, for example with a token for one owner, it only prints a note.
-func (a *app) printSettings(ctx context.Context, cl *client.Client, collection string, opts []client.ReadOption) {
-	c, _, err := cl.GetCollection(ctx, collection, opts...)
-	if err != nil {
-		fmt.Fprintln(a.stderr, noSettings)
-		return
-	}
-	settings := ""
-	for _, one := range []struct{ name, value, usual string }{
-		{"analyzer", c.Analyzer, string(snippet.AnalyzerStandard)},
-		{"metric", c.Metric, string(snippet.Cosine)},
-		{"embedder", c.Embedder, ""},
-	} {
-		if one.value != one.usual {
-			settings += fmt.Sprintf(" --%s %s", one.name, one.value)
-		}
-	}
-	if c.Approximate {
-		settings += " --approximate"
-	}
-	if settings != "" {
-		fmt.Fprintf(a.stderr, "the collection's settings are not in the export; before you import it elsewhere, run\n"+
-			"  snipctl collection create NAME%s\n", settings)
-	}
 }
 
 // writeFile writes to a temporary file and renames it when it is complete.

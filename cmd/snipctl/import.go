@@ -13,6 +13,7 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // importFlags are the flags of import.
@@ -21,6 +22,7 @@ type importFlags struct {
 	godoc        string
 	separator    string
 	embedder     string
+	ids          string
 	dryRun       bool
 	sync, watch  bool
 	hasWindow    bool
@@ -97,6 +99,8 @@ early, it prints how to continue.`,
 	f.BoolVar(&fl.DropVectors, "drop-vectors", false, "leave out the vectors in exports of other databases")
 	f.StringVar(&fl.embedder, "embedder", "",
 		"embedder from the nodes' configuration that creates the collection's vectors (default: unchanged)")
+	f.Var(oneOf(&fl.ids, "", wire.IDsGlobal, wire.IDsPerOwner), "ids",
+		"global or per_owner: create the collection with these ids, or fail if it has others")
 	f.BoolVar(&fl.dryRun, "dry-run", false, "show the first documents, or what --sync would do, and change nothing")
 	f.BoolVar(&fl.internal, "internal", false, "with --godoc: include internal packages")
 	f.IntVar(&fl.continueFrom, "continue-from", 1, "start at this line or document")
@@ -208,6 +212,7 @@ func counts(of map[string]int) string {
 // options returns the importer's options, in which "" is automatic.
 func (fl *importFlags) options() (importer.Options, error) {
 	o := fl.Options
+	o.Owner, o.IDsPerOwner = fl.owner.one(), fl.ids == wire.IDsPerOwner
 	for _, choice := range []*string{&o.Kind, &o.Dates, &o.Decimals} {
 		if *choice == "auto" {
 			*choice = ""

@@ -22,6 +22,7 @@ type importJob struct {
 	collection string
 	name       string // of the file or folder; "-" for standard input, "" with --godoc
 	options    importer.Options
+	quota      *wire.Quota // to set after the documents: see importQuota
 }
 
 func (a *app) importDocuments(
@@ -46,10 +47,8 @@ func (a *app) importDocuments(
 	if err := a.reach(ctx); err != nil {
 		return err
 	}
-	if fl.embedder != "" && !fl.dryRun {
-		if _, _, err := cl.PutCollection(ctx, collection, wire.CollectionInput{Embedder: &fl.embedder}); err != nil {
-			return fmt.Errorf("nothing is imported: %w", err)
-		}
+	if err := j.configure(ctx); err != nil {
+		return fmt.Errorf("nothing is imported: %w", err)
 	}
 	switch {
 	case fl.watch:
@@ -62,6 +61,25 @@ func (a *app) importDocuments(
 		return a.importResult(j.sync(ctx, files, nil))
 	}
 	return a.importResult(j.importAll(ctx))
+}
+
+// configure gives the collection the settings of the flags, and of an export.
+func (j *importJob) configure(ctx context.Context) error {
+	if j.flags.dryRun {
+		return nil
+	}
+	var in wire.CollectionInput
+	if j.flags.embedder != "" {
+		in.Embedder = &j.flags.embedder
+	}
+	if j.flags.ids != "" {
+		in.IDs = &j.flags.ids
+	}
+	if err := j.importSettings(ctx, in); err != nil || in == (wire.CollectionInput{}) {
+		return err
+	}
+	_, _, err := j.cl.PutCollection(ctx, j.collection, in)
+	return err
 }
 
 // check takes the arguments, and reports a mistake in them or in the flags.
@@ -103,7 +121,7 @@ func (j *importJob) open(o importer.Options) (importer.Source, error) {
 
 // importAll writes all documents of the source. The report is nil if it hasn't begun.
 func (j *importJob) importAll(ctx context.Context) (*importReport, error) {
-	o, err := j.withWindow(ctx)
+	o, err := j.collectionOptions(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -118,26 +136,27 @@ func (j *importJob) importAll(ctx context.Context) (*importReport, error) {
 		}
 		source.Items = from.mark(source.Items)
 	}
-	return j.write(ctx, source)
+	return j.write(ctx, source, o)
 }
 
-func (j *importJob) write(ctx context.Context, source importer.Source) (*importReport, error) {
-	r := &importRun{app: j.app, cl: j.cl, collection: j.collection, source: source, owner: j.flags.owner.one()}
+func (j *importJob) write(ctx context.Context, source importer.Source, o importer.Options) (*importReport, error) {
+	r := &importRun{app: j.app, cl: j.cl, collection: j.collection, source: source, options: o}
 	r.dryRun = j.flags.dryRun
 	if !j.flags.quiet {
 		defer j.app.live(r.line)()
 	}
-	return &r.report, r.run(ctx, j.flags.continueFrom)
+	err := r.run(ctx, j.flags.continueFrom)
+	return &r.report, errors.Join(err, j.importQuota(ctx))
 }
 
 // sync makes the collection equal to the folder, which has these files. The report is nil if it hasn't begun.
 func (j *importJob) sync(ctx context.Context, files []importer.File, untouched map[string]bool) (*importReport, error) {
 	begin := time.Now()
-	o, err := j.withWindow(ctx)
+	o, err := j.collectionOptions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s := &folderSync{cl: j.cl, collection: j.collection, hash: o.Hash, untouched: untouched, notes: map[string]int{}}
+	s := &folderSync{cl: j.cl, collection: j.collection, options: o, untouched: untouched, notes: map[string]int{}}
 	if s.origin, err = newOrigin(j.name, o.Prefix, j.flags.owner.one()); err != nil {
 		return nil, err
 	}
@@ -150,14 +169,14 @@ func (j *importJob) sync(ctx context.Context, files []importer.File, untouched m
 		return nil, err
 	}
 	source.Items = s.changes(ctx, source.Items)
-	report, err := j.write(ctx, source)
+	report, err := j.write(ctx, source, o)
 	if err == nil && j.flags.dryRun {
-		var ids []string
-		ids, err = s.stale()
-		for _, id := range ids {
-			fmt.Fprintln(j.app.stderr, "would delete "+clean(id))
+		var keys []string
+		keys, err = s.stale()
+		for _, key := range keys {
+			fmt.Fprintln(j.app.stderr, "would delete "+describeKey(key))
 		}
-		report.Deleted = len(ids)
+		report.Deleted = len(keys)
 		fmt.Fprintln(j.app.stderr, "nothing is changed; this is what --sync would do")
 	} else if err == nil {
 		report.Deleted, err = s.deleteStale(ctx)
@@ -165,6 +184,18 @@ func (j *importJob) sync(ctx context.Context, files []importer.File, untouched m
 	maps.Copy(report.Notes, s.notes)
 	report.synced, report.ContinueFrom, report.Seconds = true, 0, time.Since(begin).Seconds()
 	return report, err
+}
+
+// collectionOptions returns the options with those that depend on the collection's settings.
+func (j *importJob) collectionOptions(ctx context.Context) (importer.Options, error) {
+	o, err := j.withWindow(ctx)
+	if err != nil {
+		return o, err
+	}
+	if o.IDsPerOwner, err = hasIDsPerOwner(ctx, j.cl, j.collection, linearizable); err != nil {
+		return o, fmt.Errorf("nothing is imported: %w", err)
+	}
+	return o, nil
 }
 
 // usualWindow is assumed if the token may not read the collection's settings, as with a token for one owner. It is that
@@ -179,7 +210,7 @@ func (j *importJob) withWindow(ctx context.Context) (importer.Options, error) {
 	}
 	var err error
 	o.Window, err = modelWindow(ctx, j.cl, j.collection)
-	if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Status == http.StatusForbidden {
+	if isForbidden(err) {
 		o.Window, err = usualWindow, nil
 	}
 	if err != nil {

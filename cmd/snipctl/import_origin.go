@@ -25,6 +25,8 @@ type origin struct {
 	Folder string `json:"folder"`
 	Prefix string `json:"prefix,omitempty"`
 	Owner  string `json:"owner,omitempty"`
+	// NamedOwner is set if the document's owner is from the file, rather than from --owner or the token.
+	NamedOwner bool `json:"named_owner,omitempty"`
 	// File is the path below Folder.
 	File string `json:"file"`
 	// Hash is that of the file if the file is one document, and otherwise that of the document.
@@ -37,9 +39,7 @@ type origin struct {
 func newOrigin(name, prefix string, owner *wire.Owner) (origin, error) {
 	folder, err := filepath.Abs(name)
 	o := origin{Source: strings.ToLower(rand.Text()[:8]), Folder: strings.ToValidUTF8(folder, "?"), Prefix: prefix}
-	if owner != nil {
-		o.Owner = owner.Type + "/" + owner.ID
-	}
+	o.Owner = ownerText(owner)
 	return o, err
 }
 
@@ -56,6 +56,7 @@ func originOf(doc *wire.Document) origin {
 // of returns the origin of an item.
 func (o origin) of(item *importer.Item) origin {
 	o.File, o.Hash, o.Snippets = item.File, item.Hash, len(item.Doc.Content)+len(item.Doc.Snippets)
+	o.NamedOwner = item.Doc.Owner != nil
 	if o.Hash == "" {
 		raw, _ := json.Marshal(item.Doc) // an error comes again when the document is sent
 		sum := sha256.Sum256(raw)

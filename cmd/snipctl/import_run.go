@@ -73,8 +73,8 @@ type importRun struct {
 	cl         *client.Client
 	collection string
 	source     importer.Source
-	owner      *wire.Owner // of documents that have none
-	dryRun     bool        // count the documents instead of sending them
+	options    importer.Options // of the source
+	dryRun     bool             // count the documents instead of sending them
 	begin      time.Time
 
 	sent   []sentDocument // those without a result, in order
@@ -134,7 +134,7 @@ func (r *importRun) documents(ctx context.Context, from int, yield func(wire.Doc
 			continue
 		}
 		if item.Doc.Owner == nil {
-			item.Doc.Owner = r.owner
+			item.Doc.Owner = r.options.Owner
 		}
 		doc, err := item.Divide()
 		if err != nil {
@@ -142,7 +142,7 @@ func (r *importRun) documents(ctx context.Context, from int, yield func(wire.Doc
 			continue
 		}
 		if r.dryRun {
-			fmt.Fprintln(r.app.stderr, "would import "+clean(doc.First.ID))
+			fmt.Fprintln(r.app.stderr, "would import "+describeKey(r.key(&doc.First)))
 			r.countImported(doc)
 			continue
 		}
@@ -184,16 +184,19 @@ func (r *importRun) answer(ctx context.Context, result wire.ImportResult) error 
 	return nil
 }
 
+// key returns the key of a document in the collection. Requests by id name the owner that is in it.
+func (r *importRun) key(doc *wire.DocumentInput) string { return r.options.Key(doc.ID, doc.Owner) }
+
 // appendRest adds the snippets that don't fit into one log entry with the first ones.
 func (r *importRun) appendRest(ctx context.Context, doc importer.Document) error {
-	index := len(doc.First.Snippets)
+	index, owner := len(doc.First.Snippets), keyOwner(r.key(&doc.First))
 	for _, group := range doc.Rest {
 		operations := make([]wire.Operation, len(group))
 		for i := range group {
 			at := index + i
 			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: doc.First.ID, Index: &at, Snippet: &group[i]}
 		}
-		if _, _, err := r.cl.Batch(ctx, r.collection, operations); err != nil {
+		if _, _, err := r.cl.Batch(ctx, r.collection, operations, client.OwnedBy(owner)); err != nil {
 			return fmt.Errorf("snippets from %d on: %w", index, err)
 		}
 		index += len(group)
@@ -210,7 +213,8 @@ func (r *importRun) keepVectors(
 		return doc, nil
 	}
 	newest := client.WithConsistency(client.Linearizable())
-	byID := client.ListQuery{Filter: client.Filter{IDs: []string{doc.First.ID}}}
+	owner := keyOwner(r.key(&doc.First))
+	byID := client.ListQuery{Filter: client.Filter{IDs: []string{doc.First.ID}, Owner: owner}}
 	found, _, err := r.cl.ListDocuments(ctx, r.collection, byID, newest)
 	if err == nil && (len(found.Items) == 0 || found.Items[0].Title != doc.First.Title) {
 		return doc, nil // a model reads the title, too
@@ -219,7 +223,7 @@ func (r *importRun) keepVectors(
 	for cursor, more := "", err == nil; more; more = err == nil && cursor != "" {
 		var page *wire.SnippetList
 		page, _, err = r.cl.ListSnippets(ctx, r.collection, doc.First.ID, vectorPage, cursor,
-			newest, client.WithEmbeddings(client.AsBase64))
+			newest, client.OwnedBy(owner), client.WithEmbeddings(client.AsBase64))
 		if err == nil {
 			for _, s := range page.Items {
 				stored[s.Content] = s

@@ -38,12 +38,12 @@ type folderSync struct {
 	cl         *client.Client
 	collection string
 	origin     origin
-	hash       func(importer.File) string
+	options    importer.Options
 	// untouched has the files that are known not to have changed since the last run.
 	untouched map[string]bool
 
-	own    map[string]*storedDocument // by id
-	byFile map[string][]string        // the ids in own
+	own    map[string]*storedDocument // by key: see importer.Options.Key
+	byFile map[string][]string        // the keys in own
 	failed map[string]bool            // files that could not be read in full; their documents stay
 	items  int
 	notes  map[string]int
@@ -68,8 +68,12 @@ func (s *folderSync) load(ctx context.Context, files []importer.File) error {
 		if o.Source == "" || o.Prefix != s.origin.Prefix || o.Owner != s.origin.Owner {
 			return
 		}
+		// Tokens for different owners import a folder without --owner, each into a copy of its own.
+		if s.options.IDsPerOwner && !o.NamedOwner && !sameOwner(doc.Owner, s.options.Owner) {
+			return
+		}
 		stored := &storedDocument{origin: o, updated: doc.UpdatedAt.Time, complete: o.Snippets == doc.SnippetCount}
-		all[doc.ID] = stored
+		all[s.storedKey(doc)] = stored
 		if last := newest[o.Source]; last == nil || stored.updated.After(last.updated) {
 			newest[o.Source] = stored
 		}
@@ -78,12 +82,12 @@ func (s *folderSync) load(ctx context.Context, files []importer.File) error {
 		return fmt.Errorf("nothing is imported: list the documents of earlier imports: %w", err)
 	}
 	byFolder := map[string]map[string]*storedDocument{}
-	for id, doc := range all {
+	for key, doc := range all {
 		folder := newest[doc.Source].Folder
 		if byFolder[folder] == nil {
 			byFolder[folder] = map[string]*storedDocument{}
 		}
-		byFolder[folder][id] = doc
+		byFolder[folder][key] = doc
 	}
 	s.own, s.byFile, s.failed = map[string]*storedDocument{}, map[string][]string{}, map[string]bool{}
 	for folder, docs := range byFolder {
@@ -92,12 +96,25 @@ func (s *folderSync) load(ctx context.Context, files []importer.File) error {
 		}
 	}
 	source := ""
-	for id, doc := range s.own {
-		s.byFile[doc.File] = append(s.byFile[doc.File], id)
+	for key, doc := range s.own {
+		s.byFile[doc.File] = append(s.byFile[doc.File], key)
 		source = min(cmp.Or(source, doc.Source), doc.Source)
 	}
 	s.origin.Source = cmp.Or(source, s.origin.Source)
 	return nil
+}
+
+// storedKey returns the key of a document of the collection, to which --owner doesn't apply.
+func (s *folderSync) storedKey(doc *wire.Document) string {
+	if !s.options.IDsPerOwner {
+		return doc.ID
+	}
+	return documentKey(doc.ID, doc.Owner)
+}
+
+// keys returns the key of an item, and the one that it gets if its id is taken.
+func (s *folderSync) keys(item *importer.Item) (key, other string) {
+	return s.options.Key(item.Doc.ID, item.Doc.Owner), s.options.Key(s.otherID(item.Doc.ID), item.Doc.Owner)
 }
 
 // list calls use for each document of a query. A collection that doesn't exist has none.
@@ -142,7 +159,7 @@ func (s *folderSync) isThisFolder(folder string, docs map[string]*storedDocument
 			continue
 		}
 		if shared++; !identical {
-			hash := s.hash(file)
+			hash := s.options.Hash(file)
 			compared, identical = compared || hash != "", hash == stored
 		}
 	}
@@ -154,20 +171,20 @@ func (s *folderSync) isThisFolder(folder string, docs map[string]*storedDocument
 }
 
 // Unchanged implements importer.Previous.
-func (s *folderSync) Unchanged(file string, hash func() string) (ids []string, ok bool) {
-	ids = s.byFile[file]
-	if len(ids) == 0 || slices.ContainsFunc(ids, func(id string) bool { return !s.own[id].complete }) {
+func (s *folderSync) Unchanged(file string, hash func() string) (keys []string, ok bool) {
+	keys = s.byFile[file]
+	if len(keys) == 0 || slices.ContainsFunc(keys, func(key string) bool { return !s.own[key].complete }) {
 		return nil, false
 	}
-	if !s.untouched[file] && (len(ids) > 1 || s.own[ids[0]].Hash != hash()) {
+	if !s.untouched[file] && (len(keys) > 1 || s.own[keys[0]].Hash != hash()) {
 		return nil, false
 	}
-	return ids, true
+	return keys, true
 }
 
 // FileOf implements importer.Previous.
-func (s *folderSync) FileOf(id string) string {
-	if doc := s.own[id]; doc != nil {
+func (s *folderSync) FileOf(key string) string {
+	if doc := s.own[key]; doc != nil {
 		return doc.File
 	}
 	return ""
@@ -186,7 +203,7 @@ func (s *folderSync) changes(ctx context.Context, items iter.Seq[importer.Item])
 				return false
 			}
 			for _, item := range waiting {
-				if !s.compare(item, taken[item.Doc.ID], yield) {
+				if !s.compare(item, taken[s.options.Key(item.Doc.ID, item.Doc.Owner)], yield) {
 					return false
 				}
 			}
@@ -208,8 +225,8 @@ func (s *folderSync) changes(ctx context.Context, items iter.Seq[importer.Item])
 func (s *folderSync) compare(item importer.Item, taken bool, yield func(importer.Item) bool) bool {
 	switch {
 	case errors.Is(item.Err, importer.ErrUnchanged):
-		for _, id := range s.byFile[item.File] {
-			if s.own[id].wanted = true; !yield(item) { // once for each document, which the report counts
+		for _, key := range s.byFile[item.File] {
+			if s.own[key].wanted = true; !yield(item) { // once for each document, which the report counts
 				return false
 			}
 		}
@@ -221,11 +238,12 @@ func (s *folderSync) compare(item importer.Item, taken bool, yield func(importer
 		return yield(item)
 	}
 	now := s.origin.of(&item)
-	if other := s.otherID(item.Doc.ID); taken || s.own[other] != nil && s.own[item.Doc.ID] == nil {
-		item.Doc.ID = other
+	key, other := s.keys(&item)
+	if taken || s.own[other] != nil && s.own[key] == nil {
+		item.Doc.ID, key = s.otherID(item.Doc.ID), other
 		s.notes[`the id ends with "~`+s.origin.Source+`", because a document from elsewhere has it`]++
 	}
-	stored := s.own[item.Doc.ID]
+	stored := s.own[key]
 	if stored != nil && !stored.wanted && stored.complete && stored.File == now.File && stored.Hash == now.Hash {
 		item.Err = importer.ErrUnchanged
 	} else {
@@ -240,28 +258,32 @@ func (s *folderSync) compare(item importer.Item, taken bool, yield func(importer
 // otherID returns the id for a document whose own id is taken.
 func (s *folderSync) otherID(id string) string { return importer.FitID(id + "~" + s.origin.Source) }
 
-// takenIDs returns the ids of new documents that documents from elsewhere have.
+// takenIDs returns the keys of new documents that documents from elsewhere have.
 func (s *folderSync) takenIDs(ctx context.Context, items []importer.Item) (map[string]bool, error) {
-	byID := map[string]*importer.Item{}
+	byKey := map[string]*importer.Item{}
 	for i := range items {
-		id := items[i].Doc.ID
-		if items[i].Err == nil && s.own[id] == nil && s.own[s.otherID(id)] == nil && snippet.ValidateID("", id) == nil {
-			byID[id] = &items[i]
+		item := &items[i]
+		key, other := s.keys(item)
+		if item.Err == nil && s.own[key] == nil && s.own[other] == nil &&
+			snippet.ValidateID("", item.Doc.ID) == nil && snippet.ValidateDocumentKey("", key) == nil {
+			byKey[key] = item
 		}
 	}
 	taken := map[string]bool{}
-	if len(byID) == 0 {
-		return taken, nil
-	}
-	query := client.ListQuery{Filter: client.Filter{IDs: slices.Collect(maps.Keys(byID))}, WithSnippets: true}
-	err := s.list(ctx, query, func(doc *wire.Document) {
-		if o := originOf(doc); o.Source != "" {
-			taken[doc.ID] = o.Source != s.origin.Source
-		} else if item := byID[doc.ID]; item != nil {
-			taken[doc.ID] = !isEarlierImport(doc, item, s.origin.Prefix)
+	for _, filter := range filtersOf(slices.Collect(maps.Keys(byKey))) {
+		err := s.list(ctx, client.ListQuery{Filter: filter, WithSnippets: true}, func(doc *wire.Document) {
+			key := s.storedKey(doc)
+			if o := originOf(doc); o.Source != "" {
+				taken[key] = o.Source != s.origin.Source
+			} else if item := byKey[key]; item != nil {
+				taken[key] = !isEarlierImport(doc, item, s.origin.Prefix)
+			}
+		})
+		if err != nil {
+			return nil, err
 		}
-	})
-	return taken, err
+	}
+	return taken, nil
 }
 
 // isEarlierImport reports whether a stored document without an origin came from the same file as an item with its id.
@@ -287,9 +309,9 @@ func isEarlierImport(doc *wire.Document, item *importer.Item, prefix string) boo
 	return doc.Title == item.Doc.Title && (was == "" || was[:min(len(was), enough)] == now[:min(len(now), enough)])
 }
 
-// stale returns the ids of the documents that the folder no longer has, sorted.
-func (s *folderSync) stale() (ids []string, err error) {
-	for id, doc := range s.own {
+// stale returns the keys of the documents that the folder no longer has, sorted.
+func (s *folderSync) stale() (keys []string, err error) {
+	for key, doc := range s.own {
 		if doc.wanted {
 			continue
 		}
@@ -300,32 +322,34 @@ func (s *folderSync) stale() (ids []string, err error) {
 		if s.failed[file] {
 			s.notes["the document stays, because its file can't be read in full"]++
 		} else {
-			ids = append(ids, id)
+			keys = append(keys, key)
 		}
 	}
-	if s.items == 0 && len(ids) > maxVanished {
+	if s.items == 0 && len(keys) > maxVanished {
 		return nil, fmt.Errorf("%s is empty; in case it is only not mounted, its %d documents stay. "+
 			"To delete them, run\n"+`  snipctl doc delete %s --filter '{"%s.source":"%s"}'`,
-			s.origin.Folder, len(ids), s.collection, originField, s.origin.Source)
+			s.origin.Folder, len(keys), s.collection, originField, s.origin.Source)
 	}
-	slices.Sort(ids)
-	return ids, nil
+	slices.Sort(keys)
+	return keys, nil
 }
 
 // deleteStale deletes the documents that the folder no longer has. Call it after all changes have been written, so that
 // a renamed file is never missing.
 func (s *folderSync) deleteStale(ctx context.Context) (deleted int, err error) {
-	ids, err := s.stale()
+	keys, err := s.stale()
 	if err != nil {
 		return 0, err
 	}
-	for some := range slices.Chunk(ids, lookupDocuments) {
-		for more := true; more; {
-			result, _, err := s.cl.DeleteDocuments(ctx, s.collection, client.Filter{IDs: some})
-			if err != nil {
-				return deleted, fmt.Errorf("delete the documents of files that are gone: %w", err)
+	for _, filter := range filtersOf(keys) {
+		for filter.IDs = range slices.Chunk(filter.IDs, lookupDocuments) {
+			for more := true; more; {
+				result, _, err := s.cl.DeleteDocuments(ctx, s.collection, filter)
+				if err != nil {
+					return deleted, fmt.Errorf("delete the documents of files that are gone: %w", err)
+				}
+				deleted, more = deleted+result.Deleted, result.More
 			}
-			deleted, more = deleted+result.Deleted, result.More
 		}
 	}
 	return deleted, nil

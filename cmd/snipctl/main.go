@@ -95,7 +95,7 @@ environment, which wins over the file.
 	f.StringVar(&a.configFile, "config", os.Getenv("SNIPCTL_CONFIG"), "YAML file with settings")
 	root.AddCommand(
 		a.docCommand(), a.collectionCommand(),
-		a.searchCommand(), a.importCommand(), a.exportCommand(),
+		a.searchCommand(), a.importCommand(), a.exportCommand(), a.changesCommand(),
 		a.statusCommand(), a.waitCommand(), a.checkCommand(), a.doctorCommand(),
 		a.membersCommand(), a.transferCommand(), a.snapshotCommand(), a.backupCommand(), a.limitsCommand(), a.tokenCommand(),
 		a.mcpCommand(), a.benchCommand(), a.shardsCommand(), a.versionCommand(),

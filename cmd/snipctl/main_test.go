@@ -143,7 +143,7 @@ func TestUsageErrors(t *testing.T) {
 		{"doc", "list", "c", "--limit", "0"},
 		{"doc", "patch", "c", "d"},
 		{"doc", "delete", "c"},
-		{"doc", "delete", "c", "d", "--owner", "agent/a1"},
+		{"doc", "delete", "c", "d", "--filter", "{}"},
 		{"doc", "delete", "c", "--owner", "agent/a1", "--if-revision", "3"},
 		{"export", "c", "--updated-since", "yesterday"},
 		{"import", "c"},

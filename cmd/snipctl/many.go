@@ -16,6 +16,7 @@ func (a *app) docAppend() *cobra.Command {
 		file   string
 		target int
 		write  writeFlags
+		owner  ownerFlag
 	)
 	cmd := &cobra.Command{
 		Use:   "append COLLECTION ID",
@@ -27,10 +28,11 @@ func (a *app) docAppend() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVarP(&file, "file", "f", "", "input file (default: standard input)")
 	f.IntVar(&target, "target", importer.DefaultTarget, "target size of a snippet in bytes")
+	owner.addByID(cmd)
 	write.add(cmd, false)
 	write.addWait(cmd)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
-		opts := write.options()
+		opts := append(write.options(), client.OwnedBy(owner.one()))
 		input, err := a.input(file)
 		if err != nil {
 			return err

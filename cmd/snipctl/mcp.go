@@ -52,7 +52,10 @@ client can see and change.
 Without --timeout, requests to the nodes take 10 s at most. Texts are found by meaning if
 the collection has an embedder:
 
-  snipctl collection create memory --embedder NAME`,
+  snipctl collection create memory --embedder NAME
+
+If several owners share the collection, create it with --ids per_owner, so that each has
+its own ids.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&m.collection, "collection", "memory", "collection with the memories; created by the first write")

@@ -33,11 +33,13 @@ type rememberInput struct {
 	Tags     []string                   `json:"tags,omitempty" jsonschema:"a few words to filter by, such as a project's name"`
 	Metadata map[string]json.RawMessage `json:"metadata,omitempty" jsonschema:"other fields to filter by, such as {\"person\": \"Ada\"}"`
 	ID       string                     `json:"id,omitempty" jsonschema:"the id of a memory to replace, with its title and tags"`
+	Owner    string                     `json:"owner,omitempty" jsonschema:"with id: the owner of that memory, if its search result has one"`
 	Days     float64                    `json:"days,omitempty" jsonschema:"forget it after so many days; by default, it is kept"`
 }
 
 type rememberOutput struct {
-	ID string `json:"id"`
+	ID    string `json:"id"`
+	Owner string `json:"owner,omitempty"` // absent with --owner
 	notes
 }
 
@@ -109,8 +111,14 @@ func (m *memories) save(ctx context.Context, cl *client.Client, in rememberInput
 	if err != nil {
 		return nil, err
 	}
+	owner := m.owner
+	if in.ID != "" {
+		if owner, err = m.ownerOr(in.Owner); err != nil {
+			return nil, err
+		}
+	}
 	doc := wire.DocumentInput{
-		ID: in.ID, Owner: m.owner, Title: in.Title, Metadata: metadata, ExpiresAt: in.expiry(),
+		ID: in.ID, Owner: owner, Title: in.Title, Metadata: metadata, ExpiresAt: in.expiry(),
 		Content: wire.Content{in.Text}, Split: true, Verbatim: true,
 	}
 	wait := []client.WriteOption{client.WaitEmbedded()}
@@ -122,7 +130,11 @@ func (m *memories) save(ctx context.Context, cl *client.Client, in rememberInput
 	if err != nil {
 		return nil, err
 	}
-	return &rememberOutput{ID: saved.ID}, nil
+	out := &rememberOutput{ID: saved.ID, Owner: m.shownOwner(saved.Owner)}
+	if in.ID == "" && in.Owner != "" {
+		out.note("owner was ignored, because it only says whose memory to replace")
+	}
+	return out, nil
 }
 
 // isOlderNode reports whether a node has refused a field that its release doesn't know, as during an upgrade.
@@ -185,10 +197,14 @@ func (m *memories) refresh(
 	case expiry.After(known.ExpiresAt.Time):
 		patch.ExpiresAt = wire.ExpiresAt(expiry.Time)
 	}
-	if _, _, err := cl.PatchDocument(ctx, m.collection, known.ID, patch); err != nil {
+	err = withOwner(known.Owner, func(owner *wire.Owner) error {
+		_, _, err := cl.PatchDocument(ctx, m.collection, known.ID, patch, client.OwnedBy(owner))
+		return err
+	})
+	if err != nil {
 		return nil, err
 	}
-	out := &rememberOutput{ID: known.ID}
+	out := &rememberOutput{ID: known.ID, Owner: m.shownOwner(known.Owner)}
 	out.note("this text was already remembered, so it was not stored again")
 	return out, nil
 }

@@ -47,6 +47,7 @@ type searchOutput struct {
 
 type foundMemory struct {
 	ID        string                     `json:"id"`
+	Owner     string                     `json:"owner,omitempty"` // absent with --owner
 	Title     string                     `json:"title,omitempty"`
 	Text      string                     `json:"text"`
 	Partial   bool                       `json:"partial,omitempty"`
@@ -153,17 +154,13 @@ func (m *memories) find(
 	if found.Hits = found.Hits[:min(len(found.Hits), limit)]; len(found.Hits) == 0 {
 		return nil
 	}
-	var ids []string
+	docs, err := m.documentsOf(ctx, cl, found.Hits)
 	for _, hit := range found.Hits {
-		ids = append(ids, hit.ID)
-	}
-	docs, err := m.documents(ctx, cl, ids)
-	for _, hit := range found.Hits {
-		i := slices.IndexFunc(docs, func(d wire.Document) bool { return d.ID == hit.ID })
-		if i < 0 { // it was deleted since the search
+		doc := findDocument(docs, hit.ID, hit.Owner)
+		if doc == nil { // it was deleted since the search
 			continue
 		}
-		memory := shown(&docs[i], hit.Content)
+		memory := m.shown(doc, hit.Content)
 		if rated {
 			memory.Relevance = new(math.Round(100*hit.Relevance) / 100)
 		}
@@ -224,7 +221,7 @@ func (m *memories) newest(ctx context.Context, cl *client.Client, r *wire.Search
 			if passages := page.Items[i].Snippets; len(passages) > 0 {
 				first = passages[0].Content
 			}
-			out.Memories = append(out.Memories, shown(&page.Items[i], first))
+			out.Memories = append(out.Memories, m.shown(&page.Items[i], first))
 		}
 		// A page may end early, because of its size or the filter.
 		q.Cursor, q.Limit = page.NextCursor, *r.Limit-len(out.Memories)
@@ -234,11 +231,11 @@ func (m *memories) newest(ctx context.Context, cl *client.Client, r *wire.Search
 	}
 }
 
-func shown(doc *wire.Document, passage string) foundMemory {
+func (m *memories) shown(doc *wire.Document, passage string) foundMemory {
 	metadata := metadataOf(doc)
 	delete(metadata, hashField)
 	return foundMemory{
 		ID: doc.ID, Title: doc.Title, Text: passage, Partial: doc.SnippetCount > 1, Metadata: metadata,
-		Saved: doc.UpdatedAt.Format(time.RFC3339),
+		Owner: m.shownOwner(doc.Owner), Saved: doc.UpdatedAt.Format(time.RFC3339),
 	}
 }

@@ -112,6 +112,12 @@ func addTool[In any, Out output](
 	if err != nil {
 		panic(err) // a mistake in the tags of In
 	}
+	if m.owner != nil { // the model has no choice
+		delete(schema.Properties, ownerArgument)
+		schema.PropertyOrder = slices.DeleteFunc(schema.PropertyOrder, func(name string) bool {
+			return name == ownerArgument
+		})
+	}
 	tool.InputSchema = schema
 	run := func(ctx context.Context, r *mcp.CallToolRequest) (output, error) {
 		var in In
@@ -149,23 +155,10 @@ func toolResult(out output, err error) (*mcp.CallToolResult, error) {
 	return result, nil
 }
 
-// documents returns the documents with these ids that exist and belong to the owner.
-func (m *memories) documents(ctx context.Context, cl *client.Client, ids []string) ([]wire.Document, error) {
-	if len(ids) == 0 || slices.Contains(ids, "") {
-		return nil, errors.New("an id is missing")
-	}
-	page, _, err := cl.ListDocuments(ctx, m.collection, client.ListQuery{Filter: client.Filter{IDs: ids}}, linearizable)
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(page.Items, func(d wire.Document) bool {
-		return m.owner != nil && (d.Owner == nil || *d.Owner != *m.owner)
-	}), nil
-}
-
 type readInput struct {
-	ID   string `json:"id" jsonschema:"the id of a search result"`
-	Next string `json:"next,omitempty" jsonschema:"continues a long text: the value of next in the previous response"`
+	ID    string `json:"id" jsonschema:"the id of a search result"`
+	Owner string `json:"owner,omitempty" jsonschema:"the owner of that search result, if it has one"`
+	Next  string `json:"next,omitempty" jsonschema:"continues a long text: the value of next in the previous response"`
 }
 
 type readOutput struct {
@@ -176,16 +169,18 @@ type readOutput struct {
 }
 
 func (m *memories) read(ctx context.Context, cl *client.Client, in readInput) (*readOutput, error) {
-	docs, err := m.documents(ctx, cl, []string{in.ID})
-	if err != nil && !client.IsNotFound(err) {
+	doc, err := m.document(ctx, cl, in.Owner, in.ID)
+	if err != nil {
 		return nil, err
-	}
-	if len(docs) == 0 {
-		return nil, errors.New("there is no memory with this id")
 	}
 	var passages []wire.Snippet
 	for size := 0; ; {
-		page, _, err := cl.ListSnippets(ctx, m.collection, in.ID, readPassages, in.Next, linearizable)
+		var page *wire.SnippetList
+		err := withOwner(doc.Owner, func(owner *wire.Owner) (err error) {
+			page, _, err = cl.ListSnippets(ctx, m.collection, in.ID, readPassages, in.Next,
+				linearizable, client.OwnedBy(owner))
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -194,13 +189,14 @@ func (m *memories) read(ctx context.Context, cl *client.Client, in readInput) (*
 			size += len(passage.Content)
 		}
 		if in.Next == "" || size >= readBytes {
-			return &readOutput{Title: docs[0].Title, Text: joinSnippets(&docs[0], passages), Next: in.Next}, nil
+			return &readOutput{Title: doc.Title, Text: joinSnippets(doc, passages), Next: in.Next}, nil
 		}
 	}
 }
 
 type forgetInput struct {
-	IDs []string `json:"ids" jsonschema:"the ids of search results"`
+	IDs   []string `json:"ids" jsonschema:"the ids of search results"`
+	Owner string   `json:"owner,omitempty" jsonschema:"the owner of these search results, if they have one"`
 }
 
 type forgetOutput struct {
@@ -210,7 +206,11 @@ type forgetOutput struct {
 
 func (m *memories) forget(ctx context.Context, cl *client.Client, in forgetInput) (*forgetOutput, error) {
 	out := &forgetOutput{Forgotten: []string{}}
-	docs, err := m.documents(ctx, cl, withCommaLists(in.IDs))
+	owner, err := m.ownerOr(in.Owner)
+	if err != nil {
+		return nil, err
+	}
+	docs, err := m.documents(ctx, cl, owner, withCommaLists(in.IDs))
 	if client.IsNotFound(err) { // there is no collection
 		return out, nil
 	}
@@ -221,10 +221,32 @@ func (m *memories) forget(ctx context.Context, cl *client.Client, in forgetInput
 	for _, doc := range docs {
 		ids = append(ids, doc.ID)
 	}
-	if _, _, err := cl.DeleteDocuments(ctx, m.collection, client.Filter{IDs: ids}); err != nil {
+	ids = slices.Compact(ids) // the documents with one id are adjacent
+	var result *wire.DeleteDocumentsResult
+	err = withOwner(owner, func(owner *wire.Owner) (err error) {
+		result, _, err = cl.DeleteDocuments(ctx, m.collection, client.Filter{IDs: ids, Owner: owner})
+		return err
+	})
+	if err != nil {
 		return out, err
 	}
-	out.Forgotten = ids
+	if owner != nil || result.Deleted == len(docs) {
+		out.Forgotten = ids
+		return out, nil
+	}
+	// If ids are per owner, a deletion without an owner has left the owners' documents.
+	left, err := m.documents(ctx, cl, nil, ids)
+	if err != nil {
+		return out, err
+	}
+	for _, doc := range docs {
+		if doc.Owner == nil || findDocument(left, doc.ID, doc.Owner) == nil {
+			out.Forgotten = append(out.Forgotten, doc.ID)
+		}
+	}
+	if len(left) > 0 {
+		out.note("memories that have an owner were kept; to forget one, pass the owner of its search result")
+	}
 	return out, nil
 }
 

@@ -60,6 +60,13 @@ func (a *app) retrying(e client.RetryEvent) {
 	}
 }
 
+// responded records that a node has responded.
+func (p *retryMonitor) responded() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.keepWaiting = true
+}
+
 // whyUnreachable returns the connection errors of all endpoints, or "" if any endpoint responds, even with an error.
 func (a *app) whyUnreachable(ctx context.Context) string {
 	var reasons []string

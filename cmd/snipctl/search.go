@@ -97,7 +97,7 @@ every search.`,
 		if a.output == "json" {
 			return a.printJSON(found)
 		}
-		if err := a.hitTable(found); err != nil {
+		if err := a.hitTable(found, needsOwners(ctx, cl, args[0], &in, found, opts)); err != nil {
 			return err
 		}
 		var reasons []string
@@ -252,11 +252,36 @@ func (a *app) vectorInput(name string) (wire.Floats, error) {
 	return v, nil
 }
 
-func (a *app) hitTable(found *wire.SearchResult) error {
+// needsOwners reports whether the ids of the hits don't tell the user which documents they are.
+func needsOwners(
+	ctx context.Context, cl *client.Client, collection string, in *wire.SearchInput, found *wire.SearchResult,
+	opts []client.ReadOption,
+) bool {
+	if len(in.Owners) == 1 || !slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.Owner != nil }) {
+		return false
+	}
+	if len(found.MissingShards) > 0 { // the collection's settings can't be read
+		return true
+	}
+	perOwner, err := hasIDsPerOwner(ctx, cl, collection, opts...)
+	return perOwner || err != nil
+}
+
+func (a *app) hitTable(found *wire.SearchResult, withOwners bool) error {
 	t := newTable(">SCORE", "DOCUMENT", ">INDEX", ">RELEVANCE", "TEXT")
+	const ownerColumn = 2
+	if withOwners {
+		t.header = slices.Insert(t.header, ownerColumn, "OWNER")
+	}
 	bold := terminal(a.stdout)
 	for _, hit := range found.Hits {
-		t.add(fmt.Sprintf("%.4f", hit.Score), hit.ID, hit.Index, fmt.Sprintf("%.2f", hit.Relevance), hitText(&hit, bold))
+		row := []any{
+			fmt.Sprintf("%.4f", hit.Score), hit.ID, hit.Index, fmt.Sprintf("%.2f", hit.Relevance), hitText(&hit, bold),
+		}
+		if withOwners {
+			row = slices.Insert(row, ownerColumn, any(orDash(ownerText(hit.Owner))))
+		}
+		t.add(row...)
 	}
 	if len(found.Hits) == 0 {
 		fmt.Fprintln(a.stderr, "no hits")

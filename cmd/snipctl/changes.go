@@ -1,0 +1,114 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func (a *app) changesCommand() *cobra.Command {
+	var (
+		read       readFlags
+		feed       client.FeedOptions
+		owner      ownerFlag
+		embeddings bool
+	)
+	cmd := &cobra.Command{
+		Use:   "changes " + argCollection,
+		Short: "Print the documents that change",
+		Long: `Prints a line for each document that was written or deleted since --cursor, with its current
+state. Without a cursor, it begins with all documents. At the end it prints the next cursor.
+
+  snipctl changes notes --follow
+  snipctl changes notes --owner agent/a1 --cursor "$CURSOR" -o json
+
+With -o json, each line is an object with "id", "owner", "deleted", "document" and a "cursor"
+that is safe to store once the line is processed. It is empty at first. A run that resumes from
+a cursor may repeat changes, but misses none.
+
+If the cursor has expired, the line "reset", or {"reset":true}, says that all documents follow
+again. A program that keeps a copy must then discard it, as it must before a run without a cursor.`,
+	}
+	f := cmd.Flags()
+	f.BoolVarP(&feed.Follow, "follow", "f", false, "wait for further changes until interrupted")
+	f.StringVar(&feed.Cursor, "cursor", "", "continue after this cursor of an earlier run with the same --owner")
+	f.Var(&owner, "owner", "only documents of this owner, as TYPE/ID")
+	f.BoolVar(&embeddings, "embeddings", false, "include the vectors, with -o json")
+	read.add(cmd, client.LevelLinearizable)
+	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
+		opts := read.options()
+		if embeddings {
+			opts = append(opts, client.WithEmbeddings(client.AsNumbers))
+		}
+		feed.Owner = owner.one()
+		cursor, responded := feed.Cursor, false
+		defer func() {
+			if responded && cursor != "" {
+				fmt.Fprintf(a.stderr, "continue with --cursor %s\n", clean(cursor))
+			}
+		}()
+		for event, err := range cl.Changes(ctx, args[0], feed, opts...) {
+			if err != nil && feed.Follow && responded && ctx.Err() != nil {
+				return nil // an interrupt is how a follower ends
+			}
+			if err != nil {
+				return err
+			}
+			a.retries.responded()
+			// The user knows that a run without a cursor begins with all documents.
+			if event.Change != nil || event.Reset && cursor != "" {
+				if err := a.printEvent(event); err != nil {
+					return err
+				}
+			}
+			cursor, responded = event.Cursor, true
+		}
+		return nil
+	})
+	return cmd
+}
+
+// changeLine is a line of the JSON output of changes: a change, or a reset.
+type changeLine struct {
+	Reset bool `json:"reset,omitempty"`
+	*wire.Change
+	Cursor string `json:"cursor"`
+}
+
+// printEvent prints a change or a reset as one line.
+func (a *app) printEvent(event client.FeedEvent) error {
+	if a.output != "json" {
+		_, err := fmt.Fprintln(a.stdout, clean(eventText(event)))
+		return err
+	}
+	var line strings.Builder
+	enc := json.NewEncoder(&line)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(changeLine{event.Reset, event.Change, event.Cursor}); err != nil {
+		return err
+	}
+	_, err := fmt.Fprint(a.stdout, controls.Replace(line.String()))
+	return err
+}
+
+func eventText(event client.FeedEvent) string {
+	if event.Reset {
+		return "reset    the cursor has expired, so all documents follow again"
+	}
+	c := event.Change
+	name := c.ID + gap + orDash(ownerText(c.Owner))
+	if c.Document == nil {
+		return "deleted  " + name
+	}
+	text := c.Document.Title
+	if text == "" && len(c.Document.Snippets) > 0 {
+		text = c.Document.Snippets[0].Content
+	}
+	return fmt.Sprintf("written  %s  revision %d  %s", name, c.Document.Revision, orDash(clip(oneSpace(text), 60)))
+}

@@ -1,0 +1,114 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// If a collection has ids per owner, an id alone doesn't identify a memory. So without --owner, results name the owner,
+// and the tools that take an id also take this argument.
+const ownerArgument = "owner"
+
+// A slash in an owner's type is escaped, so that TYPE/ID is unambiguous.
+var (
+	escapeOwnerType   = strings.NewReplacer("%", "%25", "/", "%2F")
+	unescapeOwnerType = strings.NewReplacer("%25", "%", "%2F", "/")
+)
+
+// shownOwner returns the owner of a memory as results have it; "" if it has none, or if all have the same.
+func (m *memories) shownOwner(owner *wire.Owner) string {
+	if owner == nil || m.owner != nil {
+		return ""
+	}
+	return escapeOwnerType.Replace(owner.Type) + "/" + owner.ID
+}
+
+// ownerOr returns the owner of --owner, or else that of a tool's argument; nil if there is neither.
+func (m *memories) ownerOr(argument string) (*wire.Owner, error) {
+	if m.owner != nil || argument == "" {
+		return m.owner, nil
+	}
+	var given ownerFlag
+	if given.Set(argument) != nil {
+		return nil, fmt.Errorf("owner is %.80q; pass the owner of a search result, or leave it out", argument)
+	}
+	return &wire.Owner{Type: unescapeOwnerType.Replace(given[0].Type), ID: given[0].ID}, nil
+}
+
+// documents returns the owner's documents with these ids; without an owner, everybody's.
+func (m *memories) documents(
+	ctx context.Context, cl *client.Client, owner *wire.Owner, ids []string,
+) (docs []wire.Document, err error) {
+	if len(ids) == 0 || slices.Contains(ids, "") {
+		return nil, errors.New("an id is missing")
+	}
+	for cursor, more := "", true; more; more = cursor != "" {
+		err := withOwner(owner, func(owner *wire.Owner) error {
+			q := client.ListQuery{Filter: client.Filter{IDs: ids, Owner: owner}, Cursor: cursor}
+			page, _, err := cl.ListDocuments(ctx, m.collection, q, linearizable)
+			if err == nil {
+				docs, cursor = append(docs, page.Items...), page.NextCursor
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	// An older node was asked without the owner.
+	return slices.DeleteFunc(docs, func(d wire.Document) bool { return owner != nil && !sameOwner(d.Owner, owner) }), nil
+}
+
+// document returns the memory that a tool's arguments name. The owner may be left out if the id is unambiguous.
+func (m *memories) document(ctx context.Context, cl *client.Client, givenOwner, id string) (*wire.Document, error) {
+	owner, err := m.ownerOr(givenOwner)
+	if err != nil {
+		return nil, err
+	}
+	docs, err := m.documents(ctx, cl, owner, []string{id})
+	switch {
+	case err != nil && !client.IsNotFound(err):
+		return nil, err
+	case len(docs) == 0:
+		return nil, errors.New("there is no memory with this id")
+	case len(docs) == 1:
+		return &docs[0], nil
+	}
+	if doc := findDocument(docs, id, nil); doc != nil {
+		return doc, nil
+	}
+	return nil, fmt.Errorf("%d owners have a memory with this id; pass the owner of the search result, such as %q",
+		len(docs), m.shownOwner(docs[0].Owner))
+}
+
+// documentsOf returns the documents of hits. It asks owner by owner, because any number of owners may have an id.
+func (m *memories) documentsOf(ctx context.Context, cl *client.Client, hits []wire.Hit) ([]wire.Document, error) {
+	var keys []string
+	for _, hit := range hits {
+		keys = append(keys, documentKey(hit.ID, hit.Owner))
+	}
+	var all []wire.Document
+	for _, filter := range filtersOf(keys) {
+		docs, err := m.documents(ctx, cl, filter.Owner, filter.IDs)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, docs...)
+	}
+	return all, nil
+}
+
+// findDocument returns the document with this id and owner, or nil.
+func findDocument(docs []wire.Document, id string, owner *wire.Owner) *wire.Document {
+	i := slices.IndexFunc(docs, func(d wire.Document) bool { return d.ID == id && sameOwner(d.Owner, owner) })
+	if i < 0 {
+		return nil
+	}
+	return &docs[i]
+}
