@@ -2,6 +2,8 @@
 // proxy that gives the node a path.
 
 /** @typedef {{ type: string, id: string }} Owner */
+/** @typedef {{ documents?: number, bytes?: number }} Quota */
+/** @typedef {{ owner: Owner, documents: number, bytes: number }} Usage */
 /**
  * @typedef {{
  *   id: string, http: string, role: string, voter: boolean, awaits_vote?: boolean, reachable: boolean, term: number,
@@ -25,7 +27,7 @@
 /**
  * @typedef {{
  *   name: string, dimension: number, metric: string, analyzer: string, updated_at: string, documents: number,
- *   snippets: number, embedded: number, embedder?: string, approximate?: boolean,
+ *   snippets: number, embedded: number, embedder?: string, approximate?: boolean, ids?: string, quota?: Quota,
  *   indexing?: { analyzer: string, done: number },
  *   embedding?: { pending: number, per_second?: number, refused?: number, error?: string },
  * }} Collection
@@ -205,6 +207,22 @@ export function query(parameters) {
   }
   return all.size > 0 ? `?${all}` : "";
 }
+
+/**
+ * The parameters that name a document's owner, in a request and in the address of a page. If a collection has ids per
+ * owner, an id alone doesn't identify a document.
+ * @param {Owner | undefined} owner
+ */
+export const ownedBy = (owner) => ({ owner_type: owner?.type, owner_id: owner?.id });
+
+/** The owner in the address of a page. @param {URLSearchParams} params @returns {Owner | undefined} */
+export function ownerIn(params) {
+  const [type, id] = [params.get("owner_type"), params.get("owner_id")];
+  return type && id ? { type, id } : undefined;
+}
+
+/** Identifies a document in its collection. @param {{ id: string, owner?: Owner }} one */
+export const documentKey = ({ id, owner }) => JSON.stringify([id, owner?.type, owner?.id]);
 
 /** Errors of the API begin in lower case. @param {string} text */
 export function sentence(text) {

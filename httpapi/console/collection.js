@@ -1,13 +1,14 @@
 // A collection: its newest documents, or what a search finds in it.
 
-import { ask, at, Failure, query } from "./api.js";
+import { ask, at, documentKey, Failure, ownedBy, ownerIn, query } from "./api.js";
 import { loadOne, summary, vectors } from "./collections.js";
 import { h } from "./draw.js";
 import * as filters from "./filter.js";
-import { ago, count, counted, duration } from "./format.js";
+import { ago, count, counted, duration, ownerName } from "./format.js";
 import { address, beginning, excerpts, list } from "./hits.js";
 import { resting } from "./live.js";
 import { requestAsCode } from "./request.js";
+import { usage } from "./usage.js";
 
 /** @typedef {import("./main.js").Page} Page */
 /** @typedef {import("./main.js").Tools} Tools */
@@ -45,7 +46,7 @@ export function collectionPage(name, params, tools) {
   let typingTimer;
   /**
    * The snippet of "More like this", which replaces the text as the query.
-   * @type {{ id: string, index: number, content?: string } | undefined}
+   * @type {{ id: string, owner?: import("./api.js").Owner, index: number, content?: string } | undefined}
    */
   let like;
   let mode = "hybrid";
@@ -73,13 +74,14 @@ export function collectionPage(name, params, tools) {
   /** @type {Set<string>} */
   const fields = new Set();
   let request = new AbortController();
+  const owners = usage(name, tools.redraw, (owner) => narrow("owner", owner));
 
   /** @param {URLSearchParams} next */
   function moved(next) {
     text = next.get("q") ?? "";
     typing = false;
     const id = next.get("like");
-    like = id ? { id, index: Number(next.get("snippet")) || 0 } : undefined;
+    like = id ? { id, owner: ownerIn(next), index: Number(next.get("snippet")) || 0 } : undefined;
     mode = next.get("mode") ?? "hybrid";
     minRelevance = Number(next.get("relevance")) || 0;
     typos = next.get("typos") !== "off";
@@ -93,6 +95,7 @@ export function collectionPage(name, params, tools) {
     `#/${name}${query({
       q: text,
       like: like?.id,
+      ...ownedBy(like?.owner),
       snippet: like?.index,
       mode: mode === "hybrid" ? "" : mode,
       relevance: minRelevance || "",
@@ -150,7 +153,9 @@ export function collectionPage(name, params, tools) {
       offset = perPage;
     }
     more = response.hits.length === perPage && offset < 1000;
-    const others = response.hits.filter((hit) => hit.id !== like?.id || hit.index !== like.index);
+    const others = response.hits.filter(
+      (hit) => !like || documentKey(hit) !== documentKey(like) || hit.index !== like.index,
+    );
     result = { ...response, hits: [...before, ...others] };
     learn(others);
   }
@@ -196,7 +201,9 @@ export function collectionPage(name, params, tools) {
    * @returns {Promise<[SearchRequest, SearchResult]>}
    */
   async function findSimilar(model, signal) {
-    const path = `${at(name, "docs", model.id, "snippets", model.index)}?with_embeddings=true`;
+    const path =
+      at(name, "docs", model.id, "snippets", model.index) +
+      query({ ...ownedBy(model.owner), with_embeddings: "true" });
     /** @type {import("./api.js").Snippet} */
     const { content, vector } = await ask(path, { signal });
     model.content = content;
@@ -214,8 +221,7 @@ export function collectionPage(name, params, tools) {
       order: "-updated_at",
       limit: perPage,
       cursor: further ? cursor : undefined,
-      owner_type: owner?.type,
-      owner_id: owner?.id,
+      ...ownedBy(owner),
     };
     const whole = query({ ...short, filter: filter && JSON.stringify(filter) });
     // Proxies refuse a request line of more than 8 KiB, so a long filter goes into the body.
@@ -353,7 +359,8 @@ export function collectionPage(name, params, tools) {
 
   const view = () => [
     h("h1", null, name),
-    h("p.sub", null, about ? summary(about) : " "),
+    h("p.sub", null, about && `${summary(about)} · `, owners.button()),
+    owners.view(about?.quota),
     about?.embedding && about.embedding.pending > 0 && vectors(about),
     about?.indexing &&
       h("p.note", null, `The text index is being rebuilt: ${Math.floor(about.indexing.done * 100)} %.`),
@@ -380,7 +387,7 @@ export function collectionPage(name, params, tools) {
           "p.like",
           { dir: "auto" },
           "Similar to ",
-          h("a", { href: address(name, like.id, like.index) }, like.id),
+          h("a", { href: address(name, like) }, like.id),
           `: ${beginning(like.content.replace(/^(#+ |```.*)/gm, ""))}`,
         ),
       h(
@@ -467,9 +474,10 @@ export function collectionPage(name, params, tools) {
         documents.map((one) =>
           h(
             "li",
-            { key: one.id },
-            h("a.hit", { href: address(name, one.id), dir: "auto" }, one.title || one.id),
+            { key: documentKey(one) },
+            h("a.hit", { href: address(name, one), dir: "auto" }, one.title || one.id),
             one.title && one.title !== one.id && h("small", null, one.id),
+            one.owner && h("small", { dir: "auto" }, ownerName(one.owner)),
             h("small.number", null, `${counted(one.snippet_count, "snippet")} · ${ago(one.updated_at)}`),
           ),
         ),

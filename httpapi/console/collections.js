@@ -2,7 +2,7 @@
 
 import { ask, at, Failure, query } from "./api.js";
 import { h } from "./draw.js";
-import { count, counted, span } from "./format.js";
+import { bytes, count, counted, span } from "./format.js";
 import { live, resting } from "./live.js";
 
 /** @typedef {import("./api.js").Collection} Collection */
@@ -263,9 +263,15 @@ function byName() {
 
 /** What a collection is, in a line. @param {Collection} one */
 export function summary(one) {
+  const { documents, bytes: size } = one.quota ?? {};
+  const limits = [documents && counted(documents, "document"), size && bytes(size)].filter(Boolean);
   return [
     counted(one.documents, "document"),
     counted(one.snippets, "snippet"),
     one.embedder ? `embedder ${one.embedder}` : one.embedded > 0 ? "your own vectors" : "words only",
-  ].join(" · ");
+    one.ids === "per_owner" && "ids per owner",
+    limits.length > 0 && `at most ${limits.join(" and ")} for each owner`,
+  ]
+    .filter(Boolean)
+    .join(" · ");
 }

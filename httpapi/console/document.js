@@ -3,10 +3,11 @@
 // Every change is for the revision that is on the page. If somebody else changed the document in between, the
 // node refuses, and the page shows both versions.
 
-import { ask, at, Failure, newKey, query, send } from "./api.js";
+import { ask, at, Failure, newKey, ownedBy, ownerIn, query, send } from "./api.js";
 import { confirm } from "./dialog.js";
 import { h } from "./draw.js";
-import { ago, counted, moment } from "./format.js";
+import { ago, counted, moment, ownerName } from "./format.js";
+import { address } from "./hits.js";
 import { markdown, mayBeMarkdown } from "./markdown.js";
 
 /** @typedef {import("./main.js").Page} Page */
@@ -39,6 +40,13 @@ const maxReads = 5;
 export function documentPage(collection, id, params, tools) {
   const { redraw, say } = tools;
   const wanted = Number(params.get("snippet") ?? -1);
+  /** The owner in the address, and once the document is read, its own. */
+  let owner = ownerIn(params);
+  /**
+   * The documents with the id, if the address names no owner and several have one.
+   * @type {Document[]}
+   */
+  let candidates = [];
   /** @type {Document | undefined} */
   let doc;
   /** Counts the replacements of `doc`, so that a late response to an earlier request can be ignored. */
@@ -61,6 +69,9 @@ export function documentPage(collection, id, params, tools) {
    * @type {number | undefined | null}
    */
   let last = null;
+
+  /** The path of the document, or of something in it. @param {(string | number)[]} rest */
+  const pathOf = (...rest) => at(collection, "docs", id, ...rest) + query(ownedBy(owner));
 
   /** Ends the edit. */
   function end() {
@@ -97,10 +108,8 @@ export function documentPage(collection, id, params, tools) {
    */
   async function read(last, anyway) {
     const before = version;
-    /** @type {import("./api.js").Page<Document>} */
-    const found = await ask(at(collection, "docs") + query({ id, consistency: "linearizable" }));
-    const head = found.items[0];
-    if (!head) throw new Failure("not_found", `There is no document “${id}” in ${collection}.`);
+    const head = await find();
+    owner = head.owner;
     /** @type {Snippet[]} */
     const all = [];
     /** @type {string | undefined} */
@@ -117,11 +126,30 @@ export function documentPage(collection, id, params, tools) {
     return true;
   }
 
+  /** Reads the document without its snippets. */
+  async function find() {
+    /** @type {import("./api.js").Page<Document>} */
+    const { items } = await ask(
+      at(collection, "docs") + query({ id, ...ownedBy(owner), consistency: "linearizable" }),
+    );
+    // A page that has shown an ownerless document must never turn to an owner's document with the same id.
+    const matching = doc && !owner ? items.filter((one) => !one.owner) : items;
+    const head = matching.length === 1 ? matching[0] : matching.find((one) => !one.owner);
+    if (head) return head;
+    candidates = matching;
+    const whose = owner ? ` of ${ownerName(owner)}` : "";
+    throw new Failure(
+      "not_found",
+      matching.length > 0
+        ? `Several owners have a document “${id}” in ${collection}.`
+        : `There is no document “${id}”${whose} in ${collection}.`,
+    );
+  }
+
   /** Reads some snippets. @param {string | undefined} from @param {number} limit */
   async function piece(from, limit) {
-    const path =
-      at(collection, "docs", id, "snippets") + query({ limit, cursor: from, consistency: "linearizable" });
-    const response = await send(path);
+    const parameters = { ...ownedBy(owner), limit, cursor: from, consistency: "linearizable" };
+    const response = await send(at(collection, "docs", id, "snippets") + query(parameters));
     const page = /** @type {import("./api.js").Page<Snippet>} */ (response.json());
     return { ...page, revision: revisionOf(response) };
   }
@@ -194,7 +222,7 @@ export function documentPage(collection, id, params, tools) {
   /** @param {Edit} mine @param {number} index @param {Document} now */
   async function saveSnippet(mine, index, now) {
     if (index < 0) {
-      await send(at(collection, "docs", id, "snippets"), {
+      await send(pathOf("snippets"), {
         method: "POST",
         key: mine.key,
         json: { content: [mine.text] },
@@ -202,7 +230,7 @@ export function documentPage(collection, id, params, tools) {
       await load();
       return;
     }
-    const response = await send(at(collection, "docs", id, "snippets", index), {
+    const response = await send(pathOf("snippets", index), {
       method: "PATCH",
       key: mine.key,
       revision: mine.revision,
@@ -229,7 +257,7 @@ export function documentPage(collection, id, params, tools) {
     if (typeof metadata !== "object" || metadata === null || Array.isArray(metadata)) {
       throw new Failure("invalid_json", 'The metadata must be an object, such as {"lang": "en"}.');
     }
-    doc = await ask(at(collection, "docs", id), {
+    doc = await ask(pathOf(), {
       method: "PATCH",
       key: mine.key,
       revision: mine.revision,
@@ -290,7 +318,7 @@ export function documentPage(collection, id, params, tools) {
       return;
     // What was saved or read while the question was open may have moved it.
     if (snippets[snippet.index]?.content !== snippet.content) return say(changedNow);
-    await remove(at(collection, "docs", id, "snippets", snippet.index), async () => {
+    await remove(pathOf("snippets", snippet.index), async () => {
       say("Snippet deleted");
       await load();
       if (edit?.index !== undefined && edit.index > snippet.index) edit.index--;
@@ -304,7 +332,7 @@ export function documentPage(collection, id, params, tools) {
       `\nIt has ${counted(doc.snippet_count, "snippet")}. There is no undo.`,
     ];
     if (!(await confirm("Delete this document?", what, "Delete"))) return;
-    await remove(at(collection, "docs", id), async () => {
+    await remove(pathOf(), async () => {
       say("Document deleted");
       edit = undefined;
       if (open) location.hash = `#/${collection}`;
@@ -336,6 +364,9 @@ export function documentPage(collection, id, params, tools) {
         "div.empty",
         { role: "alert" },
         h("p", null, failure.message),
+        candidates.map(
+          (one) => one.owner && h("p", null, h("a", { href: address(collection, one) }, ownerName(one.owner))),
+        ),
         failure.code === "not_found"
           ? h("a", { href: `#/${collection}` }, `Back to ${collection}`)
           : h("button", { type: "button", onclick: () => load() }, "Try again"),
@@ -425,7 +456,7 @@ export function documentPage(collection, id, params, tools) {
         "dl.facts",
         null,
         fact("Id", id),
-        now.owner && fact("Owner", `${now.owner.type}/${now.owner.id}`),
+        now.owner && fact("Owner", ownerName(now.owner)),
         fact(
           "Changed",
           h("time", { datetime: now.updated_at, title: moment(now.updated_at) }, ago(now.updated_at)),

@@ -9,6 +9,9 @@ export const count = (n) => plain.format(n);
 /** "1 document", "2 documents". @param {number} n @param {string} one @param {string} [many] */
 export const counted = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
 
+/** agent/a1. @param {import("./api.js").Owner} owner */
+export const ownerName = (owner) => `${owner.type}/${owner.id}`;
+
 /** A rate: 0, 0.4, 12, 1.3K. @param {number} n */
 export function rate(n) {
   if (n === 0) return "0";

@@ -1,7 +1,8 @@
 // What a search found, and why.
 
-import { query } from "./api.js";
+import { documentKey, ownedBy, query } from "./api.js";
 import { h } from "./draw.js";
+import { ownerName } from "./format.js";
 import { markdown, mayBeMarkdown } from "./markdown.js";
 
 /** @typedef {import("./api.js").Hit} Hit */
@@ -16,11 +17,10 @@ const markup = /^(#{1,6}|[-*>]|\d+\.) \S|^\||`|\*\*\S|\]\(/m;
 /**
  * The address of a document's page, or of a snippet there.
  * @param {string} collection
- * @param {string} id
- * @param {number} [index]
+ * @param {{ id: string, owner?: import("./api.js").Owner, index?: number }} target
  */
-export function address(collection, id, index) {
-  return `#/${collection}/${encodeURIComponent(id)}${index ? `?snippet=${index}` : ""}`;
+export function address(collection, { id, owner, index }) {
+  return `#/${collection}/${encodeURIComponent(id)}${query({ ...ownedBy(owner), snippet: index || undefined })}`;
 }
 
 const entities = /** @type {Record<string, string>} */ ({
@@ -157,17 +157,17 @@ export function list(collection, hits, narrow) {
     hits.map((hit) =>
       h(
         "li",
-        { key: `${hit.id}/${hit.index}` },
+        { key: `${documentKey(hit)}/${hit.index}` },
         h(
           "div",
           null,
           h(
             "h3",
             { dir: "auto" },
-            h("a.hit", { href: address(collection, hit.id, hit.index) }, hit.title || hit.id),
+            h("a.hit", { href: address(collection, hit) }, hit.title || hit.id),
           ),
           textOf(hit),
-          tags(hit.metadata, narrow),
+          tags(hit, narrow),
         ),
         h(
           "div.why",
@@ -177,7 +177,11 @@ export function list(collection, hits, narrow) {
           (both || hit.text_score !== undefined) && figure("Words", hit.text_score, 1),
           (both || hit.similarity !== undefined) && figure("Meaning", hit.similarity, 2),
           hit.title_matched && h("span", null, "Words are in the title"),
-          h("a", { href: `#/${collection}${query({ like: hit.id, snippet: hit.index })}` }, "More like this"),
+          h(
+            "a",
+            { href: `#/${collection}${query({ like: hit.id, ...ownedBy(hit.owner), snippet: hit.index })}` },
+            "More like this",
+          ),
         ),
       ),
     ),
@@ -185,14 +189,15 @@ export function list(collection, hits, narrow) {
 }
 
 /**
- * Metadata that can be clicked to see only such documents.
- * @param {Record<string, unknown>} metadata
+ * The owner and the metadata, which can be clicked to see only such documents.
+ * @param {Hit} hit
  * @param {(field: string, value: string) => void} narrow
  */
-function tags(metadata, narrow) {
+function tags({ owner, metadata }, narrow) {
   const simple = Object.entries(metadata ?? {}).filter(
-    ([, value]) => typeof value !== "object" && String(value).length <= 40,
+    ([field, value]) => typeof value !== "object" && String(value).length <= 40 && !(owner && field === "owner"),
   );
+  if (owner) simple.unshift(["owner", ownerName(owner)]);
   return (
     simple.length > 0 &&
     h(

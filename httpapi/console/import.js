@@ -33,6 +33,9 @@ export function importing(collection, files, tools) {
   const found = new Map();
   /** @type {"choose" | "send" | "done"} */
   let step = "choose";
+  /** Whether a new collection gets ids per owner. */
+  let perOwner = false;
+  const isNew = () => collection !== "" && !collections.all.has(collection);
   let sent = 0;
   let applied = 0;
   /** @type {Remark[]} */
@@ -56,6 +59,7 @@ export function importing(collection, files, tools) {
   async function start() {
     step = "send";
     try {
+      if (perOwner && isNew()) await ask(at(collection), { method: "PUT", json: { ids: "per_owner" } });
       for (const [path, file] of found) {
         tools.redraw();
         await importFile(path, file);
@@ -146,9 +150,23 @@ export function importing(collection, files, tools) {
         title: "Letters, digits, _, - and .",
         spellcheck: "false",
         autocomplete: "off",
-        oninput: (event) => void (collection = event.currentTarget.value.trim()),
+        oninput: (event) => {
+          collection = event.currentTarget.value.trim();
+          tools.redraw();
+        },
       }),
       h("p.hint", null, "A new name creates a collection. Documents with the same id are replaced."),
+      isNew() &&
+        h(
+          "label",
+          null,
+          h("input", {
+            type: "checkbox",
+            checked: perOwner,
+            onchange: (event) => void (perOwner = event.currentTarget.checked),
+          }),
+          " Each owner has its own ids",
+        ),
       h(
         "div.actions",
         null,

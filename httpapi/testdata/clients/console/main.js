@@ -313,6 +313,58 @@ await see(page, "A **bold** snake_case_name");
 await go(page, "#/notes?q=bold", "notes");
 await page.locator(".hits strong mark", { hasText: "bold" }).waitFor();
 
+// Ids per owner: an export with three documents "profile" becomes a new collection.
+const profiles = [
+  { id: "profile", content: "Nobody likes tea." },
+  { id: "profile", owner: { type: "agent", id: "a1" }, content: "Ana likes tea." },
+  { id: "profile", owner: { type: "agent", id: "a&2" }, content: "Bob likes tea." },
+];
+const profile = async (owner) =>
+  (await api("GET", `agents/docs/profile?${new URLSearchParams({ owner_type: "agent", owner_id: owner })}`))
+    .snippets[0].content;
+await go(page, "#/", "The node is healthy");
+await page.getByRole("button", { name: "Import files" }).click();
+await page.locator("input[type=file]").setInputFiles({
+  name: "agents.ndjson",
+  mimeType: "application/x-ndjson",
+  buffer: Buffer.from(profiles.map((one) => JSON.stringify(one)).join("\n")),
+});
+await page.getByLabel("Into the collection").fill("agents");
+await page.getByLabel("Each owner has its own ids").check();
+await page.getByRole("button", { name: "Import 1 file" }).click();
+await see(page, "3 documents are in agents.");
+await api("PUT", "agents", { quota: { documents: 5 } });
+await page.getByRole("link", { name: "Open agents" }).click();
+await see(page, "ids per owner · at most 5 documents for each owner");
+await page.getByRole("button", { name: "Usage by owner" }).click();
+await page.getByRole("row", { name: "agent/a1 1 of 5" }).waitFor();
+await shown(page, "agents");
+await check(page, "the usage");
+assert.equal(await page.locator(".documents li").count(), 3);
+await page.locator(".documents li", { hasText: "agent/a&2" }).getByRole("link").click();
+await page.getByRole("button", { name: "Edit snippet 1" }).click();
+await text.fill("Bob likes green tea.");
+await page.getByRole("button", { name: "Save" }).click();
+await page.locator("[aria-label='Edit snippet 1']:focus").waitFor();
+assert.deepEqual([await profile("a1"), await profile("a&2")], ["Ana likes tea.", "Bob likes green tea."]);
+await go(page, "#/agents/profile", "profile");
+await see(page, "Nobody likes tea.");
+await page.getByRole("button", { name: "Delete", exact: true }).click();
+await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
+await shown(page, "agents");
+await page.goto(`${url}/#/agents/profile`);
+await see(page, "Several owners have a document");
+await page.getByRole("link", { name: "agent/a1" }).click();
+await see(page, "Ana likes tea.");
+await go(page, "#/agents?q=tea", "agents");
+await page.locator(".hits li", { hasText: "owner: agent/a1" }).getByText("More like this").click();
+await see(page, "Similar to profile: Ana likes tea.");
+await page.locator(".hits li", { hasText: "Bob likes green tea." }).getByRole("link", { name: "profile" }).click();
+await page.getByRole("button", { name: "Delete", exact: true }).click();
+await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
+await shown(page, "agents");
+assert.deepEqual((await api("GET", "agents/docs")).items.map((one) => one.owner.id), ["a1"]);
+
 // A phone, in the dark.
 const phone = await open(`${url}/#/notes?q=%D7%A9%D7%9C%D7%95%D7%9D`, {
   viewport: { width: 360, height: 740 },
