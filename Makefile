@@ -275,6 +275,9 @@ COMPARE = go test $(GOFLAGS_ALL) -count 1 -v -timeout 60m -run '^$$' -benchtime 
 bench-compare: setup ## compare writes and reads with etcd from the PATH, or WITH="other builds of snipdb"
 	SNIPDB_COMPARE='$(or $(WITH),etcd)' $(COMPARE) -bench '^BenchmarkCompareWrites$$'
 
+bench-feed: setup ## what 1,000 waiting consumers of the change feed cost, and how soon a change reaches one
+	SNIPDB_COMPARE_FEED=1 $(COMPARE) -bench '^BenchmarkWaitingConsumers$$'
+
 bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2000
 	SNIPDB_COMPARE_SHARDS='$(or $(SHARDS),1 2)' SNIPDB_COMPARE_FLAGS='$(FLAGS)' \
 		SNIPDB_COMPARE_DOCUMENTS='$(or $(DOCUMENTS),2000)' $(COMPARE) -bench '^BenchmarkCompareShards$$/$(LOAD)'
@@ -284,4 +287,4 @@ clean: ## delete bin
 
 .PHONY: help setup build package run lint test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
-.PHONY: build-arm64 test-arm64 bench bench-compare bench-shards clean
+.PHONY: build-arm64 test-arm64 bench bench-compare bench-feed bench-shards clean
