@@ -29,7 +29,8 @@ func allowedWhenLow(c *command.Command) bool {
 			return o.GetMutation() != nil && mayGrow(o.GetMutation())
 		})
 	case *command.Command_Resolve, *command.Command_Finish, *command.Command_Forget,
-		*command.Command_SetLevel, *command.Command_SetCatalog, *command.Command_SetSlots:
+		*command.Command_SetLevel, *command.Command_SetCatalog, *command.Command_SetSlots,
+		*command.Command_RemoveTombstones:
 		return true
 	}
 	return false
