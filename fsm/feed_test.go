@@ -227,8 +227,8 @@ func TestTheFeedOfALeavingSlot(t *testing.T) {
 	}
 	prepare := func(mutation *command.Mutation) {
 		op := &command.Prepare{Id: "t", CommitShard: "b", Mutations: []*command.Mutation{in("c", mutation)}}
-		r := m.one(keyed(fmt.Sprint(m.index), "r", proposed(&command.Command{Op: &command.Command_Prepare{Prepare: op}})))
-		if !r.GetOutcome().Applied() {
+		c := proposed(&command.Command{Op: &command.Command_Prepare{Prepare: op}})
+		if r := m.one(keyed(fmt.Sprint(m.index), "r", c)); !r.GetOutcome().Applied() {
 			t.Fatal(show(r))
 		}
 	}
@@ -293,5 +293,32 @@ func TestOnlyItsOwnChangesWakeAConsumer(t *testing.T) {
 	defer follower.f.Notifier().Subscribe(0, wake, feed.Topics("c", snippet.Owner{})...)()
 	if must(t, follower.receive(m, m.snapshot())); len(wake) == 0 {
 		t.Error("a snapshot doesn't wake the consumer")
+	}
+}
+
+func TestVerifyFindsAFeedThatDoesNotMatch(t *testing.T) {
+	for want, damage := range map[string]func(*storage.Batch, *snippet.Collection, *snippet.Document){
+		"rows of the change feed": func(b *storage.Batch, c *snippet.Collection, d *snippet.Document) {
+			d.Change.Index++
+			must(t, b.PutDocument(c.ID, d, d)) // leaves the rows where they are
+		},
+		"its counter says": func(b *storage.Batch, c *snippet.Collection, d *snippet.Document) {
+			b.PutTombstone(c, &storage.Tombstone{Key: d.Change, ID: "e"})
+		},
+	} {
+		m := newFeedMachine(t)
+		m.must(ownedDoc("d", "a"))
+		d, _ := m.document("c", "d")
+		db, release := m.store.DB()
+		b := db.NewBatch()
+		damage(b, m.collection("c"), d)
+		must(t, db.Commit(b, storage.Position{Index: m.index + 1, Term: m.term}))
+		b.Destroy()
+		release()
+		v := m.view()
+		r, err := v.Verify(t.Context(), storage.VerifyOptions{})
+		if v.Close(); err != nil || len(r.Problems) != 1 || !strings.Contains(r.Problems[0], want) {
+			t.Errorf("the scan finds %+v, %v; want %q", r, err, want)
+		}
 	}
 }

@@ -31,6 +31,9 @@ func followChanges(x *exchange) (*reply, error) {
 		if err := x.awaitChange(wait, in); err != nil {
 			return nil, err
 		}
+		if x.ctx().Err() != nil { // a consumer may leave at any time, which must not count as a server error
+			return x.writeChanges(in, &feed.Page{End: *in.Cursor})
+		}
 	}
 }
 
@@ -134,13 +137,13 @@ func (x *exchange) awaitChange(ctx context.Context, in *feed.Request) error {
 		return &contract.OverloadError{
 			Reason:     contract.Concurrency,
 			RetryAfter: time.Second,
-			Detail:     strconv.Itoa(x.s.opts.MaxConsumers) + " consumers wait for changes here already; ask another node",
+			Detail:     strconv.Itoa(x.s.opts.MaxConsumers) + " consumers wait here already; ask another node",
 		}
 	}
 	begun := x.s.opts.Now()
 	x.s.backend.AwaitChange(ctx, in)
 	x.start = x.start.Add(x.s.opts.Now().Sub(begun)) // in the metrics, the wait is no latency
-	return x.ctx().Err()
+	return nil
 }
 
 // writeChanges writes a wire.ChangeList. It ends the page early when it has contentPageBytes.

@@ -39,8 +39,8 @@ func (b *backend) Changes(ctx context.Context, c contract.Consistency, in *feed.
 }
 
 func (b *backend) AwaitChange(ctx context.Context, in *feed.Request) {
-	wake := make(chan struct{}, 1)
-	defer b.state.Notifier().Subscribe(in.Cursor.Positions[0].Complete(), wake, feed.Topics(in.Collection, in.Owner)...)()
+	wake, topics := make(chan struct{}, 1), feed.Topics(in.Collection, in.Owner)
+	defer b.state.Notifier().Subscribe(in.Cursor.Positions[0].Complete(), wake, topics...)()
 	select {
 	case <-wake:
 	case <-ctx.Done():
@@ -120,8 +120,28 @@ func TestChanges(t *testing.T) {
 	n.want(t, 204, nil, "DELETE", "/v1/collections/notes", "")
 	n.want(t, 404, nil, "GET", notesChanges+"cursor="+page.Cursor, "")
 	n.want(t, 201, nil, "PUT", notesDocs+"c", `{}`)
-	if p := n.want(t, 410, nil, "GET", notesChanges+"cursor="+page.Cursor, "").problem(t); p.Code != wire.CodeCursorExpired {
+	expired := n.want(t, 410, nil, "GET", notesChanges+"cursor="+page.Cursor, "")
+	if p := expired.problem(t); p.Code != wire.CodeCursorExpired {
 		t.Errorf("the cursor of an earlier collection: %+v", p)
+	}
+}
+
+func TestChangesWithIDsPerOwner(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/notes", `{"ids":"per_owner"}`)
+	const profile = notesDocs + "profile?owner_type=agent&owner_id="
+	n.want(t, 201, nil, "PUT", profile+"a", `{"content":"x"}`)
+	cursor := n.changes(t, "").Cursor
+	n.want(t, 201, nil, "PUT", profile+"b", `{"content":"y"}`)
+	n.want(t, 204, nil, "DELETE", profile+"a", "")
+	var stored wire.Document
+	n.want(t, 200, &stored, "GET", profile+"b", "")
+	want := []wire.Change{
+		{ID: "profile", Owner: &wire.Owner{Type: "agent", ID: "b"}, Document: &stored},
+		{ID: "profile", Owner: &wire.Owner{Type: "agent", ID: "a"}, Deleted: true},
+	}
+	if got := n.changes(t, "cursor="+cursor).Changes; !reflect.DeepEqual(got, want) {
+		t.Errorf("the changes are %+v", got)
 	}
 }
 
@@ -129,8 +149,9 @@ func TestAPageOfChangesIsBoundedInBytes(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/notes", `{"analyzer":"none"}`)
 	const fit = contentPageBytes / snippet.MaxContentBytes
+	large := `{"content":"` + strings.Repeat("x", snippet.MaxContentBytes) + `"}`
 	for i := range fit + 1 {
-		n.want(t, 201, nil, "PUT", fmt.Sprint(notesDocs, i), `{"content":"`+strings.Repeat("x", snippet.MaxContentBytes)+`"}`)
+		n.want(t, 201, nil, "PUT", fmt.Sprint(notesDocs, i), large)
 	}
 	first := n.changes(t, "")
 	second := n.changes(t, "cursor="+first.Cursor)

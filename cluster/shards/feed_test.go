@@ -71,7 +71,8 @@ func (m *mirror) pull(t *testing.T, n *node, limit, keep int, model map[ownedID]
 				m.texts[key] = text
 			}
 			if limit--; text != model[key] || limit < 0 || m.owner != "" && m.owner != key.owner {
-				t.Fatalf("the feed of %q has %v as %q, which is %q; %d of its limit left", m.owner, key, text, model[key], limit)
+				t.Fatalf("the feed of %q has %v as %q, which is %q; %d of its limit left",
+					m.owner, key, text, model[key], limit)
 			}
 			if keep--; keep == 0 {
 				m.cursor = new(page.CursorPast(p, i)).Encode("c", in.Owner)

@@ -12,8 +12,8 @@ import (
 	"github.com/snipdb/snipdb/storage/feed"
 )
 
-// Consumers wait on one feed.Notifier for each shard of their cursor. For its own shard, a node has the state machine's.
-// For another shard it keeps a copy, which a single long poll updates for as long as any consumer waits.
+// Consumers wait on one feed.Notifier for each shard of their cursor. For its own shard, a node has the state
+// machine's. For another shard it keeps a copy, which a single long poll updates while any consumer waits.
 
 const (
 	// watchTimeout is how long a node holds a long poll. Each new poll checks that the node still follows its leader.
