@@ -43,6 +43,9 @@ func (e *entry) once(c *command.Command, seq uint32) (*command.Result, error) {
 	case isRedirect(r):
 		kept = proto.CloneOf(r)
 		kept.IdEntries = r.GetIdEntries()[:1]
+		if e.sys.level >= command.PurgeLevel { // a purge needs it to compute the owner's slot
+			kept.Collection = &command.ResultCollection{Name: firstMutation(c).GetCollection()}
+		}
 	case e.atReassignmentLevel() && isMovedOn(r) && e.idSlotIsLeaving(c):
 		kept = proto.CloneOf(r)
 		kept.IdEntries = nil
@@ -121,6 +124,9 @@ func (e *entry) replay(row []byte, c *command.Command) (*command.Result, error) 
 	}
 	e.f.metrics.idemReplayed.Inc()
 	r.Replayed = true
+	if isRedirect(r) && r.GetIdEntries()[0].GetId() == "" { // a purge has removed it
+		r.IdEntries[0].Id = firstMutation(c).DocumentID()
+	}
 	if s := r.GetSnippet(); s != nil && s.GetContent() == "" {
 		s.Content = contentOf(c)
 	}

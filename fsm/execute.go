@@ -250,6 +250,8 @@ func (x *execution) command(c *command.Command) (*command.Result, error) {
 		return x.resolve(op.Resolve.GetId())
 	case *command.Command_Finish:
 		return x.finish(op.Finish)
+	case *command.Command_Purge:
+		return x.purge(op.Purge)
 	case *command.Command_Forget:
 		return x.forget(op.Forget)
 	default:

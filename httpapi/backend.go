@@ -136,6 +136,10 @@ type Admin interface {
 	// doing that already: then started is false.
 	StartIDIndexCheck(repair bool) (now wire.IDIndexCheck, started bool)
 	IDIndexCheck() wire.IDIndexCheck
+	// StartPurge removes deleted data from the files of all nodes in the background, unless this node is coordinating a
+	// purge already: then started is false.
+	StartPurge(in wire.PurgeInput) (now wire.Purge, started bool)
+	Purge() wire.Purge
 	Identity() wire.Identity
 	// StartBackup starts a task on a backup store in the background, unless one is running:
 	// then started is false.

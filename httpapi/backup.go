@@ -30,10 +30,8 @@ func startBackup(c *call) (*reply, error) {
 }
 
 func (c *call) checkBackup(in *wire.BackupInput) error {
-	scheme, _, _ := strings.Cut(in.To, "://")
-	if !slices.Contains([]string{"file", "s3", "gs", "azblob"}, scheme) {
-		return wrongField("to",
-			"must be the URL of a folder or bucket, such as file:///mnt/backups, s3://bucket/folder, gs://… or azblob://…")
+	if err := checkStoreURL("to", in.To); err != nil {
+		return err
 	}
 	switch in.Action {
 	case wire.BackupCreate, wire.BackupList, wire.BackupVerify, wire.BackupLog:
@@ -46,6 +44,16 @@ func (c *call) checkBackup(in *wire.BackupInput) error {
 	}
 	if in.MiBPerSecond < 0 || in.MiBPerSecond > maxVerifyMiB {
 		return wrongField("mib_per_second", "must be from 0 (no limit) to %d", maxVerifyMiB)
+	}
+	return nil
+}
+
+// checkStoreURL checks that a field names a backup store.
+func checkStoreURL(field, url string) error {
+	scheme, _, _ := strings.Cut(url, "://")
+	if !slices.Contains([]string{"file", "s3", "gs", "azblob"}, scheme) {
+		return wrongField(field,
+			"must be the URL of a folder or bucket, such as file:///mnt/backups, s3://bucket/folder, gs://… or azblob://…")
 	}
 	return nil
 }

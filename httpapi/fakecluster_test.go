@@ -189,6 +189,12 @@ func (f *fakeCluster) IDIndexCheck() wire.IDIndexCheck {
 	return wire.IDIndexCheck{Status: wire.VerifyNone}
 }
 
+func (f *fakeCluster) StartPurge(wire.PurgeInput) (wire.Purge, bool) {
+	return wire.Purge{Status: wire.PurgeRunning}, true
+}
+
+func (f *fakeCluster) Purge() wire.Purge { return wire.Purge{Status: wire.PurgeNone} }
+
 func (f *fakeCluster) StopVerification() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

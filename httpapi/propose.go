@@ -102,6 +102,7 @@ func (c *call) submit(ctx context.Context, p *proposal) (*command.Result, error)
 		}
 		result, err := c.proposeUntilCounted(ctx, p.command)
 		s.noteWritten(result.GetIndex())
+		restorePurged(result, p.command)
 		if _, forwards := s.forwardsTo(); forwards {
 			s.metrics.forward(err)
 		}

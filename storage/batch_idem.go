@@ -155,3 +155,16 @@ func (b *Batch) ExpireIdempotency(nowMs int64, maxRows int64, atMost int) (int, 
 	}
 	return len(expired), b.usable()
 }
+
+// ReplaceIdempotency replaces the row of a key, which keeps its expiry and its place in the queue. The row must exist.
+func (b *Batch) ReplaceIdempotency(keyHash [32]byte, row []byte) error {
+	old, err := b.get(cfIdempotency, appendIdempotencyKey(b.key(), keyHash))
+	if err != nil {
+		return err
+	}
+	if len(old) < idemHeader {
+		return fmt.Errorf("storage: replace idempotency row: %d bytes: %w", len(old), ErrCorrupt)
+	}
+	return b.PutIdempotency(keyHash, int64(binary.BigEndian.Uint64(old)), binary.BigEndian.Uint64(old[8:]),
+		binary.BigEndian.Uint32(old[16:]), row)
+}

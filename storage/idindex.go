@@ -34,6 +34,11 @@ func (b *Batch) PutIDEntry(coll uint32, id string, s IDEntry) {
 	b.put(cfListing, appendIDEntryKey(b.key(), coll, id), row)
 }
 
+// DeleteIDEntry deletes the id index entry of an id.
+func (b *Batch) DeleteIDEntry(coll uint32, id string) {
+	b.delete(cfListing, appendIDEntryKey(b.key(), coll, id))
+}
+
 func appendIDEntryKey(dst []byte, coll uint32, id string) []byte {
 	return append(appendListingPrefix(dst, coll, listIDEntry), id...)
 }

@@ -46,6 +46,7 @@ func (r *resolved) buildOptions(
 	db.SetInfoLogLevel(grocksdb.InfoInfoLogLevel)
 	db.SetMaxLogFileSize(16 * mib)
 	db.SetKeepLogFileNum(4)
+	db.SetMaxManifestFileSize(manifestBytes)
 	// Let the kernel read ahead. A search that loads the vectors into memory reads blob files
 	// in order, which takes much longer with one disk access for each vector.
 	db.SetAdviseRandomOnOpen(false)

@@ -52,6 +52,8 @@ type Files struct {
 	end      int64  // of the last file's frames, where the next one goes
 	size     int64  // of the last file
 	unsynced bool
+	// sealed is the number of files, counted like removed, that Seal has closed. They are not used again.
+	sealed uint32
 
 	// mu guards the fields below. Readers hold it while they read, so that their file isn't used
 	// again meanwhile. Writers hold it only to change the fields.
@@ -461,7 +463,7 @@ func (f *Files) sync() error {
 func (f *Files) beginFile() error {
 	path := filepath.Join(f.dir, fmt.Sprintf(fileName, f.number))
 	flags := os.O_RDWR | os.O_CREATE | os.O_EXCL
-	if old := f.takeUnused(0); old != nil {
+	if old := f.takeReusable(); old != nil {
 		flags = os.O_RDWR
 		failpoint.Hit(failpoint.LogFileBefore)
 		rename := func() error { return os.Rename(old.Name(), path) }

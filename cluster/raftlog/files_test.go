@@ -20,10 +20,11 @@ import (
 
 // filesMachine compares a log with a list of entries, which begins with index first.
 type filesMachine struct {
-	dir   string
-	f     *Files
-	first uint64
-	want  []*raft.Log
+	sealed *sealedLog // nil: the log is not sealed
+	dir    string
+	f      *Files
+	first  uint64
+	want   []*raft.Log
 }
 
 // TestFilesModel compares the log with a list after writes, deletions, restarts and power cuts.
@@ -41,6 +42,8 @@ func TestFilesModel(t *testing.T) {
 			"delete the beginning":  func(rt *rapid.T) { m.delete(rt, 0, m.draw(rt)) },
 			"delete the end":        func(rt *rapid.T) { m.delete(rt, m.draw(rt), m.next()+5) },
 			"delete all":            func(rt *rapid.T) { m.delete(rt, m.first, m.next()-1) },
+			"seal":                  m.seal,
+			"erase what is sealed":  m.erase,
 			"reopen":                m.reopen,
 			"lose power in a write": m.tear,
 			"":                      m.compare,
@@ -67,7 +70,7 @@ func (m *filesMachine) reopen(rt *rapid.T) {
 	f, err := OpenFiles(m.dir, FilesOptions{NoSync: true})
 	m.check(rt, err)
 	f.fileBytes = 500
-	m.f = f
+	m.f, m.sealed = f, nil
 }
 
 func (m *filesMachine) entries(rt *rapid.T, first uint64) []*raft.Log {

@@ -21,6 +21,7 @@ const (
 	routeClose  = "close"  // releases views that the node keeps for the caller
 	routeStatus = "status" // returns the status of the node and its shard
 	routeUsage  = "use"    // reports how much of their rate limits clients have used in the caller's shard
+	routePurge  = "purge"  // carries the RPCs of a purge, also within a shard: see purge.go
 
 	// These RPCs are frequent, so they share one multiplexed connection per node.
 	routeCatalog    = "catalog" // returns the catalog; only nodes of the default shard serve it
@@ -57,6 +58,7 @@ func (s *Shards) routes() *http.ServeMux {
 	peers.Handle(mux, routeStatus, s.onStatus)
 	s.conns.Register(mux)
 	peers.Handle(mux, routeUsage, s.onUsage)
+	peers.Handle(mux, routePurge, s.onPurge)
 	return mux
 }
 

@@ -145,6 +145,7 @@ type Shards struct {
 	migration     migrationState
 	idCheck       idCheckState
 	backupHandler atomic.Pointer[BackupHandler]
+	purgeHandler  atomic.Pointer[PurgeHandler]
 	// initialized becomes true once this node's state has been assigned slots. It saves checkServing from checking
 	// again.
 	initialized atomic.Bool

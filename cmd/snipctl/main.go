@@ -98,7 +98,7 @@ environment, which wins over the file.
 		a.searchCommand(), a.importCommand(), a.exportCommand(), a.changesCommand(),
 		a.statusCommand(), a.waitCommand(), a.checkCommand(), a.doctorCommand(),
 		a.membersCommand(), a.transferCommand(), a.snapshotCommand(), a.backupCommand(), a.limitsCommand(), a.tokenCommand(),
-		a.mcpCommand(), a.benchCommand(), a.shardsCommand(), a.versionCommand(),
+		a.purgeCommand(), a.mcpCommand(), a.benchCommand(), a.shardsCommand(), a.versionCommand(),
 	)
 	root.SetFlagErrorFunc(checkFlag)
 	a.finish(root)

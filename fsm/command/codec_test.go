@@ -134,6 +134,10 @@ func level6Commands() []*Command {
 			Op: &Mutation_DeleteDocument{DeleteDocument: &DeleteDocument{Id: "d\x01agent\x01a"}},
 		}}},
 		{Op: &Command_RemoveTombstones{RemoveTombstones: &RemoveTombstones{UpToIndex: 7, BeforeMs: 8}}},
+		{Op: &Command_Purge{Purge: &Purge{
+			Results:    []*PurgedResult{{KeyHash: []byte{1}, RowHash: []byte{2}, Keep: []byte{0, 2}, Collection: "c"}},
+			Collection: "c", IdEntries: []*IDEntry{{Id: "d", Version: 3}},
+		}}},
 	}
 }
 

@@ -291,6 +291,7 @@ type Command struct {
 	//	*Command_SetCatalog
 	//	*Command_StageSnippets
 	//	*Command_MoveKeys
+	//	*Command_Purge
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -552,6 +553,15 @@ func (x *Command) GetMoveKeys() *MoveKeys {
 	return nil
 }
 
+func (x *Command) GetPurge() *Purge {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Purge); ok {
+			return x.Purge
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -645,6 +655,11 @@ type Command_MoveKeys struct {
 	MoveKeys *MoveKeys `protobuf:"bytes,30,opt,name=move_keys,json=moveKeys,proto3,oneof"`
 }
 
+type Command_Purge struct {
+	// With one shard or several.
+	Purge *Purge `protobuf:"bytes,50,opt,name=purge,proto3,oneof"`
+}
+
 func (*Command_Mutation) isCommand_Op() {}
 
 func (*Command_Batch) isCommand_Op() {}
@@ -688,6 +703,8 @@ func (*Command_SetCatalog) isCommand_Op() {}
 func (*Command_StageSnippets) isCommand_Op() {}
 
 func (*Command_MoveKeys) isCommand_Op() {}
+
+func (*Command_Purge) isCommand_Op() {}
 
 // Idempotency makes a command apply at most once within the retention.
 type Idempotency struct {
@@ -3236,6 +3253,140 @@ func (x *RemoveTombstones) GetBeforeMs() int64 {
 	return 0
 }
 
+// Purge removes what the state still says about deleted documents. The proposer has found the rows by a scan. A row
+// that has changed since is left alone. An empty Purge only adds an entry to the log.
+type Purge struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Results []*PurgedResult        `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	// Entries of the collection's id index to delete, by id and version. The version must be fenced in all shards.
+	Collection    string     `protobuf:"bytes,2,opt,name=collection,proto3" json:"collection,omitempty"`
+	IdEntries     []*IDEntry `protobuf:"bytes,3,rep,name=id_entries,json=idEntries,proto3" json:"id_entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Purge) Reset() {
+	*x = Purge{}
+	mi := &file_fsm_command_command_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Purge) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Purge) ProtoMessage() {}
+
+func (x *Purge) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Purge.ProtoReflect.Descriptor instead.
+func (*Purge) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *Purge) GetResults() []*PurgedResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *Purge) GetCollection() string {
+	if x != nil {
+		return x.Collection
+	}
+	return ""
+}
+
+func (x *Purge) GetIdEntries() []*IDEntry {
+	if x != nil {
+		return x.IdEntries
+	}
+	return nil
+}
+
+// PurgedResult names a stored result from which ids, owners and contents are removed. Its idempotency key stays.
+type PurgedResult struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	KeyHash []byte                 `protobuf:"bytes,1,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"` // SHA-256 of the key
+	RowHash []byte                 `protobuf:"bytes,2,opt,name=row_hash,json=rowHash,proto3" json:"row_hash,omitempty"` // SHA-256 of the idempotency row
+	// One byte for the result and one for each of its items. 0 keeps no name or content, 1 keeps the collection, the id
+	// and the owner, and 2 keeps everything.
+	Keep          []byte `protobuf:"bytes,3,opt,name=keep,proto3" json:"keep,omitempty"`
+	Collection    string `protobuf:"bytes,4,opt,name=collection,proto3" json:"collection,omitempty"` // for a stored redirect: its collection; empty if that is gone
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgedResult) Reset() {
+	*x = PurgedResult{}
+	mi := &file_fsm_command_command_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgedResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgedResult) ProtoMessage() {}
+
+func (x *PurgedResult) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgedResult.ProtoReflect.Descriptor instead.
+func (*PurgedResult) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *PurgedResult) GetKeyHash() []byte {
+	if x != nil {
+		return x.KeyHash
+	}
+	return nil
+}
+
+func (x *PurgedResult) GetRowHash() []byte {
+	if x != nil {
+		return x.RowHash
+	}
+	return nil
+}
+
+func (x *PurgedResult) GetKeep() []byte {
+	if x != nil {
+		return x.Keep
+	}
+	return nil
+}
+
+func (x *PurgedResult) GetCollection() string {
+	if x != nil {
+		return x.Collection
+	}
+	return ""
+}
+
 // Token lets its bearer use the API. Only the API looks at it: the state machine
 // stores it, and checks the scope of commands.
 type Token struct {
@@ -3253,7 +3404,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3265,7 +3416,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3278,7 +3429,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Token) GetId() string {
@@ -3359,7 +3510,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3371,7 +3522,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3384,7 +3535,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Result) GetOutcome() Outcome {
@@ -3533,7 +3684,7 @@ type QuotaViolation struct {
 
 func (x *QuotaViolation) Reset() {
 	*x = QuotaViolation{}
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3545,7 +3696,7 @@ func (x *QuotaViolation) String() string {
 func (*QuotaViolation) ProtoMessage() {}
 
 func (x *QuotaViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3558,7 +3709,7 @@ func (x *QuotaViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaViolation.ProtoReflect.Descriptor instead.
 func (*QuotaViolation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *QuotaViolation) GetResource() string {
@@ -3607,7 +3758,7 @@ type ResultDocument struct {
 
 func (x *ResultDocument) Reset() {
 	*x = ResultDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3619,7 +3770,7 @@ func (x *ResultDocument) String() string {
 func (*ResultDocument) ProtoMessage() {}
 
 func (x *ResultDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3632,7 +3783,7 @@ func (x *ResultDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultDocument.ProtoReflect.Descriptor instead.
 func (*ResultDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ResultDocument) GetCollection() string {
@@ -3729,7 +3880,7 @@ type ResultCollection struct {
 
 func (x *ResultCollection) Reset() {
 	*x = ResultCollection{}
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3892,7 @@ func (x *ResultCollection) String() string {
 func (*ResultCollection) ProtoMessage() {}
 
 func (x *ResultCollection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3905,7 @@ func (x *ResultCollection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultCollection.ProtoReflect.Descriptor instead.
 func (*ResultCollection) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ResultCollection) GetName() string {
@@ -3883,7 +4034,7 @@ type ResultSnippet struct {
 
 func (x *ResultSnippet) Reset() {
 	*x = ResultSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3895,7 +4046,7 @@ func (x *ResultSnippet) String() string {
 func (*ResultSnippet) ProtoMessage() {}
 
 func (x *ResultSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3908,7 +4059,7 @@ func (x *ResultSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultSnippet.ProtoReflect.Descriptor instead.
 func (*ResultSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ResultSnippet) GetIndex() uint32 {
@@ -3974,7 +4125,7 @@ type SetSlots struct {
 
 func (x *SetSlots) Reset() {
 	*x = SetSlots{}
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3986,7 +4137,7 @@ func (x *SetSlots) String() string {
 func (*SetSlots) ProtoMessage() {}
 
 func (x *SetSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3999,7 +4150,7 @@ func (x *SetSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSlots.ProtoReflect.Descriptor instead.
 func (*SetSlots) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetSlots) GetShard() string {
@@ -4090,7 +4241,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4102,7 +4253,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4115,7 +4266,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Place) GetSlot() uint32 {
@@ -4173,7 +4324,7 @@ type ReleaseID struct {
 
 func (x *ReleaseID) Reset() {
 	*x = ReleaseID{}
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4185,7 +4336,7 @@ func (x *ReleaseID) String() string {
 func (*ReleaseID) ProtoMessage() {}
 
 func (x *ReleaseID) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4198,7 +4349,7 @@ func (x *ReleaseID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseID.ProtoReflect.Descriptor instead.
 func (*ReleaseID) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReleaseID) GetId() string {
@@ -4235,7 +4386,7 @@ type IDEntries struct {
 
 func (x *IDEntries) Reset() {
 	*x = IDEntries{}
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4247,7 +4398,7 @@ func (x *IDEntries) String() string {
 func (*IDEntries) ProtoMessage() {}
 
 func (x *IDEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4260,7 +4411,7 @@ func (x *IDEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IDEntries.ProtoReflect.Descriptor instead.
 func (*IDEntries) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *IDEntries) GetCollection() string {
@@ -4300,7 +4451,7 @@ type IDEntry struct {
 
 func (x *IDEntry) Reset() {
 	*x = IDEntry{}
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4312,7 +4463,7 @@ func (x *IDEntry) String() string {
 func (*IDEntry) ProtoMessage() {}
 
 func (x *IDEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4325,7 +4476,7 @@ func (x *IDEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IDEntry.ProtoReflect.Descriptor instead.
 func (*IDEntry) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *IDEntry) GetId() string {
@@ -4372,7 +4523,7 @@ type Prepare struct {
 
 func (x *Prepare) Reset() {
 	*x = Prepare{}
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4384,7 +4535,7 @@ func (x *Prepare) String() string {
 func (*Prepare) ProtoMessage() {}
 
 func (x *Prepare) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4397,7 +4548,7 @@ func (x *Prepare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepare.ProtoReflect.Descriptor instead.
 func (*Prepare) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Prepare) GetId() string {
@@ -4445,7 +4596,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4457,7 +4608,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4470,7 +4621,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Commit) GetId() string {
@@ -4519,7 +4670,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4531,7 +4682,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4544,7 +4695,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Position) GetShard() string {
@@ -4574,7 +4725,7 @@ type TxnOperation struct {
 
 func (x *TxnOperation) Reset() {
 	*x = TxnOperation{}
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4586,7 +4737,7 @@ func (x *TxnOperation) String() string {
 func (*TxnOperation) ProtoMessage() {}
 
 func (x *TxnOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4599,7 +4750,7 @@ func (x *TxnOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnOperation.ProtoReflect.Descriptor instead.
 func (*TxnOperation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TxnOperation) GetMutation() *Mutation {
@@ -4634,7 +4785,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4646,7 +4797,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4659,7 +4810,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Resolve) GetId() string {
@@ -4682,7 +4833,7 @@ type Finish struct {
 
 func (x *Finish) Reset() {
 	*x = Finish{}
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4694,7 +4845,7 @@ func (x *Finish) String() string {
 func (*Finish) ProtoMessage() {}
 
 func (x *Finish) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4707,7 +4858,7 @@ func (x *Finish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finish.ProtoReflect.Descriptor instead.
 func (*Finish) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Finish) GetId() string {
@@ -4743,7 +4894,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4755,7 +4906,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4768,7 +4919,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Forget) GetIds() []string {
@@ -4801,7 +4952,7 @@ type TxnState struct {
 
 func (x *TxnState) Reset() {
 	*x = TxnState{}
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4813,7 +4964,7 @@ func (x *TxnState) String() string {
 func (*TxnState) ProtoMessage() {}
 
 func (x *TxnState) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4826,7 +4977,7 @@ func (x *TxnState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnState.ProtoReflect.Descriptor instead.
 func (*TxnState) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *TxnState) GetSettled() uint64 {
@@ -4876,7 +5027,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4888,7 +5039,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4901,7 +5052,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Reservation) GetCollection() string {
@@ -4929,7 +5080,7 @@ type MoveAway struct {
 
 func (x *MoveAway) Reset() {
 	*x = MoveAway{}
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4941,7 +5092,7 @@ func (x *MoveAway) String() string {
 func (*MoveAway) ProtoMessage() {}
 
 func (x *MoveAway) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4954,7 +5105,7 @@ func (x *MoveAway) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAway.ProtoReflect.Descriptor instead.
 func (*MoveAway) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MoveAway) GetIds() []*MovedID {
@@ -4979,7 +5130,7 @@ type MovedID struct {
 
 func (x *MovedID) Reset() {
 	*x = MovedID{}
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4991,7 +5142,7 @@ func (x *MovedID) String() string {
 func (*MovedID) ProtoMessage() {}
 
 func (x *MovedID) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5004,7 +5155,7 @@ func (x *MovedID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedID.ProtoReflect.Descriptor instead.
 func (*MovedID) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MovedID) GetId() string {
@@ -5060,7 +5211,7 @@ type MoveHere struct {
 
 func (x *MoveHere) Reset() {
 	*x = MoveHere{}
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5072,7 +5223,7 @@ func (x *MoveHere) String() string {
 func (*MoveHere) ProtoMessage() {}
 
 func (x *MoveHere) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5085,7 +5236,7 @@ func (x *MoveHere) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveHere.ProtoReflect.Descriptor instead.
 func (*MoveHere) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MoveHere) GetDocuments() []*MovedDocument {
@@ -5120,7 +5271,7 @@ type MovedDocument struct {
 
 func (x *MovedDocument) Reset() {
 	*x = MovedDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5132,7 +5283,7 @@ func (x *MovedDocument) String() string {
 func (*MovedDocument) ProtoMessage() {}
 
 func (x *MovedDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5145,7 +5296,7 @@ func (x *MovedDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedDocument.ProtoReflect.Descriptor instead.
 func (*MovedDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *MovedDocument) GetDocument() *PutDocument {
@@ -5215,7 +5366,7 @@ type MovedSnippet struct {
 
 func (x *MovedSnippet) Reset() {
 	*x = MovedSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5227,7 +5378,7 @@ func (x *MovedSnippet) String() string {
 func (*MovedSnippet) ProtoMessage() {}
 
 func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5240,7 +5391,7 @@ func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedSnippet.ProtoReflect.Descriptor instead.
 func (*MovedSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *MovedSnippet) GetSnippet() *SnippetInput {
@@ -5279,7 +5430,7 @@ type StageSnippets struct {
 
 func (x *StageSnippets) Reset() {
 	*x = StageSnippets{}
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5291,7 +5442,7 @@ func (x *StageSnippets) String() string {
 func (*StageSnippets) ProtoMessage() {}
 
 func (x *StageSnippets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5304,7 +5455,7 @@ func (x *StageSnippets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageSnippets.ProtoReflect.Descriptor instead.
 func (*StageSnippets) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *StageSnippets) GetCollection() string {
@@ -5352,7 +5503,7 @@ type MoveKeys struct {
 
 func (x *MoveKeys) Reset() {
 	*x = MoveKeys{}
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5364,7 +5515,7 @@ func (x *MoveKeys) String() string {
 func (*MoveKeys) ProtoMessage() {}
 
 func (x *MoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5377,7 +5528,7 @@ func (x *MoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveKeys.ProtoReflect.Descriptor instead.
 func (*MoveKeys) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *MoveKeys) GetKeys() []*MovedKey {
@@ -5398,7 +5549,7 @@ type MovedKey struct {
 
 func (x *MovedKey) Reset() {
 	*x = MovedKey{}
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5410,7 +5561,7 @@ func (x *MovedKey) String() string {
 func (*MovedKey) ProtoMessage() {}
 
 func (x *MovedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5423,7 +5574,7 @@ func (x *MovedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedKey.ProtoReflect.Descriptor instead.
 func (*MovedKey) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *MovedKey) GetHash() []byte {
@@ -5457,7 +5608,7 @@ type SetCatalog struct {
 
 func (x *SetCatalog) Reset() {
 	*x = SetCatalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5469,7 +5620,7 @@ func (x *SetCatalog) String() string {
 func (*SetCatalog) ProtoMessage() {}
 
 func (x *SetCatalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5482,7 +5633,7 @@ func (x *SetCatalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCatalog.ProtoReflect.Descriptor instead.
 func (*SetCatalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SetCatalog) GetCatalog() *Catalog {
@@ -5510,7 +5661,7 @@ type Catalog struct {
 
 func (x *Catalog) Reset() {
 	*x = Catalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[67]
+	mi := &file_fsm_command_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5522,7 +5673,7 @@ func (x *Catalog) String() string {
 func (*Catalog) ProtoMessage() {}
 
 func (x *Catalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[67]
+	mi := &file_fsm_command_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5535,7 +5686,7 @@ func (x *Catalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Catalog.ProtoReflect.Descriptor instead.
 func (*Catalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Catalog) GetVersion() uint64 {
@@ -5611,7 +5762,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_fsm_command_command_proto_msgTypes[68]
+	mi := &file_fsm_command_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5623,7 +5774,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[68]
+	mi := &file_fsm_command_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5636,7 +5787,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{68}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Shard) GetName() string {
@@ -5695,7 +5846,7 @@ type PreparedPart struct {
 
 func (x *PreparedPart) Reset() {
 	*x = PreparedPart{}
-	mi := &file_fsm_command_command_proto_msgTypes[69]
+	mi := &file_fsm_command_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5707,7 +5858,7 @@ func (x *PreparedPart) String() string {
 func (*PreparedPart) ProtoMessage() {}
 
 func (x *PreparedPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[69]
+	mi := &file_fsm_command_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5720,7 +5871,7 @@ func (x *PreparedPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreparedPart.ProtoReflect.Descriptor instead.
 func (*PreparedPart) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{69}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *PreparedPart) GetCommand() *Command {
@@ -5764,7 +5915,7 @@ type QuotaReservation struct {
 
 func (x *QuotaReservation) Reset() {
 	*x = QuotaReservation{}
-	mi := &file_fsm_command_command_proto_msgTypes[70]
+	mi := &file_fsm_command_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5776,7 +5927,7 @@ func (x *QuotaReservation) String() string {
 func (*QuotaReservation) ProtoMessage() {}
 
 func (x *QuotaReservation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[70]
+	mi := &file_fsm_command_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5789,7 +5940,7 @@ func (x *QuotaReservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaReservation.ProtoReflect.Descriptor instead.
 func (*QuotaReservation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{70}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *QuotaReservation) GetCollection() string {
@@ -5835,7 +5986,7 @@ type CommitRecord struct {
 
 func (x *CommitRecord) Reset() {
 	*x = CommitRecord{}
-	mi := &file_fsm_command_command_proto_msgTypes[71]
+	mi := &file_fsm_command_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5847,7 +5998,7 @@ func (x *CommitRecord) String() string {
 func (*CommitRecord) ProtoMessage() {}
 
 func (x *CommitRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[71]
+	mi := &file_fsm_command_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5860,7 +6011,7 @@ func (x *CommitRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRecord.ProtoReflect.Descriptor instead.
 func (*CommitRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{71}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CommitRecord) GetMs() int64 {
@@ -5904,7 +6055,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"\x19fsm/command/command.proto\x12\x11snipdb.command.v1\"?\n" +
 	"\x05Entry\x126\n" +
-	"\bcommands\x18\x01 \x03(\v2\x1a.snipdb.command.v1.CommandR\bcommands\"\x87\f\n" +
+	"\bcommands\x18\x01 \x03(\v2\x1a.snipdb.command.v1.CommandR\bcommands\"\xb9\f\n" +
 	"\aCommand\x12\x1f\n" +
 	"\vproposed_ms\x18\x01 \x01(\x03R\n" +
 	"proposedMs\x12@\n" +
@@ -5935,7 +6086,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\vset_catalog\x18\x1c \x01(\v2\x1d.snipdb.command.v1.SetCatalogH\x00R\n" +
 	"setCatalog\x12I\n" +
 	"\x0estage_snippets\x18\x1d \x01(\v2 .snipdb.command.v1.StageSnippetsH\x00R\rstageSnippets\x12:\n" +
-	"\tmove_keys\x18\x1e \x01(\v2\x1b.snipdb.command.v1.MoveKeysH\x00R\bmoveKeysB\x04\n" +
+	"\tmove_keys\x18\x1e \x01(\v2\x1b.snipdb.command.v1.MoveKeysH\x00R\bmoveKeys\x120\n" +
+	"\x05purge\x182 \x01(\v2\x18.snipdb.command.v1.PurgeH\x00R\x05purgeB\x04\n" +
 	"\x02op\"a\n" +
 	"\vIdempotency\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12!\n" +
@@ -6139,7 +6291,21 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\arelease\x18\x02 \x01(\tR\arelease\"O\n" +
 	"\x10RemoveTombstones\x12\x1e\n" +
 	"\vup_to_index\x18\x01 \x01(\x04R\tupToIndex\x12\x1b\n" +
-	"\tbefore_ms\x18\x02 \x01(\x03R\bbeforeMs\"\xcf\x01\n" +
+	"\tbefore_ms\x18\x02 \x01(\x03R\bbeforeMs\"\x9d\x01\n" +
+	"\x05Purge\x129\n" +
+	"\aresults\x18\x01 \x03(\v2\x1f.snipdb.command.v1.PurgedResultR\aresults\x12\x1e\n" +
+	"\n" +
+	"collection\x18\x02 \x01(\tR\n" +
+	"collection\x129\n" +
+	"\n" +
+	"id_entries\x18\x03 \x03(\v2\x1a.snipdb.command.v1.IDEntryR\tidEntries\"x\n" +
+	"\fPurgedResult\x12\x19\n" +
+	"\bkey_hash\x18\x01 \x01(\fR\akeyHash\x12\x19\n" +
+	"\brow_hash\x18\x02 \x01(\fR\arowHash\x12\x12\n" +
+	"\x04keep\x18\x03 \x01(\fR\x04keep\x12\x1e\n" +
+	"\n" +
+	"collection\x18\x04 \x01(\tR\n" +
+	"collection\"\xcf\x01\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x12\n" +
@@ -6441,7 +6607,7 @@ func file_fsm_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
+var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_fsm_command_command_proto_goTypes = []any{
 	(Outcome)(0),             // 0: snipdb.command.v1.Outcome
 	(ShardState)(0),          // 1: snipdb.command.v1.ShardState
@@ -6483,145 +6649,150 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*RevokeToken)(nil),      // 37: snipdb.command.v1.RevokeToken
 	(*SetLevel)(nil),         // 38: snipdb.command.v1.SetLevel
 	(*RemoveTombstones)(nil), // 39: snipdb.command.v1.RemoveTombstones
-	(*Token)(nil),            // 40: snipdb.command.v1.Token
-	(*Result)(nil),           // 41: snipdb.command.v1.Result
-	(*QuotaViolation)(nil),   // 42: snipdb.command.v1.QuotaViolation
-	(*ResultDocument)(nil),   // 43: snipdb.command.v1.ResultDocument
-	(*ResultCollection)(nil), // 44: snipdb.command.v1.ResultCollection
-	(*ResultSnippet)(nil),    // 45: snipdb.command.v1.ResultSnippet
-	(*SetSlots)(nil),         // 46: snipdb.command.v1.SetSlots
-	(*Place)(nil),            // 47: snipdb.command.v1.Place
-	(*ReleaseID)(nil),        // 48: snipdb.command.v1.ReleaseID
-	(*IDEntries)(nil),        // 49: snipdb.command.v1.IDEntries
-	(*IDEntry)(nil),          // 50: snipdb.command.v1.IDEntry
-	(*Prepare)(nil),          // 51: snipdb.command.v1.Prepare
-	(*Commit)(nil),           // 52: snipdb.command.v1.Commit
-	(*Position)(nil),         // 53: snipdb.command.v1.Position
-	(*TxnOperation)(nil),     // 54: snipdb.command.v1.TxnOperation
-	(*Resolve)(nil),          // 55: snipdb.command.v1.Resolve
-	(*Finish)(nil),           // 56: snipdb.command.v1.Finish
-	(*Forget)(nil),           // 57: snipdb.command.v1.Forget
-	(*TxnState)(nil),         // 58: snipdb.command.v1.TxnState
-	(*Reservation)(nil),      // 59: snipdb.command.v1.Reservation
-	(*MoveAway)(nil),         // 60: snipdb.command.v1.MoveAway
-	(*MovedID)(nil),          // 61: snipdb.command.v1.MovedID
-	(*MoveHere)(nil),         // 62: snipdb.command.v1.MoveHere
-	(*MovedDocument)(nil),    // 63: snipdb.command.v1.MovedDocument
-	(*MovedSnippet)(nil),     // 64: snipdb.command.v1.MovedSnippet
-	(*StageSnippets)(nil),    // 65: snipdb.command.v1.StageSnippets
-	(*MoveKeys)(nil),         // 66: snipdb.command.v1.MoveKeys
-	(*MovedKey)(nil),         // 67: snipdb.command.v1.MovedKey
-	(*SetCatalog)(nil),       // 68: snipdb.command.v1.SetCatalog
-	(*Catalog)(nil),          // 69: snipdb.command.v1.Catalog
-	(*Shard)(nil),            // 70: snipdb.command.v1.Shard
-	(*PreparedPart)(nil),     // 71: snipdb.command.v1.PreparedPart
-	(*QuotaReservation)(nil), // 72: snipdb.command.v1.QuotaReservation
-	(*CommitRecord)(nil),     // 73: snipdb.command.v1.CommitRecord
+	(*Purge)(nil),            // 40: snipdb.command.v1.Purge
+	(*PurgedResult)(nil),     // 41: snipdb.command.v1.PurgedResult
+	(*Token)(nil),            // 42: snipdb.command.v1.Token
+	(*Result)(nil),           // 43: snipdb.command.v1.Result
+	(*QuotaViolation)(nil),   // 44: snipdb.command.v1.QuotaViolation
+	(*ResultDocument)(nil),   // 45: snipdb.command.v1.ResultDocument
+	(*ResultCollection)(nil), // 46: snipdb.command.v1.ResultCollection
+	(*ResultSnippet)(nil),    // 47: snipdb.command.v1.ResultSnippet
+	(*SetSlots)(nil),         // 48: snipdb.command.v1.SetSlots
+	(*Place)(nil),            // 49: snipdb.command.v1.Place
+	(*ReleaseID)(nil),        // 50: snipdb.command.v1.ReleaseID
+	(*IDEntries)(nil),        // 51: snipdb.command.v1.IDEntries
+	(*IDEntry)(nil),          // 52: snipdb.command.v1.IDEntry
+	(*Prepare)(nil),          // 53: snipdb.command.v1.Prepare
+	(*Commit)(nil),           // 54: snipdb.command.v1.Commit
+	(*Position)(nil),         // 55: snipdb.command.v1.Position
+	(*TxnOperation)(nil),     // 56: snipdb.command.v1.TxnOperation
+	(*Resolve)(nil),          // 57: snipdb.command.v1.Resolve
+	(*Finish)(nil),           // 58: snipdb.command.v1.Finish
+	(*Forget)(nil),           // 59: snipdb.command.v1.Forget
+	(*TxnState)(nil),         // 60: snipdb.command.v1.TxnState
+	(*Reservation)(nil),      // 61: snipdb.command.v1.Reservation
+	(*MoveAway)(nil),         // 62: snipdb.command.v1.MoveAway
+	(*MovedID)(nil),          // 63: snipdb.command.v1.MovedID
+	(*MoveHere)(nil),         // 64: snipdb.command.v1.MoveHere
+	(*MovedDocument)(nil),    // 65: snipdb.command.v1.MovedDocument
+	(*MovedSnippet)(nil),     // 66: snipdb.command.v1.MovedSnippet
+	(*StageSnippets)(nil),    // 67: snipdb.command.v1.StageSnippets
+	(*MoveKeys)(nil),         // 68: snipdb.command.v1.MoveKeys
+	(*MovedKey)(nil),         // 69: snipdb.command.v1.MovedKey
+	(*SetCatalog)(nil),       // 70: snipdb.command.v1.SetCatalog
+	(*Catalog)(nil),          // 71: snipdb.command.v1.Catalog
+	(*Shard)(nil),            // 72: snipdb.command.v1.Shard
+	(*PreparedPart)(nil),     // 73: snipdb.command.v1.PreparedPart
+	(*QuotaReservation)(nil), // 74: snipdb.command.v1.QuotaReservation
+	(*CommitRecord)(nil),     // 75: snipdb.command.v1.CommitRecord
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
-	3,  // 0: snipdb.command.v1.Entry.commands:type_name -> snipdb.command.v1.Command
-	4,  // 1: snipdb.command.v1.Command.idempotency:type_name -> snipdb.command.v1.Idempotency
-	11, // 2: snipdb.command.v1.Command.scope:type_name -> snipdb.command.v1.Owner
-	5,  // 3: snipdb.command.v1.Command.mutation:type_name -> snipdb.command.v1.Mutation
-	7,  // 4: snipdb.command.v1.Command.batch:type_name -> snipdb.command.v1.Batch
-	29, // 5: snipdb.command.v1.Command.tick:type_name -> snipdb.command.v1.Tick
-	30, // 6: snipdb.command.v1.Command.init_cluster:type_name -> snipdb.command.v1.InitCluster
-	31, // 7: snipdb.command.v1.Command.set_member:type_name -> snipdb.command.v1.SetMember
-	32, // 8: snipdb.command.v1.Command.remove_member:type_name -> snipdb.command.v1.RemoveMember
-	34, // 9: snipdb.command.v1.Command.set_limits:type_name -> snipdb.command.v1.SetLimits
-	36, // 10: snipdb.command.v1.Command.create_token:type_name -> snipdb.command.v1.CreateToken
-	37, // 11: snipdb.command.v1.Command.revoke_token:type_name -> snipdb.command.v1.RevokeToken
-	38, // 12: snipdb.command.v1.Command.set_level:type_name -> snipdb.command.v1.SetLevel
-	39, // 13: snipdb.command.v1.Command.remove_tombstones:type_name -> snipdb.command.v1.RemoveTombstones
-	46, // 14: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
-	49, // 15: snipdb.command.v1.Command.set_id_entries:type_name -> snipdb.command.v1.IDEntries
-	49, // 16: snipdb.command.v1.Command.fence_id_entries:type_name -> snipdb.command.v1.IDEntries
-	51, // 17: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
-	52, // 18: snipdb.command.v1.Command.commit:type_name -> snipdb.command.v1.Commit
-	55, // 19: snipdb.command.v1.Command.resolve:type_name -> snipdb.command.v1.Resolve
-	56, // 20: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
-	57, // 21: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
-	68, // 22: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
-	65, // 23: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
-	66, // 24: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
-	6,  // 25: snipdb.command.v1.Mutation.condition:type_name -> snipdb.command.v1.Condition
-	47, // 26: snipdb.command.v1.Mutation.place:type_name -> snipdb.command.v1.Place
-	8,  // 27: snipdb.command.v1.Mutation.put_collection:type_name -> snipdb.command.v1.PutCollection
-	10, // 28: snipdb.command.v1.Mutation.delete_collection:type_name -> snipdb.command.v1.DeleteCollection
-	13, // 29: snipdb.command.v1.Mutation.put_document:type_name -> snipdb.command.v1.PutDocument
-	14, // 30: snipdb.command.v1.Mutation.patch_document:type_name -> snipdb.command.v1.PatchDocument
-	15, // 31: snipdb.command.v1.Mutation.delete_document:type_name -> snipdb.command.v1.DeleteDocument
-	17, // 32: snipdb.command.v1.Mutation.put_snippet:type_name -> snipdb.command.v1.PutSnippet
-	18, // 33: snipdb.command.v1.Mutation.patch_snippet:type_name -> snipdb.command.v1.PatchSnippet
-	19, // 34: snipdb.command.v1.Mutation.delete_snippet:type_name -> snipdb.command.v1.DeleteSnippet
-	21, // 35: snipdb.command.v1.Mutation.put_embeddings:type_name -> snipdb.command.v1.PutEmbeddings
-	22, // 36: snipdb.command.v1.Mutation.delete_owner:type_name -> snipdb.command.v1.DeleteOwner
-	23, // 37: snipdb.command.v1.Mutation.delete_documents:type_name -> snipdb.command.v1.DeleteDocuments
-	26, // 38: snipdb.command.v1.Mutation.set_vectors:type_name -> snipdb.command.v1.SetVectors
-	27, // 39: snipdb.command.v1.Mutation.drop_vectors:type_name -> snipdb.command.v1.DropVectors
-	16, // 40: snipdb.command.v1.Mutation.append_snippets:type_name -> snipdb.command.v1.AppendSnippets
-	25, // 41: snipdb.command.v1.Mutation.patch_documents:type_name -> snipdb.command.v1.PatchDocuments
-	60, // 42: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
-	62, // 43: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
-	48, // 44: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
-	50, // 45: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
-	11, // 46: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
-	5,  // 47: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
-	9,  // 48: snipdb.command.v1.PutCollection.quota:type_name -> snipdb.command.v1.Quota
-	11, // 49: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
-	12, // 50: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
-	12, // 51: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
-	12, // 52: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	20, // 53: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
-	11, // 54: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
-	24, // 55: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	24, // 56: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	28, // 57: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
-	33, // 58: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
-	35, // 59: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	40, // 60: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
-	11, // 61: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
-	0,  // 62: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
-	43, // 63: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
-	44, // 64: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
-	45, // 65: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
-	41, // 66: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
-	50, // 67: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
-	42, // 68: snipdb.command.v1.Result.quota:type_name -> snipdb.command.v1.QuotaViolation
-	11, // 69: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
-	9,  // 70: snipdb.command.v1.ResultCollection.quota:type_name -> snipdb.command.v1.Quota
-	50, // 71: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
-	11, // 72: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
-	5,  // 73: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
-	54, // 74: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
-	53, // 75: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
-	5,  // 76: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
-	41, // 77: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
-	53, // 78: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
-	53, // 79: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
-	61, // 80: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
-	63, // 81: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
-	50, // 82: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
-	13, // 83: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
-	64, // 84: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	12, // 85: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	64, // 86: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	67, // 87: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
-	69, // 88: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
-	70, // 89: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
-	40, // 90: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
-	35, // 91: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	33, // 92: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
-	1,  // 93: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
-	3,  // 94: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
-	5,  // 95: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
-	72, // 96: snipdb.command.v1.PreparedPart.reservations:type_name -> snipdb.command.v1.QuotaReservation
-	11, // 97: snipdb.command.v1.QuotaReservation.owner:type_name -> snipdb.command.v1.Owner
-	98, // [98:98] is the sub-list for method output_type
-	98, // [98:98] is the sub-list for method input_type
-	98, // [98:98] is the sub-list for extension type_name
-	98, // [98:98] is the sub-list for extension extendee
-	0,  // [0:98] is the sub-list for field type_name
+	3,   // 0: snipdb.command.v1.Entry.commands:type_name -> snipdb.command.v1.Command
+	4,   // 1: snipdb.command.v1.Command.idempotency:type_name -> snipdb.command.v1.Idempotency
+	11,  // 2: snipdb.command.v1.Command.scope:type_name -> snipdb.command.v1.Owner
+	5,   // 3: snipdb.command.v1.Command.mutation:type_name -> snipdb.command.v1.Mutation
+	7,   // 4: snipdb.command.v1.Command.batch:type_name -> snipdb.command.v1.Batch
+	29,  // 5: snipdb.command.v1.Command.tick:type_name -> snipdb.command.v1.Tick
+	30,  // 6: snipdb.command.v1.Command.init_cluster:type_name -> snipdb.command.v1.InitCluster
+	31,  // 7: snipdb.command.v1.Command.set_member:type_name -> snipdb.command.v1.SetMember
+	32,  // 8: snipdb.command.v1.Command.remove_member:type_name -> snipdb.command.v1.RemoveMember
+	34,  // 9: snipdb.command.v1.Command.set_limits:type_name -> snipdb.command.v1.SetLimits
+	36,  // 10: snipdb.command.v1.Command.create_token:type_name -> snipdb.command.v1.CreateToken
+	37,  // 11: snipdb.command.v1.Command.revoke_token:type_name -> snipdb.command.v1.RevokeToken
+	38,  // 12: snipdb.command.v1.Command.set_level:type_name -> snipdb.command.v1.SetLevel
+	39,  // 13: snipdb.command.v1.Command.remove_tombstones:type_name -> snipdb.command.v1.RemoveTombstones
+	48,  // 14: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
+	51,  // 15: snipdb.command.v1.Command.set_id_entries:type_name -> snipdb.command.v1.IDEntries
+	51,  // 16: snipdb.command.v1.Command.fence_id_entries:type_name -> snipdb.command.v1.IDEntries
+	53,  // 17: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
+	54,  // 18: snipdb.command.v1.Command.commit:type_name -> snipdb.command.v1.Commit
+	57,  // 19: snipdb.command.v1.Command.resolve:type_name -> snipdb.command.v1.Resolve
+	58,  // 20: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
+	59,  // 21: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
+	70,  // 22: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
+	67,  // 23: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
+	68,  // 24: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
+	40,  // 25: snipdb.command.v1.Command.purge:type_name -> snipdb.command.v1.Purge
+	6,   // 26: snipdb.command.v1.Mutation.condition:type_name -> snipdb.command.v1.Condition
+	49,  // 27: snipdb.command.v1.Mutation.place:type_name -> snipdb.command.v1.Place
+	8,   // 28: snipdb.command.v1.Mutation.put_collection:type_name -> snipdb.command.v1.PutCollection
+	10,  // 29: snipdb.command.v1.Mutation.delete_collection:type_name -> snipdb.command.v1.DeleteCollection
+	13,  // 30: snipdb.command.v1.Mutation.put_document:type_name -> snipdb.command.v1.PutDocument
+	14,  // 31: snipdb.command.v1.Mutation.patch_document:type_name -> snipdb.command.v1.PatchDocument
+	15,  // 32: snipdb.command.v1.Mutation.delete_document:type_name -> snipdb.command.v1.DeleteDocument
+	17,  // 33: snipdb.command.v1.Mutation.put_snippet:type_name -> snipdb.command.v1.PutSnippet
+	18,  // 34: snipdb.command.v1.Mutation.patch_snippet:type_name -> snipdb.command.v1.PatchSnippet
+	19,  // 35: snipdb.command.v1.Mutation.delete_snippet:type_name -> snipdb.command.v1.DeleteSnippet
+	21,  // 36: snipdb.command.v1.Mutation.put_embeddings:type_name -> snipdb.command.v1.PutEmbeddings
+	22,  // 37: snipdb.command.v1.Mutation.delete_owner:type_name -> snipdb.command.v1.DeleteOwner
+	23,  // 38: snipdb.command.v1.Mutation.delete_documents:type_name -> snipdb.command.v1.DeleteDocuments
+	26,  // 39: snipdb.command.v1.Mutation.set_vectors:type_name -> snipdb.command.v1.SetVectors
+	27,  // 40: snipdb.command.v1.Mutation.drop_vectors:type_name -> snipdb.command.v1.DropVectors
+	16,  // 41: snipdb.command.v1.Mutation.append_snippets:type_name -> snipdb.command.v1.AppendSnippets
+	25,  // 42: snipdb.command.v1.Mutation.patch_documents:type_name -> snipdb.command.v1.PatchDocuments
+	62,  // 43: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
+	64,  // 44: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
+	50,  // 45: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
+	52,  // 46: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
+	11,  // 47: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
+	5,   // 48: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
+	9,   // 49: snipdb.command.v1.PutCollection.quota:type_name -> snipdb.command.v1.Quota
+	11,  // 50: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
+	12,  // 51: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
+	12,  // 52: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
+	12,  // 53: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	20,  // 54: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
+	11,  // 55: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
+	24,  // 56: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	24,  // 57: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	28,  // 58: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
+	33,  // 59: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
+	35,  // 60: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	42,  // 61: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
+	41,  // 62: snipdb.command.v1.Purge.results:type_name -> snipdb.command.v1.PurgedResult
+	52,  // 63: snipdb.command.v1.Purge.id_entries:type_name -> snipdb.command.v1.IDEntry
+	11,  // 64: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
+	0,   // 65: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
+	45,  // 66: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
+	46,  // 67: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
+	47,  // 68: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
+	43,  // 69: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
+	52,  // 70: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
+	44,  // 71: snipdb.command.v1.Result.quota:type_name -> snipdb.command.v1.QuotaViolation
+	11,  // 72: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
+	9,   // 73: snipdb.command.v1.ResultCollection.quota:type_name -> snipdb.command.v1.Quota
+	52,  // 74: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
+	11,  // 75: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
+	5,   // 76: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
+	56,  // 77: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
+	55,  // 78: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
+	5,   // 79: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
+	43,  // 80: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
+	55,  // 81: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
+	55,  // 82: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
+	63,  // 83: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
+	65,  // 84: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
+	52,  // 85: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
+	13,  // 86: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
+	66,  // 87: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	12,  // 88: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	66,  // 89: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	69,  // 90: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
+	71,  // 91: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
+	72,  // 92: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
+	42,  // 93: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
+	35,  // 94: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	33,  // 95: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
+	1,   // 96: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
+	3,   // 97: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
+	5,   // 98: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
+	74,  // 99: snipdb.command.v1.PreparedPart.reservations:type_name -> snipdb.command.v1.QuotaReservation
+	11,  // 100: snipdb.command.v1.QuotaReservation.owner:type_name -> snipdb.command.v1.Owner
+	101, // [101:101] is the sub-list for method output_type
+	101, // [101:101] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -6652,6 +6823,7 @@ func file_fsm_command_command_proto_init() {
 		(*Command_SetCatalog)(nil),
 		(*Command_StageSnippets)(nil),
 		(*Command_MoveKeys)(nil),
+		(*Command_Purge)(nil),
 	}
 	file_fsm_command_command_proto_msgTypes[3].OneofWrappers = []any{
 		(*Mutation_PutCollection)(nil),
@@ -6684,7 +6856,7 @@ func file_fsm_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_command_command_proto_rawDesc), len(file_fsm_command_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   72,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -53,6 +53,7 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.PutCollection.ids_per_owner":    DocumentKeysLevel,
 	"snipdb.command.v1.ResultCollection.ids_per_owner": DocumentKeysLevel,
 	"snipdb.command.v1.Condition.if_owner":             DocumentKeysLevel,
+	"snipdb.command.v1.Command.purge":                  PurgeLevel,
 
 	"snipdb.command.v1.Command.remove_tombstones": 6,
 
@@ -80,6 +81,9 @@ const DocumentKeysLevel = 6
 // QuotaLevel is the format level from which collections have quotas, a write can demand that its collection exists, and
 // the collections that one owner creates are counted.
 const QuotaLevel = 6
+
+// PurgeLevel is the format level that a purge needs in all shards.
+const PurgeLevel = 6
 
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))

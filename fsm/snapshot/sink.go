@@ -146,6 +146,9 @@ func (s *Sink) Close() error {
 		return nil
 	}
 	s.over = true
+	if s.recv != nil {
+		defer s.store.received.Add(1)
+	}
 	if err := s.publish(); err != nil {
 		return errors.Join(err, os.RemoveAll(s.tmp))
 	}

@@ -65,7 +65,9 @@ type Store struct {
 	o       Options
 	log     *slog.Logger
 	cluster atomic.Pointer[string]
-	free    func(dir string) (uint64, error) // freeBytes, but in tests
+	// received counts the snapshots that have arrived from other nodes.
+	received atomic.Uint64
+	free     func(dir string) (uint64, error) // freeBytes, but in tests
 
 	// mu guards the directory's visible entries and the fields below. It is held only for
 	// directory operations, never while files are read or written.

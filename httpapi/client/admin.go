@@ -147,6 +147,25 @@ func (c *Client) IDIndexCheck(ctx context.Context, endpoint string) (*wire.IDInd
 	return call[wire.IDIndexCheck](ctx, c, r)
 }
 
+// StartPurge has one node remove deleted data from the files of all nodes, in the background. If that node is
+// coordinating a purge already, that one is returned, and Meta.Status is 200 instead of 202. It may not cover the
+// latest deletions, so wait for its end and start another.
+func (c *Client) StartPurge(ctx context.Context, endpoint string, in wire.PurgeInput) (*wire.Purge, Meta, error) {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return nil, Meta{}, err
+	}
+	r := &request{method: http.MethodPost, path: path("cluster", "purge"), kind: kindNode, pin: endpoint,
+		body: body, contentType: wire.TypeJSON}
+	return call[wire.Purge](ctx, c, r)
+}
+
+// Purge returns the latest purge that one node has coordinated.
+func (c *Client) Purge(ctx context.Context, endpoint string) (*wire.Purge, Meta, error) {
+	r := &request{method: http.MethodGet, path: path("cluster", "purge"), kind: kindNode, pin: endpoint}
+	return call[wire.Purge](ctx, c, r)
+}
+
 // StartBackup starts a task on a backup store, which one node runs in the background. If a task is
 // already running there, it is returned, and Meta.Status is 200 instead of 202.
 func (c *Client) StartBackup(

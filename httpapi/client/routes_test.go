@@ -141,6 +141,10 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 		{`POST /v1/cluster/id-index {"repair":true}`, false, func() (Meta, error) {
 			return metaOnly(cl.StartIDIndexCheck(ctx, node, wire.IDIndexInput{Repair: true}))
 		}},
+		{`GET /v1/cluster/purge `, false, func() (Meta, error) { return metaOnly(cl.Purge(ctx, node)) }},
+		{`POST /v1/cluster/purge {"backups":["file:///b"]}`, false, func() (Meta, error) {
+			return metaOnly(cl.StartPurge(ctx, node, wire.PurgeInput{Backups: []string{"file:///b"}}))
+		}},
 		{`POST /v1/cluster/backup {"to":"file:///b"}`, false, func() (Meta, error) {
 			return metaOnly(cl.StartBackup(ctx, node, wire.BackupInput{To: "file:///b"}))
 		}},

@@ -183,6 +183,18 @@ const (
 	SweepBefore Name = "sweep.before"
 )
 
+// A purge (packages storage and cluster/raftlog). After a crash, the node begins its part again.
+const (
+	// The deleted rows are compacted away, and the files not yet rewritten.
+	PurgeCompacted Name = "purge.compacted"
+	// The MANIFEST is full, and a table file has a tombstone for a key that no row has.
+	PurgeManifest Name = "purge.manifest"
+	// The Raft log has begun an empty file.
+	PurgeSealed Name = "purge.log.sealed"
+	// Some of the log's sealed files are removed, and the directory is not synced.
+	PurgeLogFile Name = "purge.log.file"
+)
+
 // Shutdown (packages cluster and cmd/internal/node).
 const (
 	// Writes are drained, and Raft is running.
@@ -243,6 +255,7 @@ var points = map[Name]kind{
 	WordsSegment: plain, WordsInstalled: plain, WordsMerge: plain, SwapBefore: plain, SwapAfter: plain,
 	RetireBefore: plain, RetireAfter: plain, SweepBefore: plain,
 	LogFileBefore: plain, LogFileAfter: plain,
+	PurgeCompacted: plain, PurgeManifest: plain, PurgeSealed: plain, PurgeLogFile: plain,
 	CloseRaftBefore: plain, CloseRaftAfter: plain, CloseStoreBefore: plain, CloseStoreAfter: plain,
 	ExpireMaxRows: value, LogFileBytes: value, WordsSnippets: value, ClockOffset: value, ClockDrift: value,
 }

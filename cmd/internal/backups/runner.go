@@ -70,6 +70,8 @@ type Runner struct {
 	schedule  *Schedule // nil: there is none
 	// creating has an element while this node backs up its shard, which a task and a job may both want to do.
 	creating chan struct{}
+	// rounds asks the schedule for a round at once: see ArchiveLog.
+	rounds chan roundRequest
 	// behind is how far this node's clock is behind the cluster's, as a time.Duration: see clockOffsets.
 	behind atomic.Int64
 	// free returns the free bytes of the data directory's disk, of which reserve must stay.
@@ -120,6 +122,7 @@ func Start(o Options) *Runner {
 		log:       o.Logger.With("component", "backup"),
 		schedule:  o.Schedule,
 		creating:  make(chan struct{}, 1),
+		rounds:    make(chan roundRequest),
 		jobs:      map[string]*job{},
 		free:      o.DiskFree,
 		reserve:   o.DiskReserveBytes,

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,12 +92,17 @@ func (s *scheduler) run() {
 	ticker := time.NewTicker(s.LogEvery)
 	defer ticker.Stop()
 	for {
+		var request roundRequest
 		select {
 		case <-s.tasks.ctx.Done():
 			return
 		case <-ticker.C:
+		case request = <-s.tasks.rounds:
 		}
 		err := s.round()
+		if request.done != nil {
+			request.done <- cmp.Or(err, s.checkArchived(request.index))
+		}
 		s.tasks.failing.Set(map[bool]float64{true: 1}[err != nil || s.backupFailed.Load()])
 		if err != nil && s.tasks.ctx.Err() == nil {
 			s.archived = nil

@@ -9,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/backups"
+	"github.com/snipdb/snipdb/cmd/internal/purge"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi"
@@ -77,6 +78,7 @@ func (b *backend) Loading() int                          { return b.fsm.Loading(
 type admin struct {
 	*cluster.Group
 	*backups.Runner
+	purge  *purge.Runner
 	shards *shards.Shards
 }
 
@@ -99,6 +101,12 @@ func (a *admin) StartIDIndexCheck(repair bool) (now wire.IDIndexCheck, started b
 }
 
 func (a *admin) IDIndexCheck() wire.IDIndexCheck { return a.shards.IDIndexCheck() }
+
+func (a *admin) StartPurge(in wire.PurgeInput) (now wire.Purge, started bool) {
+	return a.purge.Begin(in)
+}
+
+func (a *admin) Purge() wire.Purge { return a.purge.Newest() }
 
 func (a *admin) RemoveShard(ctx context.Context, shard string, force bool) error {
 	return a.shards.Remove(ctx, shard, force)

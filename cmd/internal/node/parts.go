@@ -13,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/raftlog"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/backups"
+	"github.com/snipdb/snipdb/cmd/internal/purge"
 	"github.com/snipdb/snipdb/httpapi"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage"
@@ -113,6 +114,20 @@ func (s *server) backupOptions() backups.Options {
 		Now:              s.now,
 		Logger:           s.log,
 		Registerer:       registerer,
+	}
+}
+
+func (s *server) purgeOptions() purge.Options {
+	return purge.Options{
+		NodeID:    s.config.NodeID,
+		Store:     s.store,
+		FSM:       s.fsm,
+		Snapshots: s.snapshots,
+		Group:     s.group,
+		Shards:    s.shards,
+		Backups:   s.backups,
+		Now:       s.now,
+		Logger:    s.log,
 	}
 }
 

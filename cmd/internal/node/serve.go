@@ -24,6 +24,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/backups"
 	"github.com/snipdb/snipdb/cmd/internal/datadir"
+	"github.com/snipdb/snipdb/cmd/internal/purge"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/snapshot"
 	"github.com/snipdb/snipdb/httpapi"
@@ -66,6 +67,7 @@ type server struct {
 	group         *cluster.Group
 	embedders     *embedder.Embedders
 	backups       *backups.Runner
+	purge         *purge.Runner
 	api           *httpapi.Server
 	// served receives the error with which the API's accept loop ended.
 	served chan error
@@ -168,6 +170,7 @@ func (s *server) start(ctx context.Context) (err error) {
 	}
 	s.startEmbedders()
 	s.backups = backups.Start(s.backupOptions())
+	s.purge = purge.Start(s.purgeOptions())
 	s.stopReclaim = s.startReclaiming()
 	// Answer requests when everything they need is there.
 	return s.serveAPI()
@@ -214,6 +217,9 @@ func (s *server) stop() error {
 	}
 	if remote, ok := s.reranker.(*embedder.RemoteReranker); ok {
 		remote.Close()
+	}
+	if s.purge != nil {
+		s.purge.Close()
 	}
 	if s.backups != nil {
 		s.backups.Close()
@@ -353,7 +359,7 @@ func (s *server) serveAPI() error {
 	registerReady(cluster.GroupRegisterer(s.registry, s.config.Shard), s.shards.Ready)
 	s.api, err = httpapi.New(
 		&backend{shards: s.shards, group: s.group, fsm: s.fsm},
-		&admin{Group: s.group, Runner: s.backups, shards: s.shards},
+		&admin{Group: s.group, Runner: s.backups, purge: s.purge, shards: s.shards},
 		options,
 	)
 	if err != nil {

@@ -129,6 +129,8 @@ type Indexes struct {
 
 	// work wakes the background goroutine.
 	work chan struct{}
+	// purgeRequests hands it the calls of Purge.
+	purgeRequests chan purgeRequest
 	// signatureRequests queues the blocks of phrase signatures for the background goroutine to build. All blocks
 	// together take at most signatureLimit bytes.
 	signatureRequests chan signatureRequest

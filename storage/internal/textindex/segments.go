@@ -53,6 +53,7 @@ func Open(db Database, o Options) (*Indexes, error) {
 		signatureRequests: make(chan signatureRequest, 1024), signatureLimit: o.CacheBytes / signatureShare,
 		ownerFilterRequests: make(chan ownerFilterRequest, 256),
 		vocabularyRequests:  make(chan *Index, 256),
+		purgeRequests:       make(chan purgeRequest),
 		vocabularyLimit:     o.CacheBytes / vocabularyShare,
 	}
 	w.reindexesTitles.Store(o.ReindexesTitles)
@@ -299,6 +300,8 @@ func (w *Indexes) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-w.work:
+		case request := <-w.purgeRequests:
+			w.servePurge(ctx, request)
 		case request := <-w.signatureRequests:
 			if err := w.buildSignatureBlock(ctx, request); err != nil && ctx.Err() == nil {
 				w.log.Error("phrase searches stay slow: the texts for their signatures can't be read", "err", err)

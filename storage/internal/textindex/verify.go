@@ -89,7 +89,7 @@ func builtIndex(ctx context.Context, v View, coll uint32) (build uint32, record 
 // counts reads the counts of the owners, and compares their sum with the total.
 func (v *verifier) counts() error {
 	var sum Counts
-	numbers := map[uint32]bool{}
+	numbers, highest := map[uint32]bool{}, uint32(0)
 	lo, hi := v.x.key(nil, rowOwner), v.x.key(nil, rowOwner+1)
 	var err error
 	for key, row := range v.All(v.ctx, lo, hi, &err) {
@@ -104,7 +104,7 @@ func (v *verifier) counts() error {
 		if numbers[counts.number] {
 			return damaged("two owners have the number %d", counts.number)
 		}
-		numbers[counts.number] = true
+		numbers[counts.number], highest = true, max(highest, counts.number)
 		v.owners[o] = &counts
 		sum.add(counts)
 	}
@@ -119,8 +119,8 @@ func (v *verifier) counts() error {
 	if err != nil {
 		return err
 	}
-	if int(total.number) != len(numbers) {
-		return damaged("there are %d owners, the total says %d", len(numbers), total.number)
+	if highest > total.number { // it is lower if a purge has removed the last owner
+		return damaged("an owner has the number %d, the total says %d", highest, total.number)
 	}
 	if total.number = 0; total != sum {
 		return damaged("the owners have %+v, the total is %+v", sum, total)

@@ -78,6 +78,8 @@ type cachedSet struct {
 	element  *list.Element // in Cache.lru
 	// pagingIn is closed when no more spilled chunks are being made resident. It is nil if none are.
 	pagingIn chan struct{}
+	// purged: the set is older than a purge, so it must not be written to a spill file.
+	purged bool
 	indexState
 }
 

@@ -139,10 +139,10 @@ func (c *Cache) mayPageIn(set *cachedSet) bool {
 // wasteful reports whether so many rows of a set are deleted that it is worth loading the set again.
 func wasteful(deleted, rows int) bool { return deleted > 100 && deleted > rows/3 }
 
-// reloadIfNeeded loads a set again if it is wasteful, or if its spill file is damaged. Searches use the old set
-// meanwhile, if there is room for both.
+// reloadIfNeeded loads a set again if it is wasteful, or if its spill file is damaged or purged. Searches use the old
+// set meanwhile, if there is room for both.
 func (c *Cache) reloadIfNeeded(set *cachedSet) {
-	damaged := set.file.damaged()
+	damaged := set.file.damaged() || set.purged
 	if !damaged && !wasteful(set.Deleted(), set.Len()) || c.sets[set.setKey] != set || c.loads[set.setKey] != nil {
 		return
 	}

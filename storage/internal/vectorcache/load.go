@@ -43,6 +43,8 @@ type load struct {
 	missedBytes int
 	// abandoned: the collection was deleted meanwhile, or too many changes were missed.
 	abandoned bool
+	// purged: it began before a purge, so it must not write a spill file. Cache.fileMu guards it.
+	purged bool
 }
 
 type missedChange struct {
@@ -76,6 +78,9 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 		defer c.mu.Unlock()
 		delete(c.loads, key)
 		c.used -= bytes
+		if errors.Is(err, errPurged) {
+			err = nil
+		}
 		if spilled && err != nil { // until the next try, searches read the stored vectors
 			c.retrySpillAt, err = c.now().Add(minResidency), nil
 		}

@@ -287,7 +287,7 @@ func (c *Cache) writeSome() error {
 		return c.loads[setKey{coll: coll, all: true}] == nil // a running load may write the file again
 	})
 	for key, set := range c.sets {
-		if !room || !key.all || c.loads[key] != nil {
+		if !room || !key.all || set.purged || c.loads[key] != nil {
 			continue
 		}
 		chunks, rows := set.Unwritten(), 0
@@ -345,6 +345,9 @@ func (c *Cache) spill(set *ownedSet, coll uint32, load *load) error {
 		room, err := c.diskHasRoom()
 		if err == nil && !room {
 			err = errNoRoom
+		}
+		if load.purged {
+			err = errPurged
 		}
 		if err == nil {
 			written, err = c.append(&set.file, coll, set.dimension, chunks, &left)

@@ -66,6 +66,9 @@ var (
 		values: smallFiles, kill: killLeader}
 	followerLogFiles = drive{name: "follower-with-log-files", nodes: 3, args: smallLog,
 		values: smallFiles, kill: killFollower}
+	leaderPurges   = drive{name: "leader-purges", nodes: 3, args: smallLog, values: smallFiles, kill: killPurgingLeader}
+	followerPurges = drive{name: "follower-purges", nodes: 3, args: smallLog, values: smallFiles,
+		kill: killPurgingFollower}
 	// Segments so small that some are merged.
 	leaderIndexes    = drive{name: "leader-with-small-segments", nodes: 3, args: wholeLog, values: string(failpoint.WordsSnippets) + "=set(40)", kill: killLeader}
 	followerIndexes  = drive{name: "follower-with-small-segments", nodes: 3, args: smallLog, values: string(failpoint.WordsSnippets) + "=set(40)", kill: killFollower}
@@ -124,6 +127,17 @@ func killFollower(c *crash) *proctest.Node {
 	c.arm(n, c.result.point, c.result.hit)
 	return c.fall(n, c.result.point)
 }
+
+// killInPurge starts a purge, in which the chosen node dies. That node coordinates it, so the purge doesn't outlast it.
+func killInPurge(c *crash, n *proctest.Node) *proctest.Node {
+	c.arm(n, c.result.point, c.result.hit)
+	// The node may die before it has responded.
+	_, _ = n.Do(c.t.Context(), http.MethodPost, "/v1/cluster/purge", nil)
+	return c.fall(n, c.result.point)
+}
+
+func killPurgingLeader(c *crash) *proctest.Node   { return killInPurge(c, c.Leader()) }
+func killPurgingFollower(c *crash) *proctest.Node { return killInPurge(c, c.Followers()[0]) }
 
 // killExpiring waits until there are more idempotency rows than are kept.
 func killExpiring(c *crash) *proctest.Node {

@@ -130,6 +130,14 @@ var matrix = []row{
 	{point: failpoint.WordsMerge, within: 300, drive: leaderIndexes},
 	{point: failpoint.WordsMerge, within: 300, drive: followerIndexes},
 
+	// A purge rewrites the database, replaces the snapshot, and erases the log.
+	{point: failpoint.PurgeSealed, drive: leaderPurges},
+	{point: failpoint.PurgeSealed, drive: followerPurges},
+	{point: failpoint.PurgeCompacted, drive: leaderPurges},
+	{point: failpoint.PurgeManifest, drive: followerPurges},
+	{point: failpoint.PurgeLogFile, drive: leaderPurges},
+	{point: failpoint.PurgeLogFile, drive: followerPurges},
+
 	// A snapshot from the leader is installed.
 	{point: failpoint.ReceiveMiddle, within: 3, drive: install},
 	{point: failpoint.ReceiveFileEnd, within: 3, drive: install},

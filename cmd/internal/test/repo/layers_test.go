@@ -119,6 +119,10 @@ var mayImport = map[string][]string{
 	"cmd/internal/backups": {
 		"storage", "fsm", "fsm/backup", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract", "httpapi/wire",
 	},
+	"cmd/internal/purge": {
+		"storage", "fsm", "fsm/command", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract", "httpapi/wire",
+		"cmd/internal/backups",
+	},
 	"cmd/internal/offline": {
 		"storage", "storage/failpoint", "fsm", "fsm/backup", "fsm/snapshot", "fsm/command",
 		"cluster", "cluster/shards", "cluster/raftlog", "httpapi/wire",
@@ -131,6 +135,7 @@ var mayImport = map[string][]string{
 		"cluster/admission", "httpapi", "httpapi/parser", "httpapi/wire",
 		"cluster/embedder/bert", "cluster/embedder/hub",
 		"cmd/internal/backups", "cmd/internal/cgroup", "cmd/internal/datadir", "cmd/internal/settings",
+		"cmd/internal/purge",
 	},
 	"cmd/snipdb": {
 		"storage", "storage/failpoint", "cluster/certs", "cmd/internal/node", "cmd/internal/offline", "cmd/internal/settings",

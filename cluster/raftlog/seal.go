@@ -1,0 +1,75 @@
+package raftlog
+
+import (
+	"errors"
+	"os"
+
+	"github.com/snipdb/snipdb/storage/failpoint"
+)
+
+// A deleted entry stays in its file until the file is removed, or used again and overwritten that far. To erase entries,
+// a purge seals the files, deletes the entries in them, and removes the files.
+
+// Seal makes the log continue in a file that has never had an entry, and returns the last index in the files before
+// that one. These are not used again. A restart forgets the seal.
+func (f *Files) Seal() (last uint64, err error) {
+	f.changes.Lock()
+	defer f.changes.Unlock()
+	if err := f.sync(); err != nil {
+		return 0, err
+	}
+	f.sealed = f.removed + uint32(len(f.files))
+	if f.end > 0 {
+		err = f.beginFile()
+	} else { // the last file has no frame, but may have been used before
+		f.sealed--
+		f.size, f.unsynced = 0, true
+		err = errors.Join(f.files[len(f.files)-1].Truncate(0), f.sync())
+	}
+	failpoint.Hit(failpoint.PurgeSealed)
+	_, last = f.bounds()
+	return last, err
+}
+
+// RemoveSealed removes the sealed files whose entries are all deleted.
+func (f *Files) RemoveSealed() error {
+	f.changes.Lock()
+	defer f.changes.Unlock()
+	for f.removed < f.sealed {
+		old := f.takeUnused(0)
+		if old == nil {
+			break
+		}
+		if err := errors.Join(old.Close(), os.Remove(old.Name())); err != nil {
+			return err
+		}
+		failpoint.Hit(failpoint.PurgeLogFile)
+	}
+	return f.syncDir()
+}
+
+// takeReusable takes the oldest file out of the log if it has no entries and isn't sealed.
+func (f *Files) takeReusable() *os.File {
+	if f.removed < f.sealed {
+		return nil
+	}
+	return f.takeUnused(0)
+}
+
+// Seal begins a new file, and returns the last index in the older ones, for EraseSealed.
+func (l *Log) Seal() (last uint64, err error) {
+	err = l.guard.do("seal the files", func() (err error) {
+		last, err = l.store.Seal()
+		return err
+	})
+	return last, err
+}
+
+// EraseSealed deletes the entries up to last, which Seal has returned, and removes their files. A snapshot must have
+// these entries.
+func (l *Log) EraseSealed(last uint64) error {
+	if err := l.DeleteRange(0, last); err != nil {
+		return err
+	}
+	return l.guard.do("remove the sealed files", l.store.RemoveSealed)
+}

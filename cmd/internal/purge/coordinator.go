@@ -1,0 +1,194 @@
+package purge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/google/uuid"
+
+	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// maxRounds is how often the coordinator polls all nodes for a state in which none has had to begin again.
+const maxRounds = 10
+
+// coordinator is one purge, on the node that was asked for it.
+type coordinator struct {
+	*Runner
+	in wire.PurgeInput
+	// base has the fields that all requests of the purge share.
+	base request
+	// indexes has, by shard, the log index that the previous step has returned.
+	indexes map[string]uint64
+}
+
+// result is the end of a job on a node.
+type result struct {
+	shards.Node
+	response
+}
+
+func newCoordinator(r *Runner, in wire.PurgeInput) *coordinator {
+	return &coordinator{Runner: r, in: in, base: request{Purge: uuid.NewString(), StartedMs: r.o.Now().UnixMilli()}}
+}
+
+func (c *coordinator) run(ctx context.Context) error {
+	layout, err := c.o.Shards.Layout(ctx)
+	if err != nil {
+		return fmt.Errorf("list the nodes: %w", err)
+	}
+	if layout.Migrating {
+		return shards.ErrMigrating
+	}
+	c.update(func(p *wire.Purge) { p.FormerShards = layout.Former })
+	begun, err := c.runStep(ctx, stepBegin, layout.Nodes)
+	if err != nil {
+		return err
+	}
+	c.indexes = highestIndexes(begun)
+	if c.base.Move, err = c.o.Shards.FenceIDIndex(ctx); err != nil {
+		return fmt.Errorf("fence the id index: %w", err)
+	}
+	onePerShard := slices.CompactFunc(slices.Clone(layout.Nodes), func(a, b shards.Node) bool { return a.Shard == b.Shard })
+	if _, err := c.runStep(ctx, stepSettle, onePerShard); err != nil {
+		return err
+	}
+	scrubbed, err := c.runStep(ctx, stepScrub, onePerShard)
+	if err != nil {
+		return err
+	}
+	c.indexes = highestIndexes(scrubbed)
+	erased, err := c.eraseEverywhere(ctx, membersOf(scrubbed))
+	if err != nil {
+		return err
+	}
+	// A migration copies rows between shards, so it may have brought back what a shard had removed.
+	if layout, err = c.o.Shards.Layout(ctx); err != nil {
+		return fmt.Errorf("check for new shards: %w", err)
+	}
+	if layout.Move != c.base.Move {
+		return errors.New("documents have begun to move between shards, or another purge has started: purge again")
+	}
+	return c.listBackups(ctx, erased)
+}
+
+// eraseEverywhere runs stepErase until a whole round of polls has found all members done, with nothing to do again.
+// Before that, a node could still get a snapshot from a node that wasn't purged.
+func (c *coordinator) eraseEverywhere(ctx context.Context, nodes []shards.Node) ([]result, error) {
+	var before []result
+	for range maxRounds {
+		now, err := c.runStep(ctx, stepErase, nodes)
+		if err != nil {
+			return nil, err
+		}
+		members := membersOf(now)
+		sameNodes := slices.EqualFunc(nodes, members, func(a, b shards.Node) bool { return a.ID == b.ID })
+		if sameNodes && slices.EqualFunc(before, now, func(a, b result) bool { return a.Attempt == b.Attempt }) {
+			return now, nil
+		}
+		before, nodes = now, members
+	}
+	return nil, errors.New("nodes keep restarting, joining or receiving snapshots: purge again when they are stable")
+}
+
+// runStep runs a step on nodes at the same time, and waits for all of them. The error names those that have failed.
+func (c *coordinator) runStep(ctx context.Context, step string, nodes []shards.Node) ([]result, error) {
+	results, errs := make([]result, len(nodes)), make([]error, len(nodes))
+	var wait sync.WaitGroup
+	for i, n := range nodes {
+		in := c.base
+		in.Step, in.Index = step, c.indexes[n.Shard]
+		c.show(n, wire.PurgeNode{Status: wire.PurgeRunning})
+		wait.Go(func() {
+			out, err := c.runOn(ctx, n, in, func(doing string) {
+				c.show(n, wire.PurgeNode{Status: wire.PurgeRunning, Step: doing})
+			})
+			switch results[i] = (result{n, out}); {
+			case err != nil:
+				errs[i] = fmt.Errorf("node %s: %w", n.ID, err)
+				c.show(n, wire.PurgeNode{Status: wire.PurgeFailed, Error: err.Error()})
+			case step == stepErase:
+				c.show(n, wire.PurgeNode{Status: wire.PurgeOK})
+			default:
+				c.show(n, wire.PurgeNode{Status: wire.PurgeRunning})
+			}
+		})
+	}
+	wait.Wait()
+	return results, errors.Join(errs...)
+}
+
+// update changes what clients see of the purge.
+func (c *coordinator) update(change func(*wire.Purge)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change(&c.newest)
+}
+
+// show sets what clients see of a node.
+func (c *coordinator) show(n shards.Node, state wire.PurgeNode) {
+	state.ID, state.Shard = n.ID, n.Shard
+	c.update(func(p *wire.Purge) {
+		if i := slices.IndexFunc(p.Nodes, func(shown wire.PurgeNode) bool { return shown.ID == n.ID }); i >= 0 {
+			p.Nodes[i] = state
+		} else {
+			p.Nodes = append(p.Nodes, state)
+		}
+	})
+}
+
+// listBackups records what the backup stores still have.
+func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
+	urls, purged := map[string]bool{}, map[string]uint64{}
+	for _, url := range c.in.Backups {
+		urls[strings.TrimRight(url, "/")] = true
+	}
+	for _, r := range erased {
+		if r.Store != "" {
+			urls[strings.TrimRight(r.Store, "/")] = true
+		}
+		for i, cluster := range r.Clusters {
+			if purged[cluster] = math.MaxUint64; i == 0 {
+				purged[cluster] = c.indexes[r.Shard]
+			}
+		}
+	}
+	var errs []error
+	for _, url := range slices.Sorted(maps.Keys(urls)) {
+		store, err := c.o.Backups.Before(ctx, url, purged)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("all nodes are purged, but the backups in %s can't be listed: %w", url, err))
+			continue
+		}
+		c.update(func(p *wire.Purge) { p.Stores = append(p.Stores, store) })
+	}
+	return errors.Join(errs...)
+}
+
+// highestIndexes returns the highest index among the results of each shard.
+func highestIndexes(results []result) map[string]uint64 {
+	indexes := map[string]uint64{}
+	for _, r := range results {
+		indexes[r.Shard] = max(indexes[r.Shard], r.Index)
+	}
+	return indexes
+}
+
+// membersOf returns the nodes that any of the results lists as a member, sorted by shard and id.
+func membersOf(results []result) (nodes []shards.Node) {
+	for _, r := range results {
+		nodes = append(nodes, r.Members...)
+	}
+	slices.SortStableFunc(nodes, func(a, b shards.Node) int {
+		return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.ID, b.ID))
+	})
+	return slices.CompactFunc(nodes, func(a, b shards.Node) bool { return a.ID == b.ID })
+}

@@ -1,0 +1,321 @@
+package purge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/shards"
+	"github.com/snipdb/snipdb/fsm"
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+const (
+	// patience is how long an operation is retried. It allows for an election, and for the recovery of a transaction.
+	patience = time.Minute
+	// checkpointPatience is how long a node waits for a backup, or the transfer of a snapshot, that has old files.
+	checkpointPatience = time.Hour
+	// attemptLimit bounds one attempt that reads or proposes.
+	attemptLimit = 10 * time.Second
+	retryPause   = 100 * time.Millisecond
+)
+
+// A step is safe to repeat, also after it was interrupted. It tells doing what it does or waits for.
+type step func(ctx context.Context, in request, doing func(string)) (index uint64, err error)
+
+// step returns a step by its name, or nil.
+func (r *Runner) step(name string) step {
+	return map[string]step{
+		stepBegin: r.begin, stepSettle: r.settle, stepScrub: r.scrub, stepErase: r.erase, stepArchive: r.archive,
+	}[name]
+}
+
+// begin returns an index at which the shard has every write that was acknowledged before the purge.
+func (r *Runner) begin(ctx context.Context, _ request, doing func(string)) (uint64, error) {
+	doing("catching up with the log")
+	index, err := r.catchUp(ctx)
+	if level, _ := r.o.FSM.Level(); err == nil && level < command.PurgeLevel {
+		err = command.ErrLevel
+	}
+	return index, err
+}
+
+// settle completes the deletions that were decided before the purge.
+func (r *Runner) settle(ctx context.Context, in request, doing func(string)) (uint64, error) {
+	doing("waiting for cross-shard transactions")
+	err := retry(ctx, patience, func() error {
+		if move, settled := r.o.FSM.SettledMove(); move < in.Move || !settled {
+			return errors.New("the shard's slots don't match the catalog yet: see `snipctl status`")
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	// A part that was prepared before the fence may still delete a document, or create one with an old id index entry.
+	prepared := r.o.FSM.PreparedParts()
+	err = retry(ctx, patience, func() error {
+		if slices.ContainsFunc(r.o.FSM.PreparedParts(), func(p fsm.PreparedPart) bool { return slices.Contains(prepared, p) }) {
+			return errors.New("a cross-shard transaction doesn't finish: see `snipctl status`")
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	doing("deleting expired documents")
+	return 0, repeat(ctx, func(ctx context.Context) (more bool, err error) {
+		deletion, err := r.o.FSM.Expired(ctx, in.StartedMs)
+		if deletion == nil {
+			return false, err
+		}
+		_, err = r.propose(ctx, deletion)
+		return true, err
+	})
+}
+
+// scrub removes from the state what names deleted documents. It returns the index of an entry after the last one that
+// does so: these entries have ids themselves.
+func (r *Runner) scrub(ctx context.Context, in request, doing func(string)) (uint64, error) {
+	settled, err := r.catchUp(ctx)
+	if err != nil {
+		return 0, err
+	}
+	var find fsm.Finder
+	if in.Move != 0 {
+		find = r.o.Shards.FindDocuments
+	}
+	doing("clearing stored responses") // before the id index, which some of them need
+	err = r.scan(ctx, func(ctx context.Context, v *fsm.View, after []byte) (*command.Purge, []byte, error) {
+		return v.ResultsToPurge(ctx, after, in.Index, find)
+	})
+	if err == nil && in.Move != 0 {
+		doing("clearing the id index")
+		err = r.scrubIDIndex(ctx, in.Move, find)
+	}
+	if err == nil {
+		doing("removing the change feed's tombstones")
+		err = r.removeTombstones(ctx, settled)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return r.mark(ctx)
+}
+
+func (r *Runner) removeTombstones(ctx context.Context, index uint64) error {
+	return repeat(ctx, func(ctx context.Context) (more bool, err error) {
+		op := &command.Command_RemoveTombstones{RemoveTombstones: &command.RemoveTombstones{UpToIndex: index}}
+		result, err := r.propose(ctx, &command.Command{Op: op})
+		return result.GetMore(), err
+	})
+}
+
+func (r *Runner) scrubIDIndex(ctx context.Context, move uint64, find fsm.Finder) error {
+	v, err := r.o.FSM.View(ctx, 0)
+	if err != nil {
+		return err
+	}
+	collections, err := v.Collections("", 0)
+	v.Close()
+	for i := 0; i < len(collections) && err == nil; i++ {
+		err = r.scan(ctx, func(ctx context.Context, v *fsm.View, after []byte) (*command.Purge, []byte, error) {
+			return v.IDEntriesToPurge(ctx, collections[i].Name, after, move, find)
+		})
+	}
+	return err
+}
+
+// scan reads page after page, each from a new view, and proposes the commands that they yield.
+func (r *Runner) scan(
+	ctx context.Context, page func(ctx context.Context, v *fsm.View, after []byte) (*command.Purge, []byte, error),
+) error {
+	var cursor []byte
+	return repeat(ctx, func(ctx context.Context) (more bool, err error) {
+		v, err := r.o.FSM.View(ctx, 0)
+		if err != nil {
+			return false, err
+		}
+		purge, next, err := page(ctx, v, cursor)
+		v.Close()
+		if err == nil && len(purge.GetResults())+len(purge.GetIdEntries()) > 0 {
+			_, err = r.propose(ctx, &command.Command{Op: &command.Command_Purge{Purge: purge}})
+		}
+		if err == nil {
+			cursor = next
+		}
+		return next != nil, err
+	})
+}
+
+// erase removes from this node's files what was deleted up to in.Index.
+func (r *Runner) erase(ctx context.Context, in request, doing func(string)) (uint64, error) {
+	doing("waiting for another purge")
+	select {
+	case r.erasing <- struct{}{}:
+		defer func() { <-r.erasing }()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	doing("catching up with the log")
+	if applied, err := r.catchUp(ctx); err != nil || applied < in.Index {
+		return 0, cmp.Or(err, errors.New("the shard has lost the end of its log: purge again"))
+	}
+	// The log is sealed early and erased last, so that followers have the time between to fetch the sealed entries.
+	sealed, err := r.o.Group.SealLog()
+	if err != nil {
+		return 0, err
+	}
+	if err := r.o.FSM.PurgeFiles(ctx, doing); err != nil {
+		return 0, err
+	}
+	if err := r.replaceSnapshot(ctx, sealed, doing); err != nil {
+		return 0, err
+	}
+	doing("archiving the log")
+	if err := retry(ctx, patience, func() error { return r.awaitArchive(ctx, sealed) }); err != nil {
+		return 0, fmt.Errorf("the log must be archived before it is erased: %w", err)
+	}
+	if err := r.o.Group.EraseLog(sealed); err != nil {
+		return 0, err
+	}
+	// The copy of the catalog may have revoked tokens, which name owners.
+	if _, err := r.o.Shards.Layout(ctx); err != nil {
+		return 0, err
+	}
+	r.log.Info("deleted data is purged from this node's files", "index", in.Index)
+	return sealed, nil
+}
+
+// replaceSnapshot takes a snapshot beyond the sealed log, and waits until no older checkpoint is left.
+func (r *Runner) replaceSnapshot(ctx context.Context, sealed uint64, doing func(string)) error {
+	doing("taking a snapshot")
+	// Only checkpoints of the rewritten files have this entry. A new leader may have cut the sealed entries off.
+	var index uint64
+	for index <= sealed {
+		var err error
+		if index, err = r.mark(ctx); err != nil {
+			return err
+		}
+	}
+	err := retry(ctx, patience, func() error {
+		at, err := r.o.Group.Snapshot(ctx)
+		if err == nil && at < index {
+			err = fmt.Errorf("the snapshot is at index %d, before %d", at, index)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	older, err := r.o.Snapshots.Older(index)
+	if err != nil {
+		return err
+	}
+	doing("waiting for a running backup or snapshot transfer")
+	return retry(ctx, checkpointPatience, func() error {
+		now, err := r.o.Snapshots.Older(index)
+		if err == nil && slices.ContainsFunc(now, func(name string) bool { return slices.Contains(older, name) }) {
+			err = fmt.Errorf("a backup or a snapshot transfer still uses the old files of %v in %s", now, r.o.Snapshots.Dir())
+		}
+		return err
+	})
+}
+
+// awaitArchive has the shard's backup node archive the log up to an index. Any node may be the next to continue the
+// archive, so none may erase entries before that.
+func (r *Runner) awaitArchive(ctx context.Context, index uint64) error {
+	status, err := r.o.Group.Status(ctx)
+	if err != nil {
+		return err
+	}
+	members := r.members()
+	i := slices.IndexFunc(members, func(n shards.Node) bool { return n.ID == status.BackupNode })
+	switch {
+	case i >= 0:
+		_, err = r.runOn(ctx, members[i], request{Purge: uuid.NewString(), Step: stepArchive, Index: index}, func(string) {})
+		return err
+	case r.o.Backups.Scheduled() != "":
+		return errors.New("no node can make backups now")
+	}
+	return nil
+}
+
+func (r *Runner) archive(ctx context.Context, in request, _ func(string)) (uint64, error) {
+	if _, err := r.catchUp(ctx); err != nil {
+		return 0, err
+	}
+	return 0, r.o.Backups.ArchiveLog(ctx, in.Index)
+}
+
+// catchUp waits until this node has applied every write that was acknowledged before, and returns the applied index. It
+// goes on waiting for as long as the node makes progress.
+func (r *Runner) catchUp(ctx context.Context) (applied uint64, err error) {
+	for {
+		before, _ := r.o.FSM.Applied()
+		err = repeat(ctx, func(ctx context.Context) (bool, error) {
+			stamp, err := r.o.Group.ReadIndex(ctx, contract.Consistency{Level: contract.Linearizable})
+			return false, cmp.Or(err, r.o.FSM.WaitApplied(ctx, stamp.Index))
+		})
+		applied, _ = r.o.FSM.Applied()
+		if err == nil || ctx.Err() != nil || applied == before && !r.o.Group.LocalStatus().Restoring {
+			return applied, err
+		}
+	}
+}
+
+// mark adds an entry to the log, and returns its index once this node has applied it.
+func (r *Runner) mark(ctx context.Context) (index uint64, err error) {
+	err = repeat(ctx, func(ctx context.Context) (bool, error) {
+		result, err := r.propose(ctx, &command.Command{Op: &command.Command_Purge{Purge: &command.Purge{}}})
+		index = result.GetIndex()
+		return false, err
+	})
+	return index, err
+}
+
+// propose returns when this node has applied a command. A refusal is an error.
+func (r *Runner) propose(ctx context.Context, c *command.Command) (*command.Result, error) {
+	result, err := r.o.Group.Propose(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.o.FSM.WaitApplied(ctx, result.GetIndex()); err != nil {
+		return nil, err
+	}
+	if !result.GetOutcome().Applied() {
+		return nil, errors.New(result.GetDetail())
+	}
+	return result, nil
+}
+
+// repeat calls f until it reports that nothing more is left to do. Each call is retried for patience.
+func repeat(ctx context.Context, f func(context.Context) (more bool, err error)) error {
+	for more := true; more; {
+		err := retry(ctx, patience, func() (err error) {
+			ctx, cancel := context.WithTimeout(ctx, attemptLimit)
+			defer cancel()
+			more, err = f(ctx)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// retry calls f until it succeeds, and returns its last error after limit.
+func retry(ctx context.Context, limit time.Duration, f func() error) error {
+	for begun := time.Now(); ; {
+		if err := f(); err == nil || time.Since(begun) > limit || !contract.Pause(ctx, retryPause) {
+			return err
+		}
+	}
+}

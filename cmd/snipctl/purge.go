@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// purgePoll is how often a running purge is asked for its progress.
+const purgePoll = 250 * time.Millisecond
+
+func (a *app) purgeCommand() *cobra.Command {
+	var in wire.PurgeInput
+	cmd := &cobra.Command{
+		Use:   "purge",
+		Short: "Remove deleted data from the files of all nodes",
+		Long: `Returns when no file of any node has anything that was deleted, replaced or had expired before, and
+lists the backups that may still have it. Reads and writes go on meanwhile.
+
+All nodes must be running. Each rewrites its database, and needs as much free disk space as that takes.
+After a failure, run it again.`,
+	}
+	cmd.Flags().StringArrayVar(&in.Backups, "backups", nil,
+		"URL of a backup store to list, besides that of the schedule; may be repeated")
+	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, _ []string) error {
+		v, err := newest(a.survey(ctx))
+		if err != nil {
+			return err
+		}
+		purge, err := a.purge(ctx, cl, v.endpoint, in)
+		if err != nil {
+			return err
+		}
+		if err := a.printPurge(purge); err != nil || purge.Status == wire.PurgeOK {
+			return err
+		}
+		return &exitError{exitUnavailable, fmt.Errorf("the purge did not finish: %s", purge.Error)}
+	})
+	return cmd
+}
+
+// purge runs a purge through one node, and waits for its end.
+func (a *app) purge(ctx context.Context, cl *client.Client, endpoint string, in wire.PurgeInput) (*wire.Purge, error) {
+	for {
+		purge, meta, err := cl.StartPurge(ctx, endpoint, in)
+		if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status == http.StatusNotFound {
+			return nil, fmt.Errorf("%s runs a release that can't purge: finish the upgrade first", endpoint)
+		}
+		if err != nil {
+			return nil, err
+		}
+		// A purge that was running already may not cover the latest deletions.
+		if purge, err = a.awaitPurge(ctx, cl, endpoint, purge); err != nil || meta.Status == http.StatusAccepted {
+			return purge, err
+		}
+	}
+}
+
+func (a *app) awaitPurge(
+	ctx context.Context, cl *client.Client, endpoint string, purge *wire.Purge,
+) (*wire.Purge, error) {
+	node, shown := purge.Node, map[string]string{}
+	for purge.Status == wire.PurgeRunning {
+		select {
+		case <-time.After(purgePoll):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("%w; node %s goes on with the purge", ctx.Err(), node)
+		}
+		// If another purge has followed this one by now, it covers all that this one did.
+		var err error
+		if purge, _, err = cl.Purge(ctx, endpoint); err != nil {
+			return nil, fmt.Errorf("node %s, which coordinates the purge, doesn't respond; purge again: %w", node, err)
+		}
+		if purge.Status == wire.PurgeNone || purge.Node != node {
+			return nil, &exitError{exitUnavailable, fmt.Errorf(
+				"node %s, which coordinated the purge, was restarted or is no longer at %s: purge again", node, endpoint)}
+		}
+		for _, n := range purge.Nodes {
+			if n.Step != "" && n.Step != shown[n.ID] && terminal(a.stderr) {
+				fmt.Fprintf(a.stderr, "%s: %s\n", n.ID, n.Step)
+			}
+			shown[n.ID] = n.Step
+		}
+	}
+	return purge, nil
+}
+
+// printPurge prints the nodes, and then what the purge hasn't reached.
+func (a *app) printPurge(purge *wire.Purge) error {
+	t := newTable("NODE", "SHARD", "STATUS")
+	for _, n := range purge.Nodes {
+		t.add(n.ID, n.Shard, n.Status)
+	}
+	if err := a.print(purge, t); err != nil || a.output != "table" {
+		return err
+	}
+	if len(purge.FormerShards) > 0 {
+		fmt.Fprintf(a.stdout, "\nNot purged: the drained or removed shards %s. Delete their nodes' data directories.\n",
+			strings.Join(purge.FormerShards, ", "))
+	}
+	if len(purge.Stores) == 0 && purge.Status == wire.PurgeOK {
+		fmt.Fprintln(a.stdout, "\nNo node has a backup schedule. Name other stores with --backups to list what they have.")
+	}
+	for _, store := range purge.Stores {
+		if len(store.Backups)+len(store.Logs) == 0 {
+			fmt.Fprintf(a.stdout, "\n%s has no backups of this cluster.\n", store.URL)
+			continue
+		}
+		fmt.Fprintf(a.stdout, "\n%s may still have the deleted data, in:\n", store.URL)
+		if len(store.Backups) > 0 {
+			if err := a.print(store, backupTable(store.Backups)); err != nil {
+				return err
+			}
+		}
+		for _, log := range store.Logs {
+			fmt.Fprintf(a.stdout, "the archived log of cluster %s, entries %d to %d\n",
+				log.ClusterID, log.FirstIndex, log.LastIndex)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,288 @@
+package storage
+
+// #include "native.h"
+import "C"
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/failpoint"
+)
+
+// This file removes deleted rows from all files of a store. DESIGN.md says where they rest, under "Purging".
+
+const (
+	// manifestBytes is the size above which RocksDB begins a new MANIFEST. It is small, because RocksDB has no call for
+	// that: a purge has to fill the old one.
+	manifestBytes = 64 * kib
+	// purgePoll is how often a purge checks what it waits for, and purgeWait how long it waits for views to be closed
+	// and files to be deleted. An export may keep its view for long.
+	purgePoll = 50 * time.Millisecond
+	purgeWait = time.Hour
+	// rewriteAttempts is how often a purge compacts until none of the old files is in use. Once is enough, unless a
+	// background compaction has moved a file past the manual one.
+	rewriteAttempts = 3
+)
+
+// PurgeHooks connect Store.Purge with its caller.
+type PurgeHooks struct {
+	// Step is told what the purge does or waits for next.
+	Step func(string)
+	// ReleaseViews is called while the purge waits for old views. It closes those that the caller only caches.
+	ReleaseViews func()
+}
+
+// Generation names the live database. The name changes when another one is installed.
+func (st *Store) Generation() string {
+	if g := st.current.Load(); g != nil {
+		return g.name
+	}
+	return ""
+}
+
+// Purge returns when no file in the store's directory has a row that was deleted or replaced before the call. It
+// rewrites the whole database, while commits and reads go on. It says nothing about a database that is installed
+// meanwhile, so compare Generation before and after. Checkpoints keep the old files through their hard links.
+func (st *Store) Purge(ctx context.Context, hooks PurgeHooks) error {
+	db, release := st.DB()
+	defer release()
+	if err := db.enter("purge"); err != nil {
+		return err
+	}
+	defer db.pins.release()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	p := &purge{DB: db, ctx: ctx, PurgeHooks: hooks}
+	defer db.watchCompaction(func() bool {
+		if g := st.current.Load(); g == nil || g.db != db {
+			cancel(errors.New("the database was closed or replaced"))
+		} else if err := p.checkRoom(0); err != nil {
+			cancel(err)
+		}
+		return ctx.Err() == nil
+	})()
+	for _, step := range []func() error{
+		p.checkRoomForCopy, p.indexes, p.awaitOldViews, p.dropDeletedRows, p.rewriteFiles, p.replaceManifest,
+		p.emptyInfoLogs, p.awaitFormerDatabases,
+	} {
+		if err := step(); err != nil {
+			if ctx.Err() != nil {
+				err = context.Cause(ctx)
+			}
+			return fmt.Errorf("storage: purge %s: %w", db.dir, err)
+		}
+	}
+	// A power failure must not bring the names of the old files back.
+	return errors.Join(syncDir(db.dir), syncDir(st.dir))
+}
+
+// purge is one call of Store.Purge.
+type purge struct {
+	*DB
+	PurgeHooks
+	ctx context.Context
+}
+
+// checkRoomForCopy checks that old and new files fit on the disk together, as they must until the next Raft snapshot.
+func (p *purge) checkRoomForCopy() error {
+	files := uint64(0)
+	for cf := range familyCount {
+		files += p.fileBytes(cf)
+	}
+	return p.checkRoom(int64(files))
+}
+
+// checkRoom fails if writing so many bytes would make the node refuse clients' writes.
+func (p *purge) checkRoom(bytes int64) error {
+	free, err := freeBytes(p.dir)
+	if need := bytes + p.opts.DiskLowBytes; err == nil && free < need {
+		return fmt.Errorf("the disk has %d MiB free, and rewriting the database needs at least %d MiB: add disk space",
+			free/mib, need/mib+1)
+	}
+	return err
+}
+
+func (p *purge) indexes() error {
+	p.Step("rewriting the text index")
+	return errors.Join(p.words.Purge(p.ctx), p.vectors.Purge())
+}
+
+// awaitOldViews waits for the views that may still see a deleted row. A compaction keeps such rows.
+func (p *purge) awaitOldViews() error {
+	newest := p.n.db.GetLatestSequenceNumber()
+	return p.await("reads and exports that began before the purge", func() bool {
+		p.ReleaseViews()
+		oldest := p.property("oldest-snapshot-sequence")
+		return oldest == 0 || oldest >= newest
+	})
+}
+
+// dropDeletedRows compacts all levels into the last one, so that each tombstone meets the row that it deletes. From
+// then on, no flush or compaction writes such a row. It may still be in a blob file, and the tombstone in a file that
+// was moved down without being rewritten.
+func (p *purge) dropDeletedRows() error {
+	p.Step("compacting the database")
+	if err := p.n.flush(); err != nil {
+		return err
+	}
+	for cf := range familyCount {
+		if err := p.compact(cf, 0); err != nil {
+			return err
+		}
+	}
+	failpoint.Hit(failpoint.PurgeCompacted)
+	return nil
+}
+
+// rewriteFiles replaces every table file, blob file and write-ahead log.
+func (p *purge) rewriteFiles() error {
+	p.Step("rewriting the database's files")
+	old, err := matching(p.dir, `\.(sst|blob|log)$`)
+	if err != nil {
+		return err
+	}
+	if err := p.writeNothing(1); err != nil { // without it, a flush may keep the write-ahead log
+		return err
+	}
+	if err := p.n.flush(); err != nil {
+		return err
+	}
+	for attempt := 1; p.usesAny(old); attempt++ {
+		if attempt > rewriteAttempts {
+			return errors.New("the compactions have left old files in use: try again")
+		}
+		for cf := range familyCount {
+			if err := p.compact(cf, 1); err != nil {
+				return err
+			}
+		}
+	}
+	return p.awaitDeletion(old)
+}
+
+// awaitDeletion waits until RocksDB has deleted files that it no longer needs. Iterators and checkpoints delay that.
+// It finds some files, such as an empty write-ahead log of the previous run, only by a scan of the directory. Allowing
+// deletions again triggers one.
+func (p *purge) awaitDeletion(paths []string) error {
+	if err := p.n.db.DisableFileDeletions(); err != nil {
+		return err
+	}
+	if err := p.n.db.EnableFileDeletions(false); err != nil {
+		return err
+	}
+	return p.await("the deletion of the database's old files", func() bool { return allGone(paths) })
+}
+
+// usesAny reports whether one of the files is a table file of the current version. Blob files follow their tables.
+func (p *purge) usesAny(paths []string) bool {
+	live := map[string]bool{}
+	for _, f := range p.n.db.GetLiveFilesMetaData() {
+		live[filepath.Base(f.Name)] = true
+	}
+	return slices.ContainsFunc(paths, func(path string) bool { return live[filepath.Base(path)] })
+}
+
+// replaceManifest makes RocksDB begin a new MANIFEST. The old one has the first and last key of every file that the
+// database has had since it was begun. The flush of a long key fills it, and the compaction, which drops that key, is
+// recorded in a new one.
+func (p *purge) replaceManifest() error {
+	old, err := matching(p.dir, `^MANIFEST-`)
+	if err != nil {
+		return err
+	}
+	if err := p.writeNothing(manifestBytes); err != nil {
+		return err
+	}
+	if err := p.n.flush(); err != nil {
+		return err
+	}
+	failpoint.Hit(failpoint.PurgeManifest)
+	if err := p.compact(cfMeta, 1); err != nil {
+		return err
+	}
+	return p.awaitDeletion(old)
+}
+
+// writeNothing deletes a key of the given length that no row has. The state stays the same.
+func (p *purge) writeNothing(length int) error {
+	w := newRep(nil)
+	w.delete(p.n.families[cfMeta].id, make([]byte, length))
+	return p.n.writeRep(w.bytes())
+}
+
+// emptyInfoLogs removes what RocksDB has logged, which includes the keys at which compactions have paused. The file in
+// use is truncated, and RocksDB continues behind a hole.
+func (p *purge) emptyInfoLogs() error {
+	if err := os.Truncate(filepath.Join(p.dir, "LOG"), 0); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	old, err := matching(p.dir, `^LOG\.old\.`)
+	if err != nil {
+		return err
+	}
+	for _, path := range old {
+		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitFormerDatabases waits until the databases that a snapshot has replaced are deleted.
+func (p *purge) awaitFormerDatabases() error {
+	former, err := matching(filepath.Dir(p.dir), "^("+dbPrefix+"|"+scratchPrefix+")")
+	if err != nil {
+		return err
+	}
+	former = slices.DeleteFunc(former, func(path string) bool { return path == p.dir })
+	return p.await("the readers of a replaced database", func() bool { return allGone(former) })
+}
+
+// compact compacts a column family. With blobs = 1 it rewrites the last level and all blob files as well.
+func (p *purge) compact(cf int, blobs float64) error {
+	var text *C.char
+	C.snip_compact(p.n.rocks(), p.n.cf(cf), C.double(blobs), &text)
+	return cError(text)
+}
+
+// await polls done until it returns true.
+func (p *purge) await(what string, done func() bool) error {
+	for deadline := time.Now().Add(purgeWait); !done(); {
+		if time.Now().After(deadline) {
+			return fmt.Errorf("waited %v for %s: restart the node, and purge again", purgeWait, what)
+		}
+		p.Step("waiting for " + what)
+		select {
+		case <-p.ctx.Done():
+			return p.ctx.Err()
+		case <-time.After(purgePoll):
+		}
+	}
+	return nil
+}
+
+// matching returns the paths in a directory whose names match a pattern.
+func matching(dir, pattern string) (paths []string, err error) {
+	entries, err := os.ReadDir(dir)
+	wanted := regexp.MustCompile(pattern)
+	for _, e := range entries {
+		if wanted.MatchString(e.Name()) {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths, err
+}
+
+func allGone(paths []string) bool {
+	return !slices.ContainsFunc(paths, func(path string) bool {
+		_, err := os.Lstat(path)
+		return !errors.Is(err, os.ErrNotExist)
+	})
+}

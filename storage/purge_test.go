@@ -1,0 +1,113 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// filesWith returns the names of the files below a directory that have a text, also in hexadecimal.
+func filesWith(t *testing.T, dir, text string) (names []string) {
+	t.Helper()
+	must(t, filepath.WalkDir(dir, func(path string, e os.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		data, _ := os.ReadFile(path) // RocksDB may delete it meanwhile
+		if bytes.Contains(data, []byte(text)) || bytes.Contains(data, bytes.ToUpper(hex.AppendEncode(nil, []byte(text)))) {
+			names = append(names, e.Name())
+		}
+		return nil
+	}))
+	return names
+}
+
+// The e2e tests decode compressed files. Here, files aren't compressed, and a view from before the deletion is open.
+func TestAPurgeWaitsForOldViewsAndLeavesNoDeletedRow(t *testing.T) {
+	o, dir := small(), t.TempDir()
+	o.Overrides, o.SegmentSnippets = map[string]string{"compression": "none", "bottommost_compression": "none"}, 8
+	w := &filled{Store: openStore(t, dir, o), t: t}
+	var secret *snippet.Document
+	w.change(func(b *Batch) {
+		w.coll = newCollection(t, b, "c")
+		secret = newDocument(t, b, w.coll, "zsecret", snippet.Owner{Type: "agent", ID: "zsecret"}, 4, 256)
+		for i := range 20 {
+			newDocument(t, b, w.coll, fmt.Sprint("kept", i), snippet.Owner{}, 4, 256)
+		}
+		w.count(b, 21)
+	})
+	eventually(t, "the text index has a segment", func() bool {
+		s, err := w.Stats()
+		return err == nil && s.WordSegments > 0
+	})
+	must(t, w.Flush())
+	old, err := w.View()
+	must(t, err)
+	w.change(func(b *Batch) {
+		must(t, b.DeleteDocument(w.coll.ID, secret))
+		w.count(b, 20)
+	})
+	before := strings.Join(filesWith(t, dir, "zsecret"), " ")
+	for _, kind := range []string{".sst", ".blob", ".log", "MANIFEST"} {
+		if !strings.Contains(before, kind) {
+			t.Errorf("before the purge, the document is in no %s file: %s", kind, before)
+		}
+	}
+
+	// An interrupted purge can be repeated.
+	ctx, cancel := context.WithCancel(t.Context())
+	if err := w.Purge(ctx, PurgeHooks{Step: func(string) {}, ReleaseViews: cancel}); !errors.Is(err, context.Canceled) {
+		t.Errorf("the cancelled purge returned %v", err)
+	}
+	waited := false
+	must(t, w.Purge(t.Context(), PurgeHooks{ReleaseViews: func() {}, Step: func(step string) {
+		if strings.Contains(step, "waiting for reads") && !waited {
+			if d, err := old.Document(w.coll.ID, "zsecret"); d == nil {
+				t.Errorf("the old view has lost the document: %v", err)
+			}
+			waited = true
+			old.Close()
+		}
+	}}))
+	if found := filesWith(t, dir, "zsecret"); len(found) > 0 || !waited {
+		t.Errorf("after the purge, the document is in %v; waited for the view: %v", found, waited)
+	}
+	if !slices.ContainsFunc(filesWith(t, dir, "kept"), func(name string) bool { return strings.HasSuffix(name, ".sst") }) {
+		t.Error("the other documents are in no table file")
+	}
+
+	// The owner comes back, with a new number in the text index.
+	must(t, w.Close())
+	w.Store = openStore(t, dir, o)
+	w.change(func(b *Batch) {
+		newDocument(t, b, w.coll, "again", secret.Owner, 4, 256)
+		w.count(b, 21)
+	})
+	v, err := w.View()
+	must(t, err)
+	defer v.Close()
+	if result, err := v.Verify(t.Context(), VerifyOptions{}); err != nil || !result.OK() {
+		t.Errorf("%v %+v", err, result)
+	}
+}
+
+func TestAPurgeNeedsRoomForACopy(t *testing.T) {
+	w := newFilled(t)
+	db, release := w.DB()
+	defer release()
+	p := &purge{DB: db}
+	must(t, p.checkRoomForCopy())
+	w.leaveRoom(0)
+	if err := p.checkRoomForCopy(); err == nil || !strings.Contains(err.Error(), "add disk space") {
+		t.Errorf("got %v", err)
+	}
+}
