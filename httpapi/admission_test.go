@@ -309,12 +309,12 @@ func TestMetricsExistFromTheStart(t *testing.T) {
 		c      prometheus.Collector
 		series int
 	}{
-		// Four classes with two reasons each; connections, bodies, rates, deadlines.
-		{"refusals by gate and reason", m.refused, 4*2 + 4},
-		{"requests in flight by class", m.inFlight, 4},
-		{"requests waiting by class", m.waiting, 4},
-		{"bytes received by class", m.received, 5},
-		{"bytes sent by class", m.sent, 5},
+		// Five classes with two reasons each; connections, bodies, rates, deadlines.
+		{"refusals by gate and reason", m.refused, 5*2 + 4},
+		{"requests in flight by class", m.inFlight, 5},
+		{"requests waiting by class", m.waiting, 5},
+		{"bytes received by class", m.received, 6},
+		{"bytes sent by class", m.sent, 6},
 		{"forwarded by result", m.forwarded, 3},
 		{"import lines by result", m.importLines, 3},
 	} {
