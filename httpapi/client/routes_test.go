@@ -60,6 +60,9 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 		{`PATCH /v1/collections/c/docs?filter=%7B%7D {"metadata":{"a":1}}`, true, func() (Meta, error) {
 			return metaOnly(cl.PatchDocuments(ctx, "c", Filter{Match: "{}"}, wire.MetadataPatch{Metadata: json.RawMessage(`{"a":1}`)}))
 		}},
+		{`GET /v1/collections/c/changes?cursor=x `, false, func() (Meta, error) {
+			return metaOnly(cl.ListChanges(ctx, "c", ChangesQuery{Cursor: "x"}))
+		}},
 		{`GET /v1/collections/c/count?group_by=lang `, false, func() (Meta, error) {
 			return metaOnly(cl.CountDocuments(ctx, "c", Filter{}, "lang"))
 		}},
