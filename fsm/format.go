@@ -41,7 +41,7 @@ const (
 	// writes don't wait for more than some milliseconds.
 	MaxDropVectors = 256
 	// MaxCountedRows limits the documents and snippets that the commands of one entry read to count owners for a quota,
-	// so that other writes wait for no more than about a tenth of a second.
+	// so that other writes wait for only a fraction of a second.
 	MaxCountedRows = 10_000
 	// MaxKeyBytes limits an idempotency key: the client's, and the id of its token.
 	MaxKeyBytes = 192

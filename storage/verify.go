@@ -43,7 +43,8 @@ func (r *Verification) OK() bool { return len(r.Problems) == 0 }
 // kept hash can't show: rows that changed on disk, and mistakes in keeping the hash. An
 // error means that the scan was incomplete.
 //
-// It doesn't fill the block cache. The view keeps old data on disk until the end.
+// It doesn't fill the block cache, except with the documents of owners that have usage rows. The view keeps old data
+// on disk until the end.
 func (v *View) Verify(ctx context.Context, o VerifyOptions) (*Verification, error) {
 	s, err := v.begin()
 	if err != nil {

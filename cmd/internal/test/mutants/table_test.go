@@ -115,7 +115,7 @@ var mutants = []mutant{
 		breaks: "If-Match and If-None-Match are checked by the HTTP handler, before the log",
 		edits: []edit{
 			replace("fsm/mutate.go", "case want == nil:", "case want == nil || reached():"),
-			before("httpapi/propose.go", "result, err := s.backend.ProposeFor(", `
+			before("httpapi/propose.go", "result, err := c.proposeUntilCounted(", `
 				if refused, err := s.checkEarly(ctx, p); refused != nil || err != nil {
 					return refused, err
 				}`),
