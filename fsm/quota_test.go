@@ -138,9 +138,10 @@ func TestAnOwnerBeyondItsQuotaCanShrink(t *testing.T) {
 	if r.GetFailedOperation() != 2 || !proto.Equal(r.GetQuota(), want) {
 		t.Error(show(r))
 	}
-	m.must(deleteOwner("o1"))
-	if strings.Contains(m.dump(), "o1") {
-		t.Errorf("a row of the owner is left:\n%s", m.dump())
+	const usageRow = `qagent\x00o1`
+	before := m.dump()
+	if m.must(deleteOwner("o1")); !strings.Contains(before, usageRow) || strings.Contains(m.dump(), usageRow) {
+		t.Errorf("the usage row must go with the last document:\n%s", m.dump())
 	}
 	m.must(putQuota(0, 0), ownedDoc("a", "o1", text("no quota")), ownedDoc("b", "o1"))
 }
