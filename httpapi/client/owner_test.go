@@ -70,3 +70,17 @@ func TestOwnersAndNoCreateInRequests(t *testing.T) {
 	}
 	sent()
 }
+
+// The refusal is stored under the idempotency key, so the lost attempt can't be applied later.
+func TestAQuotaRefusalSettlesALostAttempt(t *testing.T) {
+	s := &script{serve: func(n int, w http.ResponseWriter, _ *http.Request) error {
+		if n == 1 {
+			return io.ErrUnexpectedEOF
+		}
+		writeProblem(w, wire.CodeQuotaExceeded, OutcomeNotApplied, 0, "")
+		return nil
+	}}
+	if _, err := put(s.client(t, 2, Options{})); !IsQuotaExceeded(err) || OutcomeUnknown(err) {
+		t.Error(err)
+	}
+}

@@ -314,6 +314,8 @@ func (t *trial) final(ctx context.Context, f *failure) *Error {
 	case http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnprocessableEntity:
 		refused = e.Problem.Code != "" && !f.partial && e.Problem.Field == "" &&
 			e.Problem.Code != wire.CodeWriteConflict && e.Problem.Code != wire.CodeRouteNotFound
+	case http.StatusForbidden:
+		refused = e.Problem.Code == wire.CodeQuotaExceeded && !f.partial
 	}
 	switch {
 	case t.maybe && !refused:
