@@ -179,7 +179,7 @@ func (a *app) docGet() *cobra.Command {
 		}
 		doc, meta, err := cl.GetDocument(ctx, args[0], args[1], opts...)
 		if err != nil {
-			return err
+			return suggestOwner(ctx, cl, args[0], args[1], owner.one(), err)
 		}
 		switch {
 		case text:
@@ -328,7 +328,7 @@ func (a *app) docPatch() *cobra.Command {
 		opts = append(opts, client.OwnedBy(filter.Owner))
 		doc, meta, err := cl.PatchDocument(ctx, args[0], args[1], in, opts...)
 		if err != nil {
-			return err
+			return suggestOwner(ctx, cl, args[0], args[1], filter.Owner, err)
 		}
 		return a.print(doc, documentFields(doc, meta))
 	})
@@ -371,7 +371,7 @@ func (a *app) docDelete() *cobra.Command {
 		opts = append(opts, client.OwnedBy(filter.owner.one()))
 		meta, err := cl.DeleteDocument(ctx, args[0], args[1], opts...)
 		if err != nil {
-			return err
+			return suggestOwner(ctx, cl, args[0], args[1], filter.owner.one(), err)
 		}
 		return a.deleted("document", args[1], meta)
 	})

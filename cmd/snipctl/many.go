@@ -52,7 +52,7 @@ func (a *app) docAppend() *cobra.Command {
 			doc, meta, err = cl.AppendSnippets(ctx, args[0], args[1], in, opts...)
 		}
 		if err != nil {
-			return err
+			return suggestOwner(ctx, cl, args[0], args[1], owner.one(), err)
 		}
 		return a.print(doc, documentFields(doc, meta))
 	})

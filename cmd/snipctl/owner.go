@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 
 	"github.com/spf13/cobra"
@@ -88,6 +89,18 @@ func hasIDsPerOwner(
 		return false, nil
 	}
 	return err == nil && c.IDs == wire.IDsPerOwner, err
+}
+
+// suggestOwner returns the error of a request by id. If it found no document because --owner is missing, it says so.
+func suggestOwner(ctx context.Context, cl *client.Client, collection, id string, owner *wire.Owner, err error) error {
+	if owner != nil || !client.IsNotFound(err) {
+		return err
+	}
+	if perOwner, _ := hasIDsPerOwner(ctx, cl, collection); !perOwner { // after an error, the first one stands
+		return err
+	}
+	return &exitError{exitNotFound, fmt.Errorf(
+		"collection %q has no document %q without an owner; its ids are per owner, so give --owner", collection, id)}
 }
 
 func isForbidden(err error) bool {

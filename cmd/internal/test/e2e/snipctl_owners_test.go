@@ -96,6 +96,7 @@ func ownersDocuments(s shell) {
 	wantText(s.t, s.run(0, "", "export docs --after profile --after-owner agent/a1"), "two", "1 documents")
 	s.holds("docs", "profile@=none profile@a1=more profile@a2=two")
 	s.run(0, "other", "doc put docs other --owner agent/a1")
+	wantText(s.t, s.run(3, "", "doc delete docs other"), "give --owner")
 	s.run(0, "", "doc delete docs profile --owner agent/a1")
 	s.run(3, "", "doc get docs profile --owner agent/a1")
 	s.run(0, "", "doc delete docs profile other --owner agent/a2")
