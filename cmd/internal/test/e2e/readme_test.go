@@ -69,8 +69,8 @@ func TestReadmeCommandsExist(t *testing.T) {
 	}
 }
 
-// testReadmeExamples runs the shell commands of README.md and httpapi/README.md against a cluster of three
-// nodes. Those of README.md kill the leader.
+// testReadmeExamples runs the shell commands of README.md, httpapi/README.md and the pages for agents against a cluster
+// of three nodes. Those of README.md kill the leader.
 func testReadmeExamples(t *testing.T, c *proctest.Cluster) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("curl is not installed")
@@ -81,6 +81,9 @@ func testReadmeExamples(t *testing.T, c *proctest.Cluster) {
 		t.Fatal("README.md has no `kill -9 PID`")
 	}
 	runExamples(t, c, shellBlocks(t, "../../../../httpapi/README.md"))
+	_, memory, _ := strings.Cut(shellBlocks(t, "../../../../deploy/MEMORY.md"), "\n") // the first line starts a node
+	agents := shellBlocks(t, "../../../../deploy/CONCEPTS.md") + memory
+	runExamples(t, c, "export SNIPCTL_ENDPOINTS=http://127.0.0.1:8001\nsnipctl() { bin/snipctl \"$@\"; }\n"+agents)
 	runExamples(t, c, before)
 	c.Leader().Kill()
 	runExamples(t, c, before[:strings.Index(before, "\n")+1]+after)
