@@ -87,7 +87,7 @@ func (s *Shards) rebuildIDIndexLoop(ctx context.Context) {
 		}
 		result := s.checkIDIndex(ctx, repairEntries)
 		if result.Status == wire.VerifyStopped {
-			contract.Pause(ctx, scanPatience*s.o.orphanAfter)
+			contract.Pause(ctx, s.scanTimeout())
 			continue
 		}
 		if partlyRebuilt = losses; result.Moving {

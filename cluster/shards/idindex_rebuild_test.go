@@ -15,8 +15,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// startPatientNodes is startNodes with a scanPatience that a loaded machine doesn't exhaust.
-func startPatientNodes(t *testing.T, names ...string) (all []*node) {
+// startNodesForScans is startNodes with a scanTimeout that a loaded machine doesn't exhaust.
+func startNodesForScans(t *testing.T, names ...string) (all []*node) {
 	t.Helper()
 	for _, name := range names {
 		all = append(all, startNodeWith(t, name, func(n *node) {
@@ -112,7 +112,7 @@ func TestARecoveredShardRebuildsItsIDIndex(t *testing.T) {
 	}{{1, false}, {0, false}, {1, true}, {0, true}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			t.Parallel()
-			all := startPatientNodes(t, Default, "b", "c")
+			all := startNodesForScans(t, Default, "b", "c")
 			victim, healthy := all[c.victim], all[2]
 			end := len(victim.logged())
 			healthy.mustApply(&command.Mutation{Collection: "c", Op: &command.Mutation_PutCollection{
@@ -154,7 +154,7 @@ func TestARecoveredShardRebuildsItsIDIndex(t *testing.T) {
 func TestReusedIDsSurviveARecovery(t *testing.T) {
 	t.Parallel()
 	names := []string{Default, "b", "c"}
-	all := startPatientNodes(t, names...)
+	all := startNodesForScans(t, names...)
 	n, victim := all[0], all[1]
 	type history struct{ id, first, second string } // the shards of the two documents
 	var histories []history
@@ -199,7 +199,7 @@ func TestReusedIDsSurviveARecovery(t *testing.T) {
 // The check reports a missing entry and an id that was taken twice, and changes nothing unless it is told to repair.
 func TestCheckAndRepairOfTheIDIndex(t *testing.T) {
 	t.Parallel()
-	all := startPatientNodes(t, Default, "b")
+	all := startNodesForScans(t, Default, "b")
 	n := all[0]
 	hidden, twice := n.idLike("hidden", "b"), n.idLike("twice", "b")
 	for _, id := range []string{hidden, twice} {
@@ -233,7 +233,7 @@ func TestCheckAndRepairOfTheIDIndex(t *testing.T) {
 // document that a client may have written since.
 func TestTheIDIndexIsRebuiltInTheBackground(t *testing.T) {
 	t.Parallel()
-	all := startPatientNodes(t, Default, "b", "c")
+	all := startNodesForScans(t, Default, "b", "c")
 	n := all[0]
 	hidden, twice := n.idLike("hidden", "b"), n.idLike("twice", "b")
 	for _, id := range []string{hidden, twice} {
@@ -258,14 +258,14 @@ func TestTheIDIndexIsRebuiltInTheBackground(t *testing.T) {
 // shard's entries, which follow once that shard is back.
 func TestARecoveredShardOutwaitsADeadOne(t *testing.T) {
 	t.Parallel()
-	all := startPatientNodes(t, Default, "b", "c")
+	all := startNodesForScans(t, Default, "b", "c")
 	n, victim, dead := all[0], all[1], all[2]
 	n.mustApply(put("first", "x", ""))
 	end := len(victim.logged())
 	near, far := n.idLike("near", "b"), n.idLike("far", "b")
 	n.mustApply(put(near, "x", n.agentIn("a", Default)), put(far, "x", n.agentIn("a", "c")))
 	must(t, dead.close(t.Context()))
-	victim.orphanAfter = 200 * time.Millisecond // for a short scanPatience
+	victim.orphanAfter = 200 * time.Millisecond // for a short scanTimeout
 	victim.recover(end)
 	if got := victim.shards.statusOf(t.Context(), findShard(victim.shards.catalog(), "b")); got.Error == "" &&
 		victim.state.Closed() {
@@ -291,7 +291,7 @@ func TestARecoveredShardOutwaitsADeadOne(t *testing.T) {
 // none of them.
 func TestTheCheckOfTheIDIndexAllowsForAMigration(t *testing.T) {
 	t.Parallel()
-	all := startPatientNodes(t, Default, "b")
+	all := startNodesForScans(t, Default, "b")
 	n := all[0]
 	const documents = 60
 	for i := range documents {
@@ -313,7 +313,7 @@ func TestTheCheckOfTheIDIndexAllowsForAMigration(t *testing.T) {
 // damage.
 func TestTheCheckOfTheIDIndexAllowsForWrites(t *testing.T) {
 	t.Parallel()
-	all := startPatientNodes(t, Default, "b", "c")
+	all := startNodesForScans(t, Default, "b", "c")
 	n := all[0]
 	owners := []string{n.agentIn("a", Default), n.agentIn("a", "b"), n.agentIn("a", "c")}
 	const ids = 6

@@ -19,9 +19,9 @@ import (
 // finds the documents to which the index doesn't lead. idindex_repair.go repairs one such document, and
 // idindex_rebuild.go decides when to do both.
 
-// scanPatience is how long a step of the scan is retried, as a multiple of orphanAfter. It allows for an election, for
-// the locks of an orphaned transaction, and for the other shards to find a recovered one.
-const scanPatience = 10
+// scanTimeout is how long a step of the scan is retried. It allows for an election, for the locks of an orphaned
+// transaction, and for the other shards to find a recovered one.
+func (s *Shards) scanTimeout() time.Duration { return 10 * s.o.orphanAfter }
 
 var linearizable = contract.Consistency{Level: contract.Linearizable}
 
@@ -169,13 +169,13 @@ func (s *Shards) withView(ctx context.Context, collection string, f func(*view) 
 	return f(v)
 }
 
-// retry runs an idempotent step until it succeeds, or until scanPatience is over.
+// retry runs an idempotent step until it succeeds, or until scanTimeout is over.
 func (s *Shards) retry(ctx context.Context, step func(context.Context) error) error {
 	for begun := time.Now(); ; {
 		attempt, cancel := context.WithTimeout(ctx, moveTimeout)
 		err := step(attempt)
 		cancel()
-		if err == nil || time.Since(begun) > scanPatience*s.o.orphanAfter || !contract.Pause(ctx, s.o.pollInterval) {
+		if err == nil || time.Since(begun) > s.scanTimeout() || !contract.Pause(ctx, s.o.pollInterval) {
 			return err
 		}
 	}
