@@ -59,6 +59,7 @@ func TestPythonLlamaIndex(t *testing.T) {
 
 // testPython runs the tests of a package against real nodes with these flags.
 func testPython(t *testing.T, folder, unchecked string, flags ...string) {
+	t.Parallel()
 	python := apitest.Python(t, filepath.Join(folder, "requirements-dev.txt"), unchecked)
 	c := proctest.Start(t, newModelServer(t).cluster("local", flags...))
 	cmd := pythonCommand(t, c, folder, python, "-m", "pytest", "-q", "-p", "no:cacheprovider")
@@ -101,6 +102,7 @@ assert snipdb.Client(url, token).collection("notes").count() == 1`
 
 // Users install the client from a wheel or from a repository, and begin with the examples of its README.
 func TestPythonClientInstalled(t *testing.T) {
+	t.Parallel()
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "the package of the Python client")
 	c := proctest.Start(t, newModelServer(t).cluster("local", "--default-embedder", "local")) // as make run
 	source, err := filepath.Abs(pythonClient)

@@ -20,6 +20,7 @@ import (
 const typescriptClient = "../../../../httpapi/clients/typescript"
 
 func TestTypeScriptClient(t *testing.T) {
+	t.Parallel()
 	client := apitest.InPlace(t, typescriptClient, "the TypeScript client")
 	client.Install(t, "./install.sh")
 	pages := newPages(t)
