@@ -36,9 +36,11 @@ def values(saver: SnipdbSaver, config: Any = THREAD) -> Any:
     return found and found["channel_values"]
 
 
-@pytest.mark.parametrize("owner", [None, ("user", "ida")])
-def test_conformance(db: snipdb.Client, name: str, owner: tuple[str, str] | None) -> None:
+@pytest.mark.parametrize(("owner", "ids"), [(None, "global"), (("user", "ida"), "global"), (None, "per_owner")])
+def test_conformance(db: snipdb.Client, name: str, owner: tuple[str, str] | None, ids: Any) -> None:
     """LangGraph's own suite."""
+    if ids == "per_owner":
+        SnipdbSaver(db.collection(name, ids=ids))
 
     @checkpointer_test(name="SnipdbSaver")
     async def saver() -> AsyncIterator[SnipdbSaver]:
@@ -229,3 +231,15 @@ def test_owners(db: snipdb.Client, name: str) -> None:
     asynchronous: Any = snipdb.AsyncClient("n1")
     with pytest.raises(TypeError, match=r"snipdb\.Client"):
         SnipdbSaver(asynchronous)
+
+
+def test_ids_per_owner(db: snipdb.Client, name: str) -> None:
+    """Without an owner, each thread is an owner. Large values are in documents of their own."""
+    owners = (None, ("user", "ida"), ("user", "ben"))
+    savers = [SnipdbSaver(db.collection(name, owner=owner, ids="per_owner")) for owner in owners]
+    states = [random.Random(seed).randbytes(5000) for seed in range(3)]
+    for saver, state in zip(savers, states, strict=True):
+        save(saver, save(saver, large=state[::-1]), large=state)
+        saver.prune(["t1"])
+    assert [values(saver) for saver in savers] == [{"large": state} for state in states]
+    assert db.collection(name).count() == 3 * 2

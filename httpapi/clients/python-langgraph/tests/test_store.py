@@ -196,3 +196,28 @@ def test_values_become_json(store: SnipdbStore) -> None:
     store.put(("a",), "k", {"id": UUID(int=7), "at": datetime(2025, 3, 4, tzinfo=UTC)}, index=["$"])
     (item,) = store.search(("a",), filter={"id": UUID(int=7)})
     assert item.value == {"id": str(UUID(int=7)), "at": "2025-03-04T00:00:00+00:00"}
+
+
+def test_ids_per_owner(db: snipdb.Client, name: str) -> None:
+    ida, ben, everybody = (
+        SnipdbStore(db.collection(name, owner=owner, ids="per_owner"))
+        for owner in (("user", "ida"), ("user", "ben"), None)
+    )
+    ida.put(("drinks",), "k", {"text": "green tea"})
+    ben.put(("drinks",), "k", {"text": "black tea"})
+    ben.delete(("drinks",), "k")
+    assert [item.value for item in ida.search(("drinks",), query="tea")] == [{"text": "green tea"}]
+
+    # With an owner's token and no owner in the collection, items of several owners get the same id.
+    everybody.put(("drinks",), "k", {"text": "white tea"}, ttl=60)
+    docs = db.collection(name)
+    doc = docs.get("drinks..k")
+    assert doc
+    soon = datetime.now(UTC) + timedelta(minutes=5)
+    metadata = doc.metadata | {"value": {"text": "red tea"}}
+    docs.put(doc.id, "red tea", owner=("user", "cy"), metadata=metadata, expires_at=soon, wait="embedded")
+    found = everybody.search(("drinks",), query="tea", refresh_ttl=True)
+    assert sorted(item.value["text"] for item in found) == ["green tea", "red tea", "white tea"]
+    assert all(one.expires_at and one.expires_at > soon for one in docs.get([doc.id]))
+    everybody.delete(("drinks",), "k")
+    assert everybody.get(("drinks",), "k") is None

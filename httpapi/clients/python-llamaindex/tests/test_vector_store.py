@@ -153,3 +153,23 @@ def test_options_of_mmr(store: SnipdbVectorStore) -> None:
     asynchronous: Any = snipdb.AsyncClient(NODES).collection("fruits")
     with pytest.raises(TypeError, match=r"snipdb\.Client"):
         SnipdbVectorStore(asynchronous)
+
+
+def test_ids_per_owner() -> None:
+    with snipdb.Client(NODES) as db:
+        docs = db.collection(f"fruits-{uuid4()}", ids="per_owner")
+        ida, ben, everybody = (
+            SnipdbVectorStore(docs.for_owner(owner)) for owner in (("user", "ida"), ("user", "ben"), None)
+        )
+        for store, color in ((ida, "red"), (ben, "green")):
+            store.add([TextNode(id_=id, text=color, embedding=[1, 0], metadata={"color": color}) for id in "xy"])
+        red = MetadataFilters(filters=[MetadataFilter(key="color", value="red")])
+        assert [node.get_content() for node in ben.get_nodes(["x"]) + everybody.get_nodes(["x"], red)] == [
+            "green",
+            "red",
+        ]
+        ben.delete_nodes(["x"])
+        everybody.delete_nodes(["y"], red)
+        assert [(doc.id, doc.text) for doc in docs.list()] == [("x", "red"), ("y", "green")]
+        everybody.clear()
+        assert docs.count() == 0

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 from uuid import uuid4
 
@@ -47,11 +47,12 @@ class Blocking:
     def collection(self, *args: Any, **more: Any) -> Blocking:
         return Blocking(self.loop, self.target.collection(*args, **more))
 
-    def list(self, **more: Any) -> list[snipdb.Document]:
-        async def collect() -> list[snipdb.Document]:
-            return [doc async for doc in self.target.list(**more)]
-
-        return self.loop.run_until_complete(collect())
+    def for_owner(self, owner: Any) -> Blocking:
+        return Blocking(self.loop, self.target.for_owner(owner))
 
     def __getattr__(self, name: str) -> Any:
-        return lambda *args, **more: self.loop.run_until_complete(getattr(self.target, name)(*args, **more))
+        async def call(*args: Any, **more: Any) -> Any:
+            result = getattr(self.target, name)(*args, **more)
+            return [item async for item in result] if isinstance(result, AsyncIterator) else await result
+
+        return lambda *args, **more: self.loop.run_until_complete(call(*args, **more))

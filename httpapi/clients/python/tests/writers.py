@@ -1,4 +1,8 @@
-"""Twelve writers, until the standard input ends. Then each of their notes must be there once, and counted once."""
+"""Twelve writers, until the standard input ends. Then each of their notes must be there once, and counted once.
+
+Meanwhile consumers keep copies of the notes from the change feed. One knows all nodes and must fail over. The others
+know one node each, so that one of them must wait for its node to come back.
+"""
 
 from __future__ import annotations
 
@@ -55,6 +59,17 @@ async def run_async() -> None:
         await asyncio.gather(*(write_async(db, writer) for writer in range(6, 12)))
 
 
+def mirror(endpoints: list[str], copy: dict[str, str]) -> None:
+    with snipdb.Client(endpoints) as db:
+        notes = db.collection("notes")
+        notes.info()  # from now on, reads find the collection at every node
+        for change in notes.changes(follow=True):
+            assert change.document, change
+            if change.id == "last":
+                return
+            copy[change.id] = change.document.text
+
+
 with snipdb.Client(ENDPOINTS) as db:
     counters = db.collection("counters")
     counters.put_many({"id": f"writer {i}", "text": "counts notes", "metadata": {"notes": 0}} for i in range(3))
@@ -62,7 +77,11 @@ with snipdb.Client(ENDPOINTS) as db:
     threading.excepthook = failures.append
     threads = [threading.Thread(target=write, args=(db, writer)) for writer in range(6)]
     threads.append(threading.Thread(target=asyncio.run, args=(run_async(),)))
-    for thread in threads:
+    db.collection("notes").create()
+    known = [ENDPOINTS, *([one] for one in ENDPOINTS)]
+    copies: list[dict[str, str]] = [{} for _ in known]
+    consumers = [threading.Thread(target=mirror, args=args, daemon=True) for args in zip(known, copies, strict=True)]
+    for thread in consumers + threads:
         thread.start()
     sys.stdin.read()
     stop.set()
@@ -73,4 +92,8 @@ with snipdb.Client(ENDPOINTS) as db:
     assert found == Counter(written), "notes are missing, or there twice"
     counted = sum(doc.metadata["notes"] for doc in counters.list(consistency="linearizable"))
     assert counted == len(written), f"{counted} of {len(written)} notes were counted"
+    db.collection("notes").put("last", "ends the consumers")
+    for thread, copy in zip(consumers, copies, strict=True):
+        thread.join()
+        assert Counter(copy.values()) == found, f"a copy has {len(copy)} of {len(written)} notes: {failures}"
     print("all of", len(written), "notes are there once")

@@ -1,5 +1,7 @@
-// Twelve writers put notes until the standard input ends. Then each note must be there once.
+// Twelve writers put notes until the standard input ends. Then each note must be there once, and in the copy that a
+// consumer keeps from the change feed meanwhile.
 // SNIPDB_ENDPOINTS=http://…,http://… node test/writers.js
+import { isDeepStrictEqual } from "node:util";
 import { Snipdb } from "snipdb";
 
 const writers = 12;
@@ -9,6 +11,16 @@ let stopped = false;
 process.stdin.on("end", () => (stopped = true)).resume();
 
 await notes.put({ id: "counter", content: "notes", metadata: { count: 0 } });
+
+async function mirror() {
+  const copy = new Map();
+  for await (const { id, document } of notes.changes({ follow: true })) {
+    if (id === "last") break;
+    if (id !== "counter") copy.set(id, document.content);
+  }
+  return [...copy.values()];
+}
+const mirrored = mirror();
 
 async function write(writer) {
   for (let i = 0; !stopped; i++) {
@@ -28,7 +40,8 @@ for await (const { id, content, metadata } of notes.list()) {
   if (id === "counter") count = metadata.count;
   else found.push(content);
 }
-const once = found.length === written.length && new Set([...found, ...written]).size === written.length;
+await notes.put({ id: "last", content: "ends the consumer" });
+const once = [found, await mirrored].every((texts) => isDeepStrictEqual(texts.toSorted(), written.toSorted()));
 const counted = count === written.filter((content) => content.endsWith(" 0")).length;
 console.log(`${written.length} notes written, ${found.length} found, ${count} counted`);
 process.exitCode = once && counted ? 0 : 1;

@@ -142,7 +142,9 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
             state = self._to_text(thread, (checkpoint, metadata, parent))
         id = self._id(name, thread, namespace)
         if not self._create(id, thread, state, about):
-            self._docs.update(id, lambda doc: {"text": [state, *_writes(doc)], "metadata": {"blobs": None} | about})
+            self._of(thread).update(
+                id, lambda doc: {"text": [state, *_writes(doc)], "metadata": {"blobs": None} | about}
+            )
         return _config(thread, namespace, name)
 
     def put_writes(
@@ -154,12 +156,12 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
         numbered = [(WRITES_IDX_MAP.get(channel, i), channel, value) for i, (channel, value) in enumerate(writes)]
         text = self._to_text(thread, (task_id, task_path, numbered))
         try:
-            self._docs.append(id, text)
+            self._of(thread).append(id, text)
         except snipdb.Error as error:
             if error.code != "not_found":
                 raise
             if not self._create(id, thread, text, {"namespace": namespace}):
-                self._docs.append(id, text)
+                self._of(thread).append(id, text)
 
     def delete_thread(self, thread_id: str) -> None:
         self._docs.delete(where=self._tag(thread_id) or None, owner=self._owner(thread_id))
@@ -248,6 +250,10 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
     def _owner(self, thread: str) -> tuple[str, str]:
         return self._docs.owner or ("thread", str(thread))
 
+    def _of(self, thread: str) -> snipdb.Collection:
+        """Return the collection for calls by id, which must name the owner if ids are per owner."""
+        return self._docs.for_owner(self._owner(thread))
+
     def _tag(self, thread: str) -> dict[str, Any]:
         return {"thread": str(thread)} if self._docs.owner else {}
 
@@ -265,7 +271,7 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
     def _find(self, config: RunnableConfig) -> snipdb.Document | None:
         thread, namespace = _place(config)
         if name := get_checkpoint_id(config):
-            doc = self._docs.get(self._id(name, thread, namespace), consistency="linearizable")
+            doc = self._of(thread).get(self._id(name, thread, namespace), consistency="linearizable")
             return doc if doc and _saved(doc) else None
         if not namespace:  # without a filter it is quicker
             last = next(self._list(thread, limit=1), None)
@@ -290,17 +296,18 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
 
     def _delete(self, docs: Iterable[snipdb.Document]) -> None:
         """Delete checkpoints, and then the continuation documents that no other checkpoint refers to."""
-        ids: list[str] = []
+        ids: dict[snipdb.Owner | None, list[str]] = {}
         parts: dict[str, set[str]] = {}  # by thread
         for doc in docs:
-            ids.append(doc.id)
+            ids.setdefault(doc.owner, []).append(doc.id)
             if names := _names([*doc.texts, *(blob.text for blob in _blobs(doc))]):
                 parts.setdefault(_thread(doc), set()).update(names)
-        self._docs.delete(ids)
+        for owner, owned in ids.items():
+            self._docs.for_owner(owner).delete(owned)
         for thread, unused in parts.items():
             for doc in self._list(thread, {"blobs": {"$exists": True}}, texts=False):
                 unused.difference_update(_names(blob.text for blob in _blobs(doc)))
-            self._docs.delete([self._part(name, thread) for name in unused])
+            self._of(thread).delete([self._part(name, thread) for name in unused])
 
     def _state(self, doc: snipdb.Document) -> _State:
         return _State(*self._from_text(_thread(doc), doc.texts[0])[:3])
@@ -335,7 +342,7 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
         large = sorted((one for one in encoded if len(one[1][1]) >= BLOB_BYTES), key=lambda one: -len(one[1][1]))
         inherited: dict[str, _Blob] = {}
         if large and (parent := get_checkpoint_id(config)):
-            docs = self._docs.get([self._id(parent, thread, namespace)], texts=False, consistency="linearizable")
+            docs = self._of(thread).get([self._id(parent, thread, namespace)], texts=False, consistency="linearizable")
             inherited = {blob.channel: blob for doc in docs for blob in _blobs(doc)}
         blobs = []
         parts: dict[str, str] = {}
@@ -388,7 +395,7 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
 
     def _decode(self, thread: str, texts: set[str]) -> dict[str, tuple[str, bytes]]:
         ids = {self._part(name, thread) for name in _names(texts)}
-        parts = {doc.id: doc.text for doc in self._docs.get(ids, consistency="linearizable")}
+        parts = {doc.id: doc.text for doc in self._of(thread).get(ids, consistency="linearizable")}
         if len(parts) < len(ids):
             raise snipdb.Error(f"a part of a checkpoint of thread {thread!r} is gone", code="not_found")
         decoded = {}

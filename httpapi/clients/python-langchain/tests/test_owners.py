@@ -1,0 +1,64 @@
+"""A collection with ids per owner, in which several owners use the same ids."""
+
+from __future__ import annotations
+
+import pytest
+import snipdb
+from langchain_core.documents import Document
+from langchain_core.embeddings import DeterministicFakeEmbedding
+from langchain_core.indexing import index
+from langchain_core.messages import HumanMessage
+
+from langchain_snipdb import SnipdbByteStore, SnipdbChatMessageHistory, SnipdbRecordManager, SnipdbVectorStore
+
+IDA, BEN = ("user", "ida"), ("user", "ben")
+EMBEDDING = DeterministicFakeEmbedding(size=4)
+
+
+def test_vector_store(db: snipdb.Client, name: str) -> None:
+    ida, ben, everybody = (
+        SnipdbVectorStore(db.collection(name, owner=owner, ids="per_owner"), EMBEDDING) for owner in (IDA, BEN, None)
+    )
+    ida.add_texts(["tea"], ids=["drink"])
+    ben.add_texts(["coffee"], ids=["drink"])
+    assert [doc.page_content for doc in ida.get_by_ids(["drink"]) + ida.similarity_search("coffee")] == ["tea", "tea"]
+    assert len(everybody.similarity_search("tea")) == 2
+    ida.delete(["drink"])
+    assert [doc.page_content for doc in everybody.get_by_ids(["drink"])] == ["coffee"]
+    everybody.delete()
+    assert everybody.collection.count() == 0
+
+
+@pytest.mark.parametrize("owners", [[None], [IDA, BEN]])
+def test_indexing(db: snipdb.Client, name: str, owners: list[tuple[str, str] | None]) -> None:
+    pages = [Document("one"), Document("two")]
+    for owner in owners:
+        store = SnipdbVectorStore(db.collection(name, owner=owner, ids="per_owner"), EMBEDDING)
+        records = SnipdbRecordManager("pages", db.collection(f"{name}-records", owner=owner, ids="per_owner"))
+        records.create_schema()
+        assert index(pages, records, store, cleanup="full", key_encoder="sha256")["num_added"] == 2
+        result = index(pages[:1], records, store, cleanup="full", key_encoder="sha256")
+        assert (result["num_skipped"], result["num_deleted"], len(records.list_keys())) == (1, 1, 1)
+    assert db.collection(name).count() == len(owners)
+
+
+def test_byte_store(db: snipdb.Client, name: str) -> None:
+    ida, ben, ownerless = (
+        SnipdbByteStore(db.collection(name, owner=owner, ids="per_owner")) for owner in (IDA, BEN, None)
+    )
+    ida.collection.put("key", [])  # as with Ida's token, and a collection that was opened without an owner
+    assert ownerless.mget(["key"]) == [None]
+    for store, value in ((ida, b"ida"), (ben, b"ben"), (ownerless, b"none")):
+        store.mset([("key", value)])
+    ben.mdelete(["key"])
+    assert [store.mget(["key"]) for store in (ida, ben, ownerless)] == [[b"ida"], [None], [b"none"]]
+
+
+@pytest.mark.parametrize("owner", [None, IDA])
+def test_refused_turn_is_removed(db: snipdb.Client, name: str, owner: tuple[str, str] | None) -> None:
+    chats = db.collection(name, owner=owner, ids="per_owner", quota={"documents": 2})
+    history = SnipdbChatMessageHistory("main", chats)
+    history.add_user_message("one")
+    with pytest.raises(snipdb.PutManyError, match="quota_exceeded"):
+        history.add_messages([HumanMessage("two"), HumanMessage("three")])
+    assert ([message.content for message in history.messages], chats.count()) == (["one"], 1)
