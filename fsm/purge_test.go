@@ -58,8 +58,10 @@ func TestAPurgeClearsStoredResultsAndKeepsTheirKeys(t *testing.T) {
 	m := newMachine(t)
 	m.one(setLevel(command.PurgeLevel))
 	writes := []*command.Mutation{
-		putDoc("kept", text("a")), patchDoc("kept", "secret title", `{"a":"secret"}`), patchDoc("kept", "", `{"a":null}`),
-		putDoc("kept", text("secret text")), patchSnip(&command.PatchSnippet{Id: "kept", Vector: vector(2), Metric: "cosine"}),
+		putDoc("kept", text("a")), patchDoc("kept", "secret title", `{"a":"secret"}`),
+		patchDoc("kept", "", `{"a":null}`),
+		putDoc("kept", text("secret text")),
+		patchSnip(&command.PatchSnippet{Id: "kept", Vector: vector(2), Metric: "cosine"}),
 		putDoc("kept", text("b")),
 		patchDoc("secret-missing", "t", ""),
 		in("secret-collection", putColl(&command.PutCollection{})), in("secret-collection", deleteColl()),
@@ -90,7 +92,8 @@ func TestAPurgeClearsStoredResultsAndKeepsTheirKeys(t *testing.T) {
 	for i, want := range first {
 		got := write(i)
 		if !got.GetReplayed() || got.GetOutcome() != want.GetOutcome() || got.GetIndex() != want.GetIndex() ||
-			got.GetDocument().GetRevision() != want.GetDocument().GetRevision() || got.GetUpdated() != want.GetUpdated() ||
+			got.GetDocument().GetRevision() != want.GetDocument().GetRevision() ||
+			got.GetUpdated() != want.GetUpdated() ||
 			want.GetDocument().GetId() == "kept" && got.GetDocument().GetId() != "kept" {
 			t.Errorf("write %d is repeated as %s, was %s", i, show(got), show(want))
 		}
@@ -202,8 +205,8 @@ func TestPurgedRowsHaveFixedContents(t *testing.T) {
 		return &command.Result{
 			Outcome: updated, Index: 5, Term: 2,
 			Document: &command.ResultDocument{
-				Collection: name, Id: name, Owner: owner, Title: title, Metadata: []byte(title), CreatedMs: 1, UpdatedMs: 2,
-				Revision: 5, SnippetCount: 3, ExpiresMs: 4,
+				Collection: name, Id: name, Owner: owner, Title: title, Metadata: []byte(title),
+				CreatedMs: 1, UpdatedMs: 2, Revision: 5, SnippetCount: 3, ExpiresMs: 4,
 			},
 			Snippet: &command.ResultSnippet{
 				Index: 1, Content: content, ContentHash: []byte(content), Embedded: true, Model: "m", Revision: 5,
@@ -216,7 +219,9 @@ func TestPurgedRowsHaveFixedContents(t *testing.T) {
 		return row
 	}
 	for keep, want := range []*command.Result{
-		keepNothing: result("", "", "", nil), keepNames: result("n", "", "", owner), keepAll: result("n", "t", "c", owner),
+		keepNothing: result("", "", "", nil),
+		keepNames:   result("n", "", "", owner),
+		keepAll:     result("n", "t", "c", owner),
 	} {
 		got, err := purgedRow(row(result("n", "t", "c", owner)), &command.PurgedResult{Keep: []byte{byte(keep)}})
 		if err != nil || !bytes.Equal(got, row(want)) {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -23,7 +22,8 @@ func filesWith(t *testing.T, dir, text string) (names []string) {
 			return err
 		}
 		data, _ := os.ReadFile(path) // RocksDB may delete it meanwhile
-		if bytes.Contains(data, []byte(text)) || bytes.Contains(data, bytes.ToUpper(hex.AppendEncode(nil, []byte(text)))) {
+		if bytes.Contains(data, []byte(text)) ||
+			bytes.Contains(data, bytes.ToUpper(hex.AppendEncode(nil, []byte(text)))) {
 			names = append(names, e.Name())
 		}
 		return nil
@@ -81,7 +81,7 @@ func TestAPurgeWaitsForOldViewsAndLeavesNoDeletedRow(t *testing.T) {
 	if found := filesWith(t, dir, "zsecret"); len(found) > 0 || !waited {
 		t.Errorf("after the purge, the document is in %v; waited for the view: %v", found, waited)
 	}
-	if !slices.ContainsFunc(filesWith(t, dir, "kept"), func(name string) bool { return strings.HasSuffix(name, ".sst") }) {
+	if !strings.Contains(strings.Join(filesWith(t, dir, "kept"), " "), ".sst") {
 		t.Error("the other documents are in no table file")
 	}
 

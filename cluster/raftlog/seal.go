@@ -7,8 +7,8 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
-// A deleted entry stays in its file until the file is removed, or used again and overwritten that far. To erase entries,
-// a purge seals the files, deletes the entries in them, and removes the files.
+// A deleted entry stays in its file until the file is removed, or used again and overwritten that far. To erase
+// entries, a purge seals the files, deletes the entries in them, and removes the files.
 
 // Seal makes the log continue in a file that has never had an entry, and returns the last index in the files before
 // that one. These are not used again. A restart forgets the seal.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,11 +32,11 @@ After a failure, run it again.`,
 	cmd.Flags().StringArrayVar(&in.Backups, "backups", nil,
 		"URL of a backup store to list, besides that of the schedule; may be repeated")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, _ []string) error {
-		v, err := newest(a.survey(ctx))
+		status, meta, err := cl.Status(ctx)
 		if err != nil {
 			return err
 		}
-		purge, err := a.purge(ctx, cl, v.endpoint, in)
+		purge, err := a.purge(ctx, cl, status, meta.Endpoint, in)
 		if err != nil {
 			return err
 		}
@@ -48,7 +49,9 @@ After a failure, run it again.`,
 }
 
 // purge runs a purge through one node, and waits for its end.
-func (a *app) purge(ctx context.Context, cl *client.Client, endpoint string, in wire.PurgeInput) (*wire.Purge, error) {
+func (a *app) purge(
+	ctx context.Context, cl *client.Client, status *wire.Status, endpoint string, in wire.PurgeInput,
+) (*wire.Purge, error) {
 	for {
 		purge, meta, err := cl.StartPurge(ctx, endpoint, in)
 		if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status == http.StatusNotFound {
@@ -58,14 +61,15 @@ func (a *app) purge(ctx context.Context, cl *client.Client, endpoint string, in 
 			return nil, err
 		}
 		// A purge that was running already may not cover the latest deletions.
-		if purge, err = a.awaitPurge(ctx, cl, endpoint, purge); err != nil || meta.Status == http.StatusAccepted {
+		purge, err = a.awaitPurge(ctx, cl, status, endpoint, purge)
+		if err != nil || meta.Status == http.StatusAccepted {
 			return purge, err
 		}
 	}
 }
 
 func (a *app) awaitPurge(
-	ctx context.Context, cl *client.Client, endpoint string, purge *wire.Purge,
+	ctx context.Context, cl *client.Client, status *wire.Status, endpoint string, purge *wire.Purge,
 ) (*wire.Purge, error) {
 	node, shown := purge.Node, map[string]string{}
 	for purge.Status == wire.PurgeRunning {
@@ -76,12 +80,16 @@ func (a *app) awaitPurge(
 		}
 		// If another purge has followed this one by now, it covers all that this one did.
 		var err error
-		if purge, _, err = cl.Purge(ctx, endpoint); err != nil {
+		if purge, _, err = cl.Purge(ctx, endpoint); err == nil && purge.Node != node { // a load balancer
+			endpoint = advertised(status, node)
+			purge, _, err = cl.Purge(ctx, endpoint)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("node %s, which coordinates the purge, doesn't respond; purge again: %w", node, err)
 		}
 		if purge.Status == wire.PurgeNone || purge.Node != node {
 			return nil, &exitError{exitUnavailable, fmt.Errorf(
-				"node %s, which coordinated the purge, was restarted or is no longer at %s: purge again", node, endpoint)}
+				"node %s, which coordinated the purge, was restarted: purge again", node)}
 		}
 		for _, n := range purge.Nodes {
 			if n.Step != "" && n.Step != shown[n.ID] && terminal(a.stderr) {
@@ -91,6 +99,18 @@ func (a *app) awaitPurge(
 		}
 	}
 	return purge, nil
+}
+
+// advertised returns the HTTP address of a node of any shard.
+func advertised(status *wire.Status, id string) string {
+	nodes := slices.Clone(status.Nodes)
+	for _, shard := range status.Shards {
+		nodes = append(nodes, shard.Nodes...)
+	}
+	if i := slices.IndexFunc(nodes, func(n wire.NodeStatus) bool { return n.ID == id }); i >= 0 {
+		return nodes[i].HTTPAddr
+	}
+	return ""
 }
 
 // printPurge prints the nodes, and then what the purge hasn't reached.
@@ -107,7 +127,8 @@ func (a *app) printPurge(purge *wire.Purge) error {
 			strings.Join(purge.FormerShards, ", "))
 	}
 	if len(purge.Stores) == 0 && purge.Status == wire.PurgeOK {
-		fmt.Fprintln(a.stdout, "\nNo node has a backup schedule. Name other stores with --backups to list what they have.")
+		fmt.Fprintln(a.stdout,
+			"\nNo node has a backup schedule. To list what a store still has, name it with --backups.")
 	}
 	for _, store := range purge.Stores {
 		if len(store.Backups)+len(store.Logs) == 0 {

@@ -10,8 +10,8 @@ type PurgeInput struct {
 type Purge struct {
 	// Node is the node that coordinates the purge.
 	Node string `json:"node"`
-	// Status is none, running, ok or failed. With ok, no file of any node has anything that was deleted, replaced or had
-	// expired before the start.
+	// Status is none, running, ok or failed. With ok, no file of any node has anything that was deleted, replaced or
+	// had expired before the start.
 	Status  string      `json:"status"`
 	Started *Time       `json:"started,omitempty"`
 	Ended   *Time       `json:"ended,omitempty"`

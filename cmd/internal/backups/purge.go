@@ -93,7 +93,8 @@ func (b *Runner) Before(ctx context.Context, url string, purged map[string]uint6
 		parts = slices.DeleteFunc(parts, func(p backup.Part) bool { return p.First > purged[cluster] })
 		if len(parts) > 0 {
 			last := slices.MaxFunc(parts, func(a, b backup.Part) int { return cmp.Compare(a.Last, b.Last) })
-			out.Logs = append(out.Logs, wire.ArchivedLog{ClusterID: cluster, FirstIndex: parts[0].First, LastIndex: last.Last})
+			out.Logs = append(out.Logs,
+				wire.ArchivedLog{ClusterID: cluster, FirstIndex: parts[0].First, LastIndex: last.Last})
 		}
 	}
 	return out, nil

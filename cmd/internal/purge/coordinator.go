@@ -41,12 +41,15 @@ func newCoordinator(r *Runner, in wire.PurgeInput) *coordinator {
 }
 
 func (c *coordinator) run(ctx context.Context) error {
-	layout, err := c.o.Shards.Layout(ctx)
+	layout, err := c.layout(ctx)
 	if err != nil {
 		return fmt.Errorf("list the nodes: %w", err)
 	}
 	if layout.Migrating {
 		return shards.ErrMigrating
+	}
+	if len(layout.Nodes) == 0 {
+		return errors.New("this node is not a member of a cluster yet")
 	}
 	c.update(func(p *wire.Purge) { p.FormerShards = layout.Former })
 	begun, err := c.runStep(ctx, stepBegin, layout.Nodes)
@@ -57,7 +60,8 @@ func (c *coordinator) run(ctx context.Context) error {
 	if c.base.Move, err = c.o.Shards.FenceIDIndex(ctx); err != nil {
 		return fmt.Errorf("fence the id index: %w", err)
 	}
-	onePerShard := slices.CompactFunc(slices.Clone(layout.Nodes), func(a, b shards.Node) bool { return a.Shard == b.Shard })
+	sameShard := func(a, b shards.Node) bool { return a.Shard == b.Shard }
+	onePerShard := slices.CompactFunc(slices.Clone(layout.Nodes), sameShard)
 	if _, err := c.runStep(ctx, stepSettle, onePerShard); err != nil {
 		return err
 	}
@@ -71,7 +75,7 @@ func (c *coordinator) run(ctx context.Context) error {
 		return err
 	}
 	// A migration copies rows between shards, so it may have brought back what a shard had removed.
-	if layout, err = c.o.Shards.Layout(ctx); err != nil {
+	if layout, err = c.layout(ctx); err != nil {
 		return fmt.Errorf("check for new shards: %w", err)
 	}
 	if layout.Move != c.base.Move {

@@ -60,8 +60,9 @@ func (r *Runner) settle(ctx context.Context, in request, doing func(string)) (ui
 	}
 	// A part that was prepared before the fence may still delete a document, or create one with an old id index entry.
 	prepared := r.o.FSM.PreparedParts()
+	earlier := func(p fsm.PreparedPart) bool { return slices.Contains(prepared, p) }
 	err = retry(ctx, patience, func() error {
-		if slices.ContainsFunc(r.o.FSM.PreparedParts(), func(p fsm.PreparedPart) bool { return slices.Contains(prepared, p) }) {
+		if slices.ContainsFunc(r.o.FSM.PreparedParts(), earlier) {
 			return errors.New("a cross-shard transaction doesn't finish: see `snipctl status`")
 		}
 		return nil
@@ -186,7 +187,7 @@ func (r *Runner) erase(ctx context.Context, in request, doing func(string)) (uin
 		return 0, err
 	}
 	// The copy of the catalog may have revoked tokens, which name owners.
-	if _, err := r.o.Shards.Layout(ctx); err != nil {
+	if _, err := r.layout(ctx); err != nil {
 		return 0, err
 	}
 	r.log.Info("deleted data is purged from this node's files", "index", in.Index)
@@ -222,7 +223,8 @@ func (r *Runner) replaceSnapshot(ctx context.Context, sealed uint64, doing func(
 	return retry(ctx, checkpointPatience, func() error {
 		now, err := r.o.Snapshots.Older(index)
 		if err == nil && slices.ContainsFunc(now, func(name string) bool { return slices.Contains(older, name) }) {
-			err = fmt.Errorf("a backup or a snapshot transfer still uses the old files of %v in %s", now, r.o.Snapshots.Dir())
+			err = fmt.Errorf("a backup or a snapshot transfer still uses the old files of %v in %s",
+				now, r.o.Snapshots.Dir())
 		}
 		return err
 	})
@@ -239,7 +241,8 @@ func (r *Runner) awaitArchive(ctx context.Context, index uint64) error {
 	i := slices.IndexFunc(members, func(n shards.Node) bool { return n.ID == status.BackupNode })
 	switch {
 	case i >= 0:
-		_, err = r.runOn(ctx, members[i], request{Purge: uuid.NewString(), Step: stepArchive, Index: index}, func(string) {})
+		in := request{Purge: uuid.NewString(), Step: stepArchive, Index: index}
+		_, err = r.runOn(ctx, members[i], in, func(string) {})
 		return err
 	case r.o.Backups.Scheduled() != "":
 		return errors.New("no node can make backups now")
@@ -252,6 +255,15 @@ func (r *Runner) archive(ctx context.Context, in request, _ func(string)) (uint6
 		return 0, err
 	}
 	return 0, r.o.Backups.ArchiveLog(ctx, in.Index)
+}
+
+// layout refreshes this node's copy of the catalog, and returns the layout of the cluster.
+func (r *Runner) layout(ctx context.Context) (layout shards.Layout, err error) {
+	err = retry(ctx, attemptLimit, func() (err error) {
+		layout, err = r.o.Shards.Layout(ctx)
+		return err
+	})
+	return layout, err
 }
 
 // catchUp waits until this node has applied every write that was acknowledged before, and returns the applied index. It

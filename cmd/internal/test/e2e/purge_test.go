@@ -71,7 +71,7 @@ func collectionOf(way string) string {
 	return "/v1/collections/purged"
 }
 
-// markedPath returns the path of a document. A replacement keeps its id and owner.
+// markedPath returns the path of a document.
 func markedPath(way string, i int) string {
 	return fmt.Sprintf("%s/docs/%s-%d", collectionOf(way), marker(way, "id"), i)
 }
@@ -92,9 +92,9 @@ func markedDocument(way string, i int) wire.DocumentInput {
 
 // fill writes the documents of all ways, and some that stay, into every kind of file.
 func (p *purgeTest) fill() {
-	for _, way := range []string{"collection", "kept"} {
+	for way, ids := range map[string]string{"collection": wire.IDsPerOwner, "kept": wire.IDsGlobal} {
 		p.write(http.StatusCreated, http.MethodPut, collectionOf(way),
-			map[string]any{"metric": "dot", "quota": map[string]any{"documents": 1000}})
+			map[string]any{"metric": "dot", "ids": ids, "quota": map[string]any{"documents": 1000}})
 	}
 	for _, way := range append(slices.Clone(deletionWays), "kept") {
 		for i := range markedDocuments {
@@ -117,7 +117,8 @@ func (p *purgeTest) fill() {
 				}
 				for _, kind := range kinds {
 					if !found[marker(way, field)][kind] {
-						return fmt.Errorf("%s is not in %s, only in %v", marker(way, field), kind, found[marker(way, field)])
+						return fmt.Errorf("%s is not in %s, only in %v",
+							marker(way, field), kind, found[marker(way, field)])
 					}
 				}
 			}
@@ -139,7 +140,8 @@ func (p *purgeTest) delete() {
 	}
 	p.write(http.StatusNoContent, http.MethodDelete, collectionOf("collection"), nil)
 	for i := range markedDocuments {
-		p.write(http.StatusOK, http.MethodPatch, markedPath("expiry", i), map[string]any{"expires_at": time.Now().UTC()})
+		p.write(http.StatusOK, http.MethodPatch, markedPath("expiry", i),
+			map[string]any{"expires_at": time.Now().UTC()})
 	}
 }
 
@@ -181,7 +183,8 @@ func (p *purgeTest) purge() (result wire.Purge) {
 	}
 	found := p.markers()
 	for word, kinds := range found {
-		if !strings.HasPrefix(word, "zqkept") && word != marker("replacement", "id") && word != marker("replacement", "owner") {
+		stays := word == marker("replacement", "id") || word == marker("replacement", "owner")
+		if !stays && !strings.HasPrefix(word, "zqkept") {
 			p.t.Errorf("after the purge, %s is in %v", word, kinds)
 		}
 	}
@@ -214,7 +217,8 @@ func (p *purgeTest) checkRepeatedWrites() {
 	}
 	for i := range markedDocuments {
 		var d wire.Document
-		if n.Must(http.StatusOK, http.MethodGet, markedPath("document", i), nil, &d); d.Title != "" || d.Owner.Type != "heir" {
+		n.Must(http.StatusOK, http.MethodGet, markedPath("document", i), nil, &d)
+		if d.Title != "" || d.Owner.Type != "heir" {
 			p.t.Errorf("the new document is %+v", d)
 		}
 		n.Must(http.StatusOK, http.MethodGet, markedPath("kept", i), nil, nil)
@@ -242,7 +246,8 @@ func TestAPurgeLeavesNoDeletedData(t *testing.T) {
 
 	learner.Stop()
 	p.delete()
-	if code, out := snipctl(t, p.Nodes[:1], "purge"); code == 0 || !strings.Contains(out, "node n4: it doesn't respond") {
+	code, out := snipctl(t, p.Nodes[:1], "purge")
+	if code == 0 || !strings.Contains(out, "node n4: it doesn't respond") {
 		t.Errorf("without a node, the exit code is %d:\n%s", code, out)
 	}
 	learner.Start() // it has missed the deletions
@@ -272,13 +277,15 @@ func TestAPurgeLeavesNoDeletedData(t *testing.T) {
 	learner.Wipe()
 	learner.Start()
 	learner.WaitReady()
-	if found := markersIn(t, learner.Dir); found[marker("kept", "text")] == nil || found[marker("owner", "text")] != nil {
+	found := markersIn(t, learner.Dir)
+	if found[marker("kept", "text")] == nil || found[marker("owner", "text")] != nil {
 		t.Errorf("a new node has %v", found)
 	}
 	p.checkRepeatedWrites()
 }
 
-// A node dies in the middle of the purge, and the purge ends all the same when the node is back.
+// With two shards, ids and owners are also in the id index and in stored redirects. A node dies in the middle
+// of the purge, and the purge ends all the same when the node is back.
 func TestAPurgeLeavesNoDeletedDataInAnyShard(t *testing.T) {
 	p := startPurgeTest(t, 1)
 	crashing := p.AddShard("b", 1)[0]

@@ -120,8 +120,8 @@ var mayImport = map[string][]string{
 		"storage", "fsm", "fsm/backup", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract", "httpapi/wire",
 	},
 	"cmd/internal/purge": {
-		"storage", "fsm", "fsm/command", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract", "httpapi/wire",
-		"cmd/internal/backups",
+		"storage", "fsm", "fsm/command", "fsm/snapshot", "cluster", "cluster/shards", "cluster/contract",
+		"httpapi/wire", "cmd/internal/backups",
 	},
 	"cmd/internal/offline": {
 		"storage", "storage/failpoint", "fsm", "fsm/backup", "fsm/snapshot", "fsm/command",
