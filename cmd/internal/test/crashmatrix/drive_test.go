@@ -66,9 +66,8 @@ var (
 		values: smallFiles, kill: killLeader}
 	followerLogFiles = drive{name: "follower-with-log-files", nodes: 3, args: smallLog,
 		values: smallFiles, kill: killFollower}
-	leaderPurges   = drive{name: "leader-purges", nodes: 3, args: smallLog, values: smallFiles, kill: killPurgingLeader}
-	followerPurges = drive{name: "follower-purges", nodes: 3, args: smallLog, values: smallFiles,
-		kill: killPurgingFollower}
+	leaderPurges   = drive{name: "leader-purges", nodes: 3, args: smallLog, kill: killPurgingLeader}
+	followerPurges = drive{name: "follower-purges", nodes: 3, args: smallLog, kill: killPurgingFollower}
 	// Segments so small that some are merged.
 	leaderIndexes    = drive{name: "leader-with-small-segments", nodes: 3, args: wholeLog, values: string(failpoint.WordsSnippets) + "=set(40)", kill: killLeader}
 	followerIndexes  = drive{name: "follower-with-small-segments", nodes: 3, args: smallLog, values: string(failpoint.WordsSnippets) + "=set(40)", kill: killFollower}
