@@ -78,7 +78,17 @@ func (s *snapshots) take(ctx context.Context) (index uint64, err error) {
 
 // trailingEntries returns how many entries are kept after a snapshot. The library wants a number of
 // entries. With 0, every follower would need the snapshot.
-func (s *snapshots) trailingEntries() uint64 { return max(1, s.log.EntriesIn(s.trailing)) }
+//
+// The library counts back from the end of the log as it is after the snapshot. So a log that is shorter than the limit,
+// as after a purge, gets room for more entries of its average size. Otherwise each entry that arrives during the
+// snapshot would push out one at the beginning, which may not be archived yet.
+func (s *snapshots) trailingEntries() uint64 {
+	entries := s.log.EntriesIn(s.trailing)
+	if bytes := s.log.Bytes(); entries > 0 && bytes < s.trailing {
+		entries += (s.trailing - bytes) / max(1, bytes/entries)
+	}
+	return max(1, entries)
+}
 
 // index returns the index of the newest snapshot, or 0 if there is none.
 func (s *snapshots) index() uint64 {

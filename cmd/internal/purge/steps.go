@@ -176,12 +176,19 @@ func (r *Runner) erase(ctx context.Context, in request, doing func(string)) (uin
 	if err := r.o.FSM.PurgeFiles(ctx, doing); err != nil {
 		return 0, err
 	}
-	if err := r.replaceSnapshot(ctx, sealed, doing); err != nil {
-		return 0, err
+	// Only checkpoints of the rewritten files have this entry. A new leader may have cut the sealed entries off.
+	var index uint64
+	for index <= sealed {
+		if index, err = r.mark(ctx); err != nil {
+			return 0, err
+		}
 	}
 	doing("archiving the log")
-	if err := retry(ctx, patience, func() error { return r.awaitArchive(ctx, sealed) }); err != nil {
+	if err := retry(ctx, patience, func() error { return r.awaitArchive(ctx, index) }); err != nil {
 		return 0, fmt.Errorf("the log must be archived before it is erased: %w", err)
+	}
+	if err := r.replaceSnapshot(ctx, index, doing); err != nil {
+		return 0, err
 	}
 	if err := r.o.Group.EraseLog(sealed); err != nil {
 		return 0, err
@@ -194,17 +201,9 @@ func (r *Runner) erase(ctx context.Context, in request, doing func(string)) (uin
 	return sealed, nil
 }
 
-// replaceSnapshot takes a snapshot beyond the sealed log, and waits until no older checkpoint is left.
-func (r *Runner) replaceSnapshot(ctx context.Context, sealed uint64, doing func(string)) error {
+// replaceSnapshot takes a snapshot at an applied index or later, and waits until no older checkpoint is left.
+func (r *Runner) replaceSnapshot(ctx context.Context, index uint64, doing func(string)) error {
 	doing("taking a snapshot")
-	// Only checkpoints of the rewritten files have this entry. A new leader may have cut the sealed entries off.
-	var index uint64
-	for index <= sealed {
-		var err error
-		if index, err = r.mark(ctx); err != nil {
-			return err
-		}
-	}
 	err := retry(ctx, patience, func() error {
 		at, err := r.o.Group.Snapshot(ctx)
 		if err == nil && at < index {
