@@ -188,7 +188,8 @@ func (x *execution) checkQuota(g *growth) (operation int, err error) {
 		default: // it depends on whether the prepared parts commit, which they may have done already (invariant X4)
 			return r.operation, &refusal{
 				outcome: command.Outcome_WRITE_CONFLICT,
-				detail: fmt.Sprintf("a cross-shard transaction changes the usage of %s %q, and waits for shard %q: retry",
+				detail: fmt.Sprintf(
+					"a cross-shard transaction changes the usage of %s %q, and waits for shard %q: retry",
 					g.owner.Type, g.owner.ID, oldest.CommitShard),
 				lockedMs: max(1, x.proposedMs-oldest.Ms),
 			}

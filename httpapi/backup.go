@@ -53,7 +53,8 @@ func checkStoreURL(field, url string) error {
 	scheme, _, _ := strings.Cut(url, "://")
 	if !slices.Contains([]string{"file", "s3", "gs", "azblob"}, scheme) {
 		return wrongField(field,
-			"must be the URL of a folder or bucket, such as file:///mnt/backups, s3://bucket/folder, gs://… or azblob://…")
+			"must be the URL of a folder or bucket, such as file:///mnt/backups, s3://bucket/folder, "+
+				"gs://… or azblob://…")
 	}
 	return nil
 }

@@ -112,7 +112,8 @@ func (j *importJob) importSettings(ctx context.Context, flags wire.CollectionInp
 		j.quota = quota
 		fmt.Fprintf(j.app.stderr, "created the collection with the settings in %s\n", name)
 	case !client.IsAlreadyExists(err):
-		return fmt.Errorf("create the collection with the settings in %s: %w; to choose others, create it first", name, err)
+		return fmt.Errorf("create the collection with the settings in %s: %w; to choose others, create it first",
+			name, err)
 	}
 	return nil
 }

@@ -31,7 +31,9 @@ func TestDocumentKeysSortByIDAndThenByOwner(t *testing.T) {
 }
 
 func TestMalformedDocumentKeysAreRefused(t *testing.T) {
-	for _, key := range []string{"", "\x01t\x01o", "a\x01", "a\x01t", "a\x01\x01", "a\x01t\x01", "a\x01t\x01o\x01", "a\x00"} {
+	for _, key := range []string{
+		"", "\x01t\x01o", "a\x01", "a\x01t", "a\x01\x01", "a\x01t\x01", "a\x01t\x01o\x01", "a\x00",
+	} {
 		if ValidateDocumentKey("id", key) == nil {
 			t.Errorf("the key %q is accepted", key)
 		}

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// patience is how long an operation is retried. It allows for an election, and for the recovery of a transaction.
-	patience = time.Minute
-	// checkpointPatience is how long a node waits for a backup, or the transfer of a snapshot, that has old files.
-	checkpointPatience = time.Hour
-	// attemptLimit bounds one attempt that reads or proposes.
-	attemptLimit = 10 * time.Second
-	retryPause   = 100 * time.Millisecond
+	// retryTimeout is how long an operation is retried. It allows for an election and a transaction's recovery.
+	retryTimeout = time.Minute
+	// checkpointTimeout is how long a node waits for a backup, or the transfer of a snapshot, that has old files.
+	checkpointTimeout = time.Hour
+	// attemptTimeout bounds one attempt that reads or proposes.
+	attemptTimeout = 10 * time.Second
+	retryPause     = 100 * time.Millisecond
 )
 
 // A step is safe to repeat, also after it was interrupted. It tells doing what it does or waits for.
@@ -49,7 +49,7 @@ func (r *Runner) begin(ctx context.Context, _ request, doing func(string)) (uint
 // settle completes the deletions that were decided before the purge.
 func (r *Runner) settle(ctx context.Context, in request, doing func(string)) (uint64, error) {
 	doing("waiting for cross-shard transactions")
-	err := retry(ctx, patience, func() error {
+	err := retry(ctx, retryTimeout, func() error {
 		if move, settled := r.o.FSM.SettledMove(); move < in.Move || !settled {
 			return errors.New("the shard's slots don't match the catalog yet: see `snipctl status`")
 		}
@@ -61,7 +61,7 @@ func (r *Runner) settle(ctx context.Context, in request, doing func(string)) (ui
 	// A part that was prepared before the fence may still delete a document, or create one with an old id index entry.
 	prepared := r.o.FSM.PreparedParts()
 	earlier := func(p fsm.PreparedPart) bool { return slices.Contains(prepared, p) }
-	err = retry(ctx, patience, func() error {
+	err = retry(ctx, retryTimeout, func() error {
 		if slices.ContainsFunc(r.o.FSM.PreparedParts(), earlier) {
 			return errors.New("a cross-shard transaction doesn't finish: see `snipctl status`")
 		}
@@ -184,7 +184,7 @@ func (r *Runner) erase(ctx context.Context, in request, doing func(string)) (uin
 		}
 	}
 	doing("archiving the log")
-	if err := retry(ctx, patience, func() error { return r.awaitArchive(ctx, index) }); err != nil {
+	if err := retry(ctx, retryTimeout, func() error { return r.awaitArchive(ctx, index) }); err != nil {
 		return 0, fmt.Errorf("the log must be archived before it is erased: %w", err)
 	}
 	if err := r.replaceSnapshot(ctx, index, doing); err != nil {
@@ -204,7 +204,7 @@ func (r *Runner) erase(ctx context.Context, in request, doing func(string)) (uin
 // replaceSnapshot takes a snapshot at an applied index or later, and waits until no older checkpoint is left.
 func (r *Runner) replaceSnapshot(ctx context.Context, index uint64, doing func(string)) error {
 	doing("taking a snapshot")
-	err := retry(ctx, patience, func() error {
+	err := retry(ctx, retryTimeout, func() error {
 		at, err := r.o.Group.Snapshot(ctx)
 		if err == nil && at < index {
 			err = fmt.Errorf("the snapshot is at index %d, before %d", at, index)
@@ -219,7 +219,7 @@ func (r *Runner) replaceSnapshot(ctx context.Context, index uint64, doing func(s
 		return err
 	}
 	doing("waiting for a running backup or snapshot transfer")
-	return retry(ctx, checkpointPatience, func() error {
+	return retry(ctx, checkpointTimeout, func() error {
 		now, err := r.o.Snapshots.Older(index)
 		if err == nil && slices.ContainsFunc(now, func(name string) bool { return slices.Contains(older, name) }) {
 			err = fmt.Errorf("a backup or a snapshot transfer still uses the old files of %v in %s",
@@ -258,7 +258,7 @@ func (r *Runner) archive(ctx context.Context, in request, _ func(string)) (uint6
 
 // layout refreshes this node's copy of the catalog, and returns the layout of the cluster.
 func (r *Runner) layout(ctx context.Context) (layout shards.Layout, err error) {
-	err = retry(ctx, attemptLimit, func() (err error) {
+	err = retry(ctx, attemptTimeout, func() (err error) {
 		layout, err = r.o.Shards.Layout(ctx)
 		return err
 	})
@@ -306,11 +306,11 @@ func (r *Runner) propose(ctx context.Context, c *command.Command) (*command.Resu
 	return result, nil
 }
 
-// repeat calls f until it reports that nothing more is left to do. Each call is retried for patience.
+// repeat calls f until it reports that nothing more is left to do. Each call is retried for retryTimeout.
 func repeat(ctx context.Context, f func(context.Context) (more bool, err error)) error {
 	for more := true; more; {
-		err := retry(ctx, patience, func() (err error) {
-			ctx, cancel := context.WithTimeout(ctx, attemptLimit)
+		err := retry(ctx, retryTimeout, func() (err error) {
+			ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 			defer cancel()
 			more, err = f(ctx)
 			return err
