@@ -240,6 +240,7 @@ mutants: setup ## check that the tests find deliberate bugs; MUTANT=name, SEED; 
 upgrade: setup ## upgrade a cluster to these sources under load, from the last release or FROM=v0.1.0
 	LAST_RELEASE=$(or $(FROM),$(LAST_RELEASE)) \
 		go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m -run '^TestUpgradeFromTheLastRelease$$' $(E2E)
+	LAST_RELEASE=bb483d4 go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m -run '^TestUpgradeOfAKilledNode$$' $(E2E)
 
 # The emulator is too slow for the published models, and for the vector tests that only measure recall.
 test-arm64: setup build-arm64 ## test the arm64 kernels, and a cluster of both architectures, under qemu-user

@@ -17,7 +17,7 @@ import (
 // During a rolling upgrade, one shard runs the released server and the other runs these sources. A search returns what
 // it returns from a single node, whichever of the two coordinates it, and still does after the upgrade has finished.
 // The exceptions are that the released server reports no relevance and has another default fusion, and that a new option
-// is refused until all shards know it.
+// is refused until all shards know it. So are ids per owner, quotas, the change feed and purges.
 func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Released(t)
@@ -113,10 +113,15 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 		current.Must(http.StatusServiceUnavailable, http.MethodPost, collection+"/search", json.RawMessage(body), nil)
 	}
 	searches = append(searches, newer...)
+	writeOldCollection(old)
+	wantOwnerFeaturesRefused(t, current)
+	usage := current.Must(http.StatusServiceUnavailable, http.MethodGet, oldCollection+"/usage", nil, nil)
+	wantText(t, usage.Problem().Detail, "upgrade")
 
 	old.Stop()
 	old.Binary = ""
 	old.Start()
 	old.WaitReady()
 	compare("after the upgrade")
+	wantOwnerFeaturesWork(t, current, old)
 }

@@ -163,6 +163,7 @@ func upgrade(t *testing.T, old, next, newRow string) {
 			return nil
 		},
 	})
+	writeOldCollection(c.Nodes[0])
 	load := workload.New(t, c.Nodes, workload.Options{Rate: 300, Mix: workload.OnceHeavy})
 	load.Start()
 	replace := func(n *proctest.Node, binary string) {
@@ -183,6 +184,10 @@ func upgrade(t *testing.T, old, next, newRow string) {
 			t.Fatalf("%s: one node has the old release, so the format level must be %d: %+v, %v", n.ID, before, status, err)
 		}
 	}
+	if before < ownersLevel {
+		wantOwnerFeaturesRefused(t, c.Nodes[0])
+		wantUsageOfARecount(t, c.Nodes[0]) // that needs no format level
+	}
 	replace(c.Nodes[2], next)
 	for _, n := range c.Nodes {
 		proctest.Eventually(t, n.ID+" has the new format", func() error {
@@ -199,6 +204,8 @@ func upgrade(t *testing.T, old, next, newRow string) {
 	for _, v := range load.Verify(c.Nodes...).Violations {
 		t.Error(v)
 	}
+	wantOwnerFeaturesWork(t, c.Nodes...)
+	(&feedMirror{collection: "/v1/collections/" + workload.Registers}).catchUp(t, c.Nodes[1])
 	var report wire.Consistency
 	c.Nodes[0].Must(http.StatusOK, http.MethodPost, "/v1/cluster/consistency", nil, &report)
 	if report.Verdict != wire.StateAgreed {
