@@ -65,13 +65,17 @@ func (r *Run) copyRefusesWrites() error {
 	return nil
 }
 
-// backupFaults returns the faults of this file for a cluster of several shards. They need all nodes, so they never
-// overlap with another fault.
-func backupFaults(o Options) []shardFault {
-	if o.Duration < time.Minute && len(o.Faults) == 0 {
+// longShardFaults returns the faults of this file for a cluster of several shards, and the purge. They need all nodes,
+// so they never overlap with another fault.
+func longShardFaults(o Options) []shardFault {
+	if o.isDefaultRound() {
 		return nil // they take too long for a short run, unless it names them
 	}
-	return []shardFault{{"back_up", (*shardRun).backUp}, {"recover_shard", (*shardRun).recoverShard}}
+	return []shardFault{
+		{"back_up", (*shardRun).backUp},
+		{"recover_shard", (*shardRun).recoverShard},
+		{"purge", (*shardRun).purge},
+	}
 }
 
 // command runs snipdb or snipctl, which must succeed, and returns its output.
@@ -125,6 +129,7 @@ func (r *shardRun) backUp() {
 //
 // It spares the default shard, whose recovery changes the cluster's id and so ends the clients' sessions.
 func (r *shardRun) recoverShard() {
+	defer r.load.AllowResets()()
 	nodes := r.shards[1+r.random.IntN(len(r.shards)-1)]
 	for _, n := range nodes {
 		n.Kill()

@@ -136,6 +136,7 @@ func (r *Run) Report(w io.Writer, took time.Duration) {
 	for _, c := range r.verdict.Checks {
 		line("checked: "+c.What, "%d, violations %d", c.Looked, c.Wrong)
 	}
+	line("resets of feeds", "%d", r.verdict.Resets)
 	linear := r.verdict.Linearized
 	line("porcupine", "%d calls of %d documents, at most %d calls and %d of unknown outcome in one, %v",
 		linear.Ops, linear.Keys, linear.MostOps, linear.MostUnknowns, linear.Took.Round(time.Millisecond))

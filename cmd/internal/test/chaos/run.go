@@ -63,6 +63,10 @@ func (o Options) voters() int {
 	return 3
 }
 
+// isDefaultRound reports whether the run is short and names no faults, as in CI. With shards, such a run leaves out
+// what takes long.
+func (o Options) isDefaultRound() bool { return o.Duration < time.Minute && len(o.Faults) == 0 }
+
 // Run is a cluster under load with faults.
 type Run struct {
 	tb      testing.TB
@@ -151,6 +155,7 @@ func Start(tb testing.TB, o Options) *Run {
 		Seed:     o.Seed,
 		Clients:  clients,
 		Rate:     rate,
+		Owners:   true,
 		Pictures: o.Keep,
 	})
 	r.fresh = r.freshest()

@@ -63,7 +63,7 @@ func shardAccidents() []shardFault {
 // runShards runs faults against n shards for the duration, and checks everything. It always completes the first round,
 // so that even a short run has every kind of fault, however slow the machine is.
 func runShards(t *testing.T, o Options, n int) {
-	faults := slices.DeleteFunc(append(shardFaults(), backupFaults(o)...), func(f shardFault) bool {
+	faults := slices.DeleteFunc(append(shardFaults(), longShardFaults(o)...), func(f shardFault) bool {
 		return len(o.Faults) > 0 && !slices.Contains(o.Faults, f.name)
 	})
 	if len(faults) < max(1, len(o.Faults)) {
@@ -85,6 +85,7 @@ func runShards(t *testing.T, o Options, n int) {
 	r.nodes = slices.Concat(r.shards...)
 	r.load = workload.New(t, r.nodes, workload.Options{
 		Seed: o.Seed, Clients: clients, Rate: rate / 4, Pictures: o.Keep, Shards: true,
+		Owners: !o.isDefaultRound(), // their load slows migrations down
 	})
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -114,6 +115,7 @@ func runShards(t *testing.T, o Options, n int) {
 	for _, c := range verdict.Checks {
 		t.Logf("%6d %s", c.Looked, c.What)
 	}
+	t.Logf("%6d resets of feeds", verdict.Resets)
 	for i, v := range append(verdict.Violations, CheckProved(verdict.Checks, o.Duration)...) {
 		if i < enough {
 			t.Errorf("seed %d: %s", o.Seed, v)
@@ -223,6 +225,7 @@ func (r *shardRun) killInWrite() {
 
 // growAndDrain adds a shard and then drains it. Other faults run meanwhile, and may hit the new shard's node.
 func (r *shardRun) growAndDrain() {
+	defer r.load.AllowResets()()
 	r.grown++
 	name := fmt.Sprint("g", r.grown)
 	var added []*proctest.Node

@@ -32,6 +32,7 @@ func (r *shardRun) replaceVolumes() {
 // loseNewShard lets a shard die while it joins, before it has documents, and removes it by force. Its node then comes
 // back, and must serve nothing.
 func (r *shardRun) loseNewShard() {
+	defer r.load.AllowResets()()
 	r.grown++
 	name := fmt.Sprint("g", r.grown)
 	n := r.cluster.AddNode(name+"1", "--shard", name, "--bootstrap-expect", "1")

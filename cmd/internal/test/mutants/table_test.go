@@ -191,6 +191,20 @@ var mutants = []mutant{
 		checks: []check{unit("cluster", "TestALateInstallIsRefused")},
 	},
 
+	// The change feed, and quotas.
+	{
+		name:   "feed.no_tombstone",
+		breaks: "a deletion leaves no tombstone",
+		edits:  []edit{replace("fsm/document.go", "c.leaveTombstone(d)", "reached()")},
+		checks: []check{chaos("kill_leader", "mirror")},
+	},
+	{
+		name:   "usage.bytes_kept",
+		breaks: "the bytes of a deleted document stay in its owner's usage",
+		edits:  []edit{before("fsm/quota.go", "return c.meter(d, -1, -bytes)", "reached()\nbytes = 0")},
+		checks: []check{chaos("kill_leader", "usage", "quota")},
+	},
+
 	// The index of words.
 	{
 		name:   "words.kept",

@@ -16,6 +16,8 @@
 //     it in documents and decodes it again.
 //   - history.go: the record of each call.
 //   - linearizable.go, timeline.go, reads.go, once.go, answers.go: the checkers.
+//   - tenants.go, tenantmodel.go: writers of a collection with ids per owner and a quota, and what they expect.
+//   - consumers.go, mirror.go: consumers of change feeds, and the checks of their mirrors.
 //   - states.go: the whole state of each node, to compare the nodes.
 //   - verify.go: runs all checkers. DESIGN.md lists them.
 package workload

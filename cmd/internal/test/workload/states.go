@@ -62,11 +62,11 @@ func readNode(ctx context.Context, c *client.Client, n *proctest.Node, index uin
 		if strings.HasPrefix(coll.Name, collLife) {
 			s.seen[coll.Name] = seeCollection(&collections[i])
 		}
-		ids, err := s.list(ctx, c, coll, pageSize, opts)
+		keys, err := s.list(ctx, c, coll, pageSize, opts)
 		if err != nil {
 			return nil, err
 		}
-		if err := s.read(ctx, c, coll.Name, ids, opts); err != nil {
+		if err := s.read(ctx, c, coll.Name, keys, opts); err != nil {
 			return nil, err
 		}
 		if coll.Name == Registers {
@@ -98,10 +98,11 @@ func (s *NodeState) endRead(kind, key string, index uint64, seen *Seen) *Op {
 	}
 }
 
-// list lists a collection, and compares its counters with the documents.
+// list lists a collection, and compares its counters with the documents. The keys have owners only if ids are per
+// owner.
 func (s *NodeState) list(
 	ctx context.Context, c *client.Client, coll wire.Collection, pageSize int, opts []client.ReadOption,
-) (ids []string, err error) {
+) (keys []documentKey, err error) {
 	documents := uint64(0)
 	snippets := uint64(0)
 	for cursor := ""; ; {
@@ -110,12 +111,16 @@ func (s *NodeState) list(
 			return nil, err
 		}
 		for _, d := range page.Items {
-			fact := "listing of " + coll.Name + "/" + d.ID
+			key := documentKey{id: d.ID}
+			if coll.IDs == wire.IDsPerOwner {
+				key = keyOf(d.Owner, d.ID)
+			}
+			fact := "listing of " + coll.Name + "/" + key.String()
 			if s.Facts[fact] != "" {
-				s.wrong.Add("equal_state", coll.Name, "%s has %s twice", s.Node, d.ID)
+				s.wrong.Add("equal_state", coll.Name, "%s has %v twice", s.Node, key)
 			}
 			s.Facts[fact] = asJSON(d)
-			ids = append(ids, d.ID)
+			keys = append(keys, key)
 			documents++
 			snippets += uint64(d.SnippetCount)
 		}
@@ -128,24 +133,24 @@ func (s *NodeState) list(
 		s.wrong.Add("equal_state", coll.Name, "%s has %d documents with %d snippets, and counts %d with %d",
 			s.Node, documents, snippets, coll.Documents, coll.Snippets)
 	}
-	return ids, nil
+	return keys, nil
 }
 
 // read reads documents with their snippets, a few at a time.
 func (s *NodeState) read(
-	ctx context.Context, c *client.Client, coll string, ids []string, opts []client.ReadOption,
+	ctx context.Context, c *client.Client, coll string, keys []documentKey, opts []client.ReadOption,
 ) error {
 	var (
 		mu    sync.Mutex // guards s and first
 		first error
 		wg    sync.WaitGroup
-		next  = make(chan string)
+		next  = make(chan documentKey)
 	)
 	opts = append(slices.Clone(opts), client.WithEmbeddings(client.AsBase64))
 	for range 4 {
 		wg.Go(func() {
-			for id := range next {
-				doc, _, err := c.GetDocument(ctx, coll, id, opts...)
+			for key := range next {
+				doc, _, err := getDocument(ctx, c, coll, key, opts...)
 				mu.Lock()
 				if err == nil {
 					s.add(coll, doc)
@@ -156,16 +161,23 @@ func (s *NodeState) read(
 			}
 		})
 	}
-	for _, id := range ids {
-		next <- id
+	for _, key := range keys {
+		next <- key
 	}
 	close(next)
 	wg.Wait()
 	return first
 }
 
+// getDocument reads a document by its owner and id.
+func getDocument(
+	ctx context.Context, c *client.Client, coll string, key documentKey, opts ...client.ReadOption,
+) (*wire.Document, client.Meta, error) {
+	return c.GetDocument(ctx, coll, key.id, append(slices.Clone(opts), client.OwnedBy(key.ownerOrNil()))...)
+}
+
 func (s *NodeState) add(coll string, doc *wire.Document) {
-	s.Facts["document "+coll+"/"+doc.ID] = asJSON(doc)
+	s.Facts["document "+coll+"/"+keyOf(doc.Owner, doc.ID).String()] = asJSON(doc)
 	switch coll {
 	case collCreates:
 		s.created[doc.Title] = append(s.created[doc.Title], see(doc, coll, doc.ID))

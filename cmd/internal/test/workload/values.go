@@ -127,6 +127,8 @@ func checkOwner(d *wire.Document) string {
 	switch d.Collection {
 	case Registers:
 		want = wire.Owner{Type: ownerRegister, ID: d.ID}
+	case collTenants:
+		return "" // the owner is part of the key, which tenantModel checks
 	case collPairs:
 		want = wire.Owner{Type: ownerPair, ID: pairKey(d.ID)}
 	}

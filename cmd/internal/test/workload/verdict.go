@@ -41,6 +41,7 @@ type Verdict struct {
 	Violations Violations
 	Checks     []Check
 	Linearized Linearized
+	Resets     int // how often the consumers of feeds had to start over
 }
 
 func (v *Verdict) add(what string, looked int, perSecond float64, found Violations) {

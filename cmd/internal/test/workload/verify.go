@@ -25,6 +25,10 @@ const (
 func (w *Workload) Verify(nodes ...*proctest.Node) *Verdict {
 	v := new(Verdict)
 	ops := w.History.Ops()
+	if w.o.Owners {
+		w.checkTenants(v, nodes)
+		w.checkMirrors(v, len(nodes) > 0)
+	}
 	var first *NodeState
 	if len(nodes) > 0 {
 		w.checkExpired(v, nodes)

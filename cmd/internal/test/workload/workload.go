@@ -41,6 +41,9 @@ type Options struct {
 	Mix      Mix // nil means Everything
 	// Shards means that the nodes belong to several shards; see shards.go.
 	Shards bool
+	// Owners adds writers of collections with many owners (tenants.go), and consumers of change feeds (consumers.go).
+	// They are not part of the history. The cluster must be healthy when New is called.
+	Owners bool
 	// Pictures is a folder for pictures of histories that are not linearizable.
 	Pictures string
 }
@@ -61,6 +64,12 @@ type Workload struct {
 	values   atomic.Int64  // the last value that was written where values are numbers
 	expiring atomic.Int64  // documents that were created to expire
 	sequence atomic.Uint64 // the last sequence number of a write; see shards.go
+
+	tenants       []*tenantWriter
+	consumers     []*consumer
+	stopConsumers func() // they outlive the other clients, to catch up
+	// disruptions counts the beginnings and ends of faults that may expire cursors, so it is odd during such a fault.
+	disruptions atomic.Uint64
 
 	mu         sync.Mutex // guards what follows
 	others     []other    // the newest documents that were created or imported
@@ -100,6 +109,10 @@ func New(tb testing.TB, nodes []*proctest.Node, o Options) *Workload {
 		}
 		w.workers[id].beginQueue()
 	}
+	if o.Owners {
+		w.newTenantWriters()
+		w.newConsumers()
+	}
 	tb.Cleanup(w.Stop)
 	return w
 }
@@ -107,7 +120,13 @@ func New(tb testing.TB, nodes []*proctest.Node, o Options) *Workload {
 // newClient makes a client that retries until its deadline, without a limit by the retry budget.
 func (w *Workload) newClient() *client.Client {
 	w.tb.Helper()
-	roots, token := w.nodes[0].Credentials()
+	_, token := w.nodes[0].Credentials()
+	return w.newClientWith(token)
+}
+
+func (w *Workload) newClientWith(token string) *client.Client {
+	w.tb.Helper()
+	roots, _ := w.nodes[0].Credentials()
 	c, err := client.New(proctest.URLs(w.nodes), client.Options{
 		TLS:            roots,
 		Token:          token,
@@ -131,6 +150,20 @@ func (w *Workload) Start() {
 	for _, one := range w.workers {
 		w.wg.Go(one.run)
 	}
+	for _, one := range w.tenants {
+		w.wg.Go(one.run)
+	}
+	var following sync.WaitGroup
+	ctx, cancel := context.WithCancel(context.Background())
+	w.stopConsumers = func() {
+		cancel()
+		following.Wait()
+	}
+	w.tb.Cleanup(w.stopConsumers)
+	for _, one := range w.consumers {
+		following.Go(func() { one.follow(ctx) })
+		w.wg.Go(one.auditRegularly)
+	}
 }
 
 // Stop stops the clients after their current calls.
@@ -147,6 +180,12 @@ func (w *Workload) Finish(wait time.Duration) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, one := range w.workers {
+		wg.Go(func() {
+			one.settle(ctx)
+			one.client.Close()
+		})
+	}
+	for _, one := range w.tenants {
 		wg.Go(func() {
 			one.settle(ctx)
 			one.client.Close()

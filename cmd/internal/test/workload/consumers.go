@@ -1,0 +1,328 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+const (
+	// A mirror is audited after a pause of auditPause, plus auditPerDocument for each of its documents.
+	auditPause       = time.Second
+	auditPerDocument = 2 * time.Millisecond
+	auditWait        = 4 * time.Second
+	// catchUpWait is how long after the last write the mirrors may take to equal their collections. It is longer than
+	// the iterator waits for a node that hangs.
+	catchUpWait = 30 * time.Second
+	// feedPage is small, so that pages end inside the changes of a log entry.
+	feedPage = 7
+	// mostPerClient is how many violations a consumer or a tenant's writer records. More say no more.
+	mostPerClient = 5
+)
+
+// consumer keeps a mirror with the Go client's iterator, which it leaves running through all faults.
+//
+// A reset reads everything again, and so does a document's next change for that document. Both would hide a gap in the
+// feed from a comparison at the end. So the consumer also audits its mirror throughout the run, and a reset that no
+// fault explains is a violation.
+type consumer struct {
+	load       *Workload
+	client     *client.Client
+	collection string
+	// owner is whose documents the mirror has, or nil. If scoped is set, the client's token implies that owner.
+	owner  *wire.Owner
+	scoped bool
+
+	mu     sync.Mutex // guards what follows
+	mirror *mirror
+	// These are values of Workload.disruptions: when the consumer last caught up; the time before, since when its
+	// cursor was issued; and one at which such a cursor passed an audit. Its cursors must stay valid until that changes.
+	caughtUpAt, issuedSince, validAt   uint64
+	changes, deletions, resets, audits int
+	found                              Violations
+}
+
+// newConsumers makes the consumers. In a cluster with tokens, an owner's consumer has that owner's token.
+func (w *Workload) newConsumers() {
+	add := func(collection string, owner *wire.Owner) {
+		c := &consumer{load: w, collection: collection, owner: owner}
+		name := "the feed of " + collection
+		_, token := w.nodes[0].Credentials()
+		if owner != nil {
+			name += " for " + owner.ID
+			if c.scoped = token != ""; c.scoped {
+				token = w.createToken(owner)
+			}
+		}
+		c.client, c.mirror = w.newClientWith(token), newMirror(name, owner)
+		w.consumers = append(w.consumers, c)
+	}
+	for _, collection := range []string{Registers, pairsOf(w.workers[0].pair), collTenants, collHandovers} {
+		w.createCollection(collection)
+		add(collection, nil)
+	}
+	add(collTenants, &w.tenants[0].owners[0])
+	add(collHandovers, heir(0))
+}
+
+// createCollection creates a collection if it is missing, and waits until every node has it.
+func (w *Workload) createCollection(name string) {
+	var in wire.CollectionInput
+	if name == collTenants {
+		ids, quota := wire.IDsPerOwner, tenantQuota
+		in = wire.CollectionInput{IDs: &ids, Quota: &quota}
+	}
+	proctest.Eventually(w.tb, "collection "+name+" is created", func() error {
+		_, _, err := w.Admin.PutCollection(context.Background(), name, in)
+		return err
+	})
+	for _, n := range w.nodes {
+		proctest.Eventually(w.tb, n.ID+" has collection "+name, func() error {
+			_, _, err := w.Admin.GetCollection(context.Background(), name,
+				client.OnEndpoint(n.URL), client.WithConsistency(client.Linearizable()))
+			return err
+		})
+	}
+}
+
+// createToken returns a new token for reading an owner's documents, once every node accepts it.
+func (w *Workload) createToken(owner *wire.Owner) string {
+	token, _, err := w.Admin.CreateToken(context.Background(), wire.TokenInput{Role: "read", Owner: owner})
+	if err != nil {
+		w.tb.Fatal(err)
+	}
+	c := w.newClientWith(token.Token)
+	defer c.Close()
+	for _, n := range w.nodes {
+		proctest.Eventually(w.tb, n.ID+" accepts an owner's token", func() error {
+			_, _, err := c.ListDocuments(context.Background(), collTenants, client.ListQuery{}, client.OnEndpoint(n.URL))
+			return err
+		})
+	}
+	return token.Token
+}
+
+// AllowResets announces a fault that may expire the cursors of feeds: a purge, a recovery, or a change of the shards.
+// Call ended when the fault is over. Such faults must not overlap.
+func (w *Workload) AllowResets() (ended func()) {
+	w.disruptions.Add(1)
+	return func() { w.disruptions.Add(1) }
+}
+
+// report records violations. c.mu must be held.
+func (c *consumer) report(found Violations) {
+	c.found = append(c.found, found[:min(len(found), mostPerClient-len(c.found))]...)
+}
+
+// noteReset checks that a fault explains an expired cursor. validAt is c.validAt for that cursor. c.mu must be held.
+func (c *consumer) noteReset(validAt uint64) {
+	if c.load.disruptions.Load() == validAt {
+		c.report(Violations{{"feed_reset", c.mirror.name, fmt.Sprintf(
+			"a cursor expired at %.3fs without a purge, a recovery or a change of the shards",
+			time.Duration(c.load.History.Now()).Seconds())}})
+	}
+}
+
+// isClientError reports whether a node has responded with a 4xx.
+func isClientError(err error) bool {
+	var e *client.Error
+	return errors.As(err, &e) && e.Status >= http.StatusBadRequest && e.Status < http.StatusInternalServerError
+}
+
+func (c *consumer) options(cursor string, follow bool) client.FeedOptions {
+	o := client.FeedOptions{Cursor: cursor, Follow: follow, PageSize: feedPage}
+	if !c.scoped {
+		o.Owner = c.owner
+	}
+	return o
+}
+
+// follow keeps the mirror until ctx ends. The iterator may only give up before its first response.
+func (c *consumer) follow(ctx context.Context) {
+	for responded := false; ctx.Err() == nil; sleep(ctx, 100*time.Millisecond) {
+		for event, err := range c.client.Changes(ctx, c.collection, c.options("", true)) {
+			if err == nil {
+				responded = true
+				c.handle(event)
+			} else if ctx.Err() == nil && (responded || isClientError(err)) {
+				c.mu.Lock()
+				c.report(Violations{{"mirror", c.mirror.name, "the iterator has ended: " + err.Error()}})
+				c.mu.Unlock()
+			}
+		}
+	}
+}
+
+// handle applies an event of the iterator to the mirror.
+func (c *consumer) handle(event client.FeedEvent) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case event.Reset:
+		if c.mirror.cursor != "" { // otherwise it is the start
+			c.resets++
+			c.noteReset(c.validAt)
+		}
+		c.mirror = newMirror(c.mirror.name, c.owner)
+	case event.Change != nil:
+		c.changes++
+		if event.Change.Deleted {
+			c.deletions++
+		}
+		c.report(c.mirror.apply(*event.Change))
+	case event.CaughtUp:
+		c.issuedSince, c.caughtUpAt = c.caughtUpAt, c.load.disruptions.Load()
+	}
+	c.mirror.cursor = event.Cursor
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+// auditRegularly audits the mirror until the clients stop.
+func (c *consumer) auditRegularly() {
+	for size := 0; ; size = c.audit() {
+		select {
+		case <-c.load.stop:
+			return
+		case <-time.After(auditPause + time.Duration(size)*auditPerDocument):
+		}
+	}
+}
+
+// audit checks a copy of the mirror against a listing, and returns the number of its documents. An audit that a fault
+// interrupts has no result.
+func (c *consumer) audit() (size int) {
+	c.mu.Lock()
+	m, issuedSince, validAt := c.mirror.clone(), c.issuedSince, c.validAt
+	c.mu.Unlock()
+	if m.cursor == "" {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), auditWait)
+	defer cancel()
+	var (
+		later []wire.Change
+		reset bool
+	)
+	listed, err := c.list(ctx, false)
+	if err == nil {
+		later, reset, err = c.readToEnd(ctx, m.cursor)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case isClientError(err):
+		c.report(Violations{{"answers", c.mirror.name, "a correct request was refused: " + err.Error()}})
+	case err != nil:
+	case reset:
+		c.noteReset(validAt)
+	default:
+		c.audits++
+		c.report(m.audit(listed, later))
+		if issuedSince%2 == 0 {
+			c.validAt = issuedSince
+		}
+	}
+	return len(m.documents)
+}
+
+// readToEnd returns all changes after a cursor, unless the cursor has expired.
+func (c *consumer) readToEnd(ctx context.Context, cursor string) (changes []wire.Change, reset bool, err error) {
+	linearizable := client.WithConsistency(client.Linearizable())
+	for event, err := range c.client.Changes(ctx, c.collection, c.options(cursor, false), linearizable) {
+		if err != nil || event.Reset {
+			return nil, event.Reset, err
+		}
+		if event.Change != nil {
+			changes = append(changes, *event.Change)
+		}
+	}
+	return changes, false, nil
+}
+
+// list reads what the mirror should have.
+func (c *consumer) list(ctx context.Context, withSnippets bool) (documentSet, error) {
+	q := client.ListQuery{Filter: client.Filter{Owner: c.owner}, WithSnippets: withSnippets}
+	return c.load.listAll(ctx, c.collection, q)
+}
+
+// listAll reads all pages of a listing, each with a linearizable read.
+func (w *Workload) listAll(
+	ctx context.Context, collection string, q client.ListQuery, opts ...client.ReadOption,
+) (documentSet, error) {
+	listed := documentSet{}
+	opts = append(opts, client.WithConsistency(client.Linearizable()))
+	for q.Limit = 500; ; {
+		page, _, err := w.Admin.ListDocuments(ctx, collection, q, opts...)
+		if err != nil {
+			return nil, err
+		}
+		for i, d := range page.Items {
+			listed[keyOf(d.Owner, d.ID)] = &page.Items[i]
+		}
+		if q.Cursor = page.NextCursor; q.Cursor == "" {
+			return listed, nil
+		}
+	}
+}
+
+// awaitEqual waits until the mirror equals the collection, and otherwise reports the differences. It returns the number
+// of documents.
+func (c *consumer) awaitEqual(deadline time.Time) (size int) {
+	var found Violations
+	err := proctest.Until(time.Until(deadline), func() error {
+		listed, err := c.list(context.Background(), true)
+		if err != nil {
+			return err
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		size, found = len(listed), c.mirror.compare(listed)
+		if len(found) > 0 {
+			return fmt.Errorf("%d documents differ", len(found))
+		}
+		return nil
+	})
+	if err != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.report(append(Violations{{"mirror", c.mirror.name, "it doesn't catch up: " + err.Error()}}, found...))
+	}
+	return size
+}
+
+// checkMirrors stops the consumers and collects what they found. If the cluster is healthy, it first compares each
+// mirror with its collection.
+func (w *Workload) checkMirrors(v *Verdict, healthy bool) {
+	if healthy {
+		deadline := time.Now().Add(catchUpWait)
+		compared := 0
+		for _, c := range w.consumers {
+			compared += c.awaitEqual(deadline)
+		}
+		v.add("documents of mirrors compared at the end", compared, 0, nil)
+	}
+	w.stopConsumers()
+	var changes, deletions int
+	for _, c := range w.consumers {
+		c.client.Close()
+		v.add("audits of "+c.mirror.name, c.audits, 0.05, c.found)
+		changes += c.changes
+		deletions += c.deletions
+		v.Resets += c.resets
+	}
+	v.add("changes that mirrors applied", changes, 2, nil)
+	v.add("deletions that mirrors applied", deletions, 0.2, nil)
+}
