@@ -288,7 +288,16 @@ func TestTheFeedFollowsAJoinAndExpiresAfterADrain(t *testing.T) {
 // the target meanwhile, both shards' feeds would have a document with that id.
 func TestAnExpiredDocumentInTheSourceHidesNoNewOne(t *testing.T) {
 	t.Parallel()
-	first := startNode(t, Default)
+	first := startNodeWith(t, Default, func(n *node) {
+		n.bootstrap()
+		n.intercept = func(n *node, _ contract.Write, c *command.Command) (*command.Result, error) {
+			if c.GetMutation().GetDeleteDocuments() != nil { // keeps the expired document, and so holds up the migration
+				return nil, &contract.NotAppliedError{Cause: contract.ErrNoLeader}
+			}
+			c.ProposedMs = max(1, c.GetProposedMs())
+			return n.apply(c)
+		}
+	})
 	id := "d"
 	for i := 0; command.Slot("c", id) != 0; i++ { // the first slot that moves
 		id = fmt.Sprint("d", i)

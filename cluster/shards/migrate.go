@@ -218,7 +218,7 @@ func (s *Shards) migrateStep(ctx context.Context, g Group, p *scan) (end bool, e
 		}
 		if !done {
 			p.conflicts++
-			return false, nil // a document has changed or is locked
+			return false, s.deleteExpired(ctx) // a document has changed, has expired or is locked
 		}
 		duplicates += present
 		p.moved += uint64(step.Documents)

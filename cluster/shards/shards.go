@@ -74,6 +74,8 @@ type State interface {
 	PreparedParts() []PreparedPart
 	// CommitRecords returns the commit and abort records that this shard stores, oldest first.
 	CommitRecords() []*command.CommitRecord
+	// Expired returns a command that deletes some of the documents that have expired by a time, or nil.
+	Expired(ctx context.Context, ms int64) (*command.Command, error)
 	// Notifier returns the notifier that the consumers of the shard's change feed wait on.
 	Notifier() *feed.Notifier
 }

@@ -116,10 +116,6 @@ func (t *tenantWriter) report(found Violations) {
 	t.found = append(t.found, found[:min(len(found), mostPerClient-len(t.found))]...)
 }
 
-// mayExpire reports whether the writer may create a document that expires. While slots move it may not: a migration
-// waits for the leader to delete each expired document, and these few ids would expire again and again in the source.
-func (t *tenantWriter) mayExpire() bool { return !t.load.slotsMayHaveMoved(t.load.disruptions.Load()) }
-
 // newWrite chooses a write of one document, or a batch across owners.
 func (t *tenantWriter) newWrite() *tenantWrite {
 	w := &tenantWrite{
@@ -137,7 +133,7 @@ func (t *tenantWriter) newWrite() *tenantWrite {
 		c := tenantChange{op: wire.OpPutDoc, key: documentKey{t.owners[i], t.someID()}, token: t.token()}
 		switch n := t.rng.IntN(20); {
 		case n < 2:
-			c.expires = t.mayExpire()
+			c.expires = true
 		case n < 5:
 			c.op = wire.OpPatchDoc
 		case n < 9:
@@ -300,7 +296,7 @@ func (t *tenantWriter) handOver(ctx context.Context) {
 	id := fmt.Sprintf("h%d-%d", t.id, t.rng.IntN(2))
 	in := documentOf(t.token())
 	in.Owner = heir(t.rng.IntN(heirs))
-	if t.rng.IntN(4) == 0 && t.mayExpire() {
+	if t.rng.IntN(4) == 0 {
 		in.ExpiresAt = &wire.Time{Time: time.Now().Add(expireAfter)}
 	}
 	remove := wire.Operation{Op: wire.OpDeleteDoc, ID: id, MissingOK: true}
