@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -19,7 +20,8 @@ import (
 // nothing. The decision is a commit record in the replicated state of one of the shards, the commit-record shard, so it
 // survives the coordinator. The other shards are the participants.
 //
-//  1. Prepare: each participant runs its part, rolls it back, and stores it with locks on its documents.
+//  1. Prepare: each participant runs its part, rolls it back, and stores it with locks on its documents. If there are
+//     several participants, each then records where the others have prepared (linkParticipants).
 //  2. Commit: the commit-record shard applies its own part and stores the commit record, in one log entry. This is the
 //     commit point. That shard needs no prepare (the last-agent optimization).
 //  3. Finish: each participant applies or discards its prepared part, and releases the locks.
@@ -146,6 +148,9 @@ func (s *Shards) coordinate(
 		}
 	}
 	conflict, err := s.prepare(ctx, c, t, commit, mutations, shardOfOp)
+	if conflict == nil && err == nil {
+		err = s.linkParticipants(ctx, t, commit)
+	}
 	if conflict != nil || err != nil {
 		s.completeTxn(ctx, t, 0)
 		return conflict, err
@@ -240,6 +245,35 @@ func (s *Shards) prepare(
 		commit.Parts = append(commit.Parts, &command.Position{Shard: t.participants[n], Index: r.GetIndex()})
 	}
 	return nil, nil
+}
+
+// linkParticipants has each participant record a dependency on the Prepare entries of the others. Finish records only
+// one on the commit record. So without this, a reader of two participants that doesn't read the commit-record shard
+// could see one after its Finish and the other before its Prepare. It precedes Commit, so that it also holds for a
+// transaction that is finished as an orphan. After an error, which always means "not applied", the caller must abort.
+//
+// The command is Forget, which all releases with shards know: a participant has no commit record to remove, so
+// recording the dependencies is all that it does.
+func (s *Shards) linkParticipants(ctx context.Context, t *txn, commit *command.Commit) error {
+	refused := func(o *command.TxnOperation) bool {
+		return o.GetResult() != nil && !o.GetResult().GetOutcome().Applied()
+	}
+	if len(t.participants) < 2 || slices.ContainsFunc(commit.GetOperations(), refused) {
+		return nil
+	}
+	var all errgroup.Group
+	for i, own := range commit.GetParts() {
+		forget := &command.Forget{Ids: []string{t.id}, After: slices.Delete(slices.Clone(commit.GetParts()), i, i+1)}
+		all.Go(func() error {
+			c := &command.Command{Op: &command.Command_Forget{Forget: forget}}
+			_, err := s.proposeApplied(ctx, own.GetShard(), c)
+			return err
+		})
+	}
+	if err := all.Wait(); err != nil {
+		return notApplied(err)
+	}
+	return nil
 }
 
 // completeTxn is phase two. It has the participants apply their parts, and then deletes the commit record. commitIndex

@@ -69,3 +69,40 @@ func TestASingleShardListSeesCommittedTxns(t *testing.T) {
 		}
 	}
 }
+
+// A read may cover two participants of a transaction, but not its commit-record shard. Here the view of the reader's
+// own shard is from before the transaction, and that of the other participant from after it.
+func TestAReadOfTwoParticipantsSeesAllOrNothing(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b", "c")
+	reader := all[2]
+	ids := []string{reader.idIn(Default), reader.idIn("b"), reader.idIn("c")} // the first has the commit record
+	writeAll := func(title string) {
+		t.Helper()
+		batch := &command.Batch{}
+		for _, id := range ids {
+			batch.Mutations = append(batch.Mutations, titled(put(id, "text", ""), title))
+		}
+		r, err := all[0].shards.ProposeFor(t.Context(), contract.Write{},
+			&command.Command{Op: &command.Command_Batch{Batch: batch}})
+		if err != nil || !r.GetOutcome().Applied() {
+			t.Fatal(r, err)
+		}
+		awaitNoTxns(t, all)
+	}
+	writeAll("before")
+	v := reader.view(contract.Linearizable)
+	defer v.Close()
+	coll, err := v.Collection("c")
+	must(t, err)
+	writeAll("after")
+
+	must(t, v.Gather(t.Context(), ids[1:]))
+	inB, err := v.Document(coll.ID, ids[1])
+	must(t, err)
+	inC, err := v.Document(coll.ID, ids[2])
+	must(t, err)
+	if inB.Title != inC.Title {
+		t.Errorf("shard b shows %q, and shard c %q", inB.Title, inC.Title)
+	}
+}
