@@ -267,6 +267,10 @@ func (d *differential) write(c *command.Command, faultAt faultTrigger, repeated 
 	if c.GetMutation().GetDeleteCollection() != nil {
 		d.delayed = nil // a known anomaly: a delayed creation may take an id that is in use in the new collection
 	}
+	// If the client gives up while the router backs off from a lock, the conflict is its result.
+	if hadOutage && got.GetOutcome() == command.Outcome_WRITE_CONFLICT {
+		err = &contract.NotAppliedError{Cause: errors.New(got.GetDetail())}
+	}
 	if err != nil {
 		w.reportedNotApplied = contract.Outcome(err) == contract.OutcomeNotApplied
 		if !hadOutage || w.reportedNotApplied && w.want != nil {
