@@ -31,6 +31,7 @@ var mayImport = map[string][]string{
 	"fsm/command":      {"storage/snippet"},
 	"cluster/contract": {},
 	"cluster/certs":    {},
+	"cluster/fair":     {},
 	"httpapi/wire":     {},
 
 	// The points at which crash tests kill the process.
@@ -146,6 +147,7 @@ var mayImport = map[string][]string{
 // leaves may import only the standard library, other leaves, protobuf, and a hash.
 var leaves = []string{
 	"storage/snippet", "storage/feed", "storage/failpoint", "fsm/command", "cluster/contract", "httpapi/wire",
+	"cluster/fair",
 }
 
 // never lists what a package must not depend on, not even indirectly. So the client, the command line and the
