@@ -3,10 +3,12 @@ package backup
 import (
 	"cmp"
 	"context"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -16,14 +18,46 @@ import (
 	"unicode"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
-	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
 )
 
 // azureBucket is a container of Azure Blob Storage.
-type azureBucket struct{ client *container.Client }
+//
+// It does without the SDK's client for containers, which imports Apache Arrow for a list format that isn't used here.
+// One blob client has the container's URL, and each call names its target in the context. All calls thus share one
+// pipeline, which signs and retries requests and caches the access token.
+type azureBucket struct{ client *blockblob.Client }
+
+// azureTarget is what a request is for: the blob with this key, or the container if the key is empty.
+type azureTarget struct {
+	key   string
+	query url.Values // additional parameters
+}
+
+// azureRouter is the pipeline policy that adds a request's target to its URL. It is also the target's context key.
+type azureRouter struct{}
+
+func (t azureTarget) in(ctx context.Context) context.Context {
+	return context.WithValue(ctx, azureRouter{}, t)
+}
+
+func (azureRouter) Do(r *policy.Request) (*http.Response, error) {
+	target, ok := r.Raw().Context().Value(azureRouter{}).(azureTarget)
+	if !ok {
+		return nil, errors.New("a request to Azure has no target")
+	}
+	location := r.Raw().URL
+	if target.key != "" {
+		location.Path, location.RawPath = location.Path+"/"+target.key, ""
+	}
+	query := location.Query()
+	maps.Copy(query, target.query)
+	location.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20") // Azure doesn't read + as a space
+	return r.Next()
+}
 
 // azureAccount is the location of a container and its credentials. The fields come from the AZURE_STORAGE_ environment
 // variables and the URL's parameters.
@@ -78,9 +112,11 @@ func openAzure(_ context.Context, name string, query url.Values) (bucket, error)
 
 // open uses the first credentials that are set: shared key, SAS token, connection string, or the identity of the
 // machine or user.
-func (a azureAccount) open(account, name string) (*container.Client, error) {
+func (a azureAccount) open(account, name string) (*blockblob.Client, error) {
+	options := &blockblob.ClientOptions{}
+	options.PerCallPolicies = []policy.Policy{azureRouter{}}
 	if a.connection != "" && (a.name == "" || a.key == "") && a.sasToken == "" {
-		return container.NewClientFromConnectionString(a.connection, name, nil)
+		return blockblob.NewClientFromConnectionString(a.connection, name, "", options)
 	}
 	if account == "" {
 		return nil, errors.New("set AZURE_STORAGE_ACCOUNT to the name of the storage account")
@@ -99,19 +135,19 @@ func (a azureAccount) open(account, name string) (*container.Client, error) {
 	}
 	switch {
 	case a.name != "" && a.key != "":
-		credential, err := container.NewSharedKeyCredential(a.name, a.key)
+		credential, err := blob.NewSharedKeyCredential(a.name, a.key)
 		if err != nil {
 			return nil, err
 		}
-		return container.NewClientWithSharedKeyCredential(location.String(), credential, nil)
+		return blockblob.NewClientWithSharedKeyCredential(location.String(), credential, options)
 	case a.sasToken != "":
-		return container.NewClientWithNoCredential(location.String(), nil)
+		return blockblob.NewClientWithNoCredential(location.String(), options)
 	}
 	credential, err := azidentity.NewDefaultAzureCredential(nil)
 	if err != nil {
 		return nil, err
 	}
-	return container.NewClient(location.String(), credential, nil)
+	return blockblob.NewClient(location.String(), credential, options)
 }
 
 func isLoopback(host string) bool {
@@ -119,23 +155,47 @@ func isLoopback(host string) bool {
 	return host == "localhost" || strings.HasSuffix(host, ".localhost") || ip != nil && ip.IsLoopback()
 }
 
+// azurePage is a response of the operation List Blobs.
+type azurePage struct {
+	XMLName xml.Name `xml:"EnumerationResults"`
+	Blobs   []struct {
+		Name     string
+		Size     int64  `xml:"Properties>Content-Length"`
+		Modified string `xml:"Properties>Last-Modified"`
+	} `xml:"Blobs>Blob"`
+	NextMarker string // empty on the last page
+}
+
 func (b azureBucket) list(ctx context.Context, prefix string) ([]object, error) {
 	var all []object
-	for pages := b.client.NewListBlobsFlatPager(&container.ListBlobsFlatOptions{Prefix: &prefix}); pages.More(); {
-		page, err := pages.NextPage(ctx)
+	query := url.Values{"restype": {"container"}, "comp": {"list"}, "prefix": {prefix}}
+	for {
+		got, err := b.client.DownloadStream(azureTarget{query: query}.in(ctx), nil)
 		if err != nil {
 			return nil, err
 		}
-		for _, o := range page.Segment.BlobItems {
-			all = append(all, object{key: *o.Name, size: *o.Properties.ContentLength, modified: *o.Properties.LastModified})
+		var page azurePage
+		if err := errors.Join(xml.NewDecoder(got.Body).Decode(&page), got.Body.Close()); err != nil {
+			return nil, fmt.Errorf("read the list of blobs: %w", err)
 		}
+		for _, o := range page.Blobs {
+			modified, err := http.ParseTime(o.Modified)
+			if err != nil {
+				return nil, fmt.Errorf("read the time of blob %q: %w", o.Name, err)
+			}
+			all = append(all, object{key: o.Name, size: o.Size, modified: modified})
+		}
+		if page.NextMarker == "" {
+			return all, nil
+		}
+		query.Set("marker", page.NextMarker)
 	}
-	return all, nil
 }
 
 // open returns a reader that resumes at its offset after an error.
 func (b azureBucket) open(ctx context.Context, key string) (io.ReadCloser, error) {
-	got, err := b.client.NewBlobClient(key).DownloadStream(ctx, nil)
+	ctx = azureTarget{key: key}.in(ctx)
+	got, err := b.client.DownloadStream(ctx, nil)
 	if azureNotFound(err) {
 		return nil, fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 	}
@@ -153,7 +213,7 @@ func azureNotFound(err error) bool {
 
 func (b azureBucket) put(ctx context.Context, key string, r io.Reader) error {
 	content := contentType
-	_, err := b.client.NewBlockBlobClient(key).UploadStream(ctx, r, &blockblob.UploadStreamOptions{
+	_, err := b.client.UploadStream(azureTarget{key: key}.in(ctx), r, &blockblob.UploadStreamOptions{
 		BlockSize:   8 << 20, // at 50,000 blocks, enough for 400 GB
 		Concurrency: 2,
 		HTTPHeaders: &blob.HTTPHeaders{BlobContentType: &content},
@@ -162,7 +222,7 @@ func (b azureBucket) put(ctx context.Context, key string, r io.Reader) error {
 }
 
 func (b azureBucket) remove(ctx context.Context, key string) error {
-	if _, err := b.client.NewBlobClient(key).Delete(ctx, nil); !azureNotFound(err) {
+	if _, err := b.client.Delete(azureTarget{key: key}.in(ctx), nil); !azureNotFound(err) {
 		return err
 	}
 	return nil

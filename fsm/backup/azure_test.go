@@ -28,15 +28,15 @@ func (f *fakeAzure) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return
 	}
-	if !strings.HasPrefix(r.Header.Get("Authorization"), "SharedKey account:") {
+	query := r.URL.Query()
+	if !strings.HasPrefix(r.Header.Get("Authorization"), "SharedKey account:") && query.Get("sig") != "a+signature" {
 		w.WriteHeader(http.StatusForbidden)
 		return
 	}
 	key := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/account/backups"), "/")
-	query := r.URL.Query()
 	switch {
-	case query.Get("comp") == "list":
-		f.list(w, query.Get("prefix"))
+	case query.Get("comp") == "list" && query.Get("restype") == "container" && r.URL.Path == "/account/backups":
+		f.list(w, query.Get("prefix"), query.Get("marker"))
 	case query.Get("comp") == "block":
 		f.blocks[query.Get("blockid")] = content
 		w.WriteHeader(http.StatusCreated)
@@ -66,7 +66,8 @@ func (f *fakeAzure) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (f *fakeAzure) list(w http.ResponseWriter, prefix string) {
+// list writes a page of one blob, so that every longer list needs markers.
+func (f *fakeAzure) list(w http.ResponseWriter, prefix, marker string) {
 	type properties struct {
 		LastModified  string `xml:"Last-Modified"`
 		ContentLength int    `xml:"Content-Length"`
@@ -76,31 +77,49 @@ func (f *fakeAzure) list(w http.ResponseWriter, prefix string) {
 		Properties properties
 	}
 	var response struct {
-		XMLName xml.Name `xml:"EnumerationResults"`
-		Blobs   []blob   `xml:"Blobs>Blob"`
+		XMLName    xml.Name `xml:"EnumerationResults"`
+		Blobs      []blob   `xml:"Blobs>Blob"`
+		NextMarker string
 	}
 	for _, key := range slices.Sorted(maps.Keys(f.objects)) {
-		if strings.HasPrefix(key, prefix) {
+		if strings.HasPrefix(key, prefix) && key >= marker {
+			if len(response.Blobs) == 1 {
+				response.NextMarker = key
+				break
+			}
 			modified := time.Now().UTC().Format(http.TimeFormat)
 			response.Blobs = append(response.Blobs, blob{key, properties{modified, len(f.objects[key])}})
 		}
 	}
 	w.Header().Set("Content-Type", "application/xml")
+	_, _ = io.WriteString(w, "\uFEFF"+xml.Header) // Azure sends a byte order mark
 	_ = xml.NewEncoder(w).Encode(response)
 }
 
 func TestAzure(t *testing.T) {
-	fake := &fakeAzure{objects: map[string][]byte{}, blocks: map[string][]byte{}}
-	server := httptest.NewServer(fake)
-	t.Cleanup(server.Close)
-	t.Setenv("AZURE_STORAGE_ACCOUNT", "account")
-	t.Setenv("AZURE_STORAGE_KEY", base64.StdEncoding.EncodeToString([]byte("a key")))
-	location := "azblob://backups/some/folder?protocol=http&localemu=true&domain=" +
-		strings.TrimPrefix(server.URL, "http://")
-	s := open(t, location)
-	useStore(t, s)
+	key := base64.StdEncoding.EncodeToString([]byte("a key"))
+	for _, credentials := range []string{"shared key", "connection string", "SAS token"} {
+		t.Run(credentials, func(t *testing.T) {
+			server := httptest.NewServer(&fakeAzure{objects: map[string][]byte{}, blocks: map[string][]byte{}})
+			t.Cleanup(server.Close)
+			t.Setenv("AZURE_STORAGE_ACCOUNT", "account")
+			switch credentials {
+			case "shared key":
+				t.Setenv("AZURE_STORAGE_KEY", key)
+			case "connection string":
+				t.Setenv("AZURE_STORAGE_CONNECTION_STRING",
+					"AccountName=account;AccountKey="+key+";BlobEndpoint="+server.URL+"/account")
+			case "SAS token":
+				t.Setenv("AZURE_STORAGE_SAS_TOKEN", "?sv=2026-06-06&sig=a%2Bsignature")
+			}
+			location := "azblob://backups/some/folder?protocol=http&localemu=true&domain=" +
+				strings.TrimPrefix(server.URL, "http://")
+			s := open(t, location)
+			useStore(t, s)
 
-	large := strings.Repeat("large ", 3<<20) // more than one block
-	m, _ := create(t, s, 10, files{"1.sst": large})
-	wantBackup(t, s, m.ID, files{"1.sst": large})
+			large := strings.Repeat("large ", 3<<20) // more than one block
+			m, _ := create(t, s, 10, files{"1.sst": large})
+			wantBackup(t, s, m.ID, files{"1.sst": large})
+		})
+	}
 }
