@@ -1,11 +1,12 @@
 # Bare `make` lists the targets. TAGS and VERSION decide what the binaries are, so
-# everything that builds them uses these. With the tags, the programs look up hosts and
-# users without the C library, so that they can be linked statically; and a build without
-# cgo, as that of snipctl, uses the same compiled packages as the others.
+# everything that builds them uses these. With netgo and osusergo, the programs look up hosts
+# and users without the C library, so that they can be linked statically; and a build without
+# cgo, as that of snipctl, uses the same compiled packages as the others. nomsgpack leaves out
+# gin's MessagePack codec, which is unused and slow to compile.
 # With -trimpath, binaries are reproducible and all checkouts share the build cache.
 
 SHELL       := /bin/bash
-TAGS        := netgo,osusergo
+TAGS        := netgo,osusergo,nomsgpack
 VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS     := -X main.version=$(VERSION)
 STATIC      := -linkmode external -extldflags "-static"

@@ -119,7 +119,7 @@ func Binary(tb testing.TB, name string, tags ...string) string {
 // BuildFlags returns the Makefile's flags for the go command, with additional build tags. A test that builds
 // something with other flags compiles all dependencies again, which takes minutes.
 func BuildFlags(tags ...string) []string {
-	tags = append([]string{"netgo", "osusergo"}, tags...)
+	tags = append([]string{"netgo", "osusergo", "nomsgpack"}, tags...)
 	return []string{"-trimpath", "-buildvcs=false", "-tags=" + strings.Join(tags, ",")}
 }
 

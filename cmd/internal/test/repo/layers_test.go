@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -269,6 +270,27 @@ func TestForbiddenDependencies(t *testing.T) {
 			if slices.Contains(forbidden, dep) {
 				t.Errorf("%s may not depend on %s", name, dep)
 			}
+		}
+	}
+}
+
+// The programs use none of these libraries, which would add more than a minute of CPU time to a first build.
+func TestProgramsLeaveOutUnusedLibraries(t *testing.T) {
+	tags := regexp.MustCompile(`(?m)^TAGS +:= (.*)`).FindStringSubmatch(read(t, "Makefile"))
+	if tags == nil {
+		t.Fatal("found no TAGS in the Makefile")
+	}
+	deps, err := exec.Command("go", "list", "-deps", "-tags="+tags[1], "./cmd/snipdb", "./cmd/snipctl").CombinedOutput()
+	if err != nil {
+		t.Fatalf("go list: %v\n%s", err, deps)
+	}
+	for library, remedy := range map[string]string{
+		"github.com/ugorji/go":       "keep nomsgpack in the Makefile's TAGS",
+		"github.com/apache/arrow-go": "don't import azblob, azblob/service or azblob/container",
+		"github.com/goccy/go-json":   "it comes with Arrow",
+	} {
+		if strings.Contains(string(deps), library) {
+			t.Errorf("a program depends on %s: %s", library, remedy)
 		}
 	}
 }
