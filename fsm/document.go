@@ -113,6 +113,11 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 		d.CreatedMs = in.GetCreatedMs()
 	}
 	d.Title, d.Metadata, d.ExpiresMs = in.GetTitle(), in.GetMetadata(), in.GetExpiresMs()
+	if in.GetStaged() != nil { // last, so that a put which is refused anyway needs no chunks
+		if in, err = c.assemble(in); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.replaceSnippets(d, in); err != nil {
 		return nil, err
 	}

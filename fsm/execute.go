@@ -48,6 +48,7 @@ type execution struct {
 	workBefore work          // of earlier commands of the entry
 	touching   []target
 	quota      quotaState
+	single     bool // the command is one mutation, not a batch or a transaction
 
 	// The remaining fields are used only with several shards.
 	removed           map[target]snippet.Owner  // the documents that the command has deleted
@@ -202,6 +203,7 @@ func (x *execution) command(c *command.Command) (*command.Result, error) {
 		if err := x.requireAllShards(op.Mutation, nil); err != nil {
 			return nil, err
 		}
+		x.single = true
 		r, err := x.mutate(op.Mutation)
 		if err != nil {
 			return r, err
@@ -252,6 +254,10 @@ func (x *execution) command(c *command.Command) (*command.Result, error) {
 		return x.finish(op.Finish)
 	case *command.Command_Purge:
 		return x.purge(op.Purge)
+	case *command.Command_StageChunk:
+		return x.stageChunk(op.StageChunk)
+	case *command.Command_DiscardChunks:
+		return x.discardChunks(op.DiscardChunks)
 	case *command.Command_Forget:
 		return x.forget(op.Forget)
 	default:

@@ -54,6 +54,11 @@ const (
 	MaxTokens     = 10_000
 	// MaxParts limits the prepared transactions in a shard, because every write checks the locks of all of them.
 	MaxParts = 1_000
+	// MaxStagingBytes limits the chunks of all staged documents in a shard.
+	MaxStagingBytes = 1 << 30
+	// StagingRetentionMs is how long a staged document waits for its next chunk or its put, by the replicated clock. No
+	// request lasts that long, so only the chunks of a node that has died expire.
+	StagingRetentionMs = 2 * 60 * 1000
 )
 
 // maxBatchBytes is the size at which applied entries are committed before the rest of their

@@ -139,6 +139,7 @@ func shardCommands() (all []*command.Command) {
 	}
 	parts := []*command.MovedSnippet{{Snippet: text("x")}}
 	return append(all, setSlots("s0", nil), setSlots("s0", make([]byte, 32)), finish("j", false), finish("j", true),
+		stageChunk(1, 0, text("x")), mutation(fromChunks(1, 1, putDoc("m"))), discardChunks(1, 9),
 		&command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: idEntries}},
 		&command.Command{Op: &command.Command_FenceIdEntries{FenceIdEntries: idEntries}},
 		&command.Command{Op: &command.Command_StageSnippets{

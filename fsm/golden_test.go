@@ -122,6 +122,8 @@ func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 		"golden-v6.txt": level6Entries(),
 
 		"golden-v6-quota.txt": quotaEntries(),
+
+		"golden-v7-staging.txt": stagingEntries(),
 	} {
 		t.Run(name, func(t *testing.T) { checkGolden(t, name, log) })
 	}

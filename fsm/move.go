@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
-	"fmt"
 	"math"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
@@ -175,18 +172,14 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 	}
 	key := stagedKey(c.name, d.ID)
 	for n := range m.GetStaged() {
-		name := stagedChunkKey(key, m.GetCopy(), n)
-		row, err := c.b.System(name)
+		var chunk command.StageSnippets
+		found, err := c.get(stagedChunkKey(key, m.GetCopy(), n), &chunk)
 		if err != nil {
 			return false, err
 		}
-		if row == nil {
+		if !found {
 			return false, refuse(command.Outcome_WRITE_CONFLICT,
 				"part %d of document %s is missing: send all again", n, snippet.QuoteDocument(d.ID))
-		}
-		var chunk command.StageSnippets
-		if err := proto.Unmarshal(row, &chunk); err != nil {
-			return false, fmt.Errorf("fsm: decode row %q: %w: %v", name, storage.ErrCorrupt, err)
 		}
 		if err := c.moveSnippets(d, chunk.GetSnippets()); err != nil {
 			return false, err

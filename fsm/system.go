@@ -107,6 +107,18 @@ func (x *execution) put(key string, m proto.Message) error {
 	return nil
 }
 
+// get reads a system row into m.
+func (x *execution) get(key string, m proto.Message) (found bool, err error) {
+	row, err := x.b.System(key)
+	if err != nil || row == nil {
+		return false, err
+	}
+	if err := proto.Unmarshal(row, m); err != nil {
+		return false, fmt.Errorf("fsm: decode row %q: %w: %v", key, storage.ErrCorrupt, err)
+	}
+	return true, nil
+}
+
 // done is the result of a system command that was applied.
 func done() *command.Result { return &command.Result{Outcome: command.Outcome_DONE} }
 
@@ -119,7 +131,7 @@ func (x *execution) tick() (*command.Result, error) {
 		x.sys.tickTerm = x.at.Term
 		x.b.PutSystem(tickKey, encodeNumber(x.at.Term))
 	}
-	return done(), nil
+	return done(), x.expireChunks()
 }
 
 // initCluster sets the cluster's id. After that, only a recovery changes it, which names the

@@ -30,9 +30,16 @@ const (
 // Routing is optimistic. Each attempt sends the mutations to the shards where the plan expects the documents, as a
 // cross-shard transaction if these are several. A shard that can't decide the write applies nothing and says what is
 // missing. handleResult supplies that, and the loop tries again until the result is final.
+//
+// A single put may be larger than a log entry: see staging.go.
 func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
+	st, c, err := newStaging(c)
+	if err != nil {
+		return nil, err
+	}
+	defer s.discardChunks(st)
 	if !s.Several() {
-		r, err := s.proposeOnce(ctx, Default, w, c)
+		r, err := s.proposeStaged(ctx, s.proposeOnce, Default, w, c, st)
 		if err != nil || !r.GetOutcome().OfShards() {
 			return r, err
 		}
@@ -64,7 +71,7 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 		return nil, notApplied(err)
 	}
 	for {
-		r, err := s.attempt(ctx, w, p)
+		r, err := s.attempt(ctx, w, p, st)
 		if err != nil {
 			return nil, err
 		}

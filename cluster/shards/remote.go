@@ -87,6 +87,10 @@ func (r *remoteShard) propose(ctx context.Context, w contract.Write, c *command.
 	}
 	for resent := false; ; resent = true {
 		result, err := r.outbox.Send(ctx, w, encoded)
+		// An older release reports a field that it doesn't know as an internal error, which would mean "unknown".
+		if remoteSays(err, command.ErrLevel, command.ErrUnknown) {
+			err = fmt.Errorf("shards: shard %s: %w: %w", r.name, contract.ErrNotReady, command.ErrLevel)
+		}
 		if err != nil && contract.Outcome(err) == contract.OutcomeUnknown && c.GetIdempotency() != nil &&
 			contract.Pause(ctx, resendPause) {
 			continue

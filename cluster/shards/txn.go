@@ -61,8 +61,9 @@ type txn struct {
 }
 
 // attempt sends the operations of a plan to the shards where the plan expects their documents. Either all operations
-// are applied or none. It uses a plain command if one shard is enough, and a cross-shard transaction otherwise.
-func (s *Shards) attempt(ctx context.Context, w contract.Write, p *plan) (*command.Result, error) {
+// are applied or none. It uses a plain command if one shard is enough, and a cross-shard transaction otherwise. st is
+// nil unless the plan is a large put, which is always one operation.
+func (s *Shards) attempt(ctx context.Context, w contract.Write, p *plan, st *staging) (*command.Result, error) {
 	catalog := s.catalog()
 	mutations := make([]*command.Mutation, len(p.operations))
 	shardOfOp := make([]string, len(p.operations))
@@ -77,7 +78,7 @@ func (s *Shards) attempt(ctx context.Context, w contract.Write, p *plan) (*comma
 	if severalShards || len(shardOfOp) > len(p.mutations()) {
 		return s.runTxn(ctx, w, p.cmd, mutations, shardOfOp, clientOps)
 	}
-	return s.proposeTo(ctx, shardOfOp[0], w, p.command(mutations))
+	return s.proposeStaged(ctx, s.proposeTo, shardOfOp[0], w, p.command(mutations), st)
 }
 
 // runTxn applies mutations in several shards atomically. Mutation i goes to shardOfOp[i], and belongs to the client's

@@ -17,6 +17,9 @@ const (
 	// GroupBytes is up to which size commands share an entry. hashicorp/raft recommends at most
 	// 512 KiB (SuggestedMaxDataSize), because larger entries delay heartbeats.
 	GroupBytes = 512 << 10
+	// MaxStagedBytes limits the encoded snippets of a put that is staged in chunks: 64 MiB of texts and vectors, and
+	// room for their hashes. Every node has the whole document in memory while it applies the put.
+	MaxStagedBytes = 66 << 20
 )
 
 // The errors of Decode. Each ends the process, because a node that skips an entry diverges from
@@ -136,7 +139,8 @@ func (o Outcome) Applied() bool {
 // the router to retry, and the retry must be able to run under the same key.
 func (o Outcome) Kept() bool {
 	switch o {
-	case Outcome_WRITE_CONFLICT, Outcome_METRIC_CONFLICT, Outcome_IDS_CONFLICT, Outcome_USAGE_PENDING:
+	case Outcome_WRITE_CONFLICT, Outcome_METRIC_CONFLICT, Outcome_IDS_CONFLICT, Outcome_USAGE_PENDING,
+		Outcome_CHUNKS_NEEDED:
 		return false
 	}
 	return !o.OfShards()

@@ -141,6 +141,17 @@ func level6Commands() []*Command {
 	}
 }
 
+// level7Commands has what came with format level 7.
+func level7Commands() []*Command {
+	in := &SnippetInput{Content: "text", ContentHash: bytes.Repeat([]byte{0xab}, 32)}
+	put := &PutDocument{Id: "d", Staged: &StagedChunks{Id: 9, Count: 2}}
+	return []*Command{
+		{Op: &Command_StageChunk{StageChunk: &StageChunk{Id: 9, Number: 1, TotalBytes: 80, Snippets: []*SnippetInput{in}}}},
+		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_PutDocument{PutDocument: put}}}},
+		{Op: &Command_DiscardChunks{DiscardChunks: &DiscardChunks{Id: 9, UpToIndex: 5}}},
+	}
+}
+
 // newCommands has what came with format level 2.
 func newCommands() []*Command {
 	hash := bytes.Repeat([]byte{0xab}, 32)
@@ -173,6 +184,7 @@ func TestEntriesHaveTheBytesOfTheGoldenFiles(t *testing.T) {
 	checkGolden(t, "entry-v4.bin", shardCommands())
 	checkGolden(t, "entry-v5.bin", reassignmentCommands())
 	checkGolden(t, "entry-v6.bin", level6Commands())
+	checkGolden(t, "entry-v7.bin", level7Commands())
 }
 
 func checkGolden(t *testing.T, name string, commands []*Command) {
@@ -199,6 +211,7 @@ func checkGolden(t *testing.T, name string, commands []*Command) {
 func TestNewFieldsHaveAFormatLevel(t *testing.T) {
 	e := &Entry{Commands: slices.Concat(
 		goldenCommands(), newCommands(), settingCommands(), shardCommands(), reassignmentCommands(), level6Commands(),
+		level7Commands(),
 	)}
 	seen := map[protoreflect.FullName]bool{}
 	collectFields(e.ProtoReflect(), seen)

@@ -64,6 +64,8 @@ const (
 	Outcome_REDIRECTED        Outcome = 38 // the id index points at another owner's slot: see Result.id_entries
 	Outcome_ID_ENTRY_NEEDED   Outcome = 39 // the document can be created once its id index entry is set
 	Outcome_COLLECTION_NEEDED Outcome = 40 // all shards must first create the collection, or set its dimension
+	// With one shard or several, and likewise only for the router.
+	Outcome_CHUNKS_NEEDED Outcome = 60 // the chunks of the document must be staged first
 )
 
 // Enum value maps for Outcome.
@@ -98,6 +100,7 @@ var (
 		38: "REDIRECTED",
 		39: "ID_ENTRY_NEEDED",
 		40: "COLLECTION_NEEDED",
+		60: "CHUNKS_NEEDED",
 	}
 	Outcome_value = map[string]int32{
 		"OUTCOME_UNSPECIFIED":  0,
@@ -129,6 +132,7 @@ var (
 		"REDIRECTED":           38,
 		"ID_ENTRY_NEEDED":      39,
 		"COLLECTION_NEEDED":    40,
+		"CHUNKS_NEEDED":        60,
 	}
 )
 
@@ -292,6 +296,8 @@ type Command struct {
 	//	*Command_StageSnippets
 	//	*Command_MoveKeys
 	//	*Command_Purge
+	//	*Command_StageChunk
+	//	*Command_DiscardChunks
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -562,6 +568,24 @@ func (x *Command) GetPurge() *Purge {
 	return nil
 }
 
+func (x *Command) GetStageChunk() *StageChunk {
+	if x != nil {
+		if x, ok := x.Op.(*Command_StageChunk); ok {
+			return x.StageChunk
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDiscardChunks() *DiscardChunks {
+	if x != nil {
+		if x, ok := x.Op.(*Command_DiscardChunks); ok {
+			return x.DiscardChunks
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -660,6 +684,14 @@ type Command_Purge struct {
 	Purge *Purge `protobuf:"bytes,50,opt,name=purge,proto3,oneof"`
 }
 
+type Command_StageChunk struct {
+	StageChunk *StageChunk `protobuf:"bytes,60,opt,name=stage_chunk,json=stageChunk,proto3,oneof"`
+}
+
+type Command_DiscardChunks struct {
+	DiscardChunks *DiscardChunks `protobuf:"bytes,61,opt,name=discard_chunks,json=discardChunks,proto3,oneof"`
+}
+
 func (*Command_Mutation) isCommand_Op() {}
 
 func (*Command_Batch) isCommand_Op() {}
@@ -705,6 +737,10 @@ func (*Command_StageSnippets) isCommand_Op() {}
 func (*Command_MoveKeys) isCommand_Op() {}
 
 func (*Command_Purge) isCommand_Op() {}
+
+func (*Command_StageChunk) isCommand_Op() {}
+
+func (*Command_DiscardChunks) isCommand_Op() {}
 
 // Idempotency makes a command apply at most once within the retention.
 type Idempotency struct {
@@ -1630,6 +1666,7 @@ type PutDocument struct {
 	Metric        string                 `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"`                               // the metric for which vectors were prepared (see Metric conflict in fsm); empty: no vectors
 	CreatedMs     *int64                 `protobuf:"varint,7,opt,name=created_ms,json=createdMs,proto3,oneof" json:"created_ms,omitempty"` // when it was created elsewhere; absent: now on creation, unchanged on replacement
 	ExpiresMs     int64                  `protobuf:"varint,8,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`       // when the document expires; 0: never
+	Staged        *StagedChunks          `protobuf:"bytes,60,opt,name=staged,proto3" json:"staged,omitempty"`                              // instead of snippets, if these don't fit into a log entry; not in a batch
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1720,6 +1757,328 @@ func (x *PutDocument) GetExpiresMs() int64 {
 	return 0
 }
 
+func (x *PutDocument) GetStaged() *StagedChunks {
+	if x != nil {
+		return x.Staged
+	}
+	return nil
+}
+
+// StagedChunks refers to the chunks that have the snippets of a PutDocument. If the put would be applied but for chunks
+// that the shard lacks, the outcome is CHUNKS_NEEDED. The id 0 never has chunks, so such a put is a dry run.
+type StagedChunks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Count         uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StagedChunks) Reset() {
+	*x = StagedChunks{}
+	mi := &file_fsm_command_command_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StagedChunks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StagedChunks) ProtoMessage() {}
+
+func (x *StagedChunks) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StagedChunks.ProtoReflect.Descriptor instead.
+func (*StagedChunks) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *StagedChunks) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *StagedChunks) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+// StageChunk stores some snippets of a large document, invisibly, until a PutDocument refers to them. Chunks are sent
+// in order, and may be repeated. The command's scope is the owner against whose share of the staging area they count.
+type StageChunk struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                   // random and not 0; the same in all chunks of the document
+	Number        uint32                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`                           // from 0
+	TotalBytes    uint64                 `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"` // of the encoded snippets of all chunks; chunk 0 reserves this much
+	Snippets      []*SnippetInput        `protobuf:"bytes,4,rep,name=snippets,proto3" json:"snippets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StageChunk) Reset() {
+	*x = StageChunk{}
+	mi := &file_fsm_command_command_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StageChunk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StageChunk) ProtoMessage() {}
+
+func (x *StageChunk) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StageChunk.ProtoReflect.Descriptor instead.
+func (*StageChunk) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *StageChunk) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *StageChunk) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *StageChunk) GetTotalBytes() uint64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
+func (x *StageChunk) GetSnippets() []*SnippetInput {
+	if x != nil {
+		return x.Snippets
+	}
+	return nil
+}
+
+// DiscardChunks deletes the chunks of the staged documents that meet either condition. Result.more says whether some
+// are left.
+type DiscardChunks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	UpToIndex     uint64                 `protobuf:"varint,2,opt,name=up_to_index,json=upToIndex,proto3" json:"up_to_index,omitempty"` // begun by the log entry at this index, or earlier
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiscardChunks) Reset() {
+	*x = DiscardChunks{}
+	mi := &file_fsm_command_command_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiscardChunks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiscardChunks) ProtoMessage() {}
+
+func (x *DiscardChunks) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiscardChunks.ProtoReflect.Descriptor instead.
+func (*DiscardChunks) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *DiscardChunks) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *DiscardChunks) GetUpToIndex() uint64 {
+	if x != nil {
+		return x.UpToIndex
+	}
+	return 0
+}
+
+// StagingArea is the row that lists the documents with staged chunks, oldest first.
+type StagingArea struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Documents     []*StagedDocument      `protobuf:"bytes,1,rep,name=documents,proto3" json:"documents,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StagingArea) Reset() {
+	*x = StagingArea{}
+	mi := &file_fsm_command_command_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StagingArea) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StagingArea) ProtoMessage() {}
+
+func (x *StagingArea) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StagingArea.ProtoReflect.Descriptor instead.
+func (*StagingArea) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *StagingArea) GetDocuments() []*StagedDocument {
+	if x != nil {
+		return x.Documents
+	}
+	return nil
+}
+
+type StagedDocument struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Owner         *Owner                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // of the log entry with chunk 0
+	TotalBytes    uint64                 `protobuf:"varint,4,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`                          // of the chunks so far
+	Chunks        uint32                 `protobuf:"varint,6,opt,name=chunks,proto3" json:"chunks,omitempty"`                        // how many have arrived
+	ExpiresMs     int64                  `protobuf:"varint,7,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"` // by the replicated clock
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StagedDocument) Reset() {
+	*x = StagedDocument{}
+	mi := &file_fsm_command_command_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StagedDocument) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StagedDocument) ProtoMessage() {}
+
+func (x *StagedDocument) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StagedDocument.ProtoReflect.Descriptor instead.
+func (*StagedDocument) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *StagedDocument) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *StagedDocument) GetOwner() *Owner {
+	if x != nil {
+		return x.Owner
+	}
+	return nil
+}
+
+func (x *StagedDocument) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *StagedDocument) GetTotalBytes() uint64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
+func (x *StagedDocument) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *StagedDocument) GetChunks() uint32 {
+	if x != nil {
+		return x.Chunks
+	}
+	return 0
+}
+
+func (x *StagedDocument) GetExpiresMs() int64 {
+	if x != nil {
+		return x.ExpiresMs
+	}
+	return 0
+}
+
 type PatchDocument struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1732,7 +2091,7 @@ type PatchDocument struct {
 
 func (x *PatchDocument) Reset() {
 	*x = PatchDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[12]
+	mi := &file_fsm_command_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1744,7 +2103,7 @@ func (x *PatchDocument) String() string {
 func (*PatchDocument) ProtoMessage() {}
 
 func (x *PatchDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[12]
+	mi := &file_fsm_command_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1757,7 +2116,7 @@ func (x *PatchDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchDocument.ProtoReflect.Descriptor instead.
 func (*PatchDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{12}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PatchDocument) GetId() string {
@@ -1798,7 +2157,7 @@ type DeleteDocument struct {
 
 func (x *DeleteDocument) Reset() {
 	*x = DeleteDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[13]
+	mi := &file_fsm_command_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1810,7 +2169,7 @@ func (x *DeleteDocument) String() string {
 func (*DeleteDocument) ProtoMessage() {}
 
 func (x *DeleteDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[13]
+	mi := &file_fsm_command_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1823,7 +2182,7 @@ func (x *DeleteDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDocument.ProtoReflect.Descriptor instead.
 func (*DeleteDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{13}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeleteDocument) GetId() string {
@@ -1852,7 +2211,7 @@ type AppendSnippets struct {
 
 func (x *AppendSnippets) Reset() {
 	*x = AppendSnippets{}
-	mi := &file_fsm_command_command_proto_msgTypes[14]
+	mi := &file_fsm_command_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +2223,7 @@ func (x *AppendSnippets) String() string {
 func (*AppendSnippets) ProtoMessage() {}
 
 func (x *AppendSnippets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[14]
+	mi := &file_fsm_command_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +2236,7 @@ func (x *AppendSnippets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendSnippets.ProtoReflect.Descriptor instead.
 func (*AppendSnippets) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{14}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AppendSnippets) GetId() string {
@@ -1915,7 +2274,7 @@ type PutSnippet struct {
 
 func (x *PutSnippet) Reset() {
 	*x = PutSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[15]
+	mi := &file_fsm_command_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2286,7 @@ func (x *PutSnippet) String() string {
 func (*PutSnippet) ProtoMessage() {}
 
 func (x *PutSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[15]
+	mi := &file_fsm_command_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2299,7 @@ func (x *PutSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSnippet.ProtoReflect.Descriptor instead.
 func (*PutSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{15}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PutSnippet) GetId() string {
@@ -1986,7 +2345,7 @@ type PatchSnippet struct {
 
 func (x *PatchSnippet) Reset() {
 	*x = PatchSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[16]
+	mi := &file_fsm_command_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +2357,7 @@ func (x *PatchSnippet) String() string {
 func (*PatchSnippet) ProtoMessage() {}
 
 func (x *PatchSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[16]
+	mi := &file_fsm_command_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +2370,7 @@ func (x *PatchSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchSnippet.ProtoReflect.Descriptor instead.
 func (*PatchSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{16}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PatchSnippet) GetId() string {
@@ -2074,7 +2433,7 @@ type DeleteSnippet struct {
 
 func (x *DeleteSnippet) Reset() {
 	*x = DeleteSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[17]
+	mi := &file_fsm_command_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2086,7 +2445,7 @@ func (x *DeleteSnippet) String() string {
 func (*DeleteSnippet) ProtoMessage() {}
 
 func (x *DeleteSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[17]
+	mi := &file_fsm_command_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2099,7 +2458,7 @@ func (x *DeleteSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnippet.ProtoReflect.Descriptor instead.
 func (*DeleteSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{17}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeleteSnippet) GetId() string {
@@ -2126,7 +2485,7 @@ type EmbeddingInput struct {
 
 func (x *EmbeddingInput) Reset() {
 	*x = EmbeddingInput{}
-	mi := &file_fsm_command_command_proto_msgTypes[18]
+	mi := &file_fsm_command_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2138,7 +2497,7 @@ func (x *EmbeddingInput) String() string {
 func (*EmbeddingInput) ProtoMessage() {}
 
 func (x *EmbeddingInput) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[18]
+	mi := &file_fsm_command_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2151,7 +2510,7 @@ func (x *EmbeddingInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmbeddingInput.ProtoReflect.Descriptor instead.
 func (*EmbeddingInput) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{18}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EmbeddingInput) GetIndex() uint32 {
@@ -2184,7 +2543,7 @@ type PutEmbeddings struct {
 
 func (x *PutEmbeddings) Reset() {
 	*x = PutEmbeddings{}
-	mi := &file_fsm_command_command_proto_msgTypes[19]
+	mi := &file_fsm_command_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2555,7 @@ func (x *PutEmbeddings) String() string {
 func (*PutEmbeddings) ProtoMessage() {}
 
 func (x *PutEmbeddings) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[19]
+	mi := &file_fsm_command_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2568,7 @@ func (x *PutEmbeddings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutEmbeddings.ProtoReflect.Descriptor instead.
 func (*PutEmbeddings) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{19}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PutEmbeddings) GetId() string {
@@ -2257,7 +2616,7 @@ type DeleteOwner struct {
 
 func (x *DeleteOwner) Reset() {
 	*x = DeleteOwner{}
-	mi := &file_fsm_command_command_proto_msgTypes[20]
+	mi := &file_fsm_command_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2269,7 +2628,7 @@ func (x *DeleteOwner) String() string {
 func (*DeleteOwner) ProtoMessage() {}
 
 func (x *DeleteOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[20]
+	mi := &file_fsm_command_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2282,7 +2641,7 @@ func (x *DeleteOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOwner.ProtoReflect.Descriptor instead.
 func (*DeleteOwner) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{20}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteOwner) GetOwner() *Owner {
@@ -2306,7 +2665,7 @@ type DeleteDocuments struct {
 
 func (x *DeleteDocuments) Reset() {
 	*x = DeleteDocuments{}
-	mi := &file_fsm_command_command_proto_msgTypes[21]
+	mi := &file_fsm_command_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2677,7 @@ func (x *DeleteDocuments) String() string {
 func (*DeleteDocuments) ProtoMessage() {}
 
 func (x *DeleteDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[21]
+	mi := &file_fsm_command_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2690,7 @@ func (x *DeleteDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDocuments.ProtoReflect.Descriptor instead.
 func (*DeleteDocuments) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{21}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteDocuments) GetDocuments() []*FoundDocument {
@@ -2365,7 +2724,7 @@ type FoundDocument struct {
 
 func (x *FoundDocument) Reset() {
 	*x = FoundDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[22]
+	mi := &file_fsm_command_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2736,7 @@ func (x *FoundDocument) String() string {
 func (*FoundDocument) ProtoMessage() {}
 
 func (x *FoundDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[22]
+	mi := &file_fsm_command_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2749,7 @@ func (x *FoundDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundDocument.ProtoReflect.Descriptor instead.
 func (*FoundDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{22}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FoundDocument) GetId() string {
@@ -2420,7 +2779,7 @@ type PatchDocuments struct {
 
 func (x *PatchDocuments) Reset() {
 	*x = PatchDocuments{}
-	mi := &file_fsm_command_command_proto_msgTypes[23]
+	mi := &file_fsm_command_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2432,7 +2791,7 @@ func (x *PatchDocuments) String() string {
 func (*PatchDocuments) ProtoMessage() {}
 
 func (x *PatchDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[23]
+	mi := &file_fsm_command_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2445,7 +2804,7 @@ func (x *PatchDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchDocuments.ProtoReflect.Descriptor instead.
 func (*PatchDocuments) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{23}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PatchDocuments) GetDocuments() []*FoundDocument {
@@ -2485,7 +2844,7 @@ type SetVectors struct {
 
 func (x *SetVectors) Reset() {
 	*x = SetVectors{}
-	mi := &file_fsm_command_command_proto_msgTypes[24]
+	mi := &file_fsm_command_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2856,7 @@ func (x *SetVectors) String() string {
 func (*SetVectors) ProtoMessage() {}
 
 func (x *SetVectors) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[24]
+	mi := &file_fsm_command_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2869,7 @@ func (x *SetVectors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVectors.ProtoReflect.Descriptor instead.
 func (*SetVectors) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{24}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetVectors) GetCollectionId() uint32 {
@@ -2553,7 +2912,7 @@ type DropVectors struct {
 
 func (x *DropVectors) Reset() {
 	*x = DropVectors{}
-	mi := &file_fsm_command_command_proto_msgTypes[25]
+	mi := &file_fsm_command_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2565,7 +2924,7 @@ func (x *DropVectors) String() string {
 func (*DropVectors) ProtoMessage() {}
 
 func (x *DropVectors) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[25]
+	mi := &file_fsm_command_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2578,7 +2937,7 @@ func (x *DropVectors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropVectors.ProtoReflect.Descriptor instead.
 func (*DropVectors) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{25}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DropVectors) GetCollectionId() uint32 {
@@ -2605,7 +2964,7 @@ type NumberedVector struct {
 
 func (x *NumberedVector) Reset() {
 	*x = NumberedVector{}
-	mi := &file_fsm_command_command_proto_msgTypes[26]
+	mi := &file_fsm_command_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2617,7 +2976,7 @@ func (x *NumberedVector) String() string {
 func (*NumberedVector) ProtoMessage() {}
 
 func (x *NumberedVector) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[26]
+	mi := &file_fsm_command_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2630,7 +2989,7 @@ func (x *NumberedVector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NumberedVector.ProtoReflect.Descriptor instead.
 func (*NumberedVector) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{26}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NumberedVector) GetNumber() uint64 {
@@ -2662,7 +3021,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_fsm_command_command_proto_msgTypes[27]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2674,7 +3033,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[27]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2687,7 +3046,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{27}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Tick) GetNodeId() string {
@@ -2721,7 +3080,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_fsm_command_command_proto_msgTypes[28]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +3092,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[28]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +3105,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{28}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2788,7 +3147,7 @@ type SetMember struct {
 
 func (x *SetMember) Reset() {
 	*x = SetMember{}
-	mi := &file_fsm_command_command_proto_msgTypes[29]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +3159,7 @@ func (x *SetMember) String() string {
 func (*SetMember) ProtoMessage() {}
 
 func (x *SetMember) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[29]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +3172,7 @@ func (x *SetMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMember.ProtoReflect.Descriptor instead.
 func (*SetMember) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{29}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetMember) GetMember() *Member {
@@ -2832,7 +3191,7 @@ type RemoveMember struct {
 
 func (x *RemoveMember) Reset() {
 	*x = RemoveMember{}
-	mi := &file_fsm_command_command_proto_msgTypes[30]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2844,7 +3203,7 @@ func (x *RemoveMember) String() string {
 func (*RemoveMember) ProtoMessage() {}
 
 func (x *RemoveMember) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[30]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2857,7 +3216,7 @@ func (x *RemoveMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMember.ProtoReflect.Descriptor instead.
 func (*RemoveMember) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{30}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RemoveMember) GetNodeId() string {
@@ -2880,7 +3239,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2892,7 +3251,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2905,7 +3264,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Member) GetNodeId() string {
@@ -2953,7 +3312,7 @@ type SetLimits struct {
 
 func (x *SetLimits) Reset() {
 	*x = SetLimits{}
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3324,7 @@ func (x *SetLimits) String() string {
 func (*SetLimits) ProtoMessage() {}
 
 func (x *SetLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3337,7 @@ func (x *SetLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimits.ProtoReflect.Descriptor instead.
 func (*SetLimits) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetLimits) GetRateLimits() []*RateLimit {
@@ -3001,7 +3360,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3013,7 +3372,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3026,7 +3385,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RateLimit) GetScope() string {
@@ -3066,7 +3425,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3078,7 +3437,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3091,7 +3450,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -3110,7 +3469,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3122,7 +3481,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3135,7 +3494,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -3157,7 +3516,7 @@ type SetLevel struct {
 
 func (x *SetLevel) Reset() {
 	*x = SetLevel{}
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3169,7 +3528,7 @@ func (x *SetLevel) String() string {
 func (*SetLevel) ProtoMessage() {}
 
 func (x *SetLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3182,7 +3541,7 @@ func (x *SetLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLevel.ProtoReflect.Descriptor instead.
 func (*SetLevel) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SetLevel) GetLevel() uint32 {
@@ -3211,7 +3570,7 @@ type RemoveTombstones struct {
 
 func (x *RemoveTombstones) Reset() {
 	*x = RemoveTombstones{}
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3223,7 +3582,7 @@ func (x *RemoveTombstones) String() string {
 func (*RemoveTombstones) ProtoMessage() {}
 
 func (x *RemoveTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3236,7 +3595,7 @@ func (x *RemoveTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTombstones.ProtoReflect.Descriptor instead.
 func (*RemoveTombstones) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RemoveTombstones) GetUpToIndex() uint64 {
@@ -3267,7 +3626,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3279,7 +3638,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3292,7 +3651,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Purge) GetResults() []*PurgedResult {
@@ -3331,7 +3690,7 @@ type PurgedResult struct {
 
 func (x *PurgedResult) Reset() {
 	*x = PurgedResult{}
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3343,7 +3702,7 @@ func (x *PurgedResult) String() string {
 func (*PurgedResult) ProtoMessage() {}
 
 func (x *PurgedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3356,7 +3715,7 @@ func (x *PurgedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgedResult.ProtoReflect.Descriptor instead.
 func (*PurgedResult) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PurgedResult) GetKeyHash() []byte {
@@ -3404,7 +3763,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3416,7 +3775,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3429,7 +3788,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Token) GetId() string {
@@ -3510,7 +3869,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3522,7 +3881,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3535,7 +3894,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Result) GetOutcome() Outcome {
@@ -3684,7 +4043,7 @@ type QuotaViolation struct {
 
 func (x *QuotaViolation) Reset() {
 	*x = QuotaViolation{}
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3696,7 +4055,7 @@ func (x *QuotaViolation) String() string {
 func (*QuotaViolation) ProtoMessage() {}
 
 func (x *QuotaViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3709,7 +4068,7 @@ func (x *QuotaViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaViolation.ProtoReflect.Descriptor instead.
 func (*QuotaViolation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *QuotaViolation) GetResource() string {
@@ -3758,7 +4117,7 @@ type ResultDocument struct {
 
 func (x *ResultDocument) Reset() {
 	*x = ResultDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3770,7 +4129,7 @@ func (x *ResultDocument) String() string {
 func (*ResultDocument) ProtoMessage() {}
 
 func (x *ResultDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[43]
+	mi := &file_fsm_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3783,7 +4142,7 @@ func (x *ResultDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultDocument.ProtoReflect.Descriptor instead.
 func (*ResultDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ResultDocument) GetCollection() string {
@@ -3880,7 +4239,7 @@ type ResultCollection struct {
 
 func (x *ResultCollection) Reset() {
 	*x = ResultCollection{}
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +4251,7 @@ func (x *ResultCollection) String() string {
 func (*ResultCollection) ProtoMessage() {}
 
 func (x *ResultCollection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[44]
+	mi := &file_fsm_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +4264,7 @@ func (x *ResultCollection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultCollection.ProtoReflect.Descriptor instead.
 func (*ResultCollection) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{44}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ResultCollection) GetName() string {
@@ -4034,7 +4393,7 @@ type ResultSnippet struct {
 
 func (x *ResultSnippet) Reset() {
 	*x = ResultSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4046,7 +4405,7 @@ func (x *ResultSnippet) String() string {
 func (*ResultSnippet) ProtoMessage() {}
 
 func (x *ResultSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[45]
+	mi := &file_fsm_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4059,7 +4418,7 @@ func (x *ResultSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultSnippet.ProtoReflect.Descriptor instead.
 func (*ResultSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{45}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ResultSnippet) GetIndex() uint32 {
@@ -4125,7 +4484,7 @@ type SetSlots struct {
 
 func (x *SetSlots) Reset() {
 	*x = SetSlots{}
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4137,7 +4496,7 @@ func (x *SetSlots) String() string {
 func (*SetSlots) ProtoMessage() {}
 
 func (x *SetSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[46]
+	mi := &file_fsm_command_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4150,7 +4509,7 @@ func (x *SetSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSlots.ProtoReflect.Descriptor instead.
 func (*SetSlots) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{46}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SetSlots) GetShard() string {
@@ -4241,7 +4600,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4253,7 +4612,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[47]
+	mi := &file_fsm_command_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4266,7 +4625,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{47}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Place) GetSlot() uint32 {
@@ -4324,7 +4683,7 @@ type ReleaseID struct {
 
 func (x *ReleaseID) Reset() {
 	*x = ReleaseID{}
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4336,7 +4695,7 @@ func (x *ReleaseID) String() string {
 func (*ReleaseID) ProtoMessage() {}
 
 func (x *ReleaseID) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[48]
+	mi := &file_fsm_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4349,7 +4708,7 @@ func (x *ReleaseID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseID.ProtoReflect.Descriptor instead.
 func (*ReleaseID) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{48}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ReleaseID) GetId() string {
@@ -4386,7 +4745,7 @@ type IDEntries struct {
 
 func (x *IDEntries) Reset() {
 	*x = IDEntries{}
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4398,7 +4757,7 @@ func (x *IDEntries) String() string {
 func (*IDEntries) ProtoMessage() {}
 
 func (x *IDEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[49]
+	mi := &file_fsm_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4411,7 +4770,7 @@ func (x *IDEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IDEntries.ProtoReflect.Descriptor instead.
 func (*IDEntries) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{49}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *IDEntries) GetCollection() string {
@@ -4451,7 +4810,7 @@ type IDEntry struct {
 
 func (x *IDEntry) Reset() {
 	*x = IDEntry{}
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4463,7 +4822,7 @@ func (x *IDEntry) String() string {
 func (*IDEntry) ProtoMessage() {}
 
 func (x *IDEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[50]
+	mi := &file_fsm_command_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4476,7 +4835,7 @@ func (x *IDEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IDEntry.ProtoReflect.Descriptor instead.
 func (*IDEntry) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{50}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *IDEntry) GetId() string {
@@ -4523,7 +4882,7 @@ type Prepare struct {
 
 func (x *Prepare) Reset() {
 	*x = Prepare{}
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4535,7 +4894,7 @@ func (x *Prepare) String() string {
 func (*Prepare) ProtoMessage() {}
 
 func (x *Prepare) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[51]
+	mi := &file_fsm_command_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4548,7 +4907,7 @@ func (x *Prepare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prepare.ProtoReflect.Descriptor instead.
 func (*Prepare) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{51}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Prepare) GetId() string {
@@ -4596,7 +4955,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4608,7 +4967,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[52]
+	mi := &file_fsm_command_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4621,7 +4980,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{52}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Commit) GetId() string {
@@ -4670,7 +5029,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4682,7 +5041,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[53]
+	mi := &file_fsm_command_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4695,7 +5054,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{53}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Position) GetShard() string {
@@ -4725,7 +5084,7 @@ type TxnOperation struct {
 
 func (x *TxnOperation) Reset() {
 	*x = TxnOperation{}
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4737,7 +5096,7 @@ func (x *TxnOperation) String() string {
 func (*TxnOperation) ProtoMessage() {}
 
 func (x *TxnOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[54]
+	mi := &file_fsm_command_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4750,7 +5109,7 @@ func (x *TxnOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnOperation.ProtoReflect.Descriptor instead.
 func (*TxnOperation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{54}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *TxnOperation) GetMutation() *Mutation {
@@ -4785,7 +5144,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4797,7 +5156,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[55]
+	mi := &file_fsm_command_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4810,7 +5169,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{55}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Resolve) GetId() string {
@@ -4833,7 +5192,7 @@ type Finish struct {
 
 func (x *Finish) Reset() {
 	*x = Finish{}
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4845,7 +5204,7 @@ func (x *Finish) String() string {
 func (*Finish) ProtoMessage() {}
 
 func (x *Finish) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[56]
+	mi := &file_fsm_command_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4858,7 +5217,7 @@ func (x *Finish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finish.ProtoReflect.Descriptor instead.
 func (*Finish) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{56}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Finish) GetId() string {
@@ -4894,7 +5253,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4906,7 +5265,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[57]
+	mi := &file_fsm_command_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4919,7 +5278,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{57}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Forget) GetIds() []string {
@@ -4952,7 +5311,7 @@ type TxnState struct {
 
 func (x *TxnState) Reset() {
 	*x = TxnState{}
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4964,7 +5323,7 @@ func (x *TxnState) String() string {
 func (*TxnState) ProtoMessage() {}
 
 func (x *TxnState) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[58]
+	mi := &file_fsm_command_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4977,7 +5336,7 @@ func (x *TxnState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnState.ProtoReflect.Descriptor instead.
 func (*TxnState) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{58}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *TxnState) GetSettled() uint64 {
@@ -5027,7 +5386,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5039,7 +5398,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[59]
+	mi := &file_fsm_command_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5052,7 +5411,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{59}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Reservation) GetCollection() string {
@@ -5080,7 +5439,7 @@ type MoveAway struct {
 
 func (x *MoveAway) Reset() {
 	*x = MoveAway{}
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5092,7 +5451,7 @@ func (x *MoveAway) String() string {
 func (*MoveAway) ProtoMessage() {}
 
 func (x *MoveAway) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[60]
+	mi := &file_fsm_command_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5105,7 +5464,7 @@ func (x *MoveAway) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAway.ProtoReflect.Descriptor instead.
 func (*MoveAway) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{60}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *MoveAway) GetIds() []*MovedID {
@@ -5130,7 +5489,7 @@ type MovedID struct {
 
 func (x *MovedID) Reset() {
 	*x = MovedID{}
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5142,7 +5501,7 @@ func (x *MovedID) String() string {
 func (*MovedID) ProtoMessage() {}
 
 func (x *MovedID) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[61]
+	mi := &file_fsm_command_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5155,7 +5514,7 @@ func (x *MovedID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedID.ProtoReflect.Descriptor instead.
 func (*MovedID) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{61}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *MovedID) GetId() string {
@@ -5211,7 +5570,7 @@ type MoveHere struct {
 
 func (x *MoveHere) Reset() {
 	*x = MoveHere{}
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5223,7 +5582,7 @@ func (x *MoveHere) String() string {
 func (*MoveHere) ProtoMessage() {}
 
 func (x *MoveHere) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[62]
+	mi := &file_fsm_command_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5236,7 +5595,7 @@ func (x *MoveHere) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveHere.ProtoReflect.Descriptor instead.
 func (*MoveHere) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{62}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *MoveHere) GetDocuments() []*MovedDocument {
@@ -5271,7 +5630,7 @@ type MovedDocument struct {
 
 func (x *MovedDocument) Reset() {
 	*x = MovedDocument{}
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5283,7 +5642,7 @@ func (x *MovedDocument) String() string {
 func (*MovedDocument) ProtoMessage() {}
 
 func (x *MovedDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[63]
+	mi := &file_fsm_command_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5296,7 +5655,7 @@ func (x *MovedDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedDocument.ProtoReflect.Descriptor instead.
 func (*MovedDocument) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{63}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *MovedDocument) GetDocument() *PutDocument {
@@ -5366,7 +5725,7 @@ type MovedSnippet struct {
 
 func (x *MovedSnippet) Reset() {
 	*x = MovedSnippet{}
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5378,7 +5737,7 @@ func (x *MovedSnippet) String() string {
 func (*MovedSnippet) ProtoMessage() {}
 
 func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[64]
+	mi := &file_fsm_command_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5391,7 +5750,7 @@ func (x *MovedSnippet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedSnippet.ProtoReflect.Descriptor instead.
 func (*MovedSnippet) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{64}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *MovedSnippet) GetSnippet() *SnippetInput {
@@ -5430,7 +5789,7 @@ type StageSnippets struct {
 
 func (x *StageSnippets) Reset() {
 	*x = StageSnippets{}
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5442,7 +5801,7 @@ func (x *StageSnippets) String() string {
 func (*StageSnippets) ProtoMessage() {}
 
 func (x *StageSnippets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[65]
+	mi := &file_fsm_command_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5455,7 +5814,7 @@ func (x *StageSnippets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageSnippets.ProtoReflect.Descriptor instead.
 func (*StageSnippets) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{65}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *StageSnippets) GetCollection() string {
@@ -5503,7 +5862,7 @@ type MoveKeys struct {
 
 func (x *MoveKeys) Reset() {
 	*x = MoveKeys{}
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5515,7 +5874,7 @@ func (x *MoveKeys) String() string {
 func (*MoveKeys) ProtoMessage() {}
 
 func (x *MoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[66]
+	mi := &file_fsm_command_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5528,7 +5887,7 @@ func (x *MoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveKeys.ProtoReflect.Descriptor instead.
 func (*MoveKeys) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{66}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *MoveKeys) GetKeys() []*MovedKey {
@@ -5549,7 +5908,7 @@ type MovedKey struct {
 
 func (x *MovedKey) Reset() {
 	*x = MovedKey{}
-	mi := &file_fsm_command_command_proto_msgTypes[67]
+	mi := &file_fsm_command_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5561,7 +5920,7 @@ func (x *MovedKey) String() string {
 func (*MovedKey) ProtoMessage() {}
 
 func (x *MovedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[67]
+	mi := &file_fsm_command_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5574,7 +5933,7 @@ func (x *MovedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedKey.ProtoReflect.Descriptor instead.
 func (*MovedKey) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{67}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *MovedKey) GetHash() []byte {
@@ -5608,7 +5967,7 @@ type SetCatalog struct {
 
 func (x *SetCatalog) Reset() {
 	*x = SetCatalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[68]
+	mi := &file_fsm_command_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5620,7 +5979,7 @@ func (x *SetCatalog) String() string {
 func (*SetCatalog) ProtoMessage() {}
 
 func (x *SetCatalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[68]
+	mi := &file_fsm_command_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5633,7 +5992,7 @@ func (x *SetCatalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCatalog.ProtoReflect.Descriptor instead.
 func (*SetCatalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{68}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SetCatalog) GetCatalog() *Catalog {
@@ -5661,7 +6020,7 @@ type Catalog struct {
 
 func (x *Catalog) Reset() {
 	*x = Catalog{}
-	mi := &file_fsm_command_command_proto_msgTypes[69]
+	mi := &file_fsm_command_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5673,7 +6032,7 @@ func (x *Catalog) String() string {
 func (*Catalog) ProtoMessage() {}
 
 func (x *Catalog) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[69]
+	mi := &file_fsm_command_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5686,7 +6045,7 @@ func (x *Catalog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Catalog.ProtoReflect.Descriptor instead.
 func (*Catalog) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{69}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Catalog) GetVersion() uint64 {
@@ -5762,7 +6121,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_fsm_command_command_proto_msgTypes[70]
+	mi := &file_fsm_command_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5774,7 +6133,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[70]
+	mi := &file_fsm_command_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5787,7 +6146,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{70}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Shard) GetName() string {
@@ -5846,7 +6205,7 @@ type PreparedPart struct {
 
 func (x *PreparedPart) Reset() {
 	*x = PreparedPart{}
-	mi := &file_fsm_command_command_proto_msgTypes[71]
+	mi := &file_fsm_command_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +6217,7 @@ func (x *PreparedPart) String() string {
 func (*PreparedPart) ProtoMessage() {}
 
 func (x *PreparedPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[71]
+	mi := &file_fsm_command_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +6230,7 @@ func (x *PreparedPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreparedPart.ProtoReflect.Descriptor instead.
 func (*PreparedPart) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{71}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PreparedPart) GetCommand() *Command {
@@ -5915,7 +6274,7 @@ type QuotaReservation struct {
 
 func (x *QuotaReservation) Reset() {
 	*x = QuotaReservation{}
-	mi := &file_fsm_command_command_proto_msgTypes[72]
+	mi := &file_fsm_command_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5927,7 +6286,7 @@ func (x *QuotaReservation) String() string {
 func (*QuotaReservation) ProtoMessage() {}
 
 func (x *QuotaReservation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[72]
+	mi := &file_fsm_command_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5940,7 +6299,7 @@ func (x *QuotaReservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaReservation.ProtoReflect.Descriptor instead.
 func (*QuotaReservation) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{72}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *QuotaReservation) GetCollection() string {
@@ -5986,7 +6345,7 @@ type CommitRecord struct {
 
 func (x *CommitRecord) Reset() {
 	*x = CommitRecord{}
-	mi := &file_fsm_command_command_proto_msgTypes[73]
+	mi := &file_fsm_command_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5998,7 +6357,7 @@ func (x *CommitRecord) String() string {
 func (*CommitRecord) ProtoMessage() {}
 
 func (x *CommitRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[73]
+	mi := &file_fsm_command_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6011,7 +6370,7 @@ func (x *CommitRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRecord.ProtoReflect.Descriptor instead.
 func (*CommitRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{73}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *CommitRecord) GetMs() int64 {
@@ -6055,7 +6414,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"\x19fsm/command/command.proto\x12\x11snipdb.command.v1\"?\n" +
 	"\x05Entry\x126\n" +
-	"\bcommands\x18\x01 \x03(\v2\x1a.snipdb.command.v1.CommandR\bcommands\"\xb9\f\n" +
+	"\bcommands\x18\x01 \x03(\v2\x1a.snipdb.command.v1.CommandR\bcommands\"\xc6\r\n" +
 	"\aCommand\x12\x1f\n" +
 	"\vproposed_ms\x18\x01 \x01(\x03R\n" +
 	"proposedMs\x12@\n" +
@@ -6087,7 +6446,10 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"setCatalog\x12I\n" +
 	"\x0estage_snippets\x18\x1d \x01(\v2 .snipdb.command.v1.StageSnippetsH\x00R\rstageSnippets\x12:\n" +
 	"\tmove_keys\x18\x1e \x01(\v2\x1b.snipdb.command.v1.MoveKeysH\x00R\bmoveKeys\x120\n" +
-	"\x05purge\x182 \x01(\v2\x18.snipdb.command.v1.PurgeH\x00R\x05purgeB\x04\n" +
+	"\x05purge\x182 \x01(\v2\x18.snipdb.command.v1.PurgeH\x00R\x05purge\x12@\n" +
+	"\vstage_chunk\x18< \x01(\v2\x1d.snipdb.command.v1.StageChunkH\x00R\n" +
+	"stageChunk\x12I\n" +
+	"\x0ediscard_chunks\x18= \x01(\v2 .snipdb.command.v1.DiscardChunksH\x00R\rdiscardChunksB\x04\n" +
 	"\x02op\"a\n" +
 	"\vIdempotency\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12!\n" +
@@ -6169,7 +6531,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\acontent\x18\x01 \x01(\tR\acontent\x12!\n" +
 	"\fcontent_hash\x18\x02 \x01(\fR\vcontentHash\x12\x16\n" +
 	"\x06vector\x18\x03 \x01(\fR\x06vector\x12\x14\n" +
-	"\x05model\x18\x04 \x01(\tR\x05model\"\xa6\x02\n" +
+	"\x05model\x18\x04 \x01(\tR\x05model\"\xdf\x02\n" +
 	"\vPutDocument\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x05owner\x18\x02 \x01(\v2\x18.snipdb.command.v1.OwnerR\x05owner\x12\x14\n" +
@@ -6180,8 +6542,34 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\a \x01(\x03H\x00R\tcreatedMs\x88\x01\x01\x12\x1d\n" +
 	"\n" +
-	"expires_ms\x18\b \x01(\x03R\texpiresMsB\r\n" +
-	"\v_created_ms\"\x9e\x01\n" +
+	"expires_ms\x18\b \x01(\x03R\texpiresMs\x127\n" +
+	"\x06staged\x18< \x01(\v2\x1f.snipdb.command.v1.StagedChunksR\x06stagedB\r\n" +
+	"\v_created_ms\"4\n" +
+	"\fStagedChunks\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\"\x92\x01\n" +
+	"\n" +
+	"StageChunk\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1f\n" +
+	"\vtotal_bytes\x18\x03 \x01(\x04R\n" +
+	"totalBytes\x12;\n" +
+	"\bsnippets\x18\x04 \x03(\v2\x1f.snipdb.command.v1.SnippetInputR\bsnippets\"?\n" +
+	"\rDiscardChunks\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1e\n" +
+	"\vup_to_index\x18\x02 \x01(\x04R\tupToIndex\"N\n" +
+	"\vStagingArea\x12?\n" +
+	"\tdocuments\x18\x01 \x03(\v2!.snipdb.command.v1.StagedDocumentR\tdocuments\"\xd4\x01\n" +
+	"\x0eStagedDocument\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12.\n" +
+	"\x05owner\x18\x02 \x01(\v2\x18.snipdb.command.v1.OwnerR\x05owner\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1f\n" +
+	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
+	"totalBytes\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x16\n" +
+	"\x06chunks\x18\x06 \x01(\rR\x06chunks\x12\x1d\n" +
+	"\n" +
+	"expires_ms\x18\a \x01(\x03R\texpiresMs\"\x9e\x01\n" +
 	"\rPatchDocument\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x19\n" +
 	"\x05title\x18\x02 \x01(\tH\x00R\x05title\x88\x01\x01\x12%\n" +
@@ -6553,7 +6941,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12 \n" +
 	"\vcoordinator\x18\x04 \x01(\tR\vcoordinator\x12\x1f\n" +
 	"\vabort_index\x18\x05 \x01(\x04R\n" +
-	"abortIndex*\xb9\x04\n" +
+	"abortIndex*\xcc\x04\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aCREATED\x10\x01\x12\v\n" +
@@ -6585,7 +6973,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"REDIRECTED\x10&\x12\x13\n" +
 	"\x0fID_ENTRY_NEEDED\x10'\x12\x15\n" +
-	"\x11COLLECTION_NEEDED\x10(*@\n" +
+	"\x11COLLECTION_NEEDED\x10(\x12\x11\n" +
+	"\rCHUNKS_NEEDED\x10<*@\n" +
 	"\n" +
 	"ShardState\x12\n" +
 	"\n" +
@@ -6607,7 +6996,7 @@ func file_fsm_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
 var file_fsm_command_command_proto_goTypes = []any{
 	(Outcome)(0),             // 0: snipdb.command.v1.Outcome
 	(ShardState)(0),          // 1: snipdb.command.v1.ShardState
@@ -6623,68 +7012,73 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*Owner)(nil),            // 11: snipdb.command.v1.Owner
 	(*SnippetInput)(nil),     // 12: snipdb.command.v1.SnippetInput
 	(*PutDocument)(nil),      // 13: snipdb.command.v1.PutDocument
-	(*PatchDocument)(nil),    // 14: snipdb.command.v1.PatchDocument
-	(*DeleteDocument)(nil),   // 15: snipdb.command.v1.DeleteDocument
-	(*AppendSnippets)(nil),   // 16: snipdb.command.v1.AppendSnippets
-	(*PutSnippet)(nil),       // 17: snipdb.command.v1.PutSnippet
-	(*PatchSnippet)(nil),     // 18: snipdb.command.v1.PatchSnippet
-	(*DeleteSnippet)(nil),    // 19: snipdb.command.v1.DeleteSnippet
-	(*EmbeddingInput)(nil),   // 20: snipdb.command.v1.EmbeddingInput
-	(*PutEmbeddings)(nil),    // 21: snipdb.command.v1.PutEmbeddings
-	(*DeleteOwner)(nil),      // 22: snipdb.command.v1.DeleteOwner
-	(*DeleteDocuments)(nil),  // 23: snipdb.command.v1.DeleteDocuments
-	(*FoundDocument)(nil),    // 24: snipdb.command.v1.FoundDocument
-	(*PatchDocuments)(nil),   // 25: snipdb.command.v1.PatchDocuments
-	(*SetVectors)(nil),       // 26: snipdb.command.v1.SetVectors
-	(*DropVectors)(nil),      // 27: snipdb.command.v1.DropVectors
-	(*NumberedVector)(nil),   // 28: snipdb.command.v1.NumberedVector
-	(*Tick)(nil),             // 29: snipdb.command.v1.Tick
-	(*InitCluster)(nil),      // 30: snipdb.command.v1.InitCluster
-	(*SetMember)(nil),        // 31: snipdb.command.v1.SetMember
-	(*RemoveMember)(nil),     // 32: snipdb.command.v1.RemoveMember
-	(*Member)(nil),           // 33: snipdb.command.v1.Member
-	(*SetLimits)(nil),        // 34: snipdb.command.v1.SetLimits
-	(*RateLimit)(nil),        // 35: snipdb.command.v1.RateLimit
-	(*CreateToken)(nil),      // 36: snipdb.command.v1.CreateToken
-	(*RevokeToken)(nil),      // 37: snipdb.command.v1.RevokeToken
-	(*SetLevel)(nil),         // 38: snipdb.command.v1.SetLevel
-	(*RemoveTombstones)(nil), // 39: snipdb.command.v1.RemoveTombstones
-	(*Purge)(nil),            // 40: snipdb.command.v1.Purge
-	(*PurgedResult)(nil),     // 41: snipdb.command.v1.PurgedResult
-	(*Token)(nil),            // 42: snipdb.command.v1.Token
-	(*Result)(nil),           // 43: snipdb.command.v1.Result
-	(*QuotaViolation)(nil),   // 44: snipdb.command.v1.QuotaViolation
-	(*ResultDocument)(nil),   // 45: snipdb.command.v1.ResultDocument
-	(*ResultCollection)(nil), // 46: snipdb.command.v1.ResultCollection
-	(*ResultSnippet)(nil),    // 47: snipdb.command.v1.ResultSnippet
-	(*SetSlots)(nil),         // 48: snipdb.command.v1.SetSlots
-	(*Place)(nil),            // 49: snipdb.command.v1.Place
-	(*ReleaseID)(nil),        // 50: snipdb.command.v1.ReleaseID
-	(*IDEntries)(nil),        // 51: snipdb.command.v1.IDEntries
-	(*IDEntry)(nil),          // 52: snipdb.command.v1.IDEntry
-	(*Prepare)(nil),          // 53: snipdb.command.v1.Prepare
-	(*Commit)(nil),           // 54: snipdb.command.v1.Commit
-	(*Position)(nil),         // 55: snipdb.command.v1.Position
-	(*TxnOperation)(nil),     // 56: snipdb.command.v1.TxnOperation
-	(*Resolve)(nil),          // 57: snipdb.command.v1.Resolve
-	(*Finish)(nil),           // 58: snipdb.command.v1.Finish
-	(*Forget)(nil),           // 59: snipdb.command.v1.Forget
-	(*TxnState)(nil),         // 60: snipdb.command.v1.TxnState
-	(*Reservation)(nil),      // 61: snipdb.command.v1.Reservation
-	(*MoveAway)(nil),         // 62: snipdb.command.v1.MoveAway
-	(*MovedID)(nil),          // 63: snipdb.command.v1.MovedID
-	(*MoveHere)(nil),         // 64: snipdb.command.v1.MoveHere
-	(*MovedDocument)(nil),    // 65: snipdb.command.v1.MovedDocument
-	(*MovedSnippet)(nil),     // 66: snipdb.command.v1.MovedSnippet
-	(*StageSnippets)(nil),    // 67: snipdb.command.v1.StageSnippets
-	(*MoveKeys)(nil),         // 68: snipdb.command.v1.MoveKeys
-	(*MovedKey)(nil),         // 69: snipdb.command.v1.MovedKey
-	(*SetCatalog)(nil),       // 70: snipdb.command.v1.SetCatalog
-	(*Catalog)(nil),          // 71: snipdb.command.v1.Catalog
-	(*Shard)(nil),            // 72: snipdb.command.v1.Shard
-	(*PreparedPart)(nil),     // 73: snipdb.command.v1.PreparedPart
-	(*QuotaReservation)(nil), // 74: snipdb.command.v1.QuotaReservation
-	(*CommitRecord)(nil),     // 75: snipdb.command.v1.CommitRecord
+	(*StagedChunks)(nil),     // 14: snipdb.command.v1.StagedChunks
+	(*StageChunk)(nil),       // 15: snipdb.command.v1.StageChunk
+	(*DiscardChunks)(nil),    // 16: snipdb.command.v1.DiscardChunks
+	(*StagingArea)(nil),      // 17: snipdb.command.v1.StagingArea
+	(*StagedDocument)(nil),   // 18: snipdb.command.v1.StagedDocument
+	(*PatchDocument)(nil),    // 19: snipdb.command.v1.PatchDocument
+	(*DeleteDocument)(nil),   // 20: snipdb.command.v1.DeleteDocument
+	(*AppendSnippets)(nil),   // 21: snipdb.command.v1.AppendSnippets
+	(*PutSnippet)(nil),       // 22: snipdb.command.v1.PutSnippet
+	(*PatchSnippet)(nil),     // 23: snipdb.command.v1.PatchSnippet
+	(*DeleteSnippet)(nil),    // 24: snipdb.command.v1.DeleteSnippet
+	(*EmbeddingInput)(nil),   // 25: snipdb.command.v1.EmbeddingInput
+	(*PutEmbeddings)(nil),    // 26: snipdb.command.v1.PutEmbeddings
+	(*DeleteOwner)(nil),      // 27: snipdb.command.v1.DeleteOwner
+	(*DeleteDocuments)(nil),  // 28: snipdb.command.v1.DeleteDocuments
+	(*FoundDocument)(nil),    // 29: snipdb.command.v1.FoundDocument
+	(*PatchDocuments)(nil),   // 30: snipdb.command.v1.PatchDocuments
+	(*SetVectors)(nil),       // 31: snipdb.command.v1.SetVectors
+	(*DropVectors)(nil),      // 32: snipdb.command.v1.DropVectors
+	(*NumberedVector)(nil),   // 33: snipdb.command.v1.NumberedVector
+	(*Tick)(nil),             // 34: snipdb.command.v1.Tick
+	(*InitCluster)(nil),      // 35: snipdb.command.v1.InitCluster
+	(*SetMember)(nil),        // 36: snipdb.command.v1.SetMember
+	(*RemoveMember)(nil),     // 37: snipdb.command.v1.RemoveMember
+	(*Member)(nil),           // 38: snipdb.command.v1.Member
+	(*SetLimits)(nil),        // 39: snipdb.command.v1.SetLimits
+	(*RateLimit)(nil),        // 40: snipdb.command.v1.RateLimit
+	(*CreateToken)(nil),      // 41: snipdb.command.v1.CreateToken
+	(*RevokeToken)(nil),      // 42: snipdb.command.v1.RevokeToken
+	(*SetLevel)(nil),         // 43: snipdb.command.v1.SetLevel
+	(*RemoveTombstones)(nil), // 44: snipdb.command.v1.RemoveTombstones
+	(*Purge)(nil),            // 45: snipdb.command.v1.Purge
+	(*PurgedResult)(nil),     // 46: snipdb.command.v1.PurgedResult
+	(*Token)(nil),            // 47: snipdb.command.v1.Token
+	(*Result)(nil),           // 48: snipdb.command.v1.Result
+	(*QuotaViolation)(nil),   // 49: snipdb.command.v1.QuotaViolation
+	(*ResultDocument)(nil),   // 50: snipdb.command.v1.ResultDocument
+	(*ResultCollection)(nil), // 51: snipdb.command.v1.ResultCollection
+	(*ResultSnippet)(nil),    // 52: snipdb.command.v1.ResultSnippet
+	(*SetSlots)(nil),         // 53: snipdb.command.v1.SetSlots
+	(*Place)(nil),            // 54: snipdb.command.v1.Place
+	(*ReleaseID)(nil),        // 55: snipdb.command.v1.ReleaseID
+	(*IDEntries)(nil),        // 56: snipdb.command.v1.IDEntries
+	(*IDEntry)(nil),          // 57: snipdb.command.v1.IDEntry
+	(*Prepare)(nil),          // 58: snipdb.command.v1.Prepare
+	(*Commit)(nil),           // 59: snipdb.command.v1.Commit
+	(*Position)(nil),         // 60: snipdb.command.v1.Position
+	(*TxnOperation)(nil),     // 61: snipdb.command.v1.TxnOperation
+	(*Resolve)(nil),          // 62: snipdb.command.v1.Resolve
+	(*Finish)(nil),           // 63: snipdb.command.v1.Finish
+	(*Forget)(nil),           // 64: snipdb.command.v1.Forget
+	(*TxnState)(nil),         // 65: snipdb.command.v1.TxnState
+	(*Reservation)(nil),      // 66: snipdb.command.v1.Reservation
+	(*MoveAway)(nil),         // 67: snipdb.command.v1.MoveAway
+	(*MovedID)(nil),          // 68: snipdb.command.v1.MovedID
+	(*MoveHere)(nil),         // 69: snipdb.command.v1.MoveHere
+	(*MovedDocument)(nil),    // 70: snipdb.command.v1.MovedDocument
+	(*MovedSnippet)(nil),     // 71: snipdb.command.v1.MovedSnippet
+	(*StageSnippets)(nil),    // 72: snipdb.command.v1.StageSnippets
+	(*MoveKeys)(nil),         // 73: snipdb.command.v1.MoveKeys
+	(*MovedKey)(nil),         // 74: snipdb.command.v1.MovedKey
+	(*SetCatalog)(nil),       // 75: snipdb.command.v1.SetCatalog
+	(*Catalog)(nil),          // 76: snipdb.command.v1.Catalog
+	(*Shard)(nil),            // 77: snipdb.command.v1.Shard
+	(*PreparedPart)(nil),     // 78: snipdb.command.v1.PreparedPart
+	(*QuotaReservation)(nil), // 79: snipdb.command.v1.QuotaReservation
+	(*CommitRecord)(nil),     // 80: snipdb.command.v1.CommitRecord
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
 	3,   // 0: snipdb.command.v1.Entry.commands:type_name -> snipdb.command.v1.Command
@@ -6692,107 +7086,113 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	11,  // 2: snipdb.command.v1.Command.scope:type_name -> snipdb.command.v1.Owner
 	5,   // 3: snipdb.command.v1.Command.mutation:type_name -> snipdb.command.v1.Mutation
 	7,   // 4: snipdb.command.v1.Command.batch:type_name -> snipdb.command.v1.Batch
-	29,  // 5: snipdb.command.v1.Command.tick:type_name -> snipdb.command.v1.Tick
-	30,  // 6: snipdb.command.v1.Command.init_cluster:type_name -> snipdb.command.v1.InitCluster
-	31,  // 7: snipdb.command.v1.Command.set_member:type_name -> snipdb.command.v1.SetMember
-	32,  // 8: snipdb.command.v1.Command.remove_member:type_name -> snipdb.command.v1.RemoveMember
-	34,  // 9: snipdb.command.v1.Command.set_limits:type_name -> snipdb.command.v1.SetLimits
-	36,  // 10: snipdb.command.v1.Command.create_token:type_name -> snipdb.command.v1.CreateToken
-	37,  // 11: snipdb.command.v1.Command.revoke_token:type_name -> snipdb.command.v1.RevokeToken
-	38,  // 12: snipdb.command.v1.Command.set_level:type_name -> snipdb.command.v1.SetLevel
-	39,  // 13: snipdb.command.v1.Command.remove_tombstones:type_name -> snipdb.command.v1.RemoveTombstones
-	48,  // 14: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
-	51,  // 15: snipdb.command.v1.Command.set_id_entries:type_name -> snipdb.command.v1.IDEntries
-	51,  // 16: snipdb.command.v1.Command.fence_id_entries:type_name -> snipdb.command.v1.IDEntries
-	53,  // 17: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
-	54,  // 18: snipdb.command.v1.Command.commit:type_name -> snipdb.command.v1.Commit
-	57,  // 19: snipdb.command.v1.Command.resolve:type_name -> snipdb.command.v1.Resolve
-	58,  // 20: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
-	59,  // 21: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
-	70,  // 22: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
-	67,  // 23: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
-	68,  // 24: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
-	40,  // 25: snipdb.command.v1.Command.purge:type_name -> snipdb.command.v1.Purge
-	6,   // 26: snipdb.command.v1.Mutation.condition:type_name -> snipdb.command.v1.Condition
-	49,  // 27: snipdb.command.v1.Mutation.place:type_name -> snipdb.command.v1.Place
-	8,   // 28: snipdb.command.v1.Mutation.put_collection:type_name -> snipdb.command.v1.PutCollection
-	10,  // 29: snipdb.command.v1.Mutation.delete_collection:type_name -> snipdb.command.v1.DeleteCollection
-	13,  // 30: snipdb.command.v1.Mutation.put_document:type_name -> snipdb.command.v1.PutDocument
-	14,  // 31: snipdb.command.v1.Mutation.patch_document:type_name -> snipdb.command.v1.PatchDocument
-	15,  // 32: snipdb.command.v1.Mutation.delete_document:type_name -> snipdb.command.v1.DeleteDocument
-	17,  // 33: snipdb.command.v1.Mutation.put_snippet:type_name -> snipdb.command.v1.PutSnippet
-	18,  // 34: snipdb.command.v1.Mutation.patch_snippet:type_name -> snipdb.command.v1.PatchSnippet
-	19,  // 35: snipdb.command.v1.Mutation.delete_snippet:type_name -> snipdb.command.v1.DeleteSnippet
-	21,  // 36: snipdb.command.v1.Mutation.put_embeddings:type_name -> snipdb.command.v1.PutEmbeddings
-	22,  // 37: snipdb.command.v1.Mutation.delete_owner:type_name -> snipdb.command.v1.DeleteOwner
-	23,  // 38: snipdb.command.v1.Mutation.delete_documents:type_name -> snipdb.command.v1.DeleteDocuments
-	26,  // 39: snipdb.command.v1.Mutation.set_vectors:type_name -> snipdb.command.v1.SetVectors
-	27,  // 40: snipdb.command.v1.Mutation.drop_vectors:type_name -> snipdb.command.v1.DropVectors
-	16,  // 41: snipdb.command.v1.Mutation.append_snippets:type_name -> snipdb.command.v1.AppendSnippets
-	25,  // 42: snipdb.command.v1.Mutation.patch_documents:type_name -> snipdb.command.v1.PatchDocuments
-	62,  // 43: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
-	64,  // 44: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
-	50,  // 45: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
-	52,  // 46: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
-	11,  // 47: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
-	5,   // 48: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
-	9,   // 49: snipdb.command.v1.PutCollection.quota:type_name -> snipdb.command.v1.Quota
-	11,  // 50: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
-	12,  // 51: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
-	12,  // 52: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
-	12,  // 53: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	20,  // 54: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
-	11,  // 55: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
-	24,  // 56: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	24,  // 57: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	28,  // 58: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
-	33,  // 59: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
-	35,  // 60: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	42,  // 61: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
-	41,  // 62: snipdb.command.v1.Purge.results:type_name -> snipdb.command.v1.PurgedResult
-	52,  // 63: snipdb.command.v1.Purge.id_entries:type_name -> snipdb.command.v1.IDEntry
-	11,  // 64: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
-	0,   // 65: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
-	45,  // 66: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
-	46,  // 67: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
-	47,  // 68: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
-	43,  // 69: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
-	52,  // 70: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
-	44,  // 71: snipdb.command.v1.Result.quota:type_name -> snipdb.command.v1.QuotaViolation
-	11,  // 72: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
-	9,   // 73: snipdb.command.v1.ResultCollection.quota:type_name -> snipdb.command.v1.Quota
-	52,  // 74: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
-	11,  // 75: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
-	5,   // 76: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
-	56,  // 77: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
-	55,  // 78: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
-	5,   // 79: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
-	43,  // 80: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
-	55,  // 81: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
-	55,  // 82: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
-	63,  // 83: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
-	65,  // 84: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
-	52,  // 85: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
-	13,  // 86: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
-	66,  // 87: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	12,  // 88: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	66,  // 89: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	69,  // 90: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
-	71,  // 91: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
-	72,  // 92: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
-	42,  // 93: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
-	35,  // 94: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	33,  // 95: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
-	1,   // 96: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
-	3,   // 97: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
-	5,   // 98: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
-	74,  // 99: snipdb.command.v1.PreparedPart.reservations:type_name -> snipdb.command.v1.QuotaReservation
-	11,  // 100: snipdb.command.v1.QuotaReservation.owner:type_name -> snipdb.command.v1.Owner
-	101, // [101:101] is the sub-list for method output_type
-	101, // [101:101] is the sub-list for method input_type
-	101, // [101:101] is the sub-list for extension type_name
-	101, // [101:101] is the sub-list for extension extendee
-	0,   // [0:101] is the sub-list for field type_name
+	34,  // 5: snipdb.command.v1.Command.tick:type_name -> snipdb.command.v1.Tick
+	35,  // 6: snipdb.command.v1.Command.init_cluster:type_name -> snipdb.command.v1.InitCluster
+	36,  // 7: snipdb.command.v1.Command.set_member:type_name -> snipdb.command.v1.SetMember
+	37,  // 8: snipdb.command.v1.Command.remove_member:type_name -> snipdb.command.v1.RemoveMember
+	39,  // 9: snipdb.command.v1.Command.set_limits:type_name -> snipdb.command.v1.SetLimits
+	41,  // 10: snipdb.command.v1.Command.create_token:type_name -> snipdb.command.v1.CreateToken
+	42,  // 11: snipdb.command.v1.Command.revoke_token:type_name -> snipdb.command.v1.RevokeToken
+	43,  // 12: snipdb.command.v1.Command.set_level:type_name -> snipdb.command.v1.SetLevel
+	44,  // 13: snipdb.command.v1.Command.remove_tombstones:type_name -> snipdb.command.v1.RemoveTombstones
+	53,  // 14: snipdb.command.v1.Command.set_slots:type_name -> snipdb.command.v1.SetSlots
+	56,  // 15: snipdb.command.v1.Command.set_id_entries:type_name -> snipdb.command.v1.IDEntries
+	56,  // 16: snipdb.command.v1.Command.fence_id_entries:type_name -> snipdb.command.v1.IDEntries
+	58,  // 17: snipdb.command.v1.Command.prepare:type_name -> snipdb.command.v1.Prepare
+	59,  // 18: snipdb.command.v1.Command.commit:type_name -> snipdb.command.v1.Commit
+	62,  // 19: snipdb.command.v1.Command.resolve:type_name -> snipdb.command.v1.Resolve
+	63,  // 20: snipdb.command.v1.Command.finish:type_name -> snipdb.command.v1.Finish
+	64,  // 21: snipdb.command.v1.Command.forget:type_name -> snipdb.command.v1.Forget
+	75,  // 22: snipdb.command.v1.Command.set_catalog:type_name -> snipdb.command.v1.SetCatalog
+	72,  // 23: snipdb.command.v1.Command.stage_snippets:type_name -> snipdb.command.v1.StageSnippets
+	73,  // 24: snipdb.command.v1.Command.move_keys:type_name -> snipdb.command.v1.MoveKeys
+	45,  // 25: snipdb.command.v1.Command.purge:type_name -> snipdb.command.v1.Purge
+	15,  // 26: snipdb.command.v1.Command.stage_chunk:type_name -> snipdb.command.v1.StageChunk
+	16,  // 27: snipdb.command.v1.Command.discard_chunks:type_name -> snipdb.command.v1.DiscardChunks
+	6,   // 28: snipdb.command.v1.Mutation.condition:type_name -> snipdb.command.v1.Condition
+	54,  // 29: snipdb.command.v1.Mutation.place:type_name -> snipdb.command.v1.Place
+	8,   // 30: snipdb.command.v1.Mutation.put_collection:type_name -> snipdb.command.v1.PutCollection
+	10,  // 31: snipdb.command.v1.Mutation.delete_collection:type_name -> snipdb.command.v1.DeleteCollection
+	13,  // 32: snipdb.command.v1.Mutation.put_document:type_name -> snipdb.command.v1.PutDocument
+	19,  // 33: snipdb.command.v1.Mutation.patch_document:type_name -> snipdb.command.v1.PatchDocument
+	20,  // 34: snipdb.command.v1.Mutation.delete_document:type_name -> snipdb.command.v1.DeleteDocument
+	22,  // 35: snipdb.command.v1.Mutation.put_snippet:type_name -> snipdb.command.v1.PutSnippet
+	23,  // 36: snipdb.command.v1.Mutation.patch_snippet:type_name -> snipdb.command.v1.PatchSnippet
+	24,  // 37: snipdb.command.v1.Mutation.delete_snippet:type_name -> snipdb.command.v1.DeleteSnippet
+	26,  // 38: snipdb.command.v1.Mutation.put_embeddings:type_name -> snipdb.command.v1.PutEmbeddings
+	27,  // 39: snipdb.command.v1.Mutation.delete_owner:type_name -> snipdb.command.v1.DeleteOwner
+	28,  // 40: snipdb.command.v1.Mutation.delete_documents:type_name -> snipdb.command.v1.DeleteDocuments
+	31,  // 41: snipdb.command.v1.Mutation.set_vectors:type_name -> snipdb.command.v1.SetVectors
+	32,  // 42: snipdb.command.v1.Mutation.drop_vectors:type_name -> snipdb.command.v1.DropVectors
+	21,  // 43: snipdb.command.v1.Mutation.append_snippets:type_name -> snipdb.command.v1.AppendSnippets
+	30,  // 44: snipdb.command.v1.Mutation.patch_documents:type_name -> snipdb.command.v1.PatchDocuments
+	67,  // 45: snipdb.command.v1.Mutation.move_away:type_name -> snipdb.command.v1.MoveAway
+	69,  // 46: snipdb.command.v1.Mutation.move_here:type_name -> snipdb.command.v1.MoveHere
+	55,  // 47: snipdb.command.v1.Mutation.release_id:type_name -> snipdb.command.v1.ReleaseID
+	57,  // 48: snipdb.command.v1.Mutation.assign_id:type_name -> snipdb.command.v1.IDEntry
+	11,  // 49: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
+	5,   // 50: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
+	9,   // 51: snipdb.command.v1.PutCollection.quota:type_name -> snipdb.command.v1.Quota
+	11,  // 52: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
+	12,  // 53: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
+	14,  // 54: snipdb.command.v1.PutDocument.staged:type_name -> snipdb.command.v1.StagedChunks
+	12,  // 55: snipdb.command.v1.StageChunk.snippets:type_name -> snipdb.command.v1.SnippetInput
+	18,  // 56: snipdb.command.v1.StagingArea.documents:type_name -> snipdb.command.v1.StagedDocument
+	11,  // 57: snipdb.command.v1.StagedDocument.owner:type_name -> snipdb.command.v1.Owner
+	12,  // 58: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
+	12,  // 59: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	25,  // 60: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
+	11,  // 61: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
+	29,  // 62: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	29,  // 63: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	33,  // 64: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
+	38,  // 65: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
+	40,  // 66: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	47,  // 67: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
+	46,  // 68: snipdb.command.v1.Purge.results:type_name -> snipdb.command.v1.PurgedResult
+	57,  // 69: snipdb.command.v1.Purge.id_entries:type_name -> snipdb.command.v1.IDEntry
+	11,  // 70: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
+	0,   // 71: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
+	50,  // 72: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
+	51,  // 73: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
+	52,  // 74: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
+	48,  // 75: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
+	57,  // 76: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
+	49,  // 77: snipdb.command.v1.Result.quota:type_name -> snipdb.command.v1.QuotaViolation
+	11,  // 78: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
+	9,   // 79: snipdb.command.v1.ResultCollection.quota:type_name -> snipdb.command.v1.Quota
+	57,  // 80: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
+	11,  // 81: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
+	5,   // 82: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
+	61,  // 83: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
+	60,  // 84: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
+	5,   // 85: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
+	48,  // 86: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
+	60,  // 87: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
+	60,  // 88: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
+	68,  // 89: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
+	70,  // 90: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
+	57,  // 91: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
+	13,  // 92: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
+	71,  // 93: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	12,  // 94: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	71,  // 95: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	74,  // 96: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
+	76,  // 97: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
+	77,  // 98: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
+	47,  // 99: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
+	40,  // 100: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	38,  // 101: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
+	1,   // 102: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
+	3,   // 103: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
+	5,   // 104: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
+	79,  // 105: snipdb.command.v1.PreparedPart.reservations:type_name -> snipdb.command.v1.QuotaReservation
+	11,  // 106: snipdb.command.v1.QuotaReservation.owner:type_name -> snipdb.command.v1.Owner
+	107, // [107:107] is the sub-list for method output_type
+	107, // [107:107] is the sub-list for method input_type
+	107, // [107:107] is the sub-list for extension type_name
+	107, // [107:107] is the sub-list for extension extendee
+	0,   // [0:107] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -6824,6 +7224,8 @@ func file_fsm_command_command_proto_init() {
 		(*Command_StageSnippets)(nil),
 		(*Command_MoveKeys)(nil),
 		(*Command_Purge)(nil),
+		(*Command_StageChunk)(nil),
+		(*Command_DiscardChunks)(nil),
 	}
 	file_fsm_command_command_proto_msgTypes[3].OneofWrappers = []any{
 		(*Mutation_PutCollection)(nil),
@@ -6848,15 +7250,15 @@ func file_fsm_command_command_proto_init() {
 	}
 	file_fsm_command_command_proto_msgTypes[6].OneofWrappers = []any{}
 	file_fsm_command_command_proto_msgTypes[11].OneofWrappers = []any{}
-	file_fsm_command_command_proto_msgTypes[12].OneofWrappers = []any{}
-	file_fsm_command_command_proto_msgTypes[16].OneofWrappers = []any{}
+	file_fsm_command_command_proto_msgTypes[17].OneofWrappers = []any{}
+	file_fsm_command_command_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_command_command_proto_rawDesc), len(file_fsm_command_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   74,
+			NumMessages:   79,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

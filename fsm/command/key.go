@@ -20,11 +20,15 @@ var keySeed = maphash.MakeSeed()
 // ConflictKey returns the command's key. Keys differ between processes.
 func (c *Command) ConflictKey() ConflictKey {
 	switch op := c.GetOp().(type) {
-	case *Command_Tick, *Command_SetIdEntries, *Command_FenceIdEntries, *Command_Resolve, *Command_Forget:
+	case *Command_Tick, *Command_SetIdEntries, *Command_FenceIdEntries, *Command_Resolve, *Command_Forget,
+		*Command_StageChunk, *Command_DiscardChunks:
 		return 0
 	case *Command_Mutation:
 		if op.Mutation.GetSetVectors() != nil || op.Mutation.GetDropVectors() != nil {
 			return 0 // it changes no revision
+		}
+		if op.Mutation.GetPutDocument().GetStaged().GetId() != 0 {
+			return Whole // it is small, but an entry with many of them would take too much memory
 		}
 		if id := op.Mutation.DocumentID(); id != "" {
 			return keyOf(op.Mutation.GetCollection(), id)

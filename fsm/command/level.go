@@ -64,6 +64,10 @@ var newFields = map[protoreflect.FullName]uint32{
 
 	"snipdb.command.v1.MovedDocument.origin_shard":   OriginLevel,
 	"snipdb.command.v1.MovedDocument.origin_ordinal": OriginLevel,
+
+	"snipdb.command.v1.Command.stage_chunk":    StagingLevel,
+	"snipdb.command.v1.Command.discard_chunks": StagingLevel,
+	"snipdb.command.v1.PutDocument.staged":     StagingLevel,
 }
 
 // These repeat storage.ShardsLevel and storage.IDReassignmentLevel.
@@ -84,6 +88,9 @@ const QuotaLevel = 6
 
 // PurgeLevel is the format level that a purge needs in all shards.
 const PurgeLevel = 6
+
+// StagingLevel is the format level from which a put may be larger than a log entry.
+const StagingLevel = 7
 
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))

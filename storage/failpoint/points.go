@@ -125,6 +125,16 @@ const (
 	PartFinish Name = "part.finish"
 )
 
+// Staging a large document (packages fsm and cluster/shards). Readers see the old version or the new one.
+const (
+	// A chunk is in the write batch, and nothing is written. Its entry is applied again.
+	ChunkStage Name = "chunk.stage"
+	// The router has staged all chunks, and not proposed the put. The chunks expire.
+	ChunksStaged Name = "chunks.staged"
+	// The put has read its chunks, and nothing is written. Its entry is applied again.
+	ChunksAssemble Name = "chunks.assemble"
+)
+
 // The snapshot store (package fsm/snapshot). Directories ending in .tmp are deleted at startup.
 const (
 	// The checkpoint is synced, under its own name.
@@ -244,6 +254,7 @@ var points = map[Name]kind{
 	StartupRestored: plain, StartupDropped: plain,
 	TxnPrepared: plain, TxnCommitted: plain, TxnFinished: plain,
 	PartPrepare: plain, PartCommit: plain, PartFinish: plain,
+	ChunkStage: plain, ChunksStaged: plain, ChunksAssemble: plain,
 	CommitBefore: fallible, CommitAfter: plain, ApplyTick: plain, ExpireRows: plain,
 	CheckpointBefore: fallible, CheckpointAfter: plain,
 	RestoreBefore: plain, RestoreCopied: plain, RestoreInstalled: plain, RestoreAfter: plain,

@@ -104,16 +104,32 @@ func (r *Runner) scrub(ctx context.Context, in request, doing func(string)) (uin
 		doing("removing the change feed's tombstones")
 		err = r.removeTombstones(ctx, settled)
 	}
+	if level, _ := r.o.FSM.Level(); err == nil && level >= command.StagingLevel {
+		doing("discarding the chunks of unfinished writes")
+		err = r.discardChunks(ctx, settled)
+	}
 	if err != nil {
 		return 0, err
 	}
 	return r.mark(ctx)
 }
 
+// discardChunks discards all documents whose staging began up to an index. A write that is still running stages its
+// chunks again.
+func (r *Runner) discardChunks(ctx context.Context, index uint64) error {
+	op := &command.Command_DiscardChunks{DiscardChunks: &command.DiscardChunks{UpToIndex: index}}
+	return r.proposeUntilDone(ctx, &command.Command{Op: op})
+}
+
 func (r *Runner) removeTombstones(ctx context.Context, index uint64) error {
+	op := &command.Command_RemoveTombstones{RemoveTombstones: &command.RemoveTombstones{UpToIndex: index}}
+	return r.proposeUntilDone(ctx, &command.Command{Op: op})
+}
+
+// proposeUntilDone proposes a command again for as long as its result says that more is left.
+func (r *Runner) proposeUntilDone(ctx context.Context, c *command.Command) error {
 	return repeat(ctx, func(ctx context.Context) (more bool, err error) {
-		op := &command.Command_RemoveTombstones{RemoveTombstones: &command.RemoveTombstones{UpToIndex: index}}
-		result, err := r.propose(ctx, &command.Command{Op: op})
+		result, err := r.propose(ctx, c)
 		return result.GetMore(), err
 	})
 }

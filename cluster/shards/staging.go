@@ -1,0 +1,179 @@
+package shards
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/failpoint"
+)
+
+// A put that is larger than a log entry is routed like any other, but without its snippets. A shard that would apply it
+// returns CHUNKS_NEEDED. The router then stages the snippets in that shard, and repeats the put with a reference to them.
+// So a put that is redirected, replayed or fails its condition never sends its snippets.
+
+// placeBytes is the most that routing adds to a command, as command.Place.
+const placeBytes = 64
+
+// staging has the snippets of one large put, and knows where they are staged.
+type staging struct {
+	chunks [][]*command.SnippetInput
+	bytes  uint64
+	// shard has some or all of the chunks under id, unless id is 0.
+	shard string
+	id    uint64
+}
+
+// newStaging returns the staging for a command that is a single put and too large for a log entry, and the command
+// without its snippets. Any other command is returned as it is, with a nil staging.
+func newStaging(c *command.Command) (*staging, *command.Command, error) {
+	put := c.GetMutation().GetPutDocument()
+	if !mayExceedEntry(put) || proto.Size(c)+placeBytes+command.CommandOverhead <= command.MaxEntryBytes {
+		return nil, c, nil
+	}
+	st := &staging{}
+	snippets, begin, chunkBytes := put.GetSnippets(), 0, 0
+	for i, in := range snippets {
+		n := proto.Size(in)
+		if i > begin && chunkBytes+n > command.GroupBytes {
+			st.chunks, begin, chunkBytes = append(st.chunks, snippets[begin:i]), i, 0
+		}
+		chunkBytes += n
+		st.bytes += uint64(n)
+	}
+	st.chunks = append(st.chunks, snippets[begin:])
+	if st.bytes > command.MaxStagedBytes {
+		return nil, nil, fmt.Errorf("shards: a document of %d bytes: %w", st.bytes, contract.ErrTooLarge)
+	}
+	put.Snippets = nil // only for the copy, which would otherwise duplicate them
+	defer func() { put.Snippets = snippets }()
+	return st, proto.CloneOf(c), nil
+}
+
+// mayExceedEntry spares small puts the exact computation of their size.
+func mayExceedEntry(put *command.PutDocument) bool {
+	const snippetOverhead = 256 // the hash, the model's name and the framing
+	n := 0
+	for _, in := range put.GetSnippets() {
+		n += len(in.GetContent()) + len(in.GetVector()) + snippetOverhead
+	}
+	return n > command.MaxEntryBytes/2
+}
+
+// proposeFunc proposes a command in a shard.
+type proposeFunc func(ctx context.Context, shard string, w contract.Write, c *command.Command) (*command.Result, error)
+
+// proposeStaged proposes a command with propose. If st isn't nil, the command is its put, and proposeStaged stages the
+// chunks if the shard asks for them. The result is never CHUNKS_NEEDED.
+func (s *Shards) proposeStaged(
+	ctx context.Context, propose proposeFunc, shard string, w contract.Write, c *command.Command, st *staging,
+) (*command.Result, error) {
+	if st == nil {
+		return propose(ctx, shard, w, c)
+	}
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, proposeTimeout)
+		defer cancel()
+	}
+	if shard != st.shard {
+		s.discardChunks(st)
+		st.shard = shard
+	}
+	for {
+		c = proto.CloneOf(c)
+		c.GetMutation().GetPutDocument().Staged = &command.StagedChunks{Id: st.id, Count: uint32(len(st.chunks))}
+		r, err := propose(ctx, shard, w, c)
+		w.Operations = 0 // the rate limit is charged once
+		switch outcome := r.GetOutcome(); {
+		case err != nil && st.id == 0:
+			// Without chunks the put can't be applied, however late it arrives.
+			return nil, explainLevel(err)
+		case outcome == command.Outcome_CHUNKS_NEEDED:
+			if err := s.stage(ctx, w, c, st); err != nil {
+				return nil, notApplied(err)
+			}
+			failpoint.Hit(failpoint.ChunksStaged)
+		case st.id != 0 && (outcome == command.Outcome_USAGE_PENDING || isPassing(err)):
+			// The caller would retry too, but would have to stage the chunks again.
+			if !contract.Pause(ctx, rand.N(retryPause)) {
+				return r, err
+			}
+		default:
+			if outcome.Applied() && !r.GetReplayed() {
+				st.id = 0 // the put has deleted the chunks
+			}
+			return r, err
+		}
+	}
+}
+
+// stage sends all chunks to st.shard, under a new id. It sends one at a time, so that other writes get their turns.
+func (s *Shards) stage(ctx context.Context, w contract.Write, put *command.Command, st *staging) error {
+	owner := put.GetScope()
+	if owner == nil {
+		owner = put.GetMutation().GetPutDocument().GetOwner()
+	}
+	s.discardChunks(st)
+	st.id = rand.Uint64() | 1
+	for n := 0; n < len(st.chunks); {
+		chunk := &command.StageChunk{Id: st.id, Number: uint32(n), TotalBytes: st.bytes, Snippets: st.chunks[n]}
+		r, err := s.proposeTo(ctx, st.shard, w, &command.Command{
+			Scope: owner, Op: &command.Command_StageChunk{StageChunk: chunk},
+		})
+		switch outcome := r.GetOutcome(); {
+		case outcome.Applied():
+			n++
+			continue
+		case outcome == command.Outcome_CHUNKS_NEEDED: // a purge has discarded the earlier ones
+			n = 0
+		case outcome == command.Outcome_WRITE_CONFLICT:
+			err = &contract.OverloadError{Reason: contract.QueueFull, Detail: r.GetDetail()}
+		case err == nil:
+			return fmt.Errorf("shards: stage chunk %d: %v: %s", n, outcome, r.GetDetail())
+		case !isPassing(err) && (contract.Outcome(err) != contract.OutcomeUnknown || isInternal(err)):
+			return err // a chunk with an unknown outcome is safe to repeat
+		}
+		if !contract.Pause(ctx, retryPause) {
+			return errors.Join(err, contract.ErrExpired)
+		}
+	}
+	return nil
+}
+
+// isPassing reports whether a command was refused for a reason that soon passes: an election, or a backlog of writes.
+func isPassing(err error) bool {
+	if overload, ok := errors.AsType[*contract.OverloadError](err); ok {
+		return overload.Reason != contract.DiskLow && contract.Outcome(err) == contract.OutcomeNotApplied
+	}
+	_, notLeader := errors.AsType[*contract.NotLeaderError](err)
+	return (notLeader || errors.Is(err, contract.ErrNoLeader)) && contract.Outcome(err) == contract.OutcomeNotApplied
+}
+
+// explainLevel returns the error of a large put that has no chunks yet. For a shard below command.StagingLevel, that is
+// contract.ErrTooLarge together with command.ErrLevel.
+func explainLevel(err error) error {
+	if errors.Is(err, command.ErrLevel) {
+		return fmt.Errorf("shards: %w: %w", contract.ErrTooLarge, command.ErrLevel)
+	}
+	return notApplied(err)
+}
+
+// discardChunks deletes what is staged of a put, in the background. If that fails, the chunks expire.
+func (s *Shards) discardChunks(st *staging) {
+	if st == nil || st.id == 0 {
+		return
+	}
+	shard, op := st.shard, &command.Command_DiscardChunks{DiscardChunks: &command.DiscardChunks{Id: st.id}}
+	st.id = 0
+	s.run(func(stopping context.Context) {
+		ctx, cancel := context.WithTimeout(stopping, stepTimeout)
+		defer cancel()
+		_, _ = s.proposeTo(ctx, shard, contract.Write{Authenticated: true}, &command.Command{Op: op})
+	})
+}

@@ -1,0 +1,195 @@
+package shards
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// largePut returns a put of six snippets that are too large for one log entry, and of which each takes a chunk.
+func largePut(id, version, owner string) *command.Mutation {
+	m := put(id, version, owner)
+	m.GetPutDocument().Snippets = nil
+	for i := range 6 {
+		content := fmt.Sprint(version, " ", i, strings.Repeat(" ", 400<<10))
+		m.GetPutDocument().Snippets = append(m.GetPutDocument().Snippets, put(id, content, "").GetPutDocument().Snippets...)
+	}
+	return m
+}
+
+// proposeLarge sends a mutation with an idempotency key.
+func (n *node) proposeLarge(key string, m *command.Mutation) (*command.Result, error) {
+	ctx, cancel := context.WithTimeout(n.tb.Context(), 20*time.Second)
+	defer cancel()
+	return n.shards.ProposeFor(ctx, contract.Write{Operations: 1}, &command.Command{
+		Idempotency: &command.Idempotency{Key: key}, Op: &command.Command_Mutation{Mutation: m},
+	})
+}
+
+func loggedChunks(all ...*node) (chunks int) {
+	for _, n := range all {
+		for _, c := range n.logged() {
+			if c.GetStageChunk() != nil {
+				chunks++
+			}
+		}
+	}
+	return chunks
+}
+
+func awaitNoChunks(t *testing.T, all ...*node) {
+	t.Helper()
+	for _, n := range all {
+		eventually(t, "the chunks are gone", func() error {
+			v, err := n.state.View(t.Context(), 0)
+			must(t, err)
+			defer v.Close()
+			if rows, err := v.SystemPrefix("chunk/"); err != nil || len(rows) > 0 {
+				return fmt.Errorf("%s has %d: %v", n.id, len(rows), err)
+			}
+			return nil
+		})
+	}
+}
+
+// ownerInShard returns an owner whose slot belongs to a shard.
+func (n *node) ownerInShard(shard string) string {
+	for i := 0; ; i++ {
+		owner := snippet.Owner{Type: "agent", ID: fmt.Sprint("o", i)}
+		if shardOf(n.shards.catalog(), command.DocumentSlot("c", "", owner)) == shard {
+			return owner.ID
+		}
+	}
+}
+
+func TestALargePutSendsItsChunksOnceAndOnlyIfNeeded(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	n := all[0]
+	id, owner := n.idIn(Default), n.ownerInShard("b")
+	stale := largePut(id, "stale", "")
+	stale.Condition = &command.Condition{IfRevision: 1 << 40}
+	for _, step := range []struct {
+		what, key string
+		put       *command.Mutation
+		want      command.Outcome
+		text      string
+		chunks    int // so far
+	}{
+		{"it needs a collection and an id index entry", "1", largePut(id, "one", owner), command.Outcome_CREATED, "one", 6},
+		{"it is redirected to its owner's shard", "2", largePut(id, "two", ""), command.Outcome_UPDATED, "two", 12},
+		{"it is replayed", "1", largePut(id, "one", owner), command.Outcome_CREATED, "two", 12},
+		{"it fails its condition", "3", stale, command.Outcome_REVISION_MISMATCH, "two", 12},
+	} {
+		r, err := n.proposeLarge(step.key, step.put)
+		if err != nil || r.GetOutcome() != step.want || step.want.Applied() && r.GetDocument().GetSnippetCount() != 6 {
+			t.Fatalf("%s: %v, %v", step.what, r, err)
+		}
+		if got := n.read(contract.Linearizable, id); !strings.HasPrefix(got, step.text) {
+			t.Errorf("%s: the document begins with %.10q, want %q", step.what, got, step.text)
+		}
+		if got := loggedChunks(all...); got != step.chunks || len(step.put.GetPutDocument().GetSnippets()) != 6 {
+			t.Errorf("%s: %d chunks are logged, want %d; or the caller's command has changed", step.what, got, step.chunks)
+		}
+	}
+	awaitNoChunks(t, all...)
+}
+
+func TestALargePutBeyondAQuotaLeavesNothing(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, Default)
+	quota := &command.PutCollection{Quota: &command.Quota{Bytes: 1 << 20}}
+	n.propose(&command.Mutation{Collection: "c", Op: &command.Mutation_PutCollection{PutCollection: quota}})
+	n.propose(put("d", "old", "o"))
+	if r, err := n.proposeLarge("k", largePut("d", "new", "o")); r.GetOutcome() != command.Outcome_QUOTA_EXCEEDED {
+		t.Fatalf("%v, %v", r, err)
+	}
+	if got := n.read(contract.Linearizable, "d"); got != "old" {
+		t.Errorf("the document begins with %.10q", got)
+	}
+	awaitNoChunks(t, n)
+}
+
+func TestFaultsWhileStaging(t *testing.T) {
+	t.Parallel()
+	lost := &contract.OutcomeUnknownError{Cause: errors.New("the response is lost")}
+	diskLow := &contract.OverloadError{Reason: contract.DiskLow}
+	purge := func(n *node, c *command.Command) (*command.Result, error) {
+		all := &command.DiscardChunks{UpToIndex: n.lastIndex()}
+		_, _ = n.apply(&command.Command{Op: &command.Command_DiscardChunks{DiscardChunks: all}})
+		return n.apply(c)
+	}
+	applyAndLose := func(n *node, c *command.Command) (*command.Result, error) {
+		_, _ = n.apply(c)
+		return nil, lost
+	}
+	fail := func(err error) func(*node, *command.Command) (*command.Result, error) {
+		return func(*node, *command.Command) (*command.Result, error) { return nil, err }
+	}
+	const dryRun, thirdChunk, lastPut = 1, 4, 8 // the numbers of the commands
+	for name, test := range map[string]struct {
+		at      int32
+		fault   func(*node, *command.Command) (*command.Result, error)
+		outcome string // of the error; empty: the put succeeds
+	}{
+		"the dry run gets no response":    {dryRun, applyAndLose, contract.OutcomeNotApplied},
+		"a chunk gets no response":        {thirdChunk, applyAndLose, ""},
+		"an election":                     {thirdChunk, fail(contract.ErrNoLeader), ""},
+		"a full disk":                     {thirdChunk, fail(diskLow), contract.OutcomeNotApplied},
+		"a purge between chunks":          {thirdChunk, purge, ""},
+		"a purge before the put":          {lastPut, purge, ""},
+		"a full queue before the put":     {lastPut, fail(&contract.OverloadError{Reason: contract.QueueFull}), ""},
+		"the put itself gets no response": {lastPut, fail(lost), contract.OutcomeUnknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var commands atomic.Int32
+			n := startNodeWith(t, Default, func(n *node) {
+				n.bootstrap()
+				n.intercept = func(n *node, _ contract.Write, c *command.Command) (*command.Result, error) {
+					staging := c.GetStageChunk() != nil || c.GetMutation().GetPutDocument().GetStaged() != nil
+					if staging && commands.Add(1) == test.at {
+						return test.fault(n, c)
+					}
+					return n.apply(c)
+				}
+			})
+			n.propose(put("d", "old", ""))
+			r, err := n.proposeLarge("k", largePut("d", "new", ""))
+			want := "old"
+			if test.outcome == "" {
+				want = "new"
+				if err != nil || r.GetDocument().GetSnippetCount() != 6 {
+					t.Errorf("%v, %v", r, err)
+				}
+			} else if err == nil || contract.Outcome(err) != test.outcome {
+				t.Errorf("%v, want an error with the outcome %s", err, test.outcome)
+			}
+			if got := n.read(contract.Linearizable, "d"); !strings.HasPrefix(got, want) {
+				t.Errorf("the document begins with %.10q, want %q", got, want)
+			}
+			awaitNoChunks(t, n)
+		})
+	}
+}
+
+func TestALargePutIsTooLargeForAShardBelowItsLevel(t *testing.T) {
+	t.Parallel()
+	first := startNode(t, Default)
+	old := startNodeWith(t, "b", func(n *node) { n.level = command.StagingLevel - 1; n.bootstrap() }, first)
+	awaitBalanced(t, []*node{first, old})
+	for _, n := range []*node{first, old} {
+		_, err := n.proposeLarge("k", largePut(first.idIn("b"), "new", ""))
+		if !errors.Is(err, contract.ErrTooLarge) || !errors.Is(err, command.ErrLevel) ||
+			contract.Outcome(err) != contract.OutcomeNotApplied {
+			t.Errorf("through %s: %v", n.id, err)
+		}
+	}
+}
