@@ -15,6 +15,8 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -67,7 +69,7 @@ func (x *exchange) authenticate() error {
 		x.who = principal{name: adminName, role: roleAdmin}
 		return nil
 	case token == "":
-		return badRequest(wire.CodeUnauthorized, "",
+		return apierr.New(wire.CodeUnauthorized, "",
 			"this node needs a token: send Authorization: Bearer TOKEN, or give snipctl --token-file")
 	}
 	who, err := x.s.identify(token)
@@ -98,12 +100,12 @@ func (x *exchange) awaitTokens() error {
 	newest := contract.Consistency{Level: contract.Linearizable}
 	v, _, err := x.s.backend.View(ctx, newest)
 	if err != nil {
-		return waited(newest, err)
+		return query.Waited(newest, err)
 	}
 	v.Close()
 	if far, ok := x.s.backend.(interface{ RefreshTokens(context.Context) error }); ok { // tokens live in another shard
 		if err := far.RefreshTokens(ctx); err != nil {
-			return waited(newest, err)
+			return query.Waited(newest, err)
 		}
 	}
 	return nil
@@ -120,14 +122,14 @@ func (s *service) identify(text string) (principal, error) {
 	t := findToken(s.backend.Tokens(), id)
 	nobody := principal{role: roleNone}
 	if t == nil || subtle.ConstantTimeCompare(hash[:], t.GetHash()) != 1 {
-		return nobody, badRequest(wire.CodeUnauthorized, "", "the token is wrong, or was revoked")
+		return nobody, apierr.New(wire.CodeUnauthorized, "", "the token is wrong, or was revoked")
 	}
 	if expired(t, s.opts.Now()) {
-		return nobody, badRequest(wire.CodeUnauthorized, "", "the token has expired")
+		return nobody, apierr.New(wire.CodeUnauthorized, "", "the token has expired")
 	}
 	role, known := tokenRoles[t.GetRole()]
 	if !known {
-		return nobody, badRequest(wire.CodeUnauthorized, "", "this release does not know the role of the token")
+		return nobody, apierr.New(wire.CodeUnauthorized, "", "this release does not know the role of the token")
 	}
 	owner := snippet.Owner{Type: t.GetOwner().GetType(), ID: t.GetOwner().GetId()}
 	return principal{name: t.GetId(), role: role, collections: t.GetCollections(), owner: owner}, nil
@@ -149,11 +151,11 @@ func (x *exchange) authorize() error {
 	who, r := &x.who, x.route
 	switch {
 	case who.role > r.Role:
-		return badRequest(wire.CodeForbidden, "", "the token's role does not allow this")
+		return apierr.New(wire.CodeForbidden, "", "the token's role does not allow this")
 	case len(who.collections) > 0 && x.collection != "" && !slices.Contains(who.collections, x.collection):
-		return badRequest(wire.CodeForbidden, "", "the token is not for this collection")
+		return apierr.New(wire.CodeForbidden, "", "the token is not for this collection")
 	case r.Whole && (!who.owner.IsZero() || len(who.collections) > 0 && x.collection == ""):
-		return badRequest(wire.CodeForbidden, "", "this is about more than the token's collections and owner")
+		return apierr.New(wire.CodeForbidden, "", "this is about more than the token's collections and owner")
 	}
 	x.scope = who.owner
 	if x.pathOwner.IsZero() {
@@ -165,14 +167,7 @@ func (x *exchange) authorize() error {
 }
 
 // allowOwner refuses an owner whose documents the request may not touch.
-func (c *call) allowOwner(o snippet.Owner) error { return allowOwner(c.scope, o) }
-
-func allowOwner(scope, o snippet.Owner) error {
-	if scope.IsZero() || o == scope {
-		return nil
-	}
-	return badRequest(wire.CodeForbidden, "", "the token is only for documents of %s %q", scope.Type, scope.ID)
-}
+func (c *call) allowOwner(o snippet.Owner) error { return apierr.AllowOwner(c.scope, o) }
 
 // hides reports whether the document does not exist for this request.
 func (c *call) hides(d *snippet.Document) bool {

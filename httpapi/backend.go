@@ -5,6 +5,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -146,3 +147,6 @@ type Admin interface {
 	StartBackup(in wire.BackupInput) (now wire.BackupTask, started bool)
 	Backup() wire.BackupTask
 }
+
+// Reranker is a model that scores a query together with each of some texts.
+type Reranker = query.Reranker

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -37,13 +38,13 @@ func (c *call) checkBackup(in *wire.BackupInput) error {
 	case wire.BackupCreate, wire.BackupList, wire.BackupVerify, wire.BackupLog:
 	case wire.BackupPrune:
 		if in.Keep < 0 || in.Keep == 0 && in.Cluster == "" {
-			return wrongField("keep", "must be at least 1, or 0 with the id of a cluster that is gone")
+			return apierr.Field("keep", "must be at least 1, or 0 with the id of a cluster that is gone")
 		}
 	default:
-		return wrongField("action", "must be create, list, verify, prune or log")
+		return apierr.Field("action", "must be create, list, verify, prune or log")
 	}
 	if in.MiBPerSecond < 0 || in.MiBPerSecond > maxVerifyMiB {
-		return wrongField("mib_per_second", "must be from 0 (no limit) to %d", maxVerifyMiB)
+		return apierr.Field("mib_per_second", "must be from 0 (no limit) to %d", maxVerifyMiB)
 	}
 	return nil
 }
@@ -52,7 +53,7 @@ func (c *call) checkBackup(in *wire.BackupInput) error {
 func checkStoreURL(field, url string) error {
 	scheme, _, _ := strings.Cut(url, "://")
 	if !slices.Contains([]string{"file", "s3", "gs", "azblob"}, scheme) {
-		return wrongField(field,
+		return apierr.Field(field,
 			"must be the URL of a folder or bucket, such as file:///mnt/backups, s3://bucket/folder, "+
 				"gs://… or azblob://…")
 	}

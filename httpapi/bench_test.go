@@ -9,6 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -36,15 +37,11 @@ func BenchmarkDecodeEmbeddings(b *testing.B) {
 	b.SetBytes(int64(len(body)))
 	b.ReportAllocs()
 	for b.Loop() {
-		var in embeddingsBody
+		var in write.EmbeddingsBody
 		if err := decodeJSON(body, &in); err != nil {
 			b.Fatal(err)
 		}
-		build := newBuilder("c")
-		if _, err := build.putEmbeddings("d", in.Model, in.Embeddings); err != nil {
-			b.Fatal(err)
-		}
-		if err := build.vectors.prepare(nil, true); err != nil {
+		if _, err := new(write.Builder).PutEmbeddings("d", in.Model, in.Embeddings); err != nil {
 			b.Fatal(err)
 		}
 	}

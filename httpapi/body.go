@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -28,7 +29,7 @@ func (x *exchange) readBody() error {
 	}
 	length := x.g.Request.ContentLength
 	if length > limit {
-		return &http.MaxBytesError{Limit: limit}
+		return bodyTooLarge(limit)
 	}
 	if length == 0 {
 		return x.missingBody()
@@ -58,9 +59,11 @@ func (x *exchange) readBody() error {
 	n := int64(buf.Len())
 	x.received += n
 	x.bodyRead = err == nil
-	switch {
+	switch _, tooLarge := errors.AsType[*http.MaxBytesError](err); {
+	case tooLarge:
+		err = bodyTooLarge(limit)
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		err = badRequest(wire.CodeInvalidJSON, "", "the body ended before its Content-Length")
+		err = apierr.New(wire.CodeInvalidJSON, "", "the body ended before its Content-Length")
 	case err == nil && n == 0:
 		err = x.missingBody()
 	}
@@ -72,14 +75,18 @@ func (x *exchange) readBody() error {
 	return nil
 }
 
+func bodyTooLarge(limit int64) error {
+	return apierr.New(wire.CodeBodyTooLarge, "", "the body may have at most %d bytes on this route", limit)
+}
+
 func (x *exchange) missingBody() error {
 	if x.route.Body.Optional {
 		return nil
 	}
 	if x.route.Body.File {
-		return badRequest(wire.CodeInvalidFile, "", "the file is empty")
+		return apierr.New(wire.CodeInvalidFile, "", "the file is empty")
 	}
-	return badRequest(wire.CodeInvalidJSON, "", "the body is empty; this route takes %s", x.route.Body.Types[0])
+	return apierr.New(wire.CodeInvalidJSON, "", "the body is empty; this route takes %s", x.route.Body.Types[0])
 }
 
 // refuseBody returns an error if a route that takes no body gets one. Ignoring it would hide the client's mistake.
@@ -91,10 +98,10 @@ func (x *exchange) refuseBody() error {
 	n, err := io.ReadFull(x.g.Request.Body, one[:])
 	if n > 0 {
 		x.endConnection()
-		return badRequest(wire.CodeInvalidJSON, "", "this route takes no body")
+		return apierr.New(wire.CodeInvalidJSON, "", "this route takes no body")
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		return badRequest(wire.CodeInvalidJSON, "", "the body can't be read")
+		return apierr.New(wire.CodeInvalidJSON, "", "the body can't be read")
 	}
 	return nil
 }
@@ -112,7 +119,7 @@ func (x *exchange) checkContentType() error {
 	media, params, err := mime.ParseMediaType(text)
 	charset := strings.ToLower(params["charset"])
 	if err != nil || !slices.Contains(types, media) || charset != "" && charset != "utf-8" {
-		return badRequest(wire.CodeUnsupportedType, "Content-Type",
+		return apierr.New(wire.CodeUnsupportedType, "Content-Type",
 			"the Content-Type is %.100q; this route takes %s", text, strings.Join(types, " or "))
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -48,7 +49,7 @@ func (x *exchange) readInput() (err error) {
 		return err
 	}
 	if usual := x.route.Body.Usual; usual > 0 && int64(len(x.body)) > usual && hasTooManyTokens(x.body) {
-		return badRequest(wire.CodeInvalidJSON, "", "the body has more than %d JSON tokens: shorten its lists", maxTokens)
+		return apierr.New(wire.CodeInvalidJSON, "", "the body has more than %d JSON tokens: shorten its lists", maxTokens)
 	}
 	if x.route.BodyForm == nil {
 		return nil
@@ -88,7 +89,7 @@ func translateSelection(c *call) ([]byte, error) {
 	if fields.IDs != nil {
 		// Neither an empty list nor null may select all documents.
 		if len(in.IDs) == 0 || len(in.IDs) > snippet.MaxPage {
-			return nil, wrongField("ids", "must have 1 to %d entries, it has %d", snippet.MaxPage, len(in.IDs))
+			return nil, apierr.Field("ids", "must have 1 to %d entries, it has %d", snippet.MaxPage, len(in.IDs))
 		}
 		c.params[wire.ParamID] = in.IDs
 	}

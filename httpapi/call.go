@@ -10,6 +10,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -30,7 +31,7 @@ type call struct {
 	id         string // of the document, the node or the token
 	snippet    int    // of the snippet
 	params     url.Values
-	query      query // params, parsed
+	query      parsedQuery // params, parsed
 	condition  *command.Condition
 	key        string // Idempotency-Key
 	body       []byte
@@ -39,13 +40,11 @@ type call struct {
 	// means any owner, or with ids per owner the ownerless document.
 	documentOwner snippet.Owner
 
-	// build makes the mutations of a write.
-	build *builder
+	// write is set for a request that changes something.
+	write *write.Operation
 	// begun is set before a write may reach the log. An error before that means
 	// not_applied; after it, the error itself must say so.
 	begun bool
-	// texts are those whose vectors the response waits for (wait=embedded).
-	texts []writtenTexts
 	// index and term are the position that the response names; 0: the newest that
 	// this node has applied.
 	index, term uint64

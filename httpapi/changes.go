@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -48,7 +50,7 @@ func (x *exchange) feedRequest() (in *feed.Request, err error) {
 	}
 	if text := x.params.Get(wire.ParamCursor); text != "" {
 		if in.Cursor, err = feed.ParseCursor(text, in.Collection, in.Owner); err != nil {
-			return nil, wrongParam(wire.ParamCursor,
+			return nil, apierr.Param(wire.ParamCursor,
 				"is not one that the change feed has returned for this collection and this owner")
 		}
 	}
@@ -110,11 +112,11 @@ func (x *exchange) readChanges(in *feed.Request) (*feed.Page, error) {
 	case errors.Is(err, feed.ErrNoCollection):
 		_, err = x.requireCollection(nil, nil)
 	case errors.Is(err, feed.ErrExpired):
-		err = badRequest(wire.CodeCursorExpired, wire.ParamCursor, "the feed can't continue at this cursor, which is "+
+		err = apierr.New(wire.CodeCursorExpired, wire.ParamCursor, "the feed can't continue at this cursor, which is "+
 			"too old, or from before a purge, a restore, a change of the shards or the creation of this collection; "+
 			"discard what you have, and start over without a cursor")
 	}
-	return page, waited(want, err)
+	return page, query.Waited(want, err)
 }
 
 // recheck repeats the checks whose result may have changed during a wait. It runs after the page was read, so the page

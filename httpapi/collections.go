@@ -6,6 +6,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -23,7 +24,7 @@ func putCollection(c *call) (*reply, error) {
 		return rep, err
 	}
 	rep, err := c.proposeCollection(&in)
-	if err != nil && translate(err).code == wire.CodeForbidden { // another request may just have created it
+	if err != nil && apierr.Translate(err).Code == wire.CodeForbidden { // another request may just have created it
 		if rep, err := c.confirmCollection(&in); rep != nil || err != nil {
 			return rep, err
 		}
@@ -32,7 +33,7 @@ func putCollection(c *call) (*reply, error) {
 }
 
 func (c *call) proposeCollection(in *wire.CollectionInput) (*reply, error) {
-	result, err := c.propose(c.build.putCollection(in))
+	result, err := c.propose(c.write.Build.PutCollection(in))
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +68,7 @@ func (c *call) confirmCollection(in *wire.CollectionInput) (*reply, error) {
 		isOrAbsent(in.Rerank, out.Rerank) && isOrAbsent(in.IDs, out.IDs) &&
 		isOrAbsent(in.Quota, wire.Quota(coll.Quota))
 	if !same {
-		return nil, badRequest(wire.CodeForbidden, "",
+		return nil, apierr.New(wire.CodeForbidden, "",
 			"the collection %q has other settings, and the token may not change them", c.collection)
 	}
 	return &reply{status: http.StatusOK, body: out, etag: coll.Revision}, nil
@@ -82,7 +83,7 @@ func reindexCollection(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	m, err := c.build.putCollection(&wire.CollectionInput{Analyzer: &in.Analyzer})
+	m, err := c.write.Build.PutCollection(&wire.CollectionInput{Analyzer: &in.Analyzer})
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +97,7 @@ func reembedCollection(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	m, err := c.build.putCollection(&wire.CollectionInput{Embedder: in.Embedder})
+	m, err := c.write.Build.PutCollection(&wire.CollectionInput{Embedder: in.Embedder})
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +117,7 @@ func (c *call) proposeRebuild(m *command.Mutation) (*reply, error) {
 }
 
 func deleteCollection(c *call) (*reply, error) {
-	_, err := c.propose(c.build.deleteCollection(), nil)
+	_, err := c.propose(c.write.Build.DeleteCollection(), nil)
 	return &reply{status: http.StatusNoContent}, err
 }
 

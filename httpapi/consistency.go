@@ -2,11 +2,11 @@ package httpapi
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -29,22 +29,10 @@ func (x *exchange) view() (View, error) {
 	}
 	v, _, err := x.s.backend.View(ctx, want)
 	if err != nil {
-		return nil, waited(want, err)
+		return nil, query.Waited(want, err)
 	}
 	x.index, x.term = v.AppliedPosition()
 	return v, nil
-}
-
-// waited turns a timeout into an error that names the consistency that this node did not reach. Another
-// node may have it.
-func waited(want contract.Consistency, err error) error {
-	if !errors.Is(err, context.DeadlineExceeded) {
-		return err
-	}
-	if want.Level == contract.Bounded {
-		return fmt.Errorf("%w: %w", contract.ErrTooStale, err)
-	}
-	return fmt.Errorf("%w: %w", contract.ErrBehind, err)
 }
 
 // consistency parses the requested consistency. Each level accepts only its own parameter.
@@ -55,23 +43,23 @@ func (c *call) consistency() (contract.Consistency, error) {
 	}
 	hasStaleness, hasIndex := c.params.Has(wire.ParamMaxStaleness), c.params.Has(wire.ParamMinIndex)
 	if hasStaleness != (want.Level == contract.Bounded) {
-		return want, wrongParam(wire.ParamMaxStaleness,
+		return want, apierr.Param(wire.ParamMaxStaleness,
 			"is for consistency=bounded, which needs it, and for no other level; for example max_staleness=500ms")
 	}
 	if hasIndex && want.Level != contract.Session {
-		return want, wrongParam(wire.ParamMinIndex, "works only with consistency=session, the default")
+		return want, apierr.Param(wire.ParamMinIndex, "works only with consistency=session, the default")
 	}
 	switch want.Level {
 	case contract.Local, contract.Linearizable:
 	case contract.Bounded:
 		want.MaxStaleness = c.query.maxStaleness
 		if want.MaxStaleness > maxMaxStaleness {
-			return want, wrongParam(wire.ParamMaxStaleness, "may be at most %v", maxMaxStaleness)
+			return want, apierr.Param(wire.ParamMaxStaleness, "may be at most %v", maxMaxStaleness)
 		}
 	case contract.Session:
-		want.MinIndex = max(c.query.minIndex, c.s.lastWrite())
+		want.MinIndex = max(c.query.minIndex, c.s.writer.LastWrite())
 	default:
-		return want, wrongParam(wire.ParamConsistency,
+		return want, apierr.Param(wire.ParamConsistency,
 			"must be local, bounded, session or linearizable, not %.40q", want.Level)
 	}
 	return want, c.checkCluster()
@@ -87,27 +75,8 @@ func (c *call) checkCluster() error {
 	case own == "": // not a member yet, so not of another cluster either
 		return contract.ErrNotReady
 	}
-	return badRequest(wire.CodeWrongCluster, wire.ParamClusterID,
+	return apierr.New(wire.CodeWrongCluster, wire.ParamClusterID,
 		"the request is for cluster %.80q, this node belongs to %q", want, own)
-}
-
-// noteWritten remembers the highest index of a write through this node. Session reads here wait for it.
-func (s *service) noteWritten(index uint64) {
-	for {
-		before := s.written.Load()
-		if index <= before || s.written.CompareAndSwap(before, index) {
-			return
-		}
-	}
-}
-
-// lastWrite returns the highest index of a write through this node. With several shards it returns 0: each shard has
-// its own indexes, and the backend tracks them itself.
-func (s *service) lastWrite() uint64 {
-	if s.sharded() {
-		return 0
-	}
-	return s.written.Load()
 }
 
 // openCollection returns the collection of the request, or 404.
@@ -118,7 +87,7 @@ func (c *call) openCollection(v View) (*snippet.Collection, error) {
 
 func (c *call) requireCollection(coll *snippet.Collection, err error) (*snippet.Collection, error) {
 	if err == nil && coll == nil {
-		err = badRequest(wire.CodeNotFound, "", "there is no collection %q", c.collection)
+		err = apierr.New(wire.CodeNotFound, "", "there is no collection %q", c.collection)
 	}
 	return coll, err
 }
@@ -157,7 +126,7 @@ func (c *call) openDocument(v View) (*snippet.Collection, *snippet.Document, err
 		if coll.IDsPerOwner && !snippet.KeyHasOwner(key) {
 			hint = "; its ids are per owner, so name the document's owner with owner_type and owner_id"
 		}
-		err = badRequest(wire.CodeNotFound, "", "there is no document %s in collection %q%s",
+		err = apierr.New(wire.CodeNotFound, "", "there is no document %s in collection %q%s",
 			snippet.QuoteDocument(key), c.collection, hint)
 	}
 	return coll, doc, err

@@ -10,6 +10,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -200,11 +201,11 @@ func (c *call) startStream(contentType string) {
 // exportDocuments streams all documents that match the filter, in the format of an import. They come from
 // one snapshot of the state, ordered by id and then by owner.
 func exportDocuments(c *call, v View) (*reply, error) {
-	query, err := c.filter()
+	q, err := c.filter()
 	if err != nil {
 		return nil, err
 	}
-	if query.After, err = c.exportStart(query.Owner); err != nil {
+	if q.After, err = c.exportStart(q.Owner); err != nil {
 		return nil, err
 	}
 	coll, err := c.openCollection(v)
@@ -212,19 +213,19 @@ func exportDocuments(c *call, v View) (*reply, error) {
 		return nil, err
 	}
 	if !coll.IDsPerOwner {
-		query.After = snippet.DocumentID(query.After)
+		q.After = snippet.DocumentID(q.After)
 	}
 	_ = http.NewResponseController(c.g.Writer).SetReadDeadline(time.Time{}) // it would end the request
 	w := newContentWriter(c, v, coll, wire.TypeNDJSON)
 	w.pieceTimeout = c.s.opts.ImportIdle
-	query.Order, query.Limit = snippet.ByID, exportPage
+	q.Order, q.Limit = snippet.ByID, exportPage
 	c.allowPartial(v)
 	for {
-		page, err := documents(c.ctx(), v, coll, query)
+		page, err := query.Documents(c.ctx(), v, coll, q)
 		if err != nil {
 			return nil, err
 		}
-		if query.Cursor == "" { // later pages read the same views of the same shards
+		if q.Cursor == "" { // later pages read the same views of the same shards
 			c.reportMissingShards(v)
 		}
 		for i := range page.Documents {
@@ -235,8 +236,8 @@ func exportDocuments(c *call, v View) (*reply, error) {
 				return nil, err
 			}
 		}
-		query.Cursor = page.NextCursor
-		if query.Cursor == "" {
+		q.Cursor = page.NextCursor
+		if q.Cursor == "" {
 			return w.end()
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	jsonv1 "github.com/go-json-experiment/json/v1"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -45,13 +46,13 @@ func decodeContent(d *jsontext.Decoder, content *wire.Content) error {
 }
 
 // decodeJSON decodes a body that must be one JSON object: no unknown field, no
-// wrong type, nothing behind it. The error is a requestError that names the
+// wrong type, nothing behind it. The error is an apierr.Error that names the
 // field at fault, if there is one.
 func decodeJSON(body []byte, into any) error {
 	body = bytes.TrimPrefix(body, []byte("\uFEFF")) // files from Windows begin with it
 	trimmed := bytes.TrimLeft(body, " \t\r\n")
 	if len(trimmed) == 0 || trimmed[0] != '{' {
-		return badRequest(wire.CodeInvalidJSON, "", "expected one JSON object in UTF-8")
+		return apierr.New(wire.CodeInvalidJSON, "", "expected one JSON object in UTF-8")
 	}
 	if err := json.Unmarshal(body, into, decodeOptions); err != nil {
 		return jsonError(err)
@@ -62,33 +63,33 @@ func decodeJSON(body []byte, into any) error {
 func jsonError(err error) error {
 	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
-			return badRequest(wire.CodeInvalidJSON, "", "the body ends in the middle of the JSON")
+			return apierr.New(wire.CodeInvalidJSON, "", "the body ends in the middle of the JSON")
 		}
 		field := fieldPath(syntax.JSONPointer)
-		return badRequest(wire.CodeInvalidJSON, field, "%s is not valid JSON: %v, at byte %d",
+		return apierr.New(wire.CodeInvalidJSON, field, "%s is not valid JSON: %v, at byte %d",
 			fieldOr(field, "the body"), syntax.Err, syntax.ByteOffset)
 	}
 	value, ok := errors.AsType[*json.SemanticError](err)
 	if !ok {
-		return badRequest(wire.CodeInvalidJSON, "", "the body can't be decoded: %v", err)
+		return apierr.New(wire.CodeInvalidJSON, "", "the body can't be decoded: %v", err)
 	}
 	field := fieldPath(value.JSONPointer)
 	switch {
 	case errors.Is(err, json.ErrUnknownName):
-		return badRequest(wire.CodeInvalidJSON, field, "the field %.100q is unknown here; there are %s",
+		return apierr.New(wire.CodeInvalidJSON, field, "the field %.100q is unknown here; there are %s",
 			field, strings.Join(fieldNames(value.GoType), ", "))
 	case errors.Is(err, wire.ErrFloatRange):
-		return badRequest(wire.CodeInvalidVector, field, "%s: %v", field, value.Err)
+		return apierr.New(wire.CodeInvalidVector, field, "%s: %v", field, value.Err)
 	case errors.Is(value.Err, strconv.ErrSyntax):
-		return badRequest(wire.CodeInvalidJSON, field, "%s must be a whole number, such as 10", field)
+		return apierr.New(wire.CodeInvalidJSON, field, "%s must be a whole number, such as 10", field)
 	case errors.Is(value.Err, strconv.ErrRange):
-		return badRequest(wire.CodeInvalidJSON, field, "%s is out of range", field)
+		return apierr.New(wire.CodeInvalidJSON, field, "%s is out of range", field)
 	case value.GoType == reflect.TypeFor[wire.Time]() || value.GoType == reflect.TypeFor[wire.Expiry]():
-		return badRequest(wire.CodeInvalidJSON, field, "%s must be a time as in 2026-01-31T12:00:00Z", field)
+		return apierr.New(wire.CodeInvalidJSON, field, "%s must be a time as in 2026-01-31T12:00:00Z", field)
 	case value.Err != nil:
-		return badRequest(wire.CodeInvalidJSON, field, "%s: %v", fieldOr(field, "a value"), value.Err)
+		return apierr.New(wire.CodeInvalidJSON, field, "%s: %v", fieldOr(field, "a value"), value.Err)
 	}
-	return badRequest(wire.CodeInvalidJSON, field, "%s must not be a JSON %s",
+	return apierr.New(wire.CodeInvalidJSON, field, "%s must not be a JSON %s",
 		fieldOr(field, "the value"), kindName(value.JSONKind))
 }
 

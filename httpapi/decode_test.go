@@ -14,6 +14,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -68,7 +69,7 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		compareDecoders[wire.DocumentInput](t, body)
-		compareDecoders[embeddingsBody](t, body)
+		compareDecoders[write.EmbeddingsBody](t, body)
 	})
 }
 

@@ -237,9 +237,10 @@ func TestWriteFollowsARecreatedCollection(t *testing.T) {
 		n.configure("memories", &command.PutCollection{IdsPerOwner: new(!toPerOwner)})
 		n.onPropose = func(context.Context, *command.Command) error {
 			n.onPropose = nil
-			_, err := n.apply(&command.Command{Op: &command.Command_Mutation{
-				Mutation: newBuilder("memories").deleteCollection(),
-			}})
+			_, err := n.apply(&command.Command{Op: &command.Command_Mutation{Mutation: &command.Mutation{
+				Collection: "memories",
+				Op:         &command.Mutation_DeleteCollection{DeleteCollection: &command.DeleteCollection{}},
+			}}})
 			if toPerOwner { // otherwise the put creates it
 				n.configure("memories", &command.PutCollection{IdsPerOwner: new(true)})
 			}

@@ -1,11 +1,11 @@
 package httpapi
 
 import (
-	"context"
-	"errors"
 	"net/http"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -17,14 +17,14 @@ func putDocument(c *call) (*reply, error) {
 		return nil, err
 	}
 	if in.ID != "" && in.ID != c.id {
-		return nil, wrongField("id", "is %q, and the path says %q; leave it out", in.ID, c.id)
+		return nil, apierr.Field("id", "is %q, and the path says %q; leave it out", in.ID, c.id)
 	}
 	if c.params.Has(wire.ParamOwnerType) {
-		if err := c.build.setOwner(&in, renderOwner(c.documentOwner)); err != nil {
+		if err := c.write.Build.SetOwner(&in, renderOwner(c.documentOwner)); err != nil {
 			return nil, err
 		}
 	}
-	return c.changeDocument(c.build.putDocument(c.id, &in))
+	return c.changeDocument(c.write.Build.PutDocument(c.id, &in))
 }
 
 // createDocument creates a document with the client's id, or with a new one.
@@ -35,14 +35,14 @@ func createDocument(c *call) (*reply, error) {
 	}
 	if in.ID == "" {
 		var err error
-		if in.ID, err = c.newID(in.Owner); err != nil {
+		if in.ID, err = c.write.NewID(in.Owner); err != nil {
 			return nil, err
 		}
 	}
 	if err := snippet.ValidateID("id", in.ID); err != nil {
 		return nil, err
 	}
-	return c.changeDocument(c.build.putDocument(in.ID, &in))
+	return c.changeDocument(c.write.Build.PutDocument(in.ID, &in))
 }
 
 func patchDocument(c *call) (*reply, error) {
@@ -50,11 +50,11 @@ func patchDocument(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	return c.changeDocument(c.build.patchDocument(c.id, &in))
+	return c.changeDocument(c.write.Build.PatchDocument(c.id, &in))
 }
 
 func deleteDocument(c *call) (*reply, error) {
-	_, err := c.propose(c.build.deleteDocument(c.id), nil)
+	_, err := c.propose(c.write.Build.DeleteDocument(c.id), nil)
 	return &reply{status: http.StatusNoContent}, err
 }
 
@@ -81,13 +81,9 @@ func (c *call) changeDocument(m *command.Mutation, err error) (*reply, error) {
 // deleteDocuments deletes the documents that a filter finds, up to
 // snippet.MaxOwnerDelete at a time.
 func deleteDocuments(c *call) (*reply, error) {
-	m, found, err := c.bulkDeletion()
-	result, err := c.propose(m, err)
+	result, err := c.deleteSelected()
 	if err != nil {
 		return nil, err
-	}
-	if found != nil {
-		c.advanceSweep(found, result)
 	}
 	deleted := wire.DeleteDocumentsResult{
 		Deleted:  int(result.GetUpdated()),
@@ -97,41 +93,27 @@ func deleteDocuments(c *call) (*reply, error) {
 	return &reply{status: http.StatusOK, body: deleted}, nil
 }
 
-// bulkDeletion returns the deletion that the query parameters ask for. found is set if a sweep selected the
-// documents.
-func (c *call) bulkDeletion() (m *command.Mutation, found *sweepPage, err error) {
+// deleteSelected makes the deletion that the query parameters ask for.
+func (c *call) deleteSelected() (*command.Result, error) {
 	if c.params.Has(wire.ParamID) {
-		m, err = c.deleteByIDs()
-		return m, nil, err
+		return c.propose(c.deleteByIDs())
 	}
-	query, err := c.filter()
+	q, err := c.filter()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	if c.params.Has(wire.ParamFilter) && query.Filter.Everything() { // probably an unset variable in the client
-		return nil, nil, badRequest(wire.CodeInvalidParameter, wire.ParamFilter, "the filter is empty or excludes no document, "+
+	if c.params.Has(wire.ParamFilter) && q.Filter.Everything() { // probably an unset variable in the client
+		return nil, apierr.New(wire.CodeInvalidParameter, wire.ParamFilter, "the filter is empty or excludes no document, "+
 			"so nothing was deleted; to delete all documents, delete the collection")
 	}
 	switch {
-	case query.Filter != nil || query.UpdatedSince != nil || query.UpdatedBefore != nil:
-		return c.findAndDelete(query)
+	case q.Filter != nil || q.UpdatedSince != nil || q.UpdatedBefore != nil:
+		return c.write.DeleteByFilter(c.ctx(), q, c.requestHash())
 	case c.params.Has(wire.ParamOwnerType): // one range of rows, which the state machine scans itself
-		m, err = c.build.deleteOwner(&wire.Owner{Type: query.Owner.Type, ID: query.Owner.ID})
-		return m, nil, err
+		return c.propose(c.write.Build.DeleteOwner(&wire.Owner{Type: q.Owner.Type, ID: q.Owner.ID}))
 	}
-	return nil, nil, badRequest(wire.CodeInvalidParameter, wire.ParamOwnerType, "say which documents to delete: id, "+
+	return nil, apierr.New(wire.CodeInvalidParameter, wire.ParamOwnerType, "say which documents to delete: id, "+
 		"owner_type and owner_id, filter, metadata.KEY, updated_since, updated_before; to delete all, delete the collection")
-}
-
-// findAndDelete finds the documents to delete. The state machine deletes those that have not changed since.
-func (c *call) findAndDelete(query snippet.ListQuery) (*command.Mutation, *sweepPage, error) {
-	found, err := c.findDocuments(query, nil)
-	if err != nil {
-		return nil, nil, err
-	}
-	return &command.Mutation{Collection: c.collection, Op: &command.Mutation_DeleteDocuments{
-		DeleteDocuments: &command.DeleteDocuments{Documents: found.documents, More: found.more},
-	}}, found, nil
 }
 
 func getDocument(c *call, v View) (*reply, error) {
@@ -156,19 +138,19 @@ func listDocuments(c *call, v View) (*reply, error) {
 	if c.params.Has(wire.ParamID) {
 		return getByIDs(c, v)
 	}
-	query, err := c.listQuery()
+	q, err := c.listQuery()
 	if err != nil {
 		return nil, err
 	}
 	if c.query.vectors != noVectors && !c.query.withSnippets {
-		return nil, wrongParam(wire.ParamWithEmbeddings, "needs with_snippets=true")
+		return nil, apierr.Param(wire.ParamWithEmbeddings, "needs with_snippets=true")
 	}
 	coll, err := c.openCollection(v)
 	if err != nil {
 		return nil, err
 	}
 	c.allowPartial(v)
-	page, err := documents(c.ctx(), v, coll, query)
+	page, err := query.Documents(c.ctx(), v, coll, q)
 	if err != nil {
 		return nil, err
 	}
@@ -183,11 +165,11 @@ func listDocuments(c *call, v View) (*reply, error) {
 		if c.query.withSnippets && w.size() >= contentPageBytes && i+1 < len(page.Documents) {
 			// The listing that ends here has the cursor to go on with. It may take several pages, because a page can
 			// end early.
-			for query.Limit = i + 1; query.Limit > 0; query.Limit -= len(page.Documents) {
-				if page, err = documents(c.ctx(), v, coll, query); err != nil {
+			for q.Limit = i + 1; q.Limit > 0; q.Limit -= len(page.Documents) {
+				if page, err = query.Documents(c.ctx(), v, coll, q); err != nil {
 					return nil, err
 				}
-				if query.Cursor = page.NextCursor; query.Cursor == "" {
+				if q.Cursor = page.NextCursor; q.Cursor == "" {
 					break
 				}
 			}
@@ -201,14 +183,4 @@ func listDocuments(c *call, v View) (*reply, error) {
 	w.buf = appendMissingShards(w.buf, missing)
 	w.text("}\n")
 	return w.end()
-}
-
-// documents reads a page of documents. A wrong query is an error of its parameter.
-func documents(ctx context.Context, v View, coll *snippet.Collection, q snippet.ListQuery) (*snippet.ListPage, error) {
-	page, err := v.Documents(ctx, coll.ID, q)
-	var field *snippet.FieldError
-	if errors.As(err, &field) {
-		return nil, badParameter(field.Field, err)
-	}
-	return page, err
 }

@@ -5,6 +5,8 @@ import (
 	"net/http"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -27,14 +29,14 @@ func (c *call) embeddingsMutation() (*command.Mutation, error) {
 	}
 	for _, name := range []string{wire.ParamModel, wire.ParamDimension} {
 		if c.params.Has(name) {
-			return nil, wrongParam(name, "is for a body of type %s, and not for JSON", wire.TypeVector)
+			return nil, apierr.Param(name, "is for a body of type %s, and not for JSON", wire.TypeVector)
 		}
 	}
-	var in embeddingsBody
+	var in write.EmbeddingsBody
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	return c.build.putEmbeddings(c.id, in.Model, in.Embeddings)
+	return c.write.Build.PutEmbeddings(c.id, in.Model, in.Embeddings)
 }
 
 // rawEmbeddings reads the vectors of all snippets, one after the other. Their length is the parameter
@@ -42,27 +44,27 @@ func (c *call) embeddingsMutation() (*command.Mutation, error) {
 func (c *call) rawEmbeddings() (*command.Mutation, error) {
 	dimension := c.query.dimension
 	if dimension == 0 {
-		return nil, wrongParam(wire.ParamDimension,
+		return nil, apierr.Param(wire.ParamDimension,
 			"is missing; it says how many numbers each vector of the body has")
 	}
 	size := 4 * dimension
 	count := len(c.body) / size
 	if len(c.body)%size != 0 {
-		return nil, badRequest(wire.CodeInvalidVector, "vectors",
+		return nil, apierr.New(wire.CodeInvalidVector, "vectors",
 			"the body has %d bytes, which is not a whole number of vectors of %d float32 values", len(c.body), dimension)
 	}
 	if count > snippet.MaxSnippets {
-		return nil, badRequest(wire.CodeLimitExceeded, "vectors",
+		return nil, apierr.New(wire.CodeLimitExceeded, "vectors",
 			"a document has at most %d snippets, the body has %d vectors", snippet.MaxSnippets, count)
 	}
 	put := &command.PutEmbeddings{Id: c.id, Complete: true, Model: c.params.Get(wire.ParamModel)}
 	if err := snippet.ValidateModel(wire.ParamModel, put.Model); err != nil {
-		return nil, badParameter(wire.ParamModel, err)
+		return nil, apierr.BadParameter(wire.ParamModel, err)
 	}
 	for index := range count {
 		in := &command.EmbeddingInput{Index: uint32(index)}
 		vector := c.body[index*size : (index+1)*size]
-		if err := c.build.rawVector(fmt.Sprintf("vectors[%d]", index), vector, &in.Vector, &put.Metric); err != nil {
+		if err := c.write.Build.RawVector(fmt.Sprintf("vectors[%d]", index), vector, &in.Vector, &put.Metric); err != nil {
 			return nil, err
 		}
 		put.Embeddings = append(put.Embeddings, in)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -32,7 +32,6 @@ func TestErrorTable(t *testing.T) {
 		{&contract.MembershipError{NotFound: true}, 404, wire.CodeNotFound, "not_applied"},
 		{&contract.MembershipError{}, 409, wire.CodeMembership, "not_applied"},
 		{&snippet.FieldError{Field: "title", Reason: "is wrong"}, 422, wire.CodeInvalidField, "not_applied"},
-		{&http.MaxBytesError{Limit: 1}, 413, wire.CodeBodyTooLarge, "unknown"}, // call.fail knows that nothing was proposed
 		{contract.ErrNoLeader, 503, wire.CodeNoLeader, "not_applied"},
 		{contract.ErrNotReady, 503, wire.CodeNotReady, "not_applied"},
 		{contract.ErrRemoved, 503, wire.CodeNotReady, "not_applied"},
@@ -48,20 +47,20 @@ func TestErrorTable(t *testing.T) {
 		{context.Canceled, 504, wire.CodeTimeout, "unknown"},
 		{os.ErrDeadlineExceeded, 504, wire.CodeTimeout, "unknown"},
 		{&contract.NotAppliedError{Cause: context.DeadlineExceeded}, 504, wire.CodeTimeout, "not_applied"},
-		{badRequest(wire.CodeInvalidJSON, "x", "y"), 400, wire.CodeInvalidJSON, "not_applied"},
+		{apierr.New(wire.CodeInvalidJSON, "x", "y"), 400, wire.CodeInvalidJSON, "not_applied"},
 		{errors.New("anything"), 500, wire.CodeInternal, "unknown"},
 	}
 	for _, row := range rows {
 		for _, err := range []error{
 			row.err, fmt.Errorf("wrapped: %w", row.err), errors.Join(errors.New("other"), row.err),
 		} {
-			e := translate(err)
-			p := e.problem("id", contract.Outcome(err))
+			e := apierr.Translate(err)
+			p := e.Problem("id", contract.Outcome(err))
 			if p.Code != row.code || p.Status != row.status || p.Outcome != row.outcome {
 				t.Errorf("%v: %+v, want %d %s %s", err, p, row.status, row.code, row.outcome)
 			}
 			waits := p.Status == 503 || p.Status == 429 || p.Status == 504
-			if seconds := e.retryAfterSeconds(); waits != (seconds >= 1) {
+			if seconds := retryAfterSeconds(e); waits != (seconds >= 1) {
 				t.Errorf("%v: Retry-After %d at status %d", err, seconds, p.Status)
 			}
 		}
@@ -73,16 +72,16 @@ func TestEveryContractErrorHasACode(t *testing.T) {
 		contract.ErrNoLeader, contract.ErrNotReady, contract.ErrRemoved, contract.ErrInUse, contract.ErrForeign, contract.ErrReplaced,
 		contract.ErrShutdown, contract.ErrTooStale, contract.ErrBehind, contract.ErrTooLarge, contract.ErrExpired, contract.ErrDiverged,
 	} {
-		if translate(err).code == wire.CodeInternal {
+		if apierr.Translate(err).Code == wire.CodeInternal {
 			t.Errorf("%v is not in the table", err)
 		}
 	}
 }
 
 func TestAWriteThatNeedsTheNewReleaseSaysSo(t *testing.T) {
-	e := translate(fmt.Errorf("%w: %w", contract.ErrNotReady, command.ErrLevel))
-	if e.code != wire.CodeNotReady || !strings.Contains(e.detail, "finish the upgrade") {
-		t.Errorf("the answer is %s: %s", e.code, e.detail)
+	e := apierr.Translate(fmt.Errorf("%w: %w", contract.ErrNotReady, command.ErrLevel))
+	if e.Code != wire.CodeNotReady || !strings.Contains(e.Detail, "finish the upgrade") {
+		t.Errorf("the answer is %s: %s", e.Code, e.Detail)
 	}
 }
 
@@ -93,12 +92,12 @@ func TestEveryOutcomeHasAStatus(t *testing.T) {
 			continue
 		}
 		_, ok := appliedStatus[o]
-		_, refuses := refusedCode[o]
+		_, refuses := errors.AsType[*apierr.Error](apierr.Refusal(&command.Result{Outcome: o}, false))
 		if ok == refuses || ok != o.Applied() {
 			t.Errorf("%s: applied %v, refused %v", name, ok, refuses)
 		}
 	}
-	if err := refusal(&command.Result{}, false); translate(err).code != wire.CodeInternal {
+	if err := apierr.Refusal(&command.Result{}, false); apierr.Translate(err).Code != wire.CodeInternal {
 		t.Errorf("a result without an outcome is %v", err)
 	}
 }
@@ -106,8 +105,8 @@ func TestEveryOutcomeHasAStatus(t *testing.T) {
 func TestRetryAfter(t *testing.T) {
 	seen := map[int]bool{}
 	for range 200 {
-		e := &requestError{code: wire.CodeOverloaded, retryAfter: 10 * time.Second}
-		n := e.retryAfterSeconds()
+		e := &apierr.Error{Code: wire.CodeOverloaded, RetryAfter: 10 * time.Second}
+		n := retryAfterSeconds(e)
 		if n < 10 || n > 15 {
 			t.Fatalf("Retry-After %d for 10 s", n)
 		}
@@ -116,7 +115,7 @@ func TestRetryAfter(t *testing.T) {
 	if len(seen) < 3 {
 		t.Errorf("no jitter: %v", seen)
 	}
-	if n := (&requestError{code: wire.CodeOverloaded, retryAfter: time.Hour}).retryAfterSeconds(); n > 46 {
+	if n := retryAfterSeconds(&apierr.Error{Code: wire.CodeOverloaded, RetryAfter: time.Hour}); n > 46 {
 		t.Errorf("Retry-After %d", n)
 	}
 }

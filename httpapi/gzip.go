@@ -11,6 +11,7 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -28,7 +29,7 @@ func (x *exchange) unpack() error {
 	}
 	if coding != "gzip" && coding != "x-gzip" {
 		x.g.Writer.Header().Set("Accept-Encoding", "gzip")
-		return badRequest(wire.CodeUnsupportedType, "Content-Encoding",
+		return apierr.New(wire.CodeUnsupportedType, "Content-Encoding",
 			"the Content-Encoding is %.100q; send the body with gzip, or uncompressed", coding)
 	}
 	// A copy, because net/http still needs the body of its own request.
@@ -63,7 +64,7 @@ func gzipError(err error) error {
 	if err == nil || errors.Is(err, io.EOF) || errors.As(err, &network) {
 		return err
 	}
-	return badRequest(wire.CodeInvalidJSON, "", "the body can't be decompressed: %v", err)
+	return apierr.New(wire.CodeInvalidJSON, "", "the body can't be decompressed: %v", err)
 }
 
 // takesGzip reports whether the client accepts a compressed response.

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -32,10 +33,10 @@ func getReady(c *call) (*reply, error) {
 	if err == nil {
 		return &reply{status: http.StatusOK, body: ready}, nil
 	}
-	e := translate(err)
+	e := apierr.Translate(err)
 	ready.Status = "unavailable"
-	ready.Reason = e.detail
-	if e.code == wire.CodeInternal || e.code == wire.CodeNotReady {
+	ready.Reason = e.Detail
+	if e.Code == wire.CodeInternal || e.Code == wire.CodeNotReady {
 		ready.Reason = err.Error() // written for operators
 	}
 	c.g.Writer.Header().Set("Retry-After", "1")
@@ -61,7 +62,7 @@ func (s *service) role() contract.Role {
 
 func getMetrics(c *call) (*reply, error) {
 	if c.s.opts.Gatherer == nil {
-		return nil, badRequest(wire.CodeRouteNotFound, "", "this node shows no metrics")
+		return nil, apierr.New(wire.CodeRouteNotFound, "", "this node shows no metrics")
 	}
 	c.setHeaders()
 	handler := promhttp.HandlerFor(c.s.opts.Gatherer, promhttp.HandlerOpts{DisableCompression: true})

@@ -8,6 +8,7 @@ import (
 	"path"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -19,7 +20,7 @@ func (x *exchange) checkKey() error {
 	}
 	x.key = values[0]
 	if len(values) > 1 || x.key == "" || len(x.key) > maxKeyBytes || !visible(x.key) {
-		return wrongParam(wire.HeaderIdempotencyKey, "must have 1 to %d visible ASCII characters", maxKeyBytes)
+		return apierr.Param(wire.HeaderIdempotencyKey, "must have 1 to %d visible ASCII characters", maxKeyBytes)
 	}
 	return nil
 }

@@ -15,6 +15,9 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -26,14 +29,8 @@ import (
 // client does not read its responses, the writer stands still, then the window
 // is full, then nothing is read any more, and TCP holds the client back.
 
-const (
-	// importBuffer is the reader's buffer; lines may be longer.
-	importBuffer = 64 << 10
-	// importRetryBase and importRetryMax bound the pauses of the retries while
-	// the node is overloaded.
-	importRetryBase = 50 * time.Millisecond
-	importRetryMax  = 5 * time.Second
-)
+// importBuffer is the reader's buffer; lines may be longer.
+const importBuffer = 64 << 10
 
 // importLine is one line on its way. Its result is there when done is closed.
 type importLine struct {
@@ -104,6 +101,7 @@ func importDocuments(x *exchange) (*reply, error) {
 		x.endConnection() // the body is not read to its end
 		return nil, err
 	}
+	x.beginWrite()
 	im := &importRun{
 		x:        x,
 		queue:    make(chan *importLine, x.s.opts.ImportWindow),
@@ -121,10 +119,10 @@ func importDocuments(x *exchange) (*reply, error) {
 func (x *exchange) importsPerOwner() bool {
 	ctx, cancel := context.WithTimeout(x.ctx(), x.timeout)
 	defer cancel()
-	if coll, _ := x.s.collectionAt(ctx, x.collection, contract.Local); coll != nil && !coll.IDsPerOwner {
+	if coll, _ := query.CollectionAt(ctx, x.s.node, x.collection, contract.Local); coll != nil && !coll.IDsPerOwner {
 		return false
 	}
-	coll, _ := x.s.collectionAt(ctx, x.collection, contract.Linearizable)
+	coll, _ := query.CollectionAt(ctx, x.s.node, x.collection, contract.Linearizable)
 	return coll != nil && coll.IDsPerOwner
 }
 
@@ -307,9 +305,9 @@ func (im *importRun) serve(ctx, waits context.Context, line *importLine) {
 		im.x.s.metrics.importLines.WithLabelValues("applied").Inc()
 		return
 	}
-	e, outcome := translateWrite(err)
-	line.result.Status, line.result.Code, line.result.Detail = e.code.Info().Status, string(e.code), e.detail
-	line.result.Outcome, line.result.Quota = outcome, e.quota
+	e, outcome := apierr.TranslateWrite(err)
+	line.result.Status, line.result.Code, line.result.Detail = e.Code.Info().Status, string(e.Code), e.Detail
+	line.result.Outcome, line.result.Quota = outcome, e.Quota
 	if nodesTrouble(&line.result) {
 		line.stops = true
 		im.giveUp(err)
@@ -328,12 +326,12 @@ func (im *importRun) serve(ctx, waits context.Context, line *importLine) {
 // trouble that ended it, if it is one that every line meets.
 func gaveUp(waits context.Context) error {
 	cause := context.Cause(waits)
-	if translate(cause).code.Info().Status == http.StatusServiceUnavailable {
+	if apierr.Translate(cause).Code.Info().Status == http.StatusServiceUnavailable {
 		return cause
 	}
-	return &requestError{
-		code:   wire.CodeTimeout,
-		detail: "the import ended before this line was proposed; nothing was written",
+	return &apierr.Error{
+		Code:   wire.CodeTimeout,
+		Detail: "the import ended before this line was proposed; nothing was written",
 	}
 }
 
@@ -354,12 +352,12 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 	if err := snippet.ValidateID("id", line.in.ID); err != nil {
 		return err
 	}
-	b := im.x.newBuilder(waits)
-	m, err := b.putDocument(line.in.ID, &line.in)
+	b := im.x.write.NewBuilder(waits)
+	m, err := b.PutDocument(line.in.ID, &line.in)
 	if err != nil {
 		return err
 	}
-	p := newProposal(b, m)
+	p := write.NewProposal(b, m)
 	s := im.x.s
 	giveUp := time.Now().Add(s.opts.ImportRetry)
 	for attempt := 0; ; attempt++ {
@@ -379,7 +377,7 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 			if !result.GetOutcome().Kept() && time.Now().Before(giveUp) {
 				break // it asks to be repeated
 			}
-			if err := refusal(result, false); err != nil {
+			if err := apierr.Refusal(result, false); err != nil {
 				return err
 			}
 			line.result.Status = appliedStatus[result.GetOutcome()]
@@ -389,9 +387,9 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 			return err
 		}
 		s.metrics.importRetry.Inc()
-		backoff := min(importRetryBase<<min(attempt, 8), importRetryMax)
+		backoff := write.Backoff(attempt)
 		if overload != nil {
-			backoff = min(max(backoff, overload.RetryAfter), importRetryMax)
+			backoff = min(max(backoff, overload.RetryAfter), write.MaxBackoff)
 		}
 		if !contract.Pause(waits, rand.N(backoff)) {
 			return gaveUp(waits)
@@ -400,11 +398,11 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 }
 
 // propose is one attempt. It gives back the line's place in Server.imported.
-func (im *importRun) propose(ctx context.Context, p *proposal) (*command.Result, error) {
+func (im *importRun) propose(ctx context.Context, p *write.Proposal) (*command.Result, error) {
 	defer im.x.s.imported.Release(1)
 	ctx, cancel := context.WithTimeout(ctx, im.x.timeout)
 	defer cancel()
-	return im.x.submit(ctx, p)
+	return im.x.write.Submit(ctx, p)
 }
 
 // waitTurn retries the write of an import's line while it exceeds a rate limit. The lines of one import share turn, a

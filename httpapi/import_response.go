@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -140,23 +141,23 @@ func (im *importRun) explainEnd(last *wire.ImportResult) {
 		return
 	}
 	o := &im.x.s.opts
-	e := &requestError{code: wire.CodeTimeout}
+	e := &apierr.Error{Code: wire.CodeTimeout}
 	switch {
 	case errors.As(readErr, &e): // it can't be decompressed
 	case errors.Is(readErr, context.Canceled):
-		e = translate(contract.ErrShutdown) // a line that ends the import has explained itself
+		e = apierr.Translate(contract.ErrShutdown) // a line that ends the import has explained itself
 	case errors.Is(readErr, errStalled):
-		e.detail = fmt.Sprintf("the answers were not read for %v, so no more lines were taken; "+
+		e.Detail = fmt.Sprintf("the answers were not read for %v, so no more lines were taken; "+
 			"read them while you send, or ask for %s=%s, which answers at the end",
 			o.ImportStall, wire.ParamResults, resultsErrors)
 	case errors.Is(readErr, wire.ErrLineTooLong):
-		e.code = wire.CodeBodyTooLarge
-		e.detail = fmt.Sprintf("the line after %d is longer than %d bytes; nothing behind it was read",
+		e.Code = wire.CodeBodyTooLarge
+		e.Detail = fmt.Sprintf("the line after %d is longer than %d bytes; nothing behind it was read",
 			last.LastLine, maxImportLine)
 	default:
-		e.detail = fmt.Sprintf("the body broke off, or nothing came for %v", o.ImportIdle)
+		e.Detail = fmt.Sprintf("the body broke off, or nothing came for %v", o.ImportIdle)
 	}
-	last.Status, last.Code, last.Detail = e.code.Info().Status, string(e.code), e.detail
+	last.Status, last.Code, last.Detail = e.Code.Info().Status, string(e.Code), e.Detail
 }
 
 // importSum counts the results of an import for its last line.

@@ -10,7 +10,8 @@ import (
 	"strings"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -88,14 +89,14 @@ func createJulepDoc(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	id, err := c.newID(renderOwner(c.scope))
+	id, err := c.write.NewID(renderOwner(c.scope))
 	if err != nil {
 		return nil, err
 	}
 	if len(in.Content) == 0 {
-		return nil, wrongField("content", "is missing")
+		return nil, apierr.Field("content", "is missing")
 	}
-	result, err := c.propose(c.build.putDocument(id, &wire.DocumentInput{
+	result, err := c.propose(c.write.Build.PutDocument(id, &wire.DocumentInput{
 		Owner:    renderOwner(c.scope),
 		Title:    in.Title,
 		Metadata: in.Metadata,
@@ -153,7 +154,7 @@ func (c *call) openJulepDocument(v View) (*snippet.Collection, *snippet.Document
 		return nil, nil, err
 	}
 	if coll.IDsPerOwner && c.scope.IsZero() {
-		page, err := documents(c.ctx(), v, coll, snippet.ListQuery{IDs: []string{c.id}, Limit: 2, NowMs: c.nowMs()})
+		page, err := query.Documents(c.ctx(), v, coll, snippet.ListQuery{IDs: []string{c.id}, Limit: 2, NowMs: c.nowMs()})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -177,7 +178,7 @@ func getJulepDoc(c *call, v View) (*reply, error) {
 }
 
 func listJulepDocs(c *call, v View) (*reply, error) {
-	query, err := c.julepQuery()
+	q, err := c.julepQuery()
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +188,7 @@ func listJulepDocs(c *call, v View) (*reply, error) {
 	}
 	var found []snippet.Document
 	if coll != nil {
-		if found, err = documentsFrom(c.ctx(), v, coll, query, c.query.offset); err != nil {
+		if found, err = documentsFrom(c.ctx(), v, coll, q, c.query.offset); err != nil {
 			return nil, err
 		}
 	}
@@ -204,43 +205,43 @@ func listJulepDocs(c *call, v View) (*reply, error) {
 }
 
 // julepQuery parses the parameters of a listing.
-func (c *call) julepQuery() (query snippet.ListQuery, err error) {
-	if query, err = c.filter(); err != nil {
-		return query, err
+func (c *call) julepQuery() (q snippet.ListQuery, err error) {
+	if q, err = c.filter(); err != nil {
+		return q, err
 	}
-	query.Limit = c.query.limit
+	q.Limit = c.query.limit
 	by := cmp.Or(c.params.Get("sort_by"), "created_at")
 	if by != "created_at" && by != "updated_at" {
-		return query, wrongParam("sort_by", "must be created_at or updated_at")
+		return q, apierr.Param("sort_by", "must be created_at or updated_at")
 	}
 	switch c.params.Get("direction") {
 	case "asc":
-		query.Order = snippet.Order(by)
+		q.Order = snippet.Order(by)
 	case "desc", "":
-		query.Order = snippet.Order("-" + by)
+		q.Order = snippet.Order("-" + by)
 	default:
-		return query, wrongParam("direction", "must be asc or desc")
+		return q, apierr.Param("direction", "must be asc or desc")
 	}
-	return query, nil
+	return q, nil
 }
 
 // documentsFrom returns query.Limit documents after the first offset ones. It reads
 // those too, which is why snipdb's own listings have cursors.
 func documentsFrom(
-	ctx context.Context, v View, coll *snippet.Collection, query snippet.ListQuery, offset int,
+	ctx context.Context, v View, coll *snippet.Collection, q snippet.ListQuery, offset int,
 ) ([]snippet.Document, error) {
 	var found []snippet.Document
-	for limit := query.Limit; ; {
-		query.Limit = min(offset+limit-len(found), snippet.MaxPage)
-		page, err := documents(ctx, v, coll, query)
+	for limit := q.Limit; ; {
+		q.Limit = min(offset+limit-len(found), snippet.MaxPage)
+		page, err := query.Documents(ctx, v, coll, q)
 		if err != nil {
 			return nil, err
 		}
 		skipped := min(offset, len(page.Documents))
 		offset -= skipped
 		found = append(found, page.Documents[skipped:]...)
-		query.Cursor = page.NextCursor
-		if query.Cursor == "" || len(found) == limit {
+		q.Cursor = page.NextCursor
+		if q.Cursor == "" || len(found) == limit {
 			return found, nil
 		}
 	}
@@ -258,7 +259,7 @@ func (c *call) julepDeleted(id string) julepDeleted {
 }
 
 func deleteJulepDoc(c *call) (*reply, error) {
-	_, err := c.propose(c.build.deleteDocument(c.id), nil)
+	_, err := c.propose(c.write.Build.DeleteDocument(c.id), nil)
 	return &reply{status: http.StatusAccepted, body: c.julepDeleted(c.id)}, err
 }
 
@@ -272,7 +273,7 @@ func deleteJulepDocs(c *call) (*reply, error) {
 	deleted := []julepDeleted{}
 	for more {
 		var ids []string
-		ids, more, err = c.deleteFound(filter)
+		ids, more, err = c.write.DeleteFound(c.ctx(), snippet.ListQuery{Owner: c.scope, Filter: filter}, c.requestHash())
 		if err != nil && len(deleted) > 0 {
 			return nil, &contract.OutcomeUnknownError{
 				Cause:  err,
@@ -300,7 +301,7 @@ func (c *call) julepDeletion() (filter *snippet.Filter, some bool, err error) {
 		return nil, false, err
 	}
 	if in.All && len(in.Filter) > 0 {
-		return nil, false, wrongField("delete_all", "would delete what metadata_filter spares; send one of the two")
+		return nil, false, apierr.Field("delete_all", "would delete what metadata_filter spares; send one of the two")
 	}
 	if len(in.Filter) == 0 {
 		return nil, in.All, nil
@@ -311,55 +312,6 @@ func (c *call) julepDeletion() (filter *snippet.Filter, some bool, err error) {
 	}
 	filter, err = snippet.ParseFilter("metadata_filter", raw)
 	return filter, true, err
-}
-
-// deleteFound deletes up to snippet.MaxOwnerDelete documents and returns their ids.
-// more: there may be others.
-func (c *call) deleteFound(filter *snippet.Filter) (ids []string, more bool, err error) {
-	m, found, err := c.findAndDelete(snippet.ListQuery{Owner: c.scope, Filter: filter})
-	if err != nil {
-		return nil, false, &contract.NotAppliedError{Cause: err}
-	}
-	if len(found.documents) == 0 {
-		c.advanceSweep(found, nil)
-		return nil, found.more, nil
-	}
-	result, err := c.propose(m, nil)
-	if err != nil {
-		return nil, false, err
-	}
-	c.advanceSweep(found, result)
-	ids, err = c.gone(found.documents, result.GetIndex())
-	if err != nil {
-		return nil, false, &contract.OutcomeUnknownError{Cause: err}
-	}
-	return ids, result.GetMore(), nil
-}
-
-// gone returns the ids of the documents that are deleted now. One that changed after
-// it was found is still there, and the next round looks at it again.
-func (c *call) gone(found []*command.FoundDocument, deletion uint64) (ids []string, err error) {
-	v, _, err := c.s.backend.View(c.ctx(), contract.Consistency{Level: contract.Session, MinIndex: deletion})
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-	coll, err := v.Collection(julepCollection)
-	if err != nil {
-		return nil, err
-	}
-	for _, f := range found {
-		var left *snippet.Document
-		if coll != nil {
-			if left, err = v.Document(coll.ID, f.GetId()); err != nil {
-				return nil, err
-			}
-		}
-		if left == nil {
-			ids = append(ids, snippet.DocumentID(f.GetId()))
-		}
-	}
-	return ids, nil
 }
 
 type julepSnippet struct {
@@ -424,7 +376,7 @@ func parseJulepSearch(body []byte) (*snippet.Search, error) {
 		return nil, err
 	}
 	if !(in.MMRStrength >= 0 && in.MMRStrength <= 1) {
-		return nil, wrongField("mmr_strength", "must be 0 to 1, it is %v", in.MMRStrength)
+		return nil, apierr.Field("mmr_strength", "must be 0 to 1, it is %v", in.MMRStrength)
 	}
 	mode := snippet.ByText
 	if in.Vector != nil && in.Text == "" {
@@ -432,7 +384,7 @@ func parseJulepSearch(body []byte) (*snippet.Search, error) {
 	} else if in.Vector != nil {
 		mode = snippet.Hybrid
 	}
-	q, err := newSearch(&wire.SearchInput{
+	q, err := query.NewSearch(&wire.SearchInput{
 		Mode:           string(mode),
 		Text:           in.Text,
 		Syntax:         string(snippet.Plain),
@@ -483,7 +435,7 @@ func embedJulep(c *call) (*reply, error) {
 		return nil, err
 	}
 	if len(in.Text) == 0 || len(in.Text) > maxJulepTexts {
-		return nil, wrongField("text", "must be one text or 1 to %d of them, it is %d", maxJulepTexts, len(in.Text))
+		return nil, apierr.Field("text", "must be one text or 1 to %d of them, it is %d", maxJulepTexts, len(in.Text))
 	}
 	coll, err := c.julepEmbedder()
 	if err != nil {
@@ -493,7 +445,7 @@ func embedJulep(c *call) (*reply, error) {
 	for i, text := range in.Text {
 		v, err := c.s.opts.Embedders.Query(c.ctx(), coll, text)
 		if err != nil {
-			return nil, &requestError{code: wire.CodeEmbedderFailed, detail: err.Error()}
+			return nil, &apierr.Error{Code: wire.CodeEmbedderFailed, Detail: err.Error()}
 		}
 		vectors[i] = v.Floats()
 	}
@@ -513,7 +465,7 @@ func (c *call) julepEmbedder() (*snippet.Collection, error) {
 		return nil, err
 	}
 	if c.s.opts.Embedders == nil || coll == nil || coll.Embedder == "" {
-		return nil, badRequest(wire.CodeNoEmbedder, "",
+		return nil, apierr.New(wire.CodeNoEmbedder, "",
 			"collection %q has no embedder, so no vectors can be made of texts; "+
 				"start the nodes with --model, or name a model under `embedders` in their configuration files, "+
 				"and then PUT /v1/collections/%s {\"embedder\": \"NAME\"}", julepCollection, julepCollection)

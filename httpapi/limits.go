@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -43,14 +44,14 @@ func putLimits(c *call) (*reply, error) {
 		return nil, err
 	}
 	if in.RateLimits == nil {
-		return nil, wrongField("rate_limits", "is missing; an empty list lifts all limits")
+		return nil, apierr.Field("rate_limits", "is missing; an empty list lifts all limits")
 	}
 	set, err := checkRateLimits(*in.RateLimits)
 	if err != nil {
 		return nil, err
 	}
-	p := &proposal{command: &command.Command{Op: &command.Command_SetLimits{SetLimits: set}}}
-	if _, err := c.proposeCommand(p); err != nil {
+	op := &command.Command_SetLimits{SetLimits: set}
+	if _, err := c.write.ProposeCommand(c.ctx(), &command.Command{Op: op}); err != nil {
 		return nil, err
 	}
 	return &reply{status: http.StatusOK, body: renderLimits(set.GetRateLimits())}, nil
@@ -58,7 +59,7 @@ func putLimits(c *call) (*reply, error) {
 
 func checkRateLimits(rules []wire.RateLimit) (*command.SetLimits, error) {
 	if len(rules) > maxRateLimits {
-		return nil, wrongField("rate_limits", "may have %d items, it has %d", maxRateLimits, len(rules))
+		return nil, apierr.Field("rate_limits", "may have %d items, it has %d", maxRateLimits, len(rules))
 	}
 	set := &command.SetLimits{}
 	seen := map[limitKey]bool{}
@@ -69,7 +70,7 @@ func checkRateLimits(rules []wire.RateLimit) (*command.SetLimits, error) {
 		}
 		key := limitKey{r.Scope, r.Name}
 		if seen[key] {
-			return nil, wrongField(path+"name", "is %q, and there is already a limit for this %s", r.Name, r.Scope)
+			return nil, apierr.Field(path+"name", "is %q, and there is already a limit for this %s", r.Name, r.Scope)
 		}
 		seen[key] = true
 		set.RateLimits = append(set.RateLimits, &command.RateLimit{
@@ -84,7 +85,7 @@ func checkRateLimits(rules []wire.RateLimit) (*command.SetLimits, error) {
 
 func checkRateLimit(path string, r wire.RateLimit) error {
 	if r.Scope != scopeCollection && r.Scope != scopeToken {
-		return wrongField(path+"scope", "must be collection or token")
+		return apierr.Field(path+"scope", "must be collection or token")
 	}
 	if r.Scope == scopeCollection && r.Name != eachOne {
 		if err := snippet.ValidateName(path+"name", r.Name); err != nil {
@@ -93,14 +94,14 @@ func checkRateLimit(path string, r wire.RateLimit) error {
 	}
 	validToken := r.Name != "" && len(r.Name) <= maxKeyBytes && visible(r.Name) && !strings.Contains(r.Name, ".")
 	if r.Scope == scopeToken && !validToken {
-		return wrongField(path+"name",
+		return apierr.Field(path+"name",
 			"must be the id of a token, 1 to %d visible ASCII characters without a dot", maxKeyBytes)
 	}
 	if r.WritesPerSecond <= 0 || r.WritesPerSecond > math.MaxInt32 {
-		return wrongField(path+"writes_per_second", "must be above 0 and at most %d", math.MaxInt32)
+		return apierr.Field(path+"writes_per_second", "must be above 0 and at most %d", math.MaxInt32)
 	}
 	if r.Burst < 1 || r.Burst > math.MaxInt32 {
-		return wrongField(path+"burst", "must be 1 to %d", math.MaxInt32)
+		return apierr.Field(path+"burst", "must be 1 to %d", math.MaxInt32)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -31,7 +32,7 @@ const (
 func (x *exchange) checkHeaderSize() error {
 	r := x.g.Request
 	if n := len(r.URL.RawQuery); n > wire.MaxQueryBytes {
-		return badRequest(wire.CodeQueryTooLong, "", "the query has %d bytes, at most %d are allowed; send ids and "+
+		return apierr.New(wire.CodeQueryTooLong, "", "the query has %d bytes, at most %d are allowed; send ids and "+
 			`filters in a JSON body, as in {"ids": [...]} or {"filter": {...}}, with POST to `+
 			"/v1/collections/NAME/list, /count, /export, /patch or /delete", n, wire.MaxQueryBytes)
 	}
@@ -42,7 +43,7 @@ func (x *exchange) checkHeaderSize() error {
 		}
 	}
 	if n > maxFieldBytes {
-		return badRequest(wire.CodeInvalidParameter, "",
+		return apierr.New(wire.CodeInvalidParameter, "",
 			"the header fields have %d bytes, at most %d are allowed", n, maxFieldBytes)
 	}
 	return nil

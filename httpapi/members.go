@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -70,7 +71,7 @@ func checkMember(in *wire.MemberInput) error {
 	}
 	u, err := url.Parse(in.HTTPAddr)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || len(in.HTTPAddr) > maxNodeBytes {
-		return wrongField("http", "must be a base URL, for example http://10.0.0.4:8001")
+		return apierr.Field("http", "must be a base URL, for example http://10.0.0.4:8001")
 	}
 	return nil
 }
@@ -158,5 +159,5 @@ func lostTransfer(leader contract.LeaderInfo, to string) error {
 	if to == "" {
 		detail = fmt.Sprintf("no other voter was elected: %s leads again, in term %d", leader.ID, leader.Term)
 	}
-	return &requestError{code: wire.CodeMembership, leader: leader.HTTPAddr, detail: detail}
+	return &apierr.Error{Code: wire.CodeMembership, Leader: leader.HTTPAddr, Detail: detail}
 }

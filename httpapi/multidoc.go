@@ -1,12 +1,12 @@
 package httpapi
 
 import (
-	"bytes"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -82,18 +82,18 @@ func (c *call) ids(with ...string) (_ []string, err error) {
 	}
 	for name := range c.params {
 		if name != wire.ParamID && !slices.Contains(with, name) && !slices.Contains(c.route.kindParams(), name) {
-			return nil, wrongParam(name, "and id exclude each other: the ids say which documents are meant")
+			return nil, apierr.Param(name, "and id exclude each other: the ids say which documents are meant")
 		}
 	}
 	given := c.params[wire.ParamID]
 	if len(given) > snippet.MaxPage {
-		return nil, wrongParam(wire.ParamID, "may be given %d times, it is given %d times", snippet.MaxPage, len(given))
+		return nil, apierr.Param(wire.ParamID, "may be given %d times, it is given %d times", snippet.MaxPage, len(given))
 	}
 	known := make(map[string]bool, len(given))
 	ids := make([]string, 0, len(given))
 	for _, id := range given {
 		if err := snippet.ValidateID(wire.ParamID, id); err != nil {
-			return nil, badParameter(wire.ParamID, err)
+			return nil, apierr.BadParameter(wire.ParamID, err)
 		}
 		if !known[id] {
 			known[id] = true
@@ -125,31 +125,20 @@ func patchDocuments(c *call) (*reply, error) {
 		return nil, err
 	}
 	if len(patch) == 0 {
-		return nil, wrongField("metadata", "is needed: the patch changes nothing")
+		return nil, apierr.Field("metadata", "is needed: the patch changes nothing")
 	}
-	query, err := c.filter()
+	q, err := c.filter()
 	if err != nil {
 		return nil, err
 	}
-	if !c.selects(query) {
-		return nil, wrongParam(wire.ParamFilter,
+	if !c.selects(q) {
+		return nil, apierr.Param(wire.ParamFilter,
 			"or another condition is needed; for all documents, use %s={}", wire.ParamFilter)
 	}
-	found, err := c.findDocuments(query, func(d *snippet.Document) bool {
-		merged, err := snippet.MergeMetadata(d.Metadata, patch)
-		return err != nil || !bytes.Equal(merged, d.Metadata) // the state machine reports errors
-	})
+	result, err := c.write.PatchByFilter(c.ctx(), q, c.requestHash(), patch)
 	if err != nil {
 		return nil, err
 	}
-	m := &command.Mutation{Collection: c.collection, Op: &command.Mutation_PatchDocuments{
-		PatchDocuments: &command.PatchDocuments{Documents: found.documents, More: found.more, MetadataPatch: patch},
-	}}
-	result, err := c.propose(m, nil)
-	if err != nil {
-		return nil, err
-	}
-	c.advanceSweep(found, result)
 	return &reply{status: http.StatusOK, body: wire.PatchDocumentsResult{
 		Updated:  int(result.GetUpdated()),
 		More:     result.GetMore(),
@@ -165,7 +154,7 @@ func (c *call) selects(q snippet.ListQuery) bool {
 // countDocuments counts the documents that match a filter and, with group_by, how many of them have each value of a
 // field. Without the filter index it reads the documents, and the count is inexact if that takes too long.
 func countDocuments(c *call, v View) (*reply, error) {
-	query, err := c.filter()
+	q, err := c.filter()
 	if err != nil {
 		return nil, err
 	}
@@ -175,21 +164,21 @@ func countDocuments(c *call, v View) (*reply, error) {
 	}
 	field := c.params.Get(wire.ParamGroupBy)
 	if c.params.Has(wire.ParamGroupBy) && field == "" {
-		return nil, wrongParam(wire.ParamGroupBy, "must be a field of the metadata")
+		return nil, apierr.Param(wire.ParamGroupBy, "must be a field of the metadata")
 	}
-	if field == "" && !c.selects(query) && c.scope.IsZero() && coll.Expiring == 0 {
+	if field == "" && !c.selects(q) && c.scope.IsZero() && coll.Expiring == 0 {
 		return &reply{status: http.StatusOK, body: wire.CountResult{Documents: int(coll.Documents), Exact: true}}, nil
 	}
 	exact := true
-	count, err := v.Count(c.ctx(), coll.ID, query, field)
+	count, err := v.Count(c.ctx(), coll.ID, q, field)
 	if err == nil && count == nil {
-		count, exact, err = c.countPages(v, coll, query, field)
+		count, exact, err = query.CountPages(c.ctx(), v, coll, q, field)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if count.TooManyGroups() {
-		return nil, badRequest(wire.CodeLimitExceeded, wire.ParamGroupBy,
+		return nil, apierr.New(wire.CodeLimitExceeded, wire.ParamGroupBy,
 			"the field %.100q has more than %d values: choose one with fewer, or a filter", field, snippet.MaxGroups)
 	}
 	out := wire.CountResult{Documents: count.Documents, Exact: exact}
@@ -199,48 +188,11 @@ func countDocuments(c *call, v View) (*reply, error) {
 	return &reply{status: http.StatusOK, body: out}, nil
 }
 
-// countPages counts documents by listing them. It stops in the middle of the request's time; then exact is false.
-func (c *call) countPages(v View, coll *snippet.Collection, query snippet.ListQuery, field string) (
-	count *snippet.Count, exact bool, err error,
-) {
-	count = &snippet.Count{}
-	query.Order, query.Limit = snippet.ByID, snippet.MaxPage
-	for until := c.halfTime(); time.Now().Before(until); {
-		page, err := documents(c.ctx(), v, coll, query)
-		if err != nil {
-			return nil, false, err
-		}
-		for i := range page.Documents {
-			if count.Add(page.Documents[i].Metadata, field); count.TooManyGroups() {
-				return count, false, nil
-			}
-		}
-		if query.Cursor = page.NextCursor; query.Cursor == "" {
-			return count, true, nil
-		}
-	}
-	return count, false, nil
-}
-
 // appendSnippets adds snippets to the end of a document.
 func appendSnippets(c *call) (*reply, error) {
 	var in wire.SnippetsInput
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	return c.changeDocument(c.build.appendSnippets(c.id, &in))
-}
-
-func (b *builder) appendSnippets(id string, in *wire.SnippetsInput) (*command.Mutation, error) {
-	add := &command.AppendSnippets{Id: id}
-	var err error
-	texts := &wire.DocumentInput{Snippets: in.Snippets, Content: in.Content, Split: in.Split, Verbatim: in.Verbatim}
-	add.Snippets, err = b.snippets(texts, &add.Metric)
-	if err != nil {
-		return nil, err
-	}
-	if len(add.Snippets) == 0 {
-		return nil, b.wrong("snippets", "or content is needed: there is nothing to append")
-	}
-	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_AppendSnippets{AppendSnippets: add}}, nil
+	return c.changeDocument(c.write.Build.AppendSnippets(c.id, &in))
 }

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -39,7 +41,7 @@ func parseIDsCursor(cursor string, ids []string) (p idsPlace, err error) {
 	if err != nil || p.next < 0 || p.next > len(ids) ||
 		p.after != "" && (p.next == len(ids) || snippet.DocumentID(p.after) != ids[p.next] ||
 			snippet.ValidateDocumentKey(wire.ParamCursor, p.after) != nil) {
-		return p, wrongParam(wire.ParamCursor, "is of another list of ids")
+		return p, apierr.Param(wire.ParamCursor, "is of another list of ids")
 	}
 	return p, nil
 }
@@ -64,7 +66,7 @@ func (w *contentWriter) writeAllOwners(ids []string, from idsPlace) (idsPlace, e
 	var page *snippet.ListPage
 	for ; ; count = (count + 3) / 4 {
 		var err error
-		page, err = documents(w.c.ctx(), w.view, w.coll, snippet.ListQuery{
+		page, err = query.Documents(w.c.ctx(), w.view, w.coll, snippet.ListQuery{
 			IDs:   slices.Sorted(slices.Values(ids[from.next : from.next+count])),
 			After: from.after, Order: snippet.ByID, Limit: snippet.MaxPage, NowMs: w.c.nowMs(),
 		})

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -19,8 +21,8 @@ import (
 // maxMetadataFilters bounds the filters of one listing.
 const maxMetadataFilters = 16
 
-// query has the parameters that are no text. An absent one has its default, or its zero value.
-type query struct {
+// parsedQuery has the parameters that are no text. An absent one has its default, or its zero value.
+type parsedQuery struct {
 	timeout       time.Duration
 	maxStaleness  time.Duration
 	maxWait       time.Duration
@@ -59,19 +61,19 @@ const resultsErrors = "errors"
 // parseQuery parses the parameters. It refuses those that the route does not know, and repeated ones: a misspelt
 // parameter must not silently be the default.
 func (x *exchange) parseQuery() (err error) {
-	x.query = query{limit: snippet.DefaultPage, verifyMiB: defaultVerifyMiB, julepVectors: true}
+	x.query = parsedQuery{limit: snippet.DefaultPage, verifyMiB: defaultVerifyMiB, julepVectors: true}
 	x.params, err = url.ParseQuery(x.g.Request.URL.RawQuery)
 	if err != nil {
-		return badRequest(wire.CodeInvalidParameter, "",
+		return apierr.New(wire.CodeInvalidParameter, "",
 			"the query can't be parsed; use '&' between parameters, and %%XX for special characters")
 	}
 	for name, list := range x.params {
 		if !x.route.takesParam(name) {
-			return badRequest(wire.CodeInvalidParameter, name, "this route has no parameter %.100q; it has %s", name,
+			return apierr.New(wire.CodeInvalidParameter, name, "this route has no parameter %.100q; it has %s", name,
 				strings.Join(slices.Sorted(slices.Values(append(x.route.kindParams(), x.route.Params...))), ", "))
 		}
 		if len(list) > 1 && !strings.HasSuffix(name, "[]") && name != wire.ParamID {
-			return badRequest(wire.CodeInvalidParameter, name, "the parameter %.100q is given %d times", name, len(list))
+			return apierr.New(wire.CodeInvalidParameter, name, "the parameter %.100q is given %d times", name, len(list))
 		}
 		if err := x.query.set(name, list[0]); err != nil {
 			return err
@@ -80,7 +82,7 @@ func (x *exchange) parseQuery() (err error) {
 	return nil
 }
 
-func (q *query) set(name, text string) (err error) {
+func (q *parsedQuery) set(name, text string) (err error) {
 	switch name {
 	case wire.ParamTimeout:
 		q.timeout, err = parseDuration(name, text)
@@ -88,11 +90,11 @@ func (q *query) set(name, text string) (err error) {
 		q.maxStaleness, err = parseDuration(name, text)
 	case wire.ParamMaxWait:
 		if q.maxWait, err = time.ParseDuration(text); err != nil || q.maxWait < 0 {
-			return wrongParam(name, "must be a duration, for example 30s")
+			return apierr.Param(name, "must be a duration, for example 30s")
 		}
 	case wire.ParamMinIndex:
 		if q.minIndex, err = strconv.ParseUint(text, 10, 64); err != nil {
-			return wrongParam(name, "must be an index from %s", wire.HeaderIndex)
+			return apierr.Param(name, "must be an index from %s", wire.HeaderIndex)
 		}
 	case wire.ParamLimit:
 		q.limit, err = parseNumber(name, text, 1, snippet.MaxPage)
@@ -138,7 +140,7 @@ var flagWords = map[string]bool{"true": true, "false": false}
 func parseWord[T any](name, text string, words map[string]T) (T, error) {
 	value, known := words[text]
 	if !known {
-		return value, wrongParam(name, "must be %s", strings.Join(slices.Sorted(maps.Keys(words)), " or "))
+		return value, apierr.Param(name, "must be %s", strings.Join(slices.Sorted(maps.Keys(words)), " or "))
 	}
 	return value, nil
 }
@@ -146,7 +148,7 @@ func parseWord[T any](name, text string, words map[string]T) (T, error) {
 func parseNumber(name, text string, least, most int) (int, error) {
 	n, err := strconv.ParseUint(text, 10, 31)
 	if err != nil || int(n) < least || int(n) > most {
-		return 0, wrongParam(name, "must be a number from %d to %d", least, most)
+		return 0, apierr.Param(name, "must be a number from %d to %d", least, most)
 	}
 	return int(n), nil
 }
@@ -154,7 +156,7 @@ func parseNumber(name, text string, least, most int) (int, error) {
 func parseDuration(name, text string) (time.Duration, error) {
 	d, err := time.ParseDuration(text)
 	if err != nil || d <= 0 {
-		return 0, wrongParam(name, "must be a duration above zero, for example 500ms or 2s")
+		return 0, apierr.Param(name, "must be a duration above zero, for example 500ms or 2s")
 	}
 	return d, nil
 }
@@ -163,13 +165,10 @@ func parseDuration(name, text string) (time.Duration, error) {
 func parseTime(name, text string) (*int64, error) {
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return nil, wrongParam(name, "must be a time as in 2026-01-31T12:00:00Z; in a query, a + is written %%2B")
+		return nil, apierr.Param(name, "must be a time as in 2026-01-31T12:00:00Z; in a query, a + is written %%2B")
 	}
-	return new(documentTime(t)), nil
+	return new(query.DocumentTime(t)), nil
 }
-
-// documentTime returns Unix milliseconds, rounded up, because the times of documents have milliseconds.
-func documentTime(t time.Time) int64 { return t.Add(time.Millisecond - time.Nanosecond).UnixMilli() }
 
 // kindParams are the query parameters of every route of its kind.
 func (r *route) kindParams() []string {
@@ -219,16 +218,16 @@ func (x *exchange) checkConditions() error {
 	case !x.route.writes() || match == "" && noneMatch == "":
 		return nil
 	case !x.route.Conditional && match != "":
-		return wrongParam("If-Match", "can't be checked by this route")
+		return apierr.Param("If-Match", "can't be checked by this route")
 	case !x.route.Conditional:
-		return wrongParam("If-None-Match", "can't be checked by this route")
+		return apierr.Param("If-None-Match", "can't be checked by this route")
 	case match != "" && noneMatch != "":
-		return wrongParam("If-Match", "and If-None-Match exclude each other")
+		return apierr.Param("If-Match", "and If-None-Match exclude each other")
 	case noneMatch == "*":
 		x.condition = &command.Condition{IfAbsent: true}
 		return nil
 	case noneMatch != "":
-		return wrongParam("If-None-Match", "must be * on a write")
+		return apierr.Param("If-None-Match", "must be * on a write")
 	case match == "*":
 		x.condition = &command.Condition{IfPresent: true}
 		return nil
@@ -236,7 +235,7 @@ func (x *exchange) checkConditions() error {
 	for tag := range strings.SplitSeq(match, ",") {
 		revision, ok := wire.ParseETag(strings.TrimSpace(tag))
 		if !ok || x.condition.GetIfRevision() != 0 && x.condition.GetIfRevision() != revision {
-			return wrongParam("If-Match", `must be * or one revision in quotes, for example "42"`)
+			return apierr.Param("If-Match", `must be * or one revision in quotes, for example "42"`)
 		}
 		x.condition = &command.Condition{IfRevision: revision}
 	}
@@ -249,7 +248,7 @@ func (x *exchange) checkPath() error {
 	for _, p := range x.g.Params {
 		text, err := url.PathUnescape(p.Value)
 		if err != nil {
-			return wrongParam(p.Key, "is not escaped correctly in the path")
+			return apierr.Param(p.Key, "is not escaped correctly in the path")
 		}
 		switch p.Key {
 		case "collection":
@@ -268,7 +267,7 @@ func (x *exchange) checkPath() error {
 			x.pathOwner, err = x.route.julepOwner(text)
 		}
 		if err != nil {
-			return badParameter(p.Key, err)
+			return apierr.BadParameter(p.Key, err)
 		}
 	}
 	return nil
@@ -292,15 +291,15 @@ func (c *call) ownerIn(typeParam, idParam string) (snippet.Owner, error) {
 		return o, nil
 	}
 	if hasKind != hasID || o.IsZero() {
-		return o, wrongParam(typeParam, "and %s go together", idParam)
+		return o, apierr.Param(typeParam, "and %s go together", idParam)
 	}
 	err := snippet.ValidateOwner("owner", o)
 	var fe *snippet.FieldError
 	if errors.As(err, &fe) && fe.Field == "owner.id" {
-		return o, badParameter(idParam, err)
+		return o, apierr.BadParameter(idParam, err)
 	}
 	if err != nil {
-		return o, badParameter(typeParam, err)
+		return o, apierr.BadParameter(typeParam, err)
 	}
 	return o, nil
 }
@@ -320,7 +319,7 @@ func (c *call) listQuery() (snippet.ListQuery, error) {
 		q.Order = snippet.Order(c.params.Get(wire.ParamOrder))
 	}
 	if err := snippet.ValidateOrder(wire.ParamOrder, q.Order); err != nil {
-		return q, badParameter(wire.ParamOrder, err)
+		return q, apierr.BadParameter(wire.ParamOrder, err)
 	}
 	q.Cursor = c.params.Get(wire.ParamCursor)
 	return q, nil
@@ -333,7 +332,7 @@ func (c *call) filter() (q snippet.ListQuery, err error) {
 	}
 	q.UpdatedSince, q.UpdatedBefore, q.NowMs = c.query.updatedSince, c.query.updatedBefore, c.nowMs()
 	if q.Filter, err = snippet.ParseFilter(wire.ParamFilter, []byte(c.params.Get(wire.ParamFilter))); err != nil {
-		return q, badRequest(wire.CodeInvalidParameter, wire.ParamFilter, "%v", err)
+		return q, apierr.New(wire.CodeInvalidParameter, wire.ParamFilter, "%v", err)
 	}
 	given := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(c.params)) { // the same request gets the same error
@@ -342,10 +341,10 @@ func (c *call) filter() (q snippet.ListQuery, err error) {
 			continue
 		}
 		if given[field] {
-			return q, badRequest(wire.CodeInvalidParameter, name, "there are two filters for the field %.100q", field)
+			return q, apierr.New(wire.CodeInvalidParameter, name, "there are two filters for the field %.100q", field)
 		}
 		if field == "" || len(given) == maxMetadataFilters {
-			return q, badRequest(wire.CodeInvalidParameter, name,
+			return q, apierr.New(wire.CodeInvalidParameter, name,
 				"a filter needs the name of a field, as in metadata.lang=en; there may be %d filters", maxMetadataFilters)
 		}
 		given[field] = true
@@ -393,7 +392,7 @@ const maxNodeBytes = 256
 // checkNodeText checks a node's id or address.
 func checkNodeText(field, text string) error {
 	if text == "" || len(text) > maxNodeBytes || !visible(text) {
-		return wrongField(field, "must have 1 to %d visible ASCII characters", maxNodeBytes)
+		return apierr.Field(field, "must have 1 to %d visible ASCII characters", maxNodeBytes)
 	}
 	return nil
 }

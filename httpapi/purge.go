@@ -1,14 +1,11 @@
 package httpapi
 
 import (
-	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"net/http"
 
-	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // maxPurgeStores limits the backup stores that a request for a purge names.
@@ -25,7 +22,7 @@ func startPurge(c *call) (*reply, error) {
 		return nil, err
 	}
 	if len(in.Backups) > maxPurgeStores {
-		return nil, wrongField("backups", "must have at most %d URLs", maxPurgeStores)
+		return nil, apierr.Field("backups", "must have at most %d URLs", maxPurgeStores)
 	}
 	for i, url := range in.Backups {
 		if err := checkStoreURL(fmt.Sprintf("backups[%d]", i), url); err != nil {
@@ -38,46 +35,4 @@ func startPurge(c *call) (*reply, error) {
 		status = http.StatusAccepted
 	}
 	return &reply{status: status, body: purge}, nil
-}
-
-// restorePurged completes a replayed result from the repeated request. A purge removes from stored results what the
-// documents no longer have. For a result that it hasn't touched, this changes nothing.
-func restorePurged(r *command.Result, c *command.Command) {
-	if !r.GetReplayed() || !r.GetOutcome().Applied() {
-		return
-	}
-	results := r.GetItems()
-	if c.GetBatch() == nil {
-		results = []*command.Result{r}
-	}
-	for i, m := range mutationsOf(c) {
-		if i < len(results) {
-			restoreFromMutation(results[i], m, c.GetScope())
-		}
-	}
-}
-
-func restoreFromMutation(r *command.Result, m *command.Mutation, scope *command.Owner) {
-	if c := r.GetCollection(); c != nil {
-		c.Name = m.GetCollection()
-	}
-	if s := r.GetSnippet(); s != nil && len(s.GetContentHash()) == 0 {
-		s.Content = cmp.Or(m.GetPutSnippet().GetSnippet().GetContent(), m.GetPatchSnippet().GetContent())
-		if hash := sha256.Sum256([]byte(s.Content)); s.Content != "" {
-			s.ContentHash = hash[:]
-		}
-	}
-	d, put := r.GetDocument(), m.GetPutDocument()
-	if d == nil {
-		return
-	}
-	if d.Id == "" {
-		d.Collection, d.Id, d.Owner = m.GetCollection(), m.DocumentID(), cmp.Or(put.GetOwner(), scope)
-		if o := snippet.KeyOwner(d.Id); !o.IsZero() {
-			d.Owner = &command.Owner{Type: o.Type, Id: o.ID}
-		}
-	}
-	if d.Title == "" && len(d.Metadata) == 0 {
-		d.Title, d.Metadata = cmp.Or(put.GetTitle(), m.GetPatchDocument().GetTitle()), put.GetMetadata()
-	}
 }

@@ -1,10 +1,8 @@
 package httpapi
 
 import (
-	"context"
 	"net/http"
 
-	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -53,41 +51,10 @@ func getUsage(c *call, v View) (*reply, error) {
 	return &reply{status: http.StatusOK, body: out}, nil
 }
 
-// proposeUntilCounted proposes a command, and repeats it while the state machine is counting the documents of one of
-// its owners for a quota. Each attempt advances the count. If ctx ends first, the error says so, and the client's retry
-// continues the count.
-func (c *call) proposeUntilCounted(ctx context.Context, cmd *command.Command) (*command.Result, error) {
-	w := c.origin(len(mutationsOf(cmd)))
-	for {
-		result, err := c.s.backend.ProposeFor(ctx, w, cmd)
-		if err != nil || result.GetOutcome() != command.Outcome_USAGE_PENDING || ctx.Err() != nil {
-			return result, err
-		}
-		w.Operations = 0 // the rate limit is charged only for the first attempt
-	}
-}
-
-// quotaInput translates the quota of a request; nil stays nil.
-func quotaInput(q *wire.Quota) *command.Quota {
-	if q == nil {
-		return nil
-	}
-	return &command.Quota{Documents: q.Documents, Bytes: q.Bytes}
-}
-
 // renderQuota returns nil if nothing is limited.
 func renderQuota(documents, bytes uint64) *wire.Quota {
 	if documents == 0 && bytes == 0 {
 		return nil
 	}
 	return &wire.Quota{Documents: documents, Bytes: bytes}
-}
-
-func renderQuotaViolation(v *command.QuotaViolation) *wire.QuotaViolation {
-	if v == nil {
-		return nil
-	}
-	return &wire.QuotaViolation{
-		Resource: v.GetResource(), Limit: v.GetLimit(), Used: v.GetUsed(), Requested: v.GetRequested(),
-	}
 }

@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // appliedStatus is the status of each outcome that changed the state. The others
-// are in refusedCode.
+// have a code in package apierr.
 var appliedStatus = map[command.Outcome]int{
 	command.Outcome_CREATED: http.StatusCreated,
 	command.Outcome_UPDATED: http.StatusOK,
@@ -67,7 +69,7 @@ func renderResultDocument(d *command.ResultDocument) wire.Document {
 	return wire.Document{
 		Collection:   d.GetCollection(),
 		ID:           snippet.DocumentID(d.GetId()),
-		Owner:        renderOwner(ownerOf(d.GetOwner())),
+		Owner:        renderOwner(write.OwnerOf(d.GetOwner())),
 		Title:        d.GetTitle(),
 		Metadata:     metadataOf(d.GetMetadata()),
 		CreatedAt:    timeOf(d.GetCreatedMs()),
@@ -140,7 +142,7 @@ func (s *service) renderCollection(v View, c *snippet.Collection) wire.Collectio
 	if c.Embedder != "" && s.opts.Embedders != nil {
 		out.Embedding = s.opts.Embedders.Progress(c)
 	} else if c.Embedder != "" {
-		out.Embedding = &wire.Embedding{Pending: c.Unembedded(), Error: missingEmbedder(c.Embedder).Error()}
+		out.Embedding = &wire.Embedding{Pending: c.Unembedded(), Error: query.MissingEmbedder(c.Embedder).Error()}
 	}
 	return out
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -33,7 +34,7 @@ func (fakeReranker) Score(ctx context.Context, query string, texts []string) ([]
 
 func TestReranking(t *testing.T) {
 	n := startNode(t, func(o *settings) { o.Reranker = fakeReranker{} })
-	const documents = rerankDepth + 10
+	const documents = query.RerankDepth + 10
 	for i := range documents { // each text is longer than the one before, so its first score is lower
 		body := fmt.Sprintf(`{"title":"Title","content":"word rank %d%s"}`, i, strings.Repeat(" pad", i))
 		n.want(t, 201, nil, "PUT", fmt.Sprintf("%s/docs/%d", notes, i), body)
@@ -50,12 +51,12 @@ func TestReranking(t *testing.T) {
 	}
 	first := search(`"text":"word","limit":100`)
 	want := slices.Clone(first)
-	slices.Reverse(want[:rerankDepth])
+	slices.Reverse(want[:query.RerankDepth])
 	if got := search(`"text":"word","limit":100,"rerank":true`); len(got) != documents || !slices.Equal(got, want) {
 		t.Fatalf("the hits are %v, want %v", got, want)
 	}
 	for i, h := range result.Hits {
-		if i > 0 && h.Score > result.Hits[i-1].Score || (h.RerankScore != nil) != (i < rerankDepth) {
+		if i > 0 && h.Score > result.Hits[i-1].Score || (h.RerankScore != nil) != (i < query.RerankDepth) {
 			t.Errorf("hit %d has the score %v and the rerank score %v", i, h.Score, h.RerankScore)
 		}
 	}

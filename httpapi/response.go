@@ -2,12 +2,15 @@ package httpapi
 
 import (
 	"errors"
+	"math/rand/v2"
 	"net/http"
 	"runtime/debug"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -42,7 +45,7 @@ func (x *exchange) respond(rep *reply) {
 // fail translates an error and writes it. Internal errors are logged here and
 // nowhere below.
 func (x *exchange) fail(err error) {
-	if translate(err).code == wire.CodeInternal {
+	if apierr.Translate(err).Code == wire.CodeInternal {
 		x.s.log.Error("a request failed", "request_id", x.requestID, "route", x.route.Path,
 			"method", x.g.Request.Method, "err", err)
 	}
@@ -52,24 +55,24 @@ func (x *exchange) fail(err error) {
 		panic(http.ErrAbortHandler)
 	}
 	e, outcome := x.translate(err)
-	if e.code == wire.CodeOutcomeUnknown { // only the log has the cause; Debug, as a lost leader causes many
+	if e.Code == wire.CodeOutcomeUnknown { // only the log has the cause; Debug, as a lost leader causes many
 		x.s.log.Debug("the outcome of a write is unknown", "request_id", x.requestID, "err", err)
 	}
 	h := x.g.Writer.Header()
 	h.Del("ETag")
-	seconds := e.retryAfterSeconds()
+	seconds := retryAfterSeconds(e)
 	if seconds > 0 {
 		h.Set("Retry-After", strconv.Itoa(seconds))
 	}
-	switch e.code {
+	switch e.Code {
 	case wire.CodeBodyTooLarge:
 		x.endConnection()
 	case wire.CodeUnauthorized:
 		h.Set("WWW-Authenticate", "Bearer")
 	}
 	x.tellJulep(seconds > 0, outcome)
-	p := e.problem(x.requestID, outcome)
-	if x.route.Creates && e.code == wire.CodeAlreadyExists {
+	p := e.Problem(x.requestID, outcome)
+	if x.route.Creates && e.Code == wire.CodeAlreadyExists {
 		p.Status = http.StatusConflict // the client set no condition that could have failed
 	}
 	content, err := encodeJSON(p)
@@ -81,14 +84,14 @@ func (x *exchange) fail(err error) {
 
 // translate returns the error to answer with, and what it means for the data:
 // "" if the request could not have changed any.
-func (x *exchange) translate(err error) (e *requestError, outcome string) {
-	e = translate(err)
+func (x *exchange) translate(err error) (e *apierr.Error, outcome string) {
+	e = apierr.Translate(err)
 	switch {
 	case x.begun:
-		e, outcome = translateWrite(err)
+		e, outcome = apierr.TranslateWrite(err)
 	case x.route.writes() || x.route.unrouted() && isWrite(x.g.Request.Method):
 		outcome = contract.OutcomeNotApplied
-	case e.code == wire.CodeOutcomeUnknown:
+	case e.Code == wire.CodeOutcomeUnknown:
 		outcome = contract.OutcomeUnknown
 	}
 	return e, outcome
@@ -168,4 +171,17 @@ func (x *exchange) finish() {
 	if cause != nil {
 		panic(http.ErrAbortHandler) // net/http closes the connection without a log line
 	}
+}
+
+// retryAfterSeconds is the value of Retry-After; 0: waiting doesn't help. Up to half
+// of it is added at random, so that clients refused together don't return together.
+func retryAfterSeconds(e *apierr.Error) int {
+	switch e.Code.Info().Status {
+	case http.StatusServiceUnavailable, http.StatusTooManyRequests, http.StatusGatewayTimeout:
+	default:
+		return 0
+	}
+	wait := min(max(e.RetryAfter, minRetryAfter), maxRetryAfter)
+	wait += rand.N(wait/2 + 1)
+	return int((wait + time.Second/2) / time.Second) // at least 1
 }

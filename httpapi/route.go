@@ -50,7 +50,7 @@ const (
 	onThisNode kind = iota
 	// onAnyNode is a read at the consistency that the client asks for.
 	onAnyNode
-	// byProposal is a write of one command, or of several that each have an idempotency key (files_store.go).
+	// byProposal is a write of one command, or of several that each have an idempotency key (an upload).
 	byProposal
 	// bySteps is a write of several steps, which idempotency keys don't cover.
 	bySteps

@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -105,17 +106,17 @@ var (
 func refuseRoute(c *call) (*reply, error) {
 	path := c.g.Request.URL.Path
 	if strings.HasPrefix(path+"/", pathJulep+"/") {
-		return nil, badRequest(wire.CodeRouteNotFound, "", "snipdb serves the documents of Julep's API and not %.200q: "+
+		return nil, apierr.New(wire.CodeRouteNotFound, "", "snipdb serves the documents of Julep's API and not %.200q: "+
 			"for agents, users, sessions and tasks, make a second client that has Julep's own base URL", path)
 	}
 	docs, id, ok := strings.Cut(path, "/docs/")
 	if ok && strings.HasPrefix(docs, "/v1/collections/") && strings.Contains(id, "/") {
-		return nil, badRequest(wire.CodeRouteNotFound, "", "there is no route %.200q; if %.200q is the id of a document, "+
+		return nil, apierr.New(wire.CodeRouteNotFound, "", "there is no route %.200q; if %.200q is the id of a document, "+
 			"write it as %.300s, because a slash in an id is %%2F", path, id, url.PathEscape(id))
 	}
-	return nil, badRequest(wire.CodeRouteNotFound, "", "there is no route %.200q; see /openapi.json", path)
+	return nil, apierr.New(wire.CodeRouteNotFound, "", "there is no route %.200q; see /openapi.json", path)
 }
 
 func refuseMethod(c *call) (*reply, error) {
-	return nil, badRequest(wire.CodeMethodNotAllowed, "", "the route takes %s", c.g.Writer.Header().Get("Allow"))
+	return nil, apierr.New(wire.CodeMethodNotAllowed, "", "the route takes %s", c.g.Writer.Header().Get("Allow"))
 }

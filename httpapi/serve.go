@@ -100,12 +100,7 @@ func (x *exchange) serve() (*reply, error) {
 	}
 	switch x.route.Kind {
 	case byProposal, bySteps:
-		rep, err := x.write()
-		if err == nil && len(x.texts) > 0 {
-			leave() // free the place for other writes during the wait
-			x.awaitVectors(rep)
-		}
-		return rep, err
+		return x.serveWrite(leave)
 	case byStream:
 		return x.route.Stream(x)
 	}
@@ -131,8 +126,8 @@ func (x *exchange) checkState() error {
 	return x.s.backend.Diverged()
 }
 
-// write serves a request that changes something. It runs on the node that got it.
-func (x *exchange) write() (*reply, error) {
+// serveWrite serves a request that changes something. It runs on the node that got it. leave frees its place.
+func (x *exchange) serveWrite(leave func()) (*reply, error) {
 	if rep, err := x.redirect(); rep != nil || err != nil {
 		return rep, err
 	}
@@ -143,8 +138,16 @@ func (x *exchange) write() (*reply, error) {
 		return nil, err
 	}
 	x.begun = x.route.Kind == bySteps
-	x.build = x.newBuilder(x.ctx())
-	return x.route.Serve(&x.call)
+	x.beginWrite()
+	defer x.takeReceipt() // also after a panic, whose outcome may be unknown
+	rep, err := x.route.Serve(&x.call)
+	if err == nil && x.write.HasTexts() {
+		leave() // free the place for other writes during the wait
+		if !x.write.AwaitVectors(x.ctx()) {
+			rep.status = http.StatusAccepted
+		}
+	}
+	return rep, err
 }
 
 // redirect sends the client to the leader if it asked for that and this node doesn't lead.

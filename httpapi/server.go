@@ -55,6 +55,7 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		imported: semaphore.NewWeighted(int64(o.ImportWindow)),
 		tries:    newRateLimits(o.Now),
 	}}
+	s.connectOperations()
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.router = s.newRouter()
 	s.longHeaders = make(chan struct{}, longHeaderSlots)

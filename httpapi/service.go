@@ -6,6 +6,10 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 )
 
 // service is what all requests share.
@@ -19,21 +23,36 @@ type service struct {
 	metrics  *metrics
 	sites    *sites
 
+	node     operationsNode
+	writer   *write.Writer
+	searcher *query.Searcher
+
 	gates  map[class]*gate
 	bodies *semaphore.Weighted // bounds the memory of request bodies
 	files  *semaphore.Weighted // bounds the part of it that uploads take
 	tries  *rateLimits         // wrong tokens, by address
-	sweeps sweeps
 	// imported bounds the lines of all imports that are proposed at the same time.
 	imported *semaphore.Weighted
 
 	// consumers counts the requests that wait for a change.
 	consumers atomic.Int64
-	// written is the highest index of a write that was answered through this node.
-	written atomic.Uint64
 	// running ends when Shutdown begins.
 	running context.Context
 }
 
 // isStopping reports whether Shutdown has begun.
 func (s *service) isStopping() bool { return s.running.Err() != nil }
+
+// forwardsTo returns the leader to which this node forwards all writes, if there is such a node. The leader's fields
+// are empty during an election. forwards is false on the leader itself, and on every node of a cluster with several
+// shards: there each write has its own leader, or several, and any node is as good for a client as any other.
+func (s *service) forwardsTo() (leader contract.LeaderInfo, forwards bool) {
+	if s.sharded() {
+		return contract.LeaderInfo{}, false
+	}
+	leader = s.backend.Leader()
+	return leader, !leader.Self
+}
+
+// sharded reports whether the cluster has several shards.
+func (s *service) sharded() bool { return s.opts.Shards != nil && s.opts.Shards() }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -74,13 +75,13 @@ func plainName(host string) string { return strings.TrimSuffix(strings.ToLower(h
 func (x *exchange) checkSite() (preflight *reply, err error) {
 	r, s := x.g.Request, x.s.sites
 	if !s.known(r) {
-		return nil, badRequest(wire.CodeCrossSite, "",
+		return nil, apierr.New(wire.CodeCrossSite, "",
 			"this node is not called %.100q; use its IP address or localhost, "+
 				"or give the name in --http-advertise or --allowed-origins. "+
 				"Otherwise a web page could point its own name at this node", r.Host)
 	}
 	if s.cross.Check(r) != nil {
-		return nil, badRequest(wire.CodeCrossSite, "",
+		return nil, apierr.New(wire.CodeCrossSite, "",
 			"a web page of another site sent this; name the site in --allowed-origins if its pages may use this node")
 	}
 	if len(s.origins) == 0 {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -20,23 +21,23 @@ func (c *call) snippetMutation() (*command.Mutation, error) {
 	hasModel, model := c.params.Has(wire.ParamModel), c.params.Get(wire.ParamModel)
 	if c.mediaType() != wire.TypeVector {
 		if hasModel {
-			return nil, wrongParam(wire.ParamModel,
+			return nil, apierr.Param(wire.ParamModel,
 				"is for a body of type %s; in JSON it is a field", wire.TypeVector)
 		}
 		var in wire.SnippetInput
 		if err := c.decode(&in); err != nil {
 			return nil, err
 		}
-		return c.build.putSnippet(c.id, c.snippet, &in)
+		return c.write.Build.PutSnippet(c.id, c.snippet, &in)
 	}
 	patch := &command.PatchSnippet{Id: c.id, Index: uint32(c.snippet)} // the text stays
 	if hasModel {
 		if err := snippet.ValidateModel(wire.ParamModel, model); err != nil {
-			return nil, badParameter(wire.ParamModel, err)
+			return nil, apierr.BadParameter(wire.ParamModel, err)
 		}
 		patch.Model = &model
 	}
-	if err := c.build.rawVector("vector", c.body, &patch.Vector, &patch.Metric); err != nil {
+	if err := c.write.Build.RawVector("vector", c.body, &patch.Vector, &patch.Metric); err != nil {
 		return nil, err
 	}
 	return &command.Mutation{Collection: c.collection, Op: &command.Mutation_PatchSnippet{PatchSnippet: patch}}, nil
@@ -47,11 +48,11 @@ func patchSnippet(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	return c.changeSnippet(c.build.patchSnippet(c.id, c.snippet, &in))
+	return c.changeSnippet(c.write.Build.PatchSnippet(c.id, c.snippet, &in))
 }
 
 func deleteSnippet(c *call) (*reply, error) {
-	result, err := c.propose(c.build.deleteSnippet(c.id, c.snippet), nil)
+	result, err := c.propose(c.write.Build.DeleteSnippet(c.id, c.snippet), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +80,7 @@ func getSnippet(c *call, v View) (*reply, error) {
 		return nil, err
 	}
 	if c.snippet >= doc.SnippetCount {
-		return nil, badRequest(wire.CodeNotFound, "",
+		return nil, apierr.New(wire.CodeNotFound, "",
 			"document %q has %d snippets, there is none with index %d", c.id, doc.SnippetCount, c.snippet)
 	}
 	if coll.Embedder == "" && c.notModified(doc.Revision) { // an embedder adds vectors without a new revision
@@ -91,13 +92,13 @@ func getSnippet(c *call, v View) (*reply, error) {
 		return nil, err
 	}
 	if len(found) == 0 {
-		return nil, badRequest(wire.CodeNotFound, "", "document %q has no snippet %d", c.id, c.snippet)
+		return nil, apierr.New(wire.CodeNotFound, "", "document %q has no snippet %d", c.id, c.snippet)
 	}
 	if !raw {
 		return &reply{status: http.StatusOK, body: renderSnippet(&found[0], c.query.vectors), etag: doc.Revision}, nil
 	}
 	if len(found[0].Vector) == 0 {
-		return nil, badRequest(wire.CodeNotFound, "", "snippet %d of document %q has no embedding", c.snippet, c.id)
+		return nil, apierr.New(wire.CodeNotFound, "", "snippet %d of document %q has no embedding", c.snippet, c.id)
 	}
 	return &reply{status: http.StatusOK, raw: found[0].Vector, contentType: wire.TypeVector, etag: doc.Revision}, nil
 }
@@ -177,4 +178,4 @@ func parseCursor(kind, cursor string) (place string, err error) {
 	return place, nil
 }
 
-var errCursor = wrongParam(wire.ParamCursor, "is not from this listing; start without a cursor")
+var errCursor = apierr.Param(wire.ParamCursor, "is not from this listing; start without a cursor")

@@ -1,16 +1,15 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/gin-gonic/gin"
-
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -88,16 +87,14 @@ func TestLongSweepsEnd(t *testing.T) {
 	for from := 0; from < 3*snippet.MaxOwnerDelete; from += 500 {
 		putDocuments(t, n, from, from+500)
 	}
-	g, _ := gin.CreateTestContext(httptest.NewRecorder())
-	g.Request = httptest.NewRequest(http.MethodPatch, notes+"/docs", nil) // it has no deadline, so each page is the last
-	c := &call{s: &n.server.service, g: g, route: &route{}, collection: "notes"}
+	ctx := context.Background() // it has no deadline, so each page is the last
+	o := n.server.writer.Begin(ctx, write.Request{Collection: "notes"})
 	for requests := 1; ; requests++ {
-		found, err := c.findDocuments(snippet.ListQuery{}, func(*snippet.Document) bool { return false })
-		if err != nil || requests > 10 {
-			t.Fatalf("request %d: %v, %+v", requests, err, found)
+		result, err := o.PatchByFilter(ctx, snippet.ListQuery{}, nil, []byte(`{"absent":null}`))
+		if err != nil || requests > 10 || result.GetUpdated() > 0 {
+			t.Fatalf("request %d: %v, %+v", requests, err, result)
 		}
-		c.advanceSweep(found, nil)
-		if !found.more {
+		if !result.GetMore() {
 			return
 		}
 	}

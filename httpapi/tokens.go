@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -39,7 +40,7 @@ func createToken(c *call) (*reply, error) {
 	hash := sha256.Sum256([]byte(text))
 	t.Hash = hash[:]
 	op := &command.Command_CreateToken{CreateToken: &command.CreateToken{Token: t}}
-	if _, err := c.proposeCommand(&proposal{command: &command.Command{Op: op}}); err != nil {
+	if _, err := c.write.ProposeCommand(c.ctx(), &command.Command{Op: op}); err != nil {
 		return nil, err
 	}
 	c.g.Writer.Header().Set("Cache-Control", "no-store")
@@ -52,14 +53,14 @@ func createToken(c *call) (*reply, error) {
 func (c *call) newToken(in *wire.TokenInput) (*command.Token, error) {
 	role, known := tokenRoles[in.Role]
 	if !known {
-		return nil, wrongField("role", "must be read, write or admin, not %.40q", in.Role)
+		return nil, apierr.Field("role", "must be read, write or admin, not %.40q", in.Role)
 	}
 	if role == roleAdmin && (len(in.Collections) > 0 || in.Owner != nil) {
-		return nil, wrongField("role",
+		return nil, apierr.Field("role",
 			"admin may do everything: leave out collections and owner, or choose another role")
 	}
 	if len(in.Collections) > maxTokenCollections {
-		return nil, wrongField("collections",
+		return nil, apierr.Field("collections",
 			"may have %d items; without any, the token is for all collections", maxTokenCollections)
 	}
 	for _, name := range in.Collections {
@@ -76,14 +77,14 @@ func (c *call) newToken(in *wire.TokenInput) (*command.Token, error) {
 	}
 	if in.Owner != nil {
 		var err error
-		if t.Owner, err = c.build.owner(in.Owner); err != nil {
+		if t.Owner, err = c.write.Build.Owner(in.Owner); err != nil {
 			return nil, err
 		}
 	}
 	if in.ExpiresIn != "" {
 		d, err := time.ParseDuration(in.ExpiresIn)
 		if err != nil || d < time.Second {
-			return nil, wrongField("expires_in", "must be a duration of a second or more, for example 720h")
+			return nil, apierr.Field("expires_in", "must be a duration of a second or more, for example 720h")
 		}
 		t.ExpiresMs = now.Add(d).UnixMilli()
 	}
@@ -101,7 +102,7 @@ func listTokens(c *call, _ View) (*reply, error) {
 
 func revokeToken(c *call) (*reply, error) {
 	op := &command.Command_RevokeToken{RevokeToken: &command.RevokeToken{Id: c.id}}
-	_, err := c.proposeCommand(&proposal{command: &command.Command{Op: op}})
+	_, err := c.write.ProposeCommand(c.ctx(), &command.Command{Op: op})
 	return &reply{status: http.StatusNoContent}, err
 }
 

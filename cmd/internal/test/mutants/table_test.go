@@ -115,12 +115,12 @@ var mutants = []mutant{
 		breaks: "If-Match and If-None-Match are checked by the HTTP handler, before the log",
 		edits: []edit{
 			replace("fsm/mutate.go", "case want == nil:", "case want == nil || reached():"),
-			before("httpapi/propose.go", "result, err := c.proposeUntilCounted(", `
-				if refused, err := s.checkEarly(ctx, p); refused != nil || err != nil {
+			before("httpapi/internal/write/propose.go", "result, err := o.proposeUntilCounted(", `
+				if refused, err := w.checkEarly(ctx, p); refused != nil || err != nil {
 					return refused, err
 				}`),
 		},
-		helper: "httpapi/check_early.go",
+		helper: "httpapi/internal/write/check_early.go",
 		checks: []check{
 			chaos("slow_links", "linearizable", "durability", "prefix"),
 			unit("fsm", "TestMutations"),

@@ -89,7 +89,15 @@ var mayImport = map[string][]string{
 	"httpapi/parser":   {"httpapi/importer", "httpapi/wire"},
 	"httpapi": {
 		"httpapi/wire", "httpapi/console", "httpapi/importer", "httpapi/parser", "cluster/contract", "fsm/command",
-		"storage/snippet", "storage/feed",
+		"storage/snippet", "storage/feed", "httpapi/internal/apierr", "httpapi/internal/query", "httpapi/internal/write",
+	},
+
+	// The operations, which every API of the server uses.
+	"httpapi/internal/apierr": {"httpapi/wire", "cluster/contract", "fsm/command", "storage/snippet"},
+	"httpapi/internal/query":  {"httpapi/internal/apierr", "httpapi/wire", "cluster/contract", "storage/snippet"},
+	"httpapi/internal/write": {
+		"httpapi/internal/apierr", "httpapi/internal/query", "httpapi/importer", "httpapi/parser", "httpapi/wire",
+		"cluster/contract", "fsm/command", "storage/snippet",
 	},
 
 	// Models that run in the server.
@@ -291,6 +299,22 @@ func TestProgramsLeaveOutUnusedLibraries(t *testing.T) {
 	} {
 		if strings.Contains(string(deps), library) {
 			t.Errorf("a program depends on %s: %s", library, remedy)
+		}
+	}
+}
+
+// The operations know nothing of HTTP, and neither do the packages of this module that they use. Libraries may: the
+// Brotli decoder of Parquet files imports net/http.
+func TestOperationsDoNotUseHTTP(t *testing.T) {
+	all, own := packages(t), ours(t)
+	for _, name := range []string{"httpapi/internal/write", "httpapi/internal/query"} {
+		for _, dep := range append(slices.Clone(own[name].Deps), module+name) {
+			if dep == "github.com/gin-gonic/gin" {
+				t.Errorf("%s depends on gin", name)
+			}
+			if strings.HasPrefix(dep, module) && slices.Contains(all[dep].Imports, "net/http") {
+				t.Errorf("%s depends on net/http, which %s imports", name, dep)
+			}
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package httpapi
+package write
 
 import (
 	"encoding/binary"
@@ -12,18 +12,18 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// newID generates the id of a new document. If the document has an owner, the id hashes to the owner's slot, so the
+// NewID generates the id of a new document. If the document has an owner, the id hashes to the owner's slot, so the
 // document needs no id index entry in another shard. Otherwise, with an idempotency key, the id hashes to the key's
 // slot, so that a retry reaches the shard that has stored the key.
-func (c *call) newID(owner *wire.Owner) (string, error) {
+func (o *Operation) NewID(owner *wire.Owner) (string, error) {
 	routingKey := ""
-	switch key := c.idempotency(); {
+	switch key := o.Idempotency; {
 	case owner != nil:
 		routingKey = command.OwnerKey(snippet.Owner{Type: owner.Type, ID: owner.ID})
 	case key != nil:
 		routingKey = key.GetKey()
 	}
-	return newIDInSlot(c.collection, routingKey)
+	return newIDInSlot(o.Collection, routingKey)
 }
 
 // newIDInSlot generates a UUIDv7 that hashes to the same slot as routingKey, or to any slot if routingKey is "".

@@ -1,4 +1,4 @@
-package httpapi
+package query
 
 import (
 	"cmp"
@@ -8,13 +8,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 const (
-	// rerankDepth is how many hits are reranked. It doesn't depend on limit and offset, so that pages fit together.
-	rerankDepth = 30
-	// rerankTimeout limits the wait for the reranker. It is enough for rerankDepth full snippets on one core.
+	// RerankDepth is how many hits are reranked. It doesn't depend on limit and offset, so that pages fit together.
+	RerankDepth = 30
+	// rerankTimeout limits the wait for the reranker. It is enough for RerankDepth full snippets on one core.
 	rerankTimeout = 8 * time.Second
 	// firstStageWeight is the weight of the logarithm of a hit's first score, which is added to the reranker's logit.
 	// A cross-encoder alone knows nothing of neighbouring snippets, rare words or time, and ranks worse than the mix.
@@ -33,18 +34,18 @@ type Reranker interface {
 
 // wantsRerank reports whether a search is to be reranked. coll may be nil. The collection's setting applies only to
 // searches that can be reranked, but a search that asks for it in vain is an error.
-func (c *call) wantsRerank(q *snippet.Search, coll *snippet.Collection) (bool, error) {
+func (s *Searcher) wantsRerank(q *snippet.Search, coll *snippet.Collection) (bool, error) {
 	switch {
 	case q.Rerank == nil:
 		return coll != nil && coll.Rerank && q.Text != "" && q.Diversity == 0, nil
 	case !*q.Rerank:
 		return false, nil
 	case q.Text == "":
-		return false, wrongField("rerank", "needs a text, which the reranker compares with the hits")
+		return false, apierr.Field("rerank", "needs a text, which the reranker compares with the hits")
 	case q.Diversity != 0:
-		return false, wrongField("rerank", "can't be combined with diversity, whose order it would undo")
-	case c.s.opts.Reranker == nil:
-		return false, wrongField("rerank", "is true, and %s", noReranker)
+		return false, apierr.Field("rerank", "can't be combined with diversity, whose order it would undo")
+	case s.Reranker == nil:
+		return false, apierr.Field("rerank", "is true, and %s", noReranker)
 	}
 	return true, nil
 }
@@ -52,28 +53,28 @@ func (c *call) wantsRerank(q *snippet.Search, coll *snippet.Collection) (bool, e
 // firstStage returns the search whose hits rerank needs for the page that q asks for. That is q itself if the page
 // begins behind the reranked hits.
 func firstStage(q *snippet.Search) *snippet.Search {
-	if q.Offset >= rerankDepth {
+	if q.Offset >= RerankDepth {
 		return q
 	}
 	first := *q
-	first.Offset, first.Limit = 0, max(rerankDepth, q.Offset+q.Limit)
+	first.Offset, first.Limit = 0, max(RerankDepth, q.Offset+q.Limit)
 	return &first
 }
 
 // rerank turns the result of firstStage(q) into that of q. If the reranker fails, the order stays, with a warning.
-func (c *call) rerank(q *snippet.Search, result *snippet.SearchResult) {
-	if q.Offset >= rerankDepth {
+func (s *Searcher) rerank(ctx context.Context, q *snippet.Search, result *snippet.SearchResult) {
+	if q.Offset >= RerankDepth {
 		return
 	}
-	if err := c.reorder(q.Text, result.Hits[:min(rerankDepth, len(result.Hits))]); err != nil {
+	if err := s.reorder(ctx, q.Text, result.Hits[:min(RerankDepth, len(result.Hits))]); err != nil {
 		result.Warn("the hits were not reranked: " + err.Error())
 	}
 	result.Hits = result.Hits[min(q.Offset, len(result.Hits)):min(q.Offset+q.Limit, len(result.Hits))]
 }
 
 // reorder calls the reranker and sorts the hits. After an error they are unchanged.
-func (c *call) reorder(query string, hits []snippet.Hit) error {
-	if c.s.opts.Reranker == nil {
+func (s *Searcher) reorder(ctx context.Context, query string, hits []snippet.Hit) error {
+	if s.Reranker == nil {
 		return fmt.Errorf("the collection asks for it, and %s", noReranker)
 	}
 	if len(hits) == 0 {
@@ -86,12 +87,12 @@ func (c *call) reorder(query string, hits []snippet.Hit) error {
 		}
 	}
 	timeout := rerankTimeout
-	if deadline, ok := c.ctx().Deadline(); ok {
+	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)*8/10) // the rest is for the response
 	}
-	ctx, cancel := context.WithTimeout(c.ctx(), timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	logits, err := c.s.opts.Reranker.Score(ctx, query, texts)
+	logits, err := s.Reranker.Score(ctx, query, texts)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("the reranker took more than %v", timeout.Round(time.Millisecond))

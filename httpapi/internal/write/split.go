@@ -1,4 +1,4 @@
-package httpapi
+package write
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -22,27 +24,27 @@ type modelWindow struct {
 
 // modelWindow returns the window of the collection's model, or of the model that the collection would get. The read is
 // linearizable, because the client may just have created the collection through another node.
-func (s *service) modelWindow(ctx context.Context, collection string) (modelWindow, error) {
-	if s.opts.Embedders == nil {
+func (w *Writer) modelWindow(ctx context.Context, collection string) (modelWindow, error) {
+	if w.opts.Embedders == nil {
 		return modelWindow{}, nil
 	}
 	newest := contract.Consistency{Level: contract.Linearizable}
-	v, _, err := s.backend.View(ctx, newest)
+	v, err := w.node.View(ctx, newest)
 	if err != nil {
-		return modelWindow{}, &contract.NotAppliedError{Cause: waited(newest, err)}
+		return modelWindow{}, &contract.NotAppliedError{Cause: query.Waited(newest, err)}
 	}
 	defer v.Close()
 	coll, err := v.Collection(collection)
 	if err != nil {
 		return modelWindow{}, &contract.NotAppliedError{Cause: err}
 	}
-	name := s.opts.DefaultEmbedder
+	name := w.opts.DefaultEmbedder
 	if coll != nil {
 		name = coll.Embedder
 	}
-	var w modelWindow
-	w.tokens, w.count = s.opts.Embedders.TokenLimit(name)
-	return w, nil
+	var window modelWindow
+	window.tokens, window.count = w.opts.Embedders.TokenLimit(name)
+	return window, nil
 }
 
 // minCut is the length below which a snippet is not cut to fit a window. It matters if a title fills the window.
@@ -82,18 +84,17 @@ func hasVector(s *wire.SnippetInput) bool { return s.Vector != nil || s.VectorBa
 
 // splitter splits the texts of one command.
 type splitter struct {
-	c *call
+	o *Operation
 	// window is nil until the first text is split.
 	window *modelWindow
 	// bytes is the length of the texts so far. A command can't hold more than MaxCommandBytes, so more isn't split.
 	bytes int
 }
 
-// newBuilder returns a builder for the request's collection that can split texts until ctx ends.
-func (c *call) newBuilder(ctx context.Context) *builder {
-	b := newBuilder(c.collection)
-	b.scope, b.embedders = c.scope, c.s.opts.Embedders
-	s := &splitter{c: c}
+// NewBuilder returns a builder for the request's collection that can split texts until ctx ends.
+func (o *Operation) NewBuilder(ctx context.Context) *Builder {
+	b := &Builder{collection: o.Collection, scope: o.Scope, embedders: o.w.opts.Embedders}
+	s := &splitter{o: o}
 	b.split = func(in *wire.DocumentInput, text string) ([]wire.SnippetInput, error) { return s.split(ctx, in, text) }
 	return b
 }
@@ -101,13 +102,13 @@ func (c *call) newBuilder(ctx context.Context) *builder {
 // split returns the snippets for one text of a document.
 func (s *splitter) split(ctx context.Context, in *wire.DocumentInput, text string) (out []wire.SnippetInput, err error) {
 	if s.bytes += len(text); s.bytes > snippet.MaxCommandBytes {
-		return nil, badRequest(wire.CodeDocumentTooLarge, "",
+		return nil, apierr.New(wire.CodeDocumentTooLarge, "",
 			"one write has at most 2 MiB of text; send a longer text as a file, to POST …/files?name=")
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.c.s.opts.MaxTimeout) // the context of an import has no deadline
+	ctx, cancel := context.WithTimeout(ctx, s.o.w.opts.MaxTimeout) // the context of an import has no deadline
 	defer cancel()
 	if s.window == nil {
-		w, err := s.c.s.modelWindow(ctx, s.c.collection)
+		w, err := s.o.w.modelWindow(ctx, s.o.Collection)
 		if err != nil {
 			return nil, err
 		}
@@ -116,8 +117,8 @@ func (s *splitter) split(ctx context.Context, in *wire.DocumentInput, text strin
 	o := importer.SplitOptions{Window: s.window.tokens, Title: in.Title}
 	var parts []string
 	if !in.Verbatim {
-		if parts, err = s.c.s.opts.Parser.Split(ctx, text, o); err != nil {
-			return nil, s.c.s.parserError(err, s.c.requestID, "the text can't be split")
+		if parts, err = s.o.w.opts.Parser.Split(ctx, text, o); err != nil {
+			return nil, s.o.w.parserError(err, s.o.ID, "the text can't be split")
 		}
 	}
 	if len(parts) == 0 { // also for a text of which the importer keeps nothing, such as white space
@@ -130,7 +131,7 @@ func (s *splitter) split(ctx context.Context, in *wire.DocumentInput, text strin
 }
 
 // splitTexts returns the document with its texts split into snippets.
-func (b *builder) splitTexts(in *wire.DocumentInput) (*wire.DocumentInput, error) {
+func (b *Builder) splitTexts(in *wire.DocumentInput) (*wire.DocumentInput, error) {
 	if !in.Split {
 		return nil, b.wrong("verbatim", `says how a text is split, so it needs "split": true`)
 	}

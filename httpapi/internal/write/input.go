@@ -1,4 +1,4 @@
-package httpapi
+package write
 
 import (
 	"errors"
@@ -9,13 +9,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// builder checks the structs of package wire and turns them into mutations of one
+// Builder checks the structs of package wire and turns them into mutations of one
 // collection. Its errors name the field that is wrong.
-type builder struct {
+type Builder struct {
 	collection string
 	vectors    vectors
 	// scope is the owner to whose documents the request is limited, or zero.
@@ -30,29 +31,28 @@ type builder struct {
 	split func(in *wire.DocumentInput, text string) ([]wire.SnippetInput, error)
 }
 
-func newBuilder(collection string) *builder { return &builder{collection: collection} }
-
 // field returns the full path of a field of the body.
-func (b *builder) field(name string) string { return b.prefix + name }
+func (b *Builder) field(name string) string { return b.prefix + name }
 
 // wrong is the error of a field whose value can't be stored.
-func (b *builder) wrong(field, format string, args ...any) error {
+func (b *Builder) wrong(field, format string, args ...any) error {
 	field = b.prefix + field
-	return badRequest(wire.CodeInvalidField, field, "%s %s", field, fmt.Sprintf(format, args...))
+	return apierr.New(wire.CodeInvalidField, field, "%s %s", field, fmt.Sprintf(format, args...))
 }
 
-func (b *builder) wrongVector(field string, err error) error {
+func (b *Builder) wrongVector(field string, err error) error {
 	field = b.prefix + field
-	return badRequest(wire.CodeInvalidVector, field, "%s can't be used: %v", field, err)
+	return apierr.New(wire.CodeInvalidVector, field, "%s can't be used: %v", field, err)
 }
 
-func (b *builder) putDocument(id string, in *wire.DocumentInput) (*command.Mutation, error) {
+// PutDocument creates a document, or replaces all of it. The id must be valid.
+func (b *Builder) PutDocument(id string, in *wire.DocumentInput) (*command.Mutation, error) {
 	doc := &command.PutDocument{Id: id, Title: in.Title}
 	if err := snippet.ValidateTitle(b.field("title"), in.Title); err != nil {
 		return nil, err
 	}
 	if in.Owner != nil {
-		owner, err := b.owner(in.Owner)
+		owner, err := b.Owner(in.Owner)
 		if err != nil {
 			return nil, err
 		}
@@ -80,15 +80,15 @@ func (b *builder) putDocument(id string, in *wire.DocumentInput) (*command.Mutat
 }
 
 // expiry validates a document's expiry time, and returns it in Unix milliseconds.
-func (b *builder) expiry(t time.Time) (ms int64, err error) {
+func (b *Builder) expiry(t time.Time) (ms int64, err error) {
 	if year := t.UTC().Year(); year < 1971 || year > 9999 {
 		return 0, b.wrong("expires_at", "is in the year %d in UTC, which must be from 1971 to 9999", year)
 	}
 	return t.UnixMilli(), nil
 }
 
-// owner checks an owner. An empty one would be anybody.
-func (b *builder) owner(in *wire.Owner) (*command.Owner, error) {
+// Owner checks an owner. An empty one would be anybody.
+func (b *Builder) Owner(in *wire.Owner) (*command.Owner, error) {
 	owner := snippet.Owner{Type: in.Type, ID: in.ID}
 	if owner.IsZero() {
 		return nil, b.wrong("owner", "needs a type and an id")
@@ -101,7 +101,7 @@ func (b *builder) owner(in *wire.Owner) (*command.Owner, error) {
 
 // snippets returns the snippets of a document, from the list or from the shorthand
 // content.
-func (b *builder) snippets(in *wire.DocumentInput, metric *string) ([]*command.SnippetInput, error) {
+func (b *Builder) snippets(in *wire.DocumentInput, metric *string) ([]*command.SnippetInput, error) {
 	if in.Content != nil && in.Snippets != nil {
 		return nil, b.wrong("content", "is the shorthand for snippets; send one of the two")
 	}
@@ -113,7 +113,7 @@ func (b *builder) snippets(in *wire.DocumentInput, metric *string) ([]*command.S
 	}
 	count := max(len(in.Content), len(in.Snippets))
 	if count > snippet.MaxSnippets {
-		return nil, badRequest(wire.CodeLimitExceeded, b.field("snippets"),
+		return nil, apierr.New(wire.CodeLimitExceeded, b.field("snippets"),
 			"a document has at most %d snippets, this one has %d", snippet.MaxSnippets, count)
 	}
 	out := make([]*command.SnippetInput, 0, count)
@@ -137,7 +137,7 @@ func (b *builder) snippets(in *wire.DocumentInput, metric *string) ([]*command.S
 
 // snippet checks one snippet. content is the path of its text, path the beginning
 // of its other fields. metric is the mutation's, for the vector.
-func (b *builder) snippet(
+func (b *Builder) snippet(
 	content, path string, in *wire.SnippetInput, metric *string,
 ) (*command.SnippetInput, error) {
 	if err := b.content(content, in.Content); err != nil {
@@ -160,7 +160,7 @@ func (b *builder) snippet(
 
 // content checks a text. An empty one can't be embedded or found; as a rule the
 // field was forgotten.
-func (b *builder) content(field, text string) error {
+func (b *Builder) content(field, text string) error {
 	if text == "" {
 		return b.wrong(field, "must not be empty")
 	}
@@ -168,7 +168,7 @@ func (b *builder) content(field, text string) error {
 }
 
 // vector takes a vector in either form. It returns false if there is none.
-func (b *builder) vector(
+func (b *Builder) vector(
 	path string, numbers wire.Floats, base64 string, place *[]byte, metric *string,
 ) (has bool, err error) {
 	switch {
@@ -182,18 +182,18 @@ func (b *builder) vector(
 		if err != nil {
 			return false, b.wrongVector(field, err)
 		}
-		return true, b.rawVector(field, raw, place, metric)
+		return true, b.RawVector(field, raw, place, metric)
 	}
 	return false, nil
 }
 
-// rawVector validates a vector that was sent as bytes. It remembers where in the command the vector and its
+// RawVector validates a vector that was sent as bytes. It remembers where in the command the vector and its
 // mutation's metric go.
-func (b *builder) rawVector(field string, v snippet.Vector, place *[]byte, metric *string) error {
+func (b *Builder) RawVector(field string, v snippet.Vector, place *[]byte, metric *string) error {
 	return b.addVector(field, v, true, place, metric)
 }
 
-func (b *builder) addVector(field string, v snippet.Vector, packed bool, place *[]byte, metric *string) error {
+func (b *Builder) addVector(field string, v snippet.Vector, packed bool, place *[]byte, metric *string) error {
 	if err := v.Validate(); err != nil {
 		return b.wrongVector(field, err)
 	}
@@ -209,7 +209,8 @@ func (b *builder) addVector(field string, v snippet.Vector, packed bool, place *
 	return nil
 }
 
-func (b *builder) putCollection(in *wire.CollectionInput) (*command.Mutation, error) {
+// PutCollection creates the collection, or changes its settings.
+func (b *Builder) PutCollection(in *wire.CollectionInput) (*command.Mutation, error) {
 	put := &command.PutCollection{
 		Metric: in.Metric, Analyzer: in.Analyzer, Embedder: in.Embedder, Approximate: in.Approximate,
 		Alpha: in.Alpha, Rerank: in.Rerank, Quota: quotaInput(in.Quota),
@@ -256,7 +257,7 @@ func (b *builder) putCollection(in *wire.CollectionInput) (*command.Mutation, er
 }
 
 // embedder returns the length of an embedder's vectors.
-func (b *builder) embedder(name string) (dimension int, err error) {
+func (b *Builder) embedder(name string) (dimension int, err error) {
 	if b.embedders == nil {
 		return 0, b.wrong("embedder",
 			"is %.80q, and this node has no embedder: start each node with --model, or name one under embedders: in "+
@@ -270,19 +271,22 @@ func (b *builder) embedder(name string) (dimension int, err error) {
 	return dimension, nil
 }
 
-func (b *builder) deleteCollection() *command.Mutation {
+// DeleteCollection deletes the collection with its documents.
+func (b *Builder) DeleteCollection() *command.Mutation {
 	b.vectors.changes = append(b.vectors.changes, collectionChange{deleted: true})
 	del := &command.DeleteCollection{}
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_DeleteCollection{DeleteCollection: del}}
 }
 
-func (b *builder) deleteDocument(id string) *command.Mutation {
+// DeleteDocument deletes one document.
+func (b *Builder) DeleteDocument(id string) *command.Mutation {
 	del := &command.DeleteDocument{Id: id}
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_DeleteDocument{DeleteDocument: del}}
 }
 
-func (b *builder) deleteOwner(in *wire.Owner) (*command.Mutation, error) {
-	owner, err := b.owner(in)
+// DeleteOwner deletes the documents of an owner, up to snippet.MaxOwnerDelete at a time.
+func (b *Builder) DeleteOwner(in *wire.Owner) (*command.Mutation, error) {
+	owner, err := b.Owner(in)
 	if err != nil {
 		return nil, err
 	}
@@ -290,7 +294,8 @@ func (b *builder) deleteOwner(in *wire.Owner) (*command.Mutation, error) {
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_DeleteOwner{DeleteOwner: del}}, nil
 }
 
-func (b *builder) patchDocument(id string, in *wire.DocumentPatch) (*command.Mutation, error) {
+// PatchDocument changes a document's title, metadata or expiry.
+func (b *Builder) PatchDocument(id string, in *wire.DocumentPatch) (*command.Mutation, error) {
 	patch := &command.PatchDocument{Id: id, Title: in.Title}
 	if in.Title != nil {
 		if err := snippet.ValidateTitle(b.field("title"), *in.Title); err != nil {
@@ -316,7 +321,8 @@ func (b *builder) patchDocument(id string, in *wire.DocumentPatch) (*command.Mut
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PatchDocument{PatchDocument: patch}}, nil
 }
 
-func (b *builder) putSnippet(id string, index int, in *wire.SnippetInput) (*command.Mutation, error) {
+// PutSnippet replaces a snippet, or adds it at the end.
+func (b *Builder) PutSnippet(id string, index int, in *wire.SnippetInput) (*command.Mutation, error) {
 	put := &command.PutSnippet{Id: id, Index: uint32(index)}
 	var err error
 	if put.Snippet, err = b.snippet("content", "", in, &put.Metric); err != nil {
@@ -325,7 +331,8 @@ func (b *builder) putSnippet(id string, index int, in *wire.SnippetInput) (*comm
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PutSnippet{PutSnippet: put}}, nil
 }
 
-func (b *builder) patchSnippet(id string, index int, in *wire.SnippetPatch) (*command.Mutation, error) {
+// PatchSnippet changes a snippet's text, vector or model.
+func (b *Builder) PatchSnippet(id string, index int, in *wire.SnippetPatch) (*command.Mutation, error) {
 	patch := &command.PatchSnippet{Id: id, Index: uint32(index), Model: in.Model, Content: in.Content}
 	if in.Content != nil {
 		if err := b.content("content", *in.Content); err != nil {
@@ -349,26 +356,28 @@ func (b *builder) patchSnippet(id string, index int, in *wire.SnippetPatch) (*co
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PatchSnippet{PatchSnippet: patch}}, nil
 }
 
-func (b *builder) deleteSnippet(id string, index int) *command.Mutation {
+// DeleteSnippet deletes one snippet of a document.
+func (b *Builder) DeleteSnippet(id string, index int) *command.Mutation {
 	del := &command.DeleteSnippet{Id: id, Index: uint32(index)}
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_DeleteSnippet{DeleteSnippet: del}}
 }
 
-// embeddingBody is wire.EmbeddingInput with an index that can be missing: a
+// EmbeddingBody is wire.EmbeddingInput with an index that can be missing: a
 // forgotten one must not be 0.
-type embeddingBody struct {
+type EmbeddingBody struct {
 	Index        *int        `json:"index"`
 	Vector       wire.Floats `json:"vector,omitempty"`
 	VectorBase64 string      `json:"vector_base64,omitempty"`
 }
 
-// embeddingsBody is wire.EmbeddingsInput with them.
-type embeddingsBody struct {
+// EmbeddingsBody is wire.EmbeddingsInput with them.
+type EmbeddingsBody struct {
 	Model      string          `json:"model"`
-	Embeddings []embeddingBody `json:"embeddings"`
+	Embeddings []EmbeddingBody `json:"embeddings"`
 }
 
-func (b *builder) putEmbeddings(id, model string, in []embeddingBody) (*command.Mutation, error) {
+// PutEmbeddings stores the vectors of some snippets of a document.
+func (b *Builder) PutEmbeddings(id, model string, in []EmbeddingBody) (*command.Mutation, error) {
 	put := &command.PutEmbeddings{Id: id, Model: model, Embeddings: make([]*command.EmbeddingInput, len(in))}
 	if err := snippet.ValidateModel(b.field("model"), model); err != nil {
 		return nil, err
@@ -397,4 +406,19 @@ func (b *builder) putEmbeddings(id, model string, in []embeddingBody) (*command.
 		}
 	}
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PutEmbeddings{PutEmbeddings: put}}, nil
+}
+
+// AppendSnippets adds snippets to the end of a document.
+func (b *Builder) AppendSnippets(id string, in *wire.SnippetsInput) (*command.Mutation, error) {
+	add := &command.AppendSnippets{Id: id}
+	var err error
+	texts := &wire.DocumentInput{Snippets: in.Snippets, Content: in.Content, Split: in.Split, Verbatim: in.Verbatim}
+	add.Snippets, err = b.snippets(texts, &add.Metric)
+	if err != nil {
+		return nil, err
+	}
+	if len(add.Snippets) == 0 {
+		return nil, b.wrong("snippets", "or content is needed: there is nothing to append")
+	}
+	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_AppendSnippets{AppendSnippets: add}}, nil
 }

@@ -1,12 +1,12 @@
-package httpapi
+// Package apierr has the errors of the API. Its tables are the only place where errors and the state machine's
+// refusals get a code, and wire.Code.Info has the status of each code.
+package apierr
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net/http"
 	"os"
 	"time"
 
@@ -16,54 +16,54 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// requestError is an error with its code: an invalid request, or a refusal by the state machine. Nothing
+// Error is an error with its code: an invalid request, or a refusal by the state machine. Nothing
 // was written.
-type requestError struct {
-	code            wire.Code
-	detail          string
-	field           string
-	reason          string
-	leader          string
-	operation       *int
-	currentRevision uint64
-	retryAfter      time.Duration
-	quota           *wire.QuotaViolation
-	// firstRequest is the request id of the first attempt, for a replayed refusal.
-	firstRequest string
+type Error struct {
+	Code            wire.Code
+	Detail          string
+	Field           string
+	Reason          string
+	Leader          string
+	Operation       *int
+	CurrentRevision uint64
+	RetryAfter      time.Duration
+	Quota           *wire.QuotaViolation
+	// FirstRequest is the request id of the first attempt, for a replayed refusal.
+	FirstRequest string
 }
 
-func (e *requestError) Error() string {
-	if e.field != "" {
-		return fmt.Sprintf("%s: %s: %s", e.code, e.field, e.detail)
+func (e *Error) Error() string {
+	if e.Field != "" {
+		return fmt.Sprintf("%s: %s: %s", e.Code, e.Field, e.Detail)
 	}
-	return fmt.Sprintf("%s: %s", e.code, e.detail)
+	return fmt.Sprintf("%s: %s", e.Code, e.Detail)
 }
 
 // NotApplied marks the error for contract.Outcome: nothing was written.
-func (e *requestError) NotApplied() {}
+func (e *Error) NotApplied() {}
 
-// badRequest returns an error about one field of the input, or about none.
-func badRequest(code wire.Code, field, format string, args ...any) error {
-	return &requestError{code: code, field: field, detail: fmt.Sprintf(format, args...)}
+// New returns an error about one field of the input, or about none.
+func New(code wire.Code, field, format string, args ...any) error {
+	return &Error{Code: code, Field: field, Detail: fmt.Sprintf(format, args...)}
 }
 
-// wrongField returns the error of a field of the body. The text goes on after the field's name.
-func wrongField(name, format string, args ...any) error {
-	return badRequest(wire.CodeInvalidField, name, "%s "+format, append([]any{name}, args...)...)
+// Field returns the error of a field of the body. The text goes on after the field's name.
+func Field(name, format string, args ...any) error {
+	return New(wire.CodeInvalidField, name, "%s "+format, append([]any{name}, args...)...)
 }
 
-// wrongParam is the same for a value in the path, the query or a header.
-func wrongParam(name, format string, args ...any) error {
-	return badRequest(wire.CodeInvalidParameter, name, "%s "+format, append([]any{name}, args...)...)
+// Param is the same for a value in the path, the query or a header.
+func Param(name, format string, args ...any) error {
+	return New(wire.CodeInvalidParameter, name, "%s "+format, append([]any{name}, args...)...)
 }
 
-// badParameter turns the validation error of a path, query or header value into
+// BadParameter turns the validation error of a path, query or header value into
 // 400. In a body the same error is 422.
-func badParameter(name string, err error) error {
+func BadParameter(name string, err error) error {
 	if fe, ok := errors.AsType[*snippet.FieldError](err); ok {
-		return wrongParam(name, "%s", fe.Reason)
+		return Param(name, "%s", fe.Reason)
 	}
-	return badRequest(wire.CodeInvalidParameter, name, "%s", translate(err).detail)
+	return New(wire.CodeInvalidParameter, name, "%s", Translate(err).Detail)
 }
 
 // sentinels are the errors without fields. What they wrap, or are wrapped in, is not
@@ -112,23 +112,23 @@ var sentinels = []struct {
 	{os.ErrDeadlineExceeded, wire.CodeTimeout, "the body did not arrive before the deadline of the request"},
 }
 
-// translate is the table from errors to the API's codes. The order matters: an
+// Translate is the table from errors to the API's codes. The order matters: an
 // unknown outcome stays unknown, whatever caused it.
-func translate(err error) *requestError {
+func Translate(err error) *Error {
 	if e, ok := errors.AsType[*contract.OutcomeUnknownError](err); ok {
 		detail := cmp.Or(e.Detail, "the write was sent on, and this node can't tell whether it will be applied; "+
 			"repeat it with the same Idempotency-Key, or read first")
-		return &requestError{code: wire.CodeOutcomeUnknown, detail: detail}
+		return &Error{Code: wire.CodeOutcomeUnknown, Detail: detail}
 	}
-	if e, ok := errors.AsType[*requestError](err); ok {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e
 	}
 	if e, ok := errors.AsType[*contract.NotLeaderError](err); ok {
 		detail := fmt.Sprintf("this node is not the leader; the leader is %q", e.Leader.ID)
-		return &requestError{code: wire.CodeNotLeader, leader: e.Leader.HTTPAddr, detail: detail}
+		return &Error{Code: wire.CodeNotLeader, Leader: e.Leader.HTTPAddr, Detail: detail}
 	}
 	if e, ok := errors.AsType[*contract.ShardError](err); ok {
-		return &requestError{code: wire.CodeNoLeader, reason: string(wire.CodeNoLeader), detail: e.Error()}
+		return &Error{Code: wire.CodeNoLeader, Reason: string(wire.CodeNoLeader), Detail: e.Error()}
 	}
 	if e, ok := errors.AsType[*contract.OverloadError](err); ok {
 		code := wire.CodeOverloaded
@@ -138,49 +138,45 @@ func translate(err error) *requestError {
 		case contract.TxnLocked:
 			code = wire.CodeNoLeader
 		}
-		return &requestError{code: code, reason: string(e.Reason), detail: e.Detail, retryAfter: e.RetryAfter}
+		return &Error{Code: code, Reason: string(e.Reason), Detail: e.Detail, RetryAfter: e.RetryAfter}
 	}
 	if e, ok := errors.AsType[*contract.MembershipError](err); ok {
 		code := wire.CodeMembership
 		if e.NotFound {
 			code = wire.CodeNotFound
 		}
-		return &requestError{code: code, detail: e.Detail}
+		return &Error{Code: code, Detail: e.Detail}
 	}
 	if e, ok := errors.AsType[*snippet.FieldError](err); ok {
-		return &requestError{code: wire.CodeInvalidField, field: e.Field, detail: e.Error()}
+		return &Error{Code: wire.CodeInvalidField, Field: e.Field, Detail: e.Error()}
 	}
 	if e, ok := errors.AsType[*snippet.DimensionError](err); ok {
-		return &requestError{code: wire.CodeDimensionMismatch, field: "vector", detail: e.Error()}
-	}
-	if e, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		detail := fmt.Sprintf("the body may have at most %d bytes on this route", e.Limit)
-		return &requestError{code: wire.CodeBodyTooLarge, detail: detail}
+		return &Error{Code: wire.CodeDimensionMismatch, Field: "vector", Detail: e.Error()}
 	}
 	for _, s := range sentinels {
 		if errors.Is(err, s.is) {
-			e := &requestError{code: s.code, detail: s.detail}
+			e := &Error{Code: s.code, Detail: s.detail}
 			if s.code == wire.CodeNoLeader {
-				e.reason = string(wire.CodeNoLeader)
+				e.Reason = string(wire.CodeNoLeader)
 			}
 			return e
 		}
 	}
-	return &requestError{code: wire.CodeInternal, detail: "see the log of the node for the request id"}
+	return &Error{Code: wire.CodeInternal, Detail: "see the log of the node for the request id"}
 }
 
-// translateWrite translates the error of a write that may have reached the log, and returns its outcome:
+// TranslateWrite translates the error of a write that may have reached the log, and returns its outcome:
 // unknown, unless the error states that nothing was applied.
-func translateWrite(err error) (e *requestError, outcome string) {
-	e, outcome = translate(err), contract.Outcome(err)
-	if outcome == contract.OutcomeUnknown && e.code != wire.CodeOutcomeUnknown {
-		e = translate(&contract.OutcomeUnknownError{Cause: err})
+func TranslateWrite(err error) (e *Error, outcome string) {
+	e, outcome = Translate(err), contract.Outcome(err)
+	if outcome == contract.OutcomeUnknown && e.Code != wire.CodeOutcomeUnknown {
+		e = Translate(&contract.OutcomeUnknownError{Cause: err})
 	}
 	return e, outcome
 }
 
 // refusedCode is the code of each outcome of the state machine that changed nothing.
-// The others are in appliedStatus; a test checks that each outcome is in one of them.
+// A test checks that it has all of them.
 var refusedCode = map[command.Outcome]wire.Code{
 	command.Outcome_COLLECTION_NOT_FOUND: wire.CodeNotFound,
 	command.Outcome_DOCUMENT_NOT_FOUND:   wire.CodeNotFound,
@@ -210,9 +206,9 @@ var refusedCode = map[command.Outcome]wire.Code{
 	command.Outcome_COLLECTION_NEEDED: wire.CodeWriteConflict,
 }
 
-// refusal returns the error of a result that changed nothing, or nil. It depends on
+// Refusal returns the error of a result that changed nothing, or nil. It depends on
 // the result alone, so that a replay is the same response (H4).
-func refusal(r *command.Result, batch bool) error {
+func Refusal(r *command.Result, batch bool) error {
 	if r.GetOutcome().Applied() {
 		return nil
 	}
@@ -220,60 +216,64 @@ func refusal(r *command.Result, batch bool) error {
 	if !known {
 		return fmt.Errorf("httpapi: the state machine answered %v, which this release does not know", r.GetOutcome())
 	}
-	e := &requestError{
-		code:            code,
-		detail:          cmp.Or(r.GetDetail(), code.Info().Title),
-		currentRevision: r.GetCurrentRevision(),
-		firstRequest:    r.GetRequestId(),
-		quota:           renderQuotaViolation(r.GetQuota()),
+	e := &Error{
+		Code:            code,
+		Detail:          cmp.Or(r.GetDetail(), code.Info().Title),
+		CurrentRevision: r.GetCurrentRevision(),
+		FirstRequest:    r.GetRequestId(),
+		Quota:           renderQuotaViolation(r.GetQuota()),
 	}
 	if code == wire.CodeOwnerConflict { // the state machine's text is part of the stored format
-		e.detail += `; for each owner to have its own ids, create the collection with {"ids": "per_owner"}`
+		e.Detail += `; for each owner to have its own ids, create the collection with {"ids": "per_owner"}`
 	}
 	if !batch {
 		return e
 	}
-	if e.currentRevision != 0 && e.currentRevision == r.GetIndex() {
+	if e.CurrentRevision != 0 && e.CurrentRevision == r.GetIndex() {
 		// An earlier operation of the batch made that revision, and was undone with it.
-		e.currentRevision = 0
-		e.detail = "an earlier operation of the same batch changed it, so the condition does not hold; nothing was applied"
+		e.CurrentRevision = 0
+		e.Detail = "an earlier operation of the same batch changed it, so the condition does not hold; nothing was applied"
 	}
 	if r.GetOutcome() != command.Outcome_KEY_REUSED { // that is about the whole batch
 		operation := int(r.GetFailedOperation())
-		e.operation = &operation
+		e.Operation = &operation
 	}
 	return e
 }
 
-// problem renders an error for the wire.
-func (e *requestError) problem(requestID, outcome string) *wire.Problem {
-	info := e.code.Info()
+// Problem renders an error for the wire.
+func (e *Error) Problem(requestID, outcome string) *wire.Problem {
+	info := e.Code.Info()
 	return &wire.Problem{
-		Type:            wire.TypePrefix + string(e.code),
+		Type:            wire.TypePrefix + string(e.Code),
 		Title:           info.Title,
 		Status:          info.Status,
-		Code:            e.code,
-		Detail:          e.detail,
+		Code:            e.Code,
+		Detail:          e.Detail,
 		Outcome:         outcome,
-		RequestID:       cmp.Or(e.firstRequest, requestID),
-		Field:           e.field,
-		Reason:          e.reason,
-		Operation:       e.operation,
-		CurrentRevision: e.currentRevision,
-		Leader:          e.leader,
-		Quota:           e.quota,
+		RequestID:       cmp.Or(e.FirstRequest, requestID),
+		Field:           e.Field,
+		Reason:          e.Reason,
+		Operation:       e.Operation,
+		CurrentRevision: e.CurrentRevision,
+		Leader:          e.Leader,
+		Quota:           e.Quota,
 	}
 }
 
-// retryAfterSeconds is the value of Retry-After; 0: waiting doesn't help. Up to half
-// of it is added at random, so that clients refused together don't return together.
-func (e *requestError) retryAfterSeconds() int {
-	switch e.code.Info().Status {
-	case http.StatusServiceUnavailable, http.StatusTooManyRequests, http.StatusGatewayTimeout:
-	default:
-		return 0
+func renderQuotaViolation(v *command.QuotaViolation) *wire.QuotaViolation {
+	if v == nil {
+		return nil
 	}
-	wait := min(max(e.retryAfter, minRetryAfter), maxRetryAfter)
-	wait += rand.N(wait/2 + 1)
-	return int((wait + time.Second/2) / time.Second) // at least 1
+	return &wire.QuotaViolation{
+		Resource: v.GetResource(), Limit: v.GetLimit(), Used: v.GetUsed(), Requested: v.GetRequested(),
+	}
+}
+
+// AllowOwner refuses an owner whose documents a request with that scope may not touch.
+func AllowOwner(scope, o snippet.Owner) error {
+	if scope.IsZero() || o == scope {
+		return nil
+	}
+	return New(wire.CodeForbidden, "", "the token is only for documents of %s %q", scope.Type, scope.ID)
 }

@@ -1,9 +1,11 @@
-package httpapi
+package write
 
 import (
 	"context"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -11,14 +13,14 @@ import (
 // checkEmbedderChange refuses to give a collection an embedder whose model didn't make the stored vectors, because
 // vectors of two models can't be compared. The state machine knows only the names of embedders, so it can't check this.
 // If vectors are stored between this check and the command, the embedder notices, and searches carry a warning.
-func (c *call) checkEmbedderChange(ctx context.Context, p *proposal) error {
+func (o *Operation) checkEmbedderChange(ctx context.Context, p *Proposal) error {
 	for _, m := range mutationsOf(p.command) {
 		put := m.GetPutCollection()
 		if m.GetDeleteCollection() != nil || put.GetReembed() {
 			return nil
 		}
-		if put.GetEmbedder() != "" && c.scope.IsZero() {
-			if err := c.checkEmbedder(ctx, p.collection, put.GetEmbedder()); err != nil {
+		if put.GetEmbedder() != "" && o.Scope.IsZero() {
+			if err := o.checkEmbedder(ctx, p.collection, put.GetEmbedder()); err != nil {
 				return err
 			}
 		}
@@ -26,8 +28,8 @@ func (c *call) checkEmbedderChange(ctx context.Context, p *proposal) error {
 	return nil
 }
 
-func (c *call) checkEmbedder(ctx context.Context, collection, embedder string) error {
-	v, _, err := c.s.backend.View(ctx, contract.Consistency{Level: contract.Linearizable})
+func (o *Operation) checkEmbedder(ctx context.Context, collection, embedder string) error {
+	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
 		return err
 	}
@@ -35,22 +37,22 @@ func (c *call) checkEmbedder(ctx context.Context, collection, embedder string) e
 	coll, err := v.Collection(collection)
 	// The state machine refuses another dimension. Vectors that are being replaced don't count.
 	if err != nil || coll == nil || coll.Embedder == embedder || coll.StaleBelow > 0 ||
-		coll.Dimension != c.s.opts.Embedders.Dimensions(embedder) {
+		coll.Dimension != o.w.opts.Embedders.Dimensions(embedder) {
 		return err
 	}
 	stored, err := storedModel(ctx, v, coll)
 	if err != nil {
 		return err
 	}
-	if err := c.s.opts.Embedders.CheckModel(embedder, stored); err != nil {
-		return badRequest(wire.CodeCollectionConflict, "embedder", "the embedder can't become %q: %v", embedder, err)
+	if err := o.w.opts.Embedders.CheckModel(embedder, stored); err != nil {
+		return apierr.New(wire.CodeCollectionConflict, "embedder", "the embedder can't become %q: %v", embedder, err)
 	}
 	return nil
 }
 
 // storedModel returns the model with which an embedder made the vectors of a collection, or "" if that is unknown.
 // Models that clients name with their own vectors are free text, and don't count unless the collection has an embedder.
-func storedModel(ctx context.Context, v View, coll *snippet.Collection) (string, error) {
+func storedModel(ctx context.Context, v query.View, coll *snippet.Collection) (string, error) {
 	if coll.Model != "" && coll.Embedded > 0 {
 		return coll.Model, nil
 	}

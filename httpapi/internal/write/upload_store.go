@@ -1,6 +1,7 @@
-package httpapi
+package write
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -22,7 +24,7 @@ import (
 const (
 	// A batch has at most so many documents and bytes. Small batches delay other writes less, and a refused batch is
 	// repeated one document at a time.
-	fileBatchDocuments = 250
+	FileBatchDocuments = 250
 	fileBatchBytes     = 384 << 10
 	// The response lists so many ids and failures, and cuts the text of a failure after so many characters.
 	maxListedIDs      = 1000
@@ -39,30 +41,24 @@ var documentFaults = []wire.Code{
 
 func isDocumentFault(err error) bool {
 	return err != nil && contract.Outcome(err) == contract.OutcomeNotApplied &&
-		slices.Contains(documentFaults, translate(err).code)
+		slices.Contains(documentFaults, apierr.Translate(err).Code)
 }
 
 // store stores the items and fills u.result.
-func (u *upload) store() error {
-	c := u.c
-	if key := c.idempotency(); key != nil {
-		u.requestHash = key.GetRequestHash()
-	}
-	c.begun = true
-	err := u.storeItems()
+func (u *upload) store(ctx context.Context) error {
+	u.o.Begun = true
+	err := u.storeItems(ctx)
 	if err != nil && u.applied > 0 {
 		return &contract.OutcomeUnknownError{Cause: err, Detail: fmt.Sprintf(
 			"only a part of the file is stored, at least %d of %d documents, because: %s. "+
 				"Repeat the request with the same Idempotency-Key to go on",
-			u.result.Documents, len(u.items), translate(err).detail)}
+			u.result.Documents, len(u.items), apierr.Translate(err).Detail)}
 	}
-	if u.steps > 0 && !u.fresh {
-		c.g.Writer.Header().Set(wire.HeaderReplayed, "true")
-	}
+	u.o.Replayed = u.steps > 0 && !u.fresh
 	return err
 }
 
-func (u *upload) storeItems() error {
+func (u *upload) storeItems(ctx context.Context) error {
 	var (
 		batch []*importer.Document
 		bytes int64
@@ -70,33 +66,33 @@ func (u *upload) storeItems() error {
 	for i := range u.items {
 		doc := &u.items[i].Document
 		if problem := u.items[i].Problem; problem != "" {
-			u.refused(doc, badRequest(wire.CodeInvalidFile, "", "%s", problem))
+			u.refused(doc, apierr.New(wire.CodeInvalidFile, "", "%s", problem))
 			continue
 		}
 		if doc.First.Owner == nil {
-			doc.First.Owner = u.owner
+			doc.First.Owner = u.file.Owner
 		}
 		u.model.fitDocument(doc)
 		large := len(doc.Rest) > 0
-		if large || len(batch) == fileBatchDocuments || bytes+doc.Bytes > fileBatchBytes {
-			if err := u.storeBatch(batch); err != nil {
+		if large || len(batch) == FileBatchDocuments || bytes+doc.Bytes > fileBatchBytes {
+			if err := u.storeBatch(ctx, batch); err != nil {
 				return err
 			}
 			batch, bytes = nil, 0
 		}
 		if !large {
 			batch, bytes = append(batch, doc), bytes+doc.Bytes
-		} else if err := u.storeDocument(doc); err != nil {
+		} else if err := u.storeDocument(ctx, doc); err != nil {
 			return err
 		}
 	}
-	return u.storeBatch(batch)
+	return u.storeBatch(ctx, batch)
 }
 
 // storeBatch stores documents that have no Rest in one step. If one of them is refused, it stores them one by one.
-func (u *upload) storeBatch(docs []*importer.Document) error {
+func (u *upload) storeBatch(ctx context.Context, docs []*importer.Document) error {
 	if len(docs) > 1 {
-		_, err := u.put(docs)
+		_, err := u.put(ctx, docs)
 		if err == nil {
 			for _, doc := range docs {
 				u.stored(doc)
@@ -107,7 +103,7 @@ func (u *upload) storeBatch(docs []*importer.Document) error {
 		}
 	}
 	for _, doc := range docs {
-		if err := u.storeDocument(doc); err != nil {
+		if err := u.storeDocument(ctx, doc); err != nil {
 			return err
 		}
 	}
@@ -115,12 +111,12 @@ func (u *upload) storeBatch(docs []*importer.Document) error {
 }
 
 // storeDocument stores one document, or records why it was refused.
-func (u *upload) storeDocument(doc *importer.Document) error {
-	result, err := u.put([]*importer.Document{doc})
+func (u *upload) storeDocument(ctx context.Context, doc *importer.Document) error {
+	result, err := u.put(ctx, []*importer.Document{doc})
 	for i := 0; i < len(doc.Rest) && err == nil; i++ {
-		if result, err = u.appendGroup(doc, doc.Rest[i], result.GetDocument().GetRevision()); isDocumentFault(err) {
-			e := translate(err)
-			err = badRequest(e.code, "", "only the beginning of the document is stored: %s", e.detail)
+		if result, err = u.appendGroup(ctx, doc, doc.Rest[i], result.GetDocument().GetRevision()); isDocumentFault(err) {
+			e := apierr.Translate(err)
+			err = apierr.New(e.Code, "", "only the beginning of the document is stored: %s", e.Detail)
 		}
 	}
 	switch {
@@ -135,57 +131,57 @@ func (u *upload) storeDocument(doc *importer.Document) error {
 }
 
 // put creates or replaces documents with their first snippets, in one step.
-func (u *upload) put(docs []*importer.Document) (*command.Result, error) {
-	b := u.c.newBuilder(u.c.ctx())
+func (u *upload) put(ctx context.Context, docs []*importer.Document) (*command.Result, error) {
+	b := u.o.NewBuilder(ctx)
 	mutations := make([]*command.Mutation, len(docs))
 	for i, doc := range docs {
 		err := snippet.ValidateID("id", doc.First.ID)
 		if err == nil {
-			mutations[i], err = b.putDocument(doc.First.ID, &doc.First)
+			mutations[i], err = b.PutDocument(doc.First.ID, &doc.First)
 		}
 		if err != nil {
 			return nil, &contract.NotAppliedError{Cause: err}
 		}
 	}
-	p := newProposal(b, mutations[0])
+	p := NewProposal(b, mutations[0])
 	if len(mutations) > 1 {
 		p.command.Op = &command.Command_Batch{Batch: &command.Batch{Mutations: mutations}}
 	}
-	return u.step(p)
+	return u.step(ctx, p)
 }
 
 // appendGroup adds more snippets of a large document. The condition keeps two uploads from interleaving their parts.
 func (u *upload) appendGroup(
-	doc *importer.Document, group []wire.SnippetInput, revision uint64,
+	ctx context.Context, doc *importer.Document, group []wire.SnippetInput, revision uint64,
 ) (*command.Result, error) {
-	b := u.c.newBuilder(u.c.ctx())
-	m, err := b.appendSnippets(doc.First.ID, &wire.SnippetsInput{Snippets: group})
+	b := u.o.NewBuilder(ctx)
+	m, err := b.AppendSnippets(doc.First.ID, &wire.SnippetsInput{Snippets: group})
 	if err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	m.Condition = &command.Condition{IfRevision: revision}
-	p := newProposal(b, m)
+	p := NewProposal(b, m)
 	if owner := doc.First.Owner; owner != nil {
 		p.limitTo(snippet.Owner{Type: owner.Type, ID: owner.ID})
 	}
-	return u.step(p)
+	return u.step(ctx, p)
 }
 
 // step proposes the next command. Until the request's deadline, it waits out overload, rate limits and write conflicts.
-func (u *upload) step(p *proposal) (*command.Result, error) {
-	c := u.c
+func (u *upload) step(ctx context.Context, p *Proposal) (*command.Result, error) {
+	o := u.o
 	p.command.Idempotency = u.stepKey(p.command)
 	for attempt := 0; ; attempt++ {
-		result, err := c.submit(c.ctx(), p)
-		c.s.countRate(err)
+		result, err := o.Submit(ctx, p)
+		o.w.opts.Metrics.Failed(err)
 		overload, overloaded := errors.AsType[*contract.OverloadError](err)
 		conflict := err == nil && !result.GetOutcome().Kept()
 		if conflict || overloaded && contract.Outcome(err) == contract.OutcomeNotApplied {
-			pause := rand.N(min(importRetryBase<<min(attempt, 8), importRetryMax))
+			pause := rand.N(Backoff(attempt))
 			if overloaded {
 				pause = max(pause, overload.RetryAfter)
 			}
-			if deadline, _ := c.ctx().Deadline(); time.Until(deadline) > pause && contract.Pause(c.ctx(), pause) {
+			if deadline, _ := ctx.Deadline(); time.Until(deadline) > pause && contract.Pause(ctx, pause) {
 				continue
 			}
 		}
@@ -194,13 +190,13 @@ func (u *upload) step(p *proposal) (*command.Result, error) {
 		}
 		u.steps++
 		u.fresh = u.fresh || !result.GetReplayed()
-		c.index, c.term = result.GetIndex(), result.GetTerm()
-		if err := refusal(result, false); err != nil {
+		o.Index, o.Term = result.GetIndex(), result.GetTerm()
+		if err := apierr.Refusal(result, false); err != nil {
 			return nil, err
 		}
 		u.applied++
-		if c.query.wait {
-			c.texts = append(c.texts, textsOf(p.command, result)...)
+		if o.Wait {
+			o.texts = append(o.texts, textsOf(p.command, result)...)
 		}
 		return result, nil
 	}
@@ -212,22 +208,22 @@ func (u *upload) step(p *proposal) (*command.Result, error) {
 // The hash covers the step's documents. If a retry reaches a node that parses the file differently, it fails instead of
 // mixing the steps of two results.
 func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
-	if u.requestHash == nil {
+	if u.o.Idempotency == nil {
 		return nil
 	}
-	key := u.c.scopedKey()
+	key := u.o.Idempotency.GetKey()
 	if u.steps > 0 {
 		key = fmt.Sprintf("%s %d", key, u.steps)
 	}
 	h := sha256.New()
-	h.Write(u.requestHash)
+	h.Write(u.o.Idempotency.GetRequestHash())
 	for _, m := range mutationsOf(cmd) {
 		fmt.Fprintf(h, "%q", m.DocumentID())
 		for _, s := range slices.Concat(m.GetPutDocument().GetSnippets(), m.GetAppendSnippets().GetSnippets()) {
 			h.Write(s.GetContentHash())
 		}
 	}
-	return &command.Idempotency{Key: key, RequestHash: h.Sum(nil), RequestId: u.c.requestID}
+	return &command.Idempotency{Key: key, RequestHash: h.Sum(nil), RequestId: u.o.ID}
 }
 
 func (u *upload) stored(doc *importer.Document) {
@@ -243,14 +239,14 @@ func (u *upload) refused(doc *importer.Document, err error) {
 	if len(u.result.Failures) == maxListedFailures {
 		return
 	}
-	e := translate(err)
+	e := apierr.Translate(err)
 	if len(u.result.Failures) == 0 {
-		u.firstQuota = e.quota
+		u.firstQuota = e.Quota
 	}
 	u.result.Failures = append(u.result.Failures, wire.FileFailure{
 		Number: doc.Number,
 		ID:     fmt.Sprintf("%.*s", snippet.MaxIDBytes, doc.First.ID),
-		Code:   e.code,
-		Detail: fmt.Sprintf("%.*s", maxFailureDetail, e.detail),
+		Code:   e.Code,
+		Detail: fmt.Sprintf("%.*s", maxFailureDetail, e.Detail),
 	})
 }

@@ -1,8 +1,9 @@
-package httpapi
+package write
 
 import (
 	"fmt"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -48,11 +49,11 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 		got := slot.raw.Dimension()
 		if dimension == 0 {
 			if other := slot.raw.OtherFormat(); slot.packed && mayRefuse && other != "" {
-				return &requestError{
-					code:      wire.CodeInvalidVector,
-					field:     slot.field,
-					operation: slot.operation,
-					detail: fmt.Sprintf("%s has %d numbers if it is read as float32, but looks like %s, and would set the "+
+				return &apierr.Error{
+					Code:      wire.CodeInvalidVector,
+					Field:     slot.field,
+					Operation: slot.operation,
+					Detail: fmt.Sprintf("%s has %d numbers if it is read as float32, but looks like %s, and would set the "+
 						"collection's dimension: send float32, little-endian; if it is right, create the collection with "+
 						"its dimension first", slot.field, got, other),
 				}
@@ -60,11 +61,11 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 			dimension = got
 		}
 		if mayRefuse && slot.changes == 0 && got != dimension { // after a change it is another collection
-			return &requestError{
-				code:      wire.CodeDimensionMismatch,
-				field:     slot.field,
-				operation: slot.operation,
-				detail:    fmt.Sprintf("%s has %d values, the collection's dimension is %d", slot.field, got, dimension),
+			return &apierr.Error{
+				Code:      wire.CodeDimensionMismatch,
+				Field:     slot.field,
+				Operation: slot.operation,
+				Detail:    fmt.Sprintf("%s has %d values, the collection's dimension is %d", slot.field, got, dimension),
 			}
 		}
 		*slot.metric = string(metrics[slot.changes])

@@ -1,8 +1,7 @@
-package httpapi
+package write
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -14,9 +13,9 @@ import (
 // applyDefaultEmbedder sets the default embedder on a collection that the command is about to create, unless the
 // client sends vectors or a dimension and so makes its own embeddings. If another write creates the collection
 // between this check and the command, that write's choice stands.
-func (c *call) applyDefaultEmbedder(ctx context.Context, p *proposal) error {
-	name := c.s.opts.DefaultEmbedder
-	if name == "" || len(p.vectors.slots) > 0 || c.query.existingCollection {
+func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error {
+	name := o.w.opts.DefaultEmbedder
+	if name == "" || len(p.vectors.slots) > 0 || o.ExistingCollection {
 		return nil
 	}
 	mutations := mutationsOf(p.command)
@@ -31,7 +30,7 @@ func (c *call) applyDefaultEmbedder(ctx context.Context, p *proposal) error {
 	if mutations[0].GetPutCollection().GetIdsPerOwner() && !creates(mutations[0]) {
 		return nil // a collection that is created before this batch would have global ids
 	}
-	v, _, err := c.s.backend.View(ctx, contract.Consistency{Level: contract.Local})
+	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Local})
 	if err != nil {
 		return err
 	}
@@ -39,7 +38,7 @@ func (c *call) applyDefaultEmbedder(ctx context.Context, p *proposal) error {
 	if coll, err := v.Collection(p.collection); err != nil || coll != nil {
 		return err
 	}
-	dimension := proto.Uint32(uint32(c.s.opts.Embedders.Dimensions(name)))
+	dimension := proto.Uint32(uint32(o.w.opts.Embedders.Dimensions(name)))
 	for _, m := range mutations {
 		if put := m.GetPutCollection(); put != nil && creates(m) {
 			put.Embedder, put.Dimension = &name, dimension
@@ -56,15 +55,9 @@ func (c *call) applyDefaultEmbedder(ctx context.Context, p *proposal) error {
 	// With the scope, the collection counts against the owner's limit. Below command.QuotaLevel there is no such limit,
 	// and the scope is refused.
 	op := &command.Command_Mutation{Mutation: first}
-	r, err := c.s.backend.ProposeFor(ctx, c.origin(0), &command.Command{Scope: p.command.GetScope(), Op: op})
+	r, err := o.w.node.ProposeFor(ctx, o.origin(0), &command.Command{Scope: p.command.GetScope(), Op: op})
 	if r.GetOutcome() == command.Outcome_OUT_OF_SCOPE {
-		_, err = c.s.backend.ProposeFor(ctx, c.origin(0), &command.Command{Op: op})
+		_, err = o.w.node.ProposeFor(ctx, o.origin(0), &command.Command{Op: op})
 	}
 	return err
-}
-
-// missingEmbedder is the error of a node without embedders for a collection that has one.
-func missingEmbedder(name string) error {
-	return fmt.Errorf("this node has no embedder %q: start it with --model, or name the embedder in its configuration",
-		name)
 }

@@ -1,4 +1,4 @@
-package httpapi
+package write
 
 import (
 	"context"
@@ -9,13 +9,13 @@ import (
 
 // checkEarly checks the condition of a write against the current state. The
 // state may have changed by the time the write is applied.
-func (s *service) checkEarly(ctx context.Context, p *proposal) (*command.Result, error) {
+func (w *Writer) checkEarly(ctx context.Context, p *Proposal) (*command.Result, error) {
 	m := p.command.GetMutation()
 	id := documentOf(m)
 	if m.GetCondition() == nil || id == "" {
 		return nil, nil
 	}
-	view, stamp, err := s.backend.View(ctx, contract.Consistency{Level: contract.Linearizable})
+	view, err := w.node.View(ctx, contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,8 @@ func (s *service) checkEarly(ctx context.Context, p *proposal) (*command.Result,
 			revision = d.Revision
 		}
 	}
-	refused := &command.Result{Index: stamp.Index, Term: stamp.Term, CurrentRevision: revision}
+	index, term := view.AppliedPosition()
+	refused := &command.Result{Index: index, Term: term, CurrentRevision: revision}
 	switch want := m.GetCondition(); {
 	case want.GetIfAbsent() && revision != 0:
 		refused.Outcome = command.Outcome_ALREADY_EXISTS

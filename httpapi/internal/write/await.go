@@ -1,34 +1,37 @@
-package httpapi
+package write
 
 import (
 	"bytes"
 	"cmp"
 	"context"
-	"net/http"
 	"slices"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // vectorPollInterval is how often a write with wait=embedded checks whether its texts have their vectors.
 const vectorPollInterval = 20 * time.Millisecond
 
-// awaitVectors delays the response to a write until the written texts have their vectors, so that vector searches find
-// them. If the deadline comes first, or the collection has no embedder, the status is 202.
-func (c *call) awaitVectors(rep *reply) {
-	deadline, _ := c.ctx().Deadline()
-	ctx, cancel := context.WithTimeout(c.ctx(), time.Until(deadline)*9/10) // the rest is for the response
+// HasTexts reports whether AwaitVectors has anything to wait for.
+func (o *Operation) HasTexts() bool { return len(o.texts) > 0 }
+
+// AwaitVectors waits until the written texts have their vectors, so that vector searches find them. It returns false
+// if the deadline comes first, or the collection has no embedder.
+func (o *Operation) AwaitVectors(ctx context.Context) bool {
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)*9/10) // the rest is for the response
 	defer cancel()
 	pause := time.NewTicker(vectorPollInterval)
 	defer pause.Stop()
-	for waiting := c.texts; ; {
+	for waiting := o.texts; ; {
 		var hasEmbedder bool
 		var err error
-		if waiting, hasEmbedder, err = c.unembedded(ctx, waiting); err == nil && len(waiting) == 0 {
-			return // c.index now covers the vectors, for the client's next read on another node
+		if waiting, hasEmbedder, err = o.unembedded(ctx, waiting); err == nil && len(waiting) == 0 {
+			return true // o.Index now covers the vectors, for the client's next read on another node
 		}
 		if err == nil && hasEmbedder {
 			select {
@@ -37,20 +40,21 @@ func (c *call) awaitVectors(rep *reply) {
 			case <-ctx.Done():
 			}
 		}
-		rep.status = http.StatusAccepted
-		return
+		return false
 	}
 }
 
-// unembedded returns those of the texts that still lack a vector. If none does, it advances c.index to the state that
+// unembedded returns those of the texts that still lack a vector. If none does, it advances o.Index to the state that
 // it has read.
-func (c *call) unembedded(ctx context.Context, all []writtenTexts) (waiting []writtenTexts, hasEmbedder bool, err error) {
-	v, _, err := c.s.backend.View(ctx, contract.Consistency{Level: contract.Session, MinIndex: c.index})
+func (o *Operation) unembedded(
+	ctx context.Context, all []writtenTexts,
+) (waiting []writtenTexts, hasEmbedder bool, err error) {
+	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Session, MinIndex: o.Index})
 	if err != nil {
 		return all, false, err
 	}
 	defer v.Close()
-	coll, err := v.Collection(c.collection)
+	coll, err := v.Collection(o.Collection)
 	if err != nil || coll == nil {
 		return nil, false, err
 	}
@@ -64,7 +68,7 @@ func (c *call) unembedded(ctx context.Context, all []writtenTexts) (waiting []wr
 		}
 	}
 	if len(waiting) == 0 {
-		c.index, c.term = v.AppliedPosition()
+		o.Index, o.Term = v.AppliedPosition()
 	}
 	return waiting, coll.Embedder != "", nil
 }
@@ -78,7 +82,7 @@ type writtenTexts struct {
 }
 
 // embedded reports whether each of the texts has its vector or is gone.
-func (w writtenTexts) embedded(ctx context.Context, v View, coll uint32) (bool, error) {
+func (w writtenTexts) embedded(ctx context.Context, v query.View, coll uint32) (bool, error) {
 	doc, err := v.Document(coll, w.id)
 	if err != nil || doc == nil || doc.EmbeddedCount == doc.SnippetCount {
 		return true, err

@@ -1,0 +1,161 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Backend is what a search needs of a node.
+type Backend interface {
+	Viewer
+	// Search waits like View, and searches the newest state, whose position is index and term. The result
+	// is nil if the collection does not exist.
+	Search(ctx context.Context, c contract.Consistency, collection string, q *snippet.Search) (
+		result *snippet.SearchResult, index, term uint64, err error)
+}
+
+// Embedders are the models that make vectors of search texts.
+type Embedders interface {
+	// Query returns the vector of a search text, for a collection with an embedder. The
+	// error is written for clients.
+	Query(ctx context.Context, c *snippet.Collection, text string) (snippet.Vector, error)
+}
+
+// Searcher serves the searches of a node. Its fields don't change after the first use.
+type Searcher struct {
+	Backend Backend
+	// Embedders and Reranker are nil if the node has none.
+	Embedders Embedders
+	Reranker  Reranker
+	// BaselineCosines has, by embedder, the cosine that its model gives unrelated texts.
+	BaselineCosines map[string]float64
+	// Now is the clock against which documents expire.
+	Now func() time.Time
+	// Observe is told how long each successful search took.
+	Observe func(mode snippet.Mode, took time.Duration)
+}
+
+// Request says where a search looks.
+type Request struct {
+	Collection string
+	// Scope is the owner to whose documents the request is limited, or zero.
+	Scope       snippet.Owner
+	Consistency contract.Consistency
+}
+
+// Result is what a search has found.
+type Result struct {
+	// Found is nil if there is no such collection.
+	Found *snippet.SearchResult
+	// Index and Term are the position of the state that was searched.
+	Index, Term uint64
+	Took        time.Duration
+}
+
+// Search searches the collection of the request. It fills in the defaults of q.
+func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Result, error) {
+	start := time.Now()
+	coll, err := s.settings(ctx, r, q)
+	if err != nil {
+		return Result{}, err
+	}
+	reranked, err := s.wantsRerank(q, coll)
+	if err != nil {
+		return Result{}, err
+	}
+	warning, err := s.embedText(ctx, coll, q)
+	if err != nil {
+		return Result{}, err
+	}
+	for _, owner := range q.Owners {
+		if err := apierr.AllowOwner(r.Scope, owner); err != nil {
+			return Result{}, err
+		}
+	}
+	if !r.Scope.IsZero() {
+		q.Owners = []snippet.Owner{r.Scope}
+	}
+	q.NowMs = s.Now().UnixMilli()
+	if err := q.Normalize(); err != nil {
+		return Result{}, err
+	}
+	first := q
+	if reranked {
+		first = firstStage(q)
+	}
+	result, index, term, err := s.Backend.Search(ctx, r.Consistency, r.Collection, first)
+	if err != nil {
+		return Result{}, Waited(r.Consistency, err)
+	}
+	if result == nil {
+		return Result{Index: index, Term: term}, nil
+	}
+	result.Warn(warning)
+	if reranked {
+		s.rerank(ctx, q, result)
+	}
+	took := time.Since(start)
+	s.Observe(q.Mode, took)
+	return Result{Found: result, Index: index, Term: term, Took: took}, nil
+}
+
+// settings returns the collection of a search, and gives the search the collection's alpha unless it has its own,
+// and the baseline of its model. The result is nil if there is no such collection, or if no setting can apply.
+func (s *Searcher) settings(ctx context.Context, r Request, q *snippet.Search) (*snippet.Collection, error) {
+	if q.Text == "" && len(s.BaselineCosines) == 0 {
+		return nil, nil
+	}
+	v, err := Open(ctx, s.Backend, r.Consistency)
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	coll, err := v.Collection(r.Collection)
+	if coll != nil && coll.Alpha != 0 && q.Alpha == nil {
+		q.Alpha = new(coll.Alpha)
+	}
+	if coll != nil {
+		q.BaselineCosine = s.BaselineCosines[coll.Embedder]
+	}
+	return coll, err
+}
+
+// embedText adds the vector of the text to a search without one, if the collection
+// has an embedder. If the embedder fails, only the text is searched, and the
+// warning says why.
+func (s *Searcher) embedText(
+	ctx context.Context, coll *snippet.Collection, q *snippet.Search,
+) (warning string, err error) {
+	if coll == nil || coll.Embedder == "" || q.Text == "" ||
+		len(q.Text) > snippet.MaxSearchText || len(q.Vector) > 0 || q.Mode == snippet.ByText {
+		return "", nil
+	}
+	if coll.Analyzer == snippet.AnalyzerNone && q.Mode == "" {
+		q.Mode = snippet.ByVector // its text is not indexed
+	}
+	if s.Embedders == nil {
+		err = MissingEmbedder(coll.Embedder)
+	} else {
+		q.Vector, err = s.Embedders.Query(ctx, coll, q.Text)
+	}
+	if err == nil {
+		return "", nil
+	}
+	if q.Mode == snippet.ByVector {
+		return "", &apierr.Error{Code: wire.CodeEmbedderFailed, Detail: err.Error()}
+	}
+	q.Mode = snippet.ByText
+	return "only the text was searched: " + err.Error(), nil
+}
+
+// MissingEmbedder is the error of a node without embedders for a collection that has one.
+func MissingEmbedder(name string) error {
+	return fmt.Errorf("this node has no embedder %q: start it with --model, or name the embedder in its configuration",
+		name)
+}

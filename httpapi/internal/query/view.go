@@ -1,0 +1,102 @@
+// Package query has the operations that read: the wait for a consistency level, and a search with its settings,
+// embedding and reranking. It knows nothing of HTTP, so every API of the server can use it. Its errors are translated
+// by package apierr.
+package query
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// View is the state at one position. It is the part of httpapi.View that operations need.
+type View interface {
+	AppliedPosition() (index, term uint64)
+	// Collection returns nil, nil if there is none of that name. The caller must not change it.
+	Collection(name string) (*snippet.Collection, error)
+	// Document returns nil, nil if there is none with that id.
+	Document(coll uint32, id string) (*snippet.Document, error)
+	Snippets(ctx context.Context, coll uint32, d *snippet.Document, from, limit int, withVectors bool) (
+		[]snippet.Snippet, error)
+	// Documents returns a *snippet.FieldError on "cursor" for a bad cursor.
+	Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error)
+	Close()
+}
+
+// Viewer opens views.
+type Viewer interface {
+	// View waits until this node may answer a read of that consistency, and pins its state. The caller closes the view.
+	View(ctx context.Context, c contract.Consistency) (View, error)
+}
+
+// Open is b.View with the errors of Waited.
+func Open(ctx context.Context, b Viewer, want contract.Consistency) (View, error) {
+	v, err := b.View(ctx, want)
+	return v, Waited(want, err)
+}
+
+// Waited turns a timeout into an error that names the consistency that this node did not reach. Another
+// node may have it.
+func Waited(want contract.Consistency, err error) error {
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	if want.Level == contract.Bounded {
+		return fmt.Errorf("%w: %w", contract.ErrTooStale, err)
+	}
+	return fmt.Errorf("%w: %w", contract.ErrBehind, err)
+}
+
+// CollectionAt reads a collection at a consistency level. It returns nil if there is none.
+func CollectionAt(ctx context.Context, b Viewer, name string, level contract.Level) (*snippet.Collection, error) {
+	v, err := Open(ctx, b, contract.Consistency{Level: level})
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	return v.Collection(name)
+}
+
+// Documents reads a page of documents. A wrong query is an error of its parameter.
+func Documents(ctx context.Context, v View, coll *snippet.Collection, q snippet.ListQuery) (*snippet.ListPage, error) {
+	page, err := v.Documents(ctx, coll.ID, q)
+	var field *snippet.FieldError
+	if errors.As(err, &field) {
+		return nil, apierr.BadParameter(field.Field, err)
+	}
+	return page, err
+}
+
+// CountPages counts documents by listing them. It stops in the middle of the request's time; then exact is false.
+func CountPages(ctx context.Context, v View, coll *snippet.Collection, query snippet.ListQuery, field string) (
+	count *snippet.Count, exact bool, err error,
+) {
+	count = &snippet.Count{}
+	query.Order, query.Limit = snippet.ByID, snippet.MaxPage
+	for until := HalfTime(ctx); time.Now().Before(until); {
+		page, err := Documents(ctx, v, coll, query)
+		if err != nil {
+			return nil, false, err
+		}
+		for i := range page.Documents {
+			if count.Add(page.Documents[i].Metadata, field); count.TooManyGroups() {
+				return count, false, nil
+			}
+		}
+		if query.Cursor = page.NextCursor; query.Cursor == "" {
+			return count, true, nil
+		}
+	}
+	return count, false, nil
+}
+
+// HalfTime returns the time halfway between now and the request's deadline.
+func HalfTime(ctx context.Context) time.Time {
+	deadline, _ := ctx.Deadline()
+	return deadline.Add(-time.Until(deadline) / 2)
+}

@@ -1,0 +1,191 @@
+package write
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Proposal is a checked command. Its vectors are still as the client sent them.
+type Proposal struct {
+	collection string
+	command    *command.Command
+	vectors    vectors
+}
+
+// NewProposal returns the proposal of the one mutation that b has built.
+func NewProposal(b *Builder, m *command.Mutation) *Proposal {
+	return &Proposal{
+		collection: b.collection,
+		vectors:    b.vectors,
+		command:    &command.Command{Op: &command.Command_Mutation{Mutation: m}},
+	}
+}
+
+// limitTo makes the command see only the documents of an owner, unless that is zero.
+func (p *Proposal) limitTo(owner snippet.Owner) {
+	if !owner.IsZero() {
+		p.command.Scope = &command.Owner{Type: owner.Type, Id: owner.ID}
+	}
+}
+
+// Propose sends a mutation of o.Build through the log, with the request's condition. owner is the owner whose documents
+// the mutation's ids mean, or zero. The error may also be a refusal of the state machine.
+func (o *Operation) Propose(ctx context.Context, m *command.Mutation, owner snippet.Owner) (*command.Result, error) {
+	m.Condition = o.Condition
+	p := NewProposal(o.Build, m)
+	if m.GetPutDocument() == nil { // a put has the owner in its document
+		p.limitTo(owner)
+	}
+	return o.propose(ctx, p)
+}
+
+// ProposeCommand is Propose for a command that concerns no collection.
+func (o *Operation) ProposeCommand(ctx context.Context, c *command.Command) (*command.Result, error) {
+	return o.propose(ctx, &Proposal{command: c})
+}
+
+// propose sends the command of a request through the log. With an idempotency
+// key it is applied once.
+func (o *Operation) propose(ctx context.Context, p *Proposal) (*command.Result, error) {
+	p.command.Idempotency = o.Idempotency
+	o.Begun = true
+	result, err := o.Submit(ctx, p)
+	o.w.opts.Metrics.Failed(err)
+	if err != nil {
+		return nil, err
+	}
+	o.Index, o.Term = result.GetIndex(), result.GetTerm()
+	if o.Wait {
+		o.texts = textsOf(p.command, result)
+	}
+	o.Replayed = result.GetReplayed()
+	if err := apierr.Refusal(result, p.command.GetBatch() != nil); err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// Submit sends a command through the log, limited to the documents that the request may
+// touch. If the collection's metric changes while the vectors are prepared, it prepares and
+// proposes them once more. Likewise, it makes the documents' keys again if the collection
+// has the other kind of ids than this node assumed.
+//
+// Unlike Propose, it returns a refusal as a result, and leaves the receipt alone, so it may be called concurrently.
+func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, error) {
+	w := o.w
+	p.limitTo(o.Scope)
+	for _, m := range mutationsOf(p.command) {
+		m.ExistingCollection = o.ExistingCollection
+	}
+	if err := o.applyDefaultEmbedder(ctx, p); err != nil {
+		return nil, &contract.NotAppliedError{Cause: err}
+	}
+	if err := o.checkEmbedderChange(ctx, p); err != nil {
+		return nil, &contract.NotAppliedError{Cause: err}
+	}
+	perOwner, err := w.assumeIDs(ctx, p)
+	if err != nil {
+		return nil, &contract.NotAppliedError{Cause: err}
+	}
+	state := contract.Consistency{Level: contract.Local}
+	for metricRetried, idsRetried := false, false; ; {
+		setKeys(p.command, perOwner)
+		if err := w.prepareVectors(ctx, p, state); err != nil {
+			return nil, &contract.NotAppliedError{Cause: err}
+		}
+		if ctx.Err() != nil { // nobody waits for the response any more
+			w.opts.Metrics.Expired()
+			return nil, contract.ErrExpired
+		}
+		result, err := o.proposeUntilCounted(ctx, p.command)
+		w.noteWritten(result.GetIndex())
+		restorePurged(result, p.command)
+		w.opts.Metrics.Proposed(err)
+		switch outcome := result.GetOutcome(); {
+		case err == nil && outcome == command.Outcome_METRIC_CONFLICT && !metricRetried:
+			metricRetried, state = true, contract.Consistency{Level: contract.Session, MinIndex: result.GetIndex()}
+		case err == nil && outcome == command.Outcome_IDS_CONFLICT && !idsRetried:
+			idsRetried, perOwner = true, !perOwner
+		default:
+			return result, err
+		}
+	}
+}
+
+// mutationsOf returns what a command changes, in order.
+func mutationsOf(c *command.Command) []*command.Mutation {
+	if m := c.GetMutation(); m != nil {
+		return []*command.Mutation{m}
+	}
+	return c.GetBatch().GetMutations()
+}
+
+// prepareVectors scales the vectors for the collection's metric. The local state
+// is enough for that: if it is behind, the state machine answers METRIC_CONFLICT.
+// But before a vector is refused, a linearizable read must confirm it: this node
+// may not have applied everything that was acknowledged before.
+func (w *Writer) prepareVectors(ctx context.Context, p *Proposal, state contract.Consistency) error {
+	if len(p.vectors.slots) == 0 {
+		return nil
+	}
+	err := w.prepareAt(ctx, p, state)
+	var misfit *apierr.Error
+	if errors.As(err, &misfit) {
+		return w.prepareAt(ctx, p, contract.Consistency{Level: contract.Linearizable})
+	}
+	return err
+}
+
+func (w *Writer) prepareAt(ctx context.Context, p *Proposal, state contract.Consistency) error {
+	v, err := w.node.View(ctx, state)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%w: %w", contract.ErrExpired, err)
+	}
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	coll, err := v.Collection(p.collection)
+	if err != nil {
+		return err
+	}
+	// A write with a key may be a replay, whose response doesn't depend on what the
+	// collection is now. Only the state machine can tell, so only it may refuse.
+	mayRefuse := p.command.GetIdempotency() == nil
+	return p.vectors.prepare(coll, mayRefuse)
+}
+
+// noteWritten remembers the highest index of a write through this node. Session reads here wait for it.
+func (w *Writer) noteWritten(index uint64) {
+	for {
+		before := w.written.Load()
+		if index <= before || w.written.CompareAndSwap(before, index) {
+			return
+		}
+	}
+}
+
+// LastWrite returns the highest index of a write through this node. With several shards it returns 0: each shard has
+// its own indexes, and the backend tracks them itself.
+func (w *Writer) LastWrite() uint64 {
+	if w.opts.Sharded() {
+		return 0
+	}
+	return w.written.Load()
+}
+
+// Backoff returns the longest pause after the attempt with that number, counted from 0, while the node is overloaded.
+func Backoff(attempt int) time.Duration { return min(minBackoff<<min(attempt, 8), MaxBackoff) }
+
+// minBackoff and MaxBackoff bound the results of Backoff.
+const (
+	minBackoff = 50 * time.Millisecond
+	MaxBackoff = 5 * time.Second
+)

@@ -1,0 +1,236 @@
+package write
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A sweep is an update or deletion by filter that spans several requests. Each request handles up to
+// snippet.MaxOwnerDelete documents, and the client repeats it until none are left. Documents are scanned in the order
+// of their update time, and each request resumes at the previous one's cursor; a document that changes meanwhile
+// moves to the end. Before a resumed sweep finishes, it makes a second pass from the beginning, because a slow clock
+// may have given a document an update time before the cursor.
+
+// sweeps caches the cursors of unfinished sweeps. A sweep whose cursor is lost starts over, which only takes longer.
+type sweeps struct {
+	mu      sync.Mutex
+	cursors []sweepCursor // the newest last
+}
+
+// sweepCursor is where a sweep resumes.
+type sweepCursor struct {
+	sweep      sweepID
+	cursor     string
+	secondPass bool // the sweep is in its second pass
+	at         time.Time
+}
+
+type sweepID [sha256.Size]byte
+
+const (
+	// maxSweeps is how many sweeps a node remembers.
+	maxSweeps = 100
+	// sweepTTL is how long a cursor is kept. A later request counts as a new sweep.
+	sweepTTL = time.Minute
+)
+
+// take returns where a sweep resumes. The cursor is "" for a new sweep.
+func (s *sweeps) take(sweep sweepID, now time.Time) sweepCursor {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cursors = slices.DeleteFunc(s.cursors, func(e sweepCursor) bool { return now.Sub(e.at) > sweepTTL })
+	for _, e := range s.cursors {
+		if e.sweep == sweep {
+			return e
+		}
+	}
+	return sweepCursor{sweep: sweep}
+}
+
+// put stores where a sweep resumes, or forgets the sweep if the cursor is "".
+func (s *sweeps) put(end sweepCursor) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cursors = slices.DeleteFunc(s.cursors, func(e sweepCursor) bool { return e.sweep == end.sweep })
+	if end.cursor == "" {
+		return
+	}
+	if len(s.cursors) == maxSweeps {
+		s.cursors = s.cursors[1:]
+	}
+	s.cursors = append(s.cursors, end)
+}
+
+// sweepPage holds the documents that one request of a sweep has found.
+type sweepPage struct {
+	documents []*command.FoundDocument
+	more      bool // there may be others
+	end       sweepCursor
+}
+
+// findDocuments finds up to snippet.MaxOwnerDelete documents to change. If needs is not nil, only documents for which
+// it returns true count. The scan runs here because in the state machine it would block all other writes. It stops
+// after half of the request's remaining time, which leaves the rest for the change.
+func (o *Operation) findDocuments(
+	ctx context.Context, q snippet.ListQuery, requestHash []byte, needs func(*snippet.Document) bool,
+) (*sweepPage, error) {
+	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Linearizable})
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	found := &sweepPage{}
+	coll, err := v.Collection(o.Collection)
+	if err != nil || coll == nil { // the state machine refuses the write, or replays an earlier result
+		return found, err
+	}
+	// Identical requests belong to the same sweep.
+	sweep := sha256.Sum256(fmt.Appendf(nil, "%d %q %x", coll.ID, q.Owner, requestHash))
+	found.end = o.w.sweeps.take(sweep, time.Now())
+	q.Order, q.Cursor = snippet.ByUpdated, found.end.cursor
+	resumed := q.Cursor != "" && !found.end.secondPass
+	until := query.HalfTime(ctx)
+	for {
+		q.Limit = snippet.MaxOwnerDelete - len(found.documents)
+		page, err := query.Documents(ctx, v, coll, q)
+		if err != nil {
+			return nil, err
+		}
+		for i := range page.Documents {
+			if d := &page.Documents[i]; needs == nil || needs(d) {
+				found.documents = append(found.documents, &command.FoundDocument{Id: d.ID, Revision: d.Revision})
+			}
+		}
+		q.Cursor = page.NextCursor
+		if q.Cursor == "" && resumed && len(found.documents) == 0 {
+			resumed, found.end.secondPass = false, true // start the second pass
+			continue
+		}
+		found.end.cursor, found.more = q.Cursor, q.Cursor != "" || resumed
+		if q.Cursor == "" || len(found.documents) == snippet.MaxOwnerDelete || time.Now().After(until) {
+			return found, nil
+		}
+	}
+}
+
+// advanceSweep stores the sweep's cursor after the change. If the change skipped some of the documents, or its result
+// is a replay of an earlier request, the cursor stays where it was.
+func (o *Operation) advanceSweep(found *sweepPage, result *command.Result) {
+	if int(result.GetUpdated()) == len(found.documents) && !result.GetReplayed() {
+		found.end.at = time.Now()
+		o.w.sweeps.put(found.end)
+	}
+}
+
+// DeleteByFilter deletes the documents that a query finds, up to snippet.MaxOwnerDelete at a time. Requests with the
+// same hash belong to the same sweep.
+func (o *Operation) DeleteByFilter(
+	ctx context.Context, q snippet.ListQuery, requestHash []byte,
+) (*command.Result, error) {
+	m, found, err := o.findAndDelete(ctx, q, requestHash)
+	if err != nil {
+		return nil, err
+	}
+	return o.proposeFound(ctx, m, found)
+}
+
+// PatchByFilter is DeleteByFilter for a patch of the metadata, which must be canonical.
+func (o *Operation) PatchByFilter(
+	ctx context.Context, q snippet.ListQuery, requestHash, patch []byte,
+) (*command.Result, error) {
+	found, err := o.findDocuments(ctx, q, requestHash, func(d *snippet.Document) bool {
+		merged, err := snippet.MergeMetadata(d.Metadata, patch)
+		return err != nil || !bytes.Equal(merged, d.Metadata) // the state machine reports errors
+	})
+	if err != nil {
+		return nil, err
+	}
+	m := &command.Mutation{Collection: o.Collection, Op: &command.Mutation_PatchDocuments{
+		PatchDocuments: &command.PatchDocuments{Documents: found.documents, More: found.more, MetadataPatch: patch},
+	}}
+	return o.proposeFound(ctx, m, found)
+}
+
+// proposeFound proposes the change of the documents that a sweep has found, and advances the sweep.
+func (o *Operation) proposeFound(ctx context.Context, m *command.Mutation, found *sweepPage) (*command.Result, error) {
+	result, err := o.Propose(ctx, m, snippet.Owner{})
+	if err == nil {
+		o.advanceSweep(found, result)
+	}
+	return result, err
+}
+
+// findAndDelete finds the documents to delete. The state machine deletes those that have not changed since.
+func (o *Operation) findAndDelete(
+	ctx context.Context, q snippet.ListQuery, requestHash []byte,
+) (*command.Mutation, *sweepPage, error) {
+	found, err := o.findDocuments(ctx, q, requestHash, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	return &command.Mutation{Collection: o.Collection, Op: &command.Mutation_DeleteDocuments{
+		DeleteDocuments: &command.DeleteDocuments{Documents: found.documents, More: found.more},
+	}}, found, nil
+}
+
+// DeleteFound is DeleteByFilter that returns the ids of the deleted documents.
+// more: there may be others.
+func (o *Operation) DeleteFound(
+	ctx context.Context, q snippet.ListQuery, requestHash []byte,
+) (ids []string, more bool, err error) {
+	m, found, err := o.findAndDelete(ctx, q, requestHash)
+	if err != nil {
+		return nil, false, &contract.NotAppliedError{Cause: err}
+	}
+	if len(found.documents) == 0 {
+		o.advanceSweep(found, nil)
+		return nil, found.more, nil
+	}
+	result, err := o.proposeFound(ctx, m, found)
+	if err != nil {
+		return nil, false, err
+	}
+	ids, err = o.gone(ctx, found.documents, result.GetIndex())
+	if err != nil {
+		return nil, false, &contract.OutcomeUnknownError{Cause: err}
+	}
+	return ids, result.GetMore(), nil
+}
+
+// gone returns the ids of the documents that are deleted now. One that changed after
+// it was found is still there, and the next round looks at it again.
+func (o *Operation) gone(
+	ctx context.Context, found []*command.FoundDocument, deletion uint64,
+) (ids []string, err error) {
+	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Session, MinIndex: deletion})
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	coll, err := v.Collection(o.Collection)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range found {
+		var left *snippet.Document
+		if coll != nil {
+			if left, err = v.Document(coll.ID, f.GetId()); err != nil {
+				return nil, err
+			}
+		}
+		if left == nil {
+			ids = append(ids, snippet.DocumentID(f.GetId()))
+		}
+	}
+	return ids, nil
+}

@@ -1,0 +1,157 @@
+package write
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/parser"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// An upload has two phases. First a child process parses the whole file (this file), so a file that can't be read
+// stores nothing. Then its documents are stored in batches (upload_store.go).
+
+const (
+	// itemOverhead is the memory of a parsed document besides its texts and vectors.
+	itemOverhead = 256
+	// reserveStep is how much memory is reserved at a time for parsed documents.
+	reserveStep = 256 << 10
+)
+
+// File is an uploaded file.
+type File struct {
+	// Name tells the file's format and id.
+	Name string
+	Data []byte
+	// Owner is the owner of documents that name none; may be nil.
+	Owner *wire.Owner
+	// IDPrefix goes before all ids. The others name the fields of a table or of records; empty: they are guessed.
+	IDPrefix, IDField, TitleField string
+	TextFields                    []string
+}
+
+// Upload parses a file and stores its documents.
+func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error) {
+	u := &upload{o: o, file: f}
+	defer u.free()
+	if err := u.parse(ctx); err != nil {
+		return nil, err
+	}
+	if err := u.store(ctx); err != nil {
+		return nil, err
+	}
+	if u.result.Documents == 0 {
+		return nil, u.nothingStored()
+	}
+	return &u.result, nil
+}
+
+// upload is the state of one call of Upload.
+type upload struct {
+	o     *Operation
+	file  File
+	model modelWindow
+
+	items []parser.Item
+	// used is the memory of the items, and reserved how much was reserved for them.
+	used, reserved int64
+	releases       []func()
+
+	// steps counts the commands that have got their final result, and applied those of them that changed something.
+	steps, applied int
+	// fresh is set if a step was not a replay.
+	fresh  bool
+	result wire.FileResult
+	// firstQuota has the figures of the first failure, if that is quota_exceeded.
+	firstQuota *wire.QuotaViolation
+}
+
+// free releases the memory of the items.
+func (u *upload) free() {
+	for _, release := range u.releases {
+		release()
+	}
+}
+
+// parse fills u.items.
+func (u *upload) parse(ctx context.Context) (err error) {
+	o := u.o
+	if u.model, err = o.w.modelWindow(ctx, o.Collection); err != nil {
+		return err
+	}
+	coll, err := query.CollectionAt(ctx, o.w.node, o.Collection, contract.Linearizable)
+	if err != nil {
+		return &contract.NotAppliedError{Cause: err}
+	}
+	f := &u.file
+	options := importer.Options{
+		Window: u.model.tokens, Prefix: f.IDPrefix, ID: f.IDField, Title: f.TitleField, Text: f.TextFields,
+	}
+	options.IDsPerOwner, options.Owner = coll != nil && coll.IDsPerOwner, f.Owner
+	keep := func(item parser.Item) error { return u.keep(ctx, item) }
+	u.result.Notes, err = o.w.opts.Parser.File(ctx, f.Name, f.Data, options, int(o.w.opts.Memory.FileLimit()), keep)
+	return o.w.parserError(err, o.ID, fmt.Sprintf("the file %.200q can't be imported", u.file.Name))
+}
+
+// keep adds an item, within the node's memory for uploads.
+func (u *upload) keep(ctx context.Context, item parser.Item) error {
+	memory := u.o.w.opts.Memory
+	u.used += item.Document.Bytes + int64(len(item.Problem)) + itemOverhead
+	if limit := memory.FileLimit(); u.used > limit {
+		reason := fmt.Sprintf("its documents take more than %d MiB", limit>>20)
+		return &parser.InputError{Reason: reason, Limit: true}
+	}
+	if u.used > u.reserved {
+		n := min(u.used+reserveStep, memory.FileLimit()) - u.reserved
+		release, err := memory.ReserveFile(ctx, n)
+		if err != nil {
+			return err
+		}
+		u.reserved, u.releases = u.reserved+n, append(u.releases, release)
+	}
+	u.items = append(u.items, item)
+	return nil
+}
+
+// parserError translates an error of package parser. what says which input failed.
+func (w *Writer) parserError(err error, requestID, what string) error {
+	input, wrong := errors.AsType[*parser.InputError](err)
+	switch {
+	case err == nil:
+		return nil
+	case wrong && input.Limit:
+		return apierr.New(wire.CodeLimitExceeded, "", "%s: %s; send smaller parts, or use snipctl import", what, input)
+	case wrong:
+		if input.Crash != "" {
+			w.opts.Logger.Warn("the parser crashed", "request_id", requestID, "stderr", input.Crash)
+		}
+		return apierr.New(wire.CodeInvalidFile, "", "%s: %.*s", what, maxFailureDetail, input)
+	case errors.Is(err, parser.ErrNoMemory):
+		return w.opts.Memory.Exhausted("the node has too little free memory to parse a file or a long text")
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return contract.ErrExpired
+	}
+	return &contract.NotAppliedError{Cause: err}
+}
+
+// nothingStored returns the error for a file of which no document was stored.
+func (u *upload) nothingStored() error {
+	if u.result.Failed == 0 {
+		why := strings.Join(append([]string{"it has no documents"}, u.result.Notes...), "; ")
+		return apierr.New(wire.CodeInvalidFile, "", "the file %.200q can't be imported: %s", u.file.Name, why)
+	}
+	first := u.result.Failures[0]
+	what := fmt.Sprintf("no document of the file %.200q was stored (%d refused); %s: %s",
+		u.file.Name, u.result.Failed, cmp.Or(first.ID, fmt.Sprint("number ", first.Number)), first.Detail)
+	if u.applied > 0 { // the beginning of a large document
+		return &contract.OutcomeUnknownError{Cause: errors.New(what), Detail: what}
+	}
+	return &apierr.Error{Code: first.Code, Detail: what, Quota: u.firstQuota}
+}

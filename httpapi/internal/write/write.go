@@ -1,0 +1,139 @@
+// Package write has the operations that change data. An Operation validates its input, builds a command, sends it
+// through the log, and returns the result. The package knows nothing of HTTP, so every API of the server can use it.
+// Its errors are translated by package apierr.
+package write
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/parser"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Backend is what writes need of a node.
+type Backend interface {
+	query.Viewer
+	// ProposeFor sends a client's command through the log, whichever node leads, and returns its result, which may be
+	// a refusal. The errors are those of package contract.
+	ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error)
+}
+
+// Embedders describe the models that collections may name. See httpapi.Embedders.
+type Embedders interface {
+	Names() []string
+	Dimensions(name string) int
+	TokenLimit(name string) (limit int, count func(title, text string) int)
+	CheckModel(name, stored string) error
+}
+
+// Memory bounds the memory that uploads take.
+type Memory interface {
+	// FileLimit returns the largest file that the node accepts, which also bounds the documents of one file.
+	FileLimit() int64
+	// ReserveFile reserves n bytes for an upload, and returns the function that gives them back.
+	ReserveFile(ctx context.Context, n int64) (free func(), err error)
+	// Exhausted counts and returns a refusal for lack of memory.
+	Exhausted(detail string) error
+}
+
+// Metrics count what happens to writes.
+type Metrics interface {
+	// Proposed is called with the error of each proposal, or nil.
+	Proposed(err error)
+	// Failed is called with the error of each command that a request waits for, or nil. The lines of an import, which
+	// wait out rate limits, don't count.
+	Failed(err error)
+	// Expired is called if the deadline passes before a command is proposed.
+	Expired()
+}
+
+// Options are the settings of a Writer. All but the embedders are required.
+type Options struct {
+	// Embedders is nil if the node has none.
+	Embedders Embedders
+	// DefaultEmbedder is the embedder of new collections whose clients choose no other; empty: none.
+	DefaultEmbedder string
+	// Parser parses uploaded files and splits long texts.
+	Parser *parser.Pool
+	// Sharded reports whether the cluster has several shards.
+	Sharded func() bool
+	// MaxTimeout bounds the splitting of one text.
+	MaxTimeout time.Duration
+	Memory     Memory
+	Metrics    Metrics
+	Logger     *slog.Logger
+}
+
+// Writer is what the writes of a node share. It is safe for concurrent use.
+type Writer struct {
+	node   Backend
+	opts   Options
+	sweeps sweeps
+	// written is the highest index of a write that was answered through this node.
+	written atomic.Uint64
+}
+
+// New returns a Writer.
+func New(node Backend, o Options) *Writer { return &Writer{node: node, opts: o} }
+
+// Request says who writes where, and how.
+type Request struct {
+	// ID is the request's id in the log.
+	ID         string
+	Collection string
+	// Scope is the owner to whose documents the request is limited, or zero.
+	Scope snippet.Owner
+	// Client identifies the client for the leader's checks. Its Operations are set for each command.
+	Client contract.Write
+	// Idempotency is what the state machine needs to apply the request once; nil without a key.
+	Idempotency *command.Idempotency
+	// Condition is that of the mutation that Propose sends; may be nil.
+	Condition *command.Condition
+	// ExistingCollection forbids the write to create its collection.
+	ExistingCollection bool
+	// Wait records the written texts for AwaitVectors.
+	Wait bool
+}
+
+// Receipt says how far an operation got, whether it has failed or not.
+type Receipt struct {
+	// Begun is set before a command may reach the log. An error before that means not_applied; after it, the error
+	// itself must say so.
+	Begun bool
+	// Index and Term are the position of the last result; 0: there is none.
+	Index, Term uint64
+	// Replayed is set if the result is that of an earlier request with the same idempotency key.
+	Replayed bool
+}
+
+// Operation is the write of one request.
+type Operation struct {
+	Request
+	Receipt
+	// Build makes the mutation for Propose.
+	Build *Builder
+
+	w *Writer
+	// texts are those for which AwaitVectors waits.
+	texts []writtenTexts
+}
+
+// Begin returns the operation of a request. Its builder can split texts until ctx ends.
+func (w *Writer) Begin(ctx context.Context, r Request) *Operation {
+	o := &Operation{Request: r, w: w}
+	o.Build = o.NewBuilder(ctx)
+	return o
+}
+
+// origin identifies the client of a command, for the leader's checks.
+func (o *Operation) origin(operations int) contract.Write {
+	w := o.Client
+	w.Operations = operations
+	return w
+}

@@ -1,0 +1,108 @@
+package httpapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// This file connects the handlers with the operations in the packages write and query.
+
+// operationsNode is the backend as the operations see it.
+type operationsNode struct{ Backend }
+
+func (n operationsNode) View(ctx context.Context, c contract.Consistency) (query.View, error) {
+	v, _, err := n.Backend.View(ctx, c)
+	return v, err
+}
+
+// writeMetrics implements write.Metrics.
+type writeMetrics struct{ s *service }
+
+func (m writeMetrics) Proposed(err error) {
+	if _, forwards := m.s.forwardsTo(); forwards {
+		m.s.metrics.forward(err)
+	}
+}
+
+func (m writeMetrics) Failed(err error) { m.s.countRate(err) }
+
+func (m writeMetrics) Expired() {
+	m.s.metrics.refused.WithLabelValues("deadline", reasonDeadline).Inc()
+}
+
+// fileMemory implements write.Memory.
+type fileMemory struct{ s *service }
+
+func (m fileMemory) FileLimit() int64 { return m.s.opts.fileLimit() }
+
+func (m fileMemory) ReserveFile(ctx context.Context, n int64) (free func(), err error) {
+	return m.s.reserveFileMemory(ctx, n)
+}
+
+func (m fileMemory) Exhausted(detail string) error { return m.s.noMemory(detail) }
+
+// connectOperations sets s.node, s.writer and s.searcher.
+func (s *service) connectOperations() {
+	o := &s.opts
+	s.node = operationsNode{s.backend}
+	s.writer = write.New(s.node, write.Options{
+		Embedders:       o.Embedders,
+		DefaultEmbedder: o.DefaultEmbedder,
+		Parser:          o.Parser,
+		Sharded:         s.sharded,
+		MaxTimeout:      o.MaxTimeout,
+		Memory:          fileMemory{s},
+		Metrics:         writeMetrics{s},
+		Logger:          s.log,
+	})
+	s.searcher = &query.Searcher{
+		Backend:         s.node,
+		Embedders:       o.Embedders,
+		Reranker:        o.Reranker,
+		BaselineCosines: o.BaselineCosines,
+		Now:             o.Now,
+		Observe: func(mode snippet.Mode, took time.Duration) {
+			s.metrics.search.WithLabelValues(string(mode)).Observe(took.Seconds())
+		},
+	}
+}
+
+// beginWrite sets c.write. The body must have been read, unless it is a stream.
+func (c *call) beginWrite() {
+	c.write = c.s.writer.Begin(c.ctx(), write.Request{
+		ID:                 c.requestID,
+		Collection:         c.collection,
+		Scope:              c.scope,
+		Client:             c.origin(0),
+		Idempotency:        c.idempotency(),
+		Condition:          c.condition,
+		ExistingCollection: c.query.existingCollection,
+		Wait:               c.query.wait,
+	})
+}
+
+// takeReceipt notes for the response how far c.write has got.
+func (c *call) takeReceipt() {
+	r := &c.write.Receipt
+	c.begun = c.begun || r.Begun
+	c.index, c.term = r.Index, r.Term
+	if r.Replayed {
+		c.g.Writer.Header().Set(wire.HeaderReplayed, "true")
+	}
+}
+
+// propose sends a mutation through the log. It takes what a method of c.write.Build returns: an error there is the
+// request's. The error may also be a refusal of the state machine.
+func (c *call) propose(m *command.Mutation, err error) (*command.Result, error) {
+	if err != nil {
+		return nil, err
+	}
+	return c.write.Propose(c.ctx(), m, c.documentOwner)
+}
