@@ -83,6 +83,11 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 	if err := c.configure(in); err != nil {
 		return nil, err
 	}
+	if outcome == command.Outcome_CREATED {
+		if err := c.applyDefaultQuota(in); err != nil {
+			return nil, err
+		}
+	}
 	if c.where == nil {
 		c.coll.Revision = c.revision
 		c.coll.UpdatedMs = max(c.coll.UpdatedMs, c.proposedMs)

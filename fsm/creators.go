@@ -9,14 +9,17 @@ import (
 // records that owner as its creator, and a system row counts the collections of each creator. With several shards, the
 // shard "default" takes part in every creation and deletion, so its counts are complete. A shard that has joined later
 // counts fewer collections, and so never refuses one that "default" accepts.
+//
+// Such a collection gets the cluster's default quota, which only the shard "default" stores. So the router puts it into
+// the PutCollection for all shards, and "default" checks that the router's copy is current.
 
 // creatorPrefix begins the key of a creator's row. The owner follows as in storage's keys, and the value is the number
 // of its collections, 8 bytes big-endian.
 const creatorPrefix = "creator/"
 
 // checkCollectionScope refuses a PutCollection that the command's scope doesn't allow. A command for one owner may
-// create a collection without a quota, and change none. The router's own PutCollection is exempt: it does what a write
-// of the owner would have done in a single shard.
+// create a collection, but not choose its quota, and change none. The router's own PutCollection is exempt: it does
+// what a write of the owner would have done in a single shard.
 func (c *change) checkCollectionScope(in *command.PutCollection) error {
 	switch {
 	case c.scope.IsZero() || c.sys.level < command.QuotaLevel:
@@ -35,13 +38,14 @@ func (c *change) checkCollectionScope(in *command.PutCollection) error {
 		"collection %q exists already, and a token for one owner may not change it", c.name)
 }
 
-// recordCreator makes the command's owner, if it has one, the creator of the new collection. It refuses an owner that
-// has created too many.
+// recordCreator makes the command's owner, if it has one, the creator of the new collection, which gets the default
+// quota. It refuses an owner that has created too many.
 func (c *change) recordCreator() error {
 	if c.scope.IsZero() || c.sys.level < command.QuotaLevel {
 		return nil
 	}
 	c.coll.Creator = c.scope
+	c.setQuota(c.sys.defaultQuota)
 	n, err := c.countCreated(1)
 	if err == nil && n > uint64(c.f.rules.maxOwnerColls) && !c.finishing {
 		return refuse(command.Outcome_LIMIT_EXCEEDED,
@@ -49,6 +53,26 @@ func (c *change) recordCreator() error {
 				"create collection %q or delete another", c.f.rules.maxOwnerColls, c.scope.Type, c.scope.ID, n-1, c.name)
 	}
 	return err
+}
+
+// applyDefaultQuota sets the quota of a collection that an owner's PutCollection has just created. Call it after
+// configure, in which an empty quota would lift the default.
+func (c *change) applyDefaultQuota(in *command.PutCollection) error {
+	if c.scope.IsZero() {
+		return nil
+	}
+	if c.sys.shard == nil {
+		c.setQuota(c.sys.defaultQuota)
+		return nil
+	}
+	// The shard "default" has no catalog yet while the second shard joins. Finish must do what Prepare has promised,
+	// even if the default has changed in between.
+	isDefaultShard := c.sys.catalog != nil || c.sys.defaultQuota != nil
+	if isDefaultShard && !c.finishing && quotaOf(in.GetDefaultQuota()) != quotaOf(c.sys.defaultQuota) {
+		return refuse(command.Outcome_WRONG_SHARD, "the default quota has changed")
+	}
+	c.setQuota(in.GetDefaultQuota())
+	return nil
 }
 
 // countCreated changes the number of collections of this collection's creator, if it has one, and returns the number.

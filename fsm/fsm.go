@@ -233,6 +233,9 @@ func (f *FSM) Members() []*command.Member { return f.now.Load().sys.members }
 // Limits returns the run-time limits. The caller must not change them.
 func (f *FSM) Limits() []*command.RateLimit { return f.now.Load().sys.limits }
 
+// DefaultQuota returns the quota of the collections that owners create, or nil. The caller must not change it.
+func (f *FSM) DefaultQuota() *command.Quota { return f.now.Load().sys.defaultQuota }
+
 // Tokens returns the tokens of the API, sorted by id. The caller must not change them.
 func (f *FSM) Tokens() []*command.Token { return f.now.Load().sys.tokens }
 

@@ -124,6 +124,7 @@ func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 		"golden-v6-quota.txt": quotaEntries(),
 
 		"golden-v7-staging.txt": stagingEntries(),
+		"golden-v7-quota.txt":   defaultQuotaEntries(),
 	} {
 		t.Run(name, func(t *testing.T) { checkGolden(t, name, log) })
 	}

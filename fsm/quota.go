@@ -57,10 +57,14 @@ type quotaState struct {
 
 // setQuota replaces the quota of the collection.
 func (c *change) setQuota(q *command.Quota) {
-	c.coll.Quota = snippet.Quota{Documents: q.GetDocuments(), Bytes: q.GetBytes()}
+	c.coll.Quota = quotaOf(q)
 	if !c.coll.Metered && !c.coll.Quota.IsZero() {
 		c.coll.Metered, c.quota.beganMetering = true, true
 	}
+}
+
+func quotaOf(q *command.Quota) snippet.Quota {
+	return snippet.Quota{Documents: q.GetDocuments(), Bytes: q.GetBytes()}
 }
 
 func quotaMessage(q snippet.Quota) *command.Quota {

@@ -275,6 +275,60 @@ func TestAnOwnerCreatesALimitedNumberOfCollections(t *testing.T) {
 	}
 }
 
+func setDefaultQuota(documents, bytes uint64) *command.Command {
+	set := &command.SetLimits{KeepRateLimits: true, DefaultQuota: &command.Quota{Documents: documents, Bytes: bytes}}
+	return proposed(&command.Command{Op: &command.Command_SetLimits{SetLimits: set}})
+}
+
+func TestTheCollectionsOfOwnersGetTheDefaultQuota(t *testing.T) {
+	m := newMachine(t)
+	m.one(setLevel(command.DefaultQuotaLevel))
+	rate := &command.RateLimit{Scope: "token", Name: "*", WritesPerSecond: 1, Burst: 1}
+	m.one(setLimits(rate))
+	m.one(scoped("o1", in("earlier", putDoc("d"))))
+	m.one(setDefaultQuota(1, 10))
+	if len(m.f.Limits()) != 1 {
+		t.Errorf("the default quota has changed the rate limits to %v", m.f.Limits())
+	}
+	m.one(setLimits()) // as a client that knows only rate limits
+	m.restart()
+	m.expect(overQuota, scoped("o1", in("refused", putDoc("d", text("more than ten bytes")))))
+	m.one(scoped("o1", in("by-write", putDoc("d"))))
+	m.one(scoped("o1", in("by-put", putColl(&command.PutCollection{}))))
+	m.one(scoped("o1", in("lifted", putQuota(0, 0))))
+	m.must(in("admins", ownedDoc("d", "o1")))
+	m.expect(overQuota, scoped("o1", in("by-write", putDoc("e"))))
+	m.expect(command.Outcome_OUT_OF_SCOPE, scoped("o1", in("by-write", putQuota(0, 0))))
+	m.one(setDefaultQuota(0, 0))
+	m.one(scoped("o1", in("later", putDoc("d"))))
+	set := snippet.Quota{Documents: 1, Bytes: 10}
+	for name, want := range map[string]snippet.Quota{
+		"by-write": set, "by-put": set, "lifted": set, "earlier": {}, "admins": {}, "later": {},
+	} {
+		if got := m.collection(name).Quota; got != want {
+			t.Errorf("%s has the quota %v, want %v", name, got, want)
+		}
+	}
+}
+
+func TestFinishKeepsThePreparedDefaultQuota(t *testing.T) {
+	m := newShards(t, func(int) int { return 0 }).machines[0]
+	m.one(setLevel(command.DefaultQuotaLevel))
+	m.one(setDefaultQuota(1, 0))
+	create := func(id string, q *command.Quota) *command.Command {
+		c := prepare(id, putColl(&command.PutCollection{DefaultQuota: q}))
+		c.Scope = &command.Owner{Type: "agent", Id: "o1"}
+		return c
+	}
+	m.expect(command.Outcome_WRONG_SHARD, create("outdated", nil))
+	m.expect(command.Outcome_DONE, create("current", &command.Quota{Documents: 1}))
+	m.one(setDefaultQuota(2, 0))
+	m.one(finish("current", false))
+	if got := m.collection("c").Quota; got.Documents != 1 {
+		t.Errorf("the quota is %v, and the other shards have 1 document", got)
+	}
+}
+
 // genQuotaPlan returns a random log in which quotas are set and removed, and owners create collections. Its first
 // entries are below the format level for that.
 func genQuotaPlan(t *rapid.T, tb testing.TB) plan {
@@ -290,7 +344,8 @@ func genQuotaPlan(t *rapid.T, tb testing.TB) plan {
 	add(mutation(ownedDoc("d1", "o1", text("x"), text("y"))))
 	add(mutation(ownedDoc("d2", "o1", embedded("x", 2), text("y"))))
 	add(mutation(setVectors(1, 2, 0)))
-	add(setLevel(command.QuotaLevel))
+	level := pick(t, "level", []uint32{command.QuotaLevel, command.DefaultQuotaLevel, command.DefaultQuotaLevel})
+	add(setLevel(level))
 	add(quota())
 	for ms, entries := t0, between(t, "entries", 1, 60); entries > 0; entries-- {
 		var commands []*command.Command
@@ -301,10 +356,17 @@ func genQuotaPlan(t *rapid.T, tb testing.TB) plan {
 				if m != nil && m.GetDeleteCollection() == nil && between(t, "likely to be applied", 0, 4) > 0 {
 					m.Collection, m.Condition, c.Idempotency = "c", nil, nil
 				}
+				if level >= command.ByEmbedderLevel {
+					genByEmbedder(t, m)
+				}
 			}
-			switch between(t, "quota or scope", 0, 9) {
+			switch between(t, "quota or scope", 0, 10) {
 			case 0:
 				c = at(ms, quota())
+			case 10:
+				if level >= command.DefaultQuotaLevel {
+					c = at(ms, setDefaultQuota(pick(t, "documents", []uint64{0, 1}), pick(t, "bytes", []uint64{0, 25})))
+				}
 			case 1, 2, 3, 4, 5, 6:
 				c.Scope = &command.Owner{Type: "agent", Id: "o1"}
 			}
@@ -313,6 +375,16 @@ func genQuotaPlan(t *rapid.T, tb testing.TB) plan {
 		add(commands...)
 	}
 	return p
+}
+
+// genByEmbedder says who has made the vectors of a mutation.
+func genByEmbedder(t *rapid.T, m *command.Mutation) {
+	snippets := slices.Concat(m.GetPutDocument().GetSnippets(), m.GetAppendSnippets().GetSnippets())
+	for _, s := range append(snippets, m.GetPutSnippet().GetSnippet()) {
+		if len(s.GetVector()) > 0 {
+			s.ByEmbedder = pick(t, "by embedder", []*bool{nil, new(true), new(false)})
+		}
+	}
 }
 
 // This is TestSameLogSameState for logs with quotas. Instead of a model, it checks each command against the usage that
@@ -393,5 +465,19 @@ func quotaEntries() [][]*command.Command {
 		{keyed("q2", "r", mutation(in("q", ownedDoc("a", "o1", text("too long")))))},
 		{mutation(in("q", ownedDoc("a", "o1"))), mutation(in("q", ownedDoc("b", "o1")))},
 		{mutation(existing)},
+	}
+}
+
+// defaultQuotaEntries is a small log with a default quota and an embedder's vectors that a client writes, which came
+// with format level 7.
+func defaultQuotaEntries() [][]*command.Command {
+	return [][]*command.Command{
+		{setLevel(command.DefaultQuotaLevel)},
+		{setDefaultQuota(2, 8)},
+		{setLimits()},
+		{keyed("q1", "r", scoped("o1", in("q", putQuota(0, 0))))},
+		{mutation(in("q", ownedDoc("a", "o1", returned("x", new(true)))))},
+		{mutation(in("q", ownedDoc("a", "o1", returned("x", nil))))},
+		{keyed("q2", "r", mutation(in("q", ownedDoc("a", "o1", returned("x", new(false))))))},
 	}
 }

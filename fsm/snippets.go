@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -109,10 +111,11 @@ func (c *change) addSnippet(d *snippet.Document, index int, in *command.SnippetI
 	}
 	c.coll.NextSnippet++
 	if len(in.GetVector()) > 0 {
-		s.Model, s.Vector = in.GetModel(), in.GetVector()
+		s.Model, s.Vector, s.ByEmbedder = in.GetModel(), in.GetVector(), in.GetByEmbedder()
+		c.accountVector(in)
 		c.countEmbedding(d, false, true)
 	}
-	c.snippetBytes += len(s.Content) + len(s.Vector)
+	c.snippetBytes += len(s.Content)
 	return c.b.PutSnippet(c.coll.ID, d, s, index >= d.SnippetCount)
 }
 
@@ -122,10 +125,12 @@ func (c *change) keepSnippet(
 	d *snippet.Document, from, to int, in *command.SnippetInput, m *storage.SnippetMeta,
 ) error {
 	d.Moved = d.Moved || from != to
+	// Ask before renumber: a vector that was read under the old title is as stale as the stored one.
+	hasNewVector := len(in.GetVector()) > 0 && !c.isEmbeddersVector(in, m)
 	renumbered := c.renumber(d, to, m)
 	switch {
-	case len(in.GetVector()) > 0:
-		return c.putEmbedding(d, to, in.GetModel(), in.GetVector(), m)
+	case hasNewVector:
+		return c.putEmbedding(d, to, in, m)
 	case from != to:
 		return c.putMeta(d, to, m)
 	case renumbered:
@@ -135,13 +140,32 @@ func (c *change) keepSnippet(
 }
 
 // putEmbedding stores the embedding of a snippet.
-func (c *change) putEmbedding(
-	d *snippet.Document, index int, model string, vector []byte, m *storage.SnippetMeta,
-) error {
+func (c *change) putEmbedding(d *snippet.Document, index int, in *command.SnippetInput, m *storage.SnippetMeta) error {
+	c.accountVector(in)
 	c.countEmbedding(d, m.Embedded, true)
-	c.snippetBytes += len(vector) - m.ClientVectorBytes(c.coll.Dimension)
-	c.b.PutVector(c.coll.ID, d, m, model, vector)
+	c.snippetBytes -= m.ClientVectorBytes(c.coll.Dimension)
+	c.b.PutVector(c.coll.ID, d, m, in.GetModel(), in.GetVector())
+	m.ByEmbedder = in.GetByEmbedder()
 	return c.putMeta(d, index, m)
+}
+
+// accountVector charges a client's vector to the quota. An embedder's vector is free, and the collection records its
+// model as SetVectors does, so that another model is noticed later. The proposer has checked that the model fits. Call
+// it before countEmbedding.
+func (c *change) accountVector(in *command.SnippetInput) {
+	switch {
+	case !in.GetByEmbedder():
+		c.snippetBytes += len(in.GetVector())
+	case c.coll.StaleBelow == 0 && (c.coll.Model == "" || c.coll.Embedded == 0):
+		c.coll.Model = in.GetModel()
+	}
+}
+
+// isEmbeddersVector reports whether a write only brings back the vector that an embedder has made for a snippet, as
+// after a read with vectors. The stored one stays then, so a collision of the digests gains a client nothing.
+func (c *change) isEmbeddersVector(in *command.SnippetInput, m *storage.SnippetMeta) bool {
+	return c.sys.level >= command.ByEmbedderLevel && m.ByEmbedder && (in.ByEmbedder == nil || in.GetByEmbedder()) &&
+		(in.GetModel() == "" || in.GetModel() == m.Model) && xxhash.Sum64(in.GetVector()) == m.VectorDigest
 }
 
 // putMeta writes the meta row of a snippet that has changed or moved.
@@ -387,7 +411,11 @@ func (c *change) putEmbeddings(in *command.PutEmbeddings) (*command.Result, erro
 		if err != nil {
 			return nil, err
 		}
-		if err := c.putEmbedding(d, index, in.GetModel(), e.GetVector(), old); err != nil {
+		next := &command.SnippetInput{Model: in.GetModel(), Vector: e.GetVector()}
+		if c.isEmbeddersVector(next, old) {
+			continue
+		}
+		if err := c.putEmbedding(d, index, next, old); err != nil {
 			return nil, err
 		}
 	}

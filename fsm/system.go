@@ -21,6 +21,7 @@ type system struct {
 	replaces     []string          // clusters, newest first
 	members      []*command.Member // by node id
 	limits       []*command.RateLimit
+	defaultQuota *command.Quota   // of the collections that owners create; nil: none
 	tokens       []*command.Token // by id
 	clockMs      int64
 	tickTerm     uint64
@@ -57,7 +58,7 @@ func loadSystem(v *storage.View) (system, error) {
 	if err := proto.Unmarshal(rows[limitsKey], &limits); err != nil {
 		return sys, fmt.Errorf("fsm: decode row %q: %w: %v", limitsKey, storage.ErrCorrupt, err)
 	}
-	sys.limits = limits.GetRateLimits()
+	sys.limits, sys.defaultQuota = limits.GetRateLimits(), limits.GetDefaultQuota()
 	if replaces := rows[replacesKey]; len(replaces) > 0 {
 		sys.replaces = strings.Split(string(replaces), "\n")
 	}
@@ -210,6 +211,9 @@ func (x *execution) findMember(id string) (int, bool) {
 // setLimits replaces the run-time limits.
 func (x *execution) setLimits(in *command.SetLimits) (*command.Result, error) {
 	limits := in.GetRateLimits()
+	if in.GetKeepRateLimits() {
+		limits = x.sys.limits
+	}
 	if len(limits) > MaxRateLimits {
 		return nil, refuse(command.Outcome_LIMIT_EXCEEDED, "a cluster has at most %d rate limits, these are %d",
 			MaxRateLimits, len(limits))
@@ -222,7 +226,10 @@ func (x *execution) setLimits(in *command.SetLimits) (*command.Result, error) {
 		}
 	}
 	x.sys.limits = limits
-	return done(), x.put(limitsKey, in)
+	if q := in.GetDefaultQuota(); q != nil {
+		x.sys.defaultQuota = quotaMessage(quotaOf(q))
+	}
+	return done(), x.put(limitsKey, &command.SetLimits{RateLimits: limits, DefaultQuota: x.sys.defaultQuota})
 }
 
 // createToken stores a token, which the proposer has made.

@@ -197,3 +197,71 @@ func TestNewTitlesAreIndexedWhenAllNodesCan(t *testing.T) {
 	}
 	m.verified()
 }
+
+// returned is a snippet with the vector that setVectors gives it.
+func returned(content string, byEmbedder *bool) *command.SnippetInput {
+	s := text(content)
+	s.Vector, s.Model, s.ByEmbedder = vector(2), "made", byEmbedder
+	return s
+}
+
+func TestAnEmbeddersVectorsStayItsOwn(t *testing.T) {
+	unnamed, another := returned("x", nil), returned("x", nil)
+	unnamed.Model, another.Vector = "", snippet.VectorOf([]float32{2, 1})
+	embeddings := embed("d", 2, 0)
+	embeddings.GetPutEmbeddings().Model = "made"
+	retitled := func(s *command.SnippetInput) *command.Mutation {
+		m := putDoc("d", s)
+		m.GetPutDocument().Title = "T"
+		return m
+	}
+	const embedders, clients, none = "the embedder's", "a client's", "no"
+	for _, tt := range []struct {
+		name string
+		m    *command.Mutation
+		want string
+	}{
+		{"put back", putDoc("d", returned("x", nil)), embedders},
+		{"put back without the model", putDoc("d", unnamed), embedders},
+		{"put back as a snippet", putSnip("d", 0, returned("x", nil)), embedders},
+		{"put back as a patch", patchSnip(&command.PatchSnippet{Id: "d", Vector: vector(2)}), embedders},
+		{"put back as embeddings", embeddings, embedders},
+		{"put back with a new title", retitled(returned("x", nil)), none},
+		{"marked, with a new title", retitled(returned("x", new(true))), none},
+		{"marked, for a new text", putDoc("d", returned("y", new(true))), embedders},
+		{"marked as a client's", putDoc("d", returned("x", new(false))), clients},
+		{"for a new text", putDoc("d", returned("y", nil)), clients},
+		{"another vector", putDoc("d", another), clients},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			m := newMachine(t)
+			m.one(setLevel(command.ByEmbedderLevel))
+			m.must(putQuota(0, 100), putColl(&command.PutCollection{Embedder: proto.String("e")}))
+			m.must(ownedDoc("d", "o1", text("x")))
+			m.must(setVectors(1, 2, 0))
+			m.must(tt.m)
+			_, snippets := m.document("c", "d")
+			got := none
+			if snippets[0].ByEmbedder {
+				got = embedders
+			} else if snippets[0].Embedded {
+				got = clients
+			}
+			if got != tt.want {
+				t.Errorf("it has %s vector, want %s", got, tt.want)
+			}
+			m.usages()
+			m.verified()
+		})
+	}
+}
+
+func TestAnImportedVectorNamesTheModelOfItsCollection(t *testing.T) {
+	m := newMachine(t)
+	m.one(setLevel(command.ByEmbedderLevel))
+	m.must(putDoc("own", embedded("x", 2)))
+	m.must(putDoc("imported", returned("x", new(true))))
+	if got := m.collection("c").Model; got != "made" {
+		t.Errorf("the model is %q", got)
+	}
+}

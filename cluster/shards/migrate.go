@@ -320,7 +320,7 @@ func (s *Shards) changeCatalog(
 		current := proto.CloneOf(s.catalog())
 		if current != nil {
 			// Only copies of the catalog have these fields.
-			current.ClusterId, current.Tokens, current.RateLimits = "", nil, nil
+			current.ClusterId, current.Tokens, current.RateLimits, current.DefaultQuota = "", nil, nil, nil
 		}
 		next, err := change(ctx, current)
 		if err != nil || next == nil {
@@ -375,12 +375,18 @@ func (s *Shards) copyCollection(ctx context.Context, g Group, name string) error
 		if err != nil || c == nil {
 			return err
 		}
+		put := settingsOf(c)
+		// An owner's write that set the dimension may have created the collection in a joining shard, with the default
+		// quota. So say that there is none.
+		if put.Quota == nil && s.DefaultQuota() != nil {
+			put.Quota = &command.Quota{}
+		}
 		r, err := s.ProposeFor(ctx, contract.Write{Authenticated: true}, &command.Command{
 			Op: &command.Command_Mutation{Mutation: &command.Mutation{
 				Collection: name,
 				Condition:  &command.Condition{IfRevision: c.Revision},
 				Place:      &command.Place{}, // marks the change as implicit: the collection keeps its revision
-				Op:         &command.Mutation_PutCollection{PutCollection: settingsOf(c)},
+				Op:         &command.Mutation_PutCollection{PutCollection: put},
 			}},
 		})
 		switch {

@@ -2,7 +2,6 @@ package shards
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/snipdb/snipdb/fsm/command"
@@ -36,15 +35,11 @@ func (s *Shards) allKnowOrigins(ctx context.Context) (bool, error) {
 		if name == s.o.Name {
 			continue
 		}
-		var out nameResponse
-		response, _, err := s.remote(name).call(ctx, routeName, []byte("{}"), true)
-		if err == nil {
-			err = json.Unmarshal(response, &out)
-		}
+		level, err := s.fetchLevel(ctx, name)
 		switch {
 		case err != nil && slices.Contains(migrationTargets(c, s.o.Name), name):
 			return false, err
-		case err == nil && out.Level < command.OriginLevel:
+		case err == nil && level < command.OriginLevel:
 			return false, nil
 		}
 	}

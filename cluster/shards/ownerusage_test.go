@@ -2,6 +2,7 @@ package shards
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -137,6 +138,47 @@ func TestTheRouterKeepsToTheLimitOnCollections(t *testing.T) {
 	})
 	if r := write(second, "more"); !r.GetOutcome().Applied() {
 		t.Fatal(r)
+	}
+}
+
+func defaultQuotaOf(documents uint64) *command.Command {
+	set := &command.SetLimits{KeepRateLimits: true, DefaultQuota: &command.Quota{Documents: documents}}
+	return &command.Command{Op: &command.Command_SetLimits{SetLimits: set}}
+}
+
+// The router's copy of the default quota is out of date at first, because it has just been changed at another node.
+func TestAllShardsGiveTheDefaultQuota(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	for i, m := range []*command.Mutation{put("d", "x", ""), put("d", "x", ""), quotaOf(0), quotaOf(0)} {
+		want := uint64(i + 1)
+		_, err := all[0].shards.ProposeFor(t.Context(), contract.Write{}, defaultQuotaOf(want))
+		must(t, err)
+		m.Collection = fmt.Sprint("c", i)
+		if r := all[1-i%2].proposeAs("a1", m); !r.GetOutcome().Applied() {
+			t.Fatal(r)
+		}
+		for _, n := range all {
+			eventually(t, "the shard has the quota", func() error {
+				v := n.view(contract.Linearizable)
+				defer v.Close()
+				if c, err := v.Collection(m.Collection); err != nil || c == nil || c.Quota.Documents != want {
+					return fmt.Errorf("shard %s has %+v (%v), want a quota of %d", n.name, c, err, want)
+				}
+				return nil
+			})
+		}
+	}
+}
+
+func TestADefaultQuotaNeedsItsFormatLevelInEveryShard(t *testing.T) {
+	t.Parallel()
+	first := startNode(t, Default)
+	old := startNodeWith(t, "b", func(n *node) { n.level = command.DefaultQuotaLevel - 1; n.bootstrap() }, first)
+	awaitBalanced(t, []*node{first, old})
+	_, err := first.shards.ProposeFor(t.Context(), contract.Write{}, defaultQuotaOf(1))
+	if !errors.Is(err, command.ErrLevel) || contract.Outcome(err) != contract.OutcomeNotApplied {
+		t.Errorf("the error is %v", err)
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -159,8 +161,14 @@ func (s *Shards) buildOperations(ctx context.Context, p *plan) error {
 
 // planCollection adds a change of the collection for every live shard, as part of the client's mutation i.
 func (s *Shards) planCollection(p *plan, i int, m *command.Mutation) {
+	op := m.GetOp()
+	if q := s.DefaultQuota(); q != nil && m.GetPutCollection() != nil && p.cmd.GetScope() != nil {
+		put := proto.CloneOf(m.GetPutCollection())
+		put.DefaultQuota = q
+		op = &command.Mutation_PutCollection{PutCollection: put}
+	}
 	for n, name := range liveShards(s.catalog()) {
-		part := &command.Mutation{Collection: m.GetCollection(), Place: m.GetPlace(), Op: m.GetOp()}
+		part := &command.Mutation{Collection: m.GetCollection(), Place: m.GetPlace(), Op: op}
 		// Only the default shard checks the conditions: a collection has the same settings in all shards, but not the
 		// same revision, and a joining shard may not have it yet.
 		if n == 0 {

@@ -55,7 +55,13 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 		ctx, cancel = context.WithTimeout(ctx, proposeTimeout)
 		defer cancel()
 	}
-	// Tokens and rate limits are stored in the default shard.
+	// Every shard must know the field that carries the default quota into a new collection.
+	if c.GetSetLimits().GetDefaultQuota() != nil {
+		if err := s.requireLevel(ctx, command.DefaultQuotaLevel); err != nil {
+			return nil, notApplied(err)
+		}
+	}
+	// Tokens and limits are stored in the default shard.
 	if c.GetMutation() == nil && c.GetBatch() == nil {
 		r, err := s.proposeTo(ctx, Default, w, c)
 		if err == nil {

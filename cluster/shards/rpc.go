@@ -120,7 +120,7 @@ func (s *Shards) onCatalog(ctx context.Context, in *catalogRequest) (*catalogRes
 		return nil, err
 	}
 	c := proto.CloneOf(s.catalogOrInitial(g))
-	c.ClusterId, c.Tokens, c.RateLimits = s.ClusterID(), s.Tokens(), s.Limits()
+	c.ClusterId, c.Tokens, c.RateLimits, c.DefaultQuota = s.ClusterID(), s.Tokens(), s.Limits(), s.DefaultQuota()
 	raw, err := encode(c)
 	if err != nil || digestOf(raw) == in.Digest {
 		return &catalogResponse{}, err

@@ -318,6 +318,18 @@ func (s *Shards) Limits() []*command.RateLimit {
 	return s.catalogCopy.Load().GetRateLimits()
 }
 
+// DefaultQuota returns the quota of the collections that owners create, or nil.
+func (s *Shards) DefaultQuota() *command.Quota {
+	if s.o.Name != Default {
+		return s.catalogCopy.Load().GetDefaultQuota()
+	}
+	// The method is optional, because the interface State is released.
+	if state, ok := s.o.State.(interface{ DefaultQuota() *command.Quota }); ok {
+		return state.DefaultQuota()
+	}
+	return nil
+}
+
 // Several reports whether a second shard has ever joined the cluster. Until then, there is no catalog and requests need
 // no routing.
 func (s *Shards) Several() bool { return s.catalog() != nil }

@@ -149,6 +149,14 @@ func level7Commands() []*Command {
 		{Op: &Command_StageChunk{StageChunk: &StageChunk{Id: 9, Number: 1, TotalBytes: 80, Snippets: []*SnippetInput{in}}}},
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_PutDocument{PutDocument: put}}}},
 		{Op: &Command_DiscardChunks{DiscardChunks: &DiscardChunks{Id: 9, UpToIndex: 5}}},
+		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_PutSnippet{PutSnippet: &PutSnippet{
+			Id: "d", Snippet: &SnippetInput{Vector: []byte{0, 0, 0x80, 0x3f}, ByEmbedder: proto.Bool(true)},
+		}}}}},
+		{Op: &Command_SetLimits{SetLimits: &SetLimits{DefaultQuota: &Quota{Bytes: 7}, KeepRateLimits: true}}},
+		{Op: &Command_Mutation{Mutation: &Mutation{
+			Collection: "c", Op: &Mutation_PutCollection{PutCollection: &PutCollection{DefaultQuota: &Quota{Bytes: 7}}},
+		}}},
+		{Op: &Command_SetCatalog{SetCatalog: &SetCatalog{Catalog: &Catalog{DefaultQuota: &Quota{Bytes: 7}}}}},
 	}
 }
 

@@ -1319,13 +1319,16 @@ type PutCollection struct {
 	Reindex bool `protobuf:"varint,5,opt,name=reindex,proto3" json:"reindex,omitempty"`
 	// The collection must exist and have an embedder. Its vectors are dropped, by
 	// DropVectors, and made again.
-	Reembed       bool     `protobuf:"varint,6,opt,name=reembed,proto3" json:"reembed,omitempty"`
-	Approximate   *bool    `protobuf:"varint,7,opt,name=approximate,proto3,oneof" json:"approximate,omitempty"`                       // allows approximate vector search; absent: unchanged, or false on creation
-	CreatedMs     int64    `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`                // on creation: the time at which other shards created it; 0: now
-	Alpha         *float64 `protobuf:"fixed64,9,opt,name=alpha,proto3,oneof" json:"alpha,omitempty"`                                  // of hybrid searches that give none; 0: the default; absent: unchanged
-	Rerank        *bool    `protobuf:"varint,10,opt,name=rerank,proto3,oneof" json:"rerank,omitempty"`                                // searches are reranked unless they opt out; absent: unchanged, or false on creation
-	IdsPerOwner   *bool    `protobuf:"varint,40,opt,name=ids_per_owner,json=idsPerOwner,proto3,oneof" json:"ids_per_owner,omitempty"` // fixed at creation; absent: unchanged, or false on creation
-	Quota         *Quota   `protobuf:"bytes,45,opt,name=quota,proto3" json:"quota,omitempty"`                                         // replaces the whole quota; absent: unchanged, or none on creation
+	Reembed     bool     `protobuf:"varint,6,opt,name=reembed,proto3" json:"reembed,omitempty"`
+	Approximate *bool    `protobuf:"varint,7,opt,name=approximate,proto3,oneof" json:"approximate,omitempty"`                       // allows approximate vector search; absent: unchanged, or false on creation
+	CreatedMs   int64    `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`                // on creation: the time at which other shards created it; 0: now
+	Alpha       *float64 `protobuf:"fixed64,9,opt,name=alpha,proto3,oneof" json:"alpha,omitempty"`                                  // of hybrid searches that give none; 0: the default; absent: unchanged
+	Rerank      *bool    `protobuf:"varint,10,opt,name=rerank,proto3,oneof" json:"rerank,omitempty"`                                // searches are reranked unless they opt out; absent: unchanged, or false on creation
+	IdsPerOwner *bool    `protobuf:"varint,40,opt,name=ids_per_owner,json=idsPerOwner,proto3,oneof" json:"ids_per_owner,omitempty"` // fixed at creation; absent: unchanged, or false on creation
+	Quota       *Quota   `protobuf:"bytes,45,opt,name=quota,proto3" json:"quota,omitempty"`                                         // replaces the whole quota; absent: unchanged, or none on creation
+	// Only with several shards: the cluster's default quota, for a command with a scope that creates the collection. The
+	// shard "default" answers WRONG_SHARD if it has another one.
+	DefaultQuota  *Quota `protobuf:"bytes,70,opt,name=default_quota,json=defaultQuota,proto3" json:"default_quota,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1440,6 +1443,13 @@ func (x *PutCollection) GetIdsPerOwner() bool {
 func (x *PutCollection) GetQuota() *Quota {
 	if x != nil {
 		return x.Quota
+	}
+	return nil
+}
+
+func (x *PutCollection) GetDefaultQuota() *Quota {
+	if x != nil {
+		return x.DefaultQuota
 	}
 	return nil
 }
@@ -1586,11 +1596,14 @@ func (x *Owner) GetId() string {
 }
 
 type SnippetInput struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Content       string                 `protobuf:"bytes,1,opt,name=content,proto3" json:"content,omitempty"`
-	ContentHash   []byte                 `protobuf:"bytes,2,opt,name=content_hash,json=contentHash,proto3" json:"content_hash,omitempty"` // SHA-256, 32 bytes, computed by the proposer
-	Vector        []byte                 `protobuf:"bytes,3,opt,name=vector,proto3" json:"vector,omitempty"`                              // little-endian float32; empty: none
-	Model         string                 `protobuf:"bytes,4,opt,name=model,proto3" json:"model,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Content     string                 `protobuf:"bytes,1,opt,name=content,proto3" json:"content,omitempty"`
+	ContentHash []byte                 `protobuf:"bytes,2,opt,name=content_hash,json=contentHash,proto3" json:"content_hash,omitempty"` // SHA-256, 32 bytes, computed by the proposer
+	Vector      []byte                 `protobuf:"bytes,3,opt,name=vector,proto3" json:"vector,omitempty"`                              // little-endian float32; empty: none
+	Model       string                 `protobuf:"bytes,4,opt,name=model,proto3" json:"model,omitempty"`
+	// Whether an embedder made the vector, and not a client. Absent: a client did, unless the snippet has this very
+	// vector from its embedder already.
+	ByEmbedder    *bool `protobuf:"varint,70,opt,name=by_embedder,json=byEmbedder,proto3,oneof" json:"by_embedder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1651,6 +1664,13 @@ func (x *SnippetInput) GetModel() string {
 		return x.Model
 	}
 	return ""
+}
+
+func (x *SnippetInput) GetByEmbedder() bool {
+	if x != nil && x.ByEmbedder != nil {
+		return *x.ByEmbedder
+	}
+	return false
 }
 
 // PutDocument creates or replaces a whole document. A snippet that brings no
@@ -3304,10 +3324,12 @@ func (x *Member) GetLearner() bool {
 
 // SetLimits replaces the run-time limits of the cluster.
 type SetLimits struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	RateLimits    []*RateLimit           `protobuf:"bytes,1,rep,name=rate_limits,json=rateLimits,proto3" json:"rate_limits,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	RateLimits     []*RateLimit           `protobuf:"bytes,1,rep,name=rate_limits,json=rateLimits,proto3" json:"rate_limits,omitempty"`
+	DefaultQuota   *Quota                 `protobuf:"bytes,70,opt,name=default_quota,json=defaultQuota,proto3" json:"default_quota,omitempty"`          // of the collections that commands with a scope create; absent: unchanged
+	KeepRateLimits bool                   `protobuf:"varint,71,opt,name=keep_rate_limits,json=keepRateLimits,proto3" json:"keep_rate_limits,omitempty"` // the rate limits stay as they are
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SetLimits) Reset() {
@@ -3345,6 +3367,20 @@ func (x *SetLimits) GetRateLimits() []*RateLimit {
 		return x.RateLimits
 	}
 	return nil
+}
+
+func (x *SetLimits) GetDefaultQuota() *Quota {
+	if x != nil {
+		return x.DefaultQuota
+	}
+	return nil
+}
+
+func (x *SetLimits) GetKeepRateLimits() bool {
+	if x != nil {
+		return x.KeepRateLimits
+	}
+	return false
 }
 
 // RateLimit bounds the writes of one collection or of one token.
@@ -6014,6 +6050,7 @@ type Catalog struct {
 	ClusterId     string       `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Tokens        []*Token     `protobuf:"bytes,5,rep,name=tokens,proto3" json:"tokens,omitempty"`
 	RateLimits    []*RateLimit `protobuf:"bytes,6,rep,name=rate_limits,json=rateLimits,proto3" json:"rate_limits,omitempty"`
+	DefaultQuota  *Quota       `protobuf:"bytes,70,opt,name=default_quota,json=defaultQuota,proto3" json:"default_quota,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6100,6 +6137,13 @@ func (x *Catalog) GetTokens() []*Token {
 func (x *Catalog) GetRateLimits() []*RateLimit {
 	if x != nil {
 		return x.RateLimits
+	}
+	return nil
+}
+
+func (x *Catalog) GetDefaultQuota() *Quota {
+	if x != nil {
+		return x.DefaultQuota
 	}
 	return nil
 }
@@ -6495,7 +6539,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"ifRevision\x123\n" +
 	"\bif_owner\x18( \x01(\v2\x18.snipdb.command.v1.OwnerR\aifOwner\"B\n" +
 	"\x05Batch\x129\n" +
-	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\x86\x04\n" +
+	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\xc5\x04\n" +
 	"\rPutCollection\x12!\n" +
 	"\tdimension\x18\x01 \x01(\rH\x00R\tdimension\x88\x01\x01\x12\x1b\n" +
 	"\x06metric\x18\x02 \x01(\tH\x01R\x06metric\x88\x01\x01\x12\x1f\n" +
@@ -6510,7 +6554,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x06rerank\x18\n" +
 	" \x01(\bH\x06R\x06rerank\x88\x01\x01\x12'\n" +
 	"\rids_per_owner\x18( \x01(\bH\aR\vidsPerOwner\x88\x01\x01\x12.\n" +
-	"\x05quota\x18- \x01(\v2\x18.snipdb.command.v1.QuotaR\x05quotaB\f\n" +
+	"\x05quota\x18- \x01(\v2\x18.snipdb.command.v1.QuotaR\x05quota\x12=\n" +
+	"\rdefault_quota\x18F \x01(\v2\x18.snipdb.command.v1.QuotaR\fdefaultQuotaB\f\n" +
 	"\n" +
 	"_dimensionB\t\n" +
 	"\a_metricB\v\n" +
@@ -6526,12 +6571,15 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x10DeleteCollection\"+\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"y\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xaf\x01\n" +
 	"\fSnippetInput\x12\x18\n" +
 	"\acontent\x18\x01 \x01(\tR\acontent\x12!\n" +
 	"\fcontent_hash\x18\x02 \x01(\fR\vcontentHash\x12\x16\n" +
 	"\x06vector\x18\x03 \x01(\fR\x06vector\x12\x14\n" +
-	"\x05model\x18\x04 \x01(\tR\x05model\"\xdf\x02\n" +
+	"\x05model\x18\x04 \x01(\tR\x05model\x12$\n" +
+	"\vby_embedder\x18F \x01(\bH\x00R\n" +
+	"byEmbedder\x88\x01\x01B\x0e\n" +
+	"\f_by_embedder\"\xdf\x02\n" +
 	"\vPutDocument\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x05owner\x18\x02 \x01(\v2\x18.snipdb.command.v1.OwnerR\x05owner\x12\x14\n" +
@@ -6661,10 +6709,12 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\traft_addr\x18\x02 \x01(\tR\braftAddr\x12\x1b\n" +
 	"\thttp_addr\x18\x03 \x01(\tR\bhttpAddr\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\tR\aversion\x12\x18\n" +
-	"\alearner\x18\x05 \x01(\bR\alearner\"J\n" +
+	"\alearner\x18\x05 \x01(\bR\alearner\"\xb3\x01\n" +
 	"\tSetLimits\x12=\n" +
 	"\vrate_limits\x18\x01 \x03(\v2\x1c.snipdb.command.v1.RateLimitR\n" +
-	"rateLimits\"w\n" +
+	"rateLimits\x12=\n" +
+	"\rdefault_quota\x18F \x01(\v2\x18.snipdb.command.v1.QuotaR\fdefaultQuota\x12(\n" +
+	"\x10keep_rate_limits\x18G \x01(\bR\x0ekeepRateLimits\"w\n" +
 	"\tRateLimit\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12*\n" +
@@ -6901,7 +6951,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x03row\x18\x03 \x01(\fR\x03row\"B\n" +
 	"\n" +
 	"SetCatalog\x124\n" +
-	"\acatalog\x18\x01 \x01(\v2\x1a.snipdb.command.v1.CatalogR\acatalog\"\xa3\x02\n" +
+	"\acatalog\x18\x01 \x01(\v2\x1a.snipdb.command.v1.CatalogR\acatalog\"\xe2\x02\n" +
 	"\aCatalog\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x120\n" +
 	"\x06shards\x18\x02 \x03(\v2\x18.snipdb.command.v1.ShardR\x06shards\x12\x14\n" +
@@ -6912,7 +6962,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"cluster_id\x18\x04 \x01(\tR\tclusterId\x120\n" +
 	"\x06tokens\x18\x05 \x03(\v2\x18.snipdb.command.v1.TokenR\x06tokens\x12=\n" +
 	"\vrate_limits\x18\x06 \x03(\v2\x1c.snipdb.command.v1.RateLimitR\n" +
-	"rateLimits\"\xdc\x01\n" +
+	"rateLimits\x12=\n" +
+	"\rdefault_quota\x18F \x01(\v2\x18.snipdb.command.v1.QuotaR\fdefaultQuota\"\xdc\x01\n" +
 	"\x05Shard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -7133,66 +7184,69 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	11,  // 49: snipdb.command.v1.Condition.if_owner:type_name -> snipdb.command.v1.Owner
 	5,   // 50: snipdb.command.v1.Batch.mutations:type_name -> snipdb.command.v1.Mutation
 	9,   // 51: snipdb.command.v1.PutCollection.quota:type_name -> snipdb.command.v1.Quota
-	11,  // 52: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
-	12,  // 53: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
-	14,  // 54: snipdb.command.v1.PutDocument.staged:type_name -> snipdb.command.v1.StagedChunks
-	12,  // 55: snipdb.command.v1.StageChunk.snippets:type_name -> snipdb.command.v1.SnippetInput
-	18,  // 56: snipdb.command.v1.StagingArea.documents:type_name -> snipdb.command.v1.StagedDocument
-	11,  // 57: snipdb.command.v1.StagedDocument.owner:type_name -> snipdb.command.v1.Owner
-	12,  // 58: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
-	12,  // 59: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	25,  // 60: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
-	11,  // 61: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
-	29,  // 62: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	29,  // 63: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
-	33,  // 64: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
-	38,  // 65: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
-	40,  // 66: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	47,  // 67: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
-	46,  // 68: snipdb.command.v1.Purge.results:type_name -> snipdb.command.v1.PurgedResult
-	57,  // 69: snipdb.command.v1.Purge.id_entries:type_name -> snipdb.command.v1.IDEntry
-	11,  // 70: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
-	0,   // 71: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
-	50,  // 72: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
-	51,  // 73: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
-	52,  // 74: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
-	48,  // 75: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
-	57,  // 76: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
-	49,  // 77: snipdb.command.v1.Result.quota:type_name -> snipdb.command.v1.QuotaViolation
-	11,  // 78: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
-	9,   // 79: snipdb.command.v1.ResultCollection.quota:type_name -> snipdb.command.v1.Quota
-	57,  // 80: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
-	11,  // 81: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
-	5,   // 82: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
-	61,  // 83: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
-	60,  // 84: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
-	5,   // 85: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
-	48,  // 86: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
-	60,  // 87: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
-	60,  // 88: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
-	68,  // 89: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
-	70,  // 90: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
-	57,  // 91: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
-	13,  // 92: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
-	71,  // 93: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	12,  // 94: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
-	71,  // 95: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
-	74,  // 96: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
-	76,  // 97: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
-	77,  // 98: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
-	47,  // 99: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
-	40,  // 100: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
-	38,  // 101: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
-	1,   // 102: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
-	3,   // 103: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
-	5,   // 104: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
-	79,  // 105: snipdb.command.v1.PreparedPart.reservations:type_name -> snipdb.command.v1.QuotaReservation
-	11,  // 106: snipdb.command.v1.QuotaReservation.owner:type_name -> snipdb.command.v1.Owner
-	107, // [107:107] is the sub-list for method output_type
-	107, // [107:107] is the sub-list for method input_type
-	107, // [107:107] is the sub-list for extension type_name
-	107, // [107:107] is the sub-list for extension extendee
-	0,   // [0:107] is the sub-list for field type_name
+	9,   // 52: snipdb.command.v1.PutCollection.default_quota:type_name -> snipdb.command.v1.Quota
+	11,  // 53: snipdb.command.v1.PutDocument.owner:type_name -> snipdb.command.v1.Owner
+	12,  // 54: snipdb.command.v1.PutDocument.snippets:type_name -> snipdb.command.v1.SnippetInput
+	14,  // 55: snipdb.command.v1.PutDocument.staged:type_name -> snipdb.command.v1.StagedChunks
+	12,  // 56: snipdb.command.v1.StageChunk.snippets:type_name -> snipdb.command.v1.SnippetInput
+	18,  // 57: snipdb.command.v1.StagingArea.documents:type_name -> snipdb.command.v1.StagedDocument
+	11,  // 58: snipdb.command.v1.StagedDocument.owner:type_name -> snipdb.command.v1.Owner
+	12,  // 59: snipdb.command.v1.AppendSnippets.snippets:type_name -> snipdb.command.v1.SnippetInput
+	12,  // 60: snipdb.command.v1.PutSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	25,  // 61: snipdb.command.v1.PutEmbeddings.embeddings:type_name -> snipdb.command.v1.EmbeddingInput
+	11,  // 62: snipdb.command.v1.DeleteOwner.owner:type_name -> snipdb.command.v1.Owner
+	29,  // 63: snipdb.command.v1.DeleteDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	29,  // 64: snipdb.command.v1.PatchDocuments.documents:type_name -> snipdb.command.v1.FoundDocument
+	33,  // 65: snipdb.command.v1.SetVectors.vectors:type_name -> snipdb.command.v1.NumberedVector
+	38,  // 66: snipdb.command.v1.SetMember.member:type_name -> snipdb.command.v1.Member
+	40,  // 67: snipdb.command.v1.SetLimits.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	9,   // 68: snipdb.command.v1.SetLimits.default_quota:type_name -> snipdb.command.v1.Quota
+	47,  // 69: snipdb.command.v1.CreateToken.token:type_name -> snipdb.command.v1.Token
+	46,  // 70: snipdb.command.v1.Purge.results:type_name -> snipdb.command.v1.PurgedResult
+	57,  // 71: snipdb.command.v1.Purge.id_entries:type_name -> snipdb.command.v1.IDEntry
+	11,  // 72: snipdb.command.v1.Token.owner:type_name -> snipdb.command.v1.Owner
+	0,   // 73: snipdb.command.v1.Result.outcome:type_name -> snipdb.command.v1.Outcome
+	50,  // 74: snipdb.command.v1.Result.document:type_name -> snipdb.command.v1.ResultDocument
+	51,  // 75: snipdb.command.v1.Result.collection:type_name -> snipdb.command.v1.ResultCollection
+	52,  // 76: snipdb.command.v1.Result.snippet:type_name -> snipdb.command.v1.ResultSnippet
+	48,  // 77: snipdb.command.v1.Result.items:type_name -> snipdb.command.v1.Result
+	57,  // 78: snipdb.command.v1.Result.id_entries:type_name -> snipdb.command.v1.IDEntry
+	49,  // 79: snipdb.command.v1.Result.quota:type_name -> snipdb.command.v1.QuotaViolation
+	11,  // 80: snipdb.command.v1.ResultDocument.owner:type_name -> snipdb.command.v1.Owner
+	9,   // 81: snipdb.command.v1.ResultCollection.quota:type_name -> snipdb.command.v1.Quota
+	57,  // 82: snipdb.command.v1.IDEntries.id_entries:type_name -> snipdb.command.v1.IDEntry
+	11,  // 83: snipdb.command.v1.IDEntry.owner:type_name -> snipdb.command.v1.Owner
+	5,   // 84: snipdb.command.v1.Prepare.mutations:type_name -> snipdb.command.v1.Mutation
+	61,  // 85: snipdb.command.v1.Commit.operations:type_name -> snipdb.command.v1.TxnOperation
+	60,  // 86: snipdb.command.v1.Commit.parts:type_name -> snipdb.command.v1.Position
+	5,   // 87: snipdb.command.v1.TxnOperation.mutation:type_name -> snipdb.command.v1.Mutation
+	48,  // 88: snipdb.command.v1.TxnOperation.result:type_name -> snipdb.command.v1.Result
+	60,  // 89: snipdb.command.v1.Forget.after:type_name -> snipdb.command.v1.Position
+	60,  // 90: snipdb.command.v1.TxnState.after:type_name -> snipdb.command.v1.Position
+	68,  // 91: snipdb.command.v1.MoveAway.ids:type_name -> snipdb.command.v1.MovedID
+	70,  // 92: snipdb.command.v1.MoveHere.documents:type_name -> snipdb.command.v1.MovedDocument
+	57,  // 93: snipdb.command.v1.MoveHere.id_entries:type_name -> snipdb.command.v1.IDEntry
+	13,  // 94: snipdb.command.v1.MovedDocument.document:type_name -> snipdb.command.v1.PutDocument
+	71,  // 95: snipdb.command.v1.MovedDocument.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	12,  // 96: snipdb.command.v1.MovedSnippet.snippet:type_name -> snipdb.command.v1.SnippetInput
+	71,  // 97: snipdb.command.v1.StageSnippets.snippets:type_name -> snipdb.command.v1.MovedSnippet
+	74,  // 98: snipdb.command.v1.MoveKeys.keys:type_name -> snipdb.command.v1.MovedKey
+	76,  // 99: snipdb.command.v1.SetCatalog.catalog:type_name -> snipdb.command.v1.Catalog
+	77,  // 100: snipdb.command.v1.Catalog.shards:type_name -> snipdb.command.v1.Shard
+	47,  // 101: snipdb.command.v1.Catalog.tokens:type_name -> snipdb.command.v1.Token
+	40,  // 102: snipdb.command.v1.Catalog.rate_limits:type_name -> snipdb.command.v1.RateLimit
+	9,   // 103: snipdb.command.v1.Catalog.default_quota:type_name -> snipdb.command.v1.Quota
+	38,  // 104: snipdb.command.v1.Shard.nodes:type_name -> snipdb.command.v1.Member
+	1,   // 105: snipdb.command.v1.Shard.state:type_name -> snipdb.command.v1.ShardState
+	3,   // 106: snipdb.command.v1.PreparedPart.command:type_name -> snipdb.command.v1.Command
+	5,   // 107: snipdb.command.v1.PreparedPart.by_owner:type_name -> snipdb.command.v1.Mutation
+	79,  // 108: snipdb.command.v1.PreparedPart.reservations:type_name -> snipdb.command.v1.QuotaReservation
+	11,  // 109: snipdb.command.v1.QuotaReservation.owner:type_name -> snipdb.command.v1.Owner
+	110, // [110:110] is the sub-list for method output_type
+	110, // [110:110] is the sub-list for method input_type
+	110, // [110:110] is the sub-list for extension type_name
+	110, // [110:110] is the sub-list for extension extendee
+	0,   // [0:110] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -7249,6 +7303,7 @@ func file_fsm_command_command_proto_init() {
 		(*Mutation_AssignId)(nil),
 	}
 	file_fsm_command_command_proto_msgTypes[6].OneofWrappers = []any{}
+	file_fsm_command_command_proto_msgTypes[10].OneofWrappers = []any{}
 	file_fsm_command_command_proto_msgTypes[11].OneofWrappers = []any{}
 	file_fsm_command_command_proto_msgTypes[17].OneofWrappers = []any{}
 	file_fsm_command_command_proto_msgTypes[21].OneofWrappers = []any{}

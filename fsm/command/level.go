@@ -62,6 +62,12 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.ResultCollection.quota":       QuotaLevel,
 	"snipdb.command.v1.Result.quota":                 QuotaLevel,
 
+	"snipdb.command.v1.SnippetInput.by_embedder":    ByEmbedderLevel,
+	"snipdb.command.v1.SetLimits.default_quota":     DefaultQuotaLevel,
+	"snipdb.command.v1.SetLimits.keep_rate_limits":  DefaultQuotaLevel,
+	"snipdb.command.v1.PutCollection.default_quota": DefaultQuotaLevel,
+	"snipdb.command.v1.Catalog.default_quota":       DefaultQuotaLevel,
+
 	"snipdb.command.v1.MovedDocument.origin_shard":   OriginLevel,
 	"snipdb.command.v1.MovedDocument.origin_ordinal": OriginLevel,
 
@@ -85,6 +91,12 @@ const DocumentKeysLevel = 6
 // QuotaLevel is the format level from which collections have quotas, a write can demand that its collection exists, and
 // the collections that one owner creates are counted.
 const QuotaLevel = 6
+
+// DefaultQuotaLevel is the format level from which the collections that owners create can have a default quota.
+const DefaultQuotaLevel = 7
+
+// ByEmbedderLevel is the format level from which a write can store a vector as an embedder's.
+const ByEmbedderLevel = 7
 
 // PurgeLevel is the format level that a purge needs in all shards.
 const PurgeLevel = 6
