@@ -69,7 +69,7 @@ func TestAFreeUnitGoesToTheOwnerWhoHoldsLeast(t *testing.T) {
 func TestOwnersWhoHoldTheSameTakeTurns(t *testing.T) {
 	inBubble(t, Limits{Capacity: 1}, func(t *testing.T, r *requests) {
 		r.ask("a1 a2 a3 a4 b1 b2 c1", 1)
-		for _, next := range []string{"a1", "a2", "b1", "c1", "a3", "b2", "a4"} {
+		for _, next := range []string{"a1", "b1", "c1", "a2", "b2", "a3", "a4"} {
 			r.want(t, next)
 			r.Release(Owner(next[:1]), 1)
 		}

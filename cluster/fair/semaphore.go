@@ -109,6 +109,11 @@ func (s *Semaphore) Acquire(ctx context.Context, o Owner, n int64) error {
 func (s *Semaphore) Release(o Owner, n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if q := s.queues[o]; q != nil {
+		// It has just had its turn, so an owner who arrived meanwhile doesn't wait for a second one.
+		s.turns++
+		q.turn = s.turns
+	}
 	s.addLocked(o, -n)
 	s.grantLocked()
 }
