@@ -31,7 +31,9 @@ func (v *View) Unembedded(ctx context.Context, coll uint32, from, to uint64) ([]
 				continue
 			}
 		}
-		list = append(list, snippet.NumberedText{Number: t.number, Document: d.ID, Title: d.Title, Content: string(t.content)})
+		list = append(list, snippet.NumberedText{
+			Number: t.number, Document: d.ID, Owner: d.Owner, Title: d.Title, Content: string(t.content),
+		})
 	}
 	return list, err
 }

@@ -8,9 +8,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -28,16 +31,17 @@ const (
 type batch struct {
 	*model
 	coll  *snippet.Collection
-	place *place
 	group group
 	texts []snippet.NumberedText // those of the group
+	// express says from which lane of the backlog it is.
+	express bool
 }
 
-// work embeds a batch and stores the vectors.
-func (t *term) work(b *batch) {
+// work embeds a batch and stores the vectors. busy counts the batch until then.
+func (t *term) work(b *batch, busy *atomic.Int64) {
 	slow := b.group.slow
 	defer func() {
-		b.busy.Add(-1)
+		busy.Add(-1)
 		if slow {
 			b.slow.Store(false)
 		}
@@ -46,15 +50,17 @@ func (t *term) work(b *batch) {
 		default:
 		}
 	}()
-	select {
-	case b.slots <- struct{}{}:
-	case <-t.ctx.Done():
-		return
+	slots, owner := b.bulkSlots, b.group.owner
+	if b.express {
+		slots = b.expressSlots
+	}
+	if slots.Acquire(t.ctx, owner, 1) != nil {
+		return // the term has ended
 	}
 	// The slot is held until the vectors are stored, because they are lost if this leader fails.
-	defer func() { <-b.slots }()
+	defer slots.Release(owner, 1)
 	if b.batches.closed() != nil {
-		b.place.retryLater(b.group) // the circuit breaker has tripped meanwhile
+		t.retryLater(b.group) // the circuit breaker has tripped meanwhile
 		return
 	}
 	vectors := t.embed(b)
@@ -68,13 +74,21 @@ func (t *term) work(b *batch) {
 	parts.Wait()
 }
 
+// priority returns how a model in the process runs the batch.
+func (b *batch) priority() bert.Priority {
+	if b.express {
+		return bert.Foreground
+	}
+	return bert.Background
+}
+
 // embed calls the model and returns the vectors. Texts that get no vector are queued for a retry, or given up.
 func (t *term) embed(b *batch) []*command.NumberedVector {
 	inputs := make([]string, len(b.texts))
 	for i, text := range b.texts {
 		inputs[i] = cut(text.Content, cmp.Or(b.group.bytes, b.MaxBytes))
 	}
-	made, err := b.model.batch(t.ctx, inputs)
+	made, err := b.model.batch(fair.WithOwner(t.ctx, b.group.owner), b.priority(), inputs)
 	if t.ctx.Err() != nil {
 		return nil
 	}

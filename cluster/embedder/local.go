@@ -50,15 +50,11 @@ func (o Options) WithLocal(encoder *bert.Encoder) (Options, error) {
 }
 
 // embedLocally is call for a model in the process.
-func (m *model) embedLocally(ctx context.Context, kind string, timeout time.Duration, texts []string) (
+func (m *model) embedLocally(ctx context.Context, priority bert.Priority, timeout time.Duration, texts []string) (
 	[]snippet.Vector, error,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	priority := bert.Background
-	if kind == kindQuery {
-		priority = bert.Interactive
-	}
 	embeddings, err := m.local.Embed(ctx, priority, texts)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, timedOut(timeout)

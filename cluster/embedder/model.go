@@ -10,6 +10,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
+	"github.com/snipdb/snipdb/cluster/embedder/internal/callqueue"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -20,6 +23,8 @@ const (
 	// usualDimensions is the longest vector of common models. Longer responses than
 	// expected are read up to this length, to report the wrong length.
 	usualDimensions = 4096
+	// probeText is a text that every working model embeds.
+	probeText = "text"
 )
 
 // model calls one embedder.
@@ -31,15 +36,18 @@ type model struct {
 	// Searches have a gate of their own: a server that is busy with a long batch answers them late,
 	// but is not down. They retry by themselves, so one failure closes it.
 	batches, queries *gate
-	// slots limits the batches that are being embedded or stored.
-	slots chan struct{}
-	// busy also counts the batches that wait for a slot.
-	busy atomic.Int64
+	// queryQueue is where queries wait for their turn.
+	queryQueue *callqueue.Queue
+	// The slots limit the batches of each lane that are being embedded or stored. For a server they are the same. In
+	// the process, an express batch doesn't wait for others, which may be getting little CPU time.
+	bulkSlots, expressSlots *fair.Semaphore
+	// These also count the batches that wait for a slot.
+	busyBulk, busyExpress atomic.Int64
 	// slow is true while a batch that has timed out before is running. Only one such batch runs at a time, which
 	// leaves the other slots to other texts.
 	slow atomic.Bool
-	// successes counts the calls for batches that returned vectors.
-	successes atomic.Uint64
+	// successes counts the calls for batches that returned vectors, and answered those for queries.
+	successes, answered atomic.Uint64
 	// warmingUp is true while the call for a query goes on although its search has stopped waiting.
 	warmingUp atomic.Bool
 
@@ -48,11 +56,16 @@ type model struct {
 }
 
 func newModel(name string, o Options, met *metrics) *model {
-	return &model{
+	slots := fair.Limits{Capacity: int64(o.Concurrency)}
+	m := &model{
 		Options: o, name: name, met: met, cache: map[string]snippet.Vector{},
-		batches: newGate(o.Concurrency), queries: newGate(0), slots: make(chan struct{}, o.Concurrency),
-		client: newClient(o.Concurrency + 2),
+		batches: newGate(o.Concurrency), queries: newGate(0), bulkSlots: fair.NewSemaphore(slots),
+		client: newClient(o.Concurrency + 2), queryQueue: newQueryQueue(o),
 	}
+	if m.expressSlots = m.bulkSlots; o.local != nil {
+		m.expressSlots = fair.NewSemaphore(slots)
+	}
+	return m
 }
 
 type embeddingsRequest struct {
@@ -68,14 +81,17 @@ type embeddingsResponse struct {
 	} `json:"data"`
 }
 
-// call sends one request.
-func (m *model) call(ctx context.Context, kind string, timeout time.Duration, texts []string) (
+// call sends one request. The priority is bert.Interactive for a query, and only for that.
+func (m *model) call(ctx context.Context, priority bert.Priority, timeout time.Duration, texts []string) (
 	vectors []snippet.Vector, err error,
 ) {
-	start := time.Now()
+	start, kind := time.Now(), kindBatch
+	if priority == bert.Interactive {
+		kind = kindQuery
+	}
 	defer func() { m.met.call(m.name, kind, err, time.Since(start)) }()
 	if m.local != nil {
-		return m.embedLocally(ctx, kind, timeout, texts)
+		return m.embedLocally(ctx, priority, timeout, texts)
 	}
 	in := embeddingsRequest{Model: m.Model, Input: texts}
 	if m.SendDimensions {
@@ -148,8 +164,8 @@ func (m *model) inputs(texts []snippet.NumberedText) []snippet.NumberedText {
 }
 
 // batch embeds texts, and reports the outcome to the circuit breaker. The caller has checked that the gate is open.
-func (m *model) batch(ctx context.Context, texts []string) ([]snippet.Vector, error) {
-	vectors, err := m.call(ctx, kindBatch, m.Timeout, texts)
+func (m *model) batch(ctx context.Context, priority bert.Priority, texts []string) ([]snippet.Vector, error) {
+	vectors, err := m.call(ctx, priority, m.Timeout, texts)
 	switch {
 	case err == nil:
 		m.successes.Add(1)
@@ -165,7 +181,7 @@ func (m *model) probe(ctx context.Context) bool {
 	if m.batches.closed() != nil {
 		return false
 	}
-	_, err := m.batch(ctx, []string{"text"})
+	_, err := m.batch(ctx, bert.Background, []string{probeText})
 	if isRefused(err) {
 		m.batches.failed(err) // the request itself is wrong, such as the name of the model
 	}

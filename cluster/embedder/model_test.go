@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
 )
 
 func modelAt(t *testing.T, options Options, answer http.HandlerFunc) *model {
@@ -21,7 +23,7 @@ func modelAt(t *testing.T, options Options, answer http.HandlerFunc) *model {
 }
 
 func ask(t *testing.T, m *model) error {
-	_, err := m.call(t.Context(), kindBatch, m.Timeout, []string{"a text"})
+	_, err := m.call(t.Context(), bert.Background, m.Timeout, []string{"a text"})
 	if err == nil {
 		t.Fatal("the call succeeded")
 	}

@@ -3,8 +3,12 @@ package embedder
 import (
 	"context"
 	"errors"
+	"runtime"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
+	"github.com/snipdb/snipdb/cluster/embedder/internal/callqueue"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -17,10 +21,22 @@ const (
 	cacheBytes = 4 << 20
 )
 
-// query embeds the text of a search, and waits for at most queryTimeout.
-//
-// A call that takes longer is not cancelled: Ollama loads a model at the first call after some idle minutes, and gives
-// up loading it when the caller hangs up. One such call per model is enough, so any further ones are cancelled.
+var (
+	errQueryTimeout    = timedOut(queryTimeout)
+	errRequestDeadline = &callError{text: "it did not answer before the request's deadline"}
+)
+
+// newQueryQueue returns the queue of a model's queries, each of which is one unit of work. It is eager, because a
+// query is short, and a slow server may be one that is loading its model.
+func newQueryQueue(o Options) *callqueue.Queue {
+	queue := callqueue.Options{Slots: int64(runtime.GOMAXPROCS(0)), UnitTime: 20 * time.Millisecond, Eager: true}
+	if o.local == nil {
+		queue.Slots, queue.MinSlots, queue.TargetLatency = 16, 4, queryTimeout/2
+	}
+	return callqueue.New(queue)
+}
+
+// query embeds the text of a search when it is its owner's turn, and waits for at most queryTimeout in all.
 func (e *Embedders) query(ctx context.Context, m *model, text string) (snippet.Vector, error) {
 	text = cut(m.QueryPrefix+text, m.MaxBytes)
 	m.mu.Lock()
@@ -29,15 +45,31 @@ func (e *Embedders) query(ctx context.Context, m *model, text string) (snippet.V
 	if v != nil {
 		return v, nil
 	}
-	if err := m.queries.closed(); err != nil {
-		return nil, err
+	ctx, cancel := context.WithTimeoutCause(ctx, queryTimeout, errQueryTimeout)
+	defer cancel()
+	err := m.queryQueue.Do(ctx, callqueue.Size{Slots: 1, Work: 1}, func() (err error) {
+		if err = m.queries.closed(); err == nil {
+			v, err = e.callForQuery(ctx, m, text)
+		}
+		return err
+	})
+	if err != nil && err == ctx.Err() {
+		err = errRequestDeadline
 	}
+	return v, err
+}
+
+// callForQuery calls the model, and waits for it until ctx ends.
+//
+// A call that takes longer is not cancelled: Ollama loads a model at the first call after some idle minutes, and gives
+// up loading it when the caller hangs up. One such call per model is enough, so any further ones are cancelled.
+func (e *Embedders) callForQuery(ctx context.Context, m *model, text string) (snippet.Vector, error) {
 	type result struct {
 		vector snippet.Vector
 		err    error
 	}
-	done := make(chan result, 1)
-	callCtx, cancel := context.WithTimeout(e.ctx, warmUpTimeout)
+	done, began, answered := make(chan result, 1), time.Now(), m.answered.Load()
+	callCtx, cancel := context.WithTimeout(fair.WithOwner(e.ctx, fair.OwnerOf(ctx)), warmUpTimeout)
 	started := e.spawn(func() {
 		defer cancel()
 		v, err := m.embedQuery(callCtx, text)
@@ -47,24 +79,24 @@ func (e *Embedders) query(ctx context.Context, m *model, text string) (snippet.V
 		cancel()
 		return nil, errors.New("the node is stopping")
 	}
-	timer := time.NewTimer(queryTimeout)
-	defer timer.Stop()
-	var err error
 	select {
 	case r := <-done:
 		return r.vector, r.err
 	case <-ctx.Done():
-		err = &callError{text: "it did not answer before the request's deadline"}
-	case <-timer.C:
-		err = timedOut(queryTimeout)
-		m.queries.failed(err)
 	}
 	if m.warmingUp.CompareAndSwap(false, true) {
 		context.AfterFunc(callCtx, func() { m.warmingUp.Store(false) })
 	} else {
 		cancel()
 	}
-	return nil, err
+	if context.Cause(ctx) != errQueryTimeout {
+		return nil, errRequestDeadline
+	}
+	// A model in the process can't be down. Nor is a server that answers other queries, or that got this one late.
+	if m.local == nil && m.answered.Load() == answered && time.Since(began) > queryTimeout/2 {
+		m.queries.failed(errQueryTimeout)
+	}
+	return nil, errQueryTimeout
 }
 
 // spawn runs a call in a goroutine for which Close waits. It returns false if Close has been called.
@@ -82,22 +114,26 @@ func (e *Embedders) spawn(call func()) bool {
 // vector.
 func (m *model) embedQuery(ctx context.Context, text string) (snippet.Vector, error) {
 	sent := text
-	vectors, err := m.call(ctx, kindQuery, warmUpTimeout, []string{sent})
+	vectors, err := m.call(ctx, bert.Interactive, warmUpTimeout, []string{sent})
 	for isRefused(err) && len(sent) > minTruncatedBytes {
 		sent = cut(sent, len(sent)/2)
-		vectors, err = m.call(ctx, kindQuery, warmUpTimeout, []string{sent})
+		vectors, err = m.call(ctx, bert.Interactive, warmUpTimeout, []string{sent})
 	}
 	var e *callError
 	if errors.As(err, &e) && !e.refused && !e.limited && e.after == 0 && ctx.Err() == nil {
-		vectors, err = m.call(ctx, kindQuery, warmUpTimeout, []string{sent})
+		vectors, err = m.call(ctx, bert.Interactive, warmUpTimeout, []string{sent})
 	}
 	switch {
 	case err == nil:
 		m.queries.succeeded()
+		m.answered.Add(1)
 	case ctx.Err() != nil, isRefused(err), err == errNoVector:
 		return nil, err // says nothing about the server
 	default:
-		m.queries.failed(err)
+		// The circuit breaker holds back the queries of all owners, so one text that a server fails on must not trip it.
+		if !m.answersProbe(ctx, err) {
+			m.queries.failed(err)
+		}
 		return nil, err
 	}
 	m.mu.Lock()
@@ -107,4 +143,15 @@ func (m *model) embedQuery(ctx context.Context, text string) (snippet.Vector, er
 	}
 	m.cache[text] = vectors[0]
 	return vectors[0], nil
+}
+
+// answersProbe reports whether a server that has failed a query embeds a harmless text. One that has asked to be left
+// alone is not called.
+func (m *model) answersProbe(ctx context.Context, failure error) bool {
+	var e *callError
+	if !errors.As(failure, &e) || e.limited || e.after > 0 {
+		return false
+	}
+	_, err := m.call(ctx, bert.Interactive, queryTimeout, []string{probeText})
+	return err == nil
 }

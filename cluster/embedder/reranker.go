@@ -8,6 +8,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/snipdb/snipdb/cluster/embedder/internal/callqueue"
 )
 
 const (
@@ -16,6 +18,8 @@ const (
 	// rerankBytes is where a query or a text is truncated for a rerank API. Some servers refuse a whole call because of
 	// one text that is too long for their model.
 	rerankBytes = 4 << 10
+	// rerankOverhead is the fixed cost of a call, as bytes of text that take as long.
+	rerankOverhead = 8 << 10
 )
 
 // RemoteReranker calls a rerank API in Cohere's form, which vLLM, llama.cpp, Jina and Voyage also serve.
@@ -24,12 +28,19 @@ type RemoteReranker struct {
 	model    string
 	// gate keeps searches from waiting for a server that has just failed.
 	gate *gate
+	// queue measures work in bytes.
+	queue *callqueue.Queue
 }
 
 // NewRemoteReranker returns the client of the API at a URL. model and key may be empty.
 func NewRemoteReranker(url, model, key string) *RemoteReranker {
 	const idleConnections = 16
-	return &RemoteReranker{endpoint: endpoint{newClient(idleConnections), url, key}, model: model, gate: newGate(2)}
+	return &RemoteReranker{
+		endpoint: endpoint{newClient(idleConnections), url, key}, model: model, gate: newGate(2),
+		queue: callqueue.New(callqueue.Options{
+			Slots: 4, MinSlots: 1, TargetLatency: 2 * time.Second, UnitTime: 10 * time.Microsecond,
+		}),
+	}
 }
 
 // Close closes the idle connections.
@@ -46,28 +57,44 @@ type rerankResult struct {
 	Score *float32 `json:"relevance_score"`
 }
 
-// Score returns a logit for each text. Its errors are meant to be shown to clients.
+// Score returns a logit for each text. Calls wait for their turn, fairly among the owners of their contexts, and
+// one that can't finish before its deadline isn't begun. The errors are meant to be shown to clients.
 func (r *RemoteReranker) Score(ctx context.Context, query string, texts []string) ([]float32, error) {
 	if err := r.gate.closed(); err != nil {
 		return nil, err
 	}
 	in := rerankRequest{Model: r.model, Query: cut(query, rerankBytes)}
-	limit := 64 << 10
+	limit, work := 64<<10, rerankOverhead
 	for _, text := range texts {
-		// Some servers refuse an empty text.
-		in.Documents = append(in.Documents, cmp.Or(cut(text, rerankBytes), " "))
+		text = cmp.Or(cut(text, rerankBytes), " ") // some servers refuse an empty text
+		in.Documents = append(in.Documents, text)
 		limit += 6*rerankBytes + 256 // some servers repeat the text, and JSON may escape each byte
+		work += len(in.Query) + len(text)
 	}
-	content, err := r.endpoint.post(ctx, rerankTimeout, in, limit)
+	var content []byte
+	err := r.queue.Do(ctx, callqueue.Size{Slots: 1, Work: float64(work)}, func() (err error) {
+		content, err = r.call(ctx, in, limit)
+		return err
+	})
 	if err != nil {
-		// A search with a short deadline of its own says nothing about the server.
-		if ctx.Err() == nil && !isRefused(err) {
-			r.gate.failed(err)
-		}
 		return nil, err
 	}
-	r.gate.succeeded()
 	return parseScores(content, len(texts))
+}
+
+// call sends a request, and reports the outcome to the circuit breaker.
+func (r *RemoteReranker) call(ctx context.Context, in rerankRequest, limit int) ([]byte, error) {
+	if err := r.gate.closed(); err != nil {
+		return nil, err // it has tripped while the call waited
+	}
+	content, err := r.endpoint.post(ctx, rerankTimeout, in, limit)
+	switch {
+	case err == nil:
+		r.gate.succeeded()
+	case ctx.Err() == nil && !isRefused(err): // a search with a short deadline says nothing about the server
+		r.gate.failed(err)
+	}
+	return content, err
 }
 
 // parseScores returns the scores in the order of the texts, as logits.

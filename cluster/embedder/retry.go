@@ -7,12 +7,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 const (
-	// maxRetryGroups bounds a collection's retry queue. While the queue is full, that collection's new texts wait;
-	// other collections are not affected.
+	// maxRetryGroups bounds an owner's retry queue in a collection. While the queue is full, the owner's other texts
+	// there wait.
 	maxRetryGroups = 1000
 	// maxRefusals and maxFailures are how often a single text may be refused, or fail in another way, before it is
 	// truncated or given up. maxFailures is higher because a healthy server also fails now and then.
@@ -28,6 +29,9 @@ const (
 // the state right before each call, so a text that was deleted meanwhile is never sent.
 type group struct {
 	numbers []uint64
+	place   *place
+	// owner is the one whose turn the call takes. Texts of others may fill its free places.
+	owner fair.Owner
 	// The other fields are for retries.
 
 	due   time.Time // not to be sent before
@@ -42,37 +46,11 @@ type group struct {
 	bytes int
 }
 
-// nextRetry removes the first group that is due from the collection's retry queue, and returns it. Groups that have
-// timed out are skipped unless slow is true.
-func (p *place) nextRetry(now time.Time, slow bool) (g group, ok bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	i := slices.IndexFunc(p.failed, func(g group) bool { return !g.due.After(now) && (slow || !g.slow) })
-	if i < 0 {
-		return group{}, false
-	}
-	g = p.failed[i]
-	p.failed = slices.Delete(p.failed, i, i+1)
-	return g, true
-}
-
-// retryLater adds groups to the retry queue.
-func (p *place) retryLater(groups ...group) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.failed = append(p.failed, groups...)
-}
-
-// pendingRetries returns the length of the retry queue, and when its earliest group is due.
-func (p *place) pendingRetries() (n int, first time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for i, g := range p.failed {
-		if i == 0 || g.due.Before(first) {
-			first = g.due
-		}
-	}
-	return len(p.failed), first
+// retryLater queues groups for another call.
+func (t *term) retryLater(groups ...group) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.retries = append(t.retries, groups...)
 }
 
 // read returns those texts of a group that still have no vector.
@@ -104,23 +82,23 @@ func (t *term) failed(b *batch, err error) {
 		t.rateLimited(b, g)
 		return
 	case slow && len(b.texts) > 1:
-		b.place.retryLater(b.halves(slow)...) // to get below the timeout
+		t.retryLater(b.split(slow)...) // to get below the timeout
 		return
 	case g.fails == 0 && !refused:
 		g.fails = 1
-		b.place.retryLater(g)
+		t.retryLater(g)
 		return
 	case refused || before == g.successes:
 		// No other call has succeeded since, or the server refused this one. A probe tells a bad text from a broken
 		// server or a wrong request.
 		if !m.probe(t.ctx) {
-			b.place.retryLater(g)
+			t.retryLater(g)
 			return
 		}
 	}
 	m.batches.ignoreFailure(err)
 	if len(b.texts) > 1 {
-		b.place.retryLater(b.halves(slow)...)
+		t.retryLater(b.split(slow)...)
 		return
 	}
 	t.singleFailed(b, g, err, refused || slow)
@@ -133,10 +111,10 @@ func (t *term) rateLimited(b *batch, g group) {
 		g.limitedAt = time.Now()
 	}
 	if time.Since(g.limitedAt) > longestLimited && len(b.texts) > 1 {
-		b.place.retryLater(b.halves(false)...)
+		t.retryLater(b.split(false)...)
 		return
 	}
-	b.place.retryLater(g)
+	t.retryLater(g)
 }
 
 // singleFailed handles a text that has failed in a call of its own while the server was healthy: it is retried, then
@@ -162,7 +140,7 @@ func (t *term) singleFailed(b *batch, g group, err error, sure bool) {
 		t.giveUp(b, err)
 		return
 	}
-	b.place.retryLater(g)
+	t.retryLater(g)
 }
 
 // giveUp leaves a text without a vector until the next term.
@@ -186,21 +164,31 @@ func (b *batch) only(number uint64) *batch {
 	one := *b
 	i := slices.IndexFunc(b.texts, func(text snippet.NumberedText) bool { return text.Number == number })
 	one.texts = b.texts[i : i+1]
-	one.group.numbers = []uint64{number}
+	one.group.numbers, one.group.owner = []uint64{number}, ownerOf(b.coll, &b.texts[i])
 	return &one
 }
 
-// halves splits a batch to isolate a text that fails. Texts of similar length stay together, because the
+// split divides a batch to isolate a text that fails. If it has several owners, each gets a group, so that an owner's
+// bad texts take only its own turns. Otherwise it is halved. Texts of similar length then stay together, because the
 // usual reason is that some are too long.
-func (b *batch) halves(slow bool) []group {
+func (b *batch) split(slow bool) (groups []group) {
+	for i := range b.texts {
+		owner := ownerOf(b.coll, &b.texts[i])
+		if i == 0 || groups[len(groups)-1].owner != owner { // an owner's texts are adjacent
+			groups = append(groups, group{place: b.group.place, owner: owner, slow: slow})
+		}
+		g := &groups[len(groups)-1]
+		g.numbers = append(g.numbers, b.texts[i].Number)
+	}
+	if len(groups) > 1 {
+		return groups
+	}
 	slices.SortStableFunc(b.texts, func(x, y snippet.NumberedText) int {
 		return cmp.Compare(len(x.Content), len(y.Content))
 	})
-	half := len(b.texts) / 2
-	return []group{
-		{numbers: numbersOf(b.texts[:half]), slow: slow},
-		{numbers: numbersOf(b.texts[half:]), slow: slow},
-	}
+	half, first, second := len(b.texts)/2, groups[0], groups[0]
+	first.numbers, second.numbers = numbersOf(b.texts[:half]), numbersOf(b.texts[half:])
+	return []group{first, second}
 }
 
 func numbersOf(texts []snippet.NumberedText) []uint64 {

@@ -27,12 +27,13 @@ type memory struct {
 	mu      sync.Mutex
 	applied uint64
 	colls   []*memoryCollection
+	read    uint64 // how many numbers Unembedded was asked for
 }
 
 type memoryCollection struct {
 	snippet.Collection
 	title   string   // of all its documents
-	texts   []string // by number; "" if deleted
+	texts   []string // by number; "" if deleted. What stands before a colon is the owner.
 	vectors map[uint64][]byte
 }
 
@@ -69,10 +70,15 @@ func (n *memory) Unembedded(_ context.Context, coll uint32, from, to uint64) (li
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	c := n.colls[coll]
+	n.read += to - from
 	for number := from; number < to; number++ {
 		if text := c.texts[number]; text != "" && c.vectors[number] == nil {
 			document := fmt.Sprintf("d%d", number)
-			list = append(list, snippet.NumberedText{Number: number, Document: document, Title: c.title, Content: text})
+			found := snippet.NumberedText{Number: number, Document: document, Title: c.title, Content: text}
+			if owner, _, ok := strings.Cut(text, ":"); ok {
+				found.Owner = snippet.Owner{Type: "user", ID: owner}
+			}
+			list = append(list, found)
 		}
 	}
 	return list, nil

@@ -1,11 +1,9 @@
 package embedder
 
 import (
-	"cmp"
 	"context"
 	"maps"
-	"slices"
-	"strings"
+	"math"
 	"sync"
 	"time"
 
@@ -15,17 +13,15 @@ import (
 
 const (
 	// pollInterval is how often the leader polls the state for new texts. Texts that arrive in between share a batch.
-	// With many collections a poll takes longer, and then the pause is pollPauseFactor times as long as the poll.
-	pollInterval    = 20 * time.Millisecond
-	pollPauseFactor = 10
-	// maxScan limits how many texts one poll scans for a batch.
-	maxScan = 10_000
-	// recent is how many of the latest texts count as new at the first poll. Otherwise the first texts of an import
-	// would be embedded last.
-	recent = 1000
-	// ahead is how many batches are in memory for each slot, so that the next texts are there when
-	// one becomes free.
+	pollInterval = 20 * time.Millisecond
+	// collectionPause lengthens the interval if there are many collections, all of which a poll reads. It is about ten
+	// times what reading one takes.
+	collectionPause = 20 * time.Microsecond
+	// ahead is how many batches of each lane are in memory for each slot, so that the next texts are there when one
+	// becomes free.
 	ahead = 2
+	// expressTexts is how many texts an owner may have in the express lane, unless a batch has fewer.
+	expressTexts = 16
 )
 
 // term is the work of one term as leader. All of it follows from the state: a
@@ -36,8 +32,11 @@ type term struct {
 	ctx    context.Context // ends with the term
 	end    context.CancelCauseFunc
 	places map[uint32]*place
-	turn   uint64
-	polls  uint64
+	// backlogs are by the name of the embedder.
+	backlogs map[string]*backlog
+	polls    uint64
+	// collections is how many the last poll has read.
+	collections int
 	// seen is the applied index at the last poll; 0 forces another poll.
 	seen uint64
 	// wake is when the next retry is due; zero if there is none.
@@ -45,21 +44,18 @@ type term struct {
 	// finished has a value if a batch was completed since the last poll.
 	finished chan struct{}
 	batches  sync.WaitGroup
+	// retries has the groups that have failed since the last poll. Embedders.mu guards it.
+	retries []group
 }
 
-// place is how far a collection has been scanned. New texts, from next up, come
-// first; then the older ones, from old down.
-type place struct {
-	next, old uint64
-	turn      uint64 // when the last batch was taken
-	lastPoll  uint64 // the last poll that saw the collection
-	embedder  string
-	// dropping means that old vectors are being removed. The scan begins after that.
-	dropping bool
-
-	mu sync.Mutex
-	// failed is the retry queue.
-	failed []group
+func newTerm(e *Embedders) *term {
+	t := &term{
+		Embedders: e, places: map[uint32]*place{}, backlogs: map[string]*backlog{}, finished: make(chan struct{}, 1),
+	}
+	for name := range e.models {
+		t.backlogs[name] = &backlog{}
+	}
+	return t
 }
 
 // run embeds whenever this node leads.
@@ -87,7 +83,7 @@ func (e *Embedders) run(ctx context.Context) {
 // lead embeds until the term ends or a collection gets another embedder, and returns nil
 // then. Any error means that the work must restart from the state.
 func (e *Embedders) lead(ctx context.Context, number uint64) error {
-	t := &term{Embedders: e, places: map[uint32]*place{}, finished: make(chan struct{}, 1)}
+	t := newTerm(e)
 	t.ctx, t.end = context.WithCancelCause(ctx)
 	defer func() {
 		t.end(nil)
@@ -106,11 +102,10 @@ func (e *Embedders) lead(ctx context.Context, number uint64) error {
 			return nil
 		}
 		due := !t.wake.IsZero() && time.Now().After(t.wake)
-		began := time.Now()
 		if applied, _ := e.node.AppliedPosition(); (due || applied != t.seen) && t.poll(applied) {
-			continue
+			t.seen = 0 // the scan goes on although the state is the same
 		}
-		ticks.Reset(max(pollInterval, pollPauseFactor*time.Since(began)))
+		ticks.Reset(max(pollInterval, collectionPause*time.Duration(t.collections)))
 		select {
 		case <-t.ctx.Done():
 			if err := context.Cause(t.ctx); err != errSettings {
@@ -124,8 +119,8 @@ func (e *Embedders) lead(ctx context.Context, number uint64) error {
 	}
 }
 
-// poll starts batches for all models that have free slots. more says that it stopped at maxScan before it had found
-// enough texts.
+// poll scans for texts, and starts batches for all models that have free slots. more says that it has stopped at
+// maxScan.
 func (t *term) poll(applied uint64) (more bool) {
 	ctx, cancel := context.WithTimeout(t.ctx, proposeTimeout)
 	defer cancel()
@@ -139,62 +134,71 @@ func (t *term) poll(applied uint64) (more bool) {
 		t.end(err)
 		return false
 	}
-	t.seen = applied
-	now := time.Now()
-	list := t.withWork(all)
-	for given := true; given; {
-		given, more = false, false
-		for _, c := range list {
-			m, p := t.models[c.Embedder], t.places[c.ID]
-			if int(m.busy.Load()) >= m.batches.allowedCalls(ahead*m.Concurrency) {
-				continue
-			}
-			b := &batch{model: m, coll: c, place: p}
-			end, err := t.take(ctx, state, b, now)
-			if err != nil {
-				t.end(err)
-				return false
-			}
-			more = more || !end
-			if len(b.texts) > 0 {
-				given = true
-				t.turn++
-				p.turn = t.turn
-				m.busy.Add(1)
-				if b.group.slow {
-					m.slow.Store(true)
-				}
-				t.batches.Go(func() { t.work(b) })
-			}
-		}
+	t.seen, t.wake, t.collections = applied, time.Time{}, len(all)
+	places := t.withWork(all)
+	if t.ctx.Err() != nil {
+		return false
 	}
-	t.wake = t.next(list, now)
+	if more, err = t.scan(ctx, state, places); err != nil {
+		t.end(err)
+		return false
+	}
+	for name, q := range t.backlogs {
+		k := &taker{model: t.models[name], state: state, now: time.Now()}
+		if err := t.startBatches(ctx, k, q); err != nil {
+			t.end(err)
+			return false
+		}
+		more = more || k.missed >= maxScan
+		// Texts that only wait for a free slot need no timer, because a finished batch triggers a poll.
+		if opens := k.batches.opens(); opens.After(k.now) && q.bytes() > 0 {
+			k.wake = opens
+		}
+		t.wake = earliest(t.wake, k.wake)
+	}
 	return more
 }
 
-// next returns the earliest time after the poll at which a backoff or a circuit breaker's pause ends; zero if there
-// is none. Texts that only wait for a free slot need no timer, because a finished batch triggers a poll.
-func (t *term) next(list []*snippet.Collection, poll time.Time) (first time.Time) {
-	for _, c := range list {
-		opens := t.models[c.Embedder].batches.opens()
-		n, at := t.places[c.ID].pendingRetries()
-		if n == 0 || at.Before(opens) {
-			at = opens
+// startBatches starts as many batches of a model as may be in memory.
+func (t *term) startBatches(ctx context.Context, k *taker, q *backlog) error {
+	// The lanes alternate in going first, which matters while a rate limit allows only one batch.
+	for _, express := range []bool{!q.wasExpress, q.wasExpress} {
+		l, busy := &q.bulk, &k.busyBulk
+		if express {
+			l, busy = &q.express, &k.busyExpress
 		}
-		if at.After(poll) && (first.IsZero() || at.Before(first)) {
-			first = at
+		for busy.Load() < int64(ahead*k.Concurrency) &&
+			int(k.busyBulk.Load()+k.busyExpress.Load()) < k.batches.allowedCalls(math.MaxInt) {
+			b, err := k.take(ctx, l)
+			if err != nil {
+				return err
+			}
+			if b == nil {
+				break
+			}
+			b.express, q.wasExpress = express, express
+			b.texts = b.inputs(b.texts)
+			b.group.numbers = numbersOf(b.texts)
+			busy.Add(1)
+			if b.group.slow {
+				k.slow.Store(true)
+			}
+			t.batches.Go(func() { t.work(b, busy) })
 		}
 	}
-	return first
+	return nil
 }
 
-// withWork returns the collections that have snippets without a vector, the one
-// that has waited longest first.
-func (t *term) withWork(all []snippet.Collection) []*snippet.Collection {
-	var list []*snippet.Collection
+// withWork updates the places, and returns those of the collections that have snippets without a vector. It also moves
+// the groups that have failed to the backlogs.
+func (t *term) withWork(all []snippet.Collection) (list []*place) {
 	pending := map[string]uint64{}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	for _, g := range t.retries {
+		t.backlogs[g.place.embedder].addRetry(g)
+	}
+	t.retries = nil
 	t.polls++
 	for i := range all {
 		c := &all[i]
@@ -210,91 +214,34 @@ func (t *term) withWork(all []snippet.Collection) []*snippet.Collection {
 		}
 		pending[c.Embedder] += c.Unembedded()
 		if p == nil || p.dropping && !stale {
-			first := c.NextSnippet - min(recent, c.NextSnippet)
-			p = &place{next: first, old: first, embedder: c.Embedder, dropping: stale}
+			p = newPlace(c)
 			t.places[c.ID] = p
 			t.progress[c.ID] = &progress{}
 			if stale {
 				t.batches.Go(func() { t.drop(m, c) })
 			}
 		}
-		p.lastPoll = t.polls
+		p.lastPoll, p.coll = t.polls, nil
 		if stale {
 			continue
 		}
 		if c.Snippets == c.Embedded {
 			p.next, p.old = c.NextSnippet, 0
+			p.coll = c // what is left of it in the backlog turns out to be gone
 		} else if m.fits(c) == nil {
-			list = append(list, c)
+			p.coll = c
+			list = append(list, p)
 		}
 	}
 	maps.DeleteFunc(t.places, func(id uint32, p *place) bool {
 		if p.lastPoll != t.polls {
-			delete(t.progress, id) // the collection was deleted
+			p.deleted, p.coll = true, nil
+			delete(t.progress, id)
 		}
-		return p.lastPoll != t.polls
+		return p.deleted
 	})
 	for name := range t.models {
 		t.met.wait(name, pending[name])
 	}
-	slices.SortFunc(list, func(a, b *snippet.Collection) int {
-		return cmp.Compare(t.places[a.ID].turn, t.places[b.ID].turn)
-	})
 	return list
-}
-
-// take fills a batch with texts that have no vector and are in no other batch: a retry that is due, or else up to
-// model.Batch new texts. end says that there are no more new texts to take now.
-func (t *term) take(ctx context.Context, state State, b *batch, now time.Time) (end bool, err error) {
-	for {
-		g, ok := b.place.nextRetry(now, !b.slow.Load())
-		if !ok {
-			break
-		}
-		texts, err := g.read(ctx, state, b.coll.ID)
-		if err != nil || len(texts) > 0 {
-			b.texts, b.group = b.inputs(texts), g
-			b.group.numbers = numbersOf(texts)
-			return false, err
-		}
-	}
-	if n, _ := b.place.pendingRetries(); n >= maxRetryGroups {
-		return true, nil
-	}
-	texts, end, err := b.place.take(ctx, state, b.coll, b.Batch)
-	b.texts = b.inputs(slices.DeleteFunc(texts, func(text snippet.NumberedText) bool {
-		return strings.TrimSpace(text.Content) == "" // servers reject empty texts
-	}))
-	b.group.numbers = numbersOf(b.texts)
-	blank := len(texts) - len(b.texts)
-	t.met.text(b.name, "refused", blank)
-	t.note(b.coll.ID, func(p *progress) { p.Refused += uint64(blank) })
-	return end, err
-}
-
-// take returns up to limit texts that have no vector and are in no other batch.
-// end says that there are no more.
-func (p *place) take(ctx context.Context, state State, c *snippet.Collection, limit int) (
-	texts []snippet.NumberedText, end bool, err error,
-) {
-	step := uint64(max(limit/2, 1)) // fills most batches at least half
-	for scanned := uint64(0); scanned < maxScan && len(texts)+int(step) <= limit; scanned += step {
-		var from, to uint64
-		switch {
-		case p.next < c.NextSnippet:
-			from, to = p.next, min(p.next+step, c.NextSnippet)
-			p.next = to
-		case p.old > 0:
-			from, to = p.old-min(step, p.old), p.old
-			p.old = from
-		default:
-			return texts, true, nil
-		}
-		found, err := state.Unembedded(ctx, c.ID, from, to)
-		if err != nil {
-			return nil, false, err
-		}
-		texts = append(texts, found...)
-	}
-	return texts, false, nil
 }

@@ -9,40 +9,44 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// unembedded is a state in which no text has a vector.
-type unembedded struct{ State }
+// unembedded is a state in which no text has a vector. The texts belong to the owners in turn.
+type unembedded struct {
+	State
+	owners []string
+}
 
-func (unembedded) Unembedded(_ context.Context, _ uint32, from, to uint64) (texts []snippet.NumberedText, err error) {
+func (u unembedded) Unembedded(_ context.Context, _ uint32, from, to uint64) (texts []snippet.NumberedText, err error) {
 	for number := from; number < to; number++ {
-		texts = append(texts, snippet.NumberedText{Number: number, Content: "a text"})
+		owner := snippet.Owner{Type: "user", ID: u.owners[number%uint64(len(u.owners))]}
+		texts = append(texts, snippet.NumberedText{Number: number, Owner: owner, Content: "a text"})
 	}
 	return texts, nil
 }
 
-// What was written just before the first look is embedded before what comes after it; what is older comes last.
-func TestTextsAreTakenInTheOrderOfWriting(t *testing.T) {
+func collectionOf(texts uint64) []snippet.Collection {
+	return []snippet.Collection{{ID: 1, Embedder: "e", Snippets: texts, NextSnippet: texts}}
+}
+
+// What was written just before the first poll is embedded before what comes after it; what is older comes last.
+func TestAnOwnersTextsAreTakenInTheOrderOfWriting(t *testing.T) {
 	const there = 1500
 	m := newModel("e", Options{Batch: 100, Dimensions: 8}, newMetrics(nil))
-	work := &term{
-		Embedders: &Embedders{met: m.met, models: map[string]*model{"e": m}, progress: map[uint32]*progress{}},
-		places:    map[uint32]*place{},
+	work := newTerm(&Embedders{met: m.met, models: map[string]*model{"e": m}, progress: map[uint32]*progress{}})
+	state := unembedded{owners: []string{"a"}}
+	for _, texts := range []uint64{there, there + 500} {
+		if _, err := work.scan(t.Context(), state, work.withWork(collectionOf(texts))); err != nil {
+			t.Fatal(err)
+		}
 	}
-	c := snippet.Collection{ID: 1, Embedder: "e", Snippets: there, NextSnippet: there}
 	var order []uint64
-	take := func() {
-		now := work.withWork([]snippet.Collection{c})[0]
-		b := &batch{model: m, coll: now, place: work.places[c.ID]}
-		if _, err := work.take(t.Context(), unembedded{}, b, time.Now()); err != nil || len(b.texts) != m.Batch {
-			t.Fatalf("took %d texts: %v", len(b.texts), err)
+	for range 16 {
+		b, err := (&taker{model: m, state: state}).take(t.Context(), &work.backlogs["e"].bulk)
+		if err != nil || b == nil || len(b.texts) != m.Batch {
+			t.Fatalf("took %v: %v", b, err)
 		}
 		order = append(order, b.texts[0].Number)
 	}
-	work.withWork([]snippet.Collection{c})
-	c.Snippets, c.NextSnippet = there+500, there+500
-	for range 16 {
-		take()
-	}
-	if order[0] != there-recent || order[14] != there+400 || order[15] != there-recent-50 {
+	if order[0] != there-recent || order[14] != there+400 || order[15] != there-recent-scanStep {
 		t.Errorf("the batches begin with the texts %v", order)
 	}
 }

@@ -211,6 +211,7 @@ type Snippet struct {
 type NumberedText struct {
 	Number   uint64
 	Document string // the key
+	Owner    Owner  // the document's
 	Title    string // the document's
 	Content  string
 }

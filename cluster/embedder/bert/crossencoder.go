@@ -6,16 +6,25 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"runtime"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
+	"github.com/snipdb/snipdb/cluster/embedder/internal/callqueue"
 	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
 )
+
+// usualMultiplications is how many weights a CPU multiplies in a second. It gives the first estimate of a model's speed.
+const usualMultiplications = 25e9
 
 // CrossEncoder is a model that reads a query and a text together, and scores the text's relevance. It is safe for
 // concurrent use.
 type CrossEncoder struct {
 	model
 	pooler, classifier linear
+	// queue has a slot for each of the cpus. A call's work is its tokens per slot.
+	queue *callqueue.Queue
+	cpus  int
 }
 
 // linear is a layer of the classification head. It runs once for each text, so it needs no kernel.
@@ -55,7 +64,11 @@ func loadCrossEncoder(ctx context.Context, source *hub.Source, k kernel) (*Cross
 	case len(c.Labels) > 1:
 		return nil, fmt.Errorf("it is a classifier with %d labels, and a reranker has a single score", len(c.Labels))
 	}
-	e := &CrossEncoder{}
+	weights := c.Layers * c.Hidden * (4*c.Hidden + 2*c.Intermediate)
+	e := &CrossEncoder{cpus: runtime.GOMAXPROCS(0)}
+	e.queue = callqueue.New(callqueue.Options{
+		Slots: int64(e.cpus), UnitTime: time.Duration(float64(weights) / usualMultiplications * float64(time.Second)),
+	})
 	err = e.load(ctx, source, c, 0, k, func(file *safetensors) error {
 		return cmp.Or(
 			e.pooler.read(file, "pooler.dense", c.Hidden, c.Hidden),
@@ -68,7 +81,8 @@ func loadCrossEncoder(ctx context.Context, source *hub.Source, k kernel) (*Cross
 }
 
 // Score returns a logit for each text: the higher, the better the text answers the query. If the two have more than
-// MaxTokens tokens, the longer one is truncated. The work is Interactive, and fails only if the context ends.
+// MaxTokens tokens, the longer one is truncated. Calls wait for their turn, fairly among the owners of
+// their contexts. Score fails if the context ends, or without beginning if it can't finish before the deadline.
 func (e *CrossEncoder) Score(ctx context.Context, query string, texts []string) ([]float32, error) {
 	inputs := make([]tokenizer.Encoding, len(texts))
 	for i, text := range texts {
@@ -78,15 +92,29 @@ func (e *CrossEncoder) Score(ctx context.Context, query string, texts []string) 
 		inputs[i] = e.tokenizer.EncodePair(query, text, e.maxTokens)
 	}
 	logits := make([]float32, len(texts))
-	err := e.network.run(ctx, Interactive, inputs, true, func(text int, s states) {
+	classify := func(text int, s states) {
 		pooled := make([]float32, s.width)
 		for i := range pooled {
 			pooled[i] = float32(math.Tanh(e.pooler.output(i, s.token(0))))
 		}
 		logits[text] = float32(e.classifier.output(0, pooled))
-	})
+	}
+	err := e.queue.Do(ctx, e.size(inputs), func() error { return e.network.run(ctx, reranking, inputs, true, classify) })
 	if err != nil {
 		return nil, err
 	}
 	return logits, nil
+}
+
+// size returns how many CPUs the inputs keep busy, and how many tokens each of these gets.
+func (e *CrossEncoder) size(inputs []tokenizer.Encoding) callqueue.Size {
+	tokens, passes := 0, 0
+	for _, input := range inputs {
+		tokens += len(input.IDs)
+	}
+	for rest := inputs; len(rest) > 0; passes++ {
+		rest = rest[len(nextPass(rest)):]
+	}
+	cpus := min(max(passes, 1), e.cpus)
+	return callqueue.Size{Slots: int64(cpus), Work: float64(max(tokens, 1)) / float64(cpus)}
 }

@@ -3,22 +3,29 @@ package bert
 import (
 	"context"
 	"runtime"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
+	"github.com/snipdb/snipdb/cluster/fair"
 )
 
-// Priority says whether somebody waits for a model's result.
+// Priority says whether somebody waits for a model's result. Within a priority, the CPUs are shared fairly among the
+// owners of the calls' contexts (package fair).
 type Priority int
 
 const (
-	// Interactive work is that of a search. It runs at the priority of the process, on all CPUs, and never waits for
-	// Background work.
+	// Interactive work is the query of a search. It runs at the priority of the process, on all CPUs, and waits for no
+	// other kind of work.
 	Interactive Priority = iota
-	// Background work runs on one thread for each call, which yields the CPU to all other threads of the process.
+	// Background work runs on one thread for each call, which yields the CPU to all other threads of the process, except
+	// that it takes turns with reranking.
 	Background
+	// Foreground work runs on one thread for each call, at the priority of the process. It takes turns with reranking.
+	Foreground
+	// reranking runs at the priority of the process, on all CPUs.
+	reranking
 )
 
 const (
@@ -30,30 +37,43 @@ const (
 	passTokens = 256
 )
 
-// interactiveCPUs limits the Interactive passes of all models, since they share the process's CPUs. Passes start in
-// the order of their arrival, so a query gets its turn between the passes of a long reranking.
-var interactiveCPUs = semaphore.NewWeighted(int64(runtime.GOMAXPROCS(0)))
+// These are for all models, since they share the process's CPUs.
+var (
+	// interactiveCPUs limits the Interactive passes, and sharedCPUs the other passes of normal priority. With two limits,
+	// a query doesn't wait for a long pass to end, and a flood of queries leaves half the CPU time to the rest.
+	interactiveCPUs = fair.NewSemaphore(fair.Limits{Capacity: int64(runtime.GOMAXPROCS(0))})
+	sharedCPUs      = fair.NewSemaphore(fair.Limits{Capacity: int64(runtime.GOMAXPROCS(0))})
+	// rerankings counts those that are running.
+	rerankings atomic.Int64
+)
 
 // run is network.forward for any number of texts. use may be called concurrently. When the context ends, run returns
 // its error as soon as the passes that have started are done.
 func (n *network) run(ctx context.Context, priority Priority, texts []tokenizer.Encoding, firstOnly bool,
 	use func(text int, s states),
 ) error {
-	threads, nice := runtime.GOMAXPROCS(0), 0
-	if priority == Background {
-		threads, nice = 1, backgroundNice
+	threads := runtime.GOMAXPROCS(0)
+	switch priority {
+	case Background, Foreground:
+		threads = 1
+	case reranking:
+		rerankings.Add(1)
+		defer rerankings.Add(-1)
 	}
+	owner := fair.OwnerOf(ctx)
 	passes, ctx := errgroup.WithContext(ctx)
 	passes.SetLimit(threads)
 	for done := 0; done < len(texts); {
 		first, pass := done, nextPass(texts[done:])
 		done += len(pass)
 		passes.Go(func() error {
-			if priority == Interactive {
-				if err := interactiveCPUs.Acquire(ctx, 1); err != nil {
+			nice := backgroundNice
+			if cpus := priority.cpus(); cpus != nil {
+				if err := cpus.Acquire(ctx, owner, 1); err != nil {
 					return err
 				}
-				defer interactiveCPUs.Release(1)
+				defer cpus.Release(owner, 1)
+				nice = 0
 			}
 			if err := ctx.Err(); err != nil {
 				return err
@@ -62,6 +82,18 @@ func (n *network) run(ctx context.Context, priority Priority, texts []tokenizer.
 		})
 	}
 	return passes.Wait()
+}
+
+// cpus returns where the next pass waits for a CPU. It is nil for a pass that starts at once, at a low priority.
+func (p Priority) cpus() *fair.Semaphore {
+	switch {
+	case p == Interactive:
+		return interactiveCPUs
+	case p == Background && rerankings.Load() == 0:
+		return nil
+	}
+	// Beside a reranking, a low priority would starve Background work, and only the reranking would gain from it.
+	return sharedCPUs
 }
 
 // nextPass returns the first texts that fit into a pass: at least one.

@@ -7,12 +7,15 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/snipdb/snipdb/cluster/embedder/bert/berttest"
+	"github.com/snipdb/snipdb/cluster/fair"
 )
 
 // niceValues returns the nice value of each thread of the process.
@@ -55,9 +58,7 @@ func TestABacklogRunsAtALowPriorityAndHoldsUpNoQuery(t *testing.T) {
 	if slices.Min(niceValues(t)) != usual {
 		t.Error("the whole process has a low priority")
 	}
-	if all := int64(runtime.GOMAXPROCS(0)); interactiveCPUs.TryAcquire(all) {
-		interactiveCPUs.Release(all)
-	} else {
+	if held, _ := interactiveCPUs.Load(); held > 0 {
 		t.Error("the backlog takes the turns of queries")
 	}
 	if _, err := e.Embed(t.Context(), Interactive, []string{"query"}); err != nil {
@@ -71,19 +72,69 @@ func TestABacklogRunsAtALowPriorityAndHoldsUpNoQuery(t *testing.T) {
 	}
 }
 
-func TestWaitingForACPUEndsWithTheContext(t *testing.T) {
+// occupySharedCPUs takes all of them, as the passes of a reranking do, until release is called.
+func occupySharedCPUs(t *testing.T) (release func()) {
+	all := int64(runtime.GOMAXPROCS(0))
+	if err := sharedCPUs.Acquire(t.Context(), "flood", all); err != nil {
+		t.Fatal(err)
+	}
+	return func() { sharedCPUs.Release("flood", all) }
+}
+
+func loadReranker(t *testing.T) *CrossEncoder {
+	t.Helper()
 	e, err := LoadCrossEncoder(t.Context(), open(t, berttest.CrossEncoder(1).Write(t)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := int64(runtime.GOMAXPROCS(0))
-	if err := interactiveCPUs.Acquire(t.Context(), all); err != nil {
-		t.Fatal(err)
-	}
-	defer interactiveCPUs.Release(all)
+	return e
+}
+
+func TestWaitingForACPUEndsWithTheContext(t *testing.T) {
+	e := loadReranker(t)
+	defer occupySharedCPUs(t)()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	if _, err := e.Score(ctx, "query", letters(200, 200, 200)); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestAQueryDoesNotWaitForAReranking(t *testing.T) {
+	encoder, reranker := load(t, berttest.Encoder(1)), loadReranker(t)
+	synctest.Test(t, func(t *testing.T) {
+		release, ended := occupySharedCPUs(t), make(chan error, 2)
+		texts := slices.Repeat(letters(200), 8*runtime.GOMAXPROCS(0))
+		go func() {
+			_, err := reranker.Score(t.Context(), "query", texts)
+			ended <- err
+		}()
+		synctest.Wait()
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := encoder.Embed(ctx, Interactive, []string{"query"}); err != nil {
+			t.Errorf("a query: %v", err)
+		}
+		ctx, cancel = context.WithTimeout(t.Context(), time.Microsecond)
+		defer cancel()
+		if _, err := reranker.Score(ctx, "query", texts); err == nil || !strings.Contains(err.Error(), "too busy") ||
+			time.Since(began) > 0 {
+			t.Errorf("a reranking without time, after %v: %v", time.Since(began), err)
+		}
+
+		_, before := sharedCPUs.Load()
+		go func() {
+			_, err := encoder.Embed(fair.WithOwner(t.Context(), "other"), Background, []string{"text"})
+			ended <- err
+		}()
+		synctest.Wait()
+		if _, waiting := sharedCPUs.Load(); waiting != before+1 {
+			t.Error("a backlog doesn't take turns with the reranking")
+		}
+		release()
+		if err := errors.Join(<-ended, <-ended); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -84,9 +84,12 @@ var mayImport = map[string][]string{
 		"cluster/internal/outbox",
 		"fsm/command", "storage/failpoint", "httpapi/wire",
 	},
-	"cluster/embedder": {"cluster/contract", "cluster/embedder/bert", "fsm/command", "httpapi/wire", "storage/snippet"},
-	"httpapi/console":  {},
-	"httpapi/parser":   {"httpapi/importer", "httpapi/wire"},
+	"cluster/embedder": {
+		"cluster/contract", "cluster/embedder/bert", "cluster/embedder/internal/callqueue", "cluster/fair", "fsm/command",
+		"httpapi/wire", "storage/snippet",
+	},
+	"httpapi/console": {},
+	"httpapi/parser":  {"httpapi/importer", "httpapi/wire"},
 	"httpapi": {
 		"httpapi/wire", "httpapi/console", "httpapi/importer", "httpapi/parser", "cluster/contract", "fsm/command",
 		"storage/snippet", "storage/feed", "httpapi/internal/apierr", "httpapi/internal/query", "httpapi/internal/write",
@@ -102,9 +105,12 @@ var mayImport = map[string][]string{
 
 	// Models that run in the server.
 	"cluster/embedder/hub":                {},
+	"cluster/embedder/internal/callqueue": {"cluster/fair"},
 	"cluster/embedder/internal/tokenizer": {},
-	"cluster/embedder/bert":               {"cluster/embedder/hub", "cluster/embedder/internal/tokenizer"},
-	"cluster/embedder/bert/berttest":      {},
+	"cluster/embedder/bert": {
+		"cluster/embedder/hub", "cluster/embedder/internal/callqueue", "cluster/embedder/internal/tokenizer", "cluster/fair",
+	},
+	"cluster/embedder/bert/berttest": {},
 
 	"httpapi/client": {"httpapi/wire", "cluster/certs"},
 
