@@ -188,7 +188,6 @@ func (g *Group) build() {
 		proposals:  g.proposals,
 		membership: g.membership,
 		expired:    g.parts.Expired,
-		level:      g.parts.Level,
 	}
 	g.diskRole = &diskRole{
 		o: g.o, log: g.log, metrics: g.metrics, replica: g.replica, roster: g.roster,

@@ -36,8 +36,6 @@ type leadership struct {
 	membership *membership
 	// expired is Parts.Expired.
 	expired func(ctx context.Context, ms int64) (*command.Command, error)
-	// level is Parts.Level.
-	level uint32
 }
 
 // run starts the duties for each term in which this node leads, and stops them after it. LeaderCh

@@ -8,17 +8,13 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// raiseLevel raises the format level to the highest one that all members support. While a member has an older release
-// than this node, the level stops at Parts.Level, unless RaiseLevel has already put it above that.
+// raiseLevel raises the format level to the highest one that all members support.
 func (l *leadership) raiseLevel(ctx context.Context) {
 	now, highest := l.state.Level()
 	if now >= highest || l.membership.ready() != nil {
 		return
 	}
 	level, _ := l.roster.knownLevel(ctx, l.replica.servers())
-	if level < highest && now <= l.level {
-		level = min(level, l.level)
-	}
 	if level <= now {
 		return
 	}
@@ -29,8 +25,8 @@ func (l *leadership) raiseLevel(ctx context.Context) {
 	}
 }
 
-// RaiseLevel raises the format level to at least level, which may be above Parts.Level. If a member doesn't support
-// that level, the error names the member.
+// RaiseLevel raises the format level to at least level, without waiting for the leader to do so. If a member
+// doesn't support that level, the error names the member.
 func (g *Group) RaiseLevel(ctx context.Context, level uint32) error {
 	if now, _ := g.state.Level(); now >= level {
 		return nil

@@ -5,7 +5,6 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // The requests between the nodes of a group, in addition to Raft's own.
@@ -47,18 +46,6 @@ type readIndexResponse struct {
 	Term  uint64 `json:"term"`
 	// LedMs is the leader uptime (leaderUptime) as the leader knows it.
 	LedMs int64 `json:"led_ms,omitempty"`
-}
-
-// statusResponse is a node's status as it is sent to other nodes.
-type statusResponse struct {
-	wire.NodeStatus
-	// SnapshotAgeNs repeats NodeStatus.SnapshotAge in nanoseconds. The previous release reads the age only from
-	// this field.
-	SnapshotAgeNs int64 `json:"SnapshotAge"`
-}
-
-func newStatusResponse(s wire.NodeStatus) *statusResponse {
-	return &statusResponse{NodeStatus: s, SnapshotAgeNs: int64(s.SnapshotAge * 1e9)}
 }
 
 type verifyRequest struct {

@@ -123,8 +123,7 @@ type Parts struct {
 	// VerifyState reads the whole state and computes its hash.
 	VerifyState statecheck.VerifyState
 
-	// Level is the format level beyond which the leader doesn't raise the state as long as a member has an older
-	// release. 0 means no such limit.
+	// Deprecated: Level has no effect. The leader raises the format level to the highest one that all members know.
 	Level uint32
 
 	// Embedders are shown in the status.

@@ -250,8 +250,8 @@ func backupNode(nodes []wire.NodeStatus) string {
 	return id
 }
 
-func (g *Group) onStatus(context.Context, *empty) (*statusResponse, error) {
-	return newStatusResponse(g.LocalStatus()), nil
+func (g *Group) onStatus(context.Context, *empty) (*wire.NodeStatus, error) {
+	return new(g.LocalStatus()), nil
 }
 
 func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressResponse, error) {

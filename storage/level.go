@@ -16,8 +16,8 @@ const FormatLevel = 7
 // level on, a new title gives all snippets of the document new numbers (Batch.RenewText).
 const TitlesLevel = 2
 
-// UnshardedLevel is the last format level before those for shards. A cluster with one shard stays at this level as long
-// as a member doesn't know FormatLevel.
+// UnshardedLevel is the last format level before those for shards. The release 8bf4aba left a cluster with one
+// shard at this level.
 const UnshardedLevel = 3
 
 // ShardsLevel is the lowest format level of a cluster of several shards. A cluster that is below it is raised when its

@@ -32,8 +32,7 @@ func (s *Shards) onBackup(ctx context.Context, in *json.RawMessage) (*any, error
 }
 
 // CallBackups sends a request to the BackupHandler of a node of any shard, which may be this node. If node is "", the
-// request must change nothing, and goes to any node of the shard. contract.ErrOldRelease means that the node has no
-// such handler.
+// request must change nothing, and goes to any node of the shard.
 func (s *Shards) CallBackups(ctx context.Context, shard, node string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {

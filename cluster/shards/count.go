@@ -18,8 +18,7 @@ type countRequest struct {
 	GroupBy string            `json:"group_by,omitempty"`
 }
 
-// countResponse is one shard's count. A shard that can't count sends none. Neither does a node of a release without
-// counts, which takes the request for a read of the collection.
+// countResponse is one shard's count. A shard that can't count sends none.
 type countResponse struct {
 	Documents int             `json:"documents"`
 	Groups    []snippet.Group `json:"groups,omitempty"`

@@ -241,9 +241,6 @@ func (s *Shards) allCollections(
 	for _, shard := range shards {
 		err := s.retry(ctx, func(ctx context.Context) error {
 			names, err := s.collectionsIn(ctx, shard)
-			if errors.Is(err, contract.ErrOldRelease) {
-				return nil // assume that it has the same collections
-			}
 			if err == nil {
 				responded = append(responded, shard)
 				for _, name := range names {

@@ -165,7 +165,7 @@ func TestPagingByTimeOutlastsMigrations(t *testing.T) {
 	})
 }
 
-// A shard of the previous release can't store a document's origin, so the document must move without it.
+// A shard below OriginLevel can't store a document's origin, so the document must move without it.
 func TestDocumentsMoveToAShardOfAnOlderLevel(t *testing.T) {
 	t.Parallel()
 	first := startNode(t, Default)

@@ -404,7 +404,7 @@ func settingsOf(c *snippet.Collection) *command.PutCollection {
 		Metric: (*string)(&c.Metric), Analyzer: (*string)(&c.Analyzer), Embedder: &c.Embedder,
 		Approximate: &c.Approximate, CreatedMs: c.CreatedMs,
 	}
-	if c.Alpha != 0 || c.Rerank { // otherwise they are left out, because the new shard may have an older release
+	if c.Alpha != 0 || c.Rerank { // otherwise they are left out, because the new shard may be below their format level
 		put.Alpha, put.Rerank = &c.Alpha, &c.Rerank
 	}
 	if c.IDsPerOwner {

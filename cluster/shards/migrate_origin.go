@@ -8,7 +8,7 @@ import (
 )
 
 // dropUnknownOrigins removes the documents' origins from migration steps, unless all shards have the format level for
-// them. An older target could not store an origin, and an older coordinator would merge lists in the wrong order.
+// them. A target below that level can't store an origin.
 func (s *Shards) dropUnknownOrigins(ctx context.Context, p *scan, steps []Step) error {
 	if p.keepsOrigins == nil && len(steps) > 0 {
 		known, err := s.allKnowOrigins(ctx)

@@ -36,9 +36,6 @@ type remoteShard struct {
 	leader atomic.Pointer[string]
 	// suspects maps the ids of nodes that failed an RPC to the time.Time until which they are tried last.
 	suspects sync.Map
-	// positionalUntil maps the ids of the nodes that lack routeSearch to the time until which searches don't try that
-	// route again.
-	positionalUntil sync.Map
 	// seenIndex is the highest log index of the shard that any response to this node has carried. Session reads wait
 	// for that index.
 	seenIndex atomic.Uint64

@@ -38,15 +38,14 @@ const (
 	routeBackup = "backup"
 
 	// One step of a distributed search, also over the multiplexed connection: see search_rpc.go.
-	routeSearch           = "search"
-	routeSearchPositional = "ask" // released nodes use this name
+	routeSearch = "search"
 )
 
 type empty struct{}
 
 type nameResponse struct {
 	Shard string `json:"shard"`
-	// Level is the shard's format level. Releases that know only levels up to 5 leave it out.
+	// Level is the shard's format level.
 	Level uint32 `json:"level,omitempty"`
 }
 
@@ -65,17 +64,16 @@ func (s *Shards) routes() *http.ServeMux {
 // muxHandlers returns the handlers of the RPCs on multiplexed connections, by route.
 func (s *Shards) muxHandlers() map[string]func(context.Context, []byte) ([]byte, error) {
 	return map[string]func(context.Context, []byte) ([]byte, error){
-		routeName:             peers.JSON(routeName, s.onName),
-		routeCatalog:          peers.JSON(routeCatalog, s.onCatalog),
-		routeGossip:           peers.JSON(routeGossip, s.onGossip),
-		routePropose:          s.onPropose,
-		routeRead:             s.onRead,
-		routeSearch:           s.onSearch,
-		routeSearchPositional: s.onSearchPositional,
-		routeActiveTxns:       peers.JSON(routeActiveTxns, s.onActiveTxns),
-		routeCollections:      peers.JSON(routeCollections, s.onCollections),
-		routeWatch:            peers.JSON(routeWatch, s.onWatch),
-		routeBackup:           peers.JSON(routeBackup, s.onBackup),
+		routeName:        peers.JSON(routeName, s.onName),
+		routeCatalog:     peers.JSON(routeCatalog, s.onCatalog),
+		routeGossip:      peers.JSON(routeGossip, s.onGossip),
+		routePropose:     s.onPropose,
+		routeRead:        s.onRead,
+		routeSearch:      s.onSearch,
+		routeActiveTxns:  peers.JSON(routeActiveTxns, s.onActiveTxns),
+		routeCollections: peers.JSON(routeCollections, s.onCollections),
+		routeWatch:       peers.JSON(routeWatch, s.onWatch),
+		routeBackup:      peers.JSON(routeBackup, s.onBackup),
 	}
 }
 

@@ -103,12 +103,8 @@ func (s *Shards) searchOnce(
 	}
 	if len(searches) == 1 {
 		result, err = searches[0].searchAlone(ctx, validate)
-		if result == nil || len(result.Hits) == 0 || result.Hits[0].Relevance != nil {
-			index, term = s.o.State.Applied()
-			return result, index, term, err
-		}
-		// The shard runs the previous release. Its hits get their relevance if this node ranks them.
-		searches[0].close()
+		index, term = s.o.State.Applied()
+		return result, index, term, err
 	}
 
 	own, err := s.servingView(ctx, g, c)

@@ -1,7 +1,6 @@
 package shards
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"os"
@@ -27,12 +26,10 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// The files in testdata/search are what released nodes send and accept: NAME.positional was written by the positional
-// encoder of the last release without protobuf, and NAME.protobuf by the first with it. They never change, so don't add
-// new fields to the messages below.
+// The files in testdata/search are what released nodes send and accept. They never change, so don't add new fields to
+// the messages below.
 
-// goldenRequests returns the requests of the golden files, by name. Together they set every field that the positional
-// format has, and no two flags have the same value in all of them.
+// goldenRequests returns the requests of the golden files, by name. No two flags have the same value in all of them.
 func goldenRequests(t testing.TB) map[string]*searchRequest {
 	filter, err := snippet.ParseFilter("filter", []byte(`{"lang":"de"}`))
 	if err != nil {
@@ -144,59 +141,20 @@ func dump(v any) []byte {
 	return encoded
 }
 
-// withPositionalFilter returns the request as a decoder of the positional format sees it: with its filter in an $and.
-func withPositionalFilter(t *testing.T, r searchRequest) *searchRequest {
-	if r.Query != nil && r.Query.Search.Filter != nil {
-		r.Query = new(*r.Query)
-		filter := new(snippet.Filter)
-		must(t, json.Unmarshal(dump(r.Query.Search.Filter), filter))
-		r.Query.Search.Filter = filter
-	}
-	return &r
-}
-
 func TestSearchRequestsMatchTheGoldenFiles(t *testing.T) {
 	for name, want := range goldenRequests(t) {
-		golden := goldenFile(t, name+".positional")
-		if body, err := encodePositionalRequest(want); err != nil || !bytes.Equal(body, golden) {
-			t.Errorf("%s: encoded as\n%x, want\n%x (%v)", name, body, golden, err)
-		}
-		got, err := decodePositionalRequest(golden)
-		if err != nil || !reflect.DeepEqual(got, withPositionalFilter(t, *want)) {
-			t.Errorf("%s.positional: decoded as %s (%v)", name, dump(got), err)
-		}
-		checkExactLength(t, name, golden, decodePositionalRequest)
-		got, err = decodeSearchRequest(goldenFile(t, name+".protobuf"))
+		got, err := decodeSearchRequest(goldenFile(t, name+".protobuf"))
 		if err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s.protobuf: decoded as %s (%v)", name, dump(got), err)
+			t.Errorf("%s: decoded as %s (%v)", name, dump(got), err)
 		}
 	}
 }
 
 func TestSearchResponsesMatchTheGoldenFiles(t *testing.T) {
 	for name, want := range goldenResponses() {
-		golden := goldenFile(t, name+".positional")
-		if body, err := encodePositionalResponse(want); err != nil || !bytes.Equal(body, golden) {
-			t.Errorf("%s: encoded as\n%x, want\n%x (%v)", name, body, golden, err)
-		}
-		got, err := decodePositionalResponse(golden)
+		got, err := decodeSearchResponse(goldenFile(t, name+".protobuf"))
 		if err != nil || !sameResponse(*got, *want) {
-			t.Errorf("%s.positional: decoded as %s (%v)", name, dump(got), err)
-		}
-		checkExactLength(t, name, golden, decodePositionalResponse)
-		if got, err = decodeSearchResponse(goldenFile(t, name+".protobuf")); err != nil || !sameResponse(*got, *want) {
-			t.Errorf("%s.protobuf: decoded as %s (%v)", name, dump(got), err)
-		}
-	}
-}
-
-// checkExactLength checks that decode refuses every truncation of a message, and a trailing byte.
-func checkExactLength[T any](t *testing.T, name string, body []byte, decode func([]byte) (T, error)) {
-	t.Helper()
-	longer := append(slices.Clone(body), 0)
-	for end := range len(longer) + 1 {
-		if _, err := decode(longer[:end]); err == nil && end != len(body) {
-			t.Errorf("%s: no error for %d of %d bytes", name, end, len(body))
+			t.Errorf("%s: decoded as %s (%v)", name, dump(got), err)
 		}
 	}
 }
@@ -300,31 +258,14 @@ func TestProtobufCarriesEveryField(t *testing.T) {
 	})
 }
 
-// The positional format either carries a field of a request, or refuses the request. It never drops the field.
-func TestPositionalFormatNeverDropsAnOption(t *testing.T) {
-	eachField(t, func(path string, want *searchRequest) {
-		want.Query.Collection += "c" // without a collection there is no query
-		body, err := encodePositionalRequest(want)
-		if errors.Is(err, contract.ErrOldRelease) {
-			return
-		}
-		must(t, err)
-		got, err := decodePositionalRequest(body)
-		if err != nil || !reflect.DeepEqual(got, withPositionalFilter(t, *want)) {
-			t.Errorf("the positional format silently drops %s (%v)", path, err)
-		}
-	})
-}
-
-// A field that is added to any message of a request is refused by the positional encoder of the release that adds it,
-// and by the protobuf decoder of this release.
+// A field that a later release adds to any message of a request is refused.
 func TestAFutureRequestFieldIsRefused(t *testing.T) {
 	body, err := encodeSearchRequest(goldenRequests(t)["request-everything"])
 	must(t, err)
-	for name := range lastPositionalField {
+	for _, name := range []string{"Request", "Query", "Search", "Owner", "Counts", "TextCounts", "Term", "Scored"} {
 		file := protodesc.ToFileDescriptorProto(searchpb.File_cluster_internal_searchpb_search_proto)
 		i := slices.IndexFunc(file.MessageType, func(m *descriptorpb.DescriptorProto) bool {
-			return m.GetName() == string(name)
+			return m.GetName() == name
 		})
 		file.MessageType[i].Field = append(file.MessageType[i].Field, &descriptorpb.FieldDescriptorProto{
 			Name: new("future"), Number: new(int32(999)), Type: descriptorpb.FieldDescriptorProto_TYPE_BOOL.Enum(),
@@ -333,12 +274,7 @@ func TestAFutureRequestFieldIsRefused(t *testing.T) {
 		must(t, err)
 		request := dynamicpb.NewMessage(next.Messages().ByName("Request"))
 		must(t, proto.Unmarshal(body, request))
-		must(t, checkPositional(request)) // the field exists, but isn't set
-
 		setFuture(request)
-		if err := checkPositional(request); !errors.Is(err, contract.ErrOldRelease) {
-			t.Errorf("%s.future in the positional format: %v", name, err)
-		}
 		newer, err := proto.Marshal(request)
 		must(t, err)
 		if _, err := decodeSearchRequest(newer); !errors.Is(err, contract.ErrOldRelease) {
@@ -377,11 +313,6 @@ func TestAFutureValueIsRefused(t *testing.T) {
 		must(t, err)
 		if _, err := decodeSearchRequest(body); !errors.Is(err, contract.ErrOldRelease) {
 			t.Errorf("a future %s in protobuf: %v", name, err)
-		}
-		if request, err := requestFromProto(m); err == nil { // this release can't even build the filter
-			if _, err := encodePositionalRequest(request); !errors.Is(err, contract.ErrOldRelease) {
-				t.Errorf("a future %s in the positional format: %v", name, err)
-			}
 		}
 	}
 }
@@ -430,16 +361,10 @@ func BenchmarkSearchCodec(b *testing.B) {
 	for name, response := range map[string]*searchResponse{
 		"hits": response, "candidates": {ID: 1, Candidates: &rank.Candidates{Near: list, Match: list}},
 	} {
-		b.Run(name+"/protobuf", func(b *testing.B) {
+		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
 				roundTrip(b, request, encodeSearchRequest, decodeSearchRequest)
 				roundTrip(b, response, encodeSearchResponse, decodeSearchResponse)
-			}
-		})
-		b.Run(name+"/positional", func(b *testing.B) {
-			for b.Loop() {
-				roundTrip(b, request, encodePositionalRequest, decodePositionalRequest)
-				roundTrip(b, response, encodePositionalResponse, decodePositionalResponse)
 			}
 		})
 	}

@@ -17,7 +17,7 @@ import (
 
 // This file converts the search RPC to and from its protobuf form. To add a search option, add a field to Search in
 // searchpb/search.proto, run `make proto`, and add a line each to searchToProto and searchFromProto.
-// TestProtobufCarriesEveryField fails until that is done. The positional format needs no change.
+// TestProtobufCarriesEveryField fails until that is done.
 
 func encodeSearchRequest(r *searchRequest) ([]byte, error) {
 	return marshalSearch(requestToProto(r))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/searchpb"
@@ -13,14 +12,11 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file is the RPC that runs one step of a distributed search on a node of another shard. It has two wire formats:
-// protobuf on routeSearch (search_proto.go), and the positional format on routeSearchPositional
-// (search_positional.go) for nodes of the release that has no routeSearch.
+// This file is the RPC that runs one step of a distributed search on a node of another shard. Its wire format is
+// protobuf (search_proto.go).
 //
-// Invariant: a node never runs a search with an option left out. The encoder of the positional format refuses an option
-// that the format can't carry, and the decoder of protobuf refuses an option that this release doesn't know. Both end
-// in contract.ErrOldRelease, which tells the client to retry after the upgrade. The exceptions are in
-// withoutTypos and withoutBaseline.
+// Invariant: a node never runs a search with an option left out. The decoder refuses an option that this release
+// doesn't know. That ends in contract.ErrOldRelease, which tells the client to retry after the upgrade.
 
 // searchStep is what a searchRequest asks for: the whole search, or one method of rank.Shard.
 type searchStep = searchpb.Step
@@ -74,12 +70,12 @@ type searchResponse struct {
 }
 
 // searchError is an error of package snippet on its way to the client. The RPC layer itself preserves only the errors
-// of package contract. The JSON names are part of the positional format.
+// of package contract.
 type searchError struct {
-	Field     *snippet.FieldError     `json:"field,omitempty"`
-	Dimension *snippet.DimensionError `json:"dimension,omitempty"`
-	Indexing  bool                    `json:"indexing,omitempty"`
-	Slow      bool                    `json:"slow,omitempty"`
+	Field     *snippet.FieldError
+	Dimension *snippet.DimensionError
+	Indexing  bool
+	Slow      bool
 }
 
 // searchErrorOf returns nil if err is not one of those errors.
@@ -143,7 +139,8 @@ func runStep(ctx context.Context, search LocalSearch, request *searchRequest) (r
 	return response, err
 }
 
-// onSearch serves routeSearch.
+// onSearch serves routeSearch: it runs a step for a coordinator in another shard. An error for the client is part of
+// the response.
 func (s *Shards) onSearch(ctx context.Context, body []byte) ([]byte, error) {
 	request, err := decodeSearchRequest(body)
 	if unsupported, ok := errors.AsType[*unsupportedError](err); ok {
@@ -153,36 +150,15 @@ func (s *Shards) onSearch(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	response, err := s.serveSearch(ctx, request)
+	response, err := s.serveStep(ctx, request)
 	if err != nil {
-		return nil, err
+		forClient := searchErrorOf(err)
+		if forClient == nil {
+			return nil, err
+		}
+		response = &searchResponse{Error: forClient}
 	}
 	return encodeSearchResponse(response)
-}
-
-// onSearchPositional serves routeSearchPositional.
-func (s *Shards) onSearchPositional(ctx context.Context, body []byte) ([]byte, error) {
-	request, err := decodePositionalRequest(body)
-	if err != nil {
-		return nil, err
-	}
-	response, err := s.serveSearch(ctx, request)
-	if err != nil {
-		return nil, err
-	}
-	return encodePositionalResponse(response)
-}
-
-// serveSearch runs a step for a coordinator in another shard. An error for the client is part of the response.
-func (s *Shards) serveSearch(ctx context.Context, request *searchRequest) (*searchResponse, error) {
-	response, err := s.serveStep(ctx, request)
-	if err == nil {
-		return response, nil
-	}
-	if forClient := searchErrorOf(err); forClient != nil {
-		return &searchResponse{Error: forClient}, nil
-	}
-	return nil, err
 }
 
 // serveStep opens the search or takes it from the pinned states, runs the step, and pins the search for the next step.
@@ -212,10 +188,6 @@ func (s *Shards) serveStep(ctx context.Context, request *searchRequest) (*search
 	response.ID, err = s.views.put(request.ID, search)
 	return response, err
 }
-
-// positionalFor is how long a node that lacks routeSearch gets the positional format before protobuf is tried again.
-// Each try costs one round trip.
-const positionalFor = 10 * time.Second
 
 // searchClient sends the steps of searches to the nodes of a remote shard.
 type searchClient struct {
@@ -256,55 +228,14 @@ func (c searchClient) resume(ctx context.Context, n *command.Member, request *se
 	return response, err
 }
 
-// send sends a step to one node, in the newest format that the node knows.
+// send sends a step to one node.
 func (c searchClient) send(ctx context.Context, n *command.Member, request *searchRequest) (*searchResponse, error) {
-	until, ok := c.shard.positionalUntil.Load(n.GetNodeId())
-	if ok && time.Now().Before(until.(time.Time)) {
-		if response, err := c.sendPositional(ctx, n, request); !errors.Is(err, contract.ErrOldRelease) {
-			return response, err
-		}
-		// The request needs protobuf, and the node may have been upgraded since it was last tried.
-	}
 	body, err := encodeSearchRequest(request)
 	if err != nil {
 		return nil, err
 	}
-	body, err = c.call(ctx, n, routeSearch, body)
-	if errors.Is(err, contract.ErrOldRelease) { // the node lacks the route
-		c.shard.positionalUntil.Store(n.GetNodeId(), time.Now().Add(positionalFor))
-		return c.sendPositional(ctx, n, request)
-	}
-	if err != nil {
+	if body, err = c.call(ctx, n, routeSearch, body); err != nil {
 		return nil, err
-	}
-	if ok {
-		// The later steps of this search must use protobuf too: their responses may have fields for a new option.
-		c.shard.positionalUntil.Delete(n.GetNodeId())
 	}
 	return decodeSearchResponse(body)
-}
-
-func (c searchClient) sendPositional(
-	ctx context.Context, n *command.Member, request *searchRequest,
-) (*searchResponse, error) {
-	body, err := encodePositionalRequest(withoutBaseline(withoutTypos(request)))
-	if err != nil {
-		return nil, err
-	}
-	if body, err = c.call(ctx, n, routeSearchPositional, body); err != nil {
-		return nil, err
-	}
-	return decodePositionalResponse(body)
-}
-
-// withoutBaseline returns the request for a node of the release that computes no relevance. The coordinator does that
-// for its hits, so the node needs no baseline.
-func withoutBaseline(r *searchRequest) *searchRequest {
-	if r.Query == nil || r.Query.Search.BaselineCosine == 0 {
-		return r
-	}
-	r = new(*r)
-	r.Query = new(*r.Query)
-	r.Query.Search.BaselineCosine = 0
-	return r
 }

@@ -1,14 +1,12 @@
 package shards
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -103,15 +101,11 @@ func TestDistributedSearchMatchesASingleShard(t *testing.T) {
 	}
 }
 
-// futureFusion stands for an option of a later release. It is as long as snippet.Relative, so that one can replace the
-// other in an encoded request.
-const futureFusion = "upcoming"
-
 // mixedShard stands for a remote shard whose nodes run different releases. One real node serves all their RPCs.
 type mixedShard struct {
 	client searchClient
-	// releases has the release of each node by id: "positional" lacks routeSearch, "older" has the route but doesn't
-	// know a field of the request, and any other knows everything, including futureFusion.
+	// releases has the release of each node by id: "routeless" lacks routeSearch, "older" doesn't know a field of the
+	// request, and any other knows everything.
 	releases map[string]string
 	calls    []string
 }
@@ -122,15 +116,11 @@ func newMixedShard(t *testing.T, releases map[string]string) *mixedShard {
 	m := &mixedShard{releases: releases}
 	call := func(ctx context.Context, to *command.Member, route string, body []byte) ([]byte, error) {
 		m.calls = append(m.calls, to.GetNodeId()+" "+route)
-		switch release := m.releases[to.GetNodeId()]; {
-		case route == routeSearchPositional:
-			return n.shards.onSearchPositional(ctx, body)
-		case release == "positional":
+		switch m.releases[to.GetNodeId()] {
+		case "routeless":
 			return nil, peers.EncodeError(contract.ErrOldRelease)
-		case release == "older":
+		case "older":
 			body = protowire.AppendVarint(protowire.AppendTag(body, 999, protowire.VarintType), 1)
-		default:
-			body = bytes.Replace(body, []byte(futureFusion), []byte(snippet.Relative), 1)
 		}
 		return n.shards.onSearch(ctx, body)
 	}
@@ -154,44 +144,10 @@ func (m *mixedShard) search(t *testing.T, q *snippet.Search, nodes string, wantE
 	}
 }
 
-func TestSearchUsesTheNewestFormatThatANodeKnows(t *testing.T) {
-	m, q := newMixedShard(t, map[string]string{"old": "positional"}), textSearch(t, "word")
-	q.BaselineCosine = 0.7 // which only the newest format carries, and only its nodes need
-	m.search(t, q, "new", nil, "new search")
-	m.search(t, q, "old", nil, "old search", "old ask")
-	m.search(t, q, "old", nil, "old ask")
-	m.search(t, q, "new", nil, "new search")
-
-	m.releases["old"] = "upgraded"
-	m.client.shard.positionalUntil.Store("old", time.Now()) // positionalFor has passed
-	m.search(t, q, "old", nil, "old search")
-}
-
 func TestSearchWithANewOptionNeedsAnUpgradedNode(t *testing.T) {
-	m, q := newMixedShard(t, map[string]string{"old": "positional", "older": "older"}), textSearch(t, "word")
-	// A node that refuses the protobuf form is never tried with the positional one.
-	m.search(t, q, "older", contract.ErrOldRelease, "older search")
-	m.search(t, q, "older new", nil, "older search", "new search")
-
-	q.Fusion = futureFusion // which the positional format can't carry
-	m.search(t, q, "old older", contract.ErrOldRelease, "old search", "older search")
-	m.search(t, q, "old new", nil, "old search", "new search")
+	m, q := newMixedShard(t, map[string]string{"oldest": "routeless", "old": "older"}), textSearch(t, "word")
+	m.search(t, q, "oldest old", contract.ErrOldRelease, "oldest search", "old search")
+	m.search(t, q, "oldest old new", nil, "oldest search", "old search", "new search")
 	m.releases["old"] = "upgraded"
-	m.search(t, q, "old", nil, "old search") // without waiting for positionalFor
-	// The later steps of that search don't name the option, but only protobuf can carry their responses.
-	m.search(t, textSearch(t, "word"), "old", nil, "old search")
-}
-
-func TestThePreviousReleaseIsNeverAskedForTimeOrRelevance(t *testing.T) {
-	for _, set := range []func(q *snippet.Search){
-		func(q *snippet.Search) { q.MinRelevance = 0.01 },
-		func(q *snippet.Search) { q.RecencyMs = 1000 },
-		func(q *snippet.Search) { q.Around.Since = new(int64(0)) },
-		func(q *snippet.Search) { q.Around.Before = new(int64(0)) },
-	} {
-		m, q := newMixedShard(t, map[string]string{"old": "positional"}), textSearch(t, "word")
-		set(q)
-		m.search(t, q, "old", contract.ErrOldRelease, "old search")
-		m.search(t, q, "old new", nil, "old search", "new search")
-	}
+	m.search(t, q, "old", nil, "old search")
 }

@@ -8,19 +8,6 @@ import (
 
 // This file has the parts of the search RPC that correct typos.
 
-// withoutTypos returns the request for a node of the release that doesn't correct typos. Nearly every search allows
-// corrections, so refusing the option would stop all searches during an upgrade. The search stays correct without it,
-// and its response lists no corrections.
-func withoutTypos(r *searchRequest) *searchRequest {
-	if r.Query == nil || !r.Query.Search.Typos {
-		return r
-	}
-	r = new(*r)
-	r.Query = new(*r.Query)
-	r.Query.Search.Typos = false
-	return r
-}
-
 func unknownWordToProto(u text.UnknownWord) *searchpb.UnknownWord {
 	m := &searchpb.UnknownWord{Word: []byte(u.Word)}
 	for word, snippets := range u.Candidates {

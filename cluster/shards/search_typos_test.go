@@ -58,9 +58,3 @@ func TestTyposOnOneShardAndThree(t *testing.T) {
 		}
 	}
 }
-
-func TestANodeThatKnowsNoTyposStillSearches(t *testing.T) {
-	m, q := newMixedShard(t, map[string]string{"old": "positional"}), textSearch(t, "word")
-	q.Typos = true
-	m.search(t, q, "old", nil, "old search", "old ask")
-}

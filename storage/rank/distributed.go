@@ -53,9 +53,10 @@ type Candidates struct {
 	Match, Near []Candidate
 	// Snippets and Embedded are as in Counts.
 	Snippets, Embedded int64
-	// Highest is as in Facts. Perfect is the score of a vector that equals the query's, which coordinators of the previous
-	// release need.
-	Highest, Perfect float64
+	// Highest is as in Facts.
+	Highest float64
+	// Perfect is neither set nor used by a search. It remains because nodes of the last release send it.
+	Perfect float64
 	// Exact means that no hit was missed.
 	Exact bool
 	// Outdated means that the shard's text index is outdated (snippet.WarningOutdatedIndex).
@@ -144,11 +145,6 @@ func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, erro
 	}
 	page := hits[min(c.q.Offset, len(hits)):min(end, len(hits))]
 	result.Hits, err = c.fetch(page)
-	for i := range result.Hits {
-		if hit := &result.Hits[i]; hit.Relevance == nil {
-			hit.Relevance = new(ranking.estimatedRelevance(hit))
-		}
-	}
 	return result, err
 }
 

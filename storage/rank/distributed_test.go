@@ -23,7 +23,7 @@ func (p fakeShard) List(_ context.Context, _ *Counts, match, near int, _ snippet
 		all[i] = Candidate{Number: uint64(i), ID: p[i].ID, Score: score, Text: &score, Similarity: &score}
 	}
 	best := func(want int) []Candidate { return slices.Clone(all[:min(want, len(all))]) }
-	return &Candidates{Match: best(match), Near: best(near), Highest: 1, Perfect: 1}, nil
+	return &Candidates{Match: best(match), Near: best(near), Highest: 1}, nil
 }
 
 func (p fakeShard) Fetch(_ context.Context, hits []Scored) (fetched []snippet.Hit, err error) {

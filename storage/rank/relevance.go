@@ -47,22 +47,6 @@ func TextRelevance(score, highest float64, snippets int64) float64 {
 // highestIDF is about the IDF of a word that none of so many snippets has.
 func highestIDF(snippets int64) float64 { return portable.Log(1 + 2*float64(max(snippets, 1))) }
 
-// estimatedRelevance returns the relevance of a hit from a shard whose release doesn't compute it. With a metric other
-// than cosine, it assumes that the hit's vector is as long as the query's.
-func (r *Ranking) estimatedRelevance(hit *snippet.Hit) (relevance float64) {
-	if facts := r.Facts(); hit.TextScore != nil {
-		relevance = TextRelevance(*hit.TextScore, facts.Highest, facts.Snippets)
-	}
-	if hit.Similarity == nil || r.Search.Mode == snippet.ByText {
-		return relevance
-	}
-	cosine := *hit.Similarity
-	if r.Metric != snippet.Cosine {
-		cosine = 1 - r.distance()(*hit.Similarity)
-	}
-	return max(relevance, VectorRelevance(cosine, r.Search.BaselineCosine))
-}
-
 // distance returns a function that converts a similarity by the collection's metric to a distance from the query's
 // vector. If all vectors have the same length, that is the cosine distance with each metric.
 func (r *Ranking) distance() func(similarity float64) float64 {

@@ -17,7 +17,7 @@ func Corrections(unknown []text.UnknownWord) (list []snippet.Correction) {
 
 // correct corrects the words of the query that no shard has, given the counts of all shards. It returns the counts for
 // the corrected query, which takes another round: a shard may have other forms of a word that only another shard has
-// proposed. A shard of the previous release reports no unknown words, so nothing is corrected while one is searched.
+// proposed.
 func (c *coordinator) correct(counts []*Counts) ([]*Counts, error) {
 	var unknown []text.UnknownWord
 	first := true

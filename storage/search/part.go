@@ -141,9 +141,6 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 	if err = x.placeAll(lists.Near, lists.Match); err != nil {
 		return err
 	}
-	if x.query != nil {
-		lists.Perfect = x.query.Perfect()
-	}
 	lists.Exact = x.exactly()
 	if len(nearest)+len(matching) == 0 {
 		lists.Warning, err = x.warning()

@@ -141,8 +141,8 @@ type Hit struct {
 	Content  string
 	Vector   Vector // only with WithEmbeddings
 	Score    float64
-	// Relevance says how well the hit matches the query, 0 to 1, whatever the other hits are. It is nil only in the
-	// response of a shard that runs the previous release.
+	// Relevance says how well the hit matches the query, 0 to 1, whatever the other hits are. Every hit of a
+	// search has one.
 	Relevance *float64
 	// Similarity is nil if the hit has no vector, and TextScore if it has none of the words.
 	Similarity *float64

@@ -317,8 +317,8 @@ func (s *search) otherForms(c *Clause) (term, error) {
 			return t, err
 		}
 	}
-	if s.Global != nil { // shards of the previous release count only the inflection
-		n = max(s.Global.DocFreq[c.otherFormsName()], s.Global.DocFreq[c.Inflection])
+	if s.Global != nil {
+		n = s.Global.DocFreq[c.otherFormsName()]
 	}
 	s.weigh(&t, n)
 	return t, nil

@@ -25,9 +25,6 @@ func (ix *Index) Count(ctx context.Context, q *Query) (*Counts, error) {
 			for _, bare := range c.Unaccented {
 				forms = append(forms, Clause{Terms: []string{bare}})
 			}
-			if c.Inflection != "" { // shards of the previous release search only this form
-				forms = append(forms, Clause{Terms: []string{c.Inflection}})
-			}
 		}
 		if c.OtherForms != "" {
 			n, err := s.docFreq(c.OtherForms)

@@ -42,11 +42,6 @@ func (b *Runner) createAll(
 		return render(b.create(ctx, store, b.progress))
 	}
 	nodes, err := b.backupNodes(ctx)
-	if errors.Is(err, contract.ErrOldRelease) {
-		// Such a node backs up its shard only for a client or its own schedule, and clients of that release ask each.
-		b.log.Warn("backing up only this node's shard, because not all nodes are upgraded yet", "error", err)
-		return render(b.create(ctx, store, b.progress))
-	}
 	if nodes[shards.Default] == "" {
 		return nil, err
 	}
@@ -63,8 +58,8 @@ func (b *Runner) backupNodes(ctx context.Context) (map[string]string, error) {
 		if err == nil && out.BackupNode == "" {
 			err = errors.New("no node can make backups now")
 		}
-		if err == nil { // that node may run another release than the one that has responded
-			_, err = b.call(ctx, shard, out.BackupNode, jobRequest{Op: opNode})
+		if errors.Is(err, contract.ErrOldRelease) {
+			err = errors.New("it runs an older release: finish the upgrade first")
 		}
 		if err == nil {
 			mu.Lock()

@@ -90,7 +90,6 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		BeforeSnapshot: s.store.Flush,
 		Expired:        s.fsm.Expired,
 		Watched:        s.fsm.Notifier().Watched,
-		Level:          storage.UnshardedLevel,
 	}
 }
 

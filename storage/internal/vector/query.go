@@ -109,13 +109,5 @@ func (q *Query) Quantized(v snippet.Vector) (score, bound float64) {
 	return float64(m.score), float64(m.bound)
 }
 
-// Perfect returns the score of a vector that equals the query's.
-func (q *Query) Perfect() float64 {
-	if q.metric == snippet.Euclidean {
-		return 0
-	}
-	return float64(q.norm * q.norm)
-}
-
 // padded returns the length of a row for the kernels.
 func padded(dim int) int { return (dim + 63) &^ 63 }

@@ -110,20 +110,6 @@ func TestExactScoresKeepTheirBits(t *testing.T) {
 	}
 }
 
-func TestAnEqualVectorIsPerfect(t *testing.T) {
-	v := snippet.VectorOf([]float32{3, 4, 12})
-	for _, metric := range metrics {
-		same := v
-		if metric == snippet.Cosine {
-			same = v.Normalize()
-		}
-		q := NewQuery(metric, v)
-		if got, want := q.Similarity(same), q.Perfect(); math.Abs(got-want) > 1e-6 {
-			t.Errorf("%s: an equal vector has the score %v, and Perfect is %v", metric, got, want)
-		}
-	}
-}
-
 // The error says how far the quantized values are from the vector, also if that is as small as a float can be.
 func TestQuantizedValuesAreWithinTheirError(t *testing.T) {
 	for _, size := range []float64{190 * math.SmallestNonzeroFloat32, 1e-30, 1, math.MaxFloat32 / 8} {

@@ -74,27 +74,20 @@ func TestCountsGroupEqualValuesOnOneShardAndTwo(t *testing.T) {
 	})
 }
 
-// A shard of the released server can't count, and doesn't know created_since.
 func TestFiltersAcrossShardsOfTwoReleases(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Released(t)
 	t.Parallel()
-	c := proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
-		if n.ID == "n1" {
-			n.Binary = released
+	c := startRelease(t, released)
+	nodes := []*proctest.Node{c.Nodes[0], c.AddShard("b", 1)[0]}
+	want := putEqualValues(nodes[1])
+	waitForFilterIndexes(t, nodes)
+	for _, n := range nodes {
+		wantCountByV(t, n, want)
+		if got := listAll(n, filtered, nil, map[string]any{"ids": []string{"d1", "d2", "d3", "d4"}}); len(got) != 4 {
+			t.Errorf("%d documents by id at %s, want 4", len(got), n.ID)
 		}
-		return nil
-	}})
-	current := c.AddShard("b", 1)[0]
-	want := putEqualValues(current)
-	waitForFilterIndexes(t, []*proctest.Node{current})
-	wantCountByV(t, current, want)
-	if got := listAll(current, filtered, nil, map[string]any{"ids": []string{"d1", "d2", "d3", "d4"}}); len(got) != 4 {
-		t.Errorf("%d documents by id, want 4", len(got))
 	}
-	refusal := current.Must(http.StatusServiceUnavailable, http.MethodPost, filtered+"/search",
-		[]byte(`{"text":"x","created_since":"2020-01-01T00:00:00Z"}`), nil)
-	wantText(t, string(refusal.Body), "upgrade")
 }
 
 // Whatever selects documents returns what a scan of a model returns. FILTER_SEED chooses other data and filters.

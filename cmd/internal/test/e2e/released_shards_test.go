@@ -12,8 +12,20 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// firstRelease is the oldest commit whose programs must keep working.
-const firstRelease = "bb483d4"
+// The releases before the last one. Their clients and their data keep working, but their nodes don't fit into a cluster
+// with these sources.
+const firstRelease, secondRelease = "bb483d4", "8bf4aba"
+
+// startRelease starts a cluster of one node that runs the given server. Nodes that are added run these sources.
+func startRelease(t *testing.T, server string) *proctest.Cluster {
+	t.Helper()
+	return proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
+		if n.ID == "n1" {
+			n.Binary = server
+		}
+		return nil
+	}})
+}
 
 // A cluster gets a second shard while a program writes, reads and searches with the Go client of the first release. It
 // must get the same responses as from a cluster of one node.

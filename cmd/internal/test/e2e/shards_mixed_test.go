@@ -16,19 +16,12 @@ import (
 
 // During a rolling upgrade, one shard runs the released server and the other runs these sources. A search returns what
 // it returns from a single node, whichever of the two coordinates it, and still does after the upgrade has finished.
-// The exceptions are that the released server reports no relevance and has another default fusion, and that a new option
-// is refused until all shards know it. So are ids per owner, quotas, the change feed and purges.
 func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Released(t)
 	t.Parallel()
 	single := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
-	mixed := proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
-		if n.ID == "n1" {
-			n.Binary = released
-		}
-		return nil
-	}})
+	mixed := startRelease(t, released)
 	old, current := mixed.Nodes[0], mixed.AddShard("b", 1)[0]
 
 	const collection, owners = "/v1/collections/e2e", 8
@@ -63,6 +56,12 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 		`{"text":"text4","vector":[3,2,1],"fusion":"rrf"}`,
 		`{"text":"text4","vector":[3,2,1],"fusion":"dbsf","alpha":0.25}`,
 		`{"text":"äpfel","updated_since":"2020-01-01T00:00:00Z","updated_before":"2100-01-01T00:00:00Z"}`,
+		`{"text":"äpfel text4","vector":[3,2,1],"min_relevance":0.9,"limit":100}`,
+		`{"text":"äpfel text4","vector":[3,2,1],"recency":"30d"}`,
+		`{"vector":[3,2,1],"recency":"1h"}`,
+		`{"text":"äpfel","around":{"from":"2024-02-01T00:00:00Z","to":"2024-02-08T00:00:00Z"}}`,
+		`{"text":"äpfel","created_since":"2024-03-01T00:00:00Z"}`,
+		`{"text":"mores äpfle"}`, // another form of a word, and a typo
 	}
 	var refused []string
 	for i := range owners { // each concerns a single shard, which is remote for one of the two nodes
@@ -88,13 +87,6 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 			for _, n := range []*proctest.Node{old, current} {
 				got := search(n)
 				gotBody, wantBody := comparableBody(got), comparableBody(want)
-				if n.Binary == released {
-					if strings.Contains(body, `"text":"äpfel","vector"`) {
-						gotBody, wantBody = without(gotBody, "hits"), without(wantBody, "hits")
-						wantText(t, string(got.Body), expected)
-					}
-					wantBody = without(wantBody, "relevance")
-				}
 				if got.Status != want.Status || !reflect.DeepEqual(gotBody, wantBody) {
 					t.Errorf("%s, at %s: %s\ngot  %d %.1500s\nwant %d %.1500s",
 						when, n.ID, body, got.Status, got.Body, want.Status, want.Body)
@@ -103,20 +95,8 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 		}
 	}
 	compare("during the upgrade")
-	newer := []string{
-		`{"text":"äpfel text4","vector":[3,2,1],"min_relevance":0.9,"limit":100}`,
-		`{"text":"äpfel text4","vector":[3,2,1],"recency":"30d"}`,
-		`{"vector":[3,2,1],"recency":"1h"}`,
-		`{"text":"äpfel","around":{"from":"2024-02-01T00:00:00Z","to":"2024-02-08T00:00:00Z"}}`,
-	}
-	for _, body := range newer {
-		current.Must(http.StatusServiceUnavailable, http.MethodPost, collection+"/search", json.RawMessage(body), nil)
-	}
-	searches = append(searches, newer...)
 	writeOldCollection(old)
-	wantOwnerFeaturesRefused(t, current)
-	usage := current.Must(http.StatusServiceUnavailable, http.MethodGet, oldCollection+"/usage", nil, nil)
-	wantText(t, usage.Problem().Detail, "upgrade")
+	wantUsageOfARecount(t, current)
 
 	old.Stop()
 	old.Binary = ""
@@ -124,4 +104,31 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	old.WaitReady()
 	compare("after the upgrade")
 	wantOwnerFeaturesWork(t, current, old)
+}
+
+// A shard that has skipped a release can't be searched or backed up together with one of these sources. Such requests
+// fail, rather than leave a shard out, until its node is upgraded.
+func TestAShardThatIsTwoReleasesBehindFailsClearly(t *testing.T) {
+	skipIfShort(t)
+	server := proctest.Release(t, secondRelease)
+	t.Parallel()
+	c := startRelease(t, server)
+	old, current := c.Nodes[0], c.AddShard("b", 1)[0]
+	writeOldCollection(old)
+	search := map[string]any{"text": "more"}
+	refusal := current.Must(http.StatusServiceUnavailable, http.MethodPost, oldCollection+"/search", search, nil)
+	wantText(t, refusal.Problem().Detail, "older release")
+	old.Must(http.StatusInternalServerError, http.MethodPost, oldCollection+"/search", search, nil)
+	if backup := requestBackups(t, t.TempDir(), current)[0]; backup.Status == wire.BackupOK {
+		t.Errorf("a backup without the old shard succeeded: %+v", backup)
+	} else {
+		wantText(t, backup.Error, "upgrade")
+	}
+
+	old.Stop()
+	old.Binary = ""
+	old.Start()
+	old.WaitReady()
+	wantOwnerFeaturesWork(t, current, old)
+	current.Must(http.StatusOK, http.MethodPost, oldCollection+"/search", search, nil)
 }

@@ -12,13 +12,9 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file checks ids per owner, quotas, the change feed and purges during and after an upgrade from a release without
-// them.
+// This file checks ids per owner, quotas, the change feed and purges on data that an earlier release has written.
 
 const (
-	// ownersLevel is the format level that these features need.
-	ownersLevel = 6
-
 	oldCollection = "/v1/collections/old" // written by the old release
 	oldOwners     = 6
 	oldPerOwner   = 5 // documents
@@ -41,29 +37,6 @@ func writeOldCollection(n *proctest.Node) {
 	n.Must(http.StatusOK, http.MethodPost, oldCollection+"/batch", wire.BatchInput{Operations: operations}, nil)
 	n.Must(http.StatusCreated, http.MethodPut, oldCollection+"/docs/gone", map[string]any{"content": "x"}, nil)
 	n.Must(http.StatusNoContent, http.MethodDelete, oldCollection+"/docs/gone", nil, nil)
-}
-
-// wantOwnerFeaturesRefused checks that an upgraded node refuses the features while another node has the old release,
-// says why, and changes nothing.
-func wantOwnerFeaturesRefused(t *testing.T, n *proctest.Node) {
-	t.Helper()
-	for _, r := range []struct {
-		method, path string
-		body         any
-	}{
-		{http.MethodPut, perOwnerCollection, []byte(`{"ids":"per_owner"}`)},
-		{http.MethodPut, oldCollection, []byte(`{"quota":{"documents":1}}`)},
-		{http.MethodGet, oldCollection + "/changes", nil},
-	} {
-		refusal := n.Must(http.StatusServiceUnavailable, r.method, r.path, r.body, nil)
-		wantText(t, refusal.Problem().Detail, "upgrade")
-	}
-	wantText(t, purgeThrough(t, n).Error, "upgrade")
-	n.Must(http.StatusNotFound, http.MethodGet, perOwnerCollection+"?consistency=linearizable", nil, nil)
-	var c wire.Collection
-	if n.Must(http.StatusOK, http.MethodGet, oldCollection+"?consistency=linearizable", nil, &c); c.Quota != nil {
-		t.Errorf("%s has set the quota that it refused: %+v", n.ID, c.Quota)
-	}
 }
 
 // purgeThrough has a node coordinate a purge, and returns its end.
@@ -203,20 +176,21 @@ func wantOwnerFeaturesWork(t *testing.T, nodes ...*proctest.Node) {
 	mirror.catchUp(t, first)
 }
 
-// A node opens the data directory of an earlier release, whose process was killed. `make upgrade` also runs this with
-// the first release, which takes minutes to compile.
+// A node opens the data directory of an earlier release, whose process was killed. That of the second release has
+// neither a feed nor a usage yet. `make upgrade` also runs this with the first release, which takes minutes to compile.
 func TestUpgradeOfAKilledNode(t *testing.T) {
 	skipIfShort(t)
-	old := proctest.Released(t)
+	servers := map[string]string{"last": proctest.Released(t), secondRelease: proctest.Release(t, secondRelease)}
 	t.Parallel()
-	n := proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
-		n.Binary = old
-		return nil
-	}}).Nodes[0]
-	writeOldCollection(n)
-	n.Kill()
-	n.Binary = ""
-	n.Start()
-	n.WaitReady()
-	wantOwnerFeaturesWork(t, n)
+	for release, old := range servers {
+		t.Run(release, func(t *testing.T) {
+			n := startRelease(t, old).Nodes[0]
+			writeOldCollection(n)
+			n.Kill()
+			n.Binary = ""
+			n.Start()
+			n.WaitReady()
+			wantOwnerFeaturesWork(t, n)
+		})
+	}
 }

@@ -184,10 +184,7 @@ func upgrade(t *testing.T, old, next, newRow string) {
 			t.Fatalf("%s: one node has the old release, so the format level must be %d: %+v, %v", n.ID, before, status, err)
 		}
 	}
-	if before < ownersLevel {
-		wantOwnerFeaturesRefused(t, c.Nodes[0])
-		wantUsageOfARecount(t, c.Nodes[0]) // that needs no format level
-	}
+	wantUsageOfARecount(t, c.Nodes[0])
 	replace(c.Nodes[2], next)
 	for _, n := range c.Nodes {
 		proctest.Eventually(t, n.ID+" has the new format", func() error {

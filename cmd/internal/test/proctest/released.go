@@ -15,10 +15,15 @@ func Released(tb testing.TB) string {
 	if err != nil {
 		tb.Fatalf("proctest: make last-release: %v", err)
 	}
-	release := strings.TrimSpace(string(out))
+	return Release(tb, strings.TrimSpace(string(out)))
+}
+
+// Release is Released for any tag or commit.
+func Release(tb testing.TB, release string) string {
+	tb.Helper()
 	built.mu.Lock()
 	defer built.mu.Unlock()
-	const key = "snipdb-released"
+	key := "snipdb-" + strings.ReplaceAll(release, "/", "-")
 	if built.paths[key] == "" {
 		path, err := build(key, "snipdb", nil, Checkout(tb, release), "-ldflags=-X main.version="+release)
 		if err != nil {
