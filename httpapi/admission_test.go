@@ -9,36 +9,30 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
-	"golang.org/x/sync/semaphore"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// waitFor polls until the condition holds.
-func waitFor(tb testing.TB, what string, condition func() bool) {
-	tb.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	for !condition() {
-		if time.Now().After(deadline) {
-			tb.Fatalf("waited too long for: %s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
-}
-
 // With the maximum number of writes in progress, another one is refused. Reads, health and admin routes still
 // work.
 func TestWriteLimitLeavesOtherRequestsAlone(t *testing.T) {
-	n := startNode(t, func(o *settings) { o.WriteConcurrency, o.QueueWait = 2, 30*time.Millisecond })
+	registry := prometheus.NewRegistry()
+	n := startNode(t, func(o *settings) {
+		o.WriteConcurrency, o.QueueWait, o.Registerer, o.Gatherer = 2, 30*time.Millisecond, registry, registry
+	})
+	wantMetric := func(line string) {
+		t.Helper()
+		if a := n.do(t, "GET", "/metrics", ""); !strings.Contains(string(a.body), "snipdb_httpapi_"+line+"\n") {
+			t.Errorf("the metrics have no line %s", line)
+		}
+	}
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", "")
 	release := make(chan struct{})
 	n.onPropose = func(ctx context.Context, _ *command.Command) error { <-release; return nil }
@@ -47,15 +41,13 @@ func TestWriteLimitLeavesOtherRequestsAlone(t *testing.T) {
 		go func() { done <- n.do(t, "PUT", fmt.Sprintf("/v1/collections/c/docs/d%d", i), `{}`) }()
 	}
 	gate := n.server.gates[classWrite]
-	waitFor(t, "two writes in progress", func() bool { served, _ := gate.now(); return served == 2 })
+	waitFor(t, "two writes in progress", func() bool { served, _ := gate.Load(); return served == 2 })
 	a := n.want(t, 503, nil, "PUT", "/v1/collections/c/docs/x", `{}`)
 	if p := a.problem(t); p.Code != wire.CodeOverloaded || p.Reason != "concurrency" || p.Outcome != "not_applied" ||
 		a.header.Get("Retry-After") == "" {
 		t.Errorf("%+v", p)
 	}
-	if got := testutil.ToFloat64(n.server.metrics.refused.WithLabelValues("write", "concurrency")); got != 1 {
-		t.Errorf("refused %v", got)
-	}
+	wantMetric(`refused_total{gate="write",reason="concurrency"} 1`)
 	for _, path := range []string{
 		"/livez", "/readyz", "/v1/cluster/status", "/v1/cluster/limits", "/v1/collections/c", "/openapi.json",
 	} {
@@ -67,14 +59,12 @@ func TestWriteLimitLeavesOtherRequestsAlone(t *testing.T) {
 			t.Errorf("status %d: %s", a.status, a.body)
 		}
 	}
-	if in := testutil.ToFloat64(n.server.metrics.inFlight.WithLabelValues("write")); in != 0 {
-		t.Errorf("in flight %v", in)
-	}
+	wantMetric(`requests_in_flight{class="write"} 0`)
 }
 
 func TestBodyMemoryLimit(t *testing.T) {
 	n := startNode(t, func(o *settings) { o.BodyMemory, o.QueueWait = 16<<20, 20*time.Millisecond })
-	release, err := n.server.reserveMemory(context.Background(), 16<<20)
+	release, err := n.server.memory.Reserve(context.Background(), 16<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,130 +74,11 @@ func TestBodyMemoryLimit(t *testing.T) {
 	n.want(t, 200, nil, "PUT", "/v1/cluster/limits", `{"rate_limits":[]}`) // admin routes need no body memory
 	ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 	defer cancel()
-	if _, err := n.server.reserveMemory(ctx, 1); !errors.Is(err, contract.ErrExpired) {
+	if _, err := n.server.memory.Reserve(ctx, 1); !errors.Is(err, contract.ErrExpired) {
 		t.Errorf("when the deadline passes first, the error is %v", err)
 	}
 	release()
 	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/x", `{}`)
-}
-
-// single is a write of one document.
-func single(collection, token string) contract.Write {
-	return contract.Write{Collection: collection, Token: token, Operations: 1}
-}
-
-func TestRateLimits(t *testing.T) {
-	now := time.Unix(1_000, 0)
-	r := newRateLimits(func() time.Time { return now })
-	rules := []*command.RateLimit{
-		{Scope: "collection", Name: "c", WritesPerSecond: 2, Burst: 2},
-		{Scope: "token", Name: "*", WritesPerSecond: 1, Burst: 1},
-	}
-	check := func(collection, token string, ok bool) {
-		t.Helper()
-		// A new slice each time: it must not reset the allowances.
-		if err := r.admit(append([]*command.RateLimit{}, rules...), single(collection, token), true); (err == nil) != ok {
-			t.Errorf("%s %s: %v", collection, token, err)
-		}
-	}
-	check("c", "", true)
-	check("c", "", true)
-	check("c", "", false)
-	check("other", "", true)
-	check("other", "t1", true)
-	check("other", "t1", false)
-	check("other", "t2", true) // each token has its own limit
-	now = now.Add(time.Second)
-	check("c", "t1", true)
-	check("c", "t1", false) // refused because of the token; this does not use the collection's allowance
-	check("c", "", true)
-	check("c", "", false)
-	rules = rules[1:]
-	check("c", "", true)
-}
-
-// Waiting lines of an aborted import leave the allowance to others.
-func TestCanceledWaitersUseNoAllowance(t *testing.T) {
-	now := time.Unix(1_000, 0)
-	r := newRateLimits(func() time.Time { return now })
-	rules := []*command.RateLimit{
-		{Scope: "collection", Name: "c", WritesPerSecond: 1, Burst: 1},
-		{Scope: "token", Name: "*", WritesPerSecond: 1000, Burst: 1},
-	}
-	if err := r.admit(rules, single("c", "t"), true); err != nil {
-		t.Fatal(err)
-	}
-	ctx, abort := context.WithCancel(t.Context())
-	var lines, looked sync.WaitGroup
-	looked.Add(1)
-	first := sync.OnceFunc(looked.Done)
-	turn := semaphore.NewWeighted(1)
-	for range 64 {
-		lines.Go(func() {
-			err := waitTurn(ctx, turn, func() error {
-				first()
-				return r.admit(rules, line("c", "t"), true)
-			})
-			if !errors.Is(err, errGaveUp) {
-				t.Errorf("the wait ends with %v", err)
-			}
-		})
-	}
-	looked.Wait()
-	abort()
-	lines.Wait()
-	now = now.Add(time.Second)
-	if err := r.admit(rules, single("c", "t"), true); err != nil {
-		t.Errorf("a second later: %v", err)
-	}
-	if err := r.admit(rules, single("c", "t"), true); err == nil {
-		t.Error("two writes in a second are accepted")
-	}
-}
-
-// Each shard's leader has allowances of its own, and learns ten times a second what the others have used.
-func TestShardsShareRateLimits(t *testing.T) {
-	rules := []*command.RateLimit{{Scope: "token", Name: "*", WritesPerSecond: 50, Burst: 50}}
-	for what, shares := range map[string][2]int{"both": {1, 1}, "one": {1, 0}, "one more than the other": {1, 5}} {
-		now := time.Unix(1_000, 0)
-		leaders := [2]*rateLimits{}
-		for i := range leaders {
-			leaders[i] = newRateLimits(func() time.Time { return now })
-			leaders[i].used = map[limitKey]int{}
-		}
-		written := 0
-		const seconds = 60
-		for range seconds * 10 {
-			now = now.Add(time.Second / 10)
-			for i, r := range leaders {
-				for range 20 * shares[i] { // far more than the limit
-					// The copy of the rules on other shards' nodes is often replaced.
-					copied := []*command.RateLimit{proto.CloneOf(rules[0])}
-					if r.take(copied, single("c", "t"), true) == 0 {
-						written++
-					}
-				}
-			}
-			for i, r := range leaders {
-				leaders[1-i].addUse(rules, r.takeUse())
-			}
-		}
-		if least, most := 50*(seconds-1), 50*(seconds+2); written < least || written > most {
-			t.Errorf("%s: %d writes in %d seconds at 50 a second", what, written, seconds)
-		}
-	}
-}
-
-func TestNumberOfRateLimitersIsBounded(t *testing.T) {
-	now := time.Unix(1_000, 0)
-	r := newRateLimits(func() time.Time { return now })
-	rules := []*command.RateLimit{{Scope: "token", Name: "*", WritesPerSecond: 1, Burst: 1}}
-	for i := range maxLimiters + 500 {
-		r.take(rules, single("c", fmt.Sprint("t", i)), true)
-	}
-	if len(r.limiters) > maxLimiters {
-		t.Errorf("%d limiters", len(r.limiters))
-	}
 }
 
 func TestRateLimitedWritesAnswer429(t *testing.T) {
@@ -271,7 +142,7 @@ func TestReservedConnections(t *testing.T) {
 		}
 		defer func() { _ = conn.Close() }()
 	}
-	waitFor(t, "four connections", func() bool { return n.server.conns.Load() == 4 })
+	waitFor(t, "four connections", func() bool { return n.server.transport.Connections() == 4 })
 	a := n.want(t, 503, nil, "GET", "/v1/collections", "")
 	if p := a.problem(t); p.Reason != "concurrency" {
 		t.Errorf("%+v %v", p, a.header)
@@ -303,23 +174,31 @@ func TestSlowBodiesTimeOut(t *testing.T) {
 
 // Alerts need series that exist before their first event.
 func TestMetricsExistFromTheStart(t *testing.T) {
-	m := newMetrics(prometheus.NewRegistry())
-	for _, row := range []struct {
-		what   string
-		c      prometheus.Collector
-		series int
-	}{
-		// Five classes with two reasons each; connections, bodies, rates, deadlines.
-		{"refusals by gate and reason", m.refused, 5*2 + 4},
-		{"requests in flight by class", m.inFlight, 5},
-		{"requests waiting by class", m.waiting, 5},
-		{"bytes received by class", m.received, 6},
-		{"bytes sent by class", m.sent, 6},
-		{"forwarded by result", m.forwarded, 3},
-		{"import lines by result", m.importLines, 3},
+	registry := prometheus.NewRegistry()
+	newRouter(t, Options{Registerer: registry})
+	for name, series := range map[string]int{
+		"refused_total":        5*2 + 4, // five classes with two reasons each; connections, bodies, rates, deadlines
+		"requests_in_flight":   5,
+		"requests_waiting":     5,
+		"request_bytes_total":  6,
+		"response_bytes_total": 6,
+		"forwarded_total":      3,
+		"import_lines_total":   3,
 	} {
-		if got := testutil.CollectAndCount(row.c); got != row.series {
-			t.Errorf("%s: %d series, want %d", row.what, got, row.series)
+		if got, err := testutil.GatherAndCount(registry, "snipdb_httpapi_"+name); got != series || err != nil {
+			t.Errorf("%s: %d series, want %d (%v)", name, got, series, err)
 		}
+	}
+}
+
+// waitFor polls until the condition holds.
+func waitFor(tb testing.TB, what string, condition func() bool) {
+	tb.Helper()
+	deadline := time.Now().Add(20 * time.Second)
+	for !condition() {
+		if time.Now().After(deadline) {
+			tb.Fatalf("waited too long for: %s", what)
+		}
+		time.Sleep(time.Millisecond)
 	}
 }

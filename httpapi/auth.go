@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -17,6 +16,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -43,7 +43,9 @@ const (
 
 // failedTries bounds the requests with a wrong token from one address. Secrets are too
 // long to be guessed, but each of these requests costs a round of the voters.
-var failedTries = []*command.RateLimit{{Scope: scopeToken, Name: eachOne, WritesPerSecond: 1, Burst: 20}}
+var failedTries = []*command.RateLimit{
+	{Scope: transport.ScopeToken, Name: transport.EachOne, WritesPerSecond: 1, Burst: 20},
+}
 
 // secured reports whether callers must authenticate.
 func (x *exchange) secured() bool {
@@ -66,7 +68,7 @@ func (x *exchange) authenticate() error {
 		x.who = principal{role: roleAdmin} // without authentication, every client is an administrator
 		return nil
 	case token == "" && hasAdminCertificate(x.g.Request.TLS):
-		x.who = principal{name: adminName, role: roleAdmin}
+		x.who = principal{name: transport.AdminName, role: roleAdmin}
 		return nil
 	case token == "":
 		return apierr.New(wire.CodeUnauthorized, "",
@@ -78,7 +80,7 @@ func (x *exchange) authenticate() error {
 		return nil
 	}
 	host, _, _ := net.SplitHostPort(x.g.Request.RemoteAddr)
-	if wait := x.s.tries.take(failedTries, contract.Write{Token: host, Operations: 1}, true); wait > 0 {
+	if wait := x.s.tries.Take(failedTries, contract.Write{Token: host, Operations: 1}, true); wait > 0 {
 		return &contract.OverloadError{
 			Reason:     contract.RateLimited,
 			RetryAfter: wait,
@@ -116,15 +118,15 @@ func (s *service) identify(text string) (principal, error) {
 	hash := sha256.Sum256([]byte(text))
 	root := sha256.Sum256([]byte(s.opts.RootToken))
 	if s.opts.RootToken != "" && subtle.ConstantTimeCompare(hash[:], root[:]) == 1 {
-		return principal{name: rootName, role: roleAdmin}, nil
+		return principal{name: transport.RootName, role: roleAdmin}, nil
 	}
 	id, _, _ := strings.Cut(text, ".")
-	t := findToken(s.backend.Tokens(), id)
+	t := transport.FindToken(s.backend.Tokens(), id)
 	nobody := principal{role: roleNone}
 	if t == nil || subtle.ConstantTimeCompare(hash[:], t.GetHash()) != 1 {
 		return nobody, apierr.New(wire.CodeUnauthorized, "", "the token is wrong, or was revoked")
 	}
-	if expired(t, s.opts.Now()) {
+	if transport.Expired(t, s.opts.Now()) {
 		return nobody, apierr.New(wire.CodeUnauthorized, "", "the token has expired")
 	}
 	role, known := tokenRoles[t.GetRole()]
@@ -142,7 +144,7 @@ func hasAdminCertificate(state *tls.ConnectionState) bool {
 		return false
 	}
 	subject := state.VerifiedChains[0][0].Subject
-	return subject.CommonName == adminName || slices.Contains(subject.Organization, nodeOrganization)
+	return subject.CommonName == transport.AdminName || slices.Contains(subject.Organization, nodeOrganization)
 }
 
 // authorize checks that the caller may use the route and the collection. From here on, scope limits the request to
@@ -168,17 +170,6 @@ func (x *exchange) authorize() error {
 
 // allowOwner refuses an owner whose documents the request may not touch.
 func (c *call) allowOwner(o snippet.Owner) error { return apierr.AllowOwner(c.scope, o) }
-
-// hides reports whether the document does not exist for this request.
-func (c *call) hides(d *snippet.Document) bool {
-	owner := cmp.Or(c.documentOwner, c.scope)
-	return d != nil && !owner.IsZero() && d.Owner != owner
-}
-
-// missing reports whether the document counts as absent for this request.
-func (c *call) missing(d *snippet.Document) bool {
-	return d == nil || c.hides(d) || d.ExpiredAt(c.nowMs())
-}
 
 // nowMs returns the time against which a read checks the expiry of documents.
 func (c *call) nowMs() int64 { return c.s.opts.Now().UnixMilli() }

@@ -26,6 +26,8 @@ type backend struct {
 	fakeCluster
 	state *fsm.FSM
 	guard *Guard
+	// now is the leader's clock.
+	now func() time.Time
 	// leads is the node that this one reads and proposes at; nil: itself.
 	leads *backend
 
@@ -73,7 +75,7 @@ func newBackend(tb testing.TB) *backend {
 			tb.Errorf("close the store: %v", err)
 		}
 	})
-	b := &backend{state: state}
+	b := &backend{state: state, now: time.Now}
 	b.fakeCluster.init()
 	b.guard = NewGuard(b, Options{})
 	_, err = b.apply(&command.Command{
@@ -98,7 +100,7 @@ func (b *backend) ProposeFor(ctx context.Context, w contract.Write, c *command.C
 	if err := b.guard.Admit(w, true); err != nil {
 		return nil, err
 	}
-	c.ProposedMs = b.guard.now().UnixMilli()
+	c.ProposedMs = b.now().UnixMilli()
 	if b.onPropose != nil {
 		if err := b.onPropose(ctx, c); err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -38,7 +39,7 @@ func BenchmarkDecodeEmbeddings(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		var in write.EmbeddingsBody
-		if err := decodeJSON(body, &in); err != nil {
+		if err := jsonbody.Decode(body, &in); err != nil {
 			b.Fatal(err)
 		}
 		if _, err := new(write.Builder).PutEmbeddings("d", in.Model, in.Embeddings); err != nil {
@@ -61,6 +62,7 @@ func (instant) ProposeFor(_ context.Context, _ contract.Write, c *command.Comman
 func BenchmarkPutDocument(b *testing.B) {
 	n := startNode(b, nil)
 	n.server.backend = instant{n.backend}
+	n.server.connectOperations()
 	body := []byte(`{"content":["` + strings.Repeat("word ", 200) + `"]}`)
 	b.ReportAllocs()
 	for b.Loop() {

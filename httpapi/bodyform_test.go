@@ -1,16 +1,12 @@
 package httpapi
 
 import (
-	"bufio"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -106,7 +102,7 @@ func TestSweepsWithDifferentBodiesHaveTheirOwnCursors(t *testing.T) {
 func TestLongBodyOfUnknownLength(t *testing.T) {
 	n := startWithLanguages(t)
 	for size, status := range map[int]int{usualSearchBody: 200, usualSearchBody + 1: 200, maxSearchBody + 1: 413} {
-		body := pack([]byte("{" + strings.Repeat(" ", size-2) + "}"))
+		body := transport.Pack([]byte("{" + strings.Repeat(" ", size-2) + "}"))
 		if a := n.do(t, "POST", notesPath+"/count", string(body), "Content-Encoding", "gzip"); a.status != status {
 			t.Errorf("%d bytes: status %d: %s", size, a.status, a.body)
 		}
@@ -124,8 +120,8 @@ func TestLongListsAreRefusedBeforeTheyAreDecoded(t *testing.T) {
 func TestLongQueryIsExplained(t *testing.T) {
 	for name, change := range map[string]func(*settings){"HTTP/1": nil, "HTTP/2": http2(t)} {
 		n := startNode(t, change)
-		for i := range longHeaderSlots + 1 { // each request must give its slot back
-			size := 2 * longHeaderBytes / 3
+		for i := range transport.LongHeaderSlots + 1 { // each request must give its slot back
+			size := 2 * transport.LongHeaderBytes / 3
 			if i == 0 {
 				size = snippet.MaxFilterBytes
 			}
@@ -135,35 +131,9 @@ func TestLongQueryIsExplained(t *testing.T) {
 				t.Fatalf("%s: %+v", name, p)
 			}
 		}
-		p := n.do(t, "GET", "/livez", "", "X-Long", strings.Repeat("x", maxFieldBytes)).problem(t)
+		p := n.do(t, "GET", "/livez", "", "X-Long", strings.Repeat("x", transport.MaxFieldBytes)).problem(t)
 		if p.Code != wire.CodeInvalidParameter {
 			t.Errorf("%s: a long header field: %+v", name, p)
 		}
 	}
-}
-
-func TestLongHeadersWaitForASlot(t *testing.T) {
-	n := startNode(t, nil)
-	for range longHeaderSlots {
-		n.server.longHeaders <- struct{}{}
-	}
-	n.want(t, 200, nil, "GET", "/livez", "") // a short header needs none
-	conn, err := net.Dial("tcp", strings.TrimPrefix(n.url, "http://"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	go io.WriteString(conn, "GET /livez?"+strings.Repeat("x", 2*longHeaderBytes)+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
-	reader := bufio.NewReader(conn)
-	_ = conn.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
-	if _, err := reader.Peek(1); err == nil {
-		t.Fatal("the header was read without a slot")
-	}
-	<-n.server.longHeaders
-	_ = conn.SetReadDeadline(time.Now().Add(10 * time.Second))
-	response, err := http.ReadResponse(reader, nil)
-	if err != nil || response.StatusCode != http.StatusRequestURITooLong {
-		t.Fatalf("%v, %v", response, err)
-	}
-	response.Body.Close()
 }

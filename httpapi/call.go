@@ -10,6 +10,8 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -53,33 +55,12 @@ type call struct {
 // ctx is the context of the request. It ends at the request's deadline.
 func (c *call) ctx() context.Context { return c.g.Request.Context() }
 
-// writeWithin bounds the time of what is written until done is called. In HTTP/1 a
-// deadline that has passed only matters to the next write; in HTTP/2 it ends the
-// request at once, so it must not stand while nothing is written.
-func (c *call) writeWithin(d time.Duration) (done func()) {
-	control := http.NewResponseController(c.g.Writer)
-	_ = control.SetWriteDeadline(time.Now().Add(d))
-	return func() {
-		if c.g.Request.ProtoMajor > 1 {
-			_ = control.SetWriteDeadline(time.Time{})
-		}
-	}
-}
-
-// endConnection closes the connection after the response, because something of the
-// body is left on it. In HTTP/2 the request alone ends, and the others go on.
-func (c *call) endConnection() {
-	if c.g.Request.ProtoMajor < 2 {
-		c.g.Writer.Header().Set("Connection", "close")
-	}
-}
-
 // decode decodes the body. It does nothing if an optional body is absent.
 func (c *call) decode(into any) error {
 	if len(c.body) == 0 {
 		return nil
 	}
-	return decodeJSON(c.body, into)
+	return jsonbody.Decode(c.body, into)
 }
 
 // mediaType returns the body's media type, without parameters.
@@ -104,3 +85,11 @@ func (c *call) notModified(revision uint64) bool {
 
 // head says whether the response is only its header.
 func (c *call) head() bool { return c.g.Request.Method == http.MethodHead }
+
+// writeWithin bounds the time of what is written until done is called.
+func (c *call) writeWithin(d time.Duration) (done func()) {
+	return transport.WriteWithin(c.g.Writer, c.g.Request, d)
+}
+
+// endConnection closes the connection after the response.
+func (c *call) endConnection() { transport.EndConnection(c.g.Writer, c.g.Request) }

@@ -110,7 +110,7 @@ func (x *exchange) readChanges(in *feed.Request) (*feed.Page, error) {
 	page, err := x.s.backend.Changes(ctx, want, in)
 	switch {
 	case errors.Is(err, feed.ErrNoCollection):
-		_, err = x.requireCollection(nil, nil)
+		err = query.NoCollection(x.collection)
 	case errors.Is(err, feed.ErrExpired):
 		err = apierr.New(wire.CodeCursorExpired, wire.ParamCursor, "the feed can't continue at this cursor, which is "+
 			"too old, or from before a purge, a restore, a change of the shards or the creation of this collection; "+
@@ -138,7 +138,7 @@ func (x *exchange) recheck() error {
 func (x *exchange) awaitChange(ctx context.Context, in *feed.Request) error {
 	defer x.s.consumers.Add(-1)
 	if x.s.consumers.Add(1) > int64(x.s.opts.MaxConsumers) {
-		x.s.metrics.refused.WithLabelValues(string(classFeed), string(contract.Concurrency)).Inc()
+		x.s.metrics.CountOverload(string(classFeed))
 		return &contract.OverloadError{
 			Reason:     contract.Concurrency,
 			RetryAfter: time.Second,

@@ -167,7 +167,7 @@ func TestAWaitingConsumerGetsOnlyWhatItsTokenAllows(t *testing.T) {
 	n.want(t, 400, nil, "GET", notesChanges+"cursor="+n.changes(t, "", root...).Cursor, "", n.as(token)...)
 
 	waiting := n.follow(t, token)
-	if served, _ := n.server.gates[classFeed].now(); served != 0 {
+	if served, _ := n.server.gates[classFeed].Load(); served != 0 {
 		t.Errorf("a waiting consumer holds %d places", served)
 	}
 	n.want(t, 204, nil, "DELETE", notesDocs+"theirs", "", root...)

@@ -81,15 +81,7 @@ func (c *call) checkCluster() error {
 
 // openCollection returns the collection of the request, or 404.
 func (c *call) openCollection(v View) (*snippet.Collection, error) {
-	coll, err := v.Collection(c.collection)
-	return c.requireCollection(coll, err)
-}
-
-func (c *call) requireCollection(coll *snippet.Collection, err error) (*snippet.Collection, error) {
-	if err == nil && coll == nil {
-		err = apierr.New(wire.CodeNotFound, "", "there is no collection %q", c.collection)
-	}
-	return coll, err
+	return query.OpenCollection(v, c.collection)
 }
 
 // countedCollection is openCollection with the counts summed over all shards. Other callers need only the settings,
@@ -99,7 +91,10 @@ func (c *call) countedCollection(v View) (*snippet.Collection, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.requireCollection(withShardTotals(v, coll))
+	if coll, err = withShardTotals(v, coll); err == nil && coll == nil {
+		err = query.NoCollection(c.collection)
+	}
+	return coll, err
 }
 
 // withShardTotals adds the counts of the other shards, if the view spans several. It returns nil if the collection
@@ -119,15 +114,6 @@ func (c *call) openDocument(v View) (*snippet.Collection, *snippet.Document, err
 	if err != nil {
 		return nil, nil, err
 	}
-	key := c.keyIn(coll, c.id)
-	doc, err := v.Document(coll.ID, key)
-	if err == nil && c.missing(doc) {
-		hint := ""
-		if coll.IDsPerOwner && !snippet.KeyHasOwner(key) {
-			hint = "; its ids are per owner, so name the document's owner with owner_type and owner_id"
-		}
-		err = apierr.New(wire.CodeNotFound, "", "there is no document %s in collection %q%s",
-			snippet.QuoteDocument(key), c.collection, hint)
-	}
+	doc, err := c.lookup().Document(v, coll, c.id)
 	return coll, doc, err
 }

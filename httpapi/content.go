@@ -7,10 +7,10 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/klauspost/compress/gzip"
-
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -50,7 +50,7 @@ type contentWriter struct {
 	sent int // bytes, before compression
 	// out and packer are set when the first piece is sent, packer if it is compressed.
 	out    io.Writer
-	packer *gzip.Writer
+	packer io.WriteCloser
 }
 
 func newContentWriter(c *call, v View, coll *snippet.Collection, contentType string) *contentWriter {
@@ -95,7 +95,7 @@ func (w *contentWriter) document(doc *snippet.Document, withSnippets bool) error
 
 // open writes an object without its closing brace.
 func (w *contentWriter) open(head any) (err error) {
-	if w.buf, err = appendJSON(w.buf, head); err == nil {
+	if w.buf, err = jsonbody.Append(w.buf, head); err == nil {
 		w.buf = w.buf[:len(w.buf)-len("}")]
 	}
 	return err
@@ -164,8 +164,7 @@ func (w *contentWriter) start() error {
 	}
 	w.out = w.c.g.Writer
 	if packed {
-		w.packer = packers.Get().(*gzip.Writer)
-		w.packer.Reset(w.out)
+		w.packer = transport.PackStream(w.out)
 		w.out = w.packer
 	}
 	return nil
@@ -179,7 +178,6 @@ func (w *contentWriter) end() (*reply, error) {
 	_ = w.flush(1) // here and below, an error means that the client is gone
 	if w.packer != nil {
 		_ = w.packer.Close()
-		packers.Put(w.packer)
 	}
 	return &reply{written: true}, nil
 }
@@ -246,7 +244,7 @@ func exportDocuments(c *call, v View) (*reply, error) {
 // exportLine writes a document as the input that makes it again. The time of the
 // last change is left out: importing the document is a change.
 func (w *contentWriter) exportLine(doc *snippet.Document) error {
-	created := timeOf(doc.CreatedMs)
+	created := jsonbody.Time(doc.CreatedMs)
 	head := wire.DocumentInput{
 		ID:        snippet.DocumentID(doc.ID),
 		Owner:     renderOwner(doc.Owner),
@@ -271,5 +269,5 @@ func appendExportSnippet(b []byte, s *snippet.Snippet) ([]byte, error) {
 		out.Model = s.Model
 		out.VectorBase64 = wire.EncodeBase64(s.Vector)
 	}
-	return appendJSON(b, out)
+	return jsonbody.Append(b, out)
 }

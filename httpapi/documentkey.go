@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -21,14 +22,6 @@ func (x *exchange) checkDocumentOwner() (err error) {
 		x.documentOwner, err = x.owner()
 	}
 	return err
-}
-
-// keyIn returns the key of the document that the request means by an id.
-func (c *call) keyIn(coll *snippet.Collection, id string) string {
-	if !coll.IDsPerOwner {
-		return id
-	}
-	return snippet.DocumentKey(id, cmp.Or(c.documentOwner, c.scope))
 }
 
 // renderIDs returns a collection's setting ids.
@@ -56,4 +49,9 @@ func (c *call) exportStart(owner snippet.Owner) (key string, err error) {
 		return "", apierr.BadParameter(wire.ParamAfter, err)
 	}
 	return snippet.DocumentKey(id, cmp.Or(after, owner)), nil
+}
+
+// lookup says which documents the request means by their ids.
+func (c *call) lookup() query.Lookup {
+	return query.Lookup{Owner: cmp.Or(c.documentOwner, c.scope), NowMs: c.nowMs()}
 }

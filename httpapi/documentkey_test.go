@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/julep"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -323,7 +324,7 @@ var ownedRequests = map[string][]struct {
 
 // No response, error text or log line has a document key, and Ann's token sees nothing of Bob.
 func TestDocumentKeysStayInTheServer(t *testing.T) {
-	const prefix, collection = "/v1/collections/:collection", "/v1/collections/" + julepCollection
+	const prefix, collection = "/v1/collections/:collection", "/v1/collections/" + julep.Collection
 	n := startSecured(t)
 	ann := n.token(t, `{"role":"write","owner":`+annJSON+`}`)
 	showsKey := func(text string) bool {

@@ -29,18 +29,6 @@ type exchange struct {
 	bodyRead bool // nothing of the body is left on the connection
 }
 
-// setDeadlines bounds the time on the connection. The read deadline is later
-// than the context's, because net/http cancels the request when it passes.
-func (x *exchange) setDeadlines() {
-	control := http.NewResponseController(x.g.Writer)
-	now := time.Now()
-	// Only a writer without a connection, as in tests, returns an error.
-	if x.g.Request.ContentLength != 0 { // else there is nothing to read
-		_ = control.SetReadDeadline(now.Add(x.timeout + time.Second))
-	}
-	_ = control.SetWriteDeadline(now.Add(x.timeout + responseGrace))
-}
-
 // requestID returns the client's request id if it is well formed, or else a new one. The id is no secret, so
 // non-cryptographic random numbers are good enough.
 func requestID(requested string) string {

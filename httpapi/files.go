@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"context"
 	"net/http"
 	"strings"
 	"time"
@@ -13,38 +12,11 @@ import (
 )
 
 const (
-	// maxFileBytes bounds an uploaded file, and also the documents that it yields, which are in memory together.
-	maxFileBytes = 64 << 20
 	// usualFileBytes is the memory that a file of unknown length gets at first.
 	usualFileBytes = 1 << 20
 	// maxFileName bounds the name of an uploaded file, like the longest path on Linux.
 	maxFileName = 4096
 )
-
-// fileMemory returns how much of the memory for bodies all uploads may take together. The rest stays free for other
-// requests, which would otherwise fail for as long as a few large files are parsed.
-func (o *settings) fileMemory() int64 { return o.BodyMemory / 2 }
-
-// fileLimit returns the largest file that this node accepts. It leaves as much memory for the file's documents.
-func (o *settings) fileLimit() int64 { return min(maxFileBytes, o.fileMemory()/2) }
-
-// reserveFileMemory is reserveMemory for uploads.
-func (s *service) reserveFileMemory(ctx context.Context, n int64) (free func(), err error) {
-	wait, cancel := context.WithTimeout(ctx, s.opts.QueueWait)
-	defer cancel()
-	if s.files.Acquire(wait, n) != nil {
-		return nil, s.noMemory("the memory for uploaded files is used up")
-	}
-	freeBody, err := s.reserveMemory(ctx, n)
-	if err != nil {
-		s.files.Release(n)
-		return nil, err
-	}
-	return func() {
-		freeBody()
-		s.files.Release(n)
-	}, nil
-}
 
 // checkFileType refuses a form. Otherwise the Content-Type of a file is ignored, because clients rarely know it.
 func (x *exchange) checkFileType() error {

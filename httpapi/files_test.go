@@ -204,11 +204,10 @@ func TestRefusedUploadsStoreNothing(t *testing.T) {
 		t.Error("something was stored")
 	}
 	// A response may arrive before its handler has returned.
-	ctx, cancel := contextFor(n.server.opts.DefaultTimeout)
-	defer cancel()
-	if n.server.files.Acquire(ctx, n.server.opts.fileMemory()) != nil {
-		t.Fatal("the memory of the uploads was not released")
-	}
+	waitFor(t, "the memory of the uploads", func() bool {
+		_, err := n.server.memory.ReserveFile(t.Context(), n.server.opts.BodyMemory/2)
+		return err == nil
+	})
 	// Now the memory for uploads is used up, and other writes still get theirs.
 	n.want(t, 503, nil, "POST", filesPath+"?name=a.txt", "x")
 	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/d", `{"content":"x"}`)

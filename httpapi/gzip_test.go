@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -92,11 +93,11 @@ func TestGzipImports(t *testing.T) {
 func TestGzipAnswers(t *testing.T) {
 	n := startNode(t, nil)
 	const small, large, streamed = "/v1/collections/c/docs/small", "/v1/collections/c/docs/large", "/v1/collections/c/docs/streamed"
-	text := strconv.Quote(strings.Repeat("some text ", gzipFrom/10))
+	text := strconv.Quote(strings.Repeat("some text ", transport.GzipFrom/10))
 	n.want(t, 201, nil, "PUT", small, `{"snippets":[{"content":"x","vector":[1,2]}]}`)
 	n.want(t, 201, nil, "PUT", large, `{"content":`+text+`}`)
 	var numbers strings.Builder
-	for i := range gzipFrom / 16 {
+	for i := range transport.GzipFrom / 16 {
 		fmt.Fprint(&numbers, i, " ")
 	}
 	n.want(t, 201, nil, "PUT", streamed, `{"content":[`+strings.Repeat(strconv.Quote(numbers.String())+",", 20)+`"x"]}`)
@@ -156,7 +157,7 @@ func TestWeakTags(t *testing.T) {
 	n := startNode(t, nil)
 	const path = "/v1/collections/c/docs/d"
 	tag := n.want(t, 201, nil, "PUT", path, `{"content":"x"}`).header.Get("ETag")
-	for _, known := range []string{"W/" + tag, `"1",W/` + tag, "W/" + packedTag(tag)} {
+	for _, known := range []string{"W/" + tag, `"1",W/` + tag, "W/" + transport.PackedTag(tag)} {
 		n.want(t, 304, nil, "GET", path, "", "If-None-Match", known)
 	}
 	n.want(t, 200, nil, "GET", path, "", "If-None-Match", `W/"1", "x"`)

@@ -49,7 +49,7 @@ func startNode(tb testing.TB, change func(*settings)) *node {
 		change(&o)
 	}
 	b := newBackend(tb)
-	b.guard = NewGuard(b, o.Options)
+	b.guard, b.now = NewGuard(b, o.Options), o.Now
 	s, err := newServer(b, b, o)
 	if err != nil {
 		tb.Fatal(err)

@@ -70,7 +70,7 @@ func TestSlowImportsOverHTTP2(t *testing.T) {
 	close(release)
 	imports.Wait()
 	n.want(t, http.StatusOK, nil, http.MethodPut, "/v1/collections/c/docs/other", `{"content":"y"}`)
-	if opened := n.server.conns.Load(); opened != 1 {
+	if opened := n.server.transport.Connections(); opened != 1 {
 		t.Errorf("the client needed %d connections", opened)
 	}
 }

@@ -2,9 +2,11 @@ package httpapi
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/http"
 	"runtime/debug"
@@ -16,7 +18,9 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -82,11 +86,8 @@ type importRun struct {
 	idsPerOwner bool
 	// newest is the line that was read last; only the reader uses it.
 	newest *importLine
-	body   *deadlineReader
+	body   *transport.StreamReader
 }
-
-// errGaveUp is the error of a line whose wait ended before it was proposed.
-var errGaveUp = errors.New("httpapi: the import ended before this line was proposed")
 
 // importDocuments serves the import.
 func importDocuments(x *exchange) (*reply, error) {
@@ -132,12 +133,12 @@ func (x *exchange) admitStream() error {
 	ctx, cancel := context.WithTimeout(x.ctx(), x.timeout)
 	defer cancel()
 	err := x.s.backend.CheckAdmission(ctx, x.origin(1))
-	if wait := overRate(err); wait > 0 && wait <= minRetryAfter {
+	if wait := transport.OverRate(err); wait > 0 && wait <= minRetryAfter {
 		// Imports into one collection share its rate limit by waiting for it one line at a time, so a short wait
 		// means only that another import is running.
 		return nil
 	}
-	x.s.countRate(err)
+	x.s.metrics.CountRate(err)
 	if err != nil {
 		return err
 	}
@@ -170,12 +171,12 @@ func (im *importRun) run() error {
 	if err := control.EnableFullDuplex(); err != nil && im.x.g.Request.ProtoMajor < 2 {
 		return fmt.Errorf("httpapi: import: %w", err)
 	}
-	ctx, cancel, body := detach(im.x, control, im.stopped)
+	ctx, cancel, body := transport.Detach(im.x.g.Request, im.x.sent, control, im.x.s.opts.ImportIdle, im.stopped)
 	defer cancel()
 	waits, giveUp := context.WithCancelCause(ctx)
 	im.body, im.giveUp = body, giveUp
 	im.reading, im.end = context.WithCancelCause(ctx)
-	im.body.ask(im.x.g.GetHeader("Expect"))
+	im.body.Ask(im.x.g.GetHeader("Expect"))
 	lines := bufio.NewReaderSize(im.body, importBuffer)
 	// The header goes out before the first line comes in, so that a client that
 	// waits for it before it sends does not wait for ever.
@@ -194,12 +195,12 @@ func (im *importRun) run() error {
 	go func() {
 		defer close(read)
 		im.end(im.read(ctx, waits, lines))
-		im.body.discard()
+		im.body.Discard()
 	}()
 	writeErr := im.write(ctx)
 	cancel()
 	im.end(nil)
-	im.body.finish(writeErr == nil)
+	im.body.Finish(writeErr == nil)
 	<-read
 	im.workers.Wait()
 	return writeErr
@@ -230,7 +231,7 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte) 
 		defer im.memory.Release(line.size)
 		defer close(line.done)
 		// Lines are decoded side by side, and find their places one after the other.
-		line.wrong = im.safely(func() error { return decodeJSON(text, &line.in) })
+		line.wrong = im.safely(func() error { return jsonbody.Decode(text, &line.in) })
 		if ahead != nil {
 			<-ahead.placed
 		}
@@ -362,16 +363,16 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 	giveUp := time.Now().Add(s.opts.ImportRetry)
 	for attempt := 0; ; attempt++ {
 		var result *command.Result
-		err := waitTurn(waits, im.turn, func() (err error) {
+		err := transport.WaitTurn(waits, im.turn, func() (err error) {
 			if s.imported.Acquire(waits, 1) != nil {
-				return errGaveUp
+				return transport.ErrGaveUp
 			}
 			result, err = im.propose(ctx, p)
 			return err
 		})
 		var overload *contract.OverloadError
 		switch {
-		case errors.Is(err, errGaveUp):
+		case errors.Is(err, transport.ErrGaveUp):
 			return gaveUp(waits)
 		case err == nil:
 			if !result.GetOutcome().Kept() && time.Now().Before(giveUp) {
@@ -405,29 +406,26 @@ func (im *importRun) propose(ctx context.Context, p *write.Proposal) (*command.R
 	return im.x.write.Submit(ctx, p)
 }
 
-// waitTurn retries the write of an import's line while it exceeds a rate limit. The lines of one import share turn, a
-// semaphore of size 1, and wait one after the other. Otherwise each refill of the token bucket would wake all of
-// them. The error is errGaveUp if the wait was cut short.
-func waitTurn(ctx context.Context, turn *semaphore.Weighted, write func() error) error {
-	err := write()
-	if overRate(err) == 0 {
-		return err
-	}
-	if turn.Acquire(ctx, 1) != nil {
-		return errGaveUp
-	}
-	defer turn.Release(1)
-	for {
-		err := write()
-		wait := overRate(err)
-		if wait == 0 {
-			return err
+// read cuts the body into lines and starts each, until the import is stopped
+// or something else ends the reading, which is returned: io.EOF is the end of
+// a whole body. Blank lines count, and are skipped.
+func (im *importRun) read(ctx, waits context.Context, body *bufio.Reader) error {
+	for number := 1; ; number++ {
+		text, err := wire.ReadLine(body, maxImportLine)
+		im.x.received += int64(len(text))
+		if im.stopped() {
+			return nil
 		}
-		if !contract.Pause(ctx, min(wait, ratePause)) {
-			return errGaveUp
+		if err != nil && !errors.Is(err, io.EOF) {
+			return err // the last line may be half of one
+		}
+		if trimmed := bytes.TrimSpace(text); len(trimmed) > 0 {
+			if !im.start(ctx, waits, number, trimmed) {
+				return nil
+			}
+		}
+		if err != nil {
+			return err
 		}
 	}
 }
-
-// ratePause bounds one wait for a rate limit, so that a changed limit takes effect soon.
-const ratePause = time.Second

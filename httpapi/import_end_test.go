@@ -205,7 +205,7 @@ func TestImportOfADisconnectedClient(t *testing.T) {
 		<-proposed
 		_ = conn.Close()
 		waitFor(t, "the end of the import", func() bool {
-			served, _ := n.server.gates[classBulk].now()
+			served, _ := n.server.gates[classBulk].Load()
 			return served == 0
 		})
 		close(release)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -72,7 +73,7 @@ func (im *importRun) write(ctx context.Context) error {
 		if im.x.query.errorsOnly && (line.result.Code == "" || full) {
 			continue
 		}
-		text, err := encodeJSON(&line.result)
+		text, err := jsonbody.Encode(&line.result)
 		if err != nil {
 			return err
 		}
@@ -85,7 +86,7 @@ func (im *importRun) write(ctx context.Context) error {
 	}
 	last.Done = true
 	im.explainEnd(last)
-	text, err := encodeJSON(last)
+	text, err := jsonbody.Encode(last)
 	if err != nil {
 		return err
 	}

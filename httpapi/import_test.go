@@ -226,7 +226,7 @@ func TestImportBackpressure(t *testing.T) {
 		}
 	}
 	// After a while the server disconnects the client.
-	waitFor(t, "the end of the import", func() bool { served, _ := n.server.gates[classBulk].now(); return served == 0 })
+	waitFor(t, "the end of the import", func() bool { served, _ := n.server.gates[classBulk].Load(); return served == 0 })
 }
 
 func TestImportOfALongLine(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -23,8 +24,8 @@ func TestDocumentsAndSnippetsAreTheSameJSON(t *testing.T) {
 			ID:           text.Draw(t, "id"),
 			Title:        text.Draw(t, "title"),
 			Metadata:     []byte(rapid.SampledFrom([]string{`{}`, `{"a":[1,"b"]}`}).Draw(t, "metadata")),
-			CreatedAt:    timeOf(number.Draw(t, "created")),
-			UpdatedAt:    timeOf(number.Draw(t, "updated")),
+			CreatedAt:    jsonbody.Time(number.Draw(t, "created")),
+			UpdatedAt:    jsonbody.Time(number.Draw(t, "updated")),
 			Revision:     rapid.Uint64().Draw(t, "revision"),
 			SnippetCount: rapid.Int().Draw(t, "snippets"),
 		}
@@ -54,7 +55,7 @@ func TestDocumentsAndSnippetsAreTheSameJSON(t *testing.T) {
 }
 
 func same(t *rapid.T, v any, got []byte) {
-	want, err := encodeJSON(v)
+	want, err := jsonbody.Encode(v)
 	if err != nil || string(got) != string(want) {
 		t.Fatalf("got  %s\nwant %s, %v", got, want, err)
 	}

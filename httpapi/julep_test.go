@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -174,7 +175,8 @@ func TestJulepOffsetSpansPages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found, err := documentsFrom(t.Context(), shortPages{v}, coll, snippet.ListQuery{Order: snippet.ByID, Limit: 3}, 5)
+	q := snippet.ListQuery{Order: snippet.ByID, Limit: 3}
+	found, err := query.DocumentsFrom(t.Context(), shortPages{v}, coll, q, 5)
 	if err != nil || len(found) != 3 || found[0].ID != "5" || found[2].ID != "7" {
 		t.Errorf("%+v, %v", found, err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -62,13 +63,13 @@ func checkRateLimits(rules []wire.RateLimit) (*command.SetLimits, error) {
 		return nil, apierr.Field("rate_limits", "may have %d items, it has %d", maxRateLimits, len(rules))
 	}
 	set := &command.SetLimits{}
-	seen := map[limitKey]bool{}
+	seen := map[[2]string]bool{}
 	for i, r := range rules {
 		path := fmt.Sprintf("rate_limits[%d].", i)
 		if err := checkRateLimit(path, r); err != nil {
 			return nil, err
 		}
-		key := limitKey{r.Scope, r.Name}
+		key := [2]string{r.Scope, r.Name}
 		if seen[key] {
 			return nil, apierr.Field(path+"name", "is %q, and there is already a limit for this %s", r.Name, r.Scope)
 		}
@@ -84,16 +85,16 @@ func checkRateLimits(rules []wire.RateLimit) (*command.SetLimits, error) {
 }
 
 func checkRateLimit(path string, r wire.RateLimit) error {
-	if r.Scope != scopeCollection && r.Scope != scopeToken {
+	if r.Scope != transport.ScopeCollection && r.Scope != transport.ScopeToken {
 		return apierr.Field(path+"scope", "must be collection or token")
 	}
-	if r.Scope == scopeCollection && r.Name != eachOne {
+	if r.Scope == transport.ScopeCollection && r.Name != transport.EachOne {
 		if err := snippet.ValidateName(path+"name", r.Name); err != nil {
 			return err
 		}
 	}
 	validToken := r.Name != "" && len(r.Name) <= maxKeyBytes && visible(r.Name) && !strings.Contains(r.Name, ".")
-	if r.Scope == scopeToken && !validToken {
+	if r.Scope == transport.ScopeToken && !validToken {
 		return apierr.Field(path+"name",
 			"must be the id of a token, 1 to %d visible ASCII characters without a dot", maxKeyBytes)
 	}

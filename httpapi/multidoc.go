@@ -49,9 +49,10 @@ func getByIDs(c *call, v View) (*reply, error) {
 // writeByIDs writes a page of the documents that have the ids from position next on, each of which means at most one
 // document. It returns where the next page begins.
 func (w *contentWriter) writeByIDs(ids []string, next int) (idsPlace, error) {
+	lookup := w.c.lookup()
 	keys := make([]string, len(ids))
 	for i, id := range ids {
-		keys[i] = w.c.keyIn(w.coll, id)
+		keys[i] = lookup.Key(w.coll, id)
 	}
 	if err := w.view.Gather(w.c.ctx(), keys[next:]); err != nil {
 		return idsPlace{}, err
@@ -61,7 +62,7 @@ func (w *contentWriter) writeByIDs(ids []string, next int) (idsPlace, error) {
 		if err != nil {
 			return idsPlace{}, err
 		}
-		if w.c.missing(doc) {
+		if lookup.Missing(doc) {
 			continue
 		}
 		w.comma(written)

@@ -21,6 +21,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -548,7 +549,7 @@ func TestOpenAPITexts(t *testing.T) {
 				continue
 			}
 			into := reflect.New(reflect.TypeOf(value)).Interface()
-			if err := decodeJSON([]byte(exampleText(content.Example)), into); err != nil {
+			if err := jsonbody.Decode([]byte(exampleText(content.Example)), into); err != nil {
 				t.Errorf("%s: example %s: %v", name, content.Example, err)
 			}
 		}

@@ -31,22 +31,11 @@ func (m writeMetrics) Proposed(err error) {
 	}
 }
 
-func (m writeMetrics) Failed(err error) { m.s.countRate(err) }
+func (m writeMetrics) Failed(err error) { m.s.metrics.CountRate(err) }
 
 func (m writeMetrics) Expired() {
-	m.s.metrics.refused.WithLabelValues("deadline", reasonDeadline).Inc()
+	m.s.metrics.CountExpired()
 }
-
-// fileMemory implements write.Memory.
-type fileMemory struct{ s *service }
-
-func (m fileMemory) FileLimit() int64 { return m.s.opts.fileLimit() }
-
-func (m fileMemory) ReserveFile(ctx context.Context, n int64) (free func(), err error) {
-	return m.s.reserveFileMemory(ctx, n)
-}
-
-func (m fileMemory) Exhausted(detail string) error { return m.s.noMemory(detail) }
 
 // connectOperations sets s.node, s.writer and s.searcher.
 func (s *service) connectOperations() {
@@ -58,7 +47,7 @@ func (s *service) connectOperations() {
 		Parser:          o.Parser,
 		Sharded:         s.sharded,
 		MaxTimeout:      o.MaxTimeout,
-		Memory:          fileMemory{s},
+		Memory:          s.memory,
 		Metrics:         writeMetrics{s},
 		Logger:          s.log,
 	})

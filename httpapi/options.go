@@ -8,28 +8,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/parser"
 )
 
 const (
-	// readHeaderTimeout ends connections that never finish their header.
-	readHeaderTimeout = 5 * time.Second
-	// idleTimeout closes unused connections.
-	idleTimeout = 90 * time.Second
-	// responseGrace is the time that a response has to reach the client after the
-	// request's deadline. A client that doesn't read is cut off then.
-	responseGrace = 30 * time.Second
 	// minRetryAfter and maxRetryAfter bound Retry-After. After a longer wait
 	// another try is worth more than a better estimate.
-	minRetryAfter = time.Second
+	minRetryAfter = transport.MinRetryAfter
 	maxRetryAfter = 30 * time.Second
-)
-
-// How much HTTP/2 buffers of bodies that are not read yet. Waiting imports (settings.BulkConcurrency) must
-// not use up a connection's buffer, because they would block its other requests.
-const (
-	http2StreamBuffer     = 256 << 10
-	http2ConnectionBuffer = 8 << 20
 )
 
 // The largest bodies. A command is at most 2 MiB in the log. Its JSON may be

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -40,7 +41,7 @@ func appendMissingShards(b []byte, missing []string) []byte {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = appendText(b, name)
+		b = jsonbody.AppendText(b, name)
 	}
 	return append(b, ']')
 }

@@ -6,110 +6,14 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
-	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// line is a line of an import.
-func line(collection, token string) contract.Write {
-	return contract.Write{Collection: collection, Token: token, Operations: 1, Line: true}
-}
-
-// lines simulates an import with n concurrent lines until the test ends, and counts the lines that pass.
-func lines(t *testing.T, r *rateLimits, rules []*command.RateLimit, collection, token string, n int) *atomic.Int64 {
-	var passed atomic.Int64
-	turn := semaphore.NewWeighted(1)
-	for range n {
-		go func() {
-			write := func() error { return r.admit(rules, line(collection, token), true) }
-			for waitTurn(t.Context(), turn, write) == nil {
-				passed.Add(1)
-			}
-		}()
-	}
-	return &passed
-}
-
-// An import leaves half of the burst for single writes, however many lines are waiting.
-func TestSingleWritesDuringAnImport(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRateLimits(time.Now)
-		rules := []*command.RateLimit{{Scope: "collection", Name: "c", WritesPerSecond: 50, Burst: 50}}
-		passed := lines(t, r, rules, "c", "", 64)
-		for i := range 100 {
-			time.Sleep(100 * time.Millisecond)
-			if err := r.admit(rules, single("c", ""), true); err != nil {
-				t.Fatalf("write %d: %v", i, err)
-			}
-		}
-		if n := passed.Load(); n < 390 || n > 450 { // 500 in ten seconds, without the 100 writes, and half of a burst
-			t.Errorf("%d lines passed", n)
-		}
-	})
-}
-
-func TestImportUsesTheWholeRate(t *testing.T) {
-	for _, limit := range []struct {
-		rate  float64
-		burst uint32
-	}{{50, 50}, {5000, 5000}, {2, 1}, {10, 2}} {
-		synctest.Test(t, func(t *testing.T) {
-			r := newRateLimits(time.Now)
-			rules := []*command.RateLimit{{Scope: "token", Name: "*", WritesPerSecond: limit.rate, Burst: limit.burst}}
-			passed := lines(t, r, rules, "c", "t", 64)
-			time.Sleep(10*time.Second + time.Millisecond)
-			least, most := int64(10*limit.rate), int64(10*limit.rate)+int64(limit.burst)+5
-			if n := passed.Load(); n < least || n > most {
-				t.Errorf("%g:%d: %d lines passed, want %d to %d", limit.rate, limit.burst, n, least, most)
-			}
-		})
-	}
-}
-
-// Waiting lines notice new rules.
-func TestImportNoticesNewLimits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRateLimits(time.Now)
-		var mu sync.Mutex
-		rules := []*command.RateLimit{{Scope: "collection", Name: "c", WritesPerSecond: 0.001, Burst: 1}}
-		now := func() []*command.RateLimit {
-			mu.Lock()
-			defer mu.Unlock()
-			return rules
-		}
-		var passed atomic.Int64
-		turn := semaphore.NewWeighted(1)
-		for range 8 {
-			go func() {
-				if waitTurn(t.Context(), turn, func() error { return r.admit(now(), line("c", ""), true) }) == nil {
-					passed.Add(1)
-				}
-			}()
-		}
-		synctest.Wait()
-		if passed.Load() != 1 {
-			t.Fatalf("%d lines passed", passed.Load())
-		}
-		mu.Lock()
-		rules = nil
-		mu.Unlock()
-		time.Sleep(2 * ratePause)
-		if passed.Load() != 8 {
-			t.Errorf("%d lines passed", passed.Load())
-		}
-	})
-}
-
-// The same with a server.
+// An import leaves half of the burst for single writes.
 func TestImportLeavesHalfOfTheBurst(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 200, nil, "PUT", "/v1/cluster/limits",

@@ -2,12 +2,11 @@ package httpapi
 
 import (
 	"encoding/hex"
-	"encoding/json"
 	"net/http"
 	"net/url"
-	"time"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -23,22 +22,12 @@ var appliedStatus = map[command.Outcome]int{
 	command.Outcome_DONE:    http.StatusOK,
 }
 
-func timeOf(ms int64) wire.Time { return wire.Time{Time: time.UnixMilli(ms).UTC()} }
-
 // expiryOf returns the time at which a document expires; nil: never.
 func expiryOf(ms int64) *wire.Time {
 	if ms == 0 {
 		return nil
 	}
-	return new(timeOf(ms))
-}
-
-// metadataOf returns stored metadata; {} if there is none.
-func metadataOf(canonical []byte) json.RawMessage {
-	if len(canonical) == 0 {
-		return json.RawMessage("{}")
-	}
-	return canonical
+	return new(jsonbody.Time(ms))
 }
 
 func renderOwner(o snippet.Owner) *wire.Owner {
@@ -55,9 +44,9 @@ func renderDocument(collection string, d *snippet.Document) wire.Document {
 		ID:           snippet.DocumentID(d.ID),
 		Owner:        renderOwner(d.Owner),
 		Title:        d.Title,
-		Metadata:     metadataOf(d.Metadata),
-		CreatedAt:    timeOf(d.CreatedMs),
-		UpdatedAt:    timeOf(d.UpdatedMs),
+		Metadata:     jsonbody.Metadata(d.Metadata),
+		CreatedAt:    jsonbody.Time(d.CreatedMs),
+		UpdatedAt:    jsonbody.Time(d.UpdatedMs),
 		Revision:     d.Revision,
 		SnippetCount: d.SnippetCount,
 		ExpiresAt:    expiryOf(d.ExpiresMs),
@@ -71,9 +60,9 @@ func renderResultDocument(d *command.ResultDocument) wire.Document {
 		ID:           snippet.DocumentID(d.GetId()),
 		Owner:        renderOwner(write.OwnerOf(d.GetOwner())),
 		Title:        d.GetTitle(),
-		Metadata:     metadataOf(d.GetMetadata()),
-		CreatedAt:    timeOf(d.GetCreatedMs()),
-		UpdatedAt:    timeOf(d.GetUpdatedMs()),
+		Metadata:     jsonbody.Metadata(d.GetMetadata()),
+		CreatedAt:    jsonbody.Time(d.GetCreatedMs()),
+		UpdatedAt:    jsonbody.Time(d.GetUpdatedMs()),
 		Revision:     d.GetRevision(),
 		SnippetCount: int(d.GetSnippetCount()),
 		ExpiresAt:    expiryOf(d.GetExpiresMs()),
@@ -126,8 +115,8 @@ func (s *service) renderCollection(v View, c *snippet.Collection) wire.Collectio
 		Alpha:       c.Alpha,
 		Rerank:      c.Rerank,
 		Analyzer:    string(c.Analyzer),
-		CreatedAt:   timeOf(c.CreatedMs),
-		UpdatedAt:   timeOf(c.UpdatedMs),
+		CreatedAt:   jsonbody.Time(c.CreatedMs),
+		UpdatedAt:   jsonbody.Time(c.UpdatedMs),
 		Revision:    c.Revision,
 		Documents:   c.Documents,
 		Snippets:    c.Snippets,
@@ -157,8 +146,8 @@ func renderResultCollection(c *command.ResultCollection) wire.Collection {
 		Dimension:   int(c.GetDimension()),
 		Metric:      c.GetMetric(),
 		Analyzer:    c.GetAnalyzer(),
-		CreatedAt:   timeOf(c.GetCreatedMs()),
-		UpdatedAt:   timeOf(c.GetUpdatedMs()),
+		CreatedAt:   jsonbody.Time(c.GetCreatedMs()),
+		UpdatedAt:   jsonbody.Time(c.GetUpdatedMs()),
 		Revision:    c.GetRevision(),
 		Documents:   c.GetDocuments(),
 		Snippets:    c.GetSnippets(),

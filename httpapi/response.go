@@ -11,6 +11,8 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -22,8 +24,8 @@ func (x *exchange) respond(rep *reply) {
 	h := x.g.Writer.Header()
 	if rep.etag != 0 {
 		tag := wire.ETag(rep.etag)
-		if rep.status == http.StatusNotModified && strings.Contains(x.headers("If-None-Match"), packedTag(tag)) {
-			tag = packedTag(tag) // the client has the zipped response
+		if rep.status == http.StatusNotModified && strings.Contains(x.headers("If-None-Match"), transport.PackedTag(tag)) {
+			tag = transport.PackedTag(tag) // the client has the zipped response
 		}
 		h.Set("ETag", tag)
 	}
@@ -32,7 +34,7 @@ func (x *exchange) respond(rep *reply) {
 	}
 	content, contentType := rep.raw, rep.contentType
 	if rep.body != nil {
-		encoded, err := encodeJSON(rep.body)
+		encoded, err := jsonbody.Encode(rep.body)
 		if err != nil {
 			x.fail(err)
 			return
@@ -75,7 +77,7 @@ func (x *exchange) fail(err error) {
 	if x.route.Creates && e.Code == wire.CodeAlreadyExists {
 		p.Status = http.StatusConflict // the client set no condition that could have failed
 	}
-	content, err := encodeJSON(p)
+	content, err := jsonbody.Encode(p)
 	if err != nil {
 		content = nil // a problem is made of texts and numbers: it can't fail
 	}
@@ -105,7 +107,7 @@ func (x *exchange) send(status int, contentType string, content []byte) {
 		h.Set("Content-Type", contentType)
 	}
 	if x.packs(contentType, len(content)) {
-		content = pack(content)
+		content = transport.Pack(content)
 	}
 	if status != http.StatusNoContent && status != http.StatusNotModified {
 		h.Set("Content-Length", strconv.Itoa(len(content)))
@@ -184,4 +186,9 @@ func retryAfterSeconds(e *apierr.Error) int {
 	wait := min(max(e.RetryAfter, minRetryAfter), maxRetryAfter)
 	wait += rand.N(wait/2 + 1)
 	return int((wait + time.Second/2) / time.Second) // at least 1
+}
+
+// packs reports whether the response is compressed, and sets the header for it. Vectors as base64 hardly get shorter.
+func (c *call) packs(contentType string, length int) bool {
+	return c.query.vectors != vectorsAsBase64 && transport.Packs(c.g.Writer, c.g.Request, contentType, length)
 }

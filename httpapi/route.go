@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -107,7 +108,7 @@ var (
 	searchJSON   = body{Types: []string{wire.TypeJSON}, Max: maxSearchBody, Usual: usualSearchBody}
 	jsonOrVector = body{Types: []string{wire.TypeJSON, wire.TypeVector}, Max: maxCommandBody}
 	importLines  = body{Types: []string{wire.TypeNDJSON}, Max: maxImportLine}
-	fileBody     = body{Types: []string{wire.TypeFile}, Max: maxFileBytes, Usual: usualFileBytes, File: true}
+	fileBody     = body{Types: []string{wire.TypeFile}, Max: transport.MaxFileBytes, Usual: usualFileBytes, File: true}
 )
 
 var (

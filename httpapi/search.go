@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -21,20 +21,32 @@ func searchSnippets(c *call) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	result, took, err := c.search(q)
+	r, err := c.searchRequest()
 	if err != nil {
 		return nil, err
 	}
-	if result == nil {
-		return nil, apierr.New(wire.CodeNotFound, "", "there is no collection %q", c.collection)
+	result, err := c.s.searcher.Search(c.ctx(), r, q)
+	if err != nil {
+		return nil, err
+	}
+	c.index, c.term = result.Index, result.Term
+	if result.Found == nil {
+		return nil, query.NoCollection(c.collection)
 	}
 	form := vectorsAsNumbers
 	if in.EmbeddingsBase64 {
 		form = vectorsAsBase64
 	}
 	const typicalHitBytes = 512
-	raw := appendSearchResult(make([]byte, 0, (1+len(result.Hits))*typicalHitBytes), renderSearch(result, took, form))
+	out := renderSearch(result.Found, result.Took, form)
+	raw := appendSearchResult(make([]byte, 0, (1+len(out.Hits))*typicalHitBytes), out)
 	return &reply{status: http.StatusOK, raw: raw, contentType: wire.TypeJSON}, nil
+}
+
+// searchRequest says where the request's search looks.
+func (c *call) searchRequest() (query.Request, error) {
+	want, err := c.consistency()
+	return query.Request{Collection: c.collection, Scope: c.scope, Consistency: want}, err
 }
 
 func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) *wire.SearchResult {
@@ -63,7 +75,7 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 			Highlights:   h.Highlights,
 			Title:        h.Document.Title,
 			Owner:        renderOwner(h.Document.Owner),
-			Metadata:     json.RawMessage(metadataOf(h.Document.Metadata)),
+			Metadata:     json.RawMessage(jsonbody.Metadata(h.Document.Metadata)),
 			Revision:     h.Document.Revision,
 		}
 		if h.Relevance != nil {
@@ -72,16 +84,4 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 		out.Hits[i].Vector, out.Hits[i].VectorBase64 = renderVector(h.Vector, form)
 	}
 	return out
-}
-
-// search searches the collection of the request. The result is nil if there is none.
-func (c *call) search(q *snippet.Search) (*snippet.SearchResult, time.Duration, error) {
-	want, err := c.consistency()
-	if err != nil {
-		return nil, 0, err
-	}
-	r := query.Request{Collection: c.collection, Scope: c.scope, Consistency: want}
-	result, err := c.s.searcher.Search(c.ctx(), r, q)
-	c.index, c.term = result.Index, result.Term
-	return result.Found, result.Took, err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -28,7 +29,9 @@ func (s *Server) handler(r *route) gin.HandlerFunc {
 			start: s.opts.Now(),
 		}
 		x.handle()
-		x.linger()
+		if !x.bodyRead {
+			transport.Linger(s.running, g.Writer, x.sent)
+		}
 	}
 }
 
@@ -68,8 +71,8 @@ var checks = []func(*exchange) error{
 
 // serve takes a request through the checks to its route.
 func (x *exchange) serve() (*reply, error) {
-	if preflight, err := x.checkSite(); err != nil || preflight != nil {
-		return preflight, err
+	if preflight, err := x.s.sites.Check(x.g.Writer, x.g.Request); err != nil || preflight {
+		return &reply{status: http.StatusNoContent}, err
 	}
 	if x.route.unrouted() {
 		return x.route.Serve(&x.call)
@@ -86,7 +89,7 @@ func (x *exchange) serve() (*reply, error) {
 		x.g.Request = x.g.Request.WithContext(ctx)
 	}
 	if x.route.Poll != nil {
-		x.setDeadlines()
+		transport.SetDeadlines(x.g.Writer, x.g.Request, x.timeout)
 		return x.route.Poll(x)
 	}
 	leave, err := x.enter()
@@ -96,7 +99,7 @@ func (x *exchange) serve() (*reply, error) {
 	leave = sync.OnceFunc(leave)
 	defer leave()
 	if bounded {
-		x.setDeadlines() // only after enter, to keep refusals cheap
+		transport.SetDeadlines(x.g.Writer, x.g.Request, x.timeout) // only after enter, to keep refusals cheap
 	}
 	switch x.route.Kind {
 	case byProposal, bySteps:
@@ -116,6 +119,13 @@ func (x *exchange) serve() (*reply, error) {
 	}
 	defer v.Close()
 	return x.route.Read(&x.call, v)
+}
+
+func (x *exchange) checkHeaderSize() error { return transport.CheckHeaderSize(x.g.Request) }
+
+func (x *exchange) unpack() (err error) {
+	x.g.Request, err = transport.Unpack(x.g.Writer, x.g.Request)
+	return err
 }
 
 // checkState refuses data routes on a node whose state is wrong.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 )
 
@@ -21,16 +22,16 @@ type service struct {
 	// auditLog gets denied requests and administrators' changes.
 	auditLog *slog.Logger
 	metrics  *metrics
-	sites    *sites
 
 	node     operationsNode
 	writer   *write.Writer
 	searcher *query.Searcher
 
-	gates  map[class]*gate
-	bodies *semaphore.Weighted // bounds the memory of request bodies
-	files  *semaphore.Weighted // bounds the part of it that uploads take
-	tries  *rateLimits         // wrong tokens, by address
+	transport *transport.Server
+	sites     *transport.Sites
+	gates     map[class]*transport.Gate
+	memory    *transport.Memory
+	tries     *transport.RateLimits // wrong tokens, by address
 	// imported bounds the lines of all imports that are proposed at the same time.
 	imported *semaphore.Weighted
 

@@ -60,7 +60,7 @@ func TestSweepsMissNothing(t *testing.T) {
 	path := notes + "/docs?filter=" + url.QueryEscape(`{"odd":{"$in":[0,1]}}`)
 	var result wire.DeleteDocumentsResult
 	n.want(t, 200, &result, "DELETE", path, "")
-	n.guard.now = func() time.Time { return time.Now().Add(-time.Hour) }
+	n.now = func() time.Time { return time.Now().Add(-time.Hour) }
 	putDocuments(t, n, 0, 10)
 	for result.More {
 		n.want(t, 200, &result, "DELETE", path, "")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -112,10 +113,10 @@ func renderToken(t *command.Token) wire.Token {
 		Role:        t.GetRole(),
 		Collections: t.GetCollections(),
 		Owner:       renderOwner(snippet.Owner{Type: t.GetOwner().GetType(), ID: t.GetOwner().GetId()}),
-		CreatedAt:   timeOf(t.GetCreatedMs()),
+		CreatedAt:   jsonbody.Time(t.GetCreatedMs()),
 	}
 	if t.GetExpiresMs() != 0 {
-		expires := timeOf(t.GetExpiresMs())
+		expires := jsonbody.Time(t.GetExpiresMs())
 		out.ExpiresAt = &expires
 	}
 	return out

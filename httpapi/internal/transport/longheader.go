@@ -1,4 +1,4 @@
-package httpapi
+package transport
 
 import (
 	"crypto/tls"
@@ -19,18 +19,17 @@ import (
 const (
 	// maxHeaderRead is what net/http reads. The longest filter takes 1.5 MiB if each of its bytes is escaped.
 	maxHeaderRead = 2 << 20
-	// longHeaderBytes is how much of a header a connection may read without a slot. It is more than
+	// LongHeaderBytes is how much of a header a connection may read without a slot. It is more than
 	// wire.MaxQueryBytes with ordinary fields and a TLS handshake.
-	longHeaderBytes = 96 << 10
-	// longHeaderSlots bounds the connections that hold a long header.
-	longHeaderSlots = 16
-	// maxFieldBytes bounds the header fields of a request together.
-	maxFieldBytes = 68 << 10
+	LongHeaderBytes = 96 << 10
+	// LongHeaderSlots bounds the connections that hold a long header.
+	LongHeaderSlots = 16
+	// MaxFieldBytes bounds the header fields of a request together.
+	MaxFieldBytes = 68 << 10
 )
 
-// checkHeaderSize refuses a query or header fields that are too long.
-func (x *exchange) checkHeaderSize() error {
-	r := x.g.Request
+// CheckHeaderSize refuses a query or header fields that are too long.
+func CheckHeaderSize(r *http.Request) error {
 	if n := len(r.URL.RawQuery); n > wire.MaxQueryBytes {
 		return apierr.New(wire.CodeQueryTooLong, "", "the query has %d bytes, at most %d are allowed; send ids and "+
 			`filters in a JSON body, as in {"ids": [...]} or {"filter": {...}}, with POST to `+
@@ -42,9 +41,9 @@ func (x *exchange) checkHeaderSize() error {
 			n += len(name) + len(value)
 		}
 	}
-	if n > maxFieldBytes {
+	if n > MaxFieldBytes {
 		return apierr.New(wire.CodeInvalidParameter, "",
-			"the header fields have %d bytes, at most %d are allowed", n, maxFieldBytes)
+			"the header fields have %d bytes, at most %d are allowed", n, MaxFieldBytes)
 	}
 	return nil
 }
@@ -63,7 +62,7 @@ func (l headerListener) Accept() (net.Conn, error) {
 	return &headerConn{Conn: conn, slots: l.slots}, nil
 }
 
-// headerConn is a connection that waits for a slot before it reads more than longHeaderBytes of a header. It holds the
+// headerConn is a connection that waits for a slot before it reads more than LongHeaderBytes of a header. It holds the
 // slot until the request has ended.
 type headerConn struct {
 	net.Conn
@@ -78,7 +77,7 @@ func (c *headerConn) Read(p []byte) (int, error) {
 	if !c.inHeader.Load() {
 		return c.Conn.Read(p)
 	}
-	if c.read.Load() > longHeaderBytes && !c.hasSlot.Load() {
+	if c.read.Load() > LongHeaderBytes && !c.hasSlot.Load() {
 		select {
 		case c.slots <- struct{}{}:
 			c.hasSlot.Store(true)

@@ -1,4 +1,4 @@
-package httpapi
+package transport
 
 import (
 	"fmt"
@@ -16,9 +16,9 @@ import (
 // preflightAge is how long browsers cache the response to a preflight request, in seconds.
 const preflightAge = "600"
 
-// sites decides which web pages may use this node. A browser lets every page
+// Sites decides which web pages may use this node. A browser lets every page
 // send requests to every address that it can reach, this node's included.
-type sites struct {
+type Sites struct {
 	// origins are the ones allowed, as browsers write them.
 	origins []string
 	// names are the node's host names, besides addresses and localhost.
@@ -26,12 +26,13 @@ type sites struct {
 	cross *http.CrossOriginProtection
 }
 
-func newSites(o Options) (*sites, error) {
-	s := &sites{cross: http.NewCrossOriginProtection()}
-	for _, name := range o.HostNames {
+// NewSites returns the checks for a node with these host names, which the pages of allowedOrigins may use.
+func NewSites(hostNames, allowedOrigins []string) (*Sites, error) {
+	s := &Sites{cross: http.NewCrossOriginProtection()}
+	for _, name := range hostNames {
 		s.names = append(s.names, plainName(name))
 	}
-	for _, text := range o.AllowedOrigins {
+	for _, text := range allowedOrigins {
 		origin, err := ParseOrigin(text)
 		if err != nil {
 			return nil, err
@@ -69,44 +70,43 @@ func ParseOrigin(text string) (string, error) {
 // plainName returns a host name in lower case, without the final dot.
 func plainName(host string) string { return strings.TrimSuffix(strings.ToLower(host), ".") }
 
-// checkSite refuses writes by pages of other web sites. For allowed sites it sets the CORS headers and
-// answers preflight requests. Reads by other sites are served, but without the CORS headers the browser
-// hides the response from the page.
-func (x *exchange) checkSite() (preflight *reply, err error) {
-	r, s := x.g.Request, x.s.sites
+// Check refuses writes by pages of other web sites. For allowed sites it sets the CORS headers and
+// recognises preflight requests, which need no more than status 204. Reads by other sites are served, but without the
+// CORS headers the browser hides the response from the page.
+func (s *Sites) Check(w http.ResponseWriter, r *http.Request) (preflight bool, err error) {
 	if !s.known(r) {
-		return nil, apierr.New(wire.CodeCrossSite, "",
+		return false, apierr.New(wire.CodeCrossSite, "",
 			"this node is not called %.100q; use its IP address or localhost, "+
 				"or give the name in --http-advertise or --allowed-origins. "+
 				"Otherwise a web page could point its own name at this node", r.Host)
 	}
 	if s.cross.Check(r) != nil {
-		return nil, apierr.New(wire.CodeCrossSite, "",
+		return false, apierr.New(wire.CodeCrossSite, "",
 			"a web page of another site sent this; name the site in --allowed-origins if its pages may use this node")
 	}
 	if len(s.origins) == 0 {
-		return nil, nil
+		return false, nil
 	}
-	h, origin := x.g.Writer.Header(), r.Header.Get("Origin")
+	h, origin := w.Header(), r.Header.Get("Origin")
 	h.Set("Vary", "Origin")
 	if !slices.Contains(s.origins, origin) {
-		return nil, nil
+		return false, nil
 	}
 	h.Set("Access-Control-Allow-Origin", origin)
 	h.Set("Access-Control-Expose-Headers", "*")
 	if r.Method != http.MethodOptions || r.Header.Get("Access-Control-Request-Method") == "" {
-		return nil, nil
+		return false, nil
 	}
 	h.Set("Access-Control-Allow-Methods", "GET, HEAD, PUT, POST, PATCH, DELETE")
 	h.Set("Access-Control-Allow-Headers", r.Header.Get("Access-Control-Request-Headers"))
 	h.Set("Access-Control-Max-Age", preflightAge)
-	return &reply{status: http.StatusNoContent}, nil
+	return true, nil
 }
 
 // known reports whether the request's Host is a name of this node. It matters on
 // loopback: a page can point its own name there (DNS rebinding), and then has the same
 // origin as this node.
-func (s *sites) known(r *http.Request) bool {
+func (s *Sites) known(r *http.Request) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if local == nil || !local.IP.IsLoopback() || r.Host == "" {
 		return true

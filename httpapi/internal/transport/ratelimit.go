@@ -1,6 +1,7 @@
-package httpapi
+package transport
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 	"google.golang.org/protobuf/proto"
 
@@ -17,20 +19,20 @@ import (
 
 // The scopes of a rate limit.
 const (
-	scopeCollection = "collection"
-	scopeToken      = "token"
-	// eachOne is the name of the rule for those that have no rule of their own. Each of
+	ScopeCollection = "collection"
+	ScopeToken      = "token"
+	// EachOne is the name of the rule for those that have no rule of their own. Each of
 	// them has its own allowance.
-	eachOne = "*"
+	EachOne = "*"
 )
 
 // maxLimiters bounds the allowances in memory. Full ones go first: they are the same as
 // new ones.
 const maxLimiters = 10_000
 
-// rateLimits enforces the replicated rate limits on the leader, with a token bucket for each collection and each API
+// RateLimits enforces the replicated rate limits on the leader, with a token bucket for each collection and each API
 // token.
-type rateLimits struct {
+type RateLimits struct {
 	now func() time.Time
 
 	mu       sync.Mutex // guards all below
@@ -50,17 +52,18 @@ type allowance struct {
 	of limitKey
 }
 
-func newRateLimits(now func() time.Time) *rateLimits {
-	return &rateLimits{now: now}
+// NewRateLimits returns rate limits that run on a clock.
+func NewRateLimits(now func() time.Time) *RateLimits {
+	return &RateLimits{now: now}
 }
 
-// take returns how long a write must wait for its rate limits; a write that must wait reserves nothing. If it needn't
+// Take returns how long a write must wait for its rate limits; a write that must wait reserves nothing. If it needn't
 // wait and charge is set, all its operations are charged, even if that overdraws the bucket and makes later writes
 // wait longer. Otherwise a batch larger than the burst could never pass.
 //
 // A line of an import passes only if half of the burst remains in addition. Lines wait while single writes are
 // refused, so without that reserve an import could starve all single writes.
-func (r *rateLimits) take(rules []*command.RateLimit, w contract.Write, charge bool) (wait time.Duration) {
+func (r *RateLimits) Take(rules []*command.RateLimit, w contract.Write, charge bool) (wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
@@ -105,9 +108,9 @@ func timeFor(limiter *rate.Limiter, missing float64) time.Duration {
 // years.
 const maxRateWait = 24 * time.Hour
 
-// admit is take with the error for the client.
-func (r *rateLimits) admit(rules []*command.RateLimit, w contract.Write, charge bool) error {
-	wait := r.take(rules, w, charge)
+// admit is Take with the error for the client.
+func (r *RateLimits) admit(rules []*command.RateLimit, w contract.Write, charge bool) error {
+	wait := r.Take(rules, w, charge)
 	if wait == 0 {
 		return nil
 	}
@@ -117,8 +120,8 @@ func (r *rateLimits) admit(rules []*command.RateLimit, w contract.Write, charge 
 	}
 }
 
-// overRate returns how long a write that was refused by a rate limit must wait, or 0 for any other error.
-func overRate(err error) time.Duration {
+// OverRate returns how long a write that was refused by a rate limit must wait, or 0 for any other error.
+func OverRate(err error) time.Duration {
 	var overload *contract.OverloadError
 	if !errors.As(err, &overload) || overload.Reason != contract.RateLimited {
 		return 0
@@ -127,7 +130,7 @@ func overRate(err error) time.Duration {
 }
 
 // update applies new rules, or none. All allowances start over then, which is rare.
-func (r *rateLimits) update(rules []*command.RateLimit) {
+func (r *RateLimits) update(rules []*command.RateLimit) {
 	if slices.Equal(r.rules, rules) {
 		return
 	}
@@ -144,12 +147,12 @@ func (r *rateLimits) update(rules []*command.RateLimit) {
 }
 
 // limitersFor returns the limiters that a write of that collection and token must pass.
-func (r *rateLimits) limitersFor(
+func (r *RateLimits) limitersFor(
 	rules []*command.RateLimit, collection, token string, now time.Time,
 ) []allowance {
 	r.update(rules)
 	var out []allowance
-	for _, key := range []limitKey{{scopeCollection, collection}, {scopeToken, token}} {
+	for _, key := range []limitKey{{ScopeCollection, collection}, {ScopeToken, token}} {
 		if key.name == "" {
 			continue
 		}
@@ -161,10 +164,10 @@ func (r *rateLimits) limitersFor(
 }
 
 // limiter returns the limiter of the key, or nil if no rule applies.
-func (r *rateLimits) limiter(key limitKey, now time.Time) *rate.Limiter {
+func (r *RateLimits) limiter(key limitKey, now time.Time) *rate.Limiter {
 	rule := r.byName[key]
 	if rule == nil {
-		rule = r.byName[limitKey{key.scope, eachOne}]
+		rule = r.byName[limitKey{key.scope, EachOne}]
 	}
 	if rule == nil {
 		return nil
@@ -180,7 +183,7 @@ func (r *rateLimits) limiter(key limitKey, now time.Time) *rate.Limiter {
 
 // makeRoom forgets full allowances once there are too many. If none is full, it forgets
 // all: more clients are active then than one node can serve.
-func (r *rateLimits) makeRoom(now time.Time) {
+func (r *RateLimits) makeRoom(now time.Time) {
 	if len(r.limiters) < maxLimiters {
 		return
 	}
@@ -195,7 +198,7 @@ func (r *rateLimits) makeRoom(now time.Time) {
 }
 
 // takeUse returns the writes charged since the last call. Counting begins with the first call.
-func (r *rateLimits) takeUse() (all []contract.Use) {
+func (r *RateLimits) takeUse() (all []contract.Use) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for key, writes := range r.used {
@@ -206,7 +209,7 @@ func (r *rateLimits) takeUse() (all []contract.Use) {
 }
 
 // addUse charges the writes of another shard, even if that overdraws the buckets.
-func (r *rateLimits) addUse(rules []*command.RateLimit, all []contract.Use) {
+func (r *RateLimits) addUse(rules []*command.RateLimit, all []contract.Use) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.update(rules)
@@ -217,3 +220,33 @@ func (r *rateLimits) addUse(rules []*command.RateLimit, all []contract.Use) {
 		}
 	}
 }
+
+// WaitTurn retries the write of an import's line while it exceeds a rate limit. The lines of one import share turn, a
+// semaphore of size 1, and wait one after the other. Otherwise each refill of the token bucket would wake all of
+// them. The error is ErrGaveUp if the wait was cut short.
+func WaitTurn(ctx context.Context, turn *semaphore.Weighted, write func() error) error {
+	err := write()
+	if OverRate(err) == 0 {
+		return err
+	}
+	if turn.Acquire(ctx, 1) != nil {
+		return ErrGaveUp
+	}
+	defer turn.Release(1)
+	for {
+		err := write()
+		wait := OverRate(err)
+		if wait == 0 {
+			return err
+		}
+		if !contract.Pause(ctx, min(wait, ratePause)) {
+			return ErrGaveUp
+		}
+	}
+}
+
+// ratePause bounds one wait for a rate limit, so that a changed limit takes effect soon.
+const ratePause = time.Second
+
+// ErrGaveUp is the error of a line whose wait ended before it was proposed.
+var ErrGaveUp = errors.New("httpapi: the import ended before this line was proposed")

@@ -1,4 +1,4 @@
-package httpapi
+package transport
 
 import (
 	"container/list"
@@ -11,15 +11,15 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 )
 
-// gate bounds the requests of one class. Up to limit are served at once, up to
+// Gate bounds the requests of one class. Up to limit are served at once, up to
 // room wait in a queue, and the rest is refused immediately.
 //
 // A request that has waited longer than wait is refused, but at most one for each
 // request that is served: a refusal costs a good part of what a small write costs,
 // and under overload that time is taken from the writes that are served. After
 // holdFactor times wait it is refused in any case.
-type gate struct {
-	class  class
+type Gate struct {
+	class  string
 	places int // the highest limit
 	room   int
 	wait   time.Duration
@@ -57,23 +57,35 @@ type waiter struct {
 	crowd   int
 }
 
-func newGate(c class, places, room int, wait time.Duration, m *metrics) *gate {
-	return &gate{
-		class:    c,
+// NewGate returns the gate of a class.
+func NewGate(class string, places, room int, wait time.Duration, m *Metrics) *Gate {
+	return &Gate{
+		class:    class,
 		places:   places,
 		limit:    places,
 		room:     room,
 		wait:     wait,
-		inFlight: m.inFlight.WithLabelValues(string(c)),
-		waiting:  m.waiting.WithLabelValues(string(c)),
-		refused:  m.refused.WithLabelValues(string(c), string(contract.Concurrency)),
-		expired:  m.refused.WithLabelValues(string(c), reasonDeadline),
+		inFlight: m.inFlight.WithLabelValues(class),
+		waiting:  m.waiting.WithLabelValues(class),
+		refused:  m.refused.WithLabelValues(class, string(contract.Concurrency)),
+		expired:  m.refused.WithLabelValues(class, reasonDeadline),
 	}
 }
 
-// enter waits until the request may start. leave must be called when it ends. The error is a
+// Adapt makes the gate lower its limit while places are held longer than a request may wait. It must be called before
+// the first Enter.
+func (g *Gate) Adapt() { g.target = holdFactor * g.wait }
+
+// Load returns how many requests are served and how many wait.
+func (g *Gate) Load() (served, waiting int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.served, g.queue.Len()
+}
+
+// Enter waits until the request may start. leave must be called when it ends. The error is a
 // *contract.OverloadError, or contract.ErrExpired if ctx ended first.
-func (g *gate) enter(ctx context.Context) (leave func(), err error) {
+func (g *Gate) Enter(ctx context.Context) (leave func(), err error) {
 	g.mu.Lock()
 	if g.served < g.limit && g.queue.Len() == 0 {
 		g.served++
@@ -114,7 +126,7 @@ func (g *gate) enter(ctx context.Context) (leave func(), err error) {
 }
 
 // called returns what a waiter was called for.
-func (g *gate) called(w *waiter) (leave func(), err error) {
+func (g *Gate) called(w *waiter) (leave func(), err error) {
 	if w.refusal != nil {
 		return nil, w.refusal
 	}
@@ -123,7 +135,7 @@ func (g *gate) called(w *waiter) (leave func(), err error) {
 
 // entered counts a request that has a place, and returns the function that gives
 // the place back. crowd is how many have one now.
-func (g *gate) entered(crowd int) (leave func()) {
+func (g *Gate) entered(crowd int) (leave func()) {
 	g.inFlight.Inc()
 	start := time.Now()
 	return func() {
@@ -140,7 +152,7 @@ func (g *gate) entered(crowd int) (leave func()) {
 }
 
 // callLocked gives the free places to the requests that have waited longest.
-func (g *gate) callLocked() {
+func (g *Gate) callLocked() {
 	for g.served < g.limit && g.queue.Len() > 0 {
 		g.served++
 		g.endWaitLocked(nil)
@@ -148,7 +160,7 @@ func (g *gate) callLocked() {
 }
 
 // endWaitLocked ends the wait of the first in the queue.
-func (g *gate) endWaitLocked(refusal error) {
+func (g *Gate) endWaitLocked(refusal error) {
 	w := g.queue.Remove(g.queue.Front()).(*waiter)
 	w.refusal = refusal
 	w.crowd = g.served
@@ -156,7 +168,7 @@ func (g *gate) endWaitLocked(refusal error) {
 }
 
 // learnLocked notes how long a place was held.
-func (g *gate) learnLocked(held time.Duration, crowd int) {
+func (g *Gate) learnLocked(held time.Duration, crowd int) {
 	const weight = 16 // of the past
 	g.mean += (held - g.mean) / weight
 	g.crowd += (float64(crowd) - g.crowd) / weight
@@ -169,7 +181,7 @@ func (g *gate) learnLocked(held time.Duration, crowd int) {
 //
 // A thousand small writes take a quarter of a second. A thousand documents with vectors take seconds and a
 // lot of memory, and with fewer at a time the throughput is the same.
-func (g *gate) adaptLocked() {
+func (g *Gate) adaptLocked() {
 	g.limit = g.places
 	if g.target == 0 || g.mean <= g.target/2 { // using the target itself makes the limit oscillate
 		return
@@ -180,12 +192,12 @@ func (g *gate) adaptLocked() {
 
 // refuseLocked returns the refusal. Requests end at a rate of limit/mean, which gives the time until the
 // queue is empty.
-func (g *gate) refuseLocked(why string) error {
+func (g *Gate) refuseLocked(why string) error {
 	g.refused.Inc()
 	ahead := time.Duration(g.queue.Len() + g.served)
 	return &contract.OverloadError{
 		Reason:     contract.Concurrency,
 		RetryAfter: g.mean * ahead / time.Duration(g.limit),
-		Detail:     "all places for requests of class " + string(g.class) + " are taken, and " + why,
+		Detail:     "all places for requests of class " + g.class + " are taken, and " + why,
 	}
 }

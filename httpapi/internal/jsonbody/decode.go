@@ -1,4 +1,5 @@
-package httpapi
+// Package jsonbody decodes the JSON of requests strictly, and has the pieces from which responses are encoded.
+package jsonbody
 
 import (
 	"bytes"
@@ -45,10 +46,10 @@ func decodeContent(d *jsontext.Decoder, content *wire.Content) error {
 	return errors.ErrUnsupported // UnmarshalJSON goes on
 }
 
-// decodeJSON decodes a body that must be one JSON object: no unknown field, no
+// Decode decodes a body that must be one JSON object: no unknown field, no
 // wrong type, nothing behind it. The error is an apierr.Error that names the
 // field at fault, if there is one.
-func decodeJSON(body []byte, into any) error {
+func Decode(body []byte, into any) error {
 	body = bytes.TrimPrefix(body, []byte("\uFEFF")) // files from Windows begin with it
 	trimmed := bytes.TrimLeft(body, " \t\r\n")
 	if len(trimmed) == 0 || trimmed[0] != '{' {

@@ -1,4 +1,4 @@
-package httpapi
+package jsonbody
 
 import (
 	"bytes"
@@ -18,7 +18,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// decodeStandard does the same as decodeJSON, with encoding/json.
+// decodeStandard does the same as Decode, with encoding/json.
 func decodeStandard(body []byte, into any) error {
 	dec := stdjson.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body, []byte("\uFEFF"))))
 	dec.DisallowUnknownFields()
@@ -31,25 +31,25 @@ func decodeStandard(body []byte, into any) error {
 	return nil
 }
 
-// surrogate finds escaped surrogates. decodeJSON refuses those without a partner, encoding/json replaces
+// surrogate finds escaped surrogates. Decode refuses those without a partner, encoding/json replaces
 // them.
 var surrogate = regexp.MustCompile(`(?i)\\ud[89a-f]`)
 
-// compareDecoders checks that decodeJSON decodes like encoding/json. It may only be stricter about invalid
+// compareDecoders checks that Decode decodes like encoding/json. It may only be stricter about invalid
 // text. Bodies with duplicate names are not compared: encoding/json mixes the items of duplicate lists.
 func compareDecoders[T any](t *testing.T, body []byte) {
 	t.Helper()
 	var own, standard T
-	err, standardErr := decodeJSON(body, &own), decodeStandard(body, &standard)
+	err, standardErr := Decode(body, &own), decodeStandard(body, &standard)
 	switch {
 	case err == nil && standardErr != nil:
-		t.Fatalf("%T: decodeJSON accepts %q; encoding/json: %v", own, body, standardErr)
+		t.Fatalf("%T: Decode accepts %q; encoding/json: %v", own, body, standardErr)
 	case err == nil && !reflect.DeepEqual(own, standard) &&
 		!errors.Is(json.Unmarshal(body, new(T), json.MatchCaseInsensitiveNames(true)), jsontext.ErrDuplicateName):
 		t.Fatalf("%q: %+v, encoding/json returns %+v", body, own, standard)
 	case err != nil && standardErr == nil && utf8.Valid(body) && !surrogate.Match(body) &&
 		!bytes.HasPrefix(bytes.TrimSpace(body), []byte("null")):
-		t.Fatalf("%T: encoding/json accepts %q; decodeJSON: %v", own, body, err)
+		t.Fatalf("%T: encoding/json accepts %q; Decode: %v", own, body, err)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestWrongTimesAreExplained(t *testing.T) {
 	for _, body := range []string{
 		`{"expires_at":"2030-01-01"}`, `{"expires_at":1900000000}`, `{"created_at":"2030-01-01T00:00:00"}`,
 	} {
-		err := decodeJSON([]byte(body), new(wire.DocumentInput))
+		err := Decode([]byte(body), new(wire.DocumentInput))
 		if err == nil || !strings.HasSuffix(err.Error(), "must be a time as in 2026-01-31T12:00:00Z") {
 			t.Errorf("%s: %v", body, err)
 		}

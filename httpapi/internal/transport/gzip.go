@@ -1,10 +1,11 @@
-package httpapi
+package transport
 
 import (
 	"bytes"
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,28 +16,27 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// gzipFrom is the length from which responses are compressed for clients that accept
+// GzipFrom is the length from which responses are compressed for clients that accept
 // gzip. Most clients do by default, even in the same rack, where CPU time costs more
 // than bytes.
-const gzipFrom = 64 << 10
+const GzipFrom = 64 << 10
 
-// unpack decompresses the body for the rest of the server: limits, the hash of an
-// idempotent request and the leader are about the plain body.
-func (x *exchange) unpack() error {
-	coding := strings.ToLower(x.g.GetHeader("Content-Encoding"))
-	if coding == "" || coding == "identity" || x.g.Request.ContentLength == 0 {
-		return nil
+// Unpack decompresses the body for the rest of the server: limits, the hash of an
+// idempotent request and the leader are about the plain body. It returns the request to go on with.
+func Unpack(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
+	coding := strings.ToLower(r.Header.Get("Content-Encoding"))
+	if coding == "" || coding == "identity" || r.ContentLength == 0 {
+		return r, nil
 	}
 	if coding != "gzip" && coding != "x-gzip" {
-		x.g.Writer.Header().Set("Accept-Encoding", "gzip")
-		return apierr.New(wire.CodeUnsupportedType, "Content-Encoding",
+		w.Header().Set("Accept-Encoding", "gzip")
+		return r, apierr.New(wire.CodeUnsupportedType, "Content-Encoding",
 			"the Content-Encoding is %.100q; send the body with gzip, or uncompressed", coding)
 	}
 	// A copy, because net/http still needs the body of its own request.
-	r := x.g.Request.WithContext(x.ctx())
+	r = r.WithContext(r.Context())
 	r.Body, r.ContentLength = &gzipBody{packed: r.Body}, -1
-	x.g.Request = r
-	return nil
+	return r, nil
 }
 
 // gzipBody decompresses a body while it is read.
@@ -68,8 +68,8 @@ func gzipError(err error) error {
 }
 
 // takesGzip reports whether the client accepts a compressed response.
-func (c *call) takesGzip() bool {
-	for coding := range strings.SplitSeq(c.g.GetHeader("Accept-Encoding"), ",") {
+func takesGzip(r *http.Request) bool {
+	for coding := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
 		name, quality, _ := strings.Cut(coding, ";")
 		if strings.EqualFold(strings.TrimSpace(name), "gzip") {
 			_, value, _ := strings.Cut(quality, "=")
@@ -80,23 +80,23 @@ func (c *call) takesGzip() bool {
 	return false
 }
 
-// packs reports whether a response of that type and length is compressed, and sets the
-// header for it. Vectors as base64 hardly get shorter.
-func (c *call) packs(contentType string, length int) bool {
-	if length < gzipFrom || contentType != wire.TypeJSON || c.query.vectors == vectorsAsBase64 || !c.takesGzip() {
+// Packs reports whether a response of that type and length is compressed, and sets the
+// header for it.
+func Packs(w http.ResponseWriter, r *http.Request, contentType string, length int) bool {
+	if length < GzipFrom || contentType != wire.TypeJSON || !takesGzip(r) {
 		return false
 	}
-	h := c.g.Writer.Header()
+	h := w.Header()
 	h.Set("Content-Encoding", "gzip")
 	if tag := h.Get("ETag"); tag != "" {
-		h.Set("ETag", packedTag(tag))
+		h.Set("ETag", PackedTag(tag))
 	}
 	return true
 }
 
-// packedTag returns the entity tag of a compressed response. Other bytes need another
+// PackedTag returns the entity tag of a compressed response. Other bytes need another
 // tag (RFC 9110, 8.8.3.3), even for the same revision.
-func packedTag(tag string) string { return strings.TrimSuffix(tag, `"`) + `-gzip"` }
+func PackedTag(tag string) string { return strings.TrimSuffix(tag, `"`) + `-gzip"` }
 
 // packers are reused: making one costs more than compressing a response.
 var packers = sync.Pool{New: func() any {
@@ -107,8 +107,8 @@ var packers = sync.Pool{New: func() any {
 	return packer
 }}
 
-// pack compresses a body.
-func pack(body []byte) []byte {
+// Pack compresses a body.
+func Pack(body []byte) []byte {
 	out := bytes.NewBuffer(make([]byte, 0, len(body)/2))
 	packer := packers.Get().(*gzip.Writer)
 	defer packers.Put(packer)
@@ -116,4 +116,18 @@ func pack(body []byte) []byte {
 	_, _ = packer.Write(body) // a buffer takes everything
 	_ = packer.Close()
 	return out.Bytes()
+}
+
+// PackStream returns a writer that compresses into w. Close ends the stream, and must be called at most once.
+func PackStream(w io.Writer) io.WriteCloser {
+	packer := packers.Get().(*gzip.Writer)
+	packer.Reset(w)
+	return pooledPacker{packer}
+}
+
+type pooledPacker struct{ *gzip.Writer }
+
+func (p pooledPacker) Close() error {
+	defer packers.Put(p.Writer)
+	return p.Writer.Close()
 }

@@ -1,4 +1,4 @@
-package httpapi
+package transport
 
 import (
 	"context"
@@ -6,38 +6,40 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
 	"github.com/snipdb/snipdb/cluster/contract"
 )
 
 // testGate returns a gate of class write.
-func testGate(tb testing.TB, places, room int, wait time.Duration) *gate {
+func testGate(tb testing.TB, places, room int, wait time.Duration) *Gate {
 	tb.Helper()
-	return newGate(classWrite, places, room, wait, newMetrics(nil))
+	return NewGate("write", places, room, wait, NewMetrics(promauto.With(nil)))
 }
 
 // enterMany lets n requests queue in order, and returns a channel with the result of each.
-func enterMany(tb testing.TB, g *gate, n int) []chan error {
+func enterMany(tb testing.TB, g *Gate, n int) []chan error {
 	tb.Helper()
-	_, before := g.now()
+	_, before := g.Load()
 	var out []chan error
 	for i := range n {
 		result := make(chan error, 1)
 		go func() {
-			leave, err := g.enter(context.Background())
+			leave, err := g.Enter(context.Background())
 			if err == nil {
 				leave()
 			}
 			result <- err
 		}()
-		waitFor(tb, "one more waiting", func() bool { _, waiting := g.now(); return waiting == before+i+1 })
+		waitFor(tb, "one more waiting", func() bool { _, waiting := g.Load(); return waiting == before+i+1 })
 		out = append(out, result)
 	}
 	return out
 }
 
-func mustEnter(tb testing.TB, g *gate) (leave func()) {
+func mustEnter(tb testing.TB, g *Gate) (leave func()) {
 	tb.Helper()
-	leave, err := g.enter(context.Background())
+	leave, err := g.Enter(context.Background())
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -49,7 +51,7 @@ func TestFullQueueRefusesAtOnce(t *testing.T) {
 	leave := mustEnter(t, g)
 	waiters := enterMany(t, g, 2)
 	var overload *contract.OverloadError
-	if _, err := g.enter(context.Background()); !errors.As(err, &overload) || overload.Reason != contract.Concurrency {
+	if _, err := g.Enter(context.Background()); !errors.As(err, &overload) || overload.Reason != contract.Concurrency {
 		t.Errorf("got %v", err)
 	}
 	leave()
@@ -58,7 +60,7 @@ func TestFullQueueRefusesAtOnce(t *testing.T) {
 			t.Errorf("waiter %d: %v", i, err)
 		}
 	}
-	if served, waiting := g.now(); served != 0 || waiting != 0 {
+	if served, waiting := g.Load(); served != 0 || waiting != 0 {
 		t.Errorf("%d served, %d waiting", served, waiting)
 	}
 }
@@ -73,7 +75,7 @@ func TestRefusalsFollowTheServiceRate(t *testing.T) {
 		e.Value.(*waiter).since = time.Now().Add(-2 * g.wait) // too long
 	}
 	g.mu.Unlock()
-	if _, waiting := g.now(); waiting != 3 {
+	if _, waiting := g.Load(); waiting != 3 {
 		t.Fatalf("%d requests wait, want 3", waiting)
 	}
 	leave() // the first starts and the second is refused; when the first ends, the third starts
@@ -93,14 +95,14 @@ func TestRefusalsWithoutService(t *testing.T) {
 	leave := mustEnter(t, g)
 	defer leave()
 	start := time.Now()
-	_, err := g.enter(context.Background())
+	_, err := g.Enter(context.Background())
 	var overload *contract.OverloadError
 	if !errors.As(err, &overload) || time.Since(start) < holdFactor*g.wait {
 		t.Errorf("%v after %v", err, time.Since(start))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 	defer cancel()
-	if _, err := g.enter(ctx); !errors.Is(err, contract.ErrExpired) {
+	if _, err := g.Enter(ctx); !errors.Is(err, contract.ErrExpired) {
 		t.Errorf("with a short deadline: %v", err)
 	}
 }
@@ -111,7 +113,7 @@ func TestRetryAfterDependsOnTheQueue(t *testing.T) {
 		mustEnter(t, g)
 	}
 	g.mean = 8 * time.Second // four requests of 8 s each: one ends every 2 s
-	_, err := g.enter(context.Background())
+	_, err := g.Enter(context.Background())
 	var overload *contract.OverloadError
 	if !errors.As(err, &overload) || overload.RetryAfter != 8*time.Second {
 		t.Errorf("%v", err)
@@ -163,9 +165,14 @@ func TestGateLimitSettles(t *testing.T) {
 	}
 }
 
-// now returns how many requests are served and how many wait.
-func (g *gate) now() (served, waiting int) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.served, g.queue.Len()
+// waitFor polls until the condition holds.
+func waitFor(tb testing.TB, what string, condition func() bool) {
+	tb.Helper()
+	deadline := time.Now().Add(20 * time.Second)
+	for !condition() {
+		if time.Now().After(deadline) {
+			tb.Fatalf("waited too long for: %s", what)
+		}
+		time.Sleep(time.Millisecond)
+	}
 }

@@ -1,6 +1,7 @@
-package httpapi
+package transport
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"time"
@@ -18,19 +19,18 @@ const (
 	lingerIdle  = time.Second
 )
 
-// linger reads the rest of the body after the response. By then the request holds only
-// its connection.
-func (x *exchange) linger() {
-	r := x.sent
-	if x.bodyRead || r.ContentLength == 0 || r.ProtoMajor > 1 {
+// Linger reads the rest of the body after the response. By then the request holds only
+// its connection. It stops when running ends.
+func Linger(running context.Context, w http.ResponseWriter, r *http.Request) {
+	if r.ContentLength == 0 || r.ProtoMajor > 1 {
 		return
 	}
 	// Before net/http sends the header it reads up to 256 KiB itself. If that was all,
 	// the connection is reused, and the body is closed here.
-	x.g.Writer.Flush()
-	control := http.NewResponseController(x.g.Writer)
+	control := http.NewResponseController(w)
+	_ = control.Flush()
 	end := time.Now().Add(lingerTime)
-	for read := int64(0); read < lingerBytes && time.Now().Before(end) && !x.s.isStopping(); {
+	for read := int64(0); read < lingerBytes && time.Now().Before(end) && running.Err() == nil; {
 		_ = control.SetReadDeadline(time.Now().Add(lingerIdle))
 		n, err := io.CopyN(io.Discard, r.Body, lingerPiece)
 		if err != nil {

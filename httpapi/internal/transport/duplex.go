@@ -1,50 +1,22 @@
-package httpapi
+package transport
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"io"
 	"net/http"
 	"sync"
 	"time"
-
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// read cuts the body into lines and starts each, until the import is stopped
-// or something else ends the reading, which is returned: io.EOF is the end of
-// a whole body. Blank lines count, and are skipped.
-func (im *importRun) read(ctx, waits context.Context, body *bufio.Reader) error {
-	for number := 1; ; number++ {
-		text, err := wire.ReadLine(body, maxImportLine)
-		im.x.received += int64(len(text))
-		if im.stopped() {
-			return nil
-		}
-		if err != nil && !errors.Is(err, io.EOF) {
-			return err // the last line may be half of one
-		}
-		if trimmed := bytes.TrimSpace(text); len(trimmed) > 0 {
-			if !im.start(ctx, waits, number, trimmed) {
-				return nil
-			}
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-// deadlineReader gives the client a new deadline for each read. At the end of
+// StreamReader gives the client a new deadline for each read. At the end of
 // the body the deadline is taken away, because net/http would take it for the
 // end of the request while the last lines are still in flight.
 //
 // A read that fails makes net/http cancel the request and forget the body. So
 // a read that waits is left waiting when an import ends early, until all is
-// answered, and what the import does has a context of its own (detach).
-type deadlineReader struct {
+// answered, and what the import does has a context of its own (Detach).
+type StreamReader struct {
 	request *http.Request
 	// sent has the same body, and there it is still packed.
 	sent    *http.Request
@@ -61,33 +33,33 @@ type deadlineReader struct {
 	// over says that there is no more to read: the body has ended, or a read has
 	// failed. Only who reads, or who waited for the reader, looks at it.
 	over bool
-	// first is what ask has read.
+	// first is what Ask has read.
 	first []byte
 }
 
-// detach returns the context of an import. The request's own ends at the
+// Detach returns the context of an import. The request's own ends at the
 // first failed read, and then the responses of the lines under way would be lost,
 // and their proposals cut off. Until the end of the body its reader sees that a
 // client is gone, and who writes to it; only behind that does the
 // request's context say so.
-func detach(
-	x *exchange, control *http.ResponseController, stopped func() bool,
-) (context.Context, context.CancelFunc, *deadlineReader) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(x.ctx()))
-	return ctx, cancel, &deadlineReader{
-		request: x.g.Request,
-		sent:    x.sent,
+func Detach(
+	r, sent *http.Request, control *http.ResponseController, idle time.Duration, stopped func() bool,
+) (context.Context, context.CancelFunc, *StreamReader) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
+	return ctx, cancel, &StreamReader{
+		request: r,
+		sent:    sent,
 		control: control,
-		idle:    x.s.opts.ImportIdle,
+		idle:    idle,
 		stopped: stopped,
 		gone:    cancel,
 	}
 }
 
-// ask reads the first byte of a body that the client holds back until it is
+// Ask reads the first byte of a body that the client holds back until it is
 // asked for (RFC 9110 section 10.1.1): the server asks when the body is read,
 // and after the response has begun it would be too late. An error comes again.
-func (d *deadlineReader) ask(expect string) {
+func (d *StreamReader) Ask(expect string) {
 	if expect == "" {
 		return
 	}
@@ -96,7 +68,7 @@ func (d *deadlineReader) ask(expect string) {
 	d.first = one[:n]
 }
 
-func (d *deadlineReader) Read(p []byte) (int, error) {
+func (d *StreamReader) Read(p []byte) (int, error) {
 	if len(d.first) > 0 {
 		n := copy(p, d.first)
 		d.first = d.first[n:]
@@ -125,7 +97,7 @@ func (d *deadlineReader) Read(p []byte) (int, error) {
 
 // rest takes the deadline away in HTTP/2, where it would close the body while nobody
 // reads, because the lines wait for the node.
-func (d *deadlineReader) rest() {
+func (d *StreamReader) rest() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.request.ProtoMajor > 1 && !d.answered {
@@ -133,10 +105,10 @@ func (d *deadlineReader) rest() {
 	}
 }
 
-// discard reads on behind the end of an import whose body has not ended, while
+// Discard reads on behind the end of an import whose body has not ended, while
 // the last responses are written: a client that sends everything before it reads
-// would never come to them. What is left after the responses is for call.linger.
-func (d *deadlineReader) discard() {
+// would never come to them. What is left after the responses is for Linger.
+func (d *StreamReader) Discard() {
 	for read := int64(0); read < lingerBytes && !d.over && d.expect(); {
 		n, err := io.CopyN(io.Discard, d.sent.Body, lingerPiece)
 		read += n
@@ -144,8 +116,8 @@ func (d *deadlineReader) discard() {
 	}
 }
 
-// expect gives the next read of discard its time, unless all is answered.
-func (d *deadlineReader) expect() bool {
+// expect gives the next read of Discard its time, unless all is answered.
+func (d *StreamReader) expect() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.answered {
@@ -154,9 +126,9 @@ func (d *deadlineReader) expect() bool {
 	return !d.answered
 }
 
-// finish ends the reading, which must be stopped already: soon if all is
+// Finish ends the reading, which must be stopped already: soon if all is
 // answered, and at once if the client is gone.
-func (d *deadlineReader) finish(answered bool) {
+func (d *StreamReader) Finish(answered bool) {
 	deadline := time.Unix(1, 0)
 	if answered {
 		deadline = time.Now().Add(lingerIdle)

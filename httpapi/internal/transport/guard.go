@@ -1,4 +1,4 @@
-package httpapi
+package transport
 
 import (
 	"slices"
@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	// rootName is the name of whoever has the token in --root-token-file.
-	rootName = "root"
-	// adminName is the common name of the certificate that may do everything.
-	adminName = "admin"
+	// RootName is the name of whoever has the token in --root-token-file.
+	RootName = "root"
+	// AdminName is the common name of the certificate that may do everything.
+	AdminName = "admin"
 )
 
 // Guard checks a client's write on the leader, against the tokens and the rate limits. The node that received the
 // write has authenticated the client, but may not know yet that the token was revoked.
 type Guard struct {
 	state GuardState
-	rates *rateLimits
+	rates *RateLimits
 	now   func() time.Time
 	// secured is true if this node's API needs a token or a certificate even without Tokens.
 	secured bool
@@ -34,10 +34,9 @@ type GuardState interface {
 	Limits() []*command.RateLimit
 }
 
-// NewGuard returns a Guard. The options are those of the node's Server.
-func NewGuard(state GuardState, o Options) *Guard {
-	o = newSettings(o).Options
-	return &Guard{state: state, rates: newRateLimits(o.Now), now: o.Now, secured: o.secured()}
+// NewGuard returns a Guard. secured says whether the API needs a token or a certificate even without Tokens.
+func NewGuard(state GuardState, now func() time.Time, secured bool) *Guard {
+	return &Guard{state: state, rates: NewRateLimits(now), now: now, secured: secured}
 }
 
 // Admit returns contract.ErrToken if the token is no longer valid, or *contract.OverloadError if the write exceeds a
@@ -65,15 +64,15 @@ func (g *Guard) accepts(w contract.Write) bool {
 	switch {
 	case !w.Authenticated:
 		return !g.secured && len(tokens) == 0
-	case w.Token == "", w.Token == adminName, w.Token == rootName:
+	case w.Token == "", w.Token == AdminName, w.Token == RootName:
 		return true // these are not in the state, so the receiving node is trusted
 	}
-	t := findToken(tokens, w.Token)
-	return t != nil && !expired(t, g.now())
+	t := FindToken(tokens, w.Token)
+	return t != nil && !Expired(t, g.now())
 }
 
-// findToken returns the token with that id, or nil.
-func findToken(tokens []*command.Token, id string) *command.Token {
+// FindToken returns the token with that id, or nil.
+func FindToken(tokens []*command.Token, id string) *command.Token {
 	at, found := slices.BinarySearchFunc(tokens, id, func(t *command.Token, id string) int {
 		return strings.Compare(t.GetId(), id)
 	})
@@ -83,6 +82,7 @@ func findToken(tokens []*command.Token, id string) *command.Token {
 	return tokens[at]
 }
 
-func expired(t *command.Token, now time.Time) bool {
+// Expired reports whether a token has expired.
+func Expired(t *command.Token, now time.Time) bool {
 	return t.GetExpiresMs() != 0 && t.GetExpiresMs() <= now.UnixMilli()
 }

@@ -1,0 +1,83 @@
+package jsonbody
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"math/bits"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// Encode encodes v without HTML escapes, with a final newline.
+func Encode(v any) ([]byte, error) {
+	text, err := Append(nil, v)
+	return append(text, '\n'), err
+}
+
+// Append appends v without HTML escapes.
+func Append(b []byte, v any) ([]byte, error) {
+	buf := bytes.NewBuffer(b)
+	enc := json.NewEncoder(buf)
+	enc.SetEscapeHTML(false)
+	err := enc.Encode(v)
+	return bytes.TrimSuffix(buf.Bytes(), []byte("\n")), err
+}
+
+// AppendText appends a text of the state, which is valid UTF-8, as a JSON string. This is most of the time that
+// encoding a document takes, and both JSON libraries need several times as long.
+func AppendText(b []byte, text string) []byte {
+	b = append(b, '"')
+	for {
+		n := plainLength(text)
+		b = append(b, text[:n]...)
+		if n == len(text) {
+			return append(b, '"')
+		}
+		switch c := text[n]; c {
+		case '"', '\\':
+			b = append(b, '\\', c)
+		case '\n':
+			b = append(b, `\n`...)
+		case '\r':
+			b = append(b, `\r`...)
+		case '\t':
+			b = append(b, `\t`...)
+		default:
+			b = fmt.Appendf(b, `\u%04x`, c)
+		}
+		text = text[n+1:]
+	}
+}
+
+// plainLength returns how many bytes come before the first one that JSON escapes. It looks at eight at a time: the
+// high bit of each byte in found is set if that byte is a control character, a quote or a backslash. Bytes after the
+// first such one may be wrong.
+func plainLength(text string) int {
+	const each = 0x0101010101010101
+	i := 0
+	for ; i+8 <= len(text); i += 8 {
+		w := binary.LittleEndian.Uint64([]byte(text[i:]))
+		found := (w - ' '*each) | (w ^ '"'*each - each) | (w ^ '\\'*each - each)
+		if found &= ^w & (0x80 * each); found != 0 {
+			return i + bits.TrailingZeros64(found)/8
+		}
+	}
+	for i < len(text) && text[i] >= ' ' && text[i] != '"' && text[i] != '\\' {
+		i++
+	}
+	return i
+}
+
+// Time converts Unix milliseconds.
+func Time(ms int64) wire.Time { return wire.Time{Time: time.UnixMilli(ms).UTC()} }
+
+// Metadata returns stored metadata; {} if there is none.
+func Metadata(canonical []byte) json.RawMessage {
+	if len(canonical) == 0 {
+		return json.RawMessage("{}")
+	}
+	return canonical
+}

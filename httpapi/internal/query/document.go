@@ -1,0 +1,81 @@
+package query
+
+import (
+	"context"
+
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// OpenCollection returns a collection, or the error of NoCollection.
+func OpenCollection(v View, name string) (*snippet.Collection, error) {
+	coll, err := v.Collection(name)
+	if err == nil && coll == nil {
+		err = NoCollection(name)
+	}
+	return coll, err
+}
+
+// NoCollection returns the error for a collection that doesn't exist.
+func NoCollection(name string) error {
+	return apierr.New(wire.CodeNotFound, "", "there is no collection %q", name)
+}
+
+// Lookup says which documents a request means by their ids.
+type Lookup struct {
+	// Owner is the owner of the documents. Zero means any owner, or with ids per owner the ownerless document.
+	Owner snippet.Owner
+	// NowMs is the time against which the expiry of documents is checked.
+	NowMs int64
+}
+
+// Key returns the key of the document that the request means by an id.
+func (l Lookup) Key(coll *snippet.Collection, id string) string {
+	if !coll.IDsPerOwner {
+		return id
+	}
+	return snippet.DocumentKey(id, l.Owner)
+}
+
+// Missing reports whether the document counts as absent for the request.
+func (l Lookup) Missing(d *snippet.Document) bool {
+	return d == nil || !l.Owner.IsZero() && d.Owner != l.Owner || d.ExpiredAt(l.NowMs)
+}
+
+// Document returns the document with an id, or an error with wire.CodeNotFound.
+func (l Lookup) Document(v View, coll *snippet.Collection, id string) (*snippet.Document, error) {
+	key := l.Key(coll, id)
+	doc, err := v.Document(coll.ID, key)
+	if err == nil && l.Missing(doc) {
+		hint := ""
+		if coll.IDsPerOwner && !snippet.KeyHasOwner(key) {
+			hint = "; its ids are per owner, so name the document's owner with owner_type and owner_id"
+		}
+		err = apierr.New(wire.CodeNotFound, "", "there is no document %s in collection %q%s",
+			snippet.QuoteDocument(key), coll.Name, hint)
+	}
+	return doc, err
+}
+
+// DocumentsFrom returns q.Limit documents after the first offset ones. It reads
+// those too, which is why snipdb's own listings have cursors.
+func DocumentsFrom(
+	ctx context.Context, v View, coll *snippet.Collection, q snippet.ListQuery, offset int,
+) ([]snippet.Document, error) {
+	var found []snippet.Document
+	for limit := q.Limit; ; {
+		q.Limit = min(offset+limit-len(found), snippet.MaxPage)
+		page, err := Documents(ctx, v, coll, q)
+		if err != nil {
+			return nil, err
+		}
+		skipped := min(offset, len(page.Documents))
+		offset -= skipped
+		found = append(found, page.Documents[skipped:]...)
+		q.Cursor = page.NextCursor
+		if q.Cursor == "" || len(found) == limit {
+			return found, nil
+		}
+	}
+}

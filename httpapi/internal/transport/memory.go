@@ -1,0 +1,82 @@
+package transport
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+)
+
+// MaxFileBytes bounds an uploaded file, and also the documents that it yields, which are in memory together.
+const MaxFileBytes = 64 << 20
+
+// Memory bounds the bytes of request bodies in memory.
+type Memory struct {
+	bodies *semaphore.Weighted
+	// files bounds the part of bodies that uploads take, which is fileBytes. The rest stays free for other requests,
+	// which would otherwise fail for as long as a few large files are parsed.
+	files     *semaphore.Weighted
+	fileBytes int64
+	wait      time.Duration
+	metrics   *Metrics
+}
+
+// NewMemory returns a budget of that many bytes, for which a request waits at most wait.
+func NewMemory(bytes int64, wait time.Duration, m *Metrics) *Memory {
+	return &Memory{
+		bodies:    semaphore.NewWeighted(bytes),
+		files:     semaphore.NewWeighted(bytes / 2),
+		fileBytes: bytes / 2,
+		wait:      wait,
+		metrics:   m,
+	}
+}
+
+// FileLimit returns the largest file that this node accepts. It leaves as much memory for the file's documents.
+func (m *Memory) FileLimit() int64 { return min(MaxFileBytes, m.fileBytes/2) }
+
+// Reserve reserves memory for n bytes of a body, and returns the function that gives it back.
+func (m *Memory) Reserve(ctx context.Context, n int64) (free func(), err error) {
+	if !m.bodies.TryAcquire(n) {
+		wait, cancel := context.WithTimeout(ctx, m.wait)
+		defer cancel()
+		err = m.bodies.Acquire(wait, n)
+	}
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return nil, contract.ErrExpired
+	case err != nil:
+		return nil, m.Exhausted("the memory for request bodies is used up")
+	}
+	m.metrics.bodyBytes.Add(float64(n))
+	return func() {
+		m.bodies.Release(n)
+		m.metrics.bodyBytes.Sub(float64(n))
+	}, nil
+}
+
+// ReserveFile is Reserve for uploads.
+func (m *Memory) ReserveFile(ctx context.Context, n int64) (free func(), err error) {
+	wait, cancel := context.WithTimeout(ctx, m.wait)
+	defer cancel()
+	if m.files.Acquire(wait, n) != nil {
+		return nil, m.Exhausted("the memory for uploaded files is used up")
+	}
+	freeBody, err := m.Reserve(ctx, n)
+	if err != nil {
+		m.files.Release(n)
+		return nil, err
+	}
+	return func() {
+		freeBody()
+		m.files.Release(n)
+	}, nil
+}
+
+// Exhausted counts and returns a refusal for lack of memory.
+func (m *Memory) Exhausted(detail string) error {
+	m.metrics.noMemory.Inc()
+	return &contract.OverloadError{Reason: contract.MemoryLow, RetryAfter: MinRetryAfter, Detail: detail}
+}

@@ -1,0 +1,170 @@
+// Package transport moves requests and responses over HTTP, and decides whether the node takes a request now. It has
+// the connections, compression, the limits on concurrency, memory and rates, and the checks against cross-site
+// requests. It knows nothing of routes or of what a request means.
+package transport
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/net/netutil"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+)
+
+const (
+	// readHeaderTimeout ends connections that never finish their header.
+	readHeaderTimeout = 5 * time.Second
+	// idleTimeout closes unused connections.
+	idleTimeout = 90 * time.Second
+	// responseGrace is the time that a response has to reach the client after the
+	// request's deadline. A client that doesn't read is cut off then.
+	responseGrace = 30 * time.Second
+	// MinRetryAfter is the shortest time after which a refused client should try again.
+	MinRetryAfter = time.Second
+)
+
+// How much HTTP/2 buffers of bodies that are not read yet. Waiting imports must
+// not use up a connection's buffer, because they would block its other requests.
+const (
+	http2StreamBuffer     = 256 << 10
+	http2ConnectionBuffer = 8 << 20
+)
+
+// Options are the settings of a Server.
+type Options struct {
+	// TLS returns the configuration for a new connection; nil: the server speaks plain HTTP.
+	TLS func() *tls.Config
+	// MaxConnections bounds the open connections; more wait in the kernel's queue. AdmitConnection refuses the last
+	// ReservedConnections of them.
+	MaxConnections, ReservedConnections int
+	// MaxTimeout is the longest deadline of a request.
+	MaxTimeout time.Duration
+	Logger     *slog.Logger
+	Metrics    *Metrics
+}
+
+// Server accepts connections, and passes their requests to a handler.
+type Server struct {
+	opts Options
+	http *http.Server
+	// conns counts the open connections.
+	conns atomic.Int64
+	// longHeaders is the semaphore of headerConn.
+	longHeaders chan struct{}
+}
+
+// NewServer builds a server. It starts nothing.
+func NewServer(handler http.Handler, o Options) *Server {
+	s := &Server{opts: o}
+	s.longHeaders = make(chan struct{}, LongHeaderSlots)
+	s.http = &http.Server{
+		Handler:           handler,
+		ReadHeaderTimeout: readHeaderTimeout,
+		// These deadlines are for the header. Later ones are set by SetDeadlines.
+		ReadTimeout:    o.MaxTimeout + responseGrace,
+		WriteTimeout:   o.MaxTimeout + 2*responseGrace,
+		IdleTimeout:    idleTimeout,
+		MaxHeaderBytes: maxHeaderRead,
+		ErrorLog:       slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
+		ConnState:      s.connState,
+		ConnContext:    s.connContext,
+		HTTP2: &http.HTTP2Config{
+			MaxReceiveBufferPerConnection: http2ConnectionBuffer,
+			MaxReceiveBufferPerStream:     http2StreamBuffer,
+		},
+	}
+	if o.TLS != nil {
+		s.http.TLSConfig = &tls.Config{
+			MinVersion:         tls.VersionTLS12,
+			GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return clientTLS(o.TLS()), nil },
+		}
+	}
+	return s
+}
+
+// clientTLS is the configuration for a client. It may present a certificate, or a
+// token, or neither.
+func clientTLS(config *tls.Config) *tls.Config {
+	config = config.Clone()
+	config.ClientAuth = tls.VerifyClientCertIfGiven
+	config.NextProtos = []string{"h2", "http/1.1"}
+	return config
+}
+
+// Serve answers the listener's connections until Shutdown, then returns nil.
+func (s *Server) Serve(l net.Listener) error {
+	serve := s.http.Serve
+	if s.http.TLSConfig != nil {
+		serve = func(l net.Listener) error { return s.http.ServeTLS(l, "", "") }
+	}
+	err := serve(headerListener{netutil.LimitListener(l, s.opts.MaxConnections), s.longHeaders})
+	if errors.Is(err, http.ErrServerClosed) {
+		return nil
+	}
+	return fmt.Errorf("httpapi: serve %s: %w", l.Addr(), err)
+}
+
+// Shutdown stops accepting connections, and waits
+// for the requests in progress until ctx ends. Then it cuts them off.
+func (s *Server) Shutdown(ctx context.Context) error {
+	err := s.http.Shutdown(ctx)
+	if err != nil {
+		err = errors.Join(fmt.Errorf("httpapi: requests are cut off: %w", err), s.http.Close())
+	}
+	return err
+}
+
+// connContext marks the connections that were opened when only reserved ones were left.
+func (s *Server) connContext(ctx context.Context, _ net.Conn) context.Context {
+	if s.conns.Load() >= int64(s.opts.MaxConnections-s.opts.ReservedConnections) {
+		return context.WithValue(ctx, reservedKey{}, true)
+	}
+	return ctx
+}
+
+// connState counts the open connections. net/http calls it with StateNew after
+// connContext, so a connection does not count itself there.
+func (s *Server) connState(conn net.Conn, state http.ConnState) {
+	trackHeader(conn, state)
+	switch state {
+	case http.StateNew:
+		s.opts.Metrics.connections.Set(float64(s.conns.Add(1)))
+	case http.StateClosed, http.StateHijacked:
+		s.opts.Metrics.connections.Set(float64(s.conns.Add(-1)))
+	}
+}
+
+// Connections returns how many connections are open.
+func (s *Server) Connections() int64 { return s.conns.Load() }
+
+type reservedKey struct{}
+
+// AdmitConnection refuses a request on a reserved connection.
+func (s *Server) AdmitConnection(w http.ResponseWriter, r *http.Request) error {
+	if reserved, _ := r.Context().Value(reservedKey{}).(bool); !reserved {
+		return nil
+	}
+	s.opts.Metrics.refused.WithLabelValues(reasonConnections, string(contract.Concurrency)).Inc()
+	w.Header().Set("Connection", "close")
+	return &contract.OverloadError{
+		Reason:     contract.Concurrency,
+		RetryAfter: MinRetryAfter,
+		Detail:     "the node has no more connections for clients; the rest is reserved for health and admin routes",
+	}
+}
+
+// EndConnection closes the connection after the response, because something of the
+// body is left on it. In HTTP/2 the request alone ends, and the others go on.
+func EndConnection(w http.ResponseWriter, r *http.Request) {
+	if r.ProtoMajor < 2 {
+		w.Header().Set("Connection", "close")
+	}
+}
