@@ -53,6 +53,7 @@ func (c *call) file() (write.File, error) {
 		IDPrefix:   c.params.Get(wire.ParamIDPrefix),
 		IDField:    c.params.Get(wire.ParamIDField),
 		TitleField: c.params.Get(wire.ParamTitleField),
+		Sync:       c.query.sync,
 	}
 	if f.Name == "" {
 		return f, apierr.Param(wire.ParamName, "is missing; the file's name, such as notes.md, tells its format and id")

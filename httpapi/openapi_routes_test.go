@@ -186,6 +186,7 @@ var parameterSchemas = map[string]object{
 	wire.ParamRedirect:       flagSchema,
 	wire.ParamResults:        schemaRef("ImportResults"),
 	wire.ParamStopOnError:    flagSchema,
+	wire.ParamSync:           flagSchema,
 	wire.ParamTimeout:        durationSchema,
 	wire.ParamUpdatedBefore:  timeSchema,
 	wire.ParamUpdatedSince:   timeSchema,

@@ -40,6 +40,7 @@ type parsedQuery struct {
 	partial       bool
 	withSnippets  bool
 	stopOnError   bool
+	sync          bool
 	errorsOnly    bool
 	julepVectors  bool
 	// existingCollection forbids a write to create its collection.
@@ -102,6 +103,8 @@ func (q *parsedQuery) set(name, text string) (err error) {
 		q.withSnippets, err = parseWord(name, text, flagWords)
 	case wire.ParamStopOnError:
 		q.stopOnError, err = parseWord(name, text, flagWords)
+	case wire.ParamSync:
+		q.sync, err = parseWord(name, text, flagWords)
 	case wire.ParamDimension:
 		q.dimension, err = parseNumber(name, text, 1, snippet.MaxDimension)
 	case wire.ParamRate:

@@ -131,7 +131,7 @@ var (
 	importParams = []string{wire.ParamStopOnError, wire.ParamResults}
 	fileParams   = []string{
 		wire.ParamName, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamWait,
-		wire.ParamIDPrefix, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields,
+		wire.ParamIDPrefix, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields, wire.ParamSync,
 	}
 	changesParams = []string{
 		wire.ParamCursor, wire.ParamMaxWait, wire.ParamLimit, wire.ParamOwnerType, wire.ParamOwnerID,

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -65,23 +64,8 @@ func (o origin) of(item *importer.Item) origin {
 	return o
 }
 
-// addTo adds the origin to a document's metadata. Metadata that is no object stays as it is, for the node to refuse.
-func (o origin) addTo(doc *wire.DocumentInput) {
-	var metadata map[string]json.RawMessage
-	if len(doc.Metadata) > 0 && json.Unmarshal(doc.Metadata, &metadata) != nil {
-		return
-	}
-	if metadata == nil {
-		metadata = map[string]json.RawMessage{}
-	}
-	metadata[originField], _ = json.Marshal(o) // strings and numbers
-	var out bytes.Buffer
-	enc := json.NewEncoder(&out)
-	enc.SetEscapeHTML(false)
-	if enc.Encode(metadata) == nil {
-		doc.Metadata = bytes.TrimSpace(out.Bytes())
-	}
-}
+// addTo adds the origin to a document's metadata.
+func (o origin) addTo(doc *wire.DocumentInput) { importer.SetMetadata(doc, originField, o) }
 
 // mark adds the origin to the documents of a folder, so that a later --sync knows them. Exports stay unchanged.
 func (o origin) mark(items iter.Seq[importer.Item]) iter.Seq[importer.Item] {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"net/http"
 	"sync"
@@ -20,7 +21,6 @@ const (
 	importResumes = 100
 	maxFailures   = 1000 // listed in the report
 	shownFailures = 20   // printed during the import
-	vectorPage    = 200  // snippets that are read with their vectors at a time
 	// silence is how long the cluster may not answer before the progress says so.
 	silence = 5 * time.Second
 )
@@ -95,11 +95,7 @@ func (r *importRun) run(ctx context.Context, from int) error {
 	r.report.Converted, r.report.Notes, r.report.failedFiles = map[string]int{}, map[string]int{}, map[string]bool{}
 	r.report.LeftOut = r.source.LeftOut
 	defer maps.Copy(r.report.Notes, r.source.Notes)
-	docs := func(yield func(wire.DocumentInput) bool) { r.documents(ctx, from, yield) }
-	_, err := r.cl.ImportDocuments(ctx, r.collection, docs, client.ImportOptions{
-		MaxResumes: importResumes,
-		OnResult:   func(result wire.ImportResult) error { return r.answer(ctx, result) },
-	})
+	err := r.send(ctx, from)
 	if err == nil {
 		err = r.broken
 	}
@@ -115,10 +111,30 @@ func (r *importRun) run(ctx context.Context, from int) error {
 	return err
 }
 
-// documents yields what the client sends.
-func (r *importRun) documents(ctx context.Context, from int, yield func(wire.DocumentInput) bool) {
+// send writes the documents in their order. A large one ends the lines before it, and follows once they have results.
+func (r *importRun) send(ctx context.Context, from int) error {
+	next, stop := iter.Pull(r.source.Items)
+	defer stop()
+	lines := func(yield func(wire.DocumentInput) bool) { r.documents(next, from, yield) }
+	for {
+		_, err := r.cl.ImportDocuments(ctx, r.collection, lines, client.ImportOptions{
+			MaxResumes: importResumes,
+			OnResult:   func(result wire.ImportResult) error { r.answer(result); return nil },
+		})
+		if err != nil || len(r.sent) == 0 {
+			return err
+		}
+		if err := r.sendLarge(ctx, r.sent[0].Document); err != nil {
+			return err
+		}
+	}
+}
+
+// documents yields what the client sends, up to the next large document.
+func (r *importRun) documents(next func() (importer.Item, bool), from int, yield func(wire.DocumentInput) bool) {
 	defer func() { r.wait(time.Now()) }()
-	for item := range r.source.Items {
+	r.wait(time.Time{})
+	for item, ok := next(); ok; item, ok = next() {
 		if errors.Is(item.Err, importer.ErrInput) {
 			r.broken = item.Err
 			r.next = item.Number
@@ -146,16 +162,12 @@ func (r *importRun) documents(ctx context.Context, from int, yield func(wire.Doc
 			r.countImported(doc)
 			continue
 		}
-		if doc, err = r.keepVectors(ctx, item, doc); err != nil {
-			r.broken, r.next = err, item.Number
-			return
-		}
 		if item.From != "" {
 			r.count(func(report *importReport) { report.Converted[item.From]++ })
 		}
 		r.sent = append(r.sent, sentDocument{doc, item.File})
 		r.wait(time.Now())
-		if !yield(doc.First) {
+		if len(doc.Rest) > 0 || !yield(doc.First) {
 			return
 		}
 		r.wait(time.Time{})
@@ -163,88 +175,19 @@ func (r *importRun) documents(ctx context.Context, from int, yield func(wire.Doc
 }
 
 // answer handles the result of the oldest document without one.
-func (r *importRun) answer(ctx context.Context, result wire.ImportResult) error {
+func (r *importRun) answer(result wire.ImportResult) {
 	r.wait(time.Now())
 	doc := r.sent[0]
-	failure := importFailure{doc.Number, doc.First.ID, result.Status, result.Code, result.Detail}
-	if result.Status < http.StatusMultipleChoices {
-		err := r.appendRest(ctx, doc.Document)
-		switch {
-		case err == nil:
-			r.sent = r.sent[1:]
-			r.countImported(doc.Document)
-			return nil
-		case exitCode(err) == exitUnavailable || exitCode(err) == exitUnknown:
-			return err
-		}
-		failure = importFailure{Number: doc.Number, ID: doc.First.ID, Detail: err.Error()}
-	}
 	r.sent = r.sent[1:]
-	r.fail(doc.file, failure)
-	return nil
+	if result.Status < http.StatusMultipleChoices {
+		r.countImported(doc.Document)
+		return
+	}
+	r.fail(doc.file, importFailure{doc.Number, doc.First.ID, result.Status, result.Code, result.Detail})
 }
 
 // key returns the key of a document in the collection. Requests by id name the owner that is in it.
 func (r *importRun) key(doc *wire.DocumentInput) string { return r.options.Key(doc.ID, doc.Owner) }
-
-// appendRest adds the snippets that don't fit into one log entry with the first ones.
-func (r *importRun) appendRest(ctx context.Context, doc importer.Document) error {
-	index, owner := len(doc.First.Snippets), keyOwner(r.key(&doc.First))
-	for _, group := range doc.Rest {
-		operations := make([]wire.Operation, len(group))
-		for i := range group {
-			at := index + i
-			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: doc.First.ID, Index: &at, Snippet: &group[i]}
-		}
-		if _, _, err := r.cl.Batch(ctx, r.collection, operations, client.OwnedBy(owner)); err != nil {
-			return fmt.Errorf("snippets from %d on: %w", index, err)
-		}
-		index += len(group)
-	}
-	return nil
-}
-
-// keepVectors returns a document that needs several writes with the vectors that its texts have in the collection. The
-// first write replaces the stored document, and keeps only the vectors of its own snippets.
-func (r *importRun) keepVectors(
-	ctx context.Context, item importer.Item, doc importer.Document,
-) (importer.Document, error) {
-	if len(doc.Rest) == 0 || len(item.Doc.Snippets) > 0 {
-		return doc, nil
-	}
-	newest := client.WithConsistency(client.Linearizable())
-	owner := keyOwner(r.key(&doc.First))
-	byID := client.ListQuery{Filter: client.Filter{IDs: []string{doc.First.ID}, Owner: owner}}
-	found, _, err := r.cl.ListDocuments(ctx, r.collection, byID, newest)
-	if err == nil && (len(found.Items) == 0 || found.Items[0].Title != doc.First.Title) {
-		return doc, nil // a model reads the title, too
-	}
-	stored := map[string]wire.Snippet{}
-	for cursor, more := "", err == nil; more; more = err == nil && cursor != "" {
-		var page *wire.SnippetList
-		page, _, err = r.cl.ListSnippets(ctx, r.collection, doc.First.ID, vectorPage, cursor,
-			newest, client.OwnedBy(owner), client.WithEmbeddings(client.AsBase64))
-		if err == nil {
-			for _, s := range page.Items {
-				stored[s.Content] = s
-			}
-			cursor = page.NextCursor
-		}
-	}
-	if code := exitCode(err); code == exitUnavailable || code == exitUnknown {
-		return doc, fmt.Errorf("read the vectors of %s: %w", doc.First.ID, err)
-	}
-	// After any other error there is no such document, or the write will report what is wrong.
-	for i, text := range item.Doc.Content {
-		s := wire.SnippetInput{Content: text}
-		if old := stored[text]; i >= len(doc.First.Snippets) && old.VectorBase64 != "" {
-			s.VectorBase64, s.Model = old.VectorBase64, old.Model
-		}
-		item.Doc.Snippets = append(item.Doc.Snippets, s)
-	}
-	item.Doc.Content = nil
-	return item.Divide()
-}
 
 func (r *importRun) countImported(doc importer.Document) {
 	r.count(func(report *importReport) {

@@ -52,6 +52,23 @@ func importServer(t *testing.T, status func(id string) int) (url string, docs ma
 		docs["the embedder"] = []string{*in.Embedder}
 		_ = json.NewEncoder(w).Encode(wire.Collection{Name: "c"})
 	})
+	// Like a cluster below format level 7, it refuses more than a log entry.
+	mux.HandleFunc("PUT /v1/collections/c/docs/{id}", func(w http.ResponseWriter, r *http.Request) {
+		var doc wire.DocumentInput
+		_ = json.NewDecoder(r.Body).Decode(&doc)
+		if r.ContentLength > 2<<20 {
+			w.Header().Set("Content-Type", wire.TypeProblem)
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+			_ = json.NewEncoder(w).Encode(wire.Problem{Code: wire.CodeDocumentTooLarge, Outcome: "not_applied"})
+			return
+		}
+		docs[r.PathValue("id")] = nil
+		for _, s := range doc.Snippets {
+			docs[r.PathValue("id")] = append(docs[r.PathValue("id")], s.Content)
+		}
+		w.Header().Set("Content-Type", wire.TypeJSON)
+		_ = json.NewEncoder(w).Encode(wire.Document{ID: r.PathValue("id")})
+	})
 	mux.HandleFunc("POST /v1/collections/c/batch", func(w http.ResponseWriter, r *http.Request) {
 		var in wire.BatchInput
 		_ = json.NewDecoder(r.Body).Decode(&in)
@@ -149,17 +166,33 @@ func TestImportThatBreaksOffSaysWhereToContinue(t *testing.T) {
 	}
 }
 
-// A document that does not fit into one log entry is sent in several requests.
+// A large document is one request. Only if that is refused as too large, it is written in parts, with a note.
 func TestImportOfALargeDocument(t *testing.T) {
-	url, docs := importServer(t, func(string) int { return 201 })
-	dir := t.TempDir()
-	text := strings.Repeat("a paragraph of about this length\n\n", 40_000)
-	if err := os.WriteFile(filepath.Join(dir, "large.txt"), []byte(text), 0o600); err != nil {
-		t.Fatal(err)
+	for paragraphs, inParts := range map[int]bool{40_000: false, 80_000: true} {
+		url, docs := importServer(t, func(string) int { return 201 })
+		dir := t.TempDir()
+		text := strings.Repeat("a paragraph of about this length\n\n", paragraphs)
+		for name, content := range map[string]string{"a.txt": "before", "large.txt": text, "z.txt": "after"} {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got := snipctl(t, url, "", "import", "c", dir)
+		if got.code != exitOK || strings.Join(docs["large.txt"], "\n\n")+"\n\n" != text || len(docs) != 3 ||
+			strings.Contains(got.out+got.errOut, "not atomically") != inParts {
+			t.Errorf("got %+v and %d snippets", got, len(docs["large.txt"]))
+		}
 	}
-	got := snipctl(t, url, "", "import", "c", dir)
-	if got.code != exitOK || strings.Join(docs["large.txt"], "\n\n")+"\n\n" != text {
-		t.Errorf("got %+v and %d snippets", got, len(docs["large.txt"]))
+}
+
+// The documents of a file are written in their order, whatever their sizes.
+func TestImportKeepsTheOrderAroundALargeDocument(t *testing.T) {
+	url, docs := importServer(t, func(string) int { return 201 })
+	large := `"snippets":[` + strings.Repeat(`{"content":"x"},`, 1500) + `{"content":"x"}]}` + "\n"
+	small := `"snippets":[{"content":"x"}]}` + "\n"
+	file := `{"id":"a",` + small + `{"id":"a",` + large + `{"id":"b",` + large + `{"id":"b",` + small
+	if got := snipctl(t, url, file, "import", "c", "-"); got.code != exitOK || len(docs["a"]) != 1501 || len(docs["b"]) != 1 {
+		t.Errorf("got %+v, and %d and %d snippets", got, len(docs["a"]), len(docs["b"]))
 	}
 }
 

@@ -56,7 +56,7 @@ type request struct {
 	once bool
 	// also is a status to accept besides 2xx, 0 for none.
 	also int
-	// wait is how long the node may hold a long poll. It extends the timeouts.
+	// wait is how long the node may hold a long poll, or needs for a large body. It extends the timeouts.
 	wait time.Duration
 }
 
@@ -192,8 +192,12 @@ func send[T any](ctx context.Context, c *Client, r *request, in any, opts []Writ
 			return nil, Meta{}, err
 		}
 	}
+	r.wait = time.Duration(len(r.body)>>20) * timePerMiB
 	return call[T](ctx, c, r)
 }
+
+// timePerMiB extends the timeouts of a write with a large body.
+const timePerMiB = time.Second
 
 // encode sets the request's body to the JSON of a struct of package wire.
 func (r *request) encode(in any) (err error) {

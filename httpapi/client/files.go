@@ -20,10 +20,12 @@ type File struct {
 	// IDField, TitleField and TextFields name the fields of records. If they are empty, common names are tried.
 	IDField, TitleField string
 	TextFields          []string
+	// Sync deletes the documents of an earlier file with this name that this one doesn't have.
+	Sync bool
 }
 
 // ImportFile has a node parse a file and store its documents. Some of them may be refused without an error: check the
-// result's Failed. A large file needs a longer Options.AttemptTimeout, of up to a minute.
+// result's Failed.
 func (c *Client) ImportFile(
 	ctx context.Context, coll string, f File, opts ...WriteOption,
 ) (*wire.FileResult, Meta, error) {
@@ -35,6 +37,9 @@ func (c *Client) ImportFile(
 		if value != "" {
 			query.Set(name, value)
 		}
+	}
+	if f.Sync {
+		query.Set(wire.ParamSync, "true")
 	}
 	r := &request{
 		method: http.MethodPost, path: path("collections", coll, "files"), query: query, keyed: true,

@@ -2,12 +2,13 @@ package importer
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The sizes of one request. Smaller writes hold up others less, and a server of the first
+// The sizes of one group. Smaller writes hold up others less, and a server of the first
 // release takes no more than 512 KiB; a quarter is left for what the estimate below does
 // not see.
 const (
@@ -17,8 +18,8 @@ const (
 	snippetOverhead = 64
 )
 
-// Document is a document as it is sent: with its first snippets, and then the
-// rest, in groups that fit into one log entry each.
+// Document is a document with its first snippets, and then the rest, in groups that fit into one log entry each. A
+// cluster below format level 7 needs the groups; any other takes the document Whole.
 type Document struct {
 	Number int
 	First  wire.DocumentInput
@@ -26,6 +27,15 @@ type Document struct {
 	// Snippets and Bytes are the size of the whole document.
 	Snippets int
 	Bytes    int64
+}
+
+// Whole returns the document with all of its snippets.
+func (d *Document) Whole() wire.DocumentInput {
+	whole := d.First
+	if len(d.Rest) > 0 {
+		whole.Snippets = slices.Concat(append([][]wire.SnippetInput{whole.Snippets}, d.Rest...)...)
+	}
+	return whole
 }
 
 // Divide returns the item's document, or why it can't be imported. It turns the

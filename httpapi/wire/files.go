@@ -12,6 +12,10 @@ type FileResult struct {
 	Failed int `json:"failed"`
 	// Failures are the first 100 of them.
 	Failures []FileFailure `json:"failures,omitempty"`
+	// Stale is how many documents of an earlier file with this name are left, which this file doesn't have.
+	Stale int `json:"stale,omitempty"`
+	// Deleted is how many such documents sync=true has deleted.
+	Deleted int `json:"deleted,omitempty"`
 	// Notes say what was left out of the file or converted.
 	Notes []string `json:"notes,omitempty"`
 }

@@ -88,6 +88,10 @@ var sentinels = []struct {
 		"this node is alone in its cluster, and the nodes at its join addresses belong to another one; ask one of those. " +
 			"Its operator must correct --join, or empty its data directory and restart it"},
 	{contract.ErrToken, wire.CodeUnauthorized, "the token was revoked or has expired, or the cluster now needs one"},
+	// Before ErrLevel: until an upgrade is finished, a large document gets the response that clients know.
+	{contract.ErrTooLarge, wire.CodeDocumentTooLarge,
+		"a put of one document has at most 64 MiB as stored; any other write has at most 2 MiB, and so has every write " +
+			"until all nodes are upgraded. Write less at once, or send the documents to /import, one a line"},
 	{command.ErrLevel, wire.CodeNotReady, command.ErrLevel.Error()},
 	{contract.ErrNotReady, wire.CodeNotReady, "this node is starting, restoring, or not a member yet; ask another node"},
 	{contract.ErrOldRelease, wire.CodeNotReady,
@@ -102,7 +106,6 @@ var sentinels = []struct {
 		"this node is still indexing the text of this collection; ask another node, or try again in a moment"},
 	{snippet.ErrSlow, wire.CodeTimeout,
 		"the search did not finish before the deadline; limit it to some owners, or allow more time (X-Snipdb-Timeout)"},
-	{contract.ErrTooLarge, wire.CodeDocumentTooLarge, "one write has at most 2 MiB as stored; write less at once, or send the documents to /import, one a line"},
 	{contract.ErrExpired, wire.CodeTimeout, "the deadline passed before the write was proposed; nothing was written"},
 	{contract.ErrDiverged, wire.CodeDiverged,
 		"this node's state differs from that of the majority, so it serves nothing; ask another node. " +

@@ -19,6 +19,8 @@ type View interface {
 	AppliedPosition() (index, term uint64)
 	// Collection returns nil, nil if there is none of that name. The caller must not change it.
 	Collection(name string) (*snippet.Collection, error)
+	// Gather must be called before Document is called for each of these keys, so that they are read together.
+	Gather(ctx context.Context, keys []string) error
 	// Document returns nil, nil if there is none with that id.
 	Document(coll uint32, id string) (*snippet.Document, error)
 	Snippets(ctx context.Context, coll uint32, d *snippet.Document, from, limit int, withVectors bool) (

@@ -13,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/parser"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // An upload has two phases. First a child process parses the whole file (this file), so a file that can't be read
@@ -35,11 +36,13 @@ type File struct {
 	// IDPrefix goes before all ids. The others name the fields of a table or of records; empty: they are guessed.
 	IDPrefix, IDField, TitleField string
 	TextFields                    []string
+	// Sync deletes the documents of an earlier file with this name that this one doesn't have: see upload_stale.go.
+	Sync bool
 }
 
 // Upload parses a file and stores its documents.
 func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error) {
-	u := &upload{o: o, file: f}
+	u := &upload{o: o, file: f, quotas: map[snippet.Owner]quotaRefusals{}}
 	defer u.free()
 	if err := u.parse(ctx); err != nil {
 		return nil, err
@@ -49,6 +52,9 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 	}
 	if u.result.Documents == 0 {
 		return nil, u.nothingStored()
+	}
+	if err := u.handleStale(ctx); err != nil {
+		return nil, err
 	}
 	return &u.result, nil
 }
@@ -71,6 +77,9 @@ type upload struct {
 	result wire.FileResult
 	// firstQuota has the figures of the first failure, if that is quota_exceeded.
 	firstQuota *wire.QuotaViolation
+	quotas     map[snippet.Owner]quotaRefusals
+	// firstWriteMs is when the first document was stored, also in a replay.
+	firstWriteMs int64
 }
 
 // free releases the memory of the items.
@@ -150,7 +159,7 @@ func (u *upload) nothingStored() error {
 	first := u.result.Failures[0]
 	what := fmt.Sprintf("no document of the file %.200q was stored (%d refused); %s: %s",
 		u.file.Name, u.result.Failed, cmp.Or(first.ID, fmt.Sprint("number ", first.Number)), first.Detail)
-	if u.applied > 0 { // the beginning of a large document
+	if u.applied > 0 { // the beginning of a large document: see putAndAppend
 		return &contract.OutcomeUnknownError{Cause: errors.New(what), Detail: what}
 	}
 	return &apierr.Error{Code: first.Code, Detail: what, Quota: u.firstQuota}

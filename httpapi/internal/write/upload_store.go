@@ -72,6 +72,9 @@ func (u *upload) storeItems(ctx context.Context) error {
 		if doc.First.Owner == nil {
 			doc.First.Owner = u.file.Owner
 		}
+		if u.file.Sync {
+			importer.SetMetadata(&doc.First, uploadField, u.file.fullName())
+		}
 		u.model.fitDocument(doc)
 		large := len(doc.Rest) > 0
 		if large || len(batch) == FileBatchDocuments || bytes+doc.Bytes > fileBatchBytes {
@@ -82,62 +85,55 @@ func (u *upload) storeItems(ctx context.Context) error {
 		}
 		if !large {
 			batch, bytes = append(batch, doc), bytes+doc.Bytes
-		} else if err := u.storeDocument(ctx, doc); err != nil {
+		} else if err := u.storeBatch(ctx, []*importer.Document{doc}); err != nil {
 			return err
 		}
 	}
 	return u.storeBatch(ctx, batch)
 }
 
-// storeBatch stores documents that have no Rest in one step. If one of them is refused, it stores them one by one.
+// storeBatch stores documents in one step. If one of them is refused, it stores them one by one.
 func (u *upload) storeBatch(ctx context.Context, docs []*importer.Document) error {
-	if len(docs) > 1 {
-		_, err := u.put(ctx, docs)
-		if err == nil {
-			for _, doc := range docs {
-				u.stored(doc)
-			}
-		}
-		if !isDocumentFault(err) {
-			return err
-		}
+	docs, err := u.withinQuota(ctx, docs)
+	if err != nil || len(docs) == 0 {
+		return err
 	}
-	for _, doc := range docs {
-		if err := u.storeDocument(ctx, doc); err != nil {
-			return err
-		}
+	inputs := make([]wire.DocumentInput, len(docs))
+	for i, doc := range docs {
+		inputs[i] = doc.Whole()
 	}
-	return nil
-}
-
-// storeDocument stores one document, or records why it was refused.
-func (u *upload) storeDocument(ctx context.Context, doc *importer.Document) error {
-	result, err := u.put(ctx, []*importer.Document{doc})
-	for i := 0; i < len(doc.Rest) && err == nil; i++ {
-		if result, err = u.appendGroup(ctx, doc, doc.Rest[i], result.GetDocument().GetRevision()); isDocumentFault(err) {
-			e := apierr.Translate(err)
-			err = apierr.New(e.Code, "", "only the beginning of the document is stored: %s", e.Detail)
-		}
+	_, err = u.put(ctx, inputs...)
+	if len(docs) == 1 && errors.Is(err, contract.ErrTooLarge) && errors.Is(err, command.ErrLevel) {
+		err = u.putAndAppend(ctx, docs[0])
 	}
 	switch {
 	case err == nil:
-		u.stored(doc)
-	case isDocumentFault(err):
-		u.refused(doc, err)
-	default:
+		for _, doc := range docs {
+			u.stored(doc)
+		}
+	case !isDocumentFault(err):
 		return err
+	case len(docs) == 1:
+		u.noteQuota(docs[0], err)
+		u.refused(docs[0], err)
+	default:
+		for _, doc := range docs {
+			if err := u.storeBatch(ctx, []*importer.Document{doc}); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
 
-// put creates or replaces documents with their first snippets, in one step.
-func (u *upload) put(ctx context.Context, docs []*importer.Document) (*command.Result, error) {
+// put creates or replaces documents, in one step.
+func (u *upload) put(ctx context.Context, docs ...wire.DocumentInput) (*command.Result, error) {
 	b := u.o.NewBuilder(ctx)
 	mutations := make([]*command.Mutation, len(docs))
-	for i, doc := range docs {
-		err := snippet.ValidateID("id", doc.First.ID)
+	for i := range docs {
+		err := snippet.ValidateID("id", docs[i].ID)
 		if err == nil {
-			mutations[i], err = b.PutDocument(doc.First.ID, &doc.First)
+			mutations[i], err = b.PutDocument(docs[i].ID, &docs[i])
 		}
 		if err != nil {
 			return nil, &contract.NotAppliedError{Cause: err}
@@ -150,27 +146,30 @@ func (u *upload) put(ctx context.Context, docs []*importer.Document) (*command.R
 	return u.step(ctx, p)
 }
 
-// appendGroup adds more snippets of a large document. The condition keeps two uploads from interleaving their parts.
-func (u *upload) appendGroup(
-	ctx context.Context, doc *importer.Document, group []wire.SnippetInput, revision uint64,
-) (*command.Result, error) {
-	b := u.o.NewBuilder(ctx)
-	m, err := b.AppendSnippets(doc.First.ID, &wire.SnippetsInput{Snippets: group})
+// step proposes the next command.
+func (u *upload) step(ctx context.Context, p *Proposal) (*command.Result, error) {
+	p.command.Idempotency = u.stepKey(p.command)
+	result, err := u.submit(ctx, p)
 	if err != nil {
-		return nil, &contract.NotAppliedError{Cause: err}
+		return nil, err
 	}
-	m.Condition = &command.Condition{IfRevision: revision}
-	p := NewProposal(b, m)
-	if owner := doc.First.Owner; owner != nil {
-		p.limitTo(snippet.Owner{Type: owner.Type, ID: owner.ID})
+	u.steps++
+	u.fresh = u.fresh || !result.GetReplayed()
+	if err := apierr.Refusal(result, false); err != nil {
+		return nil, err
 	}
-	return u.step(ctx, p)
+	if u.applied++; u.applied == 1 {
+		u.firstWriteMs = append(result.GetItems(), result)[0].GetDocument().GetUpdatedMs()
+	}
+	if u.o.Wait {
+		u.o.texts = append(u.o.texts, textsOf(p.command, result)...)
+	}
+	return result, nil
 }
 
-// step proposes the next command. Until the request's deadline, it waits out overload, rate limits and write conflicts.
-func (u *upload) step(ctx context.Context, p *Proposal) (*command.Result, error) {
+// submit proposes a command. Until the request's deadline, it waits out overload, rate limits and write conflicts.
+func (u *upload) submit(ctx context.Context, p *Proposal) (*command.Result, error) {
 	o := u.o
-	p.command.Idempotency = u.stepKey(p.command)
 	for attempt := 0; ; attempt++ {
 		result, err := o.Submit(ctx, p)
 		o.w.opts.Metrics.Failed(err)
@@ -185,20 +184,10 @@ func (u *upload) step(ctx context.Context, p *Proposal) (*command.Result, error)
 				continue
 			}
 		}
-		if err != nil {
-			return nil, err
+		if err == nil {
+			o.Index, o.Term = result.GetIndex(), result.GetTerm()
 		}
-		u.steps++
-		u.fresh = u.fresh || !result.GetReplayed()
-		o.Index, o.Term = result.GetIndex(), result.GetTerm()
-		if err := apierr.Refusal(result, false); err != nil {
-			return nil, err
-		}
-		u.applied++
-		if o.Wait {
-			o.texts = append(o.texts, textsOf(p.command, result)...)
-		}
-		return result, nil
+		return result, err
 	}
 }
 

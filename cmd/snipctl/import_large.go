@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// vectorPage is how many snippets are read with their vectors at a time.
+const vectorPage = 200
+
+// sendLarge writes a document that is too large for a line of an import, and handles its result like a line's. An
+// error ends the import.
+func (r *importRun) sendLarge(ctx context.Context, doc importer.Document) error {
+	_, _, err := r.cl.PutDocument(ctx, r.collection, doc.First.ID, doc.Whole())
+	refused, ok := errors.AsType[*client.Error](err)
+	if ok && refused.Status == http.StatusRequestEntityTooLarge && !client.OutcomeUnknown(err) {
+		r.count(func(report *importReport) {
+			report.Notes["it is written in parts and not atomically, because it is too large for one write to this cluster"]++
+		})
+		err = r.putAndAppend(ctx, doc)
+	}
+	if isTemporary(err) || ctx.Err() != nil {
+		return err
+	}
+	result := wire.ImportResult{Status: http.StatusOK}
+	if err != nil {
+		if refused, ok = errors.AsType[*client.Error](err); !ok {
+			return err
+		}
+		result = wire.ImportResult{Status: refused.Status, Code: string(refused.Problem.Code), Detail: message(err)}
+	}
+	r.answer(result)
+	return nil
+}
+
+// isTemporary reports whether an error is about the cluster, and not about the request.
+func isTemporary(err error) bool {
+	code := exitCode(err)
+	return code == exitUnavailable || code == exitUnknown
+}
+
+// putAndAppend writes a document in several requests. A cluster below format level 7 needs that for more than 2 MiB,
+// and any cluster for more than a node's limit for one request, which a document can exceed by appends.
+func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) error {
+	doc, err := r.keepVectors(ctx, doc)
+	if err != nil {
+		return err
+	}
+	if _, _, err := r.cl.PutDocument(ctx, r.collection, doc.First.ID, doc.First); err != nil {
+		return err
+	}
+	index, owner := len(doc.First.Snippets), keyOwner(r.key(&doc.First))
+	for _, group := range doc.Rest {
+		operations := make([]wire.Operation, len(group))
+		for i := range group {
+			at := index + i
+			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: doc.First.ID, Index: &at, Snippet: &group[i]}
+		}
+		if _, _, err := r.cl.Batch(ctx, r.collection, operations, client.OwnedBy(owner)); err != nil {
+			return fmt.Errorf("only the first %d snippets are stored: %w", index, err)
+		}
+		index += len(group)
+	}
+	return nil
+}
+
+// keepVectors returns a document with the vectors that its texts have in the collection. The first request replaces
+// the stored document, and keeps only the vectors of its own snippets.
+func (r *importRun) keepVectors(ctx context.Context, doc importer.Document) (importer.Document, error) {
+	newest := client.WithConsistency(client.Linearizable())
+	owner := keyOwner(r.key(&doc.First))
+	byID := client.ListQuery{Filter: client.Filter{IDs: []string{doc.First.ID}, Owner: owner}}
+	found, _, err := r.cl.ListDocuments(ctx, r.collection, byID, newest)
+	if err == nil && (len(found.Items) == 0 || found.Items[0].Title != doc.First.Title) {
+		return doc, nil // a model reads the title, too
+	}
+	stored := map[string]wire.Snippet{}
+	for cursor, more := "", err == nil; more; more = err == nil && cursor != "" {
+		var page *wire.SnippetList
+		page, _, err = r.cl.ListSnippets(ctx, r.collection, doc.First.ID, vectorPage, cursor,
+			newest, client.OwnedBy(owner), client.WithEmbeddings(client.AsBase64))
+		if err == nil {
+			for _, s := range page.Items {
+				stored[s.Content] = s
+			}
+			cursor = page.NextCursor
+		}
+	}
+	if isTemporary(err) {
+		return doc, fmt.Errorf("read the vectors of %s: %w", doc.First.ID, err)
+	}
+	// After any other error there is no such document, or the write will report what is wrong.
+	whole := doc.Whole()
+	for i := len(doc.First.Snippets); i < len(whole.Snippets); i++ {
+		if s := &whole.Snippets[i]; s.Vector == nil && s.VectorBase64 == "" {
+			old := stored[s.Content]
+			if old.VectorBase64 != "" {
+				s.VectorBase64, s.Model = old.VectorBase64, old.Model
+			}
+		}
+	}
+	return importer.Item{Doc: whole}.Divide()
+}

@@ -1,0 +1,145 @@
+package httpapi
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// These tests upload a file into a collection that has an earlier version of it, or a quota.
+
+func (n *node) upload(t *testing.T, query, file string, headers ...string) (got wire.FileResult) {
+	t.Helper()
+	n.want(t, 200, &got, "POST", filesPath+"?"+query, file, headers...)
+	return got
+}
+
+// wantIDs fails the test unless the collection c has these ids, separated by spaces.
+func (n *node) wantIDs(t *testing.T, want string) {
+	t.Helper()
+	var list wire.DocumentList
+	n.want(t, 200, &list, "GET", "/v1/collections/c/docs?order=id", "")
+	var ids []string
+	for _, d := range list.Items {
+		ids = append(ids, d.ID)
+	}
+	if got := strings.Join(ids, " "); got != want {
+		t.Errorf("the collection has %s, want %s", got, want)
+	}
+}
+
+func table(rows ...string) string { return "text\n" + strings.Join(rows, "\n") + "\n" }
+
+func TestAShorterTableLeavesStaleRowsUntilItIsSynced(t *testing.T) {
+	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
+		n := startNode(t, nil)
+		n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"`+ids+`"}`)
+		const faq = "name=faq.csv&owner_type=user&owner_id=ann"
+		n.upload(t, faq, table("one", "two", "three"))
+		n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/faq.csv:9?owner_type=user&owner_id=bob", `{}`)
+		n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/faq.csv:notes?owner_type=user&owner_id=ann", `{}`)
+		got := n.upload(t, faq, table("two"))
+		if got.Stale != 2 || got.Deleted != 0 || len(got.Notes) != 1 || !strings.Contains(got.Notes[0], "sync=true") {
+			t.Errorf("%s: %+v", ids, got)
+		}
+		n.wantIDs(t, "faq.csv:1 faq.csv:2 faq.csv:3 faq.csv:9 faq.csv:notes")
+		if got = n.upload(t, faq+"&sync=true", table("two")); got.Stale != 0 || got.Deleted != 2 || len(got.Notes) != 0 {
+			t.Errorf("%s, with sync: %+v", ids, got)
+		}
+		n.wantIDs(t, "faq.csv:1 faq.csv:9 faq.csv:notes")
+	}
+}
+
+func TestSyncFindsRowsWithIDsOfTheirOwn(t *testing.T) {
+	n := startNode(t, nil)
+	n.upload(t, "name=a.csv&sync=true", records(3))
+	n.upload(t, "name=a.csv&id_prefix=x-&sync=true", records(3))
+	if got := n.upload(t, "name=a.csv&sync=true", records(1)); got.Deleted != 2 {
+		t.Errorf("%+v", got)
+	}
+	n.wantIDs(t, "r0 x-r0 x-r1 x-r2")
+}
+
+func TestSyncKeepsWhatItIsNotSureAbout(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/a.txt:1", `{"content":"a client's own part of the text"}`)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/a.txt%232", `{"metadata":{"path":"a.txt"}}`) // a continuation
+	if got := n.upload(t, "name=a.txt&sync=true", "The text."); got.Deleted != 1 {
+		t.Errorf("a text: %+v", got)
+	}
+	n.wantIDs(t, "a.txt a.txt:1")
+
+	n = startNode(t, nil)
+	n.upload(t, "name=b.ndjson&sync=true", `{"id":"a","text":"x"}`+"\n"+`{"id":"b","text":"x"}`)
+	got := n.upload(t, "name=b.ndjson&sync=true", `{"id":"a","text":"x"}`+"\n"+`{"id":"b","te`)
+	if got.Failed != 1 || got.Stale != 1 || got.Deleted != 0 {
+		t.Errorf("a damaged file: %+v", got)
+	}
+	n.wantIDs(t, "a b")
+}
+
+func TestAReplayedSyncDoesNotUndoALaterUpload(t *testing.T) {
+	clock := &steppingClock{}
+	n := startNode(t, nil)
+	n.guard = NewGuard(n.backend, Options{Now: clock.now})
+	n.upload(t, "name=a.csv&sync=true", table("one"), wire.HeaderIdempotencyKey, "k")
+	n.upload(t, "name=a.csv&sync=true", table("one", "two"))
+	n.upload(t, "name=a.csv&sync=true", table("one"), wire.HeaderIdempotencyKey, "k")
+	n.wantIDs(t, "a.csv:1 a.csv:2")
+}
+
+// steppingClock advances by a second whenever it is read.
+type steppingClock struct{ reads atomic.Int64 }
+
+func (c *steppingClock) now() time.Time {
+	return time.Now().Add(time.Duration(c.reads.Add(1)) * time.Second)
+}
+
+func TestAnUploadAtAQuotaStopsProposingNewRows(t *testing.T) {
+	for _, quota := range []string{`{"documents":10}`, `{"bytes":250}`} {
+		n := startNode(t, nil)
+		n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"quota":`+quota+`}`)
+		const ann = "owner_type=user&owner_id=ann"
+		n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/r2999?"+ann, `{"content":"The old text of row 2999"}`)
+		before := n.index
+		got := n.upload(t, "name=a.csv&"+ann, records(3000))
+		if entries := n.index - before; entries > 30 {
+			t.Errorf("%s: the upload took %d log entries", quota, entries)
+		}
+		last := got.Failures[len(got.Failures)-1]
+		if got.Documents+got.Failed != 3000 || got.Documents != n.documentCount(t) || last.Code != wire.CodeQuotaExceeded {
+			t.Errorf("%s: %d stored and %d failed, the last listed with %+v", quota, got.Documents, got.Failed, last)
+		}
+		if texts := n.contents(t, "r2999"); !slices.Equal(texts, []string{"The text of row 2999"}) {
+			t.Errorf("%s: the row that needs no more room has %q", quota, texts)
+		}
+	}
+}
+
+func TestAnUploadAtAQuotaStopsProposingRowsThatGrow(t *testing.T) {
+	n := startNode(t, nil)
+	const file = "name=a.csv&owner_type=user&owner_id=ann"
+	n.upload(t, file, records(600))
+	n.want(t, 200, nil, "PUT", "/v1/collections/c", `{"quota":{"bytes":100}}`)
+	before := n.index
+	p := n.want(t, 403, nil, "POST", filesPath+"?"+file, strings.ReplaceAll(records(600), "The", "A longer")).problem(t)
+	if entries := n.index - before; entries > 30 || p.Outcome != "not_applied" || p.Quota == nil {
+		t.Errorf("after %d log entries: %+v", entries, p)
+	}
+}
+
+func TestOneLargeDocumentBeyondAQuotaDoesNotKeepOutSmallOnes(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"quota":{"bytes":100000}}`)
+	const file = "name=a.ndjson&owner_type=user&owner_id=ann"
+	n.upload(t, file, `{"id":"book","text":"old"}`)
+	got := n.upload(t, file, fmt.Sprintf(`{"id":"book","text":%q}`+"\n"+`{"id":"note","text":"x"}`, longText(9000)))
+	if got.Failed != 1 || !slices.Equal(got.IDs, []string{"note"}) || !slices.Equal(n.contents(t, "book"), []string{"old"}) {
+		t.Errorf("%+v", got)
+	}
+}

@@ -1,0 +1,27 @@
+package importer
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// SetMetadata sets a field of a document's metadata to a value that JSON can hold. Metadata that is no object stays as
+// it is, for the node to refuse.
+func SetMetadata(doc *wire.DocumentInput, field string, value any) {
+	var metadata map[string]json.RawMessage
+	if len(doc.Metadata) > 0 && json.Unmarshal(doc.Metadata, &metadata) != nil {
+		return
+	}
+	if metadata == nil {
+		metadata = map[string]json.RawMessage{}
+	}
+	metadata[field], _ = json.Marshal(value)
+	var out bytes.Buffer
+	enc := json.NewEncoder(&out)
+	enc.SetEscapeHTML(false)
+	if enc.Encode(metadata) == nil {
+		doc.Metadata = bytes.TrimSpace(out.Bytes())
+	}
+}
