@@ -26,9 +26,10 @@ type job struct {
 	// Split is set if the input is a text to split, and not a file.
 	Split *importer.SplitOptions
 
-	Size    int
-	Memory  int64
-	Timeout time.Duration
+	Size int
+	// Memory is the hard limit on address space, and Heap the size from which the child collects garbage eagerly.
+	Memory, Heap int64
+	Timeout      time.Duration
 }
 
 type message struct {
@@ -70,7 +71,7 @@ func serve(stdin io.Reader, stdout io.Writer, parse parseFunc) error {
 	if err := limitProcess(j.Memory, j.Timeout); err != nil {
 		return fmt.Errorf("limit the process: %w", err)
 	}
-	debug.SetMemoryLimit(j.Memory / 2) // collect garbage well before the hard limit, which is on address space
+	debug.SetMemoryLimit(j.Heap)
 	debug.SetMaxStack(maxStack)
 	data := make([]byte, j.Size)
 	if _, err := io.ReadFull(in, data); err != nil {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -56,4 +58,24 @@ func lowerLimit(resource int, value uint64) error {
 	}
 	value = min(value, limit.Cur)
 	return unix.Setrlimit(resource, &unix.Rlimit{Cur: value, Max: value})
+}
+
+// residentMemory returns the resident memory of a process and its descendants, without the pages of files, which the
+// kernel can take back. What can't be read counts as 0.
+func residentMemory(pid int) int64 {
+	dir := "/proc/" + strconv.Itoa(pid)
+	statm, _ := os.ReadFile(dir + "/statm")
+	var size, resident, shared int64 // pages
+	_, _ = fmt.Sscan(string(statm), &size, &resident, &shared)
+	sum := (resident - shared) * int64(os.Getpagesize())
+	threads, _ := os.ReadDir(dir + "/task")
+	for _, thread := range threads {
+		children, _ := os.ReadFile(dir + "/task/" + thread.Name() + "/children")
+		for field := range strings.FieldsSeq(string(children)) {
+			if child, err := strconv.Atoi(field); err == nil {
+				sum += residentMemory(child)
+			}
+		}
+	}
+	return sum
 }

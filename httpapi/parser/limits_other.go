@@ -13,3 +13,5 @@ import (
 func killAsGroup(*exec.Cmd) {}
 
 func limitProcess(int64, time.Duration) error { return errors.ErrUnsupported }
+
+func residentMemory(int) int64 { return 0 }

@@ -17,17 +17,18 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/importer"
 )
 
 const (
 	// DefaultTimeout bounds one job. It leaves half of the longest request for receiving and storing the file.
 	DefaultTimeout = 30 * time.Second
-	// MinMemory is the least memory with which a child is started, and MaxMemory the most that it gets.
+	// MinMemory and MaxMemory bound the address space that a child may add. Go reserves it in large blocks, and doesn't
+	// run with less than MinMemory, however little of it is used.
 	MinMemory = 192 << 20
 	MaxMemory = 1 << 30
 	// maxDocument bounds one document of a file, and maxMessage what the parent reads for one message. A text of the
@@ -44,9 +45,10 @@ const (
 type Options struct {
 	// Command is the program and the arguments of a process that calls Main.
 	Command []string
-	// Workers bounds the child processes that run at once. Further jobs wait.
+	// Workers bounds the child processes that run at once. Further jobs wait, and owners take turns. A job can take
+	// all of Timeout, so there is one more process for an owner who has none.
 	Workers int
-	// Memory returns how many bytes a new child may allocate now; nil means MaxMemory.
+	// Memory returns how many bytes the children may use now, for each of Workers; nil means MaxMemory.
 	Memory func() int64
 	// Timeout bounds one job; 0 means DefaultTimeout.
 	Timeout time.Duration
@@ -55,7 +57,8 @@ type Options struct {
 // Pool runs jobs in child processes. It is safe for concurrent use.
 type Pool struct {
 	options Options
-	workers *semaphore.Weighted
+	workers *fair.Semaphore
+	usage   usage
 }
 
 // NewPool returns a Pool. It starts no process.
@@ -66,10 +69,11 @@ func NewPool(o Options) *Pool {
 	if o.Timeout == 0 {
 		o.Timeout = DefaultTimeout
 	}
-	return &Pool{options: o, workers: semaphore.NewWeighted(int64(max(o.Workers, 1)))}
+	o.Workers = max(o.Workers, 1)
+	return &Pool{options: o, workers: fair.NewSemaphore(fair.Limits{Capacity: int64(o.Workers), Reserve: 1})}
 }
 
-// ErrNoMemory means that the node can't spare MinMemory for a child now.
+// ErrNoMemory means that the node can't spare the memory for a job now. A *MemoryError says how much it could.
 var ErrNoMemory = errors.New("parser: the node has too little free memory")
 
 // InputError says why an input can't be parsed. Sending it again won't help.
@@ -112,29 +116,37 @@ func (p *Pool) Split(ctx context.Context, text string, o importer.SplitOptions) 
 
 // run runs one job in a new child, and returns the child's last message.
 func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) error) (message, error) {
-	if err := p.workers.Acquire(ctx, 1); err != nil {
+	owner := fair.OwnerOf(ctx)
+	if err := p.workers.Acquire(ctx, owner, 1); err != nil {
 		return message{}, err
 	}
-	defer p.workers.Release(1)
-	j.Size, j.Timeout, j.Memory = len(data), p.options.Timeout, min(p.options.Memory(), MaxMemory)
-	if j.Memory < MinMemory {
-		return message{}, ErrNoMemory
+	defer p.workers.Release(owner, 1)
+	memory := min(p.options.Memory(), MaxMemory)
+	total := memory * int64(p.options.Workers)
+	if total < baseMemory+int64(len(data)) { // the child could not even read its input
+		return message{}, &MemoryError{Free: total}
 	}
+	j.Size, j.Timeout, j.Memory, j.Heap = len(data), p.options.Timeout, max(memory, MinMemory), memory/2
 	// A killed child can't remove its temporary files. Few formats need any, so a job also runs without the directory.
 	temp := os.TempDir()
 	if dir, err := os.MkdirTemp("", "snipdb-parser-"); err == nil {
 		temp = dir
 		defer os.RemoveAll(dir)
 	}
-	limited, cancel := context.WithTimeout(ctx, j.Timeout)
+	watched, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	limited, cancel := context.WithTimeout(watched, j.Timeout)
 	defer cancel()
 	c, err := start(limited, p.options.Command, temp)
 	if err != nil {
 		return message{}, fmt.Errorf("parser: start a child process: %w", err)
 	}
+	var watching sync.WaitGroup
+	watching.Go(func() { p.usage.watch(limited, c, total, stop) })
 	last, err := c.exchange(j, data, each)
-	timedOut := limited.Err() != nil
+	stopped := context.Cause(limited)
 	cancel()
+	watching.Wait()
 	_ = c.cmd.Wait() // the child was killed, unless it has ended by itself
 	switch {
 	case err == nil && last.Problem != "":
@@ -143,7 +155,9 @@ func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) erro
 		return last, err
 	case ctx.Err() != nil:
 		return message{}, ctx.Err()
-	case timedOut:
+	case errors.Is(stopped, ErrNoMemory):
+		return message{}, stopped
+	case stopped != nil:
 		return message{}, &InputError{Reason: fmt.Sprintf("parsing it takes longer than %v", j.Timeout), Limit: true}
 	}
 	return message{}, c.crash(j)

@@ -1,6 +1,7 @@
 package parser
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/importer"
 )
 
@@ -36,6 +38,9 @@ func misbehave(j job, data []byte, send func(Item) error) (message, error) {
 		for range 2 * MaxMemory >> 20 {
 			held = append(held, make([]byte, 1<<20))
 		}
+	case "100 MiB":
+		held = append(held, bytes.Repeat([]byte{1}, 100<<20))
+		time.Sleep(time.Hour)
 	case "recursion":
 		var deeper func(int) int
 		deeper = func(n int) int { return deeper(n+1) + 1 }
@@ -125,7 +130,7 @@ func TestTimeout(t *testing.T) {
 	}
 }
 
-func TestJobsWaitForAWorker(t *testing.T) {
+func TestJobsWaitForAWorkerButNotForAnotherOwner(t *testing.T) {
 	pool := testPool(Options{Workers: 1})
 	done := errors.New("done")
 	_, err := pool.File(t.Context(), "endless", nil, importer.Options{}, 1<<20, func(Item) error {
@@ -134,6 +139,11 @@ func TestJobsWaitForAWorker(t *testing.T) {
 		if _, err := pool.File(ctx, "a.txt", []byte("x"), importer.Options{}, 1<<20, discard); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a second job, while the only worker is busy: %v", err)
 		}
+		ctx, cancel = context.WithTimeout(fair.WithOwner(t.Context(), "other"), 20*time.Second)
+		defer cancel()
+		if _, err := pool.File(ctx, "a.txt", []byte("x"), importer.Options{}, 1<<20, discard); err != nil {
+			t.Errorf("the job of another owner: %v", err)
+		}
 		return done
 	})
 	if err != done {
@@ -141,10 +151,36 @@ func TestJobsWaitForAWorker(t *testing.T) {
 	}
 }
 
-func TestNoChildWithoutMemory(t *testing.T) {
-	pool := testPool(Options{Memory: func() int64 { return MinMemory - 1 }})
-	if _, err := pool.File(t.Context(), "a.txt", []byte("x"), importer.Options{}, 1<<20, discard); !errors.Is(err, ErrNoMemory) {
-		t.Errorf("got %v", err)
+func TestAJobNeedsMemoryByItsSize(t *testing.T) {
+	pool := testPool(Options{Memory: func() int64 { return 80 << 20 }}) // with room for the race detector
+	parse := func(name string, data []byte) error {
+		_, err := pool.File(t.Context(), name, data, importer.Options{}, 1<<20, discard)
+		return err
+	}
+	if err := parse("a.md", []byte("# Hi\n\nthere.")); err != nil {
+		t.Errorf("a small file: %v", err)
+	}
+	if _, err := pool.Split(t.Context(), strings.Repeat("Some words. ", shortText), importer.SplitOptions{}); err != nil {
+		t.Errorf("a long text: %v", err)
+	}
+	for name, data := range map[string][]byte{"large.txt": make([]byte, 75<<20), "100 MiB": []byte("x")} {
+		if err := parse(name, data); !errors.Is(err, ErrNoMemory) || !strings.Contains(err.Error(), "80 MiB") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestOnlyAChildAboveItsShareIsStopped(t *testing.T) {
+	var u usage
+	large, small := new(child), new(child)
+	for _, step := range []struct {
+		c        *child
+		resident int64
+		stop     bool
+	}{{large, 90, false}, {small, 5, false}, {large, 90, false}, {small, 20, false}, {large, 90, true}} {
+		if _, stop := u.exceeds(step.c, step.resident, 100); stop != step.stop {
+			t.Errorf("%+v: stopped: %v", step, stop)
+		}
 	}
 }
 

@@ -47,10 +47,11 @@ var mayImport = map[string][]string{
 	"storage/internal/portable":  {},
 	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/portable"},
 
-	"storage/internal/vectorcache": {"storage/snippet", "storage/internal/vector"},
+	"storage/internal/vectorcache": {"cluster/fair", "storage/snippet", "storage/internal/vector"},
 	"storage/internal/docindex":    {"storage/snippet", "storage/internal/bitset"},
 	"storage/internal/rowcache":    {},
 	"storage/search": {
+		"cluster/fair",
 		"storage/snippet", "storage/text", "storage/rank", "storage/internal/textindex", "storage/internal/vector",
 		"storage/internal/vectorcache", "storage/internal/bitset",
 	},
@@ -68,18 +69,20 @@ var mayImport = map[string][]string{
 
 	// cluster/DESIGN.md explains these packages.
 	"cluster/raftlog":             {"storage/failpoint"},
-	"cluster/internal/peers":      {"cluster/contract", "cluster/certs"},
-	"cluster/admission":           {"cluster/contract"},
+	"cluster/internal/peers":      {"cluster/fair", "cluster/contract", "cluster/certs"},
+	"cluster/admission":           {"cluster/fair", "cluster/contract"},
 	"cluster/internal/statecheck": {"cluster/contract", "httpapi/wire"},
 	"cluster/internal/bootstrap":  {"cluster/contract", "httpapi/wire"},
-	"cluster/internal/outbox":     {"cluster/contract", "cluster/internal/peers", "fsm/command"},
+	"cluster/internal/outbox":     {"cluster/fair", "cluster/contract", "cluster/internal/peers", "fsm/command"},
 	"cluster/shards": {
+		"cluster/fair",
 		"cluster/contract", "cluster/internal/peers", "cluster/internal/outbox",
 		"fsm/command", "httpapi/wire", "storage/failpoint", "storage/snippet",
 		"cluster/internal/searchpb", "storage/rank", "storage/text", "storage/feed",
 	},
 	"cluster/internal/searchpb": {"fsm/command"},
 	"cluster": {
+		"cluster/fair",
 		"cluster/contract", "cluster/raftlog", "cluster/internal/peers", "cluster/admission", "cluster/internal/statecheck", "cluster/internal/bootstrap",
 		"cluster/internal/outbox",
 		"fsm/command", "storage/failpoint", "httpapi/wire",
@@ -89,7 +92,7 @@ var mayImport = map[string][]string{
 		"httpapi/wire", "storage/snippet",
 	},
 	"httpapi/console": {},
-	"httpapi/parser":  {"httpapi/importer", "httpapi/wire"},
+	"httpapi/parser":  {"cluster/fair", "httpapi/importer", "httpapi/wire"},
 	"httpapi": {
 		"httpapi/wire", "httpapi/console", "httpapi/importer", "httpapi/parser", "cluster/contract", "fsm/command",
 		"storage/snippet", "storage/feed", "httpapi/internal/apierr", "httpapi/internal/query", "httpapi/internal/write",
