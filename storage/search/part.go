@@ -82,6 +82,10 @@ func (p *Part) List(
 ) (*rank.Candidates, error) {
 	lists := &rank.Candidates{Exact: true}
 	err := p.step(ctx, func(x *searcher) error {
+		if err := x.takeTurn(); err != nil {
+			return err
+		}
+		defer x.turn.end()
 		return x.within(created, func(w *searcher) error { return w.lists(lists, all, match, near) })
 	})
 	return lists, err

@@ -111,6 +111,8 @@ type searcher struct {
 	selected *Selection
 	// merged: the lists of hits will be merged with those of other databases.
 	merged bool
+	// turn is set while the search ranks. The copies that within makes share it.
+	turn *turn
 }
 
 func (x *searcher) close() { x.view.Close() }
@@ -164,6 +166,10 @@ func (x *searcher) result() (*snippet.SearchResult, error) {
 
 // run ranks the snippets and reads what the hits of the page show.
 func (x *searcher) run() (*snippet.SearchResult, error) {
+	if err := x.takeTurn(); err != nil {
+		return nil, err
+	}
+	defer x.turn.end()
 	result := &snippet.SearchResult{Exact: x.exactly()}
 	if len(x.q.Vector) > 0 {
 		result.Unembedded = uint64(x.counts.Snippets - x.counts.Embedded)

@@ -278,7 +278,8 @@ func (x *searcher) readSelected(top *rank.Top) error {
 
 // scanStored offers all stored vectors of the searched owners to top.
 func (x *searcher) scanStored(top *rank.Top) error {
-	end, err := x.sources.Vectors.BeginDatabaseScan(x.ctx)
+	x.turn.end() // these scans have a queue of their own, in which they must not hold up other searches
+	end, err := x.sources.Vectors.BeginDatabaseScan(x.ctx, x.owner())
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -56,7 +57,8 @@ type Cache struct {
 	filesDisabled bool
 
 	// databaseScan admits one search at a time that reads all stored vectors, and training one index build.
-	databaseScan, training chan struct{}
+	databaseScan *fair.Semaphore
+	training     chan struct{}
 }
 
 // setKey names a set: that of an owner in a collection or, with all, that of the whole collection.
@@ -95,7 +97,7 @@ func New(db Database, o Options) *Cache {
 		lru:          list.New(),
 		seen:         map[uint32]bool{},
 		files:        map[string]int64{},
-		databaseScan: make(chan struct{}, 1),
+		databaseScan: fair.NewSemaphore(fair.Limits{Capacity: 1}),
 		training:     make(chan struct{}, 1),
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
@@ -369,12 +371,10 @@ func (c *Cache) Stats() Stats {
 }
 
 // BeginDatabaseScan waits until no other search reads all stored vectors, so that such searches leave CPU time for
-// the others. The caller calls end afterwards.
-func (c *Cache) BeginDatabaseScan(ctx context.Context) (end func(), err error) {
-	select {
-	case c.databaseScan <- struct{}{}:
-		return func() { <-c.databaseScan }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
+// the others. Owners take turns. The caller calls end afterwards.
+func (c *Cache) BeginDatabaseScan(ctx context.Context, o fair.Owner) (end func(), err error) {
+	if err := c.databaseScan.Acquire(ctx, o, 1); err != nil {
+		return nil, err
 	}
+	return func() { c.databaseScan.Release(o, 1) }, nil
 }

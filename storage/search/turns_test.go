@@ -1,0 +1,35 @@
+package search
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+func TestAnOwnersSearchesLeaveCPUTimeForOthers(t *testing.T) {
+	busy := fair.DocumentOwner("user", "busy")
+	for turns.TryAcquire(busy, 1) {
+		defer turns.Release(busy, 1)
+	}
+	before, _ := turns.Load()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // a search that has to wait fails
+	for id, want := range map[string]error{"busy": context.Canceled, "other": nil} {
+		q := &snippet.Search{Owners: []snippet.Owner{{Type: "user", ID: id}}}
+		x := &searcher{ctx: ctx, q: q, coll: &snippet.Collection{}}
+		if _, err := x.run(); !errors.Is(err, want) {
+			t.Errorf("the search of %s: %v, want %v", id, err, want)
+		}
+		part := &Part{x: x, cancel: cancel}
+		if _, err := part.List(t.Context(), &rank.Counts{}, 0, 0, snippet.Period{}); !errors.Is(err, want) {
+			t.Errorf("the search of %s in one of several shards: %v, want %v", id, err, want)
+		}
+	}
+	if after, _ := turns.Load(); after != before {
+		t.Errorf("%d places are held, want %d", after, before)
+	}
+}
