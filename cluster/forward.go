@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/cluster/internal/outbox"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -63,7 +64,7 @@ func (f *forwarder) propose(
 		case leader == "" || leader == f.replica.id:
 			err = contract.ErrNoLeader
 		default:
-			result, err = f.outbox.Send(ctx, w, encoded)
+			result, err = f.outbox.Send(ctx, w, encoded, c.ConflictKey())
 		}
 		next, _ := f.replica.leader()
 		if err == nil || next == "" || next == leader || ctx.Err() != nil {
@@ -89,7 +90,7 @@ func (f *forwarder) propose(
 func (f *forwarder) proposeLocally(
 	ctx context.Context, w contract.Write, c *command.Command, encoded []byte,
 ) (*command.Result, error) {
-	pr, err := f.proposals.prepareFor(w, c, encoded)
+	pr, err := f.proposals.prepareFor(fair.OwnerOf(ctx), w, c, encoded)
 	if pr == nil {
 		return nil, err
 	}
@@ -149,7 +150,11 @@ func (f *forwarder) onPropose(ctx context.Context, body []byte) ([]byte, error) 
 }
 
 // proposeAll proposes the commands of other nodes' clients here, and sets their results.
+//
+// They are queued for the node that sent them, and not for their owners. The response waits for all of them, so one
+// command behind its owner's long queue would hold up the other owners' commands.
 func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) error {
+	sender := fair.OwnerOf(ctx)
 	now, last := time.Now(), time.Duration(0)
 	pending := make([]*proposal, len(list)) // nil: refused, or only an admission check
 	var queue []*proposal
@@ -160,7 +165,7 @@ func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) erro
 		}
 		if r.Err == nil {
 			last = max(last, r.Left)
-			pending[i], r.Err = f.proposals.prepareFor(r.Write, r.Command, r.Encoded)
+			pending[i], r.Err = f.proposals.prepareFor(sender, r.Write, r.Command, r.Encoded)
 		}
 		if pending[i] != nil {
 			pending[i].deadline = now.Add(r.Left)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
 	"github.com/snipdb/snipdb/cluster/internal/outbox"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
@@ -269,7 +270,7 @@ func (g *Group) AdmitWrite(w contract.Write, bytes int64, deletes bool) error {
 			return err
 		}
 	}
-	return g.gate.Check(bytes, deletes)
+	return g.gate.CheckFor(fair.Owner(w.Owner), bytes, deletes)
 }
 
 // ReadIndex must be called before every read. It returns when this node may answer with the

@@ -13,6 +13,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
@@ -37,9 +38,11 @@ const (
 
 // proposal is one command on its way.
 type proposal struct {
+	owner   fair.Owner
 	encoded []byte
 	key     command.ConflictKey
 	ms      int64 // the command's timestamp, in Unix milliseconds
+	queued  time.Time
 	size    int64 // what the gate holds for it; 0: it passed the gate
 	// deadline is when a forwarded command expires in the queue. It is zero for local commands, which are abandoned
 	// when the context of await ends.
@@ -54,7 +57,7 @@ type proposal struct {
 //
 // One entry is in flight at a time, and the next one is made of what has come
 // meanwhile. No timer delays a command, and the busier the disk, the larger the
-// entries.
+// entries. Owners take turns, and the commands of each stay in their order.
 //
 // Lock order: mu, the gate's.
 type proposals struct {
@@ -72,7 +75,7 @@ type proposals struct {
 
 	mu       sync.Mutex // guards queue, closed, pending
 	nonEmpty *sync.Cond
-	queue    []*proposal
+	queue    fair.Queue[*proposal]
 	closed   bool
 	newestMs int64         // the newest timestamp in the log, or of a command taken from the queue
 	pending  int           // proposals without an outcome, queued or proposed
@@ -114,7 +117,7 @@ func (p *proposals) propose(ctx context.Context, c *command.Command) (*command.R
 
 // prepareFor runs admission control for a client's command on the leader, and returns its proposal. With a nil
 // command, it only reports whether a write would be admitted, and returns no proposal.
-func (p *proposals) prepareFor(w contract.Write, c *command.Command, encoded []byte) (*proposal, error) {
+func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Command, encoded []byte) (*proposal, error) {
 	if p.state.ClusterID() == "" {
 		return nil, errForming // the first entry must be the cluster's id
 	}
@@ -129,7 +132,7 @@ func (p *proposals) prepareFor(w contract.Write, c *command.Command, encoded []b
 		}
 	}
 	if c == nil {
-		return nil, p.gate.Check(0, false)
+		return nil, p.gate.CheckFor(o, 0, false)
 	}
 	// With shards, a command carries the newest timestamp that its sender has seen from any shard, whose leader's
 	// clock may be ahead. The command may depend on that earlier write, and a point-in-time restore must not keep it
@@ -142,10 +145,10 @@ func (p *proposals) prepareFor(w contract.Write, c *command.Command, encoded []b
 	if err != nil || bypassesAdmission(c) {
 		return pr, err
 	}
-	if err := p.gate.Acquire(int64(len(encoded)), allowedWhenLow(c)); err != nil {
+	if err := p.gate.AcquireFor(o, int64(len(encoded)), allowedWhenLow(c)); err != nil {
 		return nil, err
 	}
-	pr.size = int64(len(encoded))
+	pr.owner, pr.size = o, int64(len(encoded))
 	return pr, nil
 }
 
@@ -244,6 +247,7 @@ func (p *proposals) tick(ctx context.Context, term uint64) (*command.Result, err
 
 // enqueue puts proposals into the queue for the log, all at once, so that they can share an entry.
 func (p *proposals) enqueue(all ...*proposal) error {
+	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -252,7 +256,10 @@ func (p *proposals) enqueue(all ...*proposal) error {
 		}
 		return contract.ErrShutdown
 	}
-	p.queue = append(p.queue, all...)
+	for _, pr := range all {
+		pr.queued = now
+		p.queue.Push(pr.owner, pr)
+	}
 	p.pending += len(all)
 	p.nonEmpty.Signal()
 	return nil
@@ -267,13 +274,14 @@ func (p *proposals) close() {
 	}
 	p.closed = true
 	queue := p.queue
-	p.queue = nil
+	p.queue = fair.Queue[*proposal]{}
 	if p.pending == 0 {
 		close(p.drained)
 	}
 	p.nonEmpty.Broadcast()
 	p.mu.Unlock()
-	for _, pr := range queue {
+	for queue.Len() > 0 {
+		pr, _ := queue.Pop()
 		if pr.state.CompareAndSwap(waiting, abandoned) {
 			pr.err = contract.ErrShutdown
 		}
@@ -283,7 +291,7 @@ func (p *proposals) close() {
 
 func (p *proposals) release(pr *proposal) {
 	if pr.size > 0 {
-		p.gate.Release(pr.size)
+		p.gate.ReleaseFor(pr.owner, pr.size)
 	}
 }
 
@@ -309,7 +317,7 @@ func (p *proposals) finishLocked(pr *proposal) {
 func (p *proposals) waitingCommands() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.queue)
+	return p.queue.Len()
 }
 
 // work proposes one entry after the other until the proposals are closed.
@@ -373,14 +381,14 @@ func newEntry(batch []*proposal) []byte {
 // to mean that somebody has set a clock, and then the leader's own clock counts.
 const maxClockSkew = 10 * time.Second
 
-// take removes from the head of the queue what makes the next entry, in order and
+// take removes from the queue what makes the next entry, from the owners in turn and
 // up to the limits. Two commands that may change the same document never share an
 // entry, because revisions are entry indices (invariant G2). It waits until
 // something is there; nil means closed, and a batch may be empty.
 func (p *proposals) take() []*proposal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for len(p.queue) == 0 {
+	for p.queue.Len() == 0 {
 		if p.closed {
 			return nil
 		}
@@ -388,40 +396,32 @@ func (p *proposals) take() []*proposal {
 	}
 	batch := []*proposal{}
 	keys := map[command.ConflictKey]struct{}{}
-	size, taken, now := 0, 0, time.Now()
-	for _, pr := range p.queue {
-		size += len(pr.encoded) + command.CommandOverhead
+	size, now := 0, time.Now()
+	p.queue.Fill(func(pr *proposal) (accepted, full bool) {
+		bytes := len(pr.encoded) + command.CommandOverhead
 		_, conflict := keys[pr.key]
-		full := len(batch) >= maxEntryCommands || size > command.GroupBytes
-		if len(batch) > 0 && (full || pr.key == command.Whole || conflict && pr.key != 0) {
-			break
+		if len(batch) > 0 && (size+bytes > command.GroupBytes || pr.key == command.Whole || conflict && pr.key != 0) {
+			return false, false // the commands of other owners may still fit
 		}
-		taken++
 		expired := !pr.deadline.IsZero() && now.After(pr.deadline)
 		if expired || !pr.state.CompareAndSwap(waiting, proposed) {
-			size -= len(pr.encoded) + command.CommandOverhead
 			pr.err = contract.ErrExpired
 			p.finishLocked(pr)
-			continue
+			return true, false
 		}
+		size += bytes
 		keys[pr.key] = struct{}{}
 		batch = append(batch, pr)
 		// Keep timestamps monotonic in the log (invariant G5). Otherwise a client that polls for changes since the
-		// newest timestamp it has seen would miss a write.
-		if late := p.newestMs - pr.ms; late > 0 && late < maxClockSkew.Milliseconds() {
+		// newest timestamp it has seen would miss a write. A command is also late by the time for which other
+		// owners' commands have overtaken it, which says nothing about the clock.
+		if late := p.newestMs - pr.ms; late > 0 && late < (maxClockSkew+now.Sub(pr.queued)).Milliseconds() {
 			pr.ms = p.newestMs
 		} else {
 			p.newestMs = pr.ms
 		}
-		if pr.key == command.Whole {
-			break
-		}
-	}
-	clear(p.queue[:taken]) // so that the array doesn't keep them alive
-	p.queue = p.queue[taken:]
-	if len(p.queue) == 0 {
-		p.queue = nil
-	}
+		return true, pr.key == command.Whole || len(batch) == maxEntryCommands
+	})
 	return batch
 }
 

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/cluster/internal/outbox"
 	"github.com/snipdb/snipdb/fsm/command"
 )
@@ -91,6 +92,32 @@ func newIdleProposals(cs ...*command.Command) *proposals {
 		_ = p.enqueue(&proposal{encoded: enc, key: c.ConflictKey(), ms: c.GetProposedMs(), done: make(chan struct{})})
 	}
 	return p
+}
+
+func TestOwnersTakeTurnsInTheLog(t *testing.T) {
+	p := newIdleProposals()
+	enqueue := func(o fair.Owner, c *command.Command, ms int64) *proposal {
+		pr := &proposal{owner: o, key: c.ConflictKey(), ms: ms, done: make(chan struct{})}
+		_ = p.enqueue(pr)
+		return pr
+	}
+	const minute = 60_000
+	for range 100 { // each needs an entry of its own
+		pr := enqueue("busy", &command.Command{Op: &command.Command_Batch{Batch: &command.Batch{}}}, 1)
+		pr.queued = pr.queued.Add(-time.Minute)
+	}
+	for i := range 3 {
+		enqueue("other", put(fmt.Sprint(i), ""), minute)
+	}
+	var got []string
+	for range 3 {
+		batch := p.take()
+		got = append(got, fmt.Sprint(len(batch), " ", batch[0].owner, " at ", batch[0].ms))
+	}
+	// The command that was overtaken is not dated before those that come earlier in the log.
+	if got, want := strings.Join(got, ", "), "1 busy at 1, 3 other at 60000, 1 busy at 60000"; got != want {
+		t.Errorf("entries: %s; want %s", got, want)
+	}
 }
 
 func TestWhichCommandsShareAnEntry(t *testing.T) {
@@ -405,7 +432,7 @@ func TestCloseEndsWithAWriteInFlight(t *testing.T) {
 		waitFor(t, "Raft has the write", func() bool {
 			n.proposals.mu.Lock()
 			defer n.proposals.mu.Unlock()
-			return n.proposals.pending == 1 && len(n.proposals.queue) == 0
+			return n.proposals.pending == 1 && n.proposals.queue.Len() == 0
 		})
 		go func() {
 			waitFor(t, "the node is closing", n.fencing.closing.Load)

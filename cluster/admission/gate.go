@@ -11,11 +11,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 )
 
 const (
 	// maxBytes bounds the writes in flight.
 	maxBytes = 64 << 20
+	// Owners with few writes in flight may exceed maxBytes and Options.MaxCommands by one part in reserveShare.
+	reserveShare = 4
 	// maxApplyGap is how many committed entries may wait to be applied, as in etcd.
 	maxApplyGap = 5000
 	// Above pressureKnee, the storage's pressure makes the gate refuse some writes, at 1 all
@@ -84,6 +87,7 @@ type Gate struct {
 	// The writes in flight.
 	commands int
 	bytes    int64
+	owners   map[fair.Owner]load // the same for each owner who has any
 	// rate is how many writes end per second, a moving average.
 	rate           float64
 	ended          int // since polledAt
@@ -99,9 +103,13 @@ type Gate struct {
 	otherLeader bool // another voter has space and can lead
 }
 
+// load is what one owner has in flight.
+type load struct{ commands, bytes int64 }
+
 // NewGate returns a Gate. It checks disk, memory and storage only while Run runs.
 func NewGate(o Options, group GroupOptions) *Gate {
 	g := &Gate{o: o, group: group, log: o.Logger, random: rand.Float64, polledAt: time.Now()}
+	g.owners = map[fair.Owner]load{}
 	g.register()
 	factory := promauto.With(group.Registerer)
 	g.refusals = factory.NewCounterVec(prometheus.CounterOpts{
@@ -119,48 +127,68 @@ func NewGate(o Options, group GroupOptions) *Gate {
 	return g
 }
 
-// Acquire takes what one write needs from the budget, or returns *contract.OverloadError.
-// deletes says that the write only frees space. Release must follow.
-func (g *Gate) Acquire(size int64, deletes bool) error {
+// Acquire is AcquireFor the zero Owner.
+func (g *Gate) Acquire(size int64, deletes bool) error { return g.AcquireFor("", size, deletes) }
+
+// Release is ReleaseFor the zero Owner.
+func (g *Gate) Release(size int64) { g.ReleaseFor("", size) }
+
+// Check is CheckFor the zero Owner.
+func (g *Gate) Check(size int64, deletes bool) error { return g.CheckFor("", size, deletes) }
+
+// AcquireFor takes what one write of an owner needs from the budget, or returns *contract.OverloadError.
+// deletes says that the write only frees space. ReleaseFor must follow.
+func (g *Gate) AcquireFor(o fair.Owner, size int64, deletes bool) error {
 	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if err := g.check(size, deletes, gap, g.random()); err != nil {
+	own := g.owners[o]
+	if err := g.check(own, size, deletes, gap, g.random()); err != nil {
 		return err
 	}
 	g.commands++
 	g.bytes += size
+	g.owners[o] = load{own.commands + 1, own.bytes + size}
 	g.disk.taken += size
 	return nil
 }
 
-// Release gives back what Acquire took.
-func (g *Gate) Release(size int64) {
+// ReleaseFor gives back what AcquireFor took.
+func (g *Gate) ReleaseFor(o fair.Owner, size int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.commands--
 	g.bytes -= size
 	g.ended++
+	if own := g.owners[o]; own.commands > 1 {
+		g.owners[o] = load{own.commands - 1, own.bytes - size}
+	} else {
+		delete(g.owners, o)
+	}
 }
 
-// Check is Acquire without taking anything, for a request whose body has not been read yet.
+// CheckFor is AcquireFor without taking anything, for a request whose body has not been read yet.
 // Pressure counts only if it refuses every write: if both methods chose by chance, too many
 // writes would be refused.
-func (g *Gate) Check(size int64, deletes bool) error {
+func (g *Gate) CheckFor(o fair.Owner, size int64, deletes bool) error {
 	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if err := g.check(size, deletes, gap, 1); err != nil {
+	if err := g.check(g.owners[o], size, deletes, gap, 1); err != nil {
 		return err
 	}
 	return nil
 }
 
-// check returns the first reason to refuse a write. A reason that refuses only a share of the writes
-// refuses this one if random, a number in [0, 1], is below that share.
-func (g *Gate) check(size int64, deletes bool, gap uint64, random float64) *contract.OverloadError {
+// check returns the first reason to refuse a write of an owner who has own in flight. A reason that refuses only a
+// share of the writes refuses this one if random, a number in [0, 1], is below that share.
+func (g *Gate) check(own load, size int64, deletes bool, gap uint64, random float64) *contract.OverloadError {
 	for _, reason := range Reasons {
-		share, detail := g.refuses(reason, size, deletes, gap)
+		share, detail := g.refuses(reason, own, size, deletes, gap)
+		if share > 0 && share < 1 && g.bytes > 0 {
+			// As in flow random early drop, an owner who has less in flight than the average is refused less often.
+			share *= min(1, float64(own.bytes+size)*float64(len(g.owners))/float64(g.bytes))
+		}
 		if share < 1 && random >= share {
 			continue
 		}
@@ -174,15 +202,17 @@ func (g *Gate) check(size int64, deletes bool, gap uint64, random float64) *cont
 }
 
 // refuses returns which share of writes like this one the reason refuses now, and why.
-func (g *Gate) refuses(reason contract.OverloadReason, size int64, deletes bool, gap uint64) (float64, string) {
+func (g *Gate) refuses(
+	reason contract.OverloadReason, own load, size int64, deletes bool, gap uint64,
+) (float64, string) {
 	all := func(format string, args ...any) (float64, string) { return 1, fmt.Sprintf(format, args...) }
 	o, d := &g.o, &g.disk
 	switch reason {
 	case contract.QueueFull:
-		if g.commands+1 > o.MaxCommands {
+		if !withReserve(int64(o.MaxCommands)).Admits(int64(g.commands), own.commands, 1) {
 			return all("%d writes are in flight, the limit is %d", g.commands, o.MaxCommands)
 		}
-		if g.bytes+size > maxBytes && g.commands > 0 { // a large one passes alone
+		if !withReserve(maxBytes).Admits(g.bytes, own.bytes, size) && g.commands > 0 { // a large one passes alone
 			return all("%d bytes of writes are in flight, the limit is %d", g.bytes, maxBytes)
 		}
 	case contract.ApplyLag:
@@ -210,6 +240,10 @@ func (g *Gate) refuses(reason contract.OverloadReason, size int64, deletes bool,
 	return 0, ""
 }
 
+func withReserve(limit int64) fair.Limits {
+	return fair.Limits{Capacity: limit, Reserve: limit / reserveShare}
+}
+
 // retryAfter is how long half of the writes in flight take at the present rate. Disk, memory
 // and storage have no rate, so they get fixed times.
 func (g *Gate) retryAfter(reason contract.OverloadReason) time.Duration {
@@ -232,12 +266,12 @@ func (g *Gate) retryAfter(reason contract.OverloadReason) time.Duration {
 	return min(max(d, minRetryAfter), maxRetryAfter)
 }
 
-// Refusing returns which share of writes would be refused now for this reason.
+// Refusing returns which share of the busiest owner's writes would be refused now for this reason.
 func (g *Gate) Refusing(reason contract.OverloadReason) float64 {
 	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	share, _ := g.refuses(reason, 1, false, gap)
+	share, _ := g.refuses(reason, load{int64(g.commands), g.bytes}, 1, false, gap)
 	return share
 }
 

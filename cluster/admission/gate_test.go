@@ -50,6 +50,38 @@ func reasonOf(err error) contract.OverloadReason {
 	return ""
 }
 
+func TestABusyOwnerLeavesRoomForOthers(t *testing.T) {
+	for _, size := range []int64{1, 2 << 20} { // it reaches the limit of commands, or that of bytes
+		g, _ := newTestGate(defaults())
+		admitted := 0
+		for g.AcquireFor("busy", size, false) == nil {
+			admitted++
+		}
+		if want := min(4096, int(maxBytes/size)); admitted != want {
+			t.Errorf("an owner who is alone has %d writes of %d bytes in flight, want %d", admitted, size, want)
+		}
+		must(t, g.CheckFor("other", size, false))
+		must(t, g.AcquireFor("other", size, false))
+		g.ReleaseFor("other", size)
+		if len(g.owners) != 1 {
+			t.Errorf("the gate still knows %v", g.owners)
+		}
+	}
+}
+
+func TestPressureRefusesTheBusyOwnerFirst(t *testing.T) {
+	g, s := newTestGate(defaults())
+	for range 100 {
+		must(t, g.AcquireFor("busy", 1000, false))
+	}
+	s.pressure, s.dice = 0.9, 0.5
+	g.poll(time.Now())
+	if got := reasonOf(g.AcquireFor("busy", 1000, false)); got != contract.StorageStalled {
+		t.Errorf("the busy owner: %q", got)
+	}
+	must(t, g.AcquireFor("other", 1000, false))
+}
+
 func TestWritesInFlightAreLimited(t *testing.T) {
 	o := defaults()
 	o.MaxCommands = 3

@@ -77,6 +77,8 @@ type Write struct {
 	Operations int `json:"operations,omitempty"`
 	// Line is true for a line of an import. Imports can wait, so they leave part of the burst to other writes.
 	Line bool `json:"line,omitempty"`
+	// Owner is the fair.Owner of the request, for the calls that take no context. It is not forwarded.
+	Owner string `json:"-"`
 }
 
 // Use is how many writes one shard's leader has charged to the rate limit of a collection or token.

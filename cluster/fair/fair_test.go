@@ -191,3 +191,22 @@ func TestAQueueServesOwnersInTurnAndDropsFromTheLongest(t *testing.T) {
 		t.Errorf("order: %s", got)
 	}
 }
+
+func TestAnOwnerWhoIsPassedOverComesFirstInTheNextBatch(t *testing.T) {
+	var q Queue[string]
+	for name := range strings.FieldsSeq("a1 A2 a3 b1 b2 b3 b4 c1") {
+		q.Push(Owner(strings.ToLower(name[:1])), name)
+	}
+	for _, want := range []string{"a1 b1 c1 b2", "A2 b3 a3 b4"} {
+		var batch []string
+		q.Fill(func(item string) (accepted, full bool) {
+			if accepted = item != "A2" || len(batch) == 0; accepted {
+				batch = append(batch, item)
+			}
+			return accepted, len(batch) == 4
+		})
+		if got := strings.Join(batch, " "); got != want {
+			t.Errorf("batch: %s, want %s", got, want)
+		}
+	}
+}

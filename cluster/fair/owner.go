@@ -21,6 +21,9 @@ func DocumentOwner(ownerType, id string) Owner {
 // Token returns the Owner for those requests of a token that are not for one owner of documents.
 func Token(id string) Owner { return Owner(id) } // an id has no slash, so it differs from every DocumentOwner
 
+// Node returns the Owner for the requests of another node, which has put its own clients in a fair order.
+func Node(id string) Owner { return Owner("node " + id) }
+
 type ownerKey struct{}
 
 // WithOwner returns a context whose work is queued for o.

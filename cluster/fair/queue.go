@@ -3,9 +3,34 @@ package fair
 // Queue has a FIFO queue for each owner, and serves these round-robin. The zero value is an empty queue. It is not safe
 // for concurrent use, and its user bounds it.
 type Queue[T any] struct {
-	items map[Owner][]T // no slice is empty
-	turns []Owner       // the keys of items; the first is served next
+	flows map[Owner]*flow[T]
+	turns flowList[T] // the same flows; the first is served next
 	size  int
+}
+
+// flow has the items of one owner. It is never empty.
+type flow[T any] struct {
+	owner Owner
+	items []T
+	next  *flow[T]
+}
+
+// flowList is a singly linked list, in which a turn costs no allocation.
+type flowList[T any] struct{ first, last *flow[T] }
+
+func (l *flowList[T]) push(f *flow[T]) {
+	if l.first == nil {
+		l.first = f
+	} else {
+		l.last.next = f
+	}
+	l.last = f
+}
+
+func (l *flowList[T]) pop() *flow[T] {
+	f := l.first
+	l.first, f.next = f.next, nil
+	return f
 }
 
 // Len returns the number of items.
@@ -13,14 +38,16 @@ func (q *Queue[T]) Len() int { return q.size }
 
 // Push appends an item to its owner's queue.
 func (q *Queue[T]) Push(o Owner, item T) {
-	if q.items == nil {
-		q.items = map[Owner][]T{}
+	f := q.flows[o]
+	if f == nil {
+		if q.flows == nil {
+			q.flows = map[Owner]*flow[T]{}
+		}
+		f = &flow[T]{owner: o}
+		q.flows[o] = f
+		q.turns.push(f)
 	}
-	own := q.items[o]
-	if len(own) == 0 {
-		q.turns = append(q.turns, o)
-	}
-	q.items[o] = append(own, item)
+	f.items = append(f.items, item)
 	q.size++
 }
 
@@ -29,7 +56,7 @@ func (q *Queue[T]) Peek() (item T, ok bool) {
 	if q.size == 0 {
 		return item, false
 	}
-	return q.items[q.turns[0]][0], true
+	return q.turns.first.items[0], true
 }
 
 // Pop removes the oldest item of the owner whose turn it is.
@@ -37,36 +64,56 @@ func (q *Queue[T]) Pop() (item T, ok bool) {
 	if q.size == 0 {
 		return item, false
 	}
-	o := q.turns[0]
-	own := q.items[o]
-	item, own[0] = own[0], item // zeroed for the garbage collector
+	f := q.turns.pop()
+	item, f.items[0] = f.items[0], item // zeroed for the garbage collector
 	q.size--
-	q.turns = q.turns[1:]
-	if len(own) == 1 {
-		delete(q.items, o)
-		return item, true
+	if f.items = f.items[1:]; len(f.items) > 0 {
+		q.turns.push(f)
+	} else {
+		delete(q.flows, f.owner)
 	}
-	q.items[o] = own[1:]
-	q.turns = append(q.turns, o)
 	return item, true
+}
+
+// Fill forms a batch. It offers the items in the order of Pop, and removes those that take accepts, until the queue is
+// empty or take reports that the batch is full. An owner whose item is declined is passed over for the rest of the
+// call, and comes first in the next one.
+func (q *Queue[T]) Fill(take func(item T) (accepted, full bool)) {
+	var declined flowList[T]
+	for accepted, full := false, false; !full && q.turns.first != nil; {
+		if accepted, full = take(q.turns.first.items[0]); accepted {
+			q.Pop()
+		} else {
+			declined.push(q.turns.pop())
+		}
+	}
+	if declined.first == nil {
+		return
+	}
+	if q.turns.first != nil {
+		declined.last.next, declined.last = q.turns.first, q.turns.last
+	}
+	q.turns = declined
 }
 
 // DropFor makes room in a full queue for an item of o, by longest queue drop: it removes the newest item of the owner
 // who has most. It removes nothing if o would then have more than that owner, and the new item is the one to refuse.
 func (q *Queue[T]) DropFor(o Owner) (item T, ok bool) {
-	longest := o
-	for _, other := range q.turns {
-		if len(q.items[other]) > len(q.items[longest]) {
-			longest = other
+	most := 1
+	if own := q.flows[o]; own != nil {
+		most += len(own.items)
+	}
+	var longest *flow[T]
+	for f := q.turns.first; f != nil; f = f.next {
+		if len(f.items) > most {
+			longest, most = f, len(f.items)
 		}
 	}
-	own := q.items[longest]
-	last := len(own) - 1
-	if last <= len(q.items[o]) {
+	if longest == nil {
 		return item, false
 	}
-	item, own[last] = own[last], item
-	q.items[longest] = own[:last]
+	item, longest.items[most-1] = longest.items[most-1], item
+	longest.items = longest.items[:most-1]
 	q.size--
 	return item, true
 }

@@ -28,6 +28,18 @@ type Limits struct {
 	Waiters int
 }
 
+// Admits reports whether there are n more units for an owner who has held of the used ones.
+//
+// The reserve is shared by a dynamic threshold (Choudhury and Hahne): an owner may hold half as much as is left, so
+// that some always remains for the next owner. An owner who holds nothing may take what is left.
+func (l Limits) Admits(used, held, n int64) bool {
+	if used+n <= l.Capacity {
+		return true
+	}
+	left := l.Capacity + l.Reserve - used
+	return held == 0 && n <= left || held+n <= left/2
+}
+
 // Semaphore is a weighted semaphore with max-min fairness. Free units go to the waiting owner who holds least,
 // round-robin among equals, and to each owner's requests in their order. Nobody overtakes the request whose turn it
 // is, so small requests don't starve a large one. A full queue drops from the owner with the most waiters (longest
@@ -145,23 +157,11 @@ func (s *Semaphore) Load() (held int64, waiting int) {
 
 func (s *Semaphore) tryLocked(o Owner, n int64) bool {
 	held := s.held[o]
-	if len(s.next) > 0 && s.next[0].held <= held || !s.fitsLocked(held, n) {
+	if len(s.next) > 0 && s.next[0].held <= held || !s.limits.Admits(s.used, held, n) {
 		return false
 	}
 	s.addLocked(o, n)
 	return true
-}
-
-// fitsLocked reports whether there are n more units for an owner who holds some already.
-//
-// The reserve is shared by a dynamic threshold (Choudhury and Hahne): an owner may hold half as much as is left, so that
-// some always remains for the next owner. An owner who holds nothing may take what is left.
-func (s *Semaphore) fitsLocked(held, n int64) bool {
-	if s.used+n <= s.limits.Capacity {
-		return true
-	}
-	left := s.limits.Capacity + s.limits.Reserve - s.used
-	return held == 0 && n <= left || held+n <= left/2
 }
 
 // addLocked changes what o holds.
@@ -184,7 +184,7 @@ func (s *Semaphore) grantLocked() {
 	for len(s.next) > 0 {
 		q := s.next[0]
 		w := q.waiters.Front().Value.(*waiter)
-		if !s.fitsLocked(q.held, w.n) {
+		if !s.limits.Admits(s.used, q.held, w.n) {
 			return
 		}
 		s.endWaitLocked(w, nil)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -64,6 +65,8 @@ type readRequest struct {
 	// View is the id from an earlier response. 0 opens a new view with Consistency.
 	View        uint64               `json:"view,omitempty"`
 	Consistency contract.Consistency `json:"consistency,omitzero"`
+	// QueuedFor is the owner as whose the view counts.
+	QueuedFor fair.Owner `json:"queued_for,omitempty"`
 
 	// Collection is the collection of every operation.
 	Collection string `json:"collection,omitempty"`
@@ -382,7 +385,7 @@ type remoteView struct {
 
 // call sends a read to the view's node, or opens the view at any node of the shard. f.mu must be held.
 func (f *remoteView) call(ctx context.Context, in *readRequest) (*readResponse, error) {
-	in.View, in.Consistency = f.id, f.want
+	in.View, in.Consistency, in.QueuedFor = f.id, f.want, fair.OwnerOf(ctx)
 	body, err := json.Marshal(in)
 	if err != nil {
 		return nil, err

@@ -84,7 +84,7 @@ func (r *remoteShard) propose(ctx context.Context, w contract.Write, c *command.
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	for resent := false; ; resent = true {
-		result, err := r.outbox.Send(ctx, w, encoded)
+		result, err := r.outbox.Send(ctx, w, encoded, c.ConflictKey())
 		// An older release reports a field that it doesn't know as an internal error, which would mean "unknown".
 		if remoteSays(err, command.ErrLevel, command.ErrUnknown) {
 			err = fmt.Errorf("shards: shard %s: %w: %w", r.name, contract.ErrNotReady, command.ErrLevel)

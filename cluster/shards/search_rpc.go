@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/cluster/internal/searchpb"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/rank"
@@ -169,10 +170,18 @@ func (s *Shards) serveStep(ctx context.Context, request *searchRequest) (*search
 		return nil, err
 	}
 	var search LocalSearch
+	owner := fair.OwnerOf(ctx) // the coordinator, unless the search is for one owner
 	if request.ID == 0 && request.Query != nil {
+		if owners := request.Query.Search.Owners; len(owners) == 1 {
+			owner = fair.DocumentOwner(owners[0].Type, owners[0].ID)
+		}
 		search, err = request.Query.open(ctx, g)
-	} else if search, _ = s.views.take(request.ID).(LocalSearch); search == nil {
-		err = fmt.Errorf("%w: the search is no longer open", contract.ErrNotReady)
+	} else {
+		var pinned closer
+		pinned, owner = s.views.take(request.ID)
+		if search, _ = pinned.(LocalSearch); search == nil {
+			err = fmt.Errorf("%w: the search is no longer open", contract.ErrNotReady)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -185,7 +194,7 @@ func (s *Shards) serveStep(ctx context.Context, request *searchRequest) (*search
 		search.Close()
 		return response, err
 	}
-	response.ID, err = s.views.put(request.ID, search)
+	response.ID, err = s.views.put(request.ID, owner, search)
 	return response, err
 }
 

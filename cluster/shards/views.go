@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -20,6 +21,8 @@ const (
 	viewIdleTimeout = 3 * time.Minute
 	// maxViews bounds the views that a node pins for other nodes. Each concurrent read or search needs one.
 	maxViews = 4096
+	// reservedViews beyond maxViews are for owners who have few.
+	reservedViews = 1024
 	// releaseDelay is how long a node collects the ids of views that it has finished with, to release them in one RPC.
 	releaseDelay = 100 * time.Millisecond
 )
@@ -33,32 +36,40 @@ type views struct {
 	mu     sync.Mutex // guards what follows
 	last   uint64     // the last id that was assigned
 	pinned map[uint64]pinnedView
+	owners map[fair.Owner]int64 // counts the pinned views; no value is 0
 }
 
 type pinnedView struct {
 	closer
+	owner fair.Owner
 	until time.Time
 }
 
-// take removes a view from the table and returns it, so the caller has exclusive use of it until put. It returns nil if
-// the view has expired or was released.
-func (vs *views) take(id uint64) closer {
+// take removes a view from the table and returns it with its owner, so the caller has exclusive use of it until put. It
+// returns nil if the view has expired or was released.
+func (vs *views) take(id uint64) (closer, fair.Owner) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	v, ok := vs.pinned[id]
-	if !ok {
-		return nil
+	if ok {
+		vs.removeLocked(id, v.owner)
 	}
-	delete(vs.pinned, id)
-	return v.closer
+	return v.closer, v.owner
 }
 
-// put adds a view to the table and returns its id. With id 0 it assigns a new one. If the table is full, put closes the
-// view and returns a *contract.OverloadError.
-func (vs *views) put(id uint64, v closer) (uint64, error) {
+func (vs *views) removeLocked(id uint64, o fair.Owner) {
+	delete(vs.pinned, id)
+	if vs.owners[o]--; vs.owners[o] == 0 {
+		delete(vs.owners, o)
+	}
+}
+
+// put adds a view to the table and returns its id. With id 0 it assigns a new one. If the table has no room for this
+// owner, put closes the view and returns a *contract.OverloadError.
+func (vs *views) put(id uint64, o fair.Owner, v closer) (uint64, error) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	if len(vs.pinned) >= maxViews {
+	if !(fair.Limits{Capacity: maxViews, Reserve: reservedViews}).Admits(int64(len(vs.pinned)), vs.owners[o], 1) {
 		v.Close()
 		return 0, &contract.OverloadError{
 			Reason:     contract.Concurrency,
@@ -70,7 +81,11 @@ func (vs *views) put(id uint64, v closer) (uint64, error) {
 		vs.last++
 		id = vs.last
 	}
-	vs.pinned[id] = pinnedView{v, time.Now().Add(viewIdleTimeout)}
+	if vs.owners == nil {
+		vs.owners = map[fair.Owner]int64{}
+	}
+	vs.owners[o]++
+	vs.pinned[id] = pinnedView{v, o, time.Now().Add(viewIdleTimeout)}
 	return id, nil
 }
 
@@ -81,7 +96,7 @@ func (vs *views) drop(all bool) {
 	for id, v := range vs.pinned {
 		if all || time.Now().After(v.until) {
 			v.Close()
-			delete(vs.pinned, id)
+			vs.removeLocked(id, v.owner)
 		}
 	}
 }
@@ -108,8 +123,11 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 	var v View
 	if in.View == 0 {
 		v, err = g.ReadView(ctx, in.Consistency)
-	} else if v, _ = s.views.take(in.View).(View); v == nil {
-		err = fmt.Errorf("%w: the view of an earlier read is no longer pinned", contract.ErrNotReady)
+	} else {
+		pinned, _ := s.views.take(in.View)
+		if v, _ = pinned.(View); v == nil {
+			err = fmt.Errorf("%w: the view of an earlier read is no longer pinned", contract.ErrNotReady)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -134,7 +152,7 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 		v.Close()
 		return nil, ctx.Err()
 	}
-	if out.View, err = s.views.put(in.View, v); err != nil {
+	if out.View, err = s.views.put(in.View, in.QueuedFor, v); err != nil {
 		return nil, err
 	}
 	return json.Marshal(out)
@@ -189,7 +207,7 @@ type closeRequest struct {
 // onClose serves routeClose: it closes the views that another node has released.
 func (s *Shards) onClose(_ context.Context, in *closeRequest) (*empty, error) {
 	for _, id := range in.Views {
-		if v := s.views.take(id); v != nil {
+		if v, _ := s.views.take(id); v != nil {
 			v.Close()
 		}
 	}

@@ -21,3 +21,24 @@ func TestNoViewIsKeptForACancelledRead(t *testing.T) {
 		t.Errorf("%d states are kept", len(n.shards.views.pinned))
 	}
 }
+
+type nopCloser struct{}
+
+func (nopCloser) Close() {}
+
+func TestOneOwnerDoesNotPinAllViews(t *testing.T) {
+	t.Parallel()
+	vs := views{pinned: map[uint64]pinnedView{}}
+	for i := range maxViews + 1 {
+		if _, err := vs.put(0, "busy", nopCloser{}); (err != nil) != (i == maxViews) {
+			t.Fatalf("view %d: %v", i, err)
+		}
+	}
+	id, err := vs.put(0, "other", nopCloser{})
+	if _, owner := vs.take(id); err != nil || owner != "other" {
+		t.Errorf("another owner's view is of %q: %v", owner, err)
+	}
+	if vs.drop(true); len(vs.owners) > 0 {
+		t.Errorf("still counted: %v", vs.owners)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
 )
@@ -25,6 +26,9 @@ const (
 	maxRequestBytes = 1 << 20
 	// maxRequestCommands bounds their number. They all fit into one log entry.
 	maxRequestCommands = 512
+	// maxOwnerEntries bounds the log entries that one owner's commands in a request need. The response comes after the
+	// last of them, and the other owners in the request wait for it too.
+	maxOwnerEntries = 16
 	// maxQueue bounds the commands that wait for a request.
 	maxQueue = 16 << 10
 	// MaxResponseBytes bounds the results of one request. A small change of a document with much
@@ -32,7 +36,7 @@ const (
 	MaxResponseBytes = 64 << 20
 )
 
-// Outbox forwards the commands of this node's clients to another node, in batches.
+// Outbox forwards the commands of this node's clients to another node, in batches. Owners take turns.
 type Outbox struct {
 	// Ctx ends when the node stops. Run starts a goroutine that ends with it.
 	Ctx context.Context
@@ -41,7 +45,7 @@ type Outbox struct {
 	Deliver func(ctx context.Context, body []byte) (response []byte, err error)
 
 	mu       sync.Mutex // guards what follows
-	queue    []*queuedCommand
+	queue    fair.Queue[*queuedCommand]
 	requests int // goroutines that send what is in the queue
 	inFlight int // commands in their requests
 }
@@ -49,8 +53,10 @@ type Outbox struct {
 // queuedCommand is a command that is being forwarded. It leaves the state "waiting" exactly once, so a client that
 // gives up learns for certain whether the command may still be applied.
 type queuedCommand struct {
+	owner    fair.Owner
 	write    contract.Write
 	encoded  []byte // nil: there is no command
+	key      command.ConflictKey
 	deadline time.Time
 	state    atomic.Int32
 	done     chan struct{} // closed once result and err are set
@@ -65,11 +71,15 @@ const (
 	abandoned // its client left before it was sent
 )
 
-// Send forwards an encoded command and returns its result. If encoded is nil, the other node only checks whether it
-// would admit a write now.
-func (o *Outbox) Send(ctx context.Context, w contract.Write, encoded []byte) (*command.Result, error) {
+// Send forwards an encoded command with that conflict key, and returns its result. If encoded is nil, the other node
+// only checks whether it would admit a write now.
+func (o *Outbox) Send(
+	ctx context.Context, w contract.Write, encoded []byte, key command.ConflictKey,
+) (*command.Result, error) {
 	deadline, _ := ctx.Deadline()
-	l := &queuedCommand{write: w, encoded: encoded, deadline: deadline, done: make(chan struct{})}
+	l := &queuedCommand{
+		owner: fair.OwnerOf(ctx), write: w, encoded: encoded, key: key, deadline: deadline, done: make(chan struct{}),
+	}
 	if err := o.enqueue(l); err != nil {
 		return nil, err
 	}
@@ -96,15 +106,21 @@ func (o *Outbox) Send(ctx context.Context, w contract.Write, encoded []byte) (*c
 func (o *Outbox) enqueue(l *queuedCommand) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.queue) >= maxQueue {
-		return &contract.OverloadError{
+	if o.queue.Len() >= maxQueue {
+		full := &contract.OverloadError{
 			Reason:     contract.QueueFull,
 			RetryAfter: time.Second,
 			Detail:     "too many writes wait for the leader",
 		}
+		dropped, ok := o.queue.DropFor(l.owner)
+		if !ok {
+			return full
+		}
+		dropped.err = full
+		close(dropped.done)
 	}
-	o.queue = append(o.queue, l)
-	if o.requests < maxRequests && len(o.queue) >= o.inFlight {
+	o.queue.Push(l.owner, l)
+	if o.requests < maxRequests && o.queue.Len() >= o.inFlight {
 		o.requests++
 		o.Run(o.send)
 	}
@@ -138,23 +154,29 @@ func (o *Outbox) take(completed int) (batch []*queuedCommand) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.inFlight -= completed
-	if len(o.queue) < o.inFlight { // too few for a second request: the other sender takes them later
+	if o.queue.Len() < o.inFlight { // too few for a second request: the other sender takes them later
 		o.requests--
 		return nil
 	}
-	taken, size := 0, 0
-	for _, l := range o.queue {
-		size += len(l.encoded)
-		if len(batch) > 0 && (size > maxRequestBytes || len(batch) == maxRequestCommands) {
-			break
+	size := 0
+	keys := make(map[command.ConflictKey]struct{}, min(o.queue.Len(), maxRequestCommands))
+	entries := map[fair.Owner]int{} // counts the commands that can't share an entry with those before them
+	o.queue.Fill(func(l *queuedCommand) (accepted, full bool) {
+		_, conflict := keys[l.key]
+		ownEntry := l.encoded != nil && (l.key == command.Whole || conflict && l.key != 0)
+		if len(batch) > 0 && size+len(l.encoded) > maxRequestBytes || ownEntry && entries[l.owner] == maxOwnerEntries {
+			return false, false // the commands of other owners may still fit
 		}
-		taken++
 		if l.state.CompareAndSwap(waiting, sent) {
 			batch = append(batch, l)
+			size += len(l.encoded)
+			keys[l.key] = struct{}{}
+			if ownEntry {
+				entries[l.owner]++
+			}
 		}
-	}
-	clear(o.queue[:taken]) // so that the array doesn't keep them alive
-	o.queue = o.queue[taken:]
+		return true, len(batch) == maxRequestCommands
+	})
 	o.inFlight += len(batch)
 	if len(batch) == 0 {
 		o.requests--

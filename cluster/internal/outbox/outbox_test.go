@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
@@ -45,7 +47,7 @@ func TestWritesOfClientsThatRunTogetherShareARequest(t *testing.T) {
 		running.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			r, err := o.Send(ctx, contract.Write{}, encoded)
+			r, err := o.Send(ctx, contract.Write{}, encoded, 0)
 			if err != nil || r.GetOutcome() != command.Outcome_CREATED {
 				t.Errorf("client %d: %v, %v", i, r, err)
 			}
@@ -78,7 +80,7 @@ func TestASecondRequestHasAtLeastAsManyCommandsAsTheFirst(t *testing.T) {
 		write := func(n int) {
 			for range n {
 				go func() {
-					if _, err := o.Send(t.Context(), contract.Write{}, nil); err != nil {
+					if _, err := o.Send(t.Context(), contract.Write{}, nil, 0); err != nil {
 						t.Error(err)
 					}
 				}()
@@ -111,4 +113,33 @@ func TestASecondRequestHasAtLeastAsManyCommandsAsTheFirst(t *testing.T) {
 		close(sent(1).response) // nothing is left behind
 		synctest.Wait()
 	})
+}
+
+func TestABusyOwnerNeitherFillsTheQueueNorARequest(t *testing.T) {
+	for name, key := range map[string]command.ConflictKey{"batches": command.Whole, "one document": 2} {
+		o := &Outbox{Run: func(func(context.Context)) {}}
+		var last *queuedCommand
+		enqueue := func(owner fair.Owner, key command.ConflictKey) error {
+			last = &queuedCommand{owner: owner, encoded: []byte{1}, key: key, done: make(chan struct{})}
+			return o.enqueue(last)
+		}
+		for range maxQueue {
+			if err := enqueue("busy", key); err != nil {
+				t.Fatal(err)
+			}
+		}
+		newest := last
+		if enqueue("busy", key) == nil {
+			t.Errorf("%s: the queue has no bound", name)
+		}
+		if err := enqueue("other", 6); err != nil {
+			t.Fatalf("%s: another owner is refused: %v", name, err)
+		}
+		if _, ok := errors.AsType[*contract.OverloadError](newest.err); !ok {
+			t.Errorf("%s: the busy owner's newest command got %v", name, newest.err)
+		}
+		if batch := o.take(0); batch[1] != last || len(batch) > maxOwnerEntries+2 {
+			t.Errorf("%s: a request has %d commands, and the second is of %q", name, len(batch), batch[1].owner)
+		}
+	}
 }

@@ -18,6 +18,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/snipdb/snipdb/cluster/fair"
 )
 
 // Requests are HTTP/1.1, most with JSON bodies: POST /peer/v1/<route>. HTTP brings
@@ -94,9 +96,9 @@ func HandleBytes(routes *http.ServeMux, route string, f func(context.Context, []
 
 type callerKey struct{}
 
-// WithCaller returns a context that names the node that sent a request.
+// WithCaller returns a context that names the node that sent a request, and whose work is queued for that node.
 func WithCaller(ctx context.Context, node string) context.Context {
-	return context.WithValue(ctx, callerKey{}, node)
+	return fair.WithOwner(context.WithValue(ctx, callerKey{}, node), fair.Node(node))
 }
 
 // Caller is the node that sent the request, as its handshake said.
