@@ -1,0 +1,251 @@
+package importer
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// This file has the notation for inline markup that changes meaning. It is the same for all formats. Where a function
+// takes the texts before and after the markup, it looks only at their nearest characters and doesn't return them.
+
+var (
+	// operand matches what needs no parentheses in a formula: a number, or a name with an index.
+	operand = regexp.MustCompile(`^(\pN+([.,]\pN+)?|[\pL\pM]+\pN*|.)$`)
+	// chemicalEnd matches a text that ends with the symbol of an element, or with a group such as (OH).
+	chemicalEnd = regexp.MustCompile(`(\p{Lu}\p{Ll}?|[(\[]\p{Lu}[\pL\d()]*[)\]])$`)
+	// chemicalIndex matches the subscripts of H2O, PM2.5 and HbA1c.
+	chemicalIndex = regexp.MustCompile(`^\d+(\.\d+|\pL)?$`)
+	// ordinalEndings are raised in English and French, but are part of their word.
+	ordinalEndings = strings.Fields("st nd rd th e er re ère ème eme nde ers es")
+	minusSigns     = strings.NewReplacer("−", "-", "–", "-", "‑", "-")
+)
+
+func isAlphanumeric(r rune) bool { return unicode.IsLetter(r) || unicode.IsNumber(r) }
+
+func endsWithDigit(text string) bool {
+	r, _ := utf8.DecodeLastRuneInString(text)
+	return unicode.IsDigit(r)
+}
+
+// joinsOperand reports whether a text would be read as more of the number or name before it.
+func joinsOperand(after string) bool {
+	if len(after) > 1 && (after[0] == '.' || after[0] == ',') {
+		return '0' <= after[1] && after[1] <= '9'
+	}
+	r, _ := utf8.DecodeRuneInString(after)
+	return unicode.IsDigit(r) || unicode.In(r, unicode.Latin, unicode.Greek, unicode.Cyrillic)
+}
+
+// insideSpaces applies mark to a text without the white space around it, which stays outside.
+func insideSpaces(text string, mark func(core string) string) string {
+	core := strings.TrimSpace(text)
+	if core == "" {
+		return text
+	}
+	at := strings.Index(text, core)
+	return text[:at] + mark(core) + text[at+len(core):]
+}
+
+// grouped returns a part of a formula, in parentheses unless it is a single operand or has them already.
+func grouped(text string) string {
+	if text = strings.TrimSpace(text); text == "" || operand.MatchString(text) || isParenthesized(text) {
+		return text
+	}
+	return "(" + text + ")"
+}
+
+// isParenthesized reports whether a text begins with a parenthesis that its last character closes.
+func isParenthesized(text string) bool {
+	depth := 0
+	for at, r := range text {
+		switch r {
+		case '(':
+			depth++
+		case ')':
+			depth--
+		}
+		if depth <= 0 {
+			return at > 0 && at == len(text)-1
+		}
+	}
+	return false
+}
+
+// script returns an exponent or index after its sign, which is "^" or "_".
+func script(sign, text, after string) string {
+	text = minusSigns.Replace(oneLine(text))
+	unsigned := strings.TrimPrefix(strings.TrimPrefix(text, "-"), "+")
+	if text == "" {
+		return ""
+	}
+	if isParenthesized(text) || (unsigned == "" || operand.MatchString(unsigned)) && !joinsOperand(after) {
+		return sign + text
+	}
+	return sign + "(" + text + ")"
+}
+
+// superscript returns raised text: 10^6, 10^-3, x^(n+1). Ordinals (1st) and signs such as ® and [1] stay as they are.
+func superscript(before, text, after string) string {
+	return insideSpaces(text, func(core string) string {
+		switch {
+		case endsWithDigit(before) && slices.Contains(ordinalEndings, strings.ToLower(core)), core == "th",
+			core[0] == '[' && core[len(core)-1] == ']', strings.Trim(core, "®™℠©°ºª*†‡§¶′″'’,.") == "":
+			return core
+		case strings.HasSuffix(text, core):
+			return script("^", core, after)
+		}
+		return script("^", core, "")
+	})
+}
+
+// subscript returns lowered text: log_2, 101_2, x_(i+1). Chemical formulas stay words, by which they are found: H2O.
+func subscript(before, text, after string) string {
+	const longestGroup = 24 // bytes
+	before = before[max(len(before)-longestGroup, 0):]
+	return insideSpaces(text, func(core string) string {
+		if !strings.HasSuffix(text, core) {
+			after = ""
+		}
+		chemical := chemicalIndex.MatchString(core) && chemicalEnd.MatchString(before) ||
+			core == "x" && strings.HasSuffix(before, "O")
+		if first, _ := utf8.DecodeRuneInString(after); chemical && !unicode.IsDigit(first) ||
+			strings.Trim(core, ",.;:") == "" {
+			return core
+		}
+		return script("_", core, after)
+	})
+}
+
+// fraction returns 1/2 or (a+b)/c. It stays apart from a whole number before it (3 1/2) and a factor after it: (1/2)x.
+func fraction(before, numerator, denominator, after string) string {
+	text := grouped(numerator) + "/" + grouped(denominator)
+	last, _ := utf8.DecodeLastRuneInString(before)
+	switch {
+	case joinsOperand(after) || strings.HasPrefix(after, "(") || last == '/':
+		return "(" + text + ")"
+	case isAlphanumeric(last):
+		return " " + text
+	}
+	return text
+}
+
+// struckOut returns ~~text~~, for each line.
+func struckOut(text string) string {
+	var out strings.Builder
+	for line := range strings.Lines(text) {
+		out.WriteString(insideSpaces(line, func(core string) string { return "~~" + core + "~~" }))
+	}
+	return out.String()
+}
+
+var urlEscapes = strings.NewReplacer(" ", "%20", "(", "%28", ")", "%29", "\n", "", "\r", "", "\t", "")
+
+// hyperlink returns [text](url), or only the text if that is the address, or if the address is of no use to a reader.
+func hyperlink(text, url string) string {
+	scheme, _, _ := strings.Cut(strings.ToLower(url[:min(len(url), maxLink)]), ":")
+	if url == "" || url[0] == '#' || len(url) > maxLink || scheme == "javascript" || scheme == "data" {
+		return text
+	}
+	return insideSpaces(text, func(core string) string {
+		if strings.TrimSuffix(core, "/") == strings.TrimSuffix(strings.TrimPrefix(url, "mailto:"), "/") {
+			return core
+		}
+		return "[" + oneLine(core) + "](" + urlEscapes.Replace(url) + ")"
+	})
+}
+
+func checkBox(checked bool) string {
+	if checked {
+		return "[x]"
+	}
+	return "[ ]"
+}
+
+// baseline says where text stands in its line.
+type baseline int8
+
+const (
+	onBaseline baseline = iota
+	raised
+	lowered
+)
+
+// runFormat is the formatting of a run of text, as far as it changes the meaning.
+type runFormat struct {
+	baseline baseline
+	struck   bool
+	url      string
+}
+
+// inlineText collects runs of text. Programs divide runs anywhere, so it joins those with the same format before it
+// writes their notation.
+type inlineText struct{ runs []textRun }
+
+type textRun struct {
+	runFormat
+	text []byte
+}
+
+func (t *inlineText) add(text string, format runFormat) {
+	if last := len(t.runs) - 1; last >= 0 && t.runs[last].runFormat == format {
+		t.runs[last].text = append(t.runs[last].text, text...)
+	} else if text != "" {
+		t.runs = append(t.runs, textRun{format, []byte(text)})
+	}
+}
+
+func (t *inlineText) String() string {
+	var out, link, part strings.Builder // a link consists of parts, which are struck out or not
+	for i := 0; i < len(t.runs); i++ {
+		run, before := t.runs[i], t.textAt(i-1)
+		switch {
+		case t.isFraction(i):
+			part.WriteString(fraction(before, t.textAt(i), t.textAt(i+2), t.textAt(i+3)))
+			i += 2
+		case run.baseline == raised:
+			part.WriteString(superscript(before, t.textAt(i), t.baselineTextAt(i+1)))
+		case run.baseline == lowered:
+			part.WriteString(subscript(before, t.textAt(i), t.baselineTextAt(i+1)))
+		default:
+			part.Write(run.text)
+		}
+		linkEnds := i+1 == len(t.runs) || t.runs[i+1].url != run.url
+		if linkEnds || t.runs[i+1].struck != run.struck {
+			if run.struck {
+				link.WriteString(struckOut(part.String()))
+			} else {
+				link.WriteString(part.String())
+			}
+			part.Reset()
+		}
+		if linkEnds {
+			out.WriteString(hyperlink(link.String(), run.url))
+			link.Reset()
+		}
+	}
+	return out.String()
+}
+
+func (t *inlineText) textAt(i int) string {
+	if i < 0 || i >= len(t.runs) {
+		return ""
+	}
+	return string(t.runs[i].text)
+}
+
+// baselineTextAt is like textAt, but returns "" for raised and lowered text, which begins with a sign of its own.
+func (t *inlineText) baselineTextAt(i int) string {
+	if i < len(t.runs) && t.runs[i].baseline != onBaseline {
+		return ""
+	}
+	return t.textAt(i)
+}
+
+// isFraction reports whether a fraction begins at a run that was typed as raised text, a slash and lowered text.
+func (t *inlineText) isFraction(i int) bool {
+	return i+2 < len(t.runs) && t.runs[i].baseline == raised && t.runs[i+2].baseline == lowered &&
+		(t.textAt(i+1) == "/" || t.textAt(i+1) == "⁄")
+}
