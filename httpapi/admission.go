@@ -1,13 +1,17 @@
 package httpapi
 
 import (
+	"cmp"
+
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 )
 
 // Admission decides whether the node takes a request now, before its body is
 // read. A request passes these methods in this order:
 //
-//	admitConnection  the last connections are reserved for operators
+//	queuedFor        whose share of each queue the request uses
+//	AdmitReserved    the last connections are reserved for operators, and owners who have few (transport.Server)
 //	enter            a place of the request's class (transport.Gate)
 //	admitWrite       at the leader: what will decide again when the write is proposed (Guard, package cluster)
 //	reserveMemory    memory for the body
@@ -30,13 +34,25 @@ func newGates(o settings, m *metrics) map[class]*transport.Gate {
 	return gates
 }
 
-// admitConnection refuses a request on a reserved connection, unless it is an
-// operator's or a probe.
-func (x *exchange) admitConnection() error {
-	if x.route.Class == classAdmin || x.route.Class == classHealth {
-		return nil
+// checkConnection notes a request on a reserved connection, unless it is an operator's or a probe. Whatever becomes of
+// the request, the connection is free afterwards.
+func (x *exchange) checkConnection() error {
+	if x.route.Class != classAdmin && x.route.Class != classHealth && transport.OnReservedConnection(x.g.Request) {
+		x.reserved = true
+		x.g.Writer.Header().Set("Connection", "close")
 	}
-	return x.s.transport.AdmitConnection(x.g.Writer, x.g.Request)
+	return nil
+}
+
+// queuedFor returns the owner whose share of the node's queues the request uses: the token's owner, or else the one
+// that the path or the query names, or else the token. So an owner gains nothing by having several tokens, and the
+// users of an application that has one token for all of them don't starve each other.
+func (x *exchange) queuedFor() fair.Owner {
+	owner := x.scope
+	if owner.IsZero() {
+		owner, _ = x.owner() // the handler reports wrong parameters
+	}
+	return cmp.Or(fair.DocumentOwner(owner.Type, owner.ID), fair.Token(x.who.name))
 }
 
 // enter waits for a place of the request's class, and returns the function that

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
@@ -222,5 +223,6 @@ func (c *call) origin(operations int) contract.Write {
 		Collection:    c.collection,
 		Operations:    operations,
 		Line:          c.route.Kind == byStream,
+		Owner:         string(fair.OwnerOf(c.ctx())),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -136,8 +137,8 @@ func (x *exchange) recheck() error {
 
 // awaitChange waits until the feed may have a change, or ctx ends.
 func (x *exchange) awaitChange(ctx context.Context, in *feed.Request) error {
-	defer x.s.consumers.Add(-1)
-	if x.s.consumers.Add(1) > int64(x.s.opts.MaxConsumers) {
+	owner := fair.OwnerOf(ctx)
+	if !x.s.consumers.TryAcquire(owner, 1) {
 		x.s.metrics.CountOverload(string(classFeed))
 		return &contract.OverloadError{
 			Reason:     contract.Concurrency,
@@ -145,6 +146,7 @@ func (x *exchange) awaitChange(ctx context.Context, in *feed.Request) error {
 			Detail:     strconv.Itoa(x.s.opts.MaxConsumers) + " consumers wait here already; ask another node",
 		}
 	}
+	defer x.s.consumers.Release(owner, 1)
 	begun := x.s.opts.Now()
 	x.s.backend.AwaitChange(ctx, in)
 	x.start = x.start.Add(x.s.opts.Now().Sub(begun)) // in the metrics, the wait is no latency

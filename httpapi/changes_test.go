@@ -75,7 +75,8 @@ func (n *node) follow(t *testing.T, token string) <-chan changeResult {
 		t.Fatal(err)
 	}
 	r.Header.Set("Authorization", bearer)
-	before, done := n.server.consumers.Load(), make(chan changeResult, 1)
+	before, _ := n.server.consumers.Load()
+	done := make(chan changeResult, 1)
 	go func() {
 		var out changeResult
 		response, err := n.client.Do(r)
@@ -85,7 +86,7 @@ func (n *node) follow(t *testing.T, token string) <-chan changeResult {
 		}
 		done <- out
 	}()
-	waitFor(t, "the consumer to wait", func() bool { return n.server.consumers.Load() > before })
+	waitFor(t, "the consumer to wait", func() bool { now, _ := n.server.consumers.Load(); return now > before })
 	return done
 }
 

@@ -15,6 +15,8 @@ import (
 // only the code before and after the handler needs.
 type exchange struct {
 	call
+	// reserved is set for a client's request on a reserved connection.
+	reserved bool
 	// sent is the request as net/http has it. The one in g may be a copy whose
 	// body is unzipped.
 	sent    *http.Request

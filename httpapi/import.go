@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
@@ -364,7 +365,7 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 	for attempt := 0; ; attempt++ {
 		var result *command.Result
 		err := transport.WaitTurn(waits, im.turn, func() (err error) {
-			if s.imported.Acquire(waits, 1) != nil {
+			if s.imported.Acquire(waits, fair.OwnerOf(ctx), 1) != nil {
 				return transport.ErrGaveUp
 			}
 			result, err = im.propose(ctx, p)
@@ -400,7 +401,7 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 
 // propose is one attempt. It gives back the line's place in Server.imported.
 func (im *importRun) propose(ctx context.Context, p *write.Proposal) (*command.Result, error) {
-	defer im.x.s.imported.Release(1)
+	defer im.x.s.imported.Release(fair.OwnerOf(ctx), 1)
 	ctx, cancel := context.WithTimeout(ctx, im.x.timeout)
 	defer cancel()
 	return im.x.write.Submit(ctx, p)

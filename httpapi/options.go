@@ -87,8 +87,8 @@ type settings struct {
 
 	// MaxConnections bounds the open connections; more wait in the kernel's queue.
 	MaxConnections int
-	// ReservedConnections of MaxConnections serve only health and admin routes, so
-	// that an operator gets in when clients have taken all others.
+	// ReservedConnections of MaxConnections serve health and admin routes and a few requests of each owner, so
+	// that these get in when a client has taken all others.
 	ReservedConnections int
 	// These bound the requests of a class that are served at once. Bulk are imports, uploads and exports.
 	ReadConcurrency  int

@@ -10,6 +10,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -54,7 +55,7 @@ func (x *exchange) handle() {
 
 // checks are what a request must pass before it takes a place, cheapest first.
 var checks = []func(*exchange) error{
-	(*exchange).admitConnection,
+	(*exchange).checkConnection,
 	(*exchange).checkHeaderSize,
 	(*exchange).authenticate,
 	(*exchange).parseQuery,
@@ -82,12 +83,22 @@ func (x *exchange) serve() (*reply, error) {
 			return nil, err
 		}
 	}
+	owner := x.queuedFor()
+	if x.reserved {
+		leave, err := x.s.transport.AdmitReserved(owner)
+		if err != nil {
+			return nil, err
+		}
+		defer leave()
+	}
+	ctx := fair.WithOwner(x.ctx(), owner)
 	bounded := x.route.Kind != byStream && !x.route.Endless
 	if bounded {
-		ctx, cancel := context.WithTimeout(x.ctx(), x.timeout)
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, x.timeout)
 		defer cancel()
-		x.g.Request = x.g.Request.WithContext(ctx)
 	}
+	x.g.Request = x.g.Request.WithContext(ctx)
 	if x.route.Poll != nil {
 		transport.SetDeadlines(x.g.Writer, x.g.Request, x.timeout)
 		return x.route.Poll(x)

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/gin-gonic/gin"
-	"golang.org/x/sync/semaphore"
 
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/console"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 )
@@ -33,17 +33,18 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		return nil, fmt.Errorf("httpapi: allowed origins: %w", err)
 	}
 	s := &Server{service: service{
-		backend:  b,
-		admin:    a,
-		opts:     o,
-		log:      o.Logger.With("component", "httpapi"),
-		auditLog: o.Logger.With("component", "audit"),
-		metrics:  m,
-		sites:    sites,
-		gates:    newGates(o, m),
-		memory:   transport.NewMemory(o.BodyMemory, o.QueueWait, m.Metrics),
-		imported: semaphore.NewWeighted(int64(o.ImportWindow)),
-		tries:    transport.NewRateLimits(o.Now),
+		backend:   b,
+		admin:     a,
+		opts:      o,
+		log:       o.Logger.With("component", "httpapi"),
+		auditLog:  o.Logger.With("component", "audit"),
+		metrics:   m,
+		sites:     sites,
+		gates:     newGates(o, m),
+		memory:    transport.NewMemory(o.BodyMemory, o.QueueWait, m.Metrics),
+		imported:  fair.NewSemaphore(fair.Limits{Capacity: int64(o.ImportWindow)}),
+		consumers: fair.NewSemaphore(fair.Limits{Capacity: int64(o.MaxConsumers), Reserve: int64(o.MaxConsumers / 4)}),
+		tries:     transport.NewRateLimits(o.Now),
 	}}
 	s.connectOperations()
 	s.running, s.stop = context.WithCancel(context.Background())

@@ -3,11 +3,9 @@ package httpapi
 import (
 	"context"
 	"log/slog"
-	"sync/atomic"
-
-	"golang.org/x/sync/semaphore"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
@@ -33,10 +31,10 @@ type service struct {
 	memory    *transport.Memory
 	tries     *transport.RateLimits // wrong tokens, by address
 	// imported bounds the lines of all imports that are proposed at the same time.
-	imported *semaphore.Weighted
+	imported *fair.Semaphore
 
-	// consumers counts the requests that wait for a change.
-	consumers atomic.Int64
+	// consumers bounds the requests that wait for a change.
+	consumers *fair.Semaphore
 	// running ends when Shutdown begins.
 	running context.Context
 }

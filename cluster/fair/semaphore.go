@@ -21,8 +21,9 @@ var (
 type Limits struct {
 	// Capacity is how many units there are. An owner who is alone may hold all.
 	Capacity int64
-	// Reserve is how many units beyond Capacity go to owners who hold little; at most Capacity. It is for units that a
-	// client can hold for long, where the first place in the queue is of no use.
+	// Reserve is how many units beyond Capacity go to owners who hold little. It is for units that a client can hold
+	// for long, where the first place in the queue is of no use. If it is at most Capacity, an owner who is alone gets
+	// none of it.
 	Reserve int64
 	// Waiters bounds the queue; 0 means that the callers are bounded otherwise.
 	Waiters int

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -61,6 +62,9 @@ type Result struct {
 // Search searches the collection of the request. It fills in the defaults of q.
 func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Result, error) {
 	start := time.Now()
+	if r.Scope.IsZero() && len(q.Owners) == 1 { // an application's search for one of its users
+		ctx = fair.WithOwner(ctx, fair.DocumentOwner(q.Owners[0].Type, q.Owners[0].ID))
+	}
 	coll, err := s.settings(ctx, r, q)
 	if err != nil {
 		return Result{}, err

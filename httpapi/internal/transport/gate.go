@@ -1,18 +1,23 @@
 package transport
 
 import (
-	"container/list"
 	"context"
+	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 )
 
 // Gate bounds the requests of one class. Up to limit are served at once, up to
-// room wait in a queue, and the rest is refused immediately.
+// room wait in a queue, and the rest is refused immediately. Owners share both fairly.
+//
+// A slow client holds its place for minutes, so being first in the queue is not enough. An owner with few places
+// therefore gets one of a reserve beyond the limit, which an owner who is alone can't use.
 //
 // A request that has waited longer than wait is refused, but at most one for each
 // request that is served: a refusal costs a good part of what a small write costs,
@@ -21,7 +26,6 @@ import (
 type Gate struct {
 	class  string
 	places int // the highest limit
-	room   int
 	wait   time.Duration
 	// target is how long a place should be held on average; 0: no target.
 	target time.Duration
@@ -29,11 +33,13 @@ type Gate struct {
 	inFlight, waiting prometheus.Gauge
 	refused, expired  prometheus.Counter
 
-	mu sync.Mutex // guards all below
+	semaphore      *fair.Semaphore
+	served, queued atomic.Int64
+
+	mu sync.Mutex // guards all below; taken before the lock of semaphore
 	// limit is how many requests may be served now. It is lower than places while
 	// these are held longer than target (adaptLocked).
-	limit, served int
-	queue         list.List // of *waiter
+	limit int
 	// mean is the moving average of the time that a place is held, and crowd that
 	// of how many requests were served when these came in.
 	mean  time.Duration
@@ -47,28 +53,25 @@ const holdFactor = 4
 // smaller and each write gets slower, which would lower the limit further.
 const leastPlaces = 256
 
-// waiter is a request in the queue.
-type waiter struct {
-	since time.Time
-	// called is closed when the wait is over: with a refusal, or with a place and
-	// the number of requests that are served then.
-	called  chan struct{}
-	refusal error
-	crowd   int
-}
+// The reserve is an eighth of the places, within these bounds. maxReserve is below leastPlaces.
+const (
+	minReserve = 8
+	maxReserve = 128
+)
 
 // NewGate returns the gate of a class.
 func NewGate(class string, places, room int, wait time.Duration, m *Metrics) *Gate {
+	reserve := min(max(places/8, minReserve), maxReserve, places)
 	return &Gate{
-		class:    class,
-		places:   places,
-		limit:    places,
-		room:     room,
-		wait:     wait,
-		inFlight: m.inFlight.WithLabelValues(class),
-		waiting:  m.waiting.WithLabelValues(class),
-		refused:  m.refused.WithLabelValues(class, string(contract.Concurrency)),
-		expired:  m.refused.WithLabelValues(class, reasonDeadline),
+		class:     class,
+		places:    places,
+		limit:     places,
+		semaphore: fair.NewSemaphore(fair.Limits{Capacity: int64(places), Reserve: int64(reserve), Waiters: room}),
+		wait:      wait,
+		inFlight:  m.inFlight.WithLabelValues(class),
+		waiting:   m.waiting.WithLabelValues(class),
+		refused:   m.refused.WithLabelValues(class, string(contract.Concurrency)),
+		expired:   m.refused.WithLabelValues(class, reasonDeadline),
 	}
 }
 
@@ -78,93 +81,56 @@ func (g *Gate) Adapt() { g.target = holdFactor * g.wait }
 
 // Load returns how many requests are served and how many wait.
 func (g *Gate) Load() (served, waiting int) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.served, g.queue.Len()
+	_, waiting = g.semaphore.Load()
+	return int(g.served.Load()), waiting
 }
 
 // Enter waits until the request may start. leave must be called when it ends. The error is a
 // *contract.OverloadError, or contract.ErrExpired if ctx ended first.
 func (g *Gate) Enter(ctx context.Context) (leave func(), err error) {
-	g.mu.Lock()
-	if g.served < g.limit && g.queue.Len() == 0 {
-		g.served++
-		crowd := g.served
-		g.mu.Unlock()
-		return g.entered(crowd), nil
-	}
-	if g.queue.Len() >= g.room {
-		defer g.mu.Unlock()
-		return nil, g.refuseLocked("the queue is full")
-	}
-	w := &waiter{since: time.Now(), called: make(chan struct{})}
-	place := g.queue.PushBack(w)
-	g.mu.Unlock()
-	g.waiting.Inc()
-	defer g.waiting.Dec()
-	timer := time.NewTimer(holdFactor * g.wait)
-	defer timer.Stop()
-	select {
-	case <-w.called:
-		return g.called(w)
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	select {
-	case <-w.called: // at the last moment
-		return g.called(w)
-	default:
-	}
-	g.queue.Remove(place)
-	if ctx.Err() != nil {
-		g.expired.Inc()
-		return nil, contract.ErrExpired
-	}
-	return nil, g.refuseLocked("none became free in time")
-}
-
-// called returns what a waiter was called for.
-func (g *Gate) called(w *waiter) (leave func(), err error) {
-	if w.refusal != nil {
-		return nil, w.refusal
-	}
-	return g.entered(w.crowd), nil
-}
-
-// entered counts a request that has a place, and returns the function that gives
-// the place back. crowd is how many have one now.
-func (g *Gate) entered(crowd int) (leave func()) {
-	g.inFlight.Inc()
-	start := time.Now()
-	return func() {
-		g.inFlight.Dec()
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.learnLocked(time.Since(start), crowd)
-		g.served--
-		g.callLocked()
-		if first := g.queue.Front(); first != nil && time.Since(first.Value.(*waiter).since) > g.wait {
-			g.endWaitLocked(g.refuseLocked("none became free in time"))
+	owner := fair.OwnerOf(ctx)
+	if !g.semaphore.TryAcquire(owner, 1) {
+		if err := g.await(ctx, owner); err != nil {
+			return nil, err
 		}
 	}
+	g.inFlight.Inc()
+	start, crowd := time.Now(), int(g.served.Add(1))
+	return func() {
+		g.inFlight.Dec()
+		g.served.Add(-1)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		before := g.limit
+		if g.learnLocked(time.Since(start), crowd); g.limit != before {
+			g.semaphore.SetCapacity(int64(g.limit))
+		}
+		g.semaphore.Release(owner, 1)
+		if g.queued.Load() > 0 {
+			g.semaphore.Shed(g.wait)
+		}
+	}, nil
 }
 
-// callLocked gives the free places to the requests that have waited longest.
-func (g *Gate) callLocked() {
-	for g.served < g.limit && g.queue.Len() > 0 {
-		g.served++
-		g.endWaitLocked(nil)
+// await waits in the queue for a place.
+func (g *Gate) await(ctx context.Context, owner fair.Owner) error {
+	wait, cancel := context.WithTimeout(ctx, holdFactor*g.wait)
+	defer cancel()
+	g.waiting.Inc()
+	g.queued.Add(1)
+	err := g.semaphore.Acquire(wait, owner, 1)
+	g.queued.Add(-1)
+	g.waiting.Dec()
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, fair.ErrQueueFull):
+		return g.refuse("the queue is full")
+	case ctx.Err() != nil:
+		g.expired.Inc()
+		return contract.ErrExpired
 	}
-}
-
-// endWaitLocked ends the wait of the first in the queue.
-func (g *Gate) endWaitLocked(refusal error) {
-	w := g.queue.Remove(g.queue.Front()).(*waiter)
-	w.refusal = refusal
-	w.crowd = g.served
-	close(w.called)
+	return g.refuse("none became free in time")
 }
 
 // learnLocked notes how long a place was held.
@@ -190,11 +156,13 @@ func (g *Gate) adaptLocked() {
 	g.limit = min(g.places, max(int(fit), leastPlaces))
 }
 
-// refuseLocked returns the refusal. Requests end at a rate of limit/mean, which gives the time until the
+// refuse returns the refusal. Requests end at a rate of limit/mean, which gives the time until the
 // queue is empty.
-func (g *Gate) refuseLocked(why string) error {
+func (g *Gate) refuse(why string) error {
 	g.refused.Inc()
-	ahead := time.Duration(g.queue.Len() + g.served)
+	ahead := time.Duration(g.queued.Load() + g.served.Load())
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	return &contract.OverloadError{
 		Reason:     contract.Concurrency,
 		RetryAfter: g.mean * ahead / time.Duration(g.limit),

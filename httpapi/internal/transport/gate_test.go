@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -67,26 +68,24 @@ func TestFullQueueRefusesAtOnce(t *testing.T) {
 
 // When a request ends, one waiting request starts, and one that has waited too long is refused.
 func TestRefusalsFollowTheServiceRate(t *testing.T) {
-	g := testGate(t, 1, 10, time.Minute) // so long that no timer fires
-	leave := mustEnter(t, g)
-	waiters := enterMany(t, g, 3)
-	g.mu.Lock()
-	for e := g.queue.Front(); e != nil; e = e.Next() {
-		e.Value.(*waiter).since = time.Now().Add(-2 * g.wait) // too long
-	}
-	g.mu.Unlock()
-	if _, waiting := g.Load(); waiting != 3 {
-		t.Fatalf("%d requests wait, want 3", waiting)
-	}
-	leave() // the first starts and the second is refused; when the first ends, the third starts
-	var got []error
-	for _, w := range waiters {
-		got = append(got, <-w)
-	}
-	var overload *contract.OverloadError
-	if got[0] != nil || !errors.As(got[1], &overload) || got[2] != nil {
-		t.Errorf("got %v", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		g := testGate(t, 1, 10, time.Minute)
+		leave := mustEnter(t, g)
+		waiters := enterMany(t, g, 3)
+		time.Sleep(2 * g.wait) // too long, by the bubble's clock
+		if _, waiting := g.Load(); waiting != 3 {
+			t.Fatalf("%d requests wait, want 3", waiting)
+		}
+		leave() // the first starts and the second is refused; when the first ends, the third starts
+		var got []error
+		for _, w := range waiters {
+			got = append(got, <-w)
+		}
+		var overload *contract.OverloadError
+		if got[0] != nil || !errors.As(got[1], &overload) || got[2] != nil {
+			t.Errorf("got %v", got)
+		}
+	})
 }
 
 // Waiting requests are refused even if no other request ends.
@@ -108,7 +107,7 @@ func TestRefusalsWithoutService(t *testing.T) {
 }
 
 func TestRetryAfterDependsOnTheQueue(t *testing.T) {
-	g := testGate(t, 4, 0, time.Minute)
+	g := testGate(t, 4, 1, time.Millisecond)
 	for range 4 {
 		mustEnter(t, g)
 	}

@@ -4,20 +4,20 @@ import (
 	"context"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 )
 
 // MaxFileBytes bounds an uploaded file, and also the documents that it yields, which are in memory together.
 const MaxFileBytes = 64 << 20
 
-// Memory bounds the bytes of request bodies in memory.
+// Memory bounds the bytes of request bodies in memory. A slow client holds its memory for long, so there is a
+// quarter more for owners who hold little.
 type Memory struct {
-	bodies *semaphore.Weighted
+	bodies *fair.Semaphore
 	// files bounds the part of bodies that uploads take, which is fileBytes. The rest stays free for other requests,
 	// which would otherwise fail for as long as a few large files are parsed.
-	files     *semaphore.Weighted
+	files     *fair.Semaphore
 	fileBytes int64
 	wait      time.Duration
 	metrics   *Metrics
@@ -26,8 +26,8 @@ type Memory struct {
 // NewMemory returns a budget of that many bytes, for which a request waits at most wait.
 func NewMemory(bytes int64, wait time.Duration, m *Metrics) *Memory {
 	return &Memory{
-		bodies:    semaphore.NewWeighted(bytes),
-		files:     semaphore.NewWeighted(bytes / 2),
+		bodies:    fair.NewSemaphore(fair.Limits{Capacity: bytes, Reserve: bytes / 4}),
+		files:     fair.NewSemaphore(fair.Limits{Capacity: bytes / 2, Reserve: bytes / 4}),
 		fileBytes: bytes / 2,
 		wait:      wait,
 		metrics:   m,
@@ -39,10 +39,11 @@ func (m *Memory) FileLimit() int64 { return min(MaxFileBytes, m.fileBytes/2) }
 
 // Reserve reserves memory for n bytes of a body, and returns the function that gives it back.
 func (m *Memory) Reserve(ctx context.Context, n int64) (free func(), err error) {
-	if !m.bodies.TryAcquire(n) {
+	owner := fair.OwnerOf(ctx)
+	if !m.bodies.TryAcquire(owner, n) {
 		wait, cancel := context.WithTimeout(ctx, m.wait)
 		defer cancel()
-		err = m.bodies.Acquire(wait, n)
+		err = m.bodies.Acquire(wait, owner, n)
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -52,7 +53,7 @@ func (m *Memory) Reserve(ctx context.Context, n int64) (free func(), err error) 
 	}
 	m.metrics.bodyBytes.Add(float64(n))
 	return func() {
-		m.bodies.Release(n)
+		m.bodies.Release(owner, n)
 		m.metrics.bodyBytes.Sub(float64(n))
 	}, nil
 }
@@ -61,17 +62,18 @@ func (m *Memory) Reserve(ctx context.Context, n int64) (free func(), err error) 
 func (m *Memory) ReserveFile(ctx context.Context, n int64) (free func(), err error) {
 	wait, cancel := context.WithTimeout(ctx, m.wait)
 	defer cancel()
-	if m.files.Acquire(wait, n) != nil {
+	owner := fair.OwnerOf(ctx)
+	if m.files.Acquire(wait, owner, n) != nil {
 		return nil, m.Exhausted("the memory for uploaded files is used up")
 	}
 	freeBody, err := m.Reserve(ctx, n)
 	if err != nil {
-		m.files.Release(n)
+		m.files.Release(owner, n)
 		return nil, err
 	}
 	return func() {
 		freeBody()
-		m.files.Release(n)
+		m.files.Release(owner, n)
 	}, nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 )
 
 const (
@@ -35,15 +36,15 @@ const (
 // not use up a connection's buffer, because they would block its other requests.
 const (
 	http2StreamBuffer     = 256 << 10
-	http2ConnectionBuffer = 8 << 20
+	http2ConnectionBuffer = 10 << 20
 )
 
 // Options are the settings of a Server.
 type Options struct {
 	// TLS returns the configuration for a new connection; nil: the server speaks plain HTTP.
 	TLS func() *tls.Config
-	// MaxConnections bounds the open connections; more wait in the kernel's queue. AdmitConnection refuses the last
-	// ReservedConnections of them.
+	// MaxConnections bounds the open connections; more wait in the kernel's queue. The last ReservedConnections
+	// of them are for those whom the others' clients would lock out: see AdmitReserved.
 	MaxConnections, ReservedConnections int
 	// MaxTimeout is the longest deadline of a request.
 	MaxTimeout time.Duration
@@ -57,13 +58,15 @@ type Server struct {
 	http *http.Server
 	// conns counts the open connections.
 	conns atomic.Int64
+	// reserved bounds the clients' requests on reserved connections. It leaves half of these to operators.
+	reserved *fair.Semaphore
 	// longHeaders is the semaphore of headerConn.
 	longHeaders chan struct{}
 }
 
 // NewServer builds a server. It starts nothing.
 func NewServer(handler http.Handler, o Options) *Server {
-	s := &Server{opts: o}
+	s := &Server{opts: o, reserved: fair.NewSemaphore(fair.Limits{Reserve: int64(o.ReservedConnections / 2)})}
 	s.longHeaders = make(chan struct{}, LongHeaderSlots)
 	s.http = &http.Server{
 		Handler:           handler,
@@ -147,14 +150,21 @@ func (s *Server) Connections() int64 { return s.conns.Load() }
 
 type reservedKey struct{}
 
-// AdmitConnection refuses a request on a reserved connection.
-func (s *Server) AdmitConnection(w http.ResponseWriter, r *http.Request) error {
-	if reserved, _ := r.Context().Value(reservedKey{}).(bool); !reserved {
-		return nil
+// OnReservedConnection reports whether a request came on one of the reserved connections.
+func OnReservedConnection(r *http.Request) bool {
+	reserved, _ := r.Context().Value(reservedKey{}).(bool)
+	return reserved
+}
+
+// AdmitReserved admits a client's request on a reserved connection if its owner has few of them, and returns the
+// function to call when it ends. Whose a connection is shows only in its requests, so that is how other owners get in
+// when one has taken all ordinary connections.
+func (s *Server) AdmitReserved(owner fair.Owner) (leave func(), err error) {
+	if owner != "" && s.reserved.TryAcquire(owner, 1) {
+		return func() { s.reserved.Release(owner, 1) }, nil
 	}
 	s.opts.Metrics.refused.WithLabelValues(reasonConnections, string(contract.Concurrency)).Inc()
-	w.Header().Set("Connection", "close")
-	return &contract.OverloadError{
+	return nil, &contract.OverloadError{
 		Reason:     contract.Concurrency,
 		RetryAfter: MinRetryAfter,
 		Detail:     "the node has no more connections for clients; the rest is reserved for health and admin routes",

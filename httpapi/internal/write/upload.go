@@ -143,7 +143,8 @@ func (w *Writer) parserError(err error, requestID, what string) error {
 		}
 		return apierr.New(wire.CodeInvalidFile, "", "%s: %.*s", what, maxFailureDetail, input)
 	case errors.Is(err, parser.ErrNoMemory):
-		return w.opts.Memory.Exhausted("the node has too little free memory to parse a file or a long text")
+		return w.opts.Memory.Exhausted(fmt.Sprintf(
+			"%s now: %v; try again, send smaller parts, use snipctl import, or raise --memory-limit", what, err))
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return contract.ErrExpired
 	}

@@ -94,11 +94,12 @@ var mayImport = map[string][]string{
 	"httpapi/console": {},
 	"httpapi/parser":  {"cluster/fair", "httpapi/importer", "httpapi/wire"},
 	"httpapi": {
+		"cluster/fair",
 		"httpapi/wire", "httpapi/console", "httpapi/importer", "httpapi/parser", "cluster/contract", "fsm/command",
 		"storage/snippet", "storage/feed", "httpapi/internal/apierr", "httpapi/internal/query", "httpapi/internal/write",
 		"httpapi/internal/transport", "httpapi/internal/jsonbody", "httpapi/internal/julep",
 	},
-	"httpapi/internal/transport": {"httpapi/internal/apierr", "httpapi/wire", "cluster/contract", "fsm/command"},
+	"httpapi/internal/transport": {"cluster/fair", "httpapi/internal/apierr", "httpapi/wire", "cluster/contract", "fsm/command"},
 	"httpapi/internal/jsonbody":  {"httpapi/internal/apierr", "httpapi/wire"},
 	"httpapi/internal/julep": {
 		"httpapi/internal/apierr", "httpapi/internal/jsonbody", "httpapi/internal/query", "httpapi/internal/write",
@@ -107,7 +108,7 @@ var mayImport = map[string][]string{
 
 	// The operations, which every API of the server uses.
 	"httpapi/internal/apierr": {"httpapi/wire", "cluster/contract", "fsm/command", "storage/snippet"},
-	"httpapi/internal/query":  {"httpapi/internal/apierr", "httpapi/wire", "cluster/contract", "storage/snippet"},
+	"httpapi/internal/query":  {"cluster/fair", "httpapi/internal/apierr", "httpapi/wire", "cluster/contract", "storage/snippet"},
 	"httpapi/internal/write": {
 		"httpapi/internal/apierr", "httpapi/internal/query", "httpapi/importer", "httpapi/parser", "httpapi/wire",
 		"cluster/contract", "fsm/command", "storage/snippet",
