@@ -72,8 +72,8 @@ func TestSlowRequestsOfOneOwnerLockNobodyOut(t *testing.T) {
 			waitFor(t, "the owner to use all of it", func() bool {
 				served, _ := n.server.gates[row.class].Load()
 				metrics := string(n.do(t, "GET", "/metrics", "", n.as(rootToken)...).body)
-				memory := fmt.Sprintln("_bytes", float64(row.count*max(row.size, 0)))
-				return served == row.count && strings.Contains(metrics, "BODY"+memory)
+				memory := fmt.Sprintln("body_memory_bytes", float64(row.count*max(row.size, 0)))
+				return served == row.count && strings.Contains(metrics, memory)
 			})
 			n.request(t, 503, n.busy, row.method, row.path, row.contentType, row.body)
 			n.request(t, 200, rootToken, row.method, strings.Replace(row.path, "a.txt", "b.txt", 1), row.contentType, row.body)
