@@ -16,6 +16,9 @@ const maxIDChars = 6000;
 const mostOfPage = 1000;
 const vectorPollInterval = 50;
 const maxPause = 100;
+const maxTimeoutFactor = 6;
+const partsWarning = "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and if " +
+    "a part fails, only the beginning is stored. Upgrade the cluster, or write less at once";
 class Collection {
     #transport;
     #name;
@@ -69,27 +72,50 @@ class Collection {
     put(doc, options) {
         return this.#put(doc, options);
     }
-    async #put(doc, { revision, new: absent, ...options } = {}) {
-        const { id, fields, more } = (0, documents_js_1.inputOf)(doc, this.#owner);
-        const path = `/docs/${inPath(id)}`;
-        const stored = await this.#store({ method: "PUT", path, body: fields, revision, absent, ...options });
-        return this.#putRest(stored, more, options);
+    async #put(doc, { new: absent, ...options } = {}) {
+        return await this.#putInput((0, documents_js_1.inputOf)(doc, this.#owner), { absent, ...options });
     }
-    async #putRest(stored, more, options) {
+    #putInput({ id, fields, parts }, options) {
+        return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, parts);
+    }
+    async #storeTexts(request, parts, check) {
+        const { body, wait, signal, timeout = this.#transport.timeout } = request;
+        const shared = { key: (0, ids_js_1.newID)(), mayBeApplied: false };
+        const factor = Math.min(parts.length, maxTimeoutFactor);
+        try {
+            return await this.#store({ ...request, shared, timeout: factor * timeout }, check);
+        }
+        catch (error) {
+            if (!(error instanceof errors_js_1.SnipdbError) || error.status !== 413 || parts.length === 1)
+                throw error;
+        }
+        this.#transport.warnOnce(partsWarning);
+        const [first = [], ...more] = parts;
+        let stored = await this.#store({ ...request, shared, body: { ...body, snippets: first } }, check);
+        let count = first.length;
         const ofOwner = this.forOwner(stored.owner);
-        for (const body of more) {
-            const path = `/docs/${inPath(stored.id)}/snippets`;
-            stored = await ofOwner.#store({ method: "POST", path, body, revision: stored.revision, ...options });
+        const append = { path: `/docs/${inPath(stored.id)}/snippets`, wait, signal, timeout };
+        for (const snippets of more) {
+            const { revision } = stored;
+            try {
+                stored = await ofOwner.#store({ ...append, method: "POST", body: { snippets, split: body.split }, revision });
+            }
+            catch (error) {
+                if (!(error instanceof errors_js_1.SnipdbError))
+                    throw error;
+                const partly = `only the beginning was stored, at least ${count} of ${body.snippets.length} texts`;
+                throw (0, errors_js_1.amended)(error, { detail: `${error.detail}; ${partly}`, outcome: "unknown", id: stored.id });
+            }
+            count += snippets.length;
         }
         return stored;
     }
     async append(id, content, { vector, vectors, model, split, ...options } = {}) {
         id = (0, values_js_1.idOf)(id);
-        const { fields, more } = (0, documents_js_1.inputOf)({ id, content, vector, vectors, model, split }, undefined);
+        const { fields, parts } = (0, documents_js_1.inputOf)({ id, content, vector, vectors, model, split }, undefined);
         const body = { snippets: fields.snippets, split };
         const path = `/docs/${inPath(id)}/snippets`;
-        const stored = await this.#store({ method: "POST", path, body, ...options }, id);
-        return this.#putRest(stored, more, options);
+        return await this.#storeTexts({ method: "POST", path, body, ...options }, parts, id);
     }
     async #store({ wait, ...given }, check) {
         const request = { ...given, write: true, wait: wait === "embedded" };
@@ -104,7 +130,6 @@ class Collection {
         const errors = [];
         let waiting = [];
         let size = 0;
-        let revision = 0;
         await this.#settings.prepare();
         const embedder = wait && (await this.#settings.embedder(options));
         const flush = async () => {
@@ -117,7 +142,6 @@ class Collection {
                     if (code)
                         errors.push((0, errors_js_1.errorOf)(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
                 }
-                revision = results.at(-1).revision;
                 waiting = waiting.slice(results.length);
             }
             size = 0;
@@ -125,19 +149,26 @@ class Collection {
                 await scope.#untilEmbedded(sent, options);
         };
         for await (const doc of docs) {
-            const { id, fields, more } = (0, documents_js_1.inputOf)(doc, this.#owner);
+            const { id, fields, parts } = (0, documents_js_1.inputOf)(doc, this.#owner);
+            ids.push(id);
+            if (parts.length > 1) {
+                if (waiting.length > 0)
+                    await flush();
+                try {
+                    await this.#putInput({ id, fields, parts }, { wait, ...options });
+                }
+                catch (error) {
+                    if (!refusesDocument(error))
+                        throw error;
+                    errors.push((0, errors_js_1.amended)(error, { id }));
+                }
+                continue;
+            }
             const line = JSON.stringify({ id, ...fields });
             if (waiting.length === maxImportLines || size + line.length > maxImportChars)
                 await flush();
-            ids.push(id);
             waiting.push({ id, owner: fields.owner, line });
             size += line.length + 1;
-            if (more.length === 0)
-                continue;
-            await flush();
-            const stored = ({ id, owner: fields.owner, revision });
-            if (revision)
-                await this.#putRest(stored, more, { wait, ...options });
         }
         await flush();
         if (errors.length > 0)
@@ -343,7 +374,8 @@ class Collection {
                     return await this.#change(doc, changes, options);
                 }
                 catch (error) {
-                    if (!(0, errors_js_1.hasCode)(error, "revision_mismatch") || performance.now() > end)
+                    const notApplied = error instanceof errors_js_1.SnipdbError && error.outcome === "not_applied";
+                    if (!(0, errors_js_1.hasCode)(error, "revision_mismatch") || !notApplied || performance.now() > end)
                         throw error;
                 }
                 ticket.enqueue();
@@ -385,7 +417,7 @@ class Collection {
         return Object.defineProperties(hits.map(documents_js_1.fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
     }
     async #byID(request, check) {
-        const shared = request.write ? { key: (0, ids_js_1.newID)(), mayBeApplied: false } : undefined;
+        const shared = request.shared ?? (request.write ? { key: (0, ids_js_1.newID)(), mayBeApplied: false } : undefined);
         try {
             return await this.#call({ ...request, shared, query: this.#withOwner(request.query) });
         }
@@ -412,6 +444,9 @@ class Collection {
 }
 exports.Collection = Collection;
 const refusesOwner = (error) => error instanceof errors_js_1.SnipdbError && error.code === "invalid_parameter" && /^owner_(type|id)$/.test(error.field ?? "");
+const refusesDocument = (error) => error instanceof errors_js_1.SnipdbError &&
+    !["", "not_found", "unauthorized"].includes(error.code) &&
+    (0, transport_js_1.retryOf)(error.code, error.status) === "never";
 const missing = (id) => new errors_js_1.SnipdbError("there is no such document", { code: "not_found", status: 404, id });
 function inPath(name) {
     (0, values_js_1.idOf)(name, "a name");

@@ -10,7 +10,7 @@ exports.merge = merge;
 const ids_js_1 = require("./ids.js");
 const values_js_1 = require("./values.js");
 const vectors_js_1 = require("./vectors.js");
-const maxWriteBytes = 1_900_000;
+const maxPartBytes = 1_900_000;
 const encoder = new TextEncoder();
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
 function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner) {
@@ -24,8 +24,8 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
     if (given && given.length !== texts.length) {
         throw new TypeError(`snipdb: document "${id}" has ${texts.length} texts and ${given.length} vectors`);
     }
-    const more = [];
-    let snippets = [];
+    const snippets = [];
+    const starts = [0];
     const fields = { ...toJSON({ ...rest, owner: undefined }), owner: ownerOf(rest.owner) ?? owner, snippets };
     for (const name of results)
         delete ((fields)[name]);
@@ -33,16 +33,15 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
     for (const [i, text] of texts.entries()) {
         const numbers = given?.[i];
         const length = encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64;
-        if (size > 0 && size + length > maxWriteBytes) {
-            snippets = [];
-            more.push({ snippets, split: rest.split });
+        if (size > 0 && size + length > maxPartBytes) {
+            starts.push(i);
             size = 0;
         }
         const vectorFields = numbers && { vector_base64: (0, vectors_js_1.encodeVector)(numbers), model: model ?? read[i]?.model };
         snippets.push({ content: text, ...vectorFields });
         size += length;
     }
-    return { id, fields, more };
+    return { id, fields, parts: starts.map((start, i) => snippets.slice(start, starts[i + 1])) };
 }
 function fromJSON(json) {
     const shown = {};

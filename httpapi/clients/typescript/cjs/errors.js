@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.PutManyError = exports.hasCode = exports.errorOf = exports.QuotaError = exports.SnipdbError = void 0;
+exports.amended = amended;
 class SnipdbError extends Error {
     name = "SnipdbError";
     constructor(detail, { code = "", status = 0, outcome, field, id, requestID, attempts = 0, cause } = {}) {
@@ -31,14 +32,19 @@ class QuotaError extends SnipdbError {
 exports.QuotaError = QuotaError;
 const errorOf = ({ code, quota }, detail, more) => code === "quota_exceeded" ? new QuotaError(detail, quota ?? {}, more) : new SnipdbError(detail, { ...more, code });
 exports.errorOf = errorOf;
+function amended(error, { detail = error.detail, ...changes }) {
+    const more = { ...error, cause: error.cause, ...changes };
+    return error instanceof QuotaError ? new QuotaError(detail, error, more) : new SnipdbError(detail, more);
+}
 const hasCode = (error, ...codes) => error instanceof SnipdbError && codes.includes(error.code);
 exports.hasCode = hasCode;
 class PutManyError extends SnipdbError {
     name = "PutManyError";
     constructor(errors, refused = errors.length) {
         const { code, status, id, detail } = (errors[0]);
+        const outcome = errors.some((error) => error.outcome === "unknown") ? "unknown" : "not_applied";
         super(`${detail} (${refused} refused, all others are stored)`, {
-            code, status, ...(id !== undefined && { id }), outcome: "not_applied",
+            code, status, ...(id !== undefined && { id }), outcome,
         });
         this.errors = errors;
     }

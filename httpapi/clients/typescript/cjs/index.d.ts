@@ -344,7 +344,10 @@ export interface Hits<Meta extends object = Record<string, unknown>> extends Arr
 }
 
 export interface CallOptions {
-  /** How many milliseconds the call may take, including its retries. For putMany and iterators: per request. */
+  /**
+   * How many milliseconds the call may take, including its retries. For putMany and iterators: per request. A write of
+   * more than about 2 MB gets it up to six times.
+   */
   timeout?: number;
   signal?: AbortSignal;
 }
@@ -497,7 +500,7 @@ export interface Condition {
   $not?: Condition;
 }
 
-/** `not_applied`: the write had no effect and won't have any. `unknown`: it may have been applied. */
+/** `not_applied`: the write had no effect and won't have any. `unknown`: all or a part of it may be stored. */
 export type Outcome = "not_applied" | "unknown";
 
 export interface ErrorFields {

@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.infoOf = exports.Settings = void 0;
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
+const ids_js_1 = require("./ids.js");
 const maxOpenAttempts = 5;
 class Settings {
     #transport;
@@ -44,6 +45,8 @@ class Settings {
         if (this.#prepared === prepared)
             this.#prepared = undefined;
         await this.prepare([]);
+        if (request.shared)
+            request.shared.key = (0, ids_js_1.newID)();
         return await send();
     }
     async create(options) {

@@ -22,6 +22,7 @@ class Transport {
     #budget = new Budget();
     #index = 0;
     #cluster = "";
+    #warned = new Set();
     constructor(options) {
         if (!(options.timeout > 0))
             throw new TypeError(`snipdb: timeout is ${options.timeout}, not above 0 milliseconds`);
@@ -42,6 +43,11 @@ class Transport {
     }
     get timeout() {
         return this.#options.timeout;
+    }
+    warnOnce(warning) {
+        if (!this.#warned.has(warning))
+            console.warn(`snipdb: ${warning}`);
+        this.#warned.add(warning);
     }
     async call(request) {
         const { write = false, signal, shared } = request;

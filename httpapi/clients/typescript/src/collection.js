@@ -1,9 +1,9 @@
 import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
-import { PutManyError, SnipdbError, errorOf, hasCode } from "./errors.js";
+import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
 import { changesOf } from "./feed.js";
 import { newID } from "./ids.js";
 import { Settings } from "./settings.js";
-import { sleep } from "./transport.js";
+import { retryOf, sleep } from "./transport.js";
 import { UpdateTicket } from "./update-queue.js";
 import { idOf, idsOf, isList, jsonOf } from "./values.js";
 import { encodeVector } from "./vectors.js";
@@ -25,6 +25,12 @@ const maxIDChars = 6000; // characters of the ids in a URL: proxies refuse a fir
 const mostOfPage = 1000;
 const vectorPollInterval = 50; // milliseconds between checks whether the vectors are stored
 const maxPause = 100; // milliseconds between two attempts to update a document
+// A write gets its timeout once for each of its parts, up to this factor. By default an attempt then has a minute,
+// which is the most that nodes allow.
+const maxTimeoutFactor = 6;
+const partsWarning =
+  "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and if " +
+  "a part fails, only the beginning is stored. Upgrade the cluster, or write less at once";
 
 /**
  * The documents of a collection, or those of one owner.
@@ -129,26 +135,53 @@ export class Collection {
    * @param {DocumentInput<object>} doc
    * @param {PutOptions & { new?: boolean, revision?: number }} [options]
    */
-  async #put(doc, { revision, new: absent, ...options } = {}) {
-    const { id, fields, more } = inputOf(doc, this.#owner);
-    const path = `/docs/${inPath(id)}`;
-    const stored = await this.#store({ method: "PUT", path, body: fields, revision, absent, ...options });
-    return this.#putRest(stored, more, options);
+  async #put(doc, { new: absent, ...options } = {}) {
+    return await this.#putInput(inputOf(doc, this.#owner), { absent, ...options });
   }
 
   /**
-   * Adds the texts of a document that didn't fit into one write. If somebody else changes it meanwhile, that fails, and
-   * the texts of both aren't mixed.
-   *
-   * @param {Stored<Meta>} stored
-   * @param {object[]} more the bodies of further writes
-   * @param {PutOptions} options
+   * @param {ReturnType<typeof inputOf>} input
+   * @param {PutOptions & Pick<Request, "revision" | "absent">} options
    */
-  async #putRest(stored, more, options) {
+  #putInput({ id, fields, parts }, options) {
+    return this.#storeTexts({ method: "PUT", path: `/docs/${inPath(id)}`, body: fields, ...options }, parts);
+  }
+
+  /**
+   * Sends a put or an append as one atomic write. If the nodes refuse it as too large, it is repeated with its first
+   * part only, and the others are appended.
+   *
+   * @param {Omit<Request, "body" | "wait"> & PutOptions & { body: { snippets: object[], split?: boolean } }} request
+   * @param {object[][]} parts the snippets of the body
+   * @param {string} [check] see #byID
+   */
+  async #storeTexts(request, parts, check) {
+    const { body, wait, signal, timeout = this.#transport.timeout } = request;
+    // The first part keeps the idempotency key: an earlier attempt may have stored the whole at another node.
+    const shared = { key: newID(), mayBeApplied: false };
+    const factor = Math.min(parts.length, maxTimeoutFactor);
+    try {
+      return await this.#store({ ...request, shared, timeout: factor * timeout }, check);
+    } catch (error) {
+      if (!(error instanceof SnipdbError) || error.status !== 413 || parts.length === 1) throw error;
+    }
+    this.#transport.warnOnce(partsWarning);
+    const [first = [], ...more] = parts;
+    let stored = await this.#store({ ...request, shared, body: { ...body, snippets: first } }, check);
+    let count = first.length;
     const ofOwner = this.forOwner(stored.owner);
-    for (const body of more) {
-      const path = `/docs/${inPath(stored.id)}/snippets`;
-      stored = await ofOwner.#store({ method: "POST", path, body, revision: stored.revision, ...options });
+    const append = { path: `/docs/${inPath(stored.id)}/snippets`, wait, signal, timeout };
+    for (const snippets of more) {
+      const { revision } = stored; // so that two writers' texts can't be mixed
+      try {
+        stored = await ofOwner.#store({ ...append, method: "POST", body: { snippets, split: body.split }, revision });
+      } catch (error) {
+        if (!(error instanceof SnipdbError)) throw error;
+        const partly = `only the beginning was stored, at least ${count} of ${body.snippets.length} texts`;
+        // "not_applied" would promise that the old version is still there.
+        throw amended(error, { detail: `${error.detail}; ${partly}`, outcome: "unknown", id: stored.id });
+      }
+      count += snippets.length;
     }
     return stored;
   }
@@ -160,11 +193,10 @@ export class Collection {
    */
   async append(id, content, { vector, vectors, model, split, ...options } = {}) {
     id = idOf(id);
-    const { fields, more } = inputOf({ id, content, vector, vectors, model, split }, undefined);
+    const { fields, parts } = inputOf({ id, content, vector, vectors, model, split }, undefined);
     const body = { snippets: fields.snippets, split };
     const path = `/docs/${inPath(id)}/snippets`;
-    const stored = await this.#store({ method: "POST", path, body, ...options }, id);
-    return this.#putRest(stored, more, options);
+    return await this.#storeTexts({ method: "POST", path, body, ...options }, parts, id);
   }
 
   /**
@@ -195,7 +227,6 @@ export class Collection {
     /** @type {{ id: string, owner: Owner | undefined, line: string }[]} */
     let waiting = [];
     let size = 0;
-    let revision = 0; // of the last document
     await this.#settings.prepare();
     const embedder = wait && (await this.#settings.embedder(options));
     const flush = async () => {
@@ -208,23 +239,29 @@ export class Collection {
           const { code, detail, status } = result;
           if (code) errors.push(errorOf(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
         }
-        revision = results.at(-1).revision;
         waiting = waiting.slice(results.length);
       }
       size = 0;
       if (embedder) await scope.#untilEmbedded(sent, options);
     };
     for await (const doc of docs) {
-      const { id, fields, more } = inputOf(doc, this.#owner);
+      const { id, fields, parts } = inputOf(doc, this.#owner);
+      ids.push(id);
+      if (parts.length > 1) {
+        // A put of its own has more time than an import, and can fall back to parts.
+        if (waiting.length > 0) await flush();
+        try {
+          await this.#putInput({ id, fields, parts }, { wait, ...options });
+        } catch (error) {
+          if (!refusesDocument(error)) throw error;
+          errors.push(amended(error, { id }));
+        }
+        continue;
+      }
       const line = JSON.stringify({ id, ...fields });
       if (waiting.length === maxImportLines || size + line.length > maxImportChars) await flush();
-      ids.push(id);
       waiting.push({ id, owner: fields.owner, line });
       size += line.length + 1;
-      if (more.length === 0) continue;
-      await flush();
-      const stored = /** @type {Stored<Meta>} */ ({ id, owner: fields.owner, revision });
-      if (revision) await this.#putRest(stored, more, { wait, ...options });
     }
     await flush();
     if (errors.length > 0) throw new PutManyError(errors);
@@ -510,7 +547,9 @@ export class Collection {
         try {
           return await this.#change(doc, changes, options);
         } catch (error) {
-          if (!hasCode(error, "revision_mismatch") || performance.now() > end) throw error;
+          // After a write in parts has failed, the function would get the beginning of its own result.
+          const notApplied = error instanceof SnipdbError && error.outcome === "not_applied";
+          if (!hasCode(error, "revision_mismatch") || !notApplied || performance.now() > end) throw error;
         }
         ticket.enqueue();
         await sleep(Math.random() * pause, options.signal); // jitter, so that competing updates don't collide again
@@ -575,7 +614,7 @@ export class Collection {
    * @returns {Promise<Reply>}
    */
   async #byID(request, check) {
-    const shared = request.write ? { key: newID(), mayBeApplied: false } : undefined;
+    const shared = request.shared ?? (request.write ? { key: newID(), mayBeApplied: false } : undefined);
     try {
       return await this.#call({ ...request, shared, query: this.#withOwner(request.query) });
     } catch (error) {
@@ -623,6 +662,17 @@ export class Collection {
  */
 const refusesOwner = (error) =>
   error instanceof SnipdbError && error.code === "invalid_parameter" && /^owner_(type|id)$/.test(error.field ?? "");
+
+/**
+ * Reports whether the error of a put is about its document, so that other documents may still succeed.
+ *
+ * @param {unknown} error
+ * @returns {error is SnipdbError}
+ */
+const refusesDocument = (error) =>
+  error instanceof SnipdbError &&
+  !["", "not_found", "unauthorized"].includes(error.code) &&
+  retryOf(error.code, error.status) === "never";
 
 /** @param {string} id */
 const missing = (id) => new SnipdbError("there is no such document", { code: "not_found", status: 404, id });

@@ -4,16 +4,16 @@ import { decodeVector, encodeVector } from "./vectors.js";
 
 /** @import { DocumentInput, Owner, OwnerInput, Snippet } from "./index.js" */
 
-// One write has up to 2 MiB as stored. This leaves room for the metadata.
-const maxWriteBytes = 1_900_000; // bytes
+// Every cluster takes a write of up to 2 MiB as stored. This leaves room for the metadata.
+const maxPartBytes = 1_900_000;
 const encoder = new TextEncoder();
 
 // The read-only fields of a document.
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
 
 /**
- * Returns the id of a document, and its other fields under the API's names. Texts that don't fit into one write are
- * added to the document by further writes.
+ * Returns the id of a document, and its other fields under the API's names. `parts` has its snippets again, in groups
+ * that each fit into one write, in case the nodes refuse the whole.
  *
  * @param {DocumentInput<object> & { snippets?: Snippet[] }} input may have been read from a collection
  * @param {Owner | undefined} owner of documents that name none
@@ -30,25 +30,23 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
     throw new TypeError(`snipdb: document "${id}" has ${texts.length} texts and ${given.length} vectors`);
   }
   /** @type {object[]} */
-  const more = [];
-  /** @type {object[]} */
-  let snippets = [];
+  const snippets = [];
+  const starts = [0]; // of the parts
   const fields = { ...toJSON({ ...rest, owner: undefined }), owner: ownerOf(rest.owner) ?? owner, snippets };
   for (const name of results) delete (/** @type {Record<string, unknown>} */ (fields)[name]);
   let size = 0;
   for (const [i, text] of texts.entries()) {
     const numbers = given?.[i];
     const length = encoder.encode(text).length + 4 * (numbers?.length ?? 0) + 64; // with what belongs to a snippet
-    if (size > 0 && size + length > maxWriteBytes) {
-      snippets = [];
-      more.push({ snippets, split: rest.split });
+    if (size > 0 && size + length > maxPartBytes) {
+      starts.push(i);
       size = 0;
     }
     const vectorFields = numbers && { vector_base64: encodeVector(numbers), model: model ?? read[i]?.model };
     snippets.push({ content: text, ...vectorFields });
     size += length;
   }
-  return { id, fields, more };
+  return { id, fields, parts: starts.map((start, i) => snippets.slice(start, starts[i + 1])) };
 }
 
 /**

@@ -52,6 +52,17 @@ export const errorOf = ({ code, quota }, detail, more) =>
   code === "quota_exceeded" ? new QuotaError(detail, quota ?? {}, more) : new SnipdbError(detail, { ...more, code });
 
 /**
+ * Returns a copy of an error with some fields changed. The message is made of them, so they can't be assigned.
+ *
+ * @param {SnipdbError} error
+ * @param {ErrorFields & { detail?: string }} changes
+ */
+export function amended(error, { detail = error.detail, ...changes }) {
+  const more = { ...error, cause: error.cause, ...changes };
+  return error instanceof QuotaError ? new QuotaError(detail, error, more) : new SnipdbError(detail, more);
+}
+
+/**
  * @param {unknown} error
  * @param {string[]} codes
  */
@@ -64,8 +75,9 @@ export class PutManyError extends SnipdbError {
   /** @param {readonly SnipdbError[]} errors one for each document that was refused */
   constructor(errors, refused = errors.length) {
     const { code, status, id, detail } = /** @type {SnipdbError} */ (errors[0]);
+    const outcome = errors.some((error) => error.outcome === "unknown") ? "unknown" : "not_applied";
     super(`${detail} (${refused} refused, all others are stored)`, {
-      code, status, ...(id !== undefined && { id }), outcome: "not_applied",
+      code, status, ...(id !== undefined && { id }), outcome,
     });
     this.errors = errors;
   }

@@ -1,5 +1,6 @@
 import { fromJSON } from "./documents.js";
 import { SnipdbError, hasCode } from "./errors.js";
+import { newID } from "./ids.js";
 
 /**
  * @import { CallOptions, CollectionInfo, CollectionOptions, CollectionSettings } from "./index.js"
@@ -79,6 +80,7 @@ export class Settings {
     }
     if (this.#prepared === prepared) this.#prepared = undefined; // unless a concurrent write is opening it
     await this.prepare([]);
+    if (request.shared) request.shared.key = newID(); // the nodes have stored their refusal under the old key
     return await send();
   }
 

@@ -84,6 +84,8 @@ export class Transport {
   // The newest write of this client, which its reads include, and the cluster that it is from.
   #index = 0;
   #cluster = "";
+  /** @type {Set<string>} */
+  #warned = new Set();
 
   /** @param {SnipdbOptions & { endpoints: readonly string[], timeout: number, fetch: typeof fetch }} options */
   constructor(options) {
@@ -105,6 +107,12 @@ export class Transport {
   /** How many milliseconds a call may take. */
   get timeout() {
     return this.#options.timeout;
+  }
+
+  /** @param {string} warning */
+  warnOnce(warning) {
+    if (!this.#warned.has(warning)) console.warn(`snipdb: ${warning}`);
+    this.#warned.add(warning);
   }
 
   /**

@@ -149,13 +149,13 @@ withNotes("thousands of documents", async (notes) => {
 });
 
 withNotes("documents of any size", async (notes) => {
-  const texts = ["a", "b", "c"].map((letter) => letter.repeat(900_000)); // one write has up to 2 MiB
+  const texts = ["a", "b", "c"].map((letter) => letter.repeat(900_000)); // a log entry has up to 2 MiB
   await notes.put({ id: "n1", content: texts, title: "long" });
   await notes.putMany([{ id: "n2", content: "short" }, { id: "n3", content: texts }]);
   for (const id of ["n1", "n3"]) {
     const doc = await notes.get(id);
     assert.ok(doc.snippets.every(({ content }, i) => content === texts[i]));
-    assert.ok(new Set(doc.snippets.map(({ revision }) => revision)).size > 1, "it was written at once");
+    assert.deepEqual(doc.snippets.map(({ revision }) => revision), Array(3).fill(doc.revision));
   }
 });
 

@@ -104,6 +104,8 @@ class Request:
         """The status 202 means that the wait timed out."""
         self.slow = False
         """One attempt may take all the time of the call."""
+        self.timeout_factor = 1
+        """The call may take this many times the client's timeout."""
         self.max_wait = 0.0
         """For a long poll: how many seconds the node may hold the request, in addition to the time of the call."""
 

@@ -171,7 +171,8 @@ class Cluster:
             query = query | {"max_wait": f"{math.ceil(wait * 1000)}ms"}
         if query:
             url += "?" + urlencode(query, doseq=True)
-        share = self.timeout if request.slow else self.timeout / 3  # a node that hangs leaves time for another one
+        total = self.timeout * request.timeout_factor
+        share = total if request.slow else total / 3  # a node that hangs leaves time for another one
         timeout = max(min(left, share), 0.001)
         node_timeout = timeout - min(timeout / 10, 0.25)  # the node times out first, and can say why
         timeout, node_timeout = timeout + wait, node_timeout + wait
@@ -194,7 +195,7 @@ class _RetryState:
     def __init__(self, cluster: Cluster, request: Request) -> None:
         self.cluster = cluster
         self.request = request
-        self.deadline = monotonic() + cluster.timeout
+        self.deadline = monotonic() + cluster.timeout * request.timeout_factor
         self.attempts = 0
         self.tried: set[Node] = set()  # since the last pause
         self.untrusted: set[str] = set()  # the addresses with which TLS can't succeed

@@ -6,6 +6,7 @@ import json
 import math
 import os
 import random
+import warnings
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -38,7 +39,7 @@ from ._data import (
 )
 from ._errors import Error, PutManyError, error_of
 from ._feed import MAX_WAIT, Feed
-from ._import import TOO_LARGE, Import
+from ._import import Import
 from ._settings import Settings, given
 from ._update_queue import UpdateTicket
 from ._values import as_mapping, identifier, json_value
@@ -58,8 +59,18 @@ MAX_PAGE = 1000  # documents of a listing
 MAX_IDS = 1000
 MAX_IDS_BYTES = 6000
 
-# A document that doesn't fit into one write is written in parts of about this size.
+# A put gets the client's timeout once for each BYTES_PER_TIMEOUT. At MAX_TIMEOUT_FACTOR, an attempt has a minute by
+# default, which is the most that nodes allow.
+BYTES_PER_TIMEOUT = 2 << 20
+MAX_TIMEOUT_FACTOR = 6
+
+# A document that the nodes refuse as too large is written in parts of about this size.
 PART_BYTES = 1 << 20
+# It names no document, so that Python shows it once.
+PARTS_WARNING = (
+    "snipdb: a document is too large for one write, so it is written in parts. Readers can see it incomplete, and if a "
+    "part fails, only the beginning is stored. Upgrade the cluster, or write smaller documents"
+)
 
 
 class Calls:
@@ -158,6 +169,9 @@ class Calls:
         the call times out first, or the collection has no embedder, the write is still stored, and `embedded` of the
         result is false. With new=True nothing is replaced: if the document exists, the error is "already_exists".
         With split=True, the node splits each text into snippets that fit the collection's model.
+
+        The write is atomic, and above 2 MiB it gets up to six times the client's timeout. If the nodes refuse it as too
+        large, the document is written in parts, with a RuntimeWarning.
         """
         body = self._input(
             text, title=title, metadata=metadata, vectors=vectors, model=model, owner=owner,
@@ -432,7 +446,8 @@ class Calls:
                 try:
                     return (yield from self._change(old, dict(changes)))
                 except Error as error:
-                    if error.code != "revision_mismatch" or monotonic() > deadline:
+                    # After a write in parts has failed, the function would get the beginning of its own result.
+                    if error.code != "revision_mismatch" or error.outcome != "not_applied" or monotonic() > deadline:
                         raise
                 ticket.enqueue()
                 yield Sleep(random.uniform(0, pause))  # jitter, so that competing updates don't collide again
@@ -645,29 +660,42 @@ class Calls:
         revision: int = 0,
         new: bool = False,
     ) -> Steps[Document]:
-        """Put a document. One that is too large for a write is written in several."""
-        path, texts = _doc(id), body["snippets"]
-
-        def put(body: dict[str, Any]) -> Steps[Reply]:
-            return self._settings.write(self._request("PUT", path, body, query=query, revision=revision, new=new))
-
+        """Put a document in one atomic write, or in parts if the nodes refuse it as too large."""
+        texts = body["snippets"]
+        request = self._request("PUT", _doc(id), body, query=query, revision=revision, new=new)
+        request.timeout_factor = min(math.ceil(len(request.body or b"") / BYTES_PER_TIMEOUT), MAX_TIMEOUT_FACTOR)
         try:
-            reply = yield from put(body)
+            reply = yield from self._settings.write(request)
         except Error as error:
-            first, *more = _parts(texts)
-            if error.code not in TOO_LARGE or not more:
+            if error.status != 413 or len(parts := [*_parts(texts)]) == 1:
                 raise
-            reply = yield from put(body | {"snippets": first})
-            of_owner = self.for_owner(body.get("owner"))
-            for part in more:
-                last = json.loads(reply.body)["revision"]  # so that two writers' texts can't be mixed
-                rest = given({"snippets": part, "split": body.get("split")})
-                request = self._request("POST", f"{path}/snippets", rest, query=query, revision=last)
-                reply = yield from of_owner._by_id(request)
+            reply = yield from self._put_parts(request, body, parts, query)
         stored = document(json.loads(reply.body))
         stored.texts = [text["content"] for text in texts]
         stored.embedded = all("vector_base64" in text for text in texts) or (bool(query) and reply.status != 202)
         return stored
+
+    def _put_parts(
+        self, whole: Request, body: dict[str, Any], parts: Sequence[Sequence[object]], query: dict[str, Any] | None
+    ) -> Steps[Reply]:
+        """Repeat a put with its first part only, and append the others."""
+        warnings.warn(PARTS_WARNING, RuntimeWarning, stacklevel=1)
+        # The idempotency key stays the same: an earlier attempt may have stored the whole document at another node.
+        whole.body, whole.timeout_factor = to_json(body | {"snippets": parts[0]}), 1
+        reply = yield from self._settings.write(whole)
+        of_owner, path = self.for_owner(body.get("owner")), whole.path.removeprefix(self._path) + "/snippets"
+        stored = len(parts[0])
+        for part in parts[1:]:
+            last = json.loads(reply.body)["revision"]  # so that two writers' texts can't be mixed
+            rest = given({"snippets": part, "split": body.get("split")})
+            try:
+                reply = yield from of_owner._by_id(self._request("POST", path, rest, query=query, revision=last))
+            except Error as error:
+                error.detail += f"; only the beginning was stored, at least {stored} of {len(body['snippets'])} texts"
+                error.outcome = "unknown"  # "not_applied" would promise that the old version is still there
+                raise
+            stored += len(part)
+        return reply
 
     def _send(self, request: Import, embedder: str | None) -> Steps[None]:
         """Send the lines of an import."""

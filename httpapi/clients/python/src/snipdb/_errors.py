@@ -14,7 +14,7 @@ class Error(Exception):
     detail: str
     """What is wrong, and what to do."""
     outcome: Outcome | None
-    """For a write, "not_applied" (it never will be) or "unknown" (it may have been applied). None for a read."""
+    """For a write, "not_applied" (it never will be) or "unknown" (all or a part may be stored). None for a read."""
     request_id: str
     """Finds the request in the nodes' logs."""
     status: int
@@ -89,8 +89,9 @@ class PutManyError(Error):
 
     def __init__(self, errors: list[Error], refused: int = 0) -> None:
         first = errors[0]
+        outcome: Outcome = "unknown" if any(error.outcome == "unknown" for error in errors) else "not_applied"
         super().__init__(
             f"{refused or len(errors)} documents were refused, the others are stored. The first: {first.detail}",
-            code=first.code, outcome="not_applied", status=first.status, id=first.id,
+            code=first.code, outcome=outcome, status=first.status, id=first.id,
         )  # fmt: skip
         self.errors = errors

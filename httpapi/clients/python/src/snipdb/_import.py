@@ -13,9 +13,9 @@ from ._errors import Error, error_of
 MAX_BYTES = 1 << 20
 MAX_LINES = 1000
 
-# A document that is refused with one of these codes is written in parts, and so is a line above MAX_LINE_BYTES.
-TOO_LARGE = ("body_too_large", "document_too_large")
-MAX_LINE_BYTES = 3 << 20
+# A line above MAX_LINE_BYTES is sent as a put of its own, which has more time and can fall back to parts. So is one
+# that is refused as too large.
+MAX_LINE_BYTES = 2 << 20
 
 
 class Import(Request):
@@ -28,11 +28,12 @@ class Import(Request):
         self.size = 0
         self.refused: list[Error] = []
         self.too_large: list[tuple[str, bytes]] = []
-        """The lines that need several writes."""
+        """The lines that need a put of their own."""
 
     def full(self, line: bytes) -> bool:
-        some = bool(self.lines or self.too_large)
-        return some and (len(self.lines) == MAX_LINES or self.size + len(line) > MAX_BYTES)
+        if self.too_large:  # it is put after the lines, so a later line with its id would be overwritten
+            return True
+        return bool(self.lines) and (len(self.lines) == MAX_LINES or self.size + len(line) > MAX_BYTES)
 
     def add(self, id: str, line: bytes) -> None:
         if len(line) > MAX_LINE_BYTES:
@@ -60,7 +61,7 @@ class Import(Request):
                 break
             if result["status"] < 300:
                 revision = max(revision, result["revision"])  # the nodes write the lines concurrently
-            elif code in TOO_LARGE:
+            elif result["status"] == 413:
                 self.too_large.append(self.lines[done])
             else:
                 self.refused.append(_refusal(result, self.lines[done][0]))

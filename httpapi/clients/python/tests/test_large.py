@@ -1,0 +1,151 @@
+"""Documents that are larger than a log entry, with real nodes."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Callable
+from typing import Any
+from uuid import uuid4
+
+import httpx
+import pytest
+
+import snipdb
+from snipdb._http import AsyncConnections, Connections
+
+TEXTS = [letter * 900_000 for letter in "abcd"]
+OWNER = ("agent", "a1")
+OLD = ["old", "version"]
+ROOM_FOR_TWO = {"bytes": 2_000_000}
+
+Write = Callable[[Any, list[str]], object]
+WRITES: dict[str, Write] = {
+    "put": lambda notes, texts: notes.put("n1", texts),
+    "put_many": lambda notes, texts: notes.put_many([("n1", texts)]),
+    "update": lambda notes, texts: notes.update("n1", lambda _: {"text": texts}),
+}
+each_write = pytest.mark.parametrize("write", WRITES.values(), ids=WRITES)
+
+
+class Proxy:
+    """Stands between the client and the nodes. With a `limit`, it refuses large writes as an older release does."""
+
+    def __init__(self) -> None:
+        self.limit: int | None = None
+        self.requests: list[httpx.Request] = []
+        self.before: Callable[[httpx.Request], object] = lambda _: None
+
+    def refusal(self, request: httpx.Request) -> httpx.Response | None:
+        self.requests.append(request)
+        self.before(request)
+        if self.limit is None or len(request.content) <= self.limit:
+            return None
+        return httpx.Response(413, json={"code": "document_too_large", "detail": "too large", "outcome": "not_applied"})
+
+
+@pytest.fixture
+def proxy(monkeypatch: pytest.MonkeyPatch) -> Proxy:
+    proxy, send, send_async = Proxy(), Connections.send, AsyncConnections.send
+
+    def through(self: Connections, request: httpx.Request, *, stream: bool) -> httpx.Response:
+        return proxy.refusal(request) or send(self, request, stream=stream)
+
+    async def through_async(self: AsyncConnections, request: httpx.Request, *, stream: bool) -> httpx.Response:
+        return proxy.refusal(request) or await send_async(self, request, stream=stream)
+
+    monkeypatch.setattr(Connections, "send", through)
+    monkeypatch.setattr(AsyncConnections, "send", through_async)
+    return proxy
+
+
+@pytest.fixture
+def mine(db: Any) -> Any:
+    """Return an owner's collection that has the old version of n1."""
+    notes = db.collection(f"large-{uuid4()}", ids="per_owner", owner=OWNER)
+    notes.put("n1", OLD)
+    return notes
+
+
+@each_write
+def test_whole_or_refused(mine: Any, proxy: Proxy, write: Write) -> None:
+    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+    with pytest.raises(snipdb.Error) as caught:
+        write(mine, TEXTS)
+    assert (caught.value.code, caught.value.outcome) == ("quota_exceeded", "not_applied")
+    assert mine.get("n1").texts == OLD
+
+    mine.for_owner(None).configure(quota={})
+    write(mine, TEXTS)
+    assert mine.get("n1").texts == TEXTS
+    assert not any(request.url.path.endswith("/snippets") for request in proxy.requests)
+
+
+def test_conditions_and_time(mine: Any, proxy: Proxy) -> None:
+    for texts, least, most in ((OLD, 9, 10), (TEXTS, 19, 20), (4 * TEXTS, 59, 60)):
+        with pytest.raises(snipdb.Error, match="already_exists"):
+            mine.put("n1", texts, new=True)
+        assert least <= int(proxy.requests[-1].headers["x-snipdb-timeout"].removesuffix("ms")) / 1000 <= most
+
+
+def test_a_later_version_stays(mine: Any) -> None:
+    mine.put_many([("n1", TEXTS), ("n1", "later")])
+    assert mine.get("n1").texts == ["later"]
+
+
+@each_write
+def test_in_parts(mine: Any, proxy: Proxy, write: Write) -> None:
+    proxy.limit = 2 << 20
+    with warnings.catch_warnings(record=True) as shown:
+        warnings.simplefilter("default")
+        write(mine, TEXTS[::-1])
+        write(mine, TEXTS)
+    assert len([warning for warning in shown if "written in parts" in str(warning.message)]) == 1
+    assert mine.get("n1").texts == TEXTS
+
+    with warnings.catch_warnings():
+        warnings.filterwarnings("error", "snipdb: a document is too large")
+        with pytest.raises(RuntimeWarning):
+            write(mine, TEXTS[::-1])
+    assert mine.get("n1").texts == TEXTS
+
+
+@each_write
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_a_refused_part(mine: Any, proxy: Proxy, write: Write) -> None:
+    proxy.limit = 2 << 20
+    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+    with pytest.raises(snipdb.Error, match=r"only the beginning .* 2 of 4 texts") as caught:
+        write(mine, TEXTS)
+    assert (caught.value.code, caught.value.outcome) == ("quota_exceeded", "unknown")
+    assert mine.get("n1").texts == TEXTS[:2]
+
+
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_an_update_is_not_repeated_with_its_own_beginning(mine: Any, proxy: Proxy, endpoints: list[str]) -> None:
+    def interfere(request: httpx.Request) -> None:
+        if request.url.path.endswith("/snippets"):
+            proxy.before = lambda _: None
+            with snipdb.Client(endpoints) as other:
+                other.collection(name, owner=OWNER).append("n1", "theirs")
+
+    name = mine.info().name
+    proxy.limit, proxy.before = 2 << 20, interfere
+    with pytest.raises(snipdb.Error, match=r"revision_mismatch: .*only the beginning"):
+        mine.update("n1", lambda doc: {"text": [*doc.texts, *TEXTS]})
+
+
+@pytest.mark.filterwarnings("ignore:.*written in parts")
+def test_no_parts_after_a_lost_response(mine: Any, proxy: Proxy) -> None:
+    """One node stores the document, and the next one has a lower limit."""
+
+    def lose(request: httpx.Request) -> None:
+        proxy.limit, proxy.before = 2 << 20, lambda _: None
+        with httpx.Client(trust_env=False) as direct:
+            direct.send(request).raise_for_status()
+        raise httpx.ReadError("the connection was lost")
+
+    proxy.before = lose
+    with pytest.raises(snipdb.Error) as caught:
+        mine.put("n1", TEXTS)
+    assert (caught.value.code, caught.value.outcome) == ("idempotency_key_reused", "unknown")
+    assert mine.get("n1", consistency="linearizable").texts == TEXTS

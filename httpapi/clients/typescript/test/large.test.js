@@ -1,0 +1,124 @@
+// Documents that are larger than a log entry, with real nodes: SNIPDB_ENDPOINTS=http://…,http://… node --test
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import test from "node:test";
+import { Snipdb } from "snipdb";
+
+const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
+const withNodes = { skip: !endpoints && "SNIPDB_ENDPOINTS names no nodes", timeout: 120_000 };
+const texts = ["a", "b", "c", "d"].map((letter) => letter.repeat(900_000));
+const old = ["old", "version"];
+const roomForTwo = { quota: { bytes: 2_000_000 } };
+
+/** Stands between the client and the nodes. With a `limit`, it refuses large writes as an older release does. */
+class Proxy {
+  limit = Infinity;
+  urls = [];
+  before;
+
+  fetch = async (url, init) => {
+    this.urls.push(new URL(url));
+    await this.before?.(url, init);
+    if (!(init.body?.length > this.limit)) return await fetch(url, init);
+    return Response.json({ code: "document_too_large", detail: "too large", outcome: "not_applied" }, { status: 413 });
+  };
+}
+
+/** Runs a test with an owner's collection that has the old version of n1. */
+function withDocument(title, body) {
+  test(title, withNodes, async (t) => {
+    const proxy = new Proxy();
+    const warnings = t.mock.method(console, "warn", () => {}).mock;
+    const all = new Snipdb({ endpoints, fetch: proxy.fetch }).collection(`large-${randomUUID()}`, { ids: "per_owner" });
+    const mine = all.forOwner(["agent", "a1"]);
+    await mine.put({ id: "n1", content: old });
+    await body({ all, mine, proxy, warnings });
+  });
+}
+
+/** Compares the beginnings and the lengths, so that a failure doesn't print megabytes. */
+async function assertTexts(notes, want) {
+  const brief = (text) => [text.slice(0, 10), text.length];
+  const { snippets } = await notes.get("n1", { consistency: "linearizable" });
+  assert.deepEqual(snippets.map(({ content }) => brief(content)), want.map(brief));
+}
+
+const writes = {
+  put: (notes, content) => notes.put({ id: "n1", content }),
+  putMany: (notes, content) => notes.putMany([{ id: "n1", content }]),
+  update: (notes, content) => notes.update("n1", () => ({ content })),
+};
+
+for (const [name, write] of Object.entries(writes)) {
+  withDocument(`${name} is whole or refused`, async ({ all, mine, proxy, warnings }) => {
+    await all.configure(roomForTwo);
+    await assert.rejects(write(mine, texts), { code: "quota_exceeded", outcome: "not_applied" });
+    await assertTexts(mine, old);
+
+    await all.configure({ quota: {} });
+    await write(mine, texts);
+    await assertTexts(mine, texts);
+    assert.ok(!proxy.urls.some(({ pathname }) => pathname.endsWith("/snippets")));
+    assert.equal(warnings.callCount(), 0);
+  });
+
+  withDocument(`${name} writes parts after a 413, and warns once`, async ({ mine, proxy, warnings }) => {
+    proxy.limit = 2 << 20;
+    await write(mine, texts.toReversed());
+    await write(mine, texts);
+    await assertTexts(mine, texts);
+    assert.equal(warnings.callCount(), 1);
+    assert.match(warnings.calls[0].arguments[0], /written in parts/);
+  });
+
+  withDocument(`${name} says what is stored after a refused part`, async ({ all, mine, proxy }) => {
+    proxy.limit = 2 << 20;
+    await all.configure(roomForTwo);
+    const message = /only the beginning .* 2 of 4 texts/;
+    await assert.rejects(write(mine, texts), { code: "quota_exceeded", outcome: "unknown", message });
+    await assertTexts(mine, texts.slice(0, 2));
+  });
+}
+
+withDocument("a large append is written in parts", async ({ all, mine, warnings }) => {
+  await mine.append("n1", texts);
+  await assertTexts(mine, [...old, ...texts]);
+  assert.equal(warnings.callCount(), 1);
+  await all.configure({ quota: { bytes: 6_000_000 } });
+  await assert.rejects(mine.append("n1", texts), { name: "QuotaError", limit: 6_000_000, message: /2 of 4 texts/ });
+});
+
+withDocument("a large put keeps its condition, and gets more time", async ({ mine, proxy }) => {
+  for (const [content, seconds] of [[old, 10], [texts, 20], [Array(4).fill(texts).flat(), 60]]) {
+    await assert.rejects(mine.put({ id: "n1", content }, { new: true }), { code: "already_exists" });
+    assert.equal(Math.round(parseInt(proxy.urls.at(-1).searchParams.get("timeout")) / 1000), seconds);
+  }
+});
+
+withDocument("putMany keeps the order of a document's versions", async ({ mine }) => {
+  await mine.putMany(["earlier", texts].map((content) => ({ id: "n1", content })));
+  await assertTexts(mine, texts);
+  await mine.putMany([texts, "later"].map((content) => ({ id: "n1", content })));
+  await assertTexts(mine, ["later"]);
+});
+
+withDocument("an update is not repeated with its own beginning", async ({ mine, proxy }) => {
+  proxy.limit = 2 << 20;
+  proxy.before = async (url) => {
+    if (!url.includes("/snippets")) return;
+    proxy.before = undefined;
+    await mine.append("n1", "theirs");
+  };
+  const update = mine.update("n1", ({ snippets }) => ({ content: [...snippets.map((one) => one.content), ...texts] }));
+  await assert.rejects(update, { code: "revision_mismatch", message: /only the beginning/ });
+});
+
+withDocument("no parts follow if one node stored the document and the next refuses it", async ({ mine, proxy }) => {
+  proxy.before = async (url, init) => {
+    [proxy.limit, proxy.before] = [2 << 20, undefined];
+    await (await fetch(url, init)).text();
+    throw new TypeError("the connection was lost");
+  };
+  await assert.rejects(mine.put({ id: "n1", content: texts }), { code: "idempotency_key_reused", outcome: "unknown" });
+  await assertTexts(mine, texts);
+});
