@@ -11,7 +11,10 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Backend is what the data routes need of a node.
+// Backend is what the data routes need of a node. It may also have these methods:
+//
+//	DefaultQuota() *command.Quota // the quota of the collections that owners create, or nil
+//	FormatLevel() uint32          // that of this node's shard
 type Backend interface {
 	// ProposeFor sends a client's command through the log, whichever node leads, and returns its
 	// result, which may be a refusal (not found, conflict). The errors are those of package contract;

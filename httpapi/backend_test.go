@@ -109,6 +109,13 @@ func (b *backend) ProposeFor(ctx context.Context, w contract.Write, c *command.C
 	return b.apply(c)
 }
 
+func (b *backend) DefaultQuota() *command.Quota { return b.state.DefaultQuota() }
+
+func (b *backend) FormatLevel() uint32 {
+	level, _ := b.state.Level()
+	return level
+}
+
 // apply appends an entry to the log and applies it. It returns the result of its first command.
 func (b *backend) apply(commands ...*command.Command) (*command.Result, error) {
 	var data []byte

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -82,7 +83,7 @@ func (w *contentWriter) document(doc *snippet.Document, withSnippets bool) error
 	if withSnippets {
 		form := w.c.query.vectors
 		render := func(b []byte, s *snippet.Snippet) ([]byte, error) {
-			out := renderSnippet(s, form)
+			out := w.c.renderSnippet(s)
 			return appendSnippet(b, &out), nil
 		}
 		if err := w.list("snippets", doc, form != noVectors, render); err != nil {
@@ -256,18 +257,27 @@ func (w *contentWriter) exportLine(doc *snippet.Document) error {
 	if err := w.open(head); err != nil {
 		return err
 	}
-	if err := w.list("snippets", doc, true, appendExportSnippet); err != nil {
+	if err := w.list("snippets", doc, true, w.appendExportSnippet); err != nil {
 		return err
 	}
 	w.text("}\n")
 	return w.flush(contentPiece)
 }
 
-func appendExportSnippet(b []byte, s *snippet.Snippet) ([]byte, error) {
+func (w *contentWriter) appendExportSnippet(b []byte, s *snippet.Snippet) ([]byte, error) {
 	out := wire.SnippetInput{Content: s.Content}
 	if s.Embedded {
 		out.Model = s.Model
 		out.VectorBase64 = wire.EncodeBase64(s.Vector)
+		if !isOlderSnipctl(w.c.g.Request.UserAgent()) {
+			out.EmbeddedBy = w.c.s.embeddedBy(s)
+		}
 	}
 	return jsonbody.Append(b, out)
+}
+
+// isOlderSnipctl reports whether a User-Agent is that of a snipctl which would refuse to import its own export if that
+// had embedded_by. Newer ones name the Go client as a second product.
+func isOlderSnipctl(agent string) bool {
+	return strings.HasPrefix(agent, "snipctl/") && !strings.Contains(agent, " snipdb-go")
 }

@@ -384,6 +384,7 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 			}
 			line.result.Status = appliedStatus[result.GetOutcome()]
 			line.result.Revision = result.GetDocument().GetRevision()
+			line.result.VectorReport = p.Vectors
 			return nil
 		case !errors.As(err, &overload) || time.Now().After(giveUp):
 			return err

@@ -179,6 +179,7 @@ func (s *importSum) add(r *wire.ImportResult) {
 		s.last.Failed++
 	} else {
 		s.last.Applied++
+		s.last.Add(r.VectorReport)
 		s.last.Revision = max(s.last.Revision, r.Revision)
 	}
 	if s.stands || nodesTrouble(r) {

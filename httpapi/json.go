@@ -36,7 +36,11 @@ func appendSnippet(b []byte, s *wire.Snippet) []byte {
 		b = jsonbody.AppendText(append(b, `,"model":`...), s.Model)
 	}
 	b = strconv.AppendUint(append(b, `,"revision":`...), s.Revision, 10)
-	return append(appendVector(b, s.Vector, s.VectorBase64), '}')
+	b = appendVector(b, s.Vector, s.VectorBase64)
+	if s.EmbeddedBy != "" {
+		b = jsonbody.AppendText(append(b, `,"embedded_by":`...), s.EmbeddedBy)
+	}
+	return append(b, '}')
 }
 
 // appendSearchResult appends the response of a search.

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/http"
@@ -19,11 +20,19 @@ const maxRateLimits = 1_000
 // getLimits answers the limits that this node applies. The view is only there to
 // wait for the consistency: it lets a client see the limits that it has just set.
 func getLimits(c *call, _ View) (*reply, error) {
-	return &reply{status: http.StatusOK, body: renderLimits(c.s.backend.Limits())}, nil
+	return &reply{status: http.StatusOK, body: renderLimits(c.s.backend.Limits(), c.s.defaultQuota())}, nil
 }
 
-func renderLimits(rules []*command.RateLimit) wire.Limits {
-	out := wire.Limits{RateLimits: []wire.RateLimit{}}
+// defaultQuota returns the quota of the collections that owners create, or nil.
+func (s *service) defaultQuota() *command.Quota {
+	if b, ok := s.backend.(interface{ DefaultQuota() *command.Quota }); ok {
+		return b.DefaultQuota()
+	}
+	return nil
+}
+
+func renderLimits(rules []*command.RateLimit, quota *command.Quota) wire.Limits {
+	out := wire.Limits{RateLimits: []wire.RateLimit{}, DefaultQuota: renderQuota(quota.GetDocuments(), quota.GetBytes())}
 	for _, r := range rules {
 		out.RateLimits = append(out.RateLimits, wire.RateLimit{
 			Scope:           r.GetScope(),
@@ -35,27 +44,33 @@ func renderLimits(rules []*command.RateLimit) wire.Limits {
 	return out
 }
 
-// putLimits replaces all rate limits.
+// putLimits replaces all rate limits, the default quota, or both. What the body lacks stays, so a client that knows only
+// rate limits doesn't lift the default quota.
 func putLimits(c *call) (*reply, error) {
-	var in struct {
-		// A pointer, because an empty list lifts all limits and a forgotten one must not.
-		RateLimits *[]wire.RateLimit `json:"rate_limits"`
-	}
+	var in wire.Limits
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	if in.RateLimits == nil {
-		return nil, apierr.Field("rate_limits", "is missing; an empty list lifts all limits")
+	if in.RateLimits == nil && in.DefaultQuota == nil {
+		return nil, apierr.Field("rate_limits", "or default_quota is needed; an empty list lifts all rate limits")
 	}
-	set, err := checkRateLimits(*in.RateLimits)
+	set, err := checkRateLimits(in.RateLimits)
 	if err != nil {
 		return nil, err
+	}
+	set.KeepRateLimits = in.RateLimits == nil
+	if q := in.DefaultQuota; q != nil {
+		set.DefaultQuota = &command.Quota{Documents: q.Documents, Bytes: q.Bytes}
 	}
 	op := &command.Command_SetLimits{SetLimits: set}
 	if _, err := c.write.ProposeCommand(c.ctx(), &command.Command{Op: op}); err != nil {
 		return nil, err
 	}
-	return &reply{status: http.StatusOK, body: renderLimits(set.GetRateLimits())}, nil
+	rules := set.GetRateLimits()
+	if set.GetKeepRateLimits() {
+		rules = c.s.backend.Limits()
+	}
+	return &reply{status: http.StatusOK, body: renderLimits(rules, cmp.Or(set.GetDefaultQuota(), c.s.defaultQuota()))}, nil
 }
 
 func checkRateLimits(rules []wire.RateLimit) (*command.SetLimits, error) {

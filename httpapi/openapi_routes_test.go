@@ -157,6 +157,7 @@ var fieldSchemas = map[string]object{
 	"DocumentPatch.ExpiresAt":  {"type": []string{"string", "null"}, "format": "date-time"},
 	"Operation.Op":             schemaRef("OperationName"),
 	"ReindexInput.Analyzer":    schemaRef("Analyzer"),
+	"SnippetInput.EmbeddedBy":  oneOf(wire.EmbeddedByEmbedder, wire.EmbeddedByClient),
 	"TokenInput.Role":          schemaRef("TokenRole"),
 	"SearchInput.Mode":         schemaRef("SearchMode"),
 	"SearchInput.Fusion":       schemaRef("Fusion"),

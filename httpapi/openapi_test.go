@@ -499,8 +499,14 @@ func (d *describer) structSchema(typ reflect.Type) object {
 		schema["additionalProperties"] = false
 	}
 	d.schemas[typ.Name()] = schema
-	for i := range typ.NumField() {
-		f := typ.Field(i)
+	for _, f := range reflect.VisibleFields(typ) {
+		if f.Anonymous { // its fields follow
+			continue
+		}
+		declaredIn := typ.Name()
+		if len(f.Index) > 1 {
+			declaredIn = typ.Field(f.Index[0]).Name
+		}
 		name, rest, _ := strings.Cut(f.Tag.Get("json"), ",")
 		property := maps.Clone(fieldSchemas[typ.Name()+"."+f.Name])
 		if property == nil {
@@ -509,7 +515,7 @@ func (d *describer) structSchema(typ reflect.Type) object {
 		if strings.HasSuffix(name, "_base64") {
 			property["format"] = "byte"
 		}
-		if text := d.comments[typ.Name()+"."+f.Name]; text != "" {
+		if text := d.comments[declaredIn+"."+f.Name]; text != "" {
 			property["description"] = text
 		}
 		properties[name] = property

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -84,6 +85,12 @@ func (c *call) takeReceipt() {
 	c.index, c.term = r.Index, r.Term
 	if r.Replayed {
 		c.g.Writer.Header().Set(wire.HeaderReplayed, "true")
+	}
+	if n := r.Vectors.Reembedded; n > 0 {
+		c.g.Writer.Header().Set(wire.HeaderReembedded, strconv.Itoa(n))
+	}
+	if n := r.Vectors.OtherModel; n > 0 {
+		c.g.Writer.Header().Set(wire.HeaderOtherModel, strconv.Itoa(n))
 	}
 }
 

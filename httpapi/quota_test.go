@@ -158,3 +158,52 @@ func TestTokenOfAnOwnerCreatesCollections(t *testing.T) {
 	n.want(t, 204, nil, "DELETE", own, "", n.as(rootToken)...)
 	n.want(t, 201, nil, "PUT", own+"-more/docs/a", `{}`, agent...)
 }
+
+func TestEveryWayToCreateACollectionGetsTheDefaultQuota(t *testing.T) {
+	for _, embedder := range []string{"", "a"} { // the default embedder takes a command of its own
+		n := startNode(t, func(o *settings) {
+			o.RootToken, o.Embedders, o.DefaultEmbedder = rootToken, unlimitedModels{}, embedder
+		})
+		root := []string{"Authorization", "Bearer " + rootToken}
+		var token wire.Token
+		n.want(t, 201, &token, "POST", "/v1/tokens", ownerTokenOfA9, root...)
+		agent := []string{"Authorization", "Bearer " + token.Token}
+		const limits, rate = "/v1/cluster/limits", `{"scope":"token","name":"x","writes_per_second":1,"burst":1}`
+		want := wire.Quota{Documents: 1, Bytes: 1000}
+		n.want(t, 200, nil, "PUT", limits, `{"rate_limits":[`+rate+`]}`, root...)
+		for _, r := range [][2]string{
+			{"PUT", `{"default_quota":{"documents":1,"bytes":1000}}`}, {"PUT", `{"rate_limits":[` + rate + `]}`}, {"GET"},
+		} {
+			var got wire.Limits
+			n.want(t, 200, &got, r[0], limits, r[1], root...)
+			if len(got.RateLimits) != 1 || got.DefaultQuota == nil || *got.DefaultQuota != want {
+				t.Fatalf("%s: %+v", r, got)
+			}
+		}
+		n.want(t, 403, nil, "PUT", limits, `{"default_quota":{}}`, agent...)
+		for _, r := range []struct{ method, path, body, media string }{
+			{"PUT", notes, `{}`, wire.TypeJSON},
+			{"PUT", notes, `{"quota":{}}`, wire.TypeJSON},
+			{"PUT", notes + "/docs/a", `{"content":"a"}`, wire.TypeJSON},
+			{"POST", notes + "/docs", `{"content":"a"}`, wire.TypeJSON},
+			{"POST", notes + "/batch", `{"operations":[{"op":"put_doc","id":"a","doc":{}}]}`, wire.TypeJSON},
+			{"POST", notes + "/import", `{"id":"a"}`, wire.TypeNDJSON},
+			{"POST", notes + "/files?name=a.txt", "text", wire.TypeFile},
+			{"POST", "/julep/agents/a9/docs", `{"title":"t","content":"a"}`, wire.TypeJSON},
+		} {
+			a := n.do(t, r.method, r.path, r.body, append(agent, "Content-Type", r.media)...)
+			var list wire.CollectionList
+			n.want(t, 200, &list, "GET", "/v1/collections", "", root...)
+			if len(list.Items) != 1 || list.Items[0].Quota == nil || *list.Items[0].Quota != want {
+				t.Fatalf("%s %s: %d %s, and the collections are %+v", r.method, r.path, a.status, a.body, list.Items)
+			}
+			path := "/v1/collections/" + list.Items[0].Name
+			n.want(t, 403, nil, "PUT", path, `{"quota":{}}`, agent...)
+			n.want(t, 204, nil, "DELETE", path, "", root...)
+		}
+		var lifted wire.Limits
+		if n.want(t, 200, &lifted, "PUT", limits, `{"default_quota":{}}`, root...); lifted.DefaultQuota != nil {
+			t.Errorf("%+v", lifted)
+		}
+	}
+}

@@ -69,7 +69,7 @@ func renderResultDocument(d *command.ResultDocument) wire.Document {
 	}
 }
 
-func renderSnippet(s *snippet.Snippet, form vectorForm) wire.Snippet {
+func (c *call) renderSnippet(s *snippet.Snippet) wire.Snippet {
 	out := wire.Snippet{
 		Index:       s.Index,
 		Content:     s.Content,
@@ -78,8 +78,24 @@ func renderSnippet(s *snippet.Snippet, form vectorForm) wire.Snippet {
 		Model:       s.Model,
 		Revision:    s.Revision,
 	}
-	out.Vector, out.VectorBase64 = renderVector(s.Vector, form)
+	out.Vector, out.VectorBase64 = renderVector(s.Vector, c.query.vectors)
+	if c.query.vectors != noVectors {
+		out.EmbeddedBy = c.s.embeddedBy(s)
+	}
 	return out
+}
+
+// embeddedBy says who has made a snippet's vector. A vector without a model needs no mark, because it is never taken
+// for an embedder's. None has one during an upgrade, when the client may write it back to a node that refuses the field.
+func (s *service) embeddedBy(stored *snippet.Snippet) string {
+	b, ok := s.backend.(interface{ FormatLevel() uint32 })
+	switch {
+	case !stored.Embedded || stored.Model == "" || ok && b.FormatLevel() < command.ByEmbedderLevel:
+		return ""
+	case stored.ByEmbedder:
+		return wire.EmbeddedByEmbedder
+	}
+	return wire.EmbeddedByClient
 }
 
 // renderVector returns a vector in the requested form. The other result is empty.

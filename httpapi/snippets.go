@@ -95,7 +95,7 @@ func getSnippet(c *call, v View) (*reply, error) {
 		return nil, apierr.New(wire.CodeNotFound, "", "document %q has no snippet %d", c.id, c.snippet)
 	}
 	if !raw {
-		return &reply{status: http.StatusOK, body: renderSnippet(&found[0], c.query.vectors), etag: doc.Revision}, nil
+		return &reply{status: http.StatusOK, body: c.renderSnippet(&found[0]), etag: doc.Revision}, nil
 	}
 	if len(found[0].Vector) == 0 {
 		return nil, apierr.New(wire.CodeNotFound, "", "snippet %d of document %q has no embedding", c.snippet, c.id)
@@ -127,7 +127,7 @@ func listSnippets(c *call, v View) (*reply, error) {
 		}
 		for i := range piece {
 			size += len(piece[i].Content) + len(piece[i].Vector)
-			page.Items = append(page.Items, renderSnippet(&piece[i], c.query.vectors))
+			page.Items = append(page.Items, c.renderSnippet(&piece[i]))
 		}
 		from += len(piece)
 	}

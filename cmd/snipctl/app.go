@@ -90,7 +90,9 @@ func (a *app) client() (*client.Client, error) {
 }
 
 func (a *app) clientOptions() client.Options {
-	return client.Options{Token: a.token, CertsDir: a.certsDir, Timeout: a.timeout, UserAgent: "snipctl/" + version}
+	// By the second product, a node tells this snipctl from older ones, which can't import embedded_by.
+	agent := "snipctl/" + version + " snipdb-go"
+	return client.Options{Token: a.token, CertsDir: a.certsDir, Timeout: a.timeout, UserAgent: agent}
 }
 
 func (a *app) close() {

@@ -48,7 +48,7 @@ func (a *app) collectionPut(use, argument, short string) *cobra.Command {
 		f.Var(oneOf(&ids, "", wire.IDsGlobal, wire.IDsPerOwner), "ids",
 			"global, or per_owner if each owner has its own ids; can't be changed later (default global)")
 	}
-	quota.add(f)
+	quota.add(f, "")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) (err error) {
 		var in wire.CollectionInput
 		if ids != "" {

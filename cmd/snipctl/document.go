@@ -72,6 +72,7 @@ paragraphs, or JSON as the HTTP API takes it. Without an ID, the server chooses 
 		if err != nil {
 			return err
 		}
+		a.explainVectors(meta.Vectors)
 		return a.print(doc, documentFields(doc, meta))
 	})
 	return cmd

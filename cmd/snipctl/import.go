@@ -172,6 +172,7 @@ func (a *app) importResult(report *importReport, err error) error {
 		fmt.Fprintln(a.stderr, "some text is "+importer.Guessed(importer.DefaultEncoding))
 	}
 	a.printNotes(report.Notes)
+	a.explainVectors(report.VectorReport)
 	if err == nil && report.Documents+report.Failed+report.Skipped+report.Unchanged == 0 {
 		fmt.Fprintln(a.stderr, noDocuments)
 	}
@@ -191,6 +192,13 @@ func (a *app) importResult(report *importReport, err error) error {
 func (a *app) printNotes(notes map[string]int) {
 	for _, note := range slices.Sorted(maps.Keys(notes)) {
 		fmt.Fprintf(a.stderr, "note (%d×): %s\n", notes[note], clean(note))
+	}
+}
+
+// explainVectors says which vectors were not stored as they were sent, or may not fit the collection.
+func (a *app) explainVectors(r wire.VectorReport) {
+	for _, note := range r.Explain() {
+		fmt.Fprintln(a.stderr, "note: "+note)
 	}
 }
 

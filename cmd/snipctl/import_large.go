@@ -17,7 +17,7 @@ const vectorPage = 200
 // sendLarge writes a document that is too large for a line of an import, and handles its result like a line's. An
 // error ends the import.
 func (r *importRun) sendLarge(ctx context.Context, doc importer.Document) error {
-	_, _, err := r.cl.PutDocument(ctx, r.collection, doc.First.ID, doc.Whole())
+	_, meta, err := r.cl.PutDocument(ctx, r.collection, doc.First.ID, doc.Whole())
 	refused, ok := errors.AsType[*client.Error](err)
 	if ok && refused.Status == http.StatusRequestEntityTooLarge && !client.OutcomeUnknown(err) {
 		r.count(func(report *importReport) {
@@ -28,7 +28,7 @@ func (r *importRun) sendLarge(ctx context.Context, doc importer.Document) error 
 	if isTemporary(err) || ctx.Err() != nil {
 		return err
 	}
-	result := wire.ImportResult{Status: http.StatusOK}
+	result := wire.ImportResult{Status: http.StatusOK, VectorReport: meta.Vectors}
 	if err != nil {
 		if refused, ok = errors.AsType[*client.Error](err); !ok {
 			return err
@@ -52,9 +52,11 @@ func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) err
 	if err != nil {
 		return err
 	}
-	if _, _, err := r.cl.PutDocument(ctx, r.collection, doc.First.ID, doc.First); err != nil {
+	_, meta, err := r.cl.PutDocument(ctx, r.collection, doc.First.ID, doc.First)
+	if err != nil {
 		return err
 	}
+	r.countVectors(meta.Vectors)
 	index, owner := len(doc.First.Snippets), keyOwner(r.key(&doc.First))
 	for _, group := range doc.Rest {
 		operations := make([]wire.Operation, len(group))
@@ -62,9 +64,10 @@ func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) err
 			at := index + i
 			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: doc.First.ID, Index: &at, Snippet: &group[i]}
 		}
-		if _, _, err := r.cl.Batch(ctx, r.collection, operations, client.OwnedBy(owner)); err != nil {
+		if _, meta, err = r.cl.Batch(ctx, r.collection, operations, client.OwnedBy(owner)); err != nil {
 			return fmt.Errorf("only the first %d snippets are stored: %w", index, err)
 		}
+		r.countVectors(meta.Vectors)
 		index += len(group)
 	}
 	return nil
@@ -101,7 +104,7 @@ func (r *importRun) keepVectors(ctx context.Context, doc importer.Document) (imp
 		if s := &whole.Snippets[i]; s.Vector == nil && s.VectorBase64 == "" {
 			old := stored[s.Content]
 			if old.VectorBase64 != "" {
-				s.VectorBase64, s.Model = old.VectorBase64, old.Model
+				s.VectorBase64, s.Model, s.EmbeddedBy = old.VectorBase64, old.Model, old.EmbeddedBy
 			}
 		}
 	}

@@ -56,6 +56,7 @@ type importReport struct {
 	// ContinueFrom is the number of the first document that was neither imported nor refused; 0 if
 	// there is none.
 	ContinueFrom int `json:"continue_from,omitempty"`
+	wire.VectorReport
 
 	synced      bool
 	failedFiles map[string]bool // those with a failure
@@ -177,6 +178,7 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 // answer handles the result of the oldest document without one.
 func (r *importRun) answer(result wire.ImportResult) {
 	r.wait(time.Now())
+	r.countVectors(result.VectorReport)
 	doc := r.sent[0]
 	r.sent = r.sent[1:]
 	if result.Status < http.StatusMultipleChoices {
@@ -188,6 +190,10 @@ func (r *importRun) answer(result wire.ImportResult) {
 
 // key returns the key of a document in the collection. Requests by id name the owner that is in it.
 func (r *importRun) key(doc *wire.DocumentInput) string { return r.options.Key(doc.ID, doc.Owner) }
+
+func (r *importRun) countVectors(more wire.VectorReport) {
+	r.count(func(report *importReport) { report.Add(more) })
+}
 
 func (r *importRun) countImported(doc importer.Document) {
 	r.count(func(report *importReport) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime"
@@ -172,7 +173,7 @@ func (a *app) snapshotCommand() *cobra.Command {
 }
 
 func (a *app) limitsCommand() *cobra.Command {
-	get := &cobra.Command{Use: "get", Short: "Show rate limits"}
+	get := &cobra.Command{Use: "get", Short: "Show the rate limits and the default quota"}
 	get.RunE = a.run(func(ctx context.Context, cl *client.Client, _ []string) error {
 		limits, _, err := cl.Limits(ctx, client.WithConsistency(client.Linearizable()))
 		if err != nil {
@@ -184,10 +185,11 @@ func (a *app) limitsCommand() *cobra.Command {
 		collections, tokens []string
 		file                string
 		none                bool
+		quota               quotaFlags
 	)
 	set := &cobra.Command{
 		Use:   "set",
-		Short: "Set rate limits",
+		Short: "Set rate limits, or the default quota",
 		Long: `Sets limits in writes per second, for all nodes at once. Other limits stay as they are.
 
   snipctl limits set --collection notes=100        # 100 writes/s
@@ -196,13 +198,19 @@ func (a *app) limitsCommand() *cobra.Command {
   snipctl limits set --collection notes=none       # remove a limit
 
 A batch counts as many writes as it has operations. An import leaves half of the burst to
-other writes.`,
+other writes.
+
+The default quota is the one that a collection gets if a token for one owner creates it.
+Collections that exist keep theirs.
+
+  snipctl limits set --default-quota-documents 10000 --default-quota-bytes 100MiB`,
 	}
 	set.Flags().StringArrayVar(&collections, "collection", nil, "limit for a collection; repeatable")
 	set.Flags().StringArrayVar(&tokens, "for-token", nil, "limit for a token id; repeatable")
 	set.Flags().StringVarP(&file, "file", "f", "",
 		"replace all limits by those in this JSON file; - for standard input")
-	set.Flags().BoolVar(&none, "none", false, "remove all limits")
+	set.Flags().BoolVar(&none, "none", false, "remove all rate limits")
+	quota.add(set.Flags(), "default-")
 	set.RunE = a.run(func(ctx context.Context, cl *client.Client, _ []string) error {
 		if _, err := parseLimit("token", a.token); err == nil {
 			return usagef("--token is the bearer token of this request; the limit of a token is set with --for-token")
@@ -211,7 +219,7 @@ other writes.`,
 		if err != nil {
 			return err
 		}
-		if (len(changes) == 0 && file == "") != none {
+		if hasRates := len(changes) > 0 || file != ""; hasRates && none || !hasRates && !none && !quota.given() {
 			return usagef("give limits, or --none to remove all")
 		}
 		in := wire.Limits{RateLimits: []wire.RateLimit{}}
@@ -224,12 +232,26 @@ other writes.`,
 			if err := strictJSON(text, &in); err != nil {
 				return fmt.Errorf("%s is not a list of limits: %w", file, err)
 			}
-		case !none:
-			now, _, err := cl.Limits(ctx, client.WithConsistency(client.Linearizable()))
+		case len(changes) > 0:
+			now, _, err := cl.Limits(ctx, linearizable)
 			if err != nil {
 				return err
 			}
-			in = *now
+			in.RateLimits = now.RateLimits
+		case !none:
+			in.RateLimits = nil // they stay
+		}
+		if quota.given() {
+			current := func() (*wire.Quota, error) {
+				now, _, err := cl.Limits(ctx, linearizable)
+				if err != nil {
+					return nil, err
+				}
+				return cmp.Or(in.DefaultQuota, now.DefaultQuota), nil
+			}
+			if in.DefaultQuota, err = quota.over(current); err != nil {
+				return err
+			}
 		}
 		for _, c := range changes {
 			in.RateLimits = slices.DeleteFunc(in.RateLimits,
@@ -244,7 +266,7 @@ other writes.`,
 		}
 		return a.printLimits(limits)
 	})
-	return group("limits", "Manage rate limits", get, set)
+	return group("limits", "Manage rate limits and the default quota", get, set)
 }
 
 // parseLimits parses the limits of collections and tokens.
@@ -294,7 +316,11 @@ func (a *app) printLimits(limits *wire.Limits) error {
 	for _, l := range limits.RateLimits {
 		t.add(l.Scope, l.Name, l.WritesPerSecond, l.Burst)
 	}
-	return a.print(limits, t)
+	if err := a.print(limits, t); err != nil || a.output == "json" || limits.DefaultQuota == nil {
+		return err
+	}
+	_, err := fmt.Fprintln(a.stdout, "\ndefault quota: "+quotaText(limits.DefaultQuota))
+	return err
 }
 
 func (a *app) versionCommand() *cobra.Command {

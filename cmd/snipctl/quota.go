@@ -40,34 +40,54 @@ func (s *sizeFlag) Set(text string) error {
 	return nil
 }
 
-// quotaFlags are the flags that set a collection's quota.
+// quotaFlags are the flags that set a collection's quota, or the default quota.
 type quotaFlags struct {
 	flags     *pflag.FlagSet
+	prefix    string // of the flags' names
 	documents uint64
 	bytes     sizeFlag
 }
 
-func (q *quotaFlags) add(f *pflag.FlagSet) {
-	q.flags = f
-	f.Uint64Var(&q.documents, "quota-documents", 0, "most documents of each owner; 0 for no limit")
-	f.Var(&q.bytes, "quota-bytes", "most bytes of each owner, such as 10MiB; 0 for no limit")
+func (q *quotaFlags) add(f *pflag.FlagSet, prefix string) {
+	q.flags, q.prefix = f, prefix
+	f.Uint64Var(&q.documents, prefix+"quota-documents", 0, "most documents of each owner; 0 for no limit")
+	f.Var(&q.bytes, prefix+"quota-bytes", "most bytes of each owner, such as 10MiB; 0 for no limit")
 }
 
-// quota returns the quota to send; nil if no flag was given. The API replaces the whole quota, so a limit without a
-// flag is read from the collection.
+func (q *quotaFlags) has(resource string) bool {
+	return q.flags.Changed(q.prefix + "quota-" + resource)
+}
+
+func (q *quotaFlags) given() bool { return q.has(wire.ResourceDocuments) || q.has(wire.ResourceBytes) }
+
+// quota returns the quota to send for a collection; nil if no flag was given.
 func (q *quotaFlags) quota(ctx context.Context, cl *client.Client, collection string) (*wire.Quota, error) {
-	hasDocuments, hasBytes := q.flags.Changed("quota-documents"), q.flags.Changed("quota-bytes")
-	if !hasDocuments && !hasBytes {
+	if !q.given() {
 		return nil, nil
 	}
+	return q.over(func() (*wire.Quota, error) {
+		c, _, err := cl.GetCollection(ctx, collection, linearizable)
+		if client.IsNotFound(err) {
+			return nil, nil
+		} else if err != nil {
+			return nil, err
+		}
+		return c.Quota, nil
+	})
+}
+
+// over returns the quota of the flags. The API replaces the whole quota, so a limit without a flag is taken from the
+// current one, which may be nil.
+func (q *quotaFlags) over(current func() (*wire.Quota, error)) (*wire.Quota, error) {
+	hasDocuments, hasBytes := q.has(wire.ResourceDocuments), q.has(wire.ResourceBytes)
 	var quota wire.Quota
 	if !hasDocuments || !hasBytes {
-		c, _, err := cl.GetCollection(ctx, collection, linearizable)
-		if err != nil && !client.IsNotFound(err) {
+		now, err := current()
+		if err != nil {
 			return nil, fmt.Errorf("read the current quota: %w", err)
 		}
-		if err == nil && c.Quota != nil {
-			quota = *c.Quota
+		if now != nil {
+			quota = *now
 		}
 	}
 	if hasDocuments {

@@ -186,13 +186,13 @@ func (c *Client) Backup(ctx context.Context, endpoint string) (*wire.BackupTask,
 	return call[wire.BackupTask](ctx, c, r)
 }
 
-// Limits returns the rate limits of the cluster. WithConsistency and Session apply
+// Limits returns the rate limits and the default quota of the cluster. WithConsistency and Session apply
 // to it as they do to reads of documents.
 func (c *Client) Limits(ctx context.Context, opts ...ReadOption) (*wire.Limits, Meta, error) {
 	return read[wire.Limits](ctx, c, path("cluster", "limits"), nil, opts)
 }
 
-// SetLimits replaces the rate limits of the cluster.
+// SetLimits replaces the rate limits of the cluster, its default quota, or both. A field that is nil stays as it is.
 func (c *Client) SetLimits(ctx context.Context, in wire.Limits, opts ...WriteOption) (*wire.Limits, Meta, error) {
 	return write[wire.Limits](ctx, c, http.MethodPut, path("cluster", "limits"), in, opts)
 }

@@ -472,6 +472,7 @@ func metaOf(a *answer, ep *endpoint, attempts int) Meta {
 		Cluster:     h.Get(wire.HeaderCluster),
 		ForwardedBy: h.Get(wire.HeaderForwardedBy),
 		Replayed:    h.Get(wire.HeaderReplayed) == "true",
+		Vectors:     vectorReport(h),
 		Attempts:    attempts,
 		Endpoint:    ep.url,
 		Status:      a.status,
@@ -484,4 +485,15 @@ func metaOf(a *answer, ep *endpoint, attempts int) Meta {
 	m.Index, _ = strconv.ParseUint(h.Get(wire.HeaderIndex), 10, 64)
 	m.Term, _ = strconv.ParseUint(h.Get(wire.HeaderTerm), 10, 64)
 	return m
+}
+
+// vectorReport reads the counts of a response's headers. An absent one is 0.
+func vectorReport(h http.Header) (r wire.VectorReport) {
+	if n := h.Get(wire.HeaderReembedded); n != "" {
+		r.Reembedded, _ = strconv.Atoi(n)
+	}
+	if n := h.Get(wire.HeaderOtherModel); n != "" {
+		r.OtherModel, _ = strconv.Atoi(n)
+	}
+	return r
 }

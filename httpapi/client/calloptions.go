@@ -219,6 +219,8 @@ type Meta struct {
 	Node, Cluster, ForwardedBy string
 	// Replayed is set if an earlier attempt with the same key had been applied.
 	Replayed bool
+	// Vectors counts the vectors of a write that the collection could not simply take.
+	Vectors wire.VectorReport
 	// Attempts is the number of requests sent, Endpoint where the last one went.
 	Attempts int
 	Endpoint string

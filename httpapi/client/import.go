@@ -56,6 +56,8 @@ type ImportSummary struct {
 	LastLine int
 	// Resumes is how many times the import resumed after a failure.
 	Resumes int
+	// VectorReport is about the vectors of the applied lines.
+	wire.VectorReport
 }
 
 // Import writes documents from NDJSON: one JSON object with an "id" per line. Empty
@@ -203,6 +205,7 @@ func (s *ImportSummary) add(res wire.ImportResult, fn func(wire.ImportResult) er
 	s.Lines++
 	if applied(res) {
 		s.Applied++
+		s.Add(res.VectorReport)
 	} else {
 		s.Failed++
 	}

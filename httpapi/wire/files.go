@@ -18,6 +18,8 @@ type FileResult struct {
 	Deleted int `json:"deleted,omitempty"`
 	// Notes say what was left out of the file or converted.
 	Notes []string `json:"notes,omitempty"`
+	// VectorReport is about the vectors of the stored documents. Notes explain it.
+	VectorReport
 }
 
 // FileFailure is a document of a file that was refused.

@@ -21,6 +21,9 @@ const (
 	HeaderReplayed       = "Idempotency-Replayed"
 	// HeaderMissingShards names the shards that a listing or export with partial=true lacks, separated by commas.
 	HeaderMissingShards = "X-Snipdb-Missing-Shards"
+	// HeaderReembedded and HeaderOtherModel have the counts of a write's VectorReport, unless they are 0.
+	HeaderReembedded = "X-Snipdb-Reembedded"
+	HeaderOtherModel = "X-Snipdb-Other-Model"
 	// HeaderHop and HeaderRepeated marked HTTP requests that a follower proxied to the leader. Followers forward
 	// commands instead, so the server ignores both headers. The constants remain for programs that name them.
 	HeaderHop      = "X-Snipdb-Hop"
@@ -179,6 +182,8 @@ type SnippetInput struct {
 	Vector       Floats `json:"vector,omitempty"`
 	VectorBase64 string `json:"vector_base64,omitempty"`
 	Model        string `json:"model,omitempty"`
+	// EmbeddedBy says who has made the vector, as an export or a read has it: "embedder" or "client".
+	EmbeddedBy string `json:"embedded_by,omitempty"`
 }
 
 // DocumentPatch is the body of PATCH of a document. Metadata is an RFC 7396
@@ -235,6 +240,8 @@ type Snippet struct {
 	// Vector or VectorBase64 is there if with_embeddings asks for it.
 	Vector       Floats `json:"vector,omitempty"`
 	VectorBase64 string `json:"vector_base64,omitempty"`
+	// EmbeddedBy comes with a vector that has a Model: "embedder" or "client". Send it along when you write the vector.
+	EmbeddedBy string `json:"embedded_by,omitempty"`
 }
 
 // SnippetList is a page of the snippets of one document.
@@ -396,6 +403,8 @@ type ImportResult struct {
 	Failed   int    `json:"failed,omitempty"`
 	// Quota has the figures of a line that was refused with quota_exceeded.
 	Quota *QuotaViolation `json:"quota,omitempty"`
+	// VectorReport is about the line's vectors, and in the last line about all.
+	VectorReport
 }
 
 // RateLimit limits the writes of one collection or one token. A batch counts as many
@@ -411,7 +420,10 @@ type RateLimit struct {
 	Burst int `json:"burst"`
 }
 
-// Limits is the body and the response of /v1/cluster/limits.
+// Limits is the body and the response of /v1/cluster/limits. In a PUT, one of the fields may be null or
+// absent, and then stays as it is.
 type Limits struct {
 	RateLimits []RateLimit `json:"rate_limits"`
+	// DefaultQuota is the quota that a collection gets if a token for one owner creates it. {} removes it.
+	DefaultQuota *Quota `json:"default_quota,omitempty"`
 }

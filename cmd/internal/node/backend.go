@@ -64,6 +64,12 @@ func (b *backend) AwaitChange(ctx context.Context, in *feed.Request) { b.shards.
 // RefreshTokens fetches the newest tokens from the default shard. The API calls it before it refuses an unknown token.
 func (b *backend) RefreshTokens(ctx context.Context) error { return b.shards.Refresh(ctx) }
 
+func (b *backend) FormatLevel() uint32 {
+	level, _ := b.fsm.Level()
+	return level
+}
+
+func (b *backend) DefaultQuota() *command.Quota          { return b.shards.DefaultQuota() }
 func (b *backend) Ready() error                          { return b.shards.Ready() }
 func (b *backend) ClusterID() string                     { return b.shards.ClusterID() }
 func (b *backend) Limits() []*command.RateLimit          { return b.shards.Limits() }

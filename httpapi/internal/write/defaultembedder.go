@@ -11,11 +11,11 @@ import (
 )
 
 // applyDefaultEmbedder sets the default embedder on a collection that the command is about to create, unless the
-// client sends vectors or a dimension and so makes its own embeddings. If another write creates the collection
+// client sends vectors of its own or a dimension, and so makes the embeddings. If another write creates the collection
 // between this check and the command, that write's choice stands.
 func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error {
 	name := o.w.opts.DefaultEmbedder
-	if name == "" || len(p.vectors.slots) > 0 || o.ExistingCollection {
+	if name == "" || o.ExistingCollection || o.w.hasClientVectors(p, name) {
 		return nil
 	}
 	mutations := mutationsOf(p.command)

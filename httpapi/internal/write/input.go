@@ -73,8 +73,12 @@ func (b *Builder) PutDocument(id string, in *wire.DocumentInput) (*command.Mutat
 	if doc.Metadata, err = snippet.CanonicalMetadata(b.field("metadata"), in.Metadata); err != nil {
 		return nil, err
 	}
+	first := len(b.vectors.slots)
 	if doc.Snippets, err = b.snippets(in, &doc.Metric); err != nil {
 		return nil, err
+	}
+	for i := first; i < len(b.vectors.slots); i++ {
+		b.vectors.slots[i].exported = in.CreatedAt != nil
 	}
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PutDocument{PutDocument: doc}}, nil
 }
@@ -155,7 +159,7 @@ func (b *Builder) snippet(
 	if !has && in.Model != "" {
 		return nil, b.wrong(path+"model", "names the model of a vector, and there is no vector")
 	}
-	return s, nil
+	return s, b.noteProvenance(path, in, s, has)
 }
 
 // content checks a text. An empty one can't be embedded or found; as a rule the

@@ -9,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -17,6 +18,8 @@ type Proposal struct {
 	collection string
 	command    *command.Command
 	vectors    vectors
+	// Vectors says what Submit has done with vectors that it could not simply take.
+	Vectors wire.VectorReport
 }
 
 // NewProposal returns the proposal of the one mutation that b has built.
@@ -69,13 +72,15 @@ func (o *Operation) propose(ctx context.Context, p *Proposal) (*command.Result, 
 	if err := apierr.Refusal(result, p.command.GetBatch() != nil); err != nil {
 		return nil, err
 	}
+	o.Vectors = p.Vectors
 	return result, nil
 }
 
 // Submit sends a command through the log, limited to the documents that the request may
 // touch. If the collection's metric changes while the vectors are prepared, it prepares and
 // proposes them once more. Likewise, it makes the documents' keys again if the collection
-// has the other kind of ids than this node assumed.
+// has the other kind of ids than this node assumed. During an upgrade it repeats a command without the
+// marks on its vectors.
 //
 // Unlike Propose, it returns a refusal as a result, and leaves the receipt alone, so it may be called concurrently.
 func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, error) {
@@ -95,8 +100,11 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	state := contract.Consistency{Level: contract.Local}
-	for metricRetried, idsRetried := false, false; ; {
+	for metricRetried, idsRetried, mayMark := false, false, true; ; {
 		setKeys(p.command, perOwner)
+		if err := o.resolveProvenance(ctx, p, mayMark); err != nil {
+			return nil, &contract.NotAppliedError{Cause: err}
+		}
 		if err := w.prepareVectors(ctx, p, state); err != nil {
 			return nil, &contract.NotAppliedError{Cause: err}
 		}
@@ -113,6 +121,8 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 			metricRetried, state = true, contract.Consistency{Level: contract.Session, MinIndex: result.GetIndex()}
 		case err == nil && outcome == command.Outcome_IDS_CONFLICT && !idsRetried:
 			idsRetried, perOwner = true, !perOwner
+		case errors.Is(err, command.ErrLevel) && contract.Outcome(err) == contract.OutcomeNotApplied && p.marksVectors():
+			mayMark = false
 		default:
 			return result, err
 		}

@@ -53,6 +53,7 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 	if u.result.Documents == 0 {
 		return nil, u.nothingStored()
 	}
+	u.result.Notes = append(u.result.Notes, u.result.Explain()...)
 	if err := u.handleStale(ctx); err != nil {
 		return nil, err
 	}

@@ -158,6 +158,7 @@ func (u *upload) step(ctx context.Context, p *Proposal) (*command.Result, error)
 	if err := apierr.Refusal(result, false); err != nil {
 		return nil, err
 	}
+	u.result.Add(p.Vectors)
 	if u.applied++; u.applied == 1 {
 		u.firstWriteMs = append(result.GetItems(), result)[0].GetDocument().GetUpdatedMs()
 	}

@@ -27,6 +27,10 @@ type vectorSlot struct {
 	field     string
 	operation *int
 	changes   int // how many of vectors.changes come before it
+
+	provenance
+	// dropped is set if the vector is left out, for the collection's embedder to make it.
+	dropped bool
 }
 
 // collectionChange is an operation of a batch on the collection itself.
@@ -46,6 +50,9 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 	}
 	metrics := v.metricsFrom(metric)
 	for _, slot := range v.slots {
+		if slot.dropped {
+			continue
+		}
 		got := slot.raw.Dimension()
 		if dimension == 0 {
 			if other := slot.raw.OtherFormat(); slot.packed && mayRefuse && other != "" {

@@ -13,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/parser"
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -110,6 +111,8 @@ type Receipt struct {
 	Index, Term uint64
 	// Replayed is set if the result is that of an earlier request with the same idempotency key.
 	Replayed bool
+	// Vectors is the Proposal.Vectors of a command that was applied.
+	Vectors wire.VectorReport
 }
 
 // Operation is the write of one request.

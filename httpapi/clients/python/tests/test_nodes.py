@@ -11,7 +11,7 @@ from uuid import uuid4
 import pytest
 
 import snipdb
-from snipdb._data import snippets
+from snipdb._data import document, snippets
 
 JANUARY = datetime(2026, 1, 2, tzinfo=timezone.utc)
 FEBRUARY = datetime(2026, 2, 3, tzinfo=timezone.utc)
@@ -103,9 +103,9 @@ def test_put_many(notes: Any) -> None:
     for one in wrong:
         with pytest.raises(ValueError, match="a document is"):
             notes.put_many(one)
-    for document, message in (({"id": ""}, "one character"), ({"id": 5.5}, "not 5.5"), ({"txt": "a"}, "has no txt")):
+    for wrong, message in (({"id": ""}, "one character"), ({"id": 5.5}, "not 5.5"), ({"txt": "a"}, "has no txt")):
         with pytest.raises(ValueError, match=message):
-            notes.put_many([document])
+            notes.put_many([wrong])
 
 
 def test_put_many_from_an_asynchronous_iterable(endpoints: list[str]) -> None:
@@ -329,6 +329,18 @@ def test_tensor() -> None:
             return [*super().__iter__()]
 
     assert snippets(["text"], Tensor([1, -0.5]), None) == [{"content": "text", "vector_base64": "AACAPwAAAL8="}]
+
+
+def test_a_vector_that_was_read_stays_the_embedders() -> None:
+    read = {"content": "text", "vector_base64": "AACAPwAAAL8=", "model": "m", "embedded_by": "embedder"}
+    found = document({"id": "d", "revision": 1, "snippets": [read | {"embedded": True}]})
+    assert found.vectors == [[1, -0.5]]
+    assert snippets(found.texts, found.vectors, None) == [read]
+    assert "embedded_by" not in snippets(found.texts, found.vectors, "mine")[0]
+    vector = found.vectors[0]
+    assert vector is not None
+    vector[0] = 2
+    assert "embedded_by" not in snippets(found.texts, found.vectors, None)[0]
 
 
 @pytest.mark.parametrize("endpoints", [[], "", "ftp://a", "http://a?b", "http://user:password@a"])

@@ -37,7 +37,11 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
             starts.push(i);
             size = 0;
         }
-        const vectorFields = numbers && { vector_base64: (0, vectors_js_1.encodeVector)(numbers), model: model ?? read[i]?.model };
+        const vectorFields = numbers && {
+            vector_base64: (0, vectors_js_1.encodeVector)(numbers),
+            model: model ?? read[i]?.model,
+            embedded_by: read[i]?.embeddedBy && (numbers === read[i].vector && !model ? read[i].embeddedBy : "client"),
+        };
         snippets.push({ content: text, ...vectorFields });
         size += length;
     }

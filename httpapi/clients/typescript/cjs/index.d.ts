@@ -284,6 +284,8 @@ export interface Snippet {
   revision: number;
   /** With the option `vectors`. */
   vector?: Float32Array;
+  /** Who has made the vector, if it has a model. */
+  embeddedBy?: "embedder" | "client";
 }
 
 /** What `update` changes. Absent fields stay. */

@@ -42,7 +42,12 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
       starts.push(i);
       size = 0;
     }
-    const vectorFields = numbers && { vector_base64: encodeVector(numbers), model: model ?? read[i]?.model };
+    const vectorFields = numbers && {
+      vector_base64: encodeVector(numbers),
+      model: model ?? read[i]?.model,
+      // An embedder's vector stays one only if it is put as it was read.
+      embedded_by: read[i]?.embeddedBy && (numbers === read[i].vector && !model ? read[i].embeddedBy : "client"),
+    };
     snippets.push({ content: text, ...vectorFields });
     size += length;
   }

@@ -4,6 +4,7 @@ import { createRequire } from "node:module";
 import test from "node:test";
 import { inspect } from "node:util";
 import { Snipdb } from "snipdb";
+import { documentOf, inputOf } from "../src/documents.js";
 import { jsonOf } from "../src/values.js";
 
 const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
@@ -121,4 +122,12 @@ test("a partial listing names the missing shards", async () => {
   const notes = new Snipdb({ endpoints: "n1", fetch }).collection("notes");
   await notes.list({ partial: true, onMissingShards: (shards) => missing.push(...shards) }).next();
   assert.deepEqual(missing, ["true"]);
+});
+
+test("a vector that was read stays the embedder's", () => {
+  const snippet = { content: "text", vector_base64: "AACAPwAAAL8=", model: "m", embedded_by: "embedder" };
+  const read = documentOf({ id: "d", snippets: [snippet] });
+  assert.deepEqual(inputOf(read, undefined).fields.snippets, [snippet]);
+  const own = { ...snippet, embedded_by: "client" };
+  assert.deepEqual(inputOf({ ...read, vector: [1, -0.5] }, undefined).fields.snippets, [own]);
 });

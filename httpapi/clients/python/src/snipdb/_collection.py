@@ -39,7 +39,7 @@ from ._data import (
 )
 from ._errors import Error, PutManyError, error_of
 from ._feed import MAX_WAIT, Feed
-from ._import import Import
+from ._import import Import, warn_of_vectors
 from ._settings import Settings, given
 from ._update_queue import UpdateTicket
 from ._values import as_mapping, identifier, json_value
@@ -670,6 +670,8 @@ class Calls:
             if error.status != 413 or len(parts := [*_parts(texts)]) == 1:
                 raise
             reply = yield from self._put_parts(request, body, parts, query)
+        counts = (int(reply.headers.get(f"x-snipdb-{name}", 0)) for name in ("reembedded", "other-model"))
+        warn_of_vectors(request.path, *counts)
         stored = document(json.loads(reply.body))
         stored.texts = [text["content"] for text in texts]
         stored.embedded = all("vector_base64" in text for text in texts) or (bool(query) and reply.status != 202)

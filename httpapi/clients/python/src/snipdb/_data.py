@@ -210,6 +210,20 @@ def from_base64(text: str) -> list[float]:
     return numbers.tolist()
 
 
+class _ReadVector(list[float]):
+    """A vector of a Document. It remembers who has made it, so that an embedder's stays one when it is put again."""
+
+    packed: str
+    source: dict[str, str]
+
+
+def _read_vector(snippet: Mapping[str, Any]) -> list[float]:
+    vector = _ReadVector(from_base64(snippet["vector_base64"]))
+    vector.packed = snippet["vector_base64"]
+    vector.source = {name: snippet[name] for name in ("model", "embedded_by") if name in snippet}
+    return vector
+
+
 def snippets(texts: list[str], vectors: Any, model: str | None) -> list[dict[str, Any]]:
     """Return the texts as the API takes them. A single text may have its vector without a list around it."""
     if vectors is None:
@@ -228,6 +242,8 @@ def snippets(texts: list[str], vectors: Any, model: str | None) -> list[dict[str
             snippet["vector_base64"] = to_base64(vector)
             if model:
                 snippet["model"] = model
+            elif isinstance(vector, _ReadVector) and vector.packed == snippet["vector_base64"]:
+                snippet |= vector.source
         found.append(snippet)
     return found
 
@@ -258,7 +274,7 @@ def document(raw: Mapping[str, Any]) -> Document:
     found = raw.get("snippets") or []
     vectors = None
     if any("vector_base64" in snippet for snippet in found):
-        vectors = [from_base64(s["vector_base64"]) if "vector_base64" in s else None for s in found]
+        vectors = [_read_vector(s) if "vector_base64" in s else None for s in found]
     return Document(
         id=raw["id"],
         texts=[snippet["content"] for snippet in found],

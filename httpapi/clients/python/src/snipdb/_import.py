@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ._calls import Reply, Request, Steps, to_json
-from ._cluster import retry_of
+from ._cluster import log, retry_of
 from ._errors import Error, error_of
 
 # A node sends each line's result while later lines are still arriving, but httpx reads no response until it has sent
@@ -51,7 +51,7 @@ class Import(Request):
         """Take the results, in the order of the lines. It is a success if there is at least one."""
         if reply.status != 200:
             return reply
-        done, revision, failed = 0, 0, None
+        done, revision, failed, reembedded, other_model = 0, 0, None, 0, 0
         for text in reply.body.split(b"\n")[:-1]:  # after the last line end, there is nothing or half a line
             result = json.loads(text)
             code = result.get("code", "")
@@ -61,11 +61,14 @@ class Import(Request):
                 break
             if result["status"] < 300:
                 revision = max(revision, result["revision"])  # the nodes write the lines concurrently
+                reembedded += result.get("reembedded", 0)
+                other_model += result.get("other_model", 0)
             elif result["status"] == 413:
                 self.too_large.append(self.lines[done])
             else:
                 self.refused.append(_refusal(result, self.lines[done][0]))
             done += 1
+        warn_of_vectors(self.path, reembedded, other_model)
         self.lines = self.lines[done:]
         self.size = sum(len(line) + 1 for _, line in self.lines)
         self.in_doubt = bool(self.lines)
@@ -78,3 +81,11 @@ class Import(Request):
 
 def _refusal(result: dict[str, Any], id: str) -> Error:
     return error_of(result, result.get("detail", ""), outcome="not_applied", status=result["status"], id=id)
+
+
+def warn_of_vectors(path: str, reembedded: int, other_model: int) -> None:
+    """Log the vectors of a write that the collection could not simply take."""
+    if reembedded:
+        log.warning("%s: %d vectors of an embedder were left out, for the collection's to make", path, reembedded)
+    if other_model:
+        log.warning("%s: %d vectors name another model than the collection's embedder has", path, other_model)

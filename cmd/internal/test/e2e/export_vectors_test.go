@@ -1,0 +1,74 @@
+package e2e
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// An export has a small document, one that is too large for a line of an import, and a client's own vector. It goes
+// into collections with the same model and with another one.
+func TestAnExportKeepsWhoseItsVectorsAre(t *testing.T) {
+	t.Parallel()
+	same, other := newModelServer(t), newModelServer(t)
+	other.model = "other"
+	yaml := same.config("same") + strings.Replace(other.embedder("other"), "model: words", "model: other", 1)
+	base, stop := runningWith(t, yaml, t.TempDir(), nodetest.Log(t))
+	defer stop()
+	s, collections := shell{t: t, base: base}, base+"/v1/collections/"
+	const owner, large = `"owner":{"type":"agent","id":"a1"}`, 500
+	var texts []string
+	for i := range large {
+		texts = append(texts, fmt.Sprintf(`"%d %s"`, i, strings.Repeat("word ", 180)))
+	}
+	s.run(0, "", "collection create first --embedder same --quota-bytes 1MB")
+	s.run(0, `{`+owner+`,"content":"a text"}`, "doc put first small")
+	s.run(0, `{`+owner+`,"content":[`+strings.Join(texts, ",")+`]}`, "doc put first large")
+	s.run(0, `{`+owner+`,"snippets":[{"content":"own","model":"words","vector":[1`+strings.Repeat(",0", 31)+`]}]}`,
+		"doc put first own")
+	waitEmbedded(t, collections+"first", 0)
+	file := filepath.Join(t.TempDir(), "first.ndjson")
+	s.run(0, "", "export first "+file)
+	usage := s.run(0, "", "collection usage first -o json")
+
+	if out := s.run(0, "", "import copy "+file); strings.Contains(out, "again") {
+		t.Errorf("the import with the same model says:\n%s", out)
+	}
+	waitEmbedded(t, collections+"copy", 0)
+	if _, again := same.times(); again > 0 {
+		t.Errorf("the same model has embedded %d texts again", again)
+	}
+	wantText(t, s.run(0, "", "import moved --embedder other "+file), fmt.Sprintf("embeds %d texts again", large+1))
+	waitEmbedded(t, collections+"moved", 0)
+	for name, model := range map[string]string{"copy": "words", "moved": "other"} {
+		if got := s.run(0, "", "collection usage -o json "+name); got != usage {
+			t.Errorf("the usage of %s is %s, and was %s", name, got, usage)
+		}
+		for id, want := range map[string]string{"small": model, "large": model, "own": "words"} {
+			doc := decode[wire.Document](t, []byte(s.run(0, "", "doc get -o json "+name+" "+id)))
+			if got := doc.Snippets[len(doc.Snippets)-1].Model; got != want {
+				t.Errorf("%s of %s has a vector of %q, want %q", id, name, got, want)
+			}
+		}
+	}
+}
+
+func TestSnipctlSetsTheDefaultQuota(t *testing.T) {
+	t.Parallel()
+	base, stop := nodetest.StartIn(t, t.TempDir())
+	defer stop()
+	s := shell{t: t, base: base}
+	s.run(0, "", "limits set --collection notes=100")
+	s.run(0, "", "limits set --default-quota-documents 1")
+	wantText(t, s.run(0, "", "limits set --default-quota-bytes 1KiB"), "notes", "default quota: 1 documents and 1.0KiB")
+	s.run(0, "", "limits set --collection news=100")
+	wantText(t, s.run(0, "", "limits set --none"), "default quota: 1 documents and 1.0KiB")
+	s.token = decode[wire.Token](t, []byte(s.run(0, "", "token create -o json --role admin"))).Token
+	s.token = decode[wire.Token](t, []byte(s.run(0, "", "token create -o json --role write --owner agent/a1"))).Token
+	s.run(0, "one", "doc put new a")
+	wantText(t, s.run(1, `{"id":"b","content":"two"}`, "import new -"), "the quota of collection")
+}

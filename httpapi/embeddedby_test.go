@@ -1,0 +1,167 @@
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// unlimitedModels are namedModels that read texts of any length.
+type unlimitedModels struct{ namedModels }
+
+func (unlimitedModels) TokenLimit(string) (int, func(title, text string) int) { return 0, nil }
+
+// exportedLine is a document as an export has it, with one snippet that has these fields.
+func exportedLine(fields string) string {
+	return `{"id":"d","created_at":"2026-01-01T00:00:00Z","snippets":[{"content":"x",` + fields + `}]}`
+}
+
+// vectorOf says whose vector the document "d" has: "embedder", "client" or "none".
+func (n *node) vectorOf(t *testing.T, headers ...string) string {
+	t.Helper()
+	var doc wire.Document
+	n.want(t, 200, &doc, "GET", notes+"/docs/d?with_embeddings=base64", "", headers...)
+	if s := doc.Snippets[0]; s.Embedded {
+		return s.EmbeddedBy
+	}
+	return "none"
+}
+
+func TestWhatBecomesOfAVectorThatComesBack(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.RootToken, o.Embedders = rootToken, unlimitedModels{} })
+	root := []string{"Authorization", "Bearer " + rootToken}
+	var token wire.Token
+	n.want(t, 201, &token, "POST", "/v1/tokens", ownerTokenOfA9, root...)
+	owner := []string{"Authorization", "Bearer " + token.Token}
+	const (
+		a, b      = `"vector":[1,0,0],"model":"a"`, `"vector":[1,0,0],"model":"b"`
+		local     = `"vector":[1,0,0],"model":"m@sha256:0123456789abcdef"`
+		embedders = `,"embedded_by":"embedder"`
+		clients   = `,"embedded_by":"client"`
+	)
+	var nothing, again, kept = wire.VectorReport{}, wire.VectorReport{Reembedded: 1}, wire.VectorReport{OtherModel: 1}
+	for _, tt := range []struct {
+		name, embedder, snippet string
+		as                      []string
+		want                    string
+		report                  wire.VectorReport
+	}{
+		{"the same model", "a", a + embedders, root, "embedder", nothing},
+		{"another model", "a", b + embedders, root, "none", again},
+		{"another dimension", "a", `"vector":[1,0],"model":"a"` + embedders, root, "none", again},
+		{"no embedder", "", b + embedders, root, "embedder", nothing},
+		{"a client's, of the same model", "a", a + clients, root, "client", nothing},
+		{"a client's, of another model", "a", local + clients, root, "client", nothing},
+		{"an older export, the same model", "a", a, root, "embedder", nothing},
+		{"an older export, another local model", "a", local, root, "none", again},
+		{"an older export, an unknown model", "a", b, root, "client", kept},
+		{"an older export, no embedder", "", a, root, "client", nothing},
+		{"an owner's claim", "a", a + embedders, owner, "none", again},
+		{"an owner's older export", "a", a, owner, "none", again},
+		{"an owner's claim, no embedder", "", a + embedders, owner, "client", nothing},
+		{"an owner's own", "a", a + clients, owner, "client", nothing},
+	} {
+		line := exportedLine(tt.snippet)
+		batch := `{"operations":[{"op":"put_doc","id":"d","doc":` + strings.Replace(line, `"id":"d",`, "", 1) + `}]}`
+		for _, r := range []struct{ method, path, body, media string }{
+			{"PUT", "/docs/d", line, wire.TypeJSON},
+			{"POST", "/batch", batch, wire.TypeJSON},
+			{"POST", "/import?results=errors", line, wire.TypeNDJSON},
+			{"POST", "/files?name=export.ndjson", line, wire.TypeFile},
+		} {
+			n.want(t, 201, nil, "PUT", notes, fmt.Sprintf(`{"embedder":%q}`, tt.embedder), root...)
+			got := n.do(t, r.method, notes+r.path, r.body, slices.Concat(tt.as, []string{"Content-Type", r.media})...)
+			var report wire.VectorReport
+			if err := json.Unmarshal(got.body, &report); err != nil {
+				t.Fatal(err)
+			}
+			if r.media == wire.TypeJSON {
+				report.Reembedded, _ = strconv.Atoi(got.header.Get(wire.HeaderReembedded))
+				report.OtherModel, _ = strconv.Atoi(got.header.Get(wire.HeaderOtherModel))
+			}
+			if whose := n.vectorOf(t, root...); whose != tt.want || report != tt.report {
+				t.Errorf("%s, %s: the vector is %s, want %s; the response is %v %s", tt.name, r.path, whose, tt.want,
+					got.header, got.body)
+			}
+			n.want(t, 204, nil, "DELETE", notes, "", root...)
+		}
+	}
+}
+
+func TestAReturningVectorMeetsTheCollectionAsItIsThen(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = unlimitedModels{}, "a" })
+	const ofB = `{"snippets":[{"content":"x","vector":[1,0,0],"model":"b","embedded_by":"embedder"}]}`
+	check := func(when, want string) {
+		t.Helper()
+		if got := n.vectorOf(t); got != want {
+			t.Errorf("%s: the vector is %s, want %s", when, got, want)
+		}
+	}
+	n.want(t, 201, nil, "PUT", notes+"/docs/d", ofB)
+	check("a new collection gets the default embedder", "none")
+	n.want(t, 200, nil, "POST", notes+"/batch",
+		`{"operations":[{"op":"put_collection","collection":{"embedder":"b"}},{"op":"put_doc","id":"d","doc":`+ofB+`}]}`)
+	check("a batch changes the embedder first", "embedder")
+	n.want(t, 409, nil, "PUT", notes, `{"embedder":"a"}`)
+	n.want(t, 200, nil, "PATCH", notes+"/docs/d", `{"title":"new"}`)
+	check("a new title", "none")
+	n.want(t, 202, nil, "POST", notes+"/reembed", `{}`)
+	n.want(t, 200, nil, "PUT", notes+"/docs/d", ofB)
+	check("during a reembed", "none")
+	// Only an export is taken for an embedder's by the name of its model.
+	n.want(t, 200, nil, "PUT", notes+"/docs/d", strings.Replace(ofB, `,"embedded_by":"embedder"`, "", 1))
+	check("an ordinary write", "client")
+}
+
+func TestAVectorComesBackDuringAnUpgrade(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.Embedders = unlimitedModels{} })
+	n.onPropose = func(_ context.Context, c *command.Command) error {
+		if _, err := command.Encode(c, command.ByEmbedderLevel-1); err != nil {
+			return &contract.NotAppliedError{Cause: err}
+		}
+		return nil
+	}
+	for _, tt := range [][3]string{{"a", "embedder", "none"}, {"", "embedder", "client"}, {"a", "client", "client"}} {
+		n.want(t, 201, nil, "PUT", notes, fmt.Sprintf(`{"embedder":%q}`, tt[0]))
+		n.want(t, 201, nil, "PUT", notes+"/docs/d", exportedLine(`"vector":[1,0,0],"model":"a","embedded_by":"`+tt[1]+`"`))
+		if got := n.vectorOf(t); got != tt[2] {
+			t.Errorf("%v: the vector is %s", tt, got)
+		}
+		n.want(t, 204, nil, "DELETE", notes, "")
+	}
+}
+
+func TestExportsAndTheFeedSayWhoseAVectorIs(t *testing.T) {
+	n := startNode(t, nil)
+	for _, whose := range []string{"embedder", "client"} {
+		mark := `"embedded_by":"` + whose + `"`
+		n.do(t, "PUT", notes+"/docs/d", exportedLine(`"vector":[1,0,0],"model":"a",`+mark))
+		for _, path := range []string{
+			"/export", "/changes?with_embeddings=base64", "/docs/d/snippets?with_embeddings=base64",
+		} {
+			if a := n.want(t, 200, nil, "GET", notes+path, ""); !bytes.Contains(a.body, []byte(mark)) {
+				t.Errorf("%s lacks %s: %s", path, mark, a.body)
+			}
+		}
+	}
+	if a := n.do(t, "GET", notes+"/export", "", "User-Agent", "snipctl/v1"); bytes.Contains(a.body, []byte("embedded_by")) {
+		t.Errorf("an older snipctl can't import %s", a.body)
+	}
+	for _, wrong := range []string{
+		`"embedded_by":"client"`, `"vector":[1,0,0],"embedded_by":"embedder"`, `"vector":[1,0,0],"embedded_by":"me"`,
+	} {
+		a := n.want(t, 422, nil, "PUT", notes+"/docs/d", exportedLine(wrong))
+		if field := a.problem(t).Field; field != "snippets[0].embedded_by" {
+			t.Errorf("%s: %s", wrong, a.body)
+		}
+	}
+}

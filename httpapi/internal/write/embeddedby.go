@@ -1,0 +1,154 @@
+package write
+
+import (
+	"context"
+	"regexp"
+	"slices"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// An embedder's vectors leave the database in exports and reads, and come back in writes. This file decides what becomes
+// of them, because the state machine knows only the names of embedders, and not their models. The rules are in the
+// section "Embeddings" of httpapi/README.md.
+
+// provenance is what a request says about where the vector of a snippet comes from.
+type provenance struct {
+	// snippet is the vector's snippet in the command; nil for a patch or for embeddings, which can't say anything.
+	snippet           *command.SnippetInput
+	model, embeddedBy string
+	// exported is set if the document has its creation time, as every line of an export has.
+	exported bool
+}
+
+// inferred reports whether the vector may be from an export of a release that had no embedded_by.
+func (p *provenance) inferred() bool { return p.embeddedBy == "" && p.exported && p.model != "" }
+
+// localModel matches the name of a model that runs in a server, which ends with the fingerprint of its weights.
+var localModel = regexp.MustCompile(`@sha256:[0-9a-f]{16}$`)
+
+// noteProvenance validates embedded_by, and records it for the vector that was added last, if the snippet has one.
+func (b *Builder) noteProvenance(path string, in *wire.SnippetInput, s *command.SnippetInput, hasVector bool) error {
+	switch field := path + "embedded_by"; {
+	case !slices.Contains([]string{"", wire.EmbeddedByEmbedder, wire.EmbeddedByClient}, in.EmbeddedBy):
+		return b.wrong(field, "must be embedder or client, not %.40q", in.EmbeddedBy)
+	case in.EmbeddedBy != "" && !hasVector:
+		return b.wrong(field, "says who has made a vector, and there is no vector")
+	case in.EmbeddedBy == wire.EmbeddedByEmbedder && in.Model == "":
+		return b.wrong(field, "is embedder, so the vector needs the model with which it was read")
+	case hasVector:
+		last := &b.vectors.slots[len(b.vectors.slots)-1]
+		last.provenance = provenance{snippet: s, model: in.Model, embeddedBy: in.EmbeddedBy}
+	}
+	return nil
+}
+
+// isEmbedders reports whether an embedder has made a vector that is written to a collection.
+func (w *Writer) isEmbedders(v *vectorSlot, coll *snippet.Collection) bool {
+	if v.inferred() {
+		return localModel.MatchString(v.model) || w.hasModel(coll, v)
+	}
+	return v.embeddedBy == wire.EmbeddedByEmbedder
+}
+
+// hasModel reports whether a collection's embedder makes vectors like this one.
+func (w *Writer) hasModel(coll *snippet.Collection, v *vectorSlot) bool {
+	e := w.opts.Embedders
+	switch {
+	case coll.Embedder == "":
+		return false
+	case e == nil || e.Dimensions(coll.Embedder) == 0: // only other nodes have the embedder
+		return v.model == coll.Model
+	}
+	return e.Dimensions(coll.Embedder) == v.raw.Dimension() && e.CheckModel(coll.Embedder, v.model) == nil
+}
+
+// mayJoin reports whether an embedder's vector may be stored in a collection that has an embedder. The embedder's model
+// isn't enough: the configuration may have changed since the stored vectors were made, or they are being replaced.
+func (w *Writer) mayJoin(coll *snippet.Collection, v *vectorSlot) bool {
+	if !w.hasModel(coll, v) || coll.StaleBelow > 0 {
+		return false
+	}
+	return coll.Embedded == 0 || coll.Model == v.model || w.opts.Embedders.CheckModel(coll.Embedder, coll.Model) == nil
+}
+
+// hasClientVectors reports whether a write has vectors of a client's own, if its collection gets an embedder.
+func (w *Writer) hasClientVectors(p *Proposal, embedder string) bool {
+	coll := &snippet.Collection{Embedder: embedder}
+	return slices.ContainsFunc(p.vectors.slots, func(v vectorSlot) bool { return !w.isEmbedders(&v, coll) })
+}
+
+// resolveProvenance marks the embedders' vectors in the command or leaves them out, and fills p.Vectors. Without
+// mayMark, the command stays below command.ByEmbedderLevel. It may be called again for the same proposal.
+func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal, mayMark bool) error {
+	p.Vectors = wire.VectorReport{}
+	var states []snippet.Collection
+	for i := range p.vectors.slots {
+		v := &p.vectors.slots[i]
+		if v.embeddedBy == "" && !v.inferred() {
+			continue
+		}
+		v.dropped, v.snippet.Model, v.snippet.ByEmbedder = false, v.model, nil
+		if v.embeddedBy == wire.EmbeddedByClient {
+			if mayMark {
+				v.snippet.ByEmbedder = new(false)
+			}
+			continue
+		}
+		if states == nil {
+			// Nothing checks the model later, so a state that lacks a change of the embedder won't do.
+			now, err := query.CollectionAt(ctx, o.w.node, p.collection, contract.Linearizable)
+			if err != nil {
+				return err
+			}
+			states = collectionStates(now, p.command)
+		}
+		// An owner's claim is never believed, because it would make any data free of quota.
+		believed := mayMark && o.Scope.IsZero()
+		switch coll := &states[v.changes]; {
+		case !o.w.isEmbedders(v, coll):
+			if coll.Embedder != "" {
+				p.Vectors.OtherModel++
+			}
+		case believed && (coll.Embedder == "" || o.w.mayJoin(coll, v)):
+			v.snippet.ByEmbedder = new(true)
+		case coll.Embedder != "": // without one, nobody could make the vector again, so it is kept as a client's
+			v.dropped, v.snippet.Model, v.snippet.Vector = true, "", nil
+			p.Vectors.Reembedded++
+		}
+	}
+	return nil
+}
+
+// marksVectors reports whether a command needs command.ByEmbedderLevel.
+func (p *Proposal) marksVectors() bool {
+	return slices.ContainsFunc(p.vectors.slots, func(v vectorSlot) bool {
+		return v.snippet != nil && v.snippet.ByEmbedder != nil
+	})
+}
+
+// collectionStates returns the embedder and the stored vectors of a collection before each change that a command makes
+// to it, and after the last. now is nil if it doesn't exist.
+func collectionStates(now *snippet.Collection, c *command.Command) []snippet.Collection {
+	var coll snippet.Collection
+	if now != nil {
+		coll = *now
+	}
+	states := []snippet.Collection{coll}
+	for _, m := range mutationsOf(c) {
+		switch put := m.GetPutCollection(); {
+		case m.GetDeleteCollection() != nil:
+			coll = snippet.Collection{}
+		case put == nil:
+			continue
+		case put.Embedder != nil:
+			coll.Embedder = put.GetEmbedder()
+		}
+		states = append(states, coll)
+	}
+	return states
+}

@@ -1,0 +1,39 @@
+package wire
+
+import "fmt"
+
+// The values of a snippet's embedded_by.
+const (
+	EmbeddedByEmbedder = "embedder"
+	EmbeddedByClient   = "client"
+)
+
+// VectorReport counts the vectors of a write that a collection with an embedder could not simply take.
+type VectorReport struct {
+	// Reembedded is how many vectors of an embedder were left out, so that the collection's embedder makes them.
+	Reembedded int `json:"reembedded,omitempty"`
+	// OtherModel is how many vectors of an export were stored as a client's although they name another model than the
+	// embedder's. An export without embedded_by doesn't say whether they can be made again.
+	OtherModel int `json:"other_model,omitempty"`
+}
+
+// Add adds the counts of another write.
+func (r *VectorReport) Add(more VectorReport) {
+	r.Reembedded += more.Reembedded
+	r.OtherModel += more.OtherModel
+}
+
+// Explain returns a sentence for each count that is not 0.
+func (r VectorReport) Explain() (notes []string) {
+	if r.Reembedded > 0 {
+		notes = append(notes, fmt.Sprintf("the collection's embedder embeds %d texts again, unless it has their vectors: "+
+			"those that were sent are of another model, or came with a token for one owner, or during an upgrade or a "+
+			"reembed", r.Reembedded))
+	}
+	if r.OtherModel > 0 {
+		notes = append(notes, fmt.Sprintf("%d vectors name another model than the collection's embedder has, so "+
+			"searches by text can't compare them; they are kept, because they may be a client's own. To replace all "+
+			"vectors: snipctl collection reembed", r.OtherModel))
+	}
+	return notes
+}
