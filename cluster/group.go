@@ -285,6 +285,9 @@ func (g *Group) ReadIndex(ctx context.Context, c contract.Consistency) (stamp co
 	if !slices.Contains(readLevels, c.Level) {
 		return contract.ReadStamp{}, fmt.Errorf("cluster: unknown consistency level %q", c.Level)
 	}
+	if c.Reached != 0 {
+		return contract.ReadStamp{Index: c.Reached}, g.fencing.checkServing()
+	}
 	start := time.Now()
 	defer func() { g.metrics.read(c.Level, time.Since(start), err) }()
 	ctx, cancel := withTimeout(ctx, readTimeout)

@@ -1,11 +1,15 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -46,5 +50,34 @@ func TestVerbatimSnippetsAreTheText(t *testing.T) {
 		if strings.Join(got, "") != text || slices.ContainsFunc(got, func(s string) bool { return len(s) > 2000 }) {
 			t.Errorf("%.40q became %d snippets: %.40q", text, len(got), got)
 		}
+	}
+}
+
+// cancellingModel ends a request when it counts tokens.
+type cancellingModel struct {
+	oneEmbedder
+	cancel  func()
+	counted int
+}
+
+func (m *cancellingModel) TokenLimit(string) (int, func(title, text string) int) {
+	return 256, func(string, string) int {
+		m.counted++
+		m.cancel()
+		return 1
+	}
+}
+
+// An upload reads its collection once, and stores nothing if its request ends while its snippets are measured.
+func TestAnUploadEndsWithItsRequestWhileItIsSplit(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	model := &cancellingModel{cancel: cancel}
+	n := startNode(t, func(o *settings) { o.Embedders = model })
+	views := 0
+	n.onView = func(context.Context, contract.Consistency) error { views++; return nil }
+	o := n.server.writer.Begin(ctx, write.Request{Collection: "c"})
+	_, err := o.Upload(ctx, write.File{Name: "a.txt", Data: []byte(longText(100))})
+	if !errors.Is(err, contract.ErrExpired) || o.Begun || model.counted != 1 || views != 1 {
+		t.Errorf("%v, after %d snippets and %d views; begun: %v", err, model.counted, views, o.Begun)
 	}
 }

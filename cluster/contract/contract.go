@@ -30,6 +30,10 @@ type Consistency struct {
 	MaxStaleness time.Duration
 	// MinIndex is for Session.
 	MinIndex uint64
+	// Reached, unless it is 0, is the index of a view that the same request has opened on this node with the same
+	// consistency. That index satisfies the consistency, so a further read of this node's shard needn't ask or wait
+	// again. It means nothing to other nodes, and is not sent to them.
+	Reached uint64 `json:"-"`
 }
 
 // ReadStamp is the state that a read must be made from.

@@ -153,14 +153,37 @@ func (m *model) wrongLength(length int) error {
 
 // inputs turns texts into the model's input, in place: the prefix, the document's title, and the text.
 func (m *model) inputs(texts []snippet.NumberedText) []snippet.NumberedText {
+	var title, short string // consecutive texts often have the same title
 	for i := range texts {
 		t := &texts[i]
-		if t.Title != "" {
-			t.Content = t.Title + "\n" + t.Content
+		if t.Title != title {
+			title, short = t.Title, m.shortTitle(t.Title)
+		}
+		if short != "" {
+			t.Content = short + "\n" + t.Content
 		}
 		t.Content = m.DocumentPrefix + t.Content
 	}
 	return texts
+}
+
+// shortTitle cuts a title so that a third of the model's input is left for the text. A title that filled the input
+// would give all snippets of its document the same vector.
+func (m *model) shortTitle(title string) string {
+	title = cut(title, m.MaxBytes*2/3)
+	room := m.MaxTokens - m.MaxTokens/3
+	if m.local == nil && room > 0 {
+		const bytesPerToken = 4 // in English; the tokenizer of a model server is unknown
+		return cut(title, room*bytesPerToken)
+	}
+	for m.local != nil && title != "" {
+		tokens := m.local.CountTokens(m.DocumentPrefix + title)
+		if tokens <= room {
+			break
+		}
+		title = cut(title, len(title)*room/tokens)
+	}
+	return title
 }
 
 // batch embeds texts, and reports the outcome to the circuit breaker. The caller has checked that the gate is open.

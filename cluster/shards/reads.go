@@ -157,7 +157,7 @@ func (s *Shards) localConsistency(c contract.Consistency) contract.Consistency {
 	switch {
 	case c.Level != contract.Session:
 	case c.MinIndex > 0:
-		c = contract.Consistency{Level: contract.Linearizable}
+		c = contract.Consistency{Level: contract.Linearizable, Reached: c.Reached}
 	default:
 		c.MinIndex = s.lastWriteIndex.Load()
 	}

@@ -57,6 +57,7 @@ func (s *Shards) distributedSearch(
 		if missing := partial.missing(); result != nil && len(missing) > 0 {
 			result.MissingShards, result.Exact = missing, false
 		}
+		c.Reached = 0 // another attempt may need a newer state of this node's shard
 		if errors.Is(err, errSearchLost) {
 			if lost++; lost < searchAttempts {
 				continue
@@ -122,7 +123,9 @@ func (s *Shards) searchOnce(
 	}
 	all := make([]rank.Shard, len(searches))
 	for i, search := range searches {
-		all[i] = search
+		if all[i] = search; search.shard == s.o.Name {
+			search.query.Consistency.Reached = index
+		}
 	}
 	result, err = rank.ScatterGather(ctx, q, coll.Metric, all, validate)
 	return result, index, term, err

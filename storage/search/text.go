@@ -16,8 +16,7 @@ import (
 // prepareText takes the state of the text index.
 func (x *searcher) prepareText(words *textindex.Search) error {
 	if words.Analyzer() == text.None {
-		return &snippet.FieldError{Field: "text",
-			Reason: `can't be searched for: the collection has the analyzer "none", which indexes no text`}
+		return snippet.NoTextIndex()
 	}
 	a, err := text.New(words.Analyzer())
 	if err != nil {

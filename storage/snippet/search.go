@@ -266,3 +266,8 @@ func (s *Search) Normalize() error {
 	}
 	return nil
 }
+
+// NoTextIndex returns the error of a search for words in a collection with AnalyzerNone.
+func NoTextIndex() error {
+	return fieldErrorf("text", `can't be searched for: the collection has the analyzer "none", which indexes no text`)
+}

@@ -119,6 +119,18 @@ func TestModelFlag(t *testing.T) {
 	wantWarning(t, base+notes, "--model")
 }
 
+// The model must read a text even if its title alone would fill the window.
+func TestALongTitleLeavesRoomForTheText(t *testing.T) {
+	t.Parallel()
+	base, _ := startWith(t, modelConfig(t, "n1", t.TempDir(), "", "--model", berttest.Encoder(1).Write(t)))
+	title := strings.Repeat("x ", 2*berttest.MaxTokens)
+	nodetest.Request(t, "PUT", base+notes+"/docs/a?wait=embedded", `{"title":"`+title+`","content":["crane","ship"]}`)
+	doc := request[wire.Document](t, "GET", base+notes+"/docs/a?with_embeddings=base64", "")
+	if doc.Title != title || doc.Snippets[0].VectorBase64 == doc.Snippets[1].VectorBase64 {
+		t.Errorf("two texts have the same vector: %+v", doc)
+	}
+}
+
 func TestModelsInTheFile(t *testing.T) {
 	t.Parallel()
 	model := berttest.Encoder(1)

@@ -65,7 +65,11 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 	if r.Scope.IsZero() && len(q.Owners) == 1 { // an application's search for one of its users
 		ctx = fair.WithOwner(ctx, fair.DocumentOwner(q.Owners[0].Type, q.Owners[0].ID))
 	}
-	coll, err := s.settings(ctx, r, q)
+	if err := validate(r.Scope, q); err != nil {
+		return Result{}, err
+	}
+	q.NowMs = s.Now().UnixMilli()
+	coll, err := s.settings(ctx, &r, q)
 	if err != nil {
 		return Result{}, err
 	}
@@ -77,15 +81,6 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 	if err != nil {
 		return Result{}, err
 	}
-	for _, owner := range q.Owners {
-		if err := apierr.AllowOwner(r.Scope, owner); err != nil {
-			return Result{}, err
-		}
-	}
-	if !r.Scope.IsZero() {
-		q.Owners = []snippet.Owner{r.Scope}
-	}
-	q.NowMs = s.Now().UnixMilli()
 	if err := q.Normalize(); err != nil {
 		return Result{}, err
 	}
@@ -109,9 +104,28 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 	return Result{Found: result, Index: index, Term: term, Took: took}, nil
 }
 
+// validate checks a search before it waits or calls a model, which may cost money. It limits the search to the scope,
+// but sets no defaults, because they depend on the collection.
+func validate(scope snippet.Owner, q *snippet.Search) error {
+	for _, owner := range q.Owners {
+		if err := apierr.AllowOwner(scope, owner); err != nil {
+			return err
+		}
+	}
+	if !scope.IsZero() {
+		q.Owners = []snippet.Owner{scope}
+	}
+	check := *q
+	if q.Text != "" && (q.Mode == snippet.ByVector || q.Mode == snippet.Hybrid) {
+		check.Mode = snippet.ByText // an embedder may still add the vector
+	}
+	return check.Normalize()
+}
+
 // settings returns the collection of a search, and gives the search the collection's alpha unless it has its own,
 // and the baseline of its model. The result is nil if there is no such collection, or if no setting can apply.
-func (s *Searcher) settings(ctx context.Context, r Request, q *snippet.Search) (*snippet.Collection, error) {
+// It notes in r which state it has read, so that the search itself doesn't wait for the consistency again.
+func (s *Searcher) settings(ctx context.Context, r *Request, q *snippet.Search) (*snippet.Collection, error) {
 	if q.Text == "" && len(s.BaselineCosines) == 0 {
 		return nil, nil
 	}
@@ -120,6 +134,7 @@ func (s *Searcher) settings(ctx context.Context, r Request, q *snippet.Search) (
 		return nil, err
 	}
 	defer v.Close()
+	r.Consistency.Reached, _ = v.AppliedPosition()
 	coll, err := v.Collection(r.Collection)
 	if coll != nil && coll.Alpha != 0 && q.Alpha == nil {
 		q.Alpha = new(coll.Alpha)
@@ -136,12 +151,14 @@ func (s *Searcher) settings(ctx context.Context, r Request, q *snippet.Search) (
 func (s *Searcher) embedText(
 	ctx context.Context, coll *snippet.Collection, q *snippet.Search,
 ) (warning string, err error) {
-	if coll == nil || coll.Embedder == "" || q.Text == "" ||
-		len(q.Text) > snippet.MaxSearchText || len(q.Vector) > 0 || q.Mode == snippet.ByText {
+	if coll == nil || coll.Embedder == "" || q.Text == "" || len(q.Vector) > 0 || q.Mode == snippet.ByText {
 		return "", nil
 	}
-	if coll.Analyzer == snippet.AnalyzerNone && q.Mode == "" {
-		q.Mode = snippet.ByVector // its text is not indexed
+	if coll.Analyzer == snippet.AnalyzerNone { // its text is not indexed
+		if q.Mode == snippet.Hybrid {
+			return "", snippet.NoTextIndex()
+		}
+		q.Mode = snippet.ByVector
 	}
 	if s.Embedders == nil {
 		err = MissingEmbedder(coll.Embedder)

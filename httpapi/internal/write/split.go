@@ -22,62 +22,77 @@ type modelWindow struct {
 	count func(title, text string) int
 }
 
-// modelWindow returns the window of the collection's model, or of the model that the collection would get. The read is
-// linearizable, because the client may just have created the collection through another node.
-func (w *Writer) modelWindow(ctx context.Context, collection string) (modelWindow, error) {
-	if w.opts.Embedders == nil {
-		return modelWindow{}, nil
-	}
-	newest := contract.Consistency{Level: contract.Linearizable}
-	v, err := w.node.View(ctx, newest)
+// destination returns the collection that a text is split for, or nil, and the window of its model, or of the model
+// that it would get. The read is linearizable, because the client may just have created the collection through another
+// node.
+func (w *Writer) destination(ctx context.Context, collection string) (*snippet.Collection, modelWindow, error) {
+	var window modelWindow
+	coll, err := query.CollectionAt(ctx, w.node, collection, contract.Linearizable)
 	if err != nil {
-		return modelWindow{}, &contract.NotAppliedError{Cause: query.Waited(newest, err)}
-	}
-	defer v.Close()
-	coll, err := v.Collection(collection)
-	if err != nil {
-		return modelWindow{}, &contract.NotAppliedError{Cause: err}
+		return nil, window, &contract.NotAppliedError{Cause: err}
 	}
 	name := w.opts.DefaultEmbedder
 	if coll != nil {
 		name = coll.Embedder
 	}
-	var window modelWindow
-	window.tokens, window.count = w.opts.Embedders.TokenLimit(name)
-	return window, nil
+	if w.opts.Embedders != nil {
+		window.tokens, window.count = w.opts.Embedders.TokenLimit(name)
+	}
+	return coll, window, nil
 }
 
-// minCut is the length below which a snippet is not cut to fit a window. It matters if a title fills the window.
-const minCut = 64
+const (
+	// minCut is the length below which a snippet is not cut to fit a window.
+	minCut = 64
+	// textShare is the fraction of the window that a text may take however long its title is, as in the importer. The
+	// embedder shortens such a title. Cutting the text instead would only make snippets too short to mean anything.
+	textShare = 3
+)
 
-// fit appends a snippet to out, in parts if it exceeds the window. The importer only estimates tokens, and rare texts
-// have more than it expects.
-func (w modelWindow) fit(out []wire.SnippetInput, title string, s wire.SnippetInput) []wire.SnippetInput {
-	if w.count == nil || hasVector(&s) || len(s.Content) < minCut || w.count(title, s.Content) <= w.tokens {
-		return append(out, s)
+// holds reports whether a snippet needs no further cut.
+func (w modelWindow) holds(title, text string) bool {
+	tokens := w.count(title, text)
+	return tokens <= w.tokens || tokens-w.count(title, "") <= w.tokens/textShare
+}
+
+// fit returns the snippets, with those that exceed the window in parts. The importer only estimates tokens, and rare
+// texts have more than it expects. Counting takes time, so the error is contract.ErrExpired if ctx ends.
+func (w modelWindow) fit(ctx context.Context, title string, all []wire.SnippetInput) ([]wire.SnippetInput, error) {
+	if w.count == nil {
+		return all, nil
 	}
-	first, rest := importer.Bisect(s.Content)
-	out = w.fit(out, title, wire.SnippetInput{Content: first})
-	return w.fit(out, title, wire.SnippetInput{Content: rest})
+	out := make([]wire.SnippetInput, 0, len(all))
+	for _, s := range all {
+		if ctx.Err() != nil {
+			return nil, contract.ErrExpired
+		}
+		if hasVector(&s) || len(s.Content) < minCut || w.holds(title, s.Content) {
+			out = append(out, s)
+			continue
+		}
+		first, rest := importer.Bisect(s.Content)
+		parts, err := w.fit(ctx, title, []wire.SnippetInput{{Content: first}, {Content: rest}})
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, parts...)
+	}
+	return out, nil
 }
 
 // fitDocument applies fit to all snippets of a parsed document.
-func (w modelWindow) fitDocument(doc *importer.Document) {
-	if w.count == nil {
-		return
+func (w modelWindow) fitDocument(ctx context.Context, doc *importer.Document) (err error) {
+	if doc.First.Snippets, err = w.fit(ctx, doc.First.Title, doc.First.Snippets); err != nil {
+		return err
 	}
-	doc.Snippets = 0
-	fitGroup := func(group []wire.SnippetInput) (out []wire.SnippetInput) {
-		for _, s := range group {
-			out = w.fit(out, doc.First.Title, s)
+	doc.Snippets = len(doc.First.Snippets)
+	for i := range doc.Rest {
+		if doc.Rest[i], err = w.fit(ctx, doc.First.Title, doc.Rest[i]); err != nil {
+			return err
 		}
-		doc.Snippets += len(out)
-		return out
+		doc.Snippets += len(doc.Rest[i])
 	}
-	doc.First.Snippets = fitGroup(doc.First.Snippets)
-	for i, group := range doc.Rest {
-		doc.Rest[i] = fitGroup(group)
-	}
+	return nil
 }
 
 func hasVector(s *wire.SnippetInput) bool { return s.Vector != nil || s.VectorBase64 != "" }
@@ -85,8 +100,9 @@ func hasVector(s *wire.SnippetInput) bool { return s.Vector != nil || s.VectorBa
 // splitter splits the texts of one command.
 type splitter struct {
 	o *Operation
-	// window is nil until the first text is split.
-	window *modelWindow
+	// window is read when the first text is split.
+	window modelWindow
+	read   bool
 	// bytes is the length of the texts so far. A command can't hold more than MaxCommandBytes, so more isn't split.
 	bytes int
 }
@@ -107,12 +123,14 @@ func (s *splitter) split(ctx context.Context, in *wire.DocumentInput, text strin
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.o.w.opts.MaxTimeout) // the context of an import has no deadline
 	defer cancel()
-	if s.window == nil {
-		w, err := s.o.w.modelWindow(ctx, s.o.Collection)
-		if err != nil {
+	if !s.read && s.o.w.opts.Embedders != nil {
+		if _, s.window, err = s.o.w.destination(ctx, s.o.Collection); err != nil {
 			return nil, err
 		}
-		s.window = &w
+		s.read = true
+	}
+	if ctx.Err() != nil { // a write may have thousands of short texts, each of which is split in the node
+		return nil, contract.ErrExpired
 	}
 	o := importer.SplitOptions{Window: s.window.tokens, Title: in.Title}
 	var parts []string
@@ -125,9 +143,9 @@ func (s *splitter) split(ctx context.Context, in *wire.DocumentInput, text strin
 		parts = importer.CutText(text, o)
 	}
 	for _, part := range parts {
-		out = s.window.fit(out, in.Title, wire.SnippetInput{Content: part})
+		out = append(out, wire.SnippetInput{Content: part})
 	}
-	return out, nil
+	return s.window.fit(ctx, in.Title, out)
 }
 
 // splitTexts returns the document with its texts split into snippets.

@@ -10,7 +10,6 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
-	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/parser"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -62,9 +61,8 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 
 // upload is the state of one call of Upload.
 type upload struct {
-	o     *Operation
-	file  File
-	model modelWindow
+	o    *Operation
+	file File
 
 	items []parser.Item
 	// used is the memory of the items, and reserved how much was reserved for them.
@@ -91,23 +89,28 @@ func (u *upload) free() {
 }
 
 // parse fills u.items.
-func (u *upload) parse(ctx context.Context) (err error) {
+func (u *upload) parse(ctx context.Context) error {
 	o := u.o
-	if u.model, err = o.w.modelWindow(ctx, o.Collection); err != nil {
-		return err
-	}
-	coll, err := query.CollectionAt(ctx, o.w.node, o.Collection, contract.Linearizable)
+	coll, window, err := o.w.destination(ctx, o.Collection)
 	if err != nil {
-		return &contract.NotAppliedError{Cause: err}
+		return err
 	}
 	f := &u.file
 	options := importer.Options{
-		Window: u.model.tokens, Prefix: f.IDPrefix, ID: f.IDField, Title: f.TitleField, Text: f.TextFields,
+		Window: window.tokens, Prefix: f.IDPrefix, ID: f.IDField, Title: f.TitleField, Text: f.TextFields,
 	}
 	options.IDsPerOwner, options.Owner = coll != nil && coll.IDsPerOwner, f.Owner
 	keep := func(item parser.Item) error { return u.keep(ctx, item) }
 	u.result.Notes, err = o.w.opts.Parser.File(ctx, f.Name, f.Data, options, int(o.w.opts.Memory.FileLimit()), keep)
-	return o.w.parserError(err, o.ID, fmt.Sprintf("the file %.200q can't be imported", u.file.Name))
+	if err != nil {
+		return o.w.parserError(err, o.ID, fmt.Sprintf("the file %.200q can't be imported", u.file.Name))
+	}
+	for i := range u.items {
+		if err := window.fitDocument(ctx, &u.items[i].Document); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // keep adds an item, within the node's memory for uploads.

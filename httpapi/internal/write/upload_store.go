@@ -75,7 +75,6 @@ func (u *upload) storeItems(ctx context.Context) error {
 		if u.file.Sync {
 			importer.SetMetadata(&doc.First, uploadField, u.file.fullName())
 		}
-		u.model.fitDocument(doc)
 		large := len(doc.Rest) > 0
 		if large || len(batch) == FileBatchDocuments || bytes+doc.Bytes > fileBatchBytes {
 			if err := u.storeBatch(ctx, batch); err != nil {
