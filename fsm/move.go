@@ -179,7 +179,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 		}
 		if !found {
 			return false, refuse(command.Outcome_WRITE_CONFLICT,
-				"part %d of document %s is missing: send all again", n, snippet.QuoteDocument(d.ID))
+				"part %d of document %s is missing: send all again", n, d.Key())
 		}
 		if err := c.moveSnippets(d, chunk.GetSnippets()); err != nil {
 			return false, err

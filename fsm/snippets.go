@@ -22,7 +22,7 @@ func (c *change) snippetMeta(d *snippet.Document, index int) (*storage.SnippetMe
 	m, err := c.b.SnippetMeta(c.coll.ID, d, index)
 	if err == nil && m == nil {
 		err = fmt.Errorf("fsm: F10 violated: document %s of collection %q has %d snippets, but none at %d",
-			snippet.QuoteDocument(d.ID), c.name, d.SnippetCount, index)
+			d.Key(), c.name, d.SnippetCount, index)
 	}
 	return m, err
 }
@@ -32,7 +32,7 @@ func (c *change) snippet(d *snippet.Document, index int) (*snippet.Snippet, erro
 	s, err := c.b.Snippet(c.coll.ID, d, index, false)
 	if err == nil && s == nil {
 		err = fmt.Errorf("fsm: F10 violated: document %s of collection %q has %d snippets, but no text at %d",
-			snippet.QuoteDocument(d.ID), c.name, d.SnippetCount, index)
+			d.Key(), c.name, d.SnippetCount, index)
 	}
 	return s, err
 }
@@ -210,7 +210,7 @@ func (c *change) putSnippet(in *command.PutSnippet) (*command.Result, error) {
 	switch {
 	case index > d.SnippetCount:
 		return nil, refuse(command.Outcome_SNIPPET_GAP, "document %s has %d snippets: the next index is %d, not %d",
-			snippet.QuoteDocument(d.ID), d.SnippetCount, d.SnippetCount, index)
+			d.Key(), d.SnippetCount, d.SnippetCount, index)
 	case index < d.SnippetCount:
 		if old, err = c.snippetMeta(d, index); err != nil {
 			return nil, err
@@ -294,7 +294,7 @@ func (c *change) patchSnippet(in *command.PatchSnippet) (*command.Result, error)
 		err = c.replaceSnippet(d, index, next, old)
 	case in.Model != nil && !old.Embedded:
 		err = refuse(command.Outcome_INVALID, "snippet %d of document %s has no embedding whose model could change",
-			index, snippet.QuoteDocument(d.ID))
+			index, d.Key())
 	case in.Model != nil:
 		old.Model = model
 		err = c.putMeta(d, index, old)
@@ -308,7 +308,7 @@ func (c *change) patchSnippet(in *command.PatchSnippet) (*command.Result, error)
 // refuseSnippet refuses an index that doesn't exist.
 func refuseSnippet(d *snippet.Document, index int) error {
 	return refuse(command.Outcome_SNIPPET_NOT_FOUND, "document %s has %d snippets: there is none at %d",
-		snippet.QuoteDocument(d.ID), d.SnippetCount, index)
+		d.Key(), d.SnippetCount, index)
 }
 
 // snippetStored stores the document and returns a result with the snippet.
@@ -387,7 +387,7 @@ func (c *change) putEmbeddings(in *command.PutEmbeddings) (*command.Result, erro
 	if n := len(in.GetEmbeddings()); in.GetComplete() && n != d.SnippetCount {
 		return nil, refuse(command.Outcome_EMBEDDING_INDEX,
 			"document %s has %d snippets, and there are %d vectors; nothing was changed",
-			snippet.QuoteDocument(d.ID), d.SnippetCount, n)
+			d.Key(), d.SnippetCount, n)
 	}
 	seen := make(map[uint32]struct{}, len(in.GetEmbeddings()))
 	for _, e := range in.GetEmbeddings() {
@@ -395,7 +395,7 @@ func (c *change) putEmbeddings(in *command.PutEmbeddings) (*command.Result, erro
 		if index >= d.SnippetCount {
 			return nil, refuse(command.Outcome_EMBEDDING_INDEX,
 				"document %s has %d snippets: there is none at %d; nothing was changed",
-				snippet.QuoteDocument(d.ID), d.SnippetCount, index)
+				d.Key(), d.SnippetCount, index)
 		}
 		if _, twice := seen[e.GetIndex()]; twice {
 			return nil, refuse(command.Outcome_INVALID, "index %d is given twice", index)

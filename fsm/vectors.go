@@ -191,7 +191,7 @@ func (c *change) place(d *embeddedDocument, number uint64, guess int) (int, *sto
 	index, ok := d.places[number]
 	if !ok {
 		return 0, nil, fmt.Errorf("fsm: F10 violated: text %d of collection %q belongs to no snippet of document %s",
-			number, c.name, snippet.QuoteDocument(d.ID))
+			number, c.name, d.Key())
 	}
 	m, err := c.snippetMeta(&d.Document, index)
 	return index, m, err

@@ -180,7 +180,7 @@ parts:
 
 // change writes a wire.Change.
 func (w *contentWriter) change(c *feed.Change) error {
-	head := wire.Change{ID: snippet.DocumentID(c.ID), Owner: renderOwner(c.Owner), Deleted: c.Document == nil}
+	head := wire.Change{ID: c.DocumentKey().ID(), Owner: renderOwner(c.Owner), Deleted: c.Document == nil}
 	if err := w.open(head); err != nil {
 		return err
 	}

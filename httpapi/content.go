@@ -114,7 +114,7 @@ func (w *contentWriter) list(
 		}
 		if len(piece) == 0 {
 			return fmt.Errorf("httpapi: document %s has %d snippets, number %d is missing",
-				snippet.QuoteDocument(doc.ID), doc.SnippetCount, from)
+				doc.Key(), doc.SnippetCount, from)
 		}
 		for i := range piece {
 			w.comma(from + i)
@@ -204,15 +204,16 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	if q.After, err = c.exportStart(q.Owner); err != nil {
+	after, err := c.exportStart(q.Owner)
+	if err != nil {
 		return nil, err
 	}
 	coll, err := c.openCollection(v)
 	if err != nil {
 		return nil, err
 	}
-	if !coll.IDsPerOwner {
-		q.After = snippet.DocumentID(q.After)
+	if q.After = string(after); !coll.IDsPerOwner {
+		q.After = after.ID()
 	}
 	_ = http.NewResponseController(c.g.Writer).SetReadDeadline(time.Time{}) // it would end the request
 	w := newContentWriter(c, v, coll, wire.TypeNDJSON)
@@ -247,7 +248,7 @@ func exportDocuments(c *call, v View) (*reply, error) {
 func (w *contentWriter) exportLine(doc *snippet.Document) error {
 	created := jsonbody.Time(doc.CreatedMs)
 	head := wire.DocumentInput{
-		ID:        snippet.DocumentID(doc.ID),
+		ID:        doc.Key().ID(),
 		Owner:     renderOwner(doc.Owner),
 		Title:     doc.Title,
 		Metadata:  doc.Metadata,

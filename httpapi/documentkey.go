@@ -33,7 +33,7 @@ func renderIDs(perOwner bool) string {
 }
 
 // exportStart returns the key after which an export begins, or "". owner is the owner whose documents are exported.
-func (c *call) exportStart(owner snippet.Owner) (key string, err error) {
+func (c *call) exportStart(owner snippet.Owner) (key snippet.Key, err error) {
 	after, err := c.ownerIn(wire.ParamAfterOwnerType, wire.ParamAfterOwnerID)
 	if err != nil {
 		return "", err
@@ -48,7 +48,7 @@ func (c *call) exportStart(owner snippet.Owner) (key string, err error) {
 	if err := snippet.ValidateID(wire.ParamAfter, id); err != nil {
 		return "", apierr.BadParameter(wire.ParamAfter, err)
 	}
-	return snippet.DocumentKey(id, cmp.Or(after, owner)), nil
+	return snippet.KeyOf(id, cmp.Or(after, owner)), nil
 }
 
 // lookup says which documents the request means by their ids.

@@ -382,7 +382,7 @@ func TestDocumentKeysStayInTheServer(t *testing.T) {
 	n.want(t, 403, nil, "PUT", collection+"/docs/p", `{"owner":`+bobJSON+`}`, n.as(ann)...)
 	n.want(t, 403, nil, "POST", collection+"/batch",
 		`{"operations":[{"op":"delete_doc","id":"p","owner":`+bobJSON+`}]}`, n.as(ann)...)
-	forged := idsPlace{after: snippet.DocumentKey("p", snippet.Owner{Type: "agent", ID: "b"})}.cursor()
+	forged := idsPlace{after: snippet.KeyOf("p", snippet.Owner{Type: "agent", ID: "b"})}.cursor()
 	got := n.want(t, 200, nil, "GET", collection+"/docs?id=p&cursor="+url.QueryEscape(forged), "", n.as(ann)...)
 	if strings.Contains(string(got.body), "bob") {
 		t.Errorf("a forged cursor gets %s", got.body)

@@ -73,7 +73,7 @@ func (c *call) changeDocument(m *command.Mutation, err error) (*reply, error) {
 		etag:        doc.GetRevision(),
 	}
 	if rep.status == http.StatusCreated {
-		rep.location = documentPath(doc.GetCollection(), doc.GetId())
+		rep.location = documentPath(doc.GetCollection(), doc.Key())
 	}
 	return rep, nil
 }

@@ -47,7 +47,7 @@ type importLine struct {
 	// placed is closed when before is set.
 	placed chan struct{}
 	// key identifies the line's document.
-	key string
+	key snippet.Key
 	// before is the line before it with the same key, still in flight: the two
 	// must be applied in their order.
 	before *importLine
@@ -82,7 +82,7 @@ type importRun struct {
 	// mu guards inFlight, and makes "still reading, so put it into the queue" one step.
 	mu sync.Mutex
 	// inFlight is the newest line of each document key that is in flight.
-	inFlight map[string]*importLine
+	inFlight map[snippet.Key]*importLine
 	// idsPerOwner is set if the collection had ids per owner when the import began.
 	idsPerOwner bool
 	// newest is the line that was read last; only the reader uses it.
@@ -110,7 +110,7 @@ func importDocuments(x *exchange) (*reply, error) {
 		slots:    make(chan struct{}, x.s.opts.ImportWindow),
 		memory:   semaphore.NewWeighted(x.s.opts.ImportWindowBytes),
 		turn:     semaphore.NewWeighted(1),
-		inFlight: map[string]*importLine{},
+		inFlight: map[snippet.Key]*importLine{},
 	}
 	im.idsPerOwner = x.importsPerOwner()
 	return &reply{written: true}, im.run()
@@ -248,9 +248,9 @@ func (im *importRun) place(line *importLine) {
 	if line.wrong != nil {
 		return
 	}
-	line.key = line.in.ID
+	line.key = snippet.KeyOf(line.in.ID, snippet.Owner{})
 	if owner := line.in.Owner; im.idsPerOwner && owner != nil && im.x.scope.IsZero() {
-		line.key = snippet.DocumentKey(line.in.ID, snippet.Owner{Type: owner.Type, ID: owner.ID})
+		line.key = snippet.KeyOf(line.in.ID, snippet.Owner{Type: owner.Type, ID: owner.ID})
 	}
 	im.mu.Lock()
 	defer im.mu.Unlock()

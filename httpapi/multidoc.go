@@ -50,15 +50,15 @@ func getByIDs(c *call, v View) (*reply, error) {
 // document. It returns where the next page begins.
 func (w *contentWriter) writeByIDs(ids []string, next int) (idsPlace, error) {
 	lookup := w.c.lookup()
-	keys := make([]string, len(ids))
+	keys := make([]snippet.Key, len(ids))
 	for i, id := range ids {
 		keys[i] = lookup.Key(w.coll, id)
 	}
-	if err := w.view.Gather(w.c.ctx(), keys[next:]); err != nil {
+	if err := query.Gather(w.c.ctx(), w.view, keys[next:]); err != nil {
 		return idsPlace{}, err
 	}
 	for written := 0; next < len(keys) && w.size() < contentPageBytes; next++ {
-		doc, err := w.view.Document(w.coll.ID, keys[next])
+		doc, err := query.Document(w.view, w.coll.ID, keys[next])
 		if err != nil {
 			return idsPlace{}, err
 		}

@@ -19,7 +19,7 @@ import (
 type idsPlace struct {
 	next int // the position of an id in the request's list
 	// after is the key of the last document with that id that was returned already, or "".
-	after string
+	after snippet.Key
 }
 
 // cursor returns the cursor of the place.
@@ -27,7 +27,7 @@ func (p idsPlace) cursor() string {
 	if p.after == "" {
 		return cursorOf(idsCursor, strconv.Itoa(p.next))
 	}
-	return cursorOf(idsCursor, strconv.Itoa(p.next)+":"+p.after)
+	return cursorOf(idsCursor, strconv.Itoa(p.next)+":"+string(p.after))
 }
 
 // parseIDsCursor is the inverse of idsPlace.cursor.
@@ -36,11 +36,12 @@ func parseIDsCursor(cursor string, ids []string) (p idsPlace, err error) {
 	if err != nil || text == "" {
 		return p, err
 	}
-	text, p.after, _ = strings.Cut(text, ":")
+	text, after, _ := strings.Cut(text, ":")
+	p.after = snippet.Key(after)
 	p.next, err = strconv.Atoi(text)
 	if err != nil || p.next < 0 || p.next > len(ids) ||
-		p.after != "" && (p.next == len(ids) || snippet.DocumentID(p.after) != ids[p.next] ||
-			snippet.ValidateDocumentKey(wire.ParamCursor, p.after) != nil) {
+		p.after != "" && (p.next == len(ids) || p.after.ID() != ids[p.next] ||
+			snippet.ValidateDocumentKey(wire.ParamCursor, after) != nil) {
 		return p, apierr.Param(wire.ParamCursor, "is of another list of ids")
 	}
 	return p, nil
@@ -56,7 +57,7 @@ func (w *contentWriter) writeAllOwners(ids []string, from idsPlace) (idsPlace, e
 	for i, id := range ids {
 		position[id] = i
 	}
-	positionOf := func(d snippet.Document) int { return position[snippet.DocumentID(d.ID)] }
+	positionOf := func(d snippet.Document) int { return position[d.Key().ID()] }
 	// A listing is sorted by id, so it can be put into the request's order only if it is complete. Otherwise this page
 	// covers fewer ids, and at last only a part of the documents with one id.
 	count := len(ids) - from.next
@@ -68,7 +69,7 @@ func (w *contentWriter) writeAllOwners(ids []string, from idsPlace) (idsPlace, e
 		var err error
 		page, err = query.Documents(w.c.ctx(), w.view, w.coll, snippet.ListQuery{
 			IDs:   slices.Sorted(slices.Values(ids[from.next : from.next+count])),
-			After: from.after, Order: snippet.ByID, Limit: snippet.MaxPage, NowMs: w.c.nowMs(),
+			After: string(from.after), Order: snippet.ByID, Limit: snippet.MaxPage, NowMs: w.c.nowMs(),
 		})
 		if err != nil {
 			return from, err
@@ -88,7 +89,7 @@ func (w *contentWriter) writeAllOwners(ids []string, from idsPlace) (idsPlace, e
 		if err := w.document(&found[i], w.c.query.withSnippets); err != nil {
 			return from, err
 		}
-		end = idsPlace{next: positionOf(found[i]), after: found[i].ID}
+		end = idsPlace{next: positionOf(found[i]), after: found[i].Key()}
 	}
 	if page.NextCursor != "" {
 		return end, nil

@@ -41,7 +41,7 @@ func renderOwner(o snippet.Owner) *wire.Owner {
 func renderDocument(collection string, d *snippet.Document) wire.Document {
 	return wire.Document{
 		Collection:   collection,
-		ID:           snippet.DocumentID(d.ID),
+		ID:           d.Key().ID(),
 		Owner:        renderOwner(d.Owner),
 		Title:        d.Title,
 		Metadata:     jsonbody.Metadata(d.Metadata),
@@ -57,7 +57,7 @@ func renderDocument(collection string, d *snippet.Document) wire.Document {
 func renderResultDocument(d *command.ResultDocument) wire.Document {
 	return wire.Document{
 		Collection:   d.GetCollection(),
-		ID:           snippet.DocumentID(d.GetId()),
+		ID:           d.Key().ID(),
 		Owner:        renderOwner(write.OwnerOf(d.GetOwner())),
 		Title:        d.GetTitle(),
 		Metadata:     jsonbody.Metadata(d.GetMetadata()),
@@ -175,9 +175,9 @@ func renderResultCollection(c *command.ResultCollection) wire.Collection {
 }
 
 // documentPath returns where the document with a key is found.
-func documentPath(collection, key string) string {
-	path := "/v1/collections/" + url.PathEscape(collection) + "/docs/" + url.PathEscape(snippet.DocumentID(key))
-	if owner := snippet.KeyOwner(key); !owner.IsZero() {
+func documentPath(collection string, key snippet.Key) string {
+	path := "/v1/collections/" + url.PathEscape(collection) + "/docs/" + url.PathEscape(key.ID())
+	if owner := key.Owner(); !owner.IsZero() {
 		path += "?" + url.Values{wire.ParamOwnerType: {owner.Type}, wire.ParamOwnerID: {owner.ID}}.Encode()
 	}
 	return path

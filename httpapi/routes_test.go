@@ -8,6 +8,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 func TestDocument(t *testing.T) {
@@ -90,7 +91,7 @@ func TestCreateDocument(t *testing.T) {
 func TestIDsInPaths(t *testing.T) {
 	n := startNode(t, nil)
 	for _, id := range []string{"a/b", "a+b", "a b", "100%", "ü", "a?b#c", "..", "snippets", ":id"} {
-		path := documentPath("c", id)
+		path := documentPath("c", snippet.Key(id))
 		var doc wire.Document
 		n.want(t, 201, &doc, "PUT", path, `{"content":"x"}`)
 		if doc.ID != id {

@@ -64,7 +64,7 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 	for i := range r.Hits {
 		h := &r.Hits[i]
 		out.Hits[i] = wire.Hit{
-			ID:           snippet.DocumentID(h.Document.ID),
+			ID:           h.Document.Key().ID(),
 			Index:        h.Index,
 			Score:        h.Score,
 			Similarity:   h.Similarity,

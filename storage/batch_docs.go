@@ -179,7 +179,7 @@ func (b *Batch) RenewText(coll uint32, d *snippet.Document, index int, m *Snippe
 	t := cutText(row)
 	if err == nil && t.content == nil {
 		err = fmt.Errorf("storage: text %d of document %s is missing: %w",
-			m.Number, snippet.QuoteDocument(d.ID), ErrCorrupt)
+			m.Number, d.Key(), ErrCorrupt)
 	}
 	content := string(t.content)
 	var v snippet.Vector

@@ -397,7 +397,7 @@ func readContent(
 	}
 	if vector == nil {
 		return nil, fmt.Errorf("storage: read document %s: snippet %d has no vector row: %w",
-			snippet.QuoteDocument(d.ID), index, ErrCorrupt)
+			d.Key(), index, ErrCorrupt)
 	}
 	s.Vector = bytes.Clone(vector)
 	return s, nil

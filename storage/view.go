@@ -281,7 +281,7 @@ func (v *View) Snippets(
 
 func missingSnippet(d *snippet.Document, index int) error {
 	return fmt.Errorf("storage: read document %s: snippet %d of %d is missing: %w",
-		snippet.QuoteDocument(d.ID), index, d.SnippetCount, ErrCorrupt)
+		d.Key(), index, d.SnippetCount, ErrCorrupt)
 }
 
 // snippetMetas reads the meta rows of the indexes in [from, to).
@@ -307,7 +307,7 @@ func (s session) snippetMetas(
 	for i := from; i < to; i++ {
 		if i%checkEvery == 0 {
 			if err := ctx.Err(); err != nil {
-				return nil, fmt.Errorf("storage: read document %s: %w", snippet.QuoteDocument(d.ID), err)
+				return nil, fmt.Errorf("storage: read document %s: %w", d.Key(), err)
 			}
 		}
 		row, ok := sc.at(appendSnippetKey(s.key(), coll, d, i))
@@ -361,7 +361,7 @@ func (s session) contents(
 	for i, m := range metas {
 		if i%checkEvery == 0 {
 			if err := ctx.Err(); err != nil {
-				return nil, fmt.Errorf("storage: read document %s: %w", snippet.QuoteDocument(d.ID), err)
+				return nil, fmt.Errorf("storage: read document %s: %w", d.Key(), err)
 			}
 		}
 		text, ok := texts.at(appendTextKey(s.key(), coll, m.Number))
@@ -376,7 +376,7 @@ func (s session) contents(
 		}
 		sn, err := joinSnippet(from+i, m, text, vector, withVectors)
 		if err != nil {
-			return nil, fmt.Errorf("storage: document %s: %w", snippet.QuoteDocument(d.ID), err)
+			return nil, fmt.Errorf("storage: document %s: %w", d.Key(), err)
 		}
 		list = append(list, *sn)
 	}

@@ -3,6 +3,8 @@ package command
 import (
 	"cmp"
 	"hash/maphash"
+
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // ConflictKey identifies what a command changes. Two commands of one entry must not change the
@@ -53,3 +55,15 @@ func keyOf(collection, id string) ConflictKey {
 	_, _ = h.WriteString(id)
 	return ConflictKey(h.Sum64() | 2) // never 0 nor Whole
 }
+
+// DocumentKey is DocumentID with the type of a key.
+func (m *Mutation) DocumentKey() snippet.Key { return snippet.Key(m.DocumentID()) }
+
+// Key returns the document's key, which the field Id holds.
+func (d *ResultDocument) Key() snippet.Key { return snippet.Key(d.GetId()) }
+
+// Key returns the document's key, which the field Id holds.
+func (d *FoundDocument) Key() snippet.Key { return snippet.Key(d.GetId()) }
+
+// Found returns a document at its present revision, for a change by filter.
+func Found(d *snippet.Document) *FoundDocument { return &FoundDocument{Id: d.ID, Revision: d.Revision} }

@@ -85,6 +85,9 @@ type Change struct {
 	MaybeElsewhere bool `json:"maybe_elsewhere,omitempty"`
 }
 
+// DocumentKey returns the key of the changed document, which the field ID holds.
+func (c *Change) DocumentKey() snippet.Key { return snippet.Key(c.ID) }
+
 // Query reads the feed of one shard.
 type Query struct {
 	Collection string `json:"collection"`

@@ -18,6 +18,26 @@ const keySeparator = "\x01"
 // MaxKeyBytes bounds a document key.
 const MaxKeyBytes = MaxIDBytes + 2*(len(keySeparator)+MaxOwnerBytes)
 
+// Key is a document key. It has a type of its own, so that the compiler refuses it where a client expects an id. Fields
+// and parameters that are older than the type hold keys as strings; accessors such as Document.Key convert them.
+type Key string
+
+// KeyOf returns the key of an owner's document in a collection with ids per owner. With the zero owner, it returns the
+// key that the id has in any collection.
+func KeyOf(id string, owner Owner) Key { return Key(DocumentKey(id, owner)) }
+
+// ID returns the id by which clients know the document.
+func (k Key) ID() string { return DocumentID(string(k)) }
+
+// Owner returns the owner in the key. It is zero if the key is just an id.
+func (k Key) Owner() Owner { return KeyOwner(string(k)) }
+
+// String names the document as QuoteDocument does, so that a formatted key is always fit for a message.
+func (k Key) String() string { return QuoteDocument(string(k)) }
+
+// Key returns the document's key, which the field ID holds.
+func (d *Document) Key() Key { return Key(d.ID) }
+
 // DocumentKey returns the key of an owner's document in a collection with ids per owner.
 func DocumentKey(id string, owner Owner) string {
 	if owner.IsZero() {

@@ -85,7 +85,7 @@ func Create(ctx context.Context, o *write.Operation, body []byte) (*Created, err
 	stored := result.GetDocument()
 	return &Created{
 		doc: doc{
-			ID:        snippet.DocumentID(stored.GetId()),
+			ID:        stored.Key().ID(),
 			Title:     stored.GetTitle(),
 			Metadata:  jsonbody.Metadata(stored.GetMetadata()),
 			CreatedAt: jsonbody.Time(stored.GetCreatedMs()),
@@ -100,7 +100,7 @@ func Create(ctx context.Context, o *write.Operation, body []byte) (*Created, err
 // The second one is null until every snippet has its vector.
 func WriteDoc(w Response, d *snippet.Document, withVectors bool) error {
 	head := doc{
-		ID:        snippet.DocumentID(d.ID),
+		ID:        d.Key().ID(),
 		Title:     d.Title,
 		Metadata:  jsonbody.Metadata(d.Metadata),
 		CreatedAt: jsonbody.Time(d.CreatedMs),

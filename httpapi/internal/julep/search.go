@@ -102,7 +102,7 @@ func parseSearch(body []byte) (*snippet.Search, error) {
 
 func renderHit(h *snippet.Hit, mode snippet.Mode) hit {
 	out := hit{
-		ID:       snippet.DocumentID(h.Document.ID),
+		ID:       h.Document.Key().ID(),
 		Title:    h.Document.Title,
 		Metadata: jsonbody.Metadata(h.Document.Metadata),
 		Distance: 1 - h.Score,

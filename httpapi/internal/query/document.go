@@ -31,11 +31,11 @@ type Lookup struct {
 }
 
 // Key returns the key of the document that the request means by an id.
-func (l Lookup) Key(coll *snippet.Collection, id string) string {
+func (l Lookup) Key(coll *snippet.Collection, id string) snippet.Key {
 	if !coll.IDsPerOwner {
-		return id
+		return snippet.KeyOf(id, snippet.Owner{})
 	}
-	return snippet.DocumentKey(id, l.Owner)
+	return snippet.KeyOf(id, l.Owner)
 }
 
 // Missing reports whether the document counts as absent for the request.
@@ -46,14 +46,14 @@ func (l Lookup) Missing(d *snippet.Document) bool {
 // Document returns the document with an id, or an error with wire.CodeNotFound.
 func (l Lookup) Document(v View, coll *snippet.Collection, id string) (*snippet.Document, error) {
 	key := l.Key(coll, id)
-	doc, err := v.Document(coll.ID, key)
+	doc, err := Document(v, coll.ID, key)
 	if err == nil && l.Missing(doc) {
 		hint := ""
-		if coll.IDsPerOwner && !snippet.KeyHasOwner(key) {
+		if coll.IDsPerOwner && key.Owner().IsZero() {
 			hint = "; its ids are per owner, so name the document's owner with owner_type and owner_id"
 		}
 		err = apierr.New(wire.CodeNotFound, "", "there is no document %s in collection %q%s",
-			snippet.QuoteDocument(key), coll.Name, hint)
+			key, coll.Name, hint)
 	}
 	return doc, err
 }

@@ -102,3 +102,17 @@ func HalfTime(ctx context.Context) time.Time {
 	deadline, _ := ctx.Deadline()
 	return deadline.Add(-time.Until(deadline) / 2)
 }
+
+// Document is v.Document for a key.
+func Document(v View, coll uint32, key snippet.Key) (*snippet.Document, error) {
+	return v.Document(coll, string(key))
+}
+
+// Gather is v.Gather for keys.
+func Gather(ctx context.Context, v View, keys []snippet.Key) error {
+	raw := make([]string, len(keys))
+	for i, key := range keys {
+		raw[i] = string(key)
+	}
+	return v.Gather(ctx, raw)
+}

@@ -75,7 +75,7 @@ func (o *Operation) unembedded(
 
 // writtenTexts are the texts that one mutation has written to a document.
 type writtenTexts struct {
-	id string
+	key snippet.Key
 	// hashes has the content hashes of the texts. They were written to consecutive snippets, of which from is the first.
 	hashes [][]byte
 	from   int
@@ -83,7 +83,7 @@ type writtenTexts struct {
 
 // embedded reports whether each of the texts has its vector or is gone.
 func (w writtenTexts) embedded(ctx context.Context, v query.View, coll uint32) (bool, error) {
-	doc, err := v.Document(coll, w.id)
+	doc, err := query.Document(v, coll, w.key)
 	if err != nil || doc == nil || doc.EmbeddedCount == doc.SnippetCount {
 		return true, err
 	}
@@ -106,8 +106,8 @@ func (w writtenTexts) embedded(ctx context.Context, v query.View, coll uint32) (
 
 // textsOf returns the texts that a command has written.
 func textsOf(c *command.Command, result *command.Result) (all []writtenTexts) {
-	add := func(id string, from int, snippets ...*command.SnippetInput) {
-		texts := writtenTexts{id: id, from: max(from, 0)}
+	add := func(key snippet.Key, from int, snippets ...*command.SnippetInput) {
+		texts := writtenTexts{key: key, from: max(from, 0)}
 		for _, s := range snippets {
 			texts.hashes = append(texts.hashes, s.GetContentHash())
 		}
@@ -121,18 +121,18 @@ func textsOf(c *command.Command, result *command.Result) (all []writtenTexts) {
 			r = result.GetItems()[i]
 		}
 		// The result of a replay has the key that was written, even if this node has assumed the other kind of ids.
-		id := cmp.Or(r.GetDocument().GetId(), m.DocumentID())
+		key := cmp.Or(r.GetDocument().Key(), m.DocumentKey())
 		switch op := m.GetOp().(type) {
 		case *command.Mutation_PutDocument:
-			add(id, 0, op.PutDocument.GetSnippets()...)
+			add(key, 0, op.PutDocument.GetSnippets()...)
 		case *command.Mutation_AppendSnippets:
 			appended := op.AppendSnippets.GetSnippets()
-			add(id, int(r.GetDocument().GetSnippetCount())-len(appended), appended...)
+			add(key, int(r.GetDocument().GetSnippetCount())-len(appended), appended...)
 		case *command.Mutation_PutSnippet:
-			add(id, int(op.PutSnippet.GetIndex()), op.PutSnippet.GetSnippet())
+			add(key, int(op.PutSnippet.GetIndex()), op.PutSnippet.GetSnippet())
 		case *command.Mutation_PatchSnippet:
 			if patch := op.PatchSnippet; patch.Content != nil {
-				add(id, int(patch.GetIndex()), &command.SnippetInput{ContentHash: patch.GetContentHash()})
+				add(key, int(patch.GetIndex()), &command.SnippetInput{ContentHash: patch.GetContentHash()})
 			}
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Below the API, a document of a collection with ids per owner is known by its key (snippet.DocumentKey). This
+// Below the API, a document of a collection with ids per owner is known by its key (snippet.Key). This
 // file makes keys from the ids and owners of requests, both of which have been validated, so a client can't forge one.
-// Whatever renders a document removes the owner from its key with snippet.DocumentID.
+// Whatever renders a document removes the owner from its key with Key.ID.
 
 // idsPerOwner validates a collection's setting ids. The result is nil if the setting is absent.
 func (b *Builder) idsPerOwner(ids *string) (*bool, error) {
@@ -68,7 +68,7 @@ func setKeys(c *command.Command, perOwner bool) {
 			owner = m.NamedOwner(scope)
 		}
 		for key := range m.ClientKeys() {
-			*key = snippet.DocumentKey(snippet.DocumentID(*key), owner)
+			*key = string(snippet.KeyOf(snippet.Key(*key).ID(), owner))
 		}
 	}
 }

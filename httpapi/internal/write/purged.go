@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // restorePurged completes a replayed result from the repeated request. A purge removes from stored results what the
@@ -39,9 +38,9 @@ func restoreFromMutation(r *command.Result, m *command.Mutation, scope *command.
 	if d == nil {
 		return
 	}
-	if d.Id == "" {
-		d.Collection, d.Id, d.Owner = m.GetCollection(), m.DocumentID(), cmp.Or(put.GetOwner(), scope)
-		if o := snippet.KeyOwner(d.Id); !o.IsZero() {
+	if d.Key() == "" {
+		d.Collection, d.Id, d.Owner = m.GetCollection(), string(m.DocumentKey()), cmp.Or(put.GetOwner(), scope)
+		if o := d.Key().Owner(); !o.IsZero() {
 			d.Owner = &command.Owner{Type: o.Type, Id: o.ID}
 		}
 	}

@@ -108,7 +108,7 @@ func (o *Operation) findDocuments(
 		}
 		for i := range page.Documents {
 			if d := &page.Documents[i]; needs == nil || needs(d) {
-				found.documents = append(found.documents, &command.FoundDocument{Id: d.ID, Revision: d.Revision})
+				found.documents = append(found.documents, command.Found(d))
 			}
 		}
 		q.Cursor = page.NextCursor
@@ -224,12 +224,12 @@ func (o *Operation) gone(
 	for _, f := range found {
 		var left *snippet.Document
 		if coll != nil {
-			if left, err = v.Document(coll.ID, f.GetId()); err != nil {
+			if left, err = query.Document(v, coll.ID, f.Key()); err != nil {
 				return nil, err
 			}
 		}
 		if left == nil {
-			ids = append(ids, snippet.DocumentID(f.GetId()))
+			ids = append(ids, f.Key().ID())
 		}
 	}
 	return ids, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -84,18 +85,16 @@ func (u *upload) findStored(ctx context.Context, docs []*importer.Document) (map
 	if err != nil || coll == nil {
 		return nil, err
 	}
-	keys := make([]string, len(docs))
+	keys := make([]snippet.Key, len(docs))
 	for i, doc := range docs {
-		if keys[i] = doc.First.ID; coll.IDsPerOwner {
-			keys[i] = snippet.DocumentKey(doc.First.ID, u.ownerOf(doc))
-		}
+		keys[i] = query.Lookup{Owner: u.ownerOf(doc)}.Key(coll, doc.First.ID)
 	}
-	if err := v.Gather(ctx, keys); err != nil {
+	if err := query.Gather(ctx, v, keys); err != nil {
 		return nil, err
 	}
 	stored := map[*importer.Document]bool{}
 	for i, doc := range docs {
-		d, err := v.Document(coll.ID, keys[i])
+		d, err := query.Document(v, coll.ID, keys[i])
 		if err != nil {
 			return nil, err
 		}

@@ -160,7 +160,7 @@ func (f *staleFinder) each(list listFunc, q snippet.ListQuery, visit func(d *sni
 			return err
 		}
 		for i := range page.Documents {
-			if d := &page.Documents[i]; !visit(d, snippet.DocumentID(d.ID)) {
+			if d := &page.Documents[i]; !visit(d, d.Key().ID()) {
 				return nil
 			}
 		}
@@ -175,7 +175,7 @@ func (f *staleFinder) each(list listFunc, q snippet.ListQuery, visit func(d *sni
 func (f *staleFinder) add(d *snippet.Document, id string) {
 	if d.Owner == f.owner && !f.ids[id] && d.UpdatedMs <= f.u.firstWriteMs {
 		f.ids[id] = true
-		f.stale = append(f.stale, &command.FoundDocument{Id: d.ID, Revision: d.Revision})
+		f.stale = append(f.stale, command.Found(d))
 	}
 }
 

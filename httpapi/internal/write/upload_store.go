@@ -207,7 +207,7 @@ func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
 	h := sha256.New()
 	h.Write(u.o.Idempotency.GetRequestHash())
 	for _, m := range mutationsOf(cmd) {
-		fmt.Fprintf(h, "%q", m.DocumentID())
+		fmt.Fprintf(h, "%q", string(m.DocumentKey()))
 		for _, s := range slices.Concat(m.GetPutDocument().GetSnippets(), m.GetAppendSnippets().GetSnippets()) {
 			h.Write(s.GetContentHash())
 		}
