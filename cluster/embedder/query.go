@@ -47,13 +47,17 @@ func (e *Embedders) query(ctx context.Context, m *model, text string) (snippet.V
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, queryTimeout, errQueryTimeout)
 	defer cancel()
+	began := time.Now()
 	err := m.queryQueue.Do(ctx, callqueue.Size{Slots: 1, Work: 1}, func() (err error) {
 		if err = m.queries.closed(); err == nil {
 			v, err = e.callForQuery(ctx, m, text)
 		}
 		return err
 	})
-	if err != nil && err == ctx.Err() {
+	switch {
+	case errors.Is(err, callqueue.ErrBusy):
+		m.met.call(m.name, kindQuery, err, time.Since(began)) // so that operators see an overloaded model
+	case err != nil && errors.Is(err, ctx.Err()):
 		err = errRequestDeadline
 	}
 	return v, err
