@@ -281,6 +281,9 @@ bench-compare: setup ## compare writes and reads with etcd from the PATH, or WIT
 bench-feed: setup ## what 1,000 waiting consumers of the change feed cost, and how soon a change reaches one
 	SNIPDB_COMPARE_FEED=1 $(COMPARE) -bench '^BenchmarkWaitingConsumers$$'
 
+bench-flood: setup ## one owner's latencies while another floods the node, with real models; or WITH=path/to/snipdb
+	SNIPDB_COMPARE_FLOOD='$(if $(WITH),$(abspath $(WITH)),snipdb)' $(COMPARE) -bench '^BenchmarkFlood$$'
+
 bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2000
 	SNIPDB_COMPARE_SHARDS='$(or $(SHARDS),1 2)' SNIPDB_COMPARE_FLAGS='$(FLAGS)' \
 		SNIPDB_COMPARE_DOCUMENTS='$(or $(DOCUMENTS),2000)' $(COMPARE) -bench '^BenchmarkCompareShards$$/$(LOAD)'
@@ -290,4 +293,4 @@ clean: ## delete bin
 
 .PHONY: help setup build package run lint test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
-.PHONY: build-arm64 test-arm64 bench bench-compare bench-feed bench-shards clean
+.PHONY: build-arm64 test-arm64 bench bench-compare bench-feed bench-flood bench-shards clean
