@@ -153,8 +153,9 @@ func TestExportsAndTheFeedSayWhoseAVectorIs(t *testing.T) {
 			}
 		}
 	}
-	if a := n.do(t, "GET", notes+"/export", "", "User-Agent", "snipctl/v1"); bytes.Contains(a.body, []byte("embedded_by")) {
-		t.Errorf("an older snipctl can't import %s", a.body)
+	older := n.do(t, "GET", notes+"/export", "", "User-Agent", "snipctl/v1")
+	if bytes.Contains(older.body, []byte("embedded_by")) {
+		t.Errorf("an older snipctl can't import %s", older.body)
 	}
 	for _, wrong := range []string{
 		`"embedded_by":"client"`, `"vector":[1,0,0],"embedded_by":"embedder"`, `"vector":[1,0,0],"embedded_by":"me"`,

@@ -44,8 +44,8 @@ func renderLimits(rules []*command.RateLimit, quota *command.Quota) wire.Limits 
 	return out
 }
 
-// putLimits replaces all rate limits, the default quota, or both. What the body lacks stays, so a client that knows only
-// rate limits doesn't lift the default quota.
+// putLimits replaces all rate limits, the default quota, or both. What the body lacks stays, so a client that knows
+// only rate limits doesn't lift the default quota.
 func putLimits(c *call) (*reply, error) {
 	var in wire.Limits
 	if err := c.decode(&in); err != nil {

@@ -86,7 +86,7 @@ func (c *call) renderSnippet(s *snippet.Snippet) wire.Snippet {
 }
 
 // embeddedBy says who has made a snippet's vector. A vector without a model needs no mark, because it is never taken
-// for an embedder's. None has one during an upgrade, when the client may write it back to a node that refuses the field.
+// for an embedder's. None has one during an upgrade, when the client may write it back to a node that refuses it.
 func (s *service) embeddedBy(stored *snippet.Snippet) string {
 	b, ok := s.backend.(interface{ FormatLevel() uint32 })
 	switch {

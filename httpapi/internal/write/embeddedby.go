@@ -12,9 +12,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// An embedder's vectors leave the database in exports and reads, and come back in writes. This file decides what becomes
-// of them, because the state machine knows only the names of embedders, and not their models. The rules are in the
-// section "Embeddings" of httpapi/README.md.
+// An embedder's vectors leave the database in exports and reads, and come back in writes. This file decides what
+// becomes of them, because the state machine knows only the names of embedders, and not their models. The rules are in
+// the section "Embeddings" of httpapi/README.md.
 
 // provenance is what a request says about where the vector of a snippet comes from.
 type provenance struct {
