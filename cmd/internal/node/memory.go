@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strconv"
+	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -35,9 +37,31 @@ func memoryGate(limit uint64) func() (low bool, detail string) {
 		return nil
 	}
 	return func() (bool, string) {
-		used := usedMemory()
+		used := usedWithoutGarbage(uint64(memoryShare * float64(limit)))
 		return float64(used) > memoryShare*float64(limit), fmt.Sprintf("the process uses %d bytes of %d", used, limit)
 	}
+}
+
+// collection limits how often usedWithoutGarbage collects.
+var collection struct {
+	sync.Mutex
+	notBefore time.Time
+}
+
+// usedWithoutGarbage is usedMemory for a caller that refuses work above most. It collects garbage first if that may
+// help. A node that refuses work allocates too little for Go to collect by itself, so it would go on refusing. These
+// collections take at most a tenth of the time.
+func usedWithoutGarbage(most uint64) uint64 {
+	if used := usedMemory(); used <= most {
+		return used
+	}
+	collection.Lock()
+	defer collection.Unlock()
+	if start := time.Now(); start.After(collection.notBefore) {
+		debug.FreeOSMemory()
+		collection.notBefore = start.Add(10 * time.Since(start))
+	}
+	return usedMemory()
 }
 
 // machineMemory returns the memory limit of the container or service, but at most 90 % of

@@ -16,6 +16,8 @@ func newParser(command []string, limit uint64) *parser.Pool {
 	}
 	workers = min(workers, max(int(limit/parser.MaxMemory), 1))
 	return parser.NewPool(parser.Options{Command: command, Workers: workers, Memory: func() int64 {
-		return (int64(memoryShare*float64(limit)) - int64(usedMemory())) / int64(workers)
+		usable := uint64(memoryShare * float64(limit))
+		used := usedWithoutGarbage(usable - min(usable, parser.MinMemory))
+		return (int64(usable) - int64(used)) / int64(workers)
 	}})
 }
