@@ -185,6 +185,10 @@ func upgrade(t *testing.T, old, next, newRow string) {
 		}
 	}
 	wantUsageOfARecount(t, c.Nodes[0])
+	if before < command.StagingLevel {
+		putLargeDocument(c.Nodes[0], http.StatusRequestEntityTooLarge)
+		c.Nodes[0].Must(http.StatusNotFound, http.MethodGet, largeDocument+"?consistency=linearizable", nil, nil)
+	}
 	replace(c.Nodes[2], next)
 	for _, n := range c.Nodes {
 		proctest.Eventually(t, n.ID+" has the new format", func() error {
@@ -201,6 +205,7 @@ func upgrade(t *testing.T, old, next, newRow string) {
 	for _, v := range load.Verify(c.Nodes...).Violations {
 		t.Error(v)
 	}
+	putLargeDocument(c.Nodes[2], http.StatusCreated)
 	wantOwnerFeaturesWork(t, c.Nodes...)
 	(&feedMirror{collection: "/v1/collections/" + workload.Registers}).catchUp(t, c.Nodes[1])
 	var report wire.Consistency
@@ -227,4 +232,15 @@ func upgrade(t *testing.T, old, next, newRow string) {
 	if back.Wait() == nil {
 		t.Error("the old release ended without an error")
 	}
+}
+
+const largeDocument = "/v1/collections/large/docs/book"
+
+// putLargeDocument writes a document that is larger than a log entry, which needs command.StagingLevel.
+func putLargeDocument(n *proctest.Node, wantStatus int) {
+	var doc wire.DocumentInput
+	for range 160 {
+		doc.Snippets = append(doc.Snippets, wire.SnippetInput{Content: strings.Repeat("word ", 3200)})
+	}
+	n.Must(wantStatus, http.MethodPut, largeDocument, doc, nil)
 }
