@@ -65,6 +65,12 @@ FULL_STEPS := test-e2e test-shards test-clients test-models test-chaos test-cras
 lint: setup ## check Go, Python and TypeScript
 	@.ci/steps $(LINT_STEPS)
 
+# Only this target uses Go's test cache, so it runs just the packages that an edit affects. It leaves out the test
+# harnesses, which build and run programs that the cache doesn't see. With -short, rapid runs a fifth of RAPID_CHECKS.
+quick: setup ## run the short unit tests of the packages that have changed
+	RAPID_CHECKS=50 go test $(GOFLAGS_ALL) -short -p $$(($$(nproc) + 1)) -timeout 5m -skip '$(CLIENT_TESTS)|$(MODEL_TESTS)' \
+		$$(go list ./... | grep -vE '$(NOT_UNIT)|/internal/test/')
+
 test: setup ## run the fast tests, including a cluster of three real nodes
 	@.ci/steps $(TEST_STEPS)
 
@@ -93,10 +99,11 @@ CLIENT_TESTS  := ^TestConsole|^TestGenerated|^TestPython|^TestTypeScript|^TestS3
 MODEL_TESTS   := ^TestPublished
 UPGRADE_TESTS := ^TestUpgrade
 
-# test-unit is bound by the CPU. The steps after it start Raft clusters, whose election timers would fire if other tests
-# took the CPU away. So they run one package at a time, and only tests that mostly wait run in parallel.
+# test-unit runs more at once than two cores would by default, because many of its tests wait for a disk or a timer.
+# The steps after it start Raft clusters, whose election timers would fire if other tests took the CPU away.
+# So they run one package at a time, and only tests that mostly wait run in parallel.
 test-unit:
-	$(GOTEST) -skip '$(CLIENT_TESTS)|$(MODEL_TESTS)' $$(go list ./... | grep -vE '$(NOT_UNIT)')
+	$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 -skip '$(CLIENT_TESTS)|$(MODEL_TESTS)' $$(go list ./... | grep -vE '$(NOT_UNIT)')
 
 test-cluster:
 	$(GOTEST) -p 1 -parallel 6 ./cluster ./cluster/shards
@@ -291,6 +298,6 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 clean: ## delete bin
 	rm -rf bin
 
-.PHONY: help setup build package run lint test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
+.PHONY: help setup build package run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: build-arm64 test-arm64 bench bench-compare bench-feed bench-flood bench-shards clean

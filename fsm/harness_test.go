@@ -33,7 +33,11 @@ func TestMain(m *testing.M) {
 	runsChosen := false
 	flag.Visit(func(f *flag.Flag) { runsChosen = runsChosen || f.Name == "rapid.checks" })
 	if !runsChosen {
-		if err := flag.Set("rapid.checks", propertyRuns); err != nil {
+		runs := propertyRuns
+		if testing.Short() {
+			runs = "20" // of which rapid runs a fifth
+		}
+		if err := flag.Set("rapid.checks", runs); err != nil {
 			panic(err)
 		}
 	}

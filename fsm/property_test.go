@@ -309,6 +309,7 @@ func genPlan(t *rapid.T, tb testing.TB) plan {
 // entries are delivered twice, and wherever there are restarts, snapshots and restores, the
 // visible state must be the same to the byte, and each command must have the same result.
 func TestSameLogSameState(t *testing.T) {
+	t.Parallel()
 	shared := sharedFor(t)
 	root, run := t.TempDir(), 0
 	seen := map[command.Outcome]int{}

@@ -390,6 +390,7 @@ func genByEmbedder(t *rapid.T, m *command.Mutation) {
 // This is TestSameLogSameState for logs with quotas. Instead of a model, it checks each command against the usage that
 // the documents have before and after it.
 func TestSameLogSameStateWithQuotas(t *testing.T) {
+	t.Parallel()
 	shared, root, run := sharedFor(t), t.TempDir(), 0
 	seen := map[command.Outcome]int{}
 	rapid.Check(t, func(rt *rapid.T) {

@@ -726,10 +726,15 @@ func newSearchWorld(t *testing.T, seed uint64) *searchWorld {
 // TestSearchEqualsBruteForce changes documents in every way, with restarts and restores in
 // between.
 func TestSearchEqualsBruteForce(t *testing.T) {
-	for seed := range uint64(3) {
+	t.Parallel()
+	seeds, rounds := uint64(3), 150
+	if testing.Short() {
+		seeds, rounds = 1, 50
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := newSearchWorld(t, seed)
-			for w.rounds = range 150 {
+			for w.rounds = range rounds {
 				w.change()
 				if w.rounds%5 == 4 {
 					w.check()

@@ -69,6 +69,7 @@ func stagingEntries() [][]*command.Command {
 
 // However a put is staged, and whatever happens to the node meanwhile, it does what the same put does in one command.
 func TestAStagedPutIsAnOrdinaryPut(t *testing.T) {
+	t.Parallel()
 	shared, root, run := sharedFor(t), t.TempDir(), 0
 	rapid.Check(t, func(rt *rapid.T) {
 		run++

@@ -18,6 +18,9 @@ import (
 // client share a connection. If the node itself delays two imports for longer than a client may pause, they
 // must not time out, and other writes must not be blocked.
 func TestSlowImportsOverHTTP2(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	const lines, idle = 500, time.Second
 	var body strings.Builder // larger than all buffers
 	for i := range lines {

@@ -120,6 +120,9 @@ func TestImportThatEndsEarlyAnswersAllLines(t *testing.T) {
 // The first line is being written, and the second waits for it. Shutdown finishes the first and refuses the
 // second. The third is being written too, which shows that the second has been read.
 func TestShutdownDuringAnImport(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	for name, at := range map[string]int{"leader": 0, "follower": 1} {
 		t.Run(name, func(t *testing.T) {
 			leader, follower := startPair(t, nil)

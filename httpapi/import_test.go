@@ -207,6 +207,9 @@ func TestImportAnswersWhileItReads(t *testing.T) {
 
 // If a client never reads the answers, the server must stop reading lines.
 func TestImportBackpressure(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	n := startNode(t, func(o *settings) {
 		o.ImportWindow, o.ImportIdle, o.ImportStall = 8, 500*time.Millisecond, 2*time.Second
 	})

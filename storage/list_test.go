@@ -19,6 +19,7 @@ import (
 // sizes. Documents are added between the pages. Those that exist all the time must be listed
 // exactly once, in order.
 func TestEachDocumentIsListedOnce(t *testing.T) {
+	t.Parallel()
 	o := small()
 	shared := newShared(t, o)
 	rapid.Check(t, func(rt *rapid.T) {

@@ -96,6 +96,7 @@ var (
 
 // TestModel compares batches, views and restarts with the model.
 func TestModel(t *testing.T) {
+	t.Parallel()
 	opts := small()
 	// With tiny memtables, the data is soon on all levels of RocksDB.
 	opts.Overrides = map[string]string{

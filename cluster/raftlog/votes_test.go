@@ -121,6 +121,7 @@ func TestAFailedVoteEndsTheProcess(t *testing.T) {
 }
 
 func TestASecondProcessCantOpenTheVotes(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "vote.db")
 	s := openTestVotes(t, path)
 	defer s.Close()

@@ -43,6 +43,9 @@ func checkedCluster(t *testing.T, verdicts [2]string, scan wire.Verification) (s
 }
 
 func TestCheckConsistency(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	ok := wire.Verification{Node: "n1", Status: wire.VerifyOK, Rows: 77}
 	for _, c := range []struct {
 		what     string

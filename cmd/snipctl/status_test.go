@@ -237,6 +237,9 @@ func TestEndpointsOfDifferentClusters(t *testing.T) {
 // A node with a new disk is ready before it has its vote. If the next node were stopped then, there would be no
 // majority.
 func TestWaitForVotes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	status := sampleStatus()
 	status.Nodes[1].Voter, status.Nodes[1].AwaitsVote = false, true
 	asked := 0

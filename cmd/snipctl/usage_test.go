@@ -106,6 +106,9 @@ func TestStatusWithoutLeader(t *testing.T) {
 
 // A node that accepts connections but never answers doesn't delay the list.
 func TestMembersListWithAHangingNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	quit := make(chan struct{})
 	hanging := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-quit }))
 	t.Cleanup(hanging.Close)

@@ -307,6 +307,9 @@ func TestStalledImportIsResumed(t *testing.T) {
 }
 
 func TestImportMayTakeLongerThanTheTimeout(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	c := newFakeCluster(t, 1)
 	c.setHook(func(n *fakeNode, w http.ResponseWriter, r *http.Request, _ []byte) bool {
 		for i := range 12 {

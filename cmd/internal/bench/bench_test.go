@@ -131,6 +131,9 @@ func TestKV(t *testing.T) {
 }
 
 func TestOverload(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	n := newNode(t)
 	n.refuse = func(_ string, write int) int {
 		if write%10 == 9 {
@@ -184,6 +187,9 @@ func TestCollectionOfOthersIsNotChanged(t *testing.T) {
 }
 
 func TestOverloadSaysWhyNothingWasAccepted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	n := newNode(t)
 	n.refuse = func(_ string, write int) int {
 		if write > 10 { // the documents that are read

@@ -3,6 +3,9 @@ package bench
 import "testing"
 
 func TestGrowth(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	n := newNode(t)
 	g := Growth{Search: searchVectors().Search, Sizes: []int{100, 200}, Dimension: 16, Restart: "true"}
 	result, err := g.Run(t.Context(), n.env(t))

@@ -169,7 +169,7 @@ func (c *corpus) searches(tb testing.TB, share, adverse float64) (searches []*Se
 
 // Approximate searches find 99 % of the ten nearest vectors, whatever the data and the filter are.
 func TestRecall(t *testing.T) {
-	for _, data := range []struct {
+	for i, data := range []struct {
 		name   string
 		vector func(uint64) snippet.Vector
 		// clustered: at least the share indexed of the searches with a filter must use the index.
@@ -189,6 +189,9 @@ func TestRecall(t *testing.T) {
 			return x * float32(i/192)
 		}), true},
 	} {
+		if testing.Short() && i > 0 {
+			break
+		}
 		t.Run(data.name, func(t *testing.T) {
 			c := newCorpus(data.vector, 30_000, 30).build(t)
 			if c.index.Bytes() > IndexBytes(c.n, c.set.dim) {

@@ -48,10 +48,11 @@ offline: ; @echo "govulncheck: no network" >>"$$GATE_SKIPPED"
 	}
 }
 
-// Go's test cache doesn't see changes of the programs that a test runs, so no target may use it. The two tiers use
-// cmd/internal/test/gotest, whose own test shows that it doesn't.
-func TestNoTargetUsesTheTestCache(t *testing.T) {
-	commands := regexp.MustCompile(`(?m)^[^#\n]*\bgo test .*`).FindAllString(read(t, "Makefile"), -1)
+// Go's test cache doesn't see changes of the programs that a test runs, so only `make quick` may use it. The two
+// tiers use cmd/internal/test/gotest, whose own test shows that it doesn't.
+func TestOnlyQuickUsesTheTestCache(t *testing.T) {
+	others := regexp.MustCompile(`(?m)^quick:.*\n(\t.*\n)*`).ReplaceAllString(read(t, "Makefile"), "")
+	commands := regexp.MustCompile(`(?m)^[^#\n]*\bgo test .*`).FindAllString(others, -1)
 	if len(commands) == 0 {
 		t.Fatal("found no go test in the Makefile")
 	}
