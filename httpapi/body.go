@@ -22,6 +22,8 @@ func (x *exchange) readBody() error {
 	}
 	if x.route.Body.File {
 		limit = x.s.memory.FileLimit()
+	} else if limit > maxCommandBody { // a document may be as large as a file, which depends on the node's memory
+		limit = max(maxCommandBody, x.s.memory.FileLimit())
 	}
 	if x.g.Request.ContentLength == 0 {
 		return x.missingBody()

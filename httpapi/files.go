@@ -27,9 +27,9 @@ func (x *exchange) checkFileType() error {
 	return nil
 }
 
-// defaultTimeout returns the timeout of a request that names none.
+// defaultTimeout returns the timeout of a request that names none. A file or a large document gets the longest.
 func (x *exchange) defaultTimeout() time.Duration {
-	if x.route.Body.File {
+	if x.route.Body.File || x.route.Body.Max > maxCommandBody && x.g.Request.ContentLength > snippet.MaxCommandBytes {
 		return x.s.opts.MaxTimeout
 	}
 	return x.s.opts.DefaultTimeout

@@ -41,7 +41,7 @@ func TestGzipBodies(t *testing.T) {
 		if again.header.Get(wire.HeaderReplayed) != "true" {
 			t.Errorf("not replayed: %s", again.body)
 		}
-		large := gzipped(t, `{"title":"`+strings.Repeat("x", maxCommandBody)+`"}`)
+		large := gzipped(t, `{"title":"`+strings.Repeat("x", transport.MaxFileBytes)+`"}`)
 		for name, tc := range map[string]struct {
 			coding, body string
 			status       int

@@ -215,7 +215,7 @@ func (im *importRun) stopped() bool { return im.reading.Err() != nil }
 func (im *importRun) start(ctx, waits context.Context, number int, text []byte) bool {
 	line := &importLine{
 		number: number,
-		size:   int64(len(text)),
+		size:   min(int64(len(text)), im.x.s.opts.ImportWindowBytes), // a longer line has the window to itself
 		placed: make(chan struct{}),
 		done:   make(chan struct{}),
 	}

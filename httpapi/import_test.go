@@ -232,6 +232,14 @@ func TestImportBackpressure(t *testing.T) {
 	waitFor(t, "the end of the import", func() bool { served, _ := n.server.gates[classBulk].Load(); return served == 0 })
 }
 
+func TestImportOfALineThatIsLongerThanTheWindow(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.ImportWindowBytes = 100 })
+	results := n.imported(t, "", `{"id":"a","content":"`+strings.Repeat("x", 200)+`"}`+"\n"+`{"id":"b"}`)
+	if last := results[len(results)-1]; last.Applied != 2 {
+		t.Errorf("%+v", last)
+	}
+}
+
 func TestImportOfALongLine(t *testing.T) {
 	n := startNode(t, nil)
 	results := n.imported(t, "", "{\"id\":\"a\"}\n{\"id\":\"b\",\"title\":\""+strings.Repeat("x", maxImportLine)+"\"}\n")

@@ -49,7 +49,7 @@ func (n *node) sendAllThenRead(t *testing.T, method, path, contentType string, s
 
 // If a request is refused before its body was read, the client still gets the answer, not a connection reset.
 func TestClientThatReadsAfterSendingGetsTheRefusal(t *testing.T) {
-	leader, follower := startPair(t, nil)
+	leader, follower := startPair(t, func(o *settings) { o.BodyMemory = 2 * maxCommandBody }) // so that it is the limit
 	const doc, size = "/v1/collections/c/docs/d", maxCommandBody + 1
 	for _, n := range []*node{leader, follower} {
 		for name, tc := range map[string]struct {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -327,7 +328,7 @@ func TestTooLargeDocuments(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	p = n.want(t, 413, nil, "PUT", "/v1/collections/c/docs/d",
-		`{"title":"`+strings.Repeat("x", maxCommandBody)+`"}`).problem(t)
+		`{"title":"`+strings.Repeat("x", transport.MaxFileBytes)+`"}`).problem(t)
 	if p.Code != wire.CodeBodyTooLarge || p.Outcome != "not_applied" {
 		t.Errorf("%+v", p)
 	}

@@ -207,6 +207,7 @@ var refusedCode = map[command.Outcome]wire.Code{
 	command.Outcome_REDIRECTED:        wire.CodeWriteConflict,
 	command.Outcome_ID_ENTRY_NEEDED:   wire.CodeWriteConflict,
 	command.Outcome_COLLECTION_NEEDED: wire.CodeWriteConflict,
+	command.Outcome_CHUNKS_NEEDED:     wire.CodeWriteConflict,
 }
 
 // Refusal returns the error of a result that changed nothing, or nil. It depends on

@@ -9,7 +9,6 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Texts are split before the log, so the state machine sees an ordinary write. The idempotency hash covers the request
@@ -97,13 +96,16 @@ func (w modelWindow) fitDocument(ctx context.Context, doc *importer.Document) (e
 
 func hasVector(s *wire.SnippetInput) bool { return s.Vector != nil || s.VectorBase64 != "" }
 
+// maxSplitBytes bounds the texts that one command splits. A longer text has more snippets than a document may have.
+const maxSplitBytes = 16 << 20
+
 // splitter splits the texts of one command.
 type splitter struct {
 	o *Operation
 	// window is read when the first text is split.
 	window modelWindow
 	read   bool
-	// bytes is the length of the texts so far. A command can't hold more than MaxCommandBytes, so more isn't split.
+	// bytes is the length of the texts so far.
 	bytes int
 }
 
@@ -117,9 +119,9 @@ func (o *Operation) NewBuilder(ctx context.Context) *Builder {
 
 // split returns the snippets for one text of a document.
 func (s *splitter) split(ctx context.Context, in *wire.DocumentInput, text string) (out []wire.SnippetInput, err error) {
-	if s.bytes += len(text); s.bytes > snippet.MaxCommandBytes {
+	if s.bytes += len(text); s.bytes > maxSplitBytes {
 		return nil, apierr.New(wire.CodeDocumentTooLarge, "",
-			"one write has at most 2 MiB of text; send a longer text as a file, to POST …/files?name=")
+			"one write splits at most %d MiB of text; send a longer text as a file, to POST …/files?name=", maxSplitBytes>>20)
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.o.w.opts.MaxTimeout) // the context of an import has no deadline
 	defer cancel()
