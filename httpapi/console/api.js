@@ -62,6 +62,7 @@
 /**
  * @typedef {{
  *   documents: number, failed: number, failures?: { number?: number, id?: string, detail: string }[], notes?: string[],
+ *   stale?: number, deleted?: number,
  * }} FileResult
  */
 /** @template T @typedef {{ items: T[], next_cursor?: string }} Page */

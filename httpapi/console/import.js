@@ -36,8 +36,12 @@ export function importing(collection, files, tools) {
   /** Whether a new collection gets ids per owner. */
   let perOwner = false;
   const isNew = () => collection !== "" && !collections.all.has(collection);
+  /** Whether to delete the documents of earlier uploads that the files no longer have. */
+  let sync = false;
   let sent = 0;
   let applied = 0;
+  let stale = 0;
+  let deleted = 0;
   /** @type {Remark[]} */
   const leftOut = [];
   /** @type {Remark[]} */
@@ -82,6 +86,8 @@ export function importing(collection, files, tools) {
     try {
       const result = await upload(path, file);
       applied += result.documents;
+      stale += result.stale ?? 0;
+      deleted += result.deleted ?? 0;
       const failures = result.failures ?? [];
       for (const { id, number, detail } of failures)
         refused.push({ path: `${path}: ${id ?? `document ${number}`}`, text: sentence(detail) });
@@ -99,7 +105,7 @@ export function importing(collection, files, tools) {
     const options = { method: "POST", type: "application/octet-stream", body: file, key: newKey() };
     for (let tries = 1; ; tries++) {
       try {
-        const target = at(collection, "files") + query({ name: path });
+        const target = at(collection, "files") + query({ name: path, sync: sync ? "true" : undefined });
         return await ask(target, { ...options, signal: stop.signal, seconds: uploadSeconds });
       } catch (error) {
         if (!(error instanceof Failure) || !transient.includes(error.status) || tries === maxTries) throw error;
@@ -156,6 +162,17 @@ export function importing(collection, files, tools) {
         },
       }),
       h("p.hint", null, "A new name creates a collection. Documents with the same id are replaced."),
+      // A new collection needs this too: rows with ids of their own are only found later if this upload marks them.
+      h(
+        "label",
+        null,
+        h("input", {
+          type: "checkbox",
+          checked: sync,
+          onchange: (event) => void (sync = event.currentTarget.checked),
+        }),
+        " Delete documents that these files no longer have",
+      ),
       isNew() &&
         h(
           "label",
@@ -188,6 +205,9 @@ export function importing(collection, files, tools) {
 
   const result = () => [
     h("p", { role: "status" }, `${counted(applied, "document is", "documents are")} in ${collection}.`),
+    deleted > 0 && h("p", null, `${counted(deleted, "document was", "documents were")} deleted.`),
+    stale > 0 &&
+      h("p", null, `${counted(stale, "document is", "documents are")} still stored, but no longer in these files.`),
     broke &&
       h(
         "p.problem",

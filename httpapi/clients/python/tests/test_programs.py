@@ -170,6 +170,15 @@ def test_files_and_split(notes: Any, tmp_path: Path) -> None:
     assert notes.get("r1").text == "one"
 
 
+def test_a_shorter_file(notes: Any) -> None:
+    short = b"title,text\nr1,one\n"
+    notes.put_file(short + b"r2,two\nr3,three\n", name="rows.csv")
+    kept = notes.put_file(short, name="rows.csv")
+    assert (kept.stale, kept.deleted, notes.count()) == (2, 0, 3)
+    synced = notes.put_file(short, name="rows.csv", sync=True)
+    assert (synced.stale, synced.deleted, notes.count()) == (0, 2, 1)
+
+
 def test_options_of_searches(notes: Any) -> None:
     for year in (2020, 2021, 2022):
         notes.put(year, "We receive cranes.", created_at=datetime(year, 6, 1, tzinfo=timezone.utc))

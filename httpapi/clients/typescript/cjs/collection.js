@@ -175,14 +175,14 @@ class Collection {
             throw new errors_js_1.PutManyError(errors);
         return ids;
     }
-    async putFile(file, { name, owner, idPrefix, idField, titleField, textFields, wait, ...options } = {}) {
+    async putFile(file, { name, owner, idPrefix, idField, titleField, textFields, sync, wait, ...options } = {}) {
         if (typeof file !== "object")
             throw new TypeError("snipdb: a file is a Blob or bytes, such as readFile() returns");
         name ??= (file).name;
         if (!name)
             throw new TypeError('snipdb: give the name of the file, such as { name: "notes.md" }');
         const query = this.#filter({ owner });
-        const parameters = (0, documents_js_1.toJSON)({ name, idPrefix, idField, titleField, textFields: textFields?.join(",") });
+        const parameters = (0, documents_js_1.toJSON)({ name, idPrefix, idField, titleField, textFields: textFields?.join(","), sync });
         for (const [key, value] of Object.entries(parameters))
             if (value)
                 query.set(key, value);
@@ -190,12 +190,12 @@ class Collection {
             method: "POST", path: `${this.#path}/files`, query, body: new Blob([(file)]),
             type: "application/octet-stream", slow: true, ...options,
         });
-        const { documents, snippets, ids, notes = [], failed, failures = [] } = body;
+        const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [] } = body;
         if (wait && (await this.#settings.embedder(options))) {
             await this.forOwner(owner ?? this.#owner).#untilEmbedded(ids, options);
         }
         if (!failed)
-            return { documents, snippets, ids, notes };
+            return { documents, snippets, ids, notes, stale, deleted };
         const refusal = (failure) => (0, errors_js_1.errorOf)(failure, failure.detail, { id: failure.id, outcome: "not_applied" });
         throw new errors_js_1.PutManyError(failures.map(refusal), failed);
     }

@@ -273,22 +273,22 @@ export class Collection {
    * @param {FileOptions} [options]
    * @returns {Promise<FileResult>}
    */
-  async putFile(file, { name, owner, idPrefix, idField, titleField, textFields, wait, ...options } = {}) {
+  async putFile(file, { name, owner, idPrefix, idField, titleField, textFields, sync, wait, ...options } = {}) {
     if (typeof file !== "object") throw new TypeError("snipdb: a file is a Blob or bytes, such as readFile() returns");
     name ??= /** @type {Partial<File>} */ (file).name;
     if (!name) throw new TypeError('snipdb: give the name of the file, such as { name: "notes.md" }');
     const query = this.#filter({ owner });
-    const parameters = toJSON({ name, idPrefix, idField, titleField, textFields: textFields?.join(",") });
+    const parameters = toJSON({ name, idPrefix, idField, titleField, textFields: textFields?.join(","), sync });
     for (const [key, value] of Object.entries(parameters)) if (value) query.set(key, value);
     const { body } = await this.#settings.write({
       method: "POST", path: `${this.#path}/files`, query, body: new Blob([/** @type {BlobPart} */ (file)]),
       type: "application/octet-stream", slow: true, ...options,
     });
-    const { documents, snippets, ids, notes = [], failed, failures = [] } = body;
+    const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [] } = body;
     if (wait && (await this.#settings.embedder(options))) {
       await this.forOwner(owner ?? this.#owner).#untilEmbedded(ids, options);
     }
-    if (!failed) return { documents, snippets, ids, notes };
+    if (!failed) return { documents, snippets, ids, notes, stale, deleted };
     /** @param {{ detail: string, code: string, id?: string }} failure */
     const refusal = (failure) => errorOf(failure, failure.detail, { id: failure.id, outcome: "not_applied" });
     throw new PutManyError(failures.map(refusal), failed);

@@ -372,6 +372,8 @@ export interface FileOptions extends PutOptions {
   idField?: string;
   titleField?: string;
   textFields?: readonly string[];
+  /** Deletes the documents of an earlier upload under this name that the file no longer has. */
+  sync?: boolean;
 }
 
 /** What `putFile` has stored. */
@@ -382,6 +384,10 @@ export interface FileResult {
   ids: string[];
   /** What was left out of the file, or converted. */
   notes: string[];
+  /** How many documents of an earlier upload under this name are still stored, though the file no longer has them. */
+  stale: number;
+  /** How many such documents `sync` has deleted. */
+  deleted: number;
 }
 
 export interface AppendOptions extends PutOptions {

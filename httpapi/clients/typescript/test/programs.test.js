@@ -104,6 +104,17 @@ test("files are stored, and long texts are split", options, async () => {
   assert.equal((await notes.get("r1")).content, "one");
 });
 
+test("sync deletes the rows that a file no longer has", options, async () => {
+  const notes = new Snipdb({ endpoints }).collection(newName());
+  const upload = async (rows, sync) => {
+    const { stale, deleted } = await notes.putFile(new File([`title,text\n${rows}`], "rows.csv"), { sync });
+    return [stale, deleted, await notes.count()];
+  };
+  assert.deepEqual(await upload("r1,one\nr2,two\nr3,three\n"), [0, 0, 3]);
+  assert.deepEqual(await upload("r1,one\n", false), [2, 0, 3]);
+  assert.deepEqual(await upload("r1,one\n", true), [0, 2, 1]);
+});
+
 test("searches take time, typos and relevance", options, async () => {
   const notes = new Snipdb({ endpoints }).collection(newName());
   await notes.putMany([2020, 2021, 2022].map((id) => ({ id, content: "We receive", createdAt: new Date(id, 5) })));

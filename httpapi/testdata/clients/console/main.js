@@ -382,6 +382,23 @@ await see(phone, "does not answer");
 await phone.unroute("**/*");
 await phone.getByRole("alert").first().waitFor({ state: "detached" });
 
+// A file that has become shorter.
+await go(page, "#/", "The node is healthy");
+for (const [rows, sync, result] of [
+  ["r1,one\nr2,two\n", false, "2 documents are in rows."],
+  ["r1,one\n", false, "1 document is still stored"],
+  ["r1,one\n", true, "1 document was deleted."],
+]) {
+  await page.getByRole("button", { name: "Import files" }).click();
+  const file = { name: "rows.csv", mimeType: "text/csv", buffer: Buffer.from(`title,text\n${rows}`) };
+  await page.locator("input[type=file]").setInputFiles(file);
+  await page.getByLabel("Into the collection").fill("rows");
+  if (sync) await page.getByLabel("Delete documents that these files no longer have").check();
+  await page.getByRole("button", { name: "Import 1 file" }).click();
+  await see(page, result);
+  await page.getByRole("button", { name: "Close" }).click();
+}
+
 // A token, which is in no address.
 const guarded = await open(tokenURL);
 await see(guarded, "This cluster needs a token");

@@ -242,13 +242,15 @@ class Calls:
         id_field: str | None = None,
         title_field: str | None = None,
         text_fields: Sequence[str] | None = None,
+        sync: bool = False,
         wait: Literal["embedded"] | None = None,
     ) -> Steps[FileResult]:
         """Have a node read a file as `snipctl import` does, and store its documents.
 
         The file is a path, bytes, or a file opened in binary mode. Its `name` tells the format, and is the id of a
         document that has none; the default is the last part of the path. The fields are those of records, as in a CSV
-        file. If only some documents are refused, PutManyError lists them after the others are stored.
+        file. If only some documents are refused, PutManyError lists them after the others are stored. With sync=True,
+        the documents of an earlier upload under this name are deleted if the file no longer has them.
         """
         path = file if isinstance(file, str | os.PathLike) else getattr(file, "name", None)
         name = name or (Path(path).name if isinstance(path, str | os.PathLike) else None)
@@ -260,12 +262,13 @@ class Calls:
             raise TypeError('open the file in binary mode, with "rb"')
         fields = text_fields and ",".join(as_texts(text_fields))
         query = {"id_prefix": id_prefix, "id_field": id_field, "title_field": title_field, "text_fields": fields}
-        query = given(query) | self._filter(None, owner) | {"name": name}
+        query = given(query) | self._filter(None, owner) | {"name": name} | ({"sync": "true"} if sync else {})
         request = Request("POST", f"{self._path}/files", query=query, write=True)
         request.body, request.slow = data, True
         request.headers["Content-Type"] = "application/octet-stream"
         raw = json.loads((yield from self._settings.write(request)).body)
         result = FileResult(raw["documents"], raw["snippets"], raw["ids"], raw.get("notes", []))
+        result.stale, result.deleted = raw.get("stale", 0), raw.get("deleted", 0)
         for note in result.notes:
             log.warning("%s: %s", name, note)
         if wait and (yield from self._settings.embedder()):

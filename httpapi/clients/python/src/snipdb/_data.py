@@ -164,6 +164,10 @@ class FileResult:
     """Those of the first 1,000 documents."""
     notes: list[str]
     """What was left out of the file, or converted."""
+    stale: int = 0
+    """How many documents of an earlier upload under this name are still stored, though the file no longer has them."""
+    deleted: int = 0
+    """How many such documents sync=True has deleted."""
 
 
 def as_texts(value: object) -> list[str]:
