@@ -2,6 +2,7 @@ package importer
 
 import (
 	"archive/zip"
+	"cmp"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"net/url"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/net/html/charset"
@@ -141,11 +143,30 @@ func (e *element) attr(name string) string {
 	return ""
 }
 
+// number returns an attribute that is an integer of 32 bits, or else the fallback.
+func (e *element) number(name string, fallback int) int {
+	if n, err := strconv.ParseInt(e.attr(name), 10, 32); err == nil {
+		return int(n)
+	}
+	return fallback
+}
+
+// flag reports whether an attribute is true.
+func (e *element) flag(name string) bool { return e.attr(name) == "1" || e.attr(name) == "true" }
+
+// on reports whether a property exists and isn't switched off by its attribute val.
+func (e *element) on() bool {
+	value := e.attr("val")
+	return e != nil && value != "0" && value != "false" && value != "off"
+}
+
 // relationship returns the attribute r:id, which differs from id only by its namespace.
 func (e *element) relationship() string {
-	for _, a := range e.attrs {
-		if a.Name.Local == "id" && a.Name.Space != "" {
-			return a.Value
+	if e != nil {
+		for _, a := range e.attrs {
+			if a.Name.Local == "id" && a.Name.Space != "" {
+				return a.Value
+			}
 		}
 	}
 	return ""
@@ -176,6 +197,9 @@ func (e *element) content() string {
 
 // all returns the outermost elements below e that have the name.
 func (e *element) all(name string) (found []*element) {
+	if e == nil {
+		return nil
+	}
 	for _, child := range e.children {
 		if child.name == name {
 			found = append(found, child)
@@ -183,6 +207,39 @@ func (e *element) all(name string) (found []*element) {
 			found = append(found, child.all(name)...)
 		}
 	}
+	return found
+}
+
+// first returns the first element below e that has the name, or nil.
+func (e *element) first(name string) *element {
+	if e == nil {
+		return nil
+	}
+	for _, child := range e.children {
+		if child.name == name {
+			return child
+		}
+		if found := child.first(name); found != nil {
+			return found
+		}
+	}
+	return nil
+}
+
+// optional returns the first element with the name in a part that the file can do without. If the part is damaged or
+// too large, it counts that and returns nil.
+func (c *container) optional(part, name string) (found *element) {
+	if part == "" || !c.has(part) {
+		return nil
+	}
+	c.read(part, func(r io.Reader) error {
+		err := scanXML(r, []string{name}, func(e *element) bool { found = e; return false })
+		if err != nil && !errors.Is(err, errUnpacked) {
+			c.in.leaveOut("parts that are damaged or too large", 1)
+			return nil
+		}
+		return err
+	})
 	return found
 }
 
@@ -204,7 +261,8 @@ func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
 		return charset.NewReaderLabel(label, r)
 	}
 	var open []*element
-	// skipBelow is the depth of the current Fallback element, which repeats its sibling for older programs.
+	// skipBelow is the depth of the current Fallback element, which repeats its sibling for older programs, or of the
+	// outline of a drawn shape, which may be large and has no text.
 	depth, count, skipBelow := 0, 0, 0
 	for {
 		guard.left = maxXMLToken
@@ -226,7 +284,7 @@ func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
 			if depth++; depth > maxXMLDepth {
 				return fmt.Errorf("its elements are nested more than %d levels deep", maxXMLDepth)
 			}
-			if skipBelow == 0 && t.Name.Local == "Fallback" {
+			if skipBelow == 0 && (t.Name.Local == "Fallback" || t.Name.Local == "custGeom") {
 				skipBelow = depth
 			}
 			if skipBelow > 0 || len(open) == 0 && !slices.Contains(names, t.Name.Local) {
@@ -266,8 +324,8 @@ func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
 	}
 }
 
-// link is a relationship from one part to another.
-type link struct{ id, kind, part string }
+// link is a relationship from one part to another, or a hyperlink to a URL.
+type link struct{ id, kind, part, url string }
 
 // links returns the relationships of a part, or of the whole file for "".
 func (c *container) links(part string) (found []link) {
@@ -277,8 +335,13 @@ func (c *container) links(part string) (found []link) {
 		return nil
 	}
 	for e := range c.elements(rels, "Relationship") {
-		if e.attr("TargetMode") != "External" {
-			found = append(found, link{e.attr("Id"), path.Base(e.attr("Type")), c.resolve(part, e.attr("Target"))})
+		switch l := (link{id: e.attr("Id"), kind: path.Base(e.attr("Type"))}); {
+		case e.attr("TargetMode") != "External":
+			l.part = c.resolve(part, e.attr("Target"))
+			found = append(found, l)
+		case l.kind == "hyperlink":
+			l.url = e.attr("Target")
+			found = append(found, l)
 		}
 	}
 	return found
@@ -292,6 +355,11 @@ func (c *container) linked(links []link, kind string) (parts []string) {
 		}
 	}
 	return parts
+}
+
+// firstLinked returns the first of the parts that linked returns, or "".
+func (c *container) firstLinked(links []link, kind string) string {
+	return cmp.Or(c.linked(links, kind)...)
 }
 
 func linksByID(links []link) map[string]link {
@@ -355,7 +423,7 @@ func (c *container) countMedia(links []link) {
 		switch l.kind {
 		case "image":
 			c.in.leaveOut(pictures, 1)
-		case "chart", "oleObject", "package", "aFChunk", "video", "audio":
+		case "oleObject", "package", "aFChunk", "video", "audio":
 			c.in.leaveOut(embedded, 1)
 		}
 	}

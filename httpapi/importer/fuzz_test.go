@@ -104,7 +104,8 @@ func checkFile(t *testing.T, name string, data []byte) {
 
 // FuzzParts changes one part of an Office or EPUB file. Changes of the archive itself would only fail its checksums.
 func FuzzParts(f *testing.F) {
-	files := [][]string{wordParts(wordBody), excelParts(recordSheet, otherSheet), slideParts, bookParts}
+	files := [][]string{wordParts(wordBody), excelParts(recordSheet, otherSheet), slideParts, bookParts,
+		numberedParts(wordMarkup + wordClauses + wordMerged), deckParts(slideShapes)}
 	for file, parts := range files {
 		for part := range len(parts) / 2 {
 			f.Add(uint(file), uint(part), parts[2*part+1])

@@ -182,7 +182,10 @@ type runFormat struct {
 
 // inlineText collects runs of text. Programs divide runs anywhere, so it joins those with the same format before it
 // writes their notation.
-type inlineText struct{ runs []textRun }
+type inlineText struct {
+	runs          []textRun
+	afterEquation bool
+}
 
 type textRun struct {
 	runFormat
@@ -190,11 +193,25 @@ type textRun struct {
 }
 
 func (t *inlineText) add(text string, format runFormat) {
+	if t.afterEquation && text != "" {
+		if t.afterEquation = false; joinsOperand(text) {
+			text = " " + text
+		}
+	}
 	if last := len(t.runs) - 1; last >= 0 && t.runs[last].runFormat == format {
 		t.runs[last].text = append(t.runs[last].text, text...)
 	} else if text != "" {
 		t.runs = append(t.runs, textRun{format, []byte(text)})
 	}
+}
+
+// addEquation adds an equation, which doesn't run into the text around it: 3 and 1/2 are not 31/2.
+func (t *inlineText) addEquation(text string, format runFormat) {
+	if text != "" && isDigit(text[0]) && strings.ContainsFunc(t.tail(), isAlphanumeric) {
+		text = " " + text
+	}
+	t.add(text, format)
+	t.afterEquation = strings.ContainsAny(text, "/^_") || endsWithDigit(text)
 }
 
 func (t *inlineText) String() string {
@@ -248,4 +265,14 @@ func (t *inlineText) baselineTextAt(i int) string {
 func (t *inlineText) isFraction(i int) bool {
 	return i+2 < len(t.runs) && t.runs[i].baseline == raised && t.runs[i+2].baseline == lowered &&
 		(t.textAt(i+1) == "/" || t.textAt(i+1) == "⁄")
+}
+
+// tail returns the last character so far, or "".
+func (t *inlineText) tail() string {
+	if len(t.runs) == 0 {
+		return ""
+	}
+	text := t.runs[len(t.runs)-1].text
+	_, size := utf8.DecodeLastRune(text)
+	return string(text[len(text)-size:])
 }

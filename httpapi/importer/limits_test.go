@@ -57,6 +57,8 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 		{"columns.csv", "text" + r(",a", 100_000) + "\nx\n", "columns"},
 		{"parts.eml", numbered("Content-Type: multipart/mixed; boundary=%[1]d\n\n--%[1]d\n", 5000), "parts"},
 		{"deep.docx", zipOf(t, wordParts(r("<w:tbl>", 10_000))...), "nested"},
+		{"spans.docx", zipOf(t, wordParts("<w:tbl><w:tr>"+
+			r(`<w:tc><w:tcPr><w:gridSpan w:val="2000000000"/></w:tcPr></w:tc>`, 20_000)+"</w:tr></w:tbl>")...), errTooMuchText.Error()},
 		{"wide.xlsx", zipOf(t, excelParts(sheetRow(`<c r="ZZZZZZ1"><v>1</v></c>`))...), "columns"},
 	} {
 		bytes, failure := allocated(c.name, c.content)

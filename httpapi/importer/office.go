@@ -3,34 +3,61 @@ package importer
 import (
 	"cmp"
 	"path"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 )
 
-// officeWriter converts the paragraphs and tables of Word and PowerPoint to Markdown. Both use the same local names.
+// hiddenText names the hidden passages and shapes of Word and PowerPoint in Source.LeftOut.
+const hiddenText = "hidden texts"
+
+// officeWriter collects the Markdown of a file that is one document.
 type officeWriter struct {
 	*container
-	text   strings.Builder
-	inList bool // the last block is an item of a list
+	text strings.Builder
+	list []listIndent // the items that enclose the next one, if the last block is an item of a list
+	made int          // see spend
+}
+
+// listIndent says by how many spaces the items below an item are indented.
+type listIndent struct{ level, spaces int }
+
+// officeBlock is a paragraph or table of Word or PowerPoint.
+type officeBlock struct {
+	text    string
+	label   string // the number or check box that the program puts before the text
+	heading int    // its level; 0 for other text
+	item    bool
+	level   int        // of an item, from 0
+	rows    [][]string // of a table, which has no text
+}
+
+// cellBytes is what an empty cell counts for in spend: its size in memory.
+const cellBytes = 16
+
+// spend counts bytes of text as they are made, and reports whether the reader may go on. Numbers, links and merged
+// cells repeat a text, so a small file can make much of it before any is written.
+func (w *officeWriter) spend(bytes int) bool {
+	if w.made += bytes; w.made > 2*maxTextFile {
+		w.err = cmp.Or(w.err, errTooMuchText)
+	}
+	return w.err == nil
 }
 
 // block appends a block of Markdown.
-func (w *officeWriter) block(text string) { w.write(text, false) }
-
-func (w *officeWriter) write(text string, item bool) {
-	if text == "" {
-		return
+func (w *officeWriter) block(text string) {
+	if text != "" {
+		w.write("\n" + strings.TrimRight(text, "\n"))
+		w.list = nil
 	}
-	if w.text.Len()+len(text) > maxTextFile {
+}
+
+func (w *officeWriter) write(line string) {
+	if w.text.Len()+len(line) > maxTextFile {
 		w.err = cmp.Or(w.err, errTooMuchText)
 		return
 	}
-	if !item || !w.inList {
-		w.text.WriteByte('\n')
-	}
-	w.text.WriteString(strings.TrimRight(text, "\n") + "\n")
-	w.inList = item
+	w.text.WriteString(line + "\n")
 }
 
 // maxHeading is the deepest level of headings in Markdown.
@@ -42,80 +69,127 @@ func (w *officeWriter) heading(level int, text string) {
 	}
 }
 
-// item appends an item of a list. Its level counts from 0.
-func (w *officeWriter) item(level int, text string) {
-	if !w.inList {
-		level = 0 // Markdown takes an indented first item for code
-	}
-	if text = oneLine(text); text != "" {
-		w.write(strings.Repeat("  ", min(max(level, 0), maxIndents))+"- "+text, true)
-	}
-}
+// markdownNumber matches the labels that begin an item in Markdown. Others, such as 1.2 and (a), follow a dash.
+var markdownNumber = regexp.MustCompile(`^\d{1,9}[.)]$`)
 
-// plain returns the text of an element, with a line for each paragraph.
-func (w *officeWriter) plain(e *element) string {
-	var text strings.Builder
-	w.appendText(&text, e)
-	return text.String()
-}
-
-func (w *officeWriter) appendText(text *strings.Builder, e *element) {
-	switch e.name {
-	case "t":
-		text.Write(e.text)
-	case "tab", "ptab":
-		text.WriteByte(' ')
-	case "br", "cr", "p":
-		text.WriteByte('\n')
-	case "noBreakHyphen":
-		text.WriteByte('-')
-	case "footnoteReference", "endnoteReference":
-		text.WriteString(" " + noteMark(e))
-	case "del":
-		w.in.leaveOut("tracked deletions", 1)
-		return
-	case "pPr", "rPr", "moveFrom", "rt":
+func (w *officeWriter) item(b officeBlock) {
+	marker, text := "-", b.line()
+	if text == "" {
 		return
 	}
-	for _, child := range e.children {
-		w.appendText(text, child)
+	if markdownNumber.MatchString(b.label) {
+		marker, text = b.label, oneLine(b.text)
 	}
-	if e.name == "p" {
-		text.WriteByte('\n')
+	if len(w.list) == 0 {
+		w.write("")
+	}
+	level, spaces := min(b.level, maxIndents), 0
+	w.list = slices.DeleteFunc(w.list, func(outer listIndent) bool { return outer.level >= level })
+	if len(w.list) > 0 {
+		spaces = w.list[len(w.list)-1].spaces
+	}
+	w.write(strings.Repeat(" ", spaces) + strings.TrimSpace(marker+" "+text))
+	w.list = append(w.list, listIndent{level, spaces + len(marker) + 1})
+}
+
+// add appends blocks.
+func (w *officeWriter) add(blocks []officeBlock) {
+	for _, b := range blocks {
+		switch {
+		case b.rows != nil:
+			w.block(tableOfRows(b.rows))
+		case b.heading > 0:
+			w.heading(b.heading, b.line())
+		case b.item:
+			w.item(b)
+		default:
+			w.block(literal(b.text))
+		}
 	}
 }
 
-// noteMark returns the mark of a footnote or endnote, or of a reference to one.
-func noteMark(e *element) string {
-	if strings.HasPrefix(e.name, "endnote") {
-		return "[e" + e.attr("id") + "]"
+// line returns a block as one line, for places that can't have blocks. A table becomes "a, b; c, d".
+func (b officeBlock) line() string {
+	var rows []string
+	for _, row := range b.rows {
+		if filled(row) > 0 {
+			rows = append(rows, strings.TrimRight(strings.Join(row, ", "), ", "))
+		}
 	}
-	return "[" + e.attr("id") + "]"
+	return oneLine(b.label + " " + b.text + strings.Join(rows, "; "))
 }
 
-func (w *officeWriter) table(e *element) {
+func lineOfBlocks(blocks []officeBlock) string {
+	lines := make([]string, len(blocks))
+	for i, b := range blocks {
+		lines[i] = b.line()
+	}
+	return oneLine(strings.Join(lines, " "))
+}
+
+// tableOfRows returns a table in Markdown. Its header is as wide as the widest row, so that no cell is outside it.
+func tableOfRows(rows [][]string) string {
 	var table markdownTable
-	for _, row := range e.all("tr") {
-		for _, cell := range row.all("tc") {
-			columns, _ := strconv.Atoi(cell.child("tcPr", "gridSpan").attr("val"))
-			table.cell(w.plain(cell), columns, 1)
-			if table.size() > maxTextFile {
-				w.err = cmp.Or(w.err, errTooMuchText)
-				return
+	width := 0
+	for _, row := range rows {
+		width = max(width, len(row))
+	}
+	for _, row := range rows {
+		if filled(row) == 0 {
+			continue
+		}
+		for at := range max(len(row), width) {
+			if at < len(row) {
+				table.cell(row[at], 1, 1)
+			} else {
+				table.cell("", 1, 1)
 			}
 		}
 		table.endRow()
+		width = 0
 	}
-	w.block(table.String())
+	return table.String()
 }
 
-// diagrams appends the texts of SmartArt, which are in parts of their own.
-func (w *officeWriter) diagrams(links []link) {
-	for _, part := range w.linked(links, "diagramData") {
-		for p := range w.elements(part, "p") {
-			w.item(0, w.plain(p))
-		}
+// maxMergedCell is the length of the longest merged cell that is repeated in each of its rows, in bytes. A longer one
+// would leave the row's own cells no room in a snippet.
+const maxMergedCell = DefaultTarget
+
+// mergedCell returns the text of a cell that is merged with the one above it. rows are those before its own.
+func (w *officeWriter) mergedCell(rows [][]string, column int) string {
+	if len(rows) == 0 || column >= len(rows[len(rows)-1]) {
+		return ""
 	}
+	if text := rows[len(rows)-1][column]; len(text) <= maxMergedCell && w.spend(len(text)) {
+		return text
+	}
+	return ""
+}
+
+// address returns the URL for the format of a run, or "" if it is too long to be kept.
+func (w *officeWriter) address(url string) string {
+	if len(url) > maxLink || !w.spend(len(url)) {
+		return ""
+	}
+	return url
+}
+
+var hyphens = strings.NewReplacer("\u00ad", "", "\u2011", "-")
+
+// typed returns the characters of a run without soft hyphens, and with plain hyphens and check boxes.
+func typed(text string) string { return boxes.Replace(hyphens.Replace(text)) }
+
+// bulletLabel returns a bullet if it says something about its item, as a check box or a tick does, or else "".
+func bulletLabel(font, bullet string) string {
+	// These boxes have a shadow. They are among the standard bullets of Office, and nobody ticks them.
+	if strings.EqualFold(font, "Wingdings") && strings.ContainsAny(bullet, "pqr\uf070\uf071\uf072") {
+		return ""
+	}
+	bullet = typed(fromSymbolFont(font, bullet))
+	if slices.Contains([]string{checkBox(true), checkBox(false), "✓", "✔", "✗", "✘"}, bullet) {
+		return bullet
+	}
+	return ""
 }
 
 // finish yields the document.
@@ -126,177 +200,3 @@ func (w *officeWriter) finish(format, title string, yield func(record) bool) err
 	}
 	return w.err
 }
-
-// readWord reads the body of a Word file, and after it the notes, comments, headers and footers.
-func readWord(in *input, yield func(record) bool) error {
-	c, err := in.openContainer()
-	if err != nil {
-		return err
-	}
-	w, main := &officeWriter{container: c}, c.mainPart()
-	links := c.links(main)
-	styles := c.wordStyles(links)
-	title := ""
-	for e := range c.elements(main, "p", "tbl") {
-		if e.name == "tbl" {
-			w.table(e)
-			continue
-		}
-		text := w.plain(e)
-		switch style := styles.of(e.child("pPr")); {
-		case style.title && title == "":
-			title = oneLine(text)
-			w.heading(1, title)
-		case style.heading > 0:
-			w.heading(min(style.heading, maxHeading)+min(len(title), 1), text) // the title is above all headings
-		case style.list:
-			level, _ := strconv.Atoi(e.child("pPr", "numPr", "ilvl").attr("val"))
-			w.item(level, text)
-		default:
-			w.block(literal(text))
-		}
-	}
-	w.diagrams(links)
-	w.wordNotes("Notes", append(c.linked(links, "footnotes"), c.linked(links, "endnotes")...), "footnote", "endnote")
-	w.wordNotes("Comments", c.linked(links, "comments"), "comment")
-	w.wordNotes("Headers and footers", append(c.linked(links, "header"), c.linked(links, "footer")...), "p")
-	c.countMedia(links)
-	return w.finish("word", title, yield)
-}
-
-// wordNotes appends a section with the different texts of the named elements in parts.
-func (w *officeWriter) wordNotes(heading string, parts []string, names ...string) {
-	seen := map[string]bool{}
-	for _, part := range parts {
-		for e := range w.elements(part, names...) {
-			text := literal(w.plain(e))
-			if strings.Trim(text, "0123456789") == "" { // a separator, or a page number
-				continue
-			}
-			if strings.HasSuffix(e.name, "note") {
-				text = noteMark(e) + " " + text
-			}
-			if len(seen) == 0 {
-				w.heading(1, heading)
-			}
-			if !seen[text] && w.err == nil {
-				seen[text] = true
-				w.block(text)
-			}
-		}
-	}
-}
-
-// paragraphStyle is what a style of Word means for the structure of a text.
-type paragraphStyle struct {
-	heading     int // its level; 0 for other text
-	title, list bool
-	basedOn     string
-}
-
-// wordStyles has the styles by id. Ids are translated ("berschrift1"), but names aren't ("heading 1").
-type wordStyles map[string]paragraphStyle
-
-func (c *container) wordStyles(links []link) wordStyles {
-	styles := wordStyles{}
-	for _, part := range c.linked(links, "styles") {
-		for e := range c.elements(part, "style") {
-			style := styleNamed(e.child("name").attr("val")).with(e.child("pPr"))
-			style.basedOn = e.child("basedOn").attr("val")
-			styles[e.attr("styleId")] = style
-		}
-	}
-	return styles
-}
-
-func styleNamed(name string) (style paragraphStyle) {
-	name = normalizeName(name)
-	if level, ok := strings.CutPrefix(name, "heading"); ok {
-		style.heading, _ = strconv.Atoi(level)
-	}
-	style.title = name == "title"
-	return style
-}
-
-// with returns the style as the properties of a paragraph change it.
-func (s paragraphStyle) with(properties *element) paragraphStyle {
-	const bodyText = 9
-	if level, err := strconv.Atoi(properties.child("outlineLvl").attr("val")); err == nil {
-		if s.heading = level + 1; level >= bodyText {
-			s.heading = -1
-		}
-	}
-	if numbering := properties.child("numPr"); numbering != nil {
-		s.list = numbering.child("numId").attr("val") != "0"
-	}
-	return s
-}
-
-// of returns the style of a paragraph with these properties.
-func (styles wordStyles) of(properties *element) paragraphStyle {
-	const maxBases = 8
-	id := properties.child("pStyle").attr("val")
-	style, ok := styles[id]
-	if !ok {
-		style = styleNamed(id)
-	}
-	for i, base := 0, style; i < maxBases && style.heading == 0 && base.basedOn != ""; i++ {
-		base = styles[base.basedOn]
-		style.heading, style.list = base.heading, style.list || base.list
-	}
-	return style.with(properties)
-}
-
-// readPowerPoint reads the slides in the order in which they are shown, each under a heading with its number.
-func readPowerPoint(in *input, yield func(record) bool) error {
-	c, err := in.openContainer()
-	if err != nil {
-		return err
-	}
-	w, main := &officeWriter{container: c}, c.mainPart()
-	slides := linksByID(c.links(main))
-	title, number := "", 0
-	for e := range c.elements(main, "sldId") {
-		if e.relationship() == "" { // sections list their slides again
-			continue
-		}
-		number++
-		if name := w.slide(number, slides[e.relationship()].part); number == 1 {
-			title = name
-		}
-	}
-	return w.finish("powerpoint", title, yield)
-}
-
-// slide appends a slide with its speaker's notes, and returns its title.
-func (w *officeWriter) slide(number int, part string) (title string) {
-	for e := range w.elements(part, "sp") {
-		if kind := placeholder(e); kind == "title" || kind == "ctrTitle" {
-			title += " " + oneLine(w.plain(e))
-		}
-	}
-	w.heading(1, "Slide "+strconv.Itoa(number)+strings.Replace(strings.TrimRight(title, " "), " ", ": ", 1))
-	links := w.links(part)
-	w.shapes(part, "title", "ctrTitle")
-	w.diagrams(links)
-	for _, notes := range w.linked(links, "notesSlide") {
-		w.shapes(notes)
-	}
-	w.countMedia(links)
-	w.in.leaveOut("slides' comments", len(w.linked(links, "comments")))
-	return title
-}
-
-// shapes appends the texts and tables of a slide, except for its number, its date and the named placeholders.
-func (w *officeWriter) shapes(part string, except ...string) {
-	except = append(except, "sldNum", "dt")
-	for e := range w.elements(part, "sp", "tbl") {
-		if e.name == "tbl" {
-			w.table(e)
-		} else if !slices.Contains(except, placeholder(e)) {
-			w.block(literal(w.plain(e)))
-		}
-	}
-}
-
-func placeholder(shape *element) string { return shape.child("nvSpPr", "nvPr", "ph").attr("type") }

@@ -95,7 +95,7 @@ var slideParts = []string{
 	"ppt/_rels/presentation.xml.rels", relationships("slide", "slides/1.xml", "slide", "slides/2.xml"),
 	"ppt/slides/1.xml", "<p:sld><p:grpSp>" + shape("body", "Grüße") + "</p:grpSp>" + shape("sldNum", "2") + "</p:sld>",
 	"ppt/slides/2.xml", "<p:sld>" + shape("body", "by Ann") + shape("ctrTitle", "The plan") + "</p:sld>",
-	"ppt/slides/_rels/2.xml.rels", relationships("notesSlide", "../notes.xml", "chart", "c.xml"),
+	"ppt/slides/_rels/2.xml.rels", relationships("notesSlide", "../notes.xml", "video", "c.mp4"),
 	"ppt/notes.xml", "<p:notes>" + shape("body", "Slowly.") + "</p:notes>",
 }
 
@@ -128,8 +128,8 @@ func TestOfficeFilesAndTheirForms(t *testing.T) {
 		parts []string
 		want  string
 	}{
-		{"f.docx", wordParts(wordBody), `f.docx|Report|## Report > Kräne⏎⏎It was tested. [2]⏎⏎\# 7 is no heading¶` +
-			`## Report > Pumps⏎⏎- one⏎⏎| a b | c |⏎|-|-|⏎⏎box¶# Notes⏎⏎[2] In May.|{"format":"word","path":"f.docx"}` +
+		{"f.docx", wordParts(wordBody), `f.docx|Report|## Report > Kräne⏎⏎It was tested. [1]⏎⏎\# 7 is no heading¶` +
+			`## Report > Pumps⏎⏎- one⏎⏎| a b | c |⏎|-|-|⏎⏎box¶# Notes⏎⏎[1] In May.|{"format":"word","path":"f.docx"}` +
 			"\nleft out: [pictures:1 tracked deletions:1]"},
 		{"f.xlsx", excelParts(recordSheet, otherSheet), `7||Zürich⏎x|{"at":"2024-01-31T10:30:00","code":"1.10",` +
 			`"day":"2024-01-31","far":12345678901234567,"n":1.1,"ok":true,"sheet":"S1","zip":"01234"}` + "\n" +

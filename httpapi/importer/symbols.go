@@ -50,6 +50,10 @@ func isSymbolCode(r rune) bool { return r&^0xff == symbolArea }
 // fromSymbolFont returns the characters that a text shows in a font: "m" in Symbol is "µ". Text in other fonts, and
 // characters that the font lacks, stay as they are. Boxes become [x] and [ ].
 func fromSymbolFont(font, text string) string {
+	const longestName = 32
+	if len(font) > longestName {
+		return text
+	}
 	table := symbolFonts[strings.TrimSuffix(strings.ToLower(strings.TrimSpace(font)), " mt")]
 	if table == nil {
 		return text

@@ -1,0 +1,117 @@
+package importer
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// This file reads the text of DrawingML (ECMA-376 part 1, 21.1), which slides, charts and diagrams use.
+
+// drawingText returns the text of a paragraph. links may be nil, for a text without hyperlinks.
+func (w *officeWriter) drawingText(p *element, links map[string]link) string {
+	var text inlineText
+	for _, e := range p.children {
+		switch e.name {
+		case "r", "fld":
+			properties := e.child("rPr")
+			format := drawingFormat(properties)
+			format.url = w.address(links[properties.child("hlinkClick").relationship()].url)
+			run := e.child("t").content()
+			if strings.ContainsFunc(run, isSymbolCode) {
+				run = inSymbolFont(properties.child("sym").attr("typeface"), run)
+			}
+			text.add(typed(fromSymbolFont(properties.child("latin").attr("typeface"), run)), format)
+		case "br":
+			text.add("\n", runFormat{})
+		default:
+			for _, equation := range e.all("oMath") {
+				text.addEquation(w.equation(equation), runFormat{})
+			}
+		}
+	}
+	return text.String()
+}
+
+// inSymbolFont converts only the codes in the private use area. The font for symbols has no effect on other characters.
+func inSymbolFont(font, text string) string {
+	var out strings.Builder
+	for _, r := range text {
+		if isSymbolCode(r) {
+			out.WriteString(fromSymbolFont(font, string(r)))
+		} else {
+			out.WriteRune(r)
+		}
+	}
+	return out.String()
+}
+
+func drawingFormat(properties *element) runFormat {
+	format := runFormat{struck: cmp.Or(properties.attr("strike"), "noStrike") != "noStrike"}
+	switch offset := properties.attr("baseline"); { // "30000" or "30%"
+	case strings.Trim(offset, "-0.%") == "":
+	case offset[0] == '-':
+		format.baseline = lowered
+	default:
+		format.baseline = raised
+	}
+	return format
+}
+
+// drawingLine returns the paragraphs in an element as one line.
+func (w *officeWriter) drawingLine(e *element) string {
+	var texts []string
+	for _, p := range e.all("p") {
+		texts = append(texts, w.drawingText(p, nil))
+	}
+	return oneLine(strings.Join(texts, " "))
+}
+
+// graphic returns the chart or the SmartArt diagram that an element refers to. Both are in parts of their own.
+func (w *officeWriter) graphic(reference *element, links map[string]link) []officeBlock {
+	if reference.name == "chart" {
+		return w.chart(links[reference.relationship()].part)
+	}
+	return w.diagram(links[reference.attr("dm")].part)
+}
+
+// diagram returns the texts of SmartArt as a list with levels, as its text pane shows them. The file has its points in
+// any order, and connections from each to its children.
+func (w *officeWriter) diagram(part string) (items []officeBlock) {
+	model := w.optional(part, "dataModel")
+	connections := slices.DeleteFunc(model.all("cxn"), func(e *element) bool { return cmp.Or(e.attr("type"), "parOf") != "parOf" })
+	slices.SortStableFunc(connections, func(a, b *element) int { return cmp.Compare(a.number("srcOrd", 0), b.number("srcOrd", 0)) })
+	children, hasParent := map[string][]string{}, map[string]bool{}
+	for _, e := range connections {
+		// The labels of the lines to a point and to its next sibling are points, too.
+		parent := e.attr("srcId")
+		children[parent] = append(children[parent], e.attr("parTransId"), e.attr("destId"), e.attr("sibTransId"))
+		hasParent[e.attr("parTransId")], hasParent[e.attr("destId")], hasParent[e.attr("sibTransId")] = true, true, true
+	}
+	points, unread := model.all("pt"), map[string]*element{}
+	for _, point := range points {
+		unread[point.attr("modelId")] = point
+	}
+	var visit func(id string, level int)
+	visit = func(id string, level int) {
+		point := unread[id]
+		if point == nil || level > maxXMLDepth {
+			return
+		}
+		delete(unread, id)
+		if text := w.drawingLine(point); text != "" && w.spend(len(text)) {
+			items = append(items, officeBlock{text: text, item: true, level: level})
+		}
+		for _, child := range children[id] {
+			visit(child, level+1)
+		}
+	}
+	for _, rest := range []bool{false, true} { // first from the root, then whatever that didn't reach
+		for _, point := range points {
+			if id := point.attr("modelId"); rest || !hasParent[id] {
+				visit(id, 0)
+			}
+		}
+	}
+	return items
+}
