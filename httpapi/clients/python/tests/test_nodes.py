@@ -99,8 +99,8 @@ def test_put_many(notes: Any) -> None:
     assert notes.get("line").texts == ["a", "b"]
     assert notes.get("line").created_at == JANUARY
     assert notes.get("words of the API").embedded
-    wrong: list[Any] = [["hi"], {"id": "n1", "text": "text"}, [("n1", "text", {})]]
-    for one in wrong:
+    malformed: list[Any] = [["hi"], {"id": "n1", "text": "text"}, [("n1", "text", {})]]
+    for one in malformed:
         with pytest.raises(ValueError, match="a document is"):
             notes.put_many(one)
     for wrong, message in (({"id": ""}, "one character"), ({"id": 5.5}, "not 5.5"), ({"txt": "a"}, "has no txt")):
