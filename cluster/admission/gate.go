@@ -42,7 +42,7 @@ var Reasons = []contract.OverloadReason{
 // Options configure a Gate: the limits of the process.
 type Options struct {
 	// MaxCommands bounds the writes in flight: those that were accepted and have no
-	// outcome yet.
+	// outcome yet. A reserve of a quarter comes on top, for owners who have few.
 	MaxCommands int
 	// DiskLowBytes is the low-water mark of the data disk; see disk.go. 0: a
 	// twentieth of the disk, between 64 MiB and 2 GiB, and at least DiskLowFloor.
