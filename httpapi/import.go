@@ -68,7 +68,7 @@ type importRun struct {
 	slots chan struct{}
 	// memory bounds the bytes of the lines in the window.
 	memory *semaphore.Weighted
-	// turn lets one line at a time wait for a rate limit: see waitTurn.
+	// turn lets one line at a time wait for a rate limit: see transport.WaitTurn.
 	turn *semaphore.Weighted
 	// giveUp ends the waits of lines that are not proposed yet, with the error
 	// that they would meet.
@@ -365,7 +365,8 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 	for attempt := 0; ; attempt++ {
 		var result *command.Result
 		err := transport.WaitTurn(waits, im.turn, func() (err error) {
-			if s.imported.Acquire(waits, fair.OwnerOf(ctx), 1) != nil {
+			// Acquire takes a free place even if waits has ended.
+			if waits.Err() != nil || s.imported.Acquire(waits, fair.OwnerOf(ctx), 1) != nil {
 				return transport.ErrGaveUp
 			}
 			result, err = im.propose(ctx, p)
