@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -48,7 +49,7 @@ func (x *exchange) readInput() (err error) {
 	if err = x.readBody(); err != nil {
 		return err
 	}
-	if usual := x.route.Body.Usual; usual > 0 && int64(len(x.body)) > usual && hasTooManyTokens(x.body) {
+	if x.route.Body.hasTooManyTokens(x.body) {
 		return apierr.New(wire.CodeInvalidJSON, "", "the body has more than %d JSON tokens: shorten its lists", maxTokens)
 	}
 	if x.route.BodyForm == nil {
@@ -62,16 +63,28 @@ func (x *exchange) readInput() (err error) {
 	return err
 }
 
-// maxTokens bounds the JSON tokens in a long body of a read. Lists are checked against their limits only after they are
+// maxTokens bounds the JSON tokens in a long body. Lists are checked against their limits only after they are
 // decoded, and 16 MiB of empty objects would decode to hundreds of megabytes. A valid body has fewer tokens: most are
 // those of its filter, at most one for each byte.
 const maxTokens = 2 * snippet.MaxFilterBytes
 
-func hasTooManyTokens(body []byte) bool {
-	d := jsontext.NewDecoder(bytes.NewBuffer(bytes.TrimPrefix(body, []byte("\uFEFF"))), jsontext.AllowDuplicateNames(true))
-	for range maxTokens + 1 {
-		if _, err := d.ReadToken(); err != nil { // the end, or an error that decoding reports
+// hasTooManyTokens checks a body that is longer than usual. A file is exempt, because a child process with a limit on
+// its memory decodes it.
+func (b *body) hasTooManyTokens(text []byte) bool {
+	if b.File || b.Usual == 0 || int64(len(text)) <= b.Usual {
+		return false
+	}
+	d := jsontext.NewDecoder(bytes.NewBuffer(bytes.TrimPrefix(text, []byte("\uFEFF"))), jsontext.AllowDuplicateNames(true))
+	for tokens, inSnippets := 0, false; tokens <= maxTokens; {
+		token, err := d.ReadToken()
+		if err != nil { // the end, or an error that decoding reports
 			return false
+		}
+		if b.Vectors && d.StackDepth() == 1 && token.Kind() == '"' {
+			inSnippets = strings.EqualFold(token.String(), "snippets")
+		}
+		if !inSnippets || token.Kind() != '0' {
+			tokens++
 		}
 	}
 	return true

@@ -1,11 +1,14 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"net/url"
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -135,5 +138,31 @@ func TestLongQueryIsExplained(t *testing.T) {
 		if p.Code != wire.CodeInvalidParameter {
 			t.Errorf("%s: a long header field: %+v", name, p)
 		}
+	}
+}
+
+// The bound on tokens keeps out neither a large document whose vectors are numbers, nor a file with long lists.
+func TestLargeWritesMayHaveManyNumbers(t *testing.T) {
+	n := startNode(t, nil)
+	n.onPropose = func(context.Context, *command.Command) error { return contract.ErrNoLeader } // it has got that far
+	const dimension = 4096
+	one := `{"content":"x","vector":[1` + strings.Repeat(",1", dimension-1) + `]}`
+	long := strings.Repeat(" ", maxCommandBody)
+	timeout := []string{wire.HeaderTimeout, "1m"}
+	n.want(t, 503, nil, "PUT", notesPath+"/docs/d",
+		`{"snippets":[`+one+strings.Repeat(","+one, maxTokens/dimension)+long+`]}`, timeout...)
+	for _, body := range []string{
+		`{"snippets":[{}` + strings.Repeat(",{}", maxTokens/2) + `]}`,
+		`{"snippets":[],"metadata":{"a":[1` + strings.Repeat(",1", maxTokens) + `]}}`,
+	} {
+		a := n.do(t, "PUT", notesPath+"/docs/d", body+long, timeout...)
+		if a.status != 400 || !strings.Contains(a.problem(t).Detail, "JSON tokens") {
+			t.Errorf("%.40s: status %d: %.200s", body, a.status, a.body)
+		}
+	}
+	// A file that has passed the checks of its body is refused for its missing name.
+	p := n.want(t, 400, nil, "POST", notesPath+"/files", strings.Repeat("{}\n", maxTokens)).problem(t)
+	if p.Field != wire.ParamName {
+		t.Errorf("a file: %+v", p)
 	}
 }
