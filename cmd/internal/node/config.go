@@ -164,7 +164,7 @@ func (c *Config) registerHidden(f *pflag.FlagSet) {
 	f.IntVar(&c.MaxInFlight, "max-in-flight", 4096,
 		"maximum writes waiting for Raft; a reserve of a quarter comes on top, for owners with few writes waiting")
 	f.IntVar(&c.MaxConcurrentWrites, "max-concurrent-writes", 0,
-		"maximum concurrent writes; a reserve of an eighth, 8 to 128, comes on top (default: 1024)")
+		"maximum concurrent writes; a reserve of up to 128 comes on top, for owners with few (default: 1024)")
 	for _, name := range []string{
 		"tick-interval", "promote-after", "log-write-limit",
 		"snapshot-log-bytes", "max-in-flight", "max-concurrent-writes",
