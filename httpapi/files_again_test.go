@@ -143,3 +143,14 @@ func TestOneLargeDocumentBeyondAQuotaDoesNotKeepOutSmallOnes(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+// A row without an owner keeps the owner of the document that it replaces, so such rows don't share a quota.
+func TestOneOwnersQuotaDoesNotKeepOutRowsThatNameNoOwner(t *testing.T) {
+	n := startNode(t, nil)
+	n.upload(t, "name=a.csv&owner_type=user&owner_id=ann", records(20))
+	n.want(t, 200, nil, "PUT", "/v1/collections/c", `{"quota":{"bytes":100}}`)
+	got := n.upload(t, "name=a.csv", strings.ReplaceAll(records(30), "The", "A longer"))
+	if got.Failed != 20 || got.Documents != 10 {
+		t.Errorf("%d stored and %d failed", got.Documents, got.Failed)
+	}
+}

@@ -37,10 +37,11 @@ func (u *upload) ownerOf(doc *importer.Document) snippet.Owner {
 	return u.o.Scope
 }
 
-// noteQuota counts the refusal of a document, if it is a quota's.
+// noteQuota counts the refusal of a document, if it is a quota's. A document that names no owner isn't counted: it has
+// the owner of the one that it replaces, and the next one may have another owner, or none.
 func (u *upload) noteQuota(doc *importer.Document, err error) {
 	violation := apierr.Translate(err).Quota
-	if violation == nil {
+	if violation == nil || u.ownerOf(doc).IsZero() {
 		return
 	}
 	refusals := u.quotas[u.ownerOf(doc)]
