@@ -25,7 +25,7 @@ type File struct {
 }
 
 // ImportFile has a node parse a file and store its documents. Some of them may be refused without an error: check the
-// result's Failed.
+// result's Failed. A file that is slow to parse or store needs a longer Options.AttemptTimeout, of up to a minute.
 func (c *Client) ImportFile(
 	ctx context.Context, coll string, f File, opts ...WriteOption,
 ) (*wire.FileResult, Meta, error) {
