@@ -19,7 +19,9 @@ const vectorPage = 200
 func (r *importRun) sendLarge(ctx context.Context, doc importer.Document) error {
 	_, meta, err := r.cl.PutDocument(ctx, r.collection, doc.First.ID, doc.Whole())
 	refused, ok := errors.AsType[*client.Error](err)
-	if ok && refused.Status == http.StatusRequestEntityTooLarge && !client.OutcomeUnknown(err) {
+	// A proxy's 413 has no code and states no outcome. Parts may still pass its limit.
+	if ok && refused.Status == http.StatusRequestEntityTooLarge &&
+		(refused.Problem.Code == "" || !client.OutcomeUnknown(err)) {
 		r.count(func(report *importReport) {
 			report.Notes["it is written in parts and not atomically, because it is too large for one write to this cluster"]++
 		})
