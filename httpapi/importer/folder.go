@@ -90,15 +90,15 @@ type Previous interface {
 	FileOf(key string) string
 }
 
-// version is part of Item.Hash. Increase it when the same file becomes a different document, so that folders are read
-// again.
+// version is part of Item.Hash. Increase it when files of all kinds become different documents, so that folders are
+// read again. For one kind, increase kind.version.
 const version = 1
 
 // skipUnchanged sets the hash of the current file, and reports whether the file needn't be read.
 func (f *files) skipUnchanged(local string) bool {
 	hash := func() string {
 		if k := kindOfName(f.file); f.hash == "" && k != nil && k.whole {
-			f.hash = f.hashFile(local)
+			f.hash = f.hashFile(local, k)
 		}
 		return f.hash
 	}
@@ -117,21 +117,22 @@ func (f *files) skipUnchanged(local string) bool {
 
 // Hash returns the Item.Hash of a file that List has returned; "" if its format has several documents.
 func (o *Options) Hash(f File) string {
-	if k := kindOfName(f.Path); k == nil || !k.whole {
+	k := kindOfName(f.Path)
+	if k == nil || !k.whole {
 		return ""
 	}
-	return o.hashFile(f.local)
+	return o.hashFile(f.local, k)
 }
 
 // hashFile returns a hash of a file and of the options that shape its document; "" if it can't be read.
-func (o *Options) hashFile(name string) string {
+func (o *Options) hashFile(name string, k *kind) string {
 	file, err := os.Open(name)
 	if err != nil {
 		return ""
 	}
 	defer file.Close()
 	h := sha256.New()
-	fmt.Fprintf(h, "%d %d %d %q %q %q %q\n", version, o.Target, o.Window, o.Encoding, o.Kind, o.ID, o.Title)
+	fmt.Fprintf(h, "%d %d %d %q %q %q %q\n", version+k.version, o.Target, o.Window, o.Encoding, o.Kind, o.ID, o.Title)
 	if _, err := io.Copy(h, file); err != nil {
 		return ""
 	}

@@ -27,6 +27,8 @@ type kind struct {
 	whole bool
 	// zipped means that a file is a zip archive.
 	zipped bool
+	// version is part of Item.Hash. Increase it when the same file of this kind becomes a different document.
+	version int
 }
 
 // kinds lists the supported formats, in the order in which detection tries them.
@@ -45,10 +47,11 @@ var kinds = []kind{
 		read: readText, begins: func(*input, []byte) bool { return true }},
 	{name: "code", read: readCode, whole: true}, // see languages
 	{name: "notebook", extensions: []string{".ipynb"}, read: readNotebook, whole: true},
-	{name: "word", extensions: []string{".docx", ".docm", ".dotx"}, read: readWord, whole: true, zipped: true},
+	{name: "word", extensions: []string{".docx", ".docm", ".dotx"}, read: readWord,
+		whole: true, zipped: true, version: 1},
 	{name: "excel", extensions: []string{".xlsx", ".xlsm", ".xltx"}, read: readExcel, zipped: true},
 	{name: "powerpoint", extensions: []string{".pptx", ".pptm", ".ppsx", ".potx"}, read: readPowerPoint,
-		whole: true, zipped: true},
+		whole: true, zipped: true, version: 1},
 	{name: "epub", extensions: []string{".epub"}, read: readEPUB, whole: true, zipped: true},
 	{name: "parquet", extensions: []string{".parquet", ".pq"}, read: readParquet},
 }
