@@ -24,6 +24,9 @@ const (
 	maxXMLDepth = 256
 	// maxXMLToken bounds a tag or a text between two tags, in bytes. Attributes take many times their size in memory.
 	maxXMLToken = 4 << 20
+	// maxAttribute is how much of an attribute is read, in bytes. Those of styles and relationships are parsed again for
+	// each element that refers to them.
+	maxAttribute = 2 << 10
 )
 
 // container is an opened Office or EPUB file.
@@ -136,7 +139,7 @@ func (e *element) attr(name string) string {
 	if e != nil {
 		for _, a := range e.attrs {
 			if a.Name.Local == name {
-				return a.Value
+				return a.Value[:min(len(a.Value), maxAttribute)]
 			}
 		}
 	}
@@ -165,7 +168,7 @@ func (e *element) relationship() string {
 	if e != nil {
 		for _, a := range e.attrs {
 			if a.Name.Local == "id" && a.Name.Space != "" {
-				return a.Value
+				return a.Value[:min(len(a.Value), maxAttribute)]
 			}
 		}
 	}

@@ -214,9 +214,11 @@ func (t *inlineText) addEquation(text string, format runFormat) {
 	t.afterEquation = strings.ContainsAny(text, "/^_") || endsWithDigit(text)
 }
 
+// String returns the text with its notation. Each line of a link repeats the address, so it stops at a length for which
+// the file is refused anyway.
 func (t *inlineText) String() string {
 	var out, link, part strings.Builder // a link consists of parts, which are struck out or not
-	for i := 0; i < len(t.runs); i++ {
+	for i := 0; i < len(t.runs) && out.Len() <= maxMade; i++ {
 		run, before := t.runs[i], t.textAt(i-1)
 		switch {
 		case t.isFraction(i):

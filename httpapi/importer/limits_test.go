@@ -40,7 +40,18 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 	for i := range 18 {
 		laughs += fmt.Sprintf("a%d: &a%d [%s]\n", i+1, i+1, r(fmt.Sprintf("*a%d, ", i), 9))
 	}
+	longStyle := numberedParts(r(wordLine(wordRun(`<w:rStyle w:val="Up"/>`, "x")), 1000))
+	longStyle[7] = `<w:style w:styleId="Up"><w:rPr><w:position w:val="` + r("x", 1<<20) + `"/></w:rPr></w:style>`
+	longLink := numberedParts(wordLine(`<w:hyperlink r:id="web" w:anchor="` + r("(", 170) + `"><w:r>` +
+		r("<w:t>a</w:t><w:br/>", 42_000) + "</w:r></w:hyperlink>"))
+	struck := r("a\n", 20_000)
+	for range 30 {
+		struck = mathOf("borderBox", "borderBoxPr", "<m:strikeH/>", "e", struck)
+	}
 	for _, c := range []struct{ name, content, want string }{
+		{"style.docx", zipOf(t, longStyle...), ""},
+		{"link.docx", zipOf(t, longLink...), errTooMuchText.Error()},
+		{"struck.docx", zipOf(t, wordParts(wordLine("<m:oMath>"+struck+"</m:oMath>"))...), ""},
 		{"cell.html", `<table><tr><th>a<th>b<tr><td colspan="20000" rowspan="20000">x</table>`, ""},
 		{"lists.html", r("<ul><li>", 2500) + "x", "512"},
 		{"reopened.html", "<p>" + numbered("<b id=%d>", 400) + r("<p>x", 50_000), "elements"},

@@ -35,10 +35,13 @@ type officeBlock struct {
 // cellBytes is what an empty cell counts for in spend: its size in memory.
 const cellBytes = 16
 
+// maxMade is how many bytes spend allows. It counts the text of a cell or a note more than once.
+const maxMade = 2 * maxTextFile
+
 // spend counts bytes of text as they are made, and reports whether the reader may go on. Numbers, links and merged
 // cells repeat a text, so a small file can make much of it before any is written.
 func (w *officeWriter) spend(bytes int) bool {
-	if w.made += bytes; w.made > 2*maxTextFile {
+	if w.made += bytes; w.made > maxMade {
 		w.err = cmp.Or(w.err, errTooMuchText)
 	}
 	return w.err == nil

@@ -140,7 +140,7 @@ func (w equationWriter) part(e *element) mathPart {
 		return mathPart{text: grouped(argument("e")) + "\u0332"}
 	case "borderBox":
 		if slices.ContainsFunc([]string{"strikeH", "strikeBLTR", "strikeTLBR"}, func(line string) bool { return properties.child(line).on() }) {
-			return mathPart{text: struckOut(argument("e"))}
+			return mathPart{text: struckOut(oneLine(argument("e")))}
 		}
 		return mathPart{text: argument("e")}
 	case "phant":

@@ -120,6 +120,9 @@ func (s *story) paragraph(e *element) {
 	isTitle := s.isBody && style.title && s.title == ""
 	s.para.style, s.para.isHeading = style.run, isTitle || style.heading > 0
 	s.children(e, "")
+	if len(s.para.text.runs)+len(s.para.anchored) > maxElements { // only paragraphs that continue each other have so many
+		s.err = cmp.Or(s.err, errElements)
+	}
 
 	// A drop cap is a paragraph of its own in the file. It continues in the next one, as does a paragraph whose end is
 	// deleted. Neither has a number, nor has a paragraph that is hidden or only ends a section.
