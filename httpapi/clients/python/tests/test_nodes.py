@@ -4,6 +4,7 @@ import array
 import asyncio
 import socket
 from collections.abc import AsyncIterator, Iterator
+from dataclasses import asdict
 from datetime import datetime, timedelta, timezone
 from typing import Any
 from uuid import uuid4
@@ -337,6 +338,7 @@ def test_a_vector_that_was_read_stays_the_embedders() -> None:
     assert found.vectors == [[1, -0.5]]
     assert snippets(found.texts, found.vectors, None) == [read]
     assert "embedded_by" not in snippets(found.texts, found.vectors, "mine")[0]
+    assert "embedded_by" not in snippets(found.texts, asdict(found)["vectors"], None)[0]
     vector = found.vectors[0]
     assert vector is not None
     vector[0] = 2

@@ -217,7 +217,7 @@ def from_base64(text: str) -> list[float]:
 class _ReadVector(list[float]):
     """A vector of a Document. It remembers who has made it, so that an embedder's stays one when it is put again."""
 
-    packed: str
+    packed = ""  # also in a copy by dataclasses.asdict, which has only the numbers
     source: dict[str, str]
 
 
