@@ -22,6 +22,8 @@ const (
 	maxSlots = 1024
 	// margin is the factor by which a call may take longer than expected and still end in time.
 	margin = 1.25
+	// slowFactor times the latency without load is the target for a server that is always slower than TargetLatency.
+	slowFactor = 2.5
 	// decay is the weight of the earlier calls in the estimate, after each call.
 	decay = 0.6
 	// probeAfter is how long an idle queue trusts its estimate. After that it begins any call, because an estimate that
@@ -40,7 +42,7 @@ type Options struct {
 	// UnitTime is how long one unit of work is expected to take until calls have been measured.
 	UnitTime time.Duration
 	// TargetLatency is for a server, whose capacity is unknown. The number of slots then adapts so that calls take no
-	// longer than that, but stays at least MinSlots. With 0 it is fixed.
+	// longer than that, or than slowFactor allows, but stays at least MinSlots. With 0 it is fixed.
 	TargetLatency time.Duration
 	MinSlots      int64
 	// Eager begins every call that finds a free slot, whatever its deadline.
@@ -64,15 +66,18 @@ type Queue struct {
 	// seconds and work are exponentially decaying sums over the measured calls. Their ratio is the estimate, in which a
 	// small call, being mostly overhead, counts little.
 	seconds, work float64
-	lastEnd       time.Time
-	running       map[*call]struct{}
-	waiting       map[fair.Owner]load
+	// unloaded is the latency of the last call that ran beside no more than the fewest calls that are always allowed.
+	unloaded time.Duration
+	lastEnd  time.Time
+	running  map[*call]struct{}
+	waiting  map[fair.Owner]load
 }
 
 type call struct {
 	Size
 	owner fair.Owner
 	began time.Time
+	crowd int // how many calls ran when it began, itself included
 }
 
 // load is the waiting calls of one owner.
@@ -176,6 +181,7 @@ func (q *Queue) expectedWait(c *call) time.Duration {
 func (q *Queue) begin(c *call) {
 	c.began = time.Now()
 	q.running[c] = struct{}{}
+	c.crowd = len(q.running)
 }
 
 // end learns from a call, and frees its slots.
@@ -188,7 +194,7 @@ func (q *Queue) end(c *call, succeeded, interrupted bool) {
 		q.seconds, q.work = decay*q.seconds+took.Seconds(), decay*q.work+c.Work
 	}
 	if q.opts.TargetLatency > 0 {
-		q.adapt(took, succeeded)
+		q.adapt(c, took, succeeded)
 	}
 	q.lastEnd = time.Now()
 	delete(q.running, c)
@@ -197,13 +203,20 @@ func (q *Queue) end(c *call, succeeded, interrupted bool) {
 
 // adapt sets the number of slots as TCP sets its congestion window. Per round of calls it doubles while they are fast,
 // grows by one near the target, and halves above it. So calls wait here, where owners take turns, and not in the server.
-func (q *Queue) adapt(took time.Duration, succeeded bool) {
+func (q *Queue) adapt(c *call, took time.Duration, succeeded bool) {
+	if succeeded && int64(max(c.crowd, len(q.running))) <= max(q.opts.MinSlots, 1) {
+		q.unloaded = took
+	}
+	target := q.opts.TargetLatency
+	if q.unloaded > target { // the server is slow by itself, so fewer calls would not make it faster
+		target = time.Duration(slowFactor * float64(q.unloaded))
+	}
 	switch {
-	case took > q.opts.TargetLatency:
+	case took > target:
 		q.limit -= 0.5
 	case !succeeded || len(q.running) < int(q.limit):
 		return // a limit that isn't reached hasn't been tested
-	case took < q.opts.TargetLatency/2:
+	case took < target/2:
 		q.limit++
 	default:
 		q.limit += 1 / q.limit

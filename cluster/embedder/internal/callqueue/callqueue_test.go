@@ -99,3 +99,19 @@ func TestAnEstimateThatRefusesEveryCallIsCorrected(t *testing.T) {
 		}
 	})
 }
+
+func TestAServerThatIsAlwaysSlowGetsAsManyCallsAsItTakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := New(Options{Slots: 2, UnitTime: time.Second, TargetLatency: time.Second, MinSlots: 1})
+		var last *outcome
+		for range 20 {
+			for range 8 {
+				last = start(t, q, fair.OwnerOf(t.Context()), 3*time.Second, time.Minute)
+			}
+			pass(time.Minute)
+		}
+		if last.err != nil || last.began != 0 {
+			t.Errorf("the last of eight concurrent calls: %+v", last)
+		}
+	})
+}
