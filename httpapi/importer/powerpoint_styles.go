@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"fmt"
 	"strconv"
 	"strings"
 )
@@ -126,7 +127,8 @@ const maxPlaceholders = 256
 
 // layout returns a layout, which has a master, or a master.
 func (r *slideReader) layout(part string, hasMaster bool) *slideLayout {
-	if l, ok := r.layouts[part]; ok || part == "" {
+	key := fmt.Sprint(hasMaster, part) // a part that is used as both must not chain layouts
+	if l, ok := r.layouts[key]; ok || part == "" {
 		return l
 	}
 	l, name := &slideLayout{byIndex: map[string]*shapeLook{}, byType: map[string]*shapeLook{}}, "sldMaster"
@@ -150,7 +152,7 @@ func (r *slideReader) layout(part string, hasMaster bool) *slideLayout {
 	if !hasMaster {
 		l.byType["body"] = cmp.Or(l.byType["body"], &body)
 	}
-	r.layouts[part] = l
+	r.layouts[key] = l
 	return l
 }
 
