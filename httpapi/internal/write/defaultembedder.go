@@ -52,12 +52,9 @@ func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error
 			PutCollection: &command.PutCollection{Embedder: &name, Dimension: dimension},
 		},
 	}
-	// With the scope, the collection counts against the owner's limit. Below command.QuotaLevel there is no such limit,
-	// and the scope is refused.
+	// With the scope, the collection counts against the owner's limit and gets the default quota. If it exists by now,
+	// the refusal doesn't matter.
 	op := &command.Command_Mutation{Mutation: first}
-	r, err := o.w.node.ProposeFor(ctx, o.origin(0), &command.Command{Scope: p.command.GetScope(), Op: op})
-	if r.GetOutcome() == command.Outcome_OUT_OF_SCOPE {
-		_, err = o.w.node.ProposeFor(ctx, o.origin(0), &command.Command{Op: op})
-	}
+	_, err = o.w.node.ProposeFor(ctx, o.origin(0), &command.Command{Scope: p.command.GetScope(), Op: op})
 	return err
 }
