@@ -80,7 +80,7 @@ func TestFile(t *testing.T) {
 			got = append(got, fmt.Sprint(item.Document.Number, item.Document.First.Snippets, item.Problem != ""))
 			return nil
 		})
-	if want := []string{"2 [] true", "0 [{one []  }] false", "0 [{three []  }] false"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"2 [] true", "0 [{one []   }] false", "0 [{three []   }] false"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }

@@ -121,8 +121,9 @@ func (o *Operation) NewBuilder(ctx context.Context) *Builder {
 // split returns the snippets for one text of a document.
 func (s *splitter) split(ctx context.Context, in *wire.DocumentInput, text string) (out []wire.SnippetInput, err error) {
 	if s.bytes += len(text); s.bytes > maxSplitBytes {
-		return nil, apierr.New(wire.CodeDocumentTooLarge, "",
-			"one write splits at most %d MiB of text; send a longer text as a file, to POST …/files?name=", maxSplitBytes>>20)
+		return nil, apierr.New(wire.CodeLimitExceeded, "", // not 413, after which clients would write it in parts
+			"one write splits at most %d MiB of text; send a longer text as a file, to POST …/files?name=",
+			maxSplitBytes>>20)
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.o.w.opts.MaxTimeout) // the context of an import has no deadline
 	defer cancel()
