@@ -14,10 +14,53 @@ import (
 // vectorPage is how many snippets are read with their vectors at a time.
 const vectorPage = 200
 
-// sendLarge writes a document that is too large for a line of an import, and handles its result like a line's. An
-// error ends the import.
-func (r *importRun) sendLarge(ctx context.Context, doc importer.Document) error {
-	_, meta, err := r.cl.PutDocument(ctx, r.collection, doc.First.ID, doc.Whole())
+// sendLarge writes r.sent, which is a document that is too large for a line of an import, and its continuations. It
+// goes last to first (see importer.Document.IsContinuedIn), and handles the results like those of lines. An error ends
+// the import.
+func (r *importRun) sendLarge(ctx context.Context) error {
+	results := make([]wire.ImportResult, len(r.sent))
+	for i := len(results) - 1; i >= 0; i-- {
+		var err error
+		if results[i], err = r.putLarge(ctx, r.sent[i].Document); err != nil {
+			return err
+		}
+		if refusal := results[i]; refusal.Status >= http.StatusMultipleChoices {
+			if err := r.undoCreations(ctx, results, refusal); err != nil {
+				return err
+			}
+			break
+		}
+	}
+	for _, result := range results {
+		r.answer(result)
+	}
+	return nil
+}
+
+// undoCreations deletes the documents of r.sent that were created. They, and those that weren't sent, get the refusal
+// as their result.
+func (r *importRun) undoCreations(ctx context.Context, results []wire.ImportResult, refusal wire.ImportResult) error {
+	for i, result := range results {
+		if doc := &r.sent[i].First; result.Status == http.StatusCreated {
+			_, err := r.cl.DeleteDocument(ctx, r.collection, doc.ID,
+				client.IfMatch(result.Revision), client.OwnedBy(keyOwner(r.key(doc))))
+			if isTemporary(err) { // any other error means that somebody else has changed it
+				return err
+			}
+		}
+		if result.Status != http.StatusOK {
+			results[i] = refusal
+		}
+	}
+	return nil
+}
+
+// putLarge writes a document in a request of its own.
+func (r *importRun) putLarge(ctx context.Context, doc importer.Document) (wire.ImportResult, error) {
+	stored, meta, err := r.cl.PutDocument(ctx, r.collection, doc.First.ID, doc.Whole())
+	if err == nil {
+		return wire.ImportResult{Status: meta.Status, Revision: stored.Revision, VectorReport: meta.Vectors}, nil
+	}
 	refused, ok := errors.AsType[*client.Error](err)
 	// A proxy's 413 has no code and states no outcome. Parts may still pass its limit.
 	if ok && refused.Status == http.StatusRequestEntityTooLarge &&
@@ -25,20 +68,14 @@ func (r *importRun) sendLarge(ctx context.Context, doc importer.Document) error 
 		r.count(func(report *importReport) {
 			report.Notes["it is written in parts and not atomically, because it is too large for one write to this cluster"]++
 		})
-		err = r.putAndAppend(ctx, doc)
-	}
-	if isTemporary(err) || ctx.Err() != nil {
-		return err
-	}
-	result := wire.ImportResult{Status: http.StatusOK, VectorReport: meta.Vectors}
-	if err != nil {
-		if refused, ok = errors.AsType[*client.Error](err); !ok {
-			return err
+		if err = r.putAndAppend(ctx, doc); err == nil {
+			return wire.ImportResult{Status: http.StatusOK}, nil
 		}
-		result = wire.ImportResult{Status: refused.Status, Code: string(refused.Problem.Code), Detail: message(err)}
 	}
-	r.answer(result)
-	return nil
+	if refused, ok = errors.AsType[*client.Error](err); !ok || isTemporary(err) || ctx.Err() != nil {
+		return wire.ImportResult{}, err
+	}
+	return wire.ImportResult{Status: refused.Status, Code: string(refused.Problem.Code), Detail: message(err)}, nil
 }
 
 // isTemporary reports whether an error is about the cluster, and not about the request.

@@ -21,6 +21,8 @@ const (
 	importResumes = 100
 	maxFailures   = 1000 // listed in the report
 	shownFailures = 20   // printed during the import
+	// maxHeldBytes bounds the documents of one long text that are read before they are written.
+	maxHeldBytes = 64 << 20
 	// silence is how long the cluster may not answer before the progress says so.
 	silence = 5 * time.Second
 )
@@ -78,9 +80,12 @@ type importRun struct {
 	dryRun     bool             // count the documents instead of sending them
 	begin      time.Time
 
-	sent   []sentDocument // those without a result, in order
-	next   int            // the number of the next document to read
-	broken error          // why the source ended early
+	sent []sentDocument // those without a result, in order
+	next int            // the number of the next document to read
+	// ahead is the item that was read to see where a large document ends, if hasAhead is set.
+	ahead    importer.Item
+	hasAhead bool
+	broken   error // why the source ended early
 
 	mu      sync.Mutex // guards what follows, which the progress shows meanwhile
 	report  importReport
@@ -125,17 +130,28 @@ func (r *importRun) send(ctx context.Context, from int) error {
 		if err != nil || len(r.sent) == 0 {
 			return err
 		}
-		if err := r.sendLarge(ctx, r.sent[0].Document); err != nil {
+		if err := r.sendLarge(ctx); err != nil {
 			return err
 		}
 	}
 }
 
-// documents yields what the client sends, up to the next large document.
+// documents yields what the client sends, up to the next large document. That and its continuations stay in r.sent.
 func (r *importRun) documents(next func() (importer.Item, bool), from int, yield func(wire.DocumentInput) bool) {
 	defer func() { r.wait(time.Now()) }()
 	r.wait(time.Time{})
-	for item, ok := next(); ok; item, ok = next() {
+	var large *importer.Document
+	for held := int64(0); ; {
+		item, ok := r.ahead, r.hasAhead
+		if r.ahead, r.hasAhead = (importer.Item{}), false; !ok {
+			if item, ok = next(); !ok {
+				return
+			}
+		}
+		if large != nil && (!large.IsContinuedIn(item.Doc.ID) || held > maxHeldBytes) {
+			r.ahead, r.hasAhead = item, true
+			return
+		}
 		if errors.Is(item.Err, importer.ErrInput) {
 			r.broken = item.Err
 			r.next = item.Number
@@ -168,7 +184,12 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 		}
 		r.sent = append(r.sent, sentDocument{doc, item.File})
 		r.wait(time.Now())
-		if len(doc.Rest) > 0 || !yield(doc.First) {
+		if large == nil && len(doc.Rest) > 0 {
+			large = &doc
+		}
+		if large != nil {
+			held += doc.Bytes
+		} else if !yield(doc.First) {
 			return
 		}
 		r.wait(time.Time{})

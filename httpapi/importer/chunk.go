@@ -2,7 +2,9 @@ package importer
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -36,6 +38,19 @@ func (d *Document) Whole() wire.DocumentInput {
 		whole.Snippets = slices.Concat(append([][]wire.SnippetInput{whole.Snippets}, d.Rest...)...)
 	}
 	return whole
+}
+
+// continuation matches what is appended to the id of a text for the documents in which it is continued.
+var continuation = regexp.MustCompile(`^(:\d+)?(#\d+)?$`)
+
+// IsContinuedIn reports whether the document with an id continues this one, whose text is too long for one document.
+//
+// Such documents can't be written atomically, so write them last to first. A longer version of a text grows at its end.
+// A quota then refuses it before the stored beginning is replaced, and the documents that were created can be deleted.
+func (d *Document) IsContinuedIn(id string) bool {
+	suffix, ok := strings.CutPrefix(id, d.First.ID)
+	full := len(d.Rest) > 0 && (d.Snippets >= snippet.MaxSnippets || d.Bytes >= maxTextFile/2)
+	return full && ok && suffix != "" && continuation.MatchString(suffix)
 }
 
 // Divide returns the item's document, or why it can't be imported. It turns the

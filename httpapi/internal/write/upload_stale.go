@@ -50,7 +50,7 @@ type staleFinder struct {
 func (u *upload) handleStale(ctx context.Context) error {
 	stale, err := u.findStale(ctx)
 	if err == nil && u.file.Sync && u.result.Failed == 0 {
-		err = u.deleteStale(ctx, stale)
+		u.result.Deleted, err = u.deleteFound(ctx, stale)
 	}
 	u.result.Stale = len(stale) - u.result.Deleted
 	var note string
@@ -67,8 +67,8 @@ func (u *upload) handleStale(ctx context.Context) error {
 		note = fmt.Sprintf("documents of an earlier file with this name are left: %d; upload with %s=true to delete them",
 			u.result.Stale, wire.ParamSync)
 	case u.result.Failed > 0:
-		note = fmt.Sprintf("documents of an earlier file with this name stay, because not all of this one is stored: %d",
-			u.result.Stale)
+		note = fmt.Sprintf("documents of an earlier file with this name stay, because not all of this one is stored: %d; "+
+			"to make room at a quota, first upload the file without its new rows", u.result.Stale)
 	default:
 		note = fmt.Sprintf("documents of an earlier file with this name stay, because they have just changed: %d",
 			u.result.Stale)
@@ -179,9 +179,9 @@ func (f *staleFinder) add(d *snippet.Document, id string) {
 	}
 }
 
-// deleteStale deletes documents unless they have changed. That is safe to repeat, so it needs no idempotency keys.
-func (u *upload) deleteStale(ctx context.Context, stale []*command.FoundDocument) error {
-	for some := range slices.Chunk(stale, snippet.MaxOwnerDelete) {
+// deleteFound deletes documents unless they have changed. That is safe to repeat, so it needs no idempotency keys.
+func (u *upload) deleteFound(ctx context.Context, found []*command.FoundDocument) (deleted int, err error) {
+	for some := range slices.Chunk(found, snippet.MaxOwnerDelete) {
 		op := &command.Mutation_DeleteDocuments{DeleteDocuments: &command.DeleteDocuments{Documents: some}}
 		p := NewProposal(u.o.NewBuilder(ctx), &command.Mutation{Collection: u.o.Collection, Op: op})
 		result, err := u.submit(ctx, p)
@@ -189,9 +189,9 @@ func (u *upload) deleteStale(ctx context.Context, stale []*command.FoundDocument
 			err = apierr.Refusal(result, false)
 		}
 		if err != nil {
-			return err
+			return deleted, err
 		}
-		u.result.Deleted += int(result.GetUpdated())
+		deleted += int(result.GetUpdated())
 	}
-	return nil
+	return deleted, nil
 }

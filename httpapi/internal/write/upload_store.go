@@ -60,9 +60,16 @@ func (u *upload) store(ctx context.Context) error {
 
 func (u *upload) storeItems(ctx context.Context) error {
 	var (
-		batch []*importer.Document
-		bytes int64
+		pending []*importer.Document // a batch of small documents, or a large one with its continuations
+		bytes   int64
 	)
+	flush := func() error {
+		docs := pending
+		if pending, bytes = nil, 0; len(docs) > 1 && len(docs[0].Rest) > 0 {
+			return u.storeContinued(ctx, docs)
+		}
+		return u.storeBatch(ctx, docs)
+	}
 	for i := range u.items {
 		doc := &u.items[i].Document
 		if problem := u.items[i].Problem; problem != "" {
@@ -75,20 +82,58 @@ func (u *upload) storeItems(ctx context.Context) error {
 		if u.file.Sync {
 			importer.SetMetadata(&doc.First, uploadField, u.file.fullName())
 		}
-		large := len(doc.Rest) > 0
-		if large || len(batch) == FileBatchDocuments || bytes+doc.Bytes > fileBatchBytes {
-			if err := u.storeBatch(ctx, batch); err != nil {
-				return err
+		if len(pending) > 0 && !pending[0].IsContinuedIn(doc.First.ID) {
+			large := len(pending[0].Rest) > 0 || len(doc.Rest) > 0
+			if large || len(pending) == FileBatchDocuments || bytes+doc.Bytes > fileBatchBytes {
+				if err := flush(); err != nil {
+					return err
+				}
 			}
-			batch, bytes = nil, 0
 		}
-		if !large {
-			batch, bytes = append(batch, doc), bytes+doc.Bytes
-		} else if err := u.storeBatch(ctx, []*importer.Document{doc}); err != nil {
+		pending, bytes = append(pending, doc), bytes+doc.Bytes
+	}
+	return flush()
+}
+
+// storeContinued stores the documents of one long text, last to first: see importer.Document.IsContinuedIn.
+func (u *upload) storeContinued(ctx context.Context, docs []*importer.Document) error {
+	var created []*command.FoundDocument
+	replaced := map[*importer.Document]bool{}
+	for _, doc := range slices.Backward(docs) {
+		result, err := u.putWhole(ctx, doc)
+		switch d := result.GetDocument(); {
+		case err == nil && result.GetOutcome() == command.Outcome_CREATED:
+			created = append(created, &command.FoundDocument{Id: d.GetId(), Revision: d.GetRevision()})
+		case err == nil:
+			replaced[doc] = true
+		case !isDocumentFault(err):
 			return err
+		default:
+			deleted, deleteErr := u.deleteFound(ctx, created)
+			u.applied -= deleted
+			for _, doc := range docs {
+				if replaced[doc] {
+					u.stored(doc)
+				} else {
+					u.refused(doc, err)
+				}
+			}
+			return deleteErr
 		}
 	}
-	return u.storeBatch(ctx, batch)
+	for _, doc := range docs {
+		u.stored(doc)
+	}
+	return nil
+}
+
+// putWhole stores one document of any size. Without an error, the result is nil if that took several steps.
+func (u *upload) putWhole(ctx context.Context, doc *importer.Document) (*command.Result, error) {
+	result, err := u.put(ctx, doc.Whole())
+	if errors.Is(err, contract.ErrTooLarge) && errors.Is(err, command.ErrLevel) {
+		return nil, u.putAndAppend(ctx, doc)
+	}
+	return result, err
 }
 
 // storeBatch stores documents in one step. If one of them is refused, it stores them one by one.
@@ -97,13 +142,14 @@ func (u *upload) storeBatch(ctx context.Context, docs []*importer.Document) erro
 	if err != nil || len(docs) == 0 {
 		return err
 	}
-	inputs := make([]wire.DocumentInput, len(docs))
-	for i, doc := range docs {
-		inputs[i] = doc.Whole()
-	}
-	_, err = u.put(ctx, inputs...)
-	if len(docs) == 1 && errors.Is(err, contract.ErrTooLarge) && errors.Is(err, command.ErrLevel) {
-		err = u.putAndAppend(ctx, docs[0])
+	if len(docs) == 1 {
+		_, err = u.putWhole(ctx, docs[0])
+	} else {
+		inputs := make([]wire.DocumentInput, len(docs))
+		for i, doc := range docs {
+			inputs[i] = doc.First
+		}
+		_, err = u.put(ctx, inputs...)
 	}
 	switch {
 	case err == nil:

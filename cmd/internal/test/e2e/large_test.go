@@ -77,3 +77,37 @@ func TestEveryWayOfWritingALargeDocumentIsAtomic(t *testing.T) {
 		}
 	}
 }
+
+// A text of more than 10,000 snippets is several documents. A quota that refuses one of them leaves the stored text.
+func TestALongTextBeyondAQuotaLeavesTheStoredOne(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	base := "http://" + proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0].HTTPAddr
+	f := &syncedFolder{t: t, base: base, collection: "books", dir: t.TempDir()}
+	const owner = "owner_type=user&owner_id=ann"
+	sections := func(version string, n int) string {
+		return strings.Repeat("# A\n\n"+version+" "+strings.Repeat("x", 10)+"\n\n", n)
+	}
+	for way, write := range map[string]func(text string){
+		"upload":  func(text string) { nodetest.Send(t, http.MethodPost, f.url()+"/files?name=b.md&"+owner, text) },
+		"snipctl": func(text string) { f.write("b.md", text); _ = f.command("--owner", "user/ann").Run() },
+	} {
+		snippets := func() (n []int) {
+			var list wire.DocumentList
+			_ = json.Unmarshal(nodetest.Request(t, http.MethodGet, f.url()+"/docs?order=id&"+owner, ""), &list)
+			for _, d := range list.Items {
+				n = append(n, d.SnippetCount)
+			}
+			return n
+		}
+		nodetest.Send(t, http.MethodDelete, f.url(), "")
+		nodetest.Request(t, http.MethodPut, f.url(), `{"quota":{"bytes":300000}}`)
+		write(sections("old", 100))
+		if write(sections("new", 20_100)); fmt.Sprint(snippets()) != "[100]" {
+			t.Errorf("%s: beyond the quota, the documents have %v snippets", way, snippets())
+		}
+		if write(sections("new", 10_100)); fmt.Sprint(snippets()) != "[10000 100]" {
+			t.Errorf("%s: within the quota, the documents have %v snippets", way, snippets())
+		}
+	}
+}
