@@ -156,6 +156,7 @@ func Start(tb testing.TB, o Options) *Run {
 		Clients:  clients,
 		Rate:     rate,
 		Owners:   true,
+		Large:    true,
 		Pictures: o.Keep,
 	})
 	r.fresh = r.freshest()

@@ -85,7 +85,7 @@ func runShards(t *testing.T, o Options, n int) {
 	r.nodes = slices.Concat(r.shards...)
 	r.load = workload.New(t, r.nodes, workload.Options{
 		Seed: o.Seed, Clients: clients, Rate: rate / 4, Pictures: o.Keep, Shards: true,
-		Owners: !o.isDefaultRound(), // their load slows migrations down
+		Owners: !o.isDefaultRound(), Large: !o.isDefaultRound(), // their load slows migrations down
 	})
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -49,35 +49,39 @@ type consumer struct {
 	found                              Violations
 }
 
-// newConsumers makes the consumers. In a cluster with tokens, an owner's consumer has that owner's token.
+// newConsumers makes the consumers of Options.Owners.
 func (w *Workload) newConsumers() {
-	add := func(collection string, owner *wire.Owner) {
-		c := &consumer{load: w, collection: collection, owner: owner}
-		name := "the feed of " + collection
-		_, token := w.nodes[0].Credentials()
-		if owner != nil {
-			name += " for " + owner.ID
-			if c.scoped = token != ""; c.scoped {
-				token = w.createToken(owner)
-			}
-		}
-		c.client, c.mirror = w.newClientWith(token), newMirror(name, owner)
-		w.consumers = append(w.consumers, c)
-	}
 	for _, collection := range []string{Registers, pairsOf(w.workers[0].pair), collTenants, collHandovers} {
 		w.createCollection(collection)
-		add(collection, nil)
+		w.addConsumer(collection, nil)
 	}
-	add(collTenants, &w.tenants[0].owners[0])
-	add(collHandovers, heir(0))
+	w.addConsumer(collTenants, &w.tenants[0].owners[0])
+	w.addConsumer(collHandovers, heir(0))
+}
+
+// addConsumer makes a consumer. In a cluster with tokens, an owner's consumer has that owner's token.
+func (w *Workload) addConsumer(collection string, owner *wire.Owner) {
+	c := &consumer{load: w, collection: collection, owner: owner}
+	name := "the feed of " + collection
+	_, token := w.nodes[0].Credentials()
+	if owner != nil {
+		name += " for " + owner.ID
+		if c.scoped = token != ""; c.scoped {
+			token = w.createToken("read", owner, collection)
+		}
+	}
+	c.client, c.mirror = w.newClientWith(token), newMirror(name, owner)
+	w.consumers = append(w.consumers, c)
 }
 
 // createCollection creates a collection if it is missing, and waits until every node has it.
 func (w *Workload) createCollection(name string) {
 	var in wire.CollectionInput
-	if name == collTenants {
-		ids, quota := wire.IDsPerOwner, tenantQuota
-		in = wire.CollectionInput{IDs: &ids, Quota: &quota}
+	switch name {
+	case collTenants:
+		in = wire.CollectionInput{IDs: new(wire.IDsPerOwner), Quota: new(tenantQuota)}
+	case collLarge:
+		in.Quota = new(largeQuota)
 	}
 	proctest.Eventually(w.tb, "collection "+name+" is created", func() error {
 		_, _, err := w.Admin.PutCollection(context.Background(), name, in)
@@ -92,9 +96,9 @@ func (w *Workload) createCollection(name string) {
 	}
 }
 
-// createToken returns a new token for reading an owner's documents, once every node accepts it.
-func (w *Workload) createToken(owner *wire.Owner) string {
-	token, _, err := w.Admin.CreateToken(context.Background(), wire.TokenInput{Role: "read", Owner: owner})
+// createToken returns a new token for an owner's documents, once every node accepts it for a collection.
+func (w *Workload) createToken(role string, owner *wire.Owner, collection string) string {
+	token, _, err := w.Admin.CreateToken(context.Background(), wire.TokenInput{Role: role, Owner: owner})
 	if err != nil {
 		w.tb.Fatal(err)
 	}
@@ -102,7 +106,7 @@ func (w *Workload) createToken(owner *wire.Owner) string {
 	defer c.Close()
 	for _, n := range w.nodes {
 		proctest.Eventually(w.tb, n.ID+" accepts an owner's token", func() error {
-			_, _, err := c.ListDocuments(context.Background(), collTenants, client.ListQuery{}, client.OnEndpoint(n.URL))
+			_, _, err := c.ListDocuments(context.Background(), collection, client.ListQuery{}, client.OnEndpoint(n.URL))
 			return err
 		})
 	}
@@ -177,6 +181,9 @@ func (c *consumer) handle(event client.FeedEvent) {
 			c.deletions++
 		}
 		c.report(c.mirror.apply(*event.Change))
+		if c.collection == collLarge {
+			c.load.large.record(byFeed, largeRead{id: event.Change.ID, by: byFeed}, event.Change.Document)
+		}
 	case event.CaughtUp:
 		c.issuedSince, c.caughtUpAt = c.caughtUpAt, c.load.disruptions.Load()
 	}
@@ -323,6 +330,8 @@ func (w *Workload) checkMirrors(v *Verdict, healthy bool) {
 		deletions += c.deletions
 		v.Resets += c.resets
 	}
-	v.add("changes that mirrors applied", changes, 2, nil)
-	v.add("deletions that mirrors applied", deletions, 0.2, nil)
+	if w.o.Owners { // large documents change too rarely
+		v.add("changes that mirrors applied", changes, 2, nil)
+		v.add("deletions that mirrors applied", deletions, 0.2, nil)
+	}
 }

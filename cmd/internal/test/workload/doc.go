@@ -17,6 +17,7 @@
 //   - history.go: the record of each call.
 //   - linearizable.go, timeline.go, reads.go, once.go, answers.go: the checkers.
 //   - tenants.go, tenantmodel.go: writers of a collection with ids per owner and a quota, and what they expect.
+//   - large.go, largereaders.go, largemodel.go: writes and reads of documents that are larger than a log entry.
 //   - consumers.go, mirror.go: consumers of change feeds, and the checks of their mirrors.
 //   - states.go: the whole state of each node, to compare the nodes.
 //   - verify.go: runs all checkers. DESIGN.md lists them.

@@ -27,7 +27,12 @@ func (w *Workload) Verify(nodes ...*proctest.Node) *Verdict {
 	ops := w.History.Ops()
 	if w.o.Owners {
 		w.checkTenants(v, nodes)
+	}
+	if len(w.consumers) > 0 {
 		w.checkMirrors(v, len(nodes) > 0)
+	}
+	if w.large != nil {
+		w.large.verify(v, nodes)
 	}
 	var first *NodeState
 	if len(nodes) > 0 {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/client"
 )
 
@@ -76,16 +77,17 @@ func (w *worker) token() string {
 
 func (w *worker) key() string { return w.load.liveKey(w.rng.IntN(liveKeys)) }
 
-// endpoint returns a random running node. With a dead one, the call would last until its deadline.
-func (w *worker) endpoint() string {
-	nodes := w.load.nodes
-	first := w.rng.IntN(len(nodes))
-	for i := range nodes {
-		if n := nodes[(first+i)%len(nodes)]; n.Running() {
-			return n.URL
+func (w *worker) endpoint() string { return w.load.runningNode(w.rng).URL }
+
+// runningNode returns a random running node. With a dead one, a call would last until its deadline.
+func (w *Workload) runningNode(rng *rand.Rand) *proctest.Node {
+	first := rng.IntN(len(w.nodes))
+	for i := range w.nodes {
+		if n := w.nodes[(first+i)%len(w.nodes)]; n.Running() {
+			return n
 		}
 	}
-	return nodes[first].URL
+	return w.nodes[first]
 }
 
 // begin returns the record of a call that starts now.

@@ -44,6 +44,9 @@ type Options struct {
 	// Owners adds writers of collections with many owners (tenants.go), and consumers of change feeds (consumers.go).
 	// They are not part of the history. The cluster must be healthy when New is called.
 	Owners bool
+	// Large adds a client that writes documents which are larger than a log entry (large.go), and a consumer of their
+	// feed. The same holds for them as for Owners.
+	Large bool
 	// Pictures is a folder for pictures of histories that are not linearizable.
 	Pictures string
 }
@@ -66,6 +69,7 @@ type Workload struct {
 	sequence atomic.Uint64 // the last sequence number of a write; see shards.go
 
 	tenants       []*tenantWriter
+	large         *Large // may be nil
 	consumers     []*consumer
 	stopConsumers func() // they outlive the other clients, to catch up
 	// disruptions counts the beginnings and ends of faults that may expire cursors, so it is odd during such a fault.
@@ -113,6 +117,10 @@ func New(tb testing.TB, nodes []*proctest.Node, o Options) *Workload {
 		w.newTenantWriters()
 		w.newConsumers()
 	}
+	if o.Large {
+		w.Large()
+		w.addConsumer(collLarge, nil)
+	}
 	tb.Cleanup(w.Stop)
 	return w
 }
@@ -153,6 +161,9 @@ func (w *Workload) Start() {
 	for _, one := range w.tenants {
 		w.wg.Go(one.run)
 	}
+	if w.o.Large {
+		w.wg.Go(w.large.run)
+	}
 	var following sync.WaitGroup
 	ctx, cancel := context.WithCancel(context.Background())
 	w.stopConsumers = func() {
@@ -190,6 +201,9 @@ func (w *Workload) Finish(wait time.Duration) {
 			one.settle(ctx)
 			one.client.Close()
 		})
+	}
+	if w.large != nil {
+		wg.Go(func() { w.large.finish(ctx) })
 	}
 	wg.Wait()
 }
