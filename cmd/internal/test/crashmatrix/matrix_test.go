@@ -98,6 +98,20 @@ var matrix = []row{
 	{point: failpoint.TickBefore, within: 3, drive: leaderUnderLoad},
 	{point: failpoint.TickAfter, within: 3, drive: leaderUnderLoad},
 
+	// A document that is larger than a log entry is staged, in six chunks or more.
+	{point: failpoint.ChunkStage, within: 6, drive: leaderStages},
+	{point: failpoint.ChunkStage, within: 6, drive: followerStages},
+	{point: failpoint.ChunkStage, within: 6, drive: leaderStagesUpload},
+	{point: failpoint.ChunksStaged, drive: leaderRoutes},
+	{point: failpoint.ChunksStaged, drive: followerRoutes},
+	{point: failpoint.ChunksStaged, drive: followerRoutesUpload},
+	{point: failpoint.ChunksStaged, drive: followerRoutesBeyondQuota},
+	{point: failpoint.ChunksAssemble, drive: leaderStages},
+	{point: failpoint.ChunksAssemble, drive: leaderRoutes, quick: true},
+	{point: failpoint.ChunksAssemble, drive: followerStages},
+	{point: failpoint.ChunksAssemble, drive: leaderStagesUpload},
+	{point: failpoint.ChunksAssemble, drive: leaderStagesBeyondQuota},
+
 	// Elections.
 	{point: failpoint.TermBefore, drive: election},
 	{point: failpoint.TermAfter, drive: election},

@@ -37,7 +37,7 @@ type crash struct {
 	t      *testing.T
 	dir    string // for the copy of the data directory, and for the data of a failed row
 	load   *workload.Workload
-	resume func() // of a load that is paused
+	resume func() // continues the clients that wait for the dead node
 	result *result
 	disks  map[string]*proctest.Disk // by node; nil: no power cuts
 }

@@ -242,6 +242,7 @@ func TestAPurgeLeavesNoDeletedData(t *testing.T) {
 	learner.Start()
 	learner.WaitReady()
 	p.fill()
+	p.abandonChunks(p.Followers()[0])
 	taken := backupTask(t, p.Nodes, store, "create").Backups[0]
 
 	learner.Stop()
@@ -290,6 +291,7 @@ func TestAPurgeLeavesNoDeletedDataInAnyShard(t *testing.T) {
 	p := startPurgeTest(t, 1)
 	crashing := p.AddShard("b", 1)[0]
 	p.fill()
+	p.abandonChunks(p.Nodes[0])
 	p.delete()
 	crashing.Arm(string(failpoint.PurgeManifest) + "=kill")
 	var restart sync.WaitGroup
