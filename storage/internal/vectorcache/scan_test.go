@@ -25,7 +25,7 @@ func TestOwnersTakeTurnsInScanningTheDatabase(t *testing.T) {
 			order += <-began
 			next <- struct{}{}
 		}
-		if order != "aabaa" {
+		if order != "abaaa" {
 			t.Errorf("order: %s", order)
 		}
 	})
