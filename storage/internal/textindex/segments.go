@@ -419,7 +419,7 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 		bytes int
 	}
 	var full, others []sized
-	total := 0
+	total, counted := 0, w.totalDeltaBytes.Load()
 	w.mu.RLock()
 	for _, c := range w.colls {
 		for _, x := range c.all() {
@@ -444,7 +444,7 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 			total -= others[0].bytes
 		}
 	}
-	w.totalDeltaBytes.Store(int64(total))
+	w.totalDeltaBytes.Add(int64(total) - counted) // Store would lose what a commit has added meanwhile
 	for _, x := range full {
 		if err := w.flush(ctx, x.Index); err != nil {
 			return err
