@@ -212,7 +212,7 @@ func (q *Queue) adapt(c *call, took time.Duration, succeeded bool) {
 		target = time.Duration(slowFactor * float64(q.unloaded))
 	}
 	switch {
-	case took > target:
+	case took > target, !succeeded && took > q.opts.TargetLatency: // a raised target may be beyond the deadline
 		q.limit -= 0.5
 	case !succeeded || len(q.running) < int(q.limit):
 		return // a limit that isn't reached hasn't been tested

@@ -115,3 +115,19 @@ func TestAServerThatIsAlwaysSlowGetsAsManyCallsAsItTakes(t *testing.T) {
 		}
 	})
 }
+
+// The target for a slow server may be beyond the deadline of its calls.
+func TestCallsThatTimeOutOnASlowServerLowerTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := New(Options{Slots: 8, TargetLatency: time.Second, MinSlots: 1, Eager: true})
+		start(t, q, "a", 1500*time.Millisecond, 2*time.Second)
+		pass(time.Minute)
+		for range 8 {
+			start(t, q, "a", time.Minute, 2*time.Second)
+		}
+		pass(time.Minute)
+		if q.limit != 4 {
+			t.Errorf("the limit is %v, want 4", q.limit)
+		}
+	})
+}
