@@ -159,8 +159,8 @@ func (s *folderSync) isThisFolder(folder string, docs map[string]*storedDocument
 			continue
 		}
 		if shared++; !identical {
-			hash := s.options.Hash(file)
-			compared, identical = compared || hash != "", hash == stored
+			hashes := s.options.Hashes(file)
+			compared, identical = compared || len(hashes) > 0, slices.Contains(hashes, stored)
 		}
 	}
 	moved := movedShare*shared >= len(had) && (identical || !compared)

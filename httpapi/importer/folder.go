@@ -98,7 +98,7 @@ const version = 1
 func (f *files) skipUnchanged(local string) bool {
 	hash := func() string {
 		if k := kindOfName(f.file); f.hash == "" && k != nil && k.whole {
-			f.hash = f.hashFile(local, k)
+			f.hash = f.hashFile(local, k.version)
 		}
 		return f.hash
 	}
@@ -121,18 +121,33 @@ func (o *Options) Hash(f File) string {
 	if k == nil || !k.whole {
 		return ""
 	}
-	return o.hashFile(f.local, k)
+	return o.hashFile(f.local, k.version)
+}
+
+// Hashes returns the Hash of a file, and those that it had with earlier readers of its format. Any of them identifies
+// its content. There are none if Hash is "".
+func (o *Options) Hashes(f File) (hashes []string) {
+	k := kindOfName(f.Path)
+	if k == nil || !k.whole {
+		return nil
+	}
+	for v := k.version; v >= 0; v-- {
+		if hash := o.hashFile(f.local, v); hash != "" {
+			hashes = append(hashes, hash)
+		}
+	}
+	return hashes
 }
 
 // hashFile returns a hash of a file and of the options that shape its document; "" if it can't be read.
-func (o *Options) hashFile(name string, k *kind) string {
+func (o *Options) hashFile(name string, kindVersion int) string {
 	file, err := os.Open(name)
 	if err != nil {
 		return ""
 	}
 	defer file.Close()
 	h := sha256.New()
-	fmt.Fprintf(h, "%d %d %d %q %q %q %q\n", version+k.version, o.Target, o.Window, o.Encoding, o.Kind, o.ID, o.Title)
+	fmt.Fprintf(h, "%d %d %d %q %q %q %q\n", version+kindVersion, o.Target, o.Window, o.Encoding, o.Kind, o.ID, o.Title)
 	if _, err := io.Copy(h, file); err != nil {
 		return ""
 	}
