@@ -154,3 +154,14 @@ func TestOneOwnersQuotaDoesNotKeepOutRowsThatNameNoOwner(t *testing.T) {
 		t.Errorf("%d stored and %d failed", got.Documents, got.Failed)
 	}
 }
+
+// The continuation that the first request has created and deleted again doesn't make the outcome of a replay unknown.
+func TestAReplayOfARefusedLongTextIsRefusedToo(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"`+wire.IDsPerOwner+`","quota":{"bytes":1000}}`)
+	for range 2 {
+		n.want(t, 403, nil, "POST", filesPath+"?name=b.md&owner_type=user&owner_id=ann", strings.Repeat("# a\nb\n", 10_001),
+			wire.HeaderIdempotencyKey, "k", wire.HeaderTimeout, "1m")
+		n.wantIDs(t, "")
+	}
+}

@@ -110,6 +110,9 @@ func (u *upload) storeContinued(ctx context.Context, docs []*importer.Document) 
 			return err
 		default:
 			deleted, deleteErr := u.deleteFound(ctx, created)
+			if !u.fresh && deleteErr == nil { // the request that is replayed may have deleted them
+				deleted = len(created)
+			}
 			u.applied -= deleted
 			for _, doc := range docs {
 				if replaced[doc] {
