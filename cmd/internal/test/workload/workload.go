@@ -191,10 +191,8 @@ func (w *Workload) Finish(wait time.Duration) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, one := range w.workers {
-		wg.Go(func() {
-			one.settle(ctx)
-			one.client.Close()
-		})
+		defer one.client.Close()
+		wg.Go(func() { one.settle(ctx) })
 	}
 	for _, one := range w.tenants {
 		wg.Go(func() {
@@ -206,6 +204,12 @@ func (w *Workload) Finish(wait time.Duration) {
 		wg.Go(func() { w.large.finish(ctx) })
 	}
 	wg.Wait()
+	// A large document pushes all earlier entries out of a short log. Logs are compared only up to the history's
+	// highest index, so the history has to end with some small writes.
+	const lastWrites = 20
+	for i := 0; w.o.Large && i < lastWrites && ctx.Err() == nil; i++ {
+		w.workers[0].write(KindPut, false)
+	}
 }
 
 // Pause waits for all current calls and blocks new ones until resume.
