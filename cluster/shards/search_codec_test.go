@@ -245,6 +245,9 @@ func TestProtobufCarriesEveryField(t *testing.T) {
 		must(t, err)
 		m := new(searchpb.Request) // decodeSearchRequest would refuse these made-up values
 		must(t, proto.Unmarshal(body, m))
+		if path == ".Query.Consistency.Reached" { // an index of the sender's own log must not arrive
+			want.Query.Consistency.Reached = 0
+		}
 		if got, err := requestFromProto(m); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("the protobuf form of a request loses %s (%v): see search_proto.go", path, err)
 		}
