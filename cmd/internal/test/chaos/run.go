@@ -156,8 +156,10 @@ func Start(tb testing.TB, o Options) *Run {
 		Clients:  clients,
 		Rate:     rate,
 		Owners:   true,
-		Large:    true,
 		Pictures: o.Keep,
+		// Large documents slow the recovery from a fault down. In a short run that repeats one fault, they would leave
+		// the other clients too few calls.
+		Large: o.isDefaultRound() || o.Duration >= time.Minute,
 	})
 	r.fresh = r.freshest()
 	return r
