@@ -55,6 +55,10 @@ type Options struct {
 // secure reports whether the run uses TLS and tokens, as every other seed does.
 func (o Options) secure() bool { return o.Seed%2 == 0 }
 
+// large reports whether the clients also write documents that are larger than a log entry, as with half of the seeds.
+// Such a run keeps more log, and so installs fewer snapshots.
+func (o Options) large() bool { return o.Seed%4 < 2 }
+
 // voters is how many voters the cluster has: five in every third run that isn't short.
 func (o Options) voters() int {
 	if o.Seed%3 == 0 && o.Duration >= time.Minute {
@@ -100,11 +104,11 @@ type Run struct {
 }
 
 // smallLimits returns flags with which nodes take and install snapshots all the time. The seed decides how
-// much log is kept. In a long run the state gets large, and installing a snapshot takes longer. With a
+// much log is kept. In a long run or with large documents, installing a snapshot takes longer. With a
 // short log, a node would then need one snapshot after another.
-func smallLimits(seed uint64, duration time.Duration) []string {
-	trailing := []string{"16KiB", "64KiB", "256KiB"}[seed%3]
-	if duration > growing {
+func smallLimits(o Options) []string {
+	trailing := []string{"16KiB", "64KiB", "256KiB"}[o.Seed%3]
+	if o.Duration > growing || o.large() {
 		trailing = "8MiB"
 	}
 	return []string{
@@ -137,7 +141,7 @@ func Start(tb testing.TB, o Options) *Run {
 	r.network = newClusterNetwork(tb)
 	r.cluster = proctest.Start(tb, proctest.Options{
 		Nodes:    o.voters(),
-		Args:     smallLimits(o.Seed, o.Duration),
+		Args:     smallLimits(o),
 		TLS:      o.secure(),
 		NodeArgs: r.nodeArgs,
 		Tags:     r.tags,
@@ -157,9 +161,7 @@ func Start(tb testing.TB, o Options) *Run {
 		Rate:     rate,
 		Owners:   true,
 		Pictures: o.Keep,
-		// Large documents slow the recovery from a fault down. In a short run that repeats one fault, they would leave
-		// the other clients too few calls.
-		Large: o.isDefaultRound() || o.Duration >= time.Minute,
+		Large:    o.large(),
 	})
 	r.fresh = r.freshest()
 	return r

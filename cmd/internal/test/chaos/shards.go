@@ -74,7 +74,7 @@ func runShards(t *testing.T, o Options, n int) {
 		r.overlap = 2
 	}
 	r.cluster = proctest.Start(t, proctest.Options{
-		Args:     smallLimits(o.Seed, o.Duration),
+		Args:     smallLimits(o),
 		NodeArgs: func(n *proctest.Node) []string { return append(r.network.advertise(n), "--shard", "default") },
 		Tags:     []string{"failpoints"},
 	})
@@ -84,8 +84,8 @@ func runShards(t *testing.T, o Options, n int) {
 	}
 	r.nodes = slices.Concat(r.shards...)
 	r.load = workload.New(t, r.nodes, workload.Options{
-		Seed: o.Seed, Clients: clients, Rate: rate / 4, Pictures: o.Keep, Shards: true,
-		Owners: !o.isDefaultRound(), Large: !o.isDefaultRound(), // their load slows migrations down
+		Seed: o.Seed, Clients: clients, Rate: rate / 4, Pictures: o.Keep, Shards: true, Large: o.large(),
+		Owners: !o.isDefaultRound(), // their load slows migrations down
 	})
 	t.Cleanup(func() {
 		if t.Failed() {

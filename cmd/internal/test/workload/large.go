@@ -19,11 +19,6 @@ const (
 	largePath = "/v1/collections/" + collLarge
 
 	largePause = time.Second // the mean between two rounds of writes
-	// After largeBurst rounds the client rests for largeRest. Chaos keeps less log than one large document, so each
-	// write can make a node that is catching up need another snapshot. A new node gets its vote only after it has
-	// kept up for 3 s.
-	largeBurst = 4
-	largeRest  = 7 * time.Second
 	// largeWait is the timeout of an attempt, and largeGrace how much longer the client waits for the response.
 	largeWait  = 5 * time.Second
 	largeGrace = 2 * time.Second
@@ -99,15 +94,11 @@ func (l *Large) run() {
 	if l.load.o.Shards {
 		pause *= 3 // a migration copies a document again if it has changed meanwhile
 	}
-	for i := 0; ; i++ {
-		wait := time.Duration(l.rng.Int64N(int64(2 * pause)))
-		if i > 0 && i%largeBurst == 0 {
-			wait += largeRest
-		}
+	for {
 		select {
 		case <-l.load.stop:
 			return
-		case <-time.After(wait):
+		case <-time.After(time.Duration(l.rng.Int64N(int64(2 * pause)))):
 		}
 		l.load.gate.RLock()
 		l.round(context.Background())
