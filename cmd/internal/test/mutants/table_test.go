@@ -205,6 +205,26 @@ var mutants = []mutant{
 		checks: []check{chaos("kill_leader", "usage", "quota")},
 	},
 
+	// Documents that are larger than a log entry.
+	{
+		name:   "staging.last_chunk_lost",
+		breaks: "a put is assembled without its last chunk",
+		edits: []edit{
+			after("cluster/shards/staging.go", "st.chunks = append(st.chunks, snippets[begin:])",
+				"reached()\nst.chunks = st.chunks[:len(st.chunks)-1]"),
+		},
+		checks: []check{crash("chunks.assemble-leader", "large_whole")},
+	},
+	{
+		name:   "staging.put_denied",
+		breaks: "a put whose chunks are staged is reported as not applied when its outcome is unknown",
+		edits: []edit{
+			replace("cluster/shards/staging.go", "case err != nil && st.id == 0:",
+				"case err != nil && (st.id == 0 || reached()):"),
+		},
+		checks: []check{crash("chunks.assemble-leader", "large_refused")},
+	},
+
 	// The index of words.
 	{
 		name:   "words.kept",
