@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -130,6 +131,12 @@ func (r *Run) whole() error {
 	status, _, err := r.load.Admin.Status(ctx)
 	if err != nil {
 		return err
+	}
+	// A node that is replaying the log may still count its former vote. Only the leader knows who votes.
+	if i := slices.IndexFunc(r.nodes, func(n *proctest.Node) bool { return n.ID == status.Leader }); i >= 0 {
+		if status, err = r.nodes[i].Status(); err != nil {
+			return err
+		}
 	}
 	voters := 0
 	for _, n := range status.Nodes {
