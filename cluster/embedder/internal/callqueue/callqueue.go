@@ -23,7 +23,11 @@ const (
 	// margin is the factor by which a call may take longer than expected and still end in time.
 	margin = 1.25
 	// slowFactor times the latency without load is the target for a server that is always slower than TargetLatency.
-	slowFactor = 2.5
+	// It is below 2, so that a server which serves two calls one after the other exceeds it.
+	slowFactor = 1.8
+	// ceilingTime is how long such a server isn't probed again with as many calls as have been too many. Its calls
+	// have little time to spare, so each probe may cost some of them.
+	ceilingTime = 5 * time.Minute
 	// decay is the weight of the earlier calls in the estimate, after each call.
 	decay = 0.6
 	// probeAfter is how long an idle queue trusts its estimate. After that it begins any call, because an estimate that
@@ -68,9 +72,12 @@ type Queue struct {
 	seconds, work float64
 	// unloaded is the latency of the last call that ran beside no more than the fewest calls that are always allowed.
 	unloaded time.Duration
-	lastEnd  time.Time
-	running  map[*call]struct{}
-	waiting  map[fair.Owner]load
+	// ceiling bounds limit until ceilingEnd.
+	ceiling    float64
+	ceilingEnd time.Time
+	lastEnd    time.Time
+	running    map[*call]struct{}
+	waiting    map[fair.Owner]load
 }
 
 type call struct {
@@ -213,6 +220,9 @@ func (q *Queue) adapt(c *call, took time.Duration, succeeded bool) {
 	}
 	switch {
 	case took > target, !succeeded && took > q.opts.TargetLatency: // a raised target may be beyond the deadline
+		if target > q.opts.TargetLatency && c.crowd >= int(q.limit) {
+			q.ceiling, q.ceilingEnd = float64(c.crowd-1), time.Now().Add(ceilingTime)
+		}
 		q.limit -= 0.5
 	case !succeeded || len(q.running) < int(q.limit):
 		return // a limit that isn't reached hasn't been tested
@@ -220,6 +230,9 @@ func (q *Queue) adapt(c *call, took time.Duration, succeeded bool) {
 		q.limit++
 	default:
 		q.limit += 1 / q.limit
+	}
+	if target > q.opts.TargetLatency && time.Now().Before(q.ceilingEnd) {
+		q.limit = min(q.limit, q.ceiling)
 	}
 	q.limit = min(max(q.limit, float64(q.opts.MinSlots), 1), maxSlots)
 	q.slots.SetCapacity(int64(q.limit))
