@@ -103,7 +103,7 @@ func (u *upload) storeContinued(ctx context.Context, docs []*importer.Document) 
 		result, err := u.putWhole(ctx, doc)
 		switch d := result.GetDocument(); {
 		case err == nil && result.GetOutcome() == command.Outcome_CREATED:
-			created = append(created, &command.FoundDocument{Id: d.GetId(), Revision: d.GetRevision()})
+			created = append(created, &command.FoundDocument{Id: string(d.Key()), Revision: d.GetRevision()})
 		case err == nil:
 			replaced[doc] = true
 		case !isDocumentFault(err):

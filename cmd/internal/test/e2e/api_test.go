@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -184,7 +186,7 @@ func TestFollowersForwardWrites(t *testing.T) {
 		t.Fatalf("the first line has no answer: %v, %v", err, results.Err())
 	}
 
-	leader.Signal(syscall.SIGSTOP)
+	freeze(t, leader)
 	frozen := time.Now()
 	to := follower
 	var wg sync.WaitGroup
@@ -228,7 +230,7 @@ func TestFollowersForwardWrites(t *testing.T) {
 	frozenFollowers := c.Followers()
 	to = c.Leader()
 	for _, n := range frozenFollowers {
-		n.Signal(syscall.SIGSTOP)
+		freeze(t, n)
 	}
 	frozen = time.Now()
 	write("without-followers", []string{"504unknown"}, wire.HeaderIdempotencyKey, "followers")
@@ -236,4 +238,19 @@ func TestFollowersForwardWrites(t *testing.T) {
 	for _, n := range frozenFollowers {
 		n.Signal(syscall.SIGCONT)
 	}
+}
+
+// freeze stops a node's process. SIGSTOP is asynchronous, so it waits until no thread runs any more.
+func freeze(t *testing.T, n *proctest.Node) {
+	t.Helper()
+	n.Signal(syscall.SIGSTOP)
+	proctest.Eventually(t, n.ID+" is stopped", func() error {
+		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", n.Pid()))
+		for _, thread := range threads {
+			if status, err := os.ReadFile(thread); err == nil && !strings.Contains(string(status), "T (stopped)") {
+				return errNotYet
+			}
+		}
+		return err
+	})
 }

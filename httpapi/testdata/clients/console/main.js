@@ -266,6 +266,7 @@ assert.deepEqual(new Set(lines), new Set([1]));
 // More like this, by words and by the stored vector.
 await page.getByRole("link", { name: "More like this" }).click();
 await see(page, "Similar to crane");
+await page.locator("a.hit").first().filter({ hasText: "winch" }).waitFor(); // the earlier hits stay until then
 assert.equal(await page.locator("a.hit").first().innerText(), "winch");
 for (const [id, vector] of Object.entries({ a: [1, 0], far: [0, 1], near: [1, 0.1] }))
   await api("PUT", `vectors/docs/${id}`, { snippets: [{ content: id, vector }] });
