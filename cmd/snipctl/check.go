@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -65,7 +66,7 @@ Exit codes: 0 if all nodes agree, 1 if one differs, 5 if one can't be reached.`,
 		if deep {
 			out.Scans = a.verifyAll(ctx, report, rate)
 			if out.IDIndex, err = a.checkIDIndex(ctx, views, repair); err != nil {
-				out.IDIndex = &wire.IDIndexCheck{Status: wire.VerifyStopped, Error: short(err)}
+				out.IDIndex = &wire.IDIndexCheck{Status: wire.VerifyStopped, Error: remote.Cause(err)}
 			}
 		}
 		return a.printConsistency(out)
@@ -93,7 +94,7 @@ func (a *app) verifyAll(ctx context.Context, report *wire.Consistency, rate int)
 		wait.Go(func() {
 			v, err := a.verify(ctx, n.HTTPAddr, rate)
 			if err != nil {
-				v = &wire.Verification{Node: n.ID, Status: wire.VerifyStopped, Error: short(err)}
+				v = &wire.Verification{Node: n.ID, Status: wire.VerifyStopped, Error: remote.Cause(err)}
 			}
 			mu.Lock()
 			defer mu.Unlock()

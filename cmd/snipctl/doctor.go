@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/snipdb/snipdb/cmd/internal/doctor"
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -161,7 +162,7 @@ func (a *app) nodeMetrics(ctx context.Context, status *wire.Status, views []view
 				Name:    "endpoint",
 				Where:   v.endpoint,
 				Verdict: doctor.Warn,
-				Found:   short(v.err),
+				Found:   remote.Cause(v.err),
 				Advice:  "Clients can't use this address.",
 			}}
 			continue
@@ -214,7 +215,7 @@ func metricsOf(
 ) ([]doctor.Check, map[string]float64) {
 	text, meta, err := cl.NodeMetrics(ctx, endpoint)
 	if err != nil {
-		return []doctor.Check{{Name: "metrics", Where: endpoint, Verdict: doctor.Skip, Found: short(err)}}, nil
+		return []doctor.Check{{Name: "metrics", Where: endpoint, Verdict: doctor.Skip, Found: remote.Cause(err)}}, nil
 	}
 	name, budget := endpoint, uint64(0)
 	for _, n := range status.Nodes {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -64,10 +65,10 @@ paragraphs, or JSON as the HTTP API takes it. Without an ID, the server chooses 
 		if len(args) == 2 {
 			in.ID = args[1]
 		}
-		doc, meta, err := put(ctx, cl, args[0], in, opts)
-		if in.Split && len(in.Content) == 1 && isOlderNode(err) {
+		doc, meta, err := remote.Put(ctx, cl, args[0], in, opts)
+		if in.Split && len(in.Content) == 1 && remote.IsOlderNode(err) {
 			in.Content, in.Split = importer.Split(in.Content[0], d.target), false
-			doc, meta, err = put(ctx, cl, args[0], in, opts)
+			doc, meta, err = remote.Put(ctx, cl, args[0], in, opts)
 		}
 		if err != nil {
 			return err
@@ -76,17 +77,6 @@ paragraphs, or JSON as the HTTP API takes it. Without an ID, the server chooses 
 		return a.print(doc, documentFields(doc, meta))
 	})
 	return cmd
-}
-
-func put(
-	ctx context.Context, cl *client.Client, collection string, in wire.DocumentInput, opts []client.WriteOption,
-) (*wire.Document, client.Meta, error) {
-	if in.ID == "" {
-		return cl.CreateDocument(ctx, collection, in, opts...)
-	}
-	id := in.ID
-	in.ID = "" // it is in the path, and not allowed in the body
-	return cl.PutDocument(ctx, collection, id, in, opts...)
 }
 
 // splitText returns the snippets of a text. If one of them might exceed the window of the collection's model, it returns

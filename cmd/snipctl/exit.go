@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 )
 
@@ -56,33 +56,13 @@ func (a *app) exit(err error) int {
 	}
 	var reported *reportedError
 	if !errors.As(err, &reported) {
-		fmt.Fprintf(a.stderr, "snipctl: %s\n", message(err))
+		fmt.Fprintf(a.stderr, "snipctl: %s\n", remote.Message(err))
 	}
 	code := exitCode(err)
 	if code == exitUsage && !a.started {
 		fmt.Fprintln(a.stderr, "Run with --help for usage.")
 	}
 	return code
-}
-
-// message returns an error's text without what only programs need: a client.Error names the HTTP
-// request, and a user has typed a command.
-func message(err error) string {
-	var answer *client.Error
-	if !errors.As(err, &answer) {
-		return err.Error()
-	}
-	text := short(answer)
-	if answer.Status == 0 || answer.Status >= http.StatusInternalServerError {
-		text = answer.Endpoint + ": " + text
-		if answer.Problem.RequestID != "" {
-			text += " (request " + answer.Problem.RequestID + ")"
-		}
-	}
-	if client.OutcomeUnknown(answer) {
-		text += "; the write may have been applied"
-	}
-	return strings.Replace(err.Error(), answer.Error(), text, 1)
 }
 
 // exitCode maps an error to an exit code.

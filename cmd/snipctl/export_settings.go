@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -91,9 +92,9 @@ func (j *importJob) importSettings(ctx context.Context, flags wire.CollectionInp
 	if _, err := os.Stat(name); err != nil {
 		return nil
 	}
-	if _, _, err := j.cl.GetCollection(ctx, j.collection, linearizable); err == nil || isForbidden(err) {
+	if _, _, err := j.cl.GetCollection(ctx, j.collection, remote.Linearizable); err == nil || remote.IsForbidden(err) {
 		return nil // it keeps its settings, or the token may not choose them
-	} else if !isMissing(err) {
+	} else if !remote.IsMissing(err) {
 		return err
 	}
 	text, err := os.ReadFile(name)

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"os"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -192,7 +192,7 @@ func (j *importJob) collectionOptions(ctx context.Context) (importer.Options, er
 	if err != nil {
 		return o, err
 	}
-	if o.IDsPerOwner, err = hasIDsPerOwner(ctx, j.cl, j.collection, linearizable); err != nil {
+	if o.IDsPerOwner, err = remote.HasIDsPerOwner(ctx, j.cl, j.collection, remote.Linearizable); err != nil {
 		return o, fmt.Errorf("nothing is imported: %w", err)
 	}
 	return o, nil
@@ -210,7 +210,7 @@ func (j *importJob) withWindow(ctx context.Context) (importer.Options, error) {
 	}
 	var err error
 	o.Window, err = modelWindow(ctx, j.cl, j.collection)
-	if isForbidden(err) {
+	if remote.IsForbidden(err) {
 		o.Window, err = usualWindow, nil
 	}
 	if err != nil {
@@ -224,11 +224,11 @@ func modelWindow(ctx context.Context, cl *client.Client, collection string) (int
 	if err == nil && c.Embedding != nil {
 		return c.Embedding.MaxTokens, nil
 	}
-	if !isMissing(err) {
+	if !remote.IsMissing(err) {
 		return 0, err
 	}
 	status, _, err := cl.Status(ctx)
-	if isMissing(err) {
+	if remote.IsMissing(err) {
 		return 0, nil
 	}
 	if err != nil {
@@ -242,10 +242,4 @@ func modelWindow(ctx context.Context, cl *client.Client, collection string) (int
 		}
 	}
 	return 0, nil
-}
-
-// isMissing reports whether a collection or a document doesn't exist.
-func isMissing(err error) bool {
-	var refused *client.Error
-	return errors.As(err, &refused) && refused.Status == http.StatusNotFound
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -43,7 +44,7 @@ func (r *importRun) undoCreations(ctx context.Context, results []wire.ImportResu
 	for i, result := range results {
 		if doc := &r.sent[i].First; result.Status == http.StatusCreated {
 			_, err := r.cl.DeleteDocument(ctx, r.collection, doc.ID,
-				client.IfMatch(result.Revision), client.OwnedBy(keyOwner(r.key(doc))))
+				client.IfMatch(result.Revision), client.OwnedBy(remote.KeyOwner(r.key(doc))))
 			if isTemporary(err) { // any other error means that somebody else has changed it
 				return err
 			}
@@ -75,7 +76,9 @@ func (r *importRun) putLarge(ctx context.Context, doc importer.Document) (wire.I
 	if refused, ok = errors.AsType[*client.Error](err); !ok || isTemporary(err) || ctx.Err() != nil {
 		return wire.ImportResult{}, err
 	}
-	return wire.ImportResult{Status: refused.Status, Code: string(refused.Problem.Code), Detail: message(err)}, nil
+	return wire.ImportResult{
+		Status: refused.Status, Code: string(refused.Problem.Code), Detail: remote.Message(err),
+	}, nil
 }
 
 // isTemporary reports whether an error is about the cluster, and not about the request.
@@ -96,7 +99,7 @@ func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) err
 		return err
 	}
 	r.countVectors(meta.Vectors)
-	index, owner := len(doc.First.Snippets), keyOwner(r.key(&doc.First))
+	index, owner := len(doc.First.Snippets), remote.KeyOwner(r.key(&doc.First))
 	for _, group := range doc.Rest {
 		operations := make([]wire.Operation, len(group))
 		for i := range group {
@@ -116,7 +119,7 @@ func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) err
 // the stored document, and keeps only the vectors of its own snippets.
 func (r *importRun) keepVectors(ctx context.Context, doc importer.Document) (importer.Document, error) {
 	newest := client.WithConsistency(client.Linearizable())
-	owner := keyOwner(r.key(&doc.First))
+	owner := remote.KeyOwner(r.key(&doc.First))
 	byID := client.ListQuery{Filter: client.Filter{IDs: []string{doc.First.ID}, Owner: owner}}
 	found, _, err := r.cl.ListDocuments(ctx, r.collection, byID, newest)
 	if err == nil && (len(found.Items) == 0 || found.Items[0].Title != doc.First.Title) {

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -69,7 +70,7 @@ func (s *folderSync) load(ctx context.Context, files []importer.File) error {
 			return
 		}
 		// Tokens for different owners import a folder without --owner, each into a copy of its own.
-		if s.options.IDsPerOwner && !o.NamedOwner && !sameOwner(doc.Owner, s.options.Owner) {
+		if s.options.IDsPerOwner && !o.NamedOwner && !remote.SameOwner(doc.Owner, s.options.Owner) {
 			return
 		}
 		stored := &storedDocument{origin: o, updated: doc.UpdatedAt.Time, complete: o.Snippets == doc.SnippetCount}
@@ -109,7 +110,7 @@ func (s *folderSync) storedKey(doc *wire.Document) string {
 	if !s.options.IDsPerOwner {
 		return doc.ID
 	}
-	return documentKey(doc.ID, doc.Owner)
+	return remote.DocumentKey(doc.ID, doc.Owner)
 }
 
 // keys returns the key of an item, and the one that it gets if its id is taken.
@@ -121,7 +122,7 @@ func (s *folderSync) keys(item *importer.Item) (key, other string) {
 func (s *folderSync) list(ctx context.Context, query client.ListQuery, use func(*wire.Document)) error {
 	for {
 		page, _, err := s.cl.ListDocuments(ctx, s.collection, query, client.WithConsistency(client.Linearizable()))
-		if isMissing(err) {
+		if remote.IsMissing(err) {
 			return nil
 		}
 		if err != nil {
@@ -270,7 +271,7 @@ func (s *folderSync) takenIDs(ctx context.Context, items []importer.Item) (map[s
 		}
 	}
 	taken := map[string]bool{}
-	for _, filter := range filtersOf(slices.Collect(maps.Keys(byKey))) {
+	for _, filter := range remote.FiltersOf(slices.Collect(maps.Keys(byKey))) {
 		err := s.list(ctx, client.ListQuery{Filter: filter, WithSnippets: true}, func(doc *wire.Document) {
 			key := s.storedKey(doc)
 			if o := originOf(doc); o.Source != "" {
@@ -341,7 +342,7 @@ func (s *folderSync) deleteStale(ctx context.Context) (deleted int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, filter := range filtersOf(keys) {
+	for _, filter := range remote.FiltersOf(keys) {
 		for filter.IDs = range slices.Chunk(filter.IDs, lookupDocuments) {
 			for more := true; more; {
 				result, _, err := s.cl.DeleteDocuments(ctx, s.collection, filter)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -47,7 +48,7 @@ func (a *app) docAppend() *cobra.Command {
 			return usagef("the input is empty")
 		}
 		doc, meta, err := cl.AppendSnippets(ctx, args[0], args[1], in, opts...)
-		if in.Split && isOlderNode(err) {
+		if in.Split && remote.IsOlderNode(err) {
 			in = wire.SnippetsInput{Content: importer.Split(text, target)}
 			doc, meta, err = cl.AppendSnippets(ctx, args[0], args[1], in, opts...)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -233,7 +234,7 @@ Collections that exist keep theirs.
 				return fmt.Errorf("%s is not a list of limits: %w", file, err)
 			}
 		case len(changes) > 0:
-			now, _, err := cl.Limits(ctx, linearizable)
+			now, _, err := cl.Limits(ctx, remote.Linearizable)
 			if err != nil {
 				return err
 			}
@@ -243,7 +244,7 @@ Collections that exist keep theirs.
 		}
 		if quota.given() {
 			current := func() (*wire.Quota, error) {
-				now, _, err := cl.Limits(ctx, linearizable)
+				now, _, err := cl.Limits(ctx, remote.Linearizable)
 				if err != nil {
 					return nil, err
 				}

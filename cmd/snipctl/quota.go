@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -66,7 +67,7 @@ func (q *quotaFlags) quota(ctx context.Context, cl *client.Client, collection st
 		return nil, nil
 	}
 	return q.over(func() (*wire.Quota, error) {
-		c, _, err := cl.GetCollection(ctx, collection, linearizable)
+		c, _, err := cl.GetCollection(ctx, collection, remote.Linearizable)
 		if client.IsNotFound(err) {
 			return nil, nil
 		} else if err != nil {

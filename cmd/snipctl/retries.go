@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 )
 
@@ -48,7 +49,7 @@ func (a *app) retrying(e client.RetryEvent) {
 		if !p.keepWaiting && p.giveUp != nil {
 			limit = min(limit, firstResponseTimeout)
 		}
-		fmt.Fprintf(a.stderr, "snipctl: %s: %s; trying again for up to %s\n", e.Endpoint, short(e.Err), limit)
+		fmt.Fprintf(a.stderr, "snipctl: %s: %s; trying again for up to %s\n", e.Endpoint, remote.Cause(e.Err), limit)
 	}
 	if waited+e.Wait < firstResponseTimeout || p.keepWaiting || p.giveUp == nil {
 		return
@@ -75,7 +76,7 @@ func (a *app) whyUnreachable(ctx context.Context) string {
 		if v.err == nil || errors.As(v.err, &response) && response.Status != 0 {
 			return ""
 		}
-		reasons = append(reasons, short(v.err))
+		reasons = append(reasons, remote.Cause(v.err))
 	}
 	return strings.Join(reasons, "; ")
 }

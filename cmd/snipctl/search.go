@@ -16,6 +16,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/snipdb/snipdb/cmd/internal/period"
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -147,11 +149,11 @@ func (r *rankingFlags) apply(f *pflag.FlagSet, in *wire.SearchInput) error {
 	if r.around == "" {
 		return nil
 	}
-	p, err := parsePeriod(r.around, time.Now())
+	p, err := period.Parse(r.around, time.Now())
 	if err != nil {
 		return usagef("--around %v", err)
 	}
-	in.Around = p.around()
+	in.Around = p.Around()
 	return nil
 }
 
@@ -263,7 +265,7 @@ func needsOwners(
 	if len(found.MissingShards) > 0 { // the collection's settings can't be read
 		return true
 	}
-	perOwner, err := hasIDsPerOwner(ctx, cl, collection, opts...)
+	perOwner, err := remote.HasIDsPerOwner(ctx, cl, collection, opts...)
 	return perOwner || err != nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -56,7 +57,7 @@ func (a *app) watch(ctx context.Context, show func() error) error {
 			fmt.Fprintln(a.stdout, time.Now().Format(time.DateTime))
 		}
 		if err := show(); err != nil && ctx.Err() == nil {
-			fmt.Fprintf(a.stderr, "snipctl: %s\n", message(err))
+			fmt.Fprintf(a.stderr, "snipctl: %s\n", remote.Message(err))
 		}
 		select {
 		case <-ctx.Done():

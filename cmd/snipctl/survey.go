@@ -3,14 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -112,7 +111,7 @@ func merge(views []view) (*wire.Status, error) {
 	for _, v := range silent {
 		if !knownEndpoint(out.Nodes, v.endpoint) {
 			out.Nodes = append(out.Nodes,
-				wire.NodeStatus{ID: "?", HTTPAddr: v.endpoint, Role: "unknown", Errors: []string{short(v.err)}})
+				wire.NodeStatus{ID: "?", HTTPAddr: v.endpoint, Role: "unknown", Errors: []string{remote.Cause(v.err)}})
 		}
 	}
 	for _, v := range foreign {
@@ -305,24 +304,4 @@ func sameAddress(a, b string) bool {
 		return s
 	}
 	return plain(a) == plain(b)
-}
-
-// short returns the cause of an error, without the request.
-func short(err error) string {
-	var e *client.Error
-	if !errors.As(err, &e) {
-		return err.Error()
-	}
-	switch {
-	case errors.Is(e.Cause, context.DeadlineExceeded):
-		return "no answer in time"
-	case e.Cause != nil:
-		return e.Cause.Error()
-	case e.Problem.Code != "":
-		return e.Problem.Detail
-	case e.Status == http.StatusBadRequest: // what Go's server answers to HTTP on a port with TLS
-		return "400 Bad Request; if the node has certificates, use --certs-dir"
-	default:
-		return fmt.Sprintf("%d %s; is it a snipdb node?", e.Status, http.StatusText(e.Status))
-	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -145,7 +146,7 @@ func (a *app) allReady(ctx context.Context) error {
 func isReady(ctx context.Context, cl *client.Client, endpoint string) error {
 	ready, _, err := cl.Ready(ctx, endpoint)
 	if err != nil {
-		return fmt.Errorf("%s does not answer: %s", endpoint, short(err))
+		return fmt.Errorf("%s does not answer: %s", endpoint, remote.Cause(err))
 	}
 	if ready.Status != "ok" {
 		return fmt.Errorf("%s is not ready: %s", endpoint, orDash(ready.Reason))

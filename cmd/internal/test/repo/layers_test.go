@@ -138,7 +138,14 @@ var mayImport = map[string][]string{
 	"cmd/internal/bench":    {"httpapi/client", "httpapi/wire", "storage/snippet"},
 	"cmd/internal/doctor":   {"cmd/internal/cgroup", "httpapi/wire"},
 	"httpapi/importer":      {"httpapi/wire", "storage/snippet"},
+	"cmd/internal/period":   {"httpapi/wire"},
+	"cmd/internal/remote":   {"httpapi/client", "httpapi/wire", "storage/snippet"},
+	"cmd/internal/mcpserver": {
+		"cmd/internal/period", "cmd/internal/remote", "httpapi/client", "httpapi/importer", "httpapi/wire",
+		"storage/snippet", "storage/text",
+	},
 	"cmd/snipctl": {
+		"cmd/internal/mcpserver", "cmd/internal/period", "cmd/internal/remote",
 		"cmd/internal/settings", "cmd/internal/bench", "cmd/internal/doctor", "httpapi/importer", "httpapi/client", "httpapi/wire",
 		"storage/snippet", "storage/text",
 	},

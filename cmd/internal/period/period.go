@@ -1,4 +1,5 @@
-package main
+// Package period reads periods and ages as people and models write them.
+package period
 
 import (
 	"fmt"
@@ -10,19 +11,19 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// period is the time from start up to, but without, end. For an instant, the two are equal.
-type period struct{ start, end time.Time }
+// Period is the time from Start up to, but without, End. For an instant, the two are equal.
+type Period struct{ Start, End time.Time }
 
-// around returns the period for a search's field of that name. An instant stands for the day around it.
-func (p period) around() *wire.Period {
-	if p.start.Equal(p.end) {
-		p = period{p.start.Add(-12 * time.Hour), p.end.Add(12 * time.Hour)}
+// Around returns the period for a search's field of that name. An instant stands for the day around it.
+func (p Period) Around() *wire.Period {
+	if p.Start.Equal(p.End) {
+		p = Period{p.Start.Add(-12 * time.Hour), p.End.Add(12 * time.Hour)}
 	}
-	return &wire.Period{From: &wire.Time{Time: p.start}, To: &wire.Time{Time: p.end}}
+	return &wire.Period{From: &wire.Time{Time: p.Start}, To: &wire.Time{Time: p.End}}
 }
 
-// periodExamples ends the error for a text that is no period.
-const periodExamples = "write a day such as 2026-01-31, a month such as 2026-01, a time such as 2026-01-31T18:00:00Z, " +
+// examples ends the error for a text that is no period.
+const examples = "write a day such as 2026-01-31, a month such as 2026-01, a time such as 2026-01-31T18:00:00Z, " +
 	"or an age such as 7d"
 
 // calendarLayouts are the accepted ways to write a year, a month, a day or an instant.
@@ -39,50 +40,50 @@ var calendarLayouts = []struct {
 	}},
 }
 
-// parsePeriod reads a year, a month, a day, a time, an age such as "7d" or "3 days ago", or two of these with ".." or
+// Parse reads a year, a month, a day, a time, an age such as "7d" or "3 days ago", or two of these with ".." or
 // "/" between them. A time without a zone is in UTC.
-func parsePeriod(text string, now time.Time) (period, error) {
-	if p, ok := parseOnePeriod(text, now); ok {
+func Parse(text string, now time.Time) (Period, error) {
+	if p, ok := parseOne(text, now); ok {
 		return p, nil
 	}
 	for _, separator := range []string{"..", " to ", "/"} {
 		from, to, _ := strings.Cut(text, separator)
-		first, firstOK := parseOnePeriod(from, now)
-		last, lastOK := parseOnePeriod(to, now)
-		if firstOK && lastOK && !last.end.Before(first.start) {
-			return period{first.start, last.end}, nil
+		first, firstOK := parseOne(from, now)
+		last, lastOK := parseOne(to, now)
+		if firstOK && lastOK && !last.End.Before(first.Start) {
+			return Period{first.Start, last.End}, nil
 		}
 	}
-	return period{}, fmt.Errorf("is %.80q; %s", text, periodExamples)
+	return Period{}, fmt.Errorf("is %.80q; %s", text, examples)
 }
 
-func parseOnePeriod(text string, now time.Time) (period, bool) {
+func parseOne(text string, now time.Time) (Period, bool) {
 	const day = 24 * time.Hour
 	text = strings.TrimSpace(text)
 	for _, form := range calendarLayouts {
 		for _, layout := range form.layouts {
 			if t, err := time.Parse(layout, text); err == nil {
-				return period{t, t.AddDate(form.years, form.months, form.days)}, true
+				return Period{t, t.AddDate(form.years, form.months, form.days)}, true
 			}
 		}
 	}
 	text = strings.ToLower(text)
 	switch today := now.UTC().Truncate(day); text {
 	case "now":
-		return period{now, now}, true
+		return Period{now, now}, true
 	case "today":
-		return period{today, today.Add(day)}, true
+		return Period{today, today.Add(day)}, true
 	case "yesterday":
-		return period{today.Add(-day), today}, true
+		return Period{today.Add(-day), today}, true
 	}
 	for _, prefix := range []string{"last ", "past "} {
 		if rest, found := strings.CutPrefix(text, prefix); found {
-			age, ok := parseAge(rest)
-			return period{now.Add(-age), now}, ok
+			age, ok := ParseAge(rest)
+			return Period{now.Add(-age), now}, ok
 		}
 	}
-	age, ok := parseAge(strings.TrimSuffix(text, " ago"))
-	return period{now.Add(-age), now.Add(-age)}, ok
+	age, ok := ParseAge(strings.TrimSuffix(text, " ago"))
+	return Period{now.Add(-age), now.Add(-age)}, ok
 }
 
 var (
@@ -94,8 +95,8 @@ var (
 	}
 )
 
-// parseAge reads a positive duration such as "36h", "7d", "2 weeks" or "month".
-func parseAge(text string) (time.Duration, bool) {
+// ParseAge reads a positive duration such as "36h", "7d", "2 weeks" or "month".
+func ParseAge(text string) (time.Duration, bool) {
 	const maxHours = 200 * 365 * 24 // within the range of time.Duration
 	text = strings.ToLower(strings.TrimSpace(text))
 	if d, err := time.ParseDuration(text); err == nil {

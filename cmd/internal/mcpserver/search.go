@@ -1,4 +1,4 @@
-package main
+package mcpserver
 
 import (
 	"cmp"
@@ -12,6 +12,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/snipdb/snipdb/cmd/internal/period"
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -84,23 +86,23 @@ func (in *searchInput) request(now time.Time) (*wire.SearchInput, error) {
 	}
 	for _, argument := range []struct {
 		name, text string
-		set        func(period)
+		set        func(period.Period)
 	}{
-		{"since", in.Since, func(p period) { r.UpdatedSince = &wire.Time{Time: p.start} }},
-		{"until", in.Until, func(p period) { r.UpdatedBefore = &wire.Time{Time: p.end} }},
-		{"around", in.Around, func(p period) { r.Around = p.around() }},
+		{"since", in.Since, func(p period.Period) { r.UpdatedSince = &wire.Time{Time: p.Start} }},
+		{"until", in.Until, func(p period.Period) { r.UpdatedBefore = &wire.Time{Time: p.End} }},
+		{"around", in.Around, func(p period.Period) { r.Around = p.Around() }},
 	} {
 		if argument.text == "" {
 			continue
 		}
-		p, err := parsePeriod(argument.text, now)
+		p, err := period.Parse(argument.text, now)
 		if err != nil {
 			return nil, fmt.Errorf("%s %w", argument.name, err)
 		}
 		argument.set(p)
 	}
 	if in.Recency != "" {
-		halfLife, ok := parseAge(in.Recency)
+		halfLife, ok := period.ParseAge(in.Recency)
 		if !ok {
 			return nil, fmt.Errorf("recency is %.80q; write a half-life such as 30d or 12h", in.Recency)
 		}
@@ -131,11 +133,11 @@ func (m *memories) find(
 	if m.owner != nil {
 		r.Owners = []wire.Owner{*m.owner}
 	}
-	found, _, err := cl.Search(ctx, m.collection, *r, linearizable)
-	if isOlderNode(err) {
+	found, _, err := cl.Search(ctx, m.collection, *r, remote.Linearizable)
+	if remote.IsOlderNode(err) {
 		r.MinRelevance, r.Recency, r.Around = 0, "", nil
 		out.note("the database is of an older release, so min_relevance, recency and around have no effect")
-		found, _, err = cl.Search(ctx, m.collection, *r, linearizable)
+		found, _, err = cl.Search(ctx, m.collection, *r, remote.Linearizable)
 	}
 	if err != nil {
 		return err
@@ -212,7 +214,7 @@ func (m *memories) newest(ctx context.Context, cl *client.Client, r *wire.Search
 		q.UpdatedBefore = r.UpdatedBefore.Time
 	}
 	for {
-		page, _, err := cl.ListDocuments(ctx, m.collection, q, linearizable)
+		page, _, err := cl.ListDocuments(ctx, m.collection, q, remote.Linearizable)
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package main
+package period
 
 import (
 	"testing"
@@ -28,8 +28,8 @@ func TestParsePeriod(t *testing.T) {
 		"2026-03..2026-01":          "",
 	} {
 		got := ""
-		if p, err := parsePeriod(text, now); err == nil {
-			got = p.start.UTC().Format("06-01-02 15 ") + p.end.UTC().Format("06-01-02 15")
+		if p, err := Parse(text, now); err == nil {
+			got = p.Start.UTC().Format("06-01-02 15 ") + p.End.UTC().Format("06-01-02 15")
 		}
 		if got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)

@@ -1,4 +1,4 @@
-package main
+package mcpserver
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -34,11 +35,11 @@ func (m *memories) ownerOr(argument string) (*wire.Owner, error) {
 	if m.owner != nil || argument == "" {
 		return m.owner, nil
 	}
-	var given ownerFlag
-	if given.Set(argument) != nil {
+	kind, id, _ := strings.Cut(argument, "/")
+	if kind == "" || id == "" {
 		return nil, fmt.Errorf("owner is %.80q; pass the owner of a search result, or leave it out", argument)
 	}
-	return &wire.Owner{Type: unescapeOwnerType.Replace(given[0].Type), ID: given[0].ID}, nil
+	return &wire.Owner{Type: unescapeOwnerType.Replace(kind), ID: id}, nil
 }
 
 // documents returns the owner's documents with these ids; without an owner, everybody's.
@@ -49,9 +50,9 @@ func (m *memories) documents(
 		return nil, errors.New("an id is missing")
 	}
 	for cursor, more := "", true; more; more = cursor != "" {
-		err := withOwner(owner, func(owner *wire.Owner) error {
+		err := remote.WithOwner(owner, func(owner *wire.Owner) error {
 			q := client.ListQuery{Filter: client.Filter{IDs: ids, Owner: owner}, Cursor: cursor}
-			page, _, err := cl.ListDocuments(ctx, m.collection, q, linearizable)
+			page, _, err := cl.ListDocuments(ctx, m.collection, q, remote.Linearizable)
 			if err == nil {
 				docs, cursor = append(docs, page.Items...), page.NextCursor
 			}
@@ -62,7 +63,9 @@ func (m *memories) documents(
 		}
 	}
 	// An older node was asked without the owner.
-	return slices.DeleteFunc(docs, func(d wire.Document) bool { return owner != nil && !sameOwner(d.Owner, owner) }), nil
+	return slices.DeleteFunc(docs, func(d wire.Document) bool {
+		return owner != nil && !remote.SameOwner(d.Owner, owner)
+	}), nil
 }
 
 // document returns the memory that a tool's arguments name. The owner may be left out if the id is unambiguous.
@@ -91,10 +94,10 @@ func (m *memories) document(ctx context.Context, cl *client.Client, givenOwner, 
 func (m *memories) documentsOf(ctx context.Context, cl *client.Client, hits []wire.Hit) ([]wire.Document, error) {
 	var keys []string
 	for _, hit := range hits {
-		keys = append(keys, documentKey(hit.ID, hit.Owner))
+		keys = append(keys, remote.DocumentKey(hit.ID, hit.Owner))
 	}
 	var all []wire.Document
-	for _, filter := range filtersOf(keys) {
+	for _, filter := range remote.FiltersOf(keys) {
 		docs, err := m.documents(ctx, cl, filter.Owner, filter.IDs)
 		if err != nil {
 			return nil, err
@@ -106,7 +109,7 @@ func (m *memories) documentsOf(ctx context.Context, cl *client.Client, hits []wi
 
 // findDocument returns the document with this id and owner, or nil.
 func findDocument(docs []wire.Document, id string, owner *wire.Owner) *wire.Document {
-	i := slices.IndexFunc(docs, func(d wire.Document) bool { return d.ID == id && sameOwner(d.Owner, owner) })
+	i := slices.IndexFunc(docs, func(d wire.Document) bool { return d.ID == id && remote.SameOwner(d.Owner, owner) })
 	if i < 0 {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package main
+package mcpserver
 
 import (
 	"context"
@@ -6,11 +6,11 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -122,10 +122,10 @@ func (m *memories) save(ctx context.Context, cl *client.Client, in rememberInput
 		Content: wire.Content{in.Text}, Split: true, Verbatim: true,
 	}
 	wait := []client.WriteOption{client.WaitEmbedded()}
-	saved, _, err := put(ctx, cl, m.collection, doc, wait)
-	if isOlderNode(err) {
+	saved, _, err := remote.Put(ctx, cl, m.collection, doc, wait)
+	if remote.IsOlderNode(err) {
 		doc.Content, doc.Split, doc.Verbatim = importer.CutText(in.Text, importer.SplitOptions{}), false, false
-		saved, _, err = put(ctx, cl, m.collection, doc, wait)
+		saved, _, err = remote.Put(ctx, cl, m.collection, doc, wait)
 	}
 	if err != nil {
 		return nil, err
@@ -137,12 +137,6 @@ func (m *memories) save(ctx context.Context, cl *client.Client, in rememberInput
 	return out, nil
 }
 
-// isOlderNode reports whether a node has refused a field that its release doesn't know, as during an upgrade.
-func isOlderNode(err error) bool {
-	e, ok := errors.AsType[*client.Error](err)
-	return ok && e.Status == http.StatusBadRequest && e.Problem.Code == wire.CodeInvalidJSON
-}
-
 // withText returns the memory that has this text, or nil. It compares the texts too, because another program may have
 // edited a memory without changing its hash.
 func (m *memories) withText(ctx context.Context, cl *client.Client, text, hash string) (*wire.Document, error) {
@@ -151,7 +145,7 @@ func (m *memories) withText(ctx context.Context, cl *client.Client, text, hash s
 		WithSnippets: true,
 	}
 	for {
-		page, _, err := cl.ListDocuments(ctx, m.collection, q, linearizable)
+		page, _, err := cl.ListDocuments(ctx, m.collection, q, remote.Linearizable)
 		if client.IsNotFound(err) { // there is no collection yet
 			return nil, nil
 		}
@@ -197,7 +191,7 @@ func (m *memories) refresh(
 	case expiry.After(known.ExpiresAt.Time):
 		patch.ExpiresAt = wire.ExpiresAt(expiry.Time)
 	}
-	err = withOwner(known.Owner, func(owner *wire.Owner) error {
+	err = remote.WithOwner(known.Owner, func(owner *wire.Owner) error {
 		_, _, err := cl.PatchDocument(ctx, m.collection, known.ID, patch, client.OwnedBy(owner))
 		return err
 	})

@@ -1,4 +1,4 @@
-package main
+package mcpserver
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -26,10 +27,7 @@ const (
 	readPassages = 10
 )
 
-// linearizable is the consistency of all reads. The agent may have remembered something through another process.
-var linearizable = client.WithConsistency(client.Linearizable())
-
-const mcpInstructions = `A long-term memory that outlasts this conversation. ` +
+const instructions = `A long-term memory that outlasts this conversation. ` +
 	`Search it when a task begins, and whenever something learned earlier could help: people, preferences, decisions, projects, past solutions. ` +
 	`Remember what will matter later, without being asked. Don't remember passwords or other secrets.`
 
@@ -44,9 +42,9 @@ type memories struct {
 }
 
 // server returns an MCP server with the tools.
-func (m *memories) server(readOnly bool) *mcp.Server {
-	s := mcp.NewServer(&mcp.Implementation{Name: "snipdb", Title: "snipdb", Version: version}, &mcp.ServerOptions{
-		Instructions: mcpInstructions,
+func (m *memories) server(o Options) *mcp.Server {
+	s := mcp.NewServer(&mcp.Implementation{Name: "snipdb", Title: "snipdb", Version: o.Version}, &mcp.ServerOptions{
+		Instructions: instructions,
 		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{}}, // they never change
 	})
 	no, yes := new(false), new(true)
@@ -64,7 +62,7 @@ func (m *memories) server(readOnly bool) *mcp.Server {
 			`which means that its text is one passage of a longer one. If the response has "next", there is more: call it again with that value.`,
 		Annotations: &mcp.ToolAnnotations{Title: "Read a memory", ReadOnlyHint: true, OpenWorldHint: no},
 	}, m.read)
-	if readOnly {
+	if o.ReadOnly {
 		return s
 	}
 	addTool(s, m, &mcp.Tool{
@@ -140,7 +138,7 @@ func addTool[In any, Out output](
 func toolResult(out output, err error) (*mcp.CallToolResult, error) {
 	result := &mcp.CallToolResult{}
 	if err != nil {
-		result.SetError(errors.New(message(err)))
+		result.SetError(errors.New(remote.Message(err)))
 		return result, nil
 	}
 	var text bytes.Buffer
@@ -176,9 +174,9 @@ func (m *memories) read(ctx context.Context, cl *client.Client, in readInput) (*
 	var passages []wire.Snippet
 	for size := 0; ; {
 		var page *wire.SnippetList
-		err := withOwner(doc.Owner, func(owner *wire.Owner) (err error) {
+		err := remote.WithOwner(doc.Owner, func(owner *wire.Owner) (err error) {
 			page, _, err = cl.ListSnippets(ctx, m.collection, in.ID, readPassages, in.Next,
-				linearizable, client.OwnedBy(owner))
+				remote.Linearizable, client.OwnedBy(owner))
 			return err
 		})
 		if err != nil {
@@ -223,7 +221,7 @@ func (m *memories) forget(ctx context.Context, cl *client.Client, in forgetInput
 	}
 	ids = slices.Compact(ids) // the documents with one id are adjacent
 	var result *wire.DeleteDocumentsResult
-	err = withOwner(owner, func(owner *wire.Owner) (err error) {
+	err = remote.WithOwner(owner, func(owner *wire.Owner) (err error) {
 		result, _, err = cl.DeleteDocuments(ctx, m.collection, client.Filter{IDs: ids, Owner: owner})
 		return err
 	})

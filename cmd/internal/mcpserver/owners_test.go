@@ -1,0 +1,60 @@
+package mcpserver
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// fakeNode returns a client of a server that responds with what answer returns, as JSON.
+func fakeNode(t *testing.T, answer func(http.ResponseWriter, *http.Request) any) *client.Client {
+	t.Helper()
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(answer(w, r))
+	}))
+	t.Cleanup(node.Close)
+	cl, err := client.New([]string{node.URL}, client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cl.Close() })
+	return cl
+}
+
+// A node of a release without ids per owner refuses an owner next to ids. Other owners' memories stay all the same.
+func TestForgetAtAnOlderNode(t *testing.T) {
+	mine, theirs := &wire.Owner{Type: "agent", ID: "a1"}, &wire.Owner{Type: "agent", ID: "a2"}
+	deleted := make(chan []string, 1)
+	cl := fakeNode(t, func(w http.ResponseWriter, r *http.Request) any {
+		if r.URL.Query().Has(wire.ParamOwnerID) {
+			w.Header().Set("Content-Type", wire.TypeProblem)
+			w.WriteHeader(http.StatusBadRequest)
+			return wire.Problem{Code: wire.CodeInvalidParameter, Field: wire.ParamOwnerID}
+		}
+		if r.Method == http.MethodDelete {
+			deleted <- r.URL.Query()[wire.ParamID]
+			return wire.DeleteDocumentsResult{Deleted: 1}
+		}
+		return wire.DocumentList{Items: []wire.Document{{ID: "a", Owner: mine}, {ID: "b", Owner: theirs}}}
+	})
+	m := &memories{collection: "memory", owner: mine}
+	out, err := m.forget(t.Context(), cl, forgetInput{IDs: []string{"a", "b"}})
+	if want := []string{"a"}; err != nil || !slices.Equal(out.Forgotten, want) || !slices.Equal(<-deleted, want) {
+		t.Errorf("%+v, %v", out, err)
+	}
+}
+
+func TestShownOwnersAreAccepted(t *testing.T) {
+	var m memories
+	for _, owner := range []wire.Owner{{Type: "a", ID: "b/c"}, {Type: "a/b", ID: "c"}, {Type: "a%2Fb", ID: "%25"}} {
+		if got, err := m.ownerOr(m.shownOwner(&owner)); err != nil || *got != owner {
+			t.Errorf("%v is shown as %q, which is %v, %v", owner, m.shownOwner(&owner), got, err)
+		}
+	}
+}

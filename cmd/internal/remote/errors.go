@@ -1,0 +1,70 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// Message returns an error's text without what only programs need: a client.Error names the HTTP
+// request, and a user has typed a command.
+func Message(err error) string {
+	var answer *client.Error
+	if !errors.As(err, &answer) {
+		return err.Error()
+	}
+	text := Cause(answer)
+	if answer.Status == 0 || answer.Status >= http.StatusInternalServerError {
+		text = answer.Endpoint + ": " + text
+		if answer.Problem.RequestID != "" {
+			text += " (request " + answer.Problem.RequestID + ")"
+		}
+	}
+	if client.OutcomeUnknown(answer) {
+		text += "; the write may have been applied"
+	}
+	return strings.Replace(err.Error(), answer.Error(), text, 1)
+}
+
+// Cause returns the cause of an error, without the request.
+func Cause(err error) string {
+	var e *client.Error
+	if !errors.As(err, &e) {
+		return err.Error()
+	}
+	switch {
+	case errors.Is(e.Cause, context.DeadlineExceeded):
+		return "no answer in time"
+	case e.Cause != nil:
+		return e.Cause.Error()
+	case e.Problem.Code != "":
+		return e.Problem.Detail
+	case e.Status == http.StatusBadRequest: // what Go's server answers to HTTP on a port with TLS
+		return "400 Bad Request; if the node has certificates, use --certs-dir"
+	default:
+		return fmt.Sprintf("%d %s; is it a snipdb node?", e.Status, http.StatusText(e.Status))
+	}
+}
+
+// IsMissing reports whether a collection or a document doesn't exist.
+func IsMissing(err error) bool {
+	var refused *client.Error
+	return errors.As(err, &refused) && refused.Status == http.StatusNotFound
+}
+
+// IsForbidden reports whether the token lacks the right for a request.
+func IsForbidden(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Status == http.StatusForbidden
+}
+
+// IsOlderNode reports whether a node has refused a field that its release doesn't know, as during an upgrade.
+func IsOlderNode(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Status == http.StatusBadRequest && e.Problem.Code == wire.CodeInvalidJSON
+}
