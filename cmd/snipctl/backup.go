@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -76,7 +77,7 @@ func backupTable(backups []wire.Backup) *table {
 	t := newTable(columns...)
 	for _, b := range backups {
 		row := []any{b.ID, b.Taken.Format(time.RFC3339), b.Until.Format(time.RFC3339), b.ClusterID, b.Index,
-			size(uint64(b.Bytes))}
+			display.Size(uint64(b.Bytes))}
 		if sharded {
 			row = append(row, b.Shard, b.Set, restorePoint(b))
 		}
@@ -147,7 +148,7 @@ func (a *app) runBackupTask(
 		}
 		if terminal(a.stderr) {
 			fmt.Fprintf(a.stderr, "%s: %s done, %s copied\n",
-				task.Node, size(uint64(task.DoneBytes)), size(uint64(task.CopiedBytes)))
+				task.Node, display.Size(uint64(task.DoneBytes)), display.Size(uint64(task.CopiedBytes)))
 		}
 	}
 	return task, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/snipdb/snipdb/cmd/internal/bench"
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/httpapi/client"
 )
 
@@ -329,7 +330,7 @@ func (a *app) printOverload(r *bench.OverloadResult) error {
 	}
 	for _, m := range r.Memory {
 		notes = append(notes, fmt.Sprintf("memory of %s: %s before, %s after the peak, then %s at most, %s after",
-			m.ID, size(m.Before), size(m.Peak), size(m.Largest), size(m.After)))
+			m.ID, display.Size(m.Before), display.Size(m.Peak), display.Size(m.Largest), display.Size(m.After)))
 	}
 	return a.report(r, t, append(notes, failureNotes(r.Failures)...))
 }
@@ -372,7 +373,7 @@ func failureNotes(f bench.Failures) []string {
 // examples returns the first failures. JSON output has more.
 func examples(list []string) (lines []string) {
 	for _, e := range list[:min(len(list), 3)] {
-		lines = append(lines, "  - "+clean(e))
+		lines = append(lines, "  - "+display.Clean(e))
 	}
 	return lines
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/snipdb/snipdb/cmd/internal/bench"
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 )
 
@@ -135,7 +136,7 @@ func (a *app) questions(name string) ([]bench.Question, error) {
 	list := make([]bench.Question, len(lines))
 	for i, line := range lines {
 		q := &list[i]
-		if err := strictJSON([]byte(line), q); err != nil {
+		if err := remote.StrictJSON([]byte(line), q); err != nil {
 			return nil, fmt.Errorf("%s: question %d: %w", name, i+1, err)
 		}
 		switch {

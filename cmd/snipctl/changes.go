@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -50,7 +51,7 @@ again. A program that keeps a copy must then discard it, as it must before a run
 		cursor, responded := feed.Cursor, false
 		defer func() {
 			if responded && cursor != "" {
-				fmt.Fprintf(a.stderr, "continue with --cursor %s\n", clean(cursor))
+				fmt.Fprintf(a.stderr, "continue with --cursor %s\n", display.Clean(cursor))
 			}
 		}()
 		for event, err := range cl.Changes(ctx, args[0], feed, opts...) {
@@ -84,7 +85,7 @@ type changeLine struct {
 // printEvent prints a change or a reset as one line.
 func (a *app) printEvent(event client.FeedEvent) error {
 	if a.output != "json" {
-		_, err := fmt.Fprintln(a.stdout, clean(eventText(event)))
+		_, err := fmt.Fprintln(a.stdout, display.Clean(eventText(event)))
 		return err
 	}
 	var line strings.Builder
@@ -102,7 +103,7 @@ func eventText(event client.FeedEvent) string {
 		return "reset    the cursor has expired, so all documents follow again"
 	}
 	c := event.Change
-	name := c.ID + gap + orDash(ownerText(c.Owner))
+	name := c.ID + gap + orDash(display.Owner(c.Owner))
 	if c.Document == nil {
 		return "deleted  " + name
 	}
@@ -110,5 +111,6 @@ func eventText(event client.FeedEvent) string {
 	if text == "" && len(c.Document.Snippets) > 0 {
 		text = c.Document.Snippets[0].Content
 	}
-	return fmt.Sprintf("written  %s  revision %d  %s", name, c.Document.Revision, orDash(clip(oneSpace(text), 60)))
+	return fmt.Sprintf("written  %s  revision %d  %s",
+		name, c.Document.Revision, orDash(clip(display.OneSpace(text), 60)))
 }

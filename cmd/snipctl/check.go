@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -140,7 +141,7 @@ func (a *app) verify(ctx context.Context, endpoint string, rate int) (v *wire.Ve
 			return nil, ctx.Err()
 		}
 		if terminal(a.stderr) {
-			fmt.Fprintf(a.stderr, "%s: %d rows, %s\n", v.Node, v.Rows, size(uint64(v.Bytes)))
+			fmt.Fprintf(a.stderr, "%s: %d rows, %s\n", v.Node, v.Rows, display.Size(uint64(v.Bytes)))
 		}
 		if v, _, err = cl.Verification(ctx, endpoint); err != nil {
 			return nil, err
@@ -181,7 +182,7 @@ func consistencyTable(report *wire.Consistency, scans map[string]*wire.Verificat
 		row := []any{n.ID, orDash(n.HTTPAddr), voter, n.AppliedIndex, at, hash, n.Verdict}
 		if scans != nil {
 			v := scans[n.ID]
-			row = append(row, v.Status, v.Rows, size(uint64(v.Bytes)))
+			row = append(row, v.Status, v.Rows, display.Size(uint64(v.Bytes)))
 			why = append(append(why, v.Problems...), v.Error)
 		}
 		why = slices.DeleteFunc(why, func(s string) bool { return s == "" })

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -106,7 +107,7 @@ func collectionFields(c *wire.Collection) *table {
 		t.add("ids", c.IDs)
 	}
 	if c.Quota != nil {
-		t.add("quota", quotaText(c.Quota))
+		t.add("quota", display.Quota(c.Quota))
 	}
 	if c.Approximate {
 		t.add("searches", "may be approximate")

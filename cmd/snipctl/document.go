@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
@@ -106,7 +107,7 @@ func (a *app) documentInput(d *docFlags) (wire.DocumentInput, error) {
 		}
 	}
 	if format == "json" {
-		if err := strictJSON(input, &in); err != nil {
+		if err := remote.StrictJSON(input, &in); err != nil {
 			return in, fmt.Errorf("the input is not a document in JSON: %w", err)
 		}
 	} else {
@@ -135,7 +136,7 @@ func (a *app) documentInput(d *docFlags) (wire.DocumentInput, error) {
 }
 
 func documentFields(d *wire.Document, meta client.Meta) *table {
-	owner := orDash(ownerText(d.Owner))
+	owner := orDash(display.Owner(d.Owner))
 	expires := "-"
 	if d.ExpiresAt != nil {
 		expires = d.ExpiresAt.Format(time.RFC3339)
@@ -263,7 +264,7 @@ func (a *app) listDocuments(
 func (a *app) documentTable(list *wire.DocumentList) error {
 	t := newTable("ID", "OWNER", "TITLE", ">SNIPPETS", ">REVISION", "UPDATED")
 	for _, d := range list.Items {
-		owner := orDash(ownerText(d.Owner))
+		owner := orDash(display.Owner(d.Owner))
 		t.add(d.ID, owner, clip(orDash(d.Title), 40), d.SnippetCount, d.Revision, d.UpdatedAt.Format(time.RFC3339))
 	}
 	if err := t.render(a.stdout); err != nil {

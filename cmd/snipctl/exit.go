@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -76,26 +75,13 @@ func exitCode(err error) int {
 		return own.code
 	case client.OutcomeUnknown(err):
 		return exitUnknown
-	case errors.Is(err, client.ErrUnavailable):
+	case remote.IsUnavailable(err):
 		return exitUnavailable
-	case errors.As(err, &answer):
-		return statusCode(answer.Status)
-	case errors.Is(err, context.DeadlineExceeded):
-		return exitUnavailable
-	default:
-		return exitFailed
-	}
-}
-
-// statusCode maps an HTTP status to an exit code; 0 means that there was no response.
-func statusCode(status int) int {
-	switch status {
-	case http.StatusNotFound:
+	case remote.IsMissing(err):
 		return exitNotFound
-	case http.StatusConflict, http.StatusPreconditionFailed:
+	case errors.As(err, &answer) &&
+		(answer.Status == http.StatusConflict || answer.Status == http.StatusPreconditionFailed):
 		return exitConflict
-	case 0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return exitUnavailable
 	default:
 		return exitFailed
 	}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
+	"github.com/snipdb/snipdb/cmd/internal/ingest"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -59,7 +61,7 @@ func (a *app) exportCommand() *cobra.Command {
 		Long: `Writes documents with their snippets and vectors, one JSON object per line, to FILE or
 standard output. "snipctl import" reads them back. The export is a consistent snapshot. It doesn't
 have the collection's settings, so the command prints how to create one with the same. If the
-collection has ids per owner or a quota, they go to FILE` + settingsSuffix + ` instead, from which
+collection has ids per owner or a quota, they go to FILE` + ingest.SettingsSuffix + ` instead, from which
 "snipctl import" creates the collection.
 
   snipctl export notes notes.ndjson
@@ -86,7 +88,7 @@ off, it prints how to continue.`,
 			sum, err := cl.Export(ctx, args[0], w, query, opts...)
 			if err != nil && sum.LastOwner != (wire.Owner{}) {
 				return fmt.Errorf("%w; to continue, add --after %q and, if ids are per owner, --after-owner %q",
-					err, sum.LastID, ownerText(&sum.LastOwner))
+					err, sum.LastID, display.Owner(&sum.LastOwner))
 			}
 			if err != nil && sum.Documents > 0 {
 				return fmt.Errorf("%w; to continue, add --after %q", err, sum.LastID)

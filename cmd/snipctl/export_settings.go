@@ -2,23 +2,15 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 
-	"github.com/snipdb/snipdb/cmd/internal/remote"
-	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/cmd/internal/ingest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
-
-// An export has only documents. A collection that an import creates with the default settings would refuse two owners'
-// documents with one id, and would have no quota. So if a collection has ids per owner or a quota, its settings go into
-// a file beside the export, as the body of a PUT. Other collections get no such file, because their exports must stay
-// importable into a cluster that lacks their embedder.
-const settingsSuffix = ".snipdb-settings"
 
 const noSettings = "the collection's settings, such as its analyzer, are not in the export"
 
@@ -26,7 +18,7 @@ const noSettings = "the collection's settings, such as its analyzer, are not in 
 // collection with them. file is "" for standard output. c is nil if the settings can't be read, as with a token for one
 // owner.
 func (a *app) exportSettings(c *wire.Collection, file string) error {
-	name := file + settingsSuffix
+	name := file + ingest.SettingsSuffix
 	if file != "" && c != nil && (c.IDs == wire.IDsPerOwner || c.Quota != nil) {
 		err := writeFile(name, func(w io.Writer) error { return json.NewEncoder(w).Encode(settingsOf(c)) })
 		if err == nil {
@@ -80,55 +72,4 @@ func settingsFlags(c *wire.Collection) (flags string) {
 		flags += " --rerank"
 	}
 	return flags
-}
-
-// importSettings creates a missing collection with the settings beside the export, if there are any. Those of the flags
-// take precedence. The quota is left to importQuota.
-func (j *importJob) importSettings(ctx context.Context, flags wire.CollectionInput) error {
-	if info, err := os.Stat(j.name); err != nil || !info.Mode().IsRegular() {
-		return nil
-	}
-	name := j.name + settingsSuffix
-	if _, err := os.Stat(name); err != nil {
-		return nil
-	}
-	if _, _, err := j.cl.GetCollection(ctx, j.collection, remote.Linearizable); err == nil || remote.IsForbidden(err) {
-		return nil // it keeps its settings, or the token may not choose them
-	} else if !remote.IsMissing(err) {
-		return err
-	}
-	text, err := os.ReadFile(name)
-	if err != nil {
-		return err
-	}
-	var in wire.CollectionInput
-	if err := strictJSON(text, &in); err != nil {
-		return fmt.Errorf("%s is not the settings of a collection: %w", name, err)
-	}
-	in.IDs, in.Embedder = cmp.Or(flags.IDs, in.IDs), cmp.Or(flags.Embedder, in.Embedder)
-	quota := in.Quota
-	in.Quota = nil
-	switch _, _, err := j.cl.PutCollection(ctx, j.collection, in, client.IfAbsent()); {
-	case err == nil:
-		j.quota = quota
-		fmt.Fprintf(j.app.stderr, "created the collection with the settings in %s\n", name)
-	case !client.IsAlreadyExists(err):
-		return fmt.Errorf("create the collection with the settings in %s: %w; to choose others, create it first",
-			name, err)
-	}
-	return nil
-}
-
-// importQuota sets the quota of a collection that importSettings has created. It comes after the documents, because an
-// owner may have more than the quota allows, and is set even if the import was interrupted.
-func (j *importJob) importQuota(ctx context.Context) error {
-	if j.quota == nil {
-		return nil
-	}
-	in := wire.CollectionInput{Quota: j.quota}
-	if _, _, err := j.cl.PutCollection(context.WithoutCancel(ctx), j.collection, in, client.IfPresent()); err != nil {
-		return fmt.Errorf("set the quota of %s: %w", quotaText(j.quota), err)
-	}
-	j.quota = nil
-	return nil
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
+	"github.com/snipdb/snipdb/cmd/internal/ingest"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -113,6 +116,72 @@ early, it prints how to continue.`,
 	return cmd
 }
 
+func (a *app) importDocuments(
+	ctx context.Context, cl *client.Client, fl *importFlags, collection string, args []string,
+) error {
+	j := &ingest.Job{
+		Client: cl, Collection: collection, Godoc: fl.godoc, Internal: fl.internal, HasWindow: fl.hasWindow,
+		Embedder: fl.embedder, IDs: fl.ids, DryRun: fl.dryRun, ContinueFrom: fl.continueFrom,
+		Stdin: a.standardInput, Stderr: a.stderr,
+	}
+	if !fl.quiet {
+		j.Progress = a.live
+	}
+	if err := fl.check(j, args); err != nil {
+		return err
+	}
+	if fl.dryRun && !fl.sync {
+		source, err := j.Open(j.Options)
+		if err != nil {
+			return err
+		}
+		return a.showDocuments(source, fl.owner.one())
+	}
+	if j.Name != "-" { // report a wrong name before anything is waited for or changed
+		if _, err := j.Open(j.Options); err != nil {
+			return err
+		}
+	}
+	if err := a.reach(ctx); err != nil {
+		return err
+	}
+	if err := j.Configure(ctx); err != nil {
+		return fmt.Errorf("nothing is imported: %w", err)
+	}
+	switch {
+	case fl.watch:
+		return j.Watch(ctx, a.importResult)
+	case fl.sync:
+		return a.importResult(j.Sync(ctx))
+	}
+	return a.importResult(j.Import(ctx))
+}
+
+// check gives the job its arguments and options, and reports a mistake in them or in the flags.
+func (fl *importFlags) check(j *ingest.Job, args []string) (err error) {
+	fl.sync = fl.sync || fl.watch
+	if len(args) > 0 {
+		j.Name = args[0]
+	}
+	switch j.Options, err = fl.options(); {
+	case err != nil:
+		return err
+	case fl.godoc != "" && len(args) > 0:
+		return usagef("give either a file or directory, or --godoc")
+	case fl.godoc == "" && len(args) == 0:
+		return usagef("give a file, a directory, - for standard input, or --godoc DIR")
+	case fl.sync && (j.Name == "" || j.Name == "-"):
+		return usagef("--sync and --watch need a folder or a file")
+	case fl.sync && fl.continueFrom != 1:
+		return usagef("--sync continues by itself; leave out --continue-from")
+	case fl.watch && fl.dryRun:
+		return usagef("give either --watch or --dry-run")
+	case fl.Window < 0:
+		return usagef("--window must not be negative")
+	}
+	return nil
+}
+
 // reach waits until one of the endpoints responds, even with an error.
 func (a *app) reach(ctx context.Context) error {
 	timeout := min(a.timeout, firstResponseTimeout)
@@ -132,16 +201,16 @@ func (a *app) reach(ctx context.Context) error {
 	}
 }
 
-func reportFields(report *importReport) *table {
+func reportFields(report *ingest.Report) *table {
 	t := fields(
 		"documents", report.Documents,
 		"snippets", report.Snippets,
-		"bytes", size(uint64(report.Bytes)),
+		"bytes", display.Size(uint64(report.Bytes)),
 		"skipped", report.Skipped,
 		"failed", report.Failed,
 		"seconds", fmt.Sprintf("%.1f", report.Seconds),
 	)
-	if report.synced {
+	if report.Synced {
 		t.add("unchanged", report.Unchanged)
 		t.add("deleted", report.Deleted)
 	}
@@ -161,7 +230,10 @@ func reportFields(report *importReport) *table {
 }
 
 // importResult prints the report, if there is one, and returns the command's error.
-func (a *app) importResult(report *importReport, err error) error {
+func (a *app) importResult(report *ingest.Report, err error) error {
+	if errors.Is(err, ingest.ErrNotAFile) {
+		return &exitError{exitUsage, err}
+	}
 	if report == nil {
 		return err
 	}
@@ -191,7 +263,7 @@ func (a *app) importResult(report *importReport, err error) error {
 // printNotes prints each note with the number of documents that it is about.
 func (a *app) printNotes(notes map[string]int) {
 	for _, note := range slices.Sorted(maps.Keys(notes)) {
-		fmt.Fprintf(a.stderr, "note (%d×): %s\n", notes[note], clean(note))
+		fmt.Fprintf(a.stderr, "note (%d×): %s\n", notes[note], display.Clean(note))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -27,7 +28,8 @@ func (a *app) showDocuments(source importer.Source, owner *wire.Owner) error {
 				failed = err
 				break
 			}
-			fmt.Fprintf(a.stderr, "failed: %d %s: %s\n", item.Number, clean(item.Doc.ID), clean(err.Error()))
+			fmt.Fprintf(a.stderr, "failed: %d %s: %s\n",
+				item.Number, display.Clean(item.Doc.ID), display.Clean(err.Error()))
 			failed = &reportedError{err}
 			continue
 		}
@@ -65,7 +67,7 @@ func (a *app) printShown(shown []wire.DocumentInput) error {
 	for i, doc := range shown {
 		t := fields("id", doc.ID, "title", orDash(doc.Title), "metadata", orDash(string(doc.Metadata)), "snippets", len(doc.Snippets))
 		if len(doc.Snippets) > 0 {
-			t.add("text", clip(oneSpace(doc.Snippets[0].Content), shownText))
+			t.add("text", clip(display.OneSpace(doc.Snippets[0].Content), shownText))
 		}
 		if i > 0 {
 			fmt.Fprintln(a.stdout)

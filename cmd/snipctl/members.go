@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -230,7 +231,7 @@ Collections that exist keep theirs.
 			if err != nil {
 				return err
 			}
-			if err := strictJSON(text, &in); err != nil {
+			if err := remote.StrictJSON(text, &in); err != nil {
 				return fmt.Errorf("%s is not a list of limits: %w", file, err)
 			}
 		case len(changes) > 0:
@@ -320,7 +321,7 @@ func (a *app) printLimits(limits *wire.Limits) error {
 	if err := a.print(limits, t); err != nil || a.output == "json" || limits.DefaultQuota == nil {
 		return err
 	}
-	_, err := fmt.Fprintln(a.stdout, "\ndefault quota: "+quotaText(limits.DefaultQuota))
+	_, err := fmt.Fprintln(a.stdout, "\ndefault quota: "+display.Quota(limits.DefaultQuota))
 	return err
 }
 

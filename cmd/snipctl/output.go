@@ -7,7 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
+
+	"github.com/snipdb/snipdb/cmd/internal/display"
 )
 
 // table is text in columns. A column whose name starts with '>' is right-aligned.
@@ -29,23 +30,9 @@ func (t *table) add(cells ...any) {
 			row[i] = string(text)
 			continue
 		}
-		row[i] = clean(fmt.Sprint(c))
+		row[i] = display.Clean(fmt.Sprint(c))
 	}
 	t.rows = append(t.rows, row)
-}
-
-// clean makes a single line of the text and replaces control characters, because titles and texts
-// come from users.
-func clean(s string) string {
-	return strings.Map(func(r rune) rune {
-		switch {
-		case r == '\n', r == '\t', r == '\r':
-			return ' '
-		case r < 0x20, r >= 0x7f && r < 0xa0, unicode.Is(unicode.Bidi_Control, r):
-			return '�'
-		}
-		return r
-	}, s)
 }
 
 // render writes the table. If it is wider than the terminal, long cells are wrapped; with too many columns for that,
@@ -140,19 +127,6 @@ func fields(pairs ...any) *table {
 		t.add(pairs[i], pairs[i+1])
 	}
 	return t
-}
-
-// size formats a number of bytes: 1.5GiB.
-func size(n uint64) string {
-	const units = "KMGTPE"
-	if n < 1024 {
-		return fmt.Sprintf("%dB", n)
-	}
-	f, unit := float64(n)/1024, 0
-	for f >= 1024 && unit < len(units)-1 {
-		f, unit = f/1024, unit+1
-	}
-	return fmt.Sprintf("%.1f%ciB", f, units[unit])
 }
 
 // age formats a duration with at most two units.

@@ -9,28 +9,11 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // addByID declares --owner for a command that names documents by id.
 func (o *ownerFlag) addByID(cmd *cobra.Command) {
 	cmd.Flags().Var(o, "owner", "owner of the document, as TYPE/ID; needed if the collection has ids per owner")
-}
-
-// ownerText returns an owner as --owner takes it; "" for none.
-func ownerText(owner *wire.Owner) string {
-	if owner == nil {
-		return ""
-	}
-	return owner.Type + "/" + owner.ID
-}
-
-// describeKey returns a document key as text for the terminal.
-func describeKey(key string) string {
-	if owner := remote.KeyOwner(key); owner != nil {
-		return clean(snippet.DocumentID(key) + " of " + ownerText(owner))
-	}
-	return clean(key)
 }
 
 // suggestOwner returns the error of a request by id. If it found no document because --owner is missing, it says so.

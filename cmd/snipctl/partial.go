@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/snipdb/snipdb/cmd/internal/display"
 )
 
 // addPartialFlag declares --partial.
@@ -16,6 +18,6 @@ func addPartialFlag(cmd *cobra.Command, partial *bool) {
 func (a *app) warnOfMissingShards(missing []string) {
 	if len(missing) > 0 {
 		fmt.Fprintf(a.stderr, "warning: the result lacks the documents of these shards, which are down: %s\n",
-			clean(strings.Join(missing, ", ")))
+			display.Clean(strings.Join(missing, ", ")))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -100,18 +101,6 @@ func (q *quotaFlags) over(current func() (*wire.Quota, error)) (*wire.Quota, err
 	return &quota, nil
 }
 
-// quotaText describes a quota: "1000 documents and 10.0MiB for each owner".
-func quotaText(q *wire.Quota) string {
-	var limits []string
-	if q.Documents > 0 {
-		limits = append(limits, fmt.Sprintf("%d documents", q.Documents))
-	}
-	if q.Bytes > 0 {
-		limits = append(limits, size(q.Bytes))
-	}
-	return strings.Join(limits, " and ") + " for each owner"
-}
-
 func (a *app) collectionUsage() *cobra.Command {
 	var (
 		read  readFlags
@@ -141,7 +130,7 @@ func (a *app) collectionUsage() *cobra.Command {
 		}
 		t := newTable("OWNER", ">DOCUMENTS", ">BYTES")
 		for _, u := range all.Items {
-			t.add(ownerText(&u.Owner), u.Documents, size(u.Bytes))
+			t.add(display.Owner(&u.Owner), u.Documents, display.Size(u.Bytes))
 		}
 		return a.print(all, t)
 	})

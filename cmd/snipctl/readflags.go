@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/spf13/cobra"
 
 	"github.com/snipdb/snipdb/httpapi/client"
@@ -205,9 +204,4 @@ func (a *app) plainText(raw []byte) (string, error) {
 		fmt.Fprintf(a.stderr, "converted the input from %s\n", from)
 	}
 	return text, nil
-}
-
-// strictJSON decodes JSON like the server: unknown fields and invalid UTF-8 are errors.
-func strictJSON(text []byte, into any) error {
-	return jsonv2.Unmarshal(text, into, jsonv2.RejectUnknownMembers(true), jsonv2.MatchCaseInsensitiveNames(true))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/cmd/internal/period"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
@@ -281,7 +282,7 @@ func (a *app) hitTable(found *wire.SearchResult, withOwners bool) error {
 			fmt.Sprintf("%.4f", hit.Score), hit.ID, hit.Index, fmt.Sprintf("%.2f", hit.Relevance), hitText(&hit, bold),
 		}
 		if withOwners {
-			row = slices.Insert(row, ownerColumn, any(orDash(ownerText(hit.Owner))))
+			row = slices.Insert(row, ownerColumn, any(orDash(display.Owner(hit.Owner))))
 		}
 		t.add(row...)
 	}
@@ -309,9 +310,9 @@ func (a *app) hitTable(found *wire.SearchResult, withOwners bool) error {
 // the text. Highlights are HTML with the words in <em>.
 func hitText(hit *wire.Hit, bold bool) styled {
 	if len(hit.Highlights) == 0 {
-		return styled(clean(clip(oneSpace(hit.Content), shownText)))
+		return styled(display.Clean(clip(display.OneSpace(hit.Content), shownText)))
 	}
-	passages := strings.ReplaceAll(oneSpace(strings.Join(hit.Highlights, " ")), " … … ", " … ")
+	passages := strings.ReplaceAll(display.OneSpace(strings.Join(hit.Highlights, " ")), " … … ", " … ")
 	var b strings.Builder
 	left := shownText
 	for i, part := range strings.Split(passages, "<em>") {
@@ -324,7 +325,7 @@ func hitText(hit *wire.Hit, bold bool) styled {
 			bold bool
 		}{{word, bold}, {rest, false}} {
 			// Unescape first, so that clean sees the actual characters.
-			text := clean(html.UnescapeString(piece.text))
+			text := display.Clean(html.UnescapeString(piece.text))
 			if text == "" || left == 0 {
 				continue
 			}
@@ -338,6 +339,3 @@ func hitText(hit *wire.Hit, bold bool) styled {
 	}
 	return styled(b.String())
 }
-
-// oneSpace replaces all white space by single spaces.
-func oneSpace(s string) string { return strings.Join(strings.Fields(s), " ") }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -106,7 +107,7 @@ func shardsTable(shards []wire.ShardStatus) *table {
 		}
 		documents, bytes := "-", "-"
 		if up > 0 {
-			documents, bytes = fmt.Sprint(s.Documents), size(s.Bytes)
+			documents, bytes = fmt.Sprint(s.Documents), display.Size(s.Bytes)
 		}
 		t.add(s.Name, s.State, fmt.Sprintf("%d of %d", up, len(s.Nodes)), orDash(s.Leader), s.Slots, documents, bytes,
 			orDash(moving(s)), orDash(s.Error))

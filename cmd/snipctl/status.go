@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -223,8 +224,9 @@ func statusTable(s *wire.Status) *table {
 		if n.SnapshotIndex > 0 {
 			snapshot = age(time.Duration(n.SnapshotAge*float64(time.Second))) + " ago"
 		}
-		t.add(n.ID, n.HTTPAddr, role, n.Term, n.AppliedIndex, n.CommitIndex, n.Lag, size(n.LogBytes), size(n.DBBytes),
-			snapshot, orDash(n.State.Verdict), orDash(n.Storage.Stall), size(n.DiskFreeBytes), orDash(n.Version),
+		t.add(n.ID, n.HTTPAddr, role, n.Term, n.AppliedIndex, n.CommitIndex, n.Lag,
+			display.Size(n.LogBytes), display.Size(n.DBBytes),
+			snapshot, orDash(n.State.Verdict), orDash(n.Storage.Stall), display.Size(n.DiskFreeBytes), orDash(n.Version),
 			orDash(problems))
 	}
 	return withShards(t, s)

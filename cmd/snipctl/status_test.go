@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/cmd/internal/doctor"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -302,8 +303,8 @@ func TestWaitForTextIndexes(t *testing.T) {
 
 func TestSizesAndAges(t *testing.T) {
 	for n, want := range map[uint64]string{0: "0B", 1023: "1023B", 1024: "1.0KiB", 3 << 30: "3.0GiB"} {
-		if got := size(n); got != want {
-			t.Errorf("size(%d) is %s, want %s", n, got, want)
+		if got := display.Size(n); got != want {
+			t.Errorf("display.Size(%d) is %s, want %s", n, got, want)
 		}
 	}
 	for d, want := range map[time.Duration]string{

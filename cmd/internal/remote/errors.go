@@ -68,3 +68,19 @@ func IsOlderNode(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && e.Status == http.StatusBadRequest && e.Problem.Code == wire.CodeInvalidJSON
 }
+
+// IsUnavailable reports whether an error is about the cluster, and not about the request.
+func IsUnavailable(err error) bool {
+	answer, ok := errors.AsType[*client.Error](err)
+	switch {
+	case client.OutcomeUnknown(err), errors.Is(err, client.ErrUnavailable):
+		return true
+	case !ok:
+		return errors.Is(err, context.DeadlineExceeded)
+	}
+	switch answer.Status { // 0 means that there was no response
+	case 0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return true
+	}
+	return false
+}

@@ -5,6 +5,8 @@ package remote
 import (
 	"context"
 
+	jsonv2 "github.com/go-json-experiment/json"
+
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -22,4 +24,9 @@ func Put(
 	id := in.ID
 	in.ID = "" // it is in the path, and not allowed in the body
 	return cl.PutDocument(ctx, collection, id, in, opts...)
+}
+
+// StrictJSON decodes JSON like the server: unknown fields and invalid UTF-8 are errors.
+func StrictJSON(text []byte, into any) error {
+	return jsonv2.Unmarshal(text, into, jsonv2.RejectUnknownMembers(true), jsonv2.MatchCaseInsensitiveNames(true))
 }

@@ -144,7 +144,13 @@ var mayImport = map[string][]string{
 		"cmd/internal/period", "cmd/internal/remote", "httpapi/client", "httpapi/importer", "httpapi/wire",
 		"storage/snippet", "storage/text",
 	},
+	"cmd/internal/display": {"httpapi/wire"},
+	"cmd/internal/ingest": {
+		"cmd/internal/display", "cmd/internal/remote", "httpapi/importer", "httpapi/client", "httpapi/wire",
+		"storage/snippet",
+	},
 	"cmd/snipctl": {
+		"cmd/internal/display", "cmd/internal/ingest",
 		"cmd/internal/mcpserver", "cmd/internal/period", "cmd/internal/remote",
 		"cmd/internal/settings", "cmd/internal/bench", "cmd/internal/doctor", "httpapi/importer", "httpapi/client", "httpapi/wire",
 		"storage/snippet", "storage/text",

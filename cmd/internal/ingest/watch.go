@@ -1,4 +1,4 @@
-package main
+package ingest
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/httpapi/importer"
 )
 
@@ -24,6 +25,9 @@ const (
 	watchRetry = 10 * time.Second
 )
 
+// ErrNotAFile is the error of a sync with a pipe or a device.
+var ErrNotAFile = errors.New("--sync needs a folder or a file")
+
 // listFiles returns the files of a folder, or the one file of that name.
 func listFiles(name string, o importer.Options) ([]importer.File, error) {
 	info, err := os.Stat(name)
@@ -33,7 +37,7 @@ func listFiles(name string, o importer.Options) ([]importer.File, error) {
 	case info.IsDir():
 		return importer.List(name, o)
 	case !info.Mode().IsRegular():
-		return nil, usagef("--sync needs a folder or a file")
+		return nil, ErrNotAFile
 	}
 	return []importer.File{{Path: filepath.Base(name), Size: info.Size(), Modified: info.ModTime()}}, nil
 }
@@ -42,13 +46,13 @@ func sameFile(a, b importer.File) bool {
 	return a.Path == b.Path && a.Size == b.Size && a.Modified.Equal(b.Modified)
 }
 
-// watch synchronises the folder whenever it has changed, until the user interrupts it. Only the first run's failure
-// to reach or use the collection ends it.
-func (j *importJob) watch(ctx context.Context) error {
+// Watch synchronises the folder whenever it has changed, until the user interrupts it. Only the first run's failure
+// to reach or use the collection ends it. show prints the result of a run, and returns its error.
+func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error {
 	var synced map[string]importer.File // the files as the last run has imported them
 	for first := true; ; first = false {
-		files, err := listFiles(j.name, j.options)
-		var report *importReport
+		files, err := listFiles(j.Name, j.Options)
+		var report *Report
 		if err == nil {
 			untouched := map[string]bool{}
 			for _, file := range files {
@@ -60,7 +64,7 @@ func (j *importJob) watch(ctx context.Context) error {
 			return nil
 		}
 		if first && err != nil && !errors.Is(err, importer.ErrInput) {
-			return j.app.importResult(report, err)
+			return show(report, err)
 		}
 		synced = map[string]importer.File{}
 		for _, file := range files {
@@ -69,12 +73,12 @@ func (j *importJob) watch(ctx context.Context) error {
 			}
 		}
 		if first || err != nil || report.Documents+report.Deleted+report.Failed > 0 {
-			if failed := j.app.importResult(report, err); failed != nil {
-				fmt.Fprintln(j.app.stderr, clean(failed.Error()))
+			if failed := show(report, err); failed != nil {
+				fmt.Fprintln(j.Stderr, display.Clean(failed.Error()))
 			}
 		}
 		if first {
-			fmt.Fprintf(j.app.stderr, "watching %s; Ctrl-C ends it\n", clean(j.name))
+			fmt.Fprintf(j.Stderr, "watching %s; Ctrl-C ends it\n", display.Clean(j.Name))
 		}
 		if !j.awaitChange(ctx, files, err != nil) {
 			return nil
@@ -84,7 +88,7 @@ func (j *importJob) watch(ctx context.Context) error {
 
 // awaitChange waits until the folder differs from files and has stopped changing, or with retry at most for
 // watchRetry. It returns false if the user has interrupted it.
-func (j *importJob) awaitChange(ctx context.Context, files []importer.File, retry bool) bool {
+func (j *Job) awaitChange(ctx context.Context, files []importer.File, retry bool) bool {
 	start, pause, changes := time.Now(), watchEvery, 0
 	for {
 		select {
@@ -93,7 +97,7 @@ func (j *importJob) awaitChange(ctx context.Context, files []importer.File, retr
 		case <-time.After(pause):
 		}
 		begin := time.Now()
-		now, _ := listFiles(j.name, j.options) // the next run reports the error
+		now, _ := listFiles(j.Name, j.Options) // the next run reports the error
 		pause = max(watchEvery, watchShare*time.Since(begin))
 		same := slices.EqualFunc(now, files, sameFile)
 		if !same {

@@ -1,18 +1,22 @@
-package main
+package ingest
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"maps"
 	"net/http"
 	"sync"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
+	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 const (
@@ -27,8 +31,8 @@ const (
 	silence = 5 * time.Second
 )
 
-// importFailure is a document that was not imported.
-type importFailure struct {
+// Failure is a document that was not imported.
+type Failure struct {
 	Number int    `json:"number"`
 	ID     string `json:"id,omitempty"`
 	Status int    `json:"status,omitempty"`
@@ -36,14 +40,14 @@ type importFailure struct {
 	Detail string `json:"detail"`
 }
 
-// importReport is the output of import.
-type importReport struct {
-	Documents int             `json:"documents"`
-	Snippets  int             `json:"snippets"`
-	Bytes     int64           `json:"bytes"`
-	Skipped   int             `json:"skipped"`
-	Failed    int             `json:"failed"`
-	Failures  []importFailure `json:"failures"` // the first 1000
+// Report is the output of import.
+type Report struct {
+	Documents int       `json:"documents"`
+	Snippets  int       `json:"snippets"`
+	Bytes     int64     `json:"bytes"`
+	Skipped   int       `json:"skipped"`
+	Failed    int       `json:"failed"`
+	Failures  []Failure `json:"failures"` // the first 1000
 	// PassedOver counts the skipped files of a folder by reason, Converted the documents that were
 	// not UTF-8 by encoding.
 	PassedOver map[string]int `json:"passed_over,omitempty"`
@@ -60,7 +64,8 @@ type importReport struct {
 	ContinueFrom int `json:"continue_from,omitempty"`
 	wire.VectorReport
 
-	synced      bool
+	Synced bool `json:"-"`
+
 	failedFiles map[string]bool // those with a failure
 }
 
@@ -72,7 +77,7 @@ type sentDocument struct {
 
 // importRun is one import. The client resumes it after a lost connection or an election.
 type importRun struct {
-	app        *app
+	stderr     io.Writer
 	cl         *client.Client
 	collection string
 	source     importer.Source
@@ -88,7 +93,7 @@ type importRun struct {
 	broken   error // why the source ended early
 
 	mu      sync.Mutex // guards what follows, which the progress shows meanwhile
-	report  importReport
+	report  Report
 	waiting time.Time // since when the cluster has not answered; zero while the source is read
 }
 
@@ -96,7 +101,7 @@ type importRun struct {
 func (r *importRun) run(ctx context.Context, from int) error {
 	r.begin = time.Now()
 	r.next = from
-	r.report.Failures = []importFailure{}
+	r.report.Failures = []Failure{}
 	r.report.PassedOver = r.source.PassedOver
 	r.report.Converted, r.report.Notes, r.report.failedFiles = map[string]int{}, map[string]int{}, map[string]bool{}
 	r.report.LeftOut = r.source.LeftOut
@@ -159,11 +164,11 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 		}
 		r.next = max(from, item.Number+1)
 		if item.Number < from || errors.Is(item.Err, importer.ErrSkip) {
-			r.count(func(report *importReport) { report.Skipped++ })
+			r.count(func(report *Report) { report.Skipped++ })
 			continue
 		}
 		if errors.Is(item.Err, importer.ErrUnchanged) {
-			r.count(func(report *importReport) { report.Unchanged++ })
+			r.count(func(report *Report) { report.Unchanged++ })
 			continue
 		}
 		if item.Doc.Owner == nil {
@@ -171,16 +176,16 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 		}
 		doc, err := item.Divide()
 		if err != nil {
-			r.fail(item.File, importFailure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()})
+			r.fail(item.File, Failure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()})
 			continue
 		}
 		if r.dryRun {
-			fmt.Fprintln(r.app.stderr, "would import "+describeKey(r.key(&doc.First)))
+			fmt.Fprintln(r.stderr, "would import "+describeKey(r.key(&doc.First)))
 			r.countImported(doc)
 			continue
 		}
 		if item.From != "" {
-			r.count(func(report *importReport) { report.Converted[item.From]++ })
+			r.count(func(report *Report) { report.Converted[item.From]++ })
 		}
 		r.sent = append(r.sent, sentDocument{doc, item.File})
 		r.wait(time.Now())
@@ -206,26 +211,26 @@ func (r *importRun) answer(result wire.ImportResult) {
 		r.countImported(doc.Document)
 		return
 	}
-	r.fail(doc.file, importFailure{doc.Number, doc.First.ID, result.Status, result.Code, result.Detail})
+	r.fail(doc.file, Failure{doc.Number, doc.First.ID, result.Status, result.Code, result.Detail})
 }
 
 // key returns the key of a document in the collection. Requests by id name the owner that is in it.
 func (r *importRun) key(doc *wire.DocumentInput) string { return r.options.Key(doc.ID, doc.Owner) }
 
 func (r *importRun) countVectors(more wire.VectorReport) {
-	r.count(func(report *importReport) { report.Add(more) })
+	r.count(func(report *Report) { report.Add(more) })
 }
 
 func (r *importRun) countImported(doc importer.Document) {
-	r.count(func(report *importReport) {
+	r.count(func(report *Report) {
 		report.Documents++
 		report.Snippets += doc.Snippets
 		report.Bytes += doc.Bytes
 	})
 }
 
-func (r *importRun) fail(file string, f importFailure) {
-	r.count(func(report *importReport) {
+func (r *importRun) fail(file string, f Failure) {
+	r.count(func(report *Report) {
 		report.failedFiles[file] = true
 		report.Failed++
 		if len(report.Failures) < maxFailures {
@@ -234,13 +239,13 @@ func (r *importRun) fail(file string, f importFailure) {
 	})
 	switch failed := r.report.Failed; {
 	case failed <= shownFailures:
-		fmt.Fprintf(r.app.stderr, "failed: %d %s: %s\n", f.Number, clean(f.ID), clean(f.Detail))
+		fmt.Fprintf(r.stderr, "failed: %d %s: %s\n", f.Number, display.Clean(f.ID), display.Clean(f.Detail))
 	case failed == shownFailures+1:
-		fmt.Fprintf(r.app.stderr, "failed: more; the JSON output lists up to %d\n", maxFailures)
+		fmt.Fprintf(r.stderr, "failed: more; the JSON output lists up to %d\n", maxFailures)
 	}
 }
 
-func (r *importRun) count(add func(*importReport)) {
+func (r *importRun) count(add func(*Report)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	add(&r.report)
@@ -258,7 +263,7 @@ func (r *importRun) line(elapsed time.Duration) string {
 	defer r.mu.Unlock()
 	n := &r.report
 	line := fmt.Sprintf("%d documents, %d snippets, %s, %.0f snippets/s",
-		n.Documents, n.Snippets, size(uint64(n.Bytes)), float64(n.Snippets)/elapsed.Seconds())
+		n.Documents, n.Snippets, display.Size(uint64(n.Bytes)), float64(n.Snippets)/elapsed.Seconds())
 	if share := r.source.Share(n.Documents + n.Failed + n.Skipped + n.Unchanged); share > 0 {
 		left := time.Duration(float64(elapsed) * (1 - share) / share)
 		line += fmt.Sprintf(", %.0f %%, %s left", 100*share, left.Round(time.Second))
@@ -270,4 +275,12 @@ func (r *importRun) line(elapsed time.Duration) string {
 		line += fmt.Sprintf(", no answer from the cluster for %s", quiet.Round(time.Second))
 	}
 	return line
+}
+
+// describeKey returns a document key as text for the terminal.
+func describeKey(key string) string {
+	if owner := remote.KeyOwner(key); owner != nil {
+		return display.Clean(snippet.DocumentID(key) + " of " + display.Owner(owner))
+	}
+	return display.Clean(key)
 }

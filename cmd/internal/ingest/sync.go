@@ -1,4 +1,4 @@
-package main
+package ingest
 
 import (
 	"cmp"
@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
@@ -299,12 +300,12 @@ func isEarlierImport(doc *wire.Document, item *importer.Item, prefix string) boo
 	}
 	var was, now string
 	if len(doc.Snippets) > 0 {
-		was = oneSpace(doc.Snippets[0].Content)
+		was = display.OneSpace(doc.Snippets[0].Content)
 	}
 	if len(item.Doc.Snippets) > 0 {
-		now = oneSpace(item.Doc.Snippets[0].Content)
+		now = display.OneSpace(item.Doc.Snippets[0].Content)
 	} else if len(item.Doc.Content) > 0 {
-		now = oneSpace(item.Doc.Content[0])
+		now = display.OneSpace(item.Doc.Content[0])
 	}
 	// The first release stored some records without their text.
 	return doc.Title == item.Doc.Title && (was == "" || was[:min(len(was), enough)] == now[:min(len(now), enough)])

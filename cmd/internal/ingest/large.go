@@ -1,4 +1,4 @@
-package main
+package ingest
 
 import (
 	"context"
@@ -45,7 +45,7 @@ func (r *importRun) undoCreations(ctx context.Context, results []wire.ImportResu
 		if doc := &r.sent[i].First; result.Status == http.StatusCreated {
 			_, err := r.cl.DeleteDocument(ctx, r.collection, doc.ID,
 				client.IfMatch(result.Revision), client.OwnedBy(remote.KeyOwner(r.key(doc))))
-			if isTemporary(err) { // any other error means that somebody else has changed it
+			if remote.IsUnavailable(err) { // any other error means that somebody else has changed it
 				return err
 			}
 		}
@@ -66,25 +66,19 @@ func (r *importRun) putLarge(ctx context.Context, doc importer.Document) (wire.I
 	// A proxy's 413 has no code and states no outcome. Parts may still pass its limit.
 	if ok && refused.Status == http.StatusRequestEntityTooLarge &&
 		(refused.Problem.Code == "" || !client.OutcomeUnknown(err)) {
-		r.count(func(report *importReport) {
+		r.count(func(report *Report) {
 			report.Notes["it is written in parts and not atomically, because it is too large for one write to this cluster"]++
 		})
 		if err = r.putAndAppend(ctx, doc); err == nil {
 			return wire.ImportResult{Status: http.StatusOK}, nil
 		}
 	}
-	if refused, ok = errors.AsType[*client.Error](err); !ok || isTemporary(err) || ctx.Err() != nil {
+	if refused, ok = errors.AsType[*client.Error](err); !ok || remote.IsUnavailable(err) || ctx.Err() != nil {
 		return wire.ImportResult{}, err
 	}
 	return wire.ImportResult{
 		Status: refused.Status, Code: string(refused.Problem.Code), Detail: remote.Message(err),
 	}, nil
-}
-
-// isTemporary reports whether an error is about the cluster, and not about the request.
-func isTemporary(err error) bool {
-	code := exitCode(err)
-	return code == exitUnavailable || code == exitUnknown
 }
 
 // putAndAppend writes a document in several requests. A cluster below format level 7 needs that for more than 2 MiB,
@@ -137,7 +131,7 @@ func (r *importRun) keepVectors(ctx context.Context, doc importer.Document) (imp
 			cursor = page.NextCursor
 		}
 	}
-	if isTemporary(err) {
+	if remote.IsUnavailable(err) {
 		return doc, fmt.Errorf("read the vectors of %s: %w", doc.First.ID, err)
 	}
 	// After any other error there is no such document, or the write will report what is wrong.

@@ -1,4 +1,4 @@
-package main
+package ingest
 
 import (
 	"crypto/rand"
@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -38,7 +39,7 @@ type origin struct {
 func newOrigin(name, prefix string, owner *wire.Owner) (origin, error) {
 	folder, err := filepath.Abs(name)
 	o := origin{Source: strings.ToLower(rand.Text()[:8]), Folder: strings.ToValidUTF8(folder, "?"), Prefix: prefix}
-	o.Owner = ownerText(owner)
+	o.Owner = display.Owner(owner)
 	return o, err
 }
 

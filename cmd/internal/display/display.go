@@ -1,0 +1,60 @@
+// Package display formats values for the terminal, for snipctl and its import.
+package display
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// Clean makes a single line of the text and replaces control characters, because titles and texts
+// come from users.
+func Clean(s string) string {
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r == '\n', r == '\t', r == '\r':
+			return ' '
+		case r < 0x20, r >= 0x7f && r < 0xa0, unicode.Is(unicode.Bidi_Control, r):
+			return '�'
+		}
+		return r
+	}, s)
+}
+
+// OneSpace replaces all white space by single spaces.
+func OneSpace(s string) string { return strings.Join(strings.Fields(s), " ") }
+
+// Size formats a number of bytes: 1.5GiB.
+func Size(n uint64) string {
+	const units = "KMGTPE"
+	if n < 1024 {
+		return fmt.Sprintf("%dB", n)
+	}
+	f, unit := float64(n)/1024, 0
+	for f >= 1024 && unit < len(units)-1 {
+		f, unit = f/1024, unit+1
+	}
+	return fmt.Sprintf("%.1f%ciB", f, units[unit])
+}
+
+// Quota describes a quota: "1000 documents and 10.0MiB for each owner".
+func Quota(q *wire.Quota) string {
+	var limits []string
+	if q.Documents > 0 {
+		limits = append(limits, fmt.Sprintf("%d documents", q.Documents))
+	}
+	if q.Bytes > 0 {
+		limits = append(limits, Size(q.Bytes))
+	}
+	return strings.Join(limits, " and ") + " for each owner"
+}
+
+// Owner returns an owner as --owner takes it; "" for none.
+func Owner(owner *wire.Owner) string {
+	if owner == nil {
+		return ""
+	}
+	return owner.Type + "/" + owner.ID
+}

@@ -1,0 +1,57 @@
+package ingest
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// A slow source is no reason for a message; a cluster that doesn't answer is.
+func TestImportProgress(t *testing.T) {
+	r := &importRun{source: importer.Source{Share: func(items int) float64 { return float64(items) / 200 }}}
+	r.report = Report{Documents: 49, Snippets: 200, Bytes: 2048, Failed: 1}
+	want := "49 documents, 200 snippets, 2.0KiB, 20 snippets/s, 25 %, 30s left, 1 failed"
+	if got := r.line(10 * time.Second); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	r.wait(time.Now().Add(-time.Minute))
+	if got := r.line(10 * time.Second); got != want+", no answer from the cluster for 1m0s" {
+		t.Errorf("got %q", got)
+	}
+}
+
+// The window is that of the collection's model, or of the model that a new collection gets.
+func TestImportFindsTheWindow(t *testing.T) {
+	for _, c := range []struct {
+		status int  // of the collection
+		flag   bool // --window 0
+		want   int
+	}{{200, false, 128}, {404, false, 512}, {403, false, usualWindow}, {200, true, 0}} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", wire.TypeJSON)
+			if r.URL.Path == "/v1/cluster/status" {
+				embedders := []wire.Embedder{{MaxTokens: 64}, {MaxTokens: 512, Default: true}}
+				_ = json.NewEncoder(w).Encode(wire.Status{Nodes: []wire.NodeStatus{{}, {Embedders: embedders}}})
+				return
+			}
+			w.WriteHeader(c.status)
+			_ = json.NewEncoder(w).Encode(wire.Collection{Embedding: &wire.Embedding{MaxTokens: 128}})
+		}))
+		defer node.Close()
+		cl, err := client.New([]string{node.URL}, client.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		j := Job{Client: cl, Collection: "c", HasWindow: c.flag}
+		if o, err := j.withWindow(t.Context()); err != nil || o.Window != c.want {
+			t.Errorf("with status %d: got %d, %v; want %d", c.status, o.Window, err, c.want)
+		}
+	}
+}
