@@ -312,7 +312,7 @@ func (s *Shards) onFeed(ctx context.Context, g Group, in *readRequest) ([]byte, 
 	out.Index, _ = v.AppliedPosition()
 	if len(b.Changes) == 0 || ctx.Err() != nil {
 		v.Close()
-	} else if out.View, err = s.views.put(0, in.QueuedFor, v); err != nil {
+	} else if out.View, err = s.views.put(ctx, 0, in.QueuedFor, v); err != nil {
 		return nil, err
 	}
 	return json.Marshal(out)

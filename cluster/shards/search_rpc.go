@@ -194,7 +194,7 @@ func (s *Shards) serveStep(ctx context.Context, request *searchRequest) (*search
 		search.Close()
 		return response, err
 	}
-	response.ID, err = s.views.put(request.ID, owner, search)
+	response.ID, err = s.views.put(ctx, request.ID, owner, search)
 	return response, err
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -19,6 +20,9 @@ const (
 	// viewIdleTimeout is how long a node keeps a view pinned for another node that sends no RPC for it. It is long,
 	// because the client of an export may read slowly.
 	viewIdleTimeout = 3 * time.Minute
+	// reconnectTimeout replaces viewIdleTimeout once the other node's connection has ended. That node has most likely
+	// stopped, and a purge waits for its views.
+	reconnectTimeout = 5 * time.Second
 	// maxViews bounds the views that a node pins for other nodes. Each concurrent read or search needs one.
 	maxViews = 4096
 	// reservedViews beyond maxViews are for owners who have few.
@@ -43,6 +47,8 @@ type pinnedView struct {
 	closer
 	owner fair.Owner
 	until time.Time
+	// disconnected is closed when the connection of the last RPC has ended.
+	disconnected <-chan struct{}
 }
 
 // take removes a view from the table and returns it with its owner, so the caller has exclusive use of it until put. It
@@ -64,9 +70,9 @@ func (vs *views) removeLocked(id uint64, o fair.Owner) {
 	}
 }
 
-// put adds a view to the table and returns its id. With id 0 it assigns a new one. If the table has no room for this
-// owner, put closes the view and returns a *contract.OverloadError.
-func (vs *views) put(id uint64, o fair.Owner, v closer) (uint64, error) {
+// put adds a view to the table for the caller of an RPC, and returns its id. With id 0 it assigns a new one. If the
+// table has no room for this owner, put closes the view and returns a *contract.OverloadError.
+func (vs *views) put(ctx context.Context, id uint64, o fair.Owner, v closer) (uint64, error) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	if !(fair.Limits{Capacity: maxViews, Reserve: reservedViews}).Admits(int64(len(vs.pinned)), vs.owners[o], 1) {
@@ -85,16 +91,23 @@ func (vs *views) put(id uint64, o fair.Owner, v closer) (uint64, error) {
 		vs.owners = map[fair.Owner]int64{}
 	}
 	vs.owners[o]++
-	vs.pinned[id] = pinnedView{v, o, time.Now().Add(viewIdleTimeout)}
+	vs.pinned[id] = pinnedView{v, o, time.Now().Add(viewIdleTimeout), peers.Disconnected(ctx)}
 	return id, nil
 }
 
-// drop closes the views whose idle timeout has passed, or all views.
+// drop closes the views whose timeout has passed, or all views.
 func (vs *views) drop(all bool) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
+	now := time.Now()
 	for id, v := range vs.pinned {
-		if all || time.Now().After(v.until) {
+		select {
+		case <-v.disconnected:
+			v.until, v.disconnected = now.Add(reconnectTimeout), nil
+			vs.pinned[id] = v
+		default:
+		}
+		if all || now.After(v.until) {
 			v.Close()
 			vs.removeLocked(id, v.owner)
 		}
@@ -102,7 +115,7 @@ func (vs *views) drop(all bool) {
 }
 
 func (vs *views) dropOld(ctx context.Context) {
-	for contract.Pause(ctx, viewIdleTimeout/4) {
+	for contract.Pause(ctx, reconnectTimeout/4) {
 		vs.drop(false)
 	}
 }
@@ -152,7 +165,7 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 		v.Close()
 		return nil, ctx.Err()
 	}
-	if out.View, err = s.views.put(in.View, in.QueuedFor, v); err != nil {
+	if out.View, err = s.views.put(ctx, in.View, in.QueuedFor, v); err != nil {
 		return nil, err
 	}
 	return json.Marshal(out)

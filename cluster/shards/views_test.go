@@ -3,6 +3,7 @@ package shards
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 )
 
@@ -22,6 +23,25 @@ func TestNoViewIsKeptForACancelledRead(t *testing.T) {
 	}
 }
 
+// A purge waits for old views, so those of a node that has stopped must not stay for the whole idle timeout.
+func TestTheViewsOfAStoppedNodeAreClosed(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	holder, reader := all[0], all[1]
+	_, err := reader.shards.conns.Call(t.Context(), holder.addr, holder.id, routeRead, []byte(`{"collection":"c"}`))
+	must(t, err)
+	must(t, reader.close(t.Context()))
+	reader.open()
+	eventually(t, "the view is closed", func() error {
+		holder.shards.views.mu.Lock()
+		defer holder.shards.views.mu.Unlock()
+		if open := len(holder.shards.views.pinned); open > 0 {
+			return fmt.Errorf("%d are open", open)
+		}
+		return nil
+	})
+}
+
 type nopCloser struct{}
 
 func (nopCloser) Close() {}
@@ -30,11 +50,11 @@ func TestOneOwnerDoesNotPinAllViews(t *testing.T) {
 	t.Parallel()
 	vs := views{pinned: map[uint64]pinnedView{}}
 	for i := range maxViews + 1 {
-		if _, err := vs.put(0, "busy", nopCloser{}); (err != nil) != (i == maxViews) {
+		if _, err := vs.put(t.Context(), 0, "busy", nopCloser{}); (err != nil) != (i == maxViews) {
 			t.Fatalf("view %d: %v", i, err)
 		}
 	}
-	id, err := vs.put(0, "other", nopCloser{})
+	id, err := vs.put(t.Context(), 0, "other", nopCloser{})
 	if _, owner := vs.take(id); err != nil || owner != "other" {
 		t.Errorf("another owner's view is of %q: %v", owner, err)
 	}

@@ -365,10 +365,20 @@ func (m *Multiplexer) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+type disconnectedKey struct{}
+
+// Disconnected returns a channel that is closed when the multiplexed connection of a request has ended, as it does when
+// the caller stops or dies. It is nil for other requests.
+func Disconnected(ctx context.Context) <-chan struct{} {
+	disconnected, _ := ctx.Value(disconnectedKey{}).(<-chan struct{})
+	return disconnected
+}
+
 func (m *Multiplexer) serveConn(conn net.Conn, buffered io.Reader, node string) {
 	ctx, cancel := context.WithCancel(WithCaller(m.ctx, node))
 	defer cancel() // nobody waits for the responses any more
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	ctx = context.WithValue(ctx, disconnectedKey{}, ctx.Done())
 	out := &frameWriter{mux: m, conn: conn}
 	in := bufio.NewReaderSize(buffered, muxBufferBytes)
 	var cancels sync.Map // by request id

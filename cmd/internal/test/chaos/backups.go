@@ -81,7 +81,7 @@ func longShardFaults(o Options) []shardFault {
 // command runs snipdb or snipctl, which must succeed, and returns its output.
 func (r *shardRun) command(program string, args ...string) []byte {
 	r.tb.Helper()
-	// A purge waits for the views that a killed node has left pinned in other shards, which expire within 4 minutes.
+	// A purge waits for the views in other shards whose release a fault has lost, which expire after 3 minutes.
 	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute+2*wholeWait)
 	defer cancel()
 	binary := proctest.Binary(r.tb, "snipdb", "failpoints")
