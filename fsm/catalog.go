@@ -24,6 +24,14 @@ func (x *execution) setCatalog(c *command.Catalog) (*command.Result, error) {
 	if now := x.sys.catalog.GetVersion(); c.GetVersion() <= now {
 		return nil, refuse(command.Outcome_WRITE_CONFLICT, "the catalog has version %d now: retry", now)
 	}
+	// A migration has the number of the version that starts it. So with a lower number, a recovered shard learns of a
+	// migration whose start it had lost. It may have reopened by now, with documents that it had moved away.
+	lostMove := c.GetMove() > x.sys.catalog.GetMove() && c.GetMove() < c.GetVersion()
+	if lostMove && len(x.sys.replaces) > 0 && x.sys.level >= command.CloseOnAdoptionLevel {
+		if err := x.close(c.GetVersion()); err != nil {
+			return nil, err
+		}
+	}
 	x.sys.catalog = c
 	return done(), x.put(catalogKey, c)
 }

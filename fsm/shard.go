@@ -202,13 +202,13 @@ func (s *shard) closed() bool { return s != nil && s.row.GetClosed() }
 // Closed reports whether the shard was recovered and may still have documents that belong to another shard.
 func (f *FSM) Closed() bool { return f.now.Load().sys.shard.closed() }
 
-// close marks a recovered shard as closed.
-func (x *execution) close() error {
+// close marks a recovered shard as closed. A SetSlots from a catalog below minVersion doesn't reopen it.
+func (x *execution) close(minVersion uint64) error {
 	if x.sys.shard == nil {
 		return nil
 	}
 	row := proto.CloneOf(x.sys.shard.row)
-	row.Closed = true
+	row.Closed, row.Version = true, max(row.GetVersion(), minVersion)
 	x.sys.shard = x.sys.shard.withSlots(row)
 	return x.put(slotsKey, row)
 }

@@ -155,7 +155,7 @@ func (x *execution) initCluster(in *command.InitCluster) (*command.Result, error
 	}
 	if in.GetEndIndex() != 0 {
 		x.sys.lastRecovery = in
-		if err := x.close(); err != nil {
+		if err := x.close(0); err != nil {
 			return nil, err
 		}
 		return done(), x.put(lastRecoveryKey, in)

@@ -261,9 +261,9 @@ func (s *Shards) examineAll(ctx context.Context, suspects []suspect, mode repair
 //
 // A closed shard accepts new entries, but neither replaces entries nor deletes documents. That is needed only for ids
 // that were deleted and used again in the lost part of its log, and is done right after the shard has reopened.
-func (s *Shards) reopenWithIDIndex(ctx context.Context) error {
+func (s *Shards) reopenWithIDIndex(ctx context.Context, move uint64) error {
 	if awaitsRestore(s.catalog()) { // all shards are restored to one point in time, so they agree
-		return s.reopen(ctx)
+		return s.reopen(ctx, move)
 	}
 	s.log.Info("the recovered shard rebuilds its id index from the documents of all shards")
 	deferred, err := s.refillIDIndex(ctx)
@@ -271,7 +271,7 @@ func (s *Shards) reopenWithIDIndex(ctx context.Context) error {
 		s.log.Warn("the id index is rebuilt later, once all shards respond; until then, some documents of other "+
 			"shards may not be found by their ids", "error", err)
 	}
-	if err := s.reopen(ctx); err != nil {
+	if err := s.reopen(ctx, move); err != nil {
 		return err
 	}
 	s.run(func(ctx context.Context) { // not in migrateLoop, whose migration must go on

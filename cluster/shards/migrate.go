@@ -142,7 +142,7 @@ func (s *Shards) migrate(ctx context.Context, g Group) error {
 			return err
 		}
 		if p.closed && (end || p.pastDuplicates && !s.holdsForeignSlots(assigned)) {
-			if err := s.reopenWithIDIndex(ctx); err != nil {
+			if err := s.reopenWithIDIndex(ctx, number); err != nil {
 				return err
 			}
 			p.closed = false
@@ -168,9 +168,13 @@ func (s *Shards) holdsForeignSlots(assigned *command.SetSlots) bool {
 	return !bytes.Equal(has, assigned.GetSlots())
 }
 
-// reopen lets this node's shard serve again after a recovery.
-func (s *Shards) reopen(ctx context.Context) error {
+// reopen lets this node's shard serve again after a recovery. move is the migration whose duplicates it has removed. If
+// the catalog has another one by now, the shard stays closed for the next scan.
+func (s *Shards) reopen(ctx context.Context, move uint64) error {
 	in := slotAssignment(s.catalog(), s.o.Name)
+	if in.GetMove() != move {
+		return nil
+	}
 	in.Open = true
 	if err := s.assignSlots(ctx, in); err != nil {
 		return err

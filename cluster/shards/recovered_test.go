@@ -395,11 +395,39 @@ func TestAShardIsRecoveredDuringAMove(t *testing.T) {
 // migration from another node's copy of the catalog.
 func TestALostCatalogIsAdoptedFromACopy(t *testing.T) {
 	for _, before := range [][]string{{Default}, {Default, "b"}} {
-		t.Run(fmt.Sprint(before), func(t *testing.T) { testLostCatalog(t, before) })
+		t.Run(fmt.Sprint(before), func(t *testing.T) {
+			testLostCatalog(t, before, func(all []*node, end int) { all[0].recover(end) })
+		})
 	}
 }
 
-func testLostCatalog(t *testing.T, before []string) {
+// The other shards are down, so the default shard reopens before it learns of the migration.
+func TestALostCatalogIsAdoptedAfterReopening(t *testing.T) {
+	t.Parallel()
+	testLostCatalog(t, []string{Default, "b"}, func(all []*node, end int) {
+		for _, n := range all[1:] {
+			must(t, n.close(t.Context()))
+		}
+		all[0].recover(end)
+		eventually(t, "the default shard reopens", func() error {
+			if all[0].state.Closed() {
+				return errors.New("it is closed")
+			}
+			return nil
+		})
+		for _, n := range all[1:] {
+			n.open()
+		}
+		eventually(t, "the default shard has the catalog", func() error {
+			if own, copied := all[0].shards.catalog(), all[1].shards.catalog(); own.GetMove() != copied.GetMove() {
+				return fmt.Errorf("it knows move %d, not %d", own.GetMove(), copied.GetMove())
+			}
+			return nil
+		})
+	})
+}
+
+func testLostCatalog(t *testing.T, before []string, recoverDefault func(all []*node, end int)) {
 	all := startNodes(t, before...)
 	for i := range stableDocuments {
 		all[0].propose(stable(i))
@@ -414,7 +442,7 @@ func testLostCatalog(t *testing.T, before []string) {
 			break
 		}
 	}
-	all[0].recover(end)
+	recoverDefault(all, end)
 	for i := range 2 * stableDocuments {
 		eventually(t, "a read succeeds", func() error {
 			view := all[1+i%(len(all)-1)].view(contract.Linearizable)

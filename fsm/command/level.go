@@ -104,6 +104,9 @@ const PurgeLevel = 6
 // StagingLevel is the format level from which a put may be larger than a log entry.
 const StagingLevel = 7
 
+// CloseOnAdoptionLevel is the format level from which a recovered default shard closes again when it adopts a catalog.
+const CloseOnAdoptionLevel = 7
+
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))
 
