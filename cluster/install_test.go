@@ -101,7 +101,13 @@ func TestANodeDoesNotKnowThatItLostItsVote(t *testing.T) {
 		c.write(fmt.Sprint("d", i), strings.Repeat("x", 400<<10))
 	}
 	leader := c.leader()
-	id := c.follower().id
+	follower := c.follower()
+	id := follower.id
+	// If the follower lagged, the leader would begin with the large entries, and use up what the network lets through.
+	last := c.write("last", "x").GetIndex()
+	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
+	defer cancel()
+	must(t, follower.sm.WaitApplied(ctx, last))
 	c.stop(id)
 	c.wipe(id)
 	pass := c.net.hold(t, 1<<20)
