@@ -107,6 +107,14 @@ func TestSmallRequestsDoNotStarveALargeOne(t *testing.T) {
 	})
 }
 
+func TestALargeRequestDoesNotHoldUpOwnersWhoHoldLittle(t *testing.T) {
+	inBubble(t, Limits{Capacity: 1024, Reserve: 256}, func(t *testing.T, r *requests) {
+		r.ask("a1 b1", 1024)
+		r.ask("c1 c2 c3", 2)
+		r.want(t, "a1 c1 c2")
+	})
+}
+
 func TestAWaiterWhoLeavesLetsTheNextOneIn(t *testing.T) {
 	inBubble(t, Limits{Capacity: 3}, func(t *testing.T, r *requests) {
 		r.ask("a1 a2", 1)

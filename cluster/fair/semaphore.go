@@ -17,6 +17,10 @@ var (
 	ErrShed = errors.New("fair: waited too long")
 )
 
+// backfillOwners bounds backfilling: an owner may overtake waiters while it holds at most this fraction of the reserve.
+// So a large request that waits for a slow client doesn't hold up small ones, and this many owners don't delay it.
+const backfillOwners = 64
+
 // Limits are the bounds of a Semaphore.
 type Limits struct {
 	// Capacity is how many units there are. An owner who is alone may hold all.
@@ -42,9 +46,9 @@ func (l Limits) Admits(used, held, n int64) bool {
 }
 
 // Semaphore is a weighted semaphore with max-min fairness. Free units go to the waiting owner who holds least,
-// round-robin among equals, and to each owner's requests in their order. Nobody overtakes the request whose turn it
-// is, so small requests don't starve a large one. A full queue drops from the owner with the most waiters (longest
-// queue drop).
+// round-robin among equals, and to each owner's requests in their order. The request whose turn it is can only be
+// overtaken by backfilling, so small requests don't starve a large one. A full queue drops from the owner with the most
+// waiters (longest queue drop).
 //
 // It is safe for concurrent use. Without contention, it takes a mutex and allocates nothing.
 type Semaphore struct {
@@ -158,7 +162,8 @@ func (s *Semaphore) Load() (held int64, waiting int) {
 
 func (s *Semaphore) tryLocked(o Owner, n int64) bool {
 	held := s.held[o]
-	if len(s.next) > 0 && s.next[0].held <= held || !s.limits.Admits(s.used, held, n) {
+	backfills := held+n <= s.limits.Reserve/backfillOwners
+	if len(s.next) > 0 && s.next[0].held <= held && !backfills || !s.limits.Admits(s.used, held, n) {
 		return false
 	}
 	s.addLocked(o, n)
