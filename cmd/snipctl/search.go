@@ -49,7 +49,7 @@ collection has an embedder, TEXT also searches by meaning.
   snipctl search notes holiday --around 2026-03    # prefer what was created then
 
 SCORE only orders the hits of one search. RELEVANCE goes from 0 to 1, and means the same in
-every search.`,
+every search. Below 0.5 a hit is weak: it may be unrelated, or the answer in other words.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&vectorFile, "vector-file", "",

@@ -130,6 +130,9 @@ export function beginning(text) {
   return `${text.slice(0, shown).replace(/\s+\S*$/, "")} …`;
 }
 
+/** Below this relevance, a hit is a weak match. */
+const weakRelevance = 0.5;
+
 /**
  * Only the relevance gets a bar: it is the one figure whose scale is the same for every query.
  * @param {number} value from 0 to 1
@@ -176,6 +179,8 @@ export function list(collection, hits, narrow) {
           figure("Score", hit.score, 2),
           (both || hit.text_score !== undefined) && figure("Words", hit.text_score, 1),
           (both || hit.similarity !== undefined) && figure("Meaning", hit.similarity, 2),
+          (hit.relevance ?? 1) < weakRelevance &&
+            h("span", { title: "It may say the same in other words, or be about something else" }, "Weak match"),
           hit.title_matched && h("span", null, "Words are in the title"),
           h(
             "a",

@@ -40,7 +40,7 @@ type SearchInput struct {
 	// MinSimilarity drops hits whose vector is less similar. Hits without a vector stay.
 	MinSimilarity *float64 `json:"min_similarity,omitempty"`
 	// MinRelevance, from 0 to 1, drops hits with a lower relevance. 0.5 drops most hits that have nothing to do with the
-	// query.
+	// query, but also answers in other words.
 	MinRelevance float64 `json:"min_relevance,omitempty"`
 	// Recency prefers new documents, by created_at, without hiding old ones. It is a half-life such as 30d or 12h: the
 	// newest hit counts three times, and one that is older by the half-life twice.
@@ -99,14 +99,17 @@ type Correction struct {
 	To string `json:"to"`
 }
 
+// WeakRelevance is the Relevance below which a hit is a weak match.
+const WeakRelevance = 0.5
+
 // Hit is a snippet that was found, with fields of its document.
 type Hit struct {
 	ID    string `json:"id"`
 	Index int    `json:"index"`
 	// Score orders the hits of one search, and can't be compared with the scores of another.
 	Score float64 `json:"score"`
-	// Relevance says how well the hit matches the query, from 0 to 1. It has the same scale in every search: below 0.3 a
-	// hit is most likely unrelated, and above 0.7 it is a good match.
+	// Relevance says how well the hit matches the query, from 0 to 1. It has the same scale in every search: above 0.7
+	// a hit is a good match. Below 0.5 it is a weak one, which may be unrelated, or the answer in other words.
 	Relevance float64 `json:"relevance"`
 	// Similarity is the exact similarity of the vectors by the collection's metric, TextScore
 	// the BM25 score. Each is absent if the hit has none.

@@ -5,28 +5,24 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"html"
 	"math"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/snipdb/snipdb/cmd/internal/period"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/text"
 )
 
 const (
 	// foundMemories is how many memories a search returns unless the model wants another number.
 	foundMemories = 10
-	// relatedFrom is the relevance from which a hit counts as related to the query. See related.
-	relatedFrom = 0.35
-	// overfetch times as many hits are requested as the model wants, if unrelated ones are then left out.
-	overfetch = 3
+	// weakRanks is how many of the best hits are returned by default even if they are weak. No relevance is low enough to
+	// hide them: "Which foods must I avoid?" and "allergic to peanuts" are as far apart as many unrelated texts.
+	weakRanks = 5
 )
 
 type searchInput struct {
@@ -37,8 +33,8 @@ type searchInput struct {
 	Until        string                     `json:"until,omitempty" jsonschema:"only memories that were last saved or changed up to this day (inclusive) or time"`
 	Around       string                     `json:"around,omitempty" jsonschema:"prefer memories created in this period, without hiding others; use it if the question names a time: 2026-03, 2026-03-14 or 2026-03-01..2026-03-15"`
 	Recency      string                     `json:"recency,omitempty" jsonschema:"prefer new memories, with this half-life, such as 30d; use it to ask for the current state of something"`
-	MinRelevance *float64                   `json:"min_relevance,omitempty" jsonschema:"from 0 to 1: leave out less relevant memories; by default unrelated ones are left out, and 0 shows them too"`
-	Limit        int                        `json:"limit,omitempty" jsonschema:"at most so many results; by default 10"`
+	MinRelevance *float64                   `json:"min_relevance,omitempty" jsonschema:"from 0 to 1: leave out less relevant memories. Rarely needed: the right memory may have a low relevance"`
+	Limit        int                        `json:"limit,omitempty" jsonschema:"at most so many results; by default 10, and fewer if they are weak"`
 }
 
 type searchOutput struct {
@@ -54,6 +50,7 @@ type foundMemory struct {
 	Text      string                     `json:"text"`
 	Partial   bool                       `json:"partial,omitempty"`
 	Relevance *float64                   `json:"relevance,omitempty"` // absent without a query
+	Weak      bool                       `json:"weak,omitempty"`
 	Metadata  map[string]json.RawMessage `json:"metadata,omitempty"`
 	Saved     string                     `json:"saved"` // or last changed
 }
@@ -67,7 +64,7 @@ func (m *memories) search(ctx context.Context, cl *client.Client, in searchInput
 	if query := strings.TrimSpace(in.Query); query == "" || query == "*" {
 		err = m.newest(ctx, cl, request, out)
 	} else {
-		err = m.find(ctx, cl, request, in.MinRelevance == nil, out)
+		err = m.find(ctx, cl, request, in.MinRelevance == nil && in.Limit <= 0, out)
 	}
 	if client.IsNotFound(err) { // nobody has remembered anything, so there is no collection
 		err = nil
@@ -122,14 +119,10 @@ func (in *searchInput) request(now time.Time) (*wire.SearchInput, error) {
 	return r, err
 }
 
-// find adds the best hits to out.
+// find adds the best hits to out. With fewWeak, it leaves out the weak ones after the first weakRanks hits.
 func (m *memories) find(
-	ctx context.Context, cl *client.Client, r *wire.SearchInput, onlyRelated bool, out *searchOutput,
+	ctx context.Context, cl *client.Client, r *wire.SearchInput, fewWeak bool, out *searchOutput,
 ) error {
-	limit := *r.Limit
-	if onlyRelated {
-		r.Limit, r.Highlight = new(min(overfetch*limit, snippet.MaxHits)), true
-	}
 	if m.owner != nil {
 		r.Owners = []wire.Owner{*m.owner}
 	}
@@ -150,14 +143,12 @@ func (m *memories) find(
 	// Hits by words never have the relevance 0, unless an older node has left the field out.
 	rated := slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.Relevance > 0 }) ||
 		!slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.TextScore != nil })
-	if onlyRelated && rated {
-		found.Hits = slices.DeleteFunc(found.Hits, func(hit wire.Hit) bool { return !related(&hit, r.Text) })
-	}
-	if found.Hits = found.Hits[:min(len(found.Hits), limit)]; len(found.Hits) == 0 {
-		return nil
-	}
 	docs, err := m.documentsOf(ctx, cl, found.Hits)
-	for _, hit := range found.Hits {
+	if err != nil {
+		return err
+	}
+	leftOut := false
+	for rank, hit := range found.Hits {
 		doc := findDocument(docs, hit.ID, hit.Owner)
 		if doc == nil { // it was deleted since the search
 			continue
@@ -165,36 +156,21 @@ func (m *memories) find(
 		memory := m.shown(doc, hit.Content)
 		if rated {
 			memory.Relevance = new(math.Round(100*hit.Relevance) / 100)
+			memory.Weak = *memory.Relevance < wire.WeakRelevance
+		}
+		if memory.Weak && fewWeak && rank >= weakRanks {
+			leftOut = true
+			continue
 		}
 		out.Memories = append(out.Memories, memory)
 	}
-	return err
-}
-
-// related reports whether a hit has to do with the query. A model would take any other hit for an answer.
-//
-// Without a vector, a low relevance says little: a question that shares only a name with its answer rates as low as one
-// that shares only "what is the". Such a hit is related if it was found by any word that is not a stop word.
-func related(hit *wire.Hit, query string) bool {
-	if hit.Relevance >= relatedFrom || hit.Similarity != nil {
-		return hit.Relevance >= relatedFrom
+	if len(out.Memories) > 0 && !slices.ContainsFunc(out.Memories, func(f foundMemory) bool { return !f.Weak }) {
+		out.note("all matches are weak: use one only if its text answers the question")
 	}
-	var words []string
-	for _, marked := range strings.Split(strings.Join(hit.Highlights, " "), "<em>")[1:] {
-		word, _, _ := strings.Cut(marked, "</em>")
-		words = append(words, html.UnescapeString(word))
+	if leftOut {
+		out.note("further weak matches were left out; pass a limit to see them")
 	}
-	if hit.TitleMatched {
-		words = append(words, slices.DeleteFunc(lowerWords(query), func(word string) bool {
-			return !slices.Contains(lowerWords(hit.Title), word)
-		})...)
-	}
-	analyzer, err := text.New(text.Standard)
-	return err != nil || !text.ParsePlain(analyzer, strings.Join(words, " ")).OnlyStopWords()
-}
-
-func lowerWords(s string) []string {
-	return strings.FieldsFunc(strings.ToLower(s), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	return nil
 }
 
 // newest adds the memories that were changed last to out. There is no ranking that could prefer the period of around,

@@ -218,13 +218,14 @@ func TestMemoriesAreFaithful(t *testing.T) {
 		t.Error("remembering it again has shortened its life")
 	}
 	a.must("search", object{"query": "tea", "tags": "tag0, tag3", "limit": "5", "since": "yesterday", "until": nil},
-		fact, `"relevance":`, "9007199254740993", "!sha256")
+		fact, `"relevance":`, "!weak", "9007199254740993", "!sha256")
 	a.must("search", object{"query": "cofee", "recency": "2 weeks", "around": "2020-03"}, fact, `"to":"coffee"`)
 	a.must("search", object{"query": "tea", "until": "2020"}, `"memories":[]`)
 	a.must("search", object{"query": "tea", "filter": object{"n": 1}}, `"memories":[]`)
 	a.must("search", object{"query": "Tell me everything that you know about Ada"}, fact)
 	const unrelated = "How to repair a bicycle chain"
-	a.must("search", object{"query": unrelated}, `"memories":[]`)
+	a.must("search", object{"query": unrelated}, fact, `"weak":true`, "all matches are weak")
+	a.must("search", object{"query": unrelated, "min_relevance": 0.35}, `"memories":[]`)
 	a.must("search", object{"query": unrelated, "min_relevance": 0}, fact)
 
 	// After a replacement, the old text is new again.

@@ -142,7 +142,7 @@ var mayImport = map[string][]string{
 	"cmd/internal/remote":   {"httpapi/client", "httpapi/wire", "storage/snippet"},
 	"cmd/internal/mcpserver": {
 		"cmd/internal/period", "cmd/internal/remote", "httpapi/client", "httpapi/importer", "httpapi/wire",
-		"storage/snippet", "storage/text",
+		"storage/snippet",
 	},
 	"cmd/internal/display": {"httpapi/wire"},
 	"cmd/internal/ingest": {
@@ -153,7 +153,7 @@ var mayImport = map[string][]string{
 		"cmd/internal/display", "cmd/internal/ingest",
 		"cmd/internal/mcpserver", "cmd/internal/period", "cmd/internal/remote",
 		"cmd/internal/settings", "cmd/internal/bench", "cmd/internal/doctor", "httpapi/importer", "httpapi/client", "httpapi/wire",
-		"storage/snippet", "storage/text",
+		"storage/snippet",
 	},
 	"cmd/internal/datadir": {"cluster/raftlog"},
 	"cmd/internal/backups": {

@@ -1,0 +1,70 @@
+package mcpserver
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func TestSearchReturnsTheBestFewAndMarksWeakOnes(t *testing.T) {
+	falling := []float64{0.9, 0.5, 0.49, 0.2, 0.1, 0.1, 0.8, 0.1}
+	for name, c := range map[string]struct {
+		relevances []float64
+		in         searchInput
+		want       string // the ranks of the hits, with a question mark after a weak one
+		note       string
+	}{
+		"only weak hits":     {[]float64{0.2, 0}, searchInput{}, "0? 1?", "all matches are weak"},
+		"no hits":            {nil, searchInput{}, "", ""},
+		"later weak hits":    {falling, searchInput{}, "0 1 2? 3? 4? 6", "further weak matches were left out"},
+		"with a limit":       {falling, searchInput{Limit: 7}, "0 1 2? 3? 4? 5? 6", ""},
+		"min_relevance 0":    {falling, searchInput{MinRelevance: new(0.0)}, "0 1 2? 3? 4? 5? 6 7?", ""},
+		"min_relevance 0.3":  {falling, searchInput{MinRelevance: new(0.3)}, "0 1 2? 6", ""},
+		"rounded up to 0.5":  {[]float64{0.499}, searchInput{}, "0", ""},
+		"from an older node": {make([]float64, 7), searchInput{}, "0 1 2 3 4 5 6", ""},
+	} {
+		cl := fakeNode(t, func(_ http.ResponseWriter, r *http.Request) any {
+			if r.Method == http.MethodGet {
+				var list wire.DocumentList
+				for _, id := range r.URL.Query()[wire.ParamID] {
+					list.Items = append(list.Items, wire.Document{ID: id})
+				}
+				return list
+			}
+			var in wire.SearchInput
+			if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
+				t.Error(err)
+			}
+			var found wire.SearchResult
+			for i, relevance := range c.relevances {
+				if relevance >= in.MinRelevance && len(found.Hits) < *in.Limit {
+					found.Hits = append(found.Hits, wire.Hit{
+						ID: fmt.Sprint(i), Relevance: relevance, TextScore: new(1.0), Similarity: new(0.2),
+					})
+				}
+			}
+			return found
+		})
+		c.in.Query = "Which foods must I avoid?"
+		out, err := (&memories{collection: "memory"}).search(t.Context(), cl, c.in)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		var got []string
+		for _, memory := range out.Memories {
+			if memory.Weak {
+				memory.ID += "?"
+			}
+			got = append(got, memory.ID)
+		}
+		if !slices.Equal(got, strings.Fields(c.want)) || !strings.Contains(out.Note, c.note) ||
+			c.note == "" && out.Note != "" {
+			t.Errorf("%s: found %v with the note %q, want %s and %q", name, got, out.Note, c.want, c.note)
+		}
+	}
+}
