@@ -55,7 +55,16 @@ func (m *model) embedLocally(ctx context.Context, priority bert.Priority, timeou
 ) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	embeddings, err := m.local.Embed(ctx, priority, texts)
+	prefix := m.DocumentPrefix
+	if priority == bert.Interactive {
+		prefix = m.QueryPrefix
+	}
+	// Unknown tokens would draw a text towards all others that have some.
+	readable := make([]string, len(texts))
+	for i, text := range texts {
+		readable[i] = m.local.Readable(text)
+	}
+	embeddings, err := m.local.Embed(ctx, priority, readable)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, timedOut(timeout)
 	} else if err != nil {
@@ -63,6 +72,9 @@ func (m *model) embedLocally(ctx context.Context, priority bert.Priority, timeou
 	}
 	vectors, usable := make([]snippet.Vector, len(texts)), false
 	for i, embedding := range embeddings {
+		if text := strings.TrimPrefix(texts[i], prefix); !m.local.CanRead(text) {
+			scatter(embedding, text, m.BaselineCosine)
+		}
 		if v := snippet.VectorOf(embedding); v.Validate() == nil {
 			vectors[i], usable = v, true
 		}

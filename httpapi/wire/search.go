@@ -84,8 +84,9 @@ type SearchResult struct {
 	TookMS     float64 `json:"took_ms"`
 	// Corrections are the words of the text that were taken for typos, in order.
 	Corrections []Correction `json:"corrections,omitempty"`
-	// Warning says why only the text was searched although the collection has an embedder, that no
-	// document has a field of the filter, or that the text index is being rebuilt after an upgrade.
+	// Warning says why only the text was searched although the collection has an embedder, why the hits were not
+	// reranked, that the model can't read some texts, that no document has a field of the filter, or that the text index
+	// is being rebuilt after an upgrade.
 	Warning string `json:"warning,omitempty"`
 	// MissingShards are the shards that were not searched because they are down. Only a search with Partial has any.
 	MissingShards []string `json:"missing_shards,omitempty"`

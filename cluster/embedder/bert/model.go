@@ -194,3 +194,9 @@ func (m *model) loadTokenizer(ctx context.Context, source *hub.Source, c *config
 	}
 	return nil
 }
+
+// CanRead is false for a text that is mostly unknown tokens, or in a script of which the model knows only the letters.
+func (m *model) CanRead(text string) bool { return m.tokenizer.CanRead(text) }
+
+// Readable returns a text without the passages that the model can't read.
+func (m *model) Readable(text string) string { return m.tokenizer.Readable(text) }

@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -77,14 +78,26 @@ func (s *Searcher) reorder(ctx context.Context, query string, hits []snippet.Hit
 	if s.Reranker == nil {
 		return fmt.Errorf("the collection asks for it, and %s", noReranker)
 	}
-	if len(hits) == 0 {
-		return nil
+	model, ok := s.Reranker.(vocabulary)
+	if !ok {
+		model = anyVocabulary{}
 	}
-	texts := make([]string, len(hits))
-	for i := range hits {
-		if texts[i] = hits[i].Content; hits[i].Document.Title != "" {
-			texts[i] = hits[i].Document.Title + "\n" + hits[i].Content
+	if !model.CanRead(query) {
+		return errors.New("the query is mostly unknown tokens for the reranker")
+	}
+	// A hit that the reranker can't read keeps its rank. A multilingual embedder may have had reason to put it there.
+	var (
+		ranks    []int
+		readable []snippet.Hit
+		texts    []string
+	)
+	for rank := range hits {
+		if text := textOf(&hits[rank]); model.CanRead(text) {
+			ranks, readable, texts = append(ranks, rank), append(readable, hits[rank]), append(texts, model.Readable(text))
 		}
+	}
+	if len(readable) == 0 {
+		return nil
 	}
 	timeout := rerankTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -92,14 +105,17 @@ func (s *Searcher) reorder(ctx context.Context, query string, hits []snippet.Hit
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	logits, err := s.Reranker.Score(ctx, query, texts)
+	logits, err := s.Reranker.Score(ctx, model.Readable(query), texts)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("the reranker took more than %v", timeout.Round(time.Millisecond))
 	case err != nil:
 		return fmt.Errorf("the reranker failed: %w", err)
 	}
-	mixScores(hits, logits)
+	mixScores(readable, logits)
+	for i, rank := range ranks {
+		hits[rank] = readable[i]
+	}
 	return nil
 }
 

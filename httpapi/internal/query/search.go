@@ -77,6 +77,7 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 	if err != nil {
 		return Result{}, err
 	}
+	ownVector := len(q.Vector) > 0
 	warning, err := s.embedText(ctx, coll, q)
 	if err != nil {
 		return Result{}, err
@@ -88,20 +89,31 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 	if reranked {
 		first = firstStage(q)
 	}
-	result, index, term, err := s.Backend.Search(ctx, r.Consistency, r.Collection, first)
+	var result Result
+	if !ownVector && len(q.Vector) > 0 && warning == "" {
+		result, err = s.findReadable(ctx, r, coll, first)
+	} else {
+		result, err = s.find(ctx, r, first)
+	}
+	if err != nil || result.Found == nil {
+		return result, err
+	}
+	result.Found.Warn(warning)
+	if reranked {
+		s.rerank(ctx, q, result.Found)
+	}
+	result.Took = time.Since(start)
+	s.Observe(q.Mode, result.Took)
+	return result, nil
+}
+
+// find has the backend run a normalized search.
+func (s *Searcher) find(ctx context.Context, r Request, q *snippet.Search) (Result, error) {
+	found, index, term, err := s.Backend.Search(ctx, r.Consistency, r.Collection, q)
 	if err != nil {
 		return Result{}, Waited(r.Consistency, err)
 	}
-	if result == nil {
-		return Result{Index: index, Term: term}, nil
-	}
-	result.Warn(warning)
-	if reranked {
-		s.rerank(ctx, q, result)
-	}
-	took := time.Since(start)
-	s.Observe(q.Mode, took)
-	return Result{Found: result, Index: index, Term: term, Took: took}, nil
+	return Result{Found: found, Index: index, Term: term}, nil
 }
 
 // validate checks a search before it waits or calls a model, which may cost money. It limits the search to the scope,
@@ -146,7 +158,7 @@ func (s *Searcher) settings(ctx context.Context, r *Request, q *snippet.Search) 
 }
 
 // embedText adds the vector of the text to a search without one, if the collection
-// has an embedder. If the embedder fails, only the text is searched, and the
+// has an embedder. If the embedder fails or can't read the text, only the text is searched, and the
 // warning says why.
 func (s *Searcher) embedText(
 	ctx context.Context, coll *snippet.Collection, q *snippet.Search,
@@ -164,6 +176,9 @@ func (s *Searcher) embedText(
 		err = MissingEmbedder(coll.Embedder)
 	} else {
 		q.Vector, err = s.Embedders.Query(ctx, coll, q.Text)
+	}
+	if err == nil && !s.canRead(coll, q.Text) {
+		return searchWordsInstead(coll, q), nil
 	}
 	if err == nil {
 		return "", nil

@@ -8,9 +8,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 )
 
@@ -52,6 +54,9 @@ type addedToken struct {
 type subwords interface {
 	// appendIDs appends the tokens of a word.
 	appendIDs(ids []int32, word string) []int32
+	// tokens returns the vocabulary.
+	tokens() iter.Seq[string]
+	unknownID() int32
 }
 
 // Tokenizer is safe for concurrent use.
@@ -62,6 +67,8 @@ type Tokenizer struct {
 	split           preTokenizer
 	model           subwords
 	single, pair    template
+	// scripts returns the scripts that the vocabulary covers.
+	scripts func() []*unicode.RangeTable
 }
 
 // Encoding is a model's input. It has at least one token.
@@ -79,6 +86,7 @@ func New(d *Definition, ids, types int) (*Tokenizer, error) {
 	if t.model, err = newSubwords(&d.Model, ids); err != nil {
 		return nil, err
 	}
+	t.scripts = sync.OnceValue(func() []*unicode.RangeTable { return coveredScripts(t.model.tokens()) })
 	if t.normalize, err = newNormalizer(d.Normalizer); err != nil {
 		return nil, err
 	}

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
 	"unicode/utf8"
 )
@@ -49,6 +51,9 @@ func newUnigram(d *modelDefinition, ids int) (*unigram, error) {
 	u.unknownScore = slices.Min(u.scores) - unknownPenalty
 	return u, nil
 }
+
+func (u *unigram) tokens() iter.Seq[string] { return maps.Keys(u.ids) }
+func (u *unigram) unknownID() int32         { return u.unknown }
 
 // segmentation is the best way found to tokenize a prefix of a word.
 type segmentation struct {

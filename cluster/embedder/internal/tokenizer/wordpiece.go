@@ -3,6 +3,8 @@ package tokenizer
 import (
 	"encoding/json"
 	"fmt"
+	"iter"
+	"maps"
 	"strings"
 	"unicode/utf8"
 )
@@ -36,6 +38,9 @@ func newWordPiece(d *modelDefinition, ids int) (*wordPiece, error) {
 	}
 	return w, nil
 }
+
+func (w *wordPiece) tokens() iter.Seq[string] { return maps.Keys(w.first) }
+func (w *wordPiece) unknownID() int32         { return w.unknown }
 
 // appendIDs appends the unknown token for a whole word that is too long, or has a part without a token.
 func (w *wordPiece) appendIDs(ids []int32, word string) []int32 {

@@ -1,0 +1,99 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// vocabularies is implemented by Embedders that know the vocabularies of their models.
+type vocabularies interface {
+	// CanRead is false for a text that is mostly unknown tokens for an embedder's model.
+	CanRead(embedder, text string) bool
+}
+
+// vocabulary is implemented by a Reranker that knows the vocabulary of its model.
+type vocabulary interface {
+	// CanRead is false for a text that is mostly unknown tokens.
+	CanRead(text string) bool
+	// Readable returns a text without the passages that the model can't read.
+	Readable(text string) string
+}
+
+// anyVocabulary stands for the unknown vocabulary of a model server.
+type anyVocabulary struct{}
+
+func (anyVocabulary) CanRead(string) bool         { return true }
+func (anyVocabulary) Readable(text string) string { return text }
+
+// suspectRelevance is a relevance that the vector of an unreadable text doesn't reach by chance.
+const suspectRelevance = 0.3
+
+// canRead reports whether the model of a collection with an embedder can read a text.
+func (s *Searcher) canRead(coll *snippet.Collection, text string) bool {
+	v, ok := s.Embedders.(vocabularies)
+	return !ok || v.CanRead(coll.Embedder, text)
+}
+
+// searchWordsInstead changes a search whose text the model can't read, and returns the warning.
+func searchWordsInstead(coll *snippet.Collection, q *snippet.Search) (warning string) {
+	cause := fmt.Sprintf("the query is mostly unknown tokens for the model of the embedder %q; "+
+		"another language needs a multilingual model", coll.Embedder)
+	switch {
+	case coll.Analyzer == snippet.AnalyzerNone:
+		// There are no words to search. The embedder has made a vector that is near nothing but the same text.
+		return "only the same text can be found: " + cause
+	case q.Mode == snippet.ByVector:
+		// The client expects no operators, and a similarity in each hit, for which the vector stays.
+		q.Syntax = snippet.Plain
+	default:
+		q.Vector = nil
+	}
+	q.Mode = snippet.ByText
+	return "only the text was searched: " + cause
+}
+
+// findReadable is find for a search whose vector the collection's model has made. It leaves out the hits that the model
+// can't read and that only their vectors have found. Such a vector was stored by an older release. It is the model's
+// own, which for some models is near every query.
+//
+// Storage knows no vocabulary, so the hits are filtered here. They are read from the first one on, so that pages fit
+// together.
+func (s *Searcher) findReadable(
+	ctx context.Context, r Request, coll *snippet.Collection, q *snippet.Search,
+) (Result, error) {
+	if _, ok := s.Embedders.(vocabularies); !ok {
+		return s.find(ctx, r, q)
+	}
+	end, deeper := q.Offset+q.Limit, *q
+	for deeper.Offset, deeper.Limit = 0, end; ; deeper.Limit = min(4*deeper.Limit, snippet.MaxHits) {
+		result, err := s.find(ctx, r, &deeper)
+		if err != nil || result.Found == nil {
+			return result, err
+		}
+		found := len(result.Found.Hits)
+		hits := slices.DeleteFunc(result.Found.Hits, func(h snippet.Hit) bool {
+			return h.TextScore == nil && h.Relevance != nil && *h.Relevance >= suspectRelevance &&
+				!s.canRead(coll, textOf(&h))
+		})
+		if len(hits) < end && found == deeper.Limit && found < snippet.MaxHits {
+			continue
+		}
+		if len(hits) < found {
+			result.Found.Warn("texts that are mostly unknown tokens for the model were left out, because their " +
+				"vectors are near any query; to replace these: POST …/reembed, or snipctl collection reembed")
+		}
+		result.Found.Hits = hits[min(q.Offset, len(hits)):min(end, len(hits))]
+		return result, nil
+	}
+}
+
+// textOf returns a hit as models read it: after the title of its document.
+func textOf(h *snippet.Hit) string {
+	if h.Document.Title == "" {
+		return h.Content
+	}
+	return h.Document.Title + "\n" + h.Content
+}
