@@ -114,7 +114,7 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	}
 	d.Title, d.Metadata, d.ExpiresMs = in.GetTitle(), in.GetMetadata(), in.GetExpiresMs()
 	if in.GetStaged() != nil { // last, so that a put which is refused anyway needs no chunks
-		if in, err = c.assemble(in); err != nil {
+		if in, err = c.assemble(d, in); err != nil {
 			return nil, err
 		}
 	}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/failpoint"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // A document that is larger than a log entry is staged: its snippets arrive in chunks, which are system rows that no
@@ -113,7 +115,7 @@ func (x *execution) beginStaging(
 
 // assemble returns a put with the snippets of its chunks, and deletes the chunks. If the put is refused later, the
 // rollback brings them back for a retry.
-func (c *change) assemble(in *command.PutDocument) (*command.PutDocument, error) {
+func (c *change) assemble(doc *snippet.Document, in *command.PutDocument) (*command.PutDocument, error) {
 	// A prepared part must not depend on rows that may expire before Finish (invariant X3).
 	if !c.single || len(in.GetSnippets()) > 0 {
 		return nil, refuse(command.Outcome_INVALID, "a put with staged chunks has no other snippets, and is not in a batch")
@@ -124,7 +126,7 @@ func (c *change) assemble(in *command.PutDocument) (*command.PutDocument, error)
 	}
 	d := findStaged(list, in.GetStaged().GetId())
 	if d == nil || d.GetChunks() != in.GetStaged().GetCount() {
-		return nil, chunksNeeded()
+		return nil, cmp.Or(c.checkTextBytes(doc, in.GetStaged().GetTextBytes()), chunksNeeded())
 	}
 	whole := proto.CloneOf(in)
 	for n := range d.GetChunks() {
@@ -144,6 +146,42 @@ func (c *change) assemble(in *command.PutDocument) (*command.PutDocument, error)
 	failpoint.Hit(failpoint.ChunksAssemble)
 	_, err = c.discardStaged(func(other *command.StagedDocument) bool { return other.GetId() == d.GetId() })
 	return whole, err
+}
+
+// checkTextBytes refuses a put that exceeds a quota even without its vectors. checkQuotas decides all other cases, once
+// the chunks are there.
+func (c *change) checkTextBytes(d *snippet.Document, textBytes uint64) error {
+	quota := c.coll.Quota
+	if textBytes == 0 || !c.metered(d) || quota.IsZero() {
+		return nil
+	}
+	row, err := c.b.UsageRow(c.coll.ID, d.Owner)
+	if err == nil && (row == nil || row.CountedTo != "") {
+		row, err = c.countUsage(c.coll, d.Owner)
+	}
+	if err != nil || row == nil || row.CountedTo != "" {
+		return err
+	}
+	old := 0
+	if c.stored != nil {
+		if old, err = c.b.DocumentBytes(c.coll, c.stored); err != nil {
+			return err
+		}
+	}
+	added := uint64(max(0, d.HeaderBytes()+int(min(textBytes, command.MaxStagedBytes))-old))
+	g := &growth{usageKey: usageKey{collection: c.name, id: c.coll.ID, owner: d.Owner}}
+	switch _, _, prepared := c.sys.shard.reservedUsage(g); {
+	case prepared != nil: // a cross-shard transaction may make room
+	case c.stored == nil && quota.Documents > 0 && row.Documents >= quota.Documents:
+		return quotaExceeded(g, &command.QuotaViolation{
+			Resource: "documents", Limit: quota.Documents, Used: row.Documents, Requested: 1,
+		})
+	case added > 0 && quota.Bytes > 0 && row.Bytes+added > quota.Bytes:
+		return quotaExceeded(g, &command.QuotaViolation{
+			Resource: "bytes", Limit: quota.Bytes, Used: row.Bytes, Requested: added,
+		})
+	}
+	return nil
 }
 
 // discardChunks applies a command.DiscardChunks.

@@ -32,6 +32,12 @@ func fromChunks(id uint64, count uint32, m *command.Mutation) *command.Mutation 
 	return m
 }
 
+// dryRun makes a put say how large its texts are, without any chunks.
+func dryRun(textBytes uint64, m *command.Mutation) *command.Mutation {
+	m.GetPutDocument().Staged = &command.StagedChunks{Count: 1, TextBytes: textBytes}
+	return m
+}
+
 func newStagingMachine(t *testing.T) *machine {
 	m := newMachine(t)
 	m.one(setLevel(command.StagingLevel))
@@ -64,6 +70,10 @@ func stagingEntries() [][]*command.Command {
 		{stageChunk(8, 0, text("more than the quota allows")), stageChunk(9, 0, text("left behind"))},
 		{keyed("k2", "r", mutation(fromChunks(8, 1, ownedDoc("d", "o"))))},
 		{discardChunks(8, 0), discardChunks(8, 0)},
+		{mutation(dryRun(19, ownedDoc("d", "o"))), mutation(dryRun(20, ownedDoc("d", "o")))},
+		{mutation(dryRun(19, ownedDoc("e", "new"))), mutation(dryRun(20, ownedDoc("e", "new")))},
+		{mutation(putQuota(1, 0))},
+		{mutation(dryRun(1, ownedDoc("d", "o"))), mutation(dryRun(1, ownedDoc("e", "o")))},
 	}
 }
 

@@ -23,7 +23,8 @@ const placeBytes = 64
 // staging has the snippets of one large put, and knows where they are staged.
 type staging struct {
 	chunks [][]*command.SnippetInput
-	bytes  uint64
+	// bytes is the size of the chunks, and textBytes that of their texts.
+	bytes, textBytes uint64
 	// shard has some or all of the chunks under id, unless id is 0.
 	shard string
 	id    uint64
@@ -45,6 +46,7 @@ func newStaging(c *command.Command) (*staging, *command.Command, error) {
 		}
 		chunkBytes += n
 		st.bytes += uint64(n)
+		st.textBytes += uint64(len(in.GetContent()))
 	}
 	st.chunks = append(st.chunks, snippets[begin:])
 	if st.bytes > command.MaxStagedBytes {
@@ -87,7 +89,9 @@ func (s *Shards) proposeStaged(
 	}
 	for {
 		c = proto.CloneOf(c)
-		c.GetMutation().GetPutDocument().Staged = &command.StagedChunks{Id: st.id, Count: uint32(len(st.chunks))}
+		c.GetMutation().GetPutDocument().Staged = &command.StagedChunks{
+			Id: st.id, Count: uint32(len(st.chunks)), TextBytes: st.textBytes,
+		}
 		r, err := propose(ctx, shard, w, c)
 		w.Operations = 0 // the rate limit is charged once
 		switch outcome := r.GetOutcome(); {

@@ -106,16 +106,35 @@ func TestALargePutSendsItsChunksOnceAndOnlyIfNeeded(t *testing.T) {
 func TestALargePutBeyondAQuotaLeavesNothing(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, Default)
-	quota := &command.PutCollection{Quota: &command.Quota{Bytes: 1 << 20}}
-	n.propose(&command.Mutation{Collection: "c", Op: &command.Mutation_PutCollection{PutCollection: quota}})
 	n.propose(put("d", "old", "o"))
-	if r, err := n.proposeLarge("k", largePut("d", "new", "o")); r.GetOutcome() != command.Outcome_QUOTA_EXCEEDED {
-		t.Fatalf("%v, %v", r, err)
+	textBytes := uint64(6 * len(largePut("d", "new", "o").GetPutDocument().GetSnippets()[0].GetContent()))
+	for i, step := range []struct {
+		what, version string
+		quota         uint64
+		vector        bool
+		want          command.Outcome
+		chunks        int // so far
+	}{
+		{"the texts don't fit", "new", textBytes, false, command.Outcome_QUOTA_EXCEEDED, 0},
+		{"a vector doesn't fit", "new", textBytes + 1, true, command.Outcome_QUOTA_EXCEEDED, 6},
+		{"it just fits", "new", textBytes + 1, false, command.Outcome_UPDATED, 12},
+		{"it doesn't grow", "two", 1, false, command.Outcome_UPDATED, 18},
+	} {
+		quota := &command.PutCollection{Quota: &command.Quota{Bytes: step.quota}}
+		n.propose(&command.Mutation{Collection: "c", Op: &command.Mutation_PutCollection{PutCollection: quota}})
+		m := largePut("d", step.version, "o")
+		if doc := m.GetPutDocument(); step.vector {
+			doc.Metric, doc.Snippets[0].Vector = string(snippet.Cosine), snippet.VectorOf([]float32{1})
+		}
+		r, err := n.proposeLarge(fmt.Sprint(i), m)
+		if r.GetOutcome() != step.want || loggedChunks(n) != step.chunks {
+			t.Fatalf("%s: %v, %v after %d chunks", step.what, r, err, loggedChunks(n))
+		}
+		if got := n.read(contract.Linearizable, "d"); (got == "old") == step.want.Applied() {
+			t.Errorf("%s: the document begins with %.10q", step.what, got)
+		}
+		awaitNoChunks(t, n)
 	}
-	if got := n.read(contract.Linearizable, "d"); got != "old" {
-		t.Errorf("the document begins with %.10q", got)
-	}
-	awaitNoChunks(t, n)
 }
 
 func TestFaultsWhileStaging(t *testing.T) {

@@ -1790,6 +1790,7 @@ type StagedChunks struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Count         uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	TextBytes     uint64                 `protobuf:"varint,3,opt,name=text_bytes,json=textBytes,proto3" json:"text_bytes,omitempty"` // of all snippets, so that a quota can refuse the put before they are staged
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1834,6 +1835,13 @@ func (x *StagedChunks) GetId() uint64 {
 func (x *StagedChunks) GetCount() uint32 {
 	if x != nil {
 		return x.Count
+	}
+	return 0
+}
+
+func (x *StagedChunks) GetTextBytes() uint64 {
+	if x != nil {
+		return x.TextBytes
 	}
 	return 0
 }
@@ -6592,10 +6600,12 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"expires_ms\x18\b \x01(\x03R\texpiresMs\x127\n" +
 	"\x06staged\x18< \x01(\v2\x1f.snipdb.command.v1.StagedChunksR\x06stagedB\r\n" +
-	"\v_created_ms\"4\n" +
+	"\v_created_ms\"S\n" +
 	"\fStagedChunks\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\rR\x05count\"\x92\x01\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1d\n" +
+	"\n" +
+	"text_bytes\x18\x03 \x01(\x04R\ttextBytes\"\x92\x01\n" +
 	"\n" +
 	"StageChunk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
