@@ -19,6 +19,13 @@ const maxPause = 100;
 const maxTimeoutFactor = 6;
 const partsWarning = "texts are too large for one write, so they are written in parts. Readers can see the document incomplete, and if " +
     "a part fails, only the beginning is stored. Upgrade the cluster, or write less at once";
+function warnOfVectors(reembedded, otherModel) {
+    if (reembedded) {
+        console.warn(`snipdb: ${reembedded} vectors of an embedder were left out, for the collection's to make`);
+    }
+    if (otherModel)
+        console.warn(`snipdb: ${otherModel} vectors name another model than the collection's embedder has`);
+}
 class Collection {
     #transport;
     #name;
@@ -119,7 +126,9 @@ class Collection {
     }
     async #store({ wait, ...given }, check) {
         const request = { ...given, write: true, wait: wait === "embedded" };
-        const { status, body } = await (request.method === "PUT" ? this.#create(request) : this.#byID(request, check));
+        const reply = await (request.method === "PUT" ? this.#create(request) : this.#byID(request, check));
+        const { status, headers, body } = reply;
+        warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
         const stored = (0, documents_js_1.fromJSON)(body);
         if (wait)
             stored.embedded = status !== 202;
@@ -216,7 +225,10 @@ class Collection {
     async #import(docs, options) {
         const lines = docs.map(({ line }) => line).join("\n");
         const type = "application/x-ndjson";
-        return (await this.#create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
+        const results = (await this.#create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
+        const sum = (name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
+        warnOfVectors(sum("reembedded"), sum("other_model"));
+        return results;
     }
     async get(ids, options) {
         return await ((0, values_js_1.isList)(ids) ? this.#getMany((0, values_js_1.idsOf)(ids), options) : this.#get((0, values_js_1.idOf)(ids), options));

@@ -33,6 +33,19 @@ const partsWarning =
   "a part fails, only the beginning is stored. Upgrade the cluster, or write less at once";
 
 /**
+ * Warns of the vectors of a write that the collection could not simply take.
+ *
+ * @param {number} reembedded
+ * @param {number} otherModel
+ */
+function warnOfVectors(reembedded, otherModel) {
+  if (reembedded) {
+    console.warn(`snipdb: ${reembedded} vectors of an embedder were left out, for the collection's to make`);
+  }
+  if (otherModel) console.warn(`snipdb: ${otherModel} vectors name another model than the collection's embedder has`);
+}
+
+/**
  * The documents of a collection, or those of one owner.
  *
  * @template {object} Meta
@@ -209,7 +222,9 @@ export class Collection {
   async #store({ wait, ...given }, check) {
     const request = { ...given, write: true, wait: wait === "embedded" };
     // A PUT has the owner in its body.
-    const { status, body } = await (request.method === "PUT" ? this.#create(request) : this.#byID(request, check));
+    const reply = await (request.method === "PUT" ? this.#create(request) : this.#byID(request, check));
+    const { status, headers, body } = reply;
+    warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
     const stored = fromJSON(body);
     if (wait) stored.embedded = status !== 202;
     return stored;
@@ -326,7 +341,11 @@ export class Collection {
   async #import(docs, options) {
     const lines = docs.map(({ line }) => line).join("\n");
     const type = "application/x-ndjson";
-    return (await this.#create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
+    /** @type {any[]} */
+    const results = (await this.#create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
+    const sum = (/** @type {string} */ name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
+    warnOfVectors(sum("reembedded"), sum("other_model"));
+    return results;
   }
 
   /**

@@ -142,3 +142,18 @@ test("a vector that was read stays the embedder's", () => {
   const own = { ...snippet, embedded_by: "client" };
   assert.deepEqual(inputOf({ ...read, vector: [1, -0.5] }, undefined).fields.snippets, [own]);
 });
+
+test("vectors that a collection has not simply taken are counted in a warning", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const fetch = (url) =>
+    String(url).includes("/import")
+      ? new Response('{"line":1,"status":201,"other_model":2}\n{"line":2,"status":201,"other_model":3}\n', {
+          headers: { "Content-Type": "application/x-ndjson" },
+        })
+      : Response.json({ id: "d" }, { headers: { "X-Snipdb-Reembedded": "4" } });
+  const notes = new Snipdb({ endpoints: "n1", fetch }).collection("notes");
+  await notes.put({ id: "d", content: "text" });
+  await notes.putMany([{ content: "one" }, { content: "two" }]);
+  const warnings = warn.mock.calls.map((call) => call.arguments[0]).join("\n");
+  assert.match(warnings, /^snipdb: 4 vectors of an embedder were left out.*\nsnipdb: 5 vectors name another model.*$/);
+});
