@@ -12,6 +12,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -258,20 +259,24 @@ func (w *contentWriter) exportLine(doc *snippet.Document) error {
 	if err := w.open(head); err != nil {
 		return err
 	}
-	if err := w.list("snippets", doc, true, w.appendExportSnippet); err != nil {
+	render := func(b []byte, s *snippet.Snippet) ([]byte, error) { return w.appendExportSnippet(b, doc.Title, s) }
+	if err := w.list("snippets", doc, true, render); err != nil {
 		return err
 	}
 	w.text("}\n")
 	return w.flush(contentPiece)
 }
 
-func (w *contentWriter) appendExportSnippet(b []byte, s *snippet.Snippet) ([]byte, error) {
+func (w *contentWriter) appendExportSnippet(b []byte, title string, s *snippet.Snippet) ([]byte, error) {
 	out := wire.SnippetInput{Content: s.Content}
 	if s.Embedded {
 		out.Model = s.Model
 		out.VectorBase64 = wire.EncodeBase64(s.Vector)
 		if !isOlderSnipctl(w.c.g.Request.UserAgent()) {
 			out.EmbeddedBy = w.c.s.embeddedBy(s)
+		}
+		if out.EmbeddedBy == wire.EmbeddedByEmbedder {
+			out.EmbeddedFrom = write.EmbeddedFrom(title, s.ContentHash[:])
 		}
 	}
 	return jsonbody.Append(b, out)

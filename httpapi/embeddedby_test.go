@@ -166,3 +166,32 @@ func TestExportsAndTheFeedSayWhoseAVectorIs(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEditedExportIsEmbeddedAgain(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.Embedders = unlimitedModels{} })
+	n.want(t, 201, nil, "PUT", notes+"/docs/d",
+		`{"title":"Cats","snippets":[{"content":"purr","vector":[1,0,0],"model":"a","embedded_by":"embedder"}]}`)
+	export := string(n.want(t, 200, nil, "GET", notes+"/export", "").body)
+	for _, tt := range []struct{ embedder, old, new, want string }{
+		{"a", "", "", "embedder"}, {"a", "Cats", "Dogs", "none"}, {"a", "purr", "bark", "none"},
+		{"", "Cats", "Dogs", "client"},
+	} {
+		n.want(t, 204, nil, "DELETE", notes, "")
+		n.want(t, 201, nil, "PUT", notes, fmt.Sprintf(`{"embedder":%q}`, tt.embedder))
+		var result wire.FileResult
+		n.want(t, 200, &result, "POST", notes+"/files?name=e.ndjson", strings.Replace(export, tt.old, tt.new, 1))
+		if got := n.vectorOf(t); got != tt.want || (result.Reembedded == 1) != (got == "none") {
+			t.Errorf("%+v: the vector is %s after %+v", tt, got, result)
+		}
+	}
+}
+
+func TestANewTitleWaitsForItsVectors(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.Embedders = unlimitedModels{} })
+	n.want(t, 201, nil, "PUT", notes, `{"embedder":"a"}`)
+	n.want(t, 201, nil, "PUT", notes+"/docs/d", exportedLine(`"vector":[1,0,0],"model":"a"`))
+	const wait = notes + "/docs/d?wait=embedded"
+	n.want(t, 200, nil, "PATCH", wait, `{"title":""}`)
+	n.want(t, 202, nil, "PATCH", wait, `{"title":"new"}`, wire.HeaderTimeout, "500ms") // no embedder runs here
+	n.want(t, 200, nil, "PATCH", wait, `{"metadata":{"a":1}}`)
+}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -163,5 +166,87 @@ func TestAReplayOfARefusedLongTextIsRefusedToo(t *testing.T) {
 		n.want(t, 403, nil, "POST", filesPath+"?name=b.md&owner_type=user&owner_id=ann", strings.Repeat("# a\nb\n", 10_001),
 			wire.HeaderIdempotencyKey, "k", wire.HeaderTimeout, "1m")
 		n.wantIDs(t, "")
+	}
+}
+
+func TestSyncAddsRowsAtAFullQuota(t *testing.T) {
+	const file = "name=a.csv&sync=true&owner_type=user&owner_id=ann"
+	for _, tt := range []struct{ ids, quota string }{
+		{wire.IDsGlobal, `{"documents":5}`}, {wire.IDsPerOwner, `{"documents":5}`}, {wire.IDsGlobal, `{"bytes":190}`},
+	} {
+		n := startNode(t, nil)
+		n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"`+tt.ids+`","quota":`+tt.quota+`}`)
+		rows := func(ids string) string {
+			return "id,text\n" + strings.ReplaceAll(ids+" ", " ", ",The row's own text\n")
+		}
+		n.upload(t, file, rows("a b c d e"))
+		if got := n.upload(t, file, rows("a f g h i j")); got.Failed != 5 || got.Deleted != 0 || got.Stale != 4 {
+			t.Errorf("%v, a file that doesn't fit: %+v", tt, got)
+		}
+		n.want(t, 403, nil, "POST", filesPath+"?"+file, rows("f g h i j k"))
+		n.wantIDs(t, "a b c d e")
+		for _, ids := range []string{"a f g b", "h i j k l"} {
+			for _, attempt := range []string{"first", "replay"} {
+				got := n.upload(t, file, rows(ids), wire.HeaderIdempotencyKey, ids[:1])
+				if got.Failed+got.Stale+len(got.Failures)+len(got.Notes) != 0 || got.Deleted < 3 ||
+					got.Documents != len(strings.Fields(ids)) {
+					t.Errorf("%v, %s, %s: %+v", tt, ids, attempt, got)
+				}
+				n.wantIDs(t, strings.Join(slices.Sorted(strings.FieldsSeq(ids)), " "))
+			}
+		}
+	}
+}
+
+func TestAnUploadWithoutSyncCountsStaleRowsOrSaysThatItCannot(t *testing.T) {
+	n := startNode(t, nil)
+	if got := n.upload(t, "name=a.csv", records(6)); len(got.Notes) != 0 {
+		t.Errorf("the first upload: %+v", got)
+	}
+	for _, query := range []string{"name=a.csv", "name=a.csv&sync=true"} {
+		if got := n.upload(t, query, records(5)); len(got.Notes) != 1 || !strings.Contains(got.Notes[0], "sync=true") {
+			t.Errorf("%s, after an upload without sync: %+v", query, got)
+		}
+	}
+	if got := n.upload(t, "name=a.csv", records(4)); got.Stale != 1 || len(got.Notes) != 1 {
+		t.Errorf("after an upload with sync: %+v", got)
+	}
+	n.upload(t, "name=a.csv&sync=true", records(2))
+	n.wantIDs(t, "r0 r1 r5")
+}
+
+// twoParts returns a text that is continued in a second document, which has the last section.
+func twoParts(section, last string) string {
+	return strings.Repeat("# a\n"+section+"\n", 10_000) + "# a\n" + last + "\n"
+}
+
+func TestAQuotaLeavesAllPartsOfALongTextAsTheyAre(t *testing.T) {
+	n := startNode(t, nil)
+	const file = "name=b.md&owner_type=user&owner_id=ann"
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"quota":{"bytes":100000}}`)
+	n.upload(t, file, twoParts("old", "old"))
+	p := n.want(t, 403, nil, "POST", filesPath+"?"+file, twoParts("far too long now", "new")).problem(t)
+	if end := n.contents(t, "b.md%232"); p.Outcome != "not_applied" || p.Quota == nil || !strings.HasSuffix(end[0], "old") {
+		t.Errorf("the text ends with %q after %+v", end, p)
+	}
+	if got := n.upload(t, file, twoParts("fits", "new")); got.Documents != 2 {
+		t.Errorf("a version that fits only in place of the old one: %+v", got)
+	}
+}
+
+func TestAnUploadSaysThatALongTextIsAMixture(t *testing.T) {
+	n := startNode(t, nil)
+	n.upload(t, "name=b.md", twoParts("old", "old"))
+	for status, fault := range map[int]error{200: contract.ErrTooLarge, 504: contract.ErrNoLeader} {
+		n.onPropose = func(_ context.Context, c *command.Command) error {
+			if c.GetMutation().GetPutDocument().GetId() == "b.md" {
+				return &contract.NotAppliedError{Cause: fault}
+			}
+			return nil
+		}
+		a := n.want(t, status, nil, "POST", filesPath+"?name=b.md", twoParts("new", "new"))
+		if !strings.Contains(string(a.body), "two versions") {
+			t.Errorf("%v: %s", fault, a.body)
+		}
 	}
 }

@@ -121,7 +121,7 @@ func patchDocuments(c *call) (*reply, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	patch, err := snippet.CanonicalMetadata("metadata", in.Metadata)
+	patch, err := c.write.Build.Metadata(in.Metadata)
 	if err != nil {
 		return nil, err
 	}

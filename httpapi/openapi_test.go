@@ -519,7 +519,8 @@ func (d *describer) structSchema(typ reflect.Type) object {
 			property["description"] = text
 		}
 		properties[name] = property
-		if rest != "omitempty" && rest != "omitzero" {
+		// A PUT of the limits may leave out the rate limits, which a response always has.
+		if rest != "omitempty" && rest != "omitzero" && typ != reflect.TypeFor[wire.Limits]() {
 			required = append(required, name)
 		}
 	}

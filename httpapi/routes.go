@@ -27,7 +27,7 @@ var routes = []route{
 		Read: getUsage, Params: usageParams},
 	{Method: "GET", Path: "/v1/collections/:collection/docs/:id", Kind: onAnyNode, Class: classRead, Role: roleRead, Read: getDocument, Params: vectorParams},
 	{Method: "PUT", Path: "/v1/collections/:collection/docs/:id", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: putDocument, Body: documentJSON, Params: waitParams, Conditional: true},
-	{Method: "PATCH", Path: "/v1/collections/:collection/docs/:id", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: patchDocument, Body: commandJSON, Conditional: true},
+	{Method: "PATCH", Path: "/v1/collections/:collection/docs/:id", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: patchDocument, Body: commandJSON, Params: waitParams, Conditional: true},
 	{Method: "DELETE", Path: "/v1/collections/:collection/docs/:id", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: deleteDocument, Conditional: true},
 	{Method: "PUT", Path: "/v1/collections/:collection/docs/:id/embeddings", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: putEmbeddings, Body: jsonOrVector, Conditional: true,
 		Params: []string{wire.ParamModel, wire.ParamDimension}},

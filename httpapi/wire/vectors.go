@@ -26,9 +26,9 @@ func (r *VectorReport) Add(more VectorReport) {
 // Explain returns a sentence for each count that is not 0.
 func (r VectorReport) Explain() (notes []string) {
 	if r.Reembedded > 0 {
-		notes = append(notes, fmt.Sprintf("the collection's embedder embeds %d texts again, unless it has their vectors: "+
-			"those that were sent are of another model, or came with a token for one owner, or during an upgrade or a "+
-			"reembed", r.Reembedded))
+		notes = append(notes, fmt.Sprintf("the collection's embedder embeds %d texts again, unless it has their "+
+			"vectors: those that were sent are of another model, title or text, or came with a token for one owner, "+
+			"or during an upgrade or a reembed", r.Reembedded))
 	}
 	if r.OtherModel > 0 {
 		notes = append(notes, fmt.Sprintf("%d vectors name another model than the collection's embedder has, so "+

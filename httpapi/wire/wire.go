@@ -184,6 +184,9 @@ type SnippetInput struct {
 	Model        string `json:"model,omitempty"`
 	// EmbeddedBy says who has made the vector, as an export or a read has it: "embedder" or "client".
 	EmbeddedBy string `json:"embedded_by,omitempty"`
+	// EmbeddedFrom is, in an export, a hash of the title and the text of an embedder's vector. If they have been edited
+	// since, the text is embedded again.
+	EmbeddedFrom string `json:"embedded_from,omitempty"`
 }
 
 // DocumentPatch is the body of PATCH of a document. Metadata is an RFC 7396

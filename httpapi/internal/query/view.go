@@ -27,6 +27,7 @@ type View interface {
 		[]snippet.Snippet, error)
 	// Documents returns a *snippet.FieldError on "cursor" for a bad cursor.
 	Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error)
+	Usage(ctx context.Context, coll *snippet.Collection, q snippet.UsageQuery) (*snippet.UsagePage, error)
 	Close()
 }
 

@@ -79,6 +79,8 @@ type writtenTexts struct {
 	// hashes has the content hashes of the texts. They were written to consecutive snippets, of which from is the first.
 	hashes [][]byte
 	from   int
+	// retitled stands for all texts of the document, which are embedded together with its title.
+	retitled bool
 }
 
 // embedded reports whether each of the texts has its vector or is gone.
@@ -87,7 +89,7 @@ func (w writtenTexts) embedded(ctx context.Context, v query.View, coll uint32) (
 	if err != nil || doc == nil || doc.EmbeddedCount == doc.SnippetCount {
 		return true, err
 	}
-	if doc.EmbeddedCount == 0 && len(w.hashes) == doc.SnippetCount {
+	if w.retitled || doc.EmbeddedCount == 0 && len(w.hashes) == doc.SnippetCount {
 		return false, nil
 	}
 	snippets, err := v.Snippets(ctx, coll, doc, min(w.from, doc.SnippetCount), len(w.hashes), false)
@@ -125,6 +127,10 @@ func textsOf(c *command.Command, result *command.Result) (all []writtenTexts) {
 		switch op := m.GetOp().(type) {
 		case *command.Mutation_PutDocument:
 			add(key, 0, op.PutDocument.GetSnippets()...)
+		case *command.Mutation_PatchDocument:
+			if op.PatchDocument.Title != nil {
+				all = append(all, writtenTexts{key: key, retitled: true})
+			}
 		case *command.Mutation_AppendSnippets:
 			appended := op.AppendSnippets.GetSnippets()
 			add(key, int(r.GetDocument().GetSnippetCount())-len(appended), appended...)

@@ -2,6 +2,8 @@ package write
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"regexp"
 	"slices"
 
@@ -19,14 +21,27 @@ import (
 // provenance is what a request says about where the vector of a snippet comes from.
 type provenance struct {
 	// snippet is the vector's snippet in the command; nil for a patch or for embeddings, which can't say anything.
-	snippet           *command.SnippetInput
-	model, embeddedBy string
+	snippet                         *command.SnippetInput
+	model, embeddedBy, embeddedFrom string
+	// title is the document's in a put, and otherwise empty.
+	title string
 	// exported is set if the document has its creation time, as every line of an export has.
 	exported bool
 }
 
 // inferred reports whether the vector may be from an export of a release that had no embedded_by.
 func (p *provenance) inferred() bool { return p.embeddedBy == "" && p.exported && p.model != "" }
+
+// edited reports whether the vector was made of another title or text than it comes with.
+func (p *provenance) edited() bool {
+	return p.embeddedFrom != "" && p.embeddedFrom != EmbeddedFrom(p.title, p.snippet.GetContentHash())
+}
+
+// EmbeddedFrom returns the embedded_from of an export. It must not change, because exports are kept.
+func EmbeddedFrom(title string, contentHash []byte) string {
+	sum := sha256.Sum256(slices.Concat(contentHash, []byte(title)))
+	return hex.EncodeToString(sum[:8])
+}
 
 // localModel matches the name of a model that runs in a server, which ends with the fingerprint of its weights.
 var localModel = regexp.MustCompile(`@sha256:[0-9a-f]{16}$`)
@@ -42,7 +57,7 @@ func (b *Builder) noteProvenance(path string, in *wire.SnippetInput, s *command.
 		return b.wrong(field, "is embedder, so the vector needs the model with which it was read")
 	case hasVector:
 		last := &b.vectors.slots[len(b.vectors.slots)-1]
-		last.provenance = provenance{snippet: s, model: in.Model, embeddedBy: in.EmbeddedBy}
+		last.provenance = provenance{snippet: s, model: in.Model, embeddedBy: in.EmbeddedBy, embeddedFrom: in.EmbeddedFrom}
 	}
 	return nil
 }
@@ -108,7 +123,7 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal, mayMark 
 			states = collectionStates(now, p.command)
 		}
 		// An owner's claim is never believed, because it would make any data free of quota.
-		believed := mayMark && o.Scope.IsZero()
+		believed := mayMark && o.Scope.IsZero() && !v.edited()
 		switch coll := &states[v.changes]; {
 		case !o.w.isEmbedders(v, coll):
 			if coll.Embedder != "" {

@@ -70,7 +70,7 @@ func (b *Builder) PutDocument(id string, in *wire.DocumentInput) (*command.Mutat
 			return nil, err
 		}
 	}
-	if doc.Metadata, err = snippet.CanonicalMetadata(b.field("metadata"), in.Metadata); err != nil {
+	if doc.Metadata, err = b.Metadata(in.Metadata); err != nil {
 		return nil, err
 	}
 	first := len(b.vectors.slots)
@@ -78,9 +78,22 @@ func (b *Builder) PutDocument(id string, in *wire.DocumentInput) (*command.Mutat
 		return nil, err
 	}
 	for i := first; i < len(b.vectors.slots); i++ {
-		b.vectors.slots[i].exported = in.CreatedAt != nil
+		b.vectors.slots[i].exported, b.vectors.slots[i].title = in.CreatedAt != nil, in.Title
 	}
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PutDocument{PutDocument: doc}}, nil
+}
+
+// maxRawMetadata bounds metadata as it is sent. It leaves room for escapes and indentation, which the limit on stored
+// metadata doesn't count.
+const maxRawMetadata = 16 * snippet.MaxMetadataBytes
+
+// Metadata returns metadata in its canonical form. It checks the size first, because parsing takes many times as much
+// memory.
+func (b *Builder) Metadata(raw []byte) ([]byte, error) {
+	if len(raw) > maxRawMetadata {
+		return nil, b.wrong("metadata", "may have at most %d bytes, it has %d", snippet.MaxMetadataBytes, len(raw))
+	}
+	return snippet.CanonicalMetadata(b.field("metadata"), raw)
 }
 
 // expiry validates a document's expiry time, and returns it in Unix milliseconds.
@@ -307,7 +320,7 @@ func (b *Builder) PatchDocument(id string, in *wire.DocumentPatch) (*command.Mut
 		}
 	}
 	var err error
-	if patch.MetadataPatch, err = snippet.CanonicalMetadata(b.field("metadata"), in.Metadata); err != nil {
+	if patch.MetadataPatch, err = b.Metadata(in.Metadata); err != nil {
 		return nil, err
 	}
 	if !in.ExpiresAt.IsZero() {

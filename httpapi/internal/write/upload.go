@@ -41,10 +41,13 @@ type File struct {
 
 // Upload parses a file and stores its documents.
 func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error) {
-	u := &upload{o: o, file: f, quotas: map[snippet.Owner]quotaRefusals{}}
+	u := &upload{o: o, file: f, quotas: map[snippet.Owner]quotaRefusals{}, digests: map[string]int{}}
 	defer u.free()
 	if err := u.parse(ctx); err != nil {
 		return nil, err
+	}
+	if err := u.findMark(ctx); err != nil {
+		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	if err := u.store(ctx); err != nil {
 		return nil, err
@@ -72,11 +75,20 @@ type upload struct {
 	// steps counts the commands that have got their final result, and applied those of them that changed something.
 	steps, applied int
 	// fresh is set if a step was not a replay.
-	fresh  bool
-	result wire.FileResult
+	fresh bool
+	// digests counts the steps with the same documents: see stepKey.
+	digests map[string]int
+	result  wire.FileResult
 	// firstQuota has the figures of the first failure, if that is quota_exceeded.
 	firstQuota *wire.QuotaViolation
 	quotas     map[snippet.Owner]quotaRefusals
+	// overQuota has the documents that a quota has kept out.
+	overQuota []*importer.Document
+	// ownIDs is set if the file has ids that are not made of its name, marked if its earlier version has the mark of
+	// upload_stale.go, and replaced if it has replaced a document.
+	ownIDs, marked, replaced bool
+	// mixed is the id of a long text of which only some documents are stored.
+	mixed string
 	// firstWriteMs is when the first document was stored, also in a replay.
 	firstWriteMs int64
 }
@@ -106,9 +118,11 @@ func (u *upload) parse(ctx context.Context) error {
 		return o.w.parserError(err, o.ID, fmt.Sprintf("the file %.200q can't be imported", u.file.Name))
 	}
 	for i := range u.items {
-		if err := window.fitDocument(ctx, &u.items[i].Document); err != nil {
+		doc := &u.items[i].Document
+		if err := window.fitDocument(ctx, doc); err != nil {
 			return err
 		}
+		doc.First.Owner = cmp.Or(doc.First.Owner, f.Owner)
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func (u *upload) withinQuota(ctx context.Context, docs []*importer.Document) ([]
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	return slices.DeleteFunc(docs, func(doc *importer.Document) bool {
-		skip := refusals(doc) >= refusalsForNew && !stored[doc]
+		skip := refusals(doc) >= refusalsForNew && stored[doc] == nil
 		if skip {
 			u.refused(doc, u.quotas[u.ownerOf(doc)].skipped)
 		}
@@ -72,20 +72,25 @@ func (u *upload) withinQuota(ctx context.Context, docs []*importer.Document) ([]
 	}), nil
 }
 
-// findStored reports which documents would replace one that is stored.
-func (u *upload) findStored(ctx context.Context, docs []*importer.Document) (map[*importer.Document]bool, error) {
+// findStored returns the stored documents that these would replace.
+func (u *upload) findStored(ctx context.Context, docs []*importer.Document) (stored storedDocuments, err error) {
 	if len(docs) == 0 {
 		return nil, nil
 	}
-	v, err := u.o.w.node.View(ctx, contract.Consistency{Level: contract.Linearizable})
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-	coll, err := v.Collection(u.o.Collection)
-	if err != nil || coll == nil {
-		return nil, err
-	}
+	err = u.read(ctx, func(v query.View, coll *snippet.Collection) error {
+		stored, err = u.storedIn(ctx, v, coll, docs)
+		return err
+	})
+	return stored, err
+}
+
+// storedDocuments has the stored version of each document of the file that has one.
+type storedDocuments map[*importer.Document]*snippet.Document
+
+func (u *upload) storedIn(
+	ctx context.Context, v query.View, coll *snippet.Collection, docs []*importer.Document,
+) (storedDocuments, error) {
+	docs = slices.DeleteFunc(slices.Clone(docs), func(doc *importer.Document) bool { return !u.mayName(doc) })
 	keys := make([]snippet.Key, len(docs))
 	for i, doc := range docs {
 		keys[i] = query.Lookup{Owner: u.ownerOf(doc)}.Key(coll, doc.First.ID)
@@ -93,13 +98,116 @@ func (u *upload) findStored(ctx context.Context, docs []*importer.Document) (map
 	if err := query.Gather(ctx, v, keys); err != nil {
 		return nil, err
 	}
-	stored := map[*importer.Document]bool{}
+	stored := storedDocuments{}
 	for i, doc := range docs {
 		d, err := query.Document(v, coll.ID, keys[i])
 		if err != nil {
 			return nil, err
 		}
-		stored[doc] = d != nil && d.Owner == u.ownerOf(doc)
+		if d != nil && d.Owner == u.ownerOf(doc) {
+			stored[doc] = d
+		}
 	}
 	return stored, nil
+}
+
+// mayName reports whether a document's id and owner are valid, and within the request's scope.
+func (u *upload) mayName(doc *importer.Document) bool {
+	owner := u.ownerOf(doc)
+	return snippet.ValidateID("id", doc.First.ID) == nil && snippet.ValidateOwner("owner", owner) == nil &&
+		apierr.AllowOwner(u.o.Scope, owner) == nil
+}
+
+// read calls f with the newest state, unless the collection doesn't exist.
+func (u *upload) read(ctx context.Context, f func(query.View, *snippet.Collection) error) error {
+	v, err := query.Open(ctx, u.o.w.node, contract.Consistency{Level: contract.Linearizable})
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	coll, err := v.Collection(u.o.Collection)
+	if err != nil || coll == nil {
+		return err
+	}
+	return f(v, coll)
+}
+
+// checkRoom refuses the documents of one long text if the quota of bytes would stop them halfway, when they are written
+// last to first. It leaves out clients' vectors, which only exports have. The quota of documents needs no such check:
+// the new documents come first, and can be deleted again.
+func (u *upload) checkRoom(ctx context.Context, docs []*importer.Document) error {
+	owner := u.ownerOf(docs[0])
+	if owner.IsZero() || !u.mayName(docs[0]) {
+		return nil
+	}
+	err := u.read(ctx, func(v query.View, coll *snippet.Collection) error {
+		if coll.Quota.Bytes == 0 {
+			return nil
+		}
+		growth, err := u.peakGrowth(ctx, v, coll, docs)
+		if err != nil || growth == 0 {
+			return err
+		}
+		usage, err := v.Usage(ctx, coll, snippet.UsageQuery{Owner: owner, Limit: 1})
+		if err != nil {
+			return err
+		}
+		q := &wire.QuotaViolation{Resource: "bytes", Limit: coll.Quota.Bytes, Requested: uint64(growth)}
+		if len(usage.Owners) > 0 {
+			q.Used = usage.Owners[0].Bytes
+		}
+		if q.Used+q.Requested <= q.Limit {
+			return nil
+		}
+		return &apierr.Error{Code: wire.CodeQuotaExceeded, Quota: q, Detail: fmt.Sprintf(
+			"the quota of collection %q for bytes is %d; %s %q has %d, and the text adds %d",
+			coll.Name, q.Limit, owner.Type, owner.ID, q.Used, q.Requested)}
+	})
+	if err != nil {
+		return &contract.NotAppliedError{Cause: err}
+	}
+	return nil
+}
+
+// peakGrowth returns the most bytes that documents have added at any time while they are written last to first.
+func (u *upload) peakGrowth(
+	ctx context.Context, v query.View, coll *snippet.Collection, docs []*importer.Document,
+) (peak int, err error) {
+	stored, err := u.storedIn(ctx, v, coll, docs)
+	if err != nil {
+		return 0, err
+	}
+	growth := 0
+	for _, doc := range slices.Backward(docs) {
+		metadata, _ := snippet.CanonicalMetadata("metadata", doc.First.Metadata) // the put reports an error
+		growth += len(doc.First.ID) + len(doc.First.Title) + len(metadata)
+		for _, s := range doc.Whole().Snippets {
+			growth += len(s.Content)
+		}
+		if old := stored[doc]; old != nil {
+			bytes, err := textBytes(ctx, v, coll, old)
+			if err != nil {
+				return 0, err
+			}
+			growth -= old.HeaderBytes() + bytes
+		}
+		peak = max(peak, growth)
+	}
+	return peak, nil
+}
+
+// textBytes returns the size of a stored document's texts.
+func textBytes(ctx context.Context, v query.View, coll *snippet.Collection, d *snippet.Document) (int, error) {
+	const page = 100
+	bytes := 0
+	for from := 0; from < d.SnippetCount; from += page {
+		snippets, err := v.Snippets(ctx, coll.ID, d, from, page, false)
+		if err != nil {
+			return 0, err
+		}
+		for i := range snippets {
+			bytes += len(snippets[i].Content)
+		}
+	}
+	return bytes, nil
 }

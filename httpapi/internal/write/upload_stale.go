@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -8,18 +9,21 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // A document is stale if it came from an earlier file of the same name, and the uploaded file no longer has it. Two
 // things tell where a document came from: an id that the importer has made of the file's name, and a mark in its
-// metadata. Only an upload with File.Sync writes the mark, because other clients expect the metadata of their file.
+// metadata. Only an upload with File.Sync begins to write the mark, because other clients expect the metadata of their
+// file. Later uploads of the file keep it.
 
 // uploadField is the metadata field with the mark: File.IDPrefix and File.Name.
 const uploadField = "_upload"
@@ -36,10 +40,31 @@ func (f *File) isNameInIDs(text string) bool {
 	return text == f.fullName() || text == f.IDPrefix+unpacked && path.Ext(unpacked) != ""
 }
 
+// findMark sets u.ownIDs and u.marked, from the stored versions of the first documents that have ids of their own.
+func (u *upload) findMark(ctx context.Context) error {
+	var sample []*importer.Document
+	for i := 0; i < len(u.items) && len(sample) < FileBatchDocuments; i++ {
+		doc := &u.items[i].Document
+		if id := doc.First.ID; u.items[i].Problem == "" && !u.file.isNameInIDs(madeSuffix.ReplaceAllString(id, "")) {
+			sample = append(sample, doc)
+		}
+	}
+	u.ownIDs = len(sample) > 0
+	stored, err := u.findStored(ctx, sample)
+	for _, d := range stored {
+		var metadata map[string]any
+		_ = json.Unmarshal(d.Metadata, &metadata) // without metadata, it stays empty
+		u.marked = u.marked || metadata[uploadField] == u.file.fullName()
+	}
+	return err
+}
+
 // staleFinder collects the stale documents of an upload.
 type staleFinder struct {
 	u     *upload
 	owner snippet.Owner
+	// beganMs is when the upload has stored its first document, or now if it has stored none.
+	beganMs int64
 	// ids are those of the file, and of the stale documents so far.
 	ids   map[string]bool
 	stale []*command.FoundDocument
@@ -48,11 +73,17 @@ type staleFinder struct {
 // handleStale counts the stale documents, and deletes them if File.Sync says so. It follows the storing, so that a
 // record whose id has changed is never missing.
 func (u *upload) handleStale(ctx context.Context) error {
-	stale, err := u.findStale(ctx)
-	if err == nil && u.file.Sync && u.result.Failed == 0 {
-		u.result.Deleted, err = u.deleteFound(ctx, stale)
+	if u.ownIDs && u.replaced && !u.marked {
+		u.result.Notes = append(u.result.Notes, fmt.Sprintf("documents of an earlier file with this name may be left: "+
+			"those with ids of their own can only be counted and deleted if they were uploaded with %s=true",
+			wire.ParamSync))
 	}
-	u.result.Stale = len(stale) - u.result.Deleted
+	stale, err := u.findStale(ctx)
+	deleted := 0
+	if err == nil && u.file.Sync && u.result.Failed == 0 {
+		deleted, err = u.deleteFound(ctx, stale)
+	}
+	u.result.Stale, u.result.Deleted = len(stale)-deleted, u.result.Deleted+deleted
 	var note string
 	switch {
 	case err != nil && u.file.Sync:
@@ -64,11 +95,11 @@ func (u *upload) handleStale(ctx context.Context) error {
 	case u.result.Stale == 0:
 		return nil
 	case !u.file.Sync:
-		note = fmt.Sprintf("documents of an earlier file with this name are left: %d; upload with %s=true to delete them",
-			u.result.Stale, wire.ParamSync)
+		note = fmt.Sprintf("documents of an earlier file with this name are left: %d; "+
+			"upload with %s=true to delete them", u.result.Stale, wire.ParamSync)
 	case u.result.Failed > 0:
-		note = fmt.Sprintf("documents of an earlier file with this name stay, because not all of this one is stored: %d; "+
-			"to make room at a quota, first upload the file without its new rows", u.result.Stale)
+		note = fmt.Sprintf("documents of an earlier file with this name stay, because not all of this one is "+
+			"stored: %d; to make room at a quota, first upload the file without its new rows", u.result.Stale)
 	default:
 		note = fmt.Sprintf("documents of an earlier file with this name stay, because they have just changed: %d",
 			u.result.Stale)
@@ -77,9 +108,80 @@ func (u *upload) handleStale(ctx context.Context) error {
 	return nil
 }
 
+// replaceStale stores the documents that a quota has kept out in place of stale ones. One batch does both, because a
+// quota only counts its net change, and a refusal leaves the stale documents. What exceeds one batch stays refused.
+func (u *upload) replaceStale(ctx context.Context) error {
+	docs := u.overQuota
+	var bytes int64
+	for _, doc := range docs {
+		bytes += doc.Bytes
+	}
+	if n := len(docs); n == 0 || n < u.result.Failed || n >= snippet.MaxBatch || bytes > snippet.MaxCommandBytes {
+		return nil
+	}
+	stale, err := u.findStale(ctx)
+	if err != nil {
+		return &contract.NotAppliedError{Cause: err}
+	}
+	if len(stale) == 0 && u.o.Idempotency == nil { // with a key, the request that is replayed may have deleted them
+		return nil
+	}
+	p, err := u.newReplacement(ctx, docs, stale[:min(len(stale), snippet.MaxBatch-len(docs))])
+	var result *command.Result
+	if err == nil {
+		result, err = u.step(ctx, p)
+	}
+	if isDocumentFault(err) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	u.result.Failed, u.result.Failures = 0, nil
+	for _, doc := range docs {
+		u.stored(doc)
+	}
+	for _, item := range result.GetItems() {
+		if item.GetOutcome() == command.Outcome_DELETED {
+			u.result.Deleted++
+		}
+	}
+	return nil
+}
+
+// newReplacement returns the batch of replaceStale. Its key is the same whatever it contains, so it is applied once.
+func (u *upload) newReplacement(
+	ctx context.Context, docs []*importer.Document, stale []*command.FoundDocument,
+) (*Proposal, error) {
+	inputs := make([]wire.DocumentInput, len(docs))
+	for i, doc := range docs {
+		inputs[i] = doc.Whole()
+	}
+	b := u.o.NewBuilder(ctx)
+	mutations, err := buildPuts(b, inputs)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range stale {
+		m, err := b.mutation(&OperationBody{Operation: wire.Operation{
+			Op: wire.OpDeleteDoc, ID: snippet.Key(d.GetId()).ID(), Owner: u.file.Owner, IfRevision: d.GetRevision(),
+		}})
+		if err != nil {
+			return nil, &contract.NotAppliedError{Cause: err}
+		}
+		mutations = append(mutations, m)
+	}
+	p := newBatch(b, mutations)
+	if request := u.o.Idempotency; request != nil {
+		p.command.Idempotency = &command.Idempotency{
+			Key: request.GetKey() + " sync", RequestHash: request.GetRequestHash(), RequestId: u.o.ID,
+		}
+	}
+	return p, nil
+}
+
 func (u *upload) findStale(ctx context.Context) ([]*command.FoundDocument, error) {
 	f := &staleFinder{u: u, owner: u.ownerOf(&importer.Document{First: wire.DocumentInput{Owner: u.file.Owner}})}
-	f.ids = make(map[string]bool, len(u.items))
+	f.ids, f.beganMs = make(map[string]bool, len(u.items)), cmp.Or(u.firstWriteMs, time.Now().UnixMilli())
 	name, numbered := "", false
 	for i := range u.items {
 		id := u.items[i].Document.First.ID
@@ -88,25 +190,20 @@ func (u *upload) findStale(ctx context.Context) ([]*command.FoundDocument, error
 			name, numbered = strings.TrimSuffix(id, suffix), numbered || strings.HasPrefix(suffix, ":")
 		}
 	}
-	if name == "" && !u.file.Sync {
+	byMark := u.file.Sync || u.marked
+	if name == "" && !byMark {
 		return nil, nil
 	}
-	v, err := u.o.w.node.View(ctx, contract.Consistency{Level: contract.Linearizable})
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-	coll, err := v.Collection(u.o.Collection)
-	if err != nil || coll == nil {
-		return nil, err
-	}
-	list := func(q snippet.ListQuery) (*snippet.ListPage, error) { return v.Documents(ctx, coll.ID, q) }
-	if name != "" {
-		err = f.findByID(list, name, numbered)
-	}
-	if err == nil && u.file.Sync {
-		err = f.findByMark(list)
-	}
+	err := u.read(ctx, func(v query.View, coll *snippet.Collection) (err error) {
+		list := func(q snippet.ListQuery) (*snippet.ListPage, error) { return v.Documents(ctx, coll.ID, q) }
+		if name != "" {
+			err = f.findByID(list, name, numbered)
+		}
+		if err == nil && byMark {
+			err = f.findByMark(list)
+		}
+		return err
+	})
 	return f.stale, err
 }
 
@@ -153,7 +250,7 @@ func (f *staleFinder) findByMark(list listFunc) error {
 // each visits the documents of a query in the order of their ids, until visit returns false.
 func (f *staleFinder) each(list listFunc, q snippet.ListQuery, visit func(d *snippet.Document, id string) bool) error {
 	// Most files have no stale documents, so the first page only has to show that.
-	q.Order, q.Owner, q.Limit, q.NowMs = snippet.ByID, f.owner, 1, f.u.firstWriteMs
+	q.Order, q.Owner, q.Limit, q.NowMs = snippet.ByID, f.owner, 1, f.beganMs
 	for {
 		page, err := list(q)
 		if err != nil {
@@ -173,7 +270,7 @@ func (f *staleFinder) each(list listFunc, q snippet.ListQuery, visit func(d *sni
 // add notes a document of the file's name as stale, unless the file has it. A document that was written after the
 // upload began belongs to a later upload, which a replay of this one must not undo.
 func (f *staleFinder) add(d *snippet.Document, id string) {
-	if d.Owner == f.owner && !f.ids[id] && d.UpdatedMs <= f.u.firstWriteMs {
+	if d.Owner == f.owner && !f.ids[id] && d.UpdatedMs <= f.beganMs {
 		f.ids[id] = true
 		f.stale = append(f.stale, command.Found(d))
 	}

@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -48,11 +49,17 @@ func isDocumentFault(err error) bool {
 func (u *upload) store(ctx context.Context) error {
 	u.o.Begun = true
 	err := u.storeItems(ctx)
+	if err == nil && u.file.Sync {
+		err = u.replaceStale(ctx)
+	}
 	if err != nil && u.applied > 0 {
-		return &contract.OutcomeUnknownError{Cause: err, Detail: fmt.Sprintf(
-			"only a part of the file is stored, at least %d of %d documents, because: %s. "+
-				"Repeat the request with the same Idempotency-Key to go on",
-			u.result.Documents, len(u.items), apierr.Translate(err).Detail)}
+		detail := fmt.Sprintf("only a part of the file is stored, at least %d of %d documents, because: %s. "+
+			"Repeat the request with the same Idempotency-Key to go on",
+			u.result.Documents, len(u.items), apierr.Translate(err).Detail)
+		if u.mixed != "" {
+			detail += "; until then, " + mixture(u.mixed)
+		}
+		return &contract.OutcomeUnknownError{Cause: err, Detail: detail}
 	}
 	u.o.Replayed = u.steps > 0 && !u.fresh
 	return err
@@ -76,10 +83,7 @@ func (u *upload) storeItems(ctx context.Context) error {
 			u.refused(doc, apierr.New(wire.CodeInvalidFile, "", "%s", problem))
 			continue
 		}
-		if doc.First.Owner == nil {
-			doc.First.Owner = u.file.Owner
-		}
-		if u.file.Sync {
+		if u.file.Sync || u.marked {
 			importer.SetMetadata(&doc.First, uploadField, u.file.fullName())
 		}
 		if len(pending) > 0 && !pending[0].IsContinuedIn(doc.First.ID) {
@@ -97,6 +101,14 @@ func (u *upload) storeItems(ctx context.Context) error {
 
 // storeContinued stores the documents of one long text, last to first: see importer.Document.IsContinuedIn.
 func (u *upload) storeContinued(ctx context.Context, docs []*importer.Document) error {
+	if err := u.checkRoom(ctx, docs); isDocumentFault(err) {
+		for _, doc := range docs {
+			u.refused(doc, err)
+		}
+		return nil
+	} else if err != nil {
+		return err
+	}
 	var created []*command.FoundDocument
 	replaced := map[*importer.Document]bool{}
 	for _, doc := range slices.Backward(docs) {
@@ -107,13 +119,19 @@ func (u *upload) storeContinued(ctx context.Context, docs []*importer.Document) 
 		case err == nil:
 			replaced[doc] = true
 		case !isDocumentFault(err):
+			u.mixed = docs[0].First.ID
 			return err
 		default:
+			if len(replaced) > 0 {
+				u.result.Notes = append(u.result.Notes, mixture(docs[0].First.ID)+"; upload it again")
+			}
 			deleted, deleteErr := u.deleteFound(ctx, created)
 			if !u.fresh && deleteErr == nil { // the request that is replayed may have deleted them
 				deleted = len(created)
 			}
-			u.applied -= deleted
+			if u.applied -= deleted; deleteErr != nil {
+				u.mixed = docs[0].First.ID
+			}
 			for _, doc := range docs {
 				if replaced[doc] {
 					u.stored(doc)
@@ -128,6 +146,12 @@ func (u *upload) storeContinued(ctx context.Context, docs []*importer.Document) 
 		u.stored(doc)
 	}
 	return nil
+}
+
+// mixture says what is left of a long text if only some of its documents are stored.
+func mixture(id string) string {
+	return fmt.Sprintf("the text %.200q, which is continued in further documents, may be incomplete or a mixture of "+
+		"two versions", id)
 }
 
 // putWhole stores one document of any size. Without an error, the result is nil if that took several steps.
@@ -177,6 +201,14 @@ func (u *upload) storeBatch(ctx context.Context, docs []*importer.Document) erro
 // put creates or replaces documents, in one step.
 func (u *upload) put(ctx context.Context, docs ...wire.DocumentInput) (*command.Result, error) {
 	b := u.o.NewBuilder(ctx)
+	mutations, err := buildPuts(b, docs)
+	if err != nil {
+		return nil, err
+	}
+	return u.step(ctx, newBatch(b, mutations))
+}
+
+func buildPuts(b *Builder, docs []wire.DocumentInput) ([]*command.Mutation, error) {
 	mutations := make([]*command.Mutation, len(docs))
 	for i := range docs {
 		err := snippet.ValidateID("id", docs[i].ID)
@@ -187,16 +219,21 @@ func (u *upload) put(ctx context.Context, docs ...wire.DocumentInput) (*command.
 			return nil, &contract.NotAppliedError{Cause: err}
 		}
 	}
+	return mutations, nil
+}
+
+// newBatch returns the proposal of mutations that b has built. A single one needs no batch.
+func newBatch(b *Builder, mutations []*command.Mutation) *Proposal {
 	p := NewProposal(b, mutations[0])
 	if len(mutations) > 1 {
 		p.command.Op = &command.Command_Batch{Batch: &command.Batch{Mutations: mutations}}
 	}
-	return u.step(ctx, p)
+	return p
 }
 
-// step proposes the next command.
+// step proposes the next command, with stepKey unless it has a key.
 func (u *upload) step(ctx context.Context, p *Proposal) (*command.Result, error) {
-	p.command.Idempotency = u.stepKey(p.command)
+	p.command.Idempotency = cmp.Or(p.command.Idempotency, u.stepKey(p.command))
 	result, err := u.submit(ctx, p)
 	if err != nil {
 		return nil, err
@@ -207,8 +244,12 @@ func (u *upload) step(ctx context.Context, p *Proposal) (*command.Result, error)
 		return nil, err
 	}
 	u.result.Add(p.Vectors)
+	results := append(slices.Clip(result.GetItems()), result)
 	if u.applied++; u.applied == 1 {
-		u.firstWriteMs = append(result.GetItems(), result)[0].GetDocument().GetUpdatedMs()
+		u.firstWriteMs = results[0].GetDocument().GetUpdatedMs()
+	}
+	for _, r := range results {
+		u.replaced = u.replaced || r.GetOutcome() == command.Outcome_UPDATED
 	}
 	if u.o.Wait {
 		u.o.texts = append(u.o.texts, textsOf(p.command, result)...)
@@ -245,13 +286,12 @@ func (u *upload) submit(ctx context.Context, p *Proposal) (*command.Result, erro
 //
 // The hash covers the step's documents. If a retry reaches a node that parses the file differently, it fails instead of
 // mixing the steps of two results.
+//
+// Once a quota has refused a document, the sequence also depends on what is stored, which a retry may find changed. So
+// the later steps add their hash instead of their number.
 func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
 	if u.o.Idempotency == nil {
 		return nil
-	}
-	key := u.o.Idempotency.GetKey()
-	if u.steps > 0 {
-		key = fmt.Sprintf("%s %d", key, u.steps)
 	}
 	h := sha256.New()
 	h.Write(u.o.Idempotency.GetRequestHash())
@@ -261,7 +301,14 @@ func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
 			h.Write(s.GetContentHash())
 		}
 	}
-	return &command.Idempotency{Key: key, RequestHash: h.Sum(nil), RequestId: u.o.ID}
+	key, hash := u.o.Idempotency.GetKey(), h.Sum(nil)
+	if len(u.overQuota) > 0 {
+		u.digests[string(hash)]++ // a file may have the same document twice
+		key = fmt.Sprintf("%s %x %d", key, hash[:8], u.digests[string(hash)])
+	} else if u.steps > 0 {
+		key = fmt.Sprintf("%s %d", key, u.steps)
+	}
+	return &command.Idempotency{Key: key, RequestHash: hash, RequestId: u.o.ID}
 }
 
 func (u *upload) stored(doc *importer.Document) {
@@ -274,10 +321,13 @@ func (u *upload) stored(doc *importer.Document) {
 
 func (u *upload) refused(doc *importer.Document, err error) {
 	u.result.Failed++
+	e := apierr.Translate(err)
+	if e.Quota != nil {
+		u.overQuota = append(u.overQuota, doc)
+	}
 	if len(u.result.Failures) == maxListedFailures {
 		return
 	}
-	e := apierr.Translate(err)
 	if len(u.result.Failures) == 0 {
 		u.firstQuota = e.Quota
 	}

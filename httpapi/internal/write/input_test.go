@@ -1,0 +1,20 @@
+package write
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func TestHugeMetadataIsRefusedUnparsed(t *testing.T) {
+	in := &wire.DocumentInput{Metadata: []byte(`{"a":[` + strings.Repeat("0,", 1<<20) + `0]}`)}
+	allocations := testing.AllocsPerRun(1, func() {
+		if _, err := new(Builder).PutDocument("d", in); err == nil || !strings.Contains(err.Error(), "at most") {
+			t.Errorf("the error is %v", err)
+		}
+	})
+	if allocations > 100 {
+		t.Errorf("%.0f allocations", allocations)
+	}
+}
