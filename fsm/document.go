@@ -118,10 +118,27 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 			return nil, err
 		}
 	}
-	if err := c.replaceSnippets(d, in); err != nil {
+	changed, err := c.replaceSnippets(d, in)
+	if err != nil {
 		return nil, err
 	}
+	switch {
+	case in.GetRenewedMs() != 0:
+		d.RenewedMs = in.GetRenewedMs()
+	case c.stored == nil:
+	case in.CreatedMs == nil && changed:
+		c.renew(d)
+	case changed || d.CreatedMs != c.stored.CreatedMs: // the client says how old the text is
+		d.RenewedMs = 0
+	}
 	return c.store(d, outcome)
+}
+
+// renew records that a put has replaced a document's text, which makes it new for searches with recency.
+func (c *change) renew(d *snippet.Document) {
+	if c.sys.level >= command.RenewalLevel {
+		d.RenewedMs = max(d.UpdatedMs, c.proposedMs)
+	}
 }
 
 // ownerFor returns the owner that a document gets if it is new.
@@ -165,30 +182,33 @@ func (c *change) newDocument(id string, owner snippet.Owner) *snippet.Document {
 }
 
 // replaceSnippets replaces the document's snippets with those of the command. A text that the
-// document already has, at any index, isn't written again and keeps its embedding.
-func (c *change) replaceSnippets(d *snippet.Document, in *command.PutDocument) error {
+// document already has, at any index, isn't written again and keeps its embedding. changed is
+// false if the document has the same texts in the same order.
+func (c *change) replaceSnippets(d *snippet.Document, in *command.PutDocument) (changed bool, _ error) {
 	old := texts{metas: make([]*storage.SnippetMeta, d.SnippetCount)}
 	for i := range old.metas {
 		var err error
 		if old.metas[i], err = c.snippetMeta(d, i); err != nil {
-			return err
+			return false, err
 		}
 	}
 	for i, s := range in.GetSnippets() {
 		if err := c.checkVector(s.GetVector(), in.GetMetric()); err != nil {
-			return err
+			return false, err
 		}
 		if err := c.validateSnippet(s); err != nil {
-			return err
+			return false, err
 		}
 		var err error
-		if from, m := old.take(i, [32]byte(s.GetContentHash())); m != nil {
+		from, m := old.take(i, [32]byte(s.GetContentHash()))
+		changed = changed || m == nil || from != i
+		if m != nil {
 			err = c.keepSnippet(d, from, i, s, m)
 		} else {
 			err = c.addSnippet(d, i, s)
 		}
 		if err != nil {
-			return err
+			return false, err
 		}
 	}
 	for _, m := range old.metas {
@@ -199,11 +219,12 @@ func (c *change) replaceSnippets(d *snippet.Document, in *command.PutDocument) e
 	count := len(in.GetSnippets())
 	for i := count; i < d.SnippetCount; i++ {
 		if err := c.b.DeleteSnippetMeta(c.coll.ID, d, i); err != nil {
-			return err
+			return false, err
 		}
 	}
+	changed = changed || count != d.SnippetCount
 	c.resize(d, count)
-	return nil
+	return changed, nil
 }
 
 // texts finds the old snippets of a document by their text. If a text occurs several times,

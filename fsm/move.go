@@ -163,7 +163,7 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 	d.Change = c.nextChange(owner)
 	d.Origin = snippet.Origin{Shard: m.GetOriginShard(), Ordinal: m.GetOriginOrdinal()}
 	d.CreatedMs, d.UpdatedMs, d.ExpiresMs = in.GetCreatedMs(), m.GetUpdatedMs(), in.GetExpiresMs()
-	d.Title, d.Metadata, d.Revision = in.GetTitle(), in.GetMetadata(), m.GetRevision()
+	d.Title, d.Metadata, d.Revision, d.RenewedMs = in.GetTitle(), in.GetMetadata(), m.GetRevision(), in.GetRenewedMs()
 	if d.ExpiresMs != 0 {
 		c.coll.Expiring++
 	}

@@ -223,6 +223,9 @@ func (c *change) putSnippet(in *command.PutSnippet) (*command.Result, error) {
 	if err := c.checkVector(in.GetSnippet().GetVector(), in.GetMetric()); err != nil {
 		return nil, err
 	}
+	if old != nil && string(old.ContentHash[:]) != string(in.GetSnippet().GetContentHash()) {
+		c.renew(d)
+	}
 	if err := c.replaceSnippet(d, index, in.GetSnippet(), old); err != nil {
 		return nil, err
 	}

@@ -256,6 +256,9 @@ func (w *contentWriter) exportLine(doc *snippet.Document) error {
 		CreatedAt: &created,
 		ExpiresAt: expiryOf(doc.ExpiresMs),
 	}
+	if doc.RenewedMs != 0 && !isOlderSnipctl(w.c.g.Request.UserAgent()) {
+		head.RenewedAt = new(jsonbody.Time(doc.RenewedMs))
+	}
 	if err := w.open(head); err != nil {
 		return err
 	}
@@ -283,7 +286,7 @@ func (w *contentWriter) appendExportSnippet(b []byte, title string, s *snippet.S
 }
 
 // isOlderSnipctl reports whether a User-Agent is that of a snipctl which would refuse to import its own export if that
-// had embedded_by. Newer ones name the Go client as a second product.
+// had embedded_by or renewed_at. Newer ones name the Go client as a second product.
 func isOlderSnipctl(agent string) bool {
 	return strings.HasPrefix(agent, "snipctl/") && !strings.Contains(agent, " snipdb-go")
 }

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -33,6 +34,26 @@ func TestSearchByTimeAndRelevance(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%s finds %q, want %q", body, got, want)
+		}
+	}
+}
+
+func TestAReplacedFactIsNewAlsoAfterAnExportAndImport(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", notes+"/docs/home", `{"content":"Ana lives in Lisbon","created_at":"2001-01-01T00:00:00Z"}`)
+	n.want(t, 201, nil, "PUT", notes+"/docs/chat", `{"content":"Ana lives in Porto","created_at":"2003-01-01T00:00:00Z"}`)
+	n.want(t, 200, nil, "PUT", notes+"/docs/home", `{"content":"Ana lives in Madrid"}`)
+	const copied = "/v1/collections/copy"
+	for line := range strings.Lines(string(n.do(t, "GET", notes+"/export", "").body)) {
+		n.want(t, 201, nil, "POST", copied+"/docs", line)
+	}
+	for _, collection := range []string{notes, copied} {
+		var result wire.SearchResult
+		var home wire.Document
+		n.want(t, 200, &result, "POST", collection+"/search", `{"text":"Ana","recency":"30d"}`)
+		n.want(t, 200, &home, "GET", collection+"/docs/home", "")
+		if result.Hits[0].ID != "home" || home.CreatedAt.Year() != 2001 {
+			t.Errorf("%s: the first hit is %s, and the fact was created at %v", collection, result.Hits[0].ID, home.CreatedAt)
 		}
 	}
 }

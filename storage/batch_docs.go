@@ -39,6 +39,10 @@ func (b *Batch) PutDocument(coll uint32, d, before *snippet.Document) error {
 			b.deleteTime(coll, before, listUpdated, listOwnerUpdated, before.UpdatedMs)
 			b.putTime(coll, d, listUpdated, listOwnerUpdated, d.UpdatedMs)
 		}
+		if before.RenewedMs != d.RenewedMs {
+			b.deleteRenewal(coll, before)
+			b.putRenewal(coll, d)
+		}
 		if before.Change != d.Change {
 			changeRows.delete(b, coll, d.Owner, before.Change, d.ID)
 			changeRows.put(b, coll, d.Owner, d.Change, d.ID)
@@ -54,6 +58,7 @@ func (b *Batch) PutDocument(coll uint32, d, before *snippet.Document) error {
 	changeRows.put(b, coll, d.Owner, d.Change, d.ID)
 	b.putTime(coll, d, listCreated, listOwnerCreated, d.CreatedMs)
 	b.putTime(coll, d, listUpdated, listOwnerUpdated, d.UpdatedMs)
+	b.putRenewal(coll, d)
 	b.putExpiry(coll, d)
 	if !d.Owner.IsZero() {
 		putNew(b, cfListing, appendOwnerIDKey(b.key(), coll, d.Owner, d.ID), "")
@@ -77,6 +82,20 @@ func (b *Batch) deleteTime(coll uint32, d *snippet.Document, all, owned byte, ms
 	if !d.Owner.IsZero() {
 		key := appendOwnerTimeKey(b.key(), coll, owned, d.Owner, ms, d.FirstOrdinal())
 		b.deleteKnown(cfListing, endTimeKey(key, d), d.ID)
+	}
+}
+
+// putRenewal writes a document's rows in the listings by the time at which it was renewed.
+func (b *Batch) putRenewal(coll uint32, d *snippet.Document) {
+	if d.RenewedMs != 0 {
+		b.putTime(coll, d, listRenewed, listOwnerRenewed, d.RenewedMs)
+	}
+}
+
+// deleteRenewal deletes what putRenewal wrote.
+func (b *Batch) deleteRenewal(coll uint32, d *snippet.Document) {
+	if d.RenewedMs != 0 {
+		b.deleteTime(coll, d, listRenewed, listOwnerRenewed, d.RenewedMs)
 	}
 }
 
@@ -110,6 +129,7 @@ func (b *Batch) DeleteDocument(coll uint32, d *snippet.Document) error {
 	changeRows.delete(b, coll, d.Owner, d.Change, d.ID)
 	b.deleteTime(coll, d, listCreated, listOwnerCreated, d.CreatedMs)
 	b.deleteTime(coll, d, listUpdated, listOwnerUpdated, d.UpdatedMs)
+	b.deleteRenewal(coll, d)
 	b.deleteExpiry(coll, d)
 	if !d.Owner.IsZero() {
 		b.deleteKnown(cfListing, appendOwnerIDKey(b.key(), coll, d.Owner, d.ID), "")

@@ -72,6 +72,8 @@ const (
 	listOwnerUpdated = 'v' // an owner's documents by time of the last change
 	listCreated      = 't' // all documents by time of creation
 	listUpdated      = 'u' // all documents by time of the last change
+	listRenewed      = 'r' // documents that were renewed, by that time
+	listOwnerRenewed = 'n' // an owner's documents that were renewed, by that time
 	listField        = 'm' // all documents by the values of their metadata
 	listExpires      = 'x' // documents that expire, by that time
 	listChanged      = 'c' // the change feed: all documents by their last change
@@ -133,14 +135,14 @@ func appendTime(dst []byte, ms int64) []byte {
 // first ordinal.
 const timePlaceBytes = 16
 
-// appendTimeKey appends a document's key in a listing by time. kind is listCreated, listUpdated or
-// listExpires.
+// appendTimeKey appends a document's key in a listing by time. kind is listCreated, listUpdated,
+// listRenewed or listExpires.
 func appendTimeKey(dst []byte, coll uint32, kind byte, ms int64, ordinal uint64) []byte {
 	return binary.BigEndian.AppendUint64(appendTime(appendListingPrefix(dst, coll, kind), ms), ordinal)
 }
 
 // appendOwnerTimeKey appends a document's key in its owner's listing by time. kind is
-// listOwnerCreated or listOwnerUpdated.
+// listOwnerCreated, listOwnerUpdated or listOwnerRenewed.
 func appendOwnerTimeKey(dst []byte, coll uint32, kind byte, o snippet.Owner, ms int64, ordinal uint64) []byte {
 	dst = snippet.AppendOwner(appendListingPrefix(dst, coll, kind), o)
 	return binary.BigEndian.AppendUint64(appendTime(dst, ms), ordinal)
@@ -234,6 +236,9 @@ var keyForms = [familyCount][]string{
 		"collection %i[o] owner %o created %t first ordinal %n ordinal %n",
 		"collection %i[v] owner %o updated %t first ordinal %n ordinal %n",
 		"collection %i[t] created %t first ordinal %n ordinal %n", "collection %i[u] updated %t first ordinal %n ordinal %n",
+		"collection %i[r] renewed %t ordinal %n", "collection %i[r] renewed %t first ordinal %n ordinal %n",
+		"collection %i[n] owner %o renewed %t ordinal %n",
+		"collection %i[n] owner %o renewed %t first ordinal %n ordinal %n",
 		"collection %i[c] changed at index %n sequence %i", "collection %i[w] owner %o changed at index %n sequence %i",
 		"collection %i[d] deleted at index %n sequence %i", "collection %i[e] owner %o deleted at index %n sequence %i",
 		"collection %i[m] field %x ordinal %n", "collection %i[x] expires %t ordinal %n",

@@ -148,6 +148,7 @@ func (r *DocumentRecord) set(d *snippet.Document) {
 	r.EmbeddedCount = uint32(d.EmbeddedCount)
 	r.Moved = d.Moved
 	r.ExpiresMs = d.ExpiresMs
+	r.RenewedMs = d.RenewedMs
 	r.SnippetsSum = r.SnippetsSum[:0]
 	if !d.SnippetsSum.IsZero() {
 		r.SnippetsSum = d.SnippetsSum.Append(r.SnippetsSum)
@@ -173,6 +174,7 @@ func decodeDocument(id string, b []byte) (*snippet.Document, error) {
 		EmbeddedCount: int(r.EmbeddedCount),
 		Moved:         r.Moved,
 		ExpiresMs:     r.ExpiresMs,
+		RenewedMs:     r.RenewedMs,
 	}
 	if len(r.Metadata) > 0 {
 		d.Metadata = r.Metadata // proto.Unmarshal has copied it

@@ -311,6 +311,7 @@ type DocumentRecord struct {
 	// From format level 6 on: the end of the keys of its rows in the change feed.
 	ChangeIndex    uint64 `protobuf:"varint,55,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	ChangeSequence uint32 `protobuf:"varint,56,opt,name=change_sequence,json=changeSequence,proto3" json:"change_sequence,omitempty"`
+	RenewedMs      int64  `protobuf:"varint,16,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"` // from format level 7 on: when a put last replaced the text; 0: never
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -460,6 +461,13 @@ func (x *DocumentRecord) GetChangeIndex() uint64 {
 func (x *DocumentRecord) GetChangeSequence() uint32 {
 	if x != nil {
 		return x.ChangeSequence
+	}
+	return 0
+}
+
+func (x *DocumentRecord) GetRenewedMs() int64 {
+	if x != nil {
+		return x.RenewedMs
 	}
 	return 0
 }
@@ -618,7 +626,7 @@ const file_storage_record_proto_rawDesc = "" +
 	"\n" +
 	"tombstones\x188 \x01(\x04R\n" +
 	"tombstones\x12!\n" +
-	"\ffeed_horizon\x189 \x01(\x04R\vfeedHorizon\"\xaa\x04\n" +
+	"\ffeed_horizon\x189 \x01(\x04R\vfeedHorizon\"\xc9\x04\n" +
 	"\x0eDocumentRecord\x12\x1d\n" +
 	"\n" +
 	"owner_type\x18\x01 \x01(\tR\townerType\x12\x19\n" +
@@ -641,7 +649,9 @@ const file_storage_record_proto_rawDesc = "" +
 	"\forigin_shard\x18\x0e \x01(\tR\voriginShard\x12%\n" +
 	"\x0eorigin_ordinal\x18\x0f \x01(\x04R\roriginOrdinal\x12!\n" +
 	"\fchange_index\x187 \x01(\x04R\vchangeIndex\x12'\n" +
-	"\x0fchange_sequence\x188 \x01(\rR\x0echangeSequence\"\xa6\x02\n" +
+	"\x0fchange_sequence\x188 \x01(\rR\x0echangeSequence\x12\x1d\n" +
+	"\n" +
+	"renewed_ms\x18\x10 \x01(\x03R\trenewedMs\"\xa6\x02\n" +
 	"\rSnippetRecord\x12!\n" +
 	"\fcontent_hash\x18\x01 \x01(\fR\vcontentHash\x12%\n" +
 	"\x0econtent_length\x18\x02 \x01(\rR\rcontentLength\x12\x14\n" +

@@ -161,14 +161,37 @@ func (s *searchView) Vectors(
 func (s *searchView) TextIndexRows() textindex.Reader { return wordsReader{s.session} }
 
 func (s *searchView) Newest(ctx context.Context, coll uint32, owner snippet.Owner) (ms int64, ok bool, err error) {
-	prefix := appendListingPrefix(nil, coll, listCreated)
-	if !owner.IsZero() {
-		prefix = snippet.AppendOwner(appendListingPrefix(nil, coll, listOwnerCreated), owner)
+	return s.NewestAt(ctx, coll, owner, 0)
+}
+
+// NewestAt implements search.DatedView.
+func (s *searchView) NewestAt(
+	ctx context.Context, coll uint32, owner snippet.Owner, nowMs int64,
+) (newestMs int64, found bool, err error) {
+	last := func(all, owned byte, p snippet.Period) (ms int64, ok bool) {
+		prefix := appendListingPrefix(nil, coll, all)
+		if !owner.IsZero() {
+			prefix = snippet.AppendOwner(appendListingPrefix(nil, coll, owned), owner)
+		}
+		if err == nil {
+			lo, hi := periodKeys(prefix, p)
+			for key := range s.rows(ctx, cfListing, lo, hi, scanReverse, &err) {
+				return parseTime(key[len(prefix):]), true
+			}
+		}
+		return 0, false
 	}
-	for key := range s.rows(ctx, cfListing, prefix, prefixEnd(prefix), scanReverse, &err) {
-		return parseTime(key[len(prefix):]), true, nil
+	for _, kind := range [][2]byte{{listCreated, listOwnerCreated}, {listRenewed, listOwnerRenewed}} {
+		ms, ok := last(kind[0], kind[1], snippet.Period{})
+		if ok && nowMs != 0 && ms > nowMs {
+			updatedMs, _ := last(listUpdated, listOwnerUpdated, snippet.Period{}) // the leader's clock may be ahead
+			ms, ok = last(kind[0], kind[1], snippet.Period{Before: new(max(nowMs, updatedMs) + 1)})
+		}
+		if ok && (!found || ms > newestMs) {
+			newestMs, found = ms, true
+		}
 	}
-	return 0, false, err
+	return newestMs, found, err
 }
 
 func (s *searchView) HasExpired(ctx context.Context, coll uint32, nowMs int64) (bool, error) {

@@ -51,6 +51,9 @@ func storeNotesWith(t *testing.T, dim int, notes []int) *Store {
 				ID: fmt.Sprintf("n%03d", note), Ordinal: c.LastOrdinal, Title: word(), SnippetCount: 1 + r.IntN(3),
 				CreatedMs: int64(note*37%400) * dayMs,
 			}
+			if note%7 == 0 {
+				d.RenewedMs = d.CreatedMs + int64(note)*dayMs
+			}
 			d.Metadata = json.RawMessage(fmt.Sprintf(`{"kind":%d}`, note%5))
 			for i := range d.SnippetCount {
 				content := word()

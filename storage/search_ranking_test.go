@@ -21,6 +21,7 @@ type memory struct {
 	id      string
 	owner   snippet.Owner
 	day     int64
+	renewed int64 // a day, or 0
 	texts   []string
 	cosines []float64
 }
@@ -47,7 +48,7 @@ func storeMemories(t *testing.T, metric snippet.Metric, length float64, all ...m
 		for _, m := range all {
 			c.LastOrdinal++
 			d := &snippet.Document{ID: m.id, Owner: m.owner, Ordinal: c.LastOrdinal, CreatedMs: m.day * dayMs,
-				SnippetCount: len(m.texts), EmbeddedCount: len(m.texts)}
+				RenewedMs: m.renewed * dayMs, SnippetCount: len(m.texts), EmbeddedCount: len(m.texts)}
 			for i, text := range m.texts {
 				x := m.cosines[i]
 				must(t, b.PutSnippet(c.ID, d, &snippet.Snippet{
@@ -177,6 +178,35 @@ func TestTimeFindsHitsBeyondTheBestCandidates(t *testing.T) {
 	}
 }
 
+// The renewed document is the worst match, and the oldest by its time of creation.
+func TestRecencyCountsFromTheRenewalAndNotFromTheFuture(t *testing.T) {
+	for _, count := range []int64{5, 300} { // more than the best candidates
+		var logs []memory
+		for day := range count {
+			logs = append(logs, fact(fmt.Sprintf("d%03d", day), 1+day, "backup done", 0.8-float64(day)/1e6),
+				fact(fmt.Sprint("a plan ", day), 100_000+day, "backup done", 0.8))
+		}
+		renewed := fact("renewed", -500, "backup done today", 0.79)
+		renewed.renewed = 1000
+		logs = append(logs, renewed)
+		for i := range logs {
+			logs[i].owner = owner(1)
+		}
+		db := storeMemories(t, snippet.Cosine, 1, logs...)
+		for i, mode := range slices.Concat(allModes, allModes) {
+			q := snippet.Search{Mode: mode, Text: "backup", Limit: snippet.MaxHits, RecencyMs: 30 * dayMs, NowMs: 2000 * dayMs}
+			if i >= len(allModes) {
+				q.Owners = []snippet.Owner{owner(1)}
+			}
+			_, names := recall(t, db, q)
+			names = slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, "a plan") })
+			if names[0] != "renewed" {
+				t.Errorf("%d documents, %s: got %v first", count, mode, names[:3])
+			}
+		}
+	}
+}
+
 // Pages are parts of one list, and min_relevance only takes hits out of that list.
 func TestPagesAgreeWithTimeAndRelevance(t *testing.T) {
 	var notes []int
@@ -214,7 +244,7 @@ func TestPagesAgreeWithTimeAndRelevance(t *testing.T) {
 // preferTime gives some searches of storeNotes a preference for a time.
 func preferTime(r *rand.Rand, q *snippet.Search) {
 	if r.IntN(3) == 0 {
-		q.RecencyMs = (1 + r.Int64N(100)) * dayMs
+		q.RecencyMs, q.NowMs = (1+r.Int64N(100))*dayMs, 390*dayMs // some notes are dated in the future
 	}
 	if from := r.Int64N(400) * dayMs; r.IntN(3) == 0 {
 		q.Around = snippet.Period{Since: &from, Before: new(from + r.Int64N(200)*dayMs)}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/snipdb/snipdb/storage/internal/docindex"
@@ -159,6 +160,9 @@ func (s session) candidateIDs(
 	if err == nil && found == nil && selector.Created.Bounded() {
 		found, err = s.inPeriod(ctx, appendListingPrefix(nil, coll, listCreated), selector.Created, most)
 	}
+	if err == nil && found == nil && selector.Written.Bounded() {
+		found, err = s.writtenIn(ctx, coll, selector.Written, most)
+	}
 	return found.ids(), err
 }
 
@@ -185,6 +189,20 @@ func (s session) keysOfIDs(ctx context.Context, coll uint32, ids []string, most 
 func (s session) inPeriod(ctx context.Context, prefix []byte, p snippet.Period, most int) (candidates, error) {
 	lo, hi := periodKeys(prefix, p)
 	return s.listed(ctx, lo, hi, most)
+}
+
+// writtenIn returns the documents that were created or renewed in a period, or nil if there are more than most.
+func (s session) writtenIn(ctx context.Context, coll uint32, p snippet.Period, most int) (candidates, error) {
+	created, err := s.inPeriod(ctx, appendListingPrefix(nil, coll, listCreated), p, most)
+	if err != nil || created == nil {
+		return nil, err
+	}
+	renewed, err := s.inPeriod(ctx, appendListingPrefix(nil, coll, listRenewed), p, most-len(created))
+	if err != nil || renewed == nil {
+		return nil, err
+	}
+	maps.Copy(created, renewed)
+	return created, nil
 }
 
 // periodKeys returns the range of keys that a period has in the listing by time with this prefix.

@@ -553,8 +553,8 @@ func describeCopies(collection, id string, translate func(uint64) uint64, nodes 
 		if d == nil {
 			continue
 		}
-		text := fmt.Sprintln(d.Owner, d.Title, string(d.Metadata), d.CreatedMs, d.UpdatedMs, translate(d.Revision),
-			d.EmbeddedCount)
+		text := fmt.Sprintln(d.Owner, d.Title, string(d.Metadata), d.CreatedMs, d.UpdatedMs, d.RenewedMs,
+			translate(d.Revision), d.EmbeddedCount)
 		for _, s := range snippets {
 			text += fmt.Sprintln(s.Index, translate(s.Revision), s.Content, s.Embedded, s.Model, s.Vector)
 		}

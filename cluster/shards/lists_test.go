@@ -165,11 +165,14 @@ func TestPagingByTimeOutlastsMigrations(t *testing.T) {
 	})
 }
 
-// A shard below OriginLevel can't store a document's origin, so the document must move without it.
+// A shard of an older level can't store a document's origin or its time of renewal, so it must move without them.
 func TestDocumentsMoveToAShardOfAnOlderLevel(t *testing.T) {
 	t.Parallel()
 	first := startNode(t, Default)
 	ids := first.fill(20)[Default]
+	for _, id := range ids {
+		first.propose(put(id, "another text", ""))
+	}
 	older := startNodeWith(t, "b", func(n *node) { n.level = storage.IDReassignmentLevel; n.bootstrap() }, first)
 	awaitBalanced(t, []*node{first, older})
 	got, _, err := older.list(t.Context(), snippet.ListQuery{Order: snippet.ByCreated, Limit: 3}, false)

@@ -99,8 +99,8 @@ type scan struct {
 	// closed is true while the shard is closed after a recovery. pastDuplicates is true if the last step moved
 	// something and the target had none of it yet.
 	closed, pastDuplicates bool
-	// keepsOrigins is the result of allKnowOrigins; nil before the first step that moves something.
-	keepsOrigins *bool
+	// level is the result of lowestOtherLevel; nil before the first step that moves something.
+	level *uint32
 }
 
 // stepSize returns the size of the next step in bytes. Each conflict divides it by four, because fewer documents are
@@ -210,7 +210,7 @@ func (s *Shards) migrateStep(ctx context.Context, g Group, p *scan) (end bool, e
 	if err != nil {
 		return false, err
 	}
-	if err := s.dropUnknownOrigins(ctx, p, steps); err != nil {
+	if err := s.dropUnknownFields(ctx, p, steps); err != nil {
 		return false, err
 	}
 	p.pastDuplicates = false

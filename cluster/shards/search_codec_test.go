@@ -339,6 +339,7 @@ func TestCandidatesWithAShortColumnAreRefused(t *testing.T) {
 	for i := range columns.Len() {
 		response := goldenResponses()["response-everything"]
 		response.Candidates.Near[0].Relevance, response.Candidates.Near[0].CreatedMs = 0.5, 1
+		response.Candidates.Near[0].WrittenMs = 2
 		m := responseToProto(response)
 		m.Candidates.Near.ProtoReflect().Clear(columns.Get(i))
 		body, err := proto.Marshal(m)

@@ -361,6 +361,7 @@ const (
 	hasHit
 	hasRelevance
 	hasCreated
+	hasWritten
 )
 
 func candidateListToProto(list []rank.Candidate) *searchpb.CandidateList {
@@ -404,6 +405,10 @@ func candidateListToProto(list []rank.Candidate) *searchpb.CandidateList {
 			m.Present[i] |= hasCreated
 			m.CreatedMs = append(m.CreatedMs, c.CreatedMs)
 		}
+		if c.WrittenMs != 0 {
+			m.Present[i] |= hasWritten
+			m.WrittenMs = append(m.WrittenMs, c.WrittenMs)
+		}
 	}
 	return m
 }
@@ -422,7 +427,8 @@ func columnsMatch(m *searchpb.CandidateList) bool {
 	return m == nil || len(m.Numbers) == n && len(m.Ids) == n && len(m.Indexes) == n && len(m.Scores) == n &&
 		len(m.TextScores) == count(hasTextScore) && len(m.Similarities) == count(hasSimilarity) &&
 		len(m.Vectors) == count(hasVector) && len(m.Hits) == count(hasHit) &&
-		len(m.Relevances) == count(hasRelevance) && len(m.CreatedMs) == count(hasCreated)
+		len(m.Relevances) == count(hasRelevance) && len(m.CreatedMs) == count(hasCreated) &&
+		len(m.WrittenMs) == count(hasWritten)
 }
 
 // candidateListFromProto requires columnsMatch(m).
@@ -432,7 +438,7 @@ func candidateListFromProto(m *searchpb.CandidateList) []rank.Candidate {
 	}
 	list := make([]rank.Candidate, len(m.Present))
 	textScores, similarities, vectors, hits := m.TextScores, m.Similarities, m.Vectors, m.Hits
-	relevances, times := m.Relevances, m.CreatedMs
+	relevances, times, written := m.Relevances, m.CreatedMs, m.WrittenMs
 	for i, present := range m.Present {
 		c := &list[i]
 		c.Number, c.ID, c.Index, c.Score = m.Numbers[i], m.Ids[i], int(m.Indexes[i]), m.Scores[i]
@@ -454,6 +460,9 @@ func candidateListFromProto(m *searchpb.CandidateList) []rank.Candidate {
 		if present&hasCreated != 0 {
 			c.CreatedMs, times = times[0], times[1:]
 		}
+		if present&hasWritten != 0 {
+			c.WrittenMs, written = written[0], written[1:]
+		}
 	}
 	return list
 }
@@ -470,6 +479,7 @@ func hitToProto(h snippet.Hit) *searchpb.Hit {
 		CreatedMs:     d.CreatedMs,
 		UpdatedMs:     d.UpdatedMs,
 		ExpiresMs:     d.ExpiresMs,
+		RenewedMs:     d.RenewedMs,
 		Revision:      d.Revision,
 		SnippetCount:  int64(d.SnippetCount),
 		EmbeddedCount: int64(d.EmbeddedCount),
@@ -499,6 +509,7 @@ func hitFromProto(m *searchpb.Hit) snippet.Hit {
 			CreatedMs:     m.CreatedMs,
 			UpdatedMs:     m.UpdatedMs,
 			ExpiresMs:     m.ExpiresMs,
+			RenewedMs:     m.RenewedMs,
 			Revision:      m.Revision,
 			SnippetCount:  int(m.SnippetCount),
 			EmbeddedCount: int(m.EmbeddedCount),

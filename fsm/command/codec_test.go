@@ -144,7 +144,7 @@ func level6Commands() []*Command {
 // level7Commands has what came with format level 7.
 func level7Commands() []*Command {
 	in := &SnippetInput{Content: "text", ContentHash: bytes.Repeat([]byte{0xab}, 32)}
-	put := &PutDocument{Id: "d", Staged: &StagedChunks{Id: 9, Count: 2, TextBytes: 4}}
+	put := &PutDocument{Id: "d", Staged: &StagedChunks{Id: 9, Count: 2, TextBytes: 4}, RenewedMs: 3}
 	return []*Command{
 		{Op: &Command_StageChunk{StageChunk: &StageChunk{Id: 9, Number: 1, TotalBytes: 80, Snippets: []*SnippetInput{in}}}},
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_PutDocument{PutDocument: put}}}},

@@ -1686,6 +1686,7 @@ type PutDocument struct {
 	Metric        string                 `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"`                               // the metric for which vectors were prepared (see Metric conflict in fsm); empty: no vectors
 	CreatedMs     *int64                 `protobuf:"varint,7,opt,name=created_ms,json=createdMs,proto3,oneof" json:"created_ms,omitempty"` // when it was created elsewhere; absent: now on creation, unchanged on replacement
 	ExpiresMs     int64                  `protobuf:"varint,8,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`       // when the document expires; 0: never
+	RenewedMs     int64                  `protobuf:"varint,61,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"`      // when its text was replaced elsewhere; 0: see renew in package fsm
 	Staged        *StagedChunks          `protobuf:"bytes,60,opt,name=staged,proto3" json:"staged,omitempty"`                              // instead of snippets, if these don't fit into a log entry; not in a batch
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1773,6 +1774,13 @@ func (x *PutDocument) GetCreatedMs() int64 {
 func (x *PutDocument) GetExpiresMs() int64 {
 	if x != nil {
 		return x.ExpiresMs
+	}
+	return 0
+}
+
+func (x *PutDocument) GetRenewedMs() int64 {
+	if x != nil {
+		return x.RenewedMs
 	}
 	return 0
 }
@@ -6587,7 +6595,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x05model\x18\x04 \x01(\tR\x05model\x12$\n" +
 	"\vby_embedder\x18F \x01(\bH\x00R\n" +
 	"byEmbedder\x88\x01\x01B\x0e\n" +
-	"\f_by_embedder\"\xdf\x02\n" +
+	"\f_by_embedder\"\xfe\x02\n" +
 	"\vPutDocument\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x05owner\x18\x02 \x01(\v2\x18.snipdb.command.v1.OwnerR\x05owner\x12\x14\n" +
@@ -6598,7 +6606,9 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\a \x01(\x03H\x00R\tcreatedMs\x88\x01\x01\x12\x1d\n" +
 	"\n" +
-	"expires_ms\x18\b \x01(\x03R\texpiresMs\x127\n" +
+	"expires_ms\x18\b \x01(\x03R\texpiresMs\x12\x1d\n" +
+	"\n" +
+	"renewed_ms\x18= \x01(\x03R\trenewedMs\x127\n" +
 	"\x06staged\x18< \x01(\v2\x1f.snipdb.command.v1.StagedChunksR\x06stagedB\r\n" +
 	"\v_created_ms\"S\n" +
 	"\fStagedChunks\x12\x0e\n" +

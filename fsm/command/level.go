@@ -74,6 +74,8 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.Command.stage_chunk":    StagingLevel,
 	"snipdb.command.v1.Command.discard_chunks": StagingLevel,
 	"snipdb.command.v1.PutDocument.staged":     StagingLevel,
+
+	"snipdb.command.v1.PutDocument.renewed_ms": RenewalLevel,
 }
 
 // These repeat storage.ShardsLevel and storage.IDReassignmentLevel.
@@ -106,6 +108,9 @@ const StagingLevel = 7
 
 // CloseOnAdoptionLevel is the format level from which a recovered default shard closes again when it adopts a catalog.
 const CloseOnAdoptionLevel = 7
+
+// RenewalLevel is the format level from which a document records when a put has replaced its text.
+const RenewalLevel = 7
 
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))

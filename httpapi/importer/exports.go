@@ -203,7 +203,7 @@ func (o *Options) findText(f fields, ok func(value) bool) bool {
 func (f fields) isNative() bool {
 	for name := range f {
 		switch strings.ToLower(name) {
-		case "id", "owner", "title", "metadata", "snippets", "content", "created_at", "expires_at":
+		case "id", "owner", "title", "metadata", "snippets", "content", "created_at", "renewed_at", "expires_at":
 		default:
 			return false
 		}

@@ -42,8 +42,9 @@ type SearchInput struct {
 	// MinRelevance, from 0 to 1, drops hits with a lower relevance. 0.5 drops most hits that have nothing to do with the
 	// query, but also answers in other words.
 	MinRelevance float64 `json:"min_relevance,omitempty"`
-	// Recency prefers new documents, by created_at, without hiding old ones. It is a half-life such as 30d or 12h: the
-	// newest hit counts three times, and one that is older by the half-life twice.
+	// Recency prefers new documents, without hiding old ones. It is a half-life such as 30d or 12h: the newest hit counts
+	// three times, and one that is older by the half-life twice. A document's age counts from its created_at, or from
+	// the last PUT that changed its text and had no created_at.
 	Recency string `json:"recency,omitempty"`
 	// Around prefers the documents that were created in a period or near it, without hiding the others.
 	Around *Period `json:"around,omitempty"`

@@ -171,6 +171,9 @@ type DocumentInput struct {
 	// CreatedAt keeps the time when a document was created elsewhere, as lines of an export
 	// do. Absent: now, or unchanged if the document exists.
 	CreatedAt *Time `json:"created_at,omitempty"`
+	// RenewedAt keeps the time when a document's text was replaced elsewhere, as lines of an export do. A search with
+	// recency counts from it. Absent: now if this write replaces the text and has no created_at.
+	RenewedAt *Time `json:"renewed_at,omitempty"`
 	// ExpiresAt is when the document expires. Absent: never.
 	ExpiresAt *Time `json:"expires_at,omitempty"`
 }

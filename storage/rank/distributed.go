@@ -28,7 +28,7 @@ type Shard interface {
 	Count(ctx context.Context, corrected string) (*Counts, error)
 	// List returns the shard's best candidates: at most match for the text, and at most near for the vector. totals are
 	// the sums of all shards' counts, from which the shard computes its text scores. If created is bounded, only
-	// documents created in that period are listed.
+	// documents created in that period are listed, and with RecencyMs also those renewed in it.
 	List(ctx context.Context, totals *Counts, match, near int, created snippet.Period) (*Candidates, error)
 	// Fetch returns the given hits in full, in the same order.
 	Fetch(ctx context.Context, hits []Scored) ([]snippet.Hit, error)
@@ -42,7 +42,7 @@ type Counts struct {
 	Text *text.Counts
 	// Unknown are the words of the text that the shard doesn't have, if the search allows typos. The sums have none.
 	Unknown []text.UnknownWord
-	// NewestMs is when the newest document of the searched owners was created. It is set only for a search with
+	// NewestMs is when the newest document of the searched owners was written. It is set only for a search with
 	// RecencyMs, and only if there is such a document.
 	NewestMs *int64
 }
@@ -79,6 +79,8 @@ type Candidate struct {
 	// Relevance is set only for a search with MinRelevance, and CreatedMs only for one that prefers a time.
 	Relevance float64
 	CreatedMs int64
+	// WrittenMs is set only for a search with RecencyMs (writtenSource). The last release doesn't send it.
+	WrittenMs int64
 	// Hit is the hit in full. If it is nil, Shard.Fetch returns it.
 	Hit *snippet.Hit
 }
@@ -430,6 +432,10 @@ func (c *coordinator) Relevance(hit Scored) (float64, error) {
 }
 
 func (c *coordinator) Created(hit Scored) (int64, error) { return c.hits[hit.Number].CreatedMs, nil }
+
+func (c *coordinator) Written(hit Scored) (int64, error) {
+	return cmp.Or(c.hits[hit.Number].WrittenMs, c.hits[hit.Number].CreatedMs), nil
+}
 
 func (c *coordinator) Newest() (*int64, error) { return c.totals.NewestMs, nil }
 

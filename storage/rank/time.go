@@ -9,9 +9,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A search may prefer documents by their time of creation (snippet.Search.RecencyMs and Around). The score of a hit is
-// then multiplied by a boost of at least 1 and at most the constants below, so a much better hit from another time
-// still comes first. No clock is read: ages count from the newest candidate.
+// A search may prefer documents that were created in a period (snippet.Search.Around), or written lately (RecencyMs).
+// The score of a hit is then multiplied by a boost of at least 1 and at most the constants below, so a much better hit
+// from another time still comes first. Ages count from the newest candidate, not from the clock.
 const (
 	// recencyBoost is small, because its job is to decide between hits that match about equally well.
 	recencyBoost = 3
@@ -26,6 +26,16 @@ const (
 	// that the hits of the one before span.
 	maxRecentPeriods, narrowing = 5, 8
 )
+
+// Future stands for the time of a document that is dated in the future. Such a document counts as new as the newest of
+// the others. If ages counted from its date, all others would be equally old.
+const Future = math.MaxInt64
+
+// writtenSource is a Source whose documents may have been renewed.
+type writtenSource interface {
+	// Written returns snippet.Document.WrittenMs of a hit's document, or Future.
+	Written(hit Scored) (int64, error)
+}
 
 // decay falls from 1 to 0, and is 0.5 after one half-life. A hundredth of it is a hyperbola, which keeps documents in
 // the order of their times when the exponential part has vanished.
@@ -42,11 +52,11 @@ func aroundHalfLifeMs(p snippet.Period) int64 {
 	return min(max(*p.Before-*p.Since, minAroundHalfLife.Milliseconds()), maxAroundHalfLife.Milliseconds())
 }
 
-// boost returns the factor for a document that was created at a time.
-func boost(q *snippet.Search, createdMs, newestMs int64) float64 {
+// boost returns the factor for a document with a time of creation and an age.
+func boost(q *snippet.Search, createdMs, ageMs int64) float64 {
 	factor := 1.0
 	if q.RecencyMs > 0 {
-		factor += float64((recencyBoost - 1) * decay(newestMs-createdMs, q.RecencyMs))
+		factor += float64((recencyBoost - 1) * decay(ageMs, q.RecencyMs))
 	}
 	if p := q.Around; p.Bounded() {
 		var outsideMs int64
@@ -70,13 +80,9 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 			return nil, err
 		}
 	}
-	times, err := r.times(hits)
+	boosts, err := r.boosts(hits)
 	if err != nil || len(hits) == 0 {
 		return nil, err
-	}
-	newest, boosts := slices.Max(times), make([]float64, len(hits))
-	for i, ms := range times {
-		boosts[i] = boost(r.Search, ms, newest)
 	}
 	least, closeness := slices.Min(boosts), r.closeness(hits)
 	if r.Search.Mode == snippet.Hybrid {
@@ -99,6 +105,29 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 	scaleToOne(hits)
 	slices.SortFunc(hits, compare)
 	return hits, nil
+}
+
+// boosts returns the boost of each hit.
+func (r *Ranking) boosts(hits []Scored) ([]float64, error) {
+	times, err := r.times(hits)
+	if err != nil {
+		return nil, err
+	}
+	newest := int64(math.MinInt64)
+	for _, ms := range times {
+		if ms != Future {
+			newest = max(newest, ms)
+		}
+	}
+	boosts := make([]float64, len(hits))
+	for i, hit := range hits {
+		createdMs, err := r.Created(hit)
+		if err != nil {
+			return nil, err
+		}
+		boosts[i] = boost(r.Search, createdMs, newest-min(times[i], newest))
+	}
+	return boosts, nil
 }
 
 // addPreferred appends the best depth hits of the preferred times to a list. If thousands of snippets match about
@@ -137,12 +166,15 @@ func (r *Ranking) addPreferred(hits []Scored, depth int) ([]Scored, error) {
 		if err != nil {
 			return nil, err
 		}
-		span := *newest - slices.Min(times)
-		if span == 0 {
+		oldest := slices.Min(times)
+		if oldest == *newest {
 			break
 		}
-		since := *newest - min(span/narrowing, boostedHalfLives*r.Search.RecencyMs)
-		if found, all, err = add(snippet.Period{Since: &since}); err != nil {
+		length := boostedHalfLives * r.Search.RecencyMs
+		if oldest < *newest { // otherwise all hits so far are dated in the future
+			length = min(length, (*newest-oldest)/narrowing)
+		}
+		if found, all, err = add(snippet.Period{Since: new(*newest - length), Before: new(*newest + 1)}); err != nil {
 			return nil, err
 		}
 	}
@@ -161,11 +193,15 @@ func BothSides(s Source, mode snippet.Mode, want int) (hits []Scored, all bool, 
 	return append(hits, match...), all && allMatch, err
 }
 
-// times returns when the documents of hits were created.
+// times returns when the documents of hits were written, or Future.
 func (r *Ranking) times(hits []Scored) (times []int64, err error) {
+	written := r.Created
+	if source, ok := r.Source.(writtenSource); ok {
+		written = source.Written
+	}
 	times = make([]int64, len(hits))
 	for i := 0; i < len(hits) && err == nil; i++ {
-		times[i], err = r.Created(hits[i])
+		times[i], err = written(hits[i])
 	}
 	return times, err
 }

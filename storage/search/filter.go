@@ -19,7 +19,14 @@ import (
 const maxPostFiltered = 1_000
 
 // filtered reports whether the search keeps only some documents of the searched owners.
-func (x *searcher) filtered() bool { return x.expired || x.q.Filtered() }
+func (x *searcher) filtered() bool { return x.expired || x.q.Filtered() || x.written.Bounded() }
+
+// selector returns all conditions of the filter.
+func (x *searcher) selector() *snippet.Selector {
+	selector := x.q.Selector()
+	selector.Written = x.written
+	return selector
+}
 
 // unresolved reports whether the search has a filter but no selection yet.
 func (x *searcher) unresolved() bool { return x.selected == nil && x.filtered() }
@@ -39,7 +46,7 @@ func (x *searcher) resolve(exhaustive bool) error {
 		return nil
 	}
 	var err error
-	x.selected, err = x.view.Select(x.ctx, x.coll.ID, x.q.Selector(), exhaustive)
+	x.selected, err = x.view.Select(x.ctx, x.coll.ID, x.selector(), exhaustive)
 	return err
 }
 
@@ -66,7 +73,7 @@ func (x *searcher) keeps(number uint64) (bool, error) {
 		if x.verdicts == nil {
 			x.verdicts = map[string]bool{}
 		}
-		kept, err = x.q.Selector().Matches(x.ctx, d.Document)
+		kept, err = x.selector().Matches(x.ctx, d.Document)
 		x.verdicts[d.ID] = kept
 	}
 	return kept, err

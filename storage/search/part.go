@@ -185,6 +185,11 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
 				return nil, err
 			}
 		}
+		if x.q.RecencyMs > 0 {
+			if l.WrittenMs, err = (ranked{x}).Written(hit); err != nil {
+				return nil, err
+			}
+		}
 		if x.q.Diversity > 0 {
 			if l.Vector, err = (ranked{x}).Vector(hit); err != nil {
 				return nil, err

@@ -1,16 +1,21 @@
 package search
 
 import (
+	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// within calls fn with a searcher that finds only the documents created in a period. It has the same view and the same
-// statistics as x, and shares the scores and documents that either of them finds.
+// within calls fn with a searcher that finds only the documents created in a period, and in a search with RecencyMs
+// also those renewed in it. It has the same view and the same statistics as x, and shares the scores and documents
+// that either of them finds.
 func (x *searcher) within(created snippet.Period, fn func(w *searcher) error) error {
 	if !created.Bounded() {
 		return fn(x)
 	}
 	w, q := *x, *x.q
+	if q.RecencyMs > 0 {
+		w.written, created = created, snippet.Period{}
+	}
 	if created.Since != nil && (q.CreatedSince == nil || *created.Since > *q.CreatedSince) {
 		q.CreatedSince = created.Since
 	}
@@ -30,14 +35,15 @@ func (x *searcher) within(created snippet.Period, fn func(w *searcher) error) er
 	return err
 }
 
-// newest returns when the newest document of the searched owners was created, or nil if they have none.
+// newest returns when the newest document of the searched owners was written, or nil if they have none. Documents
+// that are dated in the future don't count.
 func (x *searcher) newest() (newestMs *int64, err error) {
 	owners := x.q.Owners
 	if len(owners) == 0 {
 		owners = []snippet.Owner{{}}
 	}
 	for _, owner := range owners {
-		ms, ok, err := x.view.Newest(x.ctx, x.coll.ID, owner)
+		ms, ok, err := x.newestOf(owner)
 		if err != nil {
 			return nil, err
 		}
@@ -46,4 +52,24 @@ func (x *searcher) newest() (newestMs *int64, err error) {
 		}
 	}
 	return newestMs, nil
+}
+
+func (x *searcher) newestOf(owner snippet.Owner) (ms int64, ok bool, err error) {
+	if dated, ok := x.view.(DatedView); ok {
+		return dated.NewestAt(x.ctx, x.coll.ID, owner, x.q.NowMs)
+	}
+	return x.view.Newest(x.ctx, x.coll.ID, owner)
+}
+
+// Written returns the time from which recency counts the age of a hit's document, or rank.Future. A time up to the
+// document's last write has passed, even if this node's clock is behind the leader's.
+func (r ranked) Written(hit rank.Scored) (int64, error) {
+	d, err := r.x.documentOf(hit)
+	if err != nil {
+		return 0, err
+	}
+	if now := r.x.q.NowMs; now != 0 && d.WrittenMs() > max(now, d.UpdatedMs) {
+		return rank.Future, nil
+	}
+	return d.WrittenMs(), nil
 }

@@ -104,6 +104,8 @@ type searcher struct {
 
 	// expired: some documents have expired and are still stored. The filter drops them.
 	expired bool
+	// written, if it is bounded, is a further condition of the filter: see within.
+	written snippet.Period
 	// verdicts say for each document that keeps has read whether the filter keeps it.
 	verdicts map[string]bool
 	// selected are the snippets that the filter keeps. It is nil without a filter, and while the filter isn't resolved:

@@ -47,8 +47,8 @@ type View interface {
 	// TextIndexRows returns the rows of the text index.
 	TextIndexRows() textindex.Reader
 
-	// Newest returns when the newest document of an owner was created, or that of the whole collection for the zero
-	// owner. ok is false if there is no document.
+	// Newest returns when the newest document of an owner was created or renewed, or that of the whole collection for
+	// the zero owner. ok is false if there is no document.
 	Newest(ctx context.Context, coll uint32, owner snippet.Owner) (ms int64, ok bool, err error)
 	// HasExpired reports whether a stored document has expired at a time.
 	HasExpired(ctx context.Context, coll uint32, nowMs int64) (bool, error)
@@ -57,6 +57,12 @@ type View interface {
 	Select(ctx context.Context, coll uint32, selector *snippet.Selector, exhaustive bool) (*Selection, error)
 
 	Close()
+}
+
+// DatedView is a View that can tell which documents are dated in the future.
+type DatedView interface {
+	// NewestAt is Newest without the times that are after nowMs and after the owner's last write. 0 leaves none out.
+	NewestAt(ctx context.Context, coll uint32, owner snippet.Owner, nowMs int64) (ms int64, ok bool, err error)
 }
 
 // Text is the stored text of a snippet.

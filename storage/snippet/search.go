@@ -105,7 +105,7 @@ type Search struct {
 	// BaselineCosine is the cosine that the collection's model gives unrelated texts, at least 0 and below 1. Vectors that
 	// are no nearer have the relevance 0.
 	BaselineCosine float64
-	// RecencyMs, if not 0, prefers new documents. It is the half-life of that preference.
+	// RecencyMs, if not 0, prefers new documents (Document.WrittenMs). It is the half-life of that preference.
 	RecencyMs int64
 	// Around, if it is bounded, prefers the documents that were created in or near that period.
 	Around Period
@@ -131,7 +131,7 @@ func (s *Search) Filtered() bool {
 		s.CreatedSince != nil || s.CreatedBefore != nil
 }
 
-// PrefersTime reports whether the ranking depends on when documents were created.
+// PrefersTime reports whether the ranking depends on when documents were written.
 func (s *Search) PrefersTime() bool { return s.RecencyMs > 0 || s.Around.Bounded() }
 
 // Hit is a found snippet with its document.

@@ -14,6 +14,8 @@ type Selector struct {
 	IDs              []string
 	Filter           *Filter
 	Created, Updated Period
+	// Written chooses the documents that were created or renewed in a period.
+	Written Period
 	// NowMs leaves out documents that have expired at that time; 0 keeps them.
 	NowMs int64
 }
@@ -29,6 +31,11 @@ func (p Period) Has(ms int64) bool {
 	return (p.Since == nil || ms >= *p.Since) && (p.Before == nil || ms < *p.Before)
 }
 
+// HasEither reports whether a document was created or renewed in the period. renewedMs is 0 if it wasn't renewed.
+func (p Period) HasEither(createdMs, renewedMs int64) bool {
+	return p.Has(createdMs) || renewedMs != 0 && p.Has(renewedMs)
+}
+
 // Matches reports whether the selector chooses a document. The error is that of ctx, which is checked while the filter
 // is evaluated.
 func (s *Selector) Matches(ctx context.Context, d *Document) (bool, error) {
@@ -37,7 +44,7 @@ func (s *Selector) Matches(ctx context.Context, d *Document) (bool, error) {
 			return false, nil
 		}
 	}
-	if len(s.Owners) > 0 && !slices.Contains(s.Owners, d.Owner) ||
+	if len(s.Owners) > 0 && !slices.Contains(s.Owners, d.Owner) || !s.Written.HasEither(d.CreatedMs, d.RenewedMs) ||
 		!s.Created.Has(d.CreatedMs) || !s.Updated.Has(d.UpdatedMs) || d.ExpiredAt(s.NowMs) {
 		return false, nil
 	}

@@ -142,6 +142,8 @@ type Document struct {
 	Metadata []byte
 	// CreatedMs and UpdatedMs are Unix milliseconds, given by the leader.
 	CreatedMs, UpdatedMs int64
+	// RenewedMs is when a put last replaced the text without giving a time of creation; 0: never.
+	RenewedMs int64 `json:",omitzero"`
 	// ExpiresMs is the time at which the document expires, in Unix milliseconds; 0: never.
 	ExpiresMs int64
 	// Revision is the Raft index of the last mutation; it is the ETag.
@@ -182,6 +184,14 @@ func (d *Document) FirstOrdinal() uint64 {
 		return d.Origin.Ordinal
 	}
 	return d.Ordinal
+}
+
+// WrittenMs returns the time from which Search.RecencyMs counts the document's age.
+func (d *Document) WrittenMs() int64 {
+	if d.RenewedMs != 0 {
+		return d.RenewedMs
+	}
+	return d.CreatedMs
 }
 
 // ExpiredAt reports whether the document has expired by a time in Unix milliseconds. It may still be stored.

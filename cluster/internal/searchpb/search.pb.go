@@ -103,7 +103,7 @@ type Request struct {
 	Hits []*Scored `protobuf:"bytes,7,rep,name=hits,proto3" json:"hits,omitempty"`
 	// For a second STEP_COUNT: the text with its typos corrected. Only nodes that have reported unknown words get it.
 	Corrected []byte `protobuf:"bytes,8,opt,name=corrected,proto3" json:"corrected,omitempty"`
-	// For STEP_LIST: list only the documents that were created in this period.
+	// For STEP_LIST: list only the documents that were created in this period, or with recency_ms renewed in it.
 	CreatedSinceMs  *int64 `protobuf:"varint,9,opt,name=created_since_ms,json=createdSinceMs,proto3,oneof" json:"created_since_ms,omitempty"`
 	CreatedBeforeMs *int64 `protobuf:"varint,10,opt,name=created_before_ms,json=createdBeforeMs,proto3,oneof" json:"created_before_ms,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -690,6 +690,7 @@ type UnknownWord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Word          []byte                 `protobuf:"bytes,1,opt,name=word,proto3" json:"word,omitempty"`
 	Candidates    []*Term                `protobuf:"bytes,2,rep,name=candidates,proto3" json:"candidates,omitempty"`
+	Names         [][]byte               `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -734,6 +735,13 @@ func (x *UnknownWord) GetWord() []byte {
 func (x *UnknownWord) GetCandidates() []*Term {
 	if x != nil {
 		return x.Candidates
+	}
+	return nil
+}
+
+func (x *UnknownWord) GetNames() [][]byte {
+	if x != nil {
+		return x.Names
 	}
 	return nil
 }
@@ -1290,7 +1298,8 @@ type CandidateList struct {
 	Ids     []string  `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
 	Indexes []int64   `protobuf:"varint,3,rep,packed,name=indexes,proto3" json:"indexes,omitempty"`
 	Scores  []float64 `protobuf:"fixed64,4,rep,packed,name=scores,proto3" json:"scores,omitempty"`
-	Present []byte    `protobuf:"bytes,5,opt,name=present,proto3" json:"present,omitempty"` // bits: 1 has a text score, 2 a similarity, 4 a vector, 8 a hit, 16 a relevance, 32 a time
+	// Bits: 1 has a text score, 2 a similarity, 4 a vector, 8 a hit, 16 a relevance, 32 created_ms, 64 written_ms.
+	Present []byte `protobuf:"bytes,5,opt,name=present,proto3" json:"present,omitempty"`
 	// These have one element for each candidate whose bit is set.
 	TextScores    []float64 `protobuf:"fixed64,6,rep,packed,name=text_scores,json=textScores,proto3" json:"text_scores,omitempty"`
 	Similarities  []float64 `protobuf:"fixed64,7,rep,packed,name=similarities,proto3" json:"similarities,omitempty"`
@@ -1298,6 +1307,7 @@ type CandidateList struct {
 	Hits          []*Hit    `protobuf:"bytes,9,rep,name=hits,proto3" json:"hits,omitempty"`
 	Relevances    []float64 `protobuf:"fixed64,10,rep,packed,name=relevances,proto3" json:"relevances,omitempty"`
 	CreatedMs     []int64   `protobuf:"varint,11,rep,packed,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	WrittenMs     []int64   `protobuf:"varint,20,rep,packed,name=written_ms,json=writtenMs,proto3" json:"written_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1409,6 +1419,13 @@ func (x *CandidateList) GetCreatedMs() []int64 {
 	return nil
 }
 
+func (x *CandidateList) GetWrittenMs() []int64 {
+	if x != nil {
+		return x.WrittenMs
+	}
+	return nil
+}
+
 // Hit is a snippet.Hit. The fields of its document are inline, which saves two allocations for each hit.
 type Hit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1427,6 +1444,7 @@ type Hit struct {
 	Moved         bool                   `protobuf:"varint,13,opt,name=moved,proto3" json:"moved,omitempty"`
 	SnippetsSumHi uint64                 `protobuf:"fixed64,14,opt,name=snippets_sum_hi,json=snippetsSumHi,proto3" json:"snippets_sum_hi,omitempty"`
 	SnippetsSumLo uint64                 `protobuf:"fixed64,15,opt,name=snippets_sum_lo,json=snippetsSumLo,proto3" json:"snippets_sum_lo,omitempty"`
+	RenewedMs     int64                  `protobuf:"varint,30,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"`
 	Index         int64                  `protobuf:"varint,16,opt,name=index,proto3" json:"index,omitempty"`
 	Content       string                 `protobuf:"bytes,17,opt,name=content,proto3" json:"content,omitempty"`
 	Vector        []byte                 `protobuf:"bytes,18,opt,name=vector,proto3" json:"vector,omitempty"`
@@ -1571,6 +1589,13 @@ func (x *Hit) GetSnippetsSumHi() uint64 {
 func (x *Hit) GetSnippetsSumLo() uint64 {
 	if x != nil {
 		return x.SnippetsSumLo
+	}
+	return 0
+}
+
+func (x *Hit) GetRenewedMs() int64 {
+	if x != nil {
+		return x.RenewedMs
 	}
 	return 0
 }
@@ -1888,12 +1913,13 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\aunknown\x18\x04 \x03(\v2\x1d.snipdb.search.v1.UnknownWordR\aunknown\x12 \n" +
 	"\tnewest_ms\x18\x05 \x01(\x03H\x00R\bnewestMs\x88\x01\x01B\f\n" +
 	"\n" +
-	"_newest_ms\"Y\n" +
+	"_newest_ms\"o\n" +
 	"\vUnknownWord\x12\x12\n" +
 	"\x04word\x18\x01 \x01(\fR\x04word\x126\n" +
 	"\n" +
 	"candidates\x18\x02 \x03(\v2\x16.snipdb.search.v1.TermR\n" +
-	"candidates\"0\n" +
+	"candidates\x12\x14\n" +
+	"\x05names\x18\x03 \x03(\fR\x05names\"0\n" +
 	"\n" +
 	"Correction\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
@@ -1943,7 +1969,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\aperfect\x18\x06 \x01(\x01R\aperfect\x12\x14\n" +
 	"\x05exact\x18\a \x01(\bR\x05exact\x12\x18\n" +
 	"\awarning\x18\b \x01(\fR\awarning\x12\x1a\n" +
-	"\boutdated\x18\t \x01(\bR\boutdated\"\xd0\x02\n" +
+	"\boutdated\x18\t \x01(\bR\boutdated\"\xef\x02\n" +
 	"\rCandidateList\x12\x18\n" +
 	"\anumbers\x18\x01 \x03(\x04R\anumbers\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x18\n" +
@@ -1960,7 +1986,9 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	" \x03(\x01R\n" +
 	"relevances\x12\x1d\n" +
 	"\n" +
-	"created_ms\x18\v \x03(\x03R\tcreatedMs\"\x81\x06\n" +
+	"created_ms\x18\v \x03(\x03R\tcreatedMs\x12\x1d\n" +
+	"\n" +
+	"written_ms\x18\x14 \x03(\x03R\twrittenMs\"\xa0\x06\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1981,7 +2009,9 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\x0eembedded_count\x18\f \x01(\x03R\rembeddedCount\x12\x14\n" +
 	"\x05moved\x18\r \x01(\bR\x05moved\x12&\n" +
 	"\x0fsnippets_sum_hi\x18\x0e \x01(\x06R\rsnippetsSumHi\x12&\n" +
-	"\x0fsnippets_sum_lo\x18\x0f \x01(\x06R\rsnippetsSumLo\x12\x14\n" +
+	"\x0fsnippets_sum_lo\x18\x0f \x01(\x06R\rsnippetsSumLo\x12\x1d\n" +
+	"\n" +
+	"renewed_ms\x18\x1e \x01(\x03R\trenewedMs\x12\x14\n" +
 	"\x05index\x18\x10 \x01(\x03R\x05index\x12\x18\n" +
 	"\acontent\x18\x11 \x01(\tR\acontent\x12\x16\n" +
 	"\x06vector\x18\x12 \x01(\fR\x06vector\x12\x14\n" +

@@ -65,8 +65,13 @@ func (b *Builder) PutDocument(id string, in *wire.DocumentInput) (*command.Mutat
 		doc.CreatedMs = proto.Int64(in.CreatedAt.UnixMilli())
 	}
 	var err error
+	if in.RenewedAt != nil {
+		if doc.RenewedMs, err = b.optionalTime("renewed_at", in.RenewedAt.Time); err != nil {
+			return nil, err
+		}
+	}
 	if in.ExpiresAt != nil {
-		if doc.ExpiresMs, err = b.expiry(in.ExpiresAt.Time); err != nil {
+		if doc.ExpiresMs, err = b.optionalTime("expires_at", in.ExpiresAt.Time); err != nil {
 			return nil, err
 		}
 	}
@@ -96,10 +101,10 @@ func (b *Builder) Metadata(raw []byte) ([]byte, error) {
 	return snippet.CanonicalMetadata(b.field("metadata"), raw)
 }
 
-// expiry validates a document's expiry time, and returns it in Unix milliseconds.
-func (b *Builder) expiry(t time.Time) (ms int64, err error) {
+// optionalTime validates a time for which 0 means none, and returns it in Unix milliseconds.
+func (b *Builder) optionalTime(field string, t time.Time) (ms int64, err error) {
 	if year := t.UTC().Year(); year < 1971 || year > 9999 {
-		return 0, b.wrong("expires_at", "is in the year %d in UTC, which must be from 1971 to 9999", year)
+		return 0, b.wrong(field, "is in the year %d in UTC, which must be from 1971 to 9999", year)
 	}
 	return t.UnixMilli(), nil
 }
@@ -326,7 +331,7 @@ func (b *Builder) PatchDocument(id string, in *wire.DocumentPatch) (*command.Mut
 	if !in.ExpiresAt.IsZero() {
 		var ms int64
 		if !in.ExpiresAt.Never {
-			if ms, err = b.expiry(in.ExpiresAt.Time.Time); err != nil {
+			if ms, err = b.optionalTime("expires_at", in.ExpiresAt.Time.Time); err != nil {
 				return nil, err
 			}
 		}

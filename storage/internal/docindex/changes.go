@@ -47,7 +47,7 @@ func (c *Changes) RemoveSnippet(coll uint32, d *snippet.Document, number uint64)
 // change afterwards.
 func (c *Changes) Put(coll uint32, d, before *snippet.Document) {
 	same := before != nil && before.CreatedMs == d.CreatedMs && before.UpdatedMs == d.UpdatedMs &&
-		before.ExpiresMs == d.ExpiresMs && string(before.Metadata) == string(d.Metadata)
+		before.RenewedMs == d.RenewedMs && before.ExpiresMs == d.ExpiresMs && string(before.Metadata) == string(d.Metadata)
 	c.documents = append(c.documents, documentChange{coll: coll, document: *d, same: same, snippets: len(c.snippets)})
 }
 

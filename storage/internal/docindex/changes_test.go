@@ -17,6 +17,7 @@ func TestAChangeOfOneFieldReachesTheIndex(t *testing.T) {
 	}{
 		{"created", func(d *snippet.Document) { d.CreatedMs = 20 }, snippet.Selector{Created: since}},
 		{"updated", func(d *snippet.Document) { d.UpdatedMs = 20 }, snippet.Selector{Updated: since}},
+		{"renewed", func(d *snippet.Document) { d.RenewedMs = 20 }, snippet.Selector{Written: since}},
 		{"expiry", func(d *snippet.Document) { d.ExpiresMs = 20 }, snippet.Selector{NowMs: 15}},
 		{"metadata", func(d *snippet.Document) { d.Metadata = []byte(`{"n":2}`) },
 			snippet.Selector{Filter: parseFilter(t, `{"n":2}`)}},

@@ -72,6 +72,11 @@ func (s *Snapshot) inPeriods(rows []uint32, selector *snippet.Selector) []uint32
 	if selector.Updated.Bounded() {
 		rows = slices.DeleteFunc(rows, func(row uint32) bool { return !selector.Updated.Has(s.updated[row]) })
 	}
+	if selector.Written.Bounded() {
+		rows = slices.DeleteFunc(rows, func(row uint32) bool {
+			return !selector.Written.HasEither(s.created[row], s.renewed[row])
+		})
+	}
 	if s.firstExpiry != 0 && s.firstExpiry <= selector.NowMs {
 		rows = slices.DeleteFunc(rows, func(row uint32) bool {
 			return s.expires[row] != 0 && s.expires[row] <= selector.NowMs

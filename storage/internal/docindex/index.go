@@ -40,10 +40,11 @@ type index struct {
 // without the lock.
 type columns struct {
 	// These have an element for each row. born is the index of the commit that made the row, and never decreases.
-	born, ordinals            []uint64
-	created, updated, expires []int64
-	snippets                  []span
-	entryEnds                 []uint32
+	born, ordinals   []uint64
+	created, updated []int64
+	renewed, expires []int64
+	snippets         []span
+	entryEnds        []uint32
 	// entries has the terms of all rows, row after row. The first term of a row is its id.
 	entries []uint32
 	// spanLists has the snippets of the rows whose numbers are not consecutive.
@@ -100,7 +101,7 @@ const (
 	bytesPerIndex      = 1024
 	bytesPerField      = 120
 	bytesPerDictionary = 16 // an entry of index.dictionary, with the free slots of the map
-	bytesPerRow        = 5*8 + int64(unsafe.Sizeof(span(0))) + 4
+	bytesPerRow        = 6*8 + int64(unsafe.Sizeof(span(0))) + 4
 	bytesPerEntry      = 4 + 4 // in columns.entries and in a posting list
 )
 
@@ -186,6 +187,7 @@ func (x *index) appendRow(d *snippet.Document, snippets span, at uint64) {
 	x.ordinals = append(x.ordinals, d.FirstOrdinal())
 	x.created = append(x.created, d.CreatedMs)
 	x.updated = append(x.updated, d.UpdatedMs)
+	x.renewed = append(x.renewed, d.RenewedMs)
 	x.expires = append(x.expires, d.ExpiresMs)
 	if d.ExpiresMs != 0 && (x.firstExpiry == 0 || d.ExpiresMs < x.firstExpiry) {
 		x.firstExpiry = d.ExpiresMs

@@ -1,0 +1,63 @@
+package fsm
+
+import (
+	"testing"
+
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+func TestOnlyAPutOfAnotherTextRenewsADocument(t *testing.T) {
+	const created, renewed, now = t0 - 100, t0 + 10, t0 + 20
+	put := func(createdMs, renewedMs int64, snippets ...*command.SnippetInput) *command.Mutation {
+		m := putDoc("d", snippets...)
+		if m.GetPutDocument().RenewedMs = renewedMs; createdMs != 0 {
+			m.GetPutDocument().CreatedMs = &createdMs
+		}
+		return m
+	}
+	a, b, c := text("a"), text("b"), text("c")
+	m := newMachine(t)
+	m.one(setLevel(command.RenewalLevel - 1))
+	m.must(put(created, 0, a))
+	m.must(put(0, 0, b))
+	if d, _ := m.document("c", "d"); d.RenewedMs != 0 {
+		t.Fatalf("renewed below the format level: %+v", d)
+	}
+	m.one(setLevel(command.RenewalLevel))
+	m.one(stageChunk(7, 0, a, b))
+	m.one(stageChunk(8, 0, a, c))
+	for _, test := range []struct {
+		name  string
+		write *command.Command
+		want  int64
+	}{
+		{"another text", mutation(put(0, 0, a, c)), now},
+		{"another order", mutation(put(0, 0, b, a)), now},
+		{"a snippet more", mutation(put(0, 0, a, b, c)), now},
+		{"a snippet less", mutation(put(0, 0, a)), now},
+		{"another text in a batch", batchOf(putDoc("x"), put(0, 0, c)), now},
+		{"the same text in chunks", mutation(fromChunks(7, 1, put(0, 0))), renewed},
+		{"another text in chunks", mutation(fromChunks(8, 1, put(0, 0))), now},
+		{"a snippet with another text", mutation(putSnip("d", 1, c)), now},
+		{"the same text with a vector", mutation(put(0, 0, embedded("a", 2), b)), renewed},
+		{"the same text and time of creation", mutation(put(created, 0, a, b)), renewed},
+		{"a snippet with the same text", mutation(putSnip("d", 1, b)), renewed},
+		{"a snippet at the end", mutation(putSnip("d", 2, c)), renewed},
+		{"an append", mutation(appendSnips("d", c)), renewed},
+		{"a patch", mutation(patchDoc("d", "title", `{"a":1}`)), renewed},
+		{"a patch of a text", mutation(patchSnip(&command.PatchSnippet{Id: "d", Content: new("c")})), renewed},
+		{"another text with a time of creation", mutation(put(created, 0, c)), created},
+		{"another time of creation", mutation(put(created+1, 0, a, b)), created + 1},
+		{"a line of an export", mutation(put(created, created+5, c)), created + 5},
+		{"a deletion and a creation", batchOf(deleteDoc("d"), put(created, 0, a, b)), created},
+	} {
+		m.must(deleteDoc("d"))
+		m.must(put(created, 0, c))
+		m.one(at(renewed, mutation(put(0, 0, a, b))))
+		r := m.one(at(now, test.write))
+		if d, _ := m.document("c", "d"); d.WrittenMs() != test.want || d.CreatedMs > created+1 {
+			t.Errorf("%s: %s\nthe document is %+v, want it written at %d", test.name, show(r), d, test.want)
+		}
+	}
+	m.verified()
+}
