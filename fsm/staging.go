@@ -17,12 +17,12 @@ import (
 // A document that is larger than a log entry is staged: its snippets arrive in chunks, which are system rows that no
 // reader sees. One put then assembles them, so it is checked and applied like any other put, in one entry.
 //
-// The chunks belong to no collection or slot, and may be discarded at any time. The put then gets CHUNKS_NEEDED, and its
-// router (package cluster/shards) stages them again.
+// The chunks belong to no collection or slot, and may be discarded at any time. The put then gets CHUNKS_NEEDED, and
+// its router (package cluster/shards) stages them again.
 
 const (
 	stagingKey  = "staging" // command.StagingArea; absent if nothing is staged
-	chunkPrefix = "chunk/"  // + the document's staging id (8 bytes) and the chunk's number (4 bytes): command.StageChunk
+	chunkPrefix = "chunk/"  // + the staging id (8 bytes) and the chunk's number (4 bytes): command.StageChunk
 )
 
 func chunkKey(id uint64, number uint32) string {
@@ -118,7 +118,8 @@ func (x *execution) beginStaging(
 func (c *change) assemble(doc *snippet.Document, in *command.PutDocument) (*command.PutDocument, error) {
 	// A prepared part must not depend on rows that may expire before Finish (invariant X3).
 	if !c.single || len(in.GetSnippets()) > 0 {
-		return nil, refuse(command.Outcome_INVALID, "a put with staged chunks has no other snippets, and is not in a batch")
+		return nil, refuse(command.Outcome_INVALID,
+			"a put with staged chunks has no other snippets, and is not in a batch")
 	}
 	list, err := c.stagedDocuments()
 	if err != nil {

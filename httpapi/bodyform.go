@@ -50,7 +50,8 @@ func (x *exchange) readInput() (err error) {
 		return err
 	}
 	if x.route.Body.hasTooManyTokens(x.body) {
-		return apierr.New(wire.CodeInvalidJSON, "", "the body has more than %d JSON tokens: shorten its lists", maxTokens)
+		return apierr.New(wire.CodeInvalidJSON, "", "the body has more than %d JSON tokens: shorten its lists",
+			maxTokens)
 	}
 	if x.route.BodyForm == nil {
 		return nil
@@ -74,7 +75,8 @@ func (b *body) hasTooManyTokens(text []byte) bool {
 	if b.File || b.Usual == 0 || int64(len(text)) <= b.Usual {
 		return false
 	}
-	d := jsontext.NewDecoder(bytes.NewBuffer(bytes.TrimPrefix(text, []byte("\uFEFF"))), jsontext.AllowDuplicateNames(true))
+	d := jsontext.NewDecoder(bytes.NewBuffer(bytes.TrimPrefix(text, []byte("\uFEFF"))),
+		jsontext.AllowDuplicateNames(true))
 	for tokens, inSnippets := 0, false; tokens <= maxTokens; {
 		token, err := d.ReadToken()
 		if err != nil { // the end, or an error that decoding reports

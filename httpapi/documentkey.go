@@ -40,7 +40,8 @@ func (c *call) exportStart(owner snippet.Owner) (key snippet.Key, err error) {
 	}
 	if !c.params.Has(wire.ParamAfter) {
 		if !after.IsZero() {
-			return "", apierr.Param(wire.ParamAfterOwnerType, "needs %s, the id of that owner's document", wire.ParamAfter)
+			return "", apierr.Param(wire.ParamAfterOwnerType,
+				"needs %s, the id of that owner's document", wire.ParamAfter)
 		}
 		return "", nil
 	}

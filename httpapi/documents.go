@@ -103,8 +103,9 @@ func (c *call) deleteSelected() (*command.Result, error) {
 		return nil, err
 	}
 	if c.params.Has(wire.ParamFilter) && q.Filter.Everything() { // probably an unset variable in the client
-		return nil, apierr.New(wire.CodeInvalidParameter, wire.ParamFilter, "the filter is empty or excludes no document, "+
-			"so nothing was deleted; to delete all documents, delete the collection")
+		return nil, apierr.New(wire.CodeInvalidParameter, wire.ParamFilter,
+			"the filter is empty or excludes no document, "+
+				"so nothing was deleted; to delete all documents, delete the collection")
 	}
 	switch {
 	case q.Filter != nil || q.UpdatedSince != nil || q.UpdatedBefore != nil:

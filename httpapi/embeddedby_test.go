@@ -109,7 +109,8 @@ func TestAReturningVectorMeetsTheCollectionAsItIsThen(t *testing.T) {
 	n.want(t, 201, nil, "PUT", notes+"/docs/d", ofB)
 	check("a new collection gets the default embedder", "none")
 	n.want(t, 200, nil, "POST", notes+"/batch",
-		`{"operations":[{"op":"put_collection","collection":{"embedder":"b"}},{"op":"put_doc","id":"d","doc":`+ofB+`}]}`)
+		`{"operations":[{"op":"put_collection","collection":{"embedder":"b"}},`+
+			`{"op":"put_doc","id":"d","doc":`+ofB+`}]}`)
 	check("a batch changes the embedder first", "embedder")
 	n.want(t, 409, nil, "PUT", notes, `{"embedder":"a"}`)
 	n.want(t, 200, nil, "PATCH", notes+"/docs/d", `{"title":"new"}`)
@@ -132,7 +133,8 @@ func TestAVectorComesBackDuringAnUpgrade(t *testing.T) {
 	}
 	for _, tt := range [][3]string{{"a", "embedder", "none"}, {"", "embedder", "client"}, {"a", "client", "client"}} {
 		n.want(t, 201, nil, "PUT", notes, fmt.Sprintf(`{"embedder":%q}`, tt[0]))
-		n.want(t, 201, nil, "PUT", notes+"/docs/d", exportedLine(`"vector":[1,0,0],"model":"a","embedded_by":"`+tt[1]+`"`))
+		n.want(t, 201, nil, "PUT", notes+"/docs/d",
+			exportedLine(`"vector":[1,0,0],"model":"a","embedded_by":"`+tt[1]+`"`))
 		if got := n.vectorOf(t); got != tt[2] {
 			t.Errorf("%v: the vector is %s", tt, got)
 		}

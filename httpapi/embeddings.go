@@ -64,7 +64,8 @@ func (c *call) rawEmbeddings() (*command.Mutation, error) {
 	for index := range count {
 		in := &command.EmbeddingInput{Index: uint32(index)}
 		vector := c.body[index*size : (index+1)*size]
-		if err := c.write.Build.RawVector(fmt.Sprintf("vectors[%d]", index), vector, &in.Vector, &put.Metric); err != nil {
+		field := fmt.Sprintf("vectors[%d]", index)
+		if err := c.write.Build.RawVector(field, vector, &in.Vector, &put.Metric); err != nil {
 			return nil, err
 		}
 		put.Embeddings = append(put.Embeddings, in)

@@ -45,7 +45,8 @@ func (n *sharedNode) stall(t *testing.T, token, method, path, contentType string
 // request sends a small request, and checks its status.
 func (n *sharedNode) request(t *testing.T, status int, token, method, path, contentType, body string) {
 	t.Helper()
-	n.want(t, status, nil, method, "/v1/collections/notes"+path, body, append(n.as(token), "Content-Type", contentType)...)
+	n.want(t, status, nil, method, "/v1/collections/notes"+path, body,
+		append(n.as(token), "Content-Type", contentType)...)
 }
 
 func TestSlowRequestsOfOneOwnerLockNobodyOut(t *testing.T) {
@@ -65,7 +66,8 @@ func TestSlowRequestsOfOneOwnerLockNobodyOut(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			n := startShared(t, func(o *settings) { o.ReadConcurrency, o.WriteConcurrency, o.BodyMemory = 8, 8, 16<<20 })
+			n := startShared(t,
+				func(o *settings) { o.ReadConcurrency, o.WriteConcurrency, o.BodyMemory = 8, 8, 16<<20 })
 			for range row.count {
 				n.stall(t, n.busy, row.method, row.path, row.contentType, row.size)
 			}
@@ -76,8 +78,10 @@ func TestSlowRequestsOfOneOwnerLockNobodyOut(t *testing.T) {
 				return served == row.count && strings.Contains(metrics, memory)
 			})
 			n.request(t, 503, n.busy, row.method, row.path, row.contentType, row.body)
-			n.request(t, 200, rootToken, row.method, strings.Replace(row.path, "a.txt", "b.txt", 1), row.contentType, row.body)
-			n.request(t, 200, n.other, row.method, strings.Replace(row.path, "a.txt", "c.txt", 1), row.contentType, row.body)
+			n.request(t, 200, rootToken, row.method, strings.Replace(row.path, "a.txt", "b.txt", 1), row.contentType,
+				row.body)
+			n.request(t, 200, n.other, row.method, strings.Replace(row.path, "a.txt", "c.txt", 1), row.contentType,
+				row.body)
 		})
 	}
 }
@@ -120,9 +124,13 @@ func TestAnImportDoesNotWaitForAllLinesOfAnotherOwner(t *testing.T) {
 	var imports sync.WaitGroup
 	start := func(token, id string, waiting int) {
 		imports.Go(func() {
-			n.request(t, 200, token, "POST", "/import", wire.TypeNDJSON, fmt.Sprintf("{\"id\":\"%s1\"}\n{\"id\":\"%[1]s2\"}", id))
+			n.request(t, 200, token, "POST", "/import", wire.TypeNDJSON,
+				fmt.Sprintf("{\"id\":\"%s1\"}\n{\"id\":\"%[1]s2\"}", id))
 		})
-		waitFor(t, "the lines", func() bool { held, w := n.server.imported.Load(); return held == window && w == waiting })
+		waitFor(t, "the lines", func() bool {
+			held, w := n.server.imported.Load()
+			return held == window && w == waiting
+		})
 	}
 	start(n.busy, "a", 0)
 	start(n.busy, "b", 2)

@@ -51,7 +51,8 @@ func TestAShorterTableLeavesStaleRowsUntilItIsSynced(t *testing.T) {
 			t.Errorf("%s: %+v", ids, got)
 		}
 		n.wantIDs(t, "faq.csv:1 faq.csv:2 faq.csv:3 faq.csv:9 faq.csv:notes")
-		if got = n.upload(t, faq+"&sync=true", table("two")); got.Stale != 0 || got.Deleted != 2 || len(got.Notes) != 0 {
+		if got = n.upload(t, faq+"&sync=true", table("two")); got.Stale != 0 || got.Deleted != 2 ||
+			len(got.Notes) != 0 {
 			t.Errorf("%s, with sync: %+v", ids, got)
 		}
 		n.wantIDs(t, "faq.csv:1 faq.csv:9 faq.csv:notes")
@@ -115,7 +116,8 @@ func TestAnUploadAtAQuotaStopsProposingNewRows(t *testing.T) {
 			t.Errorf("%s: the upload took %d log entries", quota, entries)
 		}
 		last := got.Failures[len(got.Failures)-1]
-		if got.Documents+got.Failed != 3000 || got.Documents != n.documentCount(t) || last.Code != wire.CodeQuotaExceeded {
+		if got.Documents+got.Failed != 3000 || got.Documents != n.documentCount(t) ||
+			last.Code != wire.CodeQuotaExceeded {
 			t.Errorf("%s: %d stored and %d failed, the last listed with %+v", quota, got.Documents, got.Failed, last)
 		}
 		if texts := n.contents(t, "r2999"); !slices.Equal(texts, []string{"The text of row 2999"}) {
@@ -142,7 +144,8 @@ func TestOneLargeDocumentBeyondAQuotaDoesNotKeepOutSmallOnes(t *testing.T) {
 	const file = "name=a.ndjson&owner_type=user&owner_id=ann"
 	n.upload(t, file, `{"id":"book","text":"old"}`)
 	got := n.upload(t, file, fmt.Sprintf(`{"id":"book","text":%q}`+"\n"+`{"id":"note","text":"x"}`, longText(9000)))
-	if got.Failed != 1 || !slices.Equal(got.IDs, []string{"note"}) || !slices.Equal(n.contents(t, "book"), []string{"old"}) {
+	if got.Failed != 1 || !slices.Equal(got.IDs, []string{"note"}) ||
+		!slices.Equal(n.contents(t, "book"), []string{"old"}) {
 		t.Errorf("%+v", got)
 	}
 }
@@ -163,7 +166,8 @@ func TestAReplayOfARefusedLongTextIsRefusedToo(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"`+wire.IDsPerOwner+`","quota":{"bytes":1000}}`)
 	for range 2 {
-		n.want(t, 403, nil, "POST", filesPath+"?name=b.md&owner_type=user&owner_id=ann", strings.Repeat("# a\nb\n", 10_001),
+		n.want(t, 403, nil, "POST", filesPath+"?name=b.md&owner_type=user&owner_id=ann",
+			strings.Repeat("# a\nb\n", 10_001),
 			wire.HeaderIdempotencyKey, "k", wire.HeaderTimeout, "1m")
 		n.wantIDs(t, "")
 	}
@@ -226,7 +230,8 @@ func TestAQuotaLeavesAllPartsOfALongTextAsTheyAre(t *testing.T) {
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"quota":{"bytes":100000}}`)
 	n.upload(t, file, twoParts("old", "old"))
 	p := n.want(t, 403, nil, "POST", filesPath+"?"+file, twoParts("far too long now", "new")).problem(t)
-	if end := n.contents(t, "b.md%232"); p.Outcome != "not_applied" || p.Quota == nil || !strings.HasSuffix(end[0], "old") {
+	if end := n.contents(t, "b.md%232"); p.Outcome != "not_applied" || p.Quota == nil ||
+		!strings.HasSuffix(end[0], "old") {
 		t.Errorf("the text ends with %q after %+v", end, p)
 	}
 	if got := n.upload(t, file, twoParts("fits", "new")); got.Documents != 2 {

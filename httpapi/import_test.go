@@ -229,7 +229,10 @@ func TestImportBackpressure(t *testing.T) {
 		}
 	}
 	// After a while the server disconnects the client.
-	waitFor(t, "the end of the import", func() bool { served, _ := n.server.gates[classBulk].Load(); return served == 0 })
+	waitFor(t, "the end of the import", func() bool {
+		served, _ := n.server.gates[classBulk].Load()
+		return served == 0
+	})
 }
 
 func TestImportOfALineThatIsLongerThanTheWindow(t *testing.T) {

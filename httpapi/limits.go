@@ -32,7 +32,9 @@ func (s *service) defaultQuota() *command.Quota {
 }
 
 func renderLimits(rules []*command.RateLimit, quota *command.Quota) wire.Limits {
-	out := wire.Limits{RateLimits: []wire.RateLimit{}, DefaultQuota: renderQuota(quota.GetDocuments(), quota.GetBytes())}
+	out := wire.Limits{
+		RateLimits: []wire.RateLimit{}, DefaultQuota: renderQuota(quota.GetDocuments(), quota.GetBytes()),
+	}
 	for _, r := range rules {
 		out.RateLimits = append(out.RateLimits, wire.RateLimit{
 			Scope:           r.GetScope(),
@@ -70,7 +72,8 @@ func putLimits(c *call) (*reply, error) {
 	if set.GetKeepRateLimits() {
 		rules = c.s.backend.Limits()
 	}
-	return &reply{status: http.StatusOK, body: renderLimits(rules, cmp.Or(set.GetDefaultQuota(), c.s.defaultQuota()))}, nil
+	quota := cmp.Or(set.GetDefaultQuota(), c.s.defaultQuota())
+	return &reply{status: http.StatusOK, body: renderLimits(rules, quota)}, nil
 }
 
 func checkRateLimits(rules []wire.RateLimit) (*command.SetLimits, error) {

@@ -88,7 +88,8 @@ func (c *call) ids(with ...string) (_ []string, err error) {
 	}
 	given := c.params[wire.ParamID]
 	if len(given) > snippet.MaxPage {
-		return nil, apierr.Param(wire.ParamID, "may be given %d times, it is given %d times", snippet.MaxPage, len(given))
+		return nil, apierr.Param(wire.ParamID,
+			"may be given %d times, it is given %d times", snippet.MaxPage, len(given))
 	}
 	known := make(map[string]bool, len(given))
 	ids := make([]string, 0, len(given))

@@ -74,7 +74,8 @@ func (x *exchange) parseQuery() (err error) {
 				strings.Join(slices.Sorted(slices.Values(append(x.route.kindParams(), x.route.Params...))), ", "))
 		}
 		if len(list) > 1 && !strings.HasSuffix(name, "[]") && name != wire.ParamID {
-			return apierr.New(wire.CodeInvalidParameter, name, "the parameter %.100q is given %d times", name, len(list))
+			return apierr.New(wire.CodeInvalidParameter, name, "the parameter %.100q is given %d times", name,
+				len(list))
 		}
 		if err := x.query.set(name, list[0]); err != nil {
 			return err

@@ -172,7 +172,8 @@ func TestEveryWayToCreateACollectionGetsTheDefaultQuota(t *testing.T) {
 		want := wire.Quota{Documents: 1, Bytes: 1000}
 		n.want(t, 200, nil, "PUT", limits, `{"rate_limits":[`+rate+`]}`, root...)
 		for _, r := range [][2]string{
-			{"PUT", `{"default_quota":{"documents":1,"bytes":1000}}`}, {"PUT", `{"rate_limits":[` + rate + `]}`}, {"GET"},
+			{"PUT", `{"default_quota":{"documents":1,"bytes":1000}}`}, {"PUT", `{"rate_limits":[` + rate + `]}`},
+			{"GET"},
 		} {
 			var got wire.Limits
 			n.want(t, 200, &got, r[0], limits, r[1], root...)

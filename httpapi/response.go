@@ -24,7 +24,8 @@ func (x *exchange) respond(rep *reply) {
 	h := x.g.Writer.Header()
 	if rep.etag != 0 {
 		tag := wire.ETag(rep.etag)
-		if rep.status == http.StatusNotModified && strings.Contains(x.headers("If-None-Match"), transport.PackedTag(tag)) {
+		if rep.status == http.StatusNotModified &&
+			strings.Contains(x.headers("If-None-Match"), transport.PackedTag(tag)) {
 			tag = transport.PackedTag(tag) // the client has the zipped response
 		}
 		h.Set("ETag", tag)

@@ -107,7 +107,9 @@ var (
 	smallJSON    = body{Types: []string{wire.TypeJSON}, Max: maxAdminBody}
 	optionalJSON = body{Types: []string{wire.TypeJSON}, Max: maxAdminBody, Optional: true}
 	commandJSON  = body{Types: []string{wire.TypeJSON}, Max: maxCommandBody}
-	documentJSON = body{Types: []string{wire.TypeJSON}, Max: transport.MaxFileBytes, Usual: maxCommandBody, Vectors: true}
+	documentJSON = body{
+		Types: []string{wire.TypeJSON}, Max: transport.MaxFileBytes, Usual: maxCommandBody, Vectors: true,
+	}
 	searchJSON   = body{Types: []string{wire.TypeJSON}, Max: maxSearchBody, Usual: usualSearchBody}
 	jsonOrVector = body{Types: []string{wire.TypeJSON, wire.TypeVector}, Max: maxCommandBody}
 	importLines  = body{Types: []string{wire.TypeNDJSON}, Max: maxImportLine}

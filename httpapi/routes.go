@@ -19,15 +19,18 @@ var routes = []route{
 	{Method: "POST", Path: "/v1/collections/:collection/reembed", Kind: byProposal, Class: classWrite, Role: roleWrite, Whole: true, Serve: reembedCollection, Body: optionalJSON, Conditional: true},
 
 	{Method: "GET", Path: "/v1/collections/:collection/docs", Kind: onAnyNode, Class: classRead, Role: roleRead, Read: listDocuments, Params: listParams},
-	{Method: "POST", Path: "/v1/collections/:collection/docs", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: createDocument, Body: documentJSON, Params: waitParams, Creates: true},
+	{Method: "POST", Path: "/v1/collections/:collection/docs", Kind: byProposal, Class: classWrite, Role: roleWrite,
+		Serve: createDocument, Body: documentJSON, Params: waitParams, Creates: true},
 	{Method: "DELETE", Path: "/v1/collections/:collection/docs", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: deleteDocuments, Params: deleteParams},
 	{Method: "PATCH", Path: "/v1/collections/:collection/docs", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: patchDocuments, Body: commandJSON, Params: filterParams},
 	{Method: "GET", Path: "/v1/collections/:collection/count", Kind: onAnyNode, Class: classRead, Role: roleRead, Read: countDocuments, Params: countParams},
 	{Method: "GET", Path: "/v1/collections/:collection/usage", Kind: onAnyNode, Class: classRead, Role: roleRead,
 		Read: getUsage, Params: usageParams},
 	{Method: "GET", Path: "/v1/collections/:collection/docs/:id", Kind: onAnyNode, Class: classRead, Role: roleRead, Read: getDocument, Params: vectorParams},
-	{Method: "PUT", Path: "/v1/collections/:collection/docs/:id", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: putDocument, Body: documentJSON, Params: waitParams, Conditional: true},
-	{Method: "PATCH", Path: "/v1/collections/:collection/docs/:id", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: patchDocument, Body: commandJSON, Params: waitParams, Conditional: true},
+	{Method: "PUT", Path: "/v1/collections/:collection/docs/:id", Kind: byProposal, Class: classWrite, Role: roleWrite,
+		Serve: putDocument, Body: documentJSON, Params: waitParams, Conditional: true},
+	{Method: "PATCH", Path: "/v1/collections/:collection/docs/:id", Kind: byProposal, Class: classWrite,
+		Role: roleWrite, Serve: patchDocument, Body: commandJSON, Params: waitParams, Conditional: true},
 	{Method: "DELETE", Path: "/v1/collections/:collection/docs/:id", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: deleteDocument, Conditional: true},
 	{Method: "PUT", Path: "/v1/collections/:collection/docs/:id/embeddings", Kind: byProposal, Class: classWrite, Role: roleWrite, Serve: putEmbeddings, Body: jsonOrVector, Conditional: true,
 		Params: []string{wire.ParamModel, wire.ParamDimension}},
@@ -106,13 +109,15 @@ var (
 func refuseRoute(c *call) (*reply, error) {
 	path := c.g.Request.URL.Path
 	if strings.HasPrefix(path+"/", pathJulep+"/") {
-		return nil, apierr.New(wire.CodeRouteNotFound, "", "snipdb serves the documents of Julep's API and not %.200q: "+
-			"for agents, users, sessions and tasks, make a second client that has Julep's own base URL", path)
+		return nil, apierr.New(wire.CodeRouteNotFound, "",
+			"snipdb serves the documents of Julep's API and not %.200q: "+
+				"for agents, users, sessions and tasks, make a second client that has Julep's own base URL", path)
 	}
 	docs, id, ok := strings.Cut(path, "/docs/")
 	if ok && strings.HasPrefix(docs, "/v1/collections/") && strings.Contains(id, "/") {
-		return nil, apierr.New(wire.CodeRouteNotFound, "", "there is no route %.200q; if %.200q is the id of a document, "+
-			"write it as %.300s, because a slash in an id is %%2F", path, id, url.PathEscape(id))
+		return nil, apierr.New(wire.CodeRouteNotFound, "",
+			"there is no route %.200q; if %.200q is the id of a document, "+
+				"write it as %.300s, because a slash in an id is %%2F", path, id, url.PathEscape(id))
 	}
 	return nil, apierr.New(wire.CodeRouteNotFound, "", "there is no route %.200q; see /openapi.json", path)
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // A put that is larger than a log entry is routed like any other, but without its snippets. A shard that would apply it
-// returns CHUNKS_NEEDED. The router then stages the snippets in that shard, and repeats the put with a reference to them.
-// So a put that is redirected, replayed or fails its condition never sends its snippets.
+// returns CHUNKS_NEEDED. The router then stages the snippets in that shard, and repeats the put with a reference to
+// them. So a put that is redirected, replayed or fails its condition never sends its snippets.
 
 // placeBytes is the most that routing adds to a command, as command.Place.
 const placeBytes = 64

@@ -20,7 +20,8 @@ func largePut(id, version, owner string) *command.Mutation {
 	m.GetPutDocument().Snippets = nil
 	for i := range 6 {
 		content := fmt.Sprint(version, " ", i, strings.Repeat(" ", 400<<10))
-		m.GetPutDocument().Snippets = append(m.GetPutDocument().Snippets, put(id, content, "").GetPutDocument().Snippets...)
+		m.GetPutDocument().Snippets = append(m.GetPutDocument().Snippets,
+			put(id, content, "").GetPutDocument().Snippets...)
 	}
 	return m
 }
@@ -84,7 +85,8 @@ func TestALargePutSendsItsChunksOnceAndOnlyIfNeeded(t *testing.T) {
 		text      string
 		chunks    int // so far
 	}{
-		{"it needs a collection and an id index entry", "1", largePut(id, "one", owner), command.Outcome_CREATED, "one", 6},
+		{"it needs a collection and an id index entry", "1", largePut(id, "one", owner),
+			command.Outcome_CREATED, "one", 6},
 		{"it is redirected to its owner's shard", "2", largePut(id, "two", ""), command.Outcome_UPDATED, "two", 12},
 		{"it is replayed", "1", largePut(id, "one", owner), command.Outcome_CREATED, "two", 12},
 		{"it fails its condition", "3", stale, command.Outcome_REVISION_MISMATCH, "two", 12},
@@ -97,7 +99,8 @@ func TestALargePutSendsItsChunksOnceAndOnlyIfNeeded(t *testing.T) {
 			t.Errorf("%s: the document begins with %.10q, want %q", step.what, got, step.text)
 		}
 		if got := loggedChunks(all...); got != step.chunks || len(step.put.GetPutDocument().GetSnippets()) != 6 {
-			t.Errorf("%s: %d chunks are logged, want %d; or the caller's command has changed", step.what, got, step.chunks)
+			t.Errorf("%s: %d chunks are logged, want %d; or the caller's command has changed", step.what, got,
+				step.chunks)
 		}
 	}
 	awaitNoChunks(t, all...)

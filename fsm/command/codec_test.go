@@ -146,7 +146,8 @@ func level7Commands() []*Command {
 	in := &SnippetInput{Content: "text", ContentHash: bytes.Repeat([]byte{0xab}, 32)}
 	put := &PutDocument{Id: "d", Staged: &StagedChunks{Id: 9, Count: 2, TextBytes: 4}, RenewedMs: 3}
 	return []*Command{
-		{Op: &Command_StageChunk{StageChunk: &StageChunk{Id: 9, Number: 1, TotalBytes: 80, Snippets: []*SnippetInput{in}}}},
+		{Op: &Command_StageChunk{StageChunk: &StageChunk{Id: 9, Number: 1, TotalBytes: 80,
+			Snippets: []*SnippetInput{in}}}},
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_PutDocument{PutDocument: put}}}},
 		{Op: &Command_DiscardChunks{DiscardChunks: &DiscardChunks{Id: 9, UpToIndex: 5}}},
 		{Op: &Command_Mutation{Mutation: &Mutation{Collection: "c", Op: &Mutation_PutSnippet{PutSnippet: &PutSnippet{

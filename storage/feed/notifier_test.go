@@ -53,7 +53,8 @@ func TestACancelledSubscriberIsForgotten(t *testing.T) {
 	n.Record(1, SlotsLeave)
 	n.Record(2, SlotsLeave) // must not block on the full channel
 	if len(gone) != 0 || len(stays) != 1 || !n.Watched() {
-		t.Errorf("the cancelled subscriber has %d wake-ups, the other %d; Watched is %v", len(gone), len(stays), n.Watched())
+		t.Errorf("the cancelled subscriber has %d wake-ups, the other %d; Watched is %v", len(gone), len(stays),
+			n.Watched())
 	}
 	if cancel(); n.Watched() {
 		t.Error("subscribers are left after all have cancelled")

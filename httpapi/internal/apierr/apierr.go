@@ -90,8 +90,9 @@ var sentinels = []struct {
 	{contract.ErrToken, wire.CodeUnauthorized, "the token was revoked or has expired, or the cluster now needs one"},
 	// Before ErrLevel: until an upgrade is finished, a large document gets the response that clients know.
 	{contract.ErrTooLarge, wire.CodeDocumentTooLarge,
-		"a put of one document has at most 64 MiB as stored; any other write has at most 2 MiB, and so has every write " +
-			"until all nodes are upgraded. Write less at once, or send the documents to /import, one a line"},
+		"a put of one document has at most 64 MiB as stored; any other write has at most 2 MiB, " +
+			"and so has every write until all nodes are upgraded. Write less at once, " +
+			"or send the documents to /import, one a line"},
 	{command.ErrLevel, wire.CodeNotReady, command.ErrLevel.Error()},
 	{contract.ErrNotReady, wire.CodeNotReady, "this node is starting, restoring, or not a member yet; ask another node"},
 	{contract.ErrOldRelease, wire.CodeNotReady,
@@ -236,7 +237,8 @@ func Refusal(r *command.Result, batch bool) error {
 	if e.CurrentRevision != 0 && e.CurrentRevision == r.GetIndex() {
 		// An earlier operation of the batch made that revision, and was undone with it.
 		e.CurrentRevision = 0
-		e.Detail = "an earlier operation of the same batch changed it, so the condition does not hold; nothing was applied"
+		e.Detail = "an earlier operation of the same batch changed it, so the condition does not hold; " +
+			"nothing was applied"
 	}
 	if r.GetOutcome() != command.Outcome_KEY_REUSED { // that is about the whole batch
 		operation := int(r.GetFailedOperation())

@@ -29,7 +29,8 @@ type Response interface {
 	// Open writes an object without its closing brace.
 	Open(head any) error
 	// List adds a field to an open object: a list with an item for each snippet, which render appends.
-	List(name string, d *snippet.Document, withVectors bool, render func([]byte, *snippet.Snippet) ([]byte, error)) error
+	List(name string, d *snippet.Document, withVectors bool,
+		render func([]byte, *snippet.Snippet) ([]byte, error)) error
 }
 
 // doc is a document without its texts and vectors.

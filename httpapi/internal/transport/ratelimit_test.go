@@ -32,7 +32,8 @@ func TestRateLimits(t *testing.T) {
 	check := func(collection, token string, ok bool) {
 		t.Helper()
 		// A new slice each time: it must not reset the allowances.
-		if err := r.admit(append([]*command.RateLimit{}, rules...), single(collection, token), true); (err == nil) != ok {
+		err := r.admit(append([]*command.RateLimit{}, rules...), single(collection, token), true)
+		if (err == nil) != ok {
 			t.Errorf("%s %s: %v", collection, token, err)
 		}
 	}

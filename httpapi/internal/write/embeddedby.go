@@ -57,7 +57,9 @@ func (b *Builder) noteProvenance(path string, in *wire.SnippetInput, s *command.
 		return b.wrong(field, "is embedder, so the vector needs the model with which it was read")
 	case hasVector:
 		last := &b.vectors.slots[len(b.vectors.slots)-1]
-		last.provenance = provenance{snippet: s, model: in.Model, embeddedBy: in.EmbeddedBy, embeddedFrom: in.EmbeddedFrom}
+		last.provenance = provenance{
+			snippet: s, model: in.Model, embeddedBy: in.EmbeddedBy, embeddedFrom: in.EmbeddedFrom,
+		}
 	}
 	return nil
 }

@@ -121,7 +121,8 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 			metricRetried, state = true, contract.Consistency{Level: contract.Session, MinIndex: result.GetIndex()}
 		case err == nil && outcome == command.Outcome_IDS_CONFLICT && !idsRetried:
 			idsRetried, perOwner = true, !perOwner
-		case errors.Is(err, command.ErrLevel) && contract.Outcome(err) == contract.OutcomeNotApplied && p.marksVectors():
+		case errors.Is(err, command.ErrLevel) && contract.Outcome(err) == contract.OutcomeNotApplied &&
+			p.marksVectors():
 			mayMark = false
 		default:
 			return result, err

@@ -119,7 +119,9 @@ func (o *Operation) NewBuilder(ctx context.Context) *Builder {
 }
 
 // split returns the snippets for one text of a document.
-func (s *splitter) split(ctx context.Context, in *wire.DocumentInput, text string) (out []wire.SnippetInput, err error) {
+func (s *splitter) split(
+	ctx context.Context, in *wire.DocumentInput, text string,
+) (out []wire.SnippetInput, err error) {
 	if s.bytes += len(text); s.bytes > maxSplitBytes {
 		return nil, apierr.New(wire.CodeLimitExceeded, "", // not 413, after which clients would write it in parts
 			"one write splits at most %d MiB of text; send a longer text as a file, to POST …/files?name=",

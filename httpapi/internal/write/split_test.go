@@ -83,7 +83,8 @@ func TestSplittingEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	counted := 0
 	model := wordModel{perWord: 1, onCount: func() { counted++; cancel() }}
-	if _, err := model.split(ctx, "", strings.Repeat(sentences, 7)); !errors.Is(err, contract.ErrExpired) || counted != 1 {
+	if _, err := model.split(ctx, "", strings.Repeat(sentences, 7)); !errors.Is(err, contract.ErrExpired) ||
+		counted != 1 {
 		t.Errorf("%v, after %d snippets", err, counted)
 	}
 }

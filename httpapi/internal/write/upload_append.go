@@ -15,7 +15,8 @@ import (
 func (u *upload) putAndAppend(ctx context.Context, doc *importer.Document) error {
 	result, err := u.put(ctx, doc.First)
 	for i := 0; i < len(doc.Rest) && err == nil; i++ {
-		if result, err = u.appendGroup(ctx, doc, doc.Rest[i], result.GetDocument().GetRevision()); isDocumentFault(err) {
+		result, err = u.appendGroup(ctx, doc, doc.Rest[i], result.GetDocument().GetRevision())
+		if isDocumentFault(err) {
 			e := apierr.Translate(err)
 			err = apierr.New(e.Code, "", "only the beginning of the document is stored: %s", e.Detail)
 		}

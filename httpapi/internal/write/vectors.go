@@ -60,9 +60,10 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 					Code:      wire.CodeInvalidVector,
 					Field:     slot.field,
 					Operation: slot.operation,
-					Detail: fmt.Sprintf("%s has %d numbers if it is read as float32, but looks like %s, and would set the "+
-						"collection's dimension: send float32, little-endian; if it is right, create the collection with "+
-						"its dimension first", slot.field, got, other),
+					Detail: fmt.Sprintf(
+						"%s has %d numbers if it is read as float32, but looks like %s, and would set the "+
+							"collection's dimension: send float32, little-endian; if it is right, create the "+
+							"collection with its dimension first", slot.field, got, other),
 				}
 			}
 			dimension = got
@@ -72,7 +73,8 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 				Code:      wire.CodeDimensionMismatch,
 				Field:     slot.field,
 				Operation: slot.operation,
-				Detail:    fmt.Sprintf("%s has %d values, the collection's dimension is %d", slot.field, got, dimension),
+				Detail: fmt.Sprintf("%s has %d values, the collection's dimension is %d",
+					slot.field, got, dimension),
 			}
 		}
 		*slot.metric = string(metrics[slot.changes])

@@ -24,7 +24,8 @@ const (
 	floodReranker   = "cross-encoder/ms-marco-MiniLM-L6-v2"
 	floodCollection = "/v1/collections/memories"
 
-	// The other owner is measured for quietTime on the idle node, and for floodTime once the flood has run for rampTime.
+	// The other owner is measured for quietTime on the idle node, and for floodTime once the flood has run for
+	// rampTime.
 	quietTime, rampTime, floodTime = 15 * time.Second, 5 * time.Second, 45 * time.Second
 	// floodTimeout is that of every request but the uploads.
 	floodTimeout = "10s"
@@ -32,8 +33,8 @@ const (
 	floodPause = 200 * time.Millisecond
 )
 
-// BenchmarkFlood is `make bench-flood`. One owner floods a node with uploads, searches and reranked searches. It reports
-// the failures and latencies of another owner in the same collection, beside those on the idle node.
+// BenchmarkFlood is `make bench-flood`. One owner floods a node with uploads, searches and reranked searches. It
+// reports the failures and latencies of another owner in the same collection, beside those on the idle node.
 // SNIPDB_COMPARE_FLOOD is "snipdb" for this build, or the path of another.
 func BenchmarkFlood(b *testing.B) {
 	build := os.Getenv("SNIPDB_COMPARE_FLOOD")
@@ -151,7 +152,9 @@ func newFloodOwners(b *testing.B, n *proctest.Node) (flooder, other *floodOwner)
 func (o *floodOwner) text(bytes int) string { return bench.Text(o.seed, o.texts.Add(1), 0, bytes) }
 
 // do fails unless the status is 200 or 201. 202 means that the vectors came too late.
-func (o *floodOwner) do(ctx context.Context, method, path string, body any, header ...string) (*proctest.Answer, error) {
+func (o *floodOwner) do(
+	ctx context.Context, method, path string, body any, header ...string,
+) (*proctest.Answer, error) {
 	if o.token != "" {
 		header = append(header, "Authorization", "Bearer "+o.token)
 	}
@@ -174,7 +177,8 @@ func (o *floodOwner) upload(ctx context.Context, client int) error {
 	for len(file) < 1e6 {
 		file = fmt.Appendf(file, "%s.\n\n", o.text(800))
 	}
-	_, err := o.do(ctx, http.MethodPost, fmt.Sprintf("/files?name=book%d.txt", client), file, "Content-Type", "text/plain")
+	_, err := o.do(ctx, http.MethodPost, fmt.Sprintf("/files?name=book%d.txt", client), file, "Content-Type",
+		"text/plain")
 	return err
 }
 

@@ -131,7 +131,8 @@ func TestRestoresHaveOneVersionOfALargeDocument(t *testing.T) {
 		var write sync.WaitGroup
 		t.Cleanup(write.Wait)
 		write.Go(func() {
-			response, err := n.Do(context.Background(), http.MethodPut, path, current.Input(), wire.HeaderTimeout, "30s")
+			response, err := n.Do(context.Background(), http.MethodPut, path, current.Input(), wire.HeaderTimeout,
+				"30s")
 			if err == nil && response.Status == http.StatusOK {
 				revision = response.Index()
 			} else {

@@ -114,7 +114,8 @@ func checkLarge(writes []*largeWrite, reads []largeRead) (found Violations) {
 		case len(sources) == 0:
 			found.Add("large_whole", r.id, "%s shows %v, which nobody wrote", r.by, r.version)
 		case sources[0].outcome == Failed:
-			found.Add("large_refused", r.id, "%s shows %v, which was refused: %v", r.by, r.version, sources[0].lastError)
+			found.Add("large_refused", r.id, "%s shows %v, which was refused: %v", r.by, r.version,
+				sources[0].lastError)
 		case r.linearizable && !slices.ContainsFunc(sources, mayBeCurrent):
 			found.Add("large_lost", r.id, "%s shows %v at %v, when a later write was acknowledged",
 				r.by, r.version, time.Duration(r.call))
