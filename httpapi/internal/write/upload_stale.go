@@ -163,7 +163,7 @@ func (u *upload) newReplacement(
 	}
 	for _, d := range stale {
 		m, err := b.mutation(&OperationBody{Operation: wire.Operation{
-			Op: wire.OpDeleteDoc, ID: snippet.Key(d.GetId()).ID(), Owner: u.file.Owner, IfRevision: d.GetRevision(),
+			Op: wire.OpDeleteDoc, ID: d.Key().ID(), Owner: u.file.Owner, IfRevision: d.GetRevision(),
 		}})
 		if err != nil {
 			return nil, &contract.NotAppliedError{Cause: err}
