@@ -23,6 +23,9 @@ var languages = map[string]string{
 	".tsx": "tsx", ".vb": "vbnet", ".vue": "vue", ".zig": "zig", "makefile": "make", "dockerfile": "dockerfile",
 }
 
+// configLanguages is like languages, for the files that need Options.ConfigFiles.
+var configLanguages = map[string]string{".yaml": "yaml", ".yml": "yaml", ".toml": "toml"}
+
 func languageOf(name string) string {
 	if ext := extension(name); ext != "" {
 		return languages[ext]
@@ -51,7 +54,7 @@ func readCode(in *input, yield func(record) bool) error {
 	if len(text) > minifiedLine*(strings.Count(text, "\n")+4) || generatedCode.MatchString(text[:min(len(text), 1<<10)]) {
 		return errGenerated
 	}
-	language := languageOf(in.path)
+	language := cmp.Or(languageOf(in.path), configLanguages[extension(in.path)])
 	rec := in.textRecord("code", in.path, text, fields{"language": {text: language}})
 	rec.sections = func(text string, o SplitOptions) []section { return codeSections(text, language, o) }
 	yield(rec)
@@ -76,8 +79,26 @@ func codeSections(text, language string, o SplitOptions) []section {
 	fence := fenceFor(text)
 	s := codeSplitter{head: fence + language + "\n", foot: "\n" + fence}
 	s.target, s.largest = o.limits()
-	s.split(text, nil, -1, 0)
+	if language == "toml" && !s.target.holds(text) {
+		s.splitTOML(text)
+	} else {
+		s.split(text, nil, -1, 0)
+	}
 	return s.out
+}
+
+// tomlTable matches the header of a table in TOML, and the comments above it.
+var tomlTable = regexp.MustCompile(`(?m)^(?:#.*\n)*(\[\[?[^\[\],\n]+\]\]?) *(?:#.*)?$`)
+
+// splitTOML adds each table with its header as the heading. Its keys aren't indented, and mean little without it.
+func (s *codeSplitter) splitTOML(text string) {
+	var path []string
+	from := 0
+	for _, at := range tomlTable.FindAllStringSubmatchIndex(text, maxMarkdownBlocks) {
+		s.add(text[from:at[0]], path)
+		from, path = at[0], []string{definitionName(text[at[2]:at[3]])}
+	}
+	s.add(text[from:], path)
 }
 
 // split adds the definitions of text that are indented by more than outer. They are inside those of path.

@@ -76,3 +76,21 @@ func TestWhatARepositoryLeavesOut(t *testing.T) {
 		t.Errorf("with NoIgnore: %s", got)
 	}
 }
+
+func TestChangelogsAndConfigFilesOfAFolder(t *testing.T) {
+	dir := writeFiles(t, t.TempDir(), "CHANGELOG", "1.1: x", "NEWS", "x", "a.toml", "a = 1", "b.yml", "b: 1",
+		"bin/news", "\x7fELF\x00\x00\x00\x01", "changelog.Debian", "x", "changes.xyz", "x")
+	if got := idsIn(t, dir, Options{}); got != "CHANGELOG NEWS changelog.Debian" {
+		t.Errorf("got %s", got)
+	}
+	if got := idsIn(t, dir, Options{ConfigFiles: true}); got != "CHANGELOG NEWS a.toml b.yml changelog.Debian" {
+		t.Errorf("with ConfigFiles: got %s", got)
+	}
+}
+
+func TestKeysOfTOMLStayWithTheirTable(t *testing.T) {
+	got := read(t, "f.toml", "# The queue.\n[queue]\n"+numbered("key%d = 1\n", 40), Options{ConfigFiles: true, Target: 100})
+	if parts := strings.Count(got, "¶") + 1; parts < 3 || strings.Count(got, "# [queue]⏎⏎```toml") != parts {
+		t.Errorf("got %s", got)
+	}
+}

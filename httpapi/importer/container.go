@@ -409,11 +409,8 @@ func (c *container) properties(part string) (title string, f fields) {
 			f[name] = textValue(text)
 		}
 	}
-	title = f["title"].text
+	title = ownTitle(f["title"].text)
 	delete(f, "title")
-	if title == "PowerPoint Presentation" || title == "Word Document" { // those of the default templates
-		title = ""
-	}
 	return title, f
 }
 

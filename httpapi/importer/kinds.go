@@ -41,12 +41,12 @@ var kinds = []kind{
 	{name: "mail", extensions: []string{".eml", ".mbox", ".mbx"}, read: readMail,
 		begins: func(_ *input, head []byte) bool { return beginsMail.Match(head) }},
 	{name: "markdown", extensions: []string{".md", ".markdown", ".mdown", ".mdx"}, read: readMarkdown, whole: true,
-		begins: func(_ *input, head []byte) bool { return frontMatter(string(head)) != nil }},
+		begins: func(_ *input, head []byte) bool { return frontMatter(string(head)) != nil }, version: 1},
 	{name: "table", extensions: []string{".csv", ".tsv", ".tab", ".psv"}, read: readTable, begins: beginsTable},
 	{name: "text", extensions: []string{".txt", ".text", ".rst", ".adoc", ".asciidoc", ".org", ".tex", ".log"},
 		read: readText, begins: func(*input, []byte) bool { return true }},
-	{name: "code", read: readCode, whole: true}, // see languages
-	{name: "notebook", extensions: []string{".ipynb"}, read: readNotebook, whole: true},
+	{name: "code", read: readCode, whole: true, version: 1}, // see languages
+	{name: "notebook", extensions: []string{".ipynb"}, read: readNotebook, whole: true, version: 1},
 	{name: "word", extensions: []string{".docx", ".docm", ".dotx"}, read: readWord,
 		whole: true, zipped: true, version: 1},
 	{name: "excel", extensions: []string{".xlsx", ".xlsm", ".xltx"}, read: readExcel, zipped: true},
@@ -61,6 +61,9 @@ var archiveKind = &kind{name: "zip"}
 
 var (
 	beginsHTML = regexp.MustCompile(`(?i)^\s*(<\?xml[^>]*>\s*)?(<!--.*?-->\s*)*<(!doctype html|html|head|body)\b`)
+	// changelog matches the names of changelogs that have no extension of a text: NEWS, changelog.Debian, CHANGES-2.1.
+	changelog = regexp.MustCompile(`(?i)^(change[_-]?log|changes|news|history|releases|release[_-]?notes)` +
+		`([._-](debian|old|upstream|v?\d[\d.x-]*))*$`)
 	// beginsMail matches an mbox "From " line, or a mail header followed by a second header that is specific to mail.
 	beginsMail = regexp.MustCompile(`(?m)\A(?:From \S+.* \d\d:\d\d|(?i:return-path|received|delivered-to|from|to|` +
 		`subject|date|message-id|mime-version|x-[\w-]+): [^\n]*\n(?s:.{0,900}?)` +
@@ -127,8 +130,8 @@ func isZip(head []byte) bool { return bytes.HasPrefix(head, []byte("PK\x03\x04")
 func extension(name string) string { return strings.ToLower(path.Ext(name)) }
 
 // detectKind returns a file's format: from the options, else from its name, else from its first bytes. In a folder or
-// archive, a file with an unknown name is imported only if it is a PDF or, without an extension, a mailbox. For any
-// other such file both results are nil, and the file is skipped. If why is not nil, the file can't be read.
+// archive, a file with an unknown name is imported only if it is a PDF, a changelog or, without an extension, a mailbox.
+// For any other such file both results are nil, and the file is skipped. If why is not nil, the file can't be read.
 func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 	ext := extension(in.path)
 	if isZip(head) {
@@ -156,7 +159,11 @@ func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 	if found := kindOfName(in.path); found != nil && !(single && maybeText[ext]) {
 		return found, nil
 	}
-	if !single && ext != "" {
+	if in.ConfigFiles && configLanguages[ext] != "" {
+		return kindNamed("code"), nil
+	}
+	isChangelog := changelog.MatchString(path.Base(in.path))
+	if !single && ext != "" && !isChangelog {
 		return nil, nil
 	}
 	text, _, err := Decode(wholeRunes(head), in.Encoding)
@@ -172,6 +179,9 @@ func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 	if !single {
 		if beginsMail.MatchString(text) {
 			return kindNamed("mail"), nil
+		}
+		if isChangelog {
+			return kindNamed("text"), nil
 		}
 		return nil, nil
 	}

@@ -110,6 +110,8 @@ type Options struct {
 	Dates, Decimals string
 	// NoIgnore also reads the files of a folder that .gitignore names.
 	NoIgnore bool
+	// ConfigFiles also reads the YAML and TOML files of a folder or archive, as source code. They often hold passwords.
+	ConfigFiles bool
 	// IDsPerOwner is set if the collection has ids per owner, so that documents of different owners may share an id.
 	// Owner is then the owner that the caller gives to documents which name none.
 	IDsPerOwner bool

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -38,7 +39,7 @@ type SplitOptions struct {
 //   - A heading begins a snippet, and each snippet begins with the path of its headings: "## Backups > Restore".
 //   - No snippet is only a heading.
 //   - Paragraphs, lists, tables and code stay whole if they fit. Otherwise they are cut at the end of a line, a sentence
-//     or a word.
+//     or a word. Code is cut at an empty line, so that a comment stays with its command.
 //   - The parts of a table repeat its header. Code and lists stay with the sentence that introduces them, or repeat it.
 //   - Embedded pictures (data: URLs and SVG) are left out.
 //
@@ -290,7 +291,11 @@ func (b *block) cut(room size) (parts []block) {
 	}
 	for rest != "" {
 		var text string
-		text, rest = cutFirst(rest, room, b.kind == paragraphBlock)
+		if b.kind == codeBlock {
+			text, rest = cutCode(rest, room)
+		} else {
+			text, rest = cutFirst(rest, room, b.kind == paragraphBlock)
+		}
 		if text = strings.Trim(strings.TrimRight(text, " \t\n"), "\n"); strings.TrimSpace(text) == "" {
 			continue
 		}
@@ -326,6 +331,36 @@ func cutFirst(text string, room size, prose bool) (first, rest string) {
 		}
 	}
 	return text[:at], text[at:]
+}
+
+// cutCode is like cutFirst, but keeps a comment with the command below it. It cuts at an empty line if there is one,
+// and else above the comments that would end the first part.
+func cutCode(code string, room size) (first, rest string) {
+	first, rest = cutFirst(code, room, false)
+	if rest == "" {
+		return first, ""
+	}
+	at := len(first)
+	if empty := strings.LastIndex(code[:at+1], "\n\n"); empty > 0 {
+		at = empty + 1
+	}
+	for end := at; end > 0 && code[end-1] == '\n'; {
+		start := strings.LastIndexByte(code[:end-1], '\n') + 1
+		if line := strings.TrimSpace(code[start:end]); line != "" && !isComment(line) {
+			if end >= at/2 { // a longer comment is a text of its own
+				at = end
+			}
+			break
+		}
+		end = start
+	}
+	return code[:at], code[at:]
+}
+
+// isComment reports whether a line of commands, without its indentation, is a comment.
+func isComment(line string) bool {
+	return slices.ContainsFunc([]string{"#", "//", "/*", "* ", "*/", "-- ", ";", "% ", "REM ", "::"},
+		func(mark string) bool { return strings.HasPrefix(line, mark) })
 }
 
 // lastSentence returns the end of a paragraph: the whole sentences that fit into room, or else the last words.

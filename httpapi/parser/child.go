@@ -80,9 +80,14 @@ func serve(stdin io.Reader, stdout io.Writer, parse parseFunc) error {
 	encoder := gob.NewEncoder(out)
 	last, err := parse(j, data, func(item Item) error { return encoder.Encode(message{Item: &item}) })
 	if err != nil {
-		last = message{Problem: err.Error(), Limit: errors.Is(err, importer.ErrResultTooLarge)}
+		last = failure(err)
 	}
 	return errors.Join(encoder.Encode(last), out.Flush())
+}
+
+// failure returns the last message of a job that has failed.
+func failure(err error) message {
+	return message{Problem: forAPI.Replace(err.Error()), Limit: errors.Is(err, importer.ErrResultTooLarge)}
 }
 
 func parse(j job, data []byte, send func(Item) error) (message, error) {
@@ -95,7 +100,7 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 	}
 	for _, f := range file.Failures {
 		failed := importer.Document{Number: f.Number, First: wire.DocumentInput{ID: f.ID}}
-		if err := send(Item{Document: failed, Problem: f.Detail}); err != nil {
+		if err := send(Item{Document: failed, Problem: forAPI.Replace(f.Detail)}); err != nil {
 			return message{}, err
 		}
 	}
@@ -125,7 +130,7 @@ func notesOf(file *importer.Result) (notes []string) {
 		notes = append(notes, fmt.Sprintf("left out: %d %.200s", omission.Count, omission.What))
 	}
 	for _, note := range file.Notes {
-		notes = append(notes, fmt.Sprintf("%.500s", note))
+		notes = append(notes, fmt.Sprintf("%.500s", forAPI.Replace(note)))
 	}
 	if len(notes) > maxNotes {
 		notes = append(notes[:maxNotes], fmt.Sprintf("and %d more notes", len(notes)-maxNotes))
