@@ -14,7 +14,7 @@
 // Word, Excel, PowerPoint and EPUB share one streaming reader on archive/zip and encoding/xml (container.go). For Excel,
 // excelize gives either a stream of rows without the cells' types, or the types with the whole grid in memory. PDF is
 // left to pdftotext: PDFium in WebAssembly finds the same words, but takes seconds of CPU time to start, and a node
-// starts a process for each file.
+// starts a process for each file. Tables and divided words are inferred from the positions that it gives (pdf_*.go).
 //
 // A Source yields documents in a fixed order, numbered from 1: by line in a file with one document per line, otherwise
 // by position in the input. After a failure the user resumes from such a number, so the same input must always produce

@@ -7,7 +7,6 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/JohannesKaufmann/html-to-markdown/v2/converter"
@@ -52,31 +51,84 @@ func readHTML(in *input, yield func(record) bool) error {
 	return nil
 }
 
-// selfClosing matches tags such as <script/>. To an HTML parser, they would contain the rest of the page.
-var selfClosing = regexp.MustCompile(`<(title|script|style|textarea|iframe|a|nav|video|audio)(\s[^<>]*)?/>`)
+var (
+	// selfClosing matches tags such as <script/>. To an HTML parser, they would contain the rest of the page.
+	selfClosing = regexp.MustCompile(`<([\w:]+)(\s[^<>]*)?/>`)
+	cdata       = regexp.MustCompile(`(?s)<!\[CDATA\[.*?(\]\]>|$)`)
+)
 
-func fromXHTML(page string) string { return selfClosing.ReplaceAllString(page, "<$1$2></$1>") }
+// fromXHTML rewrites what an HTML parser would read differently.
+func fromXHTML(page string) string {
+	page = cdata.ReplaceAllStringFunc(page, func(section string) string {
+		return html.EscapeString(strings.TrimSuffix(strings.TrimPrefix(section, "<![CDATA["), "]]>"))
+	})
+	return strings.ReplaceAll(selfClosing.ReplaceAllString(page, "<$1$2></$1>"), "</br>", "")
+}
+
+// linkedFiles gives the files that a page refers to, by their addresses.
+type linkedFiles interface {
+	styleSheet(href string) styleSheet
+	// drawing returns the labels of a picture, if it is SVG.
+	drawing(src string) string
+}
+
+func parseHTML(page string) (*html.Node, error) {
+	if tooManyElements(page) {
+		return nil, errElements
+	}
+	root, err := html.ParseWithOptions(strings.NewReader(page), html.ParseOptionEnableScripting(false))
+	if err != nil {
+		return nil, fmt.Errorf("the page can't be parsed: %w", err)
+	}
+	return root, nil
+}
+
+// styleSheets returns the style sheets that a page has for a screen.
+func styleSheets(root *html.Node, files linkedFiles) (sheets []styleSheet) {
+	const mostLinked = 16
+	var own strings.Builder
+	for node := range root.Descendants() {
+		switch {
+		case !isElement(node, "style", "link"), attribute(node, "media") == "print":
+		case node.Data == "style":
+			own.WriteString(html.UnescapeString(textOf(node, "")) + "\n")
+		case files != nil && len(sheets) < mostLinked && strings.EqualFold(attribute(node, "rel"), "stylesheet"):
+			sheets = append(sheets, files.styleSheet(attribute(node, "href")))
+		}
+	}
+	return append(sheets, parseStyleSheet(own.String()))
+}
 
 // fromHTML converts a page to Markdown, which preserves headings, lists and tables. It also returns the page's title,
 // and its meta elements as fields.
 func fromHTML(page string, r remarks) (text, title string, f fields, err error) {
-	if tooManyElements(page) {
-		return "", "", nil, errElements
-	}
-	root, err := html.ParseWithOptions(strings.NewReader(page), html.ParseOptionEnableScripting(false))
+	return fromLinkedHTML(page, r, nil)
+}
+
+// fromLinkedHTML is fromHTML for a page whose other files can be read.
+func fromLinkedHTML(page string, r remarks, files linkedFiles) (text, title string, f fields, err error) {
+	root, err := parseHTML(page)
 	if err != nil {
-		return "", "", nil, fmt.Errorf("the page can't be parsed: %w", err)
+		return "", "", nil, err
 	}
-	c := cleaner{remarks: r, fields: fields{}}
-	c.children(root, surroundings{})
+	c := cleaner{remarks: r, files: files, fields: fields{}, cascade: cascade{sheets: styleSheets(root, files)}}
+	if c.children(root, surroundings{}); c.made > maxMade {
+		return "", "", nil, errTooMuchText
+	}
+	if c.exhausted {
+		r.note("a page has too many style rules, so some weren't applied")
+	}
+	joinTexts(root)
 
 	conv := converter.NewConverter(converter.WithEscapeMode(converter.EscapeModeDisabled),
-		converter.WithPlugins(base.NewBasePlugin(), commonmark.NewCommonmarkPlugin()))
+		converter.WithPlugins(base.NewBasePlugin(), commonmark.NewCommonmarkPlugin(
+			commonmark.WithListEndComment(false), commonmark.WithLinkEmptyContentBehavior(commonmark.LinkBehaviorSkip))))
 	// The converter writes "<" as "&lt;", which a search for "a < b" would not find.
 	conv.Register.TextTransformer(replacing(ampersands), converter.PriorityEarly)
 	conv.Register.TextTransformer(replacing(entities), converter.PriorityLate)
-	tables := tableRenderer{left: maxTextFile}
+	tables := tableRenderer{left: maxMade}
 	conv.Register.RendererFor("table", converter.TagTypeBlock, tables.render, converter.PriorityEarly)
+	conv.Register.RendererFor("ul", converter.TagTypeBlock, renderList, converter.PriorityEarly)
 	out, err := conv.ConvertNode(root)
 	if len(out) > maxTextFile || tables.left < 0 {
 		return "", "", nil, errTooMuchText
@@ -159,146 +211,14 @@ func tooManyElements(page string) bool {
 	return true
 }
 
-// notText maps the elements that are removed to their names in Source.LeftOut. Those with "" have nothing that people
-// read.
-var notText = map[string]string{
-	"head": "", "script": "", "style": "", "link": "", "meta": "", "title": "", "template": "", "input": "", "source": "",
-	"nav": "menus and footers of pages", "footer": "menus and footers of pages", "select": "menus and footers of pages",
-	"img": pictures, "svg": pictures, "canvas": pictures,
-	"video": embedded, "audio": embedded, "iframe": embedded, "embed": embedded,
-}
-
-// embedded names other media and files inside a document in Source.LeftOut.
-const embedded = "embedded objects"
-
-// cleaner prepares a page for the converter. It removes what isn't text, and simplifies what the converter would drop,
-// run together, or need quadratic time for.
-type cleaner struct {
-	remarks
-	title  string
-	fields fields
-}
-
-// surroundings says what an element is inside of.
-type surroundings struct {
-	article, heading bool
-	indents, inlines int
-}
-
-// children cleans the children of a node. It reports whether they have a table or heading, which no cell of a table in
-// Markdown can have.
-func (c *cleaner) children(parent *html.Node, around surroundings) (structured bool) {
-	for node, next := parent.FirstChild, (*html.Node)(nil); node != nil; node = next {
-		next = node.NextSibling
-		switch {
-		case node.Type == html.TextNode:
-		case node.Type != html.ElementNode, c.drops(node, around):
-			parent.RemoveChild(node)
-		default:
-			structured = c.element(node, around) || structured
-		}
-	}
-	joinTexts(parent)
-	return structured
-}
-
-// drops reports whether an element is removed. It takes what the element says about the page, and turns a picture into
-// its description.
-func (c *cleaner) drops(node *html.Node, around surroundings) bool {
-	what, dropped := notText[node.Data]
-	switch node.Data {
-	case "head":
-		c.children(node, around)
-	case "title":
-		if c.title == "" && node.FirstChild != nil {
-			c.title = oneLine(node.FirstChild.Data)
-		}
-	case "meta":
-		if name := strings.ToLower(attribute(node, "name")); slices.Contains(metaNames, name) {
-			c.fields[name] = textValue(attribute(node, "content"))
-		}
-	case "footer":
-		dropped = !around.article // that of an article has its notes or its author
-	case "a": // the permalink of a heading
-		only := node.FirstChild
-		return around.heading && only != nil && only == node.LastChild &&
-			strings.Trim(only.Data, "#¶§🔗\u200b ") == ""
-	}
-	if dropped && what != "" {
-		c.leaveOut(what, 1)
-	}
-	if alt := oneLine(attribute(node, "alt")); node.Data == "img" && alt != "" {
-		node.Type, node.Data, node.Attr = html.TextNode, " "+alt+" ", nil
-		return false
-	}
-	return dropped
-}
-
-var metaNames = []string{"author", "description", "keywords", "date"}
-
-// element cleans an element, and reports whether it is or has a table or heading.
-func (c *cleaner) element(node *html.Node, around surroundings) (structured bool) {
-	switch name := node.Data; name {
-	case "article", "main", "section", "figure":
-		around.article = true
-	case "h1", "h2", "h3", "h4", "h5", "h6":
-		if around.heading {
-			node.Data = "div"
-		}
-		around.heading, structured = true, true
-	case "li", "blockquote", "pre":
-		around.article = around.article || name == "blockquote"
-		if around.indents++; around.indents > maxIndents {
-			node.Data = "div"
-		}
-	case "ul", "ol":
-		if around.indents >= maxIndents || around.inlines > maxIndents {
-			node.Data = "div"
-		}
-		if node.Parent.Data != "li" {
-			around.indents++
-		}
-	case "a", "b", "strong", "i", "em", "code", "tt", "kbd", "samp", "var":
-		href := attribute(node, "href")
-		plainLink := name == "a" && (around.heading || href == "" || href[0] == '#' || len(href) > maxLink ||
-			strings.HasPrefix(href, "javascript:") || strings.HasPrefix(href, "data:"))
-		if around.inlines++; around.inlines > maxIndents || plainLink {
-			node.Data = "span"
-		}
-		node.Attr = slices.DeleteFunc(node.Attr, func(a html.Attribute) bool { return a.Key == "title" })
-	case "button", "label":
-		node.Data = "span"
-		node.InsertBefore(&html.Node{Type: html.TextNode, Data: " "}, node.FirstChild)
-		node.AppendChild(&html.Node{Type: html.TextNode, Data: " "})
-	case "noscript", "textarea", "summary", "legend", "center", "caption":
-		node.Data = "div"
-	}
-	structured = c.children(node, around) || structured
-	if node.Data != "table" {
-		return structured
-	}
-	if rows := tableRows(node); structured || attribute(node, "role") == "presentation" || isOneColumn(rows) {
-		// The table lays out the page. Its cells are blocks of text.
-		node.Data = "div"
-		for _, row := range rows {
-			for cell := range row.ChildNodes() {
-				if cell.Type == html.ElementNode {
-					cell.Data = "div"
-				}
-			}
-		}
-	}
-	return true
-}
-
 // maxLink is the length of the longest address that is kept with a link. A longer one is mostly tracking parameters.
 const maxLink = 200
 
-// joinTexts merges adjacent text nodes. The converter does that too, but in quadratic time.
+// joinTexts merges the adjacent text nodes below a node. The converter does that too, but in quadratic time.
 func joinTexts(parent *html.Node) {
 	isText := func(node *html.Node) bool { return node != nil && node.Type == html.TextNode }
 	for node := parent.FirstChild; node != nil; node = node.NextSibling {
-		if !isText(node) || !isText(node.NextSibling) {
+		if joinTexts(node); !isText(node) || !isText(node.NextSibling) {
 			continue
 		}
 		texts := []string{node.Data}
@@ -310,62 +230,39 @@ func joinTexts(parent *html.Node) {
 	}
 }
 
-func tableRows(table *html.Node) (rows []*html.Node) {
-	for group := range table.ChildNodes() {
-		for row := range group.ChildNodes() {
-			if row.Type == html.ElementNode && row.Data == "tr" {
-				rows = append(rows, row)
-			}
+func textNode(text string) *html.Node { return &html.Node{Type: html.TextNode, Data: text} }
+
+func isBlank(text string) bool { return strings.TrimSpace(text) == "" }
+
+// textOf returns the texts below a node, with a separator between them.
+func textOf(node *html.Node, separator string) string {
+	var texts []string
+	for inner := range node.Descendants() {
+		if inner.Type == html.TextNode {
+			texts = append(texts, inner.Data)
+		} else if isElement(inner, "br", "p", "div", "li", "td") {
+			texts = append(texts, " ")
 		}
 	}
-	return rows
+	return strings.Join(texts, separator)
 }
 
-func tableCells(row *html.Node) (cells []*html.Node) {
-	for cell := range row.ChildNodes() {
-		if cell.Type == html.ElementNode {
-			cells = append(cells, cell)
-		}
-	}
-	return cells
+// isElement reports whether a node is an element with one of the names. It may be nil.
+func isElement(node *html.Node, names ...string) bool {
+	return node != nil && node.Type == html.ElementNode && slices.Contains(names, node.Data)
 }
 
-func isOneColumn(rows []*html.Node) bool {
-	return !slices.ContainsFunc(rows, func(row *html.Node) bool { return len(tableCells(row)) > 1 })
+func childElements(parent *html.Node, names ...string) (found []*html.Node) {
+	for child := range parent.ChildNodes() {
+		if isElement(child, names...) {
+			found = append(found, child)
+		}
+	}
+	return found
 }
 
-// tableRenderer writes the tables of a page as Markdown. The converter's own plugin allocates all cells that a colspan
-// and rowspan cover, and runs the cells together if one has a line break.
-type tableRenderer struct {
-	left int // bytes
-}
-
-func (t *tableRenderer) render(ctx converter.Context, w converter.Writer, node *html.Node) converter.RenderStatus {
-	for child := range node.ChildNodes() {
-		if child.Data == "div" { // the caption
-			ctx.RenderNodes(ctx, w, child)
-		}
-	}
-	var table markdownTable
-	for _, row := range tableRows(node) {
-		for _, cell := range tableCells(row) {
-			var text bytes.Buffer
-			ctx.RenderChildNodes(ctx, &text, cell)
-			columns, _ := strconv.Atoi(attribute(cell, "colspan"))
-			rows, _ := strconv.Atoi(attribute(cell, "rowspan"))
-			table.cell(text.String(), columns, rows)
-			if table.size() > t.left {
-				break
-			}
-		}
-		if table.endRow(); table.size() > t.left {
-			break
-		}
-	}
-	if t.left -= table.size(); t.left >= 0 {
-		w.WriteString("\n\n" + table.String() + "\n\n")
-	}
-	return converter.RenderSuccess
+func hasAttribute(node *html.Node, name string) bool {
+	return slices.ContainsFunc(node.Attr, func(a html.Attribute) bool { return a.Key == name })
 }
 
 func attribute(node *html.Node, name string) string {

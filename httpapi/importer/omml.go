@@ -42,6 +42,10 @@ func (w equationWriter) row(e *element) string {
 			parts = append(parts, part)
 		}
 	}
+	return joinMathParts(parts)
+}
+
+func joinMathParts(parts []mathPart) string {
 	var out strings.Builder
 	for i, part := range parts {
 		if after := ""; part.beside != nil {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -43,32 +44,33 @@ func readPDF(in *input, yield func(record) bool) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), pdfTimeout)
 	defer cancel()
-	out, errOut := boundedBuffer{left: maxTextFile}, boundedBuffer{left: 1 << 10}
-	cmd := exec.CommandContext(ctx, program, "-q", "-enc", "UTF-8", "-htmlmeta", file.Name(), "-")
-	cmd.Stdout, cmd.Stderr = &out, &errOut
-	if err := cmd.Run(); err != nil {
-		if out.left < 0 {
-			return errTooMuchText
-		}
-		if ctx.Err() != nil {
-			return fmt.Errorf("pdftotext took longer than %s", pdfTimeout)
-		}
-		return fmt.Errorf("pdftotext can't read it; it may be damaged, or have a password: %w %s",
-			err, strings.TrimSpace(errOut.text.String()))
+	layout := layoutReader{left: maxTextFile}
+	if err := runPDFToText(ctx, program, file.Name(), "-bbox-layout", layout.read); err != nil {
+		return err
 	}
-	page := out.text.String()
-	_, title, f, err := fromHTML(page[:max(strings.Index(page, "<body"), 0)], remarks{})
+	pages := layout.pages
+	joinDividedWords(pages)
+	if slices.ContainsFunc(pages, hasRightToLeft) {
+		if err := runPDFToText(ctx, program, file.Name(), "-q", replacingRightToLeft(pages)); err != nil {
+			return err
+		}
+	}
+	_, title, f, err := fromHTML(layout.head.String(), remarks{})
 	if err != nil {
 		return err
 	}
-	_, text, _ := strings.Cut(page, "<pre>") // pdftotext doesn't escape the text
-	text = text[:max(strings.LastIndex(text, "</pre>"), 0)]
-	if strings.TrimSpace(text) == "" {
+	if printedByOffice.MatchString(title) {
+		title = ""
+	}
+	text := strings.Join(pages, "\f")
+	if isBlank(text) {
 		return errors.New("the PDF file has no text; if it was scanned, run it through text recognition first, such as ocrmypdf")
 	}
-	text = strings.TrimSuffix(strings.TrimRight(text, "\n"), "\f")
-	for page := range strings.SplitSeq(text, "\f") {
-		if strings.TrimSpace(page) == "" {
+	if len(text) > maxTextFile {
+		return errTooMuchText
+	}
+	for _, page := range pages {
+		if isBlank(page) {
 			in.leaveOut("pages without text, which may be scanned", 1)
 		}
 	}
@@ -78,25 +80,76 @@ func readPDF(in *input, yield func(record) bool) error {
 	return nil
 }
 
+// runPDFToText runs pdftotext with an option, and calls read with its output.
+func runPDFToText(ctx context.Context, program, file, option string, read func(io.Reader) error) error {
+	cmd := exec.CommandContext(ctx, program, "-enc", "UTF-8", option, file, "-")
+	var complaints firstBytes
+	cmd.Stderr = &complaints
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return fmt.Errorf("pdftotext can't be started: %w", err)
+	}
+	if err := read(out); err != nil {
+		_ = cmd.Process.Kill() // it may have ended
+		_ = cmd.Wait()
+		return err
+	}
+	switch err := cmd.Wait(); {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return fmt.Errorf("pdftotext took longer than %s", pdfTimeout)
+	case bytes.Contains(complaints, []byte("Incorrect password")):
+		return errors.New("the PDF file has a password; save a copy without one")
+	case cmd.ProcessState.ExitCode() == 1: // it can't open the file
+		return errors.New("the PDF file is damaged or incomplete, or is no PDF file; download or save it again")
+	case cmd.ProcessState.ExitCode() == 3:
+		return errors.New("the PDF file doesn't permit copying its text; save a copy that does")
+	default:
+		return fmt.Errorf("pdftotext failed; the file may be damaged, or need too much memory: %w %.200q", err, complaints)
+	}
+}
+
+func hasRightToLeft(page string) bool { return strings.ContainsFunc(page, isRightToLeft) }
+
+// replacingRightToLeft returns a function that takes the pages with such scripts from the plain text of pdftotext.
+func replacingRightToLeft(pages []string) func(io.Reader) error {
+	return func(r io.Reader) error {
+		text, err := io.ReadAll(io.LimitReader(r, maxTextFile+1))
+		if len(text) > maxTextFile {
+			return errTooMuchText
+		}
+		for i, page := range strings.SplitN(string(text), "\f", len(pages)+1) {
+			if i < len(pages) && hasRightToLeft(pages[i]) {
+				pages[i] = page
+			}
+		}
+		return err
+	}
+}
+
 // pageSections returns a section for each page of a text with form feeds.
 func pageSections(text string, _ SplitOptions) (sections []section) {
 	for i, page := range strings.Split(tidy(text), "\f") {
-		if blocks := paragraphs(page); len(blocks) > 0 {
+		var blocks []block
+		for _, b := range paragraphs(page) {
+			blocks = append(blocks, withTable(b)...)
+		}
+		if len(blocks) > 0 {
 			sections = append(sections, section{path: []string{"Page " + strconv.Itoa(i+1)}, level: 1, blocks: blocks})
 		}
 	}
 	return sections
 }
 
-// boundedBuffer takes a program's output, and fails when there is too much.
-type boundedBuffer struct {
-	text bytes.Buffer
-	left int
-}
+// firstBytes keeps the beginning of what a program writes.
+type firstBytes []byte
 
-func (b *boundedBuffer) Write(p []byte) (int, error) {
-	if b.left -= len(p); b.left < 0 {
-		return 0, errTooMuchText
-	}
-	return b.text.Write(p)
+func (b *firstBytes) Write(p []byte) (int, error) {
+	const kept = 1 << 10
+	*b = append(*b, p[:min(len(p), kept-len(*b))]...)
+	return len(p), nil
 }

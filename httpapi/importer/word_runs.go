@@ -134,7 +134,7 @@ func (s *story) runContent(e *element, font string, format runFormat) {
 			s.write(" "+s.notes[strings.TrimSuffix(e.name, "Reference")].refer(e.attr("id")), runFormat{})
 		}
 	case "ruby":
-		s.in.leaveOut("ruby annotations", 1)
+		s.in.leaveOut(rubyAnnotations, 1)
 		if base := e.child("rubyBase"); base != nil {
 			s.children(base, format.url)
 		}

@@ -1,0 +1,209 @@
+package importer
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/net/html"
+)
+
+// This file writes the notation of inline.go into the text nodes of a page. It depends on the texts before and after,
+// which may be in other elements, so it is written when their line is complete.
+
+// piece is a text node in a line.
+type piece struct {
+	node     *html.Node
+	baseline baseline
+	struck   bool
+	equation bool
+	// markup is the innermost element around it that Markdown has marks for, or nil.
+	markup *html.Node
+}
+
+// htmlLine has the pieces between two blocks or line breaks.
+type htmlLine []piece
+
+func (l htmlLine) textAt(i int) string {
+	if i < 0 || i >= len(l) {
+		return ""
+	}
+	return l[i].node.Data
+}
+
+// add appends a piece. Editors divide an exponent anywhere, so it joins raised or lowered neighbours.
+func (l *htmlLine) add(p piece) {
+	const longest = 64 // bytes; each join copies the text
+	last := len(*l) - 1
+	if last >= 0 && p.baseline != onBaseline && (*l)[last].baseline == p.baseline && len(l.textAt(last)) < longest {
+		(*l)[last].node.Data, p.node.Data = l.textAt(last)+p.node.Data, ""
+	} else if p.node.Data != "" {
+		*l = append(*l, p)
+	}
+}
+
+// end writes the notation, and empties the line.
+func (l *htmlLine) end() {
+	line := *l
+	for i, p := range line {
+		before, text, after := line.textAt(i-1), p.node.Data, line.textAt(i+1)
+		if i+1 < len(line) && line[i+1].baseline != onBaseline {
+			after = "" // it begins with a sign of its own
+		}
+		switch slash := strings.TrimSpace(line.textAt(i + 1)); {
+		case text == "":
+		case p.baseline == raised && (slash == "/" || slash == "⁄") && i+2 < len(line) && line[i+2].baseline == lowered:
+			p.node.Data = fraction(before, text, line.textAt(i+2), line.textAt(i+3))
+			line[i+1].node.Data, line[i+2].node.Data = "", ""
+		case p.baseline == raised:
+			p.node.Data = superscript(before, text, after)
+		case p.baseline == lowered:
+			p.node.Data = subscript(before, text, after)
+		case p.equation:
+			p.node.Data = apartFromDigits(before, text, after)
+		case i > 0 && line[i-1].markup != p.markup && line[i-1].baseline == onBaseline && continuesWord(before, text):
+			for _, markup := range []*html.Node{line[i-1].markup, p.markup} {
+				if isElement(markup, "b", "strong", "i", "em") {
+					markup.Data = "span" // its marks would divide the word
+				}
+			}
+		}
+	}
+	line = slices.DeleteFunc(line, func(p piece) bool { return isBlank(p.node.Data) })
+	together := func(a, b int) bool {
+		return a >= 0 && b < len(line) && line[a].struck == line[b].struck && line[a].markup == line[b].markup
+	}
+	for i, p := range line {
+		if p.struck && !together(i-1, i) {
+			p.node.Data = insideSpaces(p.node.Data, func(core string) string { return "~~" + core })
+		}
+		if p.struck && !together(i, i+1) {
+			p.node.Data = insideSpaces(p.node.Data, func(core string) string { return core + "~~" })
+		}
+	}
+	*l = line[:0]
+}
+
+// continuesWord reports whether a text continues the word or number that another ends with.
+func continuesWord(before, text string) bool {
+	last, _ := utf8.DecodeLastRuneInString(before)
+	next, _ := utf8.DecodeRuneInString(text)
+	return unicode.IsLetter(last) && unicode.IsLower(next) || isInitial(before) && unicode.IsUpper(last) && unicode.IsUpper(next) ||
+		unicode.IsDigit(last) && unicode.IsDigit(next)
+}
+
+// isInitial reports whether a text may be a drop cap: one capital letter, perhaps after a quotation mark.
+func isInitial(text string) bool {
+	text = strings.TrimLeft(strings.TrimSpace(text), `"'“‘„«»¿¡`)
+	letter, size := utf8.DecodeRuneInString(text)
+	return size == len(text) && unicode.IsUpper(letter)
+}
+
+// baselineOf returns where an inline element stands. Styles also shift icons and drop caps, so a shift by a length
+// counts only for smaller text.
+func baselineOf(e *styledElement) baseline {
+	align, size := e.style["vertical-align"], e.style["font-size"]
+	switch {
+	case e.tag == "sup", align == "super":
+		return raised
+	case e.tag == "sub", align == "sub":
+		return lowered
+	}
+	scale := cssNumber(size)
+	if e.tag != "small" && !strings.Contains(size, "small") && !(strings.HasSuffix(size, "%") && scale < 90) &&
+		!(strings.HasSuffix(size, "em") && scale < 0.9) {
+		return onBaseline
+	}
+	shift := cssNumber(align)
+	if e.style["position"] == "relative" {
+		shift += cssNumber(e.style["bottom"]) - cssNumber(e.style["top"])
+	}
+	switch {
+	case shift > 0, align == "top", align == "text-top":
+		return raised
+	case shift < 0:
+		return lowered
+	}
+	return onBaseline
+}
+
+// cssNumber returns a length without its unit, or 0.
+func cssNumber(value string) float64 {
+	n, _ := strconv.ParseFloat(strings.TrimRight(value, "%abcdefghijklmnopqrstuvwxyz"), 64)
+	return n
+}
+
+// hasRole reports whether an element has a meaning of EPUB's structural semantics, or the same role of DPUB-ARIA.
+func hasRole(node *html.Node, role string) bool {
+	return strings.Contains(attribute(node, "epub:type"), role) || attribute(node, "role") == "doc-"+role
+}
+
+// isNoteLink reports whether an element is a link to a place in a page, as the mark of a note is.
+func isNoteLink(node *html.Node) bool {
+	return isElement(node, "a") && strings.Contains(attribute(node, "href"), "#")
+}
+
+// maxNoteMark is the length of the longest mark of a note, in bytes.
+const maxNoteMark = 12
+
+// noteMark returns the mark of a note, which neither reads as an exponent nor joins a number.
+func noteMark(text string) string { return " [" + strings.Trim(oneLine(text), "[]() ") + "]" }
+
+// controlText returns what a control of a form shows.
+func controlText(node *html.Node) string {
+	if node.Data == "select" {
+		var chosen []string
+		for option := range node.Descendants() {
+			if isElement(option, "option") && hasAttribute(option, "selected") && option.FirstChild != nil {
+				chosen = append(chosen, oneLine(option.FirstChild.Data))
+			}
+		}
+		return strings.Join(chosen, ", ")
+	}
+	switch strings.ToLower(attribute(node, "type")) {
+	case "checkbox", "radio":
+		return checkBox(hasAttribute(node, "checked"))
+	case "hidden", "password", "file", "image", "color", "submit", "reset":
+		return ""
+	}
+	return attribute(node, "value")
+}
+
+// svgLabels returns the title and the texts of a drawing, such as the labels of a chart.
+func svgLabels(node *html.Node) (labels []string) {
+	for child := range node.ChildNodes() {
+		if child.Type != html.ElementNode || attribute(child, "display") == "none" {
+			continue
+		}
+		switch strings.ToLower(localName(child)) {
+		case "defs", "symbol", "style", "script", "metadata", "desc":
+		case "title", "foreignobject":
+			labels = append(labels, oneLine(textOf(child, " ")))
+		case "text":
+			var label inlineText
+			addSVGText(&label, child, runFormat{})
+			labels = append(labels, oneLine(label.String()))
+		default:
+			labels = append(labels, svgLabels(child)...)
+		}
+	}
+	return slices.DeleteFunc(labels, isBlank)
+}
+
+func addSVGText(label *inlineText, node *html.Node, format runFormat) {
+	switch shift := attribute(node, "baseline-shift"); {
+	case node.Type == html.TextNode:
+		label.add(node.Data, format)
+	case shift == "super":
+		format.baseline = raised
+	case shift == "sub":
+		format.baseline = lowered
+	case hasAttribute(node, "x"), hasAttribute(node, "dy"), node.Data == "title": // another line
+		label.add(" ", runFormat{})
+	}
+	for child := range node.ChildNodes() {
+		addSVGText(label, child, format)
+	}
+}

@@ -1,0 +1,102 @@
+package importer
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// pdfOf returns a PDF file with one page.
+func pdfOf(title, page string) string {
+	out, index := "%PDF-1.4\n", "xref\n0 7\n0000000000 65535 f \n"
+	for n, object := range []string{
+		"<</Type/Catalog/Pages 2 0 R>>", "<</Type/Pages/Kids[3 0 R]/Count 1>>",
+		"<</Type/Page/Parent 2 0 R/MediaBox[0 0 595 842]/Contents 4 0 R/Resources<</Font<</F 5 0 R>>>>>>",
+		fmt.Sprintf("<</Length %d>>\nstream\n%sendstream", len(page), page),
+		"<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>", "<</Title(" + title + ")>>",
+	} {
+		index += fmt.Sprintf("%010d 00000 n \n", len(out))
+		out += fmt.Sprintf("%d 0 obj\n%s\nendobj\n", n+1, object)
+	}
+	return fmt.Sprintf("%s%strailer\n<</Size 7/Root 1 0 R/Info 6 0 R>>\nstartxref\n%d\n%%%%EOF\n", out, index, len(out))
+}
+
+// pdfColumnAt draws lines, which "/" separates, below each other from the top of the page.
+func pdfColumnAt(x int, lines string) (page string) {
+	for i, line := range strings.Split(lines, "/") {
+		page += fmt.Sprintf("BT /F 11 Tf %d %d Td (%s) Tj ET\n", x, 700-14*i, line)
+	}
+	return page
+}
+
+func needPDFToText(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("pdftotext"); err != nil {
+		t.Skip("pdftotext is not installed (Debian: poppler-utils)")
+	}
+}
+
+func TestAPDFIsReadAsItIsLaidOut(t *testing.T) {
+	needPDFToText(t)
+	const (
+		left   = "The crane is tested each year by/the maker, who sends a report to/the port. It lists all of the faults/that were found in the winch and/in the rope."
+		right  = "A rope is replaced when one of/its strands is broken, or when it/has been in use for more than a/year. The old one is cut up and/sold as scrap."
+		narrow = "The crane is/tested each year/by the maker,/who sends a/report to us."
+	)
+	lines := strings.NewReplacer("/", "⏎").Replace
+	at := pdfColumnAt
+	for _, c := range []struct{ name, page, want string }{
+		{"hyphens", at(72, "Keep it at a pressure of 3-/5 bar. A third-party seal needs main-/tenance, and so does any third-/"+
+			"party valve. It is a well-/known fault of the Rhine-/Main type, in pre-/and post-war pumps."),
+			"Keep it at a pressure of 3-5 bar. A third-party seal needs maintenance, and so does any third-party valve. " +
+				"It is a well-known fault of the Rhine-Main type, in pre-⏎and post-war pumps."},
+		{"an exponent", "BT /F 11 Tf 72 700 Td (It lasts 10) Tj /F 7 Tf 4 Ts (6) Tj /F 11 Tf 0 Ts ( cycles.) Tj ET\n", "It lasts 10^6 cycles."},
+		{"a table with an empty and a wrapped cell", at(72, "Part/Gasket//Valve/Hose") +
+			at(160, "Use/Seals the housing of the pump/against water/Opens at five bar/") + at(400, "Price/4.50//19.00/2.10"),
+			"| Part | Use | Price |⏎|-|-|-|⏎| Gasket | Seals the housing of the pump against water | 4.50 |⏎" +
+				"| Valve | Opens at five bar | 19.00 |⏎| Hose |  | 2.10 |"},
+		{"descriptions in lower case", at(72, "-a/-b/-c") + at(160, "checks all of the syntax/writes all of the files/shows all of the help"),
+			"| -a | checks all of the syntax |⏎|-|-|⏎| -b | writes all of the files |⏎| -c | shows all of the help |"},
+		{"two columns of prose", at(72, left) + at(320, right), lines(left + "//" + right)},
+		{"narrow columns of prose", at(72, narrow) + at(200, narrow), lines(narrow + "//" + narrow)},
+		{"a table beside prose", at(72, left) + at(320, "Part/Gasket/Valve/Hose") + at(450, "Price/4.50/19.00/2.10"),
+			lines(left) + "⏎⏎| Part | Price |⏎|-|-|⏎| Gasket | 4.50 |⏎| Valve | 19.00 |⏎| Hose | 2.10 |"},
+		{"a list", at(72, "1./2.") + at(110, "Open it/Close it"), "1. Open it⏎2. Close it"},
+	} {
+		got := read(t, "f.pdf", pdfOf("Microsoft Word - Pumps", c.page), Options{})
+		if want := "f.pdf|f.pdf|# Page 1⏎⏎" + c.want + "|{"; !strings.HasPrefix(got, want) {
+			t.Errorf("%s:\n got %s\nwant %s", c.name, got, want)
+		}
+	}
+}
+
+func TestADamagedPDFSaysSo(t *testing.T) {
+	needPDFToText(t)
+	if got := read(t, "f.pdf", "%PDF-1.4\nx", Options{}); !strings.Contains(got, "damaged") || strings.Contains(got, "exit status") {
+		t.Errorf("got %s", got)
+	}
+}
+
+// FuzzPDFLayout places words anywhere. Each of them must be in the text, once.
+func FuzzPDFLayout(f *testing.F) {
+	f.Add([]byte{10, 10, 20, 10, 80, 10, 20, 10, 10, 24, 20, 10, 80, 24, 20, 10, 10, 36, 90, 10})
+	f.Fuzz(func(t *testing.T, boxes []byte) {
+		layout, n := "<body><page>", min(len(boxes)/4, 200)
+		for i := range n {
+			x, y, width, height := int(boxes[4*i]), int(boxes[4*i+1]), int(boxes[4*i+2]), int(boxes[4*i+3]%16)
+			at := fmt.Sprintf(`xMin="%d" yMin="%d" xMax="%d" yMax="%d"`, x, y, x+width, y+height)
+			layout += fmt.Sprintf("<line %s><word %[1]s>%sw%dw</word></line>", at, strings.Repeat("a ", width%7), i)
+		}
+		l := layoutReader{left: maxTextFile}
+		if err := l.read(strings.NewReader(layout + "</page>")); err != nil {
+			t.Fatal(err)
+		}
+		joinDividedWords(l.pages)
+		for i := range n {
+			if strings.Count(l.pages[0], fmt.Sprintf("w%dw", i)) != 1 {
+				t.Fatalf("word %d: %s", i, l.pages[0])
+			}
+		}
+	})
+}
