@@ -58,10 +58,10 @@ func (in *input) topRecords(raw jsontext.Value, around record) []record {
 	return in.records(raw, around, 0)
 }
 
-// records returns the documents of a JSON value: the value itself, or the documents nested in it. around has the title
-// and id of the enclosing record, and as its own id the one that the file gives the value.
+// records returns the documents of a JSON value: the value itself, or the documents nested in it. around has what they
+// inherit from the enclosing record, and as its own id the one that the file gives the value.
 func (in *input) records(raw jsontext.Value, around record, depth int) []record {
-	rec := record{title: around.title, partOf: around.partOf, nested: depth > 0}
+	rec := record{title: around.title, partOf: around.partOf, created: around.created, nested: depth > 0}
 	rec.optional = around.title != "" || around.partOf != ""
 	givenID := around.id
 	around.id = ""
@@ -77,7 +77,12 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 			return fail(notDocument(err))
 		}
 		for _, one := range list {
-			out = append(out, in.records(one, around, depth+1)...)
+			found := in.records(one, around, depth+1)
+			if len(around.branches) > 0 {
+				f, _ := jsonFields(one) // an error is among the records
+				markDiscarded(found, around.branches[f.id()])
+			}
+			out = append(out, found...)
 		}
 		return out
 	case '"':
@@ -94,7 +99,10 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		return fail(errors.New("not a document: it must be a JSON object"))
 	}
 	native, nativeErr := in.nativeRecord(raw, givenID, depth)
-	if native != nil {
+	if native != nil && around.speaker == "" {
+		if native.doc.CreatedAt == nil && !around.created.IsZero() {
+			native.doc.CreatedAt = &wire.Time{Time: around.created}
+		}
 		return []record{*native}
 	}
 	f, err := jsonFields(raw)
@@ -105,6 +113,11 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		return fail(notDocument(nativeErr)) // don't import its snippets as separate documents
 	}
 	wrapped := f.unwrap()
+	if !wrapped { // before flatten, because the author in a document's metadata is no speaker
+		rec.speaker, rec.speakerField = f.speaker()
+		rec.speaker = cmp.Or(rec.speaker, around.speaker)
+		rec.plain = f["metadata"].json.Kind() != '{' && f["meta"].json.Kind() != '{'
+	}
 	if in.ID == "" { // take the id before flatten, which may add an unrelated id from the metadata
 		rec.id, rec.hasID = givenID, true
 		if givenID == "" {
@@ -122,10 +135,20 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		return lists
 	}
 	if depth < maxNesting {
-		if f.find(titleNames, isScalar) != "" { // a chat, not one of the objects inside
+		isChat := f.find(titleNames, isScalar) != "" // and not one of the objects inside
+		if isChat {
 			around.partOf = cmp.Or(rec.id, around.partOf)
 		}
+		if isChat || rec.speaker != "" {
+			around.created = cmp.Or(f.created(in.Dates), around.created)
+		}
+		around.speaker = rec.speaker
 		if inner := in.inside(f, around, depth); len(inner) > 0 {
+			if wrapped {
+				for i := range inner {
+					inner[i].plain, inner[i].speaker = false, ""
+				}
+			}
 			return in.withEnclosing(rec, inner, wrapped || givenID != "")
 		}
 	}
@@ -228,12 +251,23 @@ func (in *input) inside(f fields, around record, depth int) (out []record) {
 	}
 	var guessed []record // their texts have no usual name
 	var guessedIn []string
+	speaker, discarded, leaf := around.speaker, around.branches, ""
+	if name := f.find(leafNames, isScalar); name != "" {
+		leaf = f[name].text
+	}
 	for _, name := range names {
 		v := f[name]
 		if v.json == nil || v.json.Kind() != '{' && v.json.Kind() != '[' {
 			continue
 		}
+		if around.branches = nil; leaf != "" || name == "chat_messages" {
+			around.branches = discardedIn(v.json, leaf)
+		}
+		if around.speaker = ""; slices.Contains(textNames, normalizeName(name)) {
+			around.speaker = speaker // Matrix and Teams have the text in an object of its own
+		}
 		all := in.records(v.json, around, depth+1)
+		markDiscarded(all, discarded[name])
 		found := slices.DeleteFunc(slices.Clone(all), func(rec record) bool {
 			return rec.doc == nil && !rec.enclosing && !rec.listed && !in.hasTextField(rec)
 		})
@@ -257,6 +291,12 @@ func (in *input) inside(f fields, around record, depth int) (out []record) {
 		delete(f, name)
 	}
 	return guessed
+}
+
+func markDiscarded(records []record, discarded bool) {
+	for i := range records {
+		records[i].discarded = records[i].discarded || discarded
+	}
 }
 
 // isEntry reports whether a record without a known text field is worth a document: it has a sentence, or a title of the

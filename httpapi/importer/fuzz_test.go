@@ -60,6 +60,7 @@ func FuzzStream(f *testing.F) {
 		`{"id":"a","snippets":[{"vector":[1,2],"content":null}]}`,
 		`{"ids":[["a"]],"documents":[["x"]],"metadatas":[[null]],"embeddings":null}`,
 		`[{"page_content":"x","metadata":{"id":1e999}},{"hits":[{"_id":"1","_source":{"text":["a",{"text":"b"}]}}]}]`,
+		`{"current_node":"a","m":{"a":{"parent":"b","message":{"author":{"role":"user"},"ts":1e9,"text":"x"}},"c":{"parent":"b"}}}`,
 		"id;text;price\n1;x;1,5\n2;\"y;1.234,5\n",
 		"sep=|\nText|date\na|31/01/2024\nb|01/31/2024\n",
 		"From a Mon Jan  1 10:00:00 2024\nSubject: =?utf-8?q?x?=\nMessage-ID: <1@a>\n\n>From x\n\nFrom b Mon Jan  1 10:00:00 2024\n\ny",
@@ -105,7 +106,7 @@ func checkFile(t *testing.T, name string, data []byte) {
 // FuzzParts changes one part of an Office or EPUB file. Changes of the archive itself would only fail its checksums.
 func FuzzParts(f *testing.F) {
 	files := [][]string{wordParts(wordBody), excelParts(recordSheet, otherSheet), slideParts, bookParts,
-		numberedParts(wordMarkup + wordClauses + wordMerged), deckParts(slideShapes)}
+		numberedParts(wordMarkup + wordClauses + wordMerged), deckParts(slideShapes), drawnWorkbook()}
 	for file, parts := range files {
 		for part := range len(parts) / 2 {
 			f.Add(uint(file), uint(part), parts[2*part+1])
@@ -140,6 +141,7 @@ func FuzzNamedFile(f *testing.F) {
 
 func FuzzParquet(f *testing.F) {
 	f.Add([]byte(parquetOf(f, parquetRows())))
+	f.Add([]byte(oldLZ4File(f, hadoopLZ4, 2)))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if !isPDF(data) {
 			checkFile(t, "f.parquet", data)

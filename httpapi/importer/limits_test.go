@@ -73,6 +73,8 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 		{"deep.docx", zipOf(t, wordParts(r("<w:tbl>", 10_000))...), "nested"},
 		{"spans.docx", zipOf(t, wordParts("<w:tbl><w:tr>"+
 			r(`<w:tc><w:tcPr><w:gridSpan w:val="2000000000"/></w:tcPr></w:tc>`, 20_000)+"</w:tr></w:tbl>")...), errTooMuchText.Error()},
+		{"merged.xlsx", zipOf(t, richWorkbook(sheetData(sheetRow("a"), sheetRow("", "b"))+
+			r(`<mergeCell ref="A1:XFD2000000000"/><hyperlink ref="A1:XFD2000000000" r:id="r1"/>`, 1000), "")...), ""},
 		{"wide.xlsx", zipOf(t, excelParts(sheetRow(`<c r="ZZZZZZ1"><v>1</v></c>`))...), "columns"},
 	} {
 		bytes, failure := allocated(c.name, c.content)

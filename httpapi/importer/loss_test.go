@@ -23,7 +23,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 		{"characters that Markdown would escape", "f.html", "<p>a_b &lt; c* &amp;lt;", "f.html|f.html|a_b < c* &lt;" + page},
 
 		{"a text with an unknown name", "f.json", `[{"id":1,"title":"T","overview":"one two three","genre":"drama"}]`,
-			`1|T|one two three|{"genre":"drama","overview":"one two three"}`},
+			`1|T|one two three⏎⏎genre: drama|{"genre":"drama","overview":"one two three"}`},
 		{"the same in a table", "f.csv", "id,title,overview\n1,T,one two three\n", `1|T|one two three|{"overview":"one two three"}`},
 		{"the same in an enclosing object", "f.json", `{"page":1,"results":[{"id":1,"title":"T"},{"id":2,"title":"U"}]}`,
 			"1|T|T|\n2|U|U|\nleft out: [fields of objects that enclose documents:1]"},
@@ -42,7 +42,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 		{"numbers and empty values in JSON", "f.json", `[{"id":"a","text":"x","f":1.0,"o":{"p":0.12345678901234567890,"q":1e999},"e":"","z":null,"values":[1,2]}]`,
 			`a||x|{"e":"","f":1.0,"o":{"p":0.12345678901234567890,"q":1e999},"values":[1,2],"z":null}`},
 		{"codes in a table", "f.csv", "text;gene;ip;house;version;tiny\nx;12E3;192.168.100.200;12;2024.1.2;1e-400\ny;;;12a;;\n",
-			`f.csv:1||x|{"gene":"12E3","house":"12","ip":"192.168.100.200","tiny":"1e-400","version":"2024.1.2"}` + "\n" + `f.csv:2||y|{"house":"12a"}`},
+			`f.csv:1||x⏎⏎gene: 12E3⏎tiny: 1e-400|{"gene":"12E3","house":"12","ip":"192.168.100.200","tiny":"1e-400","version":"2024.1.2"}` + "\n" + `f.csv:2||y⏎⏎house: 12a|{"house":"12a"}`},
 		{"codes in front matter", "f.md", "---\nzip: 01234\nversion: 1.10\nhex: 0x1F\nbig: 123456789012345678901234\nprice: 19.90\na: &a [no, 1]\nb: *a\n---\nx",
 			`f.md|f.md|x|{"a":["no",1],"b":["no",1],"big":"123456789012345678901234","format":"markdown","hex":"0x1F","path":"f.md",` +
 				`"price":19.90,"version":"1.10","zip":"01234"}`},

@@ -99,9 +99,12 @@ func (in *input) message(raw []byte) record {
 		return record{err: fmt.Errorf("not a message: %w", err)}
 	}
 	defer r.Close()
-	f := fields{}
+	f, sender := fields{}, ""
 	for _, name := range []string{"From", "To", "Cc"} {
 		if list, err := r.Header.AddressList(name); err == nil && len(list) > 0 {
+			if name == "From" {
+				sender = cmp.Or(list[0].Name, list[0].Address)
+			}
 			texts := make([]string, len(list))
 			for i, one := range list {
 				if texts[i] = one.Address; one.Name != "" {
@@ -133,6 +136,9 @@ func (in *input) message(raw []byte) record {
 	id = cmp.Or(id, strings.Trim(r.Header.Get("Message-Id"), "<> "))
 	rec := in.textRecord("mail", cmp.Or(strings.TrimSpace(subject), path.Base(in.path)), text, f)
 	rec.id, rec.isFile, rec.sections = id, false, textSections
+	if len(in.Text) == 0 {
+		rec.speaker = textValue(cmp.Or(sender, f["from"].text)).person(0)
+	}
 	return rec
 }
 

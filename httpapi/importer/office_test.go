@@ -131,7 +131,7 @@ func TestOfficeFilesAndTheirForms(t *testing.T) {
 		{"f.docx", wordParts(wordBody), `f.docx|Report|## Report > Kräne⏎⏎It was tested. [1]⏎⏎\# 7 is no heading¶` +
 			`## Report > Pumps⏎⏎- one⏎⏎| a b | c |⏎|-|-|⏎⏎box¶# Notes⏎⏎[1] In May.|{"format":"word","path":"f.docx"}` +
 			"\nleft out: [pictures:1 tracked deletions:1]"},
-		{"f.xlsx", excelParts(recordSheet, otherSheet), `7||Zürich⏎x|{"at":"2024-01-31T10:30:00","code":"1.10",` +
+		{"f.xlsx", excelParts(recordSheet, otherSheet), `7||Zürich⏎x⏎⏎n: 1.1 days|{"at":"2024-01-31T10:30:00","code":"1.10",` +
 			`"day":"2024-01-31","far":12345678901234567,"n":1.1,"ok":true,"sheet":"S1","zip":"01234"}` + "\n" +
 			`f.xlsx|f.xlsx|# S2⏎⏎Stock⏎⏎| Item | Qty | Place |⏎|-|-|-|⏎| Winch | 3 | Oslo ||{"format":"excel","path":"f.xlsx"}` +
 			"\nleft out: [formulas without a stored result:1 rows above the header of a table:1]"},
@@ -178,7 +178,7 @@ func TestOfficeFilesAndTheirForms(t *testing.T) {
 func TestDatesThatWereTypedIntoASheet(t *testing.T) {
 	for typed, want := range map[string]string{"31.01.2024": "2024-01-31", "1/31/2024": "2024-01-31", "1/2/2024": "1/2/2024"} {
 		file := zipOf(t, excelParts(sheetRow("text", "day", "n")+sheetRow("x", typed, "12")+sheetRow("", "", "Total"))...)
-		if got := read(t, "f.xlsx", file, Options{}); got != `f.xlsx:1||x|{"day":"`+want+`","n":"12"}`+"\n"+`f.xlsx:2||Total|` {
+		if got := read(t, "f.xlsx", file, Options{}); got != `f.xlsx:1||x|{"day":"`+want+`","n":"12"}`+"\n"+`f.xlsx:2||n: Total|{"n":"Total"}` {
 			t.Errorf("%s: got %s", typed, got)
 		}
 	}
@@ -219,7 +219,7 @@ func parquetRows() []parquetRow {
 func TestParquet(t *testing.T) {
 	const want = `18446744073709551615||x[0.1 2]|{"at":"2024-01-31T10:00:00.005Z","day":"2024-01-31",` +
 		`"parts":[{"code":null,"sizes":[1,2]},{"code":"007","sizes":[]}],"price":-1234567890123456.78,"raw":null}` + "\n" +
-		`2||y|{"at":"1970-01-01T00:00:00Z","day":"1970-01-01","embedding":[],"parts":[],"price":0.00,"raw":"ok"}` +
+		`2||y⏎⏎raw: ok|{"at":"1970-01-01T00:00:00Z","day":"1970-01-01","embedding":[],"parts":[],"price":0.00,"raw":"ok"}` +
 		"\nleft out: [binary values:1]"
 	for i, option := range []parquet.WriterOption{
 		parquet.Compression(&parquet.Snappy), parquet.Compression(&parquet.Zstd), parquet.Compression(&parquet.Gzip),

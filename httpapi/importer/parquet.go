@@ -2,6 +2,7 @@ package importer
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -31,21 +32,16 @@ func readParquet(in *input, yield func(record) bool) error {
 		return err
 	}
 	var reader *parquet.GenericReader[any]
+	var halves []bool
 	err = withoutPanic(func() error {
-		if err := checkFooter(file); err != nil {
-			return err
-		}
-		opened, err := parquet.OpenFile(file, file.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
+		opened, err := in.openParquet(file)
 		if err != nil {
-			return err
-		}
-		if err := in.checkParquet(file, opened.Metadata()); err != nil {
 			return err
 		}
 		if isDeeper(opened.Schema(), maxDepth) {
 			return errTooDeep
 		}
-		reader = parquet.NewGenericReader[any](opened)
+		reader, halves = parquet.NewGenericReader[any](opened), halfColumns(opened.Metadata())
 		return nil
 	})
 	if err != nil {
@@ -54,7 +50,7 @@ func readParquet(in *input, yield func(record) bool) error {
 	defer reader.Close()
 	rows := make([]parquet.Row, 1)
 	for {
-		w := rowWriter{remarks: in.remarks}
+		w := rowWriter{remarks: in.remarks, halves: halves}
 		err := withoutPanic(func() error {
 			n, err := reader.ReadRows(rows)
 			if n == 1 {
@@ -73,7 +69,7 @@ func readParquet(in *input, yield func(record) bool) error {
 		}
 		if len(w.out) > 0 {
 			for _, rec := range in.topRecords(w.out, record{}) {
-				if !yield(rec) {
+				if rec.row = rec.plain && !rec.nested; !yield(rec) {
 					return nil
 				}
 			}
@@ -82,6 +78,37 @@ func readParquet(in *input, yield func(record) bool) error {
 			return nil
 		}
 	}
+}
+
+func (in *input) openParquet(file *io.SectionReader) (*parquet.File, error) {
+	open := func(file *io.SectionReader) (*parquet.File, error) {
+		return parquet.OpenFile(file, file.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
+	}
+	if err := checkFooter(file); err != nil {
+		return nil, err
+	}
+	opened, err := open(file)
+	if err != nil {
+		return nil, err
+	}
+	if err := in.checkParquet(file, opened.Metadata()); err != nil || !hasOldLZ4(opened.Metadata()) {
+		return opened, err
+	}
+	if file, err = withoutOldLZ4(file, opened.Metadata()); err != nil {
+		return nil, err
+	}
+	return open(file)
+}
+
+// halfColumns reports for each leaf column whether it has 16-bit floats. The library's schema lacks that logical type.
+func halfColumns(meta *format.FileMetaData) (halves []bool) {
+	for _, e := range meta.Schema {
+		if e.Type.Valid && e.NumChildren.V == 0 {
+			_, half := e.LogicalType.Value.(*format.Float16Type)
+			halves = append(halves, half)
+		}
+	}
+	return halves
 }
 
 // withoutPanic calls the library, which panics at some damaged files.
@@ -101,7 +128,8 @@ func withoutPanic(call func() error) (err error) {
 // become an integer, and a large unsigned number a negative one.
 type rowWriter struct {
 	remarks
-	out []byte
+	halves []bool // see halfColumns
+	out    []byte
 }
 
 // levels are the definition and repetition level of a node, as in the Dremel paper: how many of the nodes above it,
@@ -210,6 +238,10 @@ func (w *rowWriter) text(s string) { w.out, _ = jsontext.AppendQuote(w.out, s) }
 // leaf writes a value by its logical type.
 func (w *rowWriter) leaf(t parquet.Type, v parquet.Value) {
 	const day = 24 * 60 * 60
+	if w.halves[v.Column()] {
+		w.float(halfFloat(binary.LittleEndian.Uint16(v.ByteArray())), 32)
+		return
+	}
 	switch logical := logicalType(t).(type) {
 	case *format.DateType:
 		w.text(time.Unix(int64(v.Int32())*day, 0).UTC().Format(time.DateOnly))
@@ -228,8 +260,6 @@ func (w *rowWriter) leaf(t parquet.Type, v parquet.Value) {
 		w.decimal(v, int(logical.Scale))
 	case *format.UUIDType:
 		w.text(uuid.UUID(v.ByteArray()).String())
-	case *format.Float16Type:
-		w.float(halfFloat(uint16(v.ByteArray()[0])|uint16(v.ByteArray()[1])<<8), 32)
 	case *format.IntType:
 		switch {
 		case logical.IsSigned:

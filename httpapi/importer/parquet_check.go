@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -79,19 +80,12 @@ func (in *input) checkParquet(file *io.SectionReader, meta *format.FileMetaData)
 
 // checkPages checks that the pages of a column chunk have no more bytes and values than the footer says.
 func checkPages(file *io.SectionReader, chunk *format.ColumnMetaData) error {
-	at, bytes, values := chunk.DataPageOffset, chunk.TotalUncompressedSize, chunk.NumValues
-	if chunk.DictionaryPageOffset != 0 {
-		at = chunk.DictionaryPageOffset
-	}
+	at, bytes, values := firstPage(chunk), chunk.TotalUncompressedSize, chunk.NumValues
 	if at < 0 || at > file.Size() || chunk.TotalCompressedSize < 0 || chunk.TotalCompressedSize > file.Size()-at {
 		return errParquetSizes
 	}
 	for end := at + chunk.TotalCompressedSize; at < end; {
-		var header format.PageHeader
-		n, err := int64(0), errParquetSizes
-		for window := int64(256); err != nil && window <= maxPageHeader; window *= 16 {
-			n, err = decodeThrift(file, at, min(window, end-at), &header)
-		}
+		header, n, err := pageHeader(file, at, end)
 		size, inPage := int64(header.UncompressedPageSize), int64(header.DataPageHeader.V.NumValues)
 		inPage = max(inPage, int64(header.DataPageHeaderV2.V.NumValues))
 		at, bytes, values = at+n+int64(header.CompressedPageSize), bytes-size, values-inPage
@@ -106,16 +100,32 @@ func checkPages(file *io.SectionReader, chunk *format.ColumnMetaData) error {
 	return nil
 }
 
+func firstPage(chunk *format.ColumnMetaData) int64 {
+	return cmp.Or(chunk.DictionaryPageOffset, chunk.DataPageOffset)
+}
+
+// pageHeader returns the header of the page at an offset, and its length. end is that of the column chunk.
+func pageHeader(file *io.SectionReader, at, end int64) (header format.PageHeader, n int64, err error) {
+	err = errParquetSizes
+	for window := int64(256); err != nil && window <= maxPageHeader; window *= 16 {
+		n, err = decodeThrift(file, at, min(window, end-at), &header)
+	}
+	return header, n, err
+}
+
+// uncompressedStart returns how many bytes at the start of a page aren't compressed: its levels, or all.
+func uncompressedStart(header *format.PageHeader) int64 {
+	v2 := &header.DataPageHeaderV2.V
+	if v2.IsCompressed.Valid && !v2.IsCompressed.V {
+		return int64(header.CompressedPageSize)
+	}
+	return int64(v2.RepetitionLevelsByteLength) + int64(v2.DefinitionLevelsByteLength)
+}
+
 // isLZ4 reports whether the page that ends at an offset can be decompressed. If it can't, the library doubles its
 // buffer and tries again until the memory is used up.
 func isLZ4(file *io.SectionReader, end int64, header *format.PageHeader) bool {
-	size := int64(header.CompressedPageSize)
-	if v2 := &header.DataPageHeaderV2.V; header.DataPageHeaderV2.Valid {
-		if v2.IsCompressed.Valid && !v2.IsCompressed.V {
-			return true
-		}
-		size -= int64(v2.RepetitionLevelsByteLength) + int64(v2.DefinitionLevelsByteLength) // these aren't compressed
-	}
+	size := int64(header.CompressedPageSize) - uncompressedStart(header)
 	if size < 0 || size > int64(header.CompressedPageSize) {
 		return false
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/go-json-experiment/json"
@@ -48,7 +49,21 @@ type record struct {
 	partOf string
 	// optional makes a record without a text a silent skip instead of an error.
 	optional bool
-	err      error
+	// plain marks an object that is no document of another database, whose text would have to stay as it is.
+	plain bool
+	// row marks a row of a table, which is found by all its cells with words. columns is nil if they have no order.
+	row     bool
+	columns []column
+	// hidden marks a row that Excel doesn't show.
+	hidden bool
+	// speaker is who wrote a message, and speakerField the field that says so.
+	speaker, speakerField string
+	// created is the time of the enclosing record, for a record without a time of its own.
+	created time.Time
+	// discarded marks a message that a branching chat doesn't show. branches has the ids of such messages inside it.
+	discarded bool
+	branches  map[string]bool
+	err       error
 }
 
 // fields holds a record's values by name.
@@ -60,6 +75,8 @@ type value struct {
 	json jsontext.Value // the typed value for the metadata; if nil, text is used
 	// empty marks an empty string or a null, which json has for the metadata.
 	empty bool
+	// shown is what Excel shows, if that says more than text: 5.25%, ~~40~~, [text](url).
+	shown string
 }
 
 func textValue(text string) value { return value{text: norm.NFC.String(text)} }
@@ -254,6 +271,11 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 		return doc, err
 	}
 	doc.Title = cutTitle(rec.title)
+	if !rec.isFile {
+		if at := cmp.Or(rec.fields.created(in.Dates), rec.created); !at.IsZero() {
+			doc.CreatedAt = &wire.Time{Time: at}
+		}
+	}
 	if strings.TrimSpace(rec.text) == "" {
 		switch {
 		case rec.optional:
@@ -367,6 +389,7 @@ func (in *input) choose(rec *record) error {
 	rec.id = cmp.Or(strings.TrimSpace(f[id].plain()), rec.id)
 	rec.title = cmp.Or(strings.TrimSpace(f[title].plain()), rec.title)
 	rec.text = f.join(texts)
+	more := in.otherCells(rec, texts, id, title)
 	for _, name := range append(texts, id, title) {
 		if name != "" {
 			delete(f, name)
@@ -374,12 +397,12 @@ func (in *input) choose(rec *record) error {
 	}
 	if len(texts) == 0 && !rec.optional {
 		in.guessText(rec)
-		return nil
+	} else {
+		// Some exports repeat the text in a second field.
+		maps.DeleteFunc(f, func(_ string, v value) bool { return v.text != "" && v.text == rec.text })
 	}
-	for name, v := range f { // some exports repeat the text in a second field
-		if v.text != "" && v.text == rec.text {
-			delete(f, name)
-		}
+	if more != "" {
+		rec.text = strings.TrimLeft(cmp.Or(rec.text, rec.title)+"\n\n"+more, "\n")
 	}
 	return nil
 }
@@ -388,7 +411,7 @@ func (in *input) choose(rec *record) error {
 func (f fields) join(names []string) string {
 	var parts []string
 	for _, name := range names {
-		if text := f[name].plain(); strings.TrimSpace(text) != "" {
+		if text := cmp.Or(f[name].shown, f[name].plain()); strings.TrimSpace(text) != "" {
 			parts = append(parts, text)
 		}
 	}
@@ -421,7 +444,7 @@ func (in *input) guessText(rec *record) {
 // sentences returns the strings in a value that have at least proseWords words.
 func (v value) sentences() (found []string) {
 	if isProse(v.text, proseWords) {
-		return []string{v.text}
+		return []string{cmp.Or(v.shown, v.text)}
 	}
 	if v.text != "" {
 		return nil
@@ -473,7 +496,7 @@ func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
 		if vector != nil {
 			in.leaveOut("vectors of texts that are too long for one snippet", 1)
 		}
-		doc.Content = in.split(rec, text, doc.Title)
+		doc.Content = saidBy(rec.speaker, in.split(rec, text, doc.Title))
 	}
 	if owner.json != nil && owner.json.Kind() == '{' &&
 		json.Unmarshal(owner.json, &doc.Owner, json.RejectUnknownMembers(true)) == nil {
@@ -507,6 +530,9 @@ func isRole(name string) bool {
 // split returns the snippets of a record's text.
 func (in *input) split(rec *record, text, title string) []string {
 	o := in.splitOptions(title)
+	if rec.speaker != "" { // like the title, it takes tokens of each snippet's window
+		o.Title += " " + rec.speaker + ":"
+	}
 	var sections []section
 	if rec.sections != nil {
 		sections = rec.sections(text, o)
@@ -523,14 +549,22 @@ func (in *input) split(rec *record, text, title string) []string {
 	return o.snippets(sections)
 }
 
+// mayBeVector reports whether a field has the name of a vector, and is a list or object that isn't empty.
+func mayBeVector(name string, v value) bool {
+	if v.text != "" || v.empty || len(v.json) <= len("[]") {
+		return false
+	}
+	name = normalizeName(name)
+	return strings.Contains(name, "vector") || strings.Contains(name, "embedding")
+}
+
 // vector removes the record's vector from the fields and returns it. If there are several vectors, it returns nil and
 // leaves them, because it can't tell which belongs to the text. With DropVectors, it removes them all.
 func (in *input) vector(f fields) (vector wire.Floats) {
 	var found []string
 	drop := in.DropVectors
 	for name, v := range f {
-		s := normalizeName(name)
-		if !strings.Contains(s, "vector") && !strings.Contains(s, "embedding") || len(v.json) < 2 {
+		if !mayBeVector(name, v) {
 			continue
 		}
 		all := map[string]jsontext.Value{"": v.json}
@@ -564,6 +598,10 @@ func (in *input) vector(f fields) (vector wire.Floats) {
 func (f *files) record(in *input, rec record) bool {
 	if !rec.enclosing {
 		in.count++
+	}
+	if rec.discarded { // it has a number all the same, so that the ids of the others don't depend on the branch
+		in.leaveOut(discardedMessages, 1)
+		return true
 	}
 	item := Item{Number: f.number + 1, From: in.from, Hash: in.hash, Exported: rec.exported}
 	if f.single {

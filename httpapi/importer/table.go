@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 )
@@ -32,9 +33,12 @@ type layout struct {
 	hint      bool // the first line tells Excel the separator
 	lazy      bool // quotation marks inside of values, such as 5", are not doubled
 	above     int  // rows above the column names
-	preamble  int  // those of them that aren't empty
-	names     []string
-	sample    [][]string // rows below
+	// unclear means that the row with the column names may be data.
+	unclear bool
+	top     [][]string // the rows down to that with the column names
+	names   []string
+	columns []column
+	sample  [][]string // rows below
 }
 
 // rows returns a CSV reader. With lazy, a quotation mark inside a value is read literally.
@@ -128,8 +132,7 @@ func (o *Options) hasTextColumn(names []string) bool {
 	return o.findText(f, isScalar) || len(o.Text) == 0 && f.find(summaryNames, isScalar) != ""
 }
 
-// layoutWith returns the layout for a given separator. The header is the row with the most values, preferring rows that
-// name a text column, and the earliest of equal rows.
+// layoutWith returns the layout for a given separator.
 func (o *Options) layoutWith(head []byte, separator rune, all bool) *layout {
 	l := &layout{separator: separator}
 	found, err := sampleRows(head, separator, false)
@@ -142,27 +145,6 @@ func (o *Options) layoutWith(head []byte, separator rune, all bool) *layout {
 	}
 	o.findHeader(l, found)
 	return l
-}
-
-// rowsAboveHeader names a table's preamble in Source.LeftOut.
-const rowsAboveHeader = "rows above the header of a table"
-
-// findHeader divides the first rows of a table into preamble, header and sample.
-func (o *Options) findHeader(l *layout, found [][]string) {
-	widest, known := 0, false
-	for at, row := range found[:min(len(found), maxPreambleRows)] {
-		names := o.hasTextColumn(row)
-		if n := filled(row); names && !known || n > widest && names == known {
-			l.above, widest, known = at, n, names
-		}
-	}
-	if len(found) == 0 {
-		return
-	}
-	l.names, l.sample = columnNamesOf(found[l.above]), found[l.above+1:]
-	for _, row := range found[:l.above] {
-		l.preamble += min(filled(row), 1)
-	}
 }
 
 // canGuessText reports whether a table without a text column can be imported all the same: it has a title column, or
@@ -251,7 +233,14 @@ func readTable(in *input, yield func(record) bool) error {
 	if err != nil {
 		return err
 	}
-	in.leaveOut(rowsAboveHeader, l.preamble)
+	if in.path == "" && in.Prefix == "" { // there is no id for another document
+		in.leaveOut(rowsAboveHeader, l.preamble())
+	} else if text := in.aboveHeader(l); text != "" {
+		rec := in.textRecord("table", path.Base(in.path), text, nil)
+		if rec.enclosing = true; !yield(rec) {
+			return nil
+		}
+	}
 	return in.readRows(r, l, formats, yield)
 }
 
@@ -333,7 +322,8 @@ func spansRows(cell string) bool {
 
 // record makes a record of a row.
 func (l *layout) record(row []string, line int, formats []columnFormat) record {
-	rec := record{fields: make(fields, min(len(row), len(l.names))), line: line}
+	rec := record{fields: make(fields, min(len(row), len(l.names))), line: line, row: true}
+	rec.columns = l.columns[:min(len(row), len(l.columns))]
 	for i, cell := range row {
 		if cell == "" {
 			continue

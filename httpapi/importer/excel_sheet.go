@@ -1,0 +1,255 @@
+package importer
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// This file reads the rows of a sheet, and what lies on them: merged cells, links, check boxes and drawings.
+
+// cellAddress has the number of a row, from 1, and the index of a column, from 0.
+type cellAddress struct{ row, column int }
+
+// parseAddress reads an address such as B7. A part that is missing is 0 for the row and -1 for the column.
+func parseAddress(text string) cellAddress {
+	letters := strings.TrimRight(text, "0123456789")
+	row, _ := strconv.ParseInt(text[len(letters):], 10, 32)
+	at := cellAddress{int(row), -1}
+	for _, letter := range []byte(strings.ToUpper(letters[:min(len(letters), 4)])) {
+		at.column = (at.column+1)*26 + int(letter) - 'A'
+	}
+	return at
+}
+
+// parseRange reads A2:B7, or the address of one cell.
+func parseRange(text string) (first, last cellAddress) {
+	from, to, _ := strings.Cut(strings.ReplaceAll(text, "$", ""), ":")
+	return parseAddress(from), parseAddress(cmp.Or(to, from))
+}
+
+// worksheet is a sheet that is being read.
+type worksheet struct {
+	*workbook
+	name, part    string
+	hidden        bool
+	hiddenColumns [][2]int // first and last index
+
+	mergedTo map[cellAddress]int // the last row of the merged cell that begins at an address
+	urls     map[cellAddress]string
+	boxes    map[int][]placedBox // by row, until that is read
+
+	merged map[int]sheetCell // by column: the merged cells that may reach the next row
+	number int               // of the last row
+	headed bool              // the workbook's own document has the sheet's heading
+}
+
+// sheetLine is a row that isn't empty. Its cells end with the last one that has a value.
+type sheetLine struct {
+	number int
+	hidden bool
+	cells  []sheetCell
+}
+
+// placedBox is a check box or option button that lies on a cell.
+type placedBox struct {
+	column int
+	text   string
+}
+
+// maxLinkedCells is how many cells of a range get its link.
+const maxLinkedCells = 100
+
+// readEnd reads the merged cells and links. They follow the rows, so the sheet is read twice.
+func (s *worksheet) readEnd(links map[string]link) {
+	s.mergedTo, s.urls, s.merged = map[cellAddress]int{}, map[cellAddress]string{}, map[int]sheetCell{}
+	before, held := s.in.unpacked.used, int64(0)
+	s.read(s.part, func(r io.Reader) error {
+		err := scanXML(afterRows(r), []string{"mergeCell", "hyperlink"}, func(e *element) bool {
+			first, last := parseRange(e.attr("ref"))
+			if e.name == "mergeCell" && last.row > first.row {
+				s.mergedTo[first] = last.row
+			}
+			url := links[e.relationship()].url
+			if place := e.attr("location"); url != "" && place != "" {
+				url += "#" + place
+				held += int64(len(url))
+			}
+			for at, n := first, 0; url != "" && at.row <= last.row && n < maxLinkedCells; n++ {
+				s.urls[at], held = url, held+4*cellBytes
+				if at.column++; at.column > last.column {
+					at = cellAddress{at.row + 1, first.column}
+				}
+			}
+			return held <= s.in.unpacked.left()
+		})
+		if errors.Is(err, errUnpacked) || held > s.in.unpacked.left() {
+			return errUnpacked
+		}
+		return nil // damage is reported when the rows are read
+	})
+	if s.err == nil {
+		s.in.unpacked.used = before + held // the sheet itself counts once
+	}
+}
+
+// afterRows returns the XML that follows the rows of a sheet. It skips them many times as fast as a parser.
+func afterRows(sheet io.Reader) io.Reader {
+	r := bufio.NewReader(UTF8(sheet))
+	for {
+		tag, err := r.ReadSlice('<')
+		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
+			return r
+		}
+		if name, _, _ := bytes.Cut(tag, []byte(">")); tag[0] == '/' && bytes.HasSuffix(name, []byte("sheetData")) {
+			return io.MultiReader(strings.NewReader("<worksheet><"), r)
+		}
+	}
+}
+
+// readColumns notes which columns are hidden.
+func (s *worksheet) readColumns(cols *element) {
+	for _, e := range cols.children {
+		if e.flag("hidden") && len(s.hiddenColumns) < maxTableColumns {
+			s.hiddenColumns = append(s.hiddenColumns, [2]int{e.number("min", 0) - 1, e.number("max", 0) - 1})
+		}
+	}
+	slices.SortFunc(s.hiddenColumns, func(a, b [2]int) int { return cmp.Compare(a[0], b[0]) })
+}
+
+func (s *worksheet) isHidden(column int) bool {
+	next, _ := slices.BinarySearchFunc(s.hiddenColumns, column+1, func(r [2]int, c int) int { return cmp.Compare(r[0], c) })
+	return next > 0 && s.hiddenColumns[next-1][1] >= column
+}
+
+// row reads a row. One without values of its own has no cells, even if merged cells reach it.
+func (s *worksheet) row(e *element) sheetLine {
+	s.number = e.number("r", s.number+1)
+	row := sheetLine{number: s.number, hidden: e.flag("hidden")}
+	column := -1
+	for _, child := range e.children {
+		if child.name != "c" {
+			continue
+		}
+		if column++; child.attr("r") != "" {
+			column = parseAddress(child.attr("r")).column
+		}
+		if column < 0 || column >= maxTableColumns {
+			s.fail("a row", fmt.Errorf("it has more than %d columns", maxTableColumns))
+			return sheetLine{}
+		}
+		if c := s.cell(child, s.urls[cellAddress{row.number, column}]); c.text != "" {
+			*row.at(column) = c
+		}
+	}
+	if len(row.cells) > 0 {
+		s.placeBoxes(&row)
+		s.repeatMerged(&row)
+	}
+	s.in.unpacked.used += int64(len(row.cells)) * 4 // empty cells aren't stored, which is a compression, too
+	if s.in.unpacked.exceeded() {
+		s.fail("a row", errUnpacked)
+	}
+	return row
+}
+
+// at returns a cell, and extends the row to it.
+func (row *sheetLine) at(column int) *sheetCell {
+	row.cells = append(row.cells, make([]sheetCell, max(column+1-len(row.cells), 0))...)
+	return &row.cells[column]
+}
+
+// repeatMerged gives a row the values of the merged cells that reach it, and notes those that begin in it.
+func (s *worksheet) repeatMerged(row *sheetLine) {
+	for column, c := range s.merged {
+		if row.number > s.mergedTo[cellAddress{c.mergedFrom, column}] {
+			delete(s.merged, column)
+		} else if own := row.at(column); own.text == "" {
+			*own = c
+			s.in.unpacked.used += int64(len(c.display()))
+		}
+	}
+	for column, c := range row.cells {
+		if c.plain != "" && len(c.display()) <= maxMergedCell && s.mergedTo[cellAddress{row.number, column}] > 0 {
+			s.merged[column] = sheetCell{value: c.value, mergedFrom: row.number}
+		}
+	}
+}
+
+func (s *worksheet) placeBoxes(row *sheetLine) {
+	texts := map[int][]string{}
+	for _, box := range s.boxes[row.number] {
+		texts[box.column] = append(texts[box.column], box.text)
+	}
+	delete(s.boxes, row.number)
+	for column, boxes := range texts {
+		c := row.at(column)
+		c.shown = strings.TrimSpace(strings.Join(boxes, " ") + " " + c.display())
+		c.text = cmp.Or(c.text, c.shown)
+	}
+}
+
+// readBoxes reads the check boxes and option buttons among the form controls, which are shapes of VML.
+func (s *worksheet) readBoxes(part string) {
+	const rowHeight = 20 // pixels, by default
+	s.boxes = map[int][]placedBox{}
+	for _, shape := range s.optional(part, "xml").all("shape") {
+		data := shape.child("ClientData")
+		if kind := data.attr("ObjectType"); kind != "Checkbox" && kind != "Radio" {
+			continue
+		}
+		// The anchor has the left column, the top row, the right column and the bottom row, each with an offset.
+		var anchor [8]int
+		for i, text := range strings.SplitN(data.child("Anchor").content(), ",", len(anchor)) {
+			n, _ := strconv.ParseUint(strings.TrimSpace(text), 10, 24)
+			anchor[i] = int(n)
+		}
+		middle := (anchor[2] + anchor[6] + (min(anchor[3], rowHeight)+min(anchor[7], rowHeight))/rowHeight) / 2
+		text := checkBox(strings.TrimSpace(data.child("Checked").content()) == "1")
+		for _, font := range shape.child("textbox").all("font") {
+			text += " " + font.content()
+		}
+		s.boxes[middle+1] = append(s.boxes[middle+1], placedBox{min(anchor[0], maxTableColumns-1), oneLine(text)})
+	}
+}
+
+// drawings returns the check boxes that are in no row, and the charts, diagrams and text boxes, as Markdown.
+func (s *worksheet) drawings(part string) string {
+	w := &officeWriter{container: s.container}
+	for _, row := range slices.Sorted(maps.Keys(s.boxes)) {
+		for _, box := range s.boxes[row] {
+			w.item(officeBlock{text: box.text})
+		}
+	}
+	if part == "" {
+		return w.text.String()
+	}
+	links := s.links(part)
+	s.countMedia(links)
+	byID := linksByID(links)
+	var visit func(e *element)
+	visit = func(e *element) {
+		switch properties := e.child("nvSpPr", "cNvPr"); {
+		case e == nil || properties.first("compatExt") != nil: // the copy of a form control
+		case properties.flag("hidden"):
+			s.in.leaveOut(hiddenText, 1)
+		case e.name == "chart" || e.name == "relIds":
+			w.add(w.graphic(e, byID))
+		case e.name == "p":
+			w.add([]officeBlock{{text: w.drawingText(e, byID)}})
+		default:
+			for _, child := range e.children {
+				visit(child)
+			}
+		}
+	}
+	visit(s.optional(part, "wsDr"))
+	return w.text.String()
+}

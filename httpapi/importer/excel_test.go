@@ -1,0 +1,144 @@
+package importer
+
+import (
+	"fmt"
+	"html"
+	"strings"
+	"testing"
+)
+
+// The styles of richWorkbook, by their index.
+const richStyles = `<styleSheet><fonts><font/><font><strike/></font><font><name val="Wingdings"/></font></fonts><cellXfs>` +
+	`<xf/><xf numFmtId="10"/><xf fontId="1"/><xf fontId="2"/><xf><extLst><xfpb:xfComplement i="0"/></extLst></xf></cellXfs></styleSheet>`
+
+// richWorkbook returns the parts of a workbook with one sheet, which has a link, a check box and a drawing.
+func richWorkbook(sheet, state string) []string {
+	return []string{
+		"[Content_Types].xml", "<Types/>",
+		"xl/workbook.xml", `<workbook><sheet name="S" state="` + state + `" r:id="r1"/></workbook>`,
+		"xl/_rels/workbook.xml.rels", relationships("worksheet", "0.xml", "styles", "styles.xml"),
+		"xl/styles.xml", richStyles,
+		"xl/0.xml", "<x:worksheet>" + sheet + "</x:worksheet>",
+		"xl/_rels/0.xml.rels", strings.Replace(relationships("hyperlink", "https://a.example/", "vmlDrawing", "v.vml", "drawing", "d.xml"),
+			"/>", ` TargetMode="External"/>`, 1),
+	}
+}
+
+func sheetData(rows ...string) string {
+	return "<x:sheetData>" + strings.Join(rows, "") + "</x:sheetData>"
+}
+
+func hiddenRow(cells ...string) string {
+	return strings.Replace(sheetRow(cells...), "<row>", `<row hidden="1">`, 1)
+}
+
+func styled(style int, runs string) string {
+	return fmt.Sprintf(`<c t="inlineStr" s="%d"><is>%s</is></c>`, style, runs)
+}
+
+func richRun(properties, text string) string {
+	return "<r><rPr>" + properties + "</rPr><t>" + text + "</t></r>"
+}
+
+func TestCellsAreWhatExcelShows(t *testing.T) {
+	for cell, want := range map[string]string{
+		styled(0, "<r><t>10</t></r>"+richRun(`<vertAlign val="superscript"/>`, "6")):             "10^6",
+		styled(0, "<r><t>CO</t></r>"+richRun(`<vertAlign val="subscript"/>`, "2")):               "CO2",
+		styled(0, "<r><t>5 </t></r>"+richRun(`<rFont val="Symbol"/>`, "m")+richRun("", "g")):     "5 µg",
+		styled(2, "<r><t>40</t></r>"+richRun(`<strike val="0"/>`, " 50")+"<rPh><t>no</t></rPh>"): "~~40~~ 50",
+		styled(3, "<t>þ</t>"):         "[x]",
+		`<c s="2"><v>40</v></c>`:      "~~40~~",
+		`<c s="1"><v>0.0525</v></c>`:  "5.25%",
+		`<c s="4" t="b"><v>0</v></c>`: "[ ]",
+		`<c t="str"><f>HYPERLINK("https://b.example","b")</f><v>b</v></c>`: "[b](https://b.example)",
+	} {
+		table := richWorkbook(sheetData(sheetRow("Item", "Value"), sheetRow("a", cell)), "")
+		if got := read(t, "f.xlsx", zipOf(t, table...), Options{}); !strings.Contains(got, "| a | "+want+" |") {
+			t.Errorf("a table: got %s, want %s", got, want)
+		}
+		records := richWorkbook(sheetData(sheetRow("Text", "Value"), sheetRow(cell, "a")), "")
+		if got := read(t, "f.xlsx", zipOf(t, records...), Options{}); !strings.Contains(got, "||"+want+"⏎⏎Value: a|") {
+			t.Errorf("a record: got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestNumberFormats(t *testing.T) {
+	const accounting = `_("$"* #,##0.00_);_("$"* \(#,##0.00\);_("$"* "-"??_);_(@_)`
+	for _, c := range [][3]string{
+		{"General", "0.30000000000000004", "0.3"}, {"0.00", "1.005", "1.01"}, {"0.0", "-0.01", "0.0"}, {"0%", "0.07", "7%"},
+		{"#,##0.00", "-1234567.891", "-1,234,567.89"}, {"#.##", "0.5", ".5"}, {`0.0,,"M"`, "1250000", "1.3M"},
+		{`#,##0.00\ [$€-407]`, "19.9", "19.90 €"}, {`[$£-809]#,##0`, "-5", "-£5"}, {`0 "days"`, "3", "3 days"},
+		{accounting, "1234.5", "$1,234.50"}, {accounting, "-2", "$(2.00)"}, {accounting, "0", "$-"},
+		{"0;[Red]0", "-4", "-4"}, {`"yes";;"no"`, "0", "no"}, {";;;", "7", "7 (hidden)"}, {`General" kg"`, "2.5", "2.5 kg"},
+		{"0.00E+00", "0.000123456", "1.23E-04"}, {"0.0E+0", "9999", "1.0E+4"}, {"##0.0E+0", "12345", "12.3E+3"},
+		{"# ?/?", "3.5", "3 1/2"}, {"# ??/??", "0.3333", "1/3"}, {"?/8", "1.25", "10/8"}, {"# ?/?", "2", "2"}, {"# ?/10", "0.3", "3/10"},
+		{"000-00-0000", "12345678", "012-34-5678"}, {`[<=9999999]###-####;(###) ###-####`, "2125551234", "(212) 555-1234"},
+		{`[>=1000]0.0,"k";0`, "-12", "-12"}, {"@", "12", "12"}, {"0", "12345678901234567", "12345678901234567"},
+	} {
+		parts := richWorkbook(sheetData(sheetRow("Item"), sheetRow(`<c s="0"><v>`+c[1]+"</v></c>")), "")
+		parts[7] = `<s><numFmts><numFmt numFmtId="200" formatCode="` + html.EscapeString(c[0]) + `"/></numFmts>` +
+			`<cellXfs><xf numFmtId="200"/></cellXfs></s>`
+		if got := read(t, "f.xlsx", zipOf(t, parts...), Options{}); !strings.Contains(got, "| "+c[2]+" |") {
+			t.Errorf("%s in %s: got %s, want %s", c[1], c[0], got, c[2])
+		}
+	}
+}
+
+func FuzzNumberFormat(f *testing.F) {
+	for _, code := range []string{`#,##0.00_);[Red]\(0\);"-";@`, "[>1]# ?/8;0.0E+0%", "[$€-407]General,"} {
+		f.Add(code, 1234.5)
+		f.Add(code, 1e308)
+	}
+	f.Fuzz(func(t *testing.T, code string, n float64) {
+		format := parseNumberFormat(code)
+		if v := new(workbook).number(fmt.Sprint(n), &format); v.text == "" || len(v.shown) > 4<<10 {
+			t.Errorf("%v in %q is %+v", n, code, v)
+		}
+		format.showText("x")
+	})
+}
+
+// layoutSheet has a hidden column and row, merged cells and a link.
+func layoutSheet(text string) string {
+	return `<cols><col min="4" max="4" hidden="1"/></cols>` + sheetData(sheetRow("ID", "Site", text, "Rate"),
+		sheetRow("7", "Harbour", "seal", `<c s="1"><v>0.5</v></c>`), hiddenRow("", "", "bearing"), sheetRow(), sheetRow("", "", "hose")) +
+		`<mergeCell ref="A2:A3"/><mergeCell ref="B2:B4"/><hyperlink ref="B2" r:id="r1"/>`
+}
+
+func TestLayoutOfASheet(t *testing.T) {
+	const site = "[Harbour](https://a.example/)"
+	for _, c := range []struct{ sheet, state, want string }{
+		{layoutSheet("Text"), "visible", "7||seal⏎⏎Site: " + site + `⏎Rate (hidden): 50.00%|{"hidden_columns":["rate"],"rate":0.5,"site":"Harbour"}` +
+			"\nf.xlsx:2||bearing⏎⏎Site: " + site + `⏎(hidden)|{"hidden":true,"id":"7","site":"Harbour"}` + "\nf.xlsx:3||hose|"},
+		{layoutSheet("Part"), "veryHidden", "f.xlsx|f.xlsx|# S (hidden)⏎⏎| ID | Site | Part | Rate (hidden) |⏎|-|-|-|-|⏎| 7 | " + site +
+			" | seal | 50.00% |⏎| 7 | " + site + ` | bearing (hidden row) |⏎|  |  | hose ||{"format":"excel","path":"f.xlsx"}`},
+		{sheetData(sheetRow("a", "b"), sheetRow("c", "d", "e")), "",
+			`f.xlsx|f.xlsx|# S⏎⏎| a | b |  |⏎|-|-|-|⏎| c | d | e ||{"format":"excel","path":"f.xlsx"}`},
+	} {
+		if got := remarked(t, "f.xlsx", zipOf(t, richWorkbook(c.sheet, c.state)...)); got != c.want {
+			t.Errorf("\n got %s\nwant %s", got, c.want)
+		}
+	}
+}
+
+// drawnWorkbook has check boxes on a row and below the rows, a text box and a chart.
+func drawnWorkbook() []string {
+	box := func(row int, checked string) string {
+		return fmt.Sprintf(`<v:shape><v:textbox><div><font>Paid</font></div></v:textbox><x:ClientData ObjectType="Checkbox">`+
+			`<x:Anchor>1, 5, %d, 18, 2, 0, %d, 1</x:Anchor>%s</x:ClientData></v:shape>`, row-2, row, checked)
+	}
+	return append(richWorkbook(layoutSheet("Part"), ""),
+		"xl/v.vml", "<xml>"+box(5, "<x:Checked>1</x:Checked>")+box(9, "")+"</xml>",
+		"xl/d.xml", `<xdr:wsDr><xdr:sp><a:p><a:r><a:t>Draft</a:t></a:r></a:p></xdr:sp><c:chart r:id="r1"/></xdr:wsDr>`,
+		"xl/_rels/d.xml.rels", relationships("chart", "c.xml"),
+		"xl/c.xml", `<c:chartSpace><c:chart><c:title><c:tx><c:rich><a:p><a:r><a:t>Faults</a:t></a:r></a:p></c:rich></c:tx></c:title>`+
+			`<c:plotArea/></c:chart></c:chartSpace>`)
+}
+
+func TestDrawingsOfASheet(t *testing.T) {
+	const want = "|  | [x] Paid | hose |⏎⏎- [ ] Paid⏎⏎Draft⏎⏎Chart: Faults|"
+	if got := remarked(t, "f.xlsx", zipOf(t, drawnWorkbook()...)); !strings.Contains(got, want) {
+		t.Errorf("\n got %s\nwant %s", got, want)
+	}
+}

@@ -1,0 +1,173 @@
+package importer
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// This file finds the header of a table or sheet. A cell that says "Message" or "Notes" may as well be data, so the
+// shape of the rows decides. Whatever it decides, no row with data is left out; see aboveHeader.
+
+// findHeader divides the first rows of a table into the rows above the header, the header and a sample.
+func (o *Options) findHeader(l *layout, found [][]string) {
+	if len(found) == 0 {
+		return
+	}
+	s := shapeOf(found)
+	top := found[:min(len(found), maxPreambleRows)]
+	l.above = -1
+	for at, row := range top {
+		if l.above >= 0 && 2*filled(found[l.above]) > filled(row) && usualNames(row) <= usualNames(found[l.above]) {
+			continue // only a much wider or more typical row takes the place of an earlier header
+		}
+		if o.hasTextColumn(row) && o.isHeader(s, found, at) {
+			l.above = at
+		}
+	}
+	if l.above < 0 {
+		l.above = max(slices.IndexFunc(top, func(row []string) bool { return filled(row) > 0 }), 0)
+		// A first row with the name of a text stays the header: the rows below may be wider only by a wrong separator.
+		if !o.hasTextColumn(found[l.above]) {
+			l.above = max(slices.IndexFunc(top, func(row []string) bool { return !s.isNarrow(row) }), l.above)
+		}
+		// With several columns, a row with a name such as "title" is a better guess than a note above it.
+		if at := slices.IndexFunc(top, func(row []string) bool { return usualNames(row) > 0 }); at > l.above &&
+			s.isPreamble(found[:at], found[at]) {
+			l.above = at
+		}
+		l.unclear = o.hasTextColumn(found[l.above])
+	}
+	l.unclear = l.unclear || l.above > 0 && l.above == len(found)-1
+	l.top, l.names, l.sample = found[:l.above+1], columnNamesOf(found[l.above]), found[l.above+1:]
+	l.columns = make([]column, len(l.names))
+	for i, name := range l.names {
+		l.columns[i] = column{name, oneLine(found[l.above][i])}
+	}
+}
+
+// tableShape describes the typical row of a table, by medians: how many values it has, and where they end.
+type tableShape struct{ filled, width int }
+
+func shapeOf(rows [][]string) tableShape {
+	var counts, widths []int
+	for _, row := range rows {
+		if n := filled(row); n > 0 {
+			counts, widths = append(counts, n), append(widths, usedWidth(row))
+		}
+	}
+	if len(counts) == 0 {
+		return tableShape{}
+	}
+	slices.Sort(counts)
+	slices.Sort(widths)
+	return tableShape{counts[len(counts)/2], widths[len(widths)/2]}
+}
+
+// usedWidth returns the length of a row without the empty cells at its end.
+func usedWidth(row []string) int {
+	n := len(row)
+	for n > 0 && row[n-1] == "" {
+		n--
+	}
+	return n
+}
+
+// isNarrow reports whether a row has too few values to be the header.
+func (s tableShape) isNarrow(row []string) bool {
+	return 2*filled(row) < s.filled || 2*filled(row) == s.filled && usedWidth(row) < s.width
+}
+
+// isPreamble reports whether rows are titles and notes above a header, and not rows of the same table.
+func (s tableShape) isPreamble(rows [][]string, header []string) bool {
+	width := filled(header)
+	return !slices.ContainsFunc(rows, func(row []string) bool {
+		n := filled(row)
+		isNote := n == 2 && slices.ContainsFunc(row, numberOrDate.MatchString) // such as "Exported, 2024-03-01"
+		return 2*n > width && (n >= width || usedWidth(row) >= s.width && n >= s.filled-1) && !isNote
+	})
+}
+
+var numberOrDate = regexp.MustCompile(`^[-+]?\d[\d.,:/ TZ+-]*$`)
+
+// usualNames counts the cells that have the common name of an id, a title or a text.
+func usualNames(row []string) (n int) {
+	for _, cell := range row {
+		if len(cell) <= longestTyped && (isRole(cell) || slices.Contains(summaryNames, normalizeName(cell))) {
+			n++
+		}
+	}
+	return n
+}
+
+// isHeader reports whether a row that has the name of a text column is the header.
+func (o *Options) isHeader(s tableShape, rows [][]string, at int) bool {
+	row := rows[at]
+	switch {
+	case s.isNarrow(row):
+		return false
+	case len(o.Text) > 0 || usualNames(row) > 1 && !o.isLikeData(row, rows[at+1:]):
+		return true
+	}
+	return s.isPreamble(rows[:at], row) && !o.isLikeData(row, rows[at+1:])
+}
+
+// isLikeData reports whether a row with the name of a text column is like the rows below it: it begins with a number
+// or date, or has a sentence, while that column has only single words, or the column has the name again as a value.
+func (o *Options) isLikeData(row []string, below [][]string) bool {
+	const sentence = 4 // words
+	text := slices.IndexFunc(row, func(cell string) bool { return o.hasTextColumn([]string{cell}) })
+	below = below[:min(len(below), maxPreambleRows)]
+	for _, other := range below {
+		if text < len(other) && isProse(other[text], 2) {
+			return false
+		}
+	}
+	for _, other := range below {
+		if text < len(other) && other[text] == row[text] && !slices.Equal(other, row) { // a header may be repeated
+			return true
+		}
+	}
+	first := slices.IndexFunc(row, func(cell string) bool { return cell != "" })
+	return numberOrDate.MatchString(row[first]) || slices.ContainsFunc(row, func(cell string) bool {
+		return isProse(cell, sentence) && !strings.ContainsAny(cell, "?:(")
+	})
+}
+
+// rowsAboveHeader names the titles of a table in Source.LeftOut.
+const rowsAboveHeader = "rows above the header of a table"
+
+// preamble returns the number of rows above the header that aren't empty.
+func (l *layout) preamble() (n int) {
+	for _, row := range l.top[:l.above] {
+		n += min(filled(row), 1)
+	}
+	return n
+}
+
+// maxTitleRows is how many rows with one value each are taken for the title of a table.
+const maxTitleRows = 2
+
+// aboveHeader returns the rows above the header as Markdown, together with the header, which may then be data too. It
+// returns "" if there is only a title, which it counts as left out.
+func (in *input) aboveHeader(l *layout) string {
+	doubtful := l.top[:l.above]
+	if l.unclear {
+		doubtful = l.top
+	}
+	if !slices.ContainsFunc(doubtful, func(row []string) bool { return filled(row) > 1 }) && l.preamble() <= maxTitleRows {
+		in.leaveOut(rowsAboveHeader, l.preamble())
+		return ""
+	}
+	in.note("the first rows of a table, down to its header, are a document of their own, because they may be data")
+	lines := make([]string, len(l.top))
+	for i, row := range l.top {
+		lines[i] = lineOfCells(row)
+	}
+	return literal(strings.Join(lines, "\n"))
+}
+
+// lineOfCells returns the cells of a row that aren't empty.
+func lineOfCells(row []string) string {
+	return oneLine(strings.Join(slices.DeleteFunc(slices.Clone(row), func(cell string) bool { return cell == "" }), " | "))
+}

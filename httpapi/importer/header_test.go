@@ -1,0 +1,113 @@
+package importer
+
+import (
+	"math/rand/v2"
+	"strings"
+	"testing"
+)
+
+// sheetOf returns the rows of a table with "," between its cells as those of a sheet.
+func sheetOf(table string) (rows string) {
+	for line := range strings.Lines(table) {
+		rows += sheetRow(strings.Split(strings.TrimSuffix(line, "\n"), ",")...)
+	}
+	return rows
+}
+
+func TestHeaderIsFoundByShape(t *testing.T) {
+	const (
+		asks  = "error: reading stopped: no column has the usual name of a text"
+		title = "\nleft out: [rows above the header of a table:1]"
+	)
+	for _, c := range []struct{ name, table, csv, sheet string }{
+		{"a value with the name of a text", "Request,Channel\ngate,Phone\nroof,Message\ndoor,Post\n", asks,
+			"| Request | Channel |⏎|-|-|⏎| gate | Phone |⏎| roof | Message |⏎| door | Post |"},
+		{"the same in the only column", "Word\nhello\nMessage\nbye\n", asks, "| Word |⏎|-|⏎| hello |⏎| Message |⏎| bye |"},
+		{"notes below the data", "Item,Qty\nWinch,3\nNotes\nall new\n", asks, "| Winch | 3 |⏎| Notes |⏎| all new |"},
+		{"the same with a title column", "Name,Qty\nWinch,3\nNotes,none\n", `f.csv:1|Winch|Winch|`, "| Winch | 3 |"},
+		{"a wider row that says Message", "Notes,Via\ngate,Phone\nroof,Message,soon\n", "f.csv:1||gate⏎⏎Via: Phone|", "f.xlsx:1||gate"},
+		{"a title that says Notes", "Notes\nItem,Qty,Place\nWinch,3,Oslo\nRope,4,Bergen\n", "error: the row has 3 values", "Notes⏎⏎| Item | Qty | Place |"},
+		{"a title", "Repairs\nid,text\na,x\n", "a||x|" + title, "a||x|" + title},
+		{"details above the header", "Site,Harbour\nid,text\n,x\n", "Site | Harbour⏎id | text|" +
+			`{"format":"table","path":"f.csv"}` + "\nf.csv:1||x|", "f.xlsx:1||x|\nf.xlsx|f.xlsx|# S1⏎⏎Site | Harbour⏎id | text|"},
+		{"no header", "1,Message,Ana\n2,Phone,Bo\n", "f.csv|f.csv|1 | Message | Ana|", "| 1 | Message | Ana |⏎|-|-|-|⏎| 2 |"},
+		{"years as names", "Notes,2023,2024\nlate,1,2\n", `f.csv:1||late|{"2023":1,`, `f.xlsx:1||late|{"2023":"1",`},
+		{"the index of pandas", ",text\n0,x\n1,y\n", `f.csv:1||x|{"column_1":0}`, `f.xlsx:1||x|`},
+	} {
+		if got := remarked(t, "f.csv", c.table); !strings.Contains(got, c.csv) {
+			t.Errorf("%s, CSV:\n got %s\nwant %s", c.name, got, c.csv)
+		}
+		if got := remarked(t, "f.xlsx", zipOf(t, excelParts(sheetOf(c.table))...)); !strings.Contains(got, c.sheet) {
+			t.Errorf("%s, Excel:\n got %s\nwant %s", c.name, got, c.sheet)
+		}
+	}
+}
+
+// Wherever cells say "Message" or "Notes", each row with several values is in a text, or the import says that it failed.
+func TestNoRowIsDropped(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 300 {
+		table, words := "", []string{}
+		for row := range 2 + random.IntN(6) {
+			cells := make([]string, 2+random.IntN(3))
+			for i := range cells {
+				cells[i] = []string{"Message", "Notes", "Name", "7", "", "one two three four", "x", "y"}[random.IntN(8)]
+			}
+			cells[0] = "row" + string(rune('a'+row))
+			if table += strings.Join(cells, ",") + "\n"; filled(cells) > 1 {
+				words = append(words, cells[0])
+			}
+		}
+		for name, content := range map[string]string{"f.csv": table, "f.xlsx": zipOf(t, excelParts(sheetOf(table))...)} {
+			result, err := ReadFile(name, []byte(content), Options{})
+			if name == "f.csv" && (err != nil || result.Failures != nil) {
+				continue
+			}
+			if err != nil || result.Failures != nil {
+				t.Fatalf("%s: %v, %+v", table, err, result)
+			}
+			var text strings.Builder
+			for _, doc := range result.Documents {
+				text.WriteString(strings.Join(doc.Content, " "))
+			}
+			for _, word := range words[min(len(words), 1):] { // the first may be the header
+				if !strings.Contains(text.String(), word) {
+					t.Fatalf("%s lacks %s:\n%s\n%s", name, word, table, &text)
+				}
+			}
+		}
+	}
+}
+
+func TestARowIsFoundByItsOtherCells(t *testing.T) {
+	const table = "Supplier,Home Town,Notes,Since,Hash\nBrightwell,Leeds,pays late,2019,0123456789abcdef0123456789abcdef\n" +
+		"Tamsin,Hull,,2020\nNorcliff,York,closed\n"
+	type row struct {
+		Text     string    `parquet:"text"`
+		Supplier string    `parquet:"supplier"`
+		Vector   []float32 `parquet:"vector,list"`
+	}
+	rows := parquetOf(t, []row{{"x", "Brightwell", nil}, {"y", "Tamsin", []float32{1, 2}}})
+	for _, c := range []struct {
+		file, content string
+		o             Options
+		want          []string
+	}{
+		{"f.csv", table, Options{}, []string{"||pays late⏎⏎Supplier: Brightwell⏎Home Town: Leeds|",
+			"||Supplier: Tamsin⏎Home Town: Hull⏎Since: 2020|", `"supplier":"Brightwell"`}},
+		{"f.xlsx", zipOf(t, excelParts(sheetOf(table))...), Options{}, []string{"||pays late⏎⏎Supplier: Brightwell⏎Home Town: Leeds|"}},
+		{"f.csv", table, Options{Text: []string{"notes"}}, []string{"||pays late|"}},
+		{"f.csv", "name,town\nBrightwell,Leeds\n", Options{}, []string{"|Brightwell|Brightwell⏎⏎town: Leeds|"}},
+		{"f.parquet", rows, Options{}, []string{"||x⏎⏎supplier: Brightwell|", "||y[1 2]|"}},
+		{"f.parquet", rows, Options{DropVectors: true}, []string{"||y|"}},
+		{"f.json", `[{"notes":"x","town":"Leeds"},{"text":"y","town":"York"},{"payload":{"notes":"z","town":"Hull"}}]`,
+			Options{}, []string{"||x⏎⏎town: Leeds|", "||y|", "||z|"}},
+	} {
+		got := read(t, c.file, c.content, c.o)
+		for _, want := range c.want {
+			if !strings.Contains(got, want) {
+				t.Errorf("%s with %+v:\n got %s\nwant %s", c.file, c.o, got, want)
+			}
+		}
+	}
+}

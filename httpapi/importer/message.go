@@ -1,0 +1,234 @@
+package importer
+
+import (
+	"cmp"
+	"math"
+	"net/mail"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// This file finds who wrote a message and when, and which messages of a branching chat were discarded.
+
+// These are field names in the form that normalizeName returns, in order of preference.
+var (
+	// senderNames occur only in messages. authorNames also occur in articles, which are recognised by their title.
+	senderNames = []string{"speaker", "speakername", "sendername", "senderdisplayname", "fromname", "sender", "from",
+		"absender"}
+	authorNames = []string{"userprofile", "authorname", "author", "displayname", "username", "user", "nickname", "nick",
+		"creator"}
+	// personNames are the members of an object that describes a person.
+	personNames = []string{"realname", "fullname", "displayname", "nickname", "globalname", "name", "username", "login",
+		"user", "emailaddress", "email", "address", "role"}
+	// chatRoles are the values of "role" in a chat with a model.
+	chatRoles = []string{"user", "assistant", "system", "developer", "tool", "function", "human", "ai", "model", "bot",
+		"agent", "customer"}
+	// timeNames begin with the fields that have a time zone where an export has several, as Telegram's does.
+	timeNames = []string{"createdat", "created", "createtime", "createdtime", "createddate", "createddatetime",
+		"createdon", "createdutc", "creationdate", "creationtime", "creationtimeunix", "datecreated", "createat",
+		"dateunixtime", "sentat", "sentdatetime", "datesent", "sent", "timestamp", "@timestamp", "timestampms", "ts",
+		"originserverts", "originalarrivaltime", "postedat", "publishedat", "published", "pubdate", "dategmt",
+		"datetime", "date", "time", "datum", "fecha"}
+)
+
+// maxSpeaker is the length of the longest name of a speaker, in bytes.
+const maxSpeaker = 100
+
+// speaker returns who wrote a message, and the field that says so; "" if the fields aren't those of a message.
+func (f fields) speaker() (name, field string) {
+	isPerson := func(v value) bool { return v.person(2) != "" }
+	field = f.find(senderNames, isPerson)
+	if field == "" && f.find(titleNames, hasText) == "" {
+		field = f.find(authorNames, isPerson)
+	}
+	if field == "" {
+		field = f.find([]string{"role"}, func(v value) bool { return slices.Contains(chatRoles, strings.ToLower(v.text)) })
+		if field != "" && isPerson(f["name"]) {
+			field = "name"
+		}
+	}
+	if field == "" {
+		return "", ""
+	}
+	return f[field].person(2), field
+}
+
+// person returns the name in a text, or in an object that has it at most so many levels deep.
+func (v value) person(levels int) string {
+	if v.json == nil {
+		isName := strings.ContainsFunc(v.text, unicode.IsLetter) || strings.HasPrefix(v.text, "+") // a phone number
+		if !isName || len(v.text) > maxSpeaker || numberOrDate.MatchString(v.text) && v.text[0] != '+' ||
+			strings.Contains(v.text, " ") && !parseTime(v.text, DayFirst).IsZero() { // "from" may begin a period
+			return ""
+		}
+		return oneLine(v.text)
+	}
+	if levels == 0 || v.json.Kind() != '{' {
+		return ""
+	}
+	f, _ := jsonFields(v.json) // a damaged object has no name
+	if name := f.find(personNames, func(v value) bool { return v.person(levels-1) != "" }); name != "" {
+		return f[name].person(levels - 1)
+	}
+	return ""
+}
+
+// saidBy begins each snippet of a message with its speaker.
+func saidBy(speaker string, snippets []string) []string {
+	for i, text := range snippets {
+		switch {
+		case speaker == "" || strings.HasPrefix(text, speaker+":"):
+		case strings.IndexAny(text, "#`~|>-") == 0: // Markdown that must begin a line
+			snippets[i] = speaker + ":\n" + text
+		default:
+			snippets[i] = speaker + ": " + text
+		}
+	}
+	return snippets
+}
+
+// created returns when a record was written, or the zero time. dates is Options.Dates.
+func (f fields) created(dates string) time.Time {
+	name := f.find(timeNames, func(v value) bool { _, ok := v.time(dates); return ok })
+	if name == "" {
+		return time.Time{}
+	}
+	at, _ := f[name].time(dates)
+	return at
+}
+
+// time returns a value as the time at which something was written. That is not in the future, where it would make
+// all other documents look old, and is none of the zeros that programs write for "unknown".
+func (v value) time(dates string) (at time.Time, ok bool) {
+	if v.text == "" && v.json.Kind() == '{' && len(v.json) <= longestTyped { // of MongoDB and Firestore
+		f, _ := jsonFields(v.json)
+		if name := f.find([]string{"$date", "$numberlong", "seconds"}, func(value) bool { return true }); name != "" {
+			return f[name].time(dates)
+		}
+	}
+	if v.text == "" || len(v.text) > longestTyped {
+		return at, false
+	}
+	if n, err := strconv.ParseFloat(v.text, 64); err == nil {
+		at = unixTime(n)
+	} else {
+		at = parseTime(oneLine(v.text), dates)
+	}
+	return at.UTC(), at.Year() > 1900 && at.Unix() != 0 && time.Until(at) < 24*time.Hour
+}
+
+// unixTime reads seconds, milliseconds, microseconds or nanoseconds. It returns the zero time for a number that is
+// outside the years 1990 to 2100 in all of these units, and so is probably something else.
+func unixTime(n float64) time.Time {
+	const year1990, year2100 = 631_152_000, 4_102_444_800
+	for _, perSecond := range []float64{1, 1e3, 1e6, 1e9} {
+		if seconds := n / perSecond; seconds >= year1990 && seconds < year2100 {
+			return time.UnixMilli(int64(math.Round(seconds * 1000)))
+		}
+	}
+	return time.Time{}
+}
+
+// exportedTimes are the layouts that columnFormat.date returns, and those of PostgreSQL, Go, Twitter and Google Chat.
+var exportedTimes = []string{time.RFC3339, "2006-01-02T15:04:05", time.DateOnly, time.DateTime,
+	"2006-01-02 15:04:05Z07:00", "2006-01-02T15:04:05Z0700", "2006-01-02T15:04Z07:00", "2006-01-02 15:04:05Z07",
+	"2006-01-02 15:04:05 UTC", "2006-01-02 15:04:05 -0700", "2006-01-02 15:04:05 -0700 MST", time.RubyDate,
+	"Monday, January 2, 2006 at 3:04:05 PM UTC", "Monday, 2 January 2006 at 15:04:05 UTC"}
+
+// parseTime returns the zero time for a text that is no time or is ambiguous. Without a zone, a time is in UTC.
+func parseTime(text, dates string) time.Time {
+	if !strings.ContainsFunc(text, unicode.IsDigit) {
+		return time.Time{}
+	}
+	parse := func(text string) time.Time {
+		for _, layout := range exportedTimes {
+			if at, err := time.Parse(layout, text); err == nil {
+				return at
+			}
+		}
+		return time.Time{}
+	}
+	if at := parse(text); !at.IsZero() {
+		return at
+	}
+	if at, err := mail.ParseDate(text); err == nil {
+		return at
+	}
+	var seen evidence
+	switch seen.observe(text, ""); {
+	case seen.month:
+		dates = MonthFirst
+	case seen.day:
+		dates = DayFirst
+	case seen.ambiguousDate != "" && dates != DayFirst && dates != MonthFirst:
+		return time.Time{}
+	}
+	date, _ := (&columnFormat{dates: dates}).date(text)
+	return parse(date)
+}
+
+// In a branching chat each message names its parent, and the chat names the last message of the branch that it shows.
+var (
+	parentNames = []string{"parent", "parentid", "parentmessageid", "parentmessageuuid"}
+	leafNames   = []string{"currentnode", "currentleafmessageuuid", "currentid", "currentmessageid", "currnode"}
+)
+
+// discardedMessages names them in Source.LeftOut.
+const discardedMessages = "discarded messages of branching chats"
+
+// discardedIn returns the ids of the messages in a list or object that branch off the chat as it is shown: answers that
+// were generated again, questions that were edited, and what followed them. leaf is the last message shown, or "".
+func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
+	parents, children := map[string]string{}, map[string][]string{}
+	add := func(id string, raw jsontext.Value) (parentField string) {
+		f, _ := jsonFields(raw) // what is no object has no parent
+		id, parentField = cmp.Or(id, f.id()), f.find(parentNames, isScalar)
+		if id != "" && parentField != "" {
+			parent := f[parentField].text
+			parents[id], children[parent] = parent, append(children[parent], id)
+		}
+		return parentField
+	}
+	var list []jsontext.Value
+	var byID map[string]jsontext.Value
+	if json.Unmarshal(messages, &list) != nil && json.Unmarshal(messages, &byID) != nil {
+		return nil
+	}
+	for id, raw := range byID {
+		add(id, raw)
+	}
+	for i, raw := range list {
+		// Claude's export names no leaf. Its messages are in the order of time, so the chat went on with the last one.
+		if add("", raw) == claudeParent && i == len(list)-1 && leaf == "" {
+			f, _ := jsonFields(raw)
+			leaf = f.id()
+		}
+	}
+	shown, discarded := map[string]bool{}, map[string]bool{}
+	var branches []string
+	for id := leaf; id != "" && !shown[id]; id = parents[id] {
+		shown[id], branches = true, append(branches, children[parents[id]]...)
+	}
+	for i := 0; i < len(branches); i++ {
+		if id := branches[i]; !shown[id] && !discarded[id] {
+			discarded[id], branches = true, append(branches, children[id]...)
+		}
+	}
+	return discarded
+}
+
+const claudeParent = "parent_message_uuid"
+
+// id returns the value of the field that has one of the common id names, or "".
+func (f fields) id() string {
+	if name := f.find(idNames, isID); name != "" {
+		return strings.TrimSpace(f[name].plain())
+	}
+	return ""
+}

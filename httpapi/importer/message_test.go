@@ -1,0 +1,95 @@
+package importer
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+// textsAndTimes returns the snippets and the time of each document.
+func textsAndTimes(t *testing.T, name, content string, o Options) string {
+	t.Helper()
+	result, err := ReadFile(name, []byte(content), o)
+	if err != nil || result.Failures != nil {
+		t.Fatalf("%s: %v, %+v", content, err, result)
+	}
+	var lines []string
+	for _, doc := range result.Documents {
+		line := strings.Join(doc.Content, "¶")
+		for _, s := range doc.Snippets {
+			line += s.Content
+		}
+		if doc.CreatedAt != nil {
+			line += " @" + doc.CreatedAt.Format(time.RFC3339)
+		}
+		lines = append(lines, line)
+	}
+	return strings.Join(lines, "; ")
+}
+
+func TestMessagesHaveTheirSpeakerAndTime(t *testing.T) {
+	const said, unsaid = "Ana: x @2020-03-03T10:00:00Z", "x @2020-03-03T10:00:00Z"
+	for _, c := range []struct{ name, file, content, want string }{
+		{"Telegram", "f.json", `{"name":"C","messages":[{"date":"2020-03-03T11:00:00","date_unixtime":"1583229600","from":"Ana","text":"x"}]}`, said},
+		{"Slack", "f.json", `[{"user":"U1","user_profile":{"real_name":"Ana"},"text":"x","ts":"1583229600.000100"}]`, said},
+		{"Discord", "f.json", `{"messages":[{"timestamp":"2020-03-03T11:00:00+01:00","content":"x","author":{"name":"a1","nickname":"Ana"}}]}`, said},
+		{"Messenger", "f.json", `{"title":"C","messages":[{"sender_name":"Ana","timestamp_ms":1583229600000,"content":"x"}]}`, said},
+		{"Teams", "f.json", `{"value":[{"createdDateTime":"2020-03-03T10:00:00Z","from":{"user":{"displayName":"Ana"}},"body":{"content":"x"}}]}`, said},
+		{"Matrix", "f.json", `{"messages":[{"sender":"Ana","origin_server_ts":1583229600000,"content":{"body":"x"}}]}`, said},
+		{"Google Chat", "f.json", `{"messages":[{"creator":{"name":"Ana"},"created_date":"Tuesday, March 3, 2020 at 10:00:00` + "\u202f" + `AM UTC","text":"x"}]}`, said},
+		{"the time of the chat", "f.json", `{"title":"C","create_time":1583229600.2,"messages":[{"role":"user","name":"Ana","content":"x"}]}`, said},
+		{"ShareGPT", "f.json", `[{"from":"human","value":"one two three"}]`, "human: one two three"},
+		{"a table", "f.csv", "Time,Speaker,Text\n3.3.2020 10:00,Ana,x\n", said},
+		{"a mail", "f.eml", "From: Ana <a@b.example>\nDate: Tue, 3 Mar 2020 11:00:00 +0100\nSubject: S\n\nx", said},
+		{"a mail without a name", "f.eml", "From: a@b.example\nSubject: S\n\nx", "a@b.example: x"},
+		{"a long message", "f.json", `[{"from":"Ana","text":"x\n\n# H\n\ny"}]`, "Ana: x¶Ana:\n# H\n\ny"},
+		{"a text that has the name", "f.json", `[{"from":"Ana","text":"Ana: x"}]`, "Ana: x"},
+
+		{"an article", "f.json", `[{"title":"T","author":"Ana","text":"x","published":"Tue, 03 Mar 2020 10:00:00 GMT"}]`, unsaid},
+		{"a vector", "f.json", `[{"from":"Ana","text":"x","vector":[1,2],"created":{"$date":"2020-03-03T10:00:00Z"}}]`, unsaid},
+		{"another database", "f.json", `[{"_source":{"from":"Ana","text":"x","@timestamp":"2020-03-03 10:00:00+00"}}]`, unsaid},
+		{"LangChain", "f.json", `[{"page_content":"x","metadata":{"author":"Ana","date":"2020-03-03 10:00"}}]`, unsaid},
+		{"no speakers", "f.json", `[{"from":"3 March 2020","role":"cook","user":7,"text":"x"}]`, "x"},
+		{"no times", "f.json", `[{"text":"x","time":12.5,"date":"01/02/2020","created":"0001-01-01T00:00:00Z","ts":0,"sent":"2999-01-01"}]`, "x"},
+	} {
+		if got := textsAndTimes(t, c.file, c.content, Options{}); got != c.want {
+			t.Errorf("%s:\n got %q\nwant %q", c.name, got, c.want)
+		}
+	}
+	if got := textsAndTimes(t, "f.csv", "from,said,ts\nAna,x,1583229600\n", Options{Text: []string{"said"}}); got != unsaid {
+		t.Errorf("a text that the user names: got %q", got)
+	}
+}
+
+func TestDiscardedMessagesAreLeftOut(t *testing.T) {
+	// The answer "old" was generated again, and the question "typo" was edited.
+	messages := func(format string) string {
+		var all []string
+		for _, m := range [][2]string{{"a", "root"}, {"old", "a"}, {"older", "old"}, {"typo", "root"}, {"z", "a"}} {
+			all = append(all, fmt.Sprintf(format, m[0], m[1]))
+		}
+		return strings.Join(all, ",")
+	}
+	mapping := `"mapping":{` + messages(`%[1]q:{"parent":%[2]q,"message":{"content":{"parts":[%[1]q]}}}`) + `}}`
+	list := messages(`{"uuid":%[1]q,"parent_message_uuid":%[2]q,"text":%[1]q}`)
+	const all = "a; old; older; typo; z"
+	for name, c := range map[string][2]string{
+		"ChatGPT":            {`{"title":"C","current_node":"z",` + mapping, "a; z"},
+		"an earlier branch":  {`{"title":"C","current_node":"older",` + mapping, "a; old; older"},
+		"no current message": {`{"title":"C",` + mapping, all},
+		"an unknown one":     {`{"title":"C","current_node":"?",` + mapping, all},
+		"Claude":             {`{"name":"C","chat_messages":[` + list + `]}`, "a; z"},
+		"Open WebUI":         {`{"currentId":"z","messages":{` + messages(`%[1]q:{"parentId":%[2]q,"content":%[1]q}`) + `}}`, "a; z"},
+		"a thread":           {`{"name":"C","replies":[` + messages(`{"id":%[1]q,"parent_id":%[2]q,"text":%[1]q}`) + `]}`, all},
+		"a cycle":            {`{"current_node":"a","m":[{"id":"a","parent":"b","text":"a"},{"id":"b","parent":"a","text":"b"}]}`, "a; b"},
+	} {
+		if got := textsAndTimes(t, "f.json", c[0], Options{}); got != c[1] {
+			t.Errorf("%s: got %q, want %q", name, got, c[1])
+		}
+	}
+	const want = "f.json:1|C|a|\nf.json:5|C|z|\nleft out: [discarded messages of branching chats:3 fields of objects that enclose documents:6]"
+	if got := remarked(t, "f.json", `{"title":"C","current_node":"z",`+mapping); got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+}

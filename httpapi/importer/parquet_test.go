@@ -1,0 +1,97 @@
+package importer
+
+import (
+	"bytes"
+	"encoding/binary"
+	"strings"
+	"testing"
+
+	"github.com/parquet-go/parquet-go"
+	codecs "github.com/parquet-go/parquet-go/compress"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
+	"github.com/parquet-go/parquet-go/format"
+	"github.com/pierrec/lz4/v4"
+)
+
+// oldLZ4 writes the deprecated codec.
+type oldLZ4 struct {
+	codecs.Codec
+	encode func(plain []byte) []byte
+}
+
+func (oldLZ4) CompressionCodec() format.CompressionCodec { return format.Lz4 }
+
+func (c oldLZ4) Encode(dst, src []byte) ([]byte, error) {
+	return append(dst[:0], c.encode(src)...), nil
+}
+
+func lz4Block(plain []byte) []byte {
+	block, _ := parquet.Lz4Raw.Encode(nil, plain)
+	return block
+}
+
+// hadoopLZ4 writes one group of two blocks.
+func hadoopLZ4(plain []byte) []byte {
+	out := binary.BigEndian.AppendUint32(nil, uint32(len(plain)))
+	for _, part := range [][]byte{plain[:len(plain)/2], plain[len(plain)/2:]} {
+		if block := lz4Block(part); len(part) > 0 {
+			out = append(binary.BigEndian.AppendUint32(out, uint32(len(block))), block...)
+		}
+	}
+	return out
+}
+
+func oldLZ4File(tb testing.TB, encode func([]byte) []byte, pageVersion int) string {
+	return parquetOf(tb, parquetRows(), parquet.Compression(&oldLZ4{&parquet.Lz4Raw, encode}), parquet.DataPageVersion(pageVersion))
+}
+
+func TestParquetWithTheDeprecatedLZ4(t *testing.T) {
+	want := remarked(t, "f.parquet", parquetOf(t, parquetRows()))
+	frame := func(plain []byte) []byte {
+		var b bytes.Buffer
+		w := lz4.NewWriter(&b)
+		if _, err := w.Write(plain); err != nil || w.Close() != nil {
+			t.Fatal(err)
+		}
+		return b.Bytes()
+	}
+	for name, encode := range map[string]func([]byte) []byte{"Hadoop": hadoopLZ4, "block": lz4Block, "frame": frame} {
+		for _, version := range []int{1, 2} {
+			if got := remarked(t, "f.parquet", oldLZ4File(t, encode, version)); got != want {
+				t.Errorf("%s, pages of version %d:\n got %s\nwant %s", name, version, got, want)
+			}
+		}
+	}
+	damaged := oldLZ4File(t, func(plain []byte) []byte { return hadoopLZ4(plain)[1:] }, 1)
+	if got := remarked(t, "f.parquet", damaged); !strings.Contains(got, "damaged") {
+		t.Errorf("damaged pages: got %s", got)
+	}
+}
+
+func TestParquetWithHalfPrecision(t *testing.T) {
+	type row struct {
+		Text      string    `parquet:"text"`
+		Embedding [][2]byte `parquet:"embedding,list"`
+		Score     [2]byte   `parquet:"score"`
+	}
+	file := []byte(parquetOf(t, []row{{"x", [][2]byte{{0, 0x38}, {0, 0xbc}}, [2]byte{0, 0x41}}}))
+	// The library can't write the logical type, so it is added to the footer.
+	start := len(file) - 8 - int(binary.LittleEndian.Uint32(file[len(file)-8:]))
+	var meta format.FileMetaData
+	if err := thrift.Unmarshal(new(thrift.CompactProtocol), bytes.Clone(file[start:len(file)-8]), &meta); err != nil {
+		t.Fatal(err)
+	}
+	for i, e := range meta.Schema {
+		if e.Type.Valid && e.Type.V == format.FixedLenByteArray {
+			meta.Schema[i].LogicalType.Value = &format.Float16Type{}
+		}
+	}
+	footer, err := thrift.Marshal(new(thrift.CompactProtocol), &meta)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file = binary.LittleEndian.AppendUint32(append(file[:start], footer...), uint32(len(footer)))
+	if got := remarked(t, "f.parquet", string(file)+parquetMagic); got != `f.parquet:1||x[0.5 -1]|{"score":2.5}` {
+		t.Errorf("got %s", got)
+	}
+}

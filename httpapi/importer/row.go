@@ -1,0 +1,89 @@
+package importer
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// column is a column of a table: the name of its field, and its header as it is written.
+type column struct{ name, label string }
+
+// hiddenSuffix follows what Excel doesn't show.
+const hiddenSuffix = "(hidden)"
+
+// otherCells returns the lines that follow the text of a row, so that searches find it by all its words: "Town: Leeds".
+// It also settles the record's speaker. texts, id and title are the names of the fields with these roles.
+//
+// Nothing is added to a text that the user has named, or that belongs to a vector.
+func (in *input) otherCells(rec *record, texts []string, id, title string) string {
+	f := rec.fields
+	if rec.columns != nil {
+		rec.speaker, rec.speakerField = f.speaker()
+	}
+	if len(in.Text) > 0 || f.hasVector() || rec.enclosing {
+		rec.speaker = ""
+		return ""
+	}
+	hasOwnText := len(texts) > 0 && slices.Contains(textNames, normalizeName(texts[0]))
+	// A note is about something, and a row without a text is no message. Some chats have no usual name for the text.
+	if !hasOwnText && (len(texts) > 0 || rec.row || !slices.Contains(senderNames, normalizeName(rec.speakerField))) {
+		rec.speaker, rec.speakerField = "", ""
+	}
+	guessed := len(texts) == 0 && len(f.prose(proseWords)) > 0
+	// A JSON object is like a row unless it is a document with metadata, or has nothing to read at all.
+	likeRow := rec.plain && !hasOwnText && rec.speaker == "" && (len(texts) > 0 || guessed || title != "")
+	if !rec.row && !likeRow || rec.optional && len(texts) == 0 {
+		return ""
+	}
+	columns := rec.columns
+	if columns == nil {
+		for _, name := range slices.Sorted(maps.Keys(f)) {
+			columns = append(columns, column{name, name})
+		}
+	}
+	// A row that has nothing else, such as a total, is found by its numbers too.
+	all := rec.columns != nil && len(texts) == 0 && !guessed && title == ""
+	var lines []string
+	for _, c := range columns {
+		v := f[c.name]
+		text := oneLine(cmp.Or(v.shown, v.plain()))
+		switch {
+		case text == "" || slices.Contains(texts, c.name) || c.name == rec.speakerField || v.text == rec.text && v.text != "":
+		case c.name == title && v.shown == "" || c.name == id && !isProse(text, 2):
+		case len(texts) == 0 && c.name != id && c.name != title && len(v.sentences()) > 0: // guessText takes it
+		case all || v.saysMoreThanANumber(text):
+			lines = append(lines, strings.TrimPrefix(strings.TrimSuffix(c.label, ":")+": ", ": ")+text)
+		}
+	}
+	if rec.hidden {
+		lines = append(lines, hiddenSuffix)
+	}
+	return literal(strings.Join(lines, "\n"))
+}
+
+func (f fields) hasVector() bool {
+	for name, v := range f {
+		if mayBeVector(name, v) {
+			return true
+		}
+	}
+	return false
+}
+
+// machineText matches what has letters but no words: a hash or UUID, a list of numbers, Base64.
+var machineText = regexp.MustCompile(`^([\da-fA-F-]{24,}|\[[\d\s,.eE+-]*\]|[\w+/=]{100,})$`)
+
+// saysMoreThanANumber reports whether a cell, which is shown as text, has words, or a unit or mark from its format.
+// Other cells are for filters.
+func (v value) saysMoreThanANumber(text string) bool {
+	if v.shown != "" {
+		return strings.Trim(v.shown, "0123456789.,-") != ""
+	}
+	isTyped := v.text != "" && v.json != nil
+	return !isTyped && strings.ContainsFunc(text, unicode.IsLetter) && !numberOrDate.MatchString(text) &&
+		!machineText.MatchString(text)
+}
