@@ -303,12 +303,19 @@ func isEarlierImport(doc *wire.Document, item *importer.Item, prefix string) boo
 		was = display.OneSpace(doc.Snippets[0].Content)
 	}
 	if len(item.Doc.Snippets) > 0 {
-		now = display.OneSpace(item.Doc.Snippets[0].Content)
+		now = item.Doc.Snippets[0].Content
 	} else if len(item.Doc.Content) > 0 {
-		now = display.OneSpace(item.Doc.Content[0])
+		now = item.Doc.Content[0]
 	}
-	// The first release stored some records without their text.
-	return doc.Title == item.Doc.Title && (was == "" || was[:min(len(was), enough)] == now[:min(len(now), enough)])
+	isSame := func(now string) bool {
+		now = display.OneSpace(now)
+		return was[:min(len(was), enough)] == now[:min(len(now), enough)]
+	}
+	// The first release stored some records without their text. None stored a speaker before it, or cells after it.
+	text := now[:max(strings.LastIndex(now, "\n\n"), 0)]
+	_, said, _ := strings.Cut(now, ":")
+	_, saidInRow, _ := strings.Cut(text, ":")
+	return doc.Title == item.Doc.Title && (was == "" || slices.ContainsFunc([]string{now, text, said, saidInRow}, isSame))
 }
 
 // stale returns the keys of the documents that the folder no longer has, sorted.

@@ -1,0 +1,21 @@
+package ingest
+
+import (
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func TestARecordIsRecognisedWithoutItsSpeakerAndCells(t *testing.T) {
+	stored := &wire.Document{ID: "7", Snippets: []wire.Snippet{{Content: "pays late"}}}
+	for text, want := range map[string]bool{
+		"pays late": true, "Ana: pays late": true, "pays late\n\nTown: Leeds": true, "Ana: pays late\n\nTown: Leeds": true,
+		"pays late or never": false, "Ana: pays": false,
+	} {
+		item := &importer.Item{File: "f.csv", Doc: wire.DocumentInput{ID: "7", Content: wire.Content{text}}}
+		if got := isEarlierImport(stored, item, ""); got != want {
+			t.Errorf("%q: got %v", text, got)
+		}
+	}
+}
