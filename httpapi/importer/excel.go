@@ -164,16 +164,16 @@ func (s *worksheet) chooseRows(sample []sheetLine) sheetRows {
 	var l layout
 	found := make([][]string, len(sample))
 	t := &textRows{worksheet: s, margin: maxTableColumns}
-	fullest := 0
 	for i, row := range sample {
 		found[i] = row.texts(func(c sheetCell) string { return c.plain })
-		t.margin, t.width, fullest = min(t.margin, row.start()), max(t.width, len(row.cells)), max(fullest, filled(found[i]))
+		t.margin, t.width = min(t.margin, row.start()), max(t.width, len(row.cells))
 	}
 	s.in.findHeader(&l, found)
 	if !l.unclear && s.hasTexts(&l) {
 		return s.recordRows(&l, sample)
 	}
 	// Without known names, the header is the first row that is more than half as full as the fullest.
+	fullest := widest(found)
 	t.above = slices.IndexFunc(found, func(row []string) bool { return 2*filled(row) > fullest })
 	if !l.unclear { // one very full row doesn't make paragraphs of all above it
 		t.above = min(t.above, l.above)
@@ -181,7 +181,8 @@ func (s *worksheet) chooseRows(sample []sheetLine) sheetRows {
 	return t
 }
 
-// hasTexts reports whether a sheet is a list of texts. A column such as "notes" that is mostly empty doesn't make it one.
+// hasTexts reports whether a sheet is a list of texts. A column such as "notes" that is mostly empty doesn't make
+// it one.
 func (s *worksheet) hasTexts(l *layout) bool {
 	withSummary := 0
 	for _, row := range l.sample {

@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 )
@@ -125,7 +126,7 @@ func (s *worksheet) readColumns(cols *element) {
 }
 
 func (s *worksheet) isHidden(column int) bool {
-	next, _ := slices.BinarySearchFunc(s.hiddenColumns, column+1, func(r [2]int, c int) int { return cmp.Compare(r[0], c) })
+	next := sort.Search(len(s.hiddenColumns), func(i int) bool { return s.hiddenColumns[i][0] > column })
 	return next > 0 && s.hiddenColumns[next-1][1] >= column
 }
 

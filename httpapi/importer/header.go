@@ -31,14 +31,14 @@ func (o *Options) findHeader(l *layout, found [][]string) {
 		if !o.hasTextColumn(found[l.above]) {
 			l.above = max(slices.IndexFunc(top, func(row []string) bool { return !s.isNarrow(row) }), l.above)
 		}
-		// With several columns, a row with a name such as "title" is a better guess than a note above it.
+		// A row with a name such as "title" is a better guess than a note above it.
 		if at := slices.IndexFunc(top, func(row []string) bool { return usualNames(row) > 0 }); at > l.above &&
 			s.isPreamble(found[:at], found[at]) {
 			l.above = at
 		}
 		l.unclear = o.hasTextColumn(found[l.above])
 	}
-	l.unclear = l.unclear || l.above > 0 && l.above == len(found)-1
+	l.unclear = l.unclear || l.above > 0 && l.above == len(found)-1 // a last row is hardly a header
 	l.top, l.names, l.sample = found[:l.above+1], columnNamesOf(found[l.above]), found[l.above+1:]
 	l.columns = make([]column, len(l.names))
 	for i, name := range l.names {
@@ -62,6 +62,14 @@ func shapeOf(rows [][]string) tableShape {
 	slices.Sort(counts)
 	slices.Sort(widths)
 	return tableShape{counts[len(counts)/2], widths[len(widths)/2]}
+}
+
+// widest returns the number of values in the row that has most.
+func widest(rows [][]string) (n int) {
+	for _, row := range rows {
+		n = max(n, filled(row))
+	}
+	return n
 }
 
 // usedWidth returns the length of a row without the empty cells at its end.
@@ -106,10 +114,12 @@ func (o *Options) isHeader(s tableShape, rows [][]string, at int) bool {
 	switch {
 	case s.isNarrow(row):
 		return false
-	case len(o.Text) > 0 || usualNames(row) > 1 && !o.isLikeData(row, rows[at+1:]):
+	case len(o.Text) > 0:
 		return true
 	}
-	return s.isPreamble(rows[:at], row) && !o.isLikeData(row, rows[at+1:])
+	// By their shape alone, pairs such as "Site, Harbour" may be rows of a narrow table.
+	belowPairs := usualNames(row) > 1 && widest(rows[:at]) <= 2
+	return (belowPairs || s.isPreamble(rows[:at], row)) && !o.isLikeData(row, rows[at+1:])
 }
 
 // isLikeData reports whether a row with the name of a text column is like the rows below it: it begins with a number
@@ -155,7 +165,7 @@ func (in *input) aboveHeader(l *layout) string {
 	if l.unclear {
 		doubtful = l.top
 	}
-	if !slices.ContainsFunc(doubtful, func(row []string) bool { return filled(row) > 1 }) && l.preamble() <= maxTitleRows {
+	if widest(doubtful) <= 1 && l.preamble() <= maxTitleRows {
 		in.leaveOut(rowsAboveHeader, l.preamble())
 		return ""
 	}
@@ -169,5 +179,6 @@ func (in *input) aboveHeader(l *layout) string {
 
 // lineOfCells returns the cells of a row that aren't empty.
 func lineOfCells(row []string) string {
-	return oneLine(strings.Join(slices.DeleteFunc(slices.Clone(row), func(cell string) bool { return cell == "" }), " | "))
+	row = slices.DeleteFunc(slices.Clone(row), func(cell string) bool { return cell == "" })
+	return oneLine(strings.Join(row, " | "))
 }

@@ -26,6 +26,8 @@ func TestHeaderIsFoundByShape(t *testing.T) {
 		{"notes below the data", "Item,Qty\nWinch,3\nNotes\nall new\n", asks, "| Winch | 3 |⏎| Notes |⏎| all new |"},
 		{"the same with a title column", "Name,Qty\nWinch,3\nNotes,none\n", `f.csv:1|Winch|Winch|`, "| Winch | 3 |"},
 		{"a wider row that says Message", "Notes,Via\ngate,Phone\nroof,Message,soon\n", "f.csv:1||gate⏎⏎Via: Phone|", "f.xlsx:1||gate"},
+		{"two values with usual names", "Notes,Via,Kind\ngate,Phone,Fault\nroof,Message,Comment\ndoor,Mail,Fault\n",
+			"f.csv:1||gate", "f.xlsx:1||gate"},
 		{"a title that says Notes", "Notes\nItem,Qty,Place\nWinch,3,Oslo\nRope,4,Bergen\n", "error: the row has 3 values", "Notes⏎⏎| Item | Qty | Place |"},
 		{"a title", "Repairs\nid,text\na,x\n", "a||x|" + title, "a||x|" + title},
 		{"details above the header", "Site,Harbour\nid,text\n,x\n", "Site | Harbour⏎id | text|" +

@@ -48,7 +48,8 @@ func (f fields) speaker() (name, field string) {
 		field = f.find(authorNames, isPerson)
 	}
 	if field == "" {
-		field = f.find([]string{"role"}, func(v value) bool { return slices.Contains(chatRoles, strings.ToLower(v.text)) })
+		inChat := func(v value) bool { return slices.Contains(chatRoles, strings.ToLower(v.text)) }
+		field = f.find([]string{"role"}, inChat)
 		if field != "" && isPerson(f["name"]) {
 			field = "name"
 		}
@@ -206,8 +207,9 @@ func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
 	for i, raw := range list {
 		// Claude's export names no leaf. Its messages are in the order of time, so the chat went on with the last one.
 		if add("", raw) == claudeParent && i == len(list)-1 && leaf == "" {
-			f, _ := jsonFields(raw)
-			leaf = f.id()
+			if f, _ := jsonFields(raw); parents[f[claudeParent].text] != "" { // otherwise the parents may be placeholders
+				leaf = f.id()
+			}
 		}
 	}
 	shown, discarded := map[string]bool{}, map[string]bool{}

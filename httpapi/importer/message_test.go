@@ -80,6 +80,7 @@ func TestDiscardedMessagesAreLeftOut(t *testing.T) {
 		"no current message": {`{"title":"C",` + mapping, all},
 		"an unknown one":     {`{"title":"C","current_node":"?",` + mapping, all},
 		"Claude":             {`{"name":"C","chat_messages":[` + list + `]}`, "a; z"},
+		"Claude, no tree":    {`{"name":"C","chat_messages":[` + strings.NewReplacer(`:"a","text`, `:"root","text`, `:"old","text`, `:"root","text`).Replace(list) + `]}`, all},
 		"Open WebUI":         {`{"currentId":"z","messages":{` + messages(`%[1]q:{"parentId":%[2]q,"content":%[1]q}`) + `}}`, "a; z"},
 		"a thread":           {`{"name":"C","replies":[` + messages(`{"id":%[1]q,"parent_id":%[2]q,"text":%[1]q}`) + `]}`, all},
 		"a cycle":            {`{"current_node":"a","m":[{"id":"a","parent":"b","text":"a"},{"id":"b","parent":"a","text":"b"}]}`, "a; b"},

@@ -169,7 +169,8 @@ func (f *numberFormat) show(n float64) string {
 	}
 	text := oneLine(s.show(math.Abs(n)))
 	// A text has no colours, so a number that only its colour shows to be negative gets its sign.
-	if n < 0 && strings.ContainsAny(text, "123456789") && (!negative || s.coloured && !strings.ContainsAny(text, "-−(▲▼△")) {
+	onlyColour := s.coloured && !strings.ContainsAny(text, "-−(▲▼△")
+	if n < 0 && strings.ContainsAny(text, "123456789") && (!negative || onlyColour) {
 		return "-" + text
 	}
 	return text
@@ -204,7 +205,8 @@ func generalNumber(n float64) string {
 func (s *formatSection) show(n float64) string {
 	tokens, grouped := make([]formatToken, 0, len(s.tokens)), false
 	for i, t := range s.tokens {
-		switch afterDigit := len(tokens) > 0 && (tokens[len(tokens)-1].isPlaceholder() || tokens[len(tokens)-1].kind == '.'); {
+		last := len(tokens) - 1
+		switch afterDigit := last >= 0 && (tokens[last].isPlaceholder() || tokens[last].kind == '.'); {
 		case t.kind == ',' && afterDigit && i+1 < len(s.tokens) && s.tokens[i+1].isPlaceholder():
 			grouped = true
 			continue
@@ -274,6 +276,9 @@ func fillIn(tokens []formatToken, digits string) string {
 func showDecimal(tokens []formatToken, n float64, grouped bool) string {
 	before, after := atPoint(tokens)
 	whole, fraction := rounded(n, placeholders(after))
+	if zeros := slices.IndexFunc(before, func(t formatToken) bool { return t.kind == '0' }); grouped && zeros >= 0 {
+		whole = strings.Repeat("0", max(placeholders(before[zeros:])-len(whole), 0)) + whole
+	}
 	for at := len(whole) - 3; grouped && at > 0; at -= 3 {
 		whole = whole[:at] + "," + whole[at:]
 	}
@@ -320,7 +325,7 @@ func showFraction(left, right []formatToken, n float64) string {
 		start--
 	}
 	end, written := 0, ""
-	for ; end < len(right) && (right[end].isPlaceholder() || len(right[end].text) == 1 && isDigit(right[end].text[0])); end++ {
+	for ; end < len(right) && len(right[end].text) == 1 && strings.Contains("0123456789#?", right[end].text); end++ {
 		written += right[end].text
 	}
 	whole, part := math.Modf(n)

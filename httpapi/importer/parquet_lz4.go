@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"slices"
 
@@ -17,8 +18,9 @@ import (
 // This file converts such a file to Snappy, in memory.
 
 func hasOldLZ4(meta *format.FileMetaData) bool {
+	isOld := func(c format.ColumnChunk) bool { return c.MetaData.Codec == format.Lz4 }
 	return slices.ContainsFunc(meta.RowGroups, func(group format.RowGroup) bool {
-		return slices.ContainsFunc(group.Columns, func(c format.ColumnChunk) bool { return c.MetaData.Codec == format.Lz4 })
+		return slices.ContainsFunc(group.Columns, isOld)
 	})
 }
 
@@ -59,6 +61,9 @@ func appendPages(out []byte, file *io.SectionReader, chunk *format.ColumnMetaDat
 		page := make([]byte, header.CompressedPageSize)
 		if _, err := file.ReadAt(page, at+n); err != nil {
 			return nil, err
+		}
+		if header.CRC != 0 && uint32(header.CRC) != crc32.ChecksumIEEE(page) {
+			return nil, errParquetSizes
 		}
 		at += n + int64(len(page))
 		if levels := uncompressedStart(&header); chunk.Codec == format.Lz4 && levels != int64(len(page)) {

@@ -62,6 +62,12 @@ func TestParquetWithTheDeprecatedLZ4(t *testing.T) {
 			}
 		}
 	}
+	file := oldLZ4File(t, hadoopLZ4, 2)
+	for at := range len(file) / 2 { // the pages, where any byte may be a length
+		if bytes, _ := allocated("f.parquet", file[:at]+"\xff\xff\xff\x7f"+file[at+4:]); bytes > 100<<20 {
+			t.Errorf("with damage at byte %d: %d MiB", at, bytes>>20)
+		}
+	}
 	damaged := oldLZ4File(t, func(plain []byte) []byte { return hadoopLZ4(plain)[1:] }, 1)
 	if got := remarked(t, "f.parquet", damaged); !strings.Contains(got, "damaged") {
 		t.Errorf("damaged pages: got %s", got)

@@ -52,7 +52,8 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 		v := f[c.name]
 		text := oneLine(cmp.Or(v.shown, v.plain()))
 		switch {
-		case text == "" || slices.Contains(texts, c.name) || c.name == rec.speakerField || v.text == rec.text && v.text != "":
+		case text == "" || slices.Contains(texts, c.name) || c.name == rec.speakerField:
+		case v.text != "" && v.text == rec.text:
 		case c.name == title && v.shown == "" || c.name == id && !isProse(text, 2):
 		case len(texts) == 0 && c.name != id && c.name != title && len(v.sentences()) > 0: // guessText takes it
 		case all || v.saysMoreThanANumber(text):
