@@ -77,10 +77,14 @@ func TestFile(t *testing.T) {
 	const lines = "{\"id\":\"a\",\"text\":\"one\"}\n{\"id\":\n{\"id\":\"c\",\"text\":\"three\"}\n"
 	_, err := testPool(Options{}).File(t.Context(), "x.ndjson", []byte(lines), importer.Options{Prefix: "p/"}, 1<<20,
 		func(item Item) error {
-			got = append(got, fmt.Sprint(item.Document.Number, item.Document.First.Snippets, item.Problem != ""))
+			var texts []string
+			for _, s := range item.Document.First.Snippets {
+				texts = append(texts, s.Content)
+			}
+			got = append(got, fmt.Sprint(item.Document.Number, texts, item.Problem != ""))
 			return nil
 		})
-	if want := []string{"2 [] true", "0 [{one []   }] false", "0 [{three []   }] false"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"2 [] true", "0 [one] false", "0 [three] false"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
