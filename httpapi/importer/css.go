@@ -94,7 +94,8 @@ func parseStyleSheet(css string) styleSheet {
 		}
 		own, _, _ := strings.Cut(rest[:end], "{") // nested rules are ignored
 		declarations := parseDeclarations(own)
-		if css = rest[end:]; len(declarations) == 0 || strings.HasPrefix(prelude, "@") || strings.Contains(prelude, "(") {
+		css = rest[end:]
+		if len(declarations) == 0 || strings.HasPrefix(prelude, "@") || strings.Contains(prelude, "(") {
 			continue
 		}
 		for selector := range strings.SplitSeq(prelude, ",") {
@@ -121,7 +122,8 @@ func parseDeclarations(text string) (found []declaration) {
 			continue
 		}
 		value, important := strings.CutSuffix(strings.TrimSpace(value), "!important")
-		if value = strings.TrimSpace(value); !strings.ContainsAny(value, `"'(`) && !strings.HasPrefix(property, "counter") {
+		value = strings.TrimSpace(value)
+		if !strings.ContainsAny(value, `"'(`) && !strings.HasPrefix(property, "counter") {
 			value = strings.ToLower(value)
 		}
 		found = slices.DeleteFunc(found, func(d declaration) bool { return d.property == property })
@@ -157,7 +159,8 @@ func parseSelector(text string) *cssRule {
 		case name[0] == '#':
 			last.names, rule.specificity = append(last.names, name), rule.specificity+ofID
 		case name != "*":
-			last.tag, rule.specificity = strings.Replace(strings.ToLower(name), ":root", "html", 1), rule.specificity+ofTag
+			last.tag = strings.Replace(strings.ToLower(name), ":root", "html", 1)
+			rule.specificity += ofTag
 		}
 	}
 	return rule

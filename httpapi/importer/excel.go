@@ -318,7 +318,7 @@ func (t *textRows) add(row sheetLine) {
 
 func (t *textRows) writeRow(row sheetLine) {
 	for _, c := range row.cells[t.margin:] {
-		t.table.cell(c.display(), 1, 1)
+		t.table.cell(c.display())
 		t.in.unpacked.used += int64(len(c.text))
 	}
 	if row.hidden {

@@ -122,18 +122,32 @@ func fromLinkedHTML(page string, r remarks, files linkedFiles) (text, title stri
 
 	conv := converter.NewConverter(converter.WithEscapeMode(converter.EscapeModeDisabled),
 		converter.WithPlugins(base.NewBasePlugin(), commonmark.NewCommonmarkPlugin(
-			commonmark.WithListEndComment(false), commonmark.WithLinkEmptyContentBehavior(commonmark.LinkBehaviorSkip))))
+			commonmark.WithListEndComment(false),
+			commonmark.WithLinkEmptyContentBehavior(commonmark.LinkBehaviorSkip))))
 	// The converter writes "<" as "&lt;", which a search for "a < b" would not find.
 	conv.Register.TextTransformer(replacing(ampersands), converter.PriorityEarly)
 	conv.Register.TextTransformer(replacing(entities), converter.PriorityLate)
 	tables := tableRenderer{left: maxMade}
 	conv.Register.RendererFor("table", converter.TagTypeBlock, tables.render, converter.PriorityEarly)
 	conv.Register.RendererFor("ul", converter.TagTypeBlock, renderList, converter.PriorityEarly)
+	for _, name := range []string{"h1", "h2", "h3", "h4", "h5", "h6"} {
+		conv.Register.RendererFor(name, converter.TagTypeBlock, renderHeading, converter.PriorityEarly)
+	}
 	out, err := conv.ConvertNode(root)
 	if len(out) > maxTextFile || tables.left < 0 {
 		return "", "", nil, errTooMuchText
 	}
 	return string(out), c.title, c.fields, err
+}
+
+// renderHeading writes a heading. The converter would write "C\#", and panics if a heading is only "#".
+func renderHeading(ctx converter.Context, w converter.Writer, node *html.Node) converter.RenderStatus {
+	var content bytes.Buffer
+	ctx.RenderChildNodes(ctx, &content, node)
+	if text := oneLine(content.String()); text != "" {
+		w.WriteString("\n\n" + strings.Repeat("#", integer(node.Data[1:], 1)) + " " + text + "\n\n")
+	}
+	return converter.RenderSuccess
 }
 
 var (

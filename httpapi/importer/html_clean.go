@@ -11,8 +11,8 @@ import (
 // notText maps the elements that are removed to their names in Source.LeftOut. Those with "" have nothing that people
 // read.
 var notText = map[string]string{
-	"head": "", "script": "", "style": "", "link": "", "meta": "", "title": "", "template": "", "input": "", "source": "",
-	"datalist": "", "rp": "", "rt": rubyAnnotations, "rtc": rubyAnnotations,
+	"head": "", "script": "", "style": "", "link": "", "meta": "", "title": "", "template": "", "input": "",
+	"source": "", "datalist": "", "rp": "", "rt": rubyAnnotations, "rtc": rubyAnnotations,
 	"nav": menus, "footer": menus, "select": menus,
 	"img": pictures, "svg": pictures, "svg:svg": pictures, "canvas": pictures,
 	"video": embedded, "audio": embedded, "iframe": embedded, "embed": embedded,
@@ -120,6 +120,9 @@ func (c *cleaner) child(node *html.Node, around surroundings) (structured bool) 
 	node.Attr = node.Attr[:min(len(node.Attr), mostAttributes)]
 	e := c.element(node, around.styled)
 	block, hidden := slices.Contains(blockElements, e.tag), isHidden(node, e)
+	if _, dropped := notText[e.tag]; hidden && !dropped && len(childElements(node, blockElements...)) > 0 {
+		block = true // a custom element, such as a tab
+	}
 	switch {
 	case isDrawnEquation(node):
 	case hasRole(node, "pagebreak") && isPageNumber(node):
@@ -190,8 +193,8 @@ func wrapsMath(node *html.Node) bool {
 // hasEquation is the attribute that marks an element whose equation has become text. No page can have it.
 const hasEquation = "has equation"
 
-// isDrawnEquation reports whether an element repeats the MathML beside it. KaTeX, MathJax and MediaWiki draw an equation
-// with positioned characters or a picture, and keep its MathML for screen readers.
+// isDrawnEquation reports whether an element repeats the MathML beside it. KaTeX, MathJax and MediaWiki draw an
+// equation with positioned characters or a picture, and keep its MathML for screen readers.
 func isDrawnEquation(node *html.Node) bool {
 	return attribute(node, "aria-hidden") == "true" && (wrapsMath(node.PrevSibling) || wrapsMath(node.NextSibling))
 }
@@ -217,7 +220,8 @@ func (c *cleaner) drops(node *html.Node, around surroundings) (text string, drop
 		dropped = !around.article // that of an article has its notes or its author
 	case "a": // the permalink of a heading
 		only := node.FirstChild
-		dropped = around.heading && only != nil && only == node.LastChild && strings.Trim(only.Data, "#¶§🔗\u200b ") == ""
+		dropped = around.heading && only != nil && only == node.LastChild &&
+			strings.Trim(only.Data, "#¶§🔗\u200b ") == ""
 	case "script":
 		if strings.HasPrefix(attribute(node, "type"), "math/tex") {
 			text = textOf(node, "")
@@ -318,7 +322,8 @@ func (c *cleaner) item(node *html.Node, e *styledElement, around surroundings) {
 	}
 	number := c.counters.nextItem(node, e, around.listStyle)
 	switch c.made += len(number); {
-	case markdownNumber.MatchString(number) && around.indents <= maxIndents && around.inlines == 0 && node.Parent.Data == "ul":
+	case markdownNumber.MatchString(number) && around.indents <= maxIndents && around.inlines == 0 &&
+		node.Parent.Data == "ul":
 		node.Attr = append(node.Attr, html.Attribute{Key: itemMarker, Val: number})
 	case number != "":
 		c.label += number + " "
@@ -334,8 +339,8 @@ func (c *cleaner) inline(node *html.Node, e *styledElement, around surroundings)
 			node.Parent.Attr = append(node.Parent.Attr, html.Attribute{Key: hasEquation})
 		}
 	}
-	position := baselineOf(e)
-	if isNote := c.isNoteMark(node); (position != onBaseline || isNote) && around.inlines < maxIndents && !around.noteMark {
+	position, isNote := baselineOf(e), c.isNoteMark(node)
+	if (position != onBaseline || isNote) && around.inlines < maxIndents && !around.noteMark {
 		c.shifted(node, e, position, isNote, around)
 		return false
 	}

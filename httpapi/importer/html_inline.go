@@ -90,8 +90,8 @@ func (l *htmlLine) end() {
 func continuesWord(before, text string) bool {
 	last, _ := utf8.DecodeLastRuneInString(before)
 	next, _ := utf8.DecodeRuneInString(text)
-	return unicode.IsLetter(last) && unicode.IsLower(next) || isInitial(before) && unicode.IsUpper(last) && unicode.IsUpper(next) ||
-		unicode.IsDigit(last) && unicode.IsDigit(next)
+	return unicode.IsLetter(last) && unicode.IsLower(next) || unicode.IsDigit(last) && unicode.IsDigit(next) ||
+		isInitial(before) && unicode.IsUpper(last) && unicode.IsUpper(next)
 }
 
 // isInitial reports whether a text may be a drop cap: one capital letter, perhaps after a quotation mark.

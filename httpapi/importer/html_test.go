@@ -22,6 +22,7 @@ var pageCases = []struct{ page, want string }{
 		`80<a href=#n>4</a> 90<sup><a href=#n>[5]</a></sup> page <a href=#p>6</a>`, "50 [1] 60 [[2]](n.html#n) 70 [3] 80 [4] 90 [5] page 6"},
 	{`<del>40</del><ins>50</ins> <s>a <span>b</span></s>, <span style="text-decoration: underline line-through">c</span>`,
 		"~~40~~50 ~~a b~~, ~~c~~"},
+	{"<h2>#</h2><h2>C#</h2><tab-panel hidden><p>a</p></tab-panel>", "## #⏎⏎## C#⏎⏎(hidden) a"},
 	{"<del><h2>a</h2><ul><li>b</ul></del>", "## ~~a~~⏎⏎- ~~b~~"},
 	{`<input type=checkbox checked>a <input type=radio>b ☑ c <input value=12><input type=hidden value=x>` +
 		`<select><option>d<option selected>e</select><span role=checkbox aria-checked=true>f</span>`, "[x] a [ ] b [x] c 12 e [x] f"},

@@ -130,8 +130,9 @@ func isZip(head []byte) bool { return bytes.HasPrefix(head, []byte("PK\x03\x04")
 func extension(name string) string { return strings.ToLower(path.Ext(name)) }
 
 // detectKind returns a file's format: from the options, else from its name, else from its first bytes. In a folder or
-// archive, a file with an unknown name is imported only if it is a PDF, a changelog or, without an extension, a mailbox.
-// For any other such file both results are nil, and the file is skipped. If why is not nil, the file can't be read.
+// archive, a file with an unknown name is imported only if it is a PDF, a changelog or, without an extension, a
+// mailbox. For any other such file both results are nil, and the file is skipped. If why is not nil, the file can't be
+// read.
 func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 	ext := extension(in.path)
 	if isZip(head) {

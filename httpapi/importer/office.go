@@ -143,9 +143,9 @@ func tableOfRows(rows [][]string) string {
 		}
 		for at := range max(len(row), width) {
 			if at < len(row) {
-				table.cell(row[at], 1, 1)
+				table.cell(row[at])
 			} else {
-				table.cell("", 1, 1)
+				table.cell("")
 			}
 		}
 		table.endRow()

@@ -64,7 +64,8 @@ func readPDF(in *input, yield func(record) bool) error {
 	}
 	text := strings.Join(pages, "\f")
 	if isBlank(text) {
-		return errors.New("the PDF file has no text; if it was scanned, run it through text recognition first, such as ocrmypdf")
+		return errors.New("the PDF file has no text; if it was scanned, " +
+			"run it through text recognition first, such as ocrmypdf")
 	}
 	if len(text) > maxTextFile {
 		return errTooMuchText
@@ -109,7 +110,8 @@ func runPDFToText(ctx context.Context, program, file, option string, read func(i
 	case cmd.ProcessState.ExitCode() == 3:
 		return errors.New("the PDF file doesn't permit copying its text; save a copy that does")
 	default:
-		return fmt.Errorf("pdftotext failed; the file may be damaged, or need too much memory: %w %.200q", err, complaints)
+		return fmt.Errorf("pdftotext failed; the file may be damaged, or need too much memory: %w %.200q",
+			err, complaints)
 	}
 }
 

@@ -28,12 +28,13 @@ var (
 	// lineEndHyphen matches a hyphen and the break after it.
 	lineEndHyphen = regexp.MustCompile(`[-‐\x{ad}](\v|\n\n?)`)
 	// firstOfCompounds and lastOfCompounds are English words that are nearly always joined to another by a hyphen.
-	firstOfCompounds = strings.Fields(`self well half high low long short full third cross non open real so twenty thirty
-		forty fifty sixty seventy eighty ninety`)
+	firstOfCompounds = strings.Fields(`self well half high low long short full third cross non open real so twenty
+		thirty forty fifty sixty seventy eighty ninety`)
 	lastOfCompounds = strings.Fields(`based free known term specific related oriented friendly party defined dependent
 		driven made scale level only proof purpose resistant sized owned separated in up off out`)
 	// suffixes make one word with those: "high-" and "er".
-	suffixes = strings.Fields("er est ly ness ish less ing ings ed es ers ity ities ize ized ise ised ization light lights way ways")
+	suffixes = strings.Fields(`er est ly ness ish less ing ings ed es ers ity ities ize ized ise ised ization light
+		lights way ways`)
 	// conjunctions follow a suspended hyphen: "pre- and post-war".
 	conjunctions = strings.Fields("and or und oder bzw sowie")
 )
@@ -78,7 +79,8 @@ func joinDividedWords(pages []string) {
 	divided, connected := 0, 0
 	for _, e := range slices.Concat(ends...) {
 		if e.verdict == undecided {
-			divided, connected = divided+min(counts[e.before+e.after], 1), connected+min(counts[e.before+"-"+e.after], 1)
+			divided += min(counts[e.before+e.after], 1)
+			connected += min(counts[e.before+"-"+e.after], 1)
 		}
 	}
 	hyphenated := divided > 0 || connected < enough

@@ -119,8 +119,8 @@ func parseBox(attributes string) box {
 func (l *layoutReader) addWord(text string) {
 	const (
 		space   = 0.1  // of the height of a word, at least
-		smaller = 0.87 // likewise, at most
-		shifted = 0.1  // of the height of the word before
+		smaller = 0.87 // an exponent, in heights of the word before, at most
+		shifted = 0.1  // likewise, at least
 	)
 	text = strings.Map(func(r rune) rune {
 		if r < ' ' {
@@ -135,7 +135,7 @@ func (l *layoutReader) addWord(text string) {
 		apart := across > space*min(w.height(), l.last.height())
 		if down > across && across < -min(w.width(), l.last.width())*smaller && down > -shifted { // the line is upright
 			apart = down > space*min(w.width(), l.last.width())
-		} else if h := l.level.height(); !apart && w.height() < smaller*h {
+		} else if h := l.level.height(); !apart && w.height() < smaller*h && w.height() > h/2 { // not after a drop cap
 			if w.middle() < l.level.middle()-shifted*h {
 				format.baseline = raised
 			} else if w.bottom > l.level.bottom {

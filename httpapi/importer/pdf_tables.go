@@ -67,7 +67,8 @@ func rowsOf(lines []*pdfLine) (rows []pdfRow) {
 	slices.SortStableFunc(lines, func(a, b *pdfLine) int { return cmp.Compare(a.middle(), b.middle()) })
 	for _, line := range lines {
 		last := len(rows) - 1
-		if last < 0 || line.middle()-rows[last].lines[0].middle() > level*min(line.height(), rows[last].lines[0].height()) {
+		if last < 0 ||
+			line.middle()-rows[last].lines[0].middle() > level*min(line.height(), rows[last].lines[0].height()) {
 			rows = append(rows, pdfRow{line.box, []*pdfLine{line}})
 		} else {
 			rows[last] = pdfRow{rows[last].union(line.box), append(rows[last].lines, line)}
@@ -106,8 +107,8 @@ func alignedRows(rows []pdfRow) (n int) {
 	return n
 }
 
-// pdfColumnsOf takes the columns from the rows that have the usual number of cells. In others, a cell may span columns, and
-// then goes to the first of them.
+// pdfColumnsOf takes the columns from the rows that have the usual number of cells. In others, a cell may span
+// columns, and then goes to the first of them.
 func pdfColumnsOf(rows []pdfRow) (columns []pdfColumn) {
 	var rowsWith [maxPDFColumns + 1]int
 	usual := 2
@@ -151,7 +152,7 @@ func pdfColumnsOf(rows []pdfRow) (columns []pdfColumn) {
 // and on each side of it instead.
 func examine(rows []pdfRow, depth int) {
 	columns := pdfColumnsOf(rows)
-	if len(columns) < 2 {
+	if len(columns) < 2 || len(rows)*len(columns) > maxElements {
 		return
 	}
 	if at := runningText(columns); at >= 0 {
@@ -198,8 +199,8 @@ func (c pdfColumn) all(pattern *regexp.Regexp) bool {
 	return !slices.ContainsFunc(c.lines, func(l *pdfLine) bool { return !pattern.MatchString(l.text) })
 }
 
-// runningText returns the first column that is read on its own, or -1. A table has a column of short cells, and about as
-// many paragraphs in each of the others. Lists side by side are no table either.
+// runningText returns the first column that is read on its own, or -1. A table has a column of short cells, and
+// about as many paragraphs in each of the others. Lists side by side are no table either.
 func runningText(columns []pdfColumn) int {
 	rows := 0
 	for i, c := range columns {
@@ -211,7 +212,7 @@ func runningText(columns []pdfColumn) int {
 		}
 	}
 	return slices.IndexFunc(columns, func(c pdfColumn) bool {
-		// Descriptions in lower case look like one paragraph, but there is one in each row, and no sentence ends in them.
+		// Descriptions in lower case look like one paragraph, but each row has one, and they have no periods.
 		described := len(c.lines) == rows && !slices.ContainsFunc(c.lines, endsSentenceInside)
 		return !c.isShort() && (rows == 0 || 2*c.paragraphs() <= min(rows, len(c.lines)) && !described)
 	})
