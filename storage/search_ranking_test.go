@@ -129,6 +129,40 @@ func TestRelevanceHasOneScale(t *testing.T) {
 	}
 }
 
+func TestACorrectionOrAnotherFormIsLessRelevant(t *testing.T) {
+	db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(3), fact("invoice", 0, "The invoice was sent", 0),
+		fact("man", 0, "A man was there", 0), fact("allergy", 0, "Kristen is very allergic", 0))...)
+	relevance := func(query string) float64 {
+		hits, _ := recall(t, db, snippet.Search{Mode: snippet.ByText, Text: query, Typos: true})
+		if len(hits) == 0 {
+			t.Fatalf("%q finds nothing", query)
+		}
+		return *hits[0].Relevance
+	}
+	for inexact, exact := range map[string]string{
+		"invocie": "invoice", "invoices": "invoice", "Manning": "man", "is kirsten allergic?": "is kristen allergic?",
+		"Is Kristens allergic?": "Is Kristen allergic?",
+	} {
+		if got, want := relevance(inexact), relevance(exact); got < 0.5 || got >= 0.7 || want < 0.85 {
+			t.Errorf("%q has the relevance %.2f, and %q %.2f", inexact, got, exact, want)
+		}
+	}
+}
+
+func TestCorrectionsComeFromTheDocumentsThatTheFilterKeeps(t *testing.T) {
+	db := storeMemories(t, snippet.Cosine, 1, fact("a", 1, "a house", 0), fact("b", 2, "a house", 0),
+		fact("c", 3, "a mouse", 0), fact("d", 4, "a barge", 0))
+	for sinceDay, want := range map[int64]string{0: "[{bouse house}]", 3: "[{bouse mouse}]", 4: "[]"} {
+		q := snippet.Search{Mode: snippet.ByText, Text: "bouse", Typos: true, CreatedSince: new(sinceDay * dayMs)}
+		must(t, q.Normalize())
+		r, _, err := db.search(t.Context(), "c", &q)
+		must(t, err)
+		if got := fmt.Sprint(r.Corrections); got != want {
+			t.Errorf("since day %d: the corrections are %s, want %s", sinceDay, got, want)
+		}
+	}
+}
+
 func TestTimeDecidesBetweenSimilarHitsAndHidesNone(t *testing.T) {
 	db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(20),
 		fact("paris", -900, "Ann lives in Paris", 0.72), fact("rome", -500, "Ann lives in Rome", 0.71),

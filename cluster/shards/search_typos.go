@@ -9,7 +9,7 @@ import (
 // This file has the parts of the search RPC that correct typos.
 
 func unknownWordToProto(u text.UnknownWord) *searchpb.UnknownWord {
-	m := &searchpb.UnknownWord{Word: []byte(u.Word)}
+	m := &searchpb.UnknownWord{Word: []byte(u.Word), Names: convert(u.Names, toBytes)}
 	for word, snippets := range u.Candidates {
 		m.Candidates = append(m.Candidates, &searchpb.Term{Term: []byte(word), Snippets: int64(snippets)})
 	}
@@ -18,6 +18,7 @@ func unknownWordToProto(u text.UnknownWord) *searchpb.UnknownWord {
 
 func unknownWordFromProto(m *searchpb.UnknownWord) text.UnknownWord {
 	u := text.UnknownWord{Word: string(m.GetWord()), Candidates: make(map[string]int, len(m.GetCandidates()))}
+	u.Names = convert(m.GetNames(), toString)
 	for _, candidate := range m.GetCandidates() {
 		u.Candidates[string(candidate.GetTerm())] = int(candidate.GetSnippets())
 	}

@@ -14,7 +14,8 @@ func TestTyposOnOneShardAndThree(t *testing.T) {
 	single, all := startNode(t, Default), startNodes(t, Default, "b", "c")
 	// Each text has an owner of its own. "house" is the most frequent word overall, but its owners are spread over the
 	// shards, while "mouse" has a single owner.
-	texts := []string{"painting", "painted", "paints", "paint", "louse", "house", "house", "house", "house", "house"}
+	texts := []string{"painting", "painted", "paints", "paint", "louse", "house", "house", "house", "house", "house",
+		"Maria", "Cabin", "Cabin", "a cabin"}
 	for _, n := range []*node{single, all[0]} {
 		for i, content := range texts {
 			n.propose(put(fmt.Sprint("d", i), content, fmt.Sprint("a", i)))
@@ -30,7 +31,10 @@ func TestTyposOnOneShardAndThree(t *testing.T) {
 		corrections string
 		hits        int
 	}{
-		{text: "Bouse", corrections: "[{Bouse house}]", hits: 5},
+		{text: "Huose", corrections: "[{Huose house}]", hits: 5},
+		{text: "mario", corrections: "[]"},
+		{text: "maira", corrections: "[{maira maria}]", hits: 1},
+		{text: "cabim", corrections: "[{cabim cabin}]", hits: 3},
 		{text: "bouse", off: true, corrections: "[]"},
 		{text: "louse", corrections: "[]", hits: 1},
 		{text: "pianting bouse", corrections: "[{pianting painting} {bouse house}]", hits: 9},
@@ -47,7 +51,9 @@ func TestTyposOnOneShardAndThree(t *testing.T) {
 		for _, n := range append([]*node{single}, all...) {
 			result, _, _, err := n.shards.Search(t.Context(), contract.Consistency{Level: contract.Linearizable}, "c", q)
 			must(t, err)
-			got := convert(result.Hits, func(hit snippet.Hit) string { return fmt.Sprint(hit.Document.ID, " ", hit.Score) })
+			got := convert(result.Hits, func(hit snippet.Hit) string {
+				return fmt.Sprintln(hit.Document.ID, hit.Score, *hit.Relevance)
+			})
 			if n == single {
 				want = got
 			}

@@ -12,7 +12,8 @@ type SearchInput struct {
 	Syntax string `json:"syntax,omitempty"`
 	// Typos is true by default: a word that the searched owners' snippets don't have is replaced by their most frequent
 	// word of five or more letters that is one edit away. Numbers, identifiers, quoted text and words with an operator
-	// are never corrected.
+	// are never corrected. A name isn't corrected to another name, and corrections come from the documents that the
+	// filter keeps.
 	Typos *bool `json:"typos,omitempty"`
 	// Mode is text, vector or hybrid. Absent: it follows from the request.
 	Mode string `json:"mode,omitempty"`

@@ -9,6 +9,10 @@ import (
 // says nothing about what was meant.
 const stopWordsDiscount = 0.25
 
+// inexactNameDiscount keeps the relevance by text below that of a good match if only a correction or a plural matches a
+// name. Kirsten may be no typo of Kristen, and then the query's other words match what is said about somebody else.
+const inexactNameDiscount = 0.7
+
 // relevance returns the relevance of a hit: the higher of those by text and by vector, as far as the mode uses them.
 func (x *searcher) relevance(number uint64) (relevance float64, err error) {
 	if score, ok := x.textScores.of(number); ok {
@@ -16,9 +20,12 @@ func (x *searcher) relevance(number uint64) (relevance float64, err error) {
 		if x.index.Global != nil {
 			snippets = x.index.Global.Snippets
 		}
-		relevance = rank.TextRelevance(score, x.index.Highest, int64(snippets))
+		relevance = rank.TextRelevance(score, x.index.Expected, int64(snippets))
 		if x.textQuery.OnlyStopWords() {
 			relevance *= stopWordsDiscount
+		}
+		if x.index.InexactName {
+			relevance *= inexactNameDiscount
 		}
 	}
 	if x.q.Mode == snippet.ByText {

@@ -28,13 +28,15 @@ func (x *searcher) prepareText(words *textindex.Search) error {
 	return nil
 }
 
-// parse sets the text query. It may read the index, which prepare must not do: the index may not match the view yet.
+// parse sets the text query, which is the search's text or its correction. It may read the index, which prepare must
+// not do: the index may not match the view yet.
 func (x *searcher) parse(query string) error {
 	if x.q.Syntax == snippet.Plain {
 		x.textQuery = text.ParsePlain(x.index.Analyzer, query)
 	} else {
 		x.textQuery = text.Parse(x.index.Analyzer, query)
 	}
+	x.textQuery.MarkCorrections(x.index.Analyzer, x.q.Text, query)
 	return x.index.AddForms(x.textQuery)
 }
 
@@ -42,6 +44,18 @@ func (x *searcher) parse(query string) error {
 func (x *searcher) unknownWords() ([]text.UnknownWord, error) {
 	if !x.q.Typos {
 		return nil, nil
+	}
+	if x.filtered() {
+		triedQuickly := false // most searches have no typo, and resolve their filter later
+		x.index.Keeps = func(number uint64) (bool, error) {
+			if !triedQuickly {
+				triedQuickly = true
+				if err := x.resolve(false); err != nil {
+					return false, err
+				}
+			}
+			return x.keeps(number)
+		}
 	}
 	return x.index.UnknownWords(x.ctx, x.q.Text)
 }

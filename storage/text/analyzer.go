@@ -42,14 +42,14 @@ const (
 	None     = "none"
 )
 
-const turkishName = "turkish"
+const englishName, turkishName = "english", "turkish"
 
 // stemmers are Snowball's stemmers by language.
 var stemmers = map[string]func(*snowballstem.Env) bool{
 	"arabic":     arabic.Stem,
 	"danish":     danish.Stem,
 	"dutch":      dutch.Stem,
-	"english":    english.Stem,
+	englishName:  english.Stem,
 	"finnish":    finnish.Stem,
 	"french":     french.Stem,
 	"german":     german.Stem,

@@ -70,6 +70,8 @@ type Index struct {
 	// has the same score with and without a filter.
 	Only   []uint64
 	Filter *bitset.Set
+	// Keeps, if not nil, limits the snippets from which UnknownWords takes corrections.
+	Keeps func(number uint64) (bool, error)
 	// AlwaysScored are the sorted numbers of snippets that are reported however low their score is, provided that they
 	// match the query and pass the filter.
 	AlwaysScored []uint64
@@ -78,6 +80,11 @@ type Index struct {
 	// Highest is set by Search. It is the limit of the score of a snippet that contains one form of every query term
 	// arbitrarily often.
 	Highest float64
+	// Expected is set by Search, for the relevance of hits. It is Highest if the snippets have the query's words as they
+	// were typed. It is higher if only a correction or other forms match a word, so that these match less of the query.
+	Expected float64
+	// InexactName is set by Search if that holds for a name.
+	InexactName bool
 
 	// emptyParts says for some terms how many of the first parts lack them. UnknownWords has found that out, and Search
 	// needn't look again.
@@ -108,14 +115,19 @@ func (ix *Index) Search(ctx context.Context, q *Query, k int, fn func([]Hit)) er
 }
 
 func (s *search) run(q *Query, k int, fn func([]Hit)) error {
-	s.Highest = 0
+	s.Highest, s.Expected, s.InexactName = 0, 0, false
 	for i := range q.Clauses {
 		first := len(s.terms)
-		highest, err := s.addForms(&q.Clauses[i])
+		highest, onlyForms, err := s.addForms(&q.Clauses[i])
 		if err != nil {
 			return err
 		}
 		s.Highest += highest
+		if onlyForms || q.Clauses[i].Corrected {
+			highest /= inexactShare
+			s.InexactName = s.InexactName || q.Clauses[i].Name
+		}
+		s.Expected += highest
 		kept := slices.DeleteFunc(s.terms[first:], func(t term) bool { return t.docFreq == 0 && !t.Must })
 		s.terms = s.terms[:first+len(kept)]
 	}
@@ -247,19 +259,20 @@ type partPostings struct {
 }
 
 // addForms appends the term of a clause to s.terms, followed by a term for each of its spellings without accents, and
-// one for the union of its other forms. It returns the highest score that a single form can contribute.
-func (s *search) addForms(c *Clause) (highest float64, err error) {
+// one for the union of its other forms. It returns the highest score that a single form can contribute, and whether
+// the snippets have only other forms.
+func (s *search) addForms(c *Clause) (highest float64, onlyForms bool, err error) {
 	t, err := s.term(*c)
 	if err != nil {
-		return 0, err
+		return 0, false, err
 	}
 	first := len(s.terms)
 	s.terms = append(s.terms, t)
 	if c.Not || c.OverridesNot {
-		return 0, nil
+		return 0, false, nil
 	}
 	if c.operator() || c.StopWord {
-		return t.weight, nil
+		return t.weight, false, nil
 	}
 	form := func(spelling string) (term, error) {
 		other := *c
@@ -271,7 +284,7 @@ func (s *search) addForms(c *Clause) (highest float64, err error) {
 	for _, spelling := range c.Unaccented {
 		unaccented, err := form(spelling)
 		if err != nil {
-			return 0, err
+			return 0, false, err
 		}
 		if t.docFreq > 0 && unaccented.docFreq > t.docFreq {
 			s.terms = append(s.terms, unaccented)
@@ -281,27 +294,31 @@ func (s *search) addForms(c *Clause) (highest float64, err error) {
 	for i := range forms {
 		forms[i].weight /= float64(len(forms))
 	}
-	if c.Inflection == "" {
-		return t.weight, nil
+	if c.Inflection == "" && c.OtherForms == "" {
+		return t.weight, false, nil
 	}
 	// All forms are one word, whose document frequency is the sum of both terms'.
 	inflected, err := s.otherForms(c)
 	if err != nil || inflected.docFreq == 0 {
-		return t.weight, err
+		return t.weight, false, err
 	}
 	s.weigh(&inflected, inflected.docFreq+t.docFreq)
 	highest = inflected.weight
 	if t.docFreq == 0 {
 		s.terms = slices.Replace(s.terms, first, len(s.terms), inflected)
-		return highest, nil
+		return highest, true, nil
 	}
 	for i := range forms {
 		forms[i].weight *= inflected.weight / t.weight
 	}
 	inflected.weight *= inflectionWeight
 	s.terms = append(s.terms, inflected)
-	return highest, nil
+	return highest, false, nil
 }
+
+// inexactShare is how much of a word its correction or another form matches (Index.Expected). Alone, that makes a hit
+// that may be related, but not a good match: "Manning" may be no form of "man", and "horse" no typo of "house".
+const inexactShare = 0.6
 
 // inflectionWeight is the factor for the other forms of a query term. Between 0.5 and 0.75, the quality of the ranking
 // hardly differs.

@@ -15,8 +15,11 @@ import (
 // stemming: each optional word is expanded to the words of the index that have the same English stem. Compared with an
 // index of stems, the form in the query ranks above the others, operators and phrases stay exact, texts in other
 // languages lose nothing, and writes don't pay for the stemmer.
+//
+// The analyzer english indexes stems. There a word is expanded only to the stems of its irregular forms.
 
-// AddForms expands the optional words of a query to their other forms in the index.
+// AddForms expands the optional words of a query to their other forms in the index. A short name has only its
+// plural or singular, because another word with its stem is another name: Simone and Simon, Julie and July.
 func (ix *Index) AddForms(q *Query) error {
 	if !slices.ContainsFunc(q.Clauses, func(c Clause) bool { return c.Inflection != "" }) {
 		return nil
@@ -26,7 +29,7 @@ func (ix *Index) AddForms(q *Query) error {
 		return err
 	}
 	for i := range q.Clauses {
-		if c := &q.Clauses[i]; c.Inflection != "" {
+		if c := &q.Clauses[i]; c.Inflection != "" && (!c.Name || wordLength(c.Terms[0]) >= longNameLetters) {
 			c.OtherForms = v.otherForms(c.Terms[0], c.Inflection)
 		}
 	}
@@ -92,4 +95,39 @@ var irregularForms = sync.OnceValue(func() map[string]string {
 		}
 	}
 	return bases
+})
+
+// irregularStems returns the union of the stems that the analyzer english gives to the forms of a word, without the
+// word's own stem.
+func irregularStems(word, stem string) string {
+	families := irregularFamilies()
+	family, irregular := families.byForm[strings.ToLower(word)]
+	if !irregular {
+		family = families.byStem[stem]
+	}
+	return strings.Join(slices.DeleteFunc(slices.Clone(family), func(s string) bool { return s == stem }), unionSeparator)
+}
+
+// stemFamilies has, for each line of irregular.txt, the sorted stems of its words.
+type stemFamilies struct {
+	// byStem finds them by the stem of the base form, which its regular forms share. byForm finds them by an irregular
+	// form. Its stem wouldn't do: "founded" is no form of "find".
+	byStem, byForm map[string][]string
+}
+
+// irregularFamilies returns read-only maps.
+var irregularFamilies = sync.OnceValue(func() stemFamilies {
+	a, _ := New(englishName)
+	families := stemFamilies{map[string][]string{}, map[string][]string{}}
+	for form, base := range irregularForms() {
+		own := a.stemFully(base)
+		family := append(families.byStem[own], own, a.stemFully(form))
+		family = slices.DeleteFunc(family, func(stem string) bool { return stopWords()[englishName][stem] })
+		slices.Sort(family)
+		families.byStem[own] = slices.Compact(family)
+	}
+	for form, base := range irregularForms() {
+		families.byForm[form] = families.byStem[a.stemFully(base)]
+	}
+	return families
 })

@@ -71,7 +71,36 @@ func TestEachFormOfAWordFindsTheOthersAndItselfFirst(t *testing.T) {
 	}
 }
 
-func TestOperatorsAndStopWordsHaveNoOtherForms(t *testing.T) {
+func TestBothAnalyzersFindIrregularForms(t *testing.T) {
+	families := []string{
+		"add adds added adding", "stuff stuffs stuffed stuffing", "embed embeds embedded embedding", "bus buses",
+		"quiz quizzes quizzed", "panic panics panicked panicking", "glue glues glued gluing", "menu menus",
+		"experience experiences experienced", "buy buys buying bought", "pay pays paid", "child children",
+		"go goes going went gone",
+	}
+	for line := range strings.Lines(irregularFile) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			families = append(families, line)
+		}
+	}
+	for _, analyzer := range []string{Standard, "english"} {
+		for _, family := range families {
+			forms := strings.Fields(family)
+			for _, form := range forms {
+				if got := ranked(t, analyzer, capitalize(form), forms...); len(got) != len(forms) {
+					t.Errorf("%s: %q finds %v of %q", analyzer, form, got, forms)
+				}
+			}
+		}
+		for query, other := range map[string]string{"founded": "find", "+buy": "bought", "ads": "add"} {
+			if len(ranked(t, analyzer, query, other)) > 0 {
+				t.Errorf("%s: %q finds %q", analyzer, query, other)
+			}
+		}
+	}
+}
+
+func TestOperatorsStopWordsAndNamesHaveNoOtherForms(t *testing.T) {
 	texts := []string{"she painted walls", "she paints walls", "my own way"}
 	for query, want := range map[string][]int{
 		"+painted":         {0},
@@ -79,6 +108,9 @@ func TestOperatorsAndStopWordsHaveNoOtherForms(t *testing.T) {
 		`+"painted walls"`: {0},
 		"painte*":          {0},
 		"owned":            nil,
+		"is Paint here":    {1}, // a name has only its plural
+		"Painting":         {0, 1},
+		"How to Paint It":  {0, 1}, // in title case, a capital letter says nothing
 	} {
 		if got := ranked(t, Standard, query, texts...); !slices.Equal(got, want) {
 			t.Errorf("%q finds %v, want %v", query, got, want)

@@ -105,7 +105,7 @@ func (p *fullScan) terms(c Clause) []scannedTerm {
 	for i := range terms {
 		terms[i].weight /= float64(len(terms))
 	}
-	if c.Inflection == "" {
+	if c.OtherForms == "" {
 		return terms
 	}
 	also := form(c.OtherForms)

@@ -29,7 +29,8 @@ type Clause struct {
 	// Inflection is the plural of a singular term, or the singular of a plural. It is empty if the analyzer has a
 	// stemmer, which maps both to the same term.
 	Inflection string
-	// OtherForms is the union (union.go) of the term's other forms. It is Inflection until Index.AddForms is called.
+	// OtherForms is the union (union.go) of the term's other forms. Without a stemmer, it is Inflection until
+	// Index.AddForms is called.
 	OtherForms string
 	// Must means that a hit must match the clause, and Not that it must not.
 	Must, Not bool
@@ -37,6 +38,10 @@ type Clause struct {
 	OverridesNot bool
 	// StopWord means that the term is a stop word, which has less weight.
 	StopWord bool
+	// Corrected means that the term replaces a typo (Query.MarkCorrections).
+	Corrected bool
+	// Name means that the term is probably a name (lookalikes.go).
+	Name bool
 	// Times is how often the clause occurs in the query. Its score is multiplied by that.
 	Times int
 }
@@ -82,6 +87,7 @@ func Parse(a *Analyzer, s string) *Query {
 		p.word(c, s[i:i+end], sign)
 		i += end
 	}
+	p.markNames(s)
 	return p.done()
 }
 
@@ -89,6 +95,7 @@ func Parse(a *Analyzer, s string) *Query {
 func ParsePlain(a *Analyzer, s string) *Query {
 	p := newParser(a, s)
 	p.words(s)
+	p.markNames(s)
 	return p.done()
 }
 
@@ -135,6 +142,7 @@ type parser struct {
 	query      Query
 	seen       map[clauseKey]int   // clause -> its index in the query
 	unaccented map[string][]string // accented term -> its unaccented spellings
+	irregular  map[string]string   // English stem -> irregularStems
 }
 
 // clauseKey is equal for clauses that repeat each other.
@@ -159,6 +167,9 @@ func (p *parser) split(s string) (plain, variants []string, last int) {
 		case Plain:
 			plain = append(plain, string(w.Text))
 			last = w.To
+			if p.analyzer.name == englishName {
+				p.noteIrregular(s[w.From:w.To], plain[len(plain)-1])
+			}
 		case Variant:
 			variants = append(variants, string(w.Text))
 		case Unaccented:
@@ -172,6 +183,16 @@ func (p *parser) split(s string) (plain, variants []string, last int) {
 		}
 	})
 	return plain, variants, last
+}
+
+// noteIrregular records the irregular forms of a word, which can't be told from its stem alone.
+func (p *parser) noteIrregular(word, stem string) {
+	if union := irregularStems(word, stem); union != "" {
+		if p.irregular == nil {
+			p.irregular = map[string]string{}
+		}
+		p.irregular[stem] = union
+	}
 }
 
 // words adds a clause for each token of a text without operators.
@@ -251,9 +272,13 @@ func (p *parser) put(c Clause) {
 	c.Times = 1
 	if len(c.Terms) == 1 && c.Unaccented == nil {
 		c.Unaccented = p.unaccented[c.Terms[0]]
-		if p.analyzer.stem == nil && !c.operator() && !c.StopWord {
+		switch {
+		case c.operator() || c.StopWord:
+		case p.analyzer.stem == nil:
 			c.Inflection = inflect(c.Terms[0])
 			c.OtherForms = c.Inflection
+		default:
+			c.OtherForms = p.irregular[c.Terms[0]]
 		}
 	}
 	p.query.Clauses = append(p.query.Clauses, c)

@@ -12,7 +12,7 @@ import (
 
 // Typos are corrected by rewriting the query: a word that the searched snippets don't have in any form is replaced by
 // the most frequent of their words that is one edit away. An edit inserts, deletes or replaces a letter, or transposes
-// two adjacent letters (a Damerau-Levenshtein distance of 1).
+// two adjacent letters (a Damerau-Levenshtein distance of 1). For names the rules are stricter: see lookalikes.go.
 
 const (
 	// minTypoLetters is the length of the shortest correction. Nearly every shorter word is one edit away from an
@@ -29,17 +29,25 @@ type UnknownWord struct {
 	Word string
 	// Candidates has the document frequency of each word of the snippets that is one edit away.
 	Candidates map[string]int
+	// Names are the candidates that the snippets have only with a capital letter.
+	Names []string
 }
 
 // Correction returns the candidate with the highest document frequency, the first in the alphabet if several tie, or ""
-// if there is none.
+// if there is none. It passes over those that are likely to be another name.
 func (u *UnknownWord) Correction() (best string) {
 	for word, n := range u.Candidates {
-		if cmp.Or(cmp.Compare(u.Candidates[best], n), strings.Compare(word, best)) < 0 {
+		if cmp.Or(cmp.Compare(u.Candidates[best], n), strings.Compare(word, best)) < 0 &&
+			!isAnotherName(u.Word, word, slices.Contains(u.Names, word)) {
 			best = word
 		}
 	}
 	return best
+}
+
+// hasInLowerCase reports whether the snippets have a candidate without a capital letter.
+func (u *UnknownWord) hasInLowerCase(candidate string) bool {
+	return u.Candidates[candidate] > 0 && !slices.Contains(u.Names, candidate)
 }
 
 // UnknownToBoth combines the unknown words that two indexes have found in the same query.
@@ -56,19 +64,27 @@ func UnknownToBoth(a, b []UnknownWord) []UnknownWord {
 				sums[candidate] += n
 			}
 		}
-		both = append(both, UnknownWord{word.Word, sums})
+		names := slices.DeleteFunc(slices.Concat(word.Names, b[i].Names), func(name string) bool {
+			return word.hasInLowerCase(name) || b[i].hasInLowerCase(name)
+		})
+		both = append(both, UnknownWord{word.Word, sums, names})
 	}
 	return both
 }
 
-// Correct returns a query in which the unknown words are replaced by their corrections.
+// Correct returns a query in which the unknown words are replaced by their corrections. A name keeps its capital
+// letter, by which MarkCorrections knows it.
 func Correct(query string, unknown []UnknownWord) string {
 	if len(unknown) == 0 {
 		return query
 	}
 	corrections := map[string]string{}
 	for i := range unknown {
-		corrections[unknown[i].Word] = unknown[i].Correction()
+		correction := unknown[i].Correction()
+		if slices.Contains(unknown[i].Names, correction) {
+			correction = capitalize(correction)
+		}
+		corrections[unknown[i].Word] = correction
 	}
 	var corrected strings.Builder
 	copied := 0
@@ -80,6 +96,25 @@ func Correct(query string, unknown []UnknownWord) string {
 		}
 	}
 	return corrected.String() + query[copied:]
+}
+
+// MarkCorrections marks the clauses that Correct has put into the query, given its text before and after.
+func (q *Query) MarkCorrections(a *Analyzer, typed, corrected string) {
+	if typed == corrected {
+		return
+	}
+	before := strings.Fields(typed)
+	for i, piece := range strings.Fields(corrected) {
+		if i >= len(before) || piece == before[i] {
+			continue
+		}
+		term := ParsePlain(a, piece).Clauses // the correction, and perhaps the s of a possessive
+		for k := range q.Clauses {
+			if c := &q.Clauses[k]; len(term) > 0 && !c.operator() && c.Terms[0] == term[0].Terms[0] {
+				c.Corrected, c.Name = true, strings.ContainsFunc(piece, unicode.IsUpper)
+			}
+		}
+	}
 }
 
 // UnknownWords returns the words of a query that may be typos, in order.
@@ -101,11 +136,11 @@ func (ix *Index) UnknownWords(ctx context.Context, query string) ([]UnknownWord,
 			return nil, err
 		}
 		if !known {
-			candidates, err := s.candidates(s.Analyzer.fold(word))
-			if err != nil {
+			u := UnknownWord{Word: word, Candidates: map[string]int{}}
+			if err := s.findCandidates(&u); err != nil {
 				return nil, err
 			}
-			unknown = append(unknown, UnknownWord{word, candidates})
+			unknown = append(unknown, u)
 		}
 	}
 	return unknown, nil
@@ -223,32 +258,66 @@ func (s *search) has(term string) (bool, error) {
 	return part < len(s.Parts), nil
 }
 
-// candidates returns the document frequencies of the snippets' words that are one edit away from a folded word.
-func (s *search) candidates(word string) (map[string]int, error) {
+// findCandidates adds the snippets' words that are one edit away from an unknown word.
+func (s *search) findCandidates(u *UnknownWord) error {
 	v, err := s.Vocabulary()
 	if err != nil {
-		return nil, err
+		return err
 	}
+	word := s.Analyzer.fold(u.Word)
 	if wordLength(word) == 0 { // folding has split it, or left nothing
-		return nil, nil
+		return nil
 	}
 	if s.Analyzer.stem != nil {
-		return s.stemmedCandidates(v, word)
+		return s.findStemmedCandidates(u, v, word)
 	}
-	found := map[string]int{}
 	for _, candidate := range v.neighbours(word) {
 		if wordLength(candidate) < minTypoLetters {
 			continue
 		}
-		n, err := s.docFreq(candidate)
-		if err != nil {
-			return nil, err
-		}
-		if n > 0 {
-			found[candidate] = n
+		if err := s.addCandidate(u, candidate, candidate); err != nil {
+			return err
 		}
 	}
-	return found, nil
+	return nil
+}
+
+// addCandidate adds a spelling, if a snippet that the filter keeps has its term.
+func (s *search) addCandidate(u *UnknownWord, spelling, term string) error {
+	n, sample := 0, make([]uint64, 0, maxNameTexts)
+	for part := range s.Parts {
+		before := s.arena.size()
+		list, err := s.read(s.Parts[part], term)
+		if err != nil {
+			return err
+		}
+		if s.Keeps == nil && len(sample) == maxNameTexts {
+			n += s.countLive(part, &list)
+			list = PostingList{}
+		}
+		for _, p := range s.withoutDeleted(list.appendTo(nil)) {
+			if s.Keeps != nil {
+				if kept, err := s.Keeps(p.Number); err != nil {
+					return err
+				} else if !kept {
+					continue
+				}
+			}
+			if n++; len(sample) < maxNameTexts {
+				sample = append(sample, p.Number)
+			}
+		}
+		s.arena.truncate(before)
+	}
+	if n == 0 || u.Candidates[spelling] > 0 {
+		return nil
+	}
+	u.Candidates[spelling] = n
+	name, err := s.isName(term, sample)
+	if name {
+		u.Names = append(u.Names, spelling)
+	}
+	return err
 }
 
 // A stemmer removes at most about maxEnding letters from a word. minStem is the shortest stem after which a typo is
@@ -258,22 +327,19 @@ const (
 	minStem   = 4
 )
 
-// stemmedCandidates is candidates for an index of stems, which doesn't know the words themselves. A candidate is a
-// spelling that is one edit away from the word, and whose stem a snippet has. Stemming all such spellings would take
+// findStemmedCandidates is findCandidates for an index of stems, which doesn't know the words themselves. A candidate is
+// a spelling that is one edit away from the word, and whose stem a snippet has. Stemming all such spellings would take
 // longer than the search, so the vocabulary narrows them down. That misses some typos where stem and ending meet.
-func (s *search) stemmedCandidates(v *Vocabulary, word string) (map[string]int, error) {
-	found := map[string]int{}
+func (s *search) findStemmedCandidates(u *UnknownWord, v *Vocabulary, word string) error {
 	// try adds the first of the spellings that has a given stem.
 	try := func(stem string, spellings iter.Seq[string]) error {
-		n, err := s.docFreq(stem)
-		if err != nil || n == 0 {
+		if found, err := s.has(stem); err != nil || !found {
 			return err
 		}
 		for spelling := range spellings {
 			if wordLength(spelling) >= minTypoLetters && oneEditApart(word, []byte(spelling)) &&
 				string(s.Analyzer.stemmed([]byte(spelling))) == stem {
-				found[spelling] = n
-				break
+				return s.addCandidate(u, spelling, stem)
 			}
 		}
 		return nil
@@ -288,18 +354,18 @@ func (s *search) stemmedCandidates(v *Vocabulary, word string) (map[string]int, 
 			}
 		}
 		if err := try(stem, slices.Values(spellings)); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	// A typo in the ending leaves the stem as it is: "paintnig" begins with "paint".
 	for n := max(minStem, len(letters)-maxEnding); n <= len(letters); n++ {
 		if stem := string(letters[:n]); v.has(stem) {
 			if err := try(stem, edits(letters, n)); err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
-	return found, nil
+	return nil
 }
 
 // transpositions returns the spellings with two adjacent letters swapped, from left to right.

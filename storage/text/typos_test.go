@@ -33,9 +33,9 @@ func TestTyposAreCorrected(t *testing.T) {
 			"erceive":                      "receive",
 			"pianting paintnig":            "painting painting",
 			"educaton stoires":             "education stories",
-			"Who is Carolien's (verison)?": "Who is caroline's (version)?",
+			"Who is Carolien's (verison)?": "Who is Caroline's (version)?",
 			"bouse":                        "house", // which is in more snippets than mouse
-			"Мосвка, Münhcen":              "москва, münchen",
+			"Мосвка, Münhcen":              "Москва, München",
 			`recieve "recieve" recieve`:    `receive "recieve" receive`,
 		} {
 			if got := corrected(t, ix, query); got != want {
@@ -61,12 +61,60 @@ func TestTyposAreCorrected(t *testing.T) {
 
 func TestTyposInOtherLanguages(t *testing.T) {
 	for _, test := range []struct{ analyzer, content, query, want string }{
-		{"german", "Die Rechnungen der Kunden", "Rechnugnen Kudnen", "rechnungen kunden"},
+		{"german", "Die Rechnungen der Kunden", "Rechnugnen Kudnen", "Rechnungen Kunden"},
 		{"french", "les élèves travaillent", "travailent", "travaillent"},
 		{"russian", "новые документы", "докмуенты", "документы"},
 	} {
 		if got := corrected(t, indexOf(t, test.analyzer, test.content), test.query); got != test.want {
 			t.Errorf("%s: %q is corrected to %q, want %q", test.analyzer, test.query, got, test.want)
+		}
+	}
+}
+
+func TestNamesAreNotCorrectedToOtherNames(t *testing.T) {
+	for _, analyzer := range []string{Standard, "english"} {
+		for typed, stored := range map[string]string{
+			"Mario": "Maria", "Marta": "Maria", "Bryan": "Brian", "Julia": "Julian", "Daniela": "Daniel", "Jason": "Mason",
+			"Ireland": "Iceland", "Christina": "Christian", "Karin": "Karen", "Gambia": "Zambia", "Francesco": "Francisco",
+			"Марина": "Карина",
+		} {
+			ix := indexOf(t, analyzer, stored+" is here.", "Write to "+strings.ToLower(stored)+"@example.com")
+			for _, query := range []string{"Is " + typed + " here?", strings.ToLower(typed)} {
+				if got := corrected(t, ix, query); got != query {
+					t.Errorf("%s: %q is corrected to %q", analyzer, query, got)
+				}
+			}
+		}
+		ix := indexOf(t, analyzer, "Melanie, Martina, Maria and Caroline", "Budget", "The meter", "Paint it", "red paint")
+		for query, want := range map[string]string{
+			"Marina Marisa":   "Marina Marisa",
+			"Peter":           "Peter",
+			"Mleanie melnaie": "Melanie Melanie",
+			"Melsnie":         "Melanie",
+			"Mellanie":        "Melanie",
+			"Carolne":         "Caroline",
+			"budgt":           "Budget",
+			"oaint Piant":     "paint paint",
+		} {
+			if got := corrected(t, ix, query); got != want {
+				t.Errorf("%s: %q is corrected to %q, want %q", analyzer, query, got, want)
+			}
+		}
+	}
+}
+
+func TestAWordIsANameOnlyIfNoShardHasItInLowerCase(t *testing.T) {
+	unknown := func(content string) []UnknownWord {
+		list, err := indexOf(t, Standard, content).UnknownWords(t.Context(), "oaint")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return list
+	}
+	for other, want := range map[string]string{"Paint": "", "nothing": "", "red paint": "paint"} {
+		a, b := unknown("Paint it"), unknown(other)
+		if ab, ba := UnknownToBoth(a, b)[0], UnknownToBoth(b, a)[0]; ab.Correction() != want || ba.Correction() != want {
+			t.Errorf("with %q in the other shard: %+v and %+v, want the correction %q", other, ab, ba, want)
 		}
 	}
 }

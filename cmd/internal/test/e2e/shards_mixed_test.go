@@ -87,6 +87,9 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 			for _, n := range []*proctest.Node{old, current} {
 				got := search(n)
 				gotBody, wantBody := comparableBody(got), comparableBody(want)
+				if old.Binary != "" && strings.Contains(body, "äpfle") { // the last release counts a correction in full
+					gotBody, wantBody = without(gotBody, "relevance"), without(wantBody, "relevance")
+				}
 				if got.Status != want.Status || !reflect.DeepEqual(gotBody, wantBody) {
 					t.Errorf("%s, at %s: %s\ngot  %d %.1500s\nwant %d %.1500s",
 						when, n.ID, body, got.Status, got.Body, want.Status, want.Body)
