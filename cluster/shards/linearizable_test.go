@@ -91,6 +91,7 @@ type registerWorkload struct {
 	nodes    []*node    // the nodes that clients use
 	killable []*node
 	history  map[string][]clientCall // by document
+	refused  map[string]string       // for each text whose write was not applied: what its client was told
 	calls    int
 	restarts int
 }
@@ -267,10 +268,12 @@ func (r *registerWorkload) write(ctx context.Context, n nodeHandle, calls []clie
 	}
 	unknown := false
 	var result *command.Result
+	told := ""
 	for i := 0; ; i++ {
 		ctx, cancel := context.WithTimeout(ctx, clientTimeout(random))
 		r, err := n.shards.ProposeFor(ctx, contract.Write{Operations: 1}, proto.CloneOf(c))
 		cancel()
+		told += fmt.Sprintf("\n\t%v: %v, %v", time.Now().Format(time.StampMicro), r, err)
 		if err == nil && r.GetOutcome() != command.Outcome_WRITE_CONFLICT {
 			result = r
 			break
@@ -279,6 +282,13 @@ func (r *registerWorkload) write(ctx context.Context, n nodeHandle, calls []clie
 		if i == tries-1 || ctx.Err() != nil && i > 0 {
 			break
 		}
+	}
+	if result == nil && !unknown || result != nil && !result.GetOutcome().Applied() {
+		r.mu.Lock()
+		for _, one := range calls {
+			r.refused[one.want.text] = fmt.Sprintf("%s sent %v%s", n.id, c, told)
+		}
+		r.mu.Unlock()
 	}
 	for i := range calls {
 		o := &calls[i]
@@ -322,6 +332,9 @@ func (r *registerWorkload) check() (checked int, wrong []string) {
 	for id, calls := range r.history {
 		var ops []porcupine.Operation
 		for _, c := range calls {
+			if told := r.refused[c.got.text]; c.got.text != "" && told != "" {
+				wrong = append(wrong, fmt.Sprintf("%v, which was not applied: %s", c, told))
+			}
 			ops = append(ops, porcupine.Operation{
 				ClientId: c.client, Input: c, Call: int64(c.begin), Return: int64(c.end),
 			})
@@ -342,7 +355,7 @@ func (r *registerWorkload) check() (checked int, wrong []string) {
 func TestDocumentsAreLinearizable(t *testing.T) {
 	t.Parallel()
 	seed := seed(t)
-	r := &registerWorkload{tb: t, begun: time.Now(), history: map[string][]clientCall{}}
+	r := &registerWorkload{tb: t, begun: time.Now(), history: map[string][]clientCall{}, refused: map[string]string{}}
 	r.nodes = startNodes(t, Default, "b")
 	r.killable = r.nodes
 	ctx, stop := context.WithCancel(t.Context())
