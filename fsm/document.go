@@ -69,7 +69,7 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	if err := c.validateDocument(in); err != nil {
 		return nil, err
 	}
-	owner := c.ownerFor(in)
+	owner, touchedBefore := c.ownerFor(in), c.touching
 	if err := cmp.Or(c.checkScope(owner), c.claimDocument(c.name, in.GetId())); err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	var err error
 	if c.coll != nil {
 		d, err = c.read(in.GetId())
-		if err = cmp.Or(err, c.checkArrivingDocument(d, owner)); err != nil {
+		if err = cmp.Or(err, c.checkArrivingDocument(d, owner), c.checkReleased(d, touchedBefore)); err != nil {
 			return nil, err
 		}
 	}

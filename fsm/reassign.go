@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
@@ -80,6 +81,18 @@ func (c *change) releaseID(in *command.ReleaseID) (*command.Result, error) {
 		}
 	}
 	return done(), nil
+}
+
+// checkReleased refuses the creation of a reassignment if it finds a document that the batch has not written. The batch
+// would have deleted that document, had the coordinator known of it. A final refusal such as OWNER_CONFLICT would
+// therefore be wrong, and the earlier steps can't be relied on to refuse first: a refused part holds no locks, so the
+// document may be gone when they run.
+func (c *change) checkReleased(d *snippet.Document, touchedBefore []target) error {
+	if d == nil || !c.where.GetIdReleased() || c.finishing || c.sys.level < command.ReleaseCheckLevel ||
+		slices.Contains(touchedBefore, target{collection: c.name, id: d.ID}) {
+		return nil
+	}
+	return refuse(command.Outcome_WRONG_SHARD, "the id %q is still taken here", d.ID)
 }
 
 // assignID points the id index entry of a released id at the new document's owner. A document in the id's own slot

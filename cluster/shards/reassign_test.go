@@ -3,6 +3,7 @@ package shards
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -139,5 +140,43 @@ func TestAReaderFollowsAnIDReassignment(t *testing.T) {
 	all[1].batch(remove(id, false), put(id, "new", to))
 	if d, err := v.Document(coll.ID, id); err != nil || d == nil || d.Owner.ID != to {
 		t.Errorf("got %+v, %v", d, err)
+	}
+}
+
+// While the new owner's shard prepares a reassignment, another document there has the id. It is gone again when the
+// batch commits. At no time could the batch have met that document without deleting it, so it must not be refused.
+func TestAReassignmentIsNotRefusedForADocumentThatItWouldDelete(t *testing.T) {
+	t.Parallel()
+	var beforePrepare, beforeCommit atomic.Pointer[func()]
+	hooked := func(n *node) {
+		n.bootstrap()
+		n.intercept = func(n *node, _ contract.Write, c *command.Command) (*command.Result, error) {
+			var hook *func()
+			if c.GetPrepare() != nil {
+				hook = beforePrepare.Swap(nil)
+			} else if c.GetCommit() != nil {
+				hook = beforeCommit.Swap(nil)
+			}
+			if hook != nil {
+				(*hook)()
+			}
+			c.ProposedMs = 1
+			return n.apply(c)
+		}
+	}
+	n := startNodeWith(t, Default, hooked)
+	other := startNodeWith(t, "b", hooked, n)
+	awaitBalanced(t, []*node{n, other})
+	id, owners := n.idIn(Default), n.ownersIn("b", 2)
+	n.propose(put(id, "old", ""))
+	comeBack := func() { other.batch(remove(id, false), put(id, "back", "")) }
+	moveAway := func() {
+		other.batch(remove(id, false), put(id, "away", owners[0]))
+		beforeCommit.Store(&comeBack)
+	}
+	beforePrepare.Store(&moveAway)
+	r := n.batch(remove(id, true), put(id, "new", owners[1]))
+	if got := n.read(contract.Linearizable, id); got != "new" || beforePrepare.Load() != nil {
+		t.Errorf("the document is %q after %v", got, r)
 	}
 }

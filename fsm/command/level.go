@@ -109,6 +109,9 @@ const StagingLevel = 7
 // CloseOnAdoptionLevel is the format level from which a recovered default shard closes again when it adopts a catalog.
 const CloseOnAdoptionLevel = 7
 
+// ReleaseCheckLevel is the format level from which the creation of an id reassignment checks that the id is free.
+const ReleaseCheckLevel = 7
+
 // RenewalLevel is the format level from which a document records when a put has replaced its text.
 const RenewalLevel = 7
 
