@@ -60,9 +60,9 @@ func (s *Shards) resolveOrphansLoop(ctx context.Context) {
 			s.pendingTxns.Store(nil)
 			continue
 		}
-		now := time.Now()
 		seen := map[string]time.Time{}
 		age := func(id string) time.Duration {
+			now := time.Now() // a round can be long, and coordinate relies on no age being too high
 			seen[id] = now
 			if first, ok := since[id]; ok {
 				seen[id] = first
