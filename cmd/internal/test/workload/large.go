@@ -159,7 +159,10 @@ func (l *Large) newWrite(id string, way largeWay) *largeWrite {
 		w.version = NewLargeVersion(name, len(l.writes))
 	}
 	if way.beyondQuota {
-		w.version.Snippets = mostSnippets + 1
+		w.version.Snippets = mostSnippets // and vectors: see send
+		if way.upload {
+			w.version.Snippets++
+		}
 	}
 	l.writes = append(l.writes, w)
 	return w
@@ -172,6 +175,12 @@ func (l *Large) send(ctx context.Context, n *proctest.Node, w *largeWrite, timeo
 	defer cancel()
 	in := w.version.Input()
 	in.ID, in.Owner = w.id, largeOwner(w.id)
+	if w.way.beyondQuota && !w.way.upload {
+		// Texts beyond the quota are refused at once. With vectors, the refusal comes only after staging.
+		for i := range in.Snippets {
+			in.Snippets[i].Vector = slices.Repeat(wire.Floats{1}, largeSnippetBytes/4/mostSnippets)
+		}
+	}
 	method, path, body := http.MethodPut, largePath+"/docs/"+w.id, any(in)
 	switch {
 	case w.way.remove:
