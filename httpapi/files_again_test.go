@@ -255,3 +255,12 @@ func TestAnUploadSaysThatALongTextIsAMixture(t *testing.T) {
 		}
 	}
 }
+
+func TestASmallNodeRefusesADocumentThatItCouldNotIndex(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.BodyMemory = 16 << 20 })
+	body := `{"content":[` + strings.Repeat(`"`+strings.Repeat("x", 1<<20)+`",`, 4) + `"x"]}`
+	p := n.want(t, 413, nil, "PUT", "/v1/collections/c/docs/d", body).problem(t)
+	if p.Outcome != "not_applied" || !strings.Contains(p.Detail, "at most 4 MiB") {
+		t.Errorf("%+v", p)
+	}
+}

@@ -293,6 +293,7 @@ func (s *server) openStorage() (err error) {
 	if err != nil {
 		return err
 	}
+	tuneMalloc(s.config.memoryLimit())
 	s.resetGoMemory = tuneGoMemory(s.config.memoryLimit(), rocksDBMemory, options.SearchBytes())
 	s.store, err = storage.OpenStore(s.dir.State(), options, s.shared)
 	return err

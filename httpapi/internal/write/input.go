@@ -27,6 +27,8 @@ type Builder struct {
 	operation *int
 	// embedders are those that a collection may name; nil: none.
 	embedders Embedders
+	// maxTextBytes bounds the texts of one put. They are indexed at once, which takes about ten times their size.
+	maxTextBytes int64
 	// split returns the snippets for one text of a document that has Split set.
 	split func(in *wire.DocumentInput, text string) ([]wire.SnippetInput, error)
 }
@@ -81,6 +83,14 @@ func (b *Builder) PutDocument(id string, in *wire.DocumentInput) (*command.Mutat
 	first := len(b.vectors.slots)
 	if doc.Snippets, err = b.snippets(in, &doc.Metric); err != nil {
 		return nil, err
+	}
+	var textBytes int64
+	for _, s := range doc.GetSnippets() {
+		textBytes += int64(len(s.GetContent()))
+	}
+	if textBytes > b.maxTextBytes {
+		return nil, apierr.New(wire.CodeDocumentTooLarge, "", "with this node's memory, one write has at most %d MiB "+
+			"of text; append the rest, or raise --memory-limit", b.maxTextBytes>>20)
 	}
 	for i := first; i < len(b.vectors.slots); i++ {
 		b.vectors.slots[i].exported, b.vectors.slots[i].title = in.CreatedAt != nil, in.Title

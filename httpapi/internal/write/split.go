@@ -113,6 +113,7 @@ type splitter struct {
 // NewBuilder returns a builder for the request's collection that can split texts until ctx ends.
 func (o *Operation) NewBuilder(ctx context.Context) *Builder {
 	b := &Builder{collection: o.Collection, scope: o.Scope, embedders: o.w.opts.Embedders}
+	b.maxTextBytes = o.w.opts.Memory.FileLimit()
 	s := &splitter{o: o}
 	b.split = func(in *wire.DocumentInput, text string) ([]wire.SnippetInput, error) { return s.split(ctx, in, text) }
 	return b
