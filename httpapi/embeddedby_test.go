@@ -188,12 +188,39 @@ func TestAnEditedExportIsEmbeddedAgain(t *testing.T) {
 	}
 }
 
+// Without an embedder the vectors can't come, so a write that waits for them gets 202 at once.
 func TestANewTitleWaitsForItsVectors(t *testing.T) {
-	n := startNode(t, func(o *settings) { o.Embedders = unlimitedModels{} })
-	n.want(t, 201, nil, "PUT", notes, `{"embedder":"a"}`)
+	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", notes+"/docs/d", exportedLine(`"vector":[1,0,0],"model":"a"`))
 	const wait = notes + "/docs/d?wait=embedded"
-	n.want(t, 200, nil, "PATCH", wait, `{"title":""}`)
-	n.want(t, 202, nil, "PATCH", wait, `{"title":"new"}`, wire.HeaderTimeout, "500ms") // no embedder runs here
+	n.want(t, 200, nil, "PATCH", wait, `{"title":"new"}`)
+	n.want(t, 200, nil, "PUT", notes+"/docs/d", `{"content":"no vector"}`)
+	n.want(t, 202, nil, "PATCH", wait, `{"title":"new"}`)
 	n.want(t, 200, nil, "PATCH", wait, `{"metadata":{"a":1}}`)
+}
+
+// An export that is too large for one write is imported in parts, of which only the first has the title.
+func TestThePartsOfAnExportAreComparedWithTheStoredTitle(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", notes+"/docs/d",
+		`{"title":"Cats","snippets":[{"content":"purr","vector":[1,0,0],"model":"a","embedded_by":"embedder"}]}`)
+	var export struct{ Snippets []json.RawMessage }
+	if err := json.Unmarshal(n.want(t, 200, nil, "GET", notes+"/export", "").body, &export); err != nil {
+		t.Fatal(err)
+	}
+	part := string(export.Snippets[0])
+	put := `{"op":"put_snippet","id":"d","index":0,"snippet":` + part + `}`
+	for _, tt := range []struct{ title, path, body, want string }{
+		{"Cats", "/docs/d/snippets", `{"snippets":[` + part + `]}`, "embedder"},
+		{"Dogs", "/docs/d/snippets", `{"snippets":[` + part + `]}`, "client"},
+		{"Cats", "/batch", `{"operations":[` + put + `]}`, "embedder"},
+		{"Cats", "/batch", `{"operations":[{"op":"put_doc","id":"d","doc":{"title":"Dogs"}},` + put + `]}`, "client"},
+		{"Dogs", "/batch", `{"operations":[{"op":"patch_doc","id":"d","patch":{"title":"Cats"}},` + put + `]}`, "embedder"},
+	} {
+		n.want(t, 200, nil, "PUT", notes+"/docs/d", `{"title":"`+tt.title+`"}`)
+		n.want(t, 200, nil, "POST", notes+tt.path, tt.body)
+		if got := n.vectorOf(t); got != tt.want {
+			t.Errorf("%+v: the vector is the %s's", tt, got)
+		}
+	}
 }

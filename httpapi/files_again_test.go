@@ -264,3 +264,30 @@ func TestASmallNodeRefusesADocumentThatItCouldNotIndex(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 }
+
+func TestSyncAtAFullQuotaKeepsTheLastLineOfAnID(t *testing.T) {
+	const file = "name=a.ndjson&sync=true&owner_type=user&owner_id=ann"
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"quota":{"bytes":200}}`)
+	long := strings.Repeat("x", 50)
+	line := func(id, text string) string { return fmt.Sprintf(`{"id":%q,"snippets":[{"content":%q}]}`+"\n", id, text) }
+	n.upload(t, file, line("a", "old")+line("b", long+long+long))
+	if got := n.upload(t, file, line("a", long)+line("c", long)+line("a", "last")); got.Failed+got.Stale != 0 {
+		t.Errorf("%+v", got)
+	}
+	if got := n.contents(t, "a"); !slices.Equal(got, []string{"last"}) {
+		t.Errorf("the document is %q", got)
+	}
+}
+
+// The last part would make more room than the first one needs, but the owner would still be beyond its quota.
+func TestALoweredQuotaLeavesAllPartsOfALongTextAsTheyAre(t *testing.T) {
+	n := startNode(t, nil)
+	const file = "name=b.md&owner_type=user&owner_id=ann"
+	n.upload(t, file, twoParts("old", "much longer, and old"))
+	n.want(t, 200, nil, "PUT", "/v1/collections/c", `{"quota":{"bytes":1000}}`)
+	n.want(t, 403, nil, "POST", filesPath+"?"+file, strings.Replace(twoParts("old", "new"), "old", "older", 1))
+	if end := n.contents(t, "b.md%232"); !strings.HasSuffix(end[0], "old") {
+		t.Errorf("the text ends with %q", end)
+	}
+}

@@ -202,12 +202,12 @@ func TestWriteThatWaitsForItsVectors(t *testing.T) {
 	if index := written.header.Get(wire.HeaderIndex); index != newest {
 		t.Errorf("the answer is of index %s, the vectors of %s", index, newest)
 	}
-	n.want(t, 202, nil, "POST", notes+"/docs/d/snippets?wait=embedded&timeout=100ms", `{"content":"c"}`)
+	n.want(t, 202, nil, "POST", notes+"/docs/d/snippets?wait=embedded&timeout=1s", `{"content":"c"}`)
 	// The text "c" still has no vector, which is no concern of the following writes.
 	const embedded = `{"content":"with a vector","vector":[1,2]}`
 	n.want(t, 200, nil, "POST", notes+"/docs/d/snippets?wait=embedded", `{"snippets":[`+embedded+`]}`)
 	n.want(t, 200, nil, "PUT", notes+"/docs/d/snippets/0?wait=embedded", embedded)
-	n.want(t, 202, nil, "PUT", notes+"/docs/d/snippets/1?wait=embedded&timeout=100ms", `{"content":"new"}`)
+	n.want(t, 202, nil, "PUT", notes+"/docs/d/snippets/1?wait=embedded&timeout=1s", `{"content":"new"}`)
 	n.want(t, 202, nil, "PUT", "/v1/collections/plain/docs/d?wait=embedded", `{"content":"no embedder"}`)
 	n.want(t, 201, nil, "PUT", "/v1/collections/plain/docs/e?wait=embedded", `{"snippets":[{"content":"x","vector":[1,2]}]}`)
 	n.want(t, 400, nil, "PUT", "/v1/collections/plain/docs/e?wait=true", `{"content":"x"}`)

@@ -35,7 +35,7 @@ var operations = map[string]operation{
 	"GET /v1/collections/{collection}/export":                        {status: []int{200}, out: wire.DocumentInput{}, media: wire.TypeNDJSON, codes: "not_found"},
 	"GET /v1/collections/{collection}/docs/{id}":                     {status: []int{200, 304}, out: wire.Document{}, codes: "not_found"},
 	"PUT /v1/collections/{collection}/docs/{id}":                     {status: []int{201, 200, 202}, in: wire.DocumentInput{}, out: wire.Document{}, codes: documentCodes + "already_exists revision_mismatch owner_conflict"},
-	"PATCH /v1/collections/{collection}/docs/{id}":                   {status: []int{200}, in: wire.DocumentPatch{}, out: wire.Document{}, codes: "not_found invalid_field revision_mismatch quota_exceeded"},
+	"PATCH /v1/collections/{collection}/docs/{id}":                   {status: []int{200, 202}, in: wire.DocumentPatch{}, out: wire.Document{}, codes: "not_found invalid_field revision_mismatch quota_exceeded"},
 	"DELETE /v1/collections/{collection}/docs/{id}":                  {status: []int{204}, codes: "not_found revision_mismatch"},
 	"GET /v1/collections/{collection}/docs/{id}/snippets":            {status: []int{200}, out: wire.SnippetList{}, codes: "not_found"},
 	"GET /v1/collections/{collection}/docs/{id}/snippets/{index}":    {status: []int{200, 304}, out: wire.Snippet{}, codes: "not_found"},

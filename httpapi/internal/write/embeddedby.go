@@ -23,7 +23,7 @@ type provenance struct {
 	// snippet is the vector's snippet in the command; nil for a patch or for embeddings, which can't say anything.
 	snippet                         *command.SnippetInput
 	model, embeddedBy, embeddedFrom string
-	// title is the document's in a put, and otherwise empty.
+	// title is the document's, if there is an embeddedFrom to compare it with: see findTitles.
 	title string
 	// exported is set if the document has its creation time, as every line of an export has.
 	exported bool
@@ -103,6 +103,9 @@ func (w *Writer) hasClientVectors(p *Proposal, embedder string) bool {
 // mayMark, the command stays below command.ByEmbedderLevel. It may be called again for the same proposal.
 func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal, mayMark bool) error {
 	p.Vectors = wire.VectorReport{}
+	if err := o.findTitles(ctx, p); err != nil {
+		return err
+	}
 	var states []snippet.Collection
 	for i := range p.vectors.slots {
 		v := &p.vectors.slots[i]
@@ -139,6 +142,65 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal, mayMark 
 		}
 	}
 	return nil
+}
+
+// findTitles sets the title of the vectors that have an embedded_from. Only a put brings a title along. The further parts
+// of a large export have that of the stored document.
+func (o *Operation) findTitles(ctx context.Context, p *Proposal) (err error) {
+	slots := map[*command.SnippetInput]*vectorSlot{}
+	for i := range p.vectors.slots {
+		if v := &p.vectors.slots[i]; v.embeddedFrom != "" {
+			slots[v.snippet] = v
+		}
+	}
+	if len(slots) == 0 || !o.Scope.IsZero() { // an owner's claim isn't believed anyway
+		return nil
+	}
+	titles := map[snippet.Key]string{}
+	for _, m := range mutationsOf(p.command) {
+		key := m.DocumentKey()
+		snippets := m.GetAppendSnippets().GetSnippets()
+		switch op := m.GetOp().(type) {
+		case *command.Mutation_PutDocument:
+			titles[key], snippets = op.PutDocument.GetTitle(), op.PutDocument.GetSnippets()
+		case *command.Mutation_PatchDocument:
+			if op.PatchDocument.Title != nil {
+				titles[key] = op.PatchDocument.GetTitle()
+			}
+		case *command.Mutation_PutSnippet:
+			snippets = []*command.SnippetInput{op.PutSnippet.GetSnippet()}
+		}
+		for _, s := range snippets {
+			if slots[s] == nil {
+				continue
+			}
+			if _, known := titles[key]; !known {
+				if titles[key], err = o.storedTitle(ctx, p.collection, key); err != nil {
+					return err
+				}
+			}
+			slots[s].title = titles[key]
+		}
+	}
+	return nil
+}
+
+// storedTitle returns the title of a document; "" if it doesn't exist.
+func (o *Operation) storedTitle(ctx context.Context, collection string, key snippet.Key) (string, error) {
+	v, err := query.Open(ctx, o.w.node, contract.Consistency{Level: contract.Linearizable})
+	if err != nil {
+		return "", err
+	}
+	defer v.Close()
+	coll, err := v.Collection(collection)
+	if err != nil || coll == nil {
+		return "", err
+	}
+	d, err := query.Document(v, coll.ID, key)
+	if err != nil || d == nil {
+		return "", err
+	}
+	return d.Title, nil
 }
 
 // marksVectors reports whether a command needs command.ByEmbedderLevel.

@@ -93,7 +93,7 @@ func (b *Builder) PutDocument(id string, in *wire.DocumentInput) (*command.Mutat
 			"of text; append the rest, or raise --memory-limit", b.maxTextBytes>>20)
 	}
 	for i := first; i < len(b.vectors.slots); i++ {
-		b.vectors.slots[i].exported, b.vectors.slots[i].title = in.CreatedAt != nil, in.Title
+		b.vectors.slots[i].exported = in.CreatedAt != nil
 	}
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PutDocument{PutDocument: doc}}, nil
 }

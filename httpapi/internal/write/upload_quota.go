@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -133,7 +134,7 @@ func (u *upload) read(ctx context.Context, f func(query.View, *snippet.Collectio
 }
 
 // checkRoom refuses the documents of one long text if the quota of bytes would stop them halfway, when they are written
-// last to first. It leaves out clients' vectors, which only exports have. The quota of documents needs no such check:
+// last to first. It assumes that clients' vectors neither come nor go. The quota of documents needs no such check:
 // the new documents come first, and can be deleted again.
 func (u *upload) checkRoom(ctx context.Context, docs []*importer.Document) error {
 	owner := u.ownerOf(docs[0])
@@ -144,21 +145,22 @@ func (u *upload) checkRoom(ctx context.Context, docs []*importer.Document) error
 		if coll.Quota.Bytes == 0 {
 			return nil
 		}
-		growth, err := u.peakGrowth(ctx, v, coll, docs)
-		if err != nil || growth == 0 {
+		peak, grows, err := u.peakGrowth(ctx, v, coll, docs)
+		if err != nil || grows == 0 {
 			return err
 		}
 		usage, err := v.Usage(ctx, coll, snippet.UsageQuery{Owner: owner, Limit: 1})
 		if err != nil {
 			return err
 		}
-		q := &wire.QuotaViolation{Resource: "bytes", Limit: coll.Quota.Bytes, Requested: uint64(growth)}
+		q := &wire.QuotaViolation{Resource: "bytes", Limit: coll.Quota.Bytes, Requested: uint64(max(peak, 0))}
 		if len(usage.Owners) > 0 {
 			q.Used = usage.Owners[0].Bytes
 		}
-		if q.Used+q.Requested <= q.Limit {
+		if used := int64(q.Used) + int64(peak); uint64(max(used, 0)) <= q.Limit {
 			return nil
 		}
+		q.Requested = cmp.Or(q.Requested, uint64(grows))
 		return &apierr.Error{Code: wire.CodeQuotaExceeded, Quota: q, Detail: fmt.Sprintf(
 			"the quota of collection %q for bytes is %d; %s %q has %d, and the text adds %d",
 			coll.Name, q.Limit, owner.Type, owner.ID, q.Used, q.Requested)}
@@ -169,16 +171,19 @@ func (u *upload) checkRoom(ctx context.Context, docs []*importer.Document) error
 	return nil
 }
 
-// peakGrowth returns the most bytes that documents have added at any time while they are written last to first.
+// peakGrowth follows the usage while documents are written last to first. A quota only refuses a document that grows,
+// so peak is the highest change of the usage after such a one, and may be negative. grows is what that document adds; 0
+// if none grows.
 func (u *upload) peakGrowth(
 	ctx context.Context, v query.View, coll *snippet.Collection, docs []*importer.Document,
-) (peak int, err error) {
+) (peak, grows int, err error) {
 	stored, err := u.storedIn(ctx, v, coll, docs)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	growth := 0
 	for _, doc := range slices.Backward(docs) {
+		before := growth
 		metadata, _ := snippet.CanonicalMetadata("metadata", doc.First.Metadata) // the put reports an error
 		growth += len(doc.First.ID) + len(doc.First.Title) + len(metadata)
 		for _, s := range doc.Whole().Snippets {
@@ -187,13 +192,15 @@ func (u *upload) peakGrowth(
 		if old := stored[doc]; old != nil {
 			bytes, err := textBytes(ctx, v, coll, old)
 			if err != nil {
-				return 0, err
+				return 0, 0, err
 			}
 			growth -= old.HeaderBytes() + bytes
 		}
-		peak = max(peak, growth)
+		if growth > before && (grows == 0 || growth > peak) {
+			peak, grows = growth, growth-before
+		}
 	}
-	return peak, nil
+	return peak, grows, nil
 }
 
 // textBytes returns the size of a stored document's texts.

@@ -152,9 +152,15 @@ func (u *upload) replaceStale(ctx context.Context) error {
 func (u *upload) newReplacement(
 	ctx context.Context, docs []*importer.Document, stale []*command.FoundDocument,
 ) (*Proposal, error) {
+	// An export may have an id twice. Its last line wins, which may be stored already.
+	key := func(doc *importer.Document) snippet.Key { return snippet.KeyOf(doc.First.ID, u.ownerOf(doc)) }
+	last := make(map[snippet.Key]*importer.Document, len(u.items))
+	for i := range u.items {
+		last[key(&u.items[i].Document)] = &u.items[i].Document
+	}
 	inputs := make([]wire.DocumentInput, len(docs))
 	for i, doc := range docs {
-		inputs[i] = doc.Whole()
+		inputs[i] = last[key(doc)].Whole()
 	}
 	b := u.o.NewBuilder(ctx)
 	mutations, err := buildPuts(b, inputs)
