@@ -215,7 +215,8 @@ func TestThePartsOfAnExportAreComparedWithTheStoredTitle(t *testing.T) {
 		{"Dogs", "/docs/d/snippets", `{"snippets":[` + part + `]}`, "client"},
 		{"Cats", "/batch", `{"operations":[` + put + `]}`, "embedder"},
 		{"Cats", "/batch", `{"operations":[{"op":"put_doc","id":"d","doc":{"title":"Dogs"}},` + put + `]}`, "client"},
-		{"Dogs", "/batch", `{"operations":[{"op":"patch_doc","id":"d","patch":{"title":"Cats"}},` + put + `]}`, "embedder"},
+		{"Dogs", "/batch", `{"operations":[{"op":"patch_doc","id":"d","patch":{"title":"Cats"}},` + put + `]}`,
+			"embedder"},
 	} {
 		n.want(t, 200, nil, "PUT", notes+"/docs/d", `{"title":"`+tt.title+`"}`)
 		n.want(t, 200, nil, "POST", notes+tt.path, tt.body)

@@ -270,7 +270,9 @@ func TestSyncAtAFullQuotaKeepsTheLastLineOfAnID(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"quota":{"bytes":200}}`)
 	long := strings.Repeat("x", 50)
-	line := func(id, text string) string { return fmt.Sprintf(`{"id":%q,"snippets":[{"content":%q}]}`+"\n", id, text) }
+	line := func(id, text string) string {
+		return fmt.Sprintf(`{"id":%q,"snippets":[{"content":%q}]}`+"\n", id, text)
+	}
 	n.upload(t, file, line("a", "old")+line("b", long+long+long))
 	if got := n.upload(t, file, line("a", long)+line("c", long)+line("a", "last")); got.Failed+got.Stale != 0 {
 		t.Errorf("%+v", got)

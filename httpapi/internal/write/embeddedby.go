@@ -144,8 +144,8 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal, mayMark 
 	return nil
 }
 
-// findTitles sets the title of the vectors that have an embedded_from. Only a put brings a title along. The further parts
-// of a large export have that of the stored document.
+// findTitles sets the title of the vectors that have an embedded_from. Only a put brings a title along. The further
+// parts of a large export have that of the stored document.
 func (o *Operation) findTitles(ctx context.Context, p *Proposal) (err error) {
 	slots := map[*command.SnippetInput]*vectorSlot{}
 	for i := range p.vectors.slots {

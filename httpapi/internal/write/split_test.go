@@ -20,6 +20,7 @@ const testWindow = 256
 type wordModel struct {
 	Backend
 	Embedders
+	Memory
 	perWord int
 	onCount func()
 }
@@ -33,6 +34,8 @@ func (wordModel) View(context.Context, contract.Consistency) (query.View, error)
 	return emptyView{}, nil
 }
 
+func (wordModel) FileLimit() int64 { return 4 << 20 }
+
 func (m wordModel) TokenLimit(string) (int, func(title, text string) int) {
 	return testWindow, func(title, text string) int {
 		if m.onCount != nil {
@@ -43,7 +46,7 @@ func (m wordModel) TokenLimit(string) (int, func(title, text string) int) {
 }
 
 func (m wordModel) split(ctx context.Context, title, text string) (snippets []string, err error) {
-	w := New(m, Options{Embedders: m, Parser: parser.NewPool(parser.Options{}), MaxTimeout: time.Minute})
+	w := New(m, Options{Embedders: m, Memory: m, Parser: parser.NewPool(parser.Options{}), MaxTimeout: time.Minute})
 	in := &wire.DocumentInput{Title: title, Content: wire.Content{text}, Split: true}
 	put, err := w.Begin(ctx, Request{Collection: "c"}).Build.PutDocument("d", in)
 	for _, s := range put.GetPutDocument().GetSnippets() {
