@@ -149,6 +149,24 @@ func TestACorrectionOrAnotherFormIsLessRelevant(t *testing.T) {
 	}
 }
 
+func TestAHitAboutASimilarNameIsNoGoodMatchAndHidesNoOther(t *testing.T) {
+	memories := append(unrelatedFacts(600), fact("mario", 0, "Mario, they say, is allergic to many a thing", 0.7))
+	for i := range 150 {
+		memories = append(memories, fact(fmt.Sprint("maria", i), 0, "Maria is allergic", 0.8+float64(i)/1000))
+	}
+	db := storeMemories(t, snippet.Cosine, 1, memories...)
+	for _, mode := range []snippet.Mode{snippet.ByVector, snippet.Hybrid} {
+		q := snippet.Search{Mode: mode, Text: "Is Mario allergic?", Typos: true}
+		if hits, names := recall(t, db, q); *hits[1].Relevance != 0.6 {
+			t.Errorf("%s: %s has the relevance %v", mode, names[1], *hits[1].Relevance)
+		}
+		q.MinRelevance = 0.7
+		if _, names := recall(t, db, q); !slices.Equal(names, []string{"mario"}) {
+			t.Errorf("%s: the good matches are %v", mode, names)
+		}
+	}
+}
+
 func TestCorrectionsComeFromTheDocumentsThatTheFilterKeeps(t *testing.T) {
 	db := storeMemories(t, snippet.Cosine, 1, fact("a", 1, "a house", 0), fact("b", 2, "a house", 0),
 		fact("c", 3, "a mouse", 0), fact("d", 4, "a barge", 0))

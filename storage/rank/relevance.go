@@ -24,6 +24,10 @@ func VectorRelevance(cosine, baseline float64) float64 {
 	return near * near / (float64(near*near) + float64(far*far))
 }
 
+// MixUpRelevance is the highest relevance of a hit that has a similar name in place of one of the query's. It may be
+// related, because one of the two may be misspelled, but it is no good match.
+const MixUpRelevance = 0.6
+
 // shortQueryWords is the length of a query, in rare words, that a good hit is expected to contain in full.
 const shortQueryWords = 3
 
@@ -86,11 +90,11 @@ func (r *Ranking) relevant(hits []Scored, want int) (kept []Scored, all bool, er
 }
 
 // exhausted reports whether a longer list of one side would add no hit that reaches MinRelevance: the list has all
-// hits, or its last hit is below that limit.
+// hits, or its last hit is below that limit. A hit that is capped at MixUpRelevance says nothing about those after it.
 func (r *Ranking) exhausted(list []Scored, all bool) (bool, error) {
 	if all || r.Search.MinRelevance == 0 || len(list) == 0 {
 		return all, nil
 	}
 	relevance, err := r.Relevance(list[len(list)-1])
-	return relevance < r.Search.MinRelevance, err
+	return relevance < r.Search.MinRelevance && relevance != MixUpRelevance, err
 }

@@ -13,8 +13,8 @@ const stopWordsDiscount = 0.25
 // name. Kirsten may be no typo of Kristen, and then the query's other words match what is said about somebody else.
 const inexactNameDiscount = 0.7
 
-// relevance returns the relevance of a hit: the higher of those by text and by vector, as far as the mode uses them.
-func (x *searcher) relevance(number uint64) (relevance float64, err error) {
+// matchRelevance returns the higher of a hit's relevances by text and by vector, as far as the mode uses them.
+func (x *searcher) matchRelevance(number uint64) (relevance float64, err error) {
 	if score, ok := x.textScores.of(number); ok {
 		snippets := x.index.Snippets
 		if x.index.Global != nil {

@@ -111,6 +111,8 @@ type searcher struct {
 	// selected are the snippets that the filter keeps. It is nil without a filter, and while the filter isn't resolved:
 	// then keeps reads documents.
 	selected *Selection
+	// queryNames is nil until relevance needs them.
+	queryNames *text.Names
 	// merged: the lists of hits will be merged with those of other databases.
 	merged bool
 	// turn is set while the search ranks. The copies that within makes share it.

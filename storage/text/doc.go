@@ -16,6 +16,7 @@
 //	forms.go       expanding the words of a query to their other forms
 //	typos.go       correcting the words of a query that no snippet has
 //	lookalikes.go  telling a name from the names that look like it
+//	mixups.go      noticing that a hit has a similar name in place of the query's
 //	vocabulary.go  the words of an index, by stem and by spelling
 //	hashchains.go  the hash table of the vocabulary
 //	stopwords.go   words that get less weight in a query

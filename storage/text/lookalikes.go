@@ -71,7 +71,7 @@ func (p *parser) markNames(query string) {
 				p.query.Clauses[at].Name = true
 			}
 		}
-		inSentence = !strings.ContainsAny(piece[len(piece)-1:], ".?!:")
+		inSentence = !endsSentence(piece)
 	}
 }
 

@@ -1,0 +1,31 @@
+package text
+
+import "testing"
+
+func TestAnotherNameInPlaceOfTheQuerysIsAMixUp(t *testing.T) {
+	for _, test := range []struct {
+		analyzer, query, text string
+		want                  bool
+	}{
+		{Standard, "Is Mario allergic?", "Maria is allergic.", true},
+		{Standard, "Mario allergy", "It is Maria's allergy.", true},
+		{"english", "Where is Jason's car?", "Mason: It is in Leeds.", true},
+		{None, "Did Tim call Ann?", "Tom called Ann.", true},
+		{Standard, "Is Mario allergic?", "Maria says that MARIO is allergic.", false},
+		{Standard, "Are Mario and Maria allergic?", "Maria is allergic.", false},
+		{Standard, "Is Mario allergic?", "She is allergic.", false},
+		{Standard, "What do I do on Sunday?", "Yoga on Sundays.", false},
+		{Standard, "Book a table", "Look for a table.", false},
+		{Standard, "How To Book Tables", "Look for a table.", false},
+		{Standard, "Move to Rome", "Moved to Rome.", false},
+		{Standard, "Where is it?", "Whose is it? Were you there?", false},
+		{Standard, "did he join?", "John: Yes.", false},
+		{Standard, "Где живёт Мария?", "У Марии дом.", false},
+		{"german", "Wo ist der Hund?", "Die Hunde sind hier.", false},
+		{Standard, "", "Maria", false},
+	} {
+		if got := NamesIn(test.analyzer, test.query).MixedUpIn(test.text); got != test.want {
+			t.Errorf("%s: %q and %q: got %v", test.analyzer, test.query, test.text, got)
+		}
+	}
+}
