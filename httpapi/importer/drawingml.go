@@ -25,7 +25,10 @@ func (w *officeWriter) drawingText(p *element, links map[string]link) string {
 		case "br":
 			text.add("\n", runFormat{})
 		default:
-			for _, equation := range e.all("oMath") {
+			for i, equation := range e.all("oMath") {
+				if i > 0 { // the lines of a displayed equation
+					text.add("\n", runFormat{})
+				}
 				text.addEquation(w.equation(equation), runFormat{})
 			}
 		}

@@ -14,6 +14,8 @@ import (
 var (
 	// operand matches what needs no parentheses in a formula: a number, or a name with an index.
 	operand = regexp.MustCompile(`^(\pN+([.,]\pN+)?|[\pL\pM]+\pN*|.)$`)
+	// shortProduct matches what is more likely a product of variables (bc, nRT) than a name or a differential (dx).
+	shortProduct = regexp.MustCompile(`^[a-ce-zA-Z\p{Greek}][a-zA-Z\p{Greek}]{1,2}$`)
 	// chemicalEnd matches a text that ends with the symbol of an element, or with a group such as (OH).
 	chemicalEnd = regexp.MustCompile(`(\p{Lu}\p{Ll}?|[(\[]\p{Lu}[\pL\d()]*[)\]])$`)
 	// chemicalIndex matches the subscripts of H2O, PM2.5 and HbA1c.
@@ -121,10 +123,13 @@ func subscript(before, text, after string) string {
 
 // fraction returns 1/2 or (a+b)/c. It stays apart from a whole number before it (3 1/2) and a factor after it: (1/2)x.
 func fraction(before, numerator, denominator, after string) string {
-	text := grouped(numerator) + "/" + grouped(denominator)
+	if denominator = grouped(denominator); shortProduct.MatchString(denominator) {
+		denominator = "(" + denominator + ")"
+	}
+	text := grouped(numerator) + "/" + denominator
 	last, _ := utf8.DecodeLastRuneInString(before)
 	switch {
-	case joinsOperand(after) || strings.HasPrefix(after, "(") || last == '/':
+	case joinsOperand(after) || strings.IndexAny(after, "([{") == 0 || last == '/':
 		return "(" + text + ")"
 	case isAlphanumeric(last):
 		return " " + text

@@ -21,14 +21,13 @@ func mathML(node *html.Node) string {
 }
 
 // mathMLRow returns the children of an element, one after the other.
-func mathMLRow(node *html.Node, depth int) string {
-	var parts []mathPart
+func mathMLRow(node *html.Node, depth int) string { return joinMathParts(mathMLParts(node, depth)) }
+
+func mathMLParts(node *html.Node, depth int) (parts []mathPart) {
 	for child := range node.ChildNodes() {
-		if part := mathMLPart(child, depth+1); part.text != "" {
-			parts = append(parts, part)
-		}
+		parts = appendMathPart(parts, mathMLPart(child, depth+1))
 	}
-	return joinMathParts(parts)
+	return parts
 }
 
 func mathMLPart(node *html.Node, depth int) mathPart {
@@ -58,7 +57,7 @@ func mathMLPart(node *html.Node, depth int) mathPart {
 		var arguments []string
 		for child := range node.ChildNodes() {
 			if child.Type == html.ElementNode {
-				arguments = append(arguments, oneLine(mathMLPart(child, depth+1).text))
+				arguments = append(arguments, oneLine(joinMathParts(appendMathPart(nil, mathMLPart(child, depth+1)))))
 			}
 		}
 		return mathMLLayout(node, arguments)
@@ -70,8 +69,7 @@ func mathMLPart(node *html.Node, depth int) mathPart {
 			return mathPart{text: name}
 		}
 	}
-	row := mathMLRow(node, depth)
-	return dependentPart(func(before, after string) string { return apartFromDigits(before, row, after) })
+	return mathPart{row: mathMLParts(node, depth)}
 }
 
 // prescripts stands among the arguments of mmultiscripts before those that are left of the base.

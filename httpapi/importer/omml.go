@@ -28,21 +28,30 @@ func (w *officeWriter) equation(e *element) string { return oneLine(equationWrit
 type mathPart struct {
 	text   string
 	beside func(before, after string) string // nil if it doesn't
+	// row replaces the other fields in an element that only encloses parts, such as a box. They have the element's
+	// neighbours as their own.
+	row []mathPart
+}
+
+func appendMathPart(parts []mathPart, part mathPart) []mathPart {
+	if part.text == "" {
+		return append(parts, part.row...)
+	}
+	return append(parts, part)
 }
 
 // row returns the parts of an element, one after the other.
-func (w equationWriter) row(e *element) string {
+func (w equationWriter) row(e *element) string { return joinMathParts(w.parts(e)) }
+
+func (w equationWriter) parts(e *element) (parts []mathPart) {
 	if e == nil {
-		return ""
+		return nil
 	}
 	w.depth++
-	var parts []mathPart
 	for _, child := range e.children {
-		if part := w.part(child); part.text != "" {
-			parts = append(parts, part)
-		}
+		parts = appendMathPart(parts, w.part(child))
 	}
-	return joinMathParts(parts)
+	return parts
 }
 
 func joinMathParts(parts []mathPart) string {
@@ -60,7 +69,7 @@ func joinMathParts(parts []mathPart) string {
 }
 
 func dependentPart(beside func(before, after string) string) mathPart {
-	return mathPart{beside("", ""), beside}
+	return mathPart{text: beside("", ""), beside: beside}
 }
 
 // wordPart returns a part that begins with a name, and is set off by spaces from operands beside it.
@@ -146,14 +155,14 @@ func (w equationWriter) part(e *element) mathPart {
 		if slices.ContainsFunc([]string{"strikeH", "strikeBLTR", "strikeTLBR"}, func(line string) bool { return properties.child(line).on() }) {
 			return mathPart{text: struckOut(oneLine(argument("e")))}
 		}
-		return mathPart{text: argument("e")}
+		return mathPart{row: w.parts(e.child("e"))}
 	case "phant":
 		if show := properties.child("show"); show == nil || show.on() {
-			return mathPart{text: argument("e")}
+			return mathPart{row: w.parts(e.child("e"))}
 		}
 	default:
 		if !strings.HasSuffix(e.name, "Pr") {
-			return mathPart{text: w.row(e)}
+			return mathPart{row: w.parts(e)}
 		}
 	}
 	return mathPart{}

@@ -30,7 +30,7 @@ func readWord(in *input, yield func(record) bool) error {
 	r.numbering = newWordNumbering(c.optional(c.firstLinked(links, "numbering"), "numbering"), r.styles)
 	r.notes = newNoteSeries(c.optional(c.firstLinked(links, "settings"), "settings"))
 	body := story{wordReader: r, isBody: true}
-	for e := range c.elements(main, "p", "tbl", "oMathPara") {
+	for e := range c.elements(main, "p", "tbl", "oMathPara", "oMath") {
 		body.read(e)
 		r.add(body.blocks)
 		if body.blocks = body.blocks[:0]; r.err != nil {
@@ -100,7 +100,7 @@ func (s *story) read(e *element) {
 	case e.name == "tbl":
 		s.endParagraph(officeBlock{})
 		s.table(e)
-	case e.name == "oMathPara":
+	case e.name == "oMathPara" || e.name == "oMath":
 		s.paragraph(&element{children: []*element{e}})
 	default:
 		for _, child := range e.children {
