@@ -17,11 +17,8 @@ func (w *officeWriter) drawingText(p *element, links map[string]link) string {
 			properties := e.child("rPr")
 			format := drawingFormat(properties)
 			format.url = w.address(links[properties.child("hlinkClick").relationship()].url)
-			run := e.child("t").content()
-			if strings.ContainsFunc(run, isSymbolCode) {
-				run = inSymbolFont(properties.child("sym").attr("typeface"), run)
-			}
-			text.add(typed(fromSymbolFont(properties.child("latin").attr("typeface"), run)), format)
+			text.add(typed(inFonts(properties.child("latin").attr("typeface"), properties.child("sym").attr("typeface"),
+				e.child("t").content())), format)
 		case "br":
 			text.add("\n", runFormat{})
 		default:
@@ -34,19 +31,6 @@ func (w *officeWriter) drawingText(p *element, links map[string]link) string {
 		}
 	}
 	return text.String()
-}
-
-// inSymbolFont converts only the codes in the private use area. The font for symbols has no effect on other characters.
-func inSymbolFont(font, text string) string {
-	var out strings.Builder
-	for _, r := range text {
-		if isSymbolCode(r) {
-			out.WriteString(fromSymbolFont(font, string(r)))
-		} else {
-			out.WriteRune(r)
-		}
-	}
-	return out.String()
 }
 
 func drawingFormat(properties *element) runFormat {

@@ -153,14 +153,14 @@ func (t richText) cell(style *cellStyle) sheetCell {
 		return c
 	}
 	if t.runs == nil {
-		c.text = boxes.Replace(fromSymbolFont(style.font.name, c.text))
+		c.text = boxes.Replace(inFonts(style.font.name, "", c.text))
 		c.show(style.format.showText(c.text), style.font.struck)
 		return c
 	}
 	var text inlineText
 	for _, run := range t.runs {
 		font := cmp.Or(run.font, &style.font)
-		text.add(boxes.Replace(fromSymbolFont(font.name, run.text)), font.runFormat)
+		text.add(boxes.Replace(inFonts(font.name, "", run.text)), font.runFormat)
 	}
 	c.value = textValue(cellText(text.String()))
 	return c

@@ -176,7 +176,7 @@ func (w equationWriter) run(e *element) string {
 		case "rPr": // there are two: that of the equation and that of the document
 			style = runStyleOf(child).over(style)
 		case "t":
-			out.WriteString(strings.Map(plainMathLetter, fromSymbolFont(style.font, child.content())))
+			out.WriteString(strings.Map(plainMathLetter, inFonts(style.font, style.symbolFont, child.content())))
 		case "sym":
 			out.WriteString(w.symbol(child))
 		case "del":

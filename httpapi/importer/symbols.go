@@ -1,6 +1,9 @@
 package importer
 
-import "strings"
+import (
+	"strings"
+	"unicode/utf8"
+)
 
 // symbolFonts has the characters that symbol fonts show for the codes from 0x20 on, in rows of 32. U+FFFD stands for an
 // unused code. Where Unicode has several boxes, ticks or arrows that look alike, it has the common one.
@@ -40,6 +43,8 @@ var symbolFonts = map[string][]rune{
 		"🕵🕰🖽🖾📋🗒🗓🕮📚🗞🗟🗃🗂🖼🎭🎜🎘🎙🎧💿🎞📷🎟🎬📽📹📾📻🎚🎛📺💻" +
 		"🖥🖦🖧🕹🎮🕻🕼📟🖁🖀🖨🖩🖿🖪🗜🔒🔓🗝📥📤🕳🌣🌤🌥🌦☁🌨🌧🌩🌪🌬🌫" +
 		"🌜🌡🛋🛏🍽🍸🛎🛍Ⓟ♿🛆🖈🎓🗤🗥🗦🗧🛪🐿🐦🐟🐕🐈🙬🙮🙭🙯🗺🌍🌏🌎🕊"),
+	// The font of Windows' own controls. Spreadsheets use its tick and its cross.
+	"marlett": []rune(strings.Repeat("\ufffd", 'a'-' ') + "✓✓" + strings.Repeat("\ufffd", 'r'-'c') + "✗"),
 }
 
 // symbolArea is where Office puts the codes of a symbol font in Unicode's private use area.
@@ -68,6 +73,29 @@ func fromSymbolFont(font, text string) string {
 		}
 		return table[at]
 	}, text))
+}
+
+// inFonts returns what a run of Office shows. It may have a second font for the codes in the private use area. A code
+// that neither font has becomes U+FFFD: a reader must be able to see that something is missing in "5 �g".
+func inFonts(font, symbolFont, text string) string {
+	var out strings.Builder
+	for {
+		at := strings.IndexFunc(text, isSymbolCode)
+		if at < 0 {
+			return out.String() + fromSymbolFont(font, text)
+		}
+		end := at + utf8.RuneLen(symbolArea)
+		code := text[at:end]
+		shown := fromSymbolFont(symbolFont, code)
+		if shown == code {
+			shown = fromSymbolFont(font, code)
+		}
+		if shown == code {
+			shown = string(utf8.RuneError)
+		}
+		out.WriteString(fromSymbolFont(font, text[:at]) + shown)
+		text = text[end:]
+	}
 }
 
 // boxes writes Unicode's ballot boxes as check boxes.

@@ -97,7 +97,7 @@ func (s *story) run(e *element, url string) {
 				return " [" + strings.Trim(mark, "[]") + "]"
 			}), runFormat{})
 		default:
-			s.runContent(child, style.font, format)
+			s.runContent(child, style, format)
 		}
 	}
 }
@@ -117,10 +117,10 @@ func (p *wordParagraph) baselineOf(style runStyle) baseline {
 	return onBaseline
 }
 
-func (s *story) runContent(e *element, font string, format runFormat) {
+func (s *story) runContent(e *element, style runStyle, format runFormat) {
 	switch e.name {
 	case "t":
-		s.write(typed(fromSymbolFont(font, e.content())), format)
+		s.write(typed(inFonts(style.font, style.symbolFont, e.content())), format)
 	case "sym", "symEx":
 		s.write(s.symbol(e), format)
 	case "tab", "ptab":
@@ -140,7 +140,7 @@ func (s *story) runContent(e *element, font string, format runFormat) {
 		}
 	case "AlternateContent", "Choice":
 		for _, child := range e.children {
-			s.runContent(child, font, format)
+			s.runContent(child, style, format)
 		}
 	default:
 		s.drawing(e)
@@ -153,8 +153,7 @@ func (w *officeWriter) symbol(e *element) string {
 	return w.symbolIn(e.attr("font"), rune(code))
 }
 
-// symbolIn returns the character that a font has for a code. If that is unknown, it returns U+FFFD: a reader must be
-// able to see that something is missing in "5 �g".
+// symbolIn returns the character that a font has for a code, or U+FFFD as inFonts does.
 func (w *officeWriter) symbolIn(font string, code rune) string {
 	text := fromSymbolFont(font, string(code))
 	if r, _ := utf8.DecodeRuneInString(text); isSymbolCode(r) || r < ' ' {

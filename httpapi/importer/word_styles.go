@@ -28,6 +28,7 @@ func toggleOf(property *element) toggle {
 // runStyle has the properties of a run that change its meaning. Zero values are inherited.
 type runStyle struct {
 	vertAlign, font              string
+	symbolFont                   string // for what is not ASCII
 	position                     string // above the baseline, in half points
 	strike, doubleStrike, hidden toggle
 	noteMark                     bool
@@ -39,6 +40,7 @@ func runStyleOf(properties *element) runStyle {
 		vertAlign:    properties.child("vertAlign").attr("val"),
 		position:     properties.child("position").attr("val"),
 		font:         cmp.Or(fonts.attr("asciiTheme"), fonts.attr("ascii")),
+		symbolFont:   cmp.Or(fonts.attr("hAnsiTheme"), fonts.attr("hAnsi")),
 		strike:       toggleOf(properties.child("strike")),
 		doubleStrike: toggleOf(properties.child("dstrike")),
 		hidden:       toggleOf(properties.child("vanish")),
@@ -50,6 +52,7 @@ func (s runStyle) over(base runStyle) runStyle {
 		vertAlign:    cmp.Or(s.vertAlign, base.vertAlign),
 		position:     cmp.Or(s.position, base.position),
 		font:         cmp.Or(s.font, base.font),
+		symbolFont:   cmp.Or(s.symbolFont, base.symbolFont),
 		strike:       cmp.Or(s.strike, base.strike),
 		doubleStrike: cmp.Or(s.doubleStrike, base.doubleStrike),
 		hidden:       cmp.Or(s.hidden, base.hidden),
