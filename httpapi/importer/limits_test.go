@@ -71,6 +71,8 @@ func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
 		{"columns.csv", "text" + r(",a", 100_000) + "\nx\n", "columns"},
 		{"parts.eml", numbered("Content-Type: multipart/mixed; boundary=%[1]d\n\n--%[1]d\n", 5000), "parts"},
 		{"deep.docx", zipOf(t, wordParts(r("<w:tbl>", 10_000))...), "nested"},
+		{"tables.docx", zipOf(t, wordParts(r("<w:tbl><w:tr><w:tc>", 80)+paragraph("", r("abcdefg ", 50_000))+
+			r("</w:tc><w:tc/></w:tr></w:tbl>", 80))...), errTooMuchText.Error()},
 		{"spans.docx", zipOf(t, wordParts("<w:tbl><w:tr>"+
 			r(`<w:tc><w:tcPr><w:gridSpan w:val="2000000000"/></w:tcPr></w:tc>`, 20_000)+"</w:tr></w:tbl>")...), errTooMuchText.Error()},
 		{"merged.xlsx", zipOf(t, richWorkbook(sheetData(sheetRow("a"), sheetRow("", "b"))+

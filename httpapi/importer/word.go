@@ -60,7 +60,7 @@ func (r *wordReader) section(heading string, parts []string, names ...string) {
 			if mark := r.notes[e.name].markOf(e.attr("id")); mark != "" && text != "" {
 				text = mark + " " + text
 			}
-			if seen[text] || strings.Trim(text, "0123456789") == "" { // a separator, or a page number
+			if isPageNumber := e.name == "p" && strings.Trim(text, "0123456789") == ""; isPageNumber || text == "" || seen[text] {
 				continue
 			}
 			if r.err != nil {
@@ -176,9 +176,11 @@ func (s *story) table(e *element) {
 			text, merge := "", tc.child("tcPr", "vMerge")
 			if merge != nil && merge.attr("val") != "restart" && !slices.ContainsFunc(tc.all("t"), hasCharacters) {
 				text = s.mergedCell(rows, len(row))
-			} else {
-				blocks := s.blocksOf(tc)
+			} else if blocks := s.blocksOf(tc); s.err == nil {
 				text, contents = lineOfBlocks(blocks), append(contents, blocks...)
+				if tc.first("tbl") != nil { // each level of nested tables copies the text
+					s.spend(len(text))
+				}
 			}
 			row = append(append(row, text), s.emptyCells(tc.child("tcPr", "gridSpan").number("val", 1)-1)...)
 		}

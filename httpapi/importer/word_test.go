@@ -109,6 +109,15 @@ func TestWordIsStoredAsItIsShown(t *testing.T) {
 	}
 }
 
+func TestOnlyPageNumbersAreLeftOut(t *testing.T) {
+	parts := append(wordParts(paragraph("", "x")), "word/c.xml", "<w:comment>"+paragraph("", "42")+"</w:comment>",
+		"word/f.xml", paragraph("", "7"))
+	parts[7] = relationships("comments", "c.xml", "footer", "f.xml")
+	if got, want := shownText(t, "f.docx", parts), "x¶# Comments⏎⏎42"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestNumeralsOfWord(t *testing.T) {
 	for format, want := range map[string]string{
 		"lowerLetter": "bb", "ordinal": "28th", "ordinalText": "Twenty-eighth", "chineseCounting": "二十八", "001": "028", "other": "28",
