@@ -43,13 +43,13 @@ func readExcel(in *input, yield func(record) bool) error {
 	}
 	main := c.mainPart()
 	links := c.links(main)
-	w := &workbook{container: c, yield: yield, epoch: time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)}
+	w := &workbook{container: c, yield: yield, epoch: dateEpoch(false)}
 	w.readTables(links)
 	var sheets []worksheet
 	byID, grids := linksByID(links), 0
 	for e := range c.elements(main, "workbookPr", "sheet") {
-		if flag := e.attr("date1904"); flag == "1" || flag == "true" {
-			w.epoch = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
+		if e.flag("date1904") {
+			w.epoch = dateEpoch(true)
 		} else if l := byID[e.relationship()]; l.kind == "worksheet" || l.kind == "chartsheet" && c.has(l.part) {
 			hidden := cmp.Or(e.attr("state"), "visible") != "visible"
 			sheets = append(sheets, worksheet{workbook: w, name: e.attr("name"), part: l.part, hidden: hidden})
@@ -229,17 +229,43 @@ func (s *worksheet) recordRows(l *layout, sample []sheetLine) *recordRows {
 	for i := range r.columns {
 		r.columns[i].label = marked(oneLine(l.top[l.above][i]), s.isHidden(i))
 	}
+	if l.above+1 < len(sample) {
+		r.labelWith(sample[l.above+1], l.top[l.above])
+	}
 	s.write(s.in.aboveHeader(l))
 	return r
+}
+
+// labelWith adds the second row of a header to the labels of the columns: "Cost" above "Parts" and "Labour". A row is
+// part of the header if cells of that are merged down into it.
+func (r *recordRows) labelWith(row sheetLine, header []string) {
+	if !slices.ContainsFunc(row.cells, func(c sheetCell) bool { return c.mergedFrom > 0 }) {
+		return
+	}
+	r.extend(len(row.cells))
+	above := ""
+	for i, c := range row.cells {
+		if i < len(header) {
+			above = cmp.Or(header[i], above)
+		}
+		if c.plain != "" && len(above) <= maxMergedCell {
+			r.columns[i].label = marked(oneLine(above+" "+c.display()), r.isHidden(i))
+		}
+	}
+}
+
+// extend adds columns beyond the header.
+func (r *recordRows) extend(width int) {
+	for i := len(r.columns); i < width; i++ {
+		r.columns = append(r.columns, column{fmt.Sprintf("column_%d", i+1), marked("", r.isHidden(i))})
+	}
 }
 
 func (r *recordRows) add(row sheetLine) {
 	if r.skip--; r.skip >= 0 || r.stopped {
 		return
 	}
-	for i := len(r.columns); i < len(row.cells); i++ {
-		r.columns = append(r.columns, column{fmt.Sprintf("column_%d", i+1), marked("", r.isHidden(i))})
-	}
+	r.extend(len(row.cells))
 	rec := record{fields: fields{}, nested: r.several, row: true, columns: r.columns[:len(row.cells)]}
 	var hiddenColumns []string
 	for i, c := range row.cells {

@@ -231,7 +231,7 @@ func (w *workbook) value(e *element, style *cellStyle) (c sheetCell) {
 	case kind == "d":
 		c.value = textValue(strings.TrimSuffix(text, "T00:00:00"))
 	case kind == "" || kind == "n":
-		c.value = w.number(text, style.format)
+		c.value = style.format.value(text, w.epoch)
 	default:
 		return richText{plain: strings.TrimSpace(text)}.cell(style)
 	}
@@ -240,8 +240,17 @@ func (w *workbook) value(e *element, style *cellStyle) (c sheetCell) {
 	return c
 }
 
-// number returns the value of a cell with a number, which may stand for a date or a time.
-func (w *workbook) number(text string, format *numberFormat) value {
+// dateEpoch returns day 0 of the dates in a workbook or chart.
+func dateEpoch(date1904 bool) time.Time {
+	if date1904 {
+		return time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
+	}
+	return time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)
+}
+
+// value returns the value of a number, which may stand for a date or a time.
+func (f *numberFormat) value(text string, epoch time.Time) value {
+	const year = 366        // a longer time that isn't formatted as a duration is a date
 	const lastDay = 2958465 // 9999-12-31
 	n, err := strconv.ParseFloat(text, 64)
 	if err != nil || math.IsNaN(n) || math.IsInf(n, 0) {
@@ -253,20 +262,37 @@ func (w *workbook) number(text string, format *numberFormat) value {
 		v.json = jsontext.AppendFloat(nil, n, 64)
 	}
 	v.text = string(v.json)
-	switch seconds := int64(math.Round(n * 24 * 60 * 60)); {
-	case n < 0 || n > lastDay && format.digits == 0:
-	case format.date:
-		return value{text: isoDate(time.Unix(w.epoch.Unix()+seconds, 0).UTC())}
-	case format.clock:
-		return value{text: fmt.Sprintf("%02d:%02d:%02d", seconds/3600, seconds/60%60, seconds%60)}
-	case format.digits > 0 && whole:
-		v = value{text: strings.Repeat("0", max(format.digits-len(text), 0)) + text}
+	switch {
+	case f.clock && !f.date && math.Abs(n) <= lastDay && (f.elapsed || n <= year):
+		return value{text: clockTime(n, f.decimals)}
+	case n < 0 || n > lastDay && f.digits == 0:
+	case f.date || f.clock:
+		return value{text: isoDate(time.Unix(epoch.Unix()+int64(math.Round(n*secondsPerDay)), 0).UTC())}
+	case f.digits > 0 && whole:
+		v = value{text: strings.Repeat("0", max(f.digits-len(text), 0)) + text}
 	}
-	if whole && (format.sections == nil || len(text) > excelDigits) { // a long code keeps all its digits
+	if whole && (f.sections == nil || len(text) > excelDigits) { // a long code keeps all its digits
 		return v
 	}
-	if v.shown = format.show(n); v.shown == "" && n != 0 {
-		v.shown = v.text + " " + hiddenSuffix
+	if v.shown = f.show(n); v.shown == "" && n != 0 {
+		v.shown = marked(v.text, true)
 	}
 	return v
+}
+
+const secondsPerDay = 24 * 60 * 60
+
+// clockTime returns a number of days as hours, minutes and seconds.
+func clockTime(days float64, decimals int) string {
+	perSecond := int64(math.Pow10(decimals))
+	ticks := int64(math.Round(math.Abs(days) * secondsPerDay * float64(perSecond)))
+	seconds := ticks / perSecond
+	text := fmt.Sprintf("%02d:%02d:%02d", seconds/3600, seconds/60%60, seconds%60)
+	if decimals > 0 {
+		text += fmt.Sprintf(".%0*d", decimals, ticks%perSecond)
+	}
+	if days < 0 && ticks > 0 {
+		return "-" + text
+	}
+	return text
 }

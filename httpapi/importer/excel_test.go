@@ -75,12 +75,23 @@ func TestNumberFormats(t *testing.T) {
 		{"# ?/?", "3.5", "3 1/2"}, {"# ??/??", "0.3333", "1/3"}, {"?/8", "1.25", "10/8"}, {"# ?/?", "2", "2"}, {"# ?/10", "0.3", "3/10"},
 		{"000-00-0000", "12345678", "012-34-5678"}, {`[<=9999999]###-####;(###) ###-####`, "2125551234", "(212) 555-1234"},
 		{`[>=1000]0.0,"k";0`, "-12", "-12"}, {"@", "12", "12"}, {"0", "12345678901234567", "12345678901234567"},
+		{"#,##0.00 CHF", "4", "4.00 CHF"}, {"0 USD", "4", "4 USD"}, {`_("EUR"* 0_)`, "4", "EUR 4"}, {"#_ ?/?", "3.5", "3 1/2"},
+		{"h:mm", "45322.4375", "2024-01-31T10:30:00"}, {"[h]:mm", "400.5", "9612:00:00"}, {"[h]:mm", "-0.5", "-12:00:00"},
+		{"yyyy-mm-dd 00:00", "45322", "2024-01-31"}, {"[mm]", "0.0625", "01:30:00"}, {"mm:ss.00", "0.000965856", "00:01:23.45"},
 	} {
 		parts := richWorkbook(sheetData(sheetRow("Item"), sheetRow(`<c s="0"><v>`+c[1]+"</v></c>")), "")
 		parts[7] = `<s><numFmts><numFmt numFmtId="200" formatCode="` + html.EscapeString(c[0]) + `"/></numFmts>` +
 			`<cellXfs><xf numFmtId="200"/></cellXfs></s>`
 		if got := read(t, "f.xlsx", zipOf(t, parts...), Options{}); !strings.Contains(got, "| "+c[2]+" |") {
 			t.Errorf("%s in %s: got %s, want %s", c[1], c[0], got, c[2])
+		}
+	}
+}
+
+func TestFormatsOfTexts(t *testing.T) {
+	for code, want := range map[string]string{"@": "a", `"No. "@`: "No. a", "0;0": "a", ";;;": "a (hidden)", "0;0;0;": "a (hidden)"} {
+		if format := parseNumberFormat(code); format.showText("a") != want {
+			t.Errorf("%s: got %s, want %s", code, format.showText("a"), want)
 		}
 	}
 }
@@ -92,7 +103,7 @@ func FuzzNumberFormat(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, code string, n float64) {
 		format := parseNumberFormat(code)
-		if v := new(workbook).number(fmt.Sprint(n), &format); v.text == "" || len(v.shown) > 4<<10 {
+		if v := format.value(fmt.Sprint(n), dateEpoch(false)); v.text == "" || len(v.shown) > 4<<10 {
 			t.Errorf("%v in %q is %+v", n, code, v)
 		}
 		format.showText("x")
@@ -119,6 +130,16 @@ func TestLayoutOfASheet(t *testing.T) {
 		if got := remarked(t, "f.xlsx", zipOf(t, richWorkbook(c.sheet, c.state)...)); got != c.want {
 			t.Errorf("\n got %s\nwant %s", got, c.want)
 		}
+	}
+}
+
+func TestHeaderOfTwoRows(t *testing.T) {
+	sheet := sheetData(sheetRow("Site", "Description", "Cost"), sheetRow("", "", "Parts", "Labour"),
+		sheetRow("Quay", "seal", "high", "low"), sheetRow("Dock", "hose")) +
+		`<mergeCell ref="A1:A2"/><mergeCell ref="B1:B2"/><mergeCell ref="C1:D1"/>`
+	const want = "f.xlsx:2||seal⏎⏎Site: Quay⏎Cost Parts: high⏎Cost Labour: low|"
+	if got := read(t, "f.xlsx", zipOf(t, richWorkbook(sheet, "")...), Options{}); !strings.Contains(got, want) {
+		t.Errorf("\n got %s\nwant %s", got, want)
 	}
 }
 

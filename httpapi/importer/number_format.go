@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -16,6 +17,8 @@ import (
 // numberFormat is a parsed number format.
 type numberFormat struct {
 	date, clock bool
+	elapsed     bool            // a duration, as in [h]:mm
+	decimals    int             // of the seconds
 	digits      int             // a code such as a postal code, which is padded with zeros to so many digits
 	sections    []formatSection // for positive numbers, negative ones, zero and texts, unless they have conditions
 }
@@ -41,7 +44,8 @@ var builtInFormats = map[int]string{
 	1: "0", 2: "0.00", 3: "#,##0", 4: "#,##0.00", 5: "$#,##0;($#,##0)", 6: "$#,##0;($#,##0)", 7: "$#,##0.00;($#,##0.00)",
 	8: "$#,##0.00;($#,##0.00)", 9: "0%", 10: "0.00%", 11: "0.00E+00", 12: "# ?/?", 13: "# ??/??", 37: "#,##0;(#,##0)",
 	38: "#,##0;(#,##0)", 39: "#,##0.00;(#,##0.00)", 40: "#,##0.00;(#,##0.00)", 41: "#,##0;(#,##0);-",
-	42: "$#,##0;$(#,##0);$-", 43: "#,##0.00;(#,##0.00);-", 44: "$#,##0.00;$(#,##0.00);$-", 48: "##0.0E+0",
+	42: "$#,##0;$(#,##0);$-", 43: "#,##0.00;(#,##0.00);-", 44: "$#,##0.00;$(#,##0.00);$-",
+	46: "[h]:mm:ss", 47: "mm:ss.0", 48: "##0.0E+0",
 }
 
 func builtInFormat(id string) numberFormat {
@@ -51,13 +55,16 @@ func builtInFormat(id string) numberFormat {
 	}
 	return numberFormat{
 		date:  n >= 14 && n <= 17 || n == 22 || n >= 27 && n <= 31 || n >= 34 && n <= 36 || n >= 50 && n <= 58,
-		clock: n >= 18 && n <= 21 || n == 32 || n == 33 || n >= 45 && n <= 47,
+		clock: n >= 18 && n <= 21 || n == 32 || n == 33 || n == 45,
 	}
 }
 
 var (
 	// formatLiterals matches the parts of a number format that are shown as they are, and its colours and locales.
 	formatLiterals  = regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^\]hms][^\]]*\]|\[magenta\]|general`)
+	formatDateParts = regexp.MustCompile(`yy|dd|mm|ss|h:|s[.,]0`)
+	formatSeconds   = regexp.MustCompile(`s\]?[.,](0{1,3})`)
+	formatElapsed   = regexp.MustCompile(`\[(h+|m+|s+)\]`)
 	formatCondition = regexp.MustCompile(`^(<=|>=|<>|<|>|=)\s*(-?[\d.]+)$`)
 )
 
@@ -67,8 +74,16 @@ const maxFormat = 255
 func parseNumberFormat(code string) numberFormat {
 	const longestCode = 32
 	bare := formatLiterals.ReplaceAllString(strings.ToLower(code), "")
-	clock := strings.ContainsAny(bare, "hs")
-	f := numberFormat{date: strings.ContainsAny(bare, "yd") || !clock && strings.Contains(bare, "m"), clock: clock}
+	f := numberFormat{elapsed: formatElapsed.MatchString(bare)}
+	first, _, _ := strings.Cut(bare, ";")
+	if seconds := formatSeconds.FindStringSubmatch(first); seconds != nil {
+		f.decimals = len(seconds[1])
+	}
+	// Libraries write a currency without quotes. Beside the places of digits, the D of USD is no day.
+	if f.elapsed || !strings.ContainsAny(first, "0#") || formatDateParts.MatchString(first) {
+		f.clock = f.elapsed || strings.ContainsAny(bare, "hs")
+		f.date = strings.ContainsAny(bare, "yd") || !f.clock && strings.Contains(bare, "m")
+	}
 	if len(bare) > 1 && len(bare) <= longestCode && strings.Trim(bare, "0") == "" {
 		f.digits = len(bare)
 	}
@@ -94,7 +109,11 @@ func formatSections(code string) []formatSection {
 		case c == '\\':
 			token.text, rest = rest[:next], rest[next:]
 		case c == '_' || c == '*': // space as wide as the next character, or that character as a filler
-			token.text, rest = "", rest[next:]
+			last := len(s.tokens) - 1
+			if token.text = ""; rest[:next] == " " && (c == '_' || last >= 0 && endsWithLetter(s.tokens[last].text)) {
+				token.text = " " // EUR 4, but $4
+			}
+			rest = rest[next:]
 		case c == '[':
 			token.text, rest, _ = strings.Cut(rest, "]")
 			token.text = s.bracket(token.text)
@@ -110,6 +129,11 @@ func formatSections(code string) []formatSection {
 		}
 	}
 	return sections
+}
+
+func endsWithLetter(text string) bool {
+	r, _ := utf8.DecodeLastRuneInString(text)
+	return unicode.IsLetter(r)
 }
 
 // bracket reads a currency such as [$€-407], a condition or a colour, and returns what it shows.
@@ -184,7 +208,8 @@ func (f *numberFormat) showText(text string) string {
 	tokens := f.sections[len(f.sections)-1].tokens
 	at := slices.IndexFunc(tokens, func(t formatToken) bool { return t.kind == '@' })
 	if at < 0 {
-		return text
+		const forTexts = 4
+		return marked(text, len(f.sections) == forTexts && len(tokens) == 0)
 	}
 	return strings.TrimSpace(fillIn(tokens[:at], "") + text + fillIn(tokens[at+1:], ""))
 }
