@@ -3,7 +3,6 @@ package importer
 import (
 	"cmp"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,21 +25,32 @@ func (w *officeWriter) chart(part string) []officeBlock {
 		}
 		return nil
 	}
+	series, filtered := plot.all("ser"), map[*element]bool{}
+	for _, extensions := range plot.all("extLst") {
+		for _, e := range extensions.all("ser") { // the chart's filter hides it
+			filtered[e] = true
+		}
+	}
+	w.in.leaveOut("hidden series of charts", len(filtered))
+	series = slices.DeleteFunc(series, func(e *element) bool { return filtered[e] })
+
 	var axes, labels []string
 	for _, title := range plot.all("title") {
 		axes = append(axes, w.chartText(title.child("tx")))
 	}
 	for _, label := range plot.all("dLbl") {
-		if label.first("fld") == nil { // a field has only a name, such as [VALUE]
-			labels = append(labels, w.chartText(label.child("tx")))
+		for _, p := range label.all("p") { // a field has only a name, such as [VALUE]
+			p.children = slices.DeleteFunc(p.children, func(e *element) bool { return e.name == "fld" })
 		}
+		labels = append(labels, strings.Trim(w.chartText(label.child("tx")), ",; "))
 	}
 	title := captioned("Chart", w.chartText(root.child("chart", "title", "tx")))
 	blocks := []officeBlock{{text: cmp.Or(title, "Chart") + "\n" + captioned("Axes", axes...)}}
-	for _, rows := range w.chartTables(plot.all("ser"), root.child("date1904").on()) {
+	for _, rows := range w.chartTables(series, dateEpoch(root.child("date1904").on())) {
 		blocks = append(blocks, officeBlock{rows: rows})
 	}
-	return append(blocks, officeBlock{text: captioned("Labels", labels...)})
+	boxes := w.optional(w.firstLinked(w.links(part), "chartUserShapes"), "userShapes")
+	return append(blocks, officeBlock{text: captioned("Labels", labels...)}, officeBlock{text: w.drawingLine(boxes)})
 }
 
 // captioned returns "caption: a, b", or "" if all texts are empty.
@@ -61,28 +71,33 @@ func (w *officeWriter) chartText(tx *element) string {
 }
 
 // chartTables returns a table for each run of series with the same categories.
-func (w *officeWriter) chartTables(series []*element, date1904 bool) (tables [][][]string) {
+func (w *officeWriter) chartTables(series []*element, epoch time.Time) (tables [][][]string) {
 	var (
 		categories map[int]string
 		names      []string
 		columns    []map[int]string
 	)
 	endTable := func() {
-		if len(columns) > 0 {
+		// Some libraries leave it to Excel to copy the values and names.
+		if slices.ContainsFunc(columns, func(c map[int]string) bool { return len(c) > 0 }) || len(columns) > 0 && len(categories) > 0 {
 			tables = append(tables, w.chartRows(append([]string{""}, names...), slices.Insert(columns, 0, categories)))
 		}
 		names, columns = nil, nil
 	}
 	for i, e := range series {
-		own := w.chartPoints(cmp.Or(e.child("cat"), e.child("xVal")), date1904)
+		own := w.chartPoints(cmp.Or(e.child("cat"), e.child("xVal")), "", epoch)
 		if len(own) > 0 && !maps.Equal(own, categories) {
 			endTable()
 			categories = own
 		}
 		name := cmp.Or(w.chartText(e.child("tx")), "Series "+strconv.Itoa(i+1))
-		names, columns = append(names, name), append(columns, w.chartPoints(cmp.Or(e.child("val"), e.child("yVal")), date1904))
+		values := w.chartPoints(cmp.Or(e.child("val"), e.child("yVal")), labelFormat(e.child("dLbls")), epoch)
+		names, columns = append(names, name), append(columns, values)
 		if sizes := e.child("bubbleSize"); sizes != nil {
-			names, columns = append(names, name+" (size)"), append(columns, w.chartPoints(sizes, date1904))
+			names, columns = append(names, name+" (size)"), append(columns, w.chartPoints(sizes, "", epoch))
+		}
+		if labels := e.first("dlblRangeCache"); labels != nil {
+			names, columns = append(names, name+" (label)"), append(columns, w.chartPoints(labels, "", epoch))
 		}
 	}
 	endTable()
@@ -110,14 +125,23 @@ func (w *officeWriter) chartRows(header []string, columns []map[int]string) [][]
 	return rows
 }
 
-// chartPoints returns the categories or values of a series by their index.
-func (w *officeWriter) chartPoints(data *element, date1904 bool) map[int]string {
-	points, levels, code := map[int]string{}, data.all("lvl"), data.first("formatCode").content()
+// labelFormat returns the number format of labels that show values, or "" if it is that of the values' cells.
+func labelFormat(labels *element) string {
+	if !labels.child("showVal").on() || labels.child("showPercent").on() || labels.child("numFmt").flag("sourceLinked") {
+		return ""
+	}
+	return labels.child("numFmt").attr("formatCode")
+}
+
+// chartPoints returns the categories or values of a series by their index. code replaces their own number format.
+func (w *officeWriter) chartPoints(data *element, code string, epoch time.Time) map[int]string {
+	points, levels := map[int]string{}, data.all("lvl")
 	if len(levels) == 0 {
 		levels = []*element{data}
 	}
 	isNumber := cmp.Or(data.child("numRef"), data.child("numLit")) != nil
-	code = code[:min(len(code), maxLabel)]
+	usual := data.first("formatCode").content()
+	usual = usual[:min(len(usual), maxFormat)]
 	for depth, level := range levels[:min(len(levels), listLevels)] {
 		texts := map[int]string{}
 		for _, point := range level.all("pt") {
@@ -125,7 +149,10 @@ func (w *officeWriter) chartPoints(data *element, date1904 bool) map[int]string 
 			case at < 0 || at >= maxChartPoints:
 				w.in.leaveOut("values of charts", 1)
 			case isNumber:
-				texts[at] = chartNumber(text, cmp.Or(point.attr("formatCode"), code), date1904)
+				pointCode := cmp.Or(code, point.attr("formatCode"), usual)
+				w.in.unpacked.used += int64(len(pointCode)) // sharing a format is a compression, too
+				format := parseNumberFormat(pointCode)
+				texts[at] = sheetCell{value: format.value(text, epoch)}.display()
 			default:
 				texts[at] = text
 			}
@@ -142,23 +169,4 @@ func (w *officeWriter) chartPoints(data *element, date1904 bool) map[int]string 
 		}
 	}
 	return points
-}
-
-// chartNumber returns a value as a date, a percentage or a plain number, as its format says.
-func chartNumber(text, code string, date1904 bool) string {
-	const digits, lastDay = 15, 2_958_465 // Excel's precision, and the end of the year 9999
-	n, err := strconv.ParseFloat(text, 64)
-	switch {
-	case err != nil:
-		return text
-	case parseNumberFormat(code).date && n >= 0 && n <= lastDay:
-		epoch := time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)
-		if date1904 {
-			epoch = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
-		}
-		return epoch.AddDate(0, 0, int(math.Floor(n))).Format(time.DateOnly)
-	case strings.Contains(formatLiterals.ReplaceAllString(code, ""), "%"):
-		return strconv.FormatFloat(100*n, 'g', digits, 64) + "%"
-	}
-	return strconv.FormatFloat(n, 'g', digits, 64)
 }
