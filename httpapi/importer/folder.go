@@ -131,7 +131,7 @@ func (o *Options) Hashes(f File) (hashes []string) {
 	if k == nil || !k.whole {
 		return nil
 	}
-	for v := k.version; v >= 0; v-- {
+	for v := k.version; version+v > 0; v-- { // the hash has the sum of both versions, which began at 1
 		if hash := o.hashFile(f.local, v); hash != "" {
 			hashes = append(hashes, hash)
 		}

@@ -152,7 +152,7 @@ var (
 // equationField returns the text of an EQ field, with which older versions of Word write ruby and fractions.
 func (s *story) equationField(instruction string) string {
 	if match := rubyField.FindStringSubmatch(instruction); match != nil {
-		s.in.leaveOut("ruby annotations", 1)
+		s.in.leaveOut(rubyAnnotations, 1)
 		return match[1]
 	}
 	if match := fractionField.FindStringSubmatch(instruction); match != nil {
