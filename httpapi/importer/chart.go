@@ -79,7 +79,8 @@ func (w *officeWriter) chartTables(series []*element, epoch time.Time) (tables [
 	)
 	endTable := func() {
 		// Some libraries leave it to Excel to copy the values and names.
-		if slices.ContainsFunc(columns, func(c map[int]string) bool { return len(c) > 0 }) || len(columns) > 0 && len(categories) > 0 {
+		hasValues := slices.ContainsFunc(columns, func(c map[int]string) bool { return len(c) > 0 })
+		if hasValues || len(columns) > 0 && len(categories) > 0 {
 			tables = append(tables, w.chartRows(append([]string{""}, names...), slices.Insert(columns, 0, categories)))
 		}
 		names, columns = nil, nil

@@ -22,7 +22,8 @@ func TestChartsAreStoredAsTheyAreShown(t *testing.T) {
 			"⏎⏎|  | Sales | Sales (label) |⏎|-|-|-|⏎|  | 1 | Oslo |"},
 		{"a label with a field", series("", "1", "<c:dLbl><c:tx><c:rich><a:p><a:r><a:t>Peak </a:t></a:r>"+
 			"<a:fld><a:t>[VALUE]</a:t></a:fld></a:p></c:rich></c:tx></c:dLbl>"), table + "1 |⏎⏎Labels: Peak"},
-		{"a series that is filtered out", "<c:extLst>" + series("", "1", "") + "</c:extLst>", " left out: [hidden series of charts:1]"},
+		{"a series that is filtered out", "<c:extLst>" + series("", "1", "") + "</c:extLst>",
+			" left out: [hidden series of charts:1]"},
 		{"no copy of the values", "<c:ser/>", ""},
 		{"a text box", `<c:userShapes r:id="r1"/>`, "⏎⏎Source: survey"},
 	} {
@@ -31,7 +32,8 @@ func TestChartsAreStoredAsTheyAreShown(t *testing.T) {
 		if strings.Contains(c.plot, "userShapes") {
 			parts = append(parts, "ppt/_rels/chart.xml.rels", relationships("chartUserShapes", "boxes.xml"))
 		}
-		parts[slices.Index(parts, "ppt/chart.xml")+1] = "<c:chartSpace><c:chart><c:plotArea>" + c.plot + "</c:plotArea></c:chart></c:chartSpace>"
+		parts[slices.Index(parts, "ppt/chart.xml")+1] = "<c:chartSpace><c:chart><c:plotArea>" + c.plot +
+			"</c:plotArea></c:chart></c:chartSpace>"
 		if got := shownText(t, "f.pptx", parts); got != "# Slide 1⏎⏎Chart"+c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
 		}

@@ -237,9 +237,13 @@ func (s *worksheet) recordRows(l *layout, sample []sheetLine) *recordRows {
 }
 
 // labelWith adds the second row of a header to the labels of the columns: "Cost" above "Parts" and "Labour". A row is
-// part of the header if cells of that are merged down into it.
+// part of the header if a cell that is merged down from there ends in it.
 func (r *recordRows) labelWith(row sheetLine, header []string) {
-	if !slices.ContainsFunc(row.cells, func(c sheetCell) bool { return c.mergedFrom > 0 }) {
+	endsHeader := false
+	for i, c := range row.cells {
+		endsHeader = endsHeader || r.mergedTo[cellAddress{c.mergedFrom, i}] == row.number && c.mergedFrom > 0
+	}
+	if !endsHeader {
 		return
 	}
 	r.extend(len(row.cells))

@@ -75,9 +75,11 @@ func TestNumberFormats(t *testing.T) {
 		{"# ?/?", "3.5", "3 1/2"}, {"# ??/??", "0.3333", "1/3"}, {"?/8", "1.25", "10/8"}, {"# ?/?", "2", "2"}, {"# ?/10", "0.3", "3/10"},
 		{"000-00-0000", "12345678", "012-34-5678"}, {`[<=9999999]###-####;(###) ###-####`, "2125551234", "(212) 555-1234"},
 		{`[>=1000]0.0,"k";0`, "-12", "-12"}, {"@", "12", "12"}, {"0", "12345678901234567", "12345678901234567"},
-		{"#,##0.00 CHF", "4", "4.00 CHF"}, {"0 USD", "4", "4 USD"}, {`_("EUR"* 0_)`, "4", "EUR 4"}, {"#_ ?/?", "3.5", "3 1/2"},
+		{"#,##0.00 CHF", "4", "4.00 CHF"}, {"0 USD", "4", "4 USD"}, {`_("EUR"* 0_)`, "4", "EUR 4"},
+		{"#_ ?/?", "3.5", "3 1/2"},
 		{"h:mm", "45322.4375", "2024-01-31T10:30:00"}, {"[h]:mm", "400.5", "9612:00:00"}, {"[h]:mm", "-0.5", "-12:00:00"},
-		{"yyyy-mm-dd 00:00", "45322", "2024-01-31"}, {"[mm]", "0.0625", "01:30:00"}, {"mm:ss.00", "0.000965856", "00:01:23.45"},
+		{"yyyy-mm-dd 00:00", "45322", "2024-01-31"}, {"[mm]", "0.0625", "01:30:00"},
+		{"mm:ss.00", "0.000965856", "00:01:23.45"},
 	} {
 		parts := richWorkbook(sheetData(sheetRow("Item"), sheetRow(`<c s="0"><v>`+c[1]+"</v></c>")), "")
 		parts[7] = `<s><numFmts><numFmt numFmtId="200" formatCode="` + html.EscapeString(c[0]) + `"/></numFmts>` +
@@ -89,7 +91,9 @@ func TestNumberFormats(t *testing.T) {
 }
 
 func TestFormatsOfTexts(t *testing.T) {
-	for code, want := range map[string]string{"@": "a", `"No. "@`: "No. a", "0;0": "a", ";;;": "a (hidden)", "0;0;0;": "a (hidden)"} {
+	for code, want := range map[string]string{
+		"@": "a", `"No. "@`: "No. a", "0;0": "a", ";;;": "a (hidden)", "0;0;0;": "a (hidden)",
+	} {
 		if format := parseNumberFormat(code); format.showText("a") != want {
 			t.Errorf("%s: got %s, want %s", code, format.showText("a"), want)
 		}
@@ -140,6 +144,12 @@ func TestHeaderOfTwoRows(t *testing.T) {
 	const want = "f.xlsx:2||seal⏎⏎Site: Quay⏎Cost Parts: high⏎Cost Labour: low|"
 	if got := read(t, "f.xlsx", zipOf(t, richWorkbook(sheet, "")...), Options{}); !strings.Contains(got, want) {
 		t.Errorf("\n got %s\nwant %s", got, want)
+	}
+
+	sheet = sheetData(sheetRow("Pumps", "Text", "Cost"), sheetRow("", "seal", "high"), sheetRow("", "hose", "low")) +
+		`<mergeCell ref="A1:A3"/>`
+	if got := read(t, "f.xlsx", zipOf(t, richWorkbook(sheet, "")...), Options{}); !strings.Contains(got, "Cost: low") {
+		t.Errorf("with a caption beside all rows: got %s", got)
 	}
 }
 

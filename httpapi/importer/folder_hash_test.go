@@ -16,7 +16,8 @@ func TestHashesChangeWithTheirReader(t *testing.T) {
 	const released = "bd96c5e7f56fe3bfd4e98a2d21e0b6fe" // by f7ad437, for every kind
 	for _, name := range []string{"a.md", "a.pdf", "a.html", "a.epub", "a.go", "a.ipynb", "a.docx", "a.pptx"} {
 		o, file := new(Options), File{Path: name, local: local}
-		if hash, all := o.Hash(file), o.Hashes(file); hash == released || slices.Index(all, hash) != 0 || !slices.Contains(all, released) {
+		hash, all := o.Hash(file), o.Hashes(file)
+		if hash == released || slices.Index(all, hash) != 0 || !slices.Contains(all, released) {
 			t.Errorf("%s has the hash %q, and had %q, which should include %q", name, hash, all, released)
 		}
 	}

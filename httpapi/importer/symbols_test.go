@@ -13,17 +13,22 @@ func TestCodesOfSymbolFonts(t *testing.T) {
 		`<a:sym typeface="Other"/>`:                              unknown,
 	} {
 		line := "<a:p><a:r><a:rPr>" + properties + "</a:rPr><a:t>5 \uf06dg</a:t></a:r></a:p>"
-		if got := shownText(t, "f.pptx", deckParts("<p:sld>"+boxAt(0, 0, 9, line)+"</p:sld>")); got != "# Slide 1⏎⏎"+want {
+		got := shownText(t, "f.pptx", deckParts("<p:sld>"+boxAt(0, 0, 9, line)+"</p:sld>"))
+		if got != "# Slide 1⏎⏎"+want {
 			t.Errorf("PowerPoint, %s: got %q, want %q", properties, got, want)
 		}
 	}
 	for fonts, want := range map[string]string{`w:ascii="Arial" w:hAnsi="Symbol"`: "5 µg", `w:ascii="Other"`: unknown} {
-		if got := shownText(t, "f.docx", numberedParts(wordLine(wordRun("<w:rFonts "+fonts+"/>", "5 \uf06dg")))); got != want {
+		got := shownText(t, "f.docx", numberedParts(wordLine(wordRun("<w:rFonts "+fonts+"/>", "5 \uf06dg"))))
+		if got != want {
 			t.Errorf("Word, %s: got %q, want %q", fonts, got, want)
 		}
 	}
-	for cell, want := range map[string]string{"5 \uf06dg": unknown, styled(0, richRun(`<rFont val="Marlett"/>`, "a")): "✓"} {
-		if got := shownText(t, "f.xlsx", richWorkbook(sheetData(sheetRow("Dose"), sheetRow(cell)), "")); !strings.Contains(got, want) {
+	for cell, want := range map[string]string{
+		"5 \uf06dg": unknown, styled(0, richRun(`<rFont val="Marlett"/>`, "a")): "✓",
+	} {
+		got := shownText(t, "f.xlsx", richWorkbook(sheetData(sheetRow("Dose"), sheetRow(cell)), ""))
+		if !strings.Contains(got, want) {
 			t.Errorf("Excel: got %q, want %q", got, want)
 		}
 	}

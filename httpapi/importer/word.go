@@ -60,7 +60,8 @@ func (r *wordReader) section(heading string, parts []string, names ...string) {
 			if mark := r.notes[e.name].markOf(e.attr("id")); mark != "" && text != "" {
 				text = mark + " " + text
 			}
-			if isPageNumber := e.name == "p" && strings.Trim(text, "0123456789") == ""; isPageNumber || text == "" || seen[text] {
+			isPageNumber := e.name == "p" && strings.Trim(text, "0123456789") == ""
+			if isPageNumber || text == "" || seen[text] {
 				continue
 			}
 			if r.err != nil {
