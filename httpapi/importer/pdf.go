@@ -49,7 +49,7 @@ func readPDF(in *input, yield func(record) bool) error {
 		return err
 	}
 	pages := layout.pages
-	joinDividedWords(pages)
+	joinDividedWords(pages, layout.head.String())
 	if slices.ContainsFunc(pages, hasRightToLeft) {
 		if err := runPDFToText(ctx, program, file.Name(), "-q", replacingRightToLeft(pages)); err != nil {
 			return err

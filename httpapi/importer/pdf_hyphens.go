@@ -27,11 +27,16 @@ func isWordRune(r rune) bool { return isAlphanumeric(r) || unicode.IsMark(r) }
 var (
 	// lineEndHyphen matches a hyphen and the break after it.
 	lineEndHyphen = regexp.MustCompile(`[-‐\x{ad}](\v|\n\n?)`)
+	// wordProcessor matches the programs that hyphenate only if they are told to. Skia is in Chrome and Google Docs.
+	wordProcessor = regexp.MustCompile(`<meta name="(Creator|Producer)" content="[^"]*` +
+		`(Microsoft|PDFMaker|LibreOffice|OpenOffice|Skia/PDF)`)
 	// firstOfCompounds and lastOfCompounds are English words that are nearly always joined to another by a hyphen.
-	firstOfCompounds = strings.Fields(`self well half high low long short full third cross non open real so twenty
-		thirty forty fifty sixty seventy eighty ninety`)
-	lastOfCompounds = strings.Fields(`based free known term specific related oriented friendly party defined dependent
+	firstOfCompounds = strings.Fields(`self well half high low long short full third cross non open real so`)
+	lastOfCompounds  = strings.Fields(`based free known term specific related oriented friendly party defined dependent
 		driven made scale level only proof purpose resistant sized owned separated in up off out`)
+	// numberInWords matches twenty-one and two-thirds.
+	numberInWords = regexp.MustCompile(`^((twen|thir|for|fif|six|seven|eigh|nine)ty-\pL{3,}|` +
+		`(one|two|three|four|five)-(half|(third|quarter|fourth|fifth)s?))$`)
 	// suffixes make one word with those: "high-" and "er".
 	suffixes = strings.Fields(`er est ly ness ish less ing ings ed es ers ity ities ize ized ise ised ization light
 		lights way ways`)
@@ -58,8 +63,9 @@ const (
 	separate                // both stay
 )
 
-// joinDividedWords joins the lines of pages that end in a hyphen. The hyphen stays unless it only divides a word.
-func joinDividedWords(pages []string) {
+// joinDividedWords joins the lines of pages that end in a hyphen. The hyphen stays unless it only divides a word. head
+// is that of the output of pdftotext.
+func joinDividedWords(pages []string, head string) {
 	ends, counts := make([][]lineEnd, len(pages)), map[string]int{}
 	for i, page := range pages {
 		for _, m := range lineEndHyphen.FindAllStringSubmatchIndex(page, maxElements) {
@@ -83,7 +89,7 @@ func joinDividedWords(pages []string) {
 			connected += min(counts[e.before+"-"+e.after], 1)
 		}
 	}
-	hyphenated := divided > 0 || connected < enough
+	hyphenated := divided > 0 || connected < enough && !wordProcessor.MatchString(head)
 	for i, page := range pages {
 		var out strings.Builder
 		done := 0
@@ -166,7 +172,7 @@ func (e lineEnd) decide(counts map[string]int, hyphenated bool) hyphenVerdict {
 		return divides
 	case slices.Contains(conjunctions, e.after):
 		return separate
-	case !hyphenated, e.likelyConnects:
+	case !hyphenated, e.likelyConnects, numberInWords.MatchString(e.before + "-" + e.after):
 		return connects
 	case slices.Contains(suffixes, e.after):
 		return divides

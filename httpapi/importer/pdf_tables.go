@@ -42,16 +42,32 @@ type pdfColumn struct {
 func findTables(lines []*pdfLine, depth int) {
 	rows := rowsOf(lines)
 	for at, done := 0, 0; at < len(rows); {
-		n := alignedRows(rows[at:])
+		n := withoutTextBelow(rows[at : at+alignedRows(rows[at:])])
 		if from := at; n > 1 {
 			if at > done && beginsHeader(rows[at-1], rows[at]) {
 				from--
 			}
 			examine(rows[from:at+n], depth)
 			done = at + n
+		} else if n == 1 && rows[at].endsWithNumber() {
+			keepTogether(rows[at])
 		}
 		at += max(n, 1)
 	}
+}
+
+func (r pdfRow) endsWithNumber() bool {
+	last := r.lines[len(r.lines)-1].text
+	return strings.ContainsFunc(last, unicode.IsDigit) && !strings.ContainsFunc(last, unicode.IsLetter)
+}
+
+// keepTogether makes one line of a lone row, such as a total.
+func keepTogether(row pdfRow) {
+	table, texts := &pdfTable{}, make([]string, len(row.lines))
+	for i, line := range row.lines {
+		line.table, texts[i] = table, line.text
+	}
+	table.text = lineOfCells(texts)
 }
 
 // beginsHeader reports whether a lone line is the beginning of a wrapped cell of the row below it.
@@ -80,7 +96,8 @@ func rowsOf(lines []*pdfLine) (rows []pdfRow) {
 	return rows
 }
 
-// alignedRows returns how many rows from the first on may be a table: until a wide gap, or a line across the columns.
+// alignedRows returns how many rows from the first on may be a table: until a wide gap, a line across the columns, or
+// another table.
 func alignedRows(rows []pdfRow) (n int) {
 	widest := rows[0]
 	if len(widest.lines) == 1 {
@@ -100,11 +117,48 @@ func alignedRows(rows []pdfRow) (n int) {
 		if len(row.lines) == 1 && covered > 1 {
 			break
 		}
+		if end := endOfTable(rows[:n], row); end < n {
+			return end
+		}
 		if len(row.lines) >= len(widest.lines) {
 			widest = row
 		}
 	}
 	return n
+}
+
+// withoutTextBelow returns the number of rows without the lone lines that follow a table after a gap.
+func withoutTextBelow(rows []pdfRow) int {
+	end := len(rows)
+	for at := end - 1; at > 0 && len(rows[at].lines) == 1; at-- {
+		if rows[at].top-rows[at-1].bottom > maxLineGap*rows[at].height() {
+			end = at
+		}
+	}
+	return end
+}
+
+// endOfTable returns how many rows belong to a table if the next row begins another one, and otherwise len(rows). It
+// does if it has other columns, and a caption or more space above it than the rows before have.
+func endOfTable(rows []pdfRow, next pdfRow) int {
+	const compared = 8 // rows
+	if len(next.lines) == 1 || len(rows) < 2 {
+		return len(rows)
+	}
+	end, height := withoutTextBelow(rows), next.lines[0].height()
+	if end == 1 && !rows[0].endsWithNumber() { // a header need not be aligned with its values
+		return len(rows)
+	}
+	if end == len(rows) && next.top-rows[end-1].bottom < rows[end-1].top-rows[end-2].bottom+maxLineGap*height {
+		return len(rows)
+	}
+	for _, line := range next.lines[1:] { // the first cells of a table may be indented
+		hasColumn := func(row pdfRow) bool { return slices.ContainsFunc(row.lines, line.isAlignedWith) }
+		if !slices.ContainsFunc(rows[max(end-compared, 0):end], hasColumn) {
+			return end
+		}
+	}
+	return len(rows)
 }
 
 // pdfColumnsOf takes the columns from the rows that have the usual number of cells. In others, a cell may span
@@ -123,20 +177,25 @@ func pdfColumnsOf(rows []pdfRow) (columns []pdfColumn) {
 	find := func(line *pdfLine) int {
 		return slices.IndexFunc(columns, func(c pdfColumn) bool { return c.overlapsInWidth(line.box) })
 	}
-	for _, onlyUsual := range []bool{true, false} {
-		for _, row := range rows {
-			for _, line := range row.lines {
-				switch at := find(line); {
-				case onlyUsual && len(row.lines) != usual:
-				case at < 0 && len(columns) == maxPDFColumns:
-					return nil
-				case at < 0:
-					columns = append(columns, pdfColumn{box: line.box})
-					slices.SortFunc(columns, func(a, b pdfColumn) int { return cmp.Compare(a.left, b.left) })
-				case at+1 == len(columns) || line.right <= columns[at+1].left:
-					columns[at].box = columns[at].union(line.box)
-				}
-			}
+	var first, others []*pdfLine
+	for _, row := range rows {
+		if len(row.lines) == usual {
+			first = append(first, row.lines...)
+		} else {
+			others = append(others, row.lines...)
+		}
+	}
+	// Narrow cells of one column may not overlap each other, but they overlap its widest.
+	slices.SortStableFunc(first, func(a, b *pdfLine) int { return cmp.Compare(b.width(), a.width()) })
+	for _, line := range append(first, others...) {
+		switch at := find(line); {
+		case at < 0 && len(columns) == maxPDFColumns:
+			return nil
+		case at < 0:
+			columns = append(columns, pdfColumn{box: line.box})
+			slices.SortFunc(columns, func(a, b pdfColumn) int { return cmp.Compare(a.left, b.left) })
+		case at+1 == len(columns) || line.right <= columns[at+1].left:
+			columns[at].box = columns[at].union(line.box)
 		}
 	}
 	for _, row := range rows {
@@ -145,7 +204,28 @@ func pdfColumnsOf(rows []pdfRow) (columns []pdfColumn) {
 			columns[at].lines = append(columns[at].lines, line)
 		}
 	}
-	return slices.DeleteFunc(columns, func(c pdfColumn) bool { return len(c.lines) == 0 })
+	return joinHeaders(slices.DeleteFunc(columns, func(c pdfColumn) bool { return len(c.lines) == 0 }), rows[0])
+}
+
+// joinHeaders joins each column that is only a header with the values beside it that have none. A centred header need
+// not overlap its values, nor a left-aligned one its numbers.
+func joinHeaders(columns []pdfColumn, first pdfRow) []pdfColumn {
+	const mostLines = 3
+	heads := func(header, values pdfColumn) bool {
+		return len(header.lines) <= mostLines && header.lines[0].top < first.bottom &&
+			header.lines[len(header.lines)-1].middle() < values.lines[0].top
+	}
+	for at := len(columns) - 1; at > 0; at-- { // from the right, because the first column often has no header
+		header, values := columns[at-1], columns[at]
+		if heads(values, header) {
+			header, values = values, header
+		} else if !heads(header, values) {
+			continue
+		}
+		joined := pdfColumn{header.union(values.box), slices.Concat(header.lines, values.lines)}
+		columns = slices.Replace(columns, at-1, at+1, joined)
+	}
+	return columns
 }
 
 // examine makes a table of rows that have columns. If one of these is running text, it looks for tables in that column
@@ -155,7 +235,7 @@ func examine(rows []pdfRow, depth int) {
 	if len(columns) < 2 || len(rows)*len(columns) > maxElements {
 		return
 	}
-	if at := runningText(columns); at >= 0 {
+	if at := runningText(columns); at >= 0 && !hasRowsOfSentences(rows, columns) {
 		for _, part := range [][]pdfColumn{columns[:at], columns[at : at+1], columns[at+1:]} {
 			var lines []*pdfLine
 			for _, c := range part {
@@ -218,6 +298,38 @@ func runningText(columns []pdfColumn) int {
 	})
 }
 
+// hasRowsOfSentences reports whether columns of long texts are a table all the same: each has a short header, and their
+// texts begin side by side, again and again. Those of prose begin wherever the one before has ended.
+func hasRowsOfSentences(rows []pdfRow, columns []pdfColumn) bool {
+	const mostLines = 5 // of a cell, on average
+	header := pdfColumn{lines: rows[0].lines}
+	if len(header.lines) != len(columns) || !header.isShort() || slices.ContainsFunc(header.lines, endsSentence) {
+		return false
+	}
+	continues := map[*pdfLine]bool{}
+	for _, c := range columns {
+		for i, line := range c.lines[1:] {
+			continues[line] = c.wraps(c.lines[i], line)
+		}
+	}
+	begun, capitalised := 0, 0
+	for _, row := range rows[1:] {
+		capitals := len(row.lines) == len(columns) &&
+			!slices.ContainsFunc(row.lines, func(l *pdfLine) bool { return !unicode.IsUpper(firstRune(l.text)) })
+		begins := slices.ContainsFunc(row.lines, func(l *pdfLine) bool { return !continues[l] })
+		switch {
+		case capitals && begins:
+			begun++
+			fallthrough
+		case capitals:
+			capitalised++
+		case begins && len(row.lines) > 1:
+			return false
+		}
+	}
+	return capitalised > 1 && capitalised == len(rows)-1 || begun > 1 && mostLines*begun >= len(rows)-1
+}
+
 func endsSentenceInside(line *pdfLine) bool { return strings.Contains(line.text, ". ") }
 
 func endsSentence(line *pdfLine) bool { return strings.ContainsRune(".!?。", lastRune(line.text)) }
@@ -226,30 +338,38 @@ func endsSentence(line *pdfLine) bool { return strings.ContainsRune(".!?。", la
 // too, but they continue each other.
 func (c pdfColumn) isShort() bool {
 	const fewWords = 3
-	short, allWords := 0, 0
+	short, allWords, afterLong := 0, 0, false
 	for _, line := range c.lines {
 		letters, words := utf8.RuneCountInString(line.text), strings.Count(line.text, " ")+1
 		if unicode.In(firstRune(line.text), unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai) {
 			words = letters / 3
 		}
-		if allWords += words; words <= fewWords && letters <= shortCell || words == 1 {
+		long := (words > fewWords || letters > shortCell) && words > 1
+		endsParagraph := afterLong && unicode.IsLower(firstRune(line.text)) && endsSentence(line)
+		if !long && !endsParagraph {
 			short++
 		}
+		allWords, afterLong = allWords+words, long
 	}
 	return 2*short > len(c.lines) && (allWords <= 2*len(c.lines) || 2*c.paragraphs() > len(c.lines))
 }
 
-// isAligned reports whether most lines of a column have the left edge, the right edge or the centre of the one above.
+// isAligned reports whether most lines of a column are aligned with the one above.
 func (c pdfColumn) isAligned() bool {
-	const near = 0.3
 	aligned := 0
 	for i, line := range c.lines[1:] {
-		left, right := line.left-c.lines[i].left, line.right-c.lines[i].right
-		if min(math.Abs(left), math.Abs(right), math.Abs(left+right)/2) < near*line.height() {
+		if line.isAlignedWith(c.lines[i]) {
 			aligned++
 		}
 	}
 	return aligned > 0 && 2*aligned >= len(c.lines)-1
+}
+
+// isAlignedWith reports whether two lines have the same left edge, right edge or centre.
+func (l *pdfLine) isAlignedWith(other *pdfLine) bool {
+	const near = 0.3
+	left, right := l.left-other.left, l.right-other.right
+	return min(math.Abs(left), math.Abs(right), math.Abs(left+right)/2) < near*l.height()
 }
 
 // paragraphs counts the lines that don't continue the one above. A capital begins one, except in the middle of a

@@ -43,6 +43,8 @@ func TestAPDFIsReadAsItIsLaidOut(t *testing.T) {
 		left   = "The crane is tested each year by/the maker, who sends a report to/the port. It lists all of the faults/that were found in the winch and/in the rope."
 		right  = "A rope is replaced when one of/its strands is broken, or when it/has been in use for more than a/year. The old one is cut up and/sold as scrap."
 		narrow = "The crane is/tested each year/by the maker,/who sends a/report to us."
+		notes  = "A rope is replaced when one of/its strands is broken./It is sold as scrap to a dealer./Ask the office for his address./He pays by the weight of it."
+		brief  = "Cranes/The crane is tested each year by/the maker./Ask us./The winch is tested every month."
 	)
 	lines := strings.NewReplacer("/", "⏎").Replace
 	at := pdfColumnAt
@@ -62,11 +64,39 @@ func TestAPDFIsReadAsItIsLaidOut(t *testing.T) {
 		{"narrow columns of prose", at(72, narrow) + at(200, narrow), lines(narrow + "//" + narrow)},
 		{"a table beside prose", at(72, left) + at(320, "Part/Gasket/Valve/Hose") + at(450, "Price/4.50/19.00/2.10"),
 			lines(left) + "⏎⏎| Part | Price |⏎|-|-|⏎| Gasket | 4.50 |⏎| Valve | 19.00 |⏎| Hose | 2.10 |"},
+		{"a header that is aligned differently", at(72, "/Gasket/Valve") + at(130, "Part") + at(200, "Price") + at(280, "/4.50/9.00"),
+			"| Part | Price |⏎|-|-|⏎| Gasket | 4.50 |⏎| Valve | 9.00 |"},
+		{"debit and credit", at(72, "Rent/Sale/Fuel/Sale") + at(200, "10//30") + at(280, "/20//40"),
+			"| Rent | 10 |  |⏎|-|-|-|⏎| Sale |  | 20 |⏎| Fuel | 30 |  |⏎| Sale |  | 40 |"},
+		{"two tables", at(72, "Part/Hose//Costs://Work done at the harbour/Travel to the site and back") + at(140, "Stock/12") + at(300, "/////80.00/15.50"),
+			"| Part | Stock |⏎|-|-|⏎| Hose | 12 |⏎⏎Costs:⏎⏎| Work done at the harbour | 80.00 |⏎|-|-|⏎| Travel to the site and back | 15.50 |"},
+		{"a row below a wide line", at(72, "Part/Hose/These are ordered from the maker/Valve") + at(200, "Price/2.10//9.00"),
+			"| Part | Price |⏎|-|-|⏎| Hose | 2.10 |⏎⏎These are ordered from the maker⏎⏎Valve | 9.00"},
+		{"a table of sentences", at(72, "Fault/The pump does not start/It is loud when it runs") + at(320, "Remedy/Check the fuse and the switch/Replace the bearing at once"),
+			"| Fault | Remedy |⏎|-|-|⏎| The pump does not start | Check the fuse and the switch |⏎| It is loud when it runs | Replace the bearing at once |"},
+		{"columns of prose with headings", at(72, "Cranes/"+left) + at(320, "Ropes/"+right), lines("Cranes/" + left + "//Ropes/" + right)},
+		{"short lines below prose", at(72, left+"//Ana/Bo/Cy/Di/Ed/Flo") + at(320, notes), lines(left + "/Ana/Bo/Cy/Di/Ed/Flo//" + notes)},
+		{"short lines in prose", at(72, brief) + at(320, notes), lines(brief + "//" + notes)},
+		{"numbers in words", at(72, "It took them all of twenty-/one days to sell about two-/thirds of the goods on site."),
+			"It took them all of twenty-one days to sell about two-thirds of the goods on site."},
 		{"a list", at(72, "1./2.") + at(110, "Open it/Close it"), "1. Open it⏎2. Close it"},
 	} {
 		got := read(t, "f.pdf", pdfOf("Microsoft Word - Pumps", c.page), Options{})
 		if want := "f.pdf|f.pdf|# Page 1⏎⏎" + c.want + "|{"; !strings.HasPrefix(got, want) {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, want)
+		}
+	}
+}
+
+func TestTheHyphensOfAWordProcessorAreTyped(t *testing.T) {
+	needPDFToText(t)
+	for text, want := range map[string]string{
+		"These are all of the user-/facing parts of the pump.":      "user-facing",
+		"Its maintenance is a main-/tenance of all the bear-/ings.": "a maintenance of all the bearings",
+	} {
+		file := pdfOf(")/Producer(Microsoft Word for Microsoft 365", pdfColumnAt(72, text))
+		if got := read(t, "f.pdf", file, Options{}); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }
@@ -92,7 +122,7 @@ func FuzzPDFLayout(f *testing.F) {
 		if err := l.read(strings.NewReader(layout + "</page>")); err != nil {
 			t.Fatal(err)
 		}
-		joinDividedWords(l.pages)
+		joinDividedWords(l.pages, "")
 		for i := range n {
 			if strings.Count(l.pages[0], fmt.Sprintf("w%dw", i)) != 1 {
 				t.Fatalf("word %d: %s", i, l.pages[0])
