@@ -34,6 +34,10 @@ func TestHeaderIsFoundByShape(t *testing.T) {
 			`{"format":"table","path":"f.csv"}` + "\nf.csv:1||x|", "f.xlsx:1||x|\nf.xlsx|f.xlsx|# S1⏎⏎Site | Harbour⏎id | text|"},
 		{"no header", "1,Message,Ana\n2,Phone,Bo\n", "f.csv|f.csv|1 | Message | Ana|", "| 1 | Message | Ana |⏎|-|-|-|⏎| 2 |"},
 		{"years as names", "Notes,2023,2024\nlate,1,2\n", `f.csv:1||late|{"2023":1,`, `f.xlsx:1||late|{"2023":"1",`},
+		{"a sentence with the name of a text", "Request,Via\nSend a message now,Phone\nThe lamp is out,Mail\n", asks, "| Request | Via |"},
+		{"the same in the only column", "Text\nSend a message now\nThe lamp is out\n", "f.csv:1||Send a message now|", "f.xlsx:1||Send"},
+		{"spaces in the values", "Name,Phone\nAna,+44 113 496 0000\nBo,+44 113 496 0001\n", "f.csv:1|Ana|", "| Name | Phone |"},
+		{"commas in the values", "Name;Via\nAna;call, message, post\nBo;call\n", "f.csv:1|Ana|", "Ana"},
 		{"the index of pandas", ",text\n0,x\n1,y\n", `f.csv:1||x|{"column_1":0}`, `f.xlsx:1||x|`},
 	} {
 		if got := remarked(t, "f.csv", c.table); !strings.Contains(got, c.csv) {

@@ -84,7 +84,9 @@ func (o *Options) findLayout(head []byte, all bool) *layout {
 			separator == ' ' && best != nil && o.hasTextColumn(best.names) && len(best.names) > 1 {
 			continue
 		}
-		if l := o.layoutWith(head, separator, all); best == nil || l.score(o) > best.score(o) {
+		switch l := o.layoutWith(head, separator, all); {
+		case separator == ' ' && l.preamble() > 0: // the words of a sentence would be the header
+		case best == nil, l.isAbove(best), l.score(o) > best.score(o) && !best.isAbove(l):
 			best = l
 		}
 	}
@@ -105,18 +107,30 @@ func separatorLine(head []byte) (separator rune, rest []byte, ok bool) {
 	return runes[0], rest, true
 }
 
-// score is higher if the column names are known and more rows have a value for each.
-func (l *layout) score(o *Options) float64 {
-	if len(l.names) < 2 {
-		return 0
-	}
+// isAbove reports whether the header of another layout is a row of data in this one, which fits the rows as well. A
+// wrong separator may cut a name such as "message" out of a value.
+func (l *layout) isAbove(other *layout) bool {
+	return strings.ContainsRune(commonSeparators, l.separator) && len(l.names) > 1 &&
+		l.preamble() < other.preamble() && l.fit() >= other.fit()
+}
+
+// fit returns the share of the rows that have a value for each column.
+func (l *layout) fit() float64 {
 	same := 1
 	for _, row := range l.sample {
 		if len(row) == len(l.names) {
 			same++
 		}
 	}
-	score := float64(same) / float64(len(l.sample)+1)
+	return float64(same) / float64(len(l.sample)+1)
+}
+
+// score is higher if the column names are known and more rows have a value for each.
+func (l *layout) score(o *Options) float64 {
+	if len(l.names) < 2 {
+		return 0
+	}
+	score := l.fit()
 	if o.hasTextColumn(l.names) {
 		score++
 	}
