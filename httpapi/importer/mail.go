@@ -116,7 +116,7 @@ func (in *input) message(raw []byte) record {
 			f[strings.ToLower(name)] = textValue(text)
 		}
 	}
-	if date, err := r.Header.Date(); err == nil && !date.IsZero() {
+	if date := parseTime(r.Header.Get("Date"), ""); !date.IsZero() {
 		f["date"] = value{text: date.UTC().Format(time.RFC3339)}
 	}
 	text, attached, err := in.mailText(r)

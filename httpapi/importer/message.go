@@ -101,6 +101,14 @@ func (f fields) created(dates string) time.Time {
 		return time.Time{}
 	}
 	at, _ := f[name].time(dates)
+	// The time of day may have a field of its own.
+	if clock := f.find([]string{"time"}, isScalar); clock != "" && at.Equal(at.Truncate(24*time.Hour)) {
+		for _, layout := range []string{"15:04", time.TimeOnly, "3:04 PM", "3:04:05 PM"} {
+			if t, err := time.Parse(layout, f[clock].text); err == nil {
+				return time.Date(at.Year(), at.Month(), at.Day(), t.Hour(), t.Minute(), t.Second(), 0, time.UTC)
+			}
+		}
+	}
 	return at
 }
 
@@ -136,11 +144,16 @@ func unixTime(n float64) time.Time {
 	return time.Time{}
 }
 
-// exportedTimes are the layouts that columnFormat.date returns, and those of PostgreSQL, Go, Twitter and Google Chat.
+// exportedTimes are the layouts that columnFormat.date returns, and those of PostgreSQL, Go, Twitter, Google Chat and
+// Mailman.
 var exportedTimes = []string{time.RFC3339, "2006-01-02T15:04:05", time.DateOnly, time.DateTime,
 	"2006-01-02 15:04:05Z07:00", "2006-01-02T15:04:05Z0700", "2006-01-02T15:04Z07:00", "2006-01-02 15:04:05Z07",
 	"2006-01-02 15:04:05 UTC", "2006-01-02 15:04:05 -0700", "2006-01-02 15:04:05 -0700 MST", time.RubyDate,
-	"Monday, January 2, 2006 at 3:04:05 PM UTC", "Monday, 2 January 2006 at 15:04:05 UTC"}
+	"Monday, January 2, 2006 at 3:04:05 PM UTC", "Monday, 2 January 2006 at 15:04:05 UTC", time.ANSIC}
+
+// namedZones are the obsolete zones of mail (RFC 5322, 4.3). Go takes a name that isn't the local zone's for UTC.
+var namedZones = strings.NewReplacer(" EST", " -0500", " EDT", " -0400", " CST", " -0600", " CDT", " -0500",
+	" MST", " -0700", " MDT", " -0600", " PST", " -0800", " PDT", " -0700")
 
 // parseTime returns the zero time for a text that is no time or is ambiguous. Without a zone, a time is in UTC.
 func parseTime(text, dates string) time.Time {
@@ -158,7 +171,7 @@ func parseTime(text, dates string) time.Time {
 	if at := parse(text); !at.IsZero() {
 		return at
 	}
-	if at, err := mail.ParseDate(text); err == nil {
+	if at, err := mail.ParseDate(namedZones.Replace(text)); err == nil {
 		return at
 	}
 	var seen evidence
@@ -189,9 +202,9 @@ func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
 	parents, children := map[string]string{}, map[string][]string{}
 	add := func(id string, raw jsontext.Value) (parentField string) {
 		f, _ := jsonFields(raw) // what is no object has no parent
-		id, parentField = cmp.Or(id, f.id()), f.find(parentNames, isScalar)
+		id, parentField = cmp.Or(id, f.id()), f.find(parentNames, func(v value) bool { return isScalar(v) || v.empty })
 		if id != "" && parentField != "" {
-			parent := f[parentField].text
+			parent := f[parentField].text // "" for the versions of the first question
 			parents[id], children[parent] = parent, append(children[parent], id)
 		}
 		return parentField
@@ -215,6 +228,9 @@ func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
 	shown, discarded := map[string]bool{}, map[string]bool{}
 	var branches []string
 	for id := leaf; id != "" && !shown[id]; id = parents[id] {
+		if _, known := parents[id]; !known {
+			break
+		}
 		shown[id], branches = true, append(branches, children[parents[id]]...)
 	}
 	for i := 0; i < len(branches); i++ {

@@ -42,6 +42,9 @@ func TestMessagesHaveTheirSpeakerAndTime(t *testing.T) {
 		{"ShareGPT", "f.json", `[{"from":"human","value":"one two three"}]`, "human: one two three"},
 		{"a table", "f.csv", "Time,Speaker,Text\n3.3.2020 10:00,Ana,x\n", said},
 		{"a mail", "f.eml", "From: Ana <a@b.example>\nDate: Tue, 3 Mar 2020 11:00:00 +0100\nSubject: S\n\nx", said},
+		{"a date and a time", "f.csv", "Date,Time,Speaker,Text\n2020-03-03,10:00,Ana,x\n", said},
+		{"a zone by its name", "f.eml", "From: Ana <a@b.example>\nDate: Tue, 3 Mar 2020 05:00:00 EST\n\nx", said},
+		{"the archive of a list", "f.eml", "From: Ana <a@b.example>\nDate: Tue Mar  3 10:00:00 2020\n\nx", said},
 		{"a mail without a name", "f.eml", "From: a@b.example\nSubject: S\n\nx", "a@b.example: x"},
 		{"a long message", "f.json", `[{"from":"Ana","text":"x\n\n# H\n\ny"}]`, "Ana: x¶Ana:\n# H\n\ny"},
 		{"a text that has the name", "f.json", `[{"from":"Ana","text":"Ana: x"}]`, "Ana: x"},
@@ -82,8 +85,11 @@ func TestDiscardedMessagesAreLeftOut(t *testing.T) {
 		"Claude":             {`{"name":"C","chat_messages":[` + list + `]}`, "a; z"},
 		"Claude, no tree":    {`{"name":"C","chat_messages":[` + strings.NewReplacer(`:"a","text`, `:"root","text`, `:"old","text`, `:"root","text`).Replace(list) + `]}`, all},
 		"Open WebUI":         {`{"currentId":"z","messages":{` + messages(`%[1]q:{"parentId":%[2]q,"content":%[1]q}`) + `}}`, "a; z"},
-		"a thread":           {`{"name":"C","replies":[` + messages(`{"id":%[1]q,"parent_id":%[2]q,"text":%[1]q}`) + `]}`, all},
-		"a cycle":            {`{"current_node":"a","m":[{"id":"a","parent":"b","text":"a"},{"id":"b","parent":"a","text":"b"}]}`, "a; b"},
+		"an edited first question": {`{"currentId":"z","m":[{"id":"typo","parentId":null,"text":"typo"},` +
+			`{"id":"a","parentId":null,"text":"a"},{"id":"z","parentId":"a","text":"z"}]}`, "a; z"},
+		"a missing parent": {`{"currentId":"z","m":[{"id":"a","parentId":null,"text":"a"},{"id":"z","parentId":"?","text":"z"}]}`, "a; z"},
+		"a thread":         {`{"name":"C","replies":[` + messages(`{"id":%[1]q,"parent_id":%[2]q,"text":%[1]q}`) + `]}`, all},
+		"a cycle":          {`{"current_node":"a","m":[{"id":"a","parent":"b","text":"a"},{"id":"b","parent":"a","text":"b"}]}`, "a; b"},
 	} {
 		if got := textsAndTimes(t, "f.json", c[0], Options{}); got != c[1] {
 			t.Errorf("%s: got %q, want %q", name, got, c[1])
