@@ -29,8 +29,9 @@ const (
 var cssProperties = strings.Fields(`display visibility float vertical-align position top bottom font-size font-family
 	text-decoration list-style counter-reset counter-set counter-increment content`)
 
-// cssAliases maps longhand properties to the shorthands in which their values are looked for.
-var cssAliases = map[string]string{"text-decoration-line": "text-decoration", "list-style-type": "list-style"}
+// cssAliases maps properties to those in which their values are looked for.
+var cssAliases = map[string]string{"text-decoration-line": "text-decoration", "list-style-type": "list-style",
+	"font-variant-position": "vertical-align"}
 
 // style maps properties to their values. Those of a pseudo-element have its name in front: "before content".
 type style map[string]string
@@ -65,7 +66,7 @@ var (
 	// wideScreen matches the conditions that hold in a large window of a browser.
 	wideScreen = regexp.MustCompile(`^@layer\b|^@media( (only )?(screen|all))?(( and)? ?\(min-width:[^)]*\))?$`)
 	// selectorPart matches a combinator, a name, a test of an attribute, or a pseudo-element at the end.
-	selectorPart = regexp.MustCompile(`^(?:( ?> ?| )|([.#]?[\pL\d_-]+|\*|:root)|` +
+	selectorPart = regexp.MustCompile(`^(?:( ?> ?| )|([.#]?(?:[\pL\d_-]|\\[:/.])+|\*|:root)|` +
 		`\[([\w|\\:-]+)(?:([~*^]?=)["']?([^"'\]]*)["']?)?\]|::?(before|after|marker)$)`)
 )
 
@@ -145,7 +146,7 @@ func parseSelector(text string) *cssRule {
 			return nil
 		}
 		text = text[len(m[0]):]
-		switch last, name := &rule.selector[len(rule.selector)-1], m[2]; {
+		switch last, name := &rule.selector[len(rule.selector)-1], strings.ReplaceAll(m[2], `\`, ""); {
 		case m[1] != "":
 			rule.selector = append(rule.selector, compound{child: m[1] != " "})
 		case m[3] != "":

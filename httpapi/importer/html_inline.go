@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -112,15 +113,16 @@ func baselineOf(e *styledElement) baseline {
 		return lowered
 	}
 	scale := cssNumber(size)
-	if e.tag != "small" && !strings.Contains(size, "small") && !(strings.HasSuffix(size, "%") && scale < 90) &&
-		!(strings.HasSuffix(size, "em") && scale < 0.9) {
-		return onBaseline
-	}
 	shift := cssNumber(align)
 	if e.style["position"] == "relative" {
 		shift += cssNumber(e.style["bottom"]) - cssNumber(e.style["top"])
 	}
+	smaller := e.tag == "small" || strings.Contains(size, "small") || strings.HasSuffix(size, "%") && scale < 90 ||
+		strings.HasSuffix(size, "em") && scale < 0.9
+	// Word and TextEdit write absolute sizes. The size of the line is unknown then, so the shift must be large.
+	absolute := strings.HasSuffix(size, "pt") && scale < 10 || strings.HasSuffix(size, "px") && scale < 13
 	switch {
+	case !smaller && !(absolute && math.Abs(shift) > scale/5):
 	case shift > 0, align == "top", align == "text-top":
 		return raised
 	case shift < 0:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/JohannesKaufmann/html-to-markdown/v2/converter"
+	"github.com/JohannesKaufmann/html-to-markdown/v2/marker"
 	"golang.org/x/net/html"
 )
 
@@ -86,7 +87,8 @@ func (t *tableRenderer) grid(ctx converter.Context, table *html.Node) (grid [][]
 			}
 			var content bytes.Buffer
 			ctx.RenderChildNodes(ctx, &content, cell)
-			text, height := oneLine(content.String()), integer(attribute(cell, "rowspan"), 1)
+			lines := bytes.ReplaceAll(content.Bytes(), marker.BytesMarkerCodeBlockNewline, []byte(" "))
+			text, height := oneLine(string(lines)), integer(attribute(cell, "rowspan"), 1)
 			if height == 0 {
 				height = len(rows)
 			}

@@ -16,6 +16,11 @@ var pageCases = []struct{ page, want string }{
 		@media print {.up {display: none}} .big {vertical-align: top; font-size: 200%}</style>
 		<p>10<span class="a up">6</span> 7<span class=low>2</span> 5<span style="vertical-align:sub">8</span> <span class=big>T</span>he`,
 		"10^6 7_2 5_8 The"},
+	{`10<span style="font-size:7.0pt;position:relative;top:-4.0pt">6</span> 7<span style="font-size:8px;vertical-align:-3px">2</span> ` +
+		`10<span style="font-variant-position:super">9</span> <span style="font-size:12px;vertical-align:top">a</span> ` +
+		`<span style="font-size:12px;vertical-align:1px">b</span>`, "10^6 7_2 10^9 a b"},
+	{`<style>.hidden {display: none} @media (min-width: 768px) {.md\:inline {display: inline}}</style><span class="hidden md:inline">x</span>`, "x"},
+	{"<table><tr><th>h<th>i<tr><td><pre>a\nb</pre><td>c</table>", "| h | i |⏎|-|-|⏎| ``` a b ``` | c |"},
 	{`<style>#a {display: inline} .b {display: none} i {display: none !important}</style>` +
 		`<span id=a class=b>x</span><i style="display:inline">y</i>`, "x"},
 	{`50<sup><a href="#n">1</a></sup> 60<a href="n.html#n"><sup>2</sup></a> 70<a role=doc-noteref href=#n><sup>3</sup></a> ` +
