@@ -293,3 +293,9 @@ func TestALoweredQuotaLeavesAllPartsOfALongTextAsTheyAre(t *testing.T) {
 		t.Errorf("the text ends with %q", end)
 	}
 }
+
+func TestEveryNodeTakesADocumentThatFitsInALogEntry(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.BodyMemory = 4 << 20 })
+	text := `"` + strings.Repeat("x", 900<<10) + `"`
+	n.want(t, 201, nil, "PUT", notes+"/docs/d", `{"content":[`+text+`,`+text+`]}`, wire.HeaderTimeout, "1m")
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
@@ -113,7 +114,7 @@ type splitter struct {
 // NewBuilder returns a builder for the request's collection that can split texts until ctx ends.
 func (o *Operation) NewBuilder(ctx context.Context) *Builder {
 	b := &Builder{collection: o.Collection, scope: o.Scope, embedders: o.w.opts.Embedders}
-	b.maxTextBytes = o.w.opts.Memory.FileLimit()
+	b.maxTextBytes = max(o.w.opts.Memory.FileLimit(), command.MaxEntryBytes) // every node takes a log entry
 	s := &splitter{o: o}
 	b.split = func(in *wire.DocumentInput, text string) ([]wire.SnippetInput, error) { return s.split(ctx, in, text) }
 	return b
