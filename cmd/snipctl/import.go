@@ -28,6 +28,7 @@ type importFlags struct {
 	ids          string
 	dryRun       bool
 	sync, watch  bool
+	force        bool
 	hasWindow    bool
 	internal     bool
 	continueFrom int
@@ -73,7 +74,9 @@ are split into snippets that keep their headings and fit the collection's model.
 export" writes is imported unchanged. The report counts whatever is left out.
 
 With --sync, unchanged files are skipped, and the documents of files that are gone are deleted.
-Documents that came from elsewhere are never touched. --watch does so whenever the folder changes.
+Documents that came from elsewhere are never touched. If a file may not be gone, as on a drive that
+isn't mounted, its documents are held back until --force is given. --watch synchronises whenever
+the folder changes.
 
 Importing again replaces the documents. A document that can't be imported is reported, the others
 are imported, and the exit code is 1. The import waits through restarts and elections; if it stops
@@ -92,6 +95,7 @@ early, it prints how to continue.`,
 		"most tokens of a snippet, 0 for no limit (default: what the collection's model reads)")
 	f.BoolVar(&fl.sync, "sync", false, "skip unchanged files, and delete the documents of files that are gone")
 	f.BoolVar(&fl.watch, "watch", false, "like --sync, and again whenever the folder changes")
+	f.BoolVar(&fl.force, "force", false, "with --sync: also delete the documents that it holds back")
 	f.BoolVar(&fl.ConfigFiles, "config-files", false, "also import the YAML and TOML files of a folder")
 	f.BoolVar(&fl.NoIgnore, "no-ignore", false, "also import the files that .gitignore names")
 	f.StringVar(&fl.Encoding, "encoding", importer.DefaultEncoding, "encoding of files that aren't Unicode")
@@ -122,7 +126,7 @@ func (a *app) importDocuments(
 ) error {
 	j := &ingest.Job{
 		Client: cl, Collection: collection, Godoc: fl.godoc, Internal: fl.internal, HasWindow: fl.hasWindow,
-		Embedder: fl.embedder, IDs: fl.ids, DryRun: fl.dryRun, ContinueFrom: fl.continueFrom,
+		Embedder: fl.embedder, IDs: fl.ids, DryRun: fl.dryRun, Force: fl.force, ContinueFrom: fl.continueFrom,
 		Stdin: a.standardInput, Stderr: a.stderr,
 	}
 	if !fl.quiet {
@@ -175,6 +179,8 @@ func (fl *importFlags) check(j *ingest.Job, args []string) (err error) {
 		return usagef("--sync and --watch need a folder or a file")
 	case fl.sync && fl.continueFrom != 1:
 		return usagef("--sync continues by itself; leave out --continue-from")
+	case fl.force && !fl.sync:
+		return usagef("--force needs --sync")
 	case fl.watch && fl.dryRun:
 		return usagef("give either --watch or --dry-run")
 	case fl.Window < 0:
@@ -213,7 +219,12 @@ func reportFields(report *ingest.Report) *table {
 	)
 	if report.Synced {
 		t.add("unchanged", report.Unchanged)
+	}
+	if report.Synced || report.Deleted > 0 {
 		t.add("deleted", report.Deleted)
+	}
+	if report.HeldBack > 0 {
+		t.add("held back", report.HeldBack)
 	}
 	if len(report.LeftOut) > 0 {
 		t.add("left out", counts(report.LeftOut))
@@ -246,7 +257,7 @@ func (a *app) importResult(report *ingest.Report, err error) error {
 	}
 	a.printNotes(report.Notes)
 	a.explainVectors(report.VectorReport)
-	if err == nil && report.Documents+report.Failed+report.Skipped+report.Unchanged == 0 {
+	if err == nil && report.Documents+report.Failed+report.Skipped+report.Unchanged+report.HeldBack == 0 {
 		fmt.Fprintln(a.stderr, noDocuments)
 	}
 	if client.OutcomeUnknown(err) {
@@ -257,6 +268,9 @@ func (a *app) importResult(report *ingest.Report, err error) error {
 	}
 	if report.Failed > 0 {
 		return fmt.Errorf("%d of %d documents failed", report.Failed, report.Failed+report.Documents)
+	}
+	if report.HeldBack > 0 {
+		return fmt.Errorf("%d documents are held back; --force deletes them", report.HeldBack)
 	}
 	return nil
 }

@@ -30,7 +30,8 @@ type Job struct {
 	// Embedder and IDs are settings for the collection; "" leaves one as it is.
 	Embedder, IDs string
 	DryRun        bool
-	ContinueFrom  int // the number of the first document
+	Force         bool // a sync holds nothing back
+	ContinueFrom  int  // the number of the first document
 
 	Stdin  func() io.Reader
 	Stderr io.Writer
@@ -87,17 +88,11 @@ func (j *Job) Import(ctx context.Context) (*Report, error) {
 		}
 		source.Items = from.mark(source.Items)
 	}
-	return j.write(ctx, source, o)
-}
-
-func (j *Job) write(ctx context.Context, source importer.Source, o importer.Options) (*Report, error) {
-	r := &importRun{stderr: j.Stderr, cl: j.Client, collection: j.Collection, source: source, options: o}
-	r.dryRun = j.DryRun
-	if j.Progress != nil {
-		defer j.Progress(r.line)()
+	r := j.newRun(source, o)
+	if err = j.write(ctx, r); err == nil {
+		err = r.deleteContinuations(ctx, true)
 	}
-	err := r.run(ctx, j.ContinueFrom)
-	return &r.report, errors.Join(err, j.importQuota(ctx))
+	return &r.report, err
 }
 
 // Sync makes the collection equal to the folder. The report is nil if it hasn't begun.
@@ -116,12 +111,14 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	if err != nil {
 		return nil, err
 	}
-	s := &folderSync{cl: j.Client, collection: j.Collection, options: o, untouched: untouched, notes: map[string]int{}}
-	if s.origin, err = newOrigin(j.Name, o.Prefix, j.Options.Owner); err != nil {
+	from, err := newOrigin(j.Name, o.Prefix, j.Options.Owner)
+	if err != nil {
 		return nil, err
 	}
-	if err := s.load(ctx, files); err != nil {
-		return nil, err
+	s := newFolderSync(j.collection(o), from, o, files)
+	s.untouched, s.force = untouched, j.Force
+	if err := s.prepare(ctx, j.DryRun); err != nil {
+		return nil, fmt.Errorf("nothing is imported: %w", err)
 	}
 	o.Previous = s
 	source, err := j.Open(o)
@@ -129,69 +126,79 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 		return nil, err
 	}
 	source.Items = s.changes(ctx, source.Items)
-	report, err := j.write(ctx, source, o)
+	r := j.newRun(source, o)
+	r.onRefusal = s.refuse
+	if err = j.write(ctx, r); err == nil {
+		err = s.deleteStale(ctx, r)
+	}
+	s.reportRefused(r)
 	if err == nil && j.DryRun {
-		var keys []string
-		keys, err = s.stale()
-		for _, key := range keys {
-			fmt.Fprintln(j.Stderr, "would delete "+describeKey(key))
-		}
-		report.Deleted = len(keys)
 		fmt.Fprintln(j.Stderr, "nothing is changed; this is what --sync would do")
 	} else if err == nil {
-		report.Deleted, err = s.deleteStale(ctx)
+		err = r.deleteContinuations(ctx, false)
 	}
+	report := &r.report
 	maps.Copy(report.Notes, s.notes)
-	report.Synced, report.ContinueFrom, report.Seconds = true, 0, time.Since(begin).Seconds()
+	report.Synced, report.HeldBack = true, s.heldBack
+	report.ContinueFrom, report.Seconds = 0, time.Since(begin).Seconds()
 	return report, err
 }
 
-// collectionOptions returns the options with those that depend on the collection's settings.
-func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
-	o, err := j.withWindow(ctx)
-	if err != nil {
-		return o, err
-	}
-	if o.IDsPerOwner, err = remote.HasIDsPerOwner(ctx, j.Client, j.Collection, remote.Linearizable); err != nil {
-		return o, fmt.Errorf("nothing is imported: %w", err)
-	}
-	return o, nil
+func (j *Job) collection(o importer.Options) collection {
+	return collection{j.Client, j.Collection, o.IDsPerOwner}
 }
 
-// usualWindow is assumed if the token may not read the collection's settings, as with a token for one owner. It is that
-// of the smallest common models.
+func (j *Job) newRun(source importer.Source, o importer.Options) *importRun {
+	return &importRun{collection: j.collection(o), stderr: j.Stderr, source: source, options: o, dryRun: j.DryRun}
+}
+
+func (j *Job) write(ctx context.Context, r *importRun) error {
+	if j.Progress != nil {
+		defer j.Progress(r.line)()
+	}
+	return errors.Join(r.run(ctx, j.ContinueFrom), j.importQuota(ctx))
+}
+
+// usualWindow is assumed if the token may not read the window of the collection's model, as with a token for one owner.
+// It is that of the smallest common models.
 const usualWindow = 256
 
-// withWindow returns the options with the window of the collection's model, or of the model that it is going to get.
-func (j *Job) withWindow(ctx context.Context) (importer.Options, error) {
+// collectionOptions returns the options with those that depend on the collection's settings: the window is that of its
+// model, or of the model that it is going to get.
+func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	o := j.Options
-	if j.HasWindow {
-		return o, nil
-	}
-	var err error
-	o.Window, err = modelWindow(ctx, j.Client, j.Collection)
-	if remote.IsForbidden(err) {
-		o.Window, err = usualWindow, nil
+	c, limited, err := j.collection(o).settings(ctx, j.DryRun)
+	// A token for one owner needn't name the owner.
+	o.IDsPerOwner = err == nil && !limited && c.IDs == wire.IDsPerOwner
+	window := 0
+	switch {
+	case limited && (remote.IsMissing(err) || remote.IsForbidden(err) || err == nil && c.Embedder != ""):
+		window, err = usualWindow, nil
+	case remote.IsMissing(err) && j.HasWindow:
+		err = nil
+	case remote.IsMissing(err):
+		window, err = defaultWindow(ctx, j.Client)
+	case err == nil && c.Embedding != nil:
+		window = c.Embedding.MaxTokens
 	}
 	if err != nil {
 		return o, fmt.Errorf("nothing is imported: %w", err)
 	}
+	if !j.HasWindow {
+		o.Window = window
+	}
 	return o, nil
 }
 
-func modelWindow(ctx context.Context, cl *client.Client, collection string) (int, error) {
-	c, _, err := cl.GetCollection(ctx, collection, client.WithConsistency(client.Linearizable()))
-	if err == nil && c.Embedding != nil {
-		return c.Embedding.MaxTokens, nil
-	}
-	if !remote.IsMissing(err) {
-		return 0, err
-	}
+// defaultWindow returns the window of the model that a new collection gets.
+func defaultWindow(ctx context.Context, cl *client.Client) (int, error) {
 	status, _, err := cl.Status(ctx)
-	if remote.IsMissing(err) {
+	switch {
+	case remote.IsMissing(err):
 		return 0, nil
-	}
-	if err != nil {
+	case remote.IsForbidden(err):
+		return usualWindow, nil
+	case err != nil:
 		return 0, err
 	}
 	for _, node := range status.Nodes {

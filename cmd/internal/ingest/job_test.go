@@ -50,8 +50,42 @@ func TestImportFindsTheWindow(t *testing.T) {
 		}
 		defer cl.Close()
 		j := Job{Client: cl, Collection: "c", HasWindow: c.flag}
-		if o, err := j.withWindow(t.Context()); err != nil || o.Window != c.want {
+		if o, err := j.collectionOptions(t.Context()); err != nil || o.Window != c.want {
 			t.Errorf("with status %d: got %d, %v; want %d", c.status, o.Window, err, c.want)
+		}
+	}
+}
+
+// A token for one owner learns from an empty PUT whether there is a model. A dry run must not create the collection.
+func TestTheWindowWithAnOwnersToken(t *testing.T) {
+	for _, c := range []struct {
+		dryRun   bool
+		listing  int
+		embedder string
+		want     int
+	}{{true, 200, "", 0}, {false, 200, "model", usualWindow}, {true, 404, "", usualWindow}, {false, 404, "", 0}} {
+		mux := http.NewServeMux()
+		mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) })
+		mux.HandleFunc("GET /v1/collections/c/docs", func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(c.listing)
+			_ = json.NewEncoder(w).Encode(wire.DocumentList{})
+		})
+		mux.HandleFunc("PUT /v1/collections/c", func(w http.ResponseWriter, _ *http.Request) {
+			if c.dryRun && c.listing != http.StatusOK {
+				t.Error("the collection is created")
+			}
+			_ = json.NewEncoder(w).Encode(wire.Collection{Embedder: c.embedder})
+		})
+		node := httptest.NewServer(mux)
+		defer node.Close()
+		cl, err := client.New([]string{node.URL}, client.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		j := Job{Client: cl, Collection: "c", DryRun: c.dryRun}
+		if o, err := j.collectionOptions(t.Context()); err != nil || o.Window != c.want {
+			t.Errorf("%+v: got %d, %v", c, o.Window, err)
 		}
 	}
 }

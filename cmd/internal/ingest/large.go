@@ -43,8 +43,8 @@ func (r *importRun) sendLarge(ctx context.Context) error {
 func (r *importRun) undoCreations(ctx context.Context, results []wire.ImportResult, refusal wire.ImportResult) error {
 	for i, result := range results {
 		if doc := &r.sent[i].First; result.Status == http.StatusCreated {
-			_, err := r.cl.DeleteDocument(ctx, r.collection, doc.ID,
-				client.IfMatch(result.Revision), client.OwnedBy(remote.KeyOwner(r.key(doc))))
+			_, err := r.cl.DeleteDocument(ctx, r.name, doc.ID,
+				client.IfMatch(result.Revision), client.OwnedBy(remote.KeyOwner(r.keyOf(doc))))
 			if remote.IsUnavailable(err) { // any other error means that somebody else has changed it
 				return err
 			}
@@ -58,7 +58,7 @@ func (r *importRun) undoCreations(ctx context.Context, results []wire.ImportResu
 
 // putLarge writes a document in a request of its own.
 func (r *importRun) putLarge(ctx context.Context, doc importer.Document) (wire.ImportResult, error) {
-	stored, meta, err := r.cl.PutDocument(ctx, r.collection, doc.First.ID, doc.Whole())
+	stored, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.Whole())
 	if err == nil {
 		return wire.ImportResult{Status: meta.Status, Revision: stored.Revision, VectorReport: meta.Vectors}, nil
 	}
@@ -88,19 +88,19 @@ func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) err
 	if err != nil {
 		return err
 	}
-	_, meta, err := r.cl.PutDocument(ctx, r.collection, doc.First.ID, doc.First)
+	_, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.First)
 	if err != nil {
 		return err
 	}
 	r.countVectors(meta.Vectors)
-	index, owner := len(doc.First.Snippets), remote.KeyOwner(r.key(&doc.First))
+	index, owner := len(doc.First.Snippets), remote.KeyOwner(r.keyOf(&doc.First))
 	for _, group := range doc.Rest {
 		operations := make([]wire.Operation, len(group))
 		for i := range group {
 			at := index + i
 			operations[i] = wire.Operation{Op: wire.OpPutSnippet, ID: doc.First.ID, Index: &at, Snippet: &group[i]}
 		}
-		if _, meta, err = r.cl.Batch(ctx, r.collection, operations, client.OwnedBy(owner)); err != nil {
+		if _, meta, err = r.cl.Batch(ctx, r.name, operations, client.OwnedBy(owner)); err != nil {
 			return fmt.Errorf("only the first %d snippets are stored: %w", index, err)
 		}
 		r.countVectors(meta.Vectors)
@@ -113,16 +113,16 @@ func (r *importRun) putAndAppend(ctx context.Context, doc importer.Document) err
 // the stored document, and keeps only the vectors of its own snippets.
 func (r *importRun) keepVectors(ctx context.Context, doc importer.Document) (importer.Document, error) {
 	newest := client.WithConsistency(client.Linearizable())
-	owner := remote.KeyOwner(r.key(&doc.First))
+	owner := remote.KeyOwner(r.keyOf(&doc.First))
 	byID := client.ListQuery{Filter: client.Filter{IDs: []string{doc.First.ID}, Owner: owner}}
-	found, _, err := r.cl.ListDocuments(ctx, r.collection, byID, newest)
+	found, _, err := r.cl.ListDocuments(ctx, r.name, byID, newest)
 	if err == nil && (len(found.Items) == 0 || found.Items[0].Title != doc.First.Title) {
 		return doc, nil // a model reads the title, too
 	}
 	stored := map[string]wire.Snippet{}
 	for cursor, more := "", err == nil; more; more = err == nil && cursor != "" {
 		var page *wire.SnippetList
-		page, _, err = r.cl.ListSnippets(ctx, r.collection, doc.First.ID, vectorPage, cursor,
+		page, _, err = r.cl.ListSnippets(ctx, r.name, doc.First.ID, vectorPage, cursor,
 			newest, client.OwnedBy(owner), client.WithEmbeddings(client.AsBase64))
 		if err == nil {
 			for _, s := range page.Items {

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -33,13 +34,22 @@ type origin struct {
 	Hash string `json:"hash"`
 	// Snippets reveals a large document whose import broke off.
 	Snippets int `json:"snippets"`
+	// Inode tells the folder from another one at its path: see inodeOf. Earlier releases didn't write it.
+	Inode *string `json:"inode,omitempty"`
+	// Fields has a hash of the name of each metadata field that came from the file.
+	Fields string `json:"fields,omitempty"`
+	// Held is the subfolder, or "." for Folder, that was found to be another one than the document came from.
+	Held string `json:"held,omitempty"`
 }
+
+// inode returns "" if it is not known.
+func (o *origin) inode() string { return *cmp.Or(o.Inode, new("")) }
 
 // newOrigin returns what the documents of an import of this folder or file have in common.
 func newOrigin(name, prefix string, owner *wire.Owner) (origin, error) {
 	folder, err := filepath.Abs(name)
 	o := origin{Source: strings.ToLower(rand.Text()[:8]), Folder: strings.ToValidUTF8(folder, "?"), Prefix: prefix}
-	o.Owner = display.Owner(owner)
+	o.Owner, o.Inode = display.Owner(owner), new(inodeOf(folder))
 	return o, err
 }
 
@@ -48,7 +58,11 @@ func originOf(doc *wire.Document) origin {
 	var metadata map[string]json.RawMessage
 	var o origin
 	if json.Unmarshal(doc.Metadata, &metadata) != nil || json.Unmarshal(metadata[originField], &o) != nil {
-		return origin{}
+		o = origin{}
+	}
+	// Earlier releases didn't record the fields. If nobody has changed the document, all of them are from the file.
+	if o.Inode == nil && doc.UpdatedAt.Equal(doc.CreatedAt.Time) {
+		o.Fields = hashNames(doc.Metadata)
 	}
 	return o
 }
@@ -56,7 +70,7 @@ func originOf(doc *wire.Document) origin {
 // of returns the origin of an item.
 func (o origin) of(item *importer.Item) origin {
 	o.File, o.Hash, o.Snippets = item.File, item.Hash, len(item.Doc.Content)+len(item.Doc.Snippets)
-	o.NamedOwner = item.Doc.Owner != nil
+	o.NamedOwner, o.Fields = item.Doc.Owner != nil, hashNames(item.Doc.Metadata)
 	if o.Hash == "" {
 		raw, _ := json.Marshal(item.Doc) // an error comes again when the document is sent
 		sum := sha256.Sum256(raw)

@@ -56,9 +56,11 @@ type Report struct {
 	LeftOut map[string]int `json:"left_out,omitempty"`
 	Notes   map[string]int `json:"notes,omitempty"`
 	// Unchanged and Deleted count documents with --sync.
-	Unchanged int     `json:"unchanged"`
-	Deleted   int     `json:"deleted"`
-	Seconds   float64 `json:"seconds"`
+	Unchanged int `json:"unchanged"`
+	Deleted   int `json:"deleted"`
+	// HeldBack counts the documents that --sync deletes only with --force.
+	HeldBack int     `json:"held_back,omitempty"`
+	Seconds  float64 `json:"seconds"`
 	// ContinueFrom is the number of the first document that was neither imported nor refused; 0 if
 	// there is none.
 	ContinueFrom int `json:"continue_from,omitempty"`
@@ -77,13 +79,17 @@ type sentDocument struct {
 
 // importRun is one import. The client resumes it after a lost connection or an election.
 type importRun struct {
-	stderr     io.Writer
-	cl         *client.Client
-	collection string
-	source     importer.Source
-	options    importer.Options // of the source
-	dryRun     bool             // count the documents instead of sending them
-	begin      time.Time
+	collection
+	stderr  io.Writer
+	source  importer.Source
+	options importer.Options // of the source
+	dryRun  bool             // count the documents instead of sending them
+	begin   time.Time
+	// onRefusal, if set, is told of each document that was read but not stored. It returns true to take over the report.
+	onRefusal func(sentDocument, Failure) bool
+	// texts and textKeys are for deleteContinuations.
+	texts    []*importedText
+	textKeys map[string]bool
 
 	sent []sentDocument // those without a result, in order
 	next int            // the number of the next document to read
@@ -100,7 +106,7 @@ type importRun struct {
 // run imports everything from the document with this number on.
 func (r *importRun) run(ctx context.Context, from int) error {
 	r.begin = time.Now()
-	r.next = from
+	r.next, r.textKeys = from, map[string]bool{}
 	r.report.Failures = []Failure{}
 	r.report.PassedOver = r.source.PassedOver
 	r.report.Converted, r.report.Notes, r.report.failedFiles = map[string]int{}, map[string]int{}, map[string]bool{}
@@ -128,7 +134,7 @@ func (r *importRun) send(ctx context.Context, from int) error {
 	defer stop()
 	lines := func(yield func(wire.DocumentInput) bool) { r.documents(next, from, yield) }
 	for {
-		_, err := r.cl.ImportDocuments(ctx, r.collection, lines, client.ImportOptions{
+		_, err := r.cl.ImportDocuments(ctx, r.name, lines, client.ImportOptions{
 			MaxResumes: importResumes,
 			OnResult:   func(result wire.ImportResult) error { r.answer(result); return nil },
 		})
@@ -145,7 +151,9 @@ func (r *importRun) send(ctx context.Context, from int) error {
 func (r *importRun) documents(next func() (importer.Item, bool), from int, yield func(wire.DocumentInput) bool) {
 	defer func() { r.wait(time.Now()) }()
 	r.wait(time.Time{})
+	// large is the beginning of the text whose documents are collected. It may be unchanged, and then isn't sent.
 	var large *importer.Document
+	var unchanged importer.Document
 	for held := int64(0); ; {
 		item, ok := r.ahead, r.hasAhead
 		if r.ahead, r.hasAhead = (importer.Item{}), false; !ok {
@@ -163,12 +171,16 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 			return
 		}
 		r.next = max(from, item.Number+1)
+		r.noteText(&item)
 		if item.Number < from || errors.Is(item.Err, importer.ErrSkip) {
 			r.count(func(report *Report) { report.Skipped++ })
 			continue
 		}
 		if errors.Is(item.Err, importer.ErrUnchanged) {
 			r.count(func(report *Report) { report.Unchanged++ })
+			if large == nil && !unchanged.IsContinuedIn(item.Doc.ID) {
+				unchanged, _ = importer.Item{Doc: item.Doc}.Divide() // it is stored, so it is valid
+			}
 			continue
 		}
 		if item.Doc.Owner == nil {
@@ -176,11 +188,16 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 		}
 		doc, err := item.Divide()
 		if err != nil {
-			r.fail(item.File, Failure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()})
+			failure := Failure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()}
+			if item.Err != nil {
+				r.fail(item.File, failure)
+			} else {
+				r.refuse(sentDocument{importer.Document{First: item.Doc}, item.File}, failure)
+			}
 			continue
 		}
 		if r.dryRun {
-			fmt.Fprintln(r.stderr, "would import "+describeKey(r.key(&doc.First)))
+			fmt.Fprintln(r.stderr, "would import "+describeKey(r.keyOf(&doc.First)))
 			r.countImported(doc)
 			continue
 		}
@@ -189,7 +206,9 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 		}
 		r.sent = append(r.sent, sentDocument{doc, item.File})
 		r.wait(time.Now())
-		if large == nil && len(doc.Rest) > 0 {
+		if large == nil && unchanged.IsContinuedIn(doc.First.ID) {
+			large = &unchanged
+		} else if large == nil && len(doc.Rest) > 0 {
 			large = &doc
 		}
 		if large != nil {
@@ -211,11 +230,17 @@ func (r *importRun) answer(result wire.ImportResult) {
 		r.countImported(doc.Document)
 		return
 	}
-	r.fail(doc.file, Failure{doc.Number, doc.First.ID, result.Status, result.Code, result.Detail})
+	r.refuse(doc, Failure{doc.Number, doc.First.ID, result.Status, result.Code, result.Detail})
 }
 
-// key returns the key of a document in the collection. Requests by id name the owner that is in it.
-func (r *importRun) key(doc *wire.DocumentInput) string { return r.options.Key(doc.ID, doc.Owner) }
+func (r *importRun) refuse(doc sentDocument, f Failure) {
+	if r.onRefusal == nil || !r.onRefusal(doc, f) {
+		r.fail(doc.file, f)
+	}
+}
+
+// keyOf returns the key of a document in the collection. Requests by id name the owner that is in it.
+func (r *importRun) keyOf(doc *wire.DocumentInput) string { return r.options.Key(doc.ID, doc.Owner) }
 
 func (r *importRun) countVectors(more wire.VectorReport) {
 	r.count(func(report *Report) { report.Add(more) })

@@ -17,11 +17,11 @@ func TestAMovedFolderIsRecognisedByTheHashesOfEarlierReaders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &folderSync{origin: origin{Folder: dir}, notes: map[string]int{}}
+	s := newFolderSync(collection{}, origin{Folder: dir}, importer.Options{}, files)
 	const released = "bd96c5e7f56fe3bfd4e98a2d21e0b6fe" // by f7ad437
 	for hash, want := range map[string]bool{released: true, s.options.Hash(files[0]): true, "other": false} {
-		docs := map[string]*storedDocument{"a.docx": {origin: origin{File: "a.docx", Hash: hash}}}
-		if got := s.isThisFolder(filepath.Join(dir, "gone"), docs, files); got != want {
+		docs := []*storedDocument{{origin: origin{File: "a.docx", Hash: hash}}}
+		if got := len(s.cameFromHere(filepath.Join(dir, "gone"), docs)) > 0; got != want {
 			t.Errorf("with the hash %s: got %v", hash, got)
 		}
 	}

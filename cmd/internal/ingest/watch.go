@@ -50,6 +50,7 @@ func sameFile(a, b importer.File) bool {
 // to reach or use the collection ends it. show prints the result of a run, and returns its error.
 func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error {
 	var synced map[string]importer.File // the files as the last run has imported them
+	heldBack := 0
 	for first := true; ; first = false {
 		files, err := listFiles(j.Name, j.Options)
 		var report *Report
@@ -72,10 +73,13 @@ func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error 
 				synced[file.Path] = file
 			}
 		}
-		if first || err != nil || report.Documents+report.Deleted+report.Failed > 0 {
+		if first || err != nil || report.Documents+report.Deleted+report.Failed > 0 || report.HeldBack != heldBack {
 			if failed := show(report, err); failed != nil {
 				fmt.Fprintln(j.Stderr, display.Clean(failed.Error()))
 			}
+		}
+		if err == nil {
+			heldBack = report.HeldBack
 		}
 		if first {
 			fmt.Fprintf(j.Stderr, "watching %s; Ctrl-C ends it\n", display.Clean(j.Name))

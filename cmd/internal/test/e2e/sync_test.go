@@ -205,9 +205,10 @@ func TestSyncWithShardsAndAnOwnersToken(t *testing.T) {
 	}
 	for prefix, token := range map[string]string{"root/": root, "agent/": agent} {
 		flags := []string{"--sync", "--prefix", prefix, "--token", token, "--certs-dir", c.CertsDir()}
-		f := &syncedFolder{t, n.URL, "c", t.TempDir()}
+		f := &syncedFolder{t, n.URL, "c", filepath.Join(t.TempDir(), "notes")}
 		f.write("a.md", "A", "t.csv", "id,text\n"+rows.String())
 		f.run("1201 0 0 0", flags...)
+		f = f.moveTo("moved") // which is recorded in all shards
 		f.run("0 1201 0 0", flags...)
 		f.write("t.csv", "")
 		f.run("0 1 1200 0", flags...)

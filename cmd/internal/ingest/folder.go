@@ -1,0 +1,422 @@
+package ingest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/cmd/internal/remote"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// This file decides which stored documents are the folder's: folders move, others take their place, and drives are
+// not always mounted.
+
+const (
+	// maxVanished is how many documents are deleted if their folder or subfolder is empty or is another one now. With
+	// more, it is more likely a drive that isn't mounted, or a folder that was moved away.
+	maxVanished = 20
+	// sameShare tells whether a folder is the one that was imported: at least one in so many of its files is here.
+	sameShare = 3
+)
+
+// load reads which documents came from the folder.
+func (s *folderSync) load(ctx context.Context) error {
+	var all []*storedDocument
+	newest := map[string]*storedDocument{} // by source, of the documents without origin.Inode
+	query := client.ListQuery{Limit: snippet.MaxPage}
+	query.Match = `{"` + originField + `.source":{"$exists":true}}`
+	err := s.list(ctx, query, func(doc *wire.Document) {
+		o := originOf(doc)
+		if o.Source == "" || o.Prefix != s.origin.Prefix || o.Owner != s.origin.Owner {
+			return
+		}
+		// Tokens for different owners import a folder without --owner, each into a copy of its own.
+		if s.options.IDsPerOwner && !o.NamedOwner && !remote.SameOwner(doc.Owner, s.options.Owner) {
+			return
+		}
+		stored := &storedDocument{
+			origin: o, key: s.key(doc), owner: doc.Owner, place: o.Folder, updated: doc.UpdatedAt.Time,
+			complete: o.Snippets == doc.SnippetCount, added: o.addedFields(doc.Metadata),
+		}
+		all = append(all, stored)
+		if last := newest[o.Source]; o.Inode == nil && (last == nil || stored.updated.After(last.updated)) {
+			newest[o.Source] = stored
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("list the documents of earlier imports: %w", err)
+	}
+	groups := map[folderGroup][]*storedDocument{}
+	for _, doc := range all {
+		if doc.Inode == nil { // earlier releases recorded a move only in the documents that they wrote afterwards
+			doc.place = newest[doc.Source].Folder
+		}
+		group := folderGroup{place: doc.place}
+		if doc.Held == "." {
+			group.held = doc.Held
+		}
+		groups[group] = append(groups[group], doc)
+	}
+	s.own = map[string]*storedDocument{}
+	for group, docs := range groups {
+		for _, doc := range s.cameFromHere(group.place, docs) {
+			s.own[doc.key] = doc
+		}
+	}
+	s.indexFiles()
+	return nil
+}
+
+// folderGroup is the documents that were in one folder together. Those that were held back are not judged together with
+// the ones that came after them.
+type folderGroup struct{ place, held string }
+
+// cameFromHere returns those documents of the folder at a path that belong to the folder that is imported now: it has
+// that path, or it has moved here. A folder of another machine seems to have moved too, and unrelated folders share
+// names such as README.md. So unless the inode tells, one of the files must also have the same content.
+func (s *folderSync) cameFromHere(folder string, docs []*storedDocument) []*storedDocument {
+	if folder == s.origin.Folder {
+		return docs
+	}
+	there, err := os.Stat(folder)
+	if here, _ := os.Stat(s.origin.Folder); err == nil && os.SameFile(there, here) {
+		return docs
+	}
+	moved := docs
+	if _, same := s.compareInodes(docs); !same {
+		had := filesOf(docs)
+		if sameShare*s.countListed(had) < len(had) || !s.hasUnchanged(had) {
+			moved = nil
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			moved = leftBehind(folder, docs)
+		}
+	}
+	for _, doc := range moved {
+		doc.moved = true
+	}
+	if len(moved) < len(docs) && err != nil {
+		s.notes[fmt.Sprintf("the document stays, because it came from another folder, %q", folder)] += len(docs)
+	}
+	return moved
+}
+
+// leftBehind returns the documents whose files are no longer at a path that exists, if another folder has taken it.
+func leftBehind(folder string, docs []*storedDocument) []*storedDocument {
+	had, there := filesOf(docs), map[string]bool{}
+	for file := range had {
+		if _, err := os.Lstat(filepath.Join(folder, file)); !errors.Is(err, fs.ErrNotExist) {
+			there[file] = true
+		}
+	}
+	if sameShare*len(there) >= len(had) {
+		return nil // the folder is still there, and this one is a copy
+	}
+	return slices.DeleteFunc(slices.Clone(docs), func(doc *storedDocument) bool { return there[doc.File] })
+}
+
+// filesOf returns the files of documents, each with a hash.
+func filesOf(docs []*storedDocument) map[string]string {
+	files := map[string]string{}
+	for _, doc := range docs {
+		files[doc.File] = doc.Hash
+	}
+	return files
+}
+
+func (s *folderSync) countListed(had map[string]string) (n int) {
+	for name := range had {
+		if _, ok := s.files[name]; ok {
+			n++
+		}
+	}
+	return n
+}
+
+// hasUnchanged reports whether one of the files is here with its hash. If none of those that are here has a hash as a
+// whole, like tables, their names suffice.
+func (s *folderSync) hasUnchanged(had map[string]string) bool {
+	listed, compared := false, false
+	for name, stored := range had {
+		if file, ok := s.files[name]; ok {
+			hashes := s.hashes(file)
+			if slices.Contains(hashes, stored) {
+				return true
+			}
+			listed, compared = true, compared || len(hashes) > 0
+		}
+	}
+	return listed && !compared
+}
+
+// hashes returns all that an earlier import may have stored as the hash of a file.
+func (s *folderSync) hashes(file importer.File) []string {
+	hashes := s.options.Hashes(file)
+	if assumed := s.options; assumed.Window == 0 {
+		assumed.Window = usualWindow
+		hashes = append(hashes, assumed.Hashes(file)...)
+	}
+	return hashes
+}
+
+// compareInodes reports whether the inodes of this folder and of the documents' folder are known, and the same.
+func (s *folderSync) compareInodes(docs []*storedDocument) (known, same bool) {
+	for _, doc := range docs {
+		if here := s.origin.inode(); here != "" && doc.inode() != "" {
+			if known = true; doc.inode() == here {
+				return true, true
+			}
+		}
+	}
+	return known, false
+}
+
+// holdBack takes documents out of s.own if many have lost their files, and their folder or subfolder exists but is
+// empty or is another one now.
+func (s *folderSync) holdBack(ctx context.Context) error {
+	var renamed map[*storedDocument]string // the new file; nil until they have been looked for
+	for _, suspect := range s.suspects() {
+		dir, docs := suspect.dir, suspect.docs
+		if info, err := os.Stat(filepath.Join(s.origin.Folder, dir)); err != nil || !info.IsDir() {
+			continue // it was removed or renamed
+		}
+		if s.isSameFolder(dir, docs, renamed) {
+			continue
+		}
+		if renamed == nil {
+			var err error
+			if renamed, err = s.findRenamed(ctx); err != nil {
+				return err
+			}
+			if s.isSameFolder(dir, docs, renamed) {
+				continue
+			}
+		}
+		// If the inode says that this is another folder, its files are no new versions of those with the same names.
+		known, same := s.compareInodes(docs)
+		all := dir == "." && known && !same
+		docs = slices.DeleteFunc(docs, func(doc *storedDocument) bool {
+			return s.own[doc.key] == nil || renamed[doc] != "" || !all && !s.isGone(doc)
+		})
+		if len(docs) > maxVanished || suspect.wasHeld && len(docs) > 0 {
+			s.hold(dir, docs)
+		}
+	}
+	s.indexFiles()
+	return nil
+}
+
+func (s *folderSync) hold(dir string, docs []*storedDocument) {
+	empty, name := len(s.filesIn(dir)) == 0, filepath.Join(s.origin.Folder, dir)
+	for _, doc := range docs {
+		delete(s.own, doc.key)
+		s.held[doc.key] = doc
+		// The files that are there now will have documents, which would make the next run take it for the same folder.
+		if doc.holdFor = doc.Held; !empty {
+			doc.holdFor = dir
+		}
+	}
+	if empty {
+		s.keep(len(docs), emptyReason(name, len(docs)))
+	} else {
+		s.keep(len(docs), fmt.Sprintf("%s seems to be another folder now; in case the earlier one has moved, "+
+			"its %d documents stay", name, len(docs)))
+	}
+}
+
+func emptyReason(name string, documents int) string {
+	return fmt.Sprintf("%s is empty; in case it is only not mounted, its %d documents stay", name, documents)
+}
+
+// suspect is a folder or subfolder that has lost the files of many documents, with all documents that it had.
+type suspect struct {
+	dir     string // below the folder; "." for itself
+	docs    []*storedDocument
+	wasHeld bool // an earlier run has held docs back because of dir
+}
+
+// suspects returns the folders to examine, each before its subfolders.
+func (s *folderSync) suspects() (found []suspect) {
+	type key struct {
+		folderGroup
+		dir string
+	}
+	docs, gone := map[key][]*storedDocument{}, map[key]int{}
+	for _, doc := range s.own {
+		group := folderGroup{held: doc.Held}
+		for dir := range parents(doc.File) {
+			if dir == "." && doc.moved && len(s.files) > 0 { // it may have taken the path of another imported folder
+				group.place = doc.place
+			}
+			k := key{group, dir}
+			if docs[k] = append(docs[k], doc); s.isGone(doc) {
+				gone[k]++
+			}
+			if dir == group.held { // in the folders above, it counts like any other
+				group.held = ""
+			}
+		}
+	}
+	for k := range docs {
+		if gone[k] > maxVanished || k.held == k.dir {
+			found = append(found, suspect{k.dir, docs[k], k.held == k.dir})
+		}
+	}
+	slices.SortFunc(found, func(a, b suspect) int { return strings.Compare(prefixOf(a.dir), prefixOf(b.dir)) })
+	return found
+}
+
+// parents yields the folders that a file is in, up to ".".
+func parents(file string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for dir := path.Dir(file); yield(dir) && dir != path.Dir(dir); {
+			dir = path.Dir(dir)
+		}
+	}
+}
+
+// prefixOf returns how the paths of the files in a folder begin.
+func prefixOf(dir string) string {
+	if dir == "." {
+		return ""
+	}
+	return dir + "/"
+}
+
+// filesIn returns the names of the files below a folder.
+func (s *folderSync) filesIn(dir string) []string {
+	begin, _ := slices.BinarySearch(s.names, prefixOf(dir))
+	end := begin
+	for end < len(s.names) && strings.HasPrefix(s.names[end], prefixOf(dir)) {
+		end++
+	}
+	return s.names[begin:end]
+}
+
+// isSameFolder reports whether a folder or subfolder is the one that docs came from, and isn't empty.
+func (s *folderSync) isSameFolder(dir string, docs []*storedDocument, renamed map[*storedDocument]string) bool {
+	here := s.filesIn(dir)
+	if len(here) == 0 {
+		return false
+	}
+	known, same := false, false
+	if dir == "." {
+		if known, same = s.compareInodes(docs); same {
+			return true
+		}
+	}
+	had, found := filesOf(docs), map[string]bool{}
+	for _, doc := range docs {
+		if file := renamed[doc]; file != "" && strings.HasPrefix(file, prefixOf(dir)) {
+			found[doc.File] = true
+		}
+	}
+	if !known && (len(found) > 0 || s.hasUnchanged(had)) {
+		return true
+	}
+	names := map[string]int{} // the files of a renamed subfolder keep their names, even if they were edited
+	for _, file := range here {
+		names[path.Base(file)]++
+	}
+	n := len(found)
+	for file := range had {
+		if base := path.Base(file); !found[file] && names[base] > 0 {
+			names[base]--
+			n++
+		}
+	}
+	return sameShare*n >= len(had)
+}
+
+// findRenamed reads the new files, and returns in which of them the documents of files that are gone are now.
+func (s *folderSync) findRenamed(ctx context.Context) (map[*storedDocument]string, error) {
+	o := s.options
+	o.Previous = onlyNewFiles{s}
+	source, err := importer.Open(s.origin.Folder, o)
+	if err != nil {
+		return nil, err
+	}
+	renames, renamed := s.newRenames(), map[*storedDocument]string{}
+	for item := range source.Items {
+		if item.Err != nil {
+			continue
+		}
+		// A table that is saved under a new name has the ids of its rows, whatever their texts are now.
+		key, _ := s.keys(&item)
+		doc := s.own[key]
+		if doc == nil || !s.isGone(doc) || path.Dir(doc.File) != path.Dir(item.File) {
+			if doc, err = renames.former(ctx, &item); err != nil {
+				return nil, err
+			}
+		}
+		if doc != nil {
+			renamed[doc] = item.File
+		}
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
+		}
+	}
+	return renamed, nil
+}
+
+// onlyNewFiles is an importer.Previous that skips the files which have documents.
+type onlyNewFiles struct{ *folderSync }
+
+func (p onlyNewFiles) Unchanged(file string, _ func() string) ([]string, bool) {
+	return nil, len(p.byFile[file]) > 0
+}
+
+// recordPlaces stores in the documents' origins that the folder has moved, and which of them are held back. It comes
+// before all other writes, because those change what the next run concludes.
+func (s *folderSync) recordPlaces(ctx context.Context) error {
+	var marks, others []wire.Operation
+	for _, docs := range []map[string]*storedDocument{s.held, s.own} {
+		for _, key := range slices.Sorted(maps.Keys(docs)) {
+			if doc := docs[key]; doc.holdFor != "" && doc.holdFor != doc.Held {
+				marks = append(marks, s.patchOrigin(doc))
+			} else if doc.moved || doc.holdFor != doc.Held {
+				others = append(others, s.patchOrigin(doc))
+			}
+		}
+	}
+	if err := s.apply(ctx, marks); err != nil {
+		return fmt.Errorf("mark the documents whose folder is another one now; --force deletes them: %w", err)
+	}
+	err := s.apply(ctx, others)
+	if client.IsQuotaExceeded(err) { // the files are yet to be written, and may make room
+		s.notes["the folder's new path is not recorded in all documents: "+remote.Message(err)]++
+	} else if err != nil {
+		return fmt.Errorf("record the folder's path: %w", err)
+	}
+	return nil
+}
+
+// patchOrigin returns the operation that records the place of a document.
+func (s *folderSync) patchOrigin(doc *storedDocument) wire.Operation {
+	changes := map[string]any{"folder": s.origin.Folder, "inode": doc.inode(), "held": nil}
+	if doc.Fields != "" {
+		changes["fields"] = doc.Fields
+	}
+	if doc.holdFor != "" {
+		changes["held"] = doc.holdFor
+	}
+	if doc.moved && doc.holdFor != "." {
+		changes["inode"] = s.origin.inode()
+	}
+	patch, _ := json.Marshal(map[string]any{originField: changes}) // strings can't fail
+	operation := operationOn(doc.key, wire.OpPatchDoc)
+	operation.Patch = &wire.DocumentPatch{Metadata: patch}
+	return operation
+}

@@ -1,0 +1,210 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// A document is deleted only if its file or row is known to be gone, and whatever replaces it is stored.
+
+// maxScannedBytes is how much of a file that can't be imported is searched for the texts of stored documents.
+const maxScannedBytes = 16 << 20
+
+// refusal is a document of the folder that was not stored.
+type refusal struct {
+	sentDocument
+	key     string
+	failure Failure
+	// retry is set if a quota has refused it, so that deletions may make room. Its failure isn't reported yet.
+	retry bool
+}
+
+// refuse remembers a document that was not stored. It returns true if the sync will report the failure, or mend it.
+func (s *folderSync) refuse(doc sentDocument, f Failure) bool {
+	if len(s.own) == 0 {
+		return false
+	}
+	r := &refusal{doc, s.options.Key(doc.First.ID, doc.First.Owner), f, f.Code == string(wire.CodeQuotaExceeded)}
+	whole := doc.Whole()
+	if s.refusedBytes += quotaBytes(&whole); s.refusedBytes > maxHeldBytes {
+		r.sentDocument, r.retry = sentDocument{file: doc.file}, false
+	}
+	s.refused[doc.file] = append(s.refused[doc.file], r)
+	return r.retry
+}
+
+// keep counts documents that are held back.
+func (s *folderSync) keep(documents int, why string) {
+	s.heldBack += documents
+	s.notes[why+"; --force deletes them"] += documents
+}
+
+// deleteStale deletes the documents that the folder no longer has. Call it after all changes have been written, so that
+// a renamed file is never missing.
+func (s *folderSync) deleteStale(ctx context.Context, r *importRun) error {
+	stale := s.stale(r.source.PassedOver)
+	if !s.force {
+		if err := s.findReplacements(ctx, stale); err != nil {
+			return err
+		}
+	}
+	var keys []string
+	var waiting []*storedDocument
+	for _, doc := range stale {
+		if len(doc.waitsFor) > 0 {
+			waiting = append(waiting, doc)
+		} else {
+			keys = append(keys, doc.key)
+		}
+	}
+	var err error
+	if r.dryRun {
+		for _, key := range keys {
+			fmt.Fprintln(r.stderr, "would delete "+describeKey(key))
+		}
+		r.report.Deleted = len(keys)
+	} else if r.report.Deleted, err = s.remove(ctx, keys); err != nil {
+		return fmt.Errorf("delete the documents of files that are gone: %w", err)
+	}
+	if err := s.retryRefused(ctx, r, waiting); err != nil {
+		return err
+	}
+	for _, doc := range waiting {
+		if len(doc.waitsFor) > 0 {
+			r.report.failedFiles[doc.File] = true // so that --watch reads it again
+			s.keep(1, "documents stay until the files that replace them are stored")
+		}
+	}
+	return nil
+}
+
+// stale returns the documents whose files or rows are gone, sorted by key.
+func (s *folderSync) stale(passedOver map[string]int) (docs []*storedDocument) {
+	for _, doc := range s.sorted() {
+		if doc.wanted {
+			continue
+		}
+		if s.failed[doc.File] || slices.ContainsFunc(slices.Collect(parents(doc.File)), s.hasFailed) {
+			s.notes["the document stays, because its file can't be read in full"]++
+		} else if !s.force && !s.read[doc.File] && doc.successor == "" && s.isSkipped(doc, passedOver) {
+			s.keep(1, "documents stay whose files may exist, but are ignored, passed over or behind a link")
+		} else {
+			docs = append(docs, doc)
+		}
+	}
+	if !s.force && len(s.read) == 0 && len(docs) > maxVanished {
+		s.keep(len(docs), emptyReason(s.origin.Folder, len(docs)))
+		return nil
+	}
+	return docs
+}
+
+func (s *folderSync) hasFailed(file string) bool { return s.failed[file] }
+
+// isSkipped reports whether the file of a document has given no items, although it is not known to be gone or empty.
+func (s *folderSync) isSkipped(doc *storedDocument, passedOver map[string]int) bool {
+	name := filepath.Join(s.origin.Folder, doc.File)
+	info, err := os.Lstat(name)
+	if !s.isGone(doc) { // if it has vanished since the listing, the next run decides whether a drive has
+		return errors.Is(err, fs.ErrNotExist) || passedOver[strings.ToLower(path.Ext(doc.File))] > 0
+	}
+	if err == nil {
+		return !info.IsDir()
+	}
+	for dir := range parents(doc.File) {
+		info, err := os.Lstat(filepath.Join(s.origin.Folder, dir))
+		if dir != "." && err == nil && info.Mode()&fs.ModeSymlink != 0 {
+			return true
+		}
+	}
+	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
+}
+
+// findReplacements sets waitsFor of the stale documents that a file replaces which is not stored in full. A file that
+// fails for good must not keep unrelated documents from being deleted, so their texts are compared.
+func (s *folderSync) findReplacements(ctx context.Context, stale []*storedDocument) error {
+	if len(s.refused)+len(s.failed) == 0 {
+		return nil
+	}
+	refused := map[string]string{} // the file, by key
+	for file, refusals := range s.refused {
+		for _, r := range refusals {
+			refused[r.key] = file
+		}
+	}
+	var unknown []*storedDocument
+	byName := map[string][]*storedDocument{}
+	for _, doc := range stale {
+		doc.waitsFor = map[string]bool{}
+		if doc.successor != "" {
+			if file, ok := refused[doc.successor]; ok {
+				doc.waitsFor[file] = true
+			}
+			continue
+		}
+		if len(s.refused[doc.File]) > 0 { // a continuation or a row of the version that is still there in part
+			doc.waitsFor[doc.File] = true
+		}
+		if s.refusedBytes > maxHeldBytes { // not all texts are there to be compared
+			doc.waitsFor[""] = true
+		}
+		unknown = append(unknown, doc)
+		for _, name := range append(namesOf(doc.File), doc.Hash) {
+			byName[name] = append(byName[name], doc)
+		}
+	}
+	if len(unknown) == 0 {
+		return nil
+	}
+	if err := s.readTexts(ctx, unknown); err != nil {
+		return err
+	}
+	similar := newSimilarTexts(unknown)
+	for file, refusals := range s.refused {
+		var texts []string
+		for _, r := range refusals {
+			whole := r.Whole()
+			texts = append(texts, textsOf(&whole)...)
+		}
+		for _, doc := range slices.Concat(similar.in(texts), byName[path.Base(file)]) {
+			doc.waitsFor[file] = true
+		}
+	}
+	for file := range s.failed {
+		docs := similar.in([]string{s.head(file)})
+		for _, name := range append(namesOf(file), s.hashes(s.files[file])...) {
+			docs = append(docs, byName[name]...)
+		}
+		for _, doc := range docs {
+			doc.waitsFor[file] = true
+		}
+	}
+	return nil
+}
+
+// namesOf returns what stays of a file's path if it is moved, and if it is saved in another format.
+func namesOf(file string) []string {
+	return []string{path.Base(file), strings.TrimSuffix(file, path.Ext(file)) + "."}
+}
+
+// head returns the first bytes of a file, as far as they can be read.
+func (s *folderSync) head(file string) string {
+	f, err := os.Open(filepath.Join(s.origin.Folder, file))
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	head, _ := io.ReadAll(io.LimitReader(f, maxScannedBytes)) // the import has reported the error
+	return string(head)
+}

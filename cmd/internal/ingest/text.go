@@ -1,0 +1,226 @@
+package ingest
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"hash/maphash"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// The id of a renamed file's document changes, so only its text tells which document replaces which.
+
+const (
+	// shingleWords is how many consecutive words make a shingle, and maxShingles how many are sampled from a text.
+	shingleWords = 4
+	maxShingles  = 32
+	// similarShare tells whether a text is contained in another, perhaps edited: one in so many of its shingles is.
+	similarShare = 3
+)
+
+// storedText is what a sync remembers of the text of a stored document.
+type storedText struct {
+	hash     string   // "" until readTexts has read it
+	shingles []uint64 // an even sample
+	bytes    int64    // of the document, as a quota counts them
+}
+
+// textsOf returns the texts of a document's snippets.
+func textsOf(doc *wire.DocumentInput) []string {
+	texts := slices.Clone(doc.Content)
+	for _, s := range doc.Snippets {
+		texts = append(texts, s.Content)
+	}
+	return texts
+}
+
+// words yields the words of texts, except for the line in which the importer has added the file's name.
+func words(texts []string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, text := range texts {
+			for line := range strings.Lines(text) {
+				if strings.HasPrefix(line, "File: ") {
+					continue
+				}
+				for word := range strings.FieldsSeq(line) {
+					if !yield(word) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// textHash identifies a text, whatever its file is called.
+func textHash(texts []string) string {
+	h := sha256.New()
+	for word := range words(texts) {
+		h.Write(append([]byte(word), ' '))
+	}
+	return string(h.Sum(nil)[:16])
+}
+
+var shingleSeed = maphash.MakeSeed()
+
+// shingles yields, for each word, the hashes of the 1 to shingleWords words that end with it, the shortest first.
+func shingles(texts []string) iter.Seq[[]uint64] {
+	return func(yield func([]uint64) bool) {
+		hashes := make([]uint64, 0, shingleWords)
+		for word := range words(texts) {
+			hash := maphash.String(shingleSeed, word)
+			hashes = hashes[:min(len(hashes)+1, shingleWords)]
+			for i := len(hashes) - 1; i > 0; i-- {
+				hashes[i] = hashes[i-1]*31 + hash
+			}
+			if hashes[0] = hash; !yield(hashes) {
+				return
+			}
+		}
+	}
+}
+
+// sampleShingles returns some shingles of a text. A text with fewer than shingleWords words is one shingle.
+func sampleShingles(texts []string) (sample []uint64) {
+	var all []uint64
+	for hashes := range shingles(texts) {
+		all = append(all, hashes[len(hashes)-1])
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	all = all[min(len(all), shingleWords)-1:]
+	for i, n := 0, min(len(all), maxShingles); i < n; i++ {
+		sample = append(sample, all[i*len(all)/n])
+	}
+	return sample
+}
+
+// readTexts reads the texts of those documents whose texts aren't known yet.
+func (s *folderSync) readTexts(ctx context.Context, docs []*storedDocument) error {
+	unread := map[string]*storedDocument{}
+	for _, doc := range docs {
+		if doc.text.hash == "" {
+			unread[doc.key] = doc
+		}
+	}
+	err := s.lookUp(ctx, slices.Collect(maps.Keys(unread)), true, func(key string, doc *wire.Document) {
+		in := wire.DocumentInput{ID: doc.ID, Title: doc.Title, Metadata: doc.Metadata}
+		for _, s := range doc.Snippets {
+			in.Content = append(in.Content, s.Content)
+		}
+		unread[key].text = storedText{textHash(in.Content), sampleShingles(in.Content), quotaBytes(&in)}
+	})
+	if err != nil {
+		return fmt.Errorf("read the documents of an earlier import: %w", err)
+	}
+	return nil
+}
+
+// contentIndex finds stored documents by the hashes of their files or their texts, each document once.
+type contentIndex struct {
+	byHash   map[string][]*storedDocument
+	taken    map[*storedDocument]bool
+	hasTexts bool
+}
+
+func newContentIndex() *contentIndex {
+	return &contentIndex{byHash: map[string][]*storedDocument{}, taken: map[*storedDocument]bool{}}
+}
+
+func (x *contentIndex) add(hash string, doc *storedDocument) {
+	if hash != "" {
+		x.byHash[hash] = append(x.byHash[hash], doc)
+	}
+}
+
+func (x *contentIndex) addTexts(docs []*storedDocument) {
+	x.hasTexts = true
+	for _, doc := range docs {
+		x.add(doc.text.hash, doc)
+	}
+}
+
+// take returns the next document with a hash, or nil.
+func (x *contentIndex) take(hash string) *storedDocument {
+	for len(x.byHash[hash]) > 0 {
+		doc := x.byHash[hash][0]
+		if x.byHash[hash] = x.byHash[hash][1:]; !x.taken[doc] {
+			x.taken[doc] = true
+			return doc
+		}
+	}
+	return nil
+}
+
+// renames finds the documents that items had under a file name that is gone.
+type renames struct {
+	sync  *folderSync
+	gone  []*storedDocument
+	index *contentIndex
+}
+
+func (s *folderSync) newRenames() *renames {
+	r := &renames{sync: s, index: newContentIndex()}
+	for _, doc := range s.sorted() {
+		if s.isGone(doc) {
+			r.gone = append(r.gone, doc)
+			r.index.add(doc.Hash, doc)
+		}
+	}
+	return r
+}
+
+// former returns the document of a file that is gone whose content an item has, or nil. It reads the stored texts only
+// if the hash of the file doesn't tell.
+func (r *renames) former(ctx context.Context, item *importer.Item) (*storedDocument, error) {
+	if doc := r.index.take(item.Hash); doc != nil || len(r.gone) == 0 {
+		return doc, nil
+	}
+	if !r.index.hasTexts {
+		if err := r.sync.readTexts(ctx, r.gone); err != nil {
+			return nil, err
+		}
+		r.index.addTexts(r.gone)
+	}
+	return r.index.take(textHash(textsOf(&item.Doc))), nil
+}
+
+// similarTexts finds the stored documents that another text contains.
+type similarTexts map[uint64][]*storedDocument
+
+func newSimilarTexts(docs []*storedDocument) similarTexts {
+	byShingle := similarTexts{}
+	for _, doc := range docs {
+		for _, shingle := range doc.text.shingles {
+			byShingle[shingle] = append(byShingle[shingle], doc)
+		}
+	}
+	return byShingle
+}
+
+func (byShingle similarTexts) in(texts []string) (docs []*storedDocument) {
+	seen, found := map[uint64]bool{}, map[*storedDocument]int{}
+	for hashes := range shingles(texts) {
+		for _, shingle := range hashes {
+			if having := byShingle[shingle]; having != nil && !seen[shingle] {
+				seen[shingle] = true
+				for _, doc := range having {
+					found[doc]++
+				}
+			}
+		}
+	}
+	for doc, n := range found {
+		if similarShare*n >= len(doc.text.shingles) {
+			docs = append(docs, doc)
+		}
+	}
+	return docs
+}

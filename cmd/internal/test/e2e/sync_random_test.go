@@ -1,0 +1,227 @@
+package e2e
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+)
+
+// randomFile is a file of a randomFolder. Its marker is in its text, and in no other.
+type randomFile struct {
+	name, marker, words string
+	version             int
+	unreadable, deleted bool
+	stored, patched     bool // after an earlier sync
+	patchedVersion      int
+}
+
+func (f *randomFile) text() string { return fmt.Sprintf("%s %s v%d.", f.marker, f.words, f.version) }
+
+// randomFolder is a folder that changes at random, with a drive that is mounted below it.
+type randomFolder struct {
+	*syncedFolder
+	random             *rand.Rand
+	files              []*randomFile
+	names              int
+	unmounted, limited bool
+}
+
+func (r *randomFolder) newName() string {
+	r.names++
+	return fmt.Sprint("n", r.names)
+}
+
+func (r *randomFolder) save(f *randomFile) {
+	content := f.text()
+	if path.Ext(f.name) == ".csv" {
+		content = "text\n" + content + "\nanother row\n"
+	} else if f.unreadable {
+		content += unreadableEnd
+	}
+	r.write(f.name, content)
+}
+
+func (r *randomFolder) create(dir string) {
+	name, extension := r.newName(), []string{".md", ".txt", ".csv"}[r.random.IntN(3)]
+	if len(r.files) == 0 { // it identifies the folder by its hash, which tables and text files lack
+		extension = ".md"
+	}
+	f := &randomFile{name: path.Join(dir, name+extension), marker: "=" + name + "="}
+	for range 10 {
+		f.words += fmt.Sprintf(" w%d", r.random.IntN(1000))
+	}
+	f.words = f.words[1:]
+	r.files = append(r.files, f)
+	r.save(f)
+}
+
+func onDrive(f *randomFile) bool { return strings.HasPrefix(f.name, "mnt/") }
+
+// change makes one random change, and describes it.
+func (r *randomFolder) change() string {
+	var present []*randomFile
+	wantDrive := !r.unmounted && r.random.IntN(4) == 0
+	for _, f := range r.files[1:] { // the first stays as it is, for file systems whose inodes don't identify a folder
+		if !f.deleted && onDrive(f) == wantDrive {
+			present = append(present, f)
+		}
+	}
+	dir, action := []string{".", "a", "a/b", "c"}[r.random.IntN(4)], r.random.IntN(13)
+	if len(present) < 3 || action < 2 {
+		r.create(dir)
+		return "create " + r.files[len(r.files)-1].name
+	}
+	f := present[r.random.IntN(len(present))]
+	old, oldDir := f.name, path.Dir(f.name)
+	switch {
+	case action < 5:
+		if onDrive(f) {
+			dir = oldDir
+		}
+		f.name = path.Join(dir, r.newName()+path.Ext(old))
+		r.move(old, f.name)
+		if action == 2 {
+			return "rename " + old + " to " + f.name
+		}
+		fallthrough
+	case action < 7:
+		f.version, f.unreadable = f.version+1, r.random.IntN(4) == 0 && path.Ext(old) != ".csv"
+		r.save(f)
+		return fmt.Sprintf("edit %s as %s, unreadable: %v", old, f.name, f.unreadable)
+	case action == 7 && !onDrive(f):
+		f.deleted = true
+		r.write(old, "")
+		return "delete " + old
+	case action == 8 && oldDir != "." && oldDir != "mnt":
+		to, remove := path.Join(path.Dir(oldDir), r.newName()), !onDrive(f) && r.random.IntN(2) == 0
+		if r.move(oldDir, to); remove {
+			r.write(to, "")
+		}
+		for _, f := range r.files {
+			if rest, ok := strings.CutPrefix(f.name, oldDir+"/"); ok {
+				f.name, f.deleted = to+"/"+rest, f.deleted || remove
+			}
+		}
+		return fmt.Sprintf("rename %s to %s, and remove it: %v", oldDir, to, remove)
+	case action < 11:
+		if r.unmounted = !r.unmounted; r.unmounted {
+			r.unmount("mnt")
+		} else {
+			r.mount("mnt")
+		}
+		return fmt.Sprint("unmounted: ", r.unmounted)
+	}
+	used := r.usage()
+	quotas := []string{"", fmt.Sprint(`"documents":`, used.Documents), fmt.Sprint(`"bytes":`, used.Bytes)}
+	quota := quotas[r.random.IntN(len(quotas))]
+	r.quota("%s", quota)
+	r.limited = quota != ""
+	return "quota " + quota
+}
+
+// relocate moves the folder, and synchronises a new one at its old path.
+func (r *randomFolder) relocate() {
+	old := r.syncedFolder
+	r.syncedFolder = old.moveTo(r.newName())
+	old.write("today.md", "Fresh")
+	if r.random.IntN(2) == 0 {
+		r.sync()
+	}
+	_ = old.command(asOwner...).Run() // it may hold documents back
+}
+
+// sync checks that no file has lost its text or its added metadata, or is there twice. If the sync reports nothing
+// amiss, the collection must be equal to the folder. It returns whether that is so.
+func (r *randomFolder) sync() (complete bool) {
+	var messages strings.Builder
+	command := r.command(asOwner...)
+	command.Stderr = &messages
+	out, err := command.Output()
+	if complete = err == nil; !json.Valid(out) {
+		r.t.Fatalf("%v\n%s", err, &messages)
+	}
+	r.t.Logf("sync: %s", &messages)
+	docs := r.documents()
+	for _, f := range r.files {
+		var ids []string
+		var text, metadata string
+		for _, doc := range docs {
+			if one := textOfDocuments(doc); strings.Contains(one, f.marker) {
+				ids, text, metadata = append(ids, doc.ID), one, string(doc.Metadata)
+			}
+		}
+		switch current := strings.Contains(text, f.text()) && strings.HasPrefix(ids[0], f.name); {
+		case len(ids) > 1:
+			r.t.Fatalf("%s is there twice: %v", f.name, ids)
+		case f.deleted && len(ids) > 0 && !r.limited:
+			r.t.Fatalf("%s is deleted, and %s stays", f.name, ids[0])
+		case f.deleted:
+		case f.stored && len(ids) == 0:
+			r.t.Fatalf("the text of %s is lost", f.name)
+		case !current && (complete || !r.limited && !f.unreadable && !(r.unmounted && onDrive(f))):
+			r.t.Fatalf("%s is stored as %v: %q", f.name, ids, text)
+		case f.patched && f.patchedVersion == f.version && !strings.Contains(metadata, `"tag"`):
+			r.t.Fatalf("%s has lost its added metadata", f.name)
+		case current && !f.patched && !r.limited && r.random.IntN(4) == 0:
+			r.patch(ids[0], `{"tag":1}`)
+			f.patched, f.patchedVersion = true, f.version
+		}
+		f.stored = len(ids) > 0
+	}
+	return complete
+}
+
+func TestSyncOfRandomChanges(t *testing.T) {
+	first, err := strconv.ParseUint(cmp.Or(os.Getenv("SYNC_SEED"), "0"), 10, 64)
+	if err != nil {
+		t.Fatal("SYNC_SEED: ", err)
+	}
+	base, stop := nodetest.StartIn(t, t.TempDir())
+	defer stop()
+	seeds := uint64(3)
+	if testing.Short() {
+		seeds = 1
+	}
+	for seed := first; seed < first+seeds; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			folder := &syncedFolder{t, base, fmt.Sprint("c", seed), filepath.Join(t.TempDir(), "notes")}
+			r := &randomFolder{syncedFolder: folder, random: rand.New(rand.NewPCG(seed, 0))}
+			for _, dir := range append([]string{".", ".", "a", "a/b", "c"}, slices.Repeat([]string{"mnt/d"}, 24)...) {
+				r.create(dir)
+			}
+			for range 25 {
+				if r.sync() && r.random.IntN(3) == 0 {
+					t.Log("move the folder")
+					r.relocate()
+					continue
+				}
+				for range 1 + r.random.IntN(4) {
+					t.Log(r.change())
+				}
+			}
+			// Once nothing is in the way, one sync mends everything.
+			if r.quota(""); r.unmounted {
+				r.mount("mnt")
+			}
+			r.unmounted, r.limited = false, false
+			for _, f := range r.files {
+				if f.unreadable = false; !f.deleted {
+					r.save(f)
+				}
+			}
+			if !r.sync() {
+				t.Error("the last sync has failed")
+			}
+		})
+	}
+}

@@ -1,0 +1,322 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// notes writes n files, whose names have the number at %d.
+func (f *syncedFolder) notes(name string, n int) {
+	for i := range n {
+		f.write(fmt.Sprintf(name, i), fmt.Sprintf("Note number %d.", i))
+	}
+}
+
+// move renames a file or subfolder. The names may lead out of the folder.
+func (f *syncedFolder) move(from, to string) {
+	f.t.Helper()
+	to = filepath.Join(f.dir, to)
+	_ = os.MkdirAll(filepath.Dir(to), 0o700) // Rename reports a failure
+	if err := os.Rename(filepath.Join(f.dir, from), to); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// moveTo moves the folder itself, and returns it at its new place.
+func (f *syncedFolder) moveTo(name string) *syncedFolder {
+	f.move(".", "../"+name)
+	return &syncedFolder{f.t, f.base, f.collection, filepath.Join(f.dir, "..", name)}
+}
+
+// unmount leaves an empty subfolder. The files are in ../drive.
+func (f *syncedFolder) unmount(dir string) {
+	f.move(dir, "../drive")
+	f.write(dir+"/x", "x", dir+"/x", "")
+}
+
+func (f *syncedFolder) mount(dir string) {
+	f.write(dir, "")
+	f.move("../drive", dir)
+}
+
+func (f *syncedFolder) documents() (all []wire.Document) {
+	for cursor, more := "", true; more; more = cursor != "" {
+		query := "/docs?with_snippets=true&limit=1000"
+		if cursor != "" {
+			query += "&cursor=" + url.QueryEscape(cursor)
+		}
+		page := decode[wire.DocumentList](f.t, nodetest.Request(f.t, "GET", f.url()+query, ""))
+		all, cursor = append(all, page.Items...), page.NextCursor
+	}
+	return all
+}
+
+func textOfDocuments(docs ...wire.Document) string {
+	var text strings.Builder
+	for _, doc := range docs {
+		for _, s := range doc.Snippets {
+			text.WriteString(s.Content + "\n")
+		}
+	}
+	return text.String()
+}
+
+// has checks how often the collection has a text.
+func (f *syncedFolder) has(text string, want int) {
+	f.t.Helper()
+	if got := strings.Count(textOfDocuments(f.documents()...), text); got != want {
+		f.t.Fatalf("the collection has %q %d times, want %d", text, got, want)
+	}
+}
+
+func (f *syncedFolder) quota(format string, args ...any) {
+	nodetest.Request(f.t, "PUT", f.url(), `{"quota":{`+fmt.Sprintf(format, args...)+`}}`)
+}
+
+func (f *syncedFolder) usage() wire.Usage {
+	return decode[wire.UsageList](f.t, nodetest.Request(f.t, "GET", f.url()+"/usage", "")).Items[0]
+}
+
+func (f *syncedFolder) patch(id, metadata string) {
+	nodetest.Request(f.t, "PATCH", f.url()+"/docs/"+url.PathEscape(id), `{"metadata":`+metadata+`}`)
+}
+
+// wantField checks the values of a metadata field, given as "id=value", sorted by id.
+func (f *syncedFolder) wantField(name, want string) {
+	f.t.Helper()
+	var got []string
+	for _, doc := range f.documents() {
+		if value := decode[map[string]json.RawMessage](f.t, doc.Metadata)[name]; value != nil {
+			got = append(got, doc.ID+"="+string(value))
+		}
+	}
+	if strings.Join(got, " ") != want {
+		f.t.Fatalf("%s is %v, want %s", name, got, want)
+	}
+}
+
+// asReleased removes what f7ad437 didn't write into the origins.
+func (f *syncedFolder) asReleased() {
+	nodetest.Request(f.t, "PATCH", f.url()+"/docs?filter="+url.QueryEscape(`{"_import.source":{"$exists":true}}`),
+		`{"metadata":{"_import":{"inode":null,"fields":null}}}`)
+}
+
+var asOwner = []string{"--sync", "--owner", "user/u1"}
+
+// unreadableEnd makes a file no text.
+const unreadableEnd = "\x00\x01"
+
+func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
+	base, stop := nodetest.StartIn(t, t.TempDir())
+	defer stop()
+	count := 0
+	run := func(name string, test func(f *syncedFolder)) {
+		t.Run(name, func(t *testing.T) {
+			count++
+			test(&syncedFolder{t, base, fmt.Sprint("c", count), filepath.Join(t.TempDir(), "notes")})
+		})
+	}
+
+	for _, released := range []bool{false, true} {
+		begin := func(f *syncedFolder) {
+			f.notes("drafts/%d.md", 30)
+			if f.run("30 0 0 0", "--sync"); released {
+				f.asReleased()
+			}
+		}
+		run(fmt.Sprint("a move is remembered ", released), func(f *syncedFolder) {
+			begin(f)
+			archive := f.moveTo("archive")
+			archive.run("0 30 0 0", "--sync")
+			f.write("today.md", "Fresh")
+			f.run("1 0 0 0", "--sync", "--force")
+			archive.move("drafts", "done")
+			archive.run("30 0 30 0", "--sync")
+			f.has("Note number", 30)
+			f.has("Fresh", 1)
+		})
+		run(fmt.Sprint("another folder takes the path first ", released), func(f *syncedFolder) {
+			begin(f)
+			archive := f.moveTo("archive")
+			f.write("today.md", "Fresh")
+			wantText(f.t, f.run("1 0 0 0", "--sync"), "another folder now", "30 documents are held back; --force")
+			f.run("0 1 0 0", "--sync")
+			archive.run("0 30 0 0", "--sync")
+			f.run("0 1 0 0", "--sync", "--force")
+			f.has("Note number", 30)
+		})
+		run(fmt.Sprint("all files are renamed ", released), func(f *syncedFolder) {
+			begin(f)
+			f.write("drafts", "")
+			f.notes("drafts/n%d.txt", 30)
+			f.run("30 0 30 0", "--sync")
+		})
+	}
+
+	run("a copy is a folder of its own", func(f *syncedFolder) {
+		other := &syncedFolder{f.t, f.base, f.collection, f.t.TempDir()}
+		for _, folder := range []*syncedFolder{f, other} {
+			folder.notes("%d.md", 3)
+		}
+		f.run("3 0 0 0", "--sync")
+		other.run("3 0 0 0", "--sync")
+		f.run("0 3 0 0", "--sync")
+	})
+
+	run("a folder takes the path of another imported one", func(f *syncedFolder) {
+		other := &syncedFolder{f.t, f.base, f.collection, filepath.Join(f.dir, "../other")}
+		f.notes("%d.md", 30)
+		other.write("o.md", "O")
+		f.run("30 0 0 0", "--sync")
+		other.run("1 0 0 0", "--sync")
+		f.moveTo("archive")
+		other.moveTo("notes").run("0 1 0 0", "--sync")
+	})
+
+	run("a folder moves at the quota, and then lacks a drive", func(f *syncedFolder) {
+		f.write("a.md", "A")
+		f.notes("mnt/%d.md", 30)
+		f.run("31 0 0 0", asOwner...)
+		f.quota(`"bytes":%d`, f.usage().Bytes)
+		f = f.moveTo("a-longer-path")
+		f.write("mnt/0.md", "0")
+		wantText(f.t, f.run("1 30 0 0", asOwner...), "new path is not recorded")
+		if strings.Contains(string(f.documents()[0].Metadata), `"inode":""`) {
+			f.t.Skip("this file system's inodes don't identify a folder, and too few files are left to do so")
+		}
+		f.unmount("mnt")
+		f.run("0 1 0 0", asOwner...)
+	})
+
+	run("a drive below the folder", func(f *syncedFolder) {
+		f.write("a.md", "A", "b.md", "B")
+		f.notes("mnt/d/%d.md", 40)
+		f.run("42 0 0 0", "--sync")
+		f.unmount("mnt")
+		f.write("b.md", "")
+		wantText(f.t, f.run("0 1 1 0", "--sync"), "mnt is empty", "--force")
+		f.write("mnt/other.md", "Another drive")
+		f.run("1 1 0 0", "--sync")
+		f.run("0 2 0 0", "--sync")
+		f.mount("mnt")
+		f.write("mnt/d/0.md", "")
+		f.run("0 40 2 0", "--sync")
+		f.unmount("mnt")
+		f.run("0 1 39 0", "--sync", "--force")
+		f.mount("mnt")
+		f.run("39 1 0 0", "--sync")
+		f.write("mnt", "")
+		f.run("0 1 39 0", "--sync")
+	})
+
+	run("files that exist but aren't read", func(f *syncedFolder) {
+		f.write("a.md", "A", "ignored.md", "I", "linked/l.md", "L", "empty.json", `{"text":"E"}`, "c.yaml", "c: 1")
+		f.run("5 0 0 0", "--sync", "--config-files")
+		f.write(".gitignore", "ignored.md", "empty.json", "[]")
+		f.move("linked", "../linked")
+		if err := os.Symlink("../linked", filepath.Join(f.dir, "linked")); err != nil {
+			f.t.Fatal(err)
+		}
+		f.run("0 1 1 0", "--sync")
+		f.run("0 1 3 0", "--sync", "--force")
+	})
+
+	run("a file is renamed and can't be read", func(f *syncedFolder) {
+		const text = "The gate opens at six in the morning, except on Sundays."
+		f.write("a.md", text, "b.md", "Unrelated", "c.md", "C")
+		f.run("3 0 0 0", "--sync")
+		f.write("a.md", "", "b.md", "", "gate.md", text+unreadableEnd)
+		f.run("0 1 1 1", "--sync")
+		f.has(text, 1)
+		f.write("gate.md", text)
+		f.run("1 1 1 0", "--sync")
+	})
+
+	run("renames at the quota", func(f *syncedFolder) {
+		const text = "Plums are ripe in late summer, and keep for a week."
+		f.write("pears.md", "Pears", "plums.md", text, "t.csv", "text\n"+strings.Repeat("row\n", 1200))
+		f.run("1202 0 0 0", asOwner...)
+		f.quota(`"documents":1202`)
+		f.move("pears.md", "p.md")
+		f.move("t.csv", "u.csv") // more than a batch
+		f.write("plums.md", "", "fruit.md", text+" Edited.", "a-new.md", "No room")
+		wantText(f.t, f.run("1202 0 1202 1", asOwner...), "a-new.md")
+		f.write("a-new.md", "", "u.csv", "text\nrow\n", "v.md", "Room")
+		f.run("1 3 1199 0", asOwner...)
+
+		f.quota(`"bytes":%d`, f.usage().Bytes)
+		f.write("fruit.md", "", "a-longer-name.md", text+" Edited, and longer.")
+		wantText(f.t, f.run("0 3 0 1", asOwner...), "stay until the files that replace them are stored")
+		f.has(text, 1)
+	})
+
+	run("added metadata stays", func(f *syncedFolder) {
+		f.write("a.md", "---\nold: 1\nboth: 1\n---\nA", "n.txt", "Words", "t.csv", "text\none\ntwo\nthree\n")
+		f.run("5 0 0 0", "--sync")
+		f.patch("a.md", `{"tag":1,"both":2}`)
+		f.patch("n.txt", `{"tag":2}`)
+		f.patch("t.csv:1", `{"tag":3}`)
+		f.patch("t.csv:3", `{"tag":4}`)
+		f.write("a.md", "---\nboth: 3\n---\nEdited", "t.csv", "text\nzero\none\ntwo\nthree\n")
+		f.move("n.txt", "renamed.txt")
+		f.run("6 0 1 0", "--sync")
+		f.wantField("tag", "a.md=1 renamed.txt=2 t.csv:2=3 t.csv:4=4")
+		f.wantField("old", "")
+		f.wantField("both", "a.md=3")
+		f.asReleased()
+		f.write("a.md", "Again", "t.csv", "text\nzero\nONE\nthree\n")
+		f.run("3 2 1 0", "--sync")
+		f.wantField("tag", "a.md=1 renamed.txt=2 t.csv:2=3 t.csv:3=4")
+	})
+}
+
+// longText returns a text that --target 20 splits into so many snippets. version has the word for each 10,000 of them.
+func longText(snippets int, version ...string) string {
+	var text strings.Builder
+	for i := range snippets {
+		fmt.Fprintf(&text, "%s paragraph %05d\n\n", version[i/10_000], i)
+	}
+	return text.String()
+}
+
+func TestImportOfATextThatIsContinued(t *testing.T) {
+	skipIfShort(t)
+	base, stop := nodetest.StartIn(t, t.TempDir())
+	defer stop()
+	f := &syncedFolder{t, base, "long", t.TempDir()}
+	nodetest.Request(t, "PUT", f.url(), `{"analyzer":"none"}`)
+	plain := []string{"--owner", "user/u1", "--target", "20"}
+	sync := append([]string{"--sync"}, plain...)
+	f.write("big.txt", longText(20_100, "aa", "aaaa", "aa"))
+	f.run("3 0 0 0", sync...)
+	f.quota(`"bytes":%d`, f.usage().Bytes)
+
+	// A longer version that doesn't fit replaces nothing, although its beginning is unchanged.
+	f.write("big.txt", longText(30_000, "aa", "cc", "cc"))
+	f.run("0 1 0 2", sync...)
+	f.has("aa paragraph", 20_100)
+
+	// A version with fewer parts that doesn't fit deletes nothing.
+	f.write("big.txt", strings.Repeat(strings.Repeat("b", 38)+"\n\n", 12_000))
+	f.run("1 0 0 1", sync...)
+	f.has("aa paragraph 20099", 1)
+
+	// This one fits only after the last part is deleted, and mends the mixture.
+	f.write("big.txt", longText(20_000, "d", "ddddd"))
+	f.run("2 0 1 0", sync...)
+	f.has("d paragraph", 20_000)
+	f.has("paragraph", 20_000)
+
+	f.write("big.txt", "Big no more")
+	f.dir = filepath.Join(f.dir, "big.txt")
+	wantText(t, f.run("1 0 1 0", plain...), "continued a text that is shorter now")
+	f.want("big.txt=Big no more")
+}
