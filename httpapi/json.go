@@ -63,6 +63,9 @@ func appendSearchResult(b []byte, r *wire.SearchResult) []byte {
 		}
 		b[len(b)-1] = ']'
 	}
+	if r.Understood != nil {
+		b, _ = jsonbody.Append(append(b, `,"understood":`...), r.Understood) // names and times always encode
+	}
 	if r.Warning != "" { // it may quote an embedder, and so be invalid UTF-8
 		b = jsonbody.AppendText(append(b, `,"warning":`...), strings.ToValidUTF8(r.Warning, "\ufffd"))
 	}

@@ -60,6 +60,7 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 	for _, c := range r.Corrections {
 		out.Corrections = append(out.Corrections, wire.Correction{From: c.From, To: c.To})
 	}
+	out.Understood = renderUnderstood(r.Understood)
 	out.MissingShards = r.MissingShards
 	for i := range r.Hits {
 		h := &r.Hits[i]
@@ -82,6 +83,19 @@ func renderSearch(r *snippet.SearchResult, took time.Duration, form vectorForm) 
 			out.Hits[i].Relevance = *h.Relevance
 		}
 		out.Hits[i].Vector, out.Hits[i].VectorBase64 = renderVector(h.Vector, form)
+	}
+	return out
+}
+
+func renderUnderstood(u snippet.Understood) *wire.Understood {
+	if len(u.Speakers) == 0 && !u.Around.Bounded() {
+		return nil
+	}
+	out := &wire.Understood{Speakers: u.Speakers}
+	if p := u.Around; p.Since != nil && p.Before != nil {
+		out.Around = &wire.Period{
+			From: &wire.Time{Time: time.UnixMilli(*p.Since).UTC()}, To: &wire.Time{Time: time.UnixMilli(*p.Before).UTC()},
+		}
 	}
 	return out
 }

@@ -194,6 +194,26 @@ func (s *searchView) NewestAt(
 	return newestMs, found, err
 }
 
+// Created implements search.CreatedView.
+func (s *searchView) Created(
+	ctx context.Context, coll uint32, owner snippet.Owner,
+) (firstMs, lastMs int64, ok bool, err error) {
+	prefix := appendListingPrefix(nil, coll, listCreated)
+	if !owner.IsZero() {
+		prefix = snippet.AppendOwner(appendListingPrefix(nil, coll, listOwnerCreated), owner)
+	}
+	for key := range s.rows(ctx, cfListing, prefix, prefixEnd(prefix), scanKeysOnly, &err) {
+		firstMs, ok = parseTime(key[len(prefix):]), true
+		break
+	}
+	if ok {
+		for key := range s.rows(ctx, cfListing, prefix, prefixEnd(prefix), scanReverse, &err) {
+			return firstMs, parseTime(key[len(prefix):]), true, nil
+		}
+	}
+	return 0, 0, false, err
+}
+
 func (s *searchView) HasExpired(ctx context.Context, coll uint32, nowMs int64) (bool, error) {
 	gone, err := s.expired(ctx, coll, nowMs, 1)
 	return len(gone) > 0, err

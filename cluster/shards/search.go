@@ -63,6 +63,13 @@ func (s *Shards) distributedSearch(
 				continue
 			}
 		}
+		if q.Understand && errors.Is(err, contract.ErrOldRelease) {
+			if q.OnlyUnderstand {
+				return &snippet.SearchResult{}, index, term, nil
+			}
+			q = withoutUnderstanding(q)
+			continue
+		}
 		if errors.Is(err, errMoved) {
 			if err = s.awaitNewerCatalog(ctx); err == nil {
 				continue

@@ -205,7 +205,7 @@ func walkFields(t *testing.T, v reflect.Value, path string, visit func(path stri
 	case kind == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 		walkFields(t, v.Index(0), path, visit)
-	case kind == reflect.Map:
+	case kind == reflect.Map && !strings.HasSuffix(path, ".Clues.Turns"): // that one is nil in most searches
 		v.Set(reflect.MakeMap(v.Type())) // decoders never return a nil map
 		visit(path, v)
 	default:

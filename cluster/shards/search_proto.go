@@ -78,7 +78,8 @@ func decodeSearchResponse(body []byte) (*searchResponse, error) {
 	if m.GetUnsupported() != "" {
 		return nil, &unsupportedError{m.GetUnsupported()}
 	}
-	if c := m.GetCandidates(); !columnsMatch(c.GetNear()) || !columnsMatch(c.GetMatch()) {
+	if c := m.GetCandidates(); !columnsMatch(c.GetNear()) || !columnsMatch(c.GetMatch()) ||
+		!columnsMatch(c.GetWhole()) {
 		return nil, errors.New("shards: decode a search response: the columns of its candidates differ in length")
 	}
 	return responseFromProto(m), nil
@@ -193,6 +194,11 @@ func searchToProto(q *snippet.Search) *searchpb.Search {
 		Exact:           q.Exact,
 		WithEmbeddings:  q.WithEmbeddings,
 		Highlight:       q.Highlight,
+
+		Understand:         q.Understand,
+		OnlyUnderstand:     q.OnlyUnderstand,
+		VectorWithoutNames: q.VectorWithoutNames,
+		WholeVector:        q.WholeVector,
 	}
 }
 
@@ -237,6 +243,11 @@ func searchFromProto(m *searchpb.Search) (snippet.Search, error) {
 		Exact:          m.Exact,
 		WithEmbeddings: m.WithEmbeddings,
 		Highlight:      m.Highlight,
+
+		Understand:         m.Understand,
+		OnlyUnderstand:     m.OnlyUnderstand,
+		VectorWithoutNames: m.VectorWithoutNames,
+		WholeVector:        m.WholeVector,
 	}, nil
 }
 
@@ -248,6 +259,7 @@ func countsToProto(c *rank.Counts) *searchpb.Counts {
 		Snippets: c.Snippets, Embedded: c.Embedded, NewestMs: c.NewestMs,
 		Unknown: convert(c.Unknown, unknownWordToProto),
 	}
+	addClues(m, c.Clues)
 	if t := c.Text; t != nil {
 		m.Text = &searchpb.TextCounts{Snippets: t.Snippets, Tokens: t.Tokens}
 		m.Text.Terms = make([]*searchpb.Term, 0, len(t.DocFreq))
@@ -266,6 +278,7 @@ func countsFromProto(m *searchpb.Counts) *rank.Counts {
 		Snippets: m.Snippets, Embedded: m.Embedded, NewestMs: m.NewestMs,
 		Unknown: convert(m.Unknown, unknownWordFromProto),
 	}
+	c.Clues = cluesFromProto(m)
 	if t := m.Text; t != nil {
 		c.Text = &text.Counts{Snippets: t.Snippets, Tokens: t.Tokens, DocFreq: make(map[string]int, len(t.Terms))}
 		for _, term := range t.Terms {
@@ -288,6 +301,7 @@ func responseToProto(r *searchResponse) *searchpb.Response {
 		Error:      errorToProto(r.Error),
 	}
 	m.Corrections = convert(r.Result.Corrections, correctionToProto)
+	m.Understood = understoodToProto(r.Result.Understood)
 	if p := r.Position; p != nil {
 		m.Position = &searchpb.ReadPosition{
 			Index: p.Index, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving, Txns: p.Txns,
@@ -311,6 +325,7 @@ func responseFromProto(m *searchpb.Response) *searchResponse {
 		Error:      errorFromProto(m.Error),
 	}
 	r.Result.Corrections = convert(m.Corrections, correctionFromProto)
+	r.Result.Understood = understoodFromProto(m.Understood)
 	if p := m.Position; p != nil {
 		r.Position = &readPosition{
 			Index: p.Index, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving, Txns: p.Txns,
@@ -326,6 +341,7 @@ func candidatesToProto(c *rank.Candidates) *searchpb.Candidates {
 	return &searchpb.Candidates{
 		Near:     candidateListToProto(c.Near),
 		Match:    candidateListToProto(c.Match),
+		Whole:    candidateListToProto(c.Whole),
 		Snippets: c.Snippets,
 		Embedded: c.Embedded,
 		Highest:  c.Highest,
@@ -343,6 +359,7 @@ func candidatesFromProto(m *searchpb.Candidates) *rank.Candidates {
 	return &rank.Candidates{
 		Near:     candidateListFromProto(m.Near),
 		Match:    candidateListFromProto(m.Match),
+		Whole:    candidateListFromProto(m.Whole),
 		Snippets: m.Snippets,
 		Embedded: m.Embedded,
 		Highest:  m.Highest,
@@ -381,6 +398,12 @@ func candidateListToProto(list []rank.Candidate) *searchpb.CandidateList {
 	for i := range list {
 		c := &list[i]
 		m.Numbers[i], m.Ids[i], m.Indexes[i], m.Scores[i] = c.Number, c.ID, int64(c.Index), c.Score
+		if c.Traits != 0 {
+			if m.Traits == nil {
+				m.Traits = make([]byte, n)
+			}
+			m.Traits[i] = byte(c.Traits)
+		}
 		if c.Text != nil {
 			m.Present[i] |= hasTextScore
 			m.TextScores = append(m.TextScores, *c.Text)
@@ -425,6 +448,7 @@ func columnsMatch(m *searchpb.CandidateList) bool {
 	}
 	n := len(m.GetPresent())
 	return m == nil || len(m.Numbers) == n && len(m.Ids) == n && len(m.Indexes) == n && len(m.Scores) == n &&
+		(len(m.Traits) == 0 || len(m.Traits) == n) &&
 		len(m.TextScores) == count(hasTextScore) && len(m.Similarities) == count(hasSimilarity) &&
 		len(m.Vectors) == count(hasVector) && len(m.Hits) == count(hasHit) &&
 		len(m.Relevances) == count(hasRelevance) && len(m.CreatedMs) == count(hasCreated) &&
@@ -442,6 +466,9 @@ func candidateListFromProto(m *searchpb.CandidateList) []rank.Candidate {
 	for i, present := range m.Present {
 		c := &list[i]
 		c.Number, c.ID, c.Index, c.Score = m.Numbers[i], m.Ids[i], int(m.Indexes[i]), m.Scores[i]
+		if len(m.Traits) > 0 {
+			c.Traits = rank.Traits(m.Traits[i])
+		}
 		if present&hasTextScore != 0 {
 			c.Text, textScores = &textScores[0], textScores[1:]
 		}

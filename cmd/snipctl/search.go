@@ -123,6 +123,7 @@ every search. Below 0.5 a hit is weak: it may be unrelated, or the answer in oth
 type rankingFlags struct {
 	alpha         float64
 	rerank, typos bool
+	understand    bool
 	around        string
 }
 
@@ -131,6 +132,8 @@ func (r *rankingFlags) add(f *pflag.FlagSet, in *wire.SearchInput) {
 	f.Float64Var(&r.alpha, "alpha", 0, "weight of the vector in a hybrid search, from 0 to 1 (default: the collection's)")
 	f.BoolVar(&r.rerank, "rerank", false, "rerank the best hits; --rerank=false for never (default: the collection's)")
 	f.BoolVar(&r.typos, "typos", true, "correct words that the texts don't have; --typos=false for never")
+	f.BoolVar(&r.understand, "understand", true,
+		"prefer the speaker and the period that the text names; --understand=false for never")
 	f.StringVar(&in.Recency, "recency", "", "prefer new documents, with a half-life such as 30d")
 	f.StringVar(&r.around, "around", "",
 		"prefer documents created in this period, such as 2026-03, 2026-03-14 or 2026-03-01..2026-03-15")
@@ -146,6 +149,9 @@ func (r *rankingFlags) apply(f *pflag.FlagSet, in *wire.SearchInput) error {
 	}
 	if f.Changed("typos") {
 		in.Typos = &r.typos
+	}
+	if f.Changed("understand") {
+		in.Understand = &r.understand
 	}
 	if r.around == "" {
 		return nil
@@ -293,6 +299,9 @@ func (a *app) hitTable(found *wire.SearchResult, withOwners bool) error {
 	}
 	for _, c := range found.Corrections {
 		fmt.Fprintf(a.stderr, "searched for %q instead of %q; --typos=false searches as typed\n", c.To, c.From)
+	}
+	if found.Understood != nil {
+		fmt.Fprintf(a.stderr, "understood %s; --understand=false searches without\n", found.Understood)
 	}
 	if found.Warning != "" {
 		fmt.Fprintln(a.stderr, "warning:", found.Warning)

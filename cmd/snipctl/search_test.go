@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -23,7 +24,10 @@ func searchable(t *testing.T, hits ...wire.Hit) (url string, request *string) {
 		body, _ := io.ReadAll(r.Body)
 		*request = r.Method + " " + r.URL.String() + " " + string(body)
 		return wire.SearchResult{Hits: hits, Exact: true, Unembedded: 3, Warning: "the model is away",
-			Corrections: []wire.Correction{{From: "teh", To: "the"}}}
+			Corrections: []wire.Correction{{From: "teh", To: "the"}}, Understood: &wire.Understood{
+				Speakers: []string{"Ana"},
+				Around:   &wire.Period{From: &wire.Time{Time: time.Unix(0, 0)}, To: &wire.Time{Time: time.Unix(2*86400, 0)}},
+			}}
 	})
 	return url, request
 }
@@ -49,6 +53,7 @@ func TestSearchRequests(t *testing.T) {
 			`{"text":"x","limit":10,"alpha":0,"min_relevance":0.4,"recency":"30d",` +
 				`"around":{"from":"2026-02-01T00:00:00.000Z","to":"2026-03-01T00:00:00.000Z"},"highlight":true}`},
 		{strings.Fields("x --typos=false --rerank=false"), `{"text":"x","typos":false,"limit":10,"rerank":false,"highlight":true}`},
+		{strings.Fields("x --understand=false"), `{"text":"x","understand":false,"limit":10,"highlight":true}`},
 		{[]string{"x", "--vector-file", raw, "--mode", "hybrid", "--min-similarity", "0"},
 			`{"text":"x","mode":"hybrid","limit":10,"min_similarity":0,"highlight":true,` + vector + `}`},
 		{[]string{"x", "--owner", "agent/a,1", "--owner", "user/u/2", "--filter", `{"lang":"en"}`, "--limit", "5",
@@ -64,6 +69,7 @@ func TestSearchRequests(t *testing.T) {
 	got := snipctl(t, url, "[3]", "search", "notes", "--vector-file", "-", "--consistency", "local")
 	if got.code != exitOK || !strings.Contains(*body, `"AABAQA=="`) ||
 		!strings.Contains(got.errOut, "no hits\nsearched for \"the\" instead of \"teh\"; --typos=false searches as typed\n"+
+			"understood the speaker \"Ana\" and the period 1970-01-01..1970-01-02; --understand=false searches without\n"+
 			"warning: the model is away\n3 snippets have no vector") {
 		t.Errorf("got %+v, sent %s", got, *body)
 	}

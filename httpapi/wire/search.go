@@ -1,6 +1,11 @@
 package wire
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+)
 
 // SearchInput is the body of POST /v1/collections/{c}/search.
 type SearchInput struct {
@@ -15,6 +20,10 @@ type SearchInput struct {
 	// are never corrected. A name isn't corrected to another name, and corrections come from the documents that the
 	// filter keeps.
 	Typos *bool `json:"typos,omitempty"`
+	// Understand is true by default: if the text names one speaker of the searched conversations, that speaker's turns
+	// come first, and a date in the text acts as around. The embedder gets the text without the speakers' names. It has
+	// no effect in the mode vector.
+	Understand *bool `json:"understand,omitempty"`
 	// Mode is text, vector or hybrid. Absent: it follows from the request.
 	Mode string `json:"mode,omitempty"`
 	// Owners limits the search to their snippets. Absent: all snippets.
@@ -86,12 +95,36 @@ type SearchResult struct {
 	TookMS     float64 `json:"took_ms"`
 	// Corrections are the words of the text that were taken for typos, in order.
 	Corrections []Correction `json:"corrections,omitempty"`
+	// Understood is absent if the text names no speaker and no period.
+	Understood *Understood `json:"understood,omitempty"`
 	// Warning says why only the text was searched although the collection has an embedder, why the hits were not
 	// reranked, that the model can't read some texts, that no document has a field of the filter, or that the text index
 	// is being rebuilt after an upgrade.
 	Warning string `json:"warning,omitempty"`
 	// MissingShards are the shards that were not searched because they are down. Only a search with Partial has any.
 	MissingShards []string `json:"missing_shards,omitempty"`
+}
+
+// Understood is what a search has found in its text.
+type Understood struct {
+	// Speakers are those that the text names, as it writes them, and "I" if it is in the first person too. If there is
+	// exactly one, that speaker's turns were preferred.
+	Speakers []string `json:"speakers,omitempty"`
+	// Around is the period of the text's dates, which was preferred.
+	Around *Period `json:"around,omitempty"`
+}
+
+// String describes it for people: `the speaker "Ana" and the period 2026-05-01..2026-05-31`.
+func (u *Understood) String() string {
+	var parts []string
+	for _, name := range u.Speakers {
+		parts = append(parts, fmt.Sprintf("the speaker %q", name))
+	}
+	if p := u.Around; p != nil && p.From != nil && p.To != nil {
+		first, last := p.From.UTC(), p.To.UTC().Add(-time.Millisecond)
+		parts = append(parts, "the period "+first.Format(time.DateOnly)+".."+last.Format(time.DateOnly))
+	}
+	return strings.Join(parts, " and ")
 }
 
 // Correction is a word of a query that was replaced.

@@ -12,6 +12,10 @@ const (
 	// small to matter, and each of these hits costs a read.
 	contextSources = 20
 	contextTargets = 100
+	// If the query names a speaker, that speaker's turns gain replyWeight of the turn before them, which often has the
+	// words of the question. Only about half of the hits are that speaker's, so speakerTargets gain.
+	replyWeight    = 2 * contextWeight
+	speakerTargets = 2 * contextTargets
 )
 
 // Place is where a snippet is.
@@ -24,6 +28,9 @@ type Place struct {
 // the hits again.
 func (r *Ranking) addContext(hits []Scored) error {
 	sources, targets := above(hits, contextSources), above(hits, contextTargets)
+	if r.Understanding.speaker != "" {
+		targets = above(hits, speakerTargets)
+	}
 	places, err := r.Places(hits[:targets], sources)
 	if err != nil || len(places) == 0 {
 		return err
@@ -33,14 +40,26 @@ func (r *Ranking) addContext(hits []Scored) error {
 		if place.Document == "" {
 			continue
 		}
-		sum := 0.0
+		sum, before := 0.0, 0.0
 		for k, source := range places[:sources] {
 			apart := source.Index - place.Index
 			if k != i && -contextReach <= apart && apart <= contextReach && source.Document == place.Document {
 				sum += given[k].Score
+				if apart == -1 {
+					before = given[k].Score
+				}
 			}
 		}
 		hits[i].Score += float64(contextWeight * sum)
+		if before > 0 && r.Understanding.speaker != "" {
+			traits, err := r.Traits(hits[i])
+			if err != nil {
+				return err
+			}
+			if traits&BySpeaker != 0 {
+				hits[i].Score += float64((replyWeight - contextWeight) * before)
+			}
+		}
 	}
 	scaleToOne(hits)
 	slices.SortFunc(hits[:targets], compare) // the others were behind these already

@@ -45,12 +45,16 @@ type Counts struct {
 	// NewestMs is when the newest document of the searched owners was written. It is set only for a search with
 	// RecencyMs, and only if there is such a document.
 	NewestMs *int64
+	// Clues are those of a search with Understand, in the first call of Shard.Count and in the sums.
+	Clues Clues
 }
 
 // Candidates are the best hits of one shard.
 type Candidates struct {
 	// Match are the best for the text, and Near the best for the vector, each in descending order of score.
 	Match, Near []Candidate
+	// Whole is Near for the search's WholeVector, if it has two vectors. A list within a period has none.
+	Whole []Candidate
 	// Snippets and Embedded are as in Counts.
 	Snippets, Embedded int64
 	// Highest is as in Facts.
@@ -81,6 +85,8 @@ type Candidate struct {
 	CreatedMs int64
 	// WrittenMs is set only for a search with RecencyMs (writtenSource). The last release doesn't send it.
 	WrittenMs int64
+	// Traits are set only if the search's Understanding ranks.
+	Traits Traits
 	// Hit is the hit in full. If it is nil, Shard.Fetch returns it.
 	Hit *snippet.Hit
 }
@@ -122,13 +128,18 @@ func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, erro
 			return nil, err
 		}
 	}
-	ranking := Ranking{Source: c, Search: c.q, Metric: metric}
+	var u Understanding
+	if u, c.q = Understand(c.q, c.totals.Clues, c.totals.Snippets); c.q.OnlyUnderstand {
+		return &snippet.SearchResult{Understood: u.Understood}, nil
+	}
+	ranking := Ranking{Source: c, Search: c.q, Metric: metric, Understanding: u, Traits: c.traits,
+		NearWhole: c.nearWhole}
 	end := c.q.Offset + c.q.Limit
 	hits, err := ranking.Best(end)
 	if err != nil {
 		return nil, err
 	}
-	result := &snippet.SearchResult{Exact: !c.missed, Corrections: c.corrections}
+	result := &snippet.SearchResult{Exact: !c.missed, Corrections: c.corrections, Understood: u.Understood}
 	warned := 0
 	for _, list := range c.lists {
 		if len(c.q.Vector) > 0 {
@@ -176,6 +187,9 @@ func (c *coordinator) scatter(fn func(i int, shard Shard) error) error {
 func (c *coordinator) count() error {
 	counts, err := c.countAll("")
 	if err == nil {
+		for _, n := range counts {
+			c.totals.Clues.add(n.Clues)
+		}
 		counts, err = c.correct(counts)
 	}
 	if err != nil {
@@ -208,7 +222,7 @@ func (c *coordinator) list(want int) error {
 	c.depth, c.lists = want, make([]*Candidates, len(c.shards))
 	share := float64(want) / float64(len(c.shards))
 	depths := slices.Repeat([]int{min(want, 1+int(share+float64(3*math.Sqrt(share))))}, len(c.shards))
-	full := make([][2]bool, len(c.shards)) // whether a shard's Near and Match lists reached their limit
+	full := make([][len(sides)]bool, len(c.shards)) // whether a shard's lists reached their limit
 	for limits := depths; slices.Max(limits) > 0; {
 		err := c.scatter(func(i int, shard Shard) error {
 			if limits[i] == 0 {
@@ -223,7 +237,10 @@ func (c *coordinator) list(want int) error {
 			}
 			list, err := shard.List(c.ctx, &c.totals, match, near, c.created)
 			if err == nil {
-				c.lists[i], full[i] = list, [2]bool{len(list.Near) == limits[i], len(list.Match) == limits[i]}
+				c.lists[i] = list
+				for s, side := range sides {
+					full[i][s] = len(side(list)) == limits[i]
+				}
 			}
 			return err
 		})
@@ -240,19 +257,19 @@ func (c *coordinator) list(want int) error {
 // gather adds the shards' lists to c.hits, and returns how many candidates to request from each shard next; 0 if its
 // lists are long enough. depths has the number last requested from each shard, and is updated. A list is too short if
 // it reached its limit (full) and all of its candidates are among the best, because the next one may be too.
-func (c *coordinator) gather(depths []int, full [][2]bool) (limits []int, err error) {
+func (c *coordinator) gather(depths []int, full [][len(sides)]bool) (limits []int, err error) {
 	if err := c.dropOlder(); err != nil {
 		return nil, err
 	}
 	for i, list := range c.lists {
-		for _, side := range [][]Candidate{list.Near, list.Match} {
+		for _, side := range [][]Candidate{list.Whole, list.Near, list.Match} {
 			for k := range side {
 				c.hits[c.number(i, &side[k])] = &side[k]
 			}
 		}
 	}
 	limits = make([]int, len(c.lists))
-	for s, side := range []func(*Candidates) []Candidate{near, match} {
+	for s, side := range sides {
 		_, taken := c.merge(c.depth, side)
 		for i, list := range c.lists {
 			if full[i][s] && taken[i] == len(side(list)) && taken[i] < c.depth {
@@ -268,6 +285,10 @@ func (c *coordinator) gather(depths []int, full [][2]bool) (limits []int, err er
 
 func near(l *Candidates) []Candidate  { return l.Near }
 func match(l *Candidates) []Candidate { return l.Match }
+func whole(l *Candidates) []Candidate { return l.Whole }
+
+// sides are the lists of a shard. It is never changed.
+var sides = [...]func(*Candidates) []Candidate{near, match, whole}
 
 // dropOlder handles a document id that two shards both return. That happens if the document was deleted in one shard,
 // and its id reused in another, between the times at which the two shards pinned their states. Only the hits of the
@@ -279,7 +300,7 @@ func (c *coordinator) dropOlder() error {
 	}
 	newest, twice := map[string]document{}, false
 	for i, list := range c.lists {
-		for _, side := range [][]Candidate{list.Near, list.Match} {
+		for _, side := range [][]Candidate{list.Whole, list.Near, list.Match} {
 			for k := range side {
 				this := document{i, &side[k]}
 				other, seen := newest[this.hit.ID]
@@ -316,6 +337,7 @@ func (c *coordinator) dropOlder() error {
 			return true
 		}
 		list.Near, list.Match = slices.DeleteFunc(list.Near, older), slices.DeleteFunc(list.Match, older)
+		list.Whole = slices.DeleteFunc(list.Whole, older)
 	}
 	return nil
 }
@@ -325,7 +347,7 @@ func (c *coordinator) number(shard int, hit *Candidate) uint64 {
 	return hit.Number*uint64(len(c.shards)) + uint64(shard)
 }
 
-// merge does a k-way merge of the shards' Near or Match lists. It returns the best want hits, and how many of them each
+// merge does a k-way merge of one list of each shard. It returns the best want hits, and how many of them each
 // shard contributed. It never reorders one shard's list: a shard sorts a very long run of equal scores by age instead
 // of by id, and sorting such a run again would make the order depend on how many hits were requested.
 func (c *coordinator) merge(want int, side func(*Candidates) []Candidate) (best []Scored, taken []int) {
@@ -363,6 +385,14 @@ func (c *coordinator) Near(want int) (best []Scored, all bool, err error) {
 	}
 	best, _ = c.merge(want, near)
 	return best, len(best) < want, nil
+}
+
+func (c *coordinator) nearWhole(want int) ([]Scored, error) {
+	if err := c.list(want); err != nil {
+		return nil, err
+	}
+	best, _ := c.merge(want, whole)
+	return best, nil
 }
 
 func (c *coordinator) Match(want int, _ []Scored) (best []Scored, all bool, err error) {
@@ -430,6 +460,8 @@ func (c *coordinator) Places(hits []Scored, _ int) ([]Place, error) {
 func (c *coordinator) Relevance(hit Scored) (float64, error) {
 	return c.hits[hit.Number].Relevance, nil
 }
+
+func (c *coordinator) traits(hit Scored) (Traits, error) { return c.hits[hit.Number].Traits, nil }
 
 func (c *coordinator) Created(hit Scored) (int64, error) { return c.hits[hit.Number].CreatedMs, nil }
 

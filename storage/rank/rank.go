@@ -1,5 +1,3 @@
-// Package rank orders the hits of a search: top-k selection, fusion of the text and vector results, context,
-// preference by time, relevance, and maximal marginal relevance.
 package rank
 
 import (

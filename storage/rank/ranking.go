@@ -61,6 +61,12 @@ type Ranking struct {
 	Source
 	Search *snippet.Search
 	Metric snippet.Metric
+	// Understanding is that of Search. If it ranks, Traits must return the traits of a hit.
+	Understanding Understanding
+	Traits        func(hit Scored) (Traits, error)
+	// NearWhole is Source.Near for Search.WholeVector. It is needed if the search has two vectors. Source.Similarity
+	// must know its hits afterwards.
+	NearWhole func(want int) ([]Scored, error)
 }
 
 // Best returns at least the first want hits, or all if there are fewer.
@@ -94,7 +100,7 @@ func (r *Ranking) Best(want int) ([]Scored, error) {
 // find returns at least the best want hits, or all if there are fewer; then all is true.
 func (r *Ranking) find(want int) (hits []Scored, all bool, err error) {
 	switch {
-	case r.Search.Mode == snippet.Hybrid || r.Search.PrefersTime():
+	case r.Search.Mode == snippet.Hybrid || r.Search.PrefersTime() || r.Understanding.Ranks():
 		return r.inRounds(want)
 	case r.Search.MinRelevance > 0:
 		return r.relevantOfOneSide(want)
@@ -144,6 +150,9 @@ func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 		if err == nil && r.Search.PrefersTime() {
 			c.hits, err = r.preferTime(&c, depth)
 		}
+		if err == nil && r.Understanding.speaker != "" {
+			err = r.preferSpeaker(c.hits)
+		}
 		if err != nil {
 			return nil, false, err
 		}
@@ -187,7 +196,13 @@ func (r *Ranking) round(depth int) (c round, err error) {
 	if err != nil {
 		return c, err
 	}
-	match, allMatch, err := r.Match(depth, near)
+	var whole []Scored
+	if r.Understanding.twoVectors {
+		if whole, err = r.NearWhole(depth); err != nil {
+			return c, err
+		}
+	}
+	match, allMatch, err := r.Match(depth, append(slices.Clip(near), whole...))
 	if err != nil {
 		return c, err
 	}
@@ -203,14 +218,25 @@ func (r *Ranking) round(depth int) (c round, err error) {
 	if len(match) > 0 && !allMatch { // else the other snippets have none of the words
 		floor = match[len(match)-1].Score
 	}
-	byText, byVector := Side{Best: match, Score: r.TextScore}, Side{Best: near, Score: r.Similarity}
+	byText := Side{Best: match, Score: r.TextScore}
 	byText.weighText(floor, facts.Highest, facts.Snippets)
-	byVector.weighVector(r.distance(), float64(facts.Embedded)/float64(facts.Snippets))
-	c.hits = Fuse(r.Search.Fusion, byText, byVector, *r.Search.Alpha)
+	c.hits = Fuse(r.Search.Fusion, byText, r.vectorSide(near, r.Similarity), *r.Search.Alpha)
+	if r.Understanding.twoVectors {
+		if c.hits, err = r.fuseFacts(c.hits, byText, whole); err != nil {
+			return c, err
+		}
+	}
 	if r.Search.Fusion == snippet.Relative { // the others give every hit so high a score that context would dominate
 		err = r.addContext(c.hits)
 	}
 	return c, err
+}
+
+// vectorSide returns the side of a fusion for the hits by vector.
+func (r *Ranking) vectorSide(best []Scored, score func(number uint64) (float64, bool)) Side {
+	side, facts := Side{Best: best, Score: score}, r.Facts()
+	side.weighVector(r.distance(), float64(facts.Embedded)/float64(facts.Snippets))
+	return side
 }
 
 // oneADocument keeps the first hit of each document.

@@ -19,8 +19,24 @@ const halfRelevantCosine = 0.4
 // VectorRelevance returns the relevance of a hit from the cosine of its vector and the query's. It is an S-curve from 0
 // at the baseline (snippet.Search.BaselineCosine) to 1 for parallel vectors.
 func VectorRelevance(cosine, baseline float64) float64 {
+	return sCurve(cosine, baseline, halfRelevantCosine)
+}
+
+// halfRelevantWithoutNames is halfRelevantCosine for a query that was embedded without the speakers' names. Its answer
+// still has a name, which lowers the cosine.
+const halfRelevantWithoutNames = 0.35
+
+// CosineRelevance is VectorRelevance for the vector of a search.
+func CosineRelevance(q *snippet.Search, cosine float64) float64 {
+	if q.VectorWithoutNames {
+		return sCurve(cosine, q.BaselineCosine, halfRelevantWithoutNames)
+	}
+	return VectorRelevance(cosine, q.BaselineCosine)
+}
+
+func sCurve(cosine, baseline, half float64) float64 {
 	cosine = min(max((cosine-baseline)/(1-baseline), 0), 1)
-	near, far := cosine/halfRelevantCosine, (1-cosine)/(1-halfRelevantCosine)
+	near, far := cosine/half, (1-cosine)/(1-half)
 	return near * near / (float64(near*near) + float64(far*far))
 }
 

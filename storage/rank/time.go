@@ -17,6 +17,9 @@ const (
 	recencyBoost = 3
 	// aroundBoost is larger, because a caller who names a period knows something about the answer.
 	aroundBoost = 10
+	// dateFloor is added to the scores that a date of the query boosts. What answers "What did Ana do on 8 May?" may
+	// have nothing but its time in common with the question.
+	dateFloor = 0.02
 	// Outside the period, the boost halves with each length of the period, but within these limits. People tell of an
 	// event some days later, and the bounds of a short period are rarely exact.
 	minAroundHalfLife, maxAroundHalfLife = time.Hour, 7 * 24 * time.Hour
@@ -85,6 +88,10 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 		return nil, err
 	}
 	least, closeness := slices.Min(boosts), r.closeness(hits)
+	floor := 0.0
+	if len(r.Understanding.dates) > 0 {
+		floor = dateFloor
+	}
 	if r.Search.Mode == snippet.Hybrid {
 		scaleToOne(hits[:fused])
 	}
@@ -100,7 +107,7 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 		}
 		// Fusion spreads its scores from 0 to 1 even if all candidates match almost equally well. So the boost applies
 		// to the closeness if that is higher.
-		hits[i].Score = score + float64((boosts[i]/least-1)*max(score, closeness[i]))
+		hits[i].Score = score + float64((boosts[i]/least-1)*(max(score, closeness[i])+floor))
 	}
 	scaleToOne(hits)
 	slices.SortFunc(hits, compare)
@@ -124,6 +131,15 @@ func (r *Ranking) boosts(hits []Scored) ([]float64, error) {
 		createdMs, err := r.Created(hit)
 		if err != nil {
 			return nil, err
+		}
+		if len(r.Understanding.dates) > 0 {
+			traits, err := r.Traits(hit)
+			if err != nil {
+				return nil, err
+			}
+			if traits&AboutDate != 0 { // the date may be the subject of the question, so the hit counts as written then
+				createdMs = *r.Search.Around.Since
+			}
 		}
 		boosts[i] = boost(r.Search, createdMs, newest-min(times[i], newest))
 	}

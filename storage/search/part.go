@@ -3,6 +3,7 @@ package search
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -68,7 +69,12 @@ func (p *Part) Count(ctx context.Context, corrected string) (*rank.Counts, error
 				return err
 			}
 		}
-		if x.index != nil {
+		if corrected == "" {
+			if counts.Clues, err = x.clues(); err != nil {
+				return err
+			}
+		}
+		if x.index != nil && !x.q.OnlyUnderstand {
 			err = x.countText(counts, corrected)
 		}
 		return err
@@ -86,7 +92,10 @@ func (p *Part) List(
 			return err
 		}
 		defer x.turn.end()
-		return x.within(created, func(w *searcher) error { return w.lists(lists, all, match, near) })
+		x.understand(all.Clues, all.Snippets)
+		return x.within(created, func(w *searcher) error {
+			return w.lists(lists, all, match, near, w.q.HasTwoVectors() && !created.Bounded())
+		})
 	})
 	return lists, err
 }
@@ -107,7 +116,7 @@ func (p *Part) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, er
 	return shown, err
 }
 
-func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near int) error {
+func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near int, twoVectors bool) error {
 	*lists = rank.Candidates{Exact: true, Snippets: x.counts.Snippets, Embedded: x.counts.Embedded}
 	lists.Outdated, lists.Exact = x.outdated, x.exactly()
 	x.merged = true
@@ -123,15 +132,20 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 	if err != nil || !found {
 		return err
 	}
-	var nearest, matching []rank.Scored
+	var nearest, whole, matching []rank.Scored
 	if near > 0 {
 		if nearest, _, err = x.nearest(near); err != nil {
 			return err
 		}
 	}
+	if twoVectors {
+		if whole, err = x.nearestWhole(near); err != nil {
+			return err
+		}
+	}
 	if match > 0 {
 		x.index.Global = all.Text
-		if matching, _, err = x.matching(match, nearest); err != nil {
+		if matching, _, err = x.matching(match, slices.Concat(nearest, whole)); err != nil {
 			return err
 		}
 		lists.Highest = x.index.Highest
@@ -142,7 +156,10 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 	if lists.Match, err = x.listed(matching); err != nil {
 		return err
 	}
-	if err = x.placeAll(lists.Near, lists.Match); err != nil {
+	if lists.Whole, err = x.listed(whole); err != nil {
+		return err
+	}
+	if err = x.placeAll(lists.Near, lists.Match, lists.Whole); err != nil {
 		return err
 	}
 	lists.Exact = x.exactly()
@@ -187,6 +204,11 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
 		}
 		if x.q.RecencyMs > 0 {
 			if l.WrittenMs, err = (ranked{x}).Written(hit); err != nil {
+				return nil, err
+			}
+		}
+		if x.understanding.Ranks() {
+			if l.Traits, err = x.traitsOf(hit); err != nil {
 				return nil, err
 			}
 		}

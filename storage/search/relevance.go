@@ -32,10 +32,14 @@ func (x *searcher) matchRelevance(number uint64) (relevance float64, err error) 
 		return relevance, nil
 	}
 	cosine, ok, err := x.cosine(number)
-	if ok {
-		relevance = max(relevance, rank.VectorRelevance(cosine, x.q.BaselineCosine))
+	if err != nil || !ok {
+		return relevance, err
 	}
-	return relevance, err
+	byVector := rank.CosineRelevance(x.q, cosine)
+	if x.q.HasTwoVectors() {
+		byVector, err = x.factRelevance(number, byVector)
+	}
+	return max(relevance, byVector), err
 }
 
 // cosine returns the cosine of a snippet's vector and the query's, whatever the collection's metric; ok is false if the

@@ -98,6 +98,10 @@ type searcher struct {
 
 	vectorSide
 
+	// understanding is what the text names. If the ranking depends on that, traits has those of the hits so far.
+	understanding rank.Understanding
+	traits        map[uint64]rank.Traits
+
 	// The documents read so far, by id and by the numbers of snippets.
 	docs         map[string]*foundDocument
 	docsByNumber map[uint64]*foundDocument
@@ -150,6 +154,13 @@ func (x *searcher) result() (*snippet.SearchResult, error) {
 	if x.coll == nil {
 		return nil, nil
 	}
+	clues, err := x.clues()
+	if err != nil {
+		return nil, err
+	}
+	if x.understand(clues, x.counts.Snippets); x.q.OnlyUnderstand {
+		return &snippet.SearchResult{Understood: x.understanding.Understood}, nil
+	}
 	corrections, err := x.parseCorrected()
 	if err != nil {
 		return nil, err
@@ -161,7 +172,7 @@ func (x *searcher) result() (*snippet.SearchResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	result.Corrections = corrections
+	result.Corrections, result.Understood = corrections, x.understanding.Understood
 	if x.outdated {
 		result.Warn(snippet.WarningOutdatedIndex)
 	}
@@ -182,7 +193,8 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 		return result, err
 	}
 	end := x.q.Offset + x.q.Limit
-	ranking := rank.Ranking{Source: ranked{x}, Search: x.q, Metric: x.coll.Metric}
+	ranking := rank.Ranking{Source: ranked{x}, Search: x.q, Metric: x.coll.Metric, Understanding: x.understanding,
+		Traits: x.traitsOf, NearWhole: x.nearestWhole}
 	hits, err := ranking.Best(end)
 	if err != nil {
 		return nil, err

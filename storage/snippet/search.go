@@ -78,8 +78,16 @@ type Search struct {
 	Text   string
 	Syntax Syntax
 	// Typos allows correcting the words of the text that the searched owners' snippets don't have.
-	Typos  bool
-	Vector Vector
+	Typos bool
+	// Understand lets the speakers and the dates that the text names change the ranking, unless the mode is ByVector.
+	Understand bool
+	// OnlyUnderstand asks for no hits, but only for the speakers in SearchResult.Understood.
+	OnlyUnderstand bool
+	Vector         Vector
+	// VectorWithoutNames means that Vector is that of Understood.WithoutNames. WholeVector may then be that of Text, and
+	// a hybrid search without MinSimilarity ranks the snippets that are no turns by it.
+	VectorWithoutNames bool
+	WholeVector        Vector
 	// Owners limits the search to their snippets. Empty means all.
 	Owners []Owner
 	Filter *Filter
@@ -134,6 +142,11 @@ func (s *Search) Filtered() bool {
 // PrefersTime reports whether the ranking depends on when documents were written.
 func (s *Search) PrefersTime() bool { return s.RecencyMs > 0 || s.Around.Bounded() }
 
+// HasTwoVectors reports whether the ranking uses WholeVector.
+func (s *Search) HasTwoVectors() bool {
+	return len(s.WholeVector) > 0 && len(s.WholeVector) == len(s.Vector) && s.Mode == Hybrid && s.MinSimilarity == nil
+}
+
 // Hit is a found snippet with its document.
 type Hit struct {
 	Document Document
@@ -164,11 +177,25 @@ type SearchResult struct {
 	Unembedded uint64
 	// Corrections are the words of the text that were replaced, in order.
 	Corrections []Correction
+	Understood  Understood `json:",omitzero"`
 	// Warning says why only the text was searched although the search asked for vectors, why a
 	// filter finds nothing, or that the text index is outdated.
 	Warning string
 	// MissingShards are the shards that a search with Partial has left out.
 	MissingShards []string
+}
+
+// Understood is what a search with Understand has found in its text.
+type Understood struct {
+	// Speakers are those of the searched turns that the text names, as it writes them. If there is exactly one, that
+	// speaker's turns are preferred.
+	Speakers []string
+	// WithoutNames is the text to embed in place of the search's, or empty.
+	WithoutNames string
+	// OnlyTurns means that all searched snippets are turns. It is set only with WithoutNames.
+	OnlyTurns bool
+	// Around is the period of the text's dates, which is preferred like Search.Around.
+	Around Period
 }
 
 // Correction is a word of a query, as it was written, and the word that was searched for instead.

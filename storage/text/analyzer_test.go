@@ -70,7 +70,9 @@ func TestCharacterTablesBelongToTheVersion(t *testing.T) {
 	}
 }
 
-var tablesOfVersion = map[int]uint64{2: 0x578f0f97c35d6899, 3: 0xcb44f73eb63eae8f, 4: 0xe44269a2fa5f1fb5}
+var tablesOfVersion = map[int]uint64{
+	2: 0x578f0f97c35d6899, 3: 0xcb44f73eb63eae8f, 4: 0xe44269a2fa5f1fb5, 5: 0xe44269a2fa5f1fb5,
+}
 
 func FuzzEach(f *testing.F) {
 	f.Add("Read a file, line by line. 東京 É\xff", uint8(0))

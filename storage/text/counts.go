@@ -46,6 +46,27 @@ func (ix *Index) Count(ctx context.Context, q *Query) (*Counts, error) {
 	return counts, nil
 }
 
+// DocFreq returns the number of snippets that have a term. If keeps is not nil, only the snippets that it keeps count.
+func (ix *Index) DocFreq(ctx context.Context, term string, keeps func(number uint64) bool) (n int, err error) {
+	s := ix.begin(ctx)
+	defer s.end()
+	if keeps == nil {
+		return s.docFreq(term)
+	}
+	for _, part := range s.Parts {
+		list, err := s.read(part, term)
+		if err != nil {
+			return 0, err
+		}
+		for _, p := range s.withoutDeleted(list.appendTo(nil)) {
+			if keeps(p.Number) {
+				n++
+			}
+		}
+	}
+	return n, nil
+}
+
 // docFreq returns the number of snippets that have a term or a union.
 func (s *search) docFreq(term string) (n int, err error) {
 	for i := s.emptyParts[term]; i < len(s.Parts); i++ {

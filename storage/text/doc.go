@@ -11,7 +11,7 @@
 //	analyzer.go    tokenizing and stemming, by language
 //	unicode.go     character classes, normalization, case folding and accent folding
 //	compounds.go   extra tokens for identifiers, versions and dates
-//	tokens.go      the tokens of a snippet, encoded for indexing
+//	tokens.go      the tokens of a snippet, with terms for the speaker of a turn, encoded for indexing
 //	query.go       parsing queries: word, +required, -excluded, "a phrase", prefix*
 //	forms.go       expanding the words of a query to their other forms
 //	typos.go       correcting the words of a query that no snippet has

@@ -4,10 +4,21 @@ import (
 	_ "embed"
 	"strings"
 	"sync"
+	"unicode"
 )
 
 // stopWordWeight is the factor for the weight of a stop word in a query.
 const stopWordWeight = 0.5
+
+// HasContentWord reports whether a text has a word that is no English stop word.
+func HasContentWord(s string) bool {
+	for word := range strings.FieldsFuncSeq(s, func(r rune) bool { return !unicode.In(r, unicode.L, unicode.N) }) {
+		if !stopWords()[Standard][strings.ToLower(word)] {
+			return true
+		}
+	}
+	return false
+}
 
 //go:embed stopwords.txt
 var stopWordsFile string

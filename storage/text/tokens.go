@@ -5,6 +5,8 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
+
+	"github.com/snipdb/snipdb/storage/internal/speaker"
 )
 
 // Tokens are the tokens of a snippet, encoded for Delta.Add. They are immutable.
@@ -32,7 +34,7 @@ func beginsWith(s, title string) bool {
 }
 
 // AppendTokens tokenizes s, using b as the buffer. It returns the extended buffer, and the tokens of s and of its
-// document's title.
+// document's title. Those of a turn of a conversation include terms for its speaker.
 func (a *Analyzer) AppendTokens(b []byte, title, s string) ([]byte, Tokens) {
 	if title != a.title { // consecutive texts usually have the same title
 		a.title = strings.Clone(title)
@@ -43,6 +45,11 @@ func (a *Analyzer) AppendTokens(b []byte, title, s string) ([]byte, Tokens) {
 		tokens.titleBoost--
 	}
 	from := len(b)
+	if a.name != None {
+		for _, term := range speaker.Terms(s) {
+			b = append(binary.AppendUvarint(b, uint64(len(term))<<1), term...)
+		}
+	}
 	b, tokens.Count = a.appendTokens(b, s)
 	tokens.b = b[from:]
 	return b, tokens

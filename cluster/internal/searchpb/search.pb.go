@@ -319,8 +319,14 @@ type Search struct {
 	AroundSinceMs   *int64                 `protobuf:"varint,27,opt,name=around_since_ms,json=aroundSinceMs,proto3,oneof" json:"around_since_ms,omitempty"`
 	AroundBeforeMs  *int64                 `protobuf:"varint,28,opt,name=around_before_ms,json=aroundBeforeMs,proto3,oneof" json:"around_before_ms,omitempty"`
 	BaselineCosine  float64                `protobuf:"fixed64,29,opt,name=baseline_cosine,json=baselineCosine,proto3" json:"baseline_cosine,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// A coordinator searches again without these if a shard refuses them. They ask for Counts.turns and the fields after
+	// it, for CandidateList.traits and for Response.understood.
+	Understand         bool   `protobuf:"varint,40,opt,name=understand,proto3" json:"understand,omitempty"`
+	OnlyUnderstand     bool   `protobuf:"varint,41,opt,name=only_understand,json=onlyUnderstand,proto3" json:"only_understand,omitempty"`
+	VectorWithoutNames bool   `protobuf:"varint,42,opt,name=vector_without_names,json=vectorWithoutNames,proto3" json:"vector_without_names,omitempty"`
+	WholeVector        []byte `protobuf:"bytes,43,opt,name=whole_vector,json=wholeVector,proto3" json:"whole_vector,omitempty"` // asks for Candidates.whole
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Search) Reset() {
@@ -556,6 +562,34 @@ func (x *Search) GetBaselineCosine() float64 {
 	return 0
 }
 
+func (x *Search) GetUnderstand() bool {
+	if x != nil {
+		return x.Understand
+	}
+	return false
+}
+
+func (x *Search) GetOnlyUnderstand() bool {
+	if x != nil {
+		return x.OnlyUnderstand
+	}
+	return false
+}
+
+func (x *Search) GetVectorWithoutNames() bool {
+	if x != nil {
+		return x.VectorWithoutNames
+	}
+	return false
+}
+
+func (x *Search) GetWholeVector() []byte {
+	if x != nil {
+		return x.WholeVector
+	}
+	return nil
+}
+
 type Owner struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Type          []byte                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
@@ -610,14 +644,18 @@ func (x *Owner) GetId() []byte {
 
 // Counts is a rank.Counts.
 type Counts struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Snippets      int64                  `protobuf:"varint,1,opt,name=snippets,proto3" json:"snippets,omitempty"`
-	Embedded      int64                  `protobuf:"varint,2,opt,name=embedded,proto3" json:"embedded,omitempty"`
-	Text          *TextCounts            `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
-	Unknown       []*UnknownWord         `protobuf:"bytes,4,rep,name=unknown,proto3" json:"unknown,omitempty"` // only in a Response
-	NewestMs      *int64                 `protobuf:"varint,5,opt,name=newest_ms,json=newestMs,proto3,oneof" json:"newest_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Snippets int64                  `protobuf:"varint,1,opt,name=snippets,proto3" json:"snippets,omitempty"`
+	Embedded int64                  `protobuf:"varint,2,opt,name=embedded,proto3" json:"embedded,omitempty"`
+	Text     *TextCounts            `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	Unknown  []*UnknownWord         `protobuf:"bytes,4,rep,name=unknown,proto3" json:"unknown,omitempty"` // only in a Response
+	NewestMs *int64                 `protobuf:"varint,5,opt,name=newest_ms,json=newestMs,proto3,oneof" json:"newest_ms,omitempty"`
+	// The rank.Clues.
+	Turns          []*Term `protobuf:"bytes,10,rep,name=turns,proto3" json:"turns,omitempty"`
+	FirstCreatedMs *int64  `protobuf:"varint,11,opt,name=first_created_ms,json=firstCreatedMs,proto3,oneof" json:"first_created_ms,omitempty"`
+	LastCreatedMs  *int64  `protobuf:"varint,12,opt,name=last_created_ms,json=lastCreatedMs,proto3,oneof" json:"last_created_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Counts) Reset() {
@@ -681,6 +719,27 @@ func (x *Counts) GetUnknown() []*UnknownWord {
 func (x *Counts) GetNewestMs() int64 {
 	if x != nil && x.NewestMs != nil {
 		return *x.NewestMs
+	}
+	return 0
+}
+
+func (x *Counts) GetTurns() []*Term {
+	if x != nil {
+		return x.Turns
+	}
+	return nil
+}
+
+func (x *Counts) GetFirstCreatedMs() int64 {
+	if x != nil && x.FirstCreatedMs != nil {
+		return *x.FirstCreatedMs
+	}
+	return 0
+}
+
+func (x *Counts) GetLastCreatedMs() int64 {
+	if x != nil && x.LastCreatedMs != nil {
+		return *x.LastCreatedMs
 	}
 	return 0
 }
@@ -985,6 +1044,7 @@ type Response struct {
 	// If set, the node has refused the request, because it runs an older release. The text says what it doesn't know.
 	Unsupported   string        `protobuf:"bytes,11,opt,name=unsupported,proto3" json:"unsupported,omitempty"`
 	Corrections   []*Correction `protobuf:"bytes,12,rep,name=corrections,proto3" json:"corrections,omitempty"` // for STEP_SEARCH
+	Understood    *Understood   `protobuf:"bytes,13,opt,name=understood,proto3" json:"understood,omitempty"`   // for STEP_SEARCH
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1103,6 +1163,90 @@ func (x *Response) GetCorrections() []*Correction {
 	return nil
 }
 
+func (x *Response) GetUnderstood() *Understood {
+	if x != nil {
+		return x.Understood
+	}
+	return nil
+}
+
+// Understood is a snippet.Understood.
+type Understood struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Speakers       [][]byte               `protobuf:"bytes,1,rep,name=speakers,proto3" json:"speakers,omitempty"`
+	WithoutNames   []byte                 `protobuf:"bytes,2,opt,name=without_names,json=withoutNames,proto3" json:"without_names,omitempty"`
+	AroundSinceMs  *int64                 `protobuf:"varint,3,opt,name=around_since_ms,json=aroundSinceMs,proto3,oneof" json:"around_since_ms,omitempty"`
+	AroundBeforeMs *int64                 `protobuf:"varint,4,opt,name=around_before_ms,json=aroundBeforeMs,proto3,oneof" json:"around_before_ms,omitempty"`
+	OnlyTurns      bool                   `protobuf:"varint,5,opt,name=only_turns,json=onlyTurns,proto3" json:"only_turns,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Understood) Reset() {
+	*x = Understood{}
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Understood) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Understood) ProtoMessage() {}
+
+func (x *Understood) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Understood.ProtoReflect.Descriptor instead.
+func (*Understood) Descriptor() ([]byte, []int) {
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Understood) GetSpeakers() [][]byte {
+	if x != nil {
+		return x.Speakers
+	}
+	return nil
+}
+
+func (x *Understood) GetWithoutNames() []byte {
+	if x != nil {
+		return x.WithoutNames
+	}
+	return nil
+}
+
+func (x *Understood) GetAroundSinceMs() int64 {
+	if x != nil && x.AroundSinceMs != nil {
+		return *x.AroundSinceMs
+	}
+	return 0
+}
+
+func (x *Understood) GetAroundBeforeMs() int64 {
+	if x != nil && x.AroundBeforeMs != nil {
+		return *x.AroundBeforeMs
+	}
+	return 0
+}
+
+func (x *Understood) GetOnlyTurns() bool {
+	if x != nil {
+		return x.OnlyTurns
+	}
+	return false
+}
+
 // ReadPosition is the read position of package shards.
 type ReadPosition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1117,7 +1261,7 @@ type ReadPosition struct {
 
 func (x *ReadPosition) Reset() {
 	*x = ReadPosition{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1129,7 +1273,7 @@ func (x *ReadPosition) String() string {
 func (*ReadPosition) ProtoMessage() {}
 
 func (x *ReadPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1142,7 +1286,7 @@ func (x *ReadPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPosition.ProtoReflect.Descriptor instead.
 func (*ReadPosition) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{11}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReadPosition) GetIndex() uint64 {
@@ -1192,13 +1336,14 @@ type Candidates struct {
 	Exact         bool                   `protobuf:"varint,7,opt,name=exact,proto3" json:"exact,omitempty"`
 	Warning       []byte                 `protobuf:"bytes,8,opt,name=warning,proto3" json:"warning,omitempty"`
 	Outdated      bool                   `protobuf:"varint,9,opt,name=outdated,proto3" json:"outdated,omitempty"`
+	Whole         *CandidateList         `protobuf:"bytes,10,opt,name=whole,proto3" json:"whole,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Candidates) Reset() {
 	*x = Candidates{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[12]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1355,7 @@ func (x *Candidates) String() string {
 func (*Candidates) ProtoMessage() {}
 
 func (x *Candidates) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[12]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1368,7 @@ func (x *Candidates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Candidates.ProtoReflect.Descriptor instead.
 func (*Candidates) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{12}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Candidates) GetNear() *CandidateList {
@@ -1289,6 +1434,13 @@ func (x *Candidates) GetOutdated() bool {
 	return false
 }
 
+func (x *Candidates) GetWhole() *CandidateList {
+	if x != nil {
+		return x.Whole
+	}
+	return nil
+}
+
 // CandidateList is a list of rank.Candidate, stored by column. A hybrid search lists hundreds of candidates, and packed
 // columns are much cheaper to encode and decode than a message for each.
 type CandidateList struct {
@@ -1301,20 +1453,22 @@ type CandidateList struct {
 	// Bits: 1 has a text score, 2 a similarity, 4 a vector, 8 a hit, 16 a relevance, 32 created_ms, 64 written_ms.
 	Present []byte `protobuf:"bytes,5,opt,name=present,proto3" json:"present,omitempty"`
 	// These have one element for each candidate whose bit is set.
-	TextScores    []float64 `protobuf:"fixed64,6,rep,packed,name=text_scores,json=textScores,proto3" json:"text_scores,omitempty"`
-	Similarities  []float64 `protobuf:"fixed64,7,rep,packed,name=similarities,proto3" json:"similarities,omitempty"`
-	Vectors       [][]byte  `protobuf:"bytes,8,rep,name=vectors,proto3" json:"vectors,omitempty"`
-	Hits          []*Hit    `protobuf:"bytes,9,rep,name=hits,proto3" json:"hits,omitempty"`
-	Relevances    []float64 `protobuf:"fixed64,10,rep,packed,name=relevances,proto3" json:"relevances,omitempty"`
-	CreatedMs     []int64   `protobuf:"varint,11,rep,packed,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	WrittenMs     []int64   `protobuf:"varint,20,rep,packed,name=written_ms,json=writtenMs,proto3" json:"written_ms,omitempty"`
+	TextScores   []float64 `protobuf:"fixed64,6,rep,packed,name=text_scores,json=textScores,proto3" json:"text_scores,omitempty"`
+	Similarities []float64 `protobuf:"fixed64,7,rep,packed,name=similarities,proto3" json:"similarities,omitempty"`
+	Vectors      [][]byte  `protobuf:"bytes,8,rep,name=vectors,proto3" json:"vectors,omitempty"`
+	Hits         []*Hit    `protobuf:"bytes,9,rep,name=hits,proto3" json:"hits,omitempty"`
+	Relevances   []float64 `protobuf:"fixed64,10,rep,packed,name=relevances,proto3" json:"relevances,omitempty"`
+	CreatedMs    []int64   `protobuf:"varint,11,rep,packed,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	WrittenMs    []int64   `protobuf:"varint,20,rep,packed,name=written_ms,json=writtenMs,proto3" json:"written_ms,omitempty"`
+	// This has one element for each candidate, or none if all are 0.
+	Traits        []byte `protobuf:"bytes,15,opt,name=traits,proto3" json:"traits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CandidateList) Reset() {
 	*x = CandidateList{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[13]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1326,7 +1480,7 @@ func (x *CandidateList) String() string {
 func (*CandidateList) ProtoMessage() {}
 
 func (x *CandidateList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[13]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1339,7 +1493,7 @@ func (x *CandidateList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CandidateList.ProtoReflect.Descriptor instead.
 func (*CandidateList) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{13}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CandidateList) GetNumbers() []uint64 {
@@ -1426,6 +1580,13 @@ func (x *CandidateList) GetWrittenMs() []int64 {
 	return nil
 }
 
+func (x *CandidateList) GetTraits() []byte {
+	if x != nil {
+		return x.Traits
+	}
+	return nil
+}
+
 // Hit is a snippet.Hit. The fields of its document are inline, which saves two allocations for each hit.
 type Hit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1460,7 +1621,7 @@ type Hit struct {
 
 func (x *Hit) Reset() {
 	*x = Hit{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[14]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1472,7 +1633,7 @@ func (x *Hit) String() string {
 func (*Hit) ProtoMessage() {}
 
 func (x *Hit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[14]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1485,7 +1646,7 @@ func (x *Hit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hit.ProtoReflect.Descriptor instead.
 func (*Hit) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{14}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Hit) GetId() string {
@@ -1676,7 +1837,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[15]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1688,7 +1849,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[15]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1701,7 +1862,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{15}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Error) GetField() *FieldError {
@@ -1742,7 +1903,7 @@ type FieldError struct {
 
 func (x *FieldError) Reset() {
 	*x = FieldError{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1915,7 @@ func (x *FieldError) String() string {
 func (*FieldError) ProtoMessage() {}
 
 func (x *FieldError) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1928,7 @@ func (x *FieldError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldError.ProtoReflect.Descriptor instead.
 func (*FieldError) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{16}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FieldError) GetField() []byte {
@@ -1794,7 +1955,7 @@ type DimensionError struct {
 
 func (x *DimensionError) Reset() {
 	*x = DimensionError{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +1967,7 @@ func (x *DimensionError) String() string {
 func (*DimensionError) ProtoMessage() {}
 
 func (x *DimensionError) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
+	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +1980,7 @@ func (x *DimensionError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DimensionError.ProtoReflect.Descriptor instead.
 func (*DimensionError) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{17}
+	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DimensionError) GetHave() int64 {
@@ -1862,7 +2023,8 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"collection\x18\x04 \x01(\tR\n" +
 	"collection\x120\n" +
-	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\xe3\b\n" +
+	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\x81\n" +
+	"\n" +
 	"\x06Search\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\fR\x04text\x12\x16\n" +
@@ -1894,7 +2056,13 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"recency_ms\x18\x1a \x01(\x03R\trecencyMs\x12+\n" +
 	"\x0faround_since_ms\x18\x1b \x01(\x03H\x06R\raroundSinceMs\x88\x01\x01\x12-\n" +
 	"\x10around_before_ms\x18\x1c \x01(\x03H\aR\x0earoundBeforeMs\x88\x01\x01\x12'\n" +
-	"\x0fbaseline_cosine\x18\x1d \x01(\x01R\x0ebaselineCosineB\x13\n" +
+	"\x0fbaseline_cosine\x18\x1d \x01(\x01R\x0ebaselineCosine\x12\x1e\n" +
+	"\n" +
+	"understand\x18( \x01(\bR\n" +
+	"understand\x12'\n" +
+	"\x0fonly_understand\x18) \x01(\bR\x0eonlyUnderstand\x120\n" +
+	"\x14vector_without_names\x18* \x01(\bR\x12vectorWithoutNames\x12!\n" +
+	"\fwhole_vector\x18+ \x01(\fR\vwholeVectorB\x13\n" +
 	"\x11_updated_since_msB\x14\n" +
 	"\x12_updated_before_msB\b\n" +
 	"\x06_alphaB\x11\n" +
@@ -1905,15 +2073,21 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\x11_around_before_ms\"+\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\fR\x04type\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\fR\x02id\"\xdb\x01\n" +
+	"\x02id\x18\x02 \x01(\fR\x02id\"\x8e\x03\n" +
 	"\x06Counts\x12\x1a\n" +
 	"\bsnippets\x18\x01 \x01(\x03R\bsnippets\x12\x1a\n" +
 	"\bembedded\x18\x02 \x01(\x03R\bembedded\x120\n" +
 	"\x04text\x18\x03 \x01(\v2\x1c.snipdb.search.v1.TextCountsR\x04text\x127\n" +
 	"\aunknown\x18\x04 \x03(\v2\x1d.snipdb.search.v1.UnknownWordR\aunknown\x12 \n" +
-	"\tnewest_ms\x18\x05 \x01(\x03H\x00R\bnewestMs\x88\x01\x01B\f\n" +
+	"\tnewest_ms\x18\x05 \x01(\x03H\x00R\bnewestMs\x88\x01\x01\x12,\n" +
+	"\x05turns\x18\n" +
+	" \x03(\v2\x16.snipdb.search.v1.TermR\x05turns\x12-\n" +
+	"\x10first_created_ms\x18\v \x01(\x03H\x01R\x0efirstCreatedMs\x88\x01\x01\x12+\n" +
+	"\x0flast_created_ms\x18\f \x01(\x03H\x02R\rlastCreatedMs\x88\x01\x01B\f\n" +
 	"\n" +
-	"_newest_ms\"o\n" +
+	"_newest_msB\x13\n" +
+	"\x11_first_created_msB\x12\n" +
+	"\x10_last_created_ms\"o\n" +
 	"\vUnknownWord\x12\x12\n" +
 	"\x04word\x18\x01 \x01(\fR\x04word\x126\n" +
 	"\n" +
@@ -1934,7 +2108,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\bsnippets\x18\x02 \x01(\x03R\bsnippets\"6\n" +
 	"\x06Scored\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
-	"\x05score\x18\x02 \x01(\x01R\x05score\"\xf5\x03\n" +
+	"\x05score\x18\x02 \x01(\x01R\x05score\"\xb3\x04\n" +
 	"\bResponse\x12\x1b\n" +
 	"\tsearch_id\x18\x01 \x01(\x04R\bsearchId\x12:\n" +
 	"\bposition\x18\x02 \x01(\v2\x1e.snipdb.search.v1.ReadPositionR\bposition\x12\x14\n" +
@@ -1952,13 +2126,26 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\x05error\x18\n" +
 	" \x01(\v2\x17.snipdb.search.v1.ErrorR\x05error\x12 \n" +
 	"\vunsupported\x18\v \x01(\tR\vunsupported\x12>\n" +
-	"\vcorrections\x18\f \x03(\v2\x1c.snipdb.search.v1.CorrectionR\vcorrections\"\xa1\x01\n" +
+	"\vcorrections\x18\f \x03(\v2\x1c.snipdb.search.v1.CorrectionR\vcorrections\x12<\n" +
+	"\n" +
+	"understood\x18\r \x01(\v2\x1c.snipdb.search.v1.UnderstoodR\n" +
+	"understood\"\xf1\x01\n" +
+	"\n" +
+	"Understood\x12\x1a\n" +
+	"\bspeakers\x18\x01 \x03(\fR\bspeakers\x12#\n" +
+	"\rwithout_names\x18\x02 \x01(\fR\fwithoutNames\x12+\n" +
+	"\x0faround_since_ms\x18\x03 \x01(\x03H\x00R\raroundSinceMs\x88\x01\x01\x12-\n" +
+	"\x10around_before_ms\x18\x04 \x01(\x03H\x01R\x0earoundBeforeMs\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"only_turns\x18\x05 \x01(\bR\tonlyTurnsB\x12\n" +
+	"\x10_around_since_msB\x13\n" +
+	"\x11_around_before_ms\"\xa1\x01\n" +
 	"\fReadPosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05slots\x18\x02 \x01(\fR\x05slots\x12\x18\n" +
 	"\aleaving\x18\x03 \x01(\fR\aleaving\x12\x1a\n" +
 	"\barriving\x18\x04 \x01(\fR\barriving\x12/\n" +
-	"\x04txns\x18\x05 \x01(\v2\x1b.snipdb.command.v1.TxnStateR\x04txns\"\xb0\x02\n" +
+	"\x04txns\x18\x05 \x01(\v2\x1b.snipdb.command.v1.TxnStateR\x04txns\"\xe7\x02\n" +
 	"\n" +
 	"Candidates\x123\n" +
 	"\x04near\x18\x01 \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x04near\x125\n" +
@@ -1969,7 +2156,9 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\aperfect\x18\x06 \x01(\x01R\aperfect\x12\x14\n" +
 	"\x05exact\x18\a \x01(\bR\x05exact\x12\x18\n" +
 	"\awarning\x18\b \x01(\fR\awarning\x12\x1a\n" +
-	"\boutdated\x18\t \x01(\bR\boutdated\"\xef\x02\n" +
+	"\boutdated\x18\t \x01(\bR\boutdated\x125\n" +
+	"\x05whole\x18\n" +
+	" \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x05whole\"\x87\x03\n" +
 	"\rCandidateList\x12\x18\n" +
 	"\anumbers\x18\x01 \x03(\x04R\anumbers\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x18\n" +
@@ -1988,7 +2177,8 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\v \x03(\x03R\tcreatedMs\x12\x1d\n" +
 	"\n" +
-	"written_ms\x18\x14 \x03(\x03R\twrittenMs\"\xa0\x06\n" +
+	"written_ms\x18\x14 \x03(\x03R\twrittenMs\x12\x16\n" +
+	"\x06traits\x18\x0f \x01(\fR\x06traits\"\xa0\x06\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -2064,7 +2254,7 @@ func file_cluster_internal_searchpb_search_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_internal_searchpb_search_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_internal_searchpb_search_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_cluster_internal_searchpb_search_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_cluster_internal_searchpb_search_proto_goTypes = []any{
 	(Step)(0),                // 0: snipdb.search.v1.Step
 	(*Request)(nil),          // 1: snipdb.search.v1.Request
@@ -2078,14 +2268,15 @@ var file_cluster_internal_searchpb_search_proto_goTypes = []any{
 	(*Term)(nil),             // 9: snipdb.search.v1.Term
 	(*Scored)(nil),           // 10: snipdb.search.v1.Scored
 	(*Response)(nil),         // 11: snipdb.search.v1.Response
-	(*ReadPosition)(nil),     // 12: snipdb.search.v1.ReadPosition
-	(*Candidates)(nil),       // 13: snipdb.search.v1.Candidates
-	(*CandidateList)(nil),    // 14: snipdb.search.v1.CandidateList
-	(*Hit)(nil),              // 15: snipdb.search.v1.Hit
-	(*Error)(nil),            // 16: snipdb.search.v1.Error
-	(*FieldError)(nil),       // 17: snipdb.search.v1.FieldError
-	(*DimensionError)(nil),   // 18: snipdb.search.v1.DimensionError
-	(*command.TxnState)(nil), // 19: snipdb.command.v1.TxnState
+	(*Understood)(nil),       // 12: snipdb.search.v1.Understood
+	(*ReadPosition)(nil),     // 13: snipdb.search.v1.ReadPosition
+	(*Candidates)(nil),       // 14: snipdb.search.v1.Candidates
+	(*CandidateList)(nil),    // 15: snipdb.search.v1.CandidateList
+	(*Hit)(nil),              // 16: snipdb.search.v1.Hit
+	(*Error)(nil),            // 17: snipdb.search.v1.Error
+	(*FieldError)(nil),       // 18: snipdb.search.v1.FieldError
+	(*DimensionError)(nil),   // 19: snipdb.search.v1.DimensionError
+	(*command.TxnState)(nil), // 20: snipdb.command.v1.TxnState
 }
 var file_cluster_internal_searchpb_search_proto_depIdxs = []int32{
 	0,  // 0: snipdb.search.v1.Request.step:type_name -> snipdb.search.v1.Step
@@ -2096,25 +2287,28 @@ var file_cluster_internal_searchpb_search_proto_depIdxs = []int32{
 	4,  // 5: snipdb.search.v1.Search.owners:type_name -> snipdb.search.v1.Owner
 	8,  // 6: snipdb.search.v1.Counts.text:type_name -> snipdb.search.v1.TextCounts
 	6,  // 7: snipdb.search.v1.Counts.unknown:type_name -> snipdb.search.v1.UnknownWord
-	9,  // 8: snipdb.search.v1.UnknownWord.candidates:type_name -> snipdb.search.v1.Term
-	9,  // 9: snipdb.search.v1.TextCounts.terms:type_name -> snipdb.search.v1.Term
-	12, // 10: snipdb.search.v1.Response.position:type_name -> snipdb.search.v1.ReadPosition
-	15, // 11: snipdb.search.v1.Response.hits:type_name -> snipdb.search.v1.Hit
-	5,  // 12: snipdb.search.v1.Response.counts:type_name -> snipdb.search.v1.Counts
-	13, // 13: snipdb.search.v1.Response.candidates:type_name -> snipdb.search.v1.Candidates
-	16, // 14: snipdb.search.v1.Response.error:type_name -> snipdb.search.v1.Error
-	7,  // 15: snipdb.search.v1.Response.corrections:type_name -> snipdb.search.v1.Correction
-	19, // 16: snipdb.search.v1.ReadPosition.txns:type_name -> snipdb.command.v1.TxnState
-	14, // 17: snipdb.search.v1.Candidates.near:type_name -> snipdb.search.v1.CandidateList
-	14, // 18: snipdb.search.v1.Candidates.match:type_name -> snipdb.search.v1.CandidateList
-	15, // 19: snipdb.search.v1.CandidateList.hits:type_name -> snipdb.search.v1.Hit
-	17, // 20: snipdb.search.v1.Error.field:type_name -> snipdb.search.v1.FieldError
-	18, // 21: snipdb.search.v1.Error.dimension:type_name -> snipdb.search.v1.DimensionError
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	9,  // 8: snipdb.search.v1.Counts.turns:type_name -> snipdb.search.v1.Term
+	9,  // 9: snipdb.search.v1.UnknownWord.candidates:type_name -> snipdb.search.v1.Term
+	9,  // 10: snipdb.search.v1.TextCounts.terms:type_name -> snipdb.search.v1.Term
+	13, // 11: snipdb.search.v1.Response.position:type_name -> snipdb.search.v1.ReadPosition
+	16, // 12: snipdb.search.v1.Response.hits:type_name -> snipdb.search.v1.Hit
+	5,  // 13: snipdb.search.v1.Response.counts:type_name -> snipdb.search.v1.Counts
+	14, // 14: snipdb.search.v1.Response.candidates:type_name -> snipdb.search.v1.Candidates
+	17, // 15: snipdb.search.v1.Response.error:type_name -> snipdb.search.v1.Error
+	7,  // 16: snipdb.search.v1.Response.corrections:type_name -> snipdb.search.v1.Correction
+	12, // 17: snipdb.search.v1.Response.understood:type_name -> snipdb.search.v1.Understood
+	20, // 18: snipdb.search.v1.ReadPosition.txns:type_name -> snipdb.command.v1.TxnState
+	15, // 19: snipdb.search.v1.Candidates.near:type_name -> snipdb.search.v1.CandidateList
+	15, // 20: snipdb.search.v1.Candidates.match:type_name -> snipdb.search.v1.CandidateList
+	15, // 21: snipdb.search.v1.Candidates.whole:type_name -> snipdb.search.v1.CandidateList
+	16, // 22: snipdb.search.v1.CandidateList.hits:type_name -> snipdb.search.v1.Hit
+	18, // 23: snipdb.search.v1.Error.field:type_name -> snipdb.search.v1.FieldError
+	19, // 24: snipdb.search.v1.Error.dimension:type_name -> snipdb.search.v1.DimensionError
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_cluster_internal_searchpb_search_proto_init() }
@@ -2125,14 +2319,15 @@ func file_cluster_internal_searchpb_search_proto_init() {
 	file_cluster_internal_searchpb_search_proto_msgTypes[0].OneofWrappers = []any{}
 	file_cluster_internal_searchpb_search_proto_msgTypes[2].OneofWrappers = []any{}
 	file_cluster_internal_searchpb_search_proto_msgTypes[4].OneofWrappers = []any{}
-	file_cluster_internal_searchpb_search_proto_msgTypes[14].OneofWrappers = []any{}
+	file_cluster_internal_searchpb_search_proto_msgTypes[11].OneofWrappers = []any{}
+	file_cluster_internal_searchpb_search_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_internal_searchpb_search_proto_rawDesc), len(file_cluster_internal_searchpb_search_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

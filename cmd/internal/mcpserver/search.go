@@ -136,6 +136,9 @@ func (m *memories) find(
 		return err
 	}
 	out.Corrections = found.Corrections
+	if found.Understood != nil {
+		out.note("the search understood " + found.Understood.String())
+	}
 	out.note(found.Warning)
 	if found.Unembedded > 0 {
 		out.note(fmt.Sprintf("%d passages have no vector yet, so only their words were searched", found.Unembedded))

@@ -16,6 +16,7 @@ func NewSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		Text:           in.Text,
 		Syntax:         snippet.Syntax(in.Syntax),
 		Typos:          in.Typos == nil || *in.Typos,
+		Understand:     in.Understand == nil || *in.Understand,
 		Offset:         in.Offset,
 		Fusion:         snippet.Fusion(in.Fusion),
 		Alpha:          in.Alpha,

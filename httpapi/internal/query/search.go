@@ -78,13 +78,14 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 		return Result{}, err
 	}
 	ownVector := len(q.Vector) > 0
-	warning, err := s.embedText(ctx, coll, q)
+	warning, err := s.embedText(ctx, r, coll, q)
 	if err != nil {
 		return Result{}, err
 	}
 	if err := q.Normalize(); err != nil {
 		return Result{}, err
 	}
+	q.Understand = q.Understand && q.Mode != snippet.ByVector
 	first := q
 	if reranked {
 		first = firstStage(q)
@@ -161,7 +162,7 @@ func (s *Searcher) settings(ctx context.Context, r *Request, q *snippet.Search) 
 // has an embedder. If the embedder fails or can't read the text, only the text is searched, and the
 // warning says why.
 func (s *Searcher) embedText(
-	ctx context.Context, coll *snippet.Collection, q *snippet.Search,
+	ctx context.Context, r Request, coll *snippet.Collection, q *snippet.Search,
 ) (warning string, err error) {
 	if coll == nil || coll.Embedder == "" || q.Text == "" || len(q.Vector) > 0 || q.Mode == snippet.ByText {
 		return "", nil
@@ -175,7 +176,11 @@ func (s *Searcher) embedText(
 	if s.Embedders == nil {
 		err = MissingEmbedder(coll.Embedder)
 	} else {
-		q.Vector, err = s.Embedders.Query(ctx, coll, q.Text)
+		var named snippet.Understood
+		if named, err = s.findSpeakers(ctx, r, q); err != nil {
+			return "", err
+		}
+		err = s.embedQuery(ctx, coll, q, named)
 	}
 	if err == nil && !s.canRead(coll, q.Text) {
 		return searchWordsInstead(coll, q), nil

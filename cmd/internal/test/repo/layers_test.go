@@ -40,9 +40,14 @@ var mayImport = map[string][]string{
 
 	// Search.
 	"storage/internal/bitset": {},
-	"storage/text":            {"storage/internal/bitset", "storage/internal/portable"},
+	"storage/text":            {"storage/internal/bitset", "storage/internal/portable", "storage/internal/speaker"},
 	"storage/internal/vector": {"storage/snippet", "storage/internal/bitset"},
-	"storage/rank":            {"storage/snippet", "storage/text", "storage/internal/portable"},
+	"storage/rank": {
+		"storage/snippet", "storage/text", "storage/internal/portable", "storage/internal/speaker", "storage/internal/dates",
+	},
+
+	"storage/internal/speaker": {},
+	"storage/internal/dates":   {},
 
 	"storage/internal/portable":  {},
 	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/portable"},

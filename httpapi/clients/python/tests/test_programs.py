@@ -191,6 +191,11 @@ def test_options_of_searches(notes: Any) -> None:
     weak = notes.search("cranes giraffe zebra")[0].relevance
     assert weak < 0.5 < notes.search("barges leave")[0].relevance
     assert notes.search("cranes giraffe zebra", min_relevance=0.5) == []
+    notes.put("chat", ["Ana: I like ships.", "Bo: I like ships, ships!", "Ana: Do you?"])
+    hits = notes.search("Which ships did Ana like in 2021?")
+    assert (hits[0].index, hits.speakers, hits.around[0].year) == (0, ["Ana"], 2021)
+    hits = notes.search("Which ships did Ana like in 2021?", understand=False)
+    assert (hits.speakers, hits.around) == ([], None)
 
 
 def test_partial_listing() -> None:

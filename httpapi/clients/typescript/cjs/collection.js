@@ -425,7 +425,9 @@ class Collection {
         };
         const reply = await this.#call({ method: "POST", path: "/search", body, consistency, ...call });
         const { hits, exact = true, warning, corrections = [], missing_shards: missingShards = [] } = reply.body;
-        const about = Object.entries({ exact, warning, corrections, missingShards });
+        const { speakers = [], around } = reply.body.understood ?? {};
+        const understood = { speakers, around: around && { from: new Date(around.from), to: new Date(around.to) } };
+        const about = Object.entries({ exact, warning, corrections, understood, missingShards });
         return Object.defineProperties(hits.map(documents_js_1.fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
     }
     async #byID(request, check) {

@@ -341,6 +341,8 @@ export interface Hits<Meta extends object = Record<string, unknown>> extends Arr
   warning?: string;
   /** The words of the query that no text has, and those that were searched instead. */
   corrections: { from: string; to: string }[];
+  /** The speakers and the period that the query names. The period was preferred, and a single speaker's turns. */
+  understood: { speakers: string[]; around?: { from: Date; to: Date } };
   /** With `partial`: the shards that didn't respond, whose documents are missing. */
   missingShards: string[];
 }
@@ -468,6 +470,8 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   rerank?: boolean;
   /** false turns the correction of typos off. */
   typos?: boolean;
+  /** false ignores the speakers and the dates that the query names. */
+  understand?: boolean;
   /** Prefers new documents, with this half-life: milliseconds, or a string such as `30d`. */
   recency?: number | string;
   /** Prefers documents that were created in this period. */

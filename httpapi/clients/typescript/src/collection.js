@@ -616,8 +616,10 @@ export class Collection {
     };
     const reply = await this.#call({ method: "POST", path: "/search", body, consistency, ...call });
     const { hits, exact = true, warning, corrections = [], missing_shards: missingShards = [] } = reply.body;
+    const { speakers = [], around } = reply.body.understood ?? {};
+    const understood = { speakers, around: around && { from: new Date(around.from), to: new Date(around.to) } };
     // Not enumerable, because the result is compared and copied as a list.
-    const about = Object.entries({ exact, warning, corrections, missingShards });
+    const about = Object.entries({ exact, warning, corrections, understood, missingShards });
     return Object.defineProperties(hits.map(fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
   }
 

@@ -125,6 +125,10 @@ test("searches take time, typos and relevance", options, async () => {
   assert.deepEqual([hits.corrections, hits.missingShards], [[{ from: "recieve", to: "receive" }], []]);
   assert.ok((await notes.search("receive giraffe zebra"))[0].relevance < 0.5);
   assert.deepEqual(await notes.search("receive giraffe zebra", { minRelevance: 0.5 }), []);
+  await notes.put({ id: "chat", content: ["Ana: I like ships.", "Bo: I like ships, ships!", "Ana: Do you?"] });
+  const { understood } = await notes.search("Which ships did Ana like in 2021?");
+  assert.deepEqual([understood.speakers, understood.around.from], [["Ana"], new Date("2021-01-01T00:00:00Z")]);
+  assert.deepEqual((await notes.search("What does Ana like?", { understand: false })).understood.speakers, []);
 });
 
 test("a partial listing names the missing shards", async () => {

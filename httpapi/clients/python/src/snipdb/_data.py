@@ -91,6 +91,10 @@ class Hits(list[Hit]):
     exact: bool = True
     """No better hit was missed."""
     corrections: Sequence[Correction] = ()
+    speakers: Sequence[str] = ()
+    """The speakers that the text names. If there is exactly one, that speaker's turns were preferred."""
+    around: tuple[datetime | None, datetime | None] | None = None
+    """The beginning and the end of the period that the text names, which was preferred."""
     missing_shards: Sequence[str] = ()
     """With partial=True: the shards that didn't respond, whose documents are missing."""
 
@@ -319,6 +323,10 @@ def hits(raw: Mapping[str, Any]) -> Hits:
     found.warning = raw.get("warning", "")
     found.exact = raw.get("exact", True)
     found.corrections = [Correction(one["from"], one["to"]) for one in raw.get("corrections", ())]
+    understood = raw.get("understood", {})
+    found.speakers = understood.get("speakers", [])
+    if period := understood.get("around"):
+        found.around = (_time(period["from"]), _time(period["to"]))
     found.missing_shards = raw.get("missing_shards", [])
     return found
 

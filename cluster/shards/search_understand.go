@@ -1,0 +1,58 @@
+package shards
+
+import (
+	"github.com/snipdb/snipdb/cluster/internal/searchpb"
+	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// This file has the parts of the search RPC that find the speakers and dates of a query.
+
+// withoutUnderstanding returns the search to run if a shard's release doesn't know Search.Understand. It is on by
+// default, so searches must not fail for it during an upgrade.
+func withoutUnderstanding(q *snippet.Search) *snippet.Search {
+	plain := *q
+	plain.Understand, plain.VectorWithoutNames, plain.WholeVector = false, false, nil
+	if q.HasTwoVectors() {
+		plain.Vector = q.WholeVector
+	}
+	return &plain
+}
+
+func addClues(m *searchpb.Counts, c rank.Clues) {
+	m.FirstCreatedMs, m.LastCreatedMs = c.FirstMs, c.LastMs
+	for term, snippets := range c.Turns {
+		m.Turns = append(m.Turns, &searchpb.Term{Term: []byte(term), Snippets: int64(snippets)})
+	}
+}
+
+func cluesFromProto(m *searchpb.Counts) rank.Clues {
+	c := rank.Clues{FirstMs: m.FirstCreatedMs, LastMs: m.LastCreatedMs}
+	if len(m.Turns) > 0 {
+		c.Turns = make(map[string]int, len(m.Turns))
+	}
+	for _, term := range m.Turns {
+		c.Turns[string(term.GetTerm())] = int(term.GetSnippets())
+	}
+	return c
+}
+
+func understoodToProto(u snippet.Understood) *searchpb.Understood {
+	if len(u.Speakers) == 0 && u.WithoutNames == "" && !u.OnlyTurns && !u.Around.Bounded() {
+		return nil
+	}
+	return &searchpb.Understood{
+		Speakers: convert(u.Speakers, toBytes), WithoutNames: []byte(u.WithoutNames), OnlyTurns: u.OnlyTurns,
+		AroundSinceMs: u.Around.Since, AroundBeforeMs: u.Around.Before,
+	}
+}
+
+func understoodFromProto(m *searchpb.Understood) snippet.Understood {
+	if m == nil {
+		return snippet.Understood{}
+	}
+	return snippet.Understood{
+		Speakers: convert(m.Speakers, toString), WithoutNames: string(m.WithoutNames), OnlyTurns: m.OnlyTurns,
+		Around: snippet.Period{Since: m.AroundSinceMs, Before: m.AroundBeforeMs},
+	}
+}

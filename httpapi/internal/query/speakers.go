@@ -1,0 +1,46 @@
+package query
+
+import (
+	"context"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Each turn of a conversation begins with a name. If the query has that name too, it swamps the query's vector, and the
+// nearest turns are that speaker's greetings. So the database is asked for the speakers before the query is embedded.
+
+// findSpeakers returns the speakers that the text of a hybrid search names, if their names are to be left out of its
+// vector. They stay with MinSimilarity, which is a limit for the vector of the text as it was sent.
+func (s *Searcher) findSpeakers(ctx context.Context, r Request, q *snippet.Search) (snippet.Understood, error) {
+	if !q.Understand || q.Mode == snippet.ByVector || q.MinSimilarity != nil {
+		return snippet.Understood{}, nil
+	}
+	ask := *q
+	ask.Mode, ask.OnlyUnderstand, ask.RecencyMs = snippet.ByText, true, 0
+	if err := ask.Normalize(); err != nil {
+		return snippet.Understood{}, err
+	}
+	result, _, _, err := s.Backend.Search(ctx, r.Consistency, r.Collection, &ask)
+	if err != nil || result == nil {
+		return snippet.Understood{}, Waited(r.Consistency, err)
+	}
+	return result.Understood, nil
+}
+
+// embedQuery gives a search the vector of its text, without the names of speakers. If facts or documents are searched
+// together with the turns, it embeds the whole text too, because there a name says whom the snippet is about.
+func (s *Searcher) embedQuery(
+	ctx context.Context, coll *snippet.Collection, q *snippet.Search, named snippet.Understood,
+) (err error) {
+	var whole snippet.Vector
+	if named.WithoutNames == "" || !named.OnlyTurns {
+		if whole, err = s.Embedders.Query(ctx, coll, q.Text); err != nil || named.WithoutNames == "" {
+			q.Vector = whole
+			return err
+		}
+	}
+	if q.Vector, err = s.Embedders.Query(ctx, coll, named.WithoutNames); err == nil {
+		q.VectorWithoutNames, q.WholeVector = true, whole
+	}
+	return err
+}

@@ -1,0 +1,215 @@
+// Package dates finds days, months and years in English texts: "8 May 2023", "May 8th", "2023-05-08", "in May 2023",
+// "in 2023". It knows no relative dates such as "yesterday", and no ambiguous ones such as 05/08/2023.
+package dates
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+)
+
+// Date is a day, a month or a year. The parts that a text doesn't give are 0.
+type Date struct {
+	Year  int
+	Month time.Month
+	Day   int
+}
+
+// The years that a number may stand for.
+const firstYear, lastYear = 1900, 2199
+
+// found is a date in a list of words.
+type found struct {
+	Date
+	// before are the words before it, in lower case.
+	before []string
+}
+
+// parse returns all that may be dates in a text.
+func parse(text string) (list []found) {
+	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '/' && r != ':'
+	})
+	for i := 0; i < len(words); {
+		d, n := parseAt(words[i:])
+		if n > 0 && d.exists() {
+			list = append(list, found{d, words[:i]})
+		}
+		i += max(n, 1)
+	}
+	return list
+}
+
+// parseAt returns the date with which some words begin, and how many of them it takes.
+func parseAt(words []string) (d Date, n int) {
+	at := func(i int) string {
+		if i < len(words) {
+			return strings.TrimSuffix(words[i], ":")
+		}
+		return ""
+	}
+	if d.Year = year(at(0)); d.Year != 0 {
+		return d, 1
+	}
+	if iso := at(0); len(iso) >= len("2006-01") && iso[4] == '-' {
+		if t, err := time.Parse(time.DateOnly, iso[:min(len(iso), len(time.DateOnly))]); err == nil {
+			return Date{t.Year(), t.Month(), t.Day()}, 1
+		}
+		if t, err := time.Parse("2006-01", iso); err == nil {
+			return Date{Year: t.Year(), Month: t.Month()}, 1
+		}
+	}
+	if d.Day = day(at(0)); d.Day != 0 {
+		if n = 1; at(n) == "of" {
+			n++
+		}
+	}
+	if d.Month = month(at(n)); d.Month == 0 {
+		return Date{}, 0
+	}
+	if n++; d.Day == 0 && day(at(n)) != 0 {
+		d.Day = day(at(n))
+		n++
+	}
+	if at(n) == "of" && year(at(n+1)) != 0 {
+		n++
+	}
+	if d.Year = year(at(n)); d.Year != 0 {
+		n++
+	}
+	return d, n
+}
+
+// number returns the value of a word of digits if it is within bounds, and otherwise 0.
+func number(word string, least, most int) int {
+	if word == "" || word[0] < '0' || word[0] > '9' {
+		return 0
+	}
+	if n, err := strconv.Atoi(word); err == nil && least <= n && n <= most {
+		return n
+	}
+	return 0
+}
+
+func year(word string) int { return number(word, firstYear, lastYear) }
+
+func day(word string) int {
+	for _, ending := range []string{"st", "nd", "rd", "th"} {
+		word = strings.TrimSuffix(word, ending)
+	}
+	return number(word, 1, 31)
+}
+
+var monthNames = strings.Fields("january february march april may june july august september october november december")
+
+// month returns the month that a word names or abbreviates, or 0.
+func month(word string) time.Month {
+	word = strings.TrimPrefix(word, "mid-")
+	return time.Month(1 + slices.IndexFunc(monthNames, func(name string) bool {
+		return word == name || word == name[:3] || word == "sept" && name == "september"
+	}))
+}
+
+// exists reports whether the month has the day in some year, or in the given one.
+func (d Date) exists() bool {
+	if d.Year == 0 {
+		d.Year = 2000 // a leap year
+	}
+	return d.Day == 0 || d.start().Day() == d.Day
+}
+
+func (d Date) start() time.Time {
+	return time.Date(d.Year, max(d.Month, time.January), max(d.Day, 1), 0, 0, 0, 0, time.UTC)
+}
+
+// after reports whether the words before a date end in one of some phrases.
+func (f found) after(phrases ...string) bool {
+	before := " " + strings.Join(f.before[max(len(f.before)-2, 0):], " ")
+	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.HasSuffix(before, " "+phrase) })
+}
+
+// saysWhen reports whether a query gives the date as the time at which something happened.
+func (f found) saysWhen() bool {
+	switch {
+	case f.after("for", "for the", "about", "about the", "by", "until", "till", "since"):
+		return false // the date is the subject, or only one end of the time
+	case f.Day == 0 && f.after("before", "after"): // people tell of what happened shortly before or after a day
+		return false
+	case f.Year != 0 && f.Month != 0:
+		return true
+	case f.Day != 0: // "may" and "march" are verbs too
+		return f.Month != time.May && f.Month != time.March ||
+			f.after("on", "the", "of", "around", "before", "after", "from", "between", "to", "and")
+	}
+	// A year alone may be any number, and a month alone may be a name.
+	return f.after("in", "during", "throughout", "early", "late", "mid", "last", "this", "beginning of", "start of",
+		"middle of", "end of", "half of", "week of", "weekend of", "month of", "spring", "summer", "autumn", "fall",
+		"winter", "spring of", "summer of", "autumn of", "fall of", "winter of")
+}
+
+// When returns the dates that a query gives as the time of what it asks for.
+func When(query string) (list []Date) {
+	all := parse(query)
+	for i, f := range all {
+		opens := i+1 < len(all) && f.after("between", "from") && all[i+1].after("and", "to")
+		continues := len(list) > 0 && f.after("and", "to", "or")
+		if opens || continues || f.saysWhen() {
+			list = append(list, f.Date)
+		}
+	}
+	return list
+}
+
+// Span returns the time from the earliest of some dates to the end of the latest, in UTC. A date without a year has the
+// latest year in which it doesn't begin after the next date ends, or for the last date, after latest.
+func Span(list []Date, latest time.Time) (from, to time.Time) {
+	for i, d := range slices.Backward(list) {
+		if d.Year == 0 {
+			for d.Year = latest.UTC().Year(); d.start().After(latest) || !d.exists(); {
+				d.Year--
+			}
+		}
+		start, end := d.start(), d.end()
+		if i == len(list)-1 || start.Before(from) {
+			from = start
+		}
+		if i == len(list)-1 || end.After(to) {
+			to = end
+		}
+		latest = end.Add(-time.Nanosecond)
+	}
+	return from, to
+}
+
+func (d Date) end() time.Time {
+	switch {
+	case d.Day != 0:
+		return d.start().AddDate(0, 0, 1)
+	case d.Month != 0:
+		return d.start().AddDate(0, 1, 0)
+	}
+	return d.start().AddDate(1, 0, 0)
+}
+
+// In reports whether a text names the date, or a day or a month within it. The text may leave out the year of a month.
+func (d Date) In(text string) bool {
+	// Few texts have a date, and these tests are much quicker than parsing.
+	if d.Month == 0 {
+		if !strings.Contains(text, strconv.Itoa(d.Year)) {
+			return false
+		}
+	} else if !strings.Contains(text, d.Month.String()[:3]) && !strings.Contains(text, monthNames[d.Month-1][:3]) &&
+		!strings.Contains(text, "-0") && !strings.Contains(text, "-1") {
+		return false
+	}
+	return slices.ContainsFunc(parse(text), func(f found) bool {
+		if d.Month == 0 {
+			return f.Year == d.Year
+		}
+		isVerb := f.Date == Date{Month: f.Month} && !f.after("in", "for", "of", "this", "next", "last", "by", "until")
+		return f.Month == d.Month && (d.Day == 0 || f.Day == d.Day) && (f.Year == 0 || d.Year == 0 || f.Year == d.Year) &&
+			!isVerb
+	})
+}

@@ -1,0 +1,127 @@
+package speaker
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Self is the speaker of a query in the first person.
+const Self = "I"
+
+// candidate is a word of a query that may be a speaker's name.
+type candidate struct {
+	word string
+	at   int
+	// capitalized: it has a capital letter that the beginning of the query doesn't explain.
+	capitalized bool
+}
+
+// candidates returns the words of a query that are written like names. If the query has no capital letters at all, any
+// word may be one.
+func candidates(query string) (list []candidate) {
+	anyCase := !strings.ContainsFunc(query, unicode.IsUpper)
+	for at, word := range words(query) {
+		first, size := utf8.DecodeRuneInString(word)
+		switch {
+		case size == len(word), !unicode.IsLetter(first), !anyCase && unicode.IsLower(first), kindOf(word) != name:
+		case strings.HasSuffix(" "+query[:at], " -"): // an excluded word
+		case (at == 0 || anyCase) && isAuxiliary(word) && possessive(query[at+len(word):]) == 0:
+		default:
+			list = append(list, candidate{word, at, at > 0 && unicode.IsUpper(first)})
+		}
+	}
+	return list
+}
+
+// isAuxiliary reports whether a word is one of the names with which questions begin as well.
+func isAuxiliary(word string) bool {
+	return strings.EqualFold(word, "will") || strings.EqualFold(word, "may")
+}
+
+// possessive returns the length of the 's with which a text begins, or 0.
+func possessive(text string) int {
+	for _, ending := range []string{"'s", "’s"} {
+		if strings.HasPrefix(text, ending) {
+			return len(ending)
+		}
+	}
+	return 0
+}
+
+// Count returns the document frequencies that Named needs, by term, without those that are 0. docFreq returns one.
+// If there are no turns, it is called once at most.
+func Count(query string, docFreq func(term string) (int, error)) (map[string]int, error) {
+	list := candidates(query)
+	if len(list) == 0 {
+		return nil, nil
+	}
+	turns, err := docFreq(AnyTurn)
+	if turns == 0 || err != nil {
+		return nil, err
+	}
+	counts := map[string]int{AnyTurn: turns}
+	for _, c := range list {
+		for _, term := range []string{turnsTerm(c.word), spokenTerm(c.word)} {
+			n, err := docFreq(term)
+			if err != nil {
+				return nil, err
+			}
+			if n == 0 {
+				break
+			}
+			counts[term] = n
+		}
+	}
+	return counts, nil
+}
+
+// speaks reports whether a candidate is a speaker. No list has all the labels that are nobody, and each of the three
+// signs is also found in some of those, so two are needed.
+func (c candidate) speaks(counts map[string]int, snippets int64) bool {
+	turns := counts[turnsTerm(c.word)]
+	repeated := turns > 1
+	spoken := turns > 0 && 4*counts[spokenTerm(c.word)] >= turns
+	prominent := turns > 0 && c.capitalized && 10*int64(turns) >= snippets
+	return repeated && (spoken || prominent) || spoken && prominent
+}
+
+// Named returns the speakers that a query names, as it writes them, and the query without their names. counts are those
+// of Count, among so many snippets. A query that names somebody and is in the first person also has the speaker Self:
+// what answers "What did I tell Ana?" was not said by Ana.
+func Named(query string, counts map[string]int, snippets int64) (speakers []string, rest string) {
+	if len(counts) == 0 {
+		return nil, query
+	}
+	var kept strings.Builder
+	copied, nameEnd := 0, 0
+	for _, c := range candidates(query) {
+		if !c.speaks(counts, snippets) {
+			continue
+		}
+		if between := query[nameEnd:c.at]; nameEnd > 0 && (between == " " || between == "-") {
+			speakers[len(speakers)-1] += between + c.word
+		} else {
+			speakers = append(speakers, c.word)
+			kept.WriteString(query[copied:c.at])
+		}
+		nameEnd = c.at + len(c.word)
+		copied = nameEnd + possessive(query[nameEnd:])
+	}
+	if len(speakers) == 0 {
+		return nil, query
+	}
+	for _, word := range words(query) {
+		if word == "I" || word == "i" || strings.EqualFold(word, "my") {
+			speakers = append(speakers, Self)
+		}
+	}
+	var distinct []string
+	for _, s := range speakers {
+		if !slices.ContainsFunc(distinct, func(other string) bool { return strings.EqualFold(s, other) }) {
+			distinct = append(distinct, s)
+		}
+	}
+	return distinct, strings.Join(strings.Fields(kept.String()+query[copied:]), " ")
+}

@@ -1,0 +1,44 @@
+// Package rank orders the hits of a search. It gets scores from a [Source], which is one database or several shards
+// ([ScatterGather]), and every node computes the same order from them.
+//
+// # The formula
+//
+// A search by text ranks by BM25, and one by vector by similarity. A hybrid search takes the best 100 hits of each side,
+// and goes through these steps. After each, the scores are divided by the highest.
+//
+// Fusion (rank.go). Each side shares out a total of one, and is trusted as far as its best hit stands out:
+//
+//	score  = (1 − alpha)·trust·share of the text + alpha·trust·share of the vector
+//	share  = margin² / the sum of margin² over the side's hits
+//
+//	text:    margin = BM25 − BM25 of the last hit
+//	         trust  = 0.75 · best margin / √(upper bound of BM25 · highest IDF)
+//	vector:  margin = (distance of the last hit − distance) / distance, scaled down so that the best is at most 2
+//	         trust  = best margin · share of snippets with a vector · (0.5 / distance of the last hit, within 1 and 2.5)
+//
+// The vector is that of the query without the names of speakers, if the server has made it. Snippets that are no turns
+// of a conversation get their scores from a second fusion, with the vector of the whole query (speakers.go).
+//
+// Context (context.go). The best 20 hits pass on a part of their scores to the two snippets before and after them:
+//
+//	score += 0.2 · score of each such neighbour; 0.4 for the one just before a turn of the named speaker
+//
+// Time (time.go), with recency, around, or a date in the query (understand.go). A snippet that names that date counts as
+// created then. closeness is how near a hit comes to the best by text and by vector, from 0 to 1:
+//
+//	boost  = (1 + 2·decay(age)) · (1 + 9·decay(time outside the period)), where decay halves with each half-life
+//	score += (boost / lowest boost − 1) · (max(score, closeness) + 0.02 for a date in the query)
+//
+// Speaker (speakers.go), if the query names exactly one:
+//
+//	score ·= 1/8 for the turns of others
+//
+// The last two steps also apply to a search by text, and time to one by vector. The fusions rrf and dbsf keep their
+// published formulas and have no context. Before these two steps, scores other than those of the fusion above are
+// squared, so that they fall about as steeply.
+//
+// Then come the limit on relevance, one hit for each document, and maximal marginal relevance, as far as the search asks
+// for them. If more hits are wanted than these lists have, another round with ten times as many follows (ranking.go).
+//
+// A hit's relevance is no part of its score. It depends only on the query and that snippet (relevance.go).
+package rank

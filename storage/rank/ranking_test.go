@@ -1,0 +1,149 @@
+package rank
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+func TestTheNamedSpeakerComesFirst(t *testing.T) {
+	const ana, bo = "Ana: I keep a dog.", "Bo: I have a dog, Ana!"
+	s := withNoise(0.1, fake{content: ana, text: 5, cosine: 0.5}, fake{content: bo, text: 6, cosine: 0.6},
+		fake{content: "Ana: Do you?"}, fake{content: "Bo: I do."})
+	for _, q := range []snippet.Search{{}, {Mode: snippet.ByText}, {Fusion: snippet.RRF}, {Fusion: snippet.DBSF}} {
+		q.Text = "Does Ana have a dog?"
+		s.wantFirst(t, q, bo)
+		q.Understand = true
+		s.wantFirst(t, q, ana)
+	}
+	s.wantFirst(t, ask("Do Ana and Bo have dogs?"), bo, ana)
+	s.wantFirst(t, ask("What did I tell Ana about dogs?"), bo, ana)
+	s.wantFirst(t, ask("Does Ana have a dog?"+strings.Repeat(" And so on.", 50)), bo, ana)
+}
+
+func TestOnlyTheTurnsOfOthersAreDemoted(t *testing.T) {
+	const turn = "Ana: I like nuts."
+	for _, test := range []struct {
+		content, doc string
+		demoted      bool
+	}{
+		{content: "Nuts are seeds."},
+		{content: "Ana can't eat nuts."},
+		{content: "Note: I bought nuts!"},
+		{content: "Allergy: Ana can't eat nuts."},
+		{content: "Storage: keep nuts dry."},
+		{content: "Bo: Nuts are seeds.", doc: "chat", demoted: true},
+		{content: "Bo: I like nuts.", demoted: true},
+		{content: "Assistant: Nuts are seeds.", demoted: true},
+	} {
+		s := withNoise(0.1, fake{content: turn, doc: "chat", text: 5, cosine: 0.5}, fake{content: "Ana: Do you?"}, fake{},
+			fake{content: test.content, doc: test.doc, text: 6, cosine: 0.6})
+		want := []string{test.content, turn}
+		if test.demoted {
+			slices.Reverse(want)
+		}
+		s.wantFirst(t, ask("Does Ana eat nuts?"), want...)
+	}
+}
+
+// Without the name, the query's vector is far from the right fact, and nearer to the same fact about somebody else.
+func TestFactsAreRankedByTheWholeQuery(t *testing.T) {
+	const right, wrong, turn = "Ana is a dentist.", "Bo is a pilot.", "Ana: I love my job."
+	s := withNoise(0.2, fake{content: right, cosine: 0.1, whole: 0.7}, fake{content: wrong, cosine: 0.6, whole: 0.3},
+		fake{content: turn, cosine: 0.5, whole: 0.25}, fake{content: "Ana: Hello!", cosine: 0.1, whole: 0.6})
+	q := ask("What is Ana's job?")
+	q.WholeVector = snippet.VectorOf([]float32{1})
+	s.wantFirst(t, q, right, turn, wrong)
+}
+
+func TestAReplyGainsFromTheTurnBeforeIt(t *testing.T) {
+	const before, question, reply = "Ana: Hello!", "Bo: Have you been to Lisbon?", "Ana: Yes, with my sister."
+	s := withNoise(0.1, fake{content: before, doc: "chat", cosine: 0.16},
+		fake{content: question, doc: "chat", text: 8, cosine: 0.6}, fake{content: reply, doc: "chat", cosine: 0.15})
+	s.wantFirst(t, snippet.Search{Text: "Who went to Lisbon with Ana?"}, question, before, reply)
+	s.wantFirst(t, ask("Who went to Lisbon with Ana?"), reply, before, question)
+}
+
+func TestADateInTheQuery(t *testing.T) {
+	const january, march, plan = "cooked soup", "cooked rice", "will cook fish on 20 March"
+	s := withNoise(0.1, fake{content: january, day: 5, text: 6, cosine: 0.6}, fake{content: march, day: 78, text: 5, cosine: 0.5},
+		fake{content: plan, day: 20, text: 5.5, cosine: 0.55})
+	// What was written then comes first, and what names the date.
+	s.wantFirst(t, ask("What was cooked on 20 March?"), plan, march, january)
+	s.wantFirst(t, ask("What was cooked on 19 March 2026?"), march, january, plan)
+	own := ask("What was cooked in March?")
+	own.CreatedSince = new(int64(0))
+	for _, q := range []snippet.Search{
+		{Text: "What was cooked in March?"}, own,
+		ask("What was cooked in 1789?"), ask("What was cooked in 1989?"), // nothing was written then
+		ask("What was cooked in 2026?"), // everything was
+	} {
+		if got, u := s.search(t, q, 1); got[0] != january || u.Around.Bounded() {
+			t.Errorf("%q finds %q, and understands %+v", q.Text, got, u)
+		}
+	}
+
+	// A hit of that day is found although 200 others are nearer.
+	s = withNoise(0.3, fake{content: march, day: 78, cosine: 0.1})
+	got, u := s.search(t, ask("What happened on 20 March?"), 100)
+	if since := time.UnixMilli(*u.Around.Since).UTC(); !slices.Contains(got, march) || since.YearDay() != 79 {
+		t.Errorf("the period begins at %v, and the hits are %q", since, got)
+	}
+}
+
+func TestADocumentFromTheFutureDoesNotDecideTheYear(t *testing.T) {
+	s := fakeSource{{day: 5, text: 1}, {day: 78, text: 1}, {day: 5000, text: 1}}
+	q := ask("What happened in March?")
+	q.NowMs = fake{day: 100}.createdMs()
+	if _, u := s.search(t, q, 1); !u.Around.Bounded() || time.UnixMilli(*u.Around.Since).UTC().Year() != 2026 {
+		t.Errorf("understood %+v", u)
+	}
+}
+
+func TestTheTextToEmbed(t *testing.T) {
+	turns := fakeSource{{content: "Ana: I moved.", text: 1}, {content: "Ana: Did you?"}, {content: "User: No."}}
+	for _, test := range []struct {
+		s         fakeSource
+		text      string
+		want      string
+		onlyTurns bool
+	}{
+		{turns, "Where does Ana live?", "Where does live?", true},
+		{append(slices.Clone(turns), fake{content: "a fact"}), "Where does Ana live?", "Where does live?", false},
+		{turns, "Who is Ana?", "", false},
+	} {
+		if _, u := test.s.search(t, ask(test.text), 1); u.WithoutNames != test.want || u.OnlyTurns != test.onlyTurns {
+			t.Errorf("%q: understood %+v", test.text, u)
+		}
+	}
+}
+
+// The invariant of Ranking.Best, on which pages depend.
+func TestTheOrderDoesNotDependOnHowManyHitsAreWanted(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	var s fakeSource
+	for i := range 1500 {
+		label := []string{"Ana: I say", "Bo: I say", "Bo: It is", "On 3 May"}[r.IntN(4)]
+		s = append(s, fake{content: fmt.Sprint(label, " ", i), doc: fmt.Sprint("d", i/10), day: i / 10,
+			text: max(0, 20*r.Float64()-12), cosine: r.Float64(), whole: r.Float64()})
+	}
+	for _, q := range []snippet.Search{
+		{}, {Mode: snippet.ByText}, {MinRelevance: 0.9}, {OneADocument: true}, {WholeVector: snippet.VectorOf([]float32{1})},
+	} {
+		q.Text, q.Understand = "What did Ana say on 3 May?", true
+		all, _ := s.search(t, q, 1000)
+		if distinct := slices.Compact(slices.Sorted(slices.Values(all))); len(distinct) != len(all) || len(all) < 150 {
+			t.Errorf("%+v: %d hits, of which %d differ", q, len(all), len(distinct))
+		}
+		for _, want := range []int{1, 10, 150} {
+			if got, _ := s.search(t, q, want); !slices.Equal(got, all[:min(want, len(all))]) {
+				t.Errorf("%+v: the first %d hits differ", q, want)
+			}
+		}
+	}
+}

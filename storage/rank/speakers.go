@@ -1,0 +1,112 @@
+package rank
+
+import (
+	"math"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// otherSpeakerWeight is the factor for the turns of others if the query names one speaker, who has nearly always said
+// the answer. They are demoted instead of the speaker's being boosted, so that snippets that are no turns keep their
+// ranks among the speaker's turns. Between 1/4 and 1/8, the ranking is about as good.
+const otherSpeakerWeight = 1.0 / 8
+
+// preferSpeaker weights the candidates of a round by who said them, scales the scores to 0 to 1, and sorts the hits.
+func (r *Ranking) preferSpeaker(hits []Scored) error {
+	if !r.Search.PrefersTime() && (r.Search.Mode != snippet.Hybrid || r.Search.Fusion != snippet.Relative) {
+		for i := range hits { // as the relative fusion and preferTime do
+			hits[i].Score *= hits[i].Score
+		}
+	}
+	var talks map[string]bool
+	for i, hit := range hits {
+		traits, err := r.Traits(hit)
+		if err != nil {
+			return err
+		}
+		other := traits&ByOther != 0
+		if traits&Labelled != 0 { // it is a turn if its document is a conversation with the speaker
+			if talks == nil {
+				if talks, err = r.conversations(hits); err != nil {
+					return err
+				}
+			}
+			id, err := r.Document(hit)
+			if err != nil {
+				return err
+			}
+			other = talks[id]
+		}
+		if other {
+			hits[i].Score *= otherSpeakerWeight
+		}
+	}
+	scaleToOne(hits)
+	slices.SortFunc(hits, compare)
+	return nil
+}
+
+// conversations returns the ids of the documents in which one of the hits is a turn of the preferred speaker.
+func (r *Ranking) conversations(hits []Scored) (map[string]bool, error) {
+	ids := map[string]bool{}
+	for _, hit := range hits {
+		traits, err := r.Traits(hit)
+		if err != nil {
+			return nil, err
+		}
+		if traits&BySpeaker != 0 {
+			id, err := r.Document(hit)
+			if err != nil {
+				return nil, err
+			}
+			ids[id] = true
+		}
+	}
+	return ids, nil
+}
+
+// fuseFacts gives the fused hits that are no turns the scores that they get with the whole query's vector, and adds
+// those that only that vector finds. whole are its hits. Without the name, the vector would be as near to the same fact
+// about somebody else, and nearer to many turns.
+func (r *Ranking) fuseFacts(hits []Scored, byText Side, whole []Scored) ([]Scored, error) {
+	similarities := make(map[uint64]float64, len(whole))
+	for _, hit := range whole {
+		similarities[hit.Number] = hit.Score
+	}
+	byWhole := r.vectorSide(whole, func(number uint64) (float64, bool) {
+		if similarity, listed := similarities[number]; listed {
+			return similarity, true
+		}
+		_, embedded := r.Similarity(number)
+		return math.Inf(-1), embedded
+	})
+	var merged []Scored
+	facts := map[uint64]bool{}
+	for _, hit := range Fuse(r.Search.Fusion, byText, byWhole, *r.Search.Alpha) {
+		traits, err := r.Traits(hit)
+		if err != nil {
+			return nil, err
+		}
+		if !traits.IsTurn() {
+			merged, facts[hit.Number] = append(merged, hit), true
+		}
+	}
+	for _, hit := range hits {
+		traits, err := r.Traits(hit)
+		if err != nil {
+			return nil, err
+		}
+		if !traits.IsTurn() {
+			hit.Score = 0
+		}
+		if !facts[hit.Number] {
+			merged = append(merged, hit)
+		}
+	}
+	if r.Search.Fusion == snippet.Relative {
+		scaleToOne(merged)
+	}
+	slices.SortFunc(merged, compare)
+	return merged, nil
+}

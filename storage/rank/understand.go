@@ -1,0 +1,145 @@
+package rank
+
+import (
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/internal/dates"
+	"github.com/snipdb/snipdb/storage/internal/speaker"
+	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+// This file is query understanding: it finds the speakers and the period that the text of a search names. That depends
+// only on the search and on Clues, which add up over shards, so every node and every shard understands the same.
+
+// maxUnderstoodBytes is the length of the longest text that is taken for a question. The names and dates in a pasted
+// page say little about what is wanted.
+const maxUnderstoodBytes = 500
+
+// Clues are what Understand needs to know of the searched snippets.
+type Clues struct {
+	// Turns has the document frequencies of the terms that index the speakers of turns.
+	Turns map[string]int
+	// FirstMs and LastMs are when the oldest and the newest document of the searched owners were created. They are nil if
+	// the text has no date, or if there is no document.
+	FirstMs, LastMs *int64
+}
+
+// FindClues returns the clues for a search. docFreq counts the searched snippets that have a term, and created returns
+// FirstMs and LastMs. They are called only if the text may need them.
+func FindClues(
+	q *snippet.Search, docFreq func(term string) (int, error), created func() (firstMs, lastMs *int64, err error),
+) (c Clues, err error) {
+	if !q.Understand || len(q.Text) > maxUnderstoodBytes {
+		return c, nil
+	}
+	if c.Turns, err = speaker.Count(q.Text, docFreq); err != nil {
+		return c, err
+	}
+	hasOwnTime := q.Around.Bounded() || q.CreatedSince != nil || q.CreatedBefore != nil
+	if !hasOwnTime && !q.OnlyUnderstand && len(dates.When(q.Text)) > 0 {
+		c.FirstMs, c.LastMs, err = created()
+	}
+	return c, err
+}
+
+// add adds the clues of another shard.
+func (c *Clues) add(other Clues) {
+	if c.Turns == nil && len(other.Turns) > 0 {
+		c.Turns = map[string]int{}
+	}
+	for term, n := range other.Turns {
+		c.Turns[term] += n
+	}
+	if other.FirstMs != nil && (c.FirstMs == nil || *other.FirstMs < *c.FirstMs) {
+		c.FirstMs = other.FirstMs
+	}
+	if other.LastMs != nil && (c.LastMs == nil || *other.LastMs > *c.LastMs) {
+		c.LastMs = other.LastMs
+	}
+}
+
+// Understanding is what the text of a search says besides its words.
+type Understanding struct {
+	snippet.Understood
+	// speaker is the one whose turns are preferred, or "". dates are those that Around spans.
+	speaker string
+	dates   []dates.Date
+	// twoVectors is snippet.Search.HasTwoVectors.
+	twoVectors bool
+}
+
+// Understand returns what the text of a search names among so many snippets, and the search to run: q, or a copy that
+// has the period as Around.
+func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *snippet.Search) {
+	u := Understanding{twoVectors: q.HasTwoVectors()}
+	if speakers, rest := speaker.Named(q.Text, c.Turns, snippets); len(speakers) > 0 {
+		if u.Speakers = speakers; len(speakers) == 1 {
+			u.speaker = speakers[0]
+		}
+		if text.HasContentWord(rest) { // otherwise the question is about the speaker: "Who is Ana?"
+			u.WithoutNames, u.OnlyTurns = rest, int64(c.Turns[speaker.AnyTurn]) == snippets
+		}
+	}
+	if c.FirstMs == nil || c.LastMs == nil {
+		return u, q
+	}
+	latest := *c.LastMs
+	if q.NowMs > 0 { // a document from the future must not decide the year
+		latest = min(latest, q.NowMs)
+	}
+	list := dates.When(q.Text)
+	from, to := dates.Span(list, time.UnixMilli(latest))
+	since, before := from.UnixMilli(), to.UnixMilli()
+	period := snippet.Period{Since: &since, Before: &before}
+	// If nothing was written then, the date is the subject of the question. If everything was, it decides nothing.
+	slack := aroundHalfLifeMs(period)
+	if before+slack <= *c.FirstMs || since-slack > *c.LastMs || since <= *c.FirstMs && *c.LastMs < before {
+		return u, q
+	}
+	around := *q
+	u.dates, u.Around, around.Around = list, period, period
+	return u, &around
+}
+
+// Traits say how a snippet relates to what a search has understood. Shards exchange their values.
+type Traits uint8
+
+// The traits.
+const (
+	// BySpeaker is a turn of the preferred speaker.
+	BySpeaker Traits = 1 << iota
+	// ByOther is any other turn.
+	ByOther
+	// Labelled has a label, doesn't sound like speech and names no speaker. It may be a turn, or a note with a heading.
+	Labelled
+	// AboutDate names a date of the query.
+	AboutDate
+)
+
+// IsTurn reports whether the snippet is compared with the vector for turns.
+func (t Traits) IsTurn() bool { return t&(BySpeaker|ByOther|Labelled) != 0 }
+
+// Ranks reports whether the ranking depends on the traits of hits.
+func (u *Understanding) Ranks() bool { return u.speaker != "" || len(u.dates) > 0 || u.twoVectors }
+
+// TraitsOf returns the traits of a snippet.
+func (u *Understanding) TraitsOf(title, content string) (traits Traits) {
+	if slices.ContainsFunc(u.dates, func(d dates.Date) bool { return d.In(content) || d.In(title) }) {
+		traits = AboutDate
+	}
+	turn, isTurn := speaker.Cut(content)
+	switch {
+	case !isTurn:
+	case u.speaker != "" && turn.By(u.speaker):
+		traits |= BySpeaker
+	case turn.HasRole() || turn.Spoken():
+		traits |= ByOther
+	case slices.ContainsFunc(u.Speakers, turn.By):
+		traits |= ByOther
+	case !slices.ContainsFunc(u.Speakers, turn.Mentions): // otherwise it is a fact: "Allergy: Ana can't eat nuts."
+		traits |= Labelled
+	}
+	return traits
+}

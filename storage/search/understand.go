@@ -1,0 +1,126 @@
+package search
+
+import (
+	"context"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// clues returns what rank.Understand needs to know of this database. Like the statistics of BM25, they come from the
+// searched owners alone.
+func (x *searcher) clues() (rank.Clues, error) {
+	if x.index == nil {
+		return rank.Clues{}, nil
+	}
+	return rank.FindClues(x.q, x.keptWith, x.created)
+}
+
+// understand sets what the text names, given the clues and the number of snippets of all searched databases.
+func (x *searcher) understand(clues rank.Clues, snippets int64) {
+	x.understanding, x.q = rank.Understand(x.q, clues, snippets)
+	if x.understanding.Ranks() && x.traits == nil {
+		x.traits = make(map[uint64]rank.Traits, fusedHits)
+	}
+}
+
+// keptWith returns how many of the snippets that the filter keeps have a term.
+func (x *searcher) keptWith(term string) (int, error) {
+	n, err := x.index.DocFreq(x.ctx, term, nil)
+	if err != nil || n == 0 || !x.filtered() {
+		return n, err
+	}
+	if err := x.resolve(true); err != nil {
+		return 0, err
+	}
+	return x.index.DocFreq(x.ctx, term, x.selected.has)
+}
+
+// CreatedView is a View that knows over which time documents were created. Without that, no dates are understood.
+type CreatedView interface {
+	// Created returns when the oldest and the newest document of an owner were created, or those of the whole
+	// collection for the zero owner. ok is false if there is no document.
+	Created(ctx context.Context, coll uint32, owner snippet.Owner) (firstMs, lastMs int64, ok bool, err error)
+}
+
+// created returns when the oldest and the newest document of the searched owners were created, or nil.
+func (x *searcher) created() (firstMs, lastMs *int64, err error) {
+	view, ok := x.view.(CreatedView)
+	if !ok {
+		return nil, nil, nil
+	}
+	owners := x.known
+	if owners == nil {
+		owners = []snippet.Owner{{}}
+	}
+	for _, owner := range owners {
+		first, last, ok, err := view.Created(x.ctx, x.coll.ID, owner)
+		if err != nil {
+			return nil, nil, err
+		}
+		if ok && (firstMs == nil || first < *firstMs) {
+			firstMs = &first
+		}
+		if ok && (lastMs == nil || last > *lastMs) {
+			lastMs = &last
+		}
+	}
+	return firstMs, lastMs, nil
+}
+
+// traitsOf implements rank.Ranking.Traits.
+func (x *searcher) traitsOf(hit rank.Scored) (rank.Traits, error) {
+	if traits, ok := x.traits[hit.Number]; ok {
+		return traits, nil
+	}
+	t, err := x.text(hit.Number)
+	if err != nil {
+		return 0, err
+	}
+	content := string(t.Content) // the row is valid until the next one is read
+	d := x.docs[string(t.DocumentID)]
+	if d == nil {
+		if d, err = x.documentByID(string(t.DocumentID)); err != nil {
+			return 0, err
+		}
+	}
+	traits := x.understanding.TraitsOf(d.Title, content)
+	x.traits[hit.Number], x.docsByNumber[hit.Number] = traits, d
+	return traits, nil
+}
+
+// nearestWhole implements rank.Ranking.NearWhole. It scans the same vectors as nearest, with scores of its own.
+func (x *searcher) nearestWhole(want int) ([]rank.Scored, error) {
+	if x.query == nil {
+		return nil, nil
+	}
+	w := *x
+	w.query = vector.NewQuery(x.coll.Metric, x.q.WholeVector)
+	w.similarities, w.fusionScores = map[uint64]float64{}, make(map[uint64]float64, want)
+	if x.cached != nil {
+		w.cached = new(*x.cached)
+		w.cached.Query = w.query
+	}
+	best, _, err := w.nearest(want)
+	if err != nil {
+		return nil, err
+	}
+	x.selected, x.approximated = w.selected, w.approximated
+	return x.scoreTextHits(best)
+}
+
+// factRelevance returns the relevance by vector of a hit in a search with two vectors, given that by Vector. For a
+// snippet that is no turn, it is the mean of both: with the name, any fact about that person seems relevant, and without
+// it, the right fact hardly does.
+func (x *searcher) factRelevance(number uint64, withoutNames float64) (float64, error) {
+	traits, err := x.traitsOf(rank.Scored{Number: number})
+	if err != nil || traits.IsTurn() {
+		return withoutNames, err
+	}
+	v, err := x.vectorOf(number)
+	if err != nil || v == nil {
+		return withoutNames, err
+	}
+	return (withoutNames + rank.VectorRelevance(x.q.WholeVector.Cosine(v), x.q.BaselineCosine)) / 2, nil
+}
