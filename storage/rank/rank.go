@@ -165,7 +165,7 @@ const maxVectorMargin = 2
 // query, and embedded is the share of the searched snippets that have a vector.
 //
 // The margin of a hit is how much farther the last hit is, relative to the hit's own distance. So a step towards the
-// query counts more the nearer a hit already is, and it doesn't matter whether a model's cosines are all high. The trust
+// query counts more the nearer a hit already is, and it matters little whether a model's cosines are all high. The trust
 // is the margin of the best hit: if a model knows little about a query, the nearest vectors are all about equally far.
 func (s *Side) weighVector(distance func(score float64) float64, embedded float64) {
 	if len(s.Best) == 0 {
@@ -183,6 +183,24 @@ func (s *Side) weighVector(distance func(score float64) float64, embedded float6
 	}
 	// When only some snippets have a vector, their shares are larger than they would be among all. Compensate.
 	s.Trust = s.Margin(s.Best[0].Score) * embedded
+}
+
+// Some models, such as e5, have an anisotropic embedding space: all cosines are high, and even a paraphrase keeps a
+// distance of 0.1 from the query. Ratios of distances then understate how far the best hit stands out, and the text gets
+// too much weight. Clients don't say which model made their vectors, so that is told from the list: in many dimensions,
+// its last hit is otherwise at least usualLastDistance away.
+const (
+	usualLastDistance       = 0.5
+	maxAnisotropy           = 2.5
+	minAnisotropicDimension = 64
+)
+
+// anisotropy returns the factor for the trust of the vector results, given the distance of their last hit.
+func anisotropy(last float64, dimension int) float64 {
+	if dimension < minAnisotropicDimension || last <= 0 {
+		return 1
+	}
+	return min(max(usualLastDistance/last, 1), maxAnisotropy)
 }
 
 // rankConstant is the constant of reciprocal rank fusion in its paper, in Elasticsearch and in

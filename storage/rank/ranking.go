@@ -234,8 +234,11 @@ func (r *Ranking) round(depth int) (c round, err error) {
 
 // vectorSide returns the side of a fusion for the hits by vector.
 func (r *Ranking) vectorSide(best []Scored, score func(number uint64) (float64, bool)) Side {
-	side, facts := Side{Best: best, Score: score}, r.Facts()
-	side.weighVector(r.distance(), float64(facts.Embedded)/float64(facts.Snippets))
+	side, facts, distance := Side{Best: best, Score: score}, r.Facts(), r.distance()
+	side.weighVector(distance, float64(facts.Embedded)/float64(facts.Snippets))
+	if len(best) > 0 {
+		side.Trust *= anisotropy(distance(best[len(best)-1].Score), r.Search.Vector.Dimension())
+	}
 	return side
 }
 

@@ -11,6 +11,20 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
+// The cosines are typical of all-MiniLM-L6-v2 and e5-small-v2.
+func TestTheFusionTrustsAModelWhoseCosinesAreAllHigh(t *testing.T) {
+	q := snippet.Search{Text: "a question", Vector: snippet.VectorOf(slices.Repeat([]float32{1}, 384))}
+	for _, model := range []struct{ paraphrase, unrelated float64 }{{0.7, 0.2}, {0.87, 0.82}} {
+		s := withNoise(model.unrelated, fake{content: "paraphrase", cosine: model.paraphrase},
+			fake{content: "some words", text: 6, cosine: model.unrelated})
+		s.wantFirst(t, q, "paraphrase", "some words")
+		// The model doesn't know a rare word, and finds other snippets a little nearer.
+		s = withNoise(model.unrelated, fake{content: "alike", cosine: model.unrelated + 0.02},
+			fake{content: "rare word", text: 8, cosine: model.unrelated})
+		s.wantFirst(t, q, "rare word", "alike")
+	}
+}
+
 func TestTheNamedSpeakerComesFirst(t *testing.T) {
 	const ana, bo = "Ana: I keep a dog.", "Bo: I have a dog, Ana!"
 	s := withNoise(0.1, fake{content: ana, text: 5, cosine: 0.5}, fake{content: bo, text: 6, cosine: 0.6},
