@@ -83,6 +83,33 @@ func TestReranking(t *testing.T) {
 	n.want(t, 422, nil, "POST", notes+"/search", `{"text":"word","rerank":true,"diversity":0.5}`)
 }
 
+// recordingReranker passes on the texts that it gets.
+type recordingReranker chan []string
+
+func (r recordingReranker) Score(_ context.Context, _ string, texts []string) ([]float32, error) {
+	r <- texts
+	return make([]float32, len(texts)), nil
+}
+
+func TestATurnIsRerankedAfterTheEndOfThePreviousOne(t *testing.T) {
+	got := make(recordingReranker, 1)
+	n := startNode(t, func(o *settings) { o.Reranker = got })
+	n.want(t, 201, nil, "PUT", notes, `{"ids":"per_owner"}`)
+	end := strings.Repeat("é", 120)
+	for owner, content := range map[string]string{
+		"ana": `["Ana: word one","Bob: Long, ` + end + `","Ana: word two","word three","Note: word four"]`,
+		"eve": `["Eve: secret","Eve: secret","Ana: word two"]`,
+	} {
+		n.want(t, 201, nil, "PUT", notes+"/docs/talk",
+			`{"title":"T","owner":{"type":"user","id":"`+owner+`"},"content":`+content+`}`)
+	}
+	n.want(t, 200, nil, "POST", notes+"/search", `{"text":"word","rerank":true,"owners":[{"type":"user","id":"ana"}]}`)
+	want := []string{"T\nAna: word one", "T\nNote: word four", "T\nword three", "T\n" + end + "\nAna: word two"}
+	if texts := slices.Sorted(slices.Values(<-got)); !slices.Equal(texts, want) {
+		t.Errorf("the reranker got %q, want %q", texts, want)
+	}
+}
+
 func TestRerankingWithoutAReranker(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", notes, `{"rerank":true}`)

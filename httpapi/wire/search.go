@@ -62,7 +62,7 @@ type SearchInput struct {
 	Diversity float64 `json:"diversity,omitempty"`
 	// GroupBy may be "document": at most one hit per document.
 	GroupBy string `json:"group_by,omitempty"`
-	// Rerank has the node's reranker order the best 30 hits again. It needs a text. If the reranker fails, the first
+	// Rerank has the node's reranker order the best 20 hits again. It needs a text. If the reranker fails, the first
 	// order stands, with a warning. The default is the collection's setting.
 	Rerank *bool `json:"rerank,omitempty"`
 	// Approximate allows an approximate nearest-neighbour search, with a recall@10 of about 99 %. It is faster with

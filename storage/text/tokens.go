@@ -139,3 +139,9 @@ func cutToken(b []byte) (token []byte, plain bool, rest []byte) {
 	end := n + int(head>>1)
 	return b[n:end], head&1 == 1, b[end:]
 }
+
+// IsTurn reports whether a snippet is a turn of a conversation, as "Ana: Yes, last week" is.
+func IsTurn(s string) bool {
+	_, ok := speaker.Cut(s)
+	return ok
+}

@@ -15,7 +15,7 @@ import (
 
 const (
 	// RerankDepth is how many hits are reranked. It doesn't depend on limit and offset, so that pages fit together.
-	RerankDepth = 30
+	RerankDepth = 20
 	// rerankTimeout limits the wait for the reranker. It is enough for RerankDepth full snippets on one core.
 	rerankTimeout = 8 * time.Second
 	// firstStageWeight is the weight of the logarithm of a hit's first score, which is added to the reranker's logit.
@@ -63,18 +63,18 @@ func firstStage(q *snippet.Search) *snippet.Search {
 }
 
 // rerank turns the result of firstStage(q) into that of q. If the reranker fails, the order stays, with a warning.
-func (s *Searcher) rerank(ctx context.Context, q *snippet.Search, result *snippet.SearchResult) {
+func (s *Searcher) rerank(ctx context.Context, r Request, q *snippet.Search, result *snippet.SearchResult) {
 	if q.Offset >= RerankDepth {
 		return
 	}
-	if err := s.reorder(ctx, q.Text, result.Hits[:min(RerankDepth, len(result.Hits))]); err != nil {
+	if err := s.reorder(ctx, r, q.Text, result); err != nil {
 		result.Warn("the hits were not reranked: " + err.Error())
 	}
 	result.Hits = result.Hits[min(q.Offset, len(result.Hits)):min(q.Offset+q.Limit, len(result.Hits))]
 }
 
-// reorder calls the reranker and sorts the hits. After an error they are unchanged.
-func (s *Searcher) reorder(ctx context.Context, query string, hits []snippet.Hit) error {
+// reorder calls the reranker and sorts the best hits. After an error they are unchanged.
+func (s *Searcher) reorder(ctx context.Context, r Request, query string, result *snippet.SearchResult) error {
 	if s.Reranker == nil {
 		return fmt.Errorf("the collection asks for it, and %s", noReranker)
 	}
@@ -85,26 +85,32 @@ func (s *Searcher) reorder(ctx context.Context, query string, hits []snippet.Hit
 	if !model.CanRead(query) {
 		return errors.New("the query is mostly unknown tokens for the reranker")
 	}
-	// A hit that the reranker can't read keeps its rank. A multilingual embedder may have had reason to put it there.
-	var (
-		ranks    []int
-		readable []snippet.Hit
-		texts    []string
-	)
-	for rank := range hits {
-		if text := textOf(&hits[rank]); model.CanRead(text) {
-			ranks, readable, texts = append(ranks, rank), append(readable, hits[rank]), append(texts, model.Readable(text))
-		}
-	}
-	if len(readable) == 0 {
-		return nil
-	}
 	timeout := rerankTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)*8/10) // the rest is for the response
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	hits := result.Hits[:min(RerankDepth, len(result.Hits))]
+	previous, err := s.previousTurns(ctx, r, hits)
+	if err != nil {
+		result.Warn("the reranker got some turns without the one before, which could not be read")
+	}
+	var (
+		ranks    []int
+		readable []snippet.Hit
+		texts    []string
+	)
+	for rank, h := range hits {
+		// A hit that the reranker can't read keeps its rank. A multilingual embedder may have had reason to put it there.
+		if model.CanRead(textOf(&h, "")) {
+			ranks, readable = append(ranks, rank), append(readable, h)
+			texts = append(texts, model.Readable(textOf(&h, previous[rank])))
+		}
+	}
+	if len(readable) == 0 {
+		return nil
+	}
 	logits, err := s.Reranker.Score(ctx, model.Readable(query), texts)
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -137,4 +143,15 @@ func mixScores(hits []snippet.Hit, logits []float32) {
 	for i := range hits {
 		hits[i].Score = scores[i]
 	}
+}
+
+// textOf returns a hit as a model reads it: after the title of its document and the previous turn, if it has these.
+func textOf(h *snippet.Hit, previous string) string {
+	text := h.Content
+	for _, before := range []string{previous, h.Document.Title} {
+		if before != "" {
+			text = before + "\n" + text
+		}
+	}
+	return text
 }

@@ -101,7 +101,7 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 	}
 	result.Found.Warn(warning)
 	if reranked {
-		s.rerank(ctx, q, result.Found)
+		s.rerank(ctx, r, q, result.Found)
 	}
 	result.Took = time.Since(start)
 	s.Observe(q.Mode, result.Took)

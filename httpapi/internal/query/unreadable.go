@@ -76,7 +76,7 @@ func (s *Searcher) findReadable(
 		found := len(result.Found.Hits)
 		hits := slices.DeleteFunc(result.Found.Hits, func(h snippet.Hit) bool {
 			return h.TextScore == nil && h.Relevance != nil && *h.Relevance >= suspectRelevance &&
-				!s.canRead(coll, textOf(&h))
+				!s.canRead(coll, textOf(&h, ""))
 		})
 		if len(hits) < end && found == deeper.Limit && found < snippet.MaxHits {
 			continue
@@ -88,12 +88,4 @@ func (s *Searcher) findReadable(
 		result.Found.Hits = hits[min(q.Offset, len(hits)):min(end, len(hits))]
 		return result, nil
 	}
-}
-
-// textOf returns a hit as models read it: after the title of its document.
-func textOf(h *snippet.Hit) string {
-	if h.Document.Title == "" {
-		return h.Content
-	}
-	return h.Document.Title + "\n" + h.Content
 }
