@@ -151,7 +151,7 @@ func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 			c.hits, err = r.preferTime(&c, depth)
 		}
 		if err == nil && r.Understanding.speaker != "" {
-			err = r.preferSpeaker(c.hits)
+			err = r.preferSpeaker(c.hits, want)
 		}
 		if err != nil {
 			return nil, false, err

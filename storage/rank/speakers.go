@@ -13,14 +13,24 @@ import (
 const otherSpeakerWeight = 1.0 / 8
 
 // preferSpeaker weights the candidates of a round by who said them, scales the scores to 0 to 1, and sorts the hits.
-func (r *Ranking) preferSpeaker(hits []Scored) error {
+//
+// Each hit's traits cost a read. So it stops reading once want hits have kept their scores: no later hit can pass them.
+func (r *Ranking) preferSpeaker(hits []Scored, want int) error {
+	if r.Search.MinRelevance > 0 { // any number of hits may still be dropped
+		want = len(hits)
+	}
 	if !r.Search.PrefersTime() && (r.Search.Mode != snippet.Hybrid || r.Search.Fusion != snippet.Relative) {
 		for i := range hits { // as the relative fusion and preferTime do
 			hits[i].Score *= hits[i].Score
 		}
 	}
 	var talks map[string]bool
+	kept, lowestKept := 0, 0.0
 	for i, hit := range hits {
+		if kept >= want && hit.Score < lowestKept {
+			hits[i].Score *= otherSpeakerWeight
+			continue
+		}
 		traits, err := r.Traits(hit)
 		if err != nil {
 			return err
@@ -40,6 +50,8 @@ func (r *Ranking) preferSpeaker(hits []Scored) error {
 		}
 		if other {
 			hits[i].Score *= otherSpeakerWeight
+		} else {
+			kept, lowestKept = kept+1, hit.Score
 		}
 	}
 	scaleToOne(hits)
