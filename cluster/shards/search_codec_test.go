@@ -342,6 +342,9 @@ func TestCandidatesWithAShortColumnAreRefused(t *testing.T) {
 		response.Candidates.Near[0].WrittenMs = 2
 		m := responseToProto(response)
 		m.Candidates.Near.ProtoReflect().Clear(columns.Get(i))
+		if columns.Get(i).Name() == "traits" { // it may be absent, but has no other length than the others
+			m.Candidates.Near.Traits = make([]byte, len(m.Candidates.Near.Present)+1)
+		}
 		body, err := proto.Marshal(m)
 		must(t, err)
 		if _, err := decodeSearchResponse(body); err == nil {

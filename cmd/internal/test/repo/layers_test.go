@@ -113,7 +113,9 @@ var mayImport = map[string][]string{
 
 	// The operations, which every API of the server uses.
 	"httpapi/internal/apierr": {"httpapi/wire", "cluster/contract", "fsm/command", "storage/snippet"},
-	"httpapi/internal/query":  {"cluster/fair", "httpapi/internal/apierr", "httpapi/wire", "cluster/contract", "storage/snippet"},
+	"httpapi/internal/query": {
+		"cluster/fair", "httpapi/internal/apierr", "httpapi/wire", "cluster/contract", "storage/snippet", "storage/text",
+	},
 	"httpapi/internal/write": {
 		"httpapi/internal/apierr", "httpapi/internal/query", "httpapi/importer", "httpapi/parser", "httpapi/wire",
 		"cluster/contract", "fsm/command", "storage/snippet",
