@@ -14,7 +14,9 @@
 //	text:    margin = BM25 − BM25 of the last hit
 //	         trust  = 0.75 · best margin / √(upper bound of BM25 · highest IDF)
 //	vector:  margin = (distance of the last hit − distance) / distance, scaled down so that the best is at most 2
-//	         trust  = best margin · share of snippets with a vector · (0.5 / distance of the last hit, within 1 and 2.5)
+//	         trust  = best margin · share of snippets with a vector · anisotropy
+//	         anisotropy = 0.5 / distance of the last hit, within 1 and 2.5;
+//	                      it falls to 1 as the best margin goes from 0.5 to 0.25
 //
 // The vector is that of the query without the names of speakers, if the server has made it. Snippets that are no turns
 // of a conversation get their scores from a second fusion, with the vector of the whole query (speakers.go).

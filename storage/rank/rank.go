@@ -189,18 +189,23 @@ func (s *Side) weighVector(distance func(score float64) float64, embedded float6
 // distance of 0.1 from the query. Ratios of distances then understate how far the best hit stands out, and the text gets
 // too much weight. Clients don't say which model made their vectors, so that is told from the list: in many dimensions,
 // its last hit is otherwise at least usualLastDistance away.
+//
+// If the best hit's margin is below clearMargin, the model knows little about the query, and more trust does harm.
 const (
+	clearMargin             = 0.25
 	usualLastDistance       = 0.5
 	maxAnisotropy           = 2.5
 	minAnisotropicDimension = 64
 )
 
-// anisotropy returns the factor for the trust of the vector results, given the distance of their last hit.
-func anisotropy(last float64, dimension int) float64 {
+// anisotropy returns the factor for the trust of the vector results, given the margin of their best hit and the
+// distance of their last. It applies in full from twice clearMargin.
+func anisotropy(margin, last float64, dimension int) float64 {
 	if dimension < minAnisotropicDimension || last <= 0 {
 		return 1
 	}
-	return min(max(usualLastDistance/last, 1), maxAnisotropy)
+	full := min(max(usualLastDistance/last, 1), maxAnisotropy)
+	return 1 + float64((full-1)*min(max(margin/clearMargin-1, 0), 1))
 }
 
 // rankConstant is the constant of reciprocal rank fusion in its paper, in Elasticsearch and in

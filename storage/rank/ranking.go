@@ -237,7 +237,8 @@ func (r *Ranking) vectorSide(best []Scored, score func(number uint64) (float64, 
 	side, facts, distance := Side{Best: best, Score: score}, r.Facts(), r.distance()
 	side.weighVector(distance, float64(facts.Embedded)/float64(facts.Snippets))
 	if len(best) > 0 {
-		side.Trust *= anisotropy(distance(best[len(best)-1].Score), r.Search.Vector.Dimension())
+		margin, last := side.Margin(best[0].Score), distance(best[len(best)-1].Score)
+		side.Trust *= anisotropy(margin, last, r.Search.Vector.Dimension())
 	}
 	return side
 }

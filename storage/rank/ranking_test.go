@@ -14,7 +14,7 @@ import (
 // The cosines are typical of all-MiniLM-L6-v2 and e5-small-v2.
 func TestTheFusionTrustsAModelWhoseCosinesAreAllHigh(t *testing.T) {
 	q := snippet.Search{Text: "a question", Vector: snippet.VectorOf(slices.Repeat([]float32{1}, 384))}
-	for _, model := range []struct{ paraphrase, unrelated float64 }{{0.7, 0.2}, {0.87, 0.82}} {
+	for _, model := range []struct{ paraphrase, unrelated float64 }{{0.7, 0.2}, {0.88, 0.82}} {
 		s := withNoise(model.unrelated, fake{content: "paraphrase", cosine: model.paraphrase},
 			fake{content: "some words", text: 6, cosine: model.unrelated})
 		s.wantFirst(t, q, "paraphrase", "some words")
@@ -22,6 +22,13 @@ func TestTheFusionTrustsAModelWhoseCosinesAreAllHigh(t *testing.T) {
 		s = withNoise(model.unrelated, fake{content: "alike", cosine: model.unrelated + 0.02},
 			fake{content: "rare word", text: 8, cosine: model.unrelated})
 		s.wantFirst(t, q, "rare word", "alike")
+	}
+}
+
+// With long queries about a special subject, all hits of such a model are about equally near, and the text knows better.
+func TestAFlatListOfHighCosinesGetsNoMoreTrust(t *testing.T) {
+	if flat, steep := anisotropy(0.2, 0.19, 384), anisotropy(0.7, 0.19, 384); flat != 1 || steep != maxAnisotropy {
+		t.Errorf("the factors are %v for a flat list and %v for a steep one", flat, steep)
 	}
 }
 
