@@ -39,13 +39,16 @@ func NamesIn(analyzer, query string) (names Names) {
 
 // MixedUpIn reports whether a text lacks one of the names, and has another name that is one edit away from it.
 func (names Names) MixedUpIn(s string) bool {
+	present := make([]bool, len(names)) // whether the text is known to have a name, which takes a scan to find out
 	for other := range capitalizedWords(s) {
 		if slices.ContainsFunc(names, func(n queryName) bool { return n.word == other }) {
 			continue
 		}
-		for _, n := range names {
-			if n.looksLike(other) && !hasWord(s, n.word) {
-				return true
+		for i, n := range names {
+			if !present[i] && n.looksLike(other) {
+				if present[i] = hasWord(s, n.word); !present[i] {
+					return true
+				}
 			}
 		}
 	}

@@ -1,6 +1,16 @@
 package text
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
+
+// A snippet may have a megabyte. Looking for Mario again at each Maria would take many minutes.
+func TestALongTextIsReadOnceForEachName(t *testing.T) {
+	if NamesIn(Standard, "Is Mario allergic?").MixedUpIn(strings.Repeat("Maria ", 170_000) + "Mario") {
+		t.Error("the text has the name")
+	}
+}
 
 func TestAnotherNameInPlaceOfTheQuerysIsAMixUp(t *testing.T) {
 	for _, test := range []struct {
