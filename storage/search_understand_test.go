@@ -106,3 +106,15 @@ func TestSeveralDatabasesUnderstandWhatOneDoes(t *testing.T) {
 		}
 	}
 }
+
+// Most texts begin with a capital letter, so the first question is whether there are any turns. It needs no filter.
+func TestAFilterAmongTurnsNeedsNoSecondVector(t *testing.T) {
+	st := storeTalks(t, func(doc int) bool { return doc%4 > 0 })
+	q := snippet.Search{Text: "Which dog did Ana like?", Understand: true, CreatedSince: new(int64(100 * dayMs))}
+	must(t, q.Normalize())
+	got, _, err := st.Search(t.Context(), "c", &q)
+	must(t, err)
+	if !got.Understood.OnlyTurns {
+		t.Errorf("understood %+v", got.Understood)
+	}
+}

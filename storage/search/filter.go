@@ -45,6 +45,12 @@ func (x *searcher) resolve(exhaustive bool) error {
 	if !x.unresolved() {
 		return nil
 	}
+	if exhaustive && x.turn == nil { // typos and speakers need the filter before the search ranks
+		if err := x.takeTurn(); err != nil {
+			return err
+		}
+		defer x.turn.end()
+	}
 	var err error
 	x.selected, err = x.view.Select(x.ctx, x.coll.ID, x.selector(), exhaustive)
 	return err

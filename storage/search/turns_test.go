@@ -33,3 +33,31 @@ func TestAnOwnersSearchesLeaveCPUTimeForOthers(t *testing.T) {
 		t.Errorf("%d places are held, want %d", after, before)
 	}
 }
+
+// selectsNothing is a view in which no document meets a filter.
+type selectsNothing struct{ View }
+
+func (selectsNothing) Select(context.Context, uint32, *snippet.Selector, bool) (*Selection, error) {
+	return &Selection{}, nil
+}
+
+// Typos and speakers need the filter before the search ranks, and resolving it may take a scan of all documents.
+func TestAScanForAFilterWaitsForItsTurn(t *testing.T) {
+	busy := fair.DocumentOwner("user", "busy")
+	for turns.TryAcquire(busy, 1) {
+		defer turns.Release(busy, 1)
+	}
+	before, _ := turns.Load()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for id, want := range map[string]error{"busy": context.Canceled, "other": nil} {
+		q := &snippet.Search{Owners: []snippet.Owner{{Type: "user", ID: id}}, CreatedSince: new(int64(1))}
+		x := &searcher{ctx: ctx, q: q, coll: &snippet.Collection{}, view: selectsNothing{}}
+		if err := x.resolve(true); !errors.Is(err, want) {
+			t.Errorf("the scan of %s: %v, want %v", id, err, want)
+		}
+	}
+	if after, _ := turns.Load(); after != before {
+		t.Errorf("%d places are held, want %d", after, before)
+	}
+}

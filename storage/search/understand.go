@@ -3,6 +3,7 @@ package search
 import (
 	"context"
 
+	"github.com/snipdb/snipdb/storage/internal/speaker"
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -25,10 +26,11 @@ func (x *searcher) understand(clues rank.Clues, snippets int64) {
 	}
 }
 
-// keptWith returns how many of the snippets that the filter keeps have a term.
+// keptWith returns how many of the snippets that the filter keeps have a term. Resolving the filter may take a scan of
+// all documents, so the term of all turns, which nearly every search asks for, is counted without it.
 func (x *searcher) keptWith(term string) (int, error) {
 	n, err := x.index.DocFreq(x.ctx, term, nil)
-	if err != nil || n == 0 || !x.filtered() {
+	if err != nil || n == 0 || !x.filtered() || term == speaker.AnyTurn {
 		return n, err
 	}
 	if err := x.resolve(true); err != nil {

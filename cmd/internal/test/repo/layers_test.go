@@ -58,7 +58,7 @@ var mayImport = map[string][]string{
 	"storage/search": {
 		"cluster/fair",
 		"storage/snippet", "storage/text", "storage/rank", "storage/internal/textindex", "storage/internal/vector",
-		"storage/internal/vectorcache", "storage/internal/bitset",
+		"storage/internal/vectorcache", "storage/internal/bitset", "storage/internal/speaker",
 	},
 
 	"storage": {
