@@ -126,7 +126,7 @@ func (u *Understanding) Ranks() bool { return u.speaker != "" || len(u.dates) > 
 
 // TraitsOf returns the traits of a snippet.
 func (u *Understanding) TraitsOf(title, content string) (traits Traits) {
-	if slices.ContainsFunc(u.dates, func(d dates.Date) bool { return d.In(content) || d.In(title) }) {
+	if dates.AnyIn(content, u.dates) || dates.AnyIn(title, u.dates) {
 		traits = AboutDate
 	}
 	turn, isTurn := speaker.Cut(content)

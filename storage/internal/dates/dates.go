@@ -29,12 +29,17 @@ type found struct {
 
 // parse returns all that may be dates in a text.
 func parse(text string) (list []found) {
-	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool {
+	written := strings.FieldsFunc(text, func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '/' && r != ':'
 	})
+	words := make([]string, len(written))
+	for i, word := range written {
+		words[i] = strings.ToLower(word)
+	}
 	for i := 0; i < len(words); {
 		d, n := parseAt(words[i:])
-		if n > 0 && d.exists() {
+		isVerb := n == 1 && written[i] == "may" && i > 0 && words[i-1] == "this" // "this may help"
+		if n > 0 && d.exists() && !isVerb {
 			list = append(list, found{d, words[:i]})
 		}
 		i += max(n, 1)
@@ -193,23 +198,32 @@ func (d Date) end() time.Time {
 	return d.start().AddDate(1, 0, 0)
 }
 
-// In reports whether a text names the date, or a day or a month within it. The text may leave out the year of a month.
-func (d Date) In(text string) bool {
-	// Few texts have a date, and these tests are much quicker than parsing.
-	if d.Month == 0 {
-		if !strings.Contains(text, strconv.Itoa(d.Year)) {
-			return false
-		}
-	} else if !strings.Contains(text, d.Month.String()[:3]) && !strings.Contains(text, monthNames[d.Month-1][:3]) &&
-		!strings.Contains(text, "-0") && !strings.Contains(text, "-1") {
+// AnyIn reports whether a text names one of some dates, or a day or a month within it. The text may leave out the year
+// of a month.
+func AnyIn(text string, list []Date) bool {
+	if !slices.ContainsFunc(list, func(d Date) bool { return d.mayBeIn(text) }) {
 		return false
 	}
-	return slices.ContainsFunc(parse(text), func(f found) bool {
-		if d.Month == 0 {
-			return f.Year == d.Year
-		}
-		isVerb := f.Date == Date{Month: f.Month} && !f.after("in", "for", "of", "this", "next", "last", "by", "until")
-		return f.Month == d.Month && (d.Day == 0 || f.Day == d.Day) && (f.Year == 0 || d.Year == 0 || f.Year == d.Year) &&
-			!isVerb
-	})
+	return slices.ContainsFunc(parse(text), func(f found) bool { return slices.ContainsFunc(list, f.within) })
+}
+
+// mayBeIn is much quicker than parsing, and rules out most texts.
+func (d Date) mayBeIn(text string) bool {
+	if d.Month == 0 {
+		return strings.Contains(text, strconv.Itoa(d.Year))
+	}
+	return strings.Contains(text, d.Month.String()[:3]) || strings.Contains(text, monthNames[d.Month-1][:3]) ||
+		strings.Contains(text, "-0") || strings.Contains(text, "-1")
+}
+
+// within reports whether what a text has is a date, or a part of it.
+func (f found) within(d Date) bool {
+	if d.Month == 0 {
+		return f.Year == d.Year
+	}
+	if f.Month != d.Month || d.Day != 0 && f.Day != d.Day || f.Year != 0 && d.Year != 0 && f.Year != d.Year {
+		return false
+	}
+	// A month alone may be a verb or a name.
+	return f.Date != Date{Month: f.Month} || f.after("in", "for", "of", "this", "next", "last", "by", "until")
 }

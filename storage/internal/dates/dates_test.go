@@ -26,6 +26,8 @@ func TestWhen(t *testing.T) {
 		"before 2020":                          "",
 		"port 2024, error 1999, in 3000 years": "",
 		"May 5 people march 3 miles?":          "",
+		"What this may break":                  "",
+		"What did she do this May?":            "2026-05-01 2026-06-01",
 		"Where does April live?":               "",
 		"on 31 April 2023":                     "",
 		"on 29 February 2023":                  "",
@@ -43,7 +45,7 @@ func TestWhen(t *testing.T) {
 	}
 }
 
-func TestIn(t *testing.T) {
+func TestAnyIn(t *testing.T) {
 	day, month, year := Date{2026, time.May, 8}, Date{2026, time.May, 0}, Date{Year: 2026}
 	for text, want := range map[string][3]bool{
 		"The dentist is on 8 May.":     {true, true, false},
@@ -51,10 +53,12 @@ func TestIn(t *testing.T) {
 		"We marry in May 2026!":        {false, true, true},
 		"See you in May":               {false, true, false},
 		"the report of 2026":           {false, false, true},
+		"I hope this may help.":        {},
 		"It was on May 8, 2025.":       {},
 		"You may go, said May, 20260.": {},
 	} {
-		if got := [3]bool{day.In(text), month.In(text), year.In(text)}; got != want {
+		in := func(d Date) bool { return AnyIn(text, []Date{{Year: 1999}, d}) }
+		if got := [3]bool{in(day), in(month), in(year)}; got != want {
 			t.Errorf("%q names the day, the month and the year: %v, want %v", text, got, want)
 		}
 	}
