@@ -210,6 +210,9 @@ func (r *Ranking) round(depth int) (c round, err error) {
 	if c.last, err = r.exhausted(near, allNear); c.last {
 		c.last, err = r.exhausted(match, allMatch)
 	}
+	if c.last && r.Understanding.twoVectors {
+		c.last, err = r.exhausted(whole, allNear) // both lists are of the same snippets
+	}
 	if err != nil {
 		return c, err
 	}

@@ -88,6 +88,19 @@ func TestAReplyGainsFromTheTurnBeforeIt(t *testing.T) {
 		fake{content: question, doc: "chat", text: 8, cosine: 0.6}, fake{content: reply, doc: "chat", cosine: 0.15})
 	s.wantFirst(t, snippet.Search{Text: "Who went to Lisbon with Ana?"}, question, before, reply)
 	s.wantFirst(t, ask("Who went to Lisbon with Ana?"), reply, before, question)
+// The turns near the vector without names are all irrelevant, and the relevant facts are more than one list has.
+func TestMinRelevanceHidesNoFactOfTheWholeQuery(t *testing.T) {
+	s := withNoise(0.2, fake{content: "Ana: I moved."}, fake{content: "Ana: Did you?"})
+	for i := range 150 {
+		s = append(s, fake{content: fmt.Sprint("a fact ", i), cosine: 0.1, whole: 0.9 - float64(i)/1000})
+	}
+	q := ask("What is Ana's job?")
+	q.WholeVector, q.MinRelevance = snippet.VectorOf([]float32{1}), 0.4
+	if got, _ := s.search(t, q, 1000); len(got) != 150 {
+		t.Errorf("found %d of 150 facts", len(got))
+	}
+}
+
 }
 
 func TestADateInTheQuery(t *testing.T) {

@@ -80,7 +80,11 @@ func (s fakeSource) Places(hits []Scored, _ int) (places []Place, err error) {
 }
 
 func (s fakeSource) Relevance(hit Scored) (float64, error) {
-	return VectorRelevance(s[hit.Number].cosine, 0), nil
+	f := s[hit.Number]
+	if f.whole == 0 {
+		f.whole = f.cosine
+	}
+	return (VectorRelevance(f.cosine, 0) + VectorRelevance(f.whole, 0)) / 2, nil
 }
 
 func (s fakeSource) Created(hit Scored) (int64, error) { return s[hit.Number].createdMs(), nil }
