@@ -58,6 +58,12 @@ func TestOnlyTheTurnsOfOthersAreDemoted(t *testing.T) {
 		{content: "Note: I bought nuts!"},
 		{content: "Allergy: Ana can't eat nuts."},
 		{content: "Storage: keep nuts dry."},
+		{content: "Q: Can I eat nuts? A: You can."},
+		{content: "Question: What can't Ana eat?\nAnswer: Nuts."},
+		{content: "Patient: Ana, allergic to nuts"},
+		{content: "Bo: Do you eat nuts?\n[10:02] Ana: Never."},
+		{content: "Bo: Do you eat nuts, Ana?\nCy: She does.", demoted: true},
+		{content: "Q: Do you eat nuts?", doc: "chat", demoted: true},
 		{content: "Bo: Nuts are seeds.", doc: "chat", demoted: true},
 		{content: "Bo: I like nuts.", demoted: true},
 		{content: "Assistant: Nuts are seeds.", demoted: true},
@@ -82,12 +88,6 @@ func TestFactsAreRankedByTheWholeQuery(t *testing.T) {
 	s.wantFirst(t, q, right, turn, wrong)
 }
 
-func TestAReplyGainsFromTheTurnBeforeIt(t *testing.T) {
-	const before, question, reply = "Ana: Hello!", "Bo: Have you been to Lisbon?", "Ana: Yes, with my sister."
-	s := withNoise(0.1, fake{content: before, doc: "chat", cosine: 0.16},
-		fake{content: question, doc: "chat", text: 8, cosine: 0.6}, fake{content: reply, doc: "chat", cosine: 0.15})
-	s.wantFirst(t, snippet.Search{Text: "Who went to Lisbon with Ana?"}, question, before, reply)
-	s.wantFirst(t, ask("Who went to Lisbon with Ana?"), reply, before, question)
 // The turns near the vector without names are all irrelevant, and the relevant facts are more than one list has.
 func TestMinRelevanceHidesNoFactOfTheWholeQuery(t *testing.T) {
 	s := withNoise(0.2, fake{content: "Ana: I moved."}, fake{content: "Ana: Did you?"})
@@ -101,6 +101,12 @@ func TestMinRelevanceHidesNoFactOfTheWholeQuery(t *testing.T) {
 	}
 }
 
+func TestAReplyGainsFromTheTurnBeforeIt(t *testing.T) {
+	const before, question, reply = "Ana: Hello!", "Bo: Have you been to Lisbon?", "Ana: Yes, with my sister."
+	s := withNoise(0.1, fake{content: before, doc: "chat", cosine: 0.16},
+		fake{content: question, doc: "chat", text: 8, cosine: 0.6}, fake{content: reply, doc: "chat", cosine: 0.15})
+	s.wantFirst(t, snippet.Search{Text: "Who went to Lisbon with Ana?"}, question, before, reply)
+	s.wantFirst(t, ask("Who went to Lisbon with Ana?"), reply, before, question)
 }
 
 func TestADateInTheQuery(t *testing.T) {

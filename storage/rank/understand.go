@@ -108,11 +108,11 @@ type Traits uint8
 
 // The traits.
 const (
-	// BySpeaker is a turn of the preferred speaker.
+	// BySpeaker is a turn of the preferred speaker, or several turns of which one is.
 	BySpeaker Traits = 1 << iota
 	// ByOther is any other turn.
 	ByOther
-	// Labelled has a label, doesn't sound like speech and names no speaker. It may be a turn, or a note with a heading.
+	// Labelled has a label and names no speaker. It may be a turn, or else a note with a heading or an entry of an FAQ.
 	Labelled
 	// AboutDate names a date of the query.
 	AboutDate
@@ -132,13 +132,14 @@ func (u *Understanding) TraitsOf(title, content string) (traits Traits) {
 	turn, isTurn := speaker.Cut(content)
 	switch {
 	case !isTurn:
-	case u.speaker != "" && turn.By(u.speaker):
+	case u.speaker != "" && (turn.By(u.speaker) || turn.FollowedBy(u.speaker)):
 		traits |= BySpeaker
-	case turn.HasRole() || turn.Spoken():
+	case turn.Spoken() && !turn.IsQA(), slices.ContainsFunc(u.Speakers, turn.By):
 		traits |= ByOther
-	case slices.ContainsFunc(u.Speakers, turn.By):
+	case slices.ContainsFunc(u.Speakers, turn.Mentions): // it is a fact: "Allergy: Ana can't eat nuts."
+	case turn.HasRole() && !turn.IsQA():
 		traits |= ByOther
-	case !slices.ContainsFunc(u.Speakers, turn.Mentions): // otherwise it is a fact: "Allergy: Ana can't eat nuts."
+	default:
 		traits |= Labelled
 	}
 	return traits

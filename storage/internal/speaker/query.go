@@ -28,6 +28,7 @@ func candidates(query string) (list []candidate) {
 		case size == len(word), !unicode.IsLetter(first), !anyCase && unicode.IsLower(first), kindOf(word) != name:
 		case strings.HasSuffix(" "+query[:at], " -"): // an excluded word
 		case (at == 0 || anyCase) && isAuxiliary(word) && possessive(query[at+len(word):]) == 0:
+		case anyCase && marksOrdinaryWord(query[:at]):
 		default:
 			list = append(list, candidate{word, at, at > 0 && unicode.IsUpper(first)})
 		}
@@ -38,6 +39,12 @@ func candidates(query string) (list []candidate) {
 // isAuxiliary reports whether a word is one of the names with which questions begin as well.
 func isAuxiliary(word string) bool {
 	return strings.EqualFold(word, "will") || strings.EqualFold(word, "may")
+}
+
+// marksOrdinaryWord reports whether a text ends in words that no name follows: "the bill", "how to mark".
+func marksOrdinaryWord(before string) bool {
+	return slices.ContainsFunc([]string{"the", "a", "an", "my", "our", "your", "his", "their", "how to"},
+		func(words string) bool { return strings.HasSuffix(" "+before, " "+words+" ") })
 }
 
 // possessive returns the length of the 's with which a text begins, or 0.

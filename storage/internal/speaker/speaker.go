@@ -8,6 +8,7 @@ package speaker
 import (
 	_ "embed"
 	"iter"
+	"slices"
 	"strings"
 	"sync"
 	"unicode"
@@ -151,6 +152,25 @@ func (t Turn) By(name string) bool {
 		}
 	}
 	return true
+}
+
+// FollowedBy reports whether a later line of the snippet is a turn by a name, as in a passage of a transcript.
+func (t Turn) FollowedBy(name string) bool {
+	_, later, _ := strings.Cut(t.Said, "\n")
+	for line := range strings.Lines(later) {
+		if next, ok := Cut(line); ok && next.By(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsQA reports whether the label marks a question or an answer. An FAQ has such labels as well as an interview, and it
+// sounds like speech too.
+func (t Turn) IsQA() bool {
+	return slices.ContainsFunc([]string{"q", "a", "question", "answer"}, func(label string) bool {
+		return strings.EqualFold(t.Label, label)
+	})
 }
 
 // Spoken reports whether the turn sounds like speech: it asks, exclaims, or has the first or second person in English.
