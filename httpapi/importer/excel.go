@@ -223,17 +223,28 @@ type recordRows struct {
 func (s *worksheet) recordRows(l *layout, sample []sheetLine) *recordRows {
 	r := &recordRows{worksheet: s, columns: l.columns, header: sample[l.above].number, skip: l.above + 1,
 		formats: s.dateFormats(l)}
-	for i := range l.top {
-		l.top[i] = sample[i].texts(sheetCell.display)
-	}
+	header := sample[l.above].texts(sheetCell.display)
 	for i := range r.columns {
-		r.columns[i].label = marked(oneLine(l.top[l.above][i]), s.isHidden(i))
+		r.columns[i].label = marked(oneLine(header[i]), s.isHidden(i))
 	}
 	if l.above+1 < len(sample) {
-		r.labelWith(sample[l.above+1], l.top[l.above])
+		r.labelWith(sample[l.above+1], header)
+	}
+	for i := range l.top {
+		l.top[i] = s.markedCells(sample[i])
 	}
 	s.write(s.in.aboveHeader(l))
 	return r
+}
+
+// markedCells returns the cells of a row that is stored as a line of text. A hidden row is marked at its end.
+func (s *worksheet) markedCells(row sheetLine) []string {
+	texts := row.texts(sheetCell.display)
+	last := usedWidth(texts) - 1
+	for i, text := range texts {
+		texts[i] = marked(text, text != "" && (row.hidden && i == last || !row.hidden && s.isHidden(i)))
+	}
+	return texts
 }
 
 // labelWith adds the second row of a header to the labels of the columns: "Cost" above "Parts" and "Labour". A row is
@@ -323,7 +334,7 @@ type textRows struct {
 
 func (t *textRows) add(row sheetLine) {
 	if t.above--; t.above >= 0 {
-		t.write(literal(marked(lineOfCells(row.texts(sheetCell.display)), row.hidden)))
+		t.write(literal(lineOfCells(t.markedCells(row))))
 		return
 	}
 	switch {

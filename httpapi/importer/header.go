@@ -39,6 +39,7 @@ func (o *Options) findHeader(l *layout, found [][]string) {
 		l.unclear = o.hasTextColumn(found[l.above])
 	}
 	l.unclear = l.unclear || l.above > 0 && l.above == len(found)-1 // a last row is hardly a header
+	l.unclear = l.unclear || usualNames(found[l.above]) > 0 && !o.isCertainHeader(found[l.above], found[l.above+1:])
 	l.top, l.names, l.sample = found[:l.above+1], columnNamesOf(found[l.above]), found[l.above+1:]
 	l.columns = make([]column, len(l.names))
 	for i, name := range l.names {
@@ -161,11 +162,7 @@ const maxTitleRows = 2
 // aboveHeader returns the rows above the header as Markdown, together with the header, which may then be data too. It
 // returns "" if there is only a title, which it counts as left out.
 func (in *input) aboveHeader(l *layout) string {
-	doubtful := l.top[:l.above]
-	if l.unclear {
-		doubtful = l.top
-	}
-	if widest(doubtful) <= 1 && l.preamble() <= maxTitleRows {
+	if !l.unclear && widest(l.top[:l.above]) <= 1 && l.preamble() <= maxTitleRows {
 		in.leaveOut(rowsAboveHeader, l.preamble())
 		return ""
 	}

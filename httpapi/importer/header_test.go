@@ -2,6 +2,7 @@ package importer
 
 import (
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -25,7 +26,7 @@ func TestHeaderIsFoundByShape(t *testing.T) {
 		{"the same in the only column", "Word\nhello\nMessage\nbye\n", asks, "| Word |⏎|-|⏎| hello |⏎| Message |⏎| bye |"},
 		{"notes below the data", "Item,Qty\nWinch,3\nNotes\nall new\n", asks, "| Winch | 3 |⏎| Notes |⏎| all new |"},
 		{"the same with a title column", "Name,Qty\nWinch,3\nNotes,none\n", `f.csv:1|Winch|Winch|`, "| Winch | 3 |"},
-		{"a wider row that says Message", "Notes,Via\ngate,Phone\nroof,Message,soon\n", "f.csv:1||gate⏎⏎Via: Phone|", "f.xlsx:1||gate"},
+		{"a wider row that says Message", "Notes,Via\ngate,Phone\nroof,Message,soon\n", "f.csv:1||gate⏎⏎Via: Phone|", "| gate | Phone |"},
 		{"two values with usual names", "Notes,Via,Kind\ngate,Phone,Fault\nroof,Message,Comment\ndoor,Mail,Fault\n",
 			"f.csv:1||gate", "f.xlsx:1||gate"},
 		{"a title that says Notes", "Notes\nItem,Qty,Place\nWinch,3,Oslo\nRope,4,Bergen\n", "error: the row has 3 values", "Notes⏎⏎| Item | Qty | Place |"},
@@ -114,6 +115,92 @@ func TestARowIsFoundByItsOtherCells(t *testing.T) {
 			if !strings.Contains(got, want) {
 				t.Errorf("%s with %+v:\n got %s\nwant %s", c.file, c.o, got, want)
 			}
+		}
+	}
+}
+
+// allText returns the snippets of a file that must be read without a failure.
+func allText(t *testing.T, name, content string) (text string, documents int) {
+	t.Helper()
+	result, err := ReadFile(name, []byte(content), Options{})
+	if err != nil || result.Failures != nil {
+		t.Fatalf("%s: %v, %+v", name, err, result)
+	}
+	for _, doc := range result.Documents {
+		text += doc.Title + "\n" + strings.Join(doc.Content, "\n") + "\n"
+	}
+	return text, len(result.Documents)
+}
+
+// tableFiles returns a table, which has " / " between its rows, in each format.
+func tableFiles(t *testing.T, table string) map[string]string {
+	table = strings.ReplaceAll(table, " / ", "\n") + "\n"
+	return map[string]string{"f.csv": table, "f.tsv": strings.ReplaceAll(table, ",", "\t"),
+		"f.xlsx": zipOf(t, excelParts(sheetOf(table))...)}
+}
+
+func TestAFirstRowOfDataIsKept(t *testing.T) {
+	for _, table := range []string{
+		"Zed,Message,Leeds / Bo,Phone,Hull / Cy,Post,York",
+		"Zed,Notes / Bo,Phone call / Cy,Site visit",
+		"zed,message,leeds / bo,phone,hull",
+		"Zed,Message,12 / Bo,Phone,7 / Cy,Mail,130",
+		"Zed,Message,2019 / Bo,Phone,7",
+		"Zed,Message,n/a / Bo,Phone,7 / Cy,Mail,9",
+		"Zed,Message,unknown / Bo,Phone,7 / Cy,Mail,9",
+		"Zed,2024-01-03,Notes / Bo,2024-01-04,called about the gate",
+		"T-1,Zed,Comment / T-2,Bo,asked for a new key",
+		"zed@example.org,Notes / bo@example.org,asked for a new key",
+		"Zed broke the gate,Message / The lamp is out,Phone call",
+		"Is Zed in today?,Message / Where is the key?,Phone",
+		"Zed,Question,Message / Bo,Fault,Phone",
+		"Zed,Question,Leeds / Bo,Fault,Hull",
+		"Zed,Customer,Message / Bo,Customer,Phone",
+		"Zed,, / Bo,Message,Hull / Cy,Phone,York",
+		"Requests / Zed,Message,Leeds / Bo,Phone,Hull",
+		"Zed,Message,Leeds",
+	} {
+		for name, content := range tableFiles(t, table) {
+			text, _ := allText(t, name, content)
+			for cell := range strings.FieldsFuncSeq(strings.ReplaceAll(table, " / ", ","), func(r rune) bool { return r == ',' }) {
+				if isProse(cell, 1) && !strings.Contains(text, cell) {
+					t.Errorf("%s, %s: %q is missing", table, name, cell)
+				}
+			}
+			// The header also labels the cells of other rows, which doesn't count.
+			if !regexp.MustCompile(`(?im)zed[^:\n]*$`).MatchString(text) {
+				t.Errorf("%s, %s: the first row is missing", table, name)
+			}
+		}
+	}
+}
+
+func TestAHeaderIsNoDocument(t *testing.T) {
+	for _, table := range []string{
+		"Vessel,Notes / Aurora,The winch was replaced / Borealis,Sold",
+		"Vessel,Notes / Aurora,pays late / Borealis,closed",
+		"Vessel,Tonnage,Notes / Aurora,1200,Sold / Borealis,900,Laid up",
+		"Vessel,Status,Notes / Aurora,Away,Sold / Borealis,Here,Laid up",
+		"Question,Answer / Open?,Yes / Free?,No",
+		"text,sentiment / good,pos / bad,neg",
+		"Name,Type,Description / Name,string,The name of the user / Age,number,The age in years",
+		"Timestamp,Tell us about your visit,Comment / 2024-01-03,It was all very nice,Thanks for the tea / 2024-01-04,Too loud for us,See you next year",
+	} {
+		for name, content := range tableFiles(t, table) {
+			if text, documents := allText(t, name, content); documents != 2 {
+				t.Errorf("%s, %s: %d documents: %s", table, name, documents, text)
+			}
+		}
+	}
+}
+
+func TestWhatIsHiddenAboveTheHeaderIsMarked(t *testing.T) {
+	for _, header := range []string{"Text", "Place"} { // a document for each row, and a table
+		sheet := `<cols><col min="2" max="2" hidden="1"/></cols>` + sheetData(hiddenRow("Margin", "", "40"),
+			sheetRow("Site", "Harbour"), sheetRow("ID", "Kind", header, "Town", "Day"), sheetRow("a", "b", "c", "d", "e"))
+		got := read(t, "f.xlsx", zipOf(t, richWorkbook(sheet, "")...), Options{})
+		if !strings.Contains(got, "Margin | 40 (hidden)⏎") || !strings.Contains(got, "Site | Harbour (hidden)⏎") {
+			t.Errorf("got %s", got)
 		}
 	}
 }

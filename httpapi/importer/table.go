@@ -249,6 +249,9 @@ func readTable(in *input, yield func(record) bool) error {
 	}
 	if in.path == "" && in.Prefix == "" { // there is no id for another document
 		in.leaveOut(rowsAboveHeader, l.preamble())
+		if l.unclear {
+			in.note("the first row of the table is taken for its header; if it is data, --prefix NAME keeps it")
+		}
 	} else if text := in.aboveHeader(l); text != "" {
 		rec := in.textRecord("table", path.Base(in.path), text, nil)
 		if rec.enclosing = true; !yield(rec) {
