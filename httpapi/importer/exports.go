@@ -52,6 +52,7 @@ func checkShape(raw []byte) error {
 
 // topRecords returns the documents of a JSON value that has been read from a file.
 func (in *input) topRecords(raw jsontext.Value, around record) []record {
+	raw = flattenMessageTree(raw)
 	if err := checkShape(raw); err != nil {
 		return []record{{err: err}}
 	}
@@ -80,7 +81,7 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 			found := in.records(one, around, depth+1)
 			if len(around.branches) > 0 {
 				f, _ := jsonFields(one) // an error is among the records
-				markDiscarded(found, around.branches[f.id()])
+				markDiscarded(found, around.branches[f.messageID()])
 			}
 			out = append(out, found...)
 		}
@@ -251,10 +252,7 @@ func (in *input) inside(f fields, around record, depth int) (out []record) {
 	}
 	var guessed []record // their texts have no usual name
 	var guessedIn []string
-	speaker, discarded, leaf := around.speaker, around.branches, ""
-	if name := f.find(leafNames, isScalar); name != "" {
-		leaf = f[name].text
-	}
+	speaker, discarded, leaf, repeats := around.speaker, around.branches, leafOf(f), hasHistory(f)
 	for _, name := range names {
 		v := f[name]
 		if v.json == nil || v.json.Kind() != '{' && v.json.Kind() != '[' {
@@ -267,7 +265,9 @@ func (in *input) inside(f fields, around record, depth int) (out []record) {
 			around.speaker = speaker // Matrix and Teams have the text in an object of its own
 		}
 		all := in.records(v.json, around, depth+1)
-		markDiscarded(all, discarded[name])
+		if markDiscarded(all, discarded[name]); repeats && name == "messages" {
+			markRepeated(all, out)
+		}
 		found := slices.DeleteFunc(slices.Clone(all), func(rec record) bool {
 			return rec.doc == nil && !rec.enclosing && !rec.listed && !in.hasTextField(rec)
 		})
@@ -295,7 +295,9 @@ func (in *input) inside(f fields, around record, depth int) (out []record) {
 
 func markDiscarded(records []record, discarded bool) {
 	for i := range records {
-		records[i].discarded = records[i].discarded || discarded
+		if discarded {
+			records[i].leftOutAs = discardedMessages
+		}
 	}
 }
 

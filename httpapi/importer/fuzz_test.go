@@ -69,6 +69,7 @@ func FuzzStream(f *testing.F) {
 	} {
 		f.Add([]byte(text))
 	}
+	f.Add([]byte(`{"title":"C","messagesTree":[{"messageId":"a","text":"x","children":[{"text":"y","children":[]}]}]}`))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		if isPDF(raw) {
 			return // that is up to pdftotext

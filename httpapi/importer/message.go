@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"cmp"
 	"math"
 	"net/mail"
 	"slices"
@@ -9,12 +8,9 @@ import (
 	"strings"
 	"time"
 	"unicode"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
-// This file finds who wrote a message and when, and which messages of a branching chat were discarded.
+// This file finds who wrote a message and when.
 
 // These are field names in the form that normalizeName returns, in order of preference.
 var (
@@ -186,62 +182,6 @@ func parseTime(text, dates string) time.Time {
 	date, _ := (&columnFormat{dates: dates}).date(text)
 	return parse(date)
 }
-
-// In a branching chat each message names its parent, and the chat names the last message of the branch that it shows.
-var (
-	parentNames = []string{"parent", "parentid", "parentmessageid", "parentmessageuuid"}
-	leafNames   = []string{"currentnode", "currentleafmessageuuid", "currentid", "currentmessageid", "currnode"}
-)
-
-// discardedMessages names them in Source.LeftOut.
-const discardedMessages = "discarded messages of branching chats"
-
-// discardedIn returns the ids of the messages in a list or object that branch off the chat as it is shown: answers that
-// were generated again, questions that were edited, and what followed them. leaf is the last message shown, or "".
-func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
-	parents, children := map[string]string{}, map[string][]string{}
-	add := func(id string, raw jsontext.Value) (parentField string) {
-		f, _ := jsonFields(raw) // what is no object has no parent
-		id, parentField = cmp.Or(id, f.id()), f.find(parentNames, func(v value) bool { return isScalar(v) || v.empty })
-		if id != "" && parentField != "" {
-			parent := f[parentField].text // "" for the versions of the first question
-			parents[id], children[parent] = parent, append(children[parent], id)
-		}
-		return parentField
-	}
-	var list []jsontext.Value
-	var byID map[string]jsontext.Value
-	if json.Unmarshal(messages, &list) != nil && json.Unmarshal(messages, &byID) != nil {
-		return nil
-	}
-	for id, raw := range byID {
-		add(id, raw)
-	}
-	for i, raw := range list {
-		// Claude's export names no leaf. Its messages are in the order of time, so the chat went on with the last one.
-		if add("", raw) == claudeParent && i == len(list)-1 && leaf == "" {
-			if f, _ := jsonFields(raw); parents[f[claudeParent].text] != "" { // otherwise the parents may be placeholders
-				leaf = f.id()
-			}
-		}
-	}
-	shown, discarded := map[string]bool{}, map[string]bool{}
-	var branches []string
-	for id := leaf; id != "" && !shown[id]; id = parents[id] {
-		if _, known := parents[id]; !known {
-			break
-		}
-		shown[id], branches = true, append(branches, children[parents[id]]...)
-	}
-	for i := 0; i < len(branches); i++ {
-		if id := branches[i]; !shown[id] && !discarded[id] {
-			discarded[id], branches = true, append(branches, children[id]...)
-		}
-	}
-	return discarded
-}
-
-const claudeParent = "parent_message_uuid"
 
 // id returns the value of the field that has one of the common id names, or "".
 func (f fields) id() string {

@@ -100,3 +100,54 @@ func TestDiscardedMessagesAreLeftOut(t *testing.T) {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 }
+
+func TestOpenWebUIHasEachMessageOnce(t *testing.T) {
+	const (
+		q     = `{"id":"q","parentId":null,"role":"user","content":"q"}`
+		old   = `{"id":"old","parentId":"q","role":"assistant","modelIdx":0,"content":"old"}`
+		a     = `{"id":"a","parentId":"q","role":"assistant","modelIdx":0,"content":"a"}`
+		b     = `{"id":"b","parentId":"q","role":"assistant","modelIdx":1,"content":"b"}` // of a second model, shown beside a
+		shown = "assistant: a; assistant: b; user: q"
+	)
+	for list, want := range map[string]string{
+		q + "," + a:                     shown,
+		q + "," + old:                   shown,
+		`{"role":"user","content":"q"}`: shown,
+		`{"id":"n","role":"user","content":"only here"}`: shown + "; user: only here",
+	} {
+		file := `[{"id":"c","title":"C","chat":{"id":"","title":"C","history":{"currentId":"a","messages":{"q":` + q +
+			`,"old":` + old + `,"a":` + a + `,"b":` + b + `}},"messages":[` + list + `]}}]`
+		if got := textsAndTimes(t, "f.json", file, Options{}); got != want {
+			t.Errorf("%s: got %q, want %q", list, got, want)
+		}
+	}
+}
+
+func TestLibreChatHasItsNewestBranch(t *testing.T) {
+	message := func(id, parent string, children ...string) string {
+		return fmt.Sprintf(`{"_id":"_%s","messageId":%[1]q,"parentMessageId":%q,"isCreatedByUser":false,"children":[%s],"text":%[1]q}`,
+			id, parent, strings.Join(children, ","))
+	}
+	long := message("m", "m49")
+	for i := 49; i > 0; i-- {
+		long = message(fmt.Sprint("m", i), fmt.Sprint("m", i-1), long)
+	}
+	chat := func(name string, messages ...string) string {
+		file := fmt.Sprintf(`{"conversationId":"c","title":"C",%q:[%s]}`, name, strings.Join(messages, ","))
+		return textsAndTimes(t, "f.json", file, Options{})
+	}
+	if got := chat("messages", message("typo", "0"), message("q", "0"), message("old", "q"), message("a", "q")); got != "q; a" {
+		t.Errorf("a list: got %q", got)
+	}
+	if got := chat("messagesTree", message("typo", "0"), message("q", "0", message("old", "q", message("older", "old")),
+		message("a", "q"))); got != "q; a" {
+		t.Errorf("a tree: got %q", got)
+	}
+	other := strings.Replace(message("b", "0"), "{", `{"conversationId":"d",`, 1)
+	if got := chat("messages", message("a", "0"), other); got != "a; b" {
+		t.Errorf("two chats: got %q", got)
+	}
+	if got := chat("messagesTree", long); strings.Count(got, "m") != 50 {
+		t.Errorf("a long chat: got %q", got)
+	}
+}

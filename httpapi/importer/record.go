@@ -60,10 +60,11 @@ type record struct {
 	speaker, speakerField string
 	// created is the time of the enclosing record, for a record without a time of its own.
 	created time.Time
-	// discarded marks a message that a branching chat doesn't show. branches has the ids of such messages inside it.
-	discarded bool
-	branches  map[string]bool
-	err       error
+	// leftOutAs is set for a message that was discarded or is repeated, to its name in Source.LeftOut.
+	leftOutAs string
+	// branches has the ids of the discarded messages inside it.
+	branches map[string]bool
+	err      error
 }
 
 // fields holds a record's values by name.
@@ -599,8 +600,8 @@ func (f *files) record(in *input, rec record) bool {
 	if !rec.enclosing {
 		in.count++
 	}
-	if rec.discarded { // it has a number all the same, so that the ids of the others don't depend on the branch
-		in.leaveOut(discardedMessages, 1)
+	if rec.leftOutAs != "" { // it has a number all the same, so that the ids of the others don't depend on the branch
+		in.leaveOut(rec.leftOutAs, 1)
 		return true
 	}
 	item := Item{Number: f.number + 1, From: in.from, Hash: in.hash, Exported: rec.exported}
