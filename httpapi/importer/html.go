@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/JohannesKaufmann/html-to-markdown/v2/converter"
 	"github.com/JohannesKaufmann/html-to-markdown/v2/plugin/base"
@@ -119,6 +120,7 @@ func fromLinkedHTML(page string, r remarks, files linkedFiles) (text, title stri
 		r.note("a page has too many style rules, so some weren't applied")
 	}
 	joinTexts(root)
+	escapeLines(root, true)
 
 	conv := converter.NewConverter(converter.WithEscapeMode(converter.EscapeModeDisabled),
 		converter.WithPlugins(base.NewBasePlugin(), commonmark.NewCommonmarkPlugin(
@@ -242,6 +244,49 @@ func joinTexts(parent *html.Node) {
 		}
 		node.Data = strings.Join(texts, "")
 	}
+}
+
+// escapeLines does for the texts below a node what literal does. The converter's own escaping would also put
+// backslashes inside of words. atStart says whether the node begins a line, and the result whether what follows it does.
+func escapeLines(parent *html.Node, atStart bool) bool {
+	for node := range parent.ChildNodes() {
+		block := isElement(node, blockElements...) || isElement(node, "br")
+		switch {
+		case node.Type == html.TextNode && !isBlank(node.Data):
+			if text := strings.TrimSpace(node.Data); atStart && blockMarkup.MatchString(text) && !isContinued(node) {
+				node.Data = `\` + strings.TrimLeftFunc(node.Data, unicode.IsSpace)
+			}
+			atStart = false
+		case isElement(node, "pre", "table", "h1", "h2", "h3", "h4", "h5", "h6"):
+			atStart = true
+		case isElement(node, "code", "tt", "kbd", "samp", "var"):
+			atStart = false
+		case isElement(node, "a", "b", "strong", "i", "em"): // their own marks come first
+			atStart = escapeLines(node, false) || atStart && node.FirstChild == nil
+		default:
+			atStart = escapeLines(node, atStart || block) || block
+		}
+	}
+	return atStart
+}
+
+// isContinued reports whether a text is a sign that belongs to what follows it in its line, as in #<b>1</b>.
+func isContinued(node *html.Node) bool {
+	text := strings.TrimLeftFunc(node.Data, unicode.IsSpace)
+	if strings.Trim(text, "#") != "" && strings.Trim(text, "-= ") != "" {
+		return false
+	}
+	for node.NextSibling == nil && isElement(node.Parent, "span") {
+		node = node.Parent
+	}
+	next := node.NextSibling
+	if next == nil || isElement(next, blockElements...) || isElement(next, "br") {
+		return false
+	}
+	for next.FirstChild != nil {
+		next = next.FirstChild
+	}
+	return next.Type == html.TextNode && !isBlank(next.Data) && !(text[0] == '#' && unicode.IsSpace(firstRune(next.Data)))
 }
 
 func textNode(text string) *html.Node { return &html.Node{Type: html.TextNode, Data: text} }

@@ -28,6 +28,10 @@ var pageCases = []struct{ page, want string }{
 	{`<del>40</del><ins>50</ins> <s>a <span>b</span></s>, <span style="text-decoration: underline line-through">c</span>`,
 		"~~40~~50 ~~a b~~, ~~c~~"},
 	{"<h2>#</h2><h2>C#</h2><tab-panel hidden><p>a</p></tab-panel>", "## #⏎⏎## C#⏎⏎(hidden) a"},
+	{"<p># of units<p> <span>##</span> a<br># b<br>===<div>```</div><p>&lt;!-- c<ul><li># d</ul>",
+		"\\# of units⏎⏎\\## a  ⏎\\# b  ⏎\\===⏎⏎\\```⏎⏎\\<!-- c⏎⏎- \\# d"},
+	{"<p>#1 a # b<p><span>#</span>2<p>-<span>5</span><p>&lt;5 <i>c</i> # d<pre># e</pre><table><tr><th>#<th>f<tr><td>1<td>g</table>",
+		"#1 a # b⏎⏎#2⏎⏎-5⏎⏎<5 *c* # d⏎⏎```⏎# e⏎```⏎⏎| # | f |⏎|-|-|⏎| 1 | g |"},
 	{"<del><h2>a</h2><ul><li>b</ul></del>", "## ~~a~~⏎⏎- ~~b~~"},
 	{`<input type=checkbox checked>a <input type=radio>b ☑ c <input value=12><input type=hidden value=x>` +
 		`<select><option>d<option selected>e</select><span role=checkbox aria-checked=true>f</span>`, "[x] a [ ] b [x] c 12 e [x] f"},

@@ -1,12 +1,16 @@
 package importer
 
 import (
+	"regexp"
 	"strings"
 )
 
 // This file helps the readers of other formats to write Markdown.
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// blockMarkup matches a line that Markdown takes for a heading or its underline, a code fence or HTML.
+var blockMarkup = regexp.MustCompile("^(#+(\\s|$)|[-=]+$|```|~~~|<[A-Za-z/!?])")
 
 // literal returns lines of plain text in a form that Markdown takes for no heading, code or HTML.
 func literal(text string) string {
@@ -18,8 +22,7 @@ func literal(text string) string {
 		if out.Len() > 0 {
 			out.WriteByte('\n')
 		}
-		if strings.HasPrefix(strings.TrimLeft(line, "#"), " ") || strings.Trim(line, "-=") == "" ||
-			strings.HasPrefix(line, "```") || strings.HasPrefix(line, "~~~") || line[0] == '<' {
+		if blockMarkup.MatchString(line) {
 			out.WriteByte('\\')
 		}
 		out.WriteString(line)

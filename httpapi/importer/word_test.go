@@ -127,3 +127,15 @@ func TestNumeralsOfWord(t *testing.T) {
 		}
 	}
 }
+
+func TestAParagraphIsNoHeading(t *testing.T) {
+	for text, want := range map[string]string{
+		"# of units": `\# of units`, "#": `\#`, "#</w:t><w:tab/><w:t>Part": `\# Part`, "#1 is best": "#1 is best",
+		"&lt;5 mg": "<5 mg",
+	} {
+		got := read(t, "f.docx", zipOf(t, wordParts(paragraph("", "a")+paragraph("", text)+paragraph("", "b"))...), Options{})
+		if !strings.Contains(got, "|a⏎⏎"+want+"⏎⏎b") {
+			t.Errorf("%q: got %s", text, got)
+		}
+	}
+}
