@@ -2,7 +2,6 @@ package importer
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -20,9 +19,14 @@ var (
 	chemicalEnd = regexp.MustCompile(`(\p{Lu}\p{Ll}?|[(\[]\p{Lu}[\pL\d()]*[)\]])$`)
 	// chemicalIndex matches the subscripts of H2O, PM2.5 and HbA1c.
 	chemicalIndex = regexp.MustCompile(`^\d+(\.\d+|\pL)?$`)
-	// ordinalEndings are raised in English and French, but are part of their word.
-	ordinalEndings = strings.Fields("st nd rd th e er re ère ème eme nde ers es")
-	minusSigns     = strings.NewReplacer("−", "-", "–", "-", "‑", "-")
+	// ordinal matches the last digit of a number, "^", and an ending that is raised but is part of its word.
+	ordinal = regexp.MustCompile(`(?i)(1\^(st|re|ère|ers)|[13]\^er|2\^nde?|3\^rd|\d\^(th|[èe]me|es))$`)
+	// A raised "e" may also be an exponent. It ends a French or Dutch ordinal after an article or before a usual noun.
+	articleAndNumber = regexp.MustCompile(`(?i)(^|[\s(])(l[ae]|les|du|des|aux?|une?|[mts]on|[mts]a|ce|cette|leur|` +
+		`[nv]otre|en|het)[\s\pZ]+\d+$`)
+	countedNoun = regexp.MustCompile(`(?i)^[\s\pZ]+(siècle|étage|éd|arr|année|anniversaire|classe|cycle|fois|jour|mois|` +
+		`partie|place|rang|semaine|semestre|trimestre|tour|eeuw|druk|kwartaal|verdieping)`)
+	minusSigns = strings.NewReplacer("−", "-", "–", "-", "‑", "-")
 )
 
 func isAlphanumeric(r rune) bool { return unicode.IsLetter(r) || unicode.IsNumber(r) }
@@ -93,7 +97,7 @@ func script(sign, text, after string) string {
 func superscript(before, text, after string) string {
 	return insideSpaces(text, func(core string) string {
 		switch {
-		case endsWithDigit(before) && slices.Contains(ordinalEndings, strings.ToLower(core)), core == "th",
+		case isOrdinal(before, core, text[strings.Index(text, core)+len(core):]+after[:min(len(after), nearText)]),
 			core[0] == '[' && core[len(core)-1] == ']', strings.Trim(core, "®™℠©°ºª*†‡§¶′″'’,.") == "":
 			return core
 		case strings.HasSuffix(text, core):
@@ -103,10 +107,22 @@ func superscript(before, text, after string) string {
 	})
 }
 
+// nearText is how many bytes before or after markup may decide what it means.
+const nearText = 24
+
+// isOrdinal reports whether a raised text is the ending of an ordinal number.
+func isOrdinal(before, ending, after string) bool {
+	before = before[max(len(before)-nearText, 0):]
+	if strings.EqualFold(ending, "e") {
+		isNumber := endsWithDigit(before) || strings.ContainsRune("IVX", lastRune(before))
+		return articleAndNumber.MatchString(before) || isNumber && countedNoun.MatchString(after)
+	}
+	return ending == "th" || ordinal.MatchString(before+"^"+ending)
+}
+
 // subscript returns lowered text: log_2, 101_2, x_(i+1). Chemical formulas stay words, by which they are found: H2O.
 func subscript(before, text, after string) string {
-	const longestGroup = 24 // bytes
-	before = before[max(len(before)-longestGroup, 0):]
+	before = before[max(len(before)-nearText, 0):]
 	return insideSpaces(text, func(core string) string {
 		if !strings.HasSuffix(text, core) {
 			after = ""
