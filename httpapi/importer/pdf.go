@@ -55,6 +55,7 @@ func readPDF(in *input, yield func(record) bool) error {
 			return err
 		}
 	}
+	replaceSymbols(ctx, file.Name(), pages)
 	_, title, f, err := fromHTML(layout.head.String(), remarks{})
 	if err != nil {
 		return err
@@ -83,7 +84,11 @@ func readPDF(in *input, yield func(record) bool) error {
 
 // runPDFToText runs pdftotext with an option, and calls read with its output.
 func runPDFToText(ctx context.Context, program, file, option string, read func(io.Reader) error) error {
-	cmd := exec.CommandContext(ctx, program, "-enc", "UTF-8", option, file, "-")
+	return runPoppler(ctx, exec.CommandContext(ctx, program, "-enc", "UTF-8", option, file, "-"), read)
+}
+
+// runPoppler runs a program of poppler, and calls read with its output. Its errors are worded for pdftotext.
+func runPoppler(ctx context.Context, cmd *exec.Cmd, read func(io.Reader) error) error {
 	var complaints firstBytes
 	cmd.Stderr = &complaints
 	out, err := cmd.StdoutPipe()

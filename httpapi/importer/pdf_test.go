@@ -7,19 +7,26 @@ import (
 	"testing"
 )
 
-// pdfOf returns a PDF file with one page.
+// pdfOf returns a PDF file with one page. Its fonts S, W and U map their codes to the private use area, as Word's do.
 func pdfOf(title, page string) string {
-	out, index := "%PDF-1.4\n", "xref\n0 7\n0000000000 65535 f \n"
+	const codes = "1 begincodespacerange <00> <ff> endcodespacerange 1 beginbfrange <21> <ff> <f021> endbfrange\n"
+	fonts := "/F 5 0 R"
+	for _, font := range []string{"SymbolMT", "Wingdings-Regular", "Unknown"} {
+		fonts += fmt.Sprintf("/%c<</Type/Font/Subtype/TrueType/BaseFont/ABCDEF+%s/ToUnicode 7 0 R"+
+			"/FirstChar 0/LastChar 255/Widths[%s]>>", font[0], font, strings.Repeat("600 ", 256))
+	}
+	out, index := "%PDF-1.4\n", "xref\n0 8\n0000000000 65535 f \n"
 	for n, object := range []string{
 		"<</Type/Catalog/Pages 2 0 R>>", "<</Type/Pages/Kids[3 0 R]/Count 1>>",
-		"<</Type/Page/Parent 2 0 R/MediaBox[0 0 595 842]/Contents 4 0 R/Resources<</Font<</F 5 0 R>>>>>>",
+		"<</Type/Page/Parent 2 0 R/MediaBox[0 0 595 842]/Contents 4 0 R/Resources<</Font<<" + fonts + ">>>>>>",
 		fmt.Sprintf("<</Length %d>>\nstream\n%sendstream", len(page), page),
 		"<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>", "<</Title(" + title + ")>>",
+		fmt.Sprintf("<</Length %d>>\nstream\n%sendstream", len(codes), codes),
 	} {
 		index += fmt.Sprintf("%010d 00000 n \n", len(out))
 		out += fmt.Sprintf("%d 0 obj\n%s\nendobj\n", n+1, object)
 	}
-	return fmt.Sprintf("%s%strailer\n<</Size 7/Root 1 0 R/Info 6 0 R>>\nstartxref\n%d\n%%%%EOF\n", out, index, len(out))
+	return fmt.Sprintf("%s%strailer\n<</Size 8/Root 1 0 R/Info 6 0 R>>\nstartxref\n%d\n%%%%EOF\n", out, index, len(out))
 }
 
 // pdfColumnAt draws lines, which "/" separates, below each other from the top of the page.
@@ -54,6 +61,10 @@ func TestAPDFIsReadAsItIsLaidOut(t *testing.T) {
 			"Keep it at a pressure of 3-5 bar. A third-party seal needs maintenance, and so does any third-party valve. " +
 				"It is a well-known fault of the Rhine-Main type, in pre-⏎and post-war pumps."},
 		{"an exponent", "BT /F 11 Tf 72 700 Td (It lasts 10) Tj /F 7 Tf 4 Ts (6) Tj /F 11 Tf 0 Ts ( cycles.) Tj ET\n", "It lasts 10^6 cycles."},
+		{"symbol fonts", `BT /F 11 Tf 72 700 Td (Take 5 ) Tj /S 11 Tf (m) Tj /F 11 Tf (g ) Tj /W 11 Tf (\376) Tj ` +
+			"/F 11 Tf ( or 6 ) Tj /U 11 Tf (a) Tj /F 11 Tf (g.) Tj ET\n", "Take 5 µg [x] or 6 \ufffdg."},
+		{"a code of two symbol fonts", "BT /F 11 Tf 72 700 Td (Take ) Tj /S 11 Tf (m) Tj /F 11 Tf ( or ) Tj /W 11 Tf (m) Tj ET\n",
+			"Take \ufffd or \ufffd"},
 		{"a table with an empty and a wrapped cell", at(72, "Part/Gasket//Valve/Hose") +
 			at(160, "Use/Seals the housing of the pump/against water/Opens at five bar/") + at(400, "Price/4.50//19.00/2.10"),
 			"| Part | Use | Price |⏎|-|-|-|⏎| Gasket | Seals the housing of the pump against water | 4.50 |⏎" +
