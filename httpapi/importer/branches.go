@@ -79,7 +79,7 @@ func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
 	for i, raw := range list {
 		// Claude's export names no leaf. Its messages are in the order of time, so the chat went on with the last one.
 		if add("", raw) == claudeParent && i == len(list)-1 && leaf == "" {
-			if f, _ := jsonFields(raw); parents[f[claudeParent].text] != "" { // otherwise the parents may be placeholders
+			if f, _ := jsonFields(raw); parents[f[claudeParent].text] != "" { // or else they may be placeholders
 				leaf = f.id()
 			}
 		}

@@ -247,7 +247,7 @@ func joinTexts(parent *html.Node) {
 }
 
 // escapeLines does for the texts below a node what literal does. The converter's own escaping would also put
-// backslashes inside of words. atStart says whether the node begins a line, and the result whether what follows it does.
+// backslashes inside of words. atStart says whether the node begins a line; the result says so of what follows it.
 func escapeLines(parent *html.Node, atStart bool) bool {
 	for node := range parent.ChildNodes() {
 		block := isElement(node, blockElements...) || isElement(node, "br")
@@ -286,7 +286,8 @@ func isContinued(node *html.Node) bool {
 	for next.FirstChild != nil {
 		next = next.FirstChild
 	}
-	return next.Type == html.TextNode && !isBlank(next.Data) && !(text[0] == '#' && unicode.IsSpace(firstRune(next.Data)))
+	isHeading := text[0] == '#' && unicode.IsSpace(firstRune(next.Data))
+	return next.Type == html.TextNode && !isBlank(next.Data) && !isHeading
 }
 
 func textNode(text string) *html.Node { return &html.Node{Type: html.TextNode, Data: text} }

@@ -24,8 +24,8 @@ var (
 	// A raised "e" may also be an exponent. It ends a French or Dutch ordinal after an article or before a usual noun.
 	articleAndNumber = regexp.MustCompile(`(?i)(^|[\s(])(l[ae]|les|du|des|aux?|une?|[mts]on|[mts]a|ce|cette|leur|` +
 		`[nv]otre|en|het)[\s\pZ]+\d+$`)
-	countedNoun = regexp.MustCompile(`(?i)^[\s\pZ]+(siècle|étage|éd|arr|année|anniversaire|classe|cycle|fois|jour|mois|` +
-		`partie|place|rang|semaine|semestre|trimestre|tour|eeuw|druk|kwartaal|verdieping)`)
+	countedNoun = regexp.MustCompile(`(?i)^[\s\pZ]+(siècle|étage|éd|arr|année|anniversaire|classe|cycle|fois|` +
+		`jour|mois|partie|place|rang|semaine|semestre|trimestre|tour|eeuw|druk|kwartaal|verdieping)`)
 	minusSigns = strings.NewReplacer("−", "-", "–", "-", "‑", "-")
 )
 
