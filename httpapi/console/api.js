@@ -51,12 +51,14 @@
 /**
  * @typedef {{
  *   text?: string, vector?: number[], syntax?: string, mode?: string, filter?: unknown, owners?: Owner[],
- *   min_relevance?: number, typos?: boolean, highlight?: boolean, limit: number, offset?: number,
+ *   min_relevance?: number, typos?: boolean, understand?: boolean, highlight?: boolean, limit: number, offset?: number,
  * }} SearchRequest
  */
+/** @typedef {{ speakers?: string[], around?: { from: string, to: string } }} Understood */
 /**
  * @typedef {{
  *   hits: Hit[], unembedded: number, took_ms: number, warning?: string, corrections?: { from: string, to: string }[],
+ *   understood?: Understood,
  * }} SearchResult
  */
 /**

@@ -208,7 +208,7 @@ export function collectionPage(name, params, tools) {
     const { content, vector } = await ask(path, { signal });
     model.content = content;
     const words = [...content].slice(0, likeCharacters).join("");
-    const by = vector ? { vector } : { text: words, syntax: "plain", typos: false };
+    const by = vector ? { vector } : { text: words, syntax: "plain", typos: false, understand: false };
     const similar = { ...by, ...common() };
     return [similar, await find(similar, signal)];
   }
@@ -414,6 +414,7 @@ export function collectionPage(name, params, tools) {
       ),
       showsRequest && sent && requestAsCode(name, sent, tools),
       corrected(response.corrections ?? []),
+      response.understood && h("p.corrections", null, understood(response.understood)),
       response.warning && h("p.note", null, response.warning),
       response.unembedded > 0 &&
         h(
@@ -429,6 +430,16 @@ export function collectionPage(name, params, tools) {
   function advice() {
     if (minRelevance > 0) return "Try it with any relevance.";
     return conditions.some((c) => c.field) ? "Try it without the filters." : "Try other words.";
+  }
+
+  /** @param {import("./api.js").Understood} found */
+  function understood({ speakers = [], around }) {
+    const parts = speakers.map((name) => `the speaker ${name}`);
+    if (around) {
+      const lastDay = new Date(Date.parse(around.to) - 1).toISOString();
+      parts.push(`the period ${around.from.slice(0, 10)} to ${lastDay.slice(0, 10)}`);
+    }
+    return `Understood ${parts.join(" and ")}.`;
   }
 
   /** @param {{ from: string, to: string }[]} corrections */
