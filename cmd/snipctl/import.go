@@ -95,7 +95,7 @@ early, it prints how to continue.`,
 		"most tokens of a snippet, 0 for no limit (default: what the collection's model reads)")
 	f.BoolVar(&fl.sync, "sync", false, "skip unchanged files, and delete the documents of files that are gone")
 	f.BoolVar(&fl.watch, "watch", false, "like --sync, and again whenever the folder changes")
-	f.BoolVar(&fl.force, "force", false, "with --sync: also delete the documents that it holds back")
+	f.BoolVar(&fl.force, "force", false, "also delete what --sync, or the first run of --watch, holds back")
 	f.BoolVar(&fl.ConfigFiles, "config-files", false, "also import the YAML and TOML files of a folder")
 	f.BoolVar(&fl.NoIgnore, "no-ignore", false, "also import the files that .gitignore names")
 	f.StringVar(&fl.Encoding, "encoding", importer.DefaultEncoding, "encoding of files that aren't Unicode")

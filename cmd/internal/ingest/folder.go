@@ -96,10 +96,18 @@ func (s *folderSync) cameFromHere(folder string, docs []*storedDocument) []*stor
 		return docs
 	}
 	moved := docs
-	if _, same := s.compareInodes(docs); !same {
+	if _, same := s.compareInodes(docs); same {
+		if successor := inodeOf(folder); successor != "" { // a copy may have taken the path, and been synchronised
+			moved = slices.DeleteFunc(slices.Clone(docs), func(doc *storedDocument) bool {
+				return doc.inode() == successor
+			})
+		}
+	} else {
 		had := filesOf(docs)
 		if sameShare*s.countListed(had) < len(had) || !s.hasUnchanged(had) {
 			moved = nil
+		} else if isEmptyFolder(folder) && s.countListed(had) < len(had) {
+			moved = nil // it may be a drive that isn't mounted, and has the other files
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			moved = leftBehind(folder, docs)
 		}
@@ -111,6 +119,11 @@ func (s *folderSync) cameFromHere(folder string, docs []*storedDocument) []*stor
 		s.notes[fmt.Sprintf("the document stays, because it came from another folder, %q", folder)] += len(docs)
 	}
 	return moved
+}
+
+func isEmptyFolder(name string) bool {
+	entries, err := os.ReadDir(name)
+	return err == nil && len(entries) == 0
 }
 
 // leftBehind returns the documents whose files are no longer at a path that exists, if another folder has taken it.
@@ -205,10 +218,12 @@ func (s *folderSync) holdBack(ctx context.Context) error {
 			}
 		}
 		// If the inode says that this is another folder, its files are no new versions of those with the same names.
+		// One with the same content keeps its document, or its text would be there twice.
 		known, same := s.compareInodes(docs)
 		all := dir == "." && known && !same
 		docs = slices.DeleteFunc(docs, func(doc *storedDocument) bool {
-			return s.own[doc.key] == nil || renamed[doc] != "" || !all && !s.isGone(doc)
+			return s.own[doc.key] == nil || renamed[doc] != "" ||
+				!s.isGone(doc) && (!all || slices.Contains(s.hashes(s.files[doc.File]), doc.Hash))
 		})
 		if len(docs) > maxVanished || suspect.wasHeld && len(docs) > 0 {
 			s.hold(dir, docs)

@@ -125,7 +125,9 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	if err != nil {
 		return nil, err
 	}
-	source.Items = s.changes(ctx, source.Items)
+	if source.Items = s.changes(ctx, source.Items); !j.DryRun && len(s.own) > 0 {
+		source.Items = s.withoutGroups(ctx, source.Items)
+	}
 	r := j.newRun(source, o)
 	r.onRefusal = s.refuse
 	if err = j.write(ctx, r); err == nil {

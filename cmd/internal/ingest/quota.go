@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -38,7 +39,7 @@ func (s *folderSync) retryRefused(ctx context.Context, r *importRun, waiting []*
 		if s.failed[file] || slices.ContainsFunc(s.refused[file], func(r *refusal) bool { return !r.retry }) {
 			others = append(others, file) // it won't be stored in full, so it replaces nothing
 			delete(byFile, file)
-		} else if len(byFile[file]) > 0 {
+		} else if len(byFile[file]) > 0 || s.groups[file] != "" {
 			replacing = append(replacing, file)
 		} else {
 			others = append(others, file)
@@ -93,7 +94,7 @@ func (s *folderSync) replace(
 	}
 	write := s.replaceAtomically
 	if len(puts)+len(deletes) > snippet.MaxBatch || bytes > maxBatchBytes {
-		write = s.deleteThenWrite
+		write = s.replaceInSteps
 	}
 	if ok, err := write(ctx, r, puts, deletes); !ok {
 		return false, err
@@ -128,6 +129,9 @@ func (s *folderSync) replaceAtomically(
 	}
 	r.countVectors(meta.Vectors)
 	r.report.Deleted += len(deletes)
+	for _, doc := range deletes {
+		clear(doc.waitsFor)
+	}
 	for _, put := range puts {
 		put.retry = false
 		r.countImported(put.Document)
@@ -135,30 +139,43 @@ func (s *folderSync) replaceAtomically(
 	return true, nil
 }
 
-// deleteThenWrite is for more than one batch takes. It deletes only if the owner's usage shows that all puts fit then.
-func (s *folderSync) deleteThenWrite(
+// replaceInSteps is for more than one batch takes. It begins only if the owners' usage shows that all puts will fit. A
+// document is deleted in the batch that has its text, if there is one, so that an interruption doesn't lose that.
+func (s *folderSync) replaceInSteps(
 	ctx context.Context, r *importRun, puts []*refusal, deletes []*storedDocument,
 ) (bool, error) {
-	read := slices.Clone(deletes)
+	read, byKey := slices.Clone(deletes), map[string]*refusal{}
 	for _, put := range puts {
-		if stored := s.own[put.key]; stored != nil {
-			read = append(read, stored)
+		if byKey[put.key] = put; s.own[put.key] != nil {
+			read = append(read, s.own[put.key])
 		}
 	}
 	if err := s.readTexts(ctx, read); err != nil {
 		return false, err
 	}
-	growth := map[*refusal]int64{}
-	for _, put := range puts {
-		if growth[put] = quotaBytes(new(put.Whole())); s.own[put.key] != nil {
-			growth[put] -= s.own[put.key].text.bytes
+	var changes []usageChange
+	var first []*storedDocument
+	former := map[*refusal]*storedDocument{}
+	for _, doc := range deletes {
+		if put := byKey[doc.successor]; put != nil && put.Bytes <= maxBatchBytes {
+			former[put] = doc
+		} else {
+			first, changes = append(first, doc), append(changes, usageChange{doc.owner, -1, -doc.text.bytes})
 		}
 	}
-	if ok, err := s.fits(ctx, r, puts, growth, deletes); !ok {
+	growth := map[*refusal]int64{}
+	for _, put := range puts {
+		change := s.changeBy(new(put.Whole()))
+		if doc := former[put]; doc != nil {
+			change.documents, change.bytes = change.documents-1, change.bytes-doc.text.bytes
+		}
+		growth[put], changes = change.bytes, append(changes, change)
+	}
+	if ok, err := s.fits(ctx, changes); !ok {
 		return false, err
 	}
 	var keys []string
-	for _, doc := range deletes {
+	for _, doc := range first {
 		keys = append(keys, doc.key)
 		clear(doc.waitsFor)
 	}
@@ -169,6 +186,12 @@ func (s *folderSync) deleteThenWrite(
 	// Documents that shrink make room for those that grow.
 	slices.SortStableFunc(puts, func(a, b *refusal) int { return cmp.Compare(growth[a], growth[b]) })
 	for _, batch := range inBatches(puts) {
+		var replaced []*storedDocument
+		for _, put := range batch {
+			if former[put] != nil {
+				replaced = append(replaced, former[put])
+			}
+		}
 		if put := batch[0]; put.Bytes > maxBatchBytes {
 			result, err := r.putLarge(ctx, put.Document)
 			if err != nil || result.Status >= http.StatusMultipleChoices {
@@ -177,55 +200,91 @@ func (s *folderSync) deleteThenWrite(
 			put.retry = false
 			r.countVectors(result.VectorReport)
 			r.countImported(put.Document)
-		} else if ok, err := s.replaceAtomically(ctx, r, batch, nil); !ok {
+		} else if ok, err := s.replaceAtomically(ctx, r, batch, replaced); !ok {
 			return false, err
 		}
 	}
 	return true, nil
 }
 
-// fits reports whether the puts have one owner, whose quota has room for them after the deletions.
-func (s *folderSync) fits(
-	ctx context.Context, r *importRun, puts []*refusal, growth map[*refusal]int64, deletes []*storedDocument,
-) (bool, error) {
-	owner := puts[0].First.Owner // nil with a token for one owner
-	settings, _, err := s.settings(ctx, r.dryRun)
-	if err != nil {
-		return false, fmt.Errorf("read the quota: %w", err)
-	}
-	usage, _, err := s.cl.ListUsage(ctx, s.name, client.UsageQuery{Owner: owner}, remote.Linearizable)
-	if err != nil {
-		return false, fmt.Errorf("read the usage of the quota: %w", err)
-	}
-	if len(usage.Items) != 1 {
-		return false, nil
-	}
-	used := usage.Items[0]
-	documents, bytes := int64(used.Documents), int64(used.Bytes)
-	for _, put := range puts {
-		if !remote.SameOwner(put.First.Owner, owner) {
-			return false, nil
-		}
-		if bytes += growth[put]; s.own[put.key] == nil {
-			documents++
-		}
-	}
-	for _, doc := range deletes {
-		if remote.SameOwner(doc.owner, &used.Owner) {
-			documents, bytes = documents-1, bytes-doc.text.bytes
-		}
-	}
-	quota := cmp.Or(settings.Quota, &wire.Quota{})
-	within := func(n int64, limit uint64) bool { return limit == 0 || uint64(max(n, 0)) <= limit }
-	return within(documents, quota.Documents) && within(bytes, quota.Bytes), nil
+// usageChange is what a write adds to an owner's usage.
+type usageChange struct {
+	owner            *wire.Owner
+	documents, bytes int64
 }
 
-// inBatches divides documents into batches. One that is too large for a batch is alone.
+// changeBy returns what a put adds. The text of the document that it replaces must have been read.
+func (s *folderSync) changeBy(doc *wire.DocumentInput) usageChange {
+	change := usageChange{cmp.Or(doc.Owner, s.options.Owner), 1, quotaBytes(doc)}
+	if stored := s.own[s.options.Key(doc.ID, doc.Owner)]; stored != nil {
+		change.documents, change.bytes = 0, change.bytes-stored.text.bytes
+	}
+	return change
+}
+
+// readQuota sets s.quota, unless it is known.
+func (s *folderSync) readQuota(ctx context.Context) error {
+	if s.quota != nil {
+		return nil
+	}
+	settings, limited, err := s.settings(ctx, false)
+	if remote.IsForbidden(err) { // the writes will say so
+		settings = &wire.Collection{}
+	} else if err != nil {
+		return fmt.Errorf("read the quota: %w", err)
+	}
+	s.quota, s.ownersToken = cmp.Or(settings.Quota, &wire.Quota{}), limited
+	return nil
+}
+
+// fits reports whether the quota allows all changes, if those that decrease the usage come first. An owner who is
+// beyond a limit may write what doesn't increase that resource.
+func (s *folderSync) fits(ctx context.Context, changes []usageChange) (bool, error) {
+	if err := s.readQuota(ctx); err != nil {
+		return false, err
+	}
+	type total struct {
+		usageChange
+		limitsDocuments, limitsBytes bool
+	}
+	totals := map[string]total{}
+	for _, change := range changes {
+		if s.ownersToken {
+			change.owner = nil
+		} else if change.owner == nil {
+			continue // such documents are not limited
+		}
+		t := totals[display.Owner(change.owner)]
+		t.usageChange = usageChange{change.owner, t.documents + change.documents, t.bytes + change.bytes}
+		t.limitsDocuments = t.limitsDocuments || change.documents > 0 && s.quota.Documents > 0
+		t.limitsBytes = t.limitsBytes || change.bytes > 0 && s.quota.Bytes > 0
+		totals[display.Owner(change.owner)] = t
+	}
+	for _, t := range totals {
+		if !t.limitsDocuments && !t.limitsBytes {
+			continue
+		}
+		usage, _, err := s.cl.ListUsage(ctx, s.name, client.UsageQuery{Owner: t.owner}, remote.Linearizable)
+		if err != nil {
+			return false, fmt.Errorf("read the usage of the quota: %w", err)
+		}
+		for _, used := range usage.Items { // none if the owner has no documents
+			t.documents, t.bytes = t.documents+int64(used.Documents), t.bytes+int64(used.Bytes)
+		}
+		if t.limitsDocuments && uint64(max(t.documents, 0)) > s.quota.Documents ||
+			t.limitsBytes && uint64(max(t.bytes, 0)) > s.quota.Bytes {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// inBatches divides documents into batches, with room for a deletion for each. One that is too large is alone.
 func inBatches(puts []*refusal) (batches [][]*refusal) {
 	var bytes int64
 	for _, put := range puts {
 		last := len(batches) - 1
-		if bytes += put.Bytes; last < 0 || bytes > maxBatchBytes || len(batches[last]) == snippet.MaxBatch {
+		if bytes += put.Bytes; last < 0 || bytes > maxBatchBytes || len(batches[last]) == snippet.MaxBatch/2 {
 			batches, last, bytes = append(batches, nil), last+1, put.Bytes
 		}
 		batches[last] = append(batches[last], put)
@@ -250,7 +309,7 @@ func (s *folderSync) reportRefused(r *importRun) {
 	for _, file := range slices.Sorted(maps.Keys(s.refused)) {
 		for _, refused := range s.refused[file] {
 			if refused.retry {
-				r.fail(file, refused.failure)
+				r.fail(refused.file, refused.failure)
 			}
 		}
 	}

@@ -151,9 +151,7 @@ func (r *importRun) send(ctx context.Context, from int) error {
 func (r *importRun) documents(next func() (importer.Item, bool), from int, yield func(wire.DocumentInput) bool) {
 	defer func() { r.wait(time.Now()) }()
 	r.wait(time.Time{})
-	// large is the beginning of the text whose documents are collected. It may be unchanged, and then isn't sent.
 	var large *importer.Document
-	var unchanged importer.Document
 	for held := int64(0); ; {
 		item, ok := r.ahead, r.hasAhead
 		if r.ahead, r.hasAhead = (importer.Item{}), false; !ok {
@@ -178,9 +176,6 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 		}
 		if errors.Is(item.Err, importer.ErrUnchanged) {
 			r.count(func(report *Report) { report.Unchanged++ })
-			if large == nil && !unchanged.IsContinuedIn(item.Doc.ID) {
-				unchanged, _ = importer.Item{Doc: item.Doc}.Divide() // it is stored, so it is valid
-			}
 			continue
 		}
 		if item.Doc.Owner == nil {
@@ -206,9 +201,7 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 		}
 		r.sent = append(r.sent, sentDocument{doc, item.File})
 		r.wait(time.Now())
-		if large == nil && unchanged.IsContinuedIn(doc.First.ID) {
-			large = &unchanged
-		} else if large == nil && len(doc.Rest) > 0 {
+		if large == nil && len(doc.Rest) > 0 {
 			large = &doc
 		}
 		if large != nil {

@@ -40,7 +40,8 @@ func (s *folderSync) refuse(doc sentDocument, f Failure) bool {
 	if s.refusedBytes += quotaBytes(&whole); s.refusedBytes > maxHeldBytes {
 		r.sentDocument, r.retry = sentDocument{file: doc.file}, false
 	}
-	s.refused[doc.file] = append(s.refused[doc.file], r)
+	group := s.groupOf(doc.file)
+	s.refused[group] = append(s.refused[group], r)
 	return r.retry
 }
 
@@ -117,7 +118,11 @@ func (s *folderSync) isSkipped(doc *storedDocument, passedOver map[string]int) b
 	name := filepath.Join(s.origin.Folder, doc.File)
 	info, err := os.Lstat(name)
 	if !s.isGone(doc) { // if it has vanished since the listing, the next run decides whether a drive has
-		return errors.Is(err, fs.ErrNotExist) || passedOver[strings.ToLower(path.Ext(doc.File))] > 0
+		if errors.Is(err, fs.ErrNotExist) || passedOver[strings.ToLower(path.Ext(doc.File))] > 0 {
+			return true
+		}
+		// A file that is one text gives no item if it is blank, or if it is generated code. A table may have no rows.
+		return s.options.Hash(s.files[doc.File]) != "" && strings.TrimSpace(s.head(doc.File)) != ""
 	}
 	if err == nil {
 		return !info.IsDir()
@@ -153,8 +158,8 @@ func (s *folderSync) findReplacements(ctx context.Context, stale []*storedDocume
 			}
 			continue
 		}
-		if len(s.refused[doc.File]) > 0 { // a continuation or a row of the version that is still there in part
-			doc.waitsFor[doc.File] = true
+		if file := s.groupOf(doc.File); len(s.refused[file]) > 0 { // a continuation or a row of the former version
+			doc.waitsFor[file] = true
 		}
 		if s.refusedBytes > maxHeldBytes { // not all texts are there to be compared
 			doc.waitsFor[""] = true

@@ -41,10 +41,14 @@ type folderSync struct {
 
 	read         map[string]bool       // files that have given an item
 	failed       map[string]bool       // files that could not be read in full; their documents stay
-	refused      map[string][]*refusal // by file
+	refused      map[string][]*refusal // by groupOf their file
+	groups       map[string]string     // a union-find forest of files: see groupOf
 	refusedBytes int64                 // above maxHeldBytes, refused no longer has the texts
 	heldBack     int                   // documents that only force deletes
 	notes        map[string]int
+
+	quota       *wire.Quota // nil until readQuota has read it
+	ownersToken bool        // all documents have the token's owner, whether they name it or not
 }
 
 // storedDocument is a document of the collection that came from a folder.
@@ -70,7 +74,8 @@ func newFolderSync(c collection, from origin, o importer.Options, files []import
 	s := &folderSync{
 		collection: c, origin: from, options: o, files: map[string]importer.File{},
 		held: map[string]*storedDocument{}, rows: map[string]*contentIndex{}, read: map[string]bool{},
-		failed: map[string]bool{}, refused: map[string][]*refusal{}, notes: map[string]int{},
+		failed: map[string]bool{}, refused: map[string][]*refusal{}, groups: map[string]string{},
+		notes: map[string]int{},
 	}
 	for _, file := range files {
 		s.files[file.Path], s.names = file, append(s.names, file.Path)
@@ -239,9 +244,11 @@ func (s *folderSync) compare(
 	earlier := stored
 	if s.patched[item.File] && s.isNumbered(item) {
 		earlier, err = s.earlierRow(ctx, item, stored, texts)
-	} else if stored == nil {
-		if earlier, err = s.renames.former(ctx, item); earlier != nil {
-			earlier.successor = key
+	} else if stored == nil || textSourceOf(item.Doc.Metadata).Path == item.File { // it may have taken another's name
+		var former *storedDocument
+		if former, err = s.renames.former(ctx, item); former != nil {
+			former.successor = key
+			keepFields(&item.Doc, former.added)
 		}
 	}
 	if stored != nil {

@@ -159,7 +159,7 @@ func (x *contentIndex) take(hash string) *storedDocument {
 	return nil
 }
 
-// renames finds the documents that items had under a file name that is gone.
+// renames finds the documents that items had under another file name.
 type renames struct {
 	sync  *folderSync
 	gone  []*storedDocument
@@ -172,13 +172,15 @@ func (s *folderSync) newRenames() *renames {
 		if s.isGone(doc) {
 			r.gone = append(r.gone, doc)
 			r.index.add(doc.Hash, doc)
+		} else if doc.added != nil && !s.untouched[doc.File] && s.options.Hash(s.files[doc.File]) != doc.Hash {
+			r.index.add(doc.Hash, doc) // it may have been renamed, and another file has taken its name
 		}
 	}
 	return r
 }
 
-// former returns the document of a file that is gone whose content an item has, or nil. It reads the stored texts only
-// if the hash of the file doesn't tell.
+// former returns the document that had an item's content under another file name, or nil. It reads the stored texts
+// only if the hash of the file doesn't tell.
 func (r *renames) former(ctx context.Context, item *importer.Item) (*storedDocument, error) {
 	if doc := r.index.take(item.Hash); doc != nil || len(r.gone) == 0 {
 		return doc, nil

@@ -80,6 +80,7 @@ func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error 
 		}
 		if err == nil {
 			heldBack = report.HeldBack
+			j.Force = false // the user has agreed to what is held back now, not to a drive that goes missing later
 		}
 		if first {
 			fmt.Fprintf(j.Stderr, "watching %s; Ctrl-C ends it\n", display.Clean(j.Name))

@@ -169,6 +169,25 @@ func TestSyncOfAFolder(t *testing.T) {
 		}
 	})
 
+	t.Run("forces only the first run of a watch", func(t *testing.T) {
+		f := folder(t, "forced", "a.md", "A")
+		command := f.command("--watch", "--force")
+		if err := command.Start(); err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _, _ = command.Process.Kill(), command.Wait() }()
+		for _, step := range [][]string{{"a.md"}, {"b.md", ".gitignore", "a.md", "b.md", "B"}, {"c.md", "c.md", "C"}} {
+			f.write(step[1:]...)
+			proctest.Eventually(t, "the collection follows the folder", func() error {
+				if got := f.texts(); !strings.Contains(got, step[0]) {
+					return fmt.Errorf("it has %s, want %s", got, step[0])
+				}
+				return nil
+			})
+		}
+		f.want("a.md=A b.md=B c.md=C")
+	})
+
 	t.Run("watches", func(t *testing.T) {
 		f := folder(t, "watched", "a.md", "A", "t.csv", "id,text\n1,one\n")
 		command := f.command("--watch")

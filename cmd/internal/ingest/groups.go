@@ -1,0 +1,152 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// Some documents must be written together or not at all. If a row gets another number or a file another name, the write
+// that takes the old id removes a text which only another write stores again. The parts of a continued text must be of
+// one version. If a quota may refuse some of these writes, they are left to retryRefused, which writes all or none.
+
+// withoutGroups yields the items, except for those that must be written together and may not fit the quota. With a
+// quota, the changed items come last, or whenever maxHeldBytes of them are waiting.
+func (s *folderSync) withoutGroups(ctx context.Context, items iter.Seq[importer.Item]) iter.Seq[importer.Item] {
+	return func(yield func(importer.Item) bool) {
+		var waiting []importer.Item
+		size := 0
+		stop := func(item importer.Item, err error) {
+			yield(importer.Item{Number: item.Number, Err: fmt.Errorf("%w: %w", importer.ErrInput, err)})
+		}
+		flush := func() bool {
+			rest, err := s.postponeGroups(ctx, waiting)
+			if err != nil {
+				stop(waiting[0], err)
+				return false
+			}
+			for _, item := range rest {
+				if !yield(item) {
+					return false
+				}
+			}
+			waiting, size = nil, 0
+			return true
+		}
+		for item := range items {
+			if item.Err == nil {
+				if err := s.readQuota(ctx); err != nil {
+					stop(item, err)
+					return
+				}
+			}
+			if item.Err == nil && *s.quota != (wire.Quota{}) {
+				waiting = append(waiting, item)
+				if size += item.Size(); size > maxHeldBytes && !flush() {
+					return
+				}
+			} else if errors.Is(item.Err, importer.ErrInput) && !flush() || !yield(item) {
+				return
+			}
+		}
+		flush()
+	}
+}
+
+// postponeGroups records the items that must be written together as refused, unless the quota has room for all items in
+// any order. It returns the others.
+func (s *folderSync) postponeGroups(ctx context.Context, items []importer.Item) (rest []importer.Item, err error) {
+	if s.refusedBytes > maxHeldBytes {
+		return items, nil
+	}
+	replaced := make([]*storedDocument, len(items)) // nil for a new document
+	var unread []*storedDocument
+	for i := range items {
+		if key, _ := s.keys(&items[i]); s.own[key] != nil {
+			replaced[i], unread = s.own[key], append(unread, s.own[key])
+		}
+	}
+	if err := s.readTexts(ctx, unread); err != nil {
+		return nil, err
+	}
+	pairs := findPairs(items, replaced)
+	if len(pairs) == 0 {
+		return items, nil
+	}
+	increases := make([]usageChange, len(items))
+	for i := range items {
+		increases[i] = s.changeBy(&items[i].Doc)
+		increases[i].bytes = max(increases[i].bytes, 0)
+	}
+	if ok, err := s.fits(ctx, increases); ok || err != nil {
+		return items, err
+	}
+	grouped := make([]bool, len(items))
+	for _, pair := range pairs {
+		a, b := s.groupOf(items[pair[0]].File), s.groupOf(items[pair[1]].File)
+		s.groups[a], s.groups[b] = min(a, b), min(a, b)
+		grouped[pair[0]], grouped[pair[1]] = true, true
+	}
+	for i, item := range items {
+		if item.Doc.Owner == nil {
+			item.Doc.Owner = s.options.Owner
+		}
+		doc, err := item.Divide()
+		if !grouped[i] || err != nil { // the run reports the error
+			rest = append(rest, item)
+			continue
+		}
+		key, _ := s.keys(&item)
+		failure := Failure{item.Number, item.Doc.ID, http.StatusForbidden, string(wire.CodeQuotaExceeded),
+			"the quota has no room for it and the documents that must be written with it, so that no text is lost"}
+		group := s.groupOf(item.File)
+		s.refused[group] = append(s.refused[group], &refusal{sentDocument{doc, item.File}, key, failure, true})
+		s.refusedBytes += quotaBytes(&item.Doc)
+	}
+	return rest, nil
+}
+
+// findPairs returns the indexes of the items that must be written together. replaced has the stored document of each
+// item, with its text.
+func findPairs(items []importer.Item, replaced []*storedDocument) (pairs [][2]int) {
+	hashes := make([]string, len(items))
+	gaining, losing, firstPart := map[string]int{}, map[string]int{}, map[textSource]int{}
+	for i := range items {
+		if hash := textHash(textsOf(&items[i].Doc)); replaced[i] == nil || replaced[i].text.hash != hash {
+			hashes[i], gaining[hash] = hash, i
+			if replaced[i] != nil {
+				losing[replaced[i].text.hash] = i
+			}
+		}
+		source := textSourceOf(items[i].Doc.Metadata)
+		if first, ok := firstPart[source]; ok && items[first].File == items[i].File {
+			pairs = append(pairs, [2]int{first, i})
+		} else if source.Path != "" && source.Format != "" {
+			firstPart[source] = i
+		}
+	}
+	for i, hash := range hashes {
+		if other, ok := losing[hash]; ok && hash != "" {
+			pairs = append(pairs, [2]int{i, other})
+		}
+		if replaced[i] != nil && hash != "" {
+			if other, ok := gaining[replaced[i].text.hash]; ok {
+				pairs = append(pairs, [2]int{i, other})
+			}
+		}
+	}
+	return pairs
+}
+
+// groupOf returns the file that stands for all files whose documents are written together with those of this one.
+func (s *folderSync) groupOf(file string) string {
+	for s.groups[file] != "" && s.groups[file] != file {
+		file = s.groups[file]
+	}
+	return file
+}
