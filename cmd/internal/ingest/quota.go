@@ -45,16 +45,19 @@ func (s *folderSync) retryRefused(ctx context.Context, r *importRun, waiting []*
 			others = append(others, file)
 		}
 	}
-	var left []string
-	for _, file := range replacing {
-		if ok, err := s.replace(ctx, r, []string{file}, byFile); err != nil {
-			return err
-		} else if !ok {
-			left = append(left, file)
+	for tried := 0; len(replacing) != tried; { // one that succeeds may make room for those before it
+		var left []string
+		for _, file := range replacing {
+			if ok, err := s.replace(ctx, r, []string{file}, byFile); err != nil {
+				return err
+			} else if !ok {
+				left = append(left, file)
+			}
 		}
+		tried, replacing = len(replacing), left
 	}
-	if len(left) > 1 { // their texts may be too similar to tell which replaces which
-		if _, err := s.replace(ctx, r, left, byFile); err != nil {
+	if len(replacing) > 1 { // their texts may be too similar to tell which replaces which
+		if _, err := s.replace(ctx, r, replacing, byFile); err != nil {
 			return err
 		}
 	}

@@ -340,15 +340,15 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	})
 
 	run("a file takes the name of another at the quota", func(f *syncedFolder) {
-		f.write("log.md", "January", "other.md", "Other")
-		f.run("2 0 0 0", asOwner...)
-		f.quota(`"documents":2`)
+		f.write("log.md", "January", "other.md", "Other", "t.csv", numberedRows(1, 3))
+		f.run("5 0 0 0", asOwner...)
+		f.quota(`"documents":5`)
 		f.write("old.md", "January", "log.md", "February", "other.md", "Edited")
-		f.run("1 0 0 2", asOwner...)
-		f.want("log.md=January other.md=Edited")
-		f.write("other.md", "")
-		f.run("2 0 1 0", asOwner...)
-		f.want("log.md=February old.md=January")
+		f.run("1 3 0 2", asOwner...)
+		f.want("log.md=January other.md=Edited t.csv:1=row 1. t.csv:2=row 2. t.csv:3=row 3.")
+		f.write("t.csv", numberedRows(2, 3)) // a later file makes room
+		f.run("4 1 1 0", asOwner...)
+		f.want("log.md=February old.md=January other.md=Edited t.csv:1=row 2. t.csv:2=row 3.")
 	})
 
 	for _, rows := range []int{5, 1100} { // one batch, and more
