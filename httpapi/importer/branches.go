@@ -84,6 +84,11 @@ func discardedIn(messages jsontext.Value, leaf string) map[string]bool {
 			}
 		}
 	}
+	// Messages without a parent are versions of the first question only if each was answered. In a flat chat, most have
+	// no parent.
+	if slices.ContainsFunc(children[""], func(id string) bool { return len(children[id]) == 0 }) {
+		delete(children, "")
+	}
 	shown, discarded := map[string]bool{}, map[string]bool{}
 	var branches []string
 	for id := leaf; id != "" && !shown[id]; id = parents[id] {

@@ -86,7 +86,10 @@ func TestDiscardedMessagesAreLeftOut(t *testing.T) {
 		"Claude, no tree":    {`{"name":"C","chat_messages":[` + strings.NewReplacer(`:"a","text`, `:"root","text`, `:"old","text`, `:"root","text`).Replace(list) + `]}`, all},
 		"Open WebUI":         {`{"currentId":"z","messages":{` + messages(`%[1]q:{"parentId":%[2]q,"content":%[1]q}`) + `}}`, "a; z"},
 		"an edited first question": {`{"currentId":"z","m":[{"id":"typo","parentId":null,"text":"typo"},` +
+			`{"id":"what","parentId":"typo","text":"what"},` +
 			`{"id":"a","parentId":null,"text":"a"},{"id":"z","parentId":"a","text":"z"}]}`, "a; z"},
+		"a flat chat with a reply": {`{"current_message_id":"z","m":[{"id":"a","parent_id":null,"text":"a"},` +
+			`{"id":"b","parent_id":null,"text":"b"},{"id":"z","parent_id":"b","text":"z"}]}`, "a; b; z"},
 		"a missing parent": {`{"currentId":"z","m":[{"id":"a","parentId":null,"text":"a"},{"id":"z","parentId":"?","text":"z"}]}`, "a; z"},
 		"a thread":         {`{"name":"C","replies":[` + messages(`{"id":%[1]q,"parent_id":%[2]q,"text":%[1]q}`) + `]}`, all},
 		"a cycle":          {`{"current_node":"a","m":[{"id":"a","parent":"b","text":"a"},{"id":"b","parent":"a","text":"b"}]}`, "a; b"},
