@@ -162,8 +162,11 @@ lint-format:
 	if [ -n "$$files" ]; then echo "gofmt: not formatted:"; echo "$$files"; exit 1; fi
 	@echo "gofmt: ok"
 
+# The analyzer cgocall opens source files by the paths in cgo's cached output, which may be those of a checkout that is
+# gone. So it runs by itself, with a compiler flag that only serves to put this folder into the cache key.
 lint-vet:
-	go vet ./...
+	go vet -cgocall=false ./...
+	go vet -cgocall -gcflags='-D=$(CURDIR)' $$(go list -f '{{if .CgoFiles}}{{.ImportPath}}{{end}}' ./...)
 	go vet -tags '$(TAGS),failpoints' ./storage/failpoint
 	go vet -tags '$(TAGS),race' $(HARNESSES)/proctest
 
