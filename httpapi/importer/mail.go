@@ -118,6 +118,8 @@ func (in *input) message(raw []byte) record {
 	}
 	if date := parseTime(r.Header.Get("Date"), ""); !date.IsZero() {
 		f["date"] = value{text: date.UTC().Format(time.RFC3339)}
+	} else if written := r.Header.Get("Date"); len(written) <= longestTyped {
+		f["date"] = textValue(strings.ToValidUTF8(oneLine(written), ""))
 	}
 	text, attached, err := in.mailText(r)
 	if err != nil {

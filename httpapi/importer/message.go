@@ -2,7 +2,6 @@ package importer
 
 import (
 	"math"
-	"net/mail"
 	"slices"
 	"strconv"
 	"strings"
@@ -147,10 +146,6 @@ var exportedTimes = []string{time.RFC3339, "2006-01-02T15:04:05", time.DateOnly,
 	"2006-01-02 15:04:05 UTC", "2006-01-02 15:04:05 -0700", "2006-01-02 15:04:05 -0700 MST", time.RubyDate,
 	"Monday, January 2, 2006 at 3:04:05 PM UTC", "Monday, 2 January 2006 at 15:04:05 UTC", time.ANSIC}
 
-// namedZones are the obsolete zones of mail (RFC 5322, 4.3). Go takes a name that isn't the local zone's for UTC.
-var namedZones = strings.NewReplacer(" EST", " -0500", " EDT", " -0400", " CST", " -0600", " CDT", " -0500",
-	" MST", " -0700", " MDT", " -0600", " PST", " -0800", " PDT", " -0700")
-
 // parseTime returns the zero time for a text that is no time or is ambiguous. Without a zone, a time is in UTC.
 func parseTime(text, dates string) time.Time {
 	if !strings.ContainsFunc(text, unicode.IsDigit) {
@@ -167,7 +162,7 @@ func parseTime(text, dates string) time.Time {
 	if at := parse(text); !at.IsZero() {
 		return at
 	}
-	if at, err := mail.ParseDate(namedZones.Replace(text)); err == nil {
+	if at := parseMailTime(text); !at.IsZero() {
 		return at
 	}
 	var seen evidence

@@ -154,3 +154,32 @@ func TestLibreChatHasItsNewestBranch(t *testing.T) {
 		t.Errorf("a long chat: got %q", got)
 	}
 }
+
+func TestAZoneIsNeverTakenForUTC(t *testing.T) {
+	for zone, want := range map[string]string{
+		"CEST": "09:00", "cet": "10:00", "JST": "02:00", "MSK": "08:00", "AEST": "01:00", "EDT": "15:00", "UT": "11:00",
+		"GMT": "11:00", "GMT+2": "09:00", "UTC-03:30": "14:30", "GMT+0200 (CEST)": "09:00", "+0100 (BST)": "10:00",
+		"IST +0530": "05:30", "+0200 CEST": "09:00", "(CEST)": "09:00", "": "11:00",
+		"BST": "", "IST": "", "XYZT": "", "MET DST": "", "A": "", "Central European Time": "", "CET+1": "",
+	} {
+		date := strings.TrimSpace("Mon, 8 Jul 2024 11:00:00 " + zone)
+		if want != "" {
+			want = "2024-07-08T" + want + ":00Z"
+		}
+		for name, content := range map[string]string{
+			"f.eml": "Subject: a\nDate: " + date + "\n\nb\n", "f.json": `{"text":"b","date":"` + date + `"}`,
+		} {
+			result, err := ReadFile(name, []byte(content), Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			doc, got := result.Documents[0], ""
+			if doc.CreatedAt != nil {
+				got = doc.CreatedAt.UTC().Format(time.RFC3339)
+			}
+			if got != want || want == "" && !strings.Contains(string(doc.Metadata), date) {
+				t.Errorf("%s, %q: got %q and %s, want %q", name, zone, got, doc.Metadata, want)
+			}
+		}
+	}
+}
