@@ -118,9 +118,9 @@ func parseBox(attributes string) box {
 // addWord appends a word to the line. pdftotext also ends a word where its font changes, so only a gap is a space.
 func (l *layoutReader) addWord(text string) {
 	const (
-		space   = 0.1  // of the height of a word, at least
-		smaller = 0.87 // an exponent, in heights of the word before, at most
-		shifted = 0.1  // likewise, at least
+		space  = 0.1  // of the height of a word, at least
+		shared = 0.87 // of the width of a word, by which those of an upright line overlap
+		touch  = 0.1  // points
 	)
 	text = strings.Map(func(r rune) rune {
 		if r < ' ' {
@@ -133,14 +133,10 @@ func (l *layoutReader) addWord(text string) {
 	if len(l.words.runs) > 0 {
 		across, down := max(w.left-l.last.right, l.last.left-w.right), max(w.top-l.last.bottom, l.last.top-w.bottom)
 		apart := across > space*min(w.height(), l.last.height())
-		if down > across && across < -min(w.width(), l.last.width())*smaller && down > -shifted { // the line is upright
+		if down > across && across < -min(w.width(), l.last.width())*shared && down > -touch { // the line is upright
 			apart = down > space*min(w.width(), l.last.width())
-		} else if h := l.level.height(); !apart && w.height() < smaller*h && w.height() > h/2 { // not after a drop cap
-			if w.middle() < l.level.middle()-shifted*h {
-				format.baseline = raised
-			} else if w.bottom > l.level.bottom {
-				format.baseline = lowered
-			}
+		} else if !apart {
+			format.baseline = scriptBaseline(w, l.level)
 		}
 		if apart {
 			text = " " + text
@@ -166,6 +162,7 @@ const softBreak = "\v"
 // pageText returns the lines of a page in reading order, with an empty line between its flows. A table stands where its
 // first line would.
 func pageText(lines []*pdfLine) string {
+	lines = joinCurrencies(joinMarks(lines))
 	findTables(lines, 0)
 	var out strings.Builder
 	var last *pdfLine

@@ -458,6 +458,10 @@ func continuesRow(cells [][]*pdfLine, above, row pdfRow, columns []pdfColumn, co
 	if above.bottom-row.top > overlap*row.lines[0].height() && len(row.lines)+len(above.lines) <= len(columns) {
 		return true
 	}
+	// A word in lower case below a header isn't its end if the row has an amount of its own.
+	ownAmount := len(above.lines) > 1 && slices.ContainsFunc(row.lines, func(l *pdfLine) bool {
+		return len(cells[columnOf[l]]) == 0 && numberOrDate.MatchString(strings.TrimRight(l.text, "%"))
+	})
 	wrapped := false
 	for _, line := range row.lines {
 		at := columnOf[line]
@@ -470,7 +474,8 @@ func continuesRow(cells [][]*pdfLine, above, row pdfRow, columns []pdfColumn, co
 			line.top-last.bottom < maxLineGap*line.height()
 		sparse := len(row.lines) == 1 || columnOf[row.lines[0]] > 0 && len(row.lines) < len(columns)
 		fewer := min(len(row.lines), len(above.lines)) < len(columns)
-		if !(columns[at].wraps(last, line) && (inSentence || sparse && !endsSentence(last)) || inSentence && fewer) {
+		if !(columns[at].wraps(last, line) && (inSentence || sparse && !endsSentence(last)) ||
+			inSentence && fewer && !ownAmount) {
 			return false
 		}
 		wrapped = true

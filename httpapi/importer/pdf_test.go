@@ -61,6 +61,15 @@ func TestAPDFIsReadAsItIsLaidOut(t *testing.T) {
 			"Keep it at a pressure of 3-5 bar. A third-party seal needs maintenance, and so does any third-party valve. " +
 				"It is a well-known fault of the Rhine-Main type, in pre-⏎and post-war pumps."},
 		{"an exponent", "BT /F 11 Tf 72 700 Td (It lasts 10) Tj /F 7 Tf 4 Ts (6) Tj /F 11 Tf 0 Ts ( cycles.) Tj ET\n", "It lasts 10^6 cycles."},
+		{"indexes that are lowered a little", "BT /F 11 Tf 72 700 Td (Take 101) Tj /F 6.4 Tf -0.9 Ts (2) Tj /F 11 Tf 0 Ts ( or 2) Tj " +
+			"/F 6.4 Tf 4 Ts (1) Tj /F 11 Tf 0 Ts (/) Tj /F 6.4 Tf -0.9 Ts (2) Tj /F 11 Tf 0 Ts ( of A) Tj /F 7 Tf (BC) Tj ET\n",
+			"Take 101_2 or 2 1/2 of ABC"},
+		{"marks that are lines of their own", at(72, "Part/Hose/Valve") + at(200, "Price/2.10/9.00") +
+			"BT /F 7 Tf 221.5 692 Td (4,5) Tj ET\n", "| Part | Price |⏎|-|-|⏎| Hose | 2.10^4,5 |⏎| Valve | 9.00 |"},
+		{"lower case below a header, and a currency apart", at(72, "Case/pears/plums/figs") + at(130, "Value//$") + at(280, "/5.30/1.20/7.00"),
+			"| Case | Value |⏎|-|-|⏎| pears | 5.30 |⏎| plums | $1.20 |⏎| figs | 7.00 |"},
+		{"lower case below a header with an empty cell", at(72, "Case/pears/plums/figs") + at(130, "Kind//old/new") + at(280, "/5.30/1.20/7.00"),
+			"| Case | Kind |  |⏎|-|-|-|⏎| pears |  | 5.30 |⏎| plums | old | 1.20 |⏎| figs | new | 7.00 |"},
 		{"symbol fonts", `BT /F 11 Tf 72 700 Td (Take 5 ) Tj /S 11 Tf (m) Tj /F 11 Tf (g ) Tj /W 11 Tf (\376) Tj ` +
 			"/F 11 Tf ( or 6 ) Tj /U 11 Tf (a) Tj /F 11 Tf (g.) Tj ET\n", "Take 5 µg [x] or 6 \ufffdg."},
 		{"a code of two symbol fonts", "BT /F 11 Tf 72 700 Td (Take ) Tj /S 11 Tf (m) Tj /F 11 Tf ( or ) Tj /W 11 Tf (m) Tj ET\n",
