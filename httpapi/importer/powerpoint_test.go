@@ -48,6 +48,12 @@ func TestSlidesAreStoredAsTheyAreShown(t *testing.T) {
 			"# Slide 1⏎⏎one⏎⏎two⏎⏎three⏎⏎four⏎⏎Chart: Share⏎⏎|  | 2024 |⏎|-|-|⏎| North | 29% |⏎⏎- Captain⏎  - Crew"},
 		{"columns with headings", "<p:sld>" + textAt(100, 0, 10, "Cons") + textAt(0, 0, 10, "Pros") + textAt(0, 10, 80, "fast") +
 			textAt(100, 10, 80, "loud") + "</p:sld>", "# Slide 1⏎⏎Pros⏎⏎fast⏎⏎Cons⏎⏎loud"},
+		{"a grid of labels", "<p:sld>" + textAt(0, 0, 10, "Team") + textAt(0, 20, 10, "Ana") + textAt(100, 20, 10, "Bo") +
+			textAt(0, 32, 10, "CEO") + textAt(100, 32, 10, "CTO") + textAt(0, 44, 10, "51") + textAt(100, 44, 10, "52") + "</p:sld>",
+			"# Slide 1⏎⏎Team⏎⏎| Ana | Bo |⏎|-|-|⏎| CEO | CTO |⏎| 51 | 52 |"},
+		{"headings as high as their texts", "<p:sld>" + textAt(0, 0, 10, "Pros") + textAt(100, 0, 10, "Cons") +
+			boxAt(0, 10, 10, slideLine("", "fast")+slideLine("", "new")) + textAt(100, 10, 10, "loud") + "</p:sld>",
+			"# Slide 1⏎⏎Pros⏎⏎fast⏎new⏎⏎Cons⏎⏎loud"},
 		{"numbers and markup", "<p:sld>" + boxAt(0, 0, 9, slideLine(lettered, "x")+"<a:p>"+lettered+`<a:r><a:t>10</a:t></a:r>`+
 			`<a:r><a:rPr baseline="30000"/><a:t>6</a:t></a:r><a:r><a:rPr strike="sngStrike"/><a:t> 40</a:t></a:r></a:p>`) + "</p:sld>",
 			"# Slide 1⏎⏎- b) x⏎- c) 10^6 ~~40~~"},

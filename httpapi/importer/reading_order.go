@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // A slide has its shapes in the order in which they are drawn, which says nothing about how they are read. This file
@@ -77,7 +78,10 @@ func xyCut(shapes []slideShape, depth int) (ordered []slideShape) {
 	if len(shapes) < 2 {
 		return shapes
 	}
-	parts := withHeadingsJoined(cutAtGaps(shapes, down))
+	parts := withHeadingsJoined(withGridsAsTables(cutAtGaps(shapes, down)))
+	if len(parts) == 1 && len(parts[0]) == 1 {
+		return parts[0]
+	}
 	if len(parts) == 1 {
 		parts = cutAtGaps(shapes, across)
 	}
@@ -120,10 +124,53 @@ func withHeadingsJoined(rows [][]slideShape) (joined [][]slideShape) {
 	return joined
 }
 
-// areHeadings reports whether two rows have the same columns, and the lower row is clearly higher.
+// areHeadings reports whether two rows have the same columns, and the lower row is clearly higher or has
+// longer texts than labels.
 func areHeadings(upper, lower []slideShape) bool {
 	const higher = 1.4
 	columns := len(cutAtGaps(slices.Concat(upper, lower), across))
 	return columns > 1 && len(upper) == columns && len(cutAtGaps(lower, across)) == columns &&
-		frameAround(lower)[down].length() > higher*frameAround(upper)[down].length()
+		(frameAround(lower)[down].length() > higher*frameAround(upper)[down].length() ||
+			areLabels(upper) && !areLabels(lower))
+}
+
+// areLabels reports whether each shape has one short line of text.
+func areLabels(shapes []slideShape) bool {
+	const longest = 60 // bytes
+	return !slices.ContainsFunc(shapes, func(s slideShape) bool {
+		return len(s.members) > 0 || len(s.blocks) != 1 || s.blocks[0].rows != nil ||
+			len(s.blocks[0].text) > longest || strings.Contains(strings.TrimSpace(s.blocks[0].text), "\n")
+	})
+}
+
+// withGridsAsTables replaces rows of labels that have the same columns by a table. Nothing shows whether such a grid
+// is read by rows or by columns, and a table keeps both.
+func withGridsAsTables(rows [][]slideShape) (out [][]slideShape) {
+	for len(rows) > 0 {
+		n := 1
+		for n < len(rows) && areGrid(rows[n-1], rows[n]) {
+			n++
+		}
+		if n == 1 {
+			out, rows = append(out, rows[0]), rows[1:]
+			continue
+		}
+		cells := make([][]string, n)
+		for i, row := range rows[:n] {
+			for _, column := range cutAtGaps(row, across) {
+				cells[i] = append(cells[i], column[0].blocks[0].line())
+			}
+		}
+		table := slideShape{frame: frameAround(slices.Concat(rows[:n]...)), blocks: []officeBlock{{rows: cells}}}
+		out, rows = append(out, []slideShape{table}), rows[n:]
+	}
+	return out
+}
+
+// areGrid reports whether two rows have a label in each of the same columns, and the upper ones aren't headings.
+func areGrid(upper, lower []slideShape) bool {
+	n := len(upper)
+	return n > 1 && len(lower) == n && areLabels(upper) && areLabels(lower) && !areHeadings(upper, lower) &&
+		len(cutAtGaps(upper, across)) == n && len(cutAtGaps(lower, across)) == n &&
+		len(cutAtGaps(slices.Concat(upper, lower), across)) == n
 }
