@@ -226,6 +226,9 @@ func (c *cleaner) drops(node *html.Node, around surroundings) (text string, drop
 		if strings.HasPrefix(attribute(node, "type"), "math/tex") {
 			text = textOf(node, "")
 		}
+	case "i", "span", "em":
+		text = c.iconText(node, around)
+		dropped = text != ""
 	case "input", "select":
 		text = controlText(node)
 	case "img":

@@ -32,6 +32,9 @@ var pageCases = []struct{ page, want string }{
 		"\\# of units⏎⏎\\## a  ⏎\\# b  ⏎\\===⏎⏎\\```⏎⏎\\<!-- c⏎⏎- \\# d"},
 	{"<p>#1 a # b<p><span>#</span>2<p>-<span>5</span><p>&lt;5 <i>c</i> # d<pre># e</pre><table><tr><th>#<th>f<tr><td>1<td>g</table>",
 		"#1 a # b⏎⏎#2⏎⏎-5⏎⏎<5 *c* # d⏎⏎```⏎# e⏎```⏎⏎| # | f |⏎|-|-|⏎| 1 | g |"},
+	{`<table><tr><th>a<th>b<th>c<th>d<tr><td><i class="fa fa-check" aria-label=yes></i><td><span class="bi bi-x-lg"></span>` +
+		`<td><i class="fas fa-check"></i><td><i class=icon-star title=best> </i></table><p>e<span title=f></span>`,
+		"| a | b | c | d |⏎|-|-|-|-|⏎| yes | ✗ | ✓ | best |⏎⏎e"},
 	{"<del><h2>a</h2><ul><li>b</ul></del>", "## ~~a~~⏎⏎- ~~b~~"},
 	{`<input type=checkbox checked>a <input type=radio>b ☑ c <input value=12><input type=hidden value=x>` +
 		`<select><option>d<option selected>e</select><span role=checkbox aria-checked=true>f</span>`, "[x] a [ ] b [x] c 12 e [x] f"},
