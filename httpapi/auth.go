@@ -73,7 +73,7 @@ func (x *exchange) authenticate() error {
 		return nil
 	case token == "":
 		return apierr.New(wire.CodeUnauthorized, "",
-			"this node needs a token: send Authorization: Bearer TOKEN, or give snipctl --token-file")
+			"this node needs a token: send Authorization: Bearer TOKEN")
 	}
 	who, err := x.s.identify(token)
 	if err == nil {

@@ -2,9 +2,11 @@ package httpapi
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -53,6 +55,8 @@ func (c *call) file() (write.File, error) {
 		IDPrefix:   c.params.Get(wire.ParamIDPrefix),
 		IDField:    c.params.Get(wire.ParamIDField),
 		TitleField: c.params.Get(wire.ParamTitleField),
+		Dates:      c.params.Get(wire.ParamDates),
+		Decimals:   c.params.Get(wire.ParamDecimals),
 		Sync:       c.query.sync,
 	}
 	if f.Name == "" {
@@ -60,6 +64,12 @@ func (c *call) file() (write.File, error) {
 	}
 	if err := snippet.ValidateText(wire.ParamName, f.Name, maxFileName); err != nil {
 		return f, apierr.Param(wire.ParamName, "must be UTF-8 of at most %d bytes", maxFileName)
+	}
+	if !slices.Contains([]string{"", importer.DayFirst, importer.MonthFirst, importer.AsText}, f.Dates) {
+		return f, apierr.Param(wire.ParamDates, "must be day-first, month-first or text")
+	}
+	if !slices.Contains([]string{"", importer.Point, importer.Comma, importer.AsText}, f.Decimals) {
+		return f, apierr.Param(wire.ParamDecimals, "must be point, comma or text")
 	}
 	if fields := c.params.Get(wire.ParamTextFields); fields != "" {
 		f.TextFields = strings.Split(fields, ",")

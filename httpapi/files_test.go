@@ -74,6 +74,19 @@ func TestUpload(t *testing.T) {
 	}
 }
 
+func TestUploadOfAmbiguousValues(t *testing.T) {
+	n := startNode(t, nil)
+	const table = "id,text,d,n\na,x,01/02/2024,\"1,234\"\n"
+	n.want(t, 422, nil, "POST", filesPath+"?name=a.csv", table)
+	n.want(t, 400, nil, "POST", filesPath+"?name=a.csv&dates=point", table)
+	n.want(t, 200, nil, "POST", filesPath+"?name=a.csv&dates=day-first&decimals=comma", table)
+	var doc wire.Document
+	n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/a", "")
+	if string(doc.Metadata) != `{"d":"2024-02-01","n":1.234}` {
+		t.Errorf("got %s", doc.Metadata)
+	}
+}
+
 func TestUploadOfOneIDForTwoOwners(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"per_owner"}`)

@@ -175,6 +175,8 @@ var parameterSchemas = map[string]object{
 	wire.ParamConsistency:    schemaRef("ConsistencyLevel"),
 	wire.ParamDimension:      {"type": "integer", "minimum": 1, "maximum": snippet.MaxDimension},
 	wire.ParamID + "-query":  {"type": "array", "items": textSchema, "maxItems": snippet.MaxPage},
+	wire.ParamDates:          oneOf("day-first", "month-first", "text"),
+	wire.ParamDecimals:       oneOf("point", "comma", "text"),
 	wire.ParamWait:           oneOf("embedded"),
 	wire.ParamForce:          flagSchema,
 	wire.ParamLimit:          {"type": "integer", "minimum": 1, "maximum": snippet.MaxPage},

@@ -22,6 +22,9 @@ type File struct {
 	TextFields          []string
 	// Sync deletes the documents of an earlier file with this name that this one doesn't have.
 	Sync bool
+	// Dates ("day-first", "month-first") and Decimals ("point", "comma") say how a table's ambiguous values, such as
+	// 01/02/2024 and 1,234, are read. "text" keeps them as they are.
+	Dates, Decimals string
 }
 
 // ImportFile has a node parse a file and store its documents. Some of them may be refused without an error: check the
@@ -33,6 +36,7 @@ func (c *Client) ImportFile(
 	for name, value := range map[string]string{
 		wire.ParamName: f.Name, wire.ParamIDPrefix: f.IDPrefix, wire.ParamIDField: f.IDField,
 		wire.ParamTitleField: f.TitleField, wire.ParamTextFields: strings.Join(f.TextFields, ","),
+		wire.ParamDates: f.Dates, wire.ParamDecimals: f.Decimals,
 	} {
 		if value != "" {
 			query.Set(name, value)

@@ -154,7 +154,7 @@ func (o *Options) isRaw(name string) bool {
 
 // chooseFormat decides the format of a column, or returns an error that names an ambiguous value.
 func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator rune) error {
-	choose := func(chosen, first, second string, own, all [2]bool, value, what, flag string) (string, error) {
+	choose := func(chosen, first, second string, own, all [2]bool, value, advice string) (string, error) {
 		switch {
 		case chosen != "":
 			return chosen, nil
@@ -169,8 +169,7 @@ func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator ru
 		case all[0] && !all[1] || value == "":
 			return first, nil
 		}
-		return "", fmt.Errorf("%s may be %s; say --%s %s or --%s %s (or --%s text to keep all as they are)",
-			value, what, flag, first, flag, second, flag)
+		return "", fmt.Errorf("%s may be %s", value, advice)
 	}
 	number, comma := own.ambiguousNumber, all.comma
 	if separator == ',' {
@@ -182,11 +181,13 @@ func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator ru
 	var err error
 	if c.decimals == "" {
 		c.decimals, err = choose(o.Decimals, Point, Comma, [2]bool{own.point, own.comma}, [2]bool{all.point, comma},
-			number, "a thousand and more, or a fraction", "decimals")
+			number, "a thousand and more, or a fraction; "+
+				"say --decimals point or --decimals comma (or --decimals text to keep all as they are)")
 	}
 	if err == nil {
 		c.dates, err = choose(o.Dates, DayFirst, MonthFirst, [2]bool{own.day, own.month}, [2]bool{all.day, all.month},
-			own.ambiguousDate, "of two months", "dates")
+			own.ambiguousDate, "of two months; "+
+				"say --dates day-first or --dates month-first (or --dates text to keep all as they are)")
 	}
 	return err
 }

@@ -22,6 +22,8 @@ func TestAdviceNamesParameters(t *testing.T) {
 		{"f.csv", "id,text\n1,x\n2,\n", importer.Options{}, "with text_fields"},
 		{"f.csv", "id,text\n1,x\n1,y\n", importer.Options{}, "with id_field"},
 		{"f.csv", "id,text\n1,x\n", importer.Options{Title: "z"}, "for title_field"},
+		{"f.csv", "text,d\nx,01/02/2024\n", importer.Options{}, "dates=day-first"},
+		{"f.csv", "text,n\nx,\"1,234\"\n", importer.Options{}, "decimals=point"},
 		{"f.txt", "caf\xe9", importer.Options{}, "save it as UTF-8"},
 		{"f.docx", "text", importer.Options{}, "the right extension"},
 	} {
@@ -41,7 +43,7 @@ func TestAdviceNamesParameters(t *testing.T) {
 
 // A new message of the importer that names a flag needs an entry in forAPI.
 func TestNoMessageOfTheImporterKeepsItsFlag(t *testing.T) {
-	flag := regexp.MustCompile(` --[a-z]`)
+	flag := regexp.MustCompile(` --[a-z%]`)
 	files, _ := filepath.Glob("../importer/*.go")
 	found := 0
 	for _, name := range files {

@@ -38,6 +38,8 @@ const (
 	ParamIDField        = "id_field"       // upload: the field of records that has the id
 	ParamTitleField     = "title_field"    // upload: the field with the title
 	ParamTextFields     = "text_fields"    // upload: the fields with the text, comma-separated
+	ParamDates          = "dates"          // upload: how ambiguous dates of tables are read
+	ParamDecimals       = "decimals"       // upload: the decimal mark of tables
 	ParamSync           = "sync"           // upload: delete the documents that only an earlier file with the name has
 	// ParamAfterOwnerType and ParamAfterOwnerID name the owner of the document in ParamAfter, if ids are per owner.
 	ParamAfterOwnerType = "after_owner_type"

@@ -42,6 +42,8 @@ func Cause(err error) string {
 		return "no answer in time"
 	case e.Cause != nil:
 		return e.Cause.Error()
+	case e.Problem.Code == wire.CodeUnauthorized && strings.HasSuffix(e.Problem.Detail, "Bearer TOKEN"): // none was sent
+		return e.Problem.Detail + ", or give snipctl --token-file"
 	case e.Problem.Code != "":
 		return e.Problem.Detail
 	case e.Status == http.StatusBadRequest: // what Go's server answers to HTTP on a port with TLS

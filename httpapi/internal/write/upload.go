@@ -35,6 +35,8 @@ type File struct {
 	// IDPrefix goes before all ids. The others name the fields of a table or of records; empty: they are guessed.
 	IDPrefix, IDField, TitleField string
 	TextFields                    []string
+	// Dates and Decimals are as in importer.Options.
+	Dates, Decimals string
 	// Sync deletes the documents of an earlier file with this name that this one doesn't have: see upload_stale.go.
 	Sync bool
 }
@@ -110,6 +112,7 @@ func (u *upload) parse(ctx context.Context) error {
 	f := &u.file
 	options := importer.Options{
 		Window: window.tokens, Prefix: f.IDPrefix, ID: f.IDField, Title: f.TitleField, Text: f.TextFields,
+		Dates: f.Dates, Decimals: f.Decimals,
 	}
 	options.IDsPerOwner, options.Owner = coll != nil && coll.IDsPerOwner, f.Owner
 	keep := func(item parser.Item) error { return u.keep(ctx, item) }

@@ -288,12 +288,15 @@ export class Collection {
    * @param {FileOptions} [options]
    * @returns {Promise<FileResult>}
    */
-  async putFile(file, { name, owner, idPrefix, idField, titleField, textFields, sync, wait, ...options } = {}) {
+  async putFile(file, {
+    name, owner, idPrefix, idField, titleField, textFields, dates, decimals, sync, wait, ...options
+  } = {}) {
     if (typeof file !== "object") throw new TypeError("snipdb: a file is a Blob or bytes, such as readFile() returns");
     name ??= /** @type {Partial<File>} */ (file).name;
     if (!name) throw new TypeError('snipdb: give the name of the file, such as { name: "notes.md" }');
     const query = this.#filter({ owner });
-    const parameters = toJSON({ name, idPrefix, idField, titleField, textFields: textFields?.join(","), sync });
+    const fields = textFields?.join(",");
+    const parameters = toJSON({ name, idPrefix, idField, titleField, textFields: fields, dates, decimals, sync });
     for (const [key, value] of Object.entries(parameters)) if (value) query.set(key, value);
     const { body } = await this.#settings.write({
       method: "POST", path: `${this.#path}/files`, query, body: new Blob([/** @type {BlobPart} */ (file)]),

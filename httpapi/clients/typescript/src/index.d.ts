@@ -374,6 +374,9 @@ export interface FileOptions extends PutOptions {
   idField?: string;
   titleField?: string;
   textFields?: readonly string[];
+  /** How a table's ambiguous values, such as 01/02/2024 and 1,234, are read. */
+  dates?: "day-first" | "month-first" | "text";
+  decimals?: "point" | "comma" | "text";
   /** Deletes the documents of an earlier upload under this name that the file no longer has. */
   sync?: boolean;
 }

@@ -242,6 +242,8 @@ class Calls:
         id_field: str | None = None,
         title_field: str | None = None,
         text_fields: Sequence[str] | None = None,
+        dates: Literal["day-first", "month-first", "text"] | None = None,
+        decimals: Literal["point", "comma", "text"] | None = None,
         sync: bool = False,
         wait: Literal["embedded"] | None = None,
     ) -> Steps[FileResult]:
@@ -250,7 +252,8 @@ class Calls:
         The file is a path, bytes, or a file opened in binary mode. Its `name` tells the format, and is the id of a
         document that has none; the default is the last part of the path. The fields are those of records, as in a CSV
         file. If only some documents are refused, PutManyError lists them after the others are stored. With sync=True,
-        the documents of an earlier upload under this name are deleted if the file no longer has them.
+        the documents of an earlier upload under this name are deleted if the file no longer has them. `dates` and
+        `decimals` say how a table's ambiguous values, such as 01/02/2024 and 1,234, are read.
         """
         path = file if isinstance(file, str | os.PathLike) else getattr(file, "name", None)
         name = name or (Path(path).name if isinstance(path, str | os.PathLike) else None)
@@ -262,6 +265,7 @@ class Calls:
             raise TypeError('open the file in binary mode, with "rb"')
         fields = text_fields and ",".join(as_texts(text_fields))
         query = {"id_prefix": id_prefix, "id_field": id_field, "title_field": title_field, "text_fields": fields}
+        query |= {"dates": dates, "decimals": decimals}
         query = given(query) | self._filter(None, owner) | {"name": name} | ({"sync": "true"} if sync else {})
         request = Request("POST", f"{self._path}/files", query=query, write=True)
         request.body, request.slow = data, True
