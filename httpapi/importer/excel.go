@@ -27,6 +27,8 @@ type workbook struct {
 	styles  []cellStyle
 	epoch   time.Time // day 0 of its dates
 	several bool      // it has more than one sheet
+	// hasRecords is set once a sheet has a document for each row.
+	hasRecords bool
 
 	// text has the sheets without a text column, and all drawings, which together are one document. parts counts those
 	// yielded.
@@ -65,6 +67,9 @@ func readExcel(in *input, yield func(record) bool) error {
 		if !w.stopped {
 			s.readAll()
 		}
+	}
+	if len(in.Text) > 0 && !w.hasRecords {
+		in.note(fmt.Sprintf("no sheet has texts in a column %.60q for --text, so all are stored as tables", in.Text[0]))
 	}
 	w.flush()
 	if c.err == nil && in.count == 0 {
@@ -170,6 +175,7 @@ func (s *worksheet) chooseRows(sample []sheetLine) sheetRows {
 	}
 	s.in.findHeader(&l, found)
 	if !l.unclear && s.hasTexts(&l) {
+		s.hasRecords = true
 		return s.recordRows(&l, sample)
 	}
 	// Without known names, the header is the first row that is more than half as full as the fullest.
@@ -215,8 +221,9 @@ func (w *workbook) dateFormats(l *layout) []columnFormat {
 type recordRows struct {
 	*worksheet
 	columns []column
-	header  int // the number of its row
-	skip    int
+	header  int // the number of its last row
+	skip    int // the rows down to its first
+	lower   int // its other rows
 	formats []columnFormat
 }
 
@@ -227,9 +234,7 @@ func (s *worksheet) recordRows(l *layout, sample []sheetLine) *recordRows {
 	for i := range r.columns {
 		r.columns[i].label = marked(oneLine(header[i]), s.isHidden(i))
 	}
-	if l.above+1 < len(sample) {
-		r.labelWith(sample[l.above+1], header)
-	}
+	r.joinHeader(sample[l.above:])
 	for i := range l.top {
 		l.top[i] = s.markedCells(sample[i])
 	}
@@ -247,28 +252,6 @@ func (s *worksheet) markedCells(row sheetLine) []string {
 	return texts
 }
 
-// labelWith adds the second row of a header to the labels of the columns: "Cost" above "Parts" and "Labour". A row is
-// part of the header if a cell that is merged down from there ends in it.
-func (r *recordRows) labelWith(row sheetLine, header []string) {
-	endsHeader := false
-	for i, c := range row.cells {
-		endsHeader = endsHeader || r.mergedTo[cellAddress{c.mergedFrom, i}] == row.number && c.mergedFrom > 0
-	}
-	if !endsHeader {
-		return
-	}
-	r.extend(len(row.cells))
-	above := ""
-	for i, c := range row.cells {
-		if i < len(header) {
-			above = cmp.Or(header[i], above)
-		}
-		if c.plain != "" && len(above) <= maxMergedCell {
-			r.columns[i].label = marked(oneLine(above+" "+c.display()), r.isHidden(i))
-		}
-	}
-}
-
 // extend adds columns beyond the header.
 func (r *recordRows) extend(width int) {
 	for i := len(r.columns); i < width; i++ {
@@ -278,6 +261,10 @@ func (r *recordRows) extend(width int) {
 
 func (r *recordRows) add(row sheetLine) {
 	if r.skip--; r.skip >= 0 || r.stopped {
+		return
+	}
+	if r.lower--; r.lower >= 0 {
+		r.stopped = !r.yield(record{leftOutAs: lowerHeaderRows})
 		return
 	}
 	r.extend(len(row.cells))

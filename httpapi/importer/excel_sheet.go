@@ -44,8 +44,10 @@ type worksheet struct {
 	hiddenColumns [][2]int // first and last index
 
 	mergedTo map[cellAddress]int // the last row of the merged cell that begins at an address
-	urls     map[cellAddress]string
-	boxes    map[int][]placedBox // by row, until that is read
+	// mergedAcross has the last column of such a cell.
+	mergedAcross map[cellAddress]int
+	urls         map[cellAddress]string
+	boxes        map[int][]placedBox // by row, until that is read
 
 	merged map[int]sheetCell // by column: the merged cells that may reach the next row
 	number int               // of the last row
@@ -71,12 +73,16 @@ const maxLinkedCells = 100
 // readEnd reads the merged cells and links. They follow the rows, so the sheet is read twice.
 func (s *worksheet) readEnd(links map[string]link) {
 	s.mergedTo, s.urls, s.merged = map[cellAddress]int{}, map[cellAddress]string{}, map[int]sheetCell{}
+	s.mergedAcross = map[cellAddress]int{}
 	before, held := s.in.unpacked.used, int64(0)
 	s.read(s.part, func(r io.Reader) error {
 		err := scanXML(afterRows(r), []string{"mergeCell", "hyperlink"}, func(e *element) bool {
 			first, last := parseRange(e.attr("ref"))
 			if e.name == "mergeCell" && last.row > first.row {
 				s.mergedTo[first] = last.row
+			}
+			if e.name == "mergeCell" && last.column > first.column {
+				s.mergedAcross[first] = last.column
 			}
 			url := links[e.relationship()].url
 			if place := e.attr("location"); url != "" && place != "" {

@@ -153,6 +153,30 @@ func TestHeaderOfTwoRows(t *testing.T) {
 	}
 }
 
+func TestLowerRowsOfAHeaderNameTheColumns(t *testing.T) {
+	const (
+		years  = "Region,Notes,2023,,2024\n,,H1,H2,H1,H2\nNorth,It grew a lot,1,2,3,4\nSouth,It fell a bit,5,6,7,8\n"
+		halves = `f.xlsx:2||It grew a lot⏎⏎Region: North|{"2023_h1":"1","2023_h2":"2","2024_h1":"3","2024_h2":"4",`
+	)
+	for _, c := range []struct{ name, table, merged, want string }{
+		{"merged down and across", years, "A1:A2 B1:B2 C1:D1 E1:F1", halves},
+		{"merged only across", years, "C1:D1 E1:F1", halves},
+		{"three rows", "Text,Cost\n,Parts,,Labour\n,net,gross\nseal the pump,1,2,3\n", "A1:A3 B1:D1 B2:C2 D2:D3",
+			`f.xlsx:3||seal the pump|{"cost_labour":"3","cost_parts_gross":"2","cost_parts_net":"1"}`},
+		{"no column becomes the id", "Text,Doc\n,Kind,ID\nseal the pump,1,2\n", "A1:A2 B1:C1", "f.xlsx:2||seal the pump|"},
+		{"numbers are data", "Text,Size\n,1,2\nseal the pump,3,4\n", "B1:C1", "f.xlsx:1||"},
+		{"a caption beside the only row", "Pumps,Text,Date\n,seal,today\n", "A1:A2", "f.xlsx:1||seal"},
+	} {
+		sheet := sheetData(sheetOf(c.table))
+		for cells := range strings.FieldsSeq(c.merged) {
+			sheet += `<mergeCell ref="` + cells + `"/>`
+		}
+		if got := read(t, "f.xlsx", zipOf(t, richWorkbook(sheet, "")...), Options{}); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
+		}
+	}
+}
+
 // drawnWorkbook has check boxes on a row and below the rows, a text box and a chart.
 func drawnWorkbook() []string {
 	box := func(row int, checked string) string {

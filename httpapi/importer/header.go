@@ -41,9 +41,28 @@ func (o *Options) findHeader(l *layout, found [][]string) {
 	l.unclear = l.unclear || l.above > 0 && l.above == len(found)-1 // a last row is hardly a header
 	l.unclear = l.unclear || usualNames(found[l.above]) > 0 && !o.isCertainHeader(found[l.above], found[l.above+1:])
 	l.top, l.names, l.sample = found[:l.above+1], columnNamesOf(found[l.above]), found[l.above+1:]
+	l.likeData = o.namesColumns() && headerVotes(found[l.above], l.sample) < 0
 	l.columns = make([]column, len(l.names))
 	for i, name := range l.names {
 		l.columns[i] = column{name, oneLine(found[l.above][i])}
+	}
+}
+
+// withoutHeader makes all rows data if the user names the text by the place of its column, as in "column_3".
+func (o *Options) withoutHeader(l *layout, found [][]string) {
+	if len(o.Text) == 0 || o.hasTextColumn(l.names) {
+		return
+	}
+	width := 0
+	for _, row := range found {
+		width = max(width, min(len(row), maxTableColumns+1))
+	}
+	if names := columnNamesOf(make([]string, width)); o.hasTextColumn(names) {
+		l.above, l.top, l.names, l.sample, l.unclear, l.likeData = -1, nil, names, found, false, false
+		l.columns = make([]column, width)
+		for i, name := range names {
+			l.columns[i].name = name
+		}
 	}
 }
 
@@ -150,7 +169,7 @@ const rowsAboveHeader = "rows above the header of a table"
 
 // preamble returns the number of rows above the header that aren't empty.
 func (l *layout) preamble() (n int) {
-	for _, row := range l.top[:l.above] {
+	for _, row := range l.top[:max(l.above, 0)] {
 		n += min(filled(row), 1)
 	}
 	return n
@@ -162,7 +181,7 @@ const maxTitleRows = 2
 // aboveHeader returns the rows above the header as Markdown, together with the header, which may then be data too. It
 // returns "" if there is only a title, which it counts as left out.
 func (in *input) aboveHeader(l *layout) string {
-	if !l.unclear && widest(l.top[:l.above]) <= 1 && l.preamble() <= maxTitleRows {
+	if !l.unclear && !l.likeData && widest(l.top[:max(l.above, 0)]) <= 1 && l.preamble() <= maxTitleRows {
 		in.leaveOut(rowsAboveHeader, l.preamble())
 		return ""
 	}

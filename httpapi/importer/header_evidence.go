@@ -13,13 +13,17 @@ import (
 
 // isCertainHeader reports whether there is more evidence that a row is a header than that it is data.
 func (o *Options) isCertainHeader(row []string, below [][]string) bool {
-	if len(o.Text) > 0 || o.Title != "" || o.ID != "" { // the user has named its columns
-		return true
-	}
+	return o.namesColumns() || headerVotes(row, below) > 0
+}
+
+// namesColumns reports whether the user has named a column.
+func (o *Options) namesColumns() bool { return len(o.Text) > 0 || o.Title != "" || o.ID != "" }
+
+// headerVotes is positive if a row seems to be the header of those below it, and negative if it seems to be data.
+func headerVotes(row []string, below [][]string) (votes int) {
 	below = slices.DeleteFunc(slices.Clone(below[:min(len(below), sampleSheetRows)]), func(other []string) bool {
 		return len(row) > 1 && slices.Equal(other, row) // a header may be repeated
 	})
-	votes := 0
 	if usualNames(row) == filled(row) {
 		votes++
 	}
@@ -37,7 +41,7 @@ func (o *Options) isCertainHeader(row []string, below [][]string) bool {
 			votes++ // a column for each year
 		}
 	}
-	return votes > 0
+	return votes
 }
 
 var (
@@ -89,6 +93,9 @@ func headerVote(cell string, values []string) int {
 	case slices.Contains(columnWords, normalizeName(cell)), slices.Contains(lowerColumnWords, cell),
 		most(func(v string) bool { return valueShape(v) >= 0 }),
 		usualNames([]string{cell}) > 0 && (most(isSentence) || unicode.IsUpper(firstRune(cell)) && most(isLowerPhrase)):
+		return 1
+	case unicode.IsLower(firstRune(cell)) && !strings.Contains(cell, " ") &&
+		most(func(v string) bool { return unicode.IsUpper(firstRune(v)) && isSentence(v) }):
 		return 1
 	case isSentence(cell) && most(isSentence) && !strings.ContainsAny(cell, "?:("):
 		return -1

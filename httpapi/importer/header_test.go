@@ -35,7 +35,7 @@ func TestHeaderIsFoundByShape(t *testing.T) {
 			`{"format":"table","path":"f.csv"}` + "\nf.csv:1||x|", "f.xlsx:1||x|\nf.xlsx|f.xlsx|# S1⏎⏎Site | Harbour⏎id | text|"},
 		{"no header", "1,Message,Ana\n2,Phone,Bo\n", "f.csv|f.csv|1 | Message | Ana|", "| 1 | Message | Ana |⏎|-|-|-|⏎| 2 |"},
 		{"years as names", "Notes,2023,2024\nlate,1,2\n", `f.csv:1||late|{"2023":1,`, `f.xlsx:1||late|{"2023":"1",`},
-		{"a sentence with the name of a text", "Request,Via\nSend a message now,Phone\nThe lamp is out,Mail\n", asks, "| Request | Via |"},
+		{"a sentence with the name of a text", "Request,Via\nSend a message now,Phone\nThe lamp is out,Mail\n", "f.csv:1||Send a message now", "| Request | Via |"},
 		{"the same in the only column", "Text\nSend a message now\nThe lamp is out\n", "f.csv:1||Send a message now|", "f.xlsx:1||Send"},
 		{"spaces in the values", "Name,Phone\nAna,+44 113 496 0000\nBo,+44 113 496 0001\n", "f.csv:1|Ana|", "| Name | Phone |"},
 		{"commas in the values", "Name;Via\nAna;call, message, post\nBo;call\n", "f.csv:1|Ana|", "Ana"},
@@ -202,5 +202,33 @@ func TestWhatIsHiddenAboveTheHeaderIsMarked(t *testing.T) {
 		if !strings.Contains(got, "Margin | 40 (hidden)⏎") || !strings.Contains(got, "Site | Harbour (hidden)⏎") {
 			t.Errorf("got %s", got)
 		}
+	}
+}
+
+func TestTablesWithoutAUsualName(t *testing.T) {
+	const headless = "Ana,Leeds,The parcel never came\nBo,York,The invoice was wrong\n"
+	sheet := zipOf(t, excelParts(sheetOf(headless))...)
+	for _, c := range []struct{ file, content, text, want string }{
+		{"f.csv", headless, "", "If that row is data, say --text column_3"},
+		{"f.csv", headless, "column_3", `f.csv:1||The parcel never came|{"column_1":"Ana","column_2":"Leeds"}` + "\nf.csv:2||"},
+		{"f.csv", headless, "the_parcel_never_came", "f.csv|f.csv|Ana | Leeds | The parcel never came|"},
+		{"f.xlsx", sheet, "the_parcel_never_came", "f.xlsx:1||The invoice was wrong|"},
+		{"f.xlsx", sheet, "the_parcel_never_came", "Ana | Leeds | The parcel never came|"},
+		{"f.csv", "who,town,\nAna,York,late\n", "column_3", `f.csv:1||late|{"town":"York","who":"Ana"}`},
+		{"f.csv", "product,problem\nBoiler,It makes a noise\n", "", "f.csv:1||It makes a noise⏎⏎product: Boiler|"},
+		{"f.csv", "Type,Detail\nCall,Asked for a refund\nMessage,Wants a new boiler\n", "", "f.csv:2||Wants a new boiler"},
+		{"f.csv", "Ana,Thanks\nBo,The invoice was wrong\n", "", "f.csv|f.csv|Ana | Thanks|"},
+		{"f.csv", "id,text\n1,x\n", "nope", `there is no field "nope" for --text; the fields are id, text`},
+		{"f.csv", headless, "column_4", `there is no field "column_4"`},
+		{"f.json", `{"id":"1","text":"x"}`, "nope", `there is no field "nope"`},
+		{"f.json", `{"rows":[{"id":"1","text":"x"}]}`, "nope", `there is no field "nope"`},
+	} {
+		if got := read(t, c.file, c.content, Options{Text: strings.Fields(c.text)}); !strings.Contains(got, c.want) {
+			t.Errorf("%s with %q:\n got %s\nwant %s", c.file, c.text, got, c.want)
+		}
+	}
+	result, err := ReadFile("f.xlsx", []byte(sheet), Options{Text: []string{"nope"}})
+	if err != nil || !strings.Contains(strings.Join(result.Notes, ""), `"nope"`) {
+		t.Errorf("a sheet without the column: %v, %+v", err, result)
 	}
 }

@@ -215,6 +215,11 @@ func readValues(in *input, r io.Reader, limit int, yield func(record) bool) erro
 		}
 		value, err := v.next()
 		if errors.Is(err, io.EOF) {
+			if v.held != nil && len(in.Text) > 0 {
+				if _, err := v.held[0].fields.named(in.Text[0], "--text"); err != nil {
+					return fmt.Errorf("%w: %w", errNothing, err)
+				}
+			}
 			if v.held != nil {
 				return fmt.Errorf("%w: no field with a text; name it with --text (there are %s)",
 					errNothing, cmp.Or(v.held[0].fields.names(), "no fields"))

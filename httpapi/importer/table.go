@@ -32,13 +32,14 @@ type layout struct {
 	separator rune
 	hint      bool // the first line tells Excel the separator
 	lazy      bool // quotation marks inside of values, such as 5", are not doubled
-	above     int  // rows above the column names
-	// unclear means that the row with the column names may be data.
-	unclear bool
-	top     [][]string // the rows down to that with the column names
-	names   []string
-	columns []column
-	sample  [][]string // rows below
+	above     int  // rows above the column names; -1 if the table has none
+	// unclear means that the row with the column names may be data. likeData means that it seems to be, although the
+	// user has named a column by it.
+	unclear, likeData bool
+	top               [][]string // the rows down to that with the column names
+	names             []string
+	columns           []column
+	sample            [][]string // rows below
 }
 
 // rows returns a CSV reader. With lazy, a quotation mark inside a value is read literally.
@@ -86,6 +87,7 @@ func (o *Options) findLayout(head []byte, all bool) *layout {
 		}
 		switch l := o.layoutWith(head, separator, all); {
 		case separator == ' ' && l.preamble() > 0: // the words of a sentence would be the header
+		case separator == ' ' && best != nil && len(best.names) > 1 && best.fit() >= l.fit() && !o.hasTextColumn(l.names):
 		case best == nil, l.isAbove(best), l.score(o) > best.score(o) && !best.isAbove(l):
 			best = l
 		}
@@ -158,6 +160,9 @@ func (o *Options) layoutWith(head []byte, separator rune, all bool) *layout {
 		found = found[:len(found)-1] // the sample may end in the middle of its last row
 	}
 	o.findHeader(l, found)
+	if o.Separator != 0 || strings.ContainsRune(commonSeparators, separator) {
+		o.withoutHeader(l, found)
+	}
 	return l
 }
 
@@ -174,6 +179,49 @@ func (o *Options) canGuessText(l *layout) bool {
 		return slices.ContainsFunc(row, func(cell string) bool { return isProse(cell, proseWords) })
 	}
 	return len(o.Text) == 0 && (title != "" || id != "" && slices.ContainsFunc(l.sample, hasProse))
+}
+
+// sentenceColumn returns the index of the first column in which most rows have a sentence, or -1.
+func (l *layout) sentenceColumn() int {
+	rows := l.sample[:min(len(l.sample), sampleSheetRows)]
+	for i := range l.names {
+		n := 0
+		for _, row := range rows {
+			if i < len(row) && isProse(row[i], proseWords) {
+				n++
+			}
+		}
+		if n > 0 && 2*n >= len(rows) {
+			return i
+		}
+	}
+	return -1
+}
+
+// checkTextColumn returns an error if a table has no text. One without any usual name has a text if a column has
+// sentences. Its first row is then marked as unclear, unless there is evidence that it is a header.
+func (in *input) checkTextColumn(l *layout) error {
+	if in.hasTextColumn(l.names) || in.canGuessText(l) {
+		return nil
+	}
+	guess := Guessed(in.from)
+	if guess != "" {
+		guess = ". It is " + guess
+	}
+	if len(in.Text) > 0 {
+		return fmt.Errorf("there is no field %q for --text; the fields are %s%s",
+			in.Text[0], strings.Join(l.names, ", "), guess)
+	}
+	if at := l.sentenceColumn(); at >= 0 && strings.ContainsRune(commonSeparators, l.separator) {
+		votes := headerVotes(l.top[l.above], l.sample)
+		if votes >= 0 && l.fit() > 0.9 {
+			l.unclear = l.unclear || votes == 0
+			return nil
+		}
+		guess = fmt.Sprintf(". If that row is data, say --text column_%d%s", at+1, guess)
+	}
+	return fmt.Errorf("no column has the usual name of a text; name it with --text "+
+		"(the first row of the table has %s)%s", strings.Join(l.names, ", "), guess)
 }
 
 // sampleRows returns the rows of the sample, and the first bare quotation mark as an error.
@@ -235,13 +283,8 @@ func readTable(in *input, yield func(record) bool) error {
 	if len(l.names) > maxTableColumns {
 		return fmt.Errorf("the table has more than %d columns", maxTableColumns)
 	}
-	if !in.hasTextColumn(l.names) && !in.canGuessText(l) {
-		guess := Guessed(in.from)
-		if guess != "" {
-			guess = ". It is " + guess
-		}
-		return fmt.Errorf("no column has the usual name of a text; name it with --text "+
-			"(the first row of the table has %s)%s", strings.Join(l.names, ", "), guess)
+	if err := in.checkTextColumn(l); err != nil {
+		return err
 	}
 	formats, err := in.inferFormats(l)
 	if err != nil {
@@ -249,7 +292,7 @@ func readTable(in *input, yield func(record) bool) error {
 	}
 	if in.path == "" && in.Prefix == "" { // there is no id for another document
 		in.leaveOut(rowsAboveHeader, l.preamble())
-		if l.unclear {
+		if l.unclear || l.likeData {
 			in.note("the first row of the table is taken for its header; if it is data, --prefix NAME keeps it")
 		}
 	} else if text := in.aboveHeader(l); text != "" {
