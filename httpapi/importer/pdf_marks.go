@@ -46,8 +46,8 @@ func joinMarks(lines []*pdfLine) []*pdfLine {
 		for _, dy := range []float64{0, grid, -grid, 2 * grid, -2 * grid} {
 			for _, dx := range []float64{0, -1, 1} {
 				line := ends[cell(mark.left+dx, mark.middle()+dy)]
-				if line == nil || line.text == "" || mark.bottom < line.top+mark.height()/3 || mark.top > line.middle() ||
-					pieceOfWord.MatchString(line.text) && unicode.IsLetter(firstRune(mark.text)) {
+				if line == nil || line.text == "" || mark.bottom < line.top+mark.height()/3 ||
+					mark.top > line.middle() || pieceOfWord.MatchString(line.text) && unicode.IsLetter(firstRune(mark.text)) {
 					continue
 				}
 				if position := scriptBaseline(mark.box, line.box); position != onBaseline {

@@ -31,8 +31,8 @@ var (
 	}
 )
 
-// parseMailTime reads a time in the form of a mail's Date. It returns the zero time if the zone is ambiguous or unknown.
-// It gives net/mail only offsets, because that takes each name but the local zone's for UTC.
+// parseMailTime reads a time in the form of a mail's Date. It returns the zero time if the zone is ambiguous or
+// unknown. It gives net/mail only offsets, because that takes each name but the local zone's for UTC.
 func parseMailTime(text string) time.Time {
 	parts := timeAndZone.FindStringSubmatch(oneLine(text))
 	if parts == nil {
