@@ -49,7 +49,7 @@ func renderLimits(rules []*command.RateLimit, quota *command.Quota) wire.Limits 
 // putLimits replaces all rate limits, the default quota, or both. What the body lacks stays, so a client that knows
 // only rate limits doesn't lift the default quota.
 func putLimits(c *call) (*reply, error) {
-	var in wire.Limits
+	var in wire.LimitsInput
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}

@@ -519,8 +519,7 @@ func (d *describer) structSchema(typ reflect.Type) object {
 			property["description"] = text
 		}
 		properties[name] = property
-		// A PUT of the limits may leave out the rate limits, which a response always has.
-		if rest != "omitempty" && rest != "omitzero" && typ != reflect.TypeFor[wire.Limits]() {
+		if rest != "omitempty" && rest != "omitzero" {
 			required = append(required, name)
 		}
 	}

@@ -426,10 +426,17 @@ type RateLimit struct {
 	Burst int `json:"burst"`
 }
 
-// Limits is the body and the response of /v1/cluster/limits. In a PUT, one of the fields may be null or
-// absent, and then stays as it is.
+// Limits is the response of /v1/cluster/limits. It can be sent back as a LimitsInput.
 type Limits struct {
 	RateLimits []RateLimit `json:"rate_limits"`
+	// DefaultQuota is the quota that a collection gets if a token for one owner creates it.
+	DefaultQuota *Quota `json:"default_quota,omitempty"`
+}
+
+// LimitsInput is the body of PUT /v1/cluster/limits. One of the fields may be null or absent, and then stays as it is.
+type LimitsInput struct {
+	// RateLimits replaces all rate limits. An empty list lifts them.
+	RateLimits []RateLimit `json:"rate_limits,omitzero"`
 	// DefaultQuota is the quota that a collection gets if a token for one owner creates it. {} removes it.
 	DefaultQuota *Quota `json:"default_quota,omitempty"`
 }
