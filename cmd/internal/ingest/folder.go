@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/cmd/internal/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
@@ -25,8 +27,8 @@ import (
 // not always mounted.
 
 const (
-	// maxVanished is how many documents are deleted if their folder or subfolder is empty or is another one now. With
-	// more, it is more likely a drive that isn't mounted, or a folder that was moved away.
+	// maxVanished is how many documents a run deletes whose files or folders are empty, or whose folders are other ones
+	// now. With more, it is more likely a drive that isn't mounted, or a folder that was moved away.
 	maxVanished = 20
 	// sameShare tells whether a folder is the one that was imported: at least one in so many of its files is here.
 	sameShare = 3
@@ -40,7 +42,12 @@ func (s *folderSync) load(ctx context.Context) error {
 	query.Match = `{"` + originField + `.source":{"$exists":true}}`
 	err := s.list(ctx, query, func(doc *wire.Document) {
 		o := originOf(doc)
-		if o.Source == "" || o.Prefix != s.origin.Prefix || o.Owner != s.origin.Owner {
+		if o.Source == "" || o.Prefix != s.origin.Prefix {
+			return
+		}
+		// Either import may have left it to its token to name the owner.
+		if o.Owner != s.origin.Owner && (o.NamedOwner || o.Owner != "" && s.origin.Owner != "" ||
+			display.Owner(doc.Owner) != cmp.Or(o.Owner, s.origin.Owner)) {
 			return
 		}
 		// Tokens for different owners import a folder without --owner, each into a copy of its own.
@@ -58,6 +65,15 @@ func (s *folderSync) load(ctx context.Context) error {
 	})
 	if err != nil {
 		return fmt.Errorf("list the documents of earlier imports: %w", err)
+	}
+	hasOwner := func(doc *storedDocument) bool { return doc.Owner != "" }
+	if s.origin.Owner == "" && slices.ContainsFunc(all, hasOwner) {
+		if err := s.readQuota(ctx); err != nil {
+			return err
+		}
+		if !s.ownersToken {
+			all = slices.DeleteFunc(all, hasOwner)
+		}
 	}
 	groups := map[folderGroup][]*storedDocument{}
 	for _, doc := range all {
@@ -196,24 +212,63 @@ func (s *folderSync) compareInodes(docs []*storedDocument) (known, same bool) {
 	return known, false
 }
 
-// holdBack takes documents out of s.own if many have lost their files, and their folder or subfolder exists but is
-// empty or is another one now.
+// holdBack takes documents out of s.own if many have lost their files, and their folders or subfolders exist but are
+// empty or are other ones now.
 func (s *folderSync) holdBack(ctx context.Context) error {
+	suspects, err := s.confirm(ctx, s.suspects())
+	if err != nil {
+		return err
+	}
+	// They are counted apart, so that a drive that is missing for a while doesn't mark other documents for good.
+	emptied, replaced := s.count(s.isEmptied), 0
+	for _, suspect := range suspects {
+		if suspect.empty {
+			emptied += len(suspect.docs)
+		} else {
+			replaced += len(suspect.docs)
+		}
+	}
+	s.manyEmptied = emptied > maxVanished
+	for _, suspect := range suspects {
+		if suspect.wasHeld || suspect.movedAway || suspect.empty && s.manyEmptied ||
+			!suspect.empty && replaced > maxVanished {
+			s.hold(suspect)
+		}
+	}
+	s.indexFiles()
+	return nil
+}
+
+// count returns for how many of the folder's documents a condition holds.
+func (s *folderSync) count(is func(*storedDocument) bool) (n int) {
+	for _, doc := range s.own {
+		if is(doc) {
+			n++
+		}
+	}
+	return n
+}
+
+// confirm returns the suspects that are empty or other folders now, each with the documents that it has lost.
+func (s *folderSync) confirm(ctx context.Context, suspects []suspect) (confirmed []suspect, err error) {
 	var renamed map[*storedDocument]string // the new file; nil until they have been looked for
-	for _, suspect := range s.suspects() {
+	counted := map[*storedDocument]bool{}
+	for _, suspect := range suspects {
 		dir, docs := suspect.dir, suspect.docs
 		if info, err := os.Stat(filepath.Join(s.origin.Folder, dir)); err != nil || !info.IsDir() {
 			continue // it was removed or renamed
 		}
-		if s.isSameFolder(dir, docs, renamed) {
+		// If the folder was renamed, the same names alone must not give its added metadata to other texts.
+		another := suspect.movedAway && !s.hasUnchanged(filesOf(docs)) &&
+			slices.ContainsFunc(docs, func(doc *storedDocument) bool { return doc.added != nil })
+		if !another && s.isSameFolder(dir, docs, renamed) {
 			continue
 		}
 		if renamed == nil {
-			var err error
 			if renamed, err = s.findRenamed(ctx); err != nil {
-				return err
+				return nil, err
 			}
-			if s.isSameFolder(dir, docs, renamed) {
+			if !another && s.isSameFolder(dir, docs, renamed) {
 				continue
 			}
 		}
@@ -221,20 +276,23 @@ func (s *folderSync) holdBack(ctx context.Context) error {
 		// One with the same content keeps its document, or its text would be there twice.
 		known, same := s.compareInodes(docs)
 		all := dir == "." && known && !same
-		docs = slices.DeleteFunc(docs, func(doc *storedDocument) bool {
-			return s.own[doc.key] == nil || renamed[doc] != "" ||
+		suspect.docs = slices.DeleteFunc(docs, func(doc *storedDocument) bool {
+			return counted[doc] || renamed[doc] != "" ||
 				!s.isGone(doc) && (!all || slices.Contains(s.hashes(s.files[doc.File]), doc.Hash))
 		})
-		if len(docs) > maxVanished || suspect.wasHeld && len(docs) > 0 {
-			s.hold(dir, docs)
+		for _, doc := range suspect.docs {
+			counted[doc] = true
+		}
+		if suspect.empty = len(s.filesIn(dir)) == 0; len(suspect.docs) > 0 {
+			confirmed = append(confirmed, suspect)
 		}
 	}
-	s.indexFiles()
-	return nil
+	return confirmed, nil
 }
 
-func (s *folderSync) hold(dir string, docs []*storedDocument) {
-	empty, name := len(s.filesIn(dir)) == 0, filepath.Join(s.origin.Folder, dir)
+func (s *folderSync) hold(suspect suspect) {
+	dir, docs, empty := suspect.dir, suspect.docs, suspect.empty
+	name := filepath.Join(s.origin.Folder, dir)
 	for _, doc := range docs {
 		delete(s.own, doc.key)
 		s.held[doc.key] = doc
@@ -255,11 +313,13 @@ func emptyReason(name string, documents int) string {
 	return fmt.Sprintf("%s is empty; in case it is only not mounted, its %d documents stay", name, documents)
 }
 
-// suspect is a folder or subfolder that has lost the files of many documents, with all documents that it had.
+// suspect is a folder or subfolder that has lost the files of documents, with all documents that it had.
 type suspect struct {
-	dir     string // below the folder; "." for itself
-	docs    []*storedDocument
-	wasHeld bool // an earlier run has held docs back because of dir
+	dir       string // below the folder; "." for itself
+	docs      []*storedDocument
+	wasHeld   bool // an earlier run has held docs back because of dir
+	movedAway bool // see isBeside
+	empty     bool // set by confirm
 }
 
 // suspects returns the folders to examine, each before its subfolders.
@@ -284,13 +344,32 @@ func (s *folderSync) suspects() (found []suspect) {
 			}
 		}
 	}
+	many := s.count(s.isGone)+s.count(s.isEmptied) > maxVanished
 	for k := range docs {
-		if gone[k] > maxVanished || k.held == k.dir {
-			found = append(found, suspect{k.dir, docs[k], k.held == k.dir})
+		one := suspect{dir: k.dir, docs: docs[k], wasHeld: k.held == k.dir, movedAway: k.dir == "." && s.isBeside(docs[k])}
+		if many && gone[k] > 0 || one.wasHeld || one.movedAway {
+			found = append(found, one)
 		}
 	}
 	slices.SortFunc(found, func(a, b suspect) int { return strings.Compare(prefixOf(a.dir), prefixOf(b.dir)) })
 	return found
+}
+
+// isBeside reports whether the inodes show that the documents' folder isn't this one, but lies beside it under another
+// name. Their files aren't gone then, however few they are.
+func (s *folderSync) isBeside(docs []*storedDocument) bool {
+	if known, same := s.compareInodes(docs); !known || same {
+		return false
+	}
+	inodes := map[string]bool{}
+	for _, doc := range docs {
+		inodes[doc.inode()] = doc.inode() != ""
+	}
+	parent := filepath.Dir(s.origin.Folder)
+	entries, _ := os.ReadDir(parent) // if it can't be read, the files decide
+	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
+		return entry.IsDir() && inodes[inodeOf(filepath.Join(parent, entry.Name()))]
+	})
 }
 
 // parents yields the folders that a file is in, up to ".".

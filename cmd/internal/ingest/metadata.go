@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -74,32 +73,21 @@ func (s *folderSync) isNumbered(item *importer.Item) bool {
 	return strings.HasPrefix(item.Doc.ID, s.origin.Prefix+item.File+":")
 }
 
-// earlierRow returns the stored version of a numbered row, or nil: the row with its text, or else the one with its
-// number, if that one's text hasn't moved to another number. next has the texts of the items that follow.
-func (s *folderSync) earlierRow(
-	ctx context.Context, item *importer.Item, sameNumber *storedDocument, next map[string]bool,
-) (*storedDocument, error) {
-	rows := s.rows[item.File]
-	if rows == nil { // this is the file's first change, so all stored rows are still there
-		unclaimed := slices.Clone(s.byFile[item.File])
-		unclaimed = slices.DeleteFunc(unclaimed, func(doc *storedDocument) bool { return doc.wanted })
-		if err := s.readTexts(ctx, unclaimed); err != nil {
-			return nil, err
-		}
-		rows = newContentIndex()
-		rows.addTexts(unclaimed)
-		s.rows[item.File] = rows
+// droppedNote is the note on a document whose added metadata no other one gets.
+const droppedNote = "added metadata is dropped, because its text is gone, or was edited and has another name or number"
+
+// keepAdded gives an item the added fields of its former version. stored is the document that it replaces, or nil.
+func (s *folderSync) keepAdded(item *importer.Item, v *version, stored *storedDocument) {
+	if v != nil && v.former != nil {
+		keepFields(&item.Doc, v.former.added)
 	}
-	text := textHash(textsOf(&item.Doc))
-	if sameNumber != nil && sameNumber.text.hash == text && !rows.taken[sameNumber] {
-		rows.taken[sameNumber] = true
-		return sameNumber, nil
+	switch {
+	case stored == nil || stored.added == nil || v != nil && v.former == stored:
+	case v == nil || !v.numbered && !stored.followed: // the file was edited, or replaced by another
+		keepFields(&item.Doc, stored.added)
+	case !stored.followed:
+		s.notes[droppedNote]++
+	case !v.numbered:
+		s.notes["added metadata has moved with its text to the document of another file"]++
 	}
-	if row := rows.take(text); row != nil {
-		return row, nil
-	}
-	if sameNumber == nil || rows.taken[sameNumber] || next[sameNumber.text.hash] {
-		return nil, nil
-	}
-	return sameNumber, nil
 }

@@ -127,7 +127,12 @@ func (s *folderSync) replaceAtomically(
 	if remote.IsUnavailable(err) || ctx.Err() != nil {
 		return false, cmp.Or(err, context.Cause(ctx))
 	}
-	if refused := err != nil; refused { // the first refusals are reported
+	if client.IsQuotaExceeded(err) && len(deletes) > 0 { // unlike the first refusals, it counts what the deletions free
+		for _, put := range puts {
+			put.failure.Detail = remote.Message(err)
+		}
+	}
+	if refused := err != nil; refused { // the puts have their failures
 		return false, nil
 	}
 	r.countVectors(meta.Vectors)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -84,10 +85,23 @@ func (s *folderSync) deleteStale(ctx context.Context, r *importRun) error {
 	for _, doc := range waiting {
 		if len(doc.waitsFor) > 0 {
 			r.report.failedFiles[doc.File] = true // so that --watch reads it again
-			s.keep(1, "documents stay until the files that replace them are stored")
+			s.keep(1, doc.whyWaiting())
+		}
+	}
+	for _, doc := range stale {
+		if doc.added != nil && len(doc.waitsFor) == 0 && !doc.followed && s.versions != nil {
+			s.notes[droppedNote]++ // one of the changed documents may be what has become of it
 		}
 	}
 	return nil
+}
+
+// whyWaiting names a file that a document waits for.
+func (doc *storedDocument) whyWaiting() string {
+	if file := slices.Max(slices.Collect(maps.Keys(doc.waitsFor))); file != "" {
+		return fmt.Sprintf("documents stay until %q is stored, which may replace them", file)
+	}
+	return "documents stay until the refused files are stored, which may replace them"
 }
 
 // stale returns the documents whose files or rows are gone, sorted by key.
@@ -100,6 +114,8 @@ func (s *folderSync) stale(passedOver map[string]int) (docs []*storedDocument) {
 			s.notes["the document stays, because its file can't be read in full"]++
 		} else if !s.force && !s.read[doc.File] && doc.successor == "" && s.isSkipped(doc, passedOver) {
 			s.keep(1, "documents stay whose files may exist, but are ignored, passed over or behind a link")
+		} else if s.manyEmptied && doc.successor == "" && s.isEmptied(doc) {
+			s.keep(1, doc.File+" is empty; in case it wasn't written in full, its documents stay")
 		} else {
 			docs = append(docs, doc)
 		}
@@ -118,7 +134,7 @@ func (s *folderSync) isSkipped(doc *storedDocument, passedOver map[string]int) b
 	name := filepath.Join(s.origin.Folder, doc.File)
 	info, err := os.Lstat(name)
 	if !s.isGone(doc) { // if it has vanished since the listing, the next run decides whether a drive has
-		if errors.Is(err, fs.ErrNotExist) || passedOver[strings.ToLower(path.Ext(doc.File))] > 0 {
+		if errors.Is(err, fs.ErrNotExist) || passedOver[extensionOf(doc.File)] > 0 {
 			return true
 		}
 		// A file that is one text gives no item if it is blank, or if it is generated code. A table may have no rows.
@@ -137,7 +153,7 @@ func (s *folderSync) isSkipped(doc *storedDocument, passedOver map[string]int) b
 }
 
 // findReplacements sets waitsFor of the stale documents that a file replaces which is not stored in full. A file that
-// fails for good must not keep unrelated documents from being deleted, so their texts are compared.
+// fails for good must not keep unrelated documents from being deleted, so their texts are compared where they can be.
 func (s *folderSync) findReplacements(ctx context.Context, stale []*storedDocument) error {
 	if len(s.refused)+len(s.failed) == 0 {
 		return nil
@@ -186,8 +202,13 @@ func (s *folderSync) findReplacements(ctx context.Context, stale []*storedDocume
 			doc.waitsFor[file] = true
 		}
 	}
-	for file := range s.failed {
-		docs := similar.in([]string{s.head(file)})
+	opaque := map[string]string{} // by extension, a file that may be any vanished one under a new name
+	for _, file := range slices.Sorted(maps.Keys(s.failed)) {
+		head := s.head(file)
+		if (head == "" || !slices.Contains(plainText, extensionOf(file))) && s.mayBeRenamed(file) {
+			opaque[extensionOf(file)] = file
+		}
+		docs := similar.in([]string{head})
 		for _, name := range append(namesOf(file), s.hashes(s.files[file])...) {
 			docs = append(docs, byName[name]...)
 		}
@@ -195,7 +216,24 @@ func (s *folderSync) findReplacements(ctx context.Context, stale []*storedDocume
 			doc.waitsFor[file] = true
 		}
 	}
+	for _, doc := range unknown {
+		if file := opaque[extensionOf(doc.File)]; file != "" && s.isGone(doc) {
+			doc.waitsFor[file] = true
+		}
+	}
 	return nil
+}
+
+// plainText has the extensions of the files whose bytes can be compared with stored texts.
+var plainText = []string{".txt", ".md", ".markdown"}
+
+func extensionOf(file string) string { return strings.ToLower(path.Ext(file)) }
+
+// mayBeRenamed reports whether a file that has failed may never have been stored in full under its name: it has no
+// documents, or only some of its records fail.
+func (s *folderSync) mayBeRenamed(file string) bool {
+	docs := s.byFile[file]
+	return len(docs) == 0 || slices.ContainsFunc(docs, func(doc *storedDocument) bool { return doc.wanted })
 }
 
 // namesOf returns what stays of a file's path if it is moved, and if it is saved in another format.

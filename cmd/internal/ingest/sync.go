@@ -37,7 +37,7 @@ type folderSync struct {
 	byFile    map[string][]*storedDocument // of own
 	patched   map[string]bool              // the files of own with added metadata
 	renames   *renames
-	rows      map[string]*contentIndex // by file: see earlierRow
+	versions  map[string]*version // by the key that their ids have without a suffix; nil before the first change
 
 	read         map[string]bool       // files that have given an item
 	failed       map[string]bool       // files that could not be read in full; their documents stay
@@ -45,6 +45,7 @@ type folderSync struct {
 	groups       map[string]string     // a union-find forest of files: see groupOf
 	refusedBytes int64                 // above maxHeldBytes, refused no longer has the texts
 	heldBack     int                   // documents that only force deletes
+	manyEmptied  bool                  // empty files and folders have more than maxVanished documents together
 	notes        map[string]int
 
 	quota       *wire.Quota // nil until readQuota has read it
@@ -66,6 +67,7 @@ type storedDocument struct {
 	holdFor string // what origin.Held is to be
 
 	wanted    bool            // the folder still has it
+	followed  bool            // it is the former version of a document: see matchVersions
 	successor string          // the key of the document that has its text now
 	waitsFor  map[string]bool // the files that replace it, and are not stored
 }
@@ -73,7 +75,7 @@ type storedDocument struct {
 func newFolderSync(c collection, from origin, o importer.Options, files []importer.File) *folderSync {
 	s := &folderSync{
 		collection: c, origin: from, options: o, files: map[string]importer.File{},
-		held: map[string]*storedDocument{}, rows: map[string]*contentIndex{}, read: map[string]bool{},
+		held: map[string]*storedDocument{}, read: map[string]bool{},
 		failed: map[string]bool{}, refused: map[string][]*refusal{}, groups: map[string]string{},
 		notes: map[string]int{},
 	}
@@ -122,6 +124,11 @@ func (s *folderSync) indexFiles() {
 func (s *folderSync) isGone(doc *storedDocument) bool {
 	_, listed := s.files[doc.File]
 	return !listed
+}
+
+// isEmptied reports whether the file of a document has shrunk to nothing.
+func (s *folderSync) isEmptied(doc *storedDocument) bool {
+	return !s.isGone(doc) && s.files[doc.File].Size == 0
 }
 
 // keys returns the key of an item, and the one that it gets if its id is taken.
@@ -198,16 +205,10 @@ func (s *folderSync) compareAll(ctx context.Context, items []importer.Item) erro
 	if err != nil {
 		return err
 	}
-	texts := map[string]bool{}
-	for i := range items {
-		if item := &items[i]; s.patched[item.File] && s.isNumbered(item) {
-			texts[textHash(textsOf(&item.Doc))] = true
-		}
-	}
 	for i := range items {
 		switch item := &items[i]; {
 		case item.Err == nil:
-			if err := s.compare(ctx, item, others, texts); err != nil {
+			if err := s.compare(ctx, item, others); err != nil {
 				return err
 			}
 		case !errors.Is(item.Err, importer.ErrUnchanged) && !errors.Is(item.Err, importer.ErrSkip):
@@ -217,12 +218,11 @@ func (s *folderSync) compareAll(ctx context.Context, items []importer.Item) erro
 	return nil
 }
 
-// compare is compareAll for one item. texts has the hashes of the numbered rows around it.
-func (s *folderSync) compare(
-	ctx context.Context, item *importer.Item, others map[string]*wire.Document, texts map[string]bool,
-) (err error) {
+// compare is compareAll for one item.
+func (s *folderSync) compare(ctx context.Context, item *importer.Item, others map[string]*wire.Document) error {
 	now := s.origin.of(item)
 	key, other := s.keys(item)
+	plainKey := key
 	var added map[string]json.RawMessage
 	taken := s.held[key] != nil || s.own[other] != nil && s.own[key] == nil
 	if doc := others[key]; doc != nil && !taken {
@@ -241,25 +241,25 @@ func (s *folderSync) compare(
 		stored.wanted, item.Err = true, importer.ErrUnchanged
 		return nil
 	}
-	earlier := stored
-	if s.patched[item.File] && s.isNumbered(item) {
-		earlier, err = s.earlierRow(ctx, item, stored, texts)
-	} else if stored == nil || textSourceOf(item.Doc.Metadata).Path == item.File { // it may have taken another's name
-		var former *storedDocument
-		if former, err = s.renames.former(ctx, item); former != nil {
+	if s.versions == nil {
+		if err := s.matchVersions(ctx); err != nil {
+			return err
+		}
+	}
+	if stored == nil || textSourceOf(item.Doc.Metadata).Path == item.File { // it may have taken another's name
+		if former, err := s.renames.former(ctx, item); err != nil {
+			return err
+		} else if former != nil && former != stored {
 			former.successor = key
-			keepFields(&item.Doc, former.added)
 		}
 	}
 	if stored != nil {
 		stored.wanted = true
 	}
-	if earlier != nil {
-		added = earlier.added
-	}
+	s.keepAdded(item, s.versions[plainKey], stored)
 	keepFields(&item.Doc, added)
 	now.addTo(&item.Doc)
-	return err
+	return nil
 }
 
 // otherID returns the id for a document whose own id is taken.

@@ -27,6 +27,7 @@ const (
 // storedText is what a sync remembers of the text of a stored document.
 type storedText struct {
 	hash     string   // "" until readTexts has read it
+	lead     string   // see leadHash
 	shingles []uint64 // an even sample
 	bytes    int64    // of the document, as a quota counts them
 }
@@ -65,6 +66,15 @@ func textHash(texts []string) string {
 		h.Write(append([]byte(word), ' '))
 	}
 	return string(h.Sum(nil)[:16])
+}
+
+// leadHash identifies the first paragraph of a text, which is a row without its further cells; "" if there is none.
+func leadHash(texts []string) string {
+	if len(texts) == 0 || texts[0] == "" {
+		return ""
+	}
+	lead, _, _ := strings.Cut(texts[0], "\n\n")
+	return textHash([]string{lead})
 }
 
 var shingleSeed = maphash.MakeSeed()
@@ -115,7 +125,9 @@ func (s *folderSync) readTexts(ctx context.Context, docs []*storedDocument) erro
 		for _, s := range doc.Snippets {
 			in.Content = append(in.Content, s.Content)
 		}
-		unread[key].text = storedText{textHash(in.Content), sampleShingles(in.Content), quotaBytes(&in)}
+		unread[key].text = storedText{
+			textHash(in.Content), leadHash(in.Content), sampleShingles(in.Content), quotaBytes(&in),
+		}
 	})
 	if err != nil {
 		return fmt.Errorf("read the documents of an earlier import: %w", err)
@@ -169,11 +181,9 @@ type renames struct {
 func (s *folderSync) newRenames() *renames {
 	r := &renames{sync: s, index: newContentIndex()}
 	for _, doc := range s.sorted() {
-		if s.isGone(doc) {
+		if s.isGone(doc) || s.isEmptied(doc) {
 			r.gone = append(r.gone, doc)
 			r.index.add(doc.Hash, doc)
-		} else if doc.added != nil && !s.untouched[doc.File] && s.options.Hash(s.files[doc.File]) != doc.Hash {
-			r.index.add(doc.Hash, doc) // it may have been renamed, and another file has taken its name
 		}
 	}
 	return r

@@ -249,6 +249,13 @@ func ownersTokens(admin shell) {
 	f.run("1 0 0 0", "--sync", "--token", admin.token)
 	admin.holds("tokens", "a.md@a1=A b.md@=B b.md@a1=B")
 	f.run("0 1 1 0", "--sync", "--ids", "per_owner", "--token", own.token)
+	// It is the same folder whether the token or --owner names the owner.
+	f.run("0 1 0 0", "--sync", "--owner", "agent/a1", "--token", own.token)
+	f.run("0 1 0 0", "--sync", "--owner", "agent/a1", "--token", admin.token)
+	f.write("c.md", "C")
+	f.run("1 1 0 0", "--sync", "--owner", "agent/a1", "--token", admin.token)
+	f.write("c.md", "")
+	f.run("0 1 1 0", "--sync", "--token", own.token)
 
 	a1 := own.agent("--collection tokens")
 	a1.must("read", map[string]any{"id": "b.md"}, "B")

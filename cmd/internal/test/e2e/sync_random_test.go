@@ -22,6 +22,8 @@ type randomFile struct {
 	version             int
 	unreadable, deleted bool
 	stored, patched     bool // after an earlier sync
+	current             bool // it hasn't changed since a sync has stored it
+	storedAs            string
 	patchedVersion      int
 }
 
@@ -34,6 +36,7 @@ type randomFolder struct {
 	files              []*randomFile
 	names              int
 	unmounted, limited bool
+	swapped            bool // a sync must follow, because a text that is edited and loses its name too is not followed
 }
 
 func (r *randomFolder) newName() string {
@@ -44,11 +47,15 @@ func (r *randomFolder) newName() string {
 func (r *randomFolder) save(f *randomFile) {
 	content := f.text()
 	if path.Ext(f.name) == ".csv" {
-		content = "text\n" + content + "\nanother row\n"
+		content = "text,n\n" + content + ",1\nanother row,2\n"
+		if f.unreadable { // the number is ambiguous
+			content += `a third row,"1,234"`
+		}
 	} else if f.unreadable {
 		content += unreadableEnd
 	}
 	r.write(f.name, content)
+	f.current = false
 }
 
 func (r *randomFolder) create(dir string) {
@@ -76,7 +83,7 @@ func (r *randomFolder) change() string {
 			present = append(present, f)
 		}
 	}
-	dir, action := []string{".", "a", "a/b", "c"}[r.random.IntN(4)], r.random.IntN(13)
+	dir, action := []string{".", "a", "a/b", "c"}[r.random.IntN(4)], r.random.IntN(15)
 	if len(present) < 3 || action < 2 {
 		r.create(dir)
 		return "create " + r.files[len(r.files)-1].name
@@ -90,12 +97,13 @@ func (r *randomFolder) change() string {
 		}
 		f.name = path.Join(dir, r.newName()+path.Ext(old))
 		r.move(old, f.name)
+		f.current = false
 		if action == 2 {
 			return "rename " + old + " to " + f.name
 		}
 		fallthrough
 	case action < 7:
-		f.version, f.unreadable = f.version+1, r.random.IntN(4) == 0 && path.Ext(old) != ".csv"
+		f.version, f.unreadable = f.version+1, r.random.IntN(4) == 0
 		r.save(f)
 		return fmt.Sprintf("edit %s as %s, unreadable: %v", old, f.name, f.unreadable)
 	case action == 7 && !onDrive(f):
@@ -113,6 +121,16 @@ func (r *randomFolder) change() string {
 			}
 		}
 		return fmt.Sprintf("rename %s to %s, and remove it: %v", oldDir, to, remove)
+	case action > 12 && !r.limited:
+		other := present[r.random.IntN(len(present))]
+		if path.Ext(other.name) != path.Ext(old) || !f.current || !other.current {
+			return "nothing"
+		}
+		f.name, other.name = other.name, old
+		r.save(f)
+		r.save(other)
+		r.swapped = true
+		return "swap " + old + " and " + f.name
 	case action < 11:
 		if r.unmounted = !r.unmounted; r.unmounted {
 			r.unmount("mnt")
@@ -140,6 +158,19 @@ func (r *randomFolder) relocate() {
 	_ = old.command(asOwner...).Run() // it may hold documents back
 }
 
+// isInDoubt reports whether a sync can't know that the file from which f was stored is gone.
+func (r *randomFolder) isInDoubt(f *randomFile) bool {
+	dir := path.Dir(f.storedAs)
+	emptied := r.unmounted && dir != "."
+	for _, other := range r.files {
+		if !other.deleted && other.unreadable && path.Ext(other.name) == ".csv" && path.Ext(f.name) == ".csv" {
+			return true
+		}
+		emptied = emptied && (other.deleted || !strings.HasPrefix(other.name, dir+"/"))
+	}
+	return emptied
+}
+
 // sync checks that no file has lost its text or its added metadata, or is there twice. If the sync reports nothing
 // amiss, the collection must be equal to the folder. It returns whether that is so.
 func (r *randomFolder) sync() (complete bool) {
@@ -152,6 +183,7 @@ func (r *randomFolder) sync() (complete bool) {
 	}
 	r.t.Logf("sync: %s", &messages)
 	docs := r.documents()
+	r.swapped = false
 	for _, f := range r.files {
 		var ids []string
 		var text, metadata string
@@ -160,12 +192,18 @@ func (r *randomFolder) sync() (complete bool) {
 				ids, text, metadata = append(ids, doc.ID), one, string(doc.Metadata)
 			}
 		}
-		switch current := strings.Contains(text, f.text()) && strings.HasPrefix(ids[0], f.name); {
+		current := strings.Contains(text, f.text()) && strings.HasPrefix(ids[len(ids)-1], f.name)
+		switch {
+		case len(ids) > 0 && r.isInDoubt(f) && (f.deleted || len(ids) > 1):
+			f.current = false
+			continue
 		case len(ids) > 1:
 			r.t.Fatalf("%s is there twice: %v", f.name, ids)
 		case f.deleted && len(ids) > 0 && !r.limited:
 			r.t.Fatalf("%s is deleted, and %s stays", f.name, ids[0])
 		case f.deleted:
+		case strings.Contains(metadata, `"tag"`) && !strings.Contains(metadata, `"tag":"`+f.marker):
+			r.t.Fatalf("%s has the added metadata of another file: %s", f.name, metadata)
 		case f.stored && len(ids) == 0:
 			r.t.Fatalf("the text of %s is lost", f.name)
 		case !current && (complete || !r.limited && !f.unreadable && !(r.unmounted && onDrive(f))):
@@ -173,10 +211,12 @@ func (r *randomFolder) sync() (complete bool) {
 		case f.patched && f.patchedVersion == f.version && !strings.Contains(metadata, `"tag"`):
 			r.t.Fatalf("%s has lost its added metadata", f.name)
 		case current && !f.patched && !r.limited && r.random.IntN(4) == 0:
-			r.patch(ids[0], `{"tag":1}`)
+			r.patch(ids[0], `{"tag":"`+f.marker+`"}`)
 			f.patched, f.patchedVersion = true, f.version
 		}
-		f.stored = len(ids) > 0
+		if f.stored, f.current = len(ids) > 0, current; current {
+			f.storedAs = f.name
+		}
 	}
 	return complete
 }
@@ -206,7 +246,9 @@ func TestSyncOfRandomChanges(t *testing.T) {
 					continue
 				}
 				for range 1 + r.random.IntN(4) {
-					t.Log(r.change())
+					if t.Log(r.change()); r.swapped {
+						break
+					}
 				}
 			}
 			// Once nothing is in the way, one sync mends everything.

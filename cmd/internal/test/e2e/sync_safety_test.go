@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -44,6 +45,13 @@ func (f *syncedFolder) moveTo(name string) *syncedFolder {
 func (f *syncedFolder) unmount(dir string) {
 	f.move(dir, "../drive")
 	f.write(dir+"/x", "x", dir+"/x", "")
+}
+
+func (f *syncedFolder) truncate(name string) {
+	f.t.Helper()
+	if err := os.Truncate(filepath.Join(f.dir, name), 0); err != nil {
+		f.t.Fatal(err)
+	}
 }
 
 func (f *syncedFolder) mount(dir string) {
@@ -312,6 +320,61 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.run("1 1 1 0", "--sync")
 	})
 
+	run("a table is renamed and edited, and can't be read", func(f *syncedFolder) {
+		f.write("a.csv", "text,n\nfirst row text,1\n", "note.md", "Unrelated", "c.md", "C")
+		f.run("3 0 0 0", "--sync")
+		f.write("a.csv", "", "note.md", "", "b.csv", "text,n\nfirst row text,1\nnew row text,\"1,234\"\n")
+		wantText(f.t, f.run("0 1 1 1", "--sync"), `"b.csv"`, "--force")
+		f.has("first row text", 1)
+		f.run("2 1 1 0", "--sync", "--decimals", "point")
+	})
+
+	run("a file is renamed, and one of its records can't be read", func(f *syncedFolder) {
+		f.write("a.jsonl", `{"text":"one"}`+"\n"+`{"text":"two"}`+"\n")
+		f.run("2 0 0 0", "--sync")
+		f.write("a.jsonl", "", "b.jsonl", `{"text":"one"}`+"\n"+`{"text":"two",}`+"\n")
+		f.run("1 0 1 1", "--sync")
+		f.run("0 1 0 1", "--sync")
+		f.run("0 1 1 1", "--sync", "--force")
+	})
+
+	run("several small drives, and files that have shrunk to nothing", func(f *syncedFolder) {
+		f.write("a.md", "A", "t.csv", numberedRows(1, 15), "u.csv", numberedRows(16, 45))
+		f.notes("m1/%d.md", 15)
+		f.notes("m2/%d.md", 15)
+		f.run("76 0 0 0", "--sync")
+		f.truncate("u.csv")
+		wantText(f.t, f.run("0 46 0 0", "--sync"), "u.csv is empty", "30 documents are held back")
+		f.write("rotated.csv", numberedRows(16, 45))
+		f.run("30 46 30 0", "--sync")
+		f.unmount("m1")
+		f.truncate("t.csv")
+		f.run("0 46 0 0", "--sync")
+		f.write("t.csv", "", "m2", "", "m2/x", "x", "m2/x", "")
+		wantText(f.t, f.run("0 31 15 0", "--sync"), "m1 is empty", "m2 is empty")
+		f.mount("m1")
+		f.run("0 46 15 0", "--sync") // few go
+	})
+
+	for _, name := range []string{"%d.md", "other%d.md"} {
+		run("a small folder is renamed, and a new one has "+name, func(f *syncedFolder) {
+			f.notes("%d.md", 3)
+			f.run("3 0 0 0", "--sync")
+			f.needInodes()
+			f.patch("1.md", `{"tag":1}`)
+			archive := f.moveTo("archive")
+			for i := range 3 {
+				f.write(fmt.Sprintf(name, i), "Fresh")
+			}
+			wantText(f.t, f.run("3 0 0 0", "--sync"), "another folder now")
+			f.run("0 3 0 0", "--sync")
+			archive.run("0 3 0 0", "--sync")
+			f.run("0 3 0 0", "--sync", "--force")
+			f.wantField("tag", "1.md=1")
+			f.has("Note number", 3)
+		})
+	}
+
 	run("renames at the quota", func(f *syncedFolder) {
 		const text = "Plums are ripe in late summer, and keep for a week."
 		f.write("pears.md", "Pears", "plums.md", text, "t.csv", "text\n"+strings.Repeat("row\n", 1200))
@@ -326,7 +389,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 
 		f.quota(`"bytes":%d`, f.usage().Bytes)
 		f.write("fruit.md", "", "a-longer-name.md", text+" Edited, and longer.")
-		wantText(f.t, f.run("0 3 0 1", asOwner...), "stay until the files that replace them are stored")
+		wantText(f.t, f.run("0 3 0 1", asOwner...), `stay until "a-longer-name.md" is stored`, "the write adds 44\n")
 		f.has(text, 1)
 	})
 
@@ -376,9 +439,50 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.patch("log.md", `{"tag":3}`)
 		f.move("draft.md", "final.md")
 		f.write("old.md", "January", "log.md", "February")
-		f.run("3 0 1 0", "--sync")
-		f.wantField("tag", "final.md=1 log.md=3 old.md=3")
+		wantText(f.t, f.run("3 0 1 0", "--sync"), "has moved with its text")
+		f.wantField("tag", "final.md=1 old.md=3")
 		f.wantField("other", "final.md=2")
+		f.write("old.md", "February", "log.md", "January")
+		f.run("2 1 0 0", "--sync")
+		f.wantField("tag", "final.md=1 log.md=3")
+	})
+
+	run("added metadata doesn't go to another row", func(f *syncedFolder) {
+		f.write("t.csv", "text,state\nfirst,open\nsecond,open\nthird,open\nfourth,open\n")
+		f.run("4 0 0 0", "--sync")
+		for i := 1; i <= 4; i++ {
+			f.patch(fmt.Sprint("t.csv:", i), fmt.Sprintf(`{"tag":%d}`, i))
+		}
+		f.write("t.csv", "text,state\nsecond,closed\nthird,open\nfourth,open\n")
+		f.run("3 0 1 0", "--sync")
+		f.wantField("tag", "t.csv:1=2 t.csv:2=3 t.csv:3=4")
+		f.write("t.csv", "text,state\n2nd,closed\nthird,open\n4th,open\nfifth,open\n")
+		f.run("3 1 0 0", "--sync")
+		f.wantField("tag", "t.csv:1=2 t.csv:2=3 t.csv:3=4")
+		f.write("t.csv", "text,state\n3rd,open\n4th,open\nfifth,open\n") // either row may be the one that is left
+		wantText(f.t, f.run("3 0 1 0", "--sync"), "added metadata is dropped")
+		f.wantField("tag", "t.csv:2=4")
+	})
+
+	run("added metadata follows a renamed file that an earlier release has read differently", func(f *syncedFolder) {
+		const page = "<p>10<sup>6</sup></p>"
+		f.write("a.html", page, "t.csv", "text,town\npays late,Leeds\n")
+		f.run("2 0 0 0", "--sync")
+		files, err := importer.List(f.dir, importer.Options{})
+		if err != nil {
+			f.t.Fatal(err)
+		}
+		hashes := (&importer.Options{Target: importer.DefaultTarget, Encoding: importer.DefaultEncoding}).Hashes(files[0])
+		for i, doc := range f.documents() {
+			nodetest.Request(f.t, "PUT", f.url()+"/docs/"+doc.ID,
+				fmt.Sprintf(`{"content":%q,"metadata":%s}`, []string{"106", "pays late"}[i], doc.Metadata))
+			f.patch(doc.ID, fmt.Sprintf(`{"tag":%d,"_import":{"hash":%q}}`, i, []string{hashes[1], "other"}[i]))
+		}
+		f.asReleased()
+		f.move("a.html", "b.html")
+		f.move("t.csv", "u.csv")
+		f.run("2 0 2 0", "--sync")
+		f.wantField("tag", "b.html=0 u.csv:1=1")
 	})
 
 	run("added metadata stays", func(f *syncedFolder) {
@@ -395,9 +499,9 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.wantField("old", "")
 		f.wantField("both", "a.md=3")
 		f.asReleased()
-		f.write("a.md", "Again", "t.csv", "text\nzero\nONE\nthree\n")
-		f.run("3 2 1 0", "--sync")
-		f.wantField("tag", "a.md=1 renamed.txt=2 t.csv:2=3 t.csv:3=4")
+		f.write("a.md", "Again", "t.csv", "text\nzero\nONE\ntwo\n")
+		f.run("2 3 1 0", "--sync")
+		f.wantField("tag", "a.md=1 renamed.txt=2 t.csv:2=3")
 	})
 }
 

@@ -1,0 +1,170 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+)
+
+// Added metadata follows the text. The id of a file or a numbered row doesn't identify that: files take each other's
+// names, and rows each other's numbers. So the changed files are read once more before the first write, to match the
+// new versions of documents with the stored ones.
+
+// version is a document as the folder has it now.
+type version struct {
+	file           string
+	numbered       bool
+	textHash       string
+	leads          []string        // of a numbered row: leadHash of its text, and of that without a speaker
+	stored, former *storedDocument // the documents with its id, and with its text
+}
+
+// follows makes a stored document the former version, unless it is nil or another's.
+func (v *version) follows(doc *storedDocument) {
+	if v.former == nil && doc != nil && !doc.followed {
+		v.former, doc.followed = doc, true
+	}
+}
+
+// matchVersions sets s.versions, if a file with added metadata may have changed.
+func (s *folderSync) matchVersions(ctx context.Context) error {
+	s.versions = map[string]*version{}
+	var docs []*storedDocument
+	for _, name := range slices.Sorted(maps.Keys(s.patched)) {
+		file, listed := s.files[name]
+		if _, same := s.Unchanged(name, func() string { return s.options.Hash(file) }); !listed || !same {
+			docs = append(docs, s.byFile[name]...)
+		}
+	}
+	if len(docs) == 0 {
+		return nil
+	}
+	versions, err := s.readVersions(ctx)
+	if err != nil {
+		return err
+	}
+	docs = slices.DeleteFunc(docs, func(doc *storedDocument) bool { return doc.followed })
+	if err := s.readTexts(ctx, docs); err != nil {
+		return err
+	}
+	s.matchTexts(versions, docs)
+	s.matchLeads(versions, docs)
+	s.matchEditedRows(versions)
+	return nil
+}
+
+// readVersions returns the documents of the files that may have changed, in their order. Those that are unchanged, and
+// records with ids of their own, have their former versions.
+func (s *folderSync) readVersions(ctx context.Context) (versions []*version, err error) {
+	o := s.options
+	o.Previous = s
+	source, err := importer.Open(s.origin.Folder, o)
+	if err != nil {
+		return nil, err
+	}
+	for item := range source.Items {
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
+		}
+		if errors.Is(item.Err, importer.ErrInput) {
+			return nil, item.Err
+		}
+		if item.Err != nil {
+			continue
+		}
+		key, other := s.keys(&item)
+		texts := textsOf(&item.Doc)
+		v := &version{file: item.File, numbered: s.isNumbered(&item), textHash: textHash(texts), stored: s.own[key]}
+		if v.stored == nil {
+			v.stored = s.own[other]
+		}
+		ownID := !v.numbered && textSourceOf(item.Doc.Metadata).Path != item.File
+		if ownID || v.stored != nil && v.stored.File == item.File && v.stored.Hash == s.origin.of(&item).Hash {
+			v.follows(v.stored)
+		}
+		if v.numbered && v.former == nil && len(texts) > 0 {
+			_, said, _ := strings.Cut(texts[0], ":") // earlier releases stored no speaker
+			v.leads = []string{leadHash(texts), leadHash([]string{said})}
+		}
+		s.versions[key], versions = v, append(versions, v)
+	}
+	return versions, nil
+}
+
+// matchTexts matches equal texts, and equal files, which an earlier release may have read differently. A text that
+// occurs several times stays with its id if it can, and otherwise in its file.
+func (s *folderSync) matchTexts(versions []*version, docs []*storedDocument) {
+	index := newContentIndex()
+	for _, doc := range docs {
+		index.add(doc.Hash, doc)
+		index.add(doc.text.hash, doc)
+		index.add(doc.File+doc.text.hash, doc)
+	}
+	take := func(v *version, hash string) {
+		for v.former == nil && len(index.byHash[hash]) > 0 {
+			v.follows(index.take(hash))
+		}
+	}
+	for _, v := range versions {
+		if v.stored != nil && v.stored.text.hash == v.textHash {
+			v.follows(v.stored)
+		}
+	}
+	for _, v := range versions {
+		take(v, v.file+v.textHash)
+	}
+	for _, v := range versions {
+		if take(v, v.textHash); v.former == nil && !v.numbered {
+			for _, hash := range s.hashes(s.files[v.file]) {
+				take(v, hash)
+			}
+		}
+	}
+}
+
+// matchLeads matches rows whose further cells have changed, or weren't stored by an earlier release. Only one row of
+// the same file, or of the files that are gone, may begin with that text.
+func (s *folderSync) matchLeads(versions []*version, docs []*storedDocument) {
+	byLead := map[[2]string][]*storedDocument{}
+	for _, doc := range docs {
+		key := [2]string{doc.File, doc.text.lead}
+		if s.isGone(doc) {
+			key[0] = ""
+		}
+		if !doc.followed {
+			byLead[key] = append(byLead[key], doc)
+		}
+	}
+	for _, v := range versions {
+		for _, lead := range v.leads {
+			for _, file := range []string{v.file, ""} {
+				if found := byLead[[2]string{file, lead}]; len(found) == 1 && lead != "" {
+					v.follows(found[0])
+				}
+			}
+		}
+	}
+}
+
+// matchEditedRows matches the remaining rows by their numbers, if the next row that is known has kept its own.
+// Otherwise rows were deleted or inserted there, and the number may be another row's now.
+func (s *folderSync) matchEditedRows(versions []*version) {
+	rows := map[string][]*version{}
+	for _, v := range versions {
+		rows[v.file] = append(rows[v.file], v)
+	}
+	for file, rows := range rows {
+		aligned := len(rows) >= len(s.byFile[file])
+		for _, v := range slices.Backward(rows) {
+			if aligned && v.numbered {
+				v.follows(v.stored)
+			}
+			aligned = v.former == v.stored && (aligned || v.former != nil)
+		}
+	}
+}
