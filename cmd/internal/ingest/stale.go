@@ -114,6 +114,8 @@ func (s *folderSync) stale(passedOver map[string]int) (docs []*storedDocument) {
 			s.notes["the document stays, because its file can't be read in full"]++
 		} else if !s.force && !s.read[doc.File] && doc.successor == "" && s.isSkipped(doc, passedOver) {
 			s.keep(1, "documents stay whose files may exist, but are ignored, passed over or behind a link")
+		} else if !s.force && doc.added != nil && !doc.followed && s.isSecondCopy(doc) {
+			s.keep(1, `second copies, whose ids have a suffix after "~", stay because metadata was added to them`)
 		} else if s.manyEmptied && doc.successor == "" && s.isEmptied(doc) {
 			s.keep(1, doc.File+" is empty; in case it wasn't written in full, its documents stay")
 		} else {
@@ -128,6 +130,13 @@ func (s *folderSync) stale(passedOver map[string]int) (docs []*storedDocument) {
 }
 
 func (s *folderSync) hasFailed(file string) bool { return s.failed[file] }
+
+// isSecondCopy reports whether the folder has a document also without the suffix of its id. Earlier releases stored a
+// folder twice if its owner was named once by the token and once by --owner.
+func (s *folderSync) isSecondCopy(doc *storedDocument) bool {
+	first := s.own[strings.Replace(doc.key, "~"+doc.Source, "", 1)]
+	return first != nil && first.wanted && first.File == doc.File
+}
 
 // isSkipped reports whether the file of a document has given no items, although it is not known to be gone or empty.
 func (s *folderSync) isSkipped(doc *storedDocument, passedOver map[string]int) bool {

@@ -485,6 +485,17 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.wantField("tag", "b.html=0 u.csv:1=1")
 	})
 
+	run("a second copy with added metadata stays", func(f *syncedFolder) {
+		f.write("a.md", "A")
+		f.run("1 0 0 0", asOwner...)
+		nodetest.Request(f.t, "PUT", f.url()+"/docs/a.md~token", fmt.Sprintf(
+			`{"content":"A","owner":{"type":"user","id":"u1"},"metadata":%s}`, f.documents()[0].Metadata))
+		f.patch("a.md~token", `{"tag":1,"_import":{"source":"token","owner":null}}`)
+		wantText(f.t, f.run("0 1 0 0", asOwner...), "second copies")
+		f.patch("a.md~token", `{"tag":null}`)
+		f.run("0 1 1 0", asOwner...)
+	})
+
 	run("added metadata stays", func(f *syncedFolder) {
 		f.write("a.md", "---\nold: 1\nboth: 1\n---\nA", "n.txt", "Words", "t.csv", "text\none\ntwo\nthree\n")
 		f.run("5 0 0 0", "--sync")
