@@ -179,6 +179,12 @@ func (c *change) configure(op *command.PutCollection) error {
 	if op.Rerank != nil {
 		c.coll.Rerank = op.GetRerank()
 	}
+	if op.PointVector != nil {
+		if err := snippet.ValidateVectorName("point_vector", op.GetPointVector()); err != nil {
+			return invalid(err)
+		}
+		c.coll.Points, c.coll.VectorName = true, op.GetPointVector()
+	}
 	if op.Quota != nil {
 		c.setQuota(op.GetQuota())
 	}
@@ -401,6 +407,7 @@ func collectionResult(c *snippet.Collection) *command.ResultCollection {
 		Approximate: c.Approximate,
 		Alpha:       c.Alpha,
 		Rerank:      c.Rerank,
+		PointVector: c.PointVector(),
 		Quota:       quotaMessage(c.Quota),
 	}
 }

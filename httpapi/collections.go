@@ -66,7 +66,8 @@ func (c *call) confirmCollection(in *wire.CollectionInput) (*reply, error) {
 		isOrAbsent(in.Analyzer, out.Analyzer) && isOrAbsent(in.Embedder, out.Embedder) &&
 		isOrAbsent(in.Approximate, out.Approximate) && isOrAbsent(in.Alpha, out.Alpha) &&
 		isOrAbsent(in.Rerank, out.Rerank) && isOrAbsent(in.IDs, out.IDs) &&
-		isOrAbsent(in.Quota, wire.Quota(coll.Quota))
+		isOrAbsent(in.Quota, wire.Quota(coll.Quota)) &&
+		(in.PointVector == nil || coll.Points && *in.PointVector == coll.VectorName)
 	if !same {
 		return nil, apierr.New(wire.CodeForbidden, "",
 			"the collection %q has other settings, and the token may not change them", c.collection)

@@ -86,6 +86,7 @@ func (r *CollectionRecord) set(c *snippet.Collection) {
 	r.Approximate = c.Approximate
 	r.Alpha = c.Alpha
 	r.Rerank = c.Rerank
+	r.PointVector = c.PointVector()
 	r.Model = c.Model
 	r.QuotaDocuments = c.Quota.Documents
 	r.QuotaBytes = c.Quota.Bytes
@@ -120,6 +121,8 @@ func decodeCollection(name string, b []byte) (*snippet.Collection, error) {
 		Approximate: r.Approximate,
 		Alpha:       r.Alpha,
 		Rerank:      r.Rerank,
+		Points:      r.PointVector != nil,
+		VectorName:  r.GetPointVector(),
 		Model:       r.Model,
 		Quota:       snippet.Quota{Documents: r.QuotaDocuments, Bytes: r.QuotaBytes},
 		Metered:     r.Metered,

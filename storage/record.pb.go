@@ -59,8 +59,10 @@ type CollectionRecord struct {
 	FeedSinceCreation bool   `protobuf:"varint,55,opt,name=feed_since_creation,json=feedSinceCreation,proto3" json:"feed_since_creation,omitempty"` // all documents have feed rows
 	Tombstones        uint64 `protobuf:"varint,56,opt,name=tombstones,proto3" json:"tombstones,omitempty"`
 	FeedHorizon       uint64 `protobuf:"varint,57,opt,name=feed_horizon,json=feedHorizon,proto3" json:"feed_horizon,omitempty"` // the log index of the newest tombstone that was removed
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// From format level 7 on: it is a collection of points, whose vector has this name.
+	PointVector   *string `protobuf:"bytes,80,opt,name=point_vector,json=pointVector,proto3,oneof" json:"point_vector,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CollectionRecord) Reset() {
@@ -287,6 +289,13 @@ func (x *CollectionRecord) GetFeedHorizon() uint64 {
 		return x.FeedHorizon
 	}
 	return 0
+}
+
+func (x *CollectionRecord) GetPointVector() string {
+	if x != nil && x.PointVector != nil {
+		return *x.PointVector
+	}
+	return ""
 }
 
 // DocumentRecord is the value of a row of docs; the key has the id.
@@ -589,7 +598,7 @@ var File_storage_record_proto protoreflect.FileDescriptor
 
 const file_storage_record_proto_rawDesc = "" +
 	"\n" +
-	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\xe6\x06\n" +
+	"\x14storage/record.proto\x12\x11snipdb.storage.v1\"\x9f\a\n" +
 	"\x10CollectionRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -626,7 +635,9 @@ const file_storage_record_proto_rawDesc = "" +
 	"\n" +
 	"tombstones\x188 \x01(\x04R\n" +
 	"tombstones\x12!\n" +
-	"\ffeed_horizon\x189 \x01(\x04R\vfeedHorizon\"\xc9\x04\n" +
+	"\ffeed_horizon\x189 \x01(\x04R\vfeedHorizon\x12&\n" +
+	"\fpoint_vector\x18P \x01(\tH\x00R\vpointVector\x88\x01\x01B\x0f\n" +
+	"\r_point_vector\"\xc9\x04\n" +
 	"\x0eDocumentRecord\x12\x1d\n" +
 	"\n" +
 	"owner_type\x18\x01 \x01(\tR\townerType\x12\x19\n" +
@@ -696,6 +707,7 @@ func file_storage_record_proto_init() {
 	if File_storage_record_proto != nil {
 		return
 	}
+	file_storage_record_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -406,7 +406,7 @@ func (s *Shards) copyCollection(ctx context.Context, g Group, name string) error
 func settingsOf(c *snippet.Collection) *command.PutCollection {
 	put := &command.PutCollection{
 		Metric: (*string)(&c.Metric), Analyzer: (*string)(&c.Analyzer), Embedder: &c.Embedder,
-		Approximate: &c.Approximate, CreatedMs: c.CreatedMs,
+		Approximate: &c.Approximate, CreatedMs: c.CreatedMs, PointVector: c.PointVector(),
 	}
 	if c.Alpha != 0 || c.Rerank { // otherwise they are left out, because the new shard may be below their format level
 		put.Alpha, put.Rerank = &c.Alpha, &c.Rerank

@@ -19,7 +19,7 @@ const noSettings = "the collection's settings, such as its analyzer, are not in 
 // owner.
 func (a *app) exportSettings(c *wire.Collection, file string) error {
 	name := file + ingest.SettingsSuffix
-	if file != "" && c != nil && (c.IDs == wire.IDsPerOwner || c.Quota != nil) {
+	if file != "" && c != nil && (c.IDs == wire.IDsPerOwner || c.Quota != nil || c.PointVector != nil) {
 		err := writeFile(name, func(w io.Writer) error { return json.NewEncoder(w).Encode(settingsOf(c)) })
 		if err == nil {
 			fmt.Fprintf(a.stderr, "the collection's settings are in %s; keep it beside the export\n", name)
@@ -41,7 +41,7 @@ func (a *app) exportSettings(c *wire.Collection, file string) error {
 func settingsOf(c *wire.Collection) wire.CollectionInput {
 	in := wire.CollectionInput{
 		IDs: &c.IDs, Quota: c.Quota, Analyzer: &c.Analyzer, Metric: &c.Metric, Embedder: &c.Embedder,
-		Approximate: &c.Approximate, Alpha: &c.Alpha, Rerank: &c.Rerank,
+		Approximate: &c.Approximate, Alpha: &c.Alpha, Rerank: &c.Rerank, PointVector: c.PointVector,
 	}
 	if c.Dimension > 0 {
 		in.Dimension = &c.Dimension

@@ -158,6 +158,12 @@ func level7Commands() []*Command {
 			Collection: "c", Op: &Mutation_PutCollection{PutCollection: &PutCollection{DefaultQuota: &Quota{Bytes: 7}}},
 		}}},
 		{Op: &Command_SetCatalog{SetCatalog: &SetCatalog{Catalog: &Catalog{DefaultQuota: &Quota{Bytes: 7}}}}},
+		{Op: &Command_Mutation{Mutation: &Mutation{
+			Collection: "c", Op: &Mutation_PutCollection{PutCollection: &PutCollection{PointVector: new("dense")}},
+		}}},
+		{Op: &Command_Commit{Commit: &Commit{Operations: []*TxnOperation{
+			{Result: &Result{Collection: &ResultCollection{PointVector: new("")}}},
+		}}}},
 	}
 }
 

@@ -1328,7 +1328,9 @@ type PutCollection struct {
 	Quota       *Quota   `protobuf:"bytes,45,opt,name=quota,proto3" json:"quota,omitempty"`                                         // replaces the whole quota; absent: unchanged, or none on creation
 	// Only with several shards: the cluster's default quota, for a command with a scope that creates the collection. The
 	// shard "default" answers WRONG_SHARD if it has another one.
-	DefaultQuota  *Quota `protobuf:"bytes,70,opt,name=default_quota,json=defaultQuota,proto3" json:"default_quota,omitempty"`
+	DefaultQuota *Quota `protobuf:"bytes,70,opt,name=default_quota,json=defaultQuota,proto3" json:"default_quota,omitempty"`
+	// Makes it a collection of points, whose vector has this name, which may be empty. Absent: unchanged.
+	PointVector   *string `protobuf:"bytes,80,opt,name=point_vector,json=pointVector,proto3,oneof" json:"point_vector,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1452,6 +1454,13 @@ func (x *PutCollection) GetDefaultQuota() *Quota {
 		return x.DefaultQuota
 	}
 	return nil
+}
+
+func (x *PutCollection) GetPointVector() string {
+	if x != nil && x.PointVector != nil {
+		return *x.PointVector
+	}
+	return ""
 }
 
 // Quota limits what each owner may store in a collection. A limit of 0 is no limit.
@@ -4284,7 +4293,8 @@ type ResultCollection struct {
 	Alpha         float64                `protobuf:"fixed64,13,opt,name=alpha,proto3" json:"alpha,omitempty"`
 	Rerank        bool                   `protobuf:"varint,14,opt,name=rerank,proto3" json:"rerank,omitempty"`
 	IdsPerOwner   bool                   `protobuf:"varint,40,opt,name=ids_per_owner,json=idsPerOwner,proto3" json:"ids_per_owner,omitempty"`
-	Quota         *Quota                 `protobuf:"bytes,45,opt,name=quota,proto3" json:"quota,omitempty"` // absent: none
+	Quota         *Quota                 `protobuf:"bytes,45,opt,name=quota,proto3" json:"quota,omitempty"`                                      // absent: none
+	PointVector   *string                `protobuf:"bytes,80,opt,name=point_vector,json=pointVector,proto3,oneof" json:"point_vector,omitempty"` // absent: it is no collection of points
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4429,6 +4439,13 @@ func (x *ResultCollection) GetQuota() *Quota {
 		return x.Quota
 	}
 	return nil
+}
+
+func (x *ResultCollection) GetPointVector() string {
+	if x != nil && x.PointVector != nil {
+		return *x.PointVector
+	}
+	return ""
 }
 
 type ResultSnippet struct {
@@ -6555,7 +6572,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"ifRevision\x123\n" +
 	"\bif_owner\x18( \x01(\v2\x18.snipdb.command.v1.OwnerR\aifOwner\"B\n" +
 	"\x05Batch\x129\n" +
-	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\xc5\x04\n" +
+	"\tmutations\x18\x01 \x03(\v2\x1b.snipdb.command.v1.MutationR\tmutations\"\xfe\x04\n" +
 	"\rPutCollection\x12!\n" +
 	"\tdimension\x18\x01 \x01(\rH\x00R\tdimension\x88\x01\x01\x12\x1b\n" +
 	"\x06metric\x18\x02 \x01(\tH\x01R\x06metric\x88\x01\x01\x12\x1f\n" +
@@ -6571,7 +6588,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	" \x01(\bH\x06R\x06rerank\x88\x01\x01\x12'\n" +
 	"\rids_per_owner\x18( \x01(\bH\aR\vidsPerOwner\x88\x01\x01\x12.\n" +
 	"\x05quota\x18- \x01(\v2\x18.snipdb.command.v1.QuotaR\x05quota\x12=\n" +
-	"\rdefault_quota\x18F \x01(\v2\x18.snipdb.command.v1.QuotaR\fdefaultQuotaB\f\n" +
+	"\rdefault_quota\x18F \x01(\v2\x18.snipdb.command.v1.QuotaR\fdefaultQuota\x12&\n" +
+	"\fpoint_vector\x18P \x01(\tH\bR\vpointVector\x88\x01\x01B\f\n" +
 	"\n" +
 	"_dimensionB\t\n" +
 	"\a_metricB\v\n" +
@@ -6580,7 +6598,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\f_approximateB\b\n" +
 	"\x06_alphaB\t\n" +
 	"\a_rerankB\x10\n" +
-	"\x0e_ids_per_owner\";\n" +
+	"\x0e_ids_per_ownerB\x0f\n" +
+	"\r_point_vector\";\n" +
 	"\x05Quota\x12\x1c\n" +
 	"\tdocuments\x18\x01 \x01(\x04R\tdocuments\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\x12\n" +
@@ -6820,7 +6839,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\rsnippet_count\x18\t \x01(\rR\fsnippetCount\x12\x1d\n" +
 	"\n" +
 	"expires_ms\x18\n" +
-	" \x01(\x03R\texpiresMs\"\xe8\x03\n" +
+	" \x01(\x03R\texpiresMs\"\xa1\x04\n" +
 	"\x10ResultCollection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tdimension\x18\x02 \x01(\rR\tdimension\x12\x16\n" +
@@ -6840,7 +6859,9 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x05alpha\x18\r \x01(\x01R\x05alpha\x12\x16\n" +
 	"\x06rerank\x18\x0e \x01(\bR\x06rerank\x12\"\n" +
 	"\rids_per_owner\x18( \x01(\bR\vidsPerOwner\x12.\n" +
-	"\x05quota\x18- \x01(\v2\x18.snipdb.command.v1.QuotaR\x05quota\"\xb0\x01\n" +
+	"\x05quota\x18- \x01(\v2\x18.snipdb.command.v1.QuotaR\x05quota\x12&\n" +
+	"\fpoint_vector\x18P \x01(\tH\x00R\vpointVector\x88\x01\x01B\x0f\n" +
+	"\r_point_vector\"\xb0\x01\n" +
 	"\rResultSnippet\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x18\n" +
 	"\acontent\x18\x02 \x01(\tR\acontent\x12!\n" +
@@ -7327,6 +7348,7 @@ func file_fsm_command_command_proto_init() {
 	file_fsm_command_command_proto_msgTypes[11].OneofWrappers = []any{}
 	file_fsm_command_command_proto_msgTypes[17].OneofWrappers = []any{}
 	file_fsm_command_command_proto_msgTypes[21].OneofWrappers = []any{}
+	file_fsm_command_command_proto_msgTypes[49].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -76,6 +76,9 @@ var newFields = map[protoreflect.FullName]uint32{
 	"snipdb.command.v1.PutDocument.staged":     StagingLevel,
 
 	"snipdb.command.v1.PutDocument.renewed_ms": RenewalLevel,
+
+	"snipdb.command.v1.PutCollection.point_vector":    7,
+	"snipdb.command.v1.ResultCollection.point_vector": 7,
 }
 
 // These repeat storage.ShardsLevel and storage.IDReassignmentLevel.

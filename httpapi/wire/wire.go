@@ -75,6 +75,9 @@ type CollectionInput struct {
 	IDs *string `json:"ids,omitempty"`
 	// Quota limits what each owner may store. It replaces the whole quota, so {} removes it.
 	Quota *Quota `json:"quota,omitempty"`
+	// PointVector makes it a collection of points, which the routes of Qdrant's API can write to. It is the name of the
+	// points' vector, or "" if that has no name.
+	PointVector *string `json:"point_vector,omitempty"`
 }
 
 // Collection is the response for a collection.
@@ -100,6 +103,8 @@ type Collection struct {
 	IDs string `json:"ids,omitempty"`
 	// Quota limits what each owner may store; absent if there is no limit.
 	Quota *Quota `json:"quota,omitempty"`
+	// PointVector is present in a collection of points of Qdrant's API: the name of their vector, which may be "".
+	PointVector *string `json:"point_vector,omitempty"`
 	// Normalized: vectors are returned with length 1, as the metric cosine stores them.
 	Normalized bool `json:"normalized,omitempty"`
 	// Embedding is the progress of the embedder, if there is one.

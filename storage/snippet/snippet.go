@@ -62,6 +62,9 @@ type Collection struct {
 	Alpha float64
 	// Rerank has searches reranked, unless they opt out.
 	Rerank bool
+	// Points means that the documents are points of Qdrant's API. VectorName is the name of their vector, or empty.
+	Points     bool   `json:",omitzero"`
+	VectorName string `json:",omitzero"`
 	// Model is the model with which the embedder made the stored vectors. It is empty if that is unknown, and has no
 	// meaning while Embedded is 0. Each shard records it when its embedder stores vectors.
 	Model string
@@ -94,6 +97,14 @@ type Collection struct {
 	// Tombstones is the number of deletions in the change feed, and FeedHorizon the log index of the newest one that
 	// was removed from it.
 	Tombstones, FeedHorizon uint64
+}
+
+// PointVector returns VectorName, or nil if this is no collection of points.
+func (c *Collection) PointVector() *string {
+	if !c.Points {
+		return nil
+	}
+	return new(c.VectorName)
 }
 
 // Unembedded returns how many snippets need a vector. While old vectors are being removed, all do.

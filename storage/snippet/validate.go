@@ -92,6 +92,14 @@ func ValidateText(field, content string, maxBytes int) error {
 	return nil
 }
 
+// ValidateVectorName checks the name of the vector in a collection of points; it may be empty.
+func ValidateVectorName(field, name string) error {
+	if name == "" {
+		return nil
+	}
+	return validateKey(field, name, MaxIDBytes)
+}
+
 // ValidateModel checks the name of an embedding model; it may be empty.
 func ValidateModel(field, model string) error {
 	if model == "" {

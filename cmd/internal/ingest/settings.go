@@ -15,9 +15,9 @@ import (
 // SettingsSuffix ends the name of the file with the settings of an export.
 //
 // An export has only documents. A collection that an import creates with the default settings would refuse two owners'
-// documents with one id, and would have no quota. So if a collection has ids per owner or a quota, its settings go into
-// a file beside the export, as the body of a PUT. Other collections get no such file, because their exports must stay
-// importable into a cluster that lacks their embedder.
+// documents with one id, and would have no quota. So if a collection has ids per owner, a quota or points, its settings
+// go into a file beside the export, as the body of a PUT. Other collections get no such file, because their exports
+// must stay importable into a cluster that lacks their embedder.
 const SettingsSuffix = ".snipdb-settings"
 
 // importSettings creates a missing collection with the settings beside the export, if there are any. Those of the flags

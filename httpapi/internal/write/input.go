@@ -245,7 +245,7 @@ func (b *Builder) addVector(field string, v snippet.Vector, packed bool, place *
 func (b *Builder) PutCollection(in *wire.CollectionInput) (*command.Mutation, error) {
 	put := &command.PutCollection{
 		Metric: in.Metric, Analyzer: in.Analyzer, Embedder: in.Embedder, Approximate: in.Approximate,
-		Alpha: in.Alpha, Rerank: in.Rerank, Quota: quotaInput(in.Quota),
+		Alpha: in.Alpha, Rerank: in.Rerank, Quota: quotaInput(in.Quota), PointVector: in.PointVector,
 	}
 	var err error
 	if put.IdsPerOwner, err = b.idsPerOwner(in.IDs); err != nil {
