@@ -23,6 +23,8 @@ const (
 	// usualDimensions is the longest vector of common models. Longer responses than
 	// expected are read up to this length, to report the wrong length.
 	usualDimensions = 4096
+	// bytesPerToken is an estimate for English. The tokenizer of a model server is unknown.
+	bytesPerToken = 4
 	// probeText is a text that every working model embeds.
 	probeText = "text"
 )
@@ -173,7 +175,6 @@ func (m *model) shortTitle(title string) string {
 	title = cut(title, m.MaxBytes*2/3)
 	room := m.MaxTokens - m.MaxTokens/3
 	if m.local == nil && room > 0 {
-		const bytesPerToken = 4 // in English; the tokenizer of a model server is unknown
 		return cut(title, room*bytesPerToken)
 	}
 	for m.local != nil && title != "" {

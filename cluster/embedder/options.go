@@ -48,6 +48,8 @@ type Options struct {
 	// BaselineCosine is the cosine that the model gives unrelated texts, from which the relevance of hits counts. It is
 	// about 0 for most models, and 0.7 for e5.
 	BaselineCosine float64
+	// Offer lets clients embed their own texts with a model server. A model in the process is always offered.
+	Offer bool
 
 	// local, if not nil, is called instead of URL. WithLocal sets it.
 	local *bert.Encoder

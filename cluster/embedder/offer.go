@@ -1,0 +1,85 @@
+package embedder
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
+	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// This file embeds the texts of clients, for applications that store the vectors themselves.
+
+// Offered returns the embedder that a client means, by its name or by that of its model, and the length of its vectors.
+// A model server may cost money, so it is offered only with Options.Offer. The error is meant to be shown to clients.
+func (e *Embedders) Offered(requested string) (name string, dimensions int, err error) {
+	m := e.models[requested]
+	for _, name := range e.Names() {
+		other := e.models[name]
+		model, _, _ := strings.Cut(other.Model, fingerprintMark)
+		if m == nil && other.offered() && baseName(model) == baseName(requested) {
+			m = other
+		}
+	}
+	switch {
+	case m == nil:
+		return "", 0, e.unknown(cut(requested, snippet.MaxModelBytes))
+	case !m.offered():
+		return "", 0, fmt.Errorf("the embedder %q calls a model server, which may cost money; "+
+			"to let clients use it, the operator sets embeddings_api: true in its configuration", m.name)
+	}
+	return m.name, m.Dimensions, nil
+}
+
+func (m *model) offered() bool { return m.local != nil || m.Offer }
+
+// Embed returns the vectors of texts, from an embedder that Offered has returned. It adds no prefix, because it can't
+// tell queries from documents, and truncates long texts. tokens is an estimate for a model server. The error is meant
+// to be shown to clients.
+func (e *Embedders) Embed(ctx context.Context, name string, texts []string) (
+	vectors []snippet.Vector, tokens int, err error,
+) {
+	m := e.models[name]
+	for some := range slices.Chunk(texts, m.Batch) {
+		inputs := make([]string, len(some))
+		for i, text := range some {
+			inputs[i] = cut(text, m.MaxBytes)
+		}
+		made, n, err := m.embedForClient(ctx, inputs)
+		if err != nil {
+			return nil, 0, fmt.Errorf("the embedder %q made no vectors: %w", name, err)
+		}
+		vectors, tokens = append(vectors, made...), tokens+n
+	}
+	return vectors, tokens, nil
+}
+
+// embedForClient embeds one batch. It takes turns with the express batches of stored snippets, fairly by owner, so a
+// long request gives way after each batch. Searches have a queue of their own.
+func (m *model) embedForClient(ctx context.Context, texts []string) (vectors []snippet.Vector, tokens int, err error) {
+	owner := fair.OwnerOf(ctx)
+	if m.expressSlots.Acquire(ctx, owner, 1) != nil {
+		return nil, 0, errRequestDeadline
+	}
+	defer m.expressSlots.Release(owner, 1)
+	if err := m.batches.closed(); err != nil {
+		return nil, 0, err
+	}
+	if vectors, err = m.batch(ctx, bert.Foreground, texts); err != nil {
+		return nil, 0, err
+	}
+	for i, text := range texts {
+		switch {
+		case vectors[i] == nil:
+			return nil, 0, errNoVector
+		case m.local != nil:
+			tokens += min(m.local.CountTokens(text), m.MaxTokens)
+		default:
+			tokens += (len(text) + bytesPerToken - 1) / bytesPerToken
+		}
+	}
+	return vectors, tokens, nil
+}

@@ -1,0 +1,74 @@
+package embedder
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/fair"
+)
+
+// secondPerCall is a model server that needs a second for each call. It records the first text of each.
+type secondPerCall struct {
+	mu    sync.Mutex
+	calls []string
+}
+
+func (s *secondPerCall) RoundTrip(r *http.Request) (*http.Response, error) {
+	var in embeddingsRequest
+	if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	s.calls = append(s.calls, in.Input[0])
+	s.mu.Unlock()
+	time.Sleep(time.Second)
+	body, err := json.Marshal(map[string]any{"data": slices.Repeat([]any{map[string]any{"embedding": []int{1}}}, len(in.Input))})
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body))}, err
+}
+
+func TestAModelServerIsOfferedOnlyIfAllowed(t *testing.T) {
+	e := newEmbedders(nil, map[string]Options{
+		"paid": {Model: "large", Dimensions: 2}, "free": {Model: "org/small:latest", Dimensions: 3, Offer: true},
+	}, slog.New(slog.DiscardHandler), nil)
+	for requested, want := range map[string]string{"free": "free", "Small": "free", "paid": "", "large": "", "": ""} {
+		if name, _, err := e.Offered(requested); name != want || (err == nil) != (want != "") {
+			t.Errorf("%q means %q, %v", requested, name, err)
+		}
+	}
+}
+
+func TestClientsTakeTurnsAtAModel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		options := Options{URL: "http://model.invalid", Dimensions: 1, Batch: 2, Concurrency: 1, DocumentPrefix: "passage: "}
+		e := newEmbedders(nil, map[string]Options{"e": options}, slog.New(slog.DiscardHandler), nil)
+		server := &secondPerCall{}
+		e.models["e"].client.Transport = server
+		var requests sync.WaitGroup
+		embed := func(owner string, texts int) {
+			requests.Go(func() {
+				ctx := fair.WithOwner(t.Context(), fair.Token(owner))
+				if vectors, _, err := e.Embed(ctx, "e", slices.Repeat([]string{owner}, texts)); len(vectors) != texts {
+					t.Errorf("%d vectors for %d texts: %v", len(vectors), texts, err)
+				}
+			})
+			synctest.Wait()
+		}
+		for range 10 {
+			embed("busy", 5)
+		}
+		embed("quiet", 1)
+		requests.Wait()
+		if at := slices.Index(server.calls, "quiet"); at < 0 || at > 2 {
+			t.Errorf("the calls were %s", strings.Join(server.calls, " "))
+		}
+	})
+}
