@@ -27,6 +27,8 @@ func newGates(o settings, m *metrics) map[class]*transport.Gate {
 	add(classAdmin, o.AdminConcurrency, o.AdminConcurrency)
 	// One change can wake all consumers at once, so all of them may wait, and not in the queue of other reads.
 	add(classFeed, o.ReadConcurrency, o.MaxConnections)
+	// Applications send hundreds of texts at once, each in a request. They wait for the model, without a place of reads.
+	add(classEmbed, max(o.MaxConnections/4, 1), o.ReadConcurrency)
 	// All writes may wait. They have a connection already, and refused clients would
 	// only retry sooner.
 	add(classWrite, o.WriteConcurrency, max(o.WriteConcurrency, o.MaxConnections))

@@ -177,11 +177,11 @@ func TestMetricsExistFromTheStart(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	newRouter(t, Options{Registerer: registry})
 	for name, series := range map[string]int{
-		"refused_total":        5*2 + 4, // five classes with two reasons each; connections, bodies, rates, deadlines
-		"requests_in_flight":   5,
-		"requests_waiting":     5,
-		"request_bytes_total":  6,
-		"response_bytes_total": 6,
+		"refused_total":        6*2 + 4, // six classes with two reasons each; connections, bodies, rates, deadlines
+		"requests_in_flight":   6,
+		"requests_waiting":     6,
+		"request_bytes_total":  7,
+		"response_bytes_total": 7,
 		"forwarded_total":      3,
 		"import_lines_total":   3,
 	} {

@@ -190,6 +190,9 @@ func (x *exchange) audit() {
 // bearerToken returns the request's token; "": there is none. The scheme has no case, and
 // any number of spaces may follow it (RFC 9110, 11.4).
 func (c *call) bearerToken() string {
+	if c.route.API == apiQdrant && c.g.GetHeader("Api-Key") != "" {
+		return c.g.GetHeader("Api-Key")
+	}
 	scheme, token, _ := strings.Cut(c.g.GetHeader("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
 		return ""

@@ -12,7 +12,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -170,6 +169,32 @@ var foreignRequests = map[string]struct {
 	"DELETE /julep/users/:owner/docs":      {"", `{"delete_all":true}`, 403},
 	"DELETE /julep/users/:owner/docs/:id":  {"", "", 403},
 	"POST /julep/users/:owner/search":      {"", `{"text":"apple"}`, 403},
+
+	// These writes are malformed, since the collection has no points. TestQdrantWithTokensOfOwners has real ones.
+	"GET /cluster":                                        {"", "", 200},
+	"GET /collections":                                    {"", "", 403},
+	"GET /collections/:collection":                        {"", "", 200},
+	"GET /collections/:collection/exists":                 {"", "", 200},
+	"PUT /collections/:collection":                        {"", `{"vectors":{"size":2,"distance":"Dot"}}`, 409},
+	"PATCH /collections/:collection":                      {"", `{}`, 200},
+	"DELETE /collections/:collection":                     {"", "", 403},
+	"PUT /collections/:collection/index":                  {"", `{"field_name":"a"}`, 200},
+	"DELETE /collections/:collection/index/:field":        {"", "", 200},
+	"POST /collections/:collection/points":                {"", `{"ids":["theirs#0"]}`, 200},
+	"POST /collections/:collection/points/scroll":         {"", `{}`, 200},
+	"POST /collections/:collection/points/count":          {"", `{}`, 200},
+	"POST /collections/:collection/facet":                 {"", `{"key":"text"}`, 200},
+	"POST /collections/:collection/points/query":          {"", `{"with_payload":true}`, 200},
+	"POST /collections/:collection/points/query/batch":    {"", `{"searches":[{"with_payload":true}]}`, 200},
+	"POST /collections/:collection/points/search":         {"", `{}`, 400},
+	"PUT /collections/:collection/points":                 {"", `{}`, 400},
+	"PUT /collections/:collection/points/vectors":         {"", `{"points":1}`, 400},
+	"POST /collections/:collection/points/delete":         {"", `{}`, 400},
+	"POST /collections/:collection/points/payload":        {"", `{}`, 400},
+	"PUT /collections/:collection/points/payload":         {"", `{}`, 400},
+	"POST /collections/:collection/points/payload/delete": {"", `{}`, 400},
+	"POST /collections/:collection/points/payload/clear":  {"", `{}`, 400},
+	"POST /v1/embeddings":                                 {"", `{"input":"a"}`, 404},
 }
 
 // try sends the route's foreign request.
@@ -237,7 +262,7 @@ func TestEveryRouteWithEveryToken(t *testing.T) {
 		{"admin", admin, upTo(roleAdmin)},
 		{"root", rootToken, upTo(roleAdmin)},
 	} {
-		for _, r := range slices.Concat(routes, julepRoutes()) {
+		for _, r := range allRoutes() {
 			before := n.dump()
 			a := n.try(t, &r, caller.token)
 			want := caller.refused(&r)
@@ -284,7 +309,7 @@ func TestOwnerToken(t *testing.T) {
 	a1 := n.token(t, `{"role":"write","owner":{"type":"agent","id":"a1"}}`)
 	bob := n.token(t, `{"role":"write","owner":{"type":"agent","id":"bob"}}`)
 	before := n.dump()
-	for _, r := range slices.Concat(routes, julepRoutes()) {
+	for _, r := range allRoutes() {
 		a := n.try(t, &r, a1)
 		if want := foreignRequests[r.Method+" "+r.Path].status; a.status != want {
 			t.Errorf("%s %s: status %d, want %d: %s", r.Method, r.Path, a.status, want, a.body)

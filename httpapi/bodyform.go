@@ -85,7 +85,7 @@ func (b *body) hasTooManyTokens(text []byte) bool {
 		if b.Vectors && d.StackDepth() == 1 && token.Kind() == '"' {
 			inSnippets = strings.EqualFold(token.String(), "snippets")
 		}
-		if !inSnippets || token.Kind() != '0' {
+		if (!inSnippets || token.Kind() != '0') && (b.Depth == 0 || d.StackDepth() <= b.Depth) {
 			tokens++
 		}
 	}

@@ -41,9 +41,9 @@ func TestOnlyBrowsersGetTheConsole(t *testing.T) {
 	}{
 		{"/", browser, "", 200, "text/html; charset=utf-8"},
 		{"/", browser, "db.example.com", 200, "text/html; charset=utf-8"}, // its requests say what is wrong with the name
-		{"/", "*/*", "", 404, "application/problem+json"},
-		{"/", "", "", 404, "application/problem+json"},
-		{"/", "application/json, text/html;q=0", "", 404, "application/problem+json"},
+		{"/", "*/*", "", 200, "application/json"},                         // the version, for Qdrant's clients
+		{"/", "", "", 200, "application/json"},
+		{"/", "application/json, text/html;q=0", "", 200, "application/json"},
 		{"/console/main.js", "*/*", "", 200, "text/javascript; charset=utf-8"},
 		{"/console/style.css", "text/css", "", 200, "text/css; charset=utf-8"},
 		{"/console/console.go", browser, "", 404, "application/problem+json"},
@@ -56,7 +56,7 @@ func TestOnlyBrowsersGetTheConsole(t *testing.T) {
 				test.status, test.contentType)
 		}
 		policy := answer.Header.Get("Content-Security-Policy")
-		if test.status == 200 && !strings.Contains(policy, "default-src 'none'") {
+		if test.status == 200 && test.contentType != "application/json" && !strings.Contains(policy, "default-src 'none'") {
 			t.Errorf("GET %s has the content security policy %q", test.path, policy)
 		}
 	}

@@ -29,9 +29,11 @@ func (x *exchange) checkFileType() error {
 	return nil
 }
 
-// defaultTimeout returns the timeout of a request that names none. A file or a large document gets the longest.
+// defaultTimeout returns the timeout of a request that names none. A file or a large document gets the longest, and so
+// do the APIs of other products, whose requests have no pages.
 func (x *exchange) defaultTimeout() time.Duration {
-	if x.route.Body.File || x.route.Body.Max > maxCommandBody && x.g.Request.ContentLength > snippet.MaxCommandBytes {
+	if x.route.Body.File || x.route.API != apiOwn ||
+		x.route.Body.Max > maxCommandBody && x.g.Request.ContentLength > snippet.MaxCommandBytes {
 		return x.s.opts.MaxTimeout
 	}
 	return x.s.opts.DefaultTimeout

@@ -157,7 +157,7 @@ func tokenOf(t *testing.T, authorization string) string {
 	t.Helper()
 	req := httptest.NewRequest("GET", "/", nil)
 	req.Header["Authorization"] = []string{authorization}
-	return (&call{g: &gin.Context{Request: req}}).tokenID()
+	return (&call{g: &gin.Context{Request: req}, route: &route{}}).tokenID()
 }
 
 // FuzzQueries sends any query and header to reads, which must never answer 500.

@@ -79,7 +79,7 @@ func (m *metrics) forward(err error) {
 // fill creates the series at 0, because an alert sees no increase in a counter that
 // appears with its first event. Durations are left out: there are too many.
 func (m *metrics) fill() {
-	for _, c := range []class{classRead, classWrite, classBulk, classFeed, classAdmin, classHealth} {
+	for _, c := range []class{classRead, classWrite, classBulk, classFeed, classEmbed, classAdmin, classHealth} {
 		m.received.WithLabelValues(string(c))
 		m.sent.WithLabelValues(string(c))
 	}

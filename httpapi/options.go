@@ -52,6 +52,8 @@ type Options struct {
 	RootToken string
 	// Embedders make vectors; nil: the node has none.
 	Embedders Embedders
+	// TextEmbedder serves POST /v1/embeddings; nil: the node has no embedder.
+	TextEmbedder TextEmbedder
 	// DefaultEmbedder is the embedder of new collections whose clients choose no other; empty: none.
 	DefaultEmbedder string
 	// BaselineCosines has, by name, the embedders whose models give unrelated texts a cosine above 0, and that cosine.

@@ -68,6 +68,10 @@ func (x *exchange) parseQuery() (err error) {
 		return apierr.New(wire.CodeInvalidParameter, "",
 			"the query can't be parsed; use '&' between parameters, and %%XX for special characters")
 	}
+	if params := x.params; x.route.API == apiQdrant {
+		x.params = nil // they have other meanings than ours of the same names
+		return x.parseQdrantQuery(params)
+	}
 	for name, list := range x.params {
 		if !x.route.takesParam(name) {
 			return apierr.New(wire.CodeInvalidParameter, name, "this route has no parameter %.100q; it has %s", name,

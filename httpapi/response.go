@@ -13,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
+	"github.com/snipdb/snipdb/httpapi/qdrant"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -78,11 +79,20 @@ func (x *exchange) fail(err error) {
 	if x.route.Creates && e.Code == wire.CodeAlreadyExists {
 		p.Status = http.StatusConflict // the client set no condition that could have failed
 	}
-	content, err := jsonbody.Encode(p)
+	status, contentType, body := p.Status, wire.TypeJSON, any(p)
+	switch x.route.API {
+	case apiQdrant:
+		status, body = qdrant.Failure(e, status)
+	case apiOpenAI:
+		status, body = openAIFailure(e, status)
+	default:
+		contentType = wire.TypeProblem
+	}
+	content, err := jsonbody.Encode(body)
 	if err != nil {
 		content = nil // a problem is made of texts and numbers: it can't fail
 	}
-	x.send(p.Status, wire.TypeProblem, content)
+	x.send(status, contentType, content)
 }
 
 // translate returns the error to answer with, and what it means for the data:

@@ -13,6 +13,7 @@ import (
 type route struct {
 	Method string
 	Path   string
+	API    api
 	Kind   kind
 	Class  class
 	Role   role // that the caller needs
@@ -43,6 +44,15 @@ type route struct {
 	Collection string
 }
 
+// api says whose forms a route has for its parameters and errors.
+type api int
+
+const (
+	apiOwn api = iota
+	apiQdrant
+	apiOpenAI
+)
+
 // kind is how a request is served. Every node accepts requests of every kind.
 type kind int
 
@@ -67,6 +77,7 @@ const (
 	classWrite  class = "write"
 	classBulk   class = "bulk"
 	classFeed   class = "feed"
+	classEmbed  class = "embed"
 	classAdmin  class = "admin"
 	classHealth class = "health" // has no limit: probes and metrics must always work
 )
@@ -87,7 +98,8 @@ func (r *route) writes() bool { return r.Kind >= byProposal }
 // mayOnlyDelete reports whether the request may only free space. For a batch that is unknown until
 // its body is parsed.
 func (r *route) mayOnlyDelete() bool {
-	return r.Method == http.MethodDelete || r.BodyForm == deleteForm || strings.HasSuffix(r.Path, "/batch")
+	return r.Method == http.MethodDelete || r.BodyForm == deleteForm || strings.HasSuffix(r.Path, "/batch") ||
+		strings.HasSuffix(r.Path, "/points/delete")
 }
 
 // body describes the body of a route's requests. The zero value means that there is none.
@@ -101,6 +113,8 @@ type body struct {
 	File bool
 	// Vectors is set if the body's snippets may have millions of numbers, which then don't count towards maxTokens.
 	Vectors bool
+	// Depth, if not 0, is the deepest level of nesting whose tokens count towards maxTokens.
+	Depth int
 }
 
 var (

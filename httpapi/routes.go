@@ -2,13 +2,14 @@ package httpapi
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// routes has all routes except Julep's. After a change, update openapi.json:
+// routes has all routes except those of other products' APIs. After a change, update openapi.json:
 // go test ./httpapi -run OpenAPI -update
 var routes = []route{
 	{Method: "GET", Path: "/v1/collections", Kind: onAnyNode, Class: classRead, Role: roleRead, Whole: true, Read: listCollections, Params: pageParams},
@@ -98,6 +99,9 @@ var routes = []route{
 	{Method: "GET", Path: "/metrics", Kind: onThisNode, Class: classHealth, Role: roleRead, Whole: true, Serve: getMetrics, Params: []string{"name[]"}},
 	{Method: "GET", Path: "/openapi.json", Kind: onThisNode, Class: classHealth, Role: roleNone, Serve: getOpenAPI},
 }
+
+// allRoutes returns the routes of all APIs.
+func allRoutes() []route { return slices.Concat(routes, julepRoutes(), qdrantRoutes(), openAIRoutes) }
 
 // Requests that match no route. They share one path in the metrics, so that a scanner can't create
 // many series.

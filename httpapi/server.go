@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
 
 	"github.com/gin-gonic/gin"
 
@@ -75,7 +74,7 @@ func (s *Server) newRouter() *gin.Engine {
 	if err := e.SetTrustedProxies(nil); err != nil {
 		panic(err) // nil is always valid
 	}
-	for _, r := range slices.Concat(routes, julepRoutes()) {
+	for _, r := range allRoutes() {
 		e.Handle(r.Method, r.Path, s.handler(&r))
 		if r.Method == http.MethodGet { // HEAD has the same status and header (RFC 9110, 9.1)
 			head := r
@@ -83,13 +82,21 @@ func (s *Server) newRouter() *gin.Engine {
 			e.Handle(head.Method, head.Path, s.handler(&head))
 		}
 	}
-	refuse := s.handler(&noRoute)
-	e.NoRoute(func(g *gin.Context) {
-		if !console.Serve(g.Writer, g.Request) {
-			refuse(g)
+	unrouted := func(refusal *route) gin.HandlerFunc {
+		return func(g *gin.Context) {
+			switch r := g.Request; {
+			case console.Serve(g.Writer, r):
+			case r.URL.Path == "/" && r.Method == http.MethodGet:
+				s.handler(&qdrantVersion)(g)
+			case isQdrantPath(r.URL.Path):
+				s.handler(&noQdrantRoute)(g)
+			default:
+				s.handler(refusal)(g)
+			}
 		}
-	})
-	e.NoMethod(s.handler(&noMethod))
+	}
+	e.NoRoute(unrouted(&noRoute))
+	e.NoMethod(unrouted(&noMethod))
 	return e
 }
 

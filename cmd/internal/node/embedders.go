@@ -40,6 +40,7 @@ type EmbedderConfig struct {
 	MaxBytes       settings.Bytes `yaml:"max_bytes"`
 	MaxTokens      int            `yaml:"max_tokens,omitempty"`
 	BaselineCosine float64        `yaml:"baseline_cosine,omitempty"`
+	EmbeddingsAPI  bool           `yaml:"embeddings_api,omitempty"`
 
 	options embedder.Options
 }
@@ -76,6 +77,7 @@ func (c *EmbedderConfig) complete(environ []string) error {
 		MaxBytes:       int(c.MaxBytes),
 		MaxTokens:      c.MaxTokens,
 		BaselineCosine: c.BaselineCosine,
+		Offer:          c.EmbeddingsAPI,
 	}
 	var errs []error
 	if c.Timeout != "" {

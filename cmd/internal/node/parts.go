@@ -151,7 +151,7 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 		o.TLS = s.certs.Config
 	}
 	if s.embedders != nil {
-		o.Embedders = s.embedders
+		o.Embedders, o.TextEmbedder = s.embedders, s.embedders
 		o.DefaultEmbedder = s.config.DefaultEmbedder
 		o.BaselineCosines = map[string]float64{}
 		for name, options := range s.embedderOptions {

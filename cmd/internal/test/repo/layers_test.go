@@ -102,10 +102,14 @@ var mayImport = map[string][]string{
 		"cluster/fair",
 		"httpapi/wire", "httpapi/console", "httpapi/importer", "httpapi/parser", "cluster/contract", "fsm/command",
 		"storage/snippet", "storage/feed", "httpapi/internal/apierr", "httpapi/internal/query", "httpapi/internal/write",
-		"httpapi/internal/transport", "httpapi/internal/jsonbody", "httpapi/internal/julep",
+		"httpapi/internal/transport", "httpapi/internal/jsonbody", "httpapi/internal/julep", "httpapi/qdrant",
 	},
 	"httpapi/internal/transport": {"cluster/fair", "httpapi/internal/apierr", "httpapi/wire", "cluster/contract", "fsm/command"},
 	"httpapi/internal/jsonbody":  {"httpapi/internal/apierr", "httpapi/wire"},
+	"httpapi/qdrant": {
+		"httpapi/internal/apierr", "httpapi/internal/jsonbody", "httpapi/internal/query", "httpapi/internal/write",
+		"httpapi/wire", "cluster/contract", "fsm/command", "storage/snippet",
+	},
 	"httpapi/internal/julep": {
 		"httpapi/internal/apierr", "httpapi/internal/jsonbody", "httpapi/internal/query", "httpapi/internal/write",
 		"httpapi/wire", "cluster/contract", "storage/snippet",
@@ -344,7 +348,7 @@ func TestProgramsLeaveOutUnusedLibraries(t *testing.T) {
 // Brotli decoder of Parquet files imports net/http.
 func TestOperationsDoNotUseHTTP(t *testing.T) {
 	all, own := packages(t), ours(t)
-	for _, name := range []string{"httpapi/internal/write", "httpapi/internal/query", "httpapi/internal/julep"} {
+	for _, name := range []string{"httpapi/internal/write", "httpapi/internal/query", "httpapi/internal/julep", "httpapi/qdrant"} {
 		for _, dep := range append(slices.Clone(own[name].Deps), module+name) {
 			if dep == "github.com/gin-gonic/gin" {
 				t.Errorf("%s depends on gin", name)

@@ -1,0 +1,100 @@
+package qdrant
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A write is a sequence of commands, each of which is full at one of these limits.
+const (
+	// batchBytes leaves room in a log entry for one more point of the largest size.
+	batchBytes = 1 << 20
+	// batchPoints allows for two operations per point.
+	batchPoints = snippet.MaxBatch / 2
+)
+
+// apply proposes one command until its outcome is known. propose must build the same command each time. Qdrant's clients
+// send no idempotency key, so the command gets a random one, with which it is applied once.
+func (r *Request) apply(ctx context.Context, propose func() (*command.Result, error)) error {
+	key := "qdrant/" + rand.Text()
+	hash := sha256.Sum256([]byte(key))
+	r.Write.Idempotency = &command.Idempotency{Key: key, RequestHash: hash[:], RequestId: r.Write.ID}
+	unknown := false
+	err := r.retry(ctx, func() error {
+		r.Write.Build = r.Write.NewBuilder(ctx)
+		_, err := propose()
+		unknown = unknown || err != nil && contract.Outcome(err) == contract.OutcomeUnknown
+		return err
+	})
+	r.changed = r.changed || err == nil
+	// Only a result of the state machine, which it keeps under the key, says what became of an earlier attempt.
+	if _, refused := errors.AsType[*apierr.Error](err); err != nil && unknown && (!refused || transient(err)) {
+		return &contract.OutcomeUnknownError{
+			Cause: err, Detail: "this node can't tell whether the write will be applied; repeat the request",
+		}
+	}
+	return err
+}
+
+// applyPuts applies puts of documents, all or none. They never create the collection.
+func (r *Request) applyPuts(ctx context.Context, puts []wire.Operation) error {
+	var operations []write.OperationBody
+	for _, put := range puts {
+		if put.Doc.Snippets[0].Vector == nil {
+			// A put keeps the vector of a text that stays the same, so an earlier one removes the text.
+			empty := put
+			empty.Doc, put.IfRevision = &wire.DocumentInput{Owner: put.Doc.Owner}, 0
+			operations = append(operations, write.OperationBody{Operation: empty})
+		}
+		operations = append(operations, write.OperationBody{Operation: put})
+	}
+	r.Write.ExistingCollection = true
+	return r.apply(ctx, func() (*command.Result, error) { return r.Write.Batch(ctx, operations) })
+}
+
+// withOutcome makes the error of a request say what it means for the data.
+func (r *Request) withOutcome(err error) error {
+	_, unknown := errors.AsType[*contract.OutcomeUnknownError](err)
+	switch {
+	case r.Write == nil || unknown || errors.As(err, new(missingPoint)):
+		return err
+	case r.changed:
+		return &contract.OutcomeUnknownError{Cause: err, Detail: fmt.Sprintf(
+			"only a part of the points is written, so repeat the request: %s", apierr.Translate(err).Detail)}
+	}
+	return &contract.NotAppliedError{Cause: err}
+}
+
+// missingPoint is the error of a change of several points of which one doesn't exist. As in Qdrant, the others have
+// been changed.
+type missingPoint struct{ error }
+
+func (e missingPoint) Unwrap() error { return e.error }
+
+// completed writes the result of a change of points, unless that has failed.
+func (r *Request) completed(err error) error {
+	r.text(fmt.Sprintf(`{"operation_id":%d,"status":"completed"}`, r.Write.Index))
+	return err
+}
+
+// checkWritable refuses a collection that wasn't made for points. Its documents can't be rebuilt from payloads, and an
+// application that recreates "its" collection must not delete one that happens to have the name.
+func checkWritable(coll *snippet.Collection) error {
+	if coll.Points {
+		return nil
+	}
+	return apierr.New(wire.CodeCollectionConflict, "", "collection %q wasn't created through Qdrant's API, "+
+		"which can only read it; use another name, or change it with snipctl", coll.Name)
+}
+
+func hasCode(err error, code wire.Code) bool { return err != nil && apierr.Translate(err).Code == code }

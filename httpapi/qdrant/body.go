@@ -1,0 +1,150 @@
+package qdrant
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// others are the members of an object that its struct has no field for. Qdrant ignores members that it doesn't know.
+// Here they are refused, because most of them are features that would change the result.
+type others map[string]jsontext.Value
+
+// features names the features behind members that aren't served, where the member's name doesn't.
+var features = map[string]string{
+	"context":            "discovery",
+	"dbsf":               "fusion",
+	"discover":           "discovery",
+	"geo_bounding_box":   "geo conditions",
+	"geo_polygon":        "geo conditions",
+	"geo_radius":         "geo conditions",
+	"indices":            "sparse vectors",
+	"model":              "inference",
+	"multivector_config": "multivectors",
+	"prefetch":           "prefetch and fusion",
+	"recommend":          "recommendations",
+	"rrf":                "fusion",
+	"shard_key":          "custom sharding",
+	"update_filter":      "conditional updates",
+}
+
+// refuse returns an error for the first member that has a value, except for those that only tune Qdrant. at is the path
+// of the object, with a final dot. Clients send null, or [] for a list, for what they don't use.
+func (o others) refuse(at string, tuning ...string) error {
+	if len(o) == 0 {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(o)) {
+		feature, known := features[name]
+		if !absent(o[name]) && (!known || string(o[name]) != "[]") && !slices.Contains(tuning, name) {
+			return unserved(at+name, cmp.Or(feature, "this field"))
+		}
+	}
+	return nil
+}
+
+// unserved is the error for a feature of Qdrant that snipdb lacks.
+func unserved(field, feature string) error {
+	return apierr.New(wire.CodeInvalidField, field, "%.200s: snipdb doesn't serve %s of Qdrant's API", field, feature)
+}
+
+func absent(v jsontext.Value) bool { return len(v) == 0 || v.Kind() == 'n' }
+
+// decode decodes the body. rest is the field of into that gets the other members.
+func (r *Request) decode(into any, rest *others, tuning ...string) error {
+	if err := jsonbody.Decode(r.Body, into); err != nil {
+		return err
+	}
+	return rest.refuse("", tuning...)
+}
+
+// list is a JSON array, or a single value that stands for an array of one.
+type list[T any] []T
+
+// UnmarshalJSONFrom implements json.UnmarshalerFrom.
+func (l *list[T]) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	if kind := d.PeekKind(); kind == '[' || kind == 'n' {
+		return json.UnmarshalDecode(d, (*[]T)(l))
+	}
+	*l = make(list[T], 1)
+	return json.UnmarshalDecode(d, &(*l)[0])
+}
+
+// limitOf returns a limit, which is 10 if it is absent. It is capped so that an offset can be added to it.
+func limitOf(field string, limit *uint64) (int, error) {
+	switch {
+	case limit == nil:
+		return 10, nil
+	case *limit == 0:
+		return 0, apierr.Field(field, "must be 1 or more")
+	}
+	return capped(*limit), nil
+}
+
+func capped(n uint64) int { return int(min(n, 1<<40)) }
+
+// members calls yield for the members of a valid JSON object, until it returns false. Other values have no members.
+func members(object jsontext.Value, yield func(name string, value jsontext.Value) bool) {
+	if object.Kind() != '{' {
+		return
+	}
+	for d := open(object); d.PeekKind() == '"'; {
+		name, _ := d.ReadToken()
+		if !yield(name.String(), next(d, object)) {
+			return
+		}
+	}
+}
+
+// member returns a member of a valid JSON object, or nil.
+func member(object jsontext.Value, name string) (found jsontext.Value) {
+	members(object, func(other string, value jsontext.Value) bool {
+		if other == name {
+			found = value
+		}
+		return found == nil
+	})
+	return found
+}
+
+// elements returns the elements of a valid JSON array. Other values have none.
+func elements(array jsontext.Value) (all []jsontext.Value) {
+	if array.Kind() != '[' {
+		return nil
+	}
+	for d := open(array); d.PeekKind() != ']' && d.PeekKind() != 0; {
+		all = append(all, next(d, array))
+	}
+	return all
+}
+
+// open returns a decoder that is inside an object or an array. It reads a bytes.Buffer in place.
+func open(v jsontext.Value) *jsontext.Decoder {
+	d := jsontext.NewDecoder(bytes.NewBuffer(v), jsontext.AllowDuplicateNames(true))
+	_, _ = d.ReadToken()
+	return d
+}
+
+// next returns the decoder's next value as a part of its input, so that the value outlives the next call.
+func next(d *jsontext.Decoder, input jsontext.Value) jsontext.Value {
+	v, _ := d.ReadValue()
+	end := int(d.InputOffset())
+	return input[end-len(v) : end : end]
+}
+
+// textOf returns the value of a JSON string.
+func textOf(v jsontext.Value) (text string, ok bool) {
+	if v.Kind() != '"' {
+		return "", false
+	}
+	unquoted, err := jsontext.AppendUnquote(nil, v)
+	return string(unquoted), err == nil
+}

@@ -1,0 +1,258 @@
+package qdrant
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// droppedSparse is the sparse vector that mem0 declares whether it uses it or not. It is accepted and dropped.
+const droppedSparse = "bm25"
+
+// distances are Qdrant's names of the metrics.
+var distances = map[snippet.Metric]string{snippet.Cosine: "Cosine", snippet.Dot: "Dot", snippet.Euclidean: "Euclid"}
+
+// collectionTuning and vectorTuning say how Qdrant stores and indexes a collection, which changes no exact result.
+var (
+	collectionTuning = []string{
+		"shard_number", "replication_factor", "write_consistency_factor", "on_disk_payload", "payload", "id_tracker",
+		"rescoring_strategy", "hnsw_config", "wal_config", "optimizers_config", "quantization_config", "strict_mode_config",
+	}
+	vectorTuning = []string{"hnsw_config", "quantization_config", "on_disk", "memory"}
+)
+
+// Cluster says that there is no cluster of Qdrant's kind. AnythingLLM asks before each operation.
+func (r *Request) Cluster(context.Context) error {
+	r.text(`{"status":"disabled"}`)
+	return nil
+}
+
+// ListCollections lists all collections that the token is for.
+func (r *Request) ListCollections(ctx context.Context) error {
+	if !r.Scope.IsZero() && len(r.Allowed) == 0 { // the names may be other owners'
+		return apierr.New(wire.CodeForbidden, "",
+			"a token for one owner may list collections only if it names them: create it with its collections")
+	}
+	return r.view(ctx, func(v View) error {
+		names := []map[string]string{}
+		for after := ""; ; {
+			page, err := v.Collections(after, snippet.MaxPage)
+			if err != nil {
+				return err
+			}
+			for _, coll := range page {
+				if after = coll.Name; len(r.Allowed) == 0 || slices.Contains(r.Allowed, coll.Name) {
+					names = append(names, map[string]string{"name": coll.Name})
+				}
+			}
+			if len(page) < snippet.MaxPage {
+				return r.value(map[string]any{"collections": names})
+			}
+		}
+	})
+}
+
+// collection returns the request's collection, or nil.
+func (r *Request) collection(ctx context.Context) (coll *snippet.Collection, err error) {
+	err = r.view(ctx, func(v View) error {
+		coll, err = v.Collection(r.Collection)
+		return err
+	})
+	return coll, err
+}
+
+// CollectionExists reports whether the collection exists.
+func (r *Request) CollectionExists(ctx context.Context) error {
+	coll, err := r.collection(ctx)
+	return cmp.Or(err, r.value(map[string]bool{"exists": coll != nil}))
+}
+
+// GetCollection describes the collection. The settings of indexes are constants, which clients insist on.
+func (r *Request) GetCollection(ctx context.Context) error {
+	type object = map[string]any
+	return r.view(ctx, func(v View) error {
+		rd, err := r.open(v)
+		if err != nil {
+			return err
+		}
+		n, err := r.count(ctx, rd, nil)
+		if err != nil {
+			return err
+		}
+		vectors := object{"size": rd.coll.Dimension, "distance": distances[rd.coll.Metric]}
+		if rd.coll.VectorName != "" {
+			vectors = object{rd.coll.VectorName: vectors}
+		}
+		return r.value(object{
+			"status": "green", "optimizer_status": "ok", "segments_count": 1, "payload_schema": object{},
+			"points_count": n, "vectors_count": n, "indexed_vectors_count": n,
+			"config": object{
+				"params": object{
+					"vectors": vectors, "shard_number": 1, "replication_factor": 1, "write_consistency_factor": 1,
+					"on_disk_payload": true,
+				},
+				"hnsw_config": object{"m": 16, "ef_construct": 100, "full_scan_threshold": 10_000},
+				"optimizer_config": object{
+					"deleted_threshold": 0.2, "vacuum_min_vector_number": 1000, "default_segment_number": 0,
+					"flush_interval_sec": 5, "max_optimization_threads": 1,
+				},
+				"wal_config": object{"wal_capacity_mb": 32, "wal_segments_ahead": 0},
+			},
+		})
+	})
+}
+
+// CreateCollection creates a collection of points, without an embedder.
+func (r *Request) CreateCollection(ctx context.Context) error {
+	var in struct {
+		Vectors  jsontext.Value `json:"vectors"`
+		Sparse   others         `json:"sparse_vectors"`
+		Sharding string         `json:"sharding_method"`
+		Rest     others         `json:",embed"`
+	}
+	if err := r.decode(&in, &in.Rest, collectionTuning...); err != nil {
+		return err
+	}
+	if delete(in.Sparse, droppedSparse); len(in.Sparse) > 0 {
+		return unserved("sparse_vectors", "sparse vectors")
+	}
+	if in.Sharding != "" && in.Sharding != "auto" {
+		return unserved("sharding_method", "custom sharding")
+	}
+	settings, err := parseVectors(in.Vectors)
+	if err != nil {
+		return err
+	}
+	exists := apierr.New(wire.CodeAlreadyExists, "", "Wrong input: Collection `%s` already exists!", r.Collection)
+	err = r.apply(ctx, func() (*command.Result, error) {
+		m, err := r.Write.Build.PutCollection(settings)
+		if err != nil {
+			return nil, err
+		}
+		r.Write.Condition = &command.Condition{IfAbsent: true}
+		return r.Write.Propose(ctx, m, snippet.Owner{})
+	})
+	switch {
+	case hasCode(err, wire.CodeAlreadyExists):
+		return exists
+	case hasCode(err, wire.CodeForbidden): // a token for one owner may not touch an existing collection
+		if coll, _ := r.collection(ctx); coll != nil {
+			return exists
+		}
+	}
+	r.text("true")
+	return err
+}
+
+// parseVectors returns the settings of a collection with these vectors: {"size", "distance"}, or one name with that.
+func parseVectors(vectors jsontext.Value) (*wire.CollectionInput, error) {
+	name, count := "", 1
+	if member(vectors, "size").Kind() != '0' {
+		count = 0
+		members(vectors, func(key string, value jsontext.Value) bool {
+			name, vectors, count = key, value, count+1
+			return true
+		})
+	}
+	if count != 1 {
+		return nil, unserved("vectors", "collections with several dense vectors, or with none,")
+	}
+	size, _ := keyword(member(vectors, "size")).(int64)
+	distance, _ := textOf(member(vectors, "distance"))
+	rest := others{}
+	members(vectors, func(key string, value jsontext.Value) bool {
+		if key != "size" && key != "distance" && (key != "datatype" || string(value) == `"uint8"`) {
+			rest[key] = value
+		}
+		return true
+	})
+	if err := cmp.Or(rest.refuse("vectors.", vectorTuning...), snippet.ValidateVectorName("vectors", name)); err != nil {
+		return nil, err
+	}
+	if size < 1 || size > snippet.MaxDimension {
+		return nil, apierr.Field("vectors.size", "must be 1 to %d", snippet.MaxDimension)
+	}
+	for metric, known := range distances {
+		if known == distance {
+			return &wire.CollectionInput{
+				Dimension: new(int(size)), Metric: new(string(metric)), Embedder: new(""), PointVector: &name,
+			}, nil
+		}
+	}
+	return nil, apierr.Field("vectors.distance", "is %.40q, and snipdb serves Cosine, Dot and Euclid", distance)
+}
+
+// UpdateCollection accepts changes to the tuning, and ignores them.
+func (r *Request) UpdateCollection(ctx context.Context) error {
+	var in struct {
+		Rest others `json:",embed"`
+	}
+	if err := r.decode(&in, &in.Rest, append([]string{"params", "vectors"}, collectionTuning...)...); err != nil {
+		return err
+	}
+	r.text("true")
+	return r.read(ctx, func(*reader) error { return nil })
+}
+
+// DeleteCollection deletes a collection of points. The result says whether there was one.
+func (r *Request) DeleteCollection(ctx context.Context) error {
+	coll, err := r.collection(ctx)
+	if err != nil || coll == nil {
+		r.text("false")
+		return err
+	}
+	if err := checkWritable(coll); err != nil {
+		return err
+	}
+	err = r.apply(ctx, func() (*command.Result, error) {
+		return r.Write.Propose(ctx, r.Write.Build.DeleteCollection(), snippet.Owner{})
+	})
+	if hasCode(err, wire.CodeNotFound) {
+		return r.value(false)
+	}
+	r.text("true")
+	return err
+}
+
+// CreateIndex has nothing to build, because snipdb indexes all fields. It refuses the settings of a text index that
+// would make other texts match.
+func (r *Request) CreateIndex(ctx context.Context) error {
+	var in struct {
+		Name   string         `json:"field_name"`
+		Schema jsontext.Value `json:"field_schema"`
+		Rest   others         `json:",embed"`
+	}
+	if err := r.decode(&in, &in.Rest); err != nil {
+		return err
+	}
+	_, err := parsePath("field_name", in.Name)
+	members(in.Schema, func(name string, value jsontext.Value) bool {
+		if served, limited := textIndexSettings[name]; limited && !absent(value) && !slices.Contains(served, string(value)) {
+			err = unserved("field_schema."+name, "this setting for text indexes")
+		}
+		return err == nil
+	})
+	if err != nil {
+		return err
+	}
+	return r.DeleteIndex(ctx)
+}
+
+// textIndexSettings has the settings of a text index that change what matches, with their values that are accepted.
+// Dify always asks for the multilingual tokenizer, which differs only for languages without spaces.
+var textIndexSettings = map[string][]string{
+	"tokenizer": {`"word"`, `"multilingual"`}, "lowercase": {"true"}, "ascii_folding": {"false"},
+	"stemmer": nil, "stopwords": nil,
+}
+
+// DeleteIndex has nothing to delete.
+func (r *Request) DeleteIndex(ctx context.Context) error {
+	return r.completed(r.read(ctx, func(*reader) error { return nil }))
+}

@@ -1,0 +1,282 @@
+package qdrant
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Qdrant's conditions differ from snipdb's in many corners: 1 isn't 1.0, a text is matched by words, and so on. So this
+// package evaluates each filter itself, on every point that it returns or changes. To use the indexes, it also pushes a
+// filter of snipdb down to the search or the listing, which keeps at least the points that match.
+
+// filter is a filter or one of its conditions, which may be filters again.
+type filter struct {
+	Must    list[*filter] `json:"must"`
+	Should  list[*filter] `json:"should"`
+	MustNot list[*filter] `json:"must_not"`
+	HasID   idList        `json:"has_id"`
+
+	Key     *string `json:"key"`
+	Match   *match  `json:"match"`
+	Range   *bounds `json:"range"`
+	IsEmpty *keyed  `json:"is_empty"`
+	IsNull  *keyed  `json:"is_null"`
+
+	Rest others `json:",embed"`
+}
+
+// keyed is a condition that needs only a path.
+type keyed struct {
+	Key string `json:"key"`
+}
+
+// idList is a list of ids that can't be null, which would leave a condition that matches everything.
+type idList []pointID
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (l *idList) UnmarshalJSON(raw []byte) error {
+	if absent(raw) {
+		return errors.New("null is no list of ids")
+	}
+	return json.Unmarshal(raw, (*[]pointID)(l))
+}
+
+// condition is a compiled filter.
+type condition struct {
+	holds func(*point) bool
+	// superset is a filter of snipdb that keeps at least the documents of the matching points; nil keeps all. subset keeps
+	// at most those, and nil keeps none. A negation swaps the two.
+	superset, subset pushdown
+	// documents, if not nil, has the ids of all documents that may match.
+	documents []string
+}
+
+// pushdown is the JSON of a filter of snipdb.
+type pushdown map[string]any
+
+// selection is the points that a request means.
+type selection struct {
+	holds  func(*point) bool
+	filter *snippet.Filter
+	// documents is condition.documents, sorted and without duplicates.
+	documents []string
+}
+
+// The limits of a filter.
+const (
+	maxFilterDepth = 32
+	maxConditions  = snippet.MaxFilterConditions
+)
+
+// selection compiles the filter, which may be nil, for a collection.
+func (f *filter) selection(coll *snippet.Collection) (selection, error) {
+	if f == nil {
+		return selection{holds: func(*point) bool { return true }}, nil
+	}
+	c, err := (&compiler{coll: coll}).compile("filter", f, 0)
+	if err != nil {
+		return selection{}, err
+	}
+	slices.Sort(c.documents)
+	s := selection{holds: c.holds, documents: slices.Compact(c.documents)}
+	if raw, err := json.Marshal(c.superset); err == nil {
+		s.filter, _ = snippet.ParseFilter("filter", raw) // beyond snipdb's limits, nothing is pushed down
+	}
+	return s, nil
+}
+
+type compiler struct {
+	coll       *snippet.Collection
+	conditions int
+}
+
+// compile compiles a filter, all of whose clauses must hold. at is its place in the body.
+func (c *compiler) compile(at string, f *filter, depth int) (condition, error) {
+	if c.conditions++; c.conditions > maxConditions || depth > maxFilterDepth {
+		return condition{}, apierr.Field("filter", "may have %d conditions in %d levels", maxConditions, maxFilterDepth)
+	}
+	if f == nil { // it must not count as an empty filter, which matches everything
+		return condition{}, apierr.Field(at, "is no condition")
+	}
+	err := f.Rest.refuse(at + ".")
+	each := func(name string, filters []*filter) (compiled []condition) {
+		for i := 0; i < len(filters) && err == nil; i++ {
+			var one condition
+			one, err = c.compile(fmt.Sprintf("%s.%s[%d]", at, name, i), filters[i], depth+1)
+			compiled = append(compiled, one)
+		}
+		return compiled
+	}
+	clauses := each("must", f.Must)
+	for _, one := range each("must_not", f.MustNot) {
+		clauses = append(clauses, not(one))
+	}
+	if len(f.Should) > 0 {
+		clauses = append(clauses, anyOf(each("should", f.Should)))
+	}
+	if f.HasID != nil {
+		clauses = append(clauses, hasID(f.HasID))
+	}
+	onPath := func(name, text string, of func(path) condition) {
+		key, wrong := parsePath(at+"."+name, text)
+		if err = cmp.Or(err, wrong); err == nil {
+			clauses = append(clauses, of(key))
+		}
+	}
+	if f.IsEmpty != nil {
+		onPath("is_empty.key", f.IsEmpty.Key, isEmpty)
+	}
+	if f.IsNull != nil {
+		onPath("is_null.key", f.IsNull.Key, isNull)
+	}
+	if f.Key != nil || f.Match != nil || f.Range != nil {
+		test, wrong := f.valueTest(at)
+		if err = cmp.Or(err, wrong); err == nil {
+			onPath("key", *f.Key, func(key path) condition { return c.anyValue(key, test) })
+		}
+	}
+	return allOf(clauses), err
+}
+
+// valueTest returns the test of the values at f.Key.
+func (f *filter) valueTest(at string) (valueTest, error) {
+	switch {
+	case f.Key == nil || (f.Match == nil) == (f.Range == nil):
+		return valueTest{}, apierr.Field(at, "needs a key together with either match or range")
+	case f.Match != nil:
+		return f.Match.test(at + ".match")
+	}
+	return f.Range.test(at + ".range")
+}
+
+// anyValue is the condition that a value at the path passes the test.
+func (c *compiler) anyValue(key path, test valueTest) condition {
+	out := condition{holds: func(p *point) bool { return key.anyElement(p.payload, test.passes) }}
+	field, same := c.metadataField(key)
+	if field != "" && test.operators != nil {
+		out.superset = pushdown{field: test.operators}
+		if same && test.exact {
+			out.subset = out.superset
+		}
+	}
+	return out
+}
+
+// metadataField returns the field under which snipdb's filters find at least the values at a path of the payload, or ""
+// if there is none. same is true if they find no others; they enter arrays even where the path doesn't.
+func (c *compiler) metadataField(key path) (field string, same bool) {
+	if !c.coll.Points {
+		if len(key) < 2 || key[0].name != "metadata" || key[1].array {
+			return "", false
+		}
+		key = key[1:]
+	}
+	var names []string
+	for i, s := range key {
+		switch {
+		case s.array && (i == len(key)-1 || key[i+1].array): // snipdb doesn't enter arrays in arrays
+			return "", false
+		case s.array:
+		case s.name == "" || s.name[0] == '$' || strings.Contains(s.name, "."):
+			return "", false
+		default:
+			names = append(names, s.name)
+		}
+	}
+	return strings.Join(names, "."), len(key) == 1
+}
+
+func allOf(conditions []condition) condition {
+	if len(conditions) == 1 {
+		return conditions[0]
+	}
+	out := condition{holds: func(p *point) bool {
+		return !slices.ContainsFunc(conditions, func(c condition) bool { return !c.holds(p) })
+	}}
+	supersets, subsets := pushdowns(conditions)
+	if out.superset = join("$and", supersets); len(subsets) == len(conditions) {
+		out.subset = join("$and", subsets)
+	}
+	for _, c := range conditions {
+		if c.documents != nil && (out.documents == nil || len(c.documents) < len(out.documents)) {
+			out.documents = c.documents
+		}
+	}
+	return out
+}
+
+func anyOf(conditions []condition) condition {
+	if len(conditions) == 1 {
+		return conditions[0]
+	}
+	out := condition{holds: func(p *point) bool {
+		return slices.ContainsFunc(conditions, func(c condition) bool { return c.holds(p) })
+	}}
+	supersets, subsets := pushdowns(conditions)
+	if out.subset = join("$or", subsets); len(supersets) == len(conditions) {
+		out.superset = join("$or", supersets)
+	}
+	return out
+}
+
+func not(c condition) condition {
+	out := condition{holds: func(p *point) bool { return !c.holds(p) }}
+	if c.subset != nil {
+		out.superset = pushdown{"$not": c.subset}
+	}
+	if c.superset != nil {
+		out.subset = pushdown{"$not": c.superset}
+	}
+	return out
+}
+
+// pushdowns returns the supersets and subsets that aren't nil.
+func pushdowns(conditions []condition) (supersets, subsets []pushdown) {
+	for _, c := range conditions {
+		if c.superset != nil {
+			supersets = append(supersets, c.superset)
+		}
+		if c.subset != nil {
+			subsets = append(subsets, c.subset)
+		}
+	}
+	return supersets, subsets
+}
+
+func join(operator string, parts []pushdown) pushdown {
+	switch len(parts) {
+	case 0:
+		return nil
+	case 1:
+		return parts[0]
+	}
+	return pushdown{operator: parts}
+}
+
+func hasID(ids []pointID) condition {
+	set, documents := make(map[pointID]bool, len(ids)), make([]string, len(ids))
+	for i, id := range ids {
+		set[id], documents[i] = true, id.document
+	}
+	return condition{holds: func(p *point) bool { return set[p.id] }, documents: documents}
+}
+
+// isEmpty is the condition that there is nothing at the path but null and [].
+func isEmpty(key path) condition {
+	return condition{holds: func(p *point) bool {
+		return !key.any(p.payload, func(v jsontext.Value) bool { return !absent(v) && string(v) != "[]" })
+	}}
+}
+
+func isNull(key path) condition {
+	return condition{holds: func(p *point) bool { return key.anyElement(p.payload, absent) }}
+}

@@ -1,0 +1,68 @@
+package qdrant
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/google/uuid"
+
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// pointID names a snippet. Qdrant's ids name the first snippet of a document: a UUID is the document's id, and a number
+// is stored as # and 20 digits, so that a listing has Qdrant's order: numbers by value, then UUIDs. The snippets of
+// other documents have the ids "DOCUMENT#INDEX", which Qdrant's clients pass on like UUIDs.
+type pointID struct {
+	document string
+	index    int
+}
+
+func numberID(n uint64) pointID { return pointID{document: fmt.Sprintf("#%020d", n)} }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (id *pointID) UnmarshalJSON(raw []byte) error {
+	if n, err := strconv.ParseUint(string(raw), 10, 64); err == nil {
+		*id = numberID(n)
+		return nil
+	}
+	text, _ := textOf(jsontext.Value(raw))
+	if at := strings.LastIndexByte(text, '#'); at >= 0 {
+		index, err := strconv.ParseUint(text[at+1:], 10, 31)
+		if err == nil && snippet.ValidateID("id", text[:at]) == nil {
+			*id = pointID{text[:at], int(index)}
+			return nil
+		}
+	} else if u, err := uuid.Parse(text); err == nil {
+		*id = pointID{document: u.String()}
+		return nil
+	}
+	return fmt.Errorf("%.80s is not a valid point ID, which is an unsigned integer or a UUID", raw)
+}
+
+// number returns the id if it is a number.
+func (id pointID) number() (n uint64, ok bool) {
+	if len(id.document) != 21 || id.document[0] != '#' || id.index != 0 {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(id.document[1:], 10, 64)
+	return n, err == nil
+}
+
+func (id pointID) isUUID() bool {
+	return len(id.document) == 36 && id.index == 0 && uuid.Validate(id.document) == nil &&
+		id.document == strings.ToLower(id.document)
+}
+
+// appendJSON appends the id as clients know it. points says whether it is from a collection of points.
+func (id pointID) appendJSON(b []byte, points bool) []byte {
+	if n, ok := id.number(); ok && points {
+		return strconv.AppendUint(b, n, 10)
+	}
+	if points && id.isUUID() {
+		return jsonbody.AppendText(b, id.document)
+	}
+	return jsonbody.AppendText(b, id.document+"#"+strconv.Itoa(id.index))
+}

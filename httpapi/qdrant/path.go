@@ -1,0 +1,153 @@
+package qdrant
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+)
+
+// path leads to values in a payload: a.b, a[].b, a[0].b or a."b.c". Unlike a path of snipdb's filters, it enters an
+// array only where it says so.
+type path []step
+
+// step is a member of an object, or with array set, an element.
+type step struct {
+	name  string
+	array bool
+	index int // -1: each element
+}
+
+// maxPathBytes bounds a path, and so the recursion over its steps.
+const maxPathBytes = 1 << 10
+
+var (
+	nameSyntax  = regexp.MustCompile(`^(?:"[^"]*"|[^."\[\]]+)`)
+	indexSyntax = regexp.MustCompile(`^\[[0-9]{0,9}\]`)
+)
+
+func parsePath(field, text string) (p path, err error) {
+	for rest, ok := text, len(text) <= maxPathBytes; ok; rest, ok = strings.CutPrefix(rest, ".") {
+		name := nameSyntax.FindString(rest)
+		if name == "" {
+			break
+		}
+		p, rest = append(p, step{name: strings.Trim(name, `"`)}), rest[len(name):]
+		for brackets := indexSyntax.FindString(rest); brackets != ""; brackets = indexSyntax.FindString(rest) {
+			index, err := strconv.Atoi(strings.Trim(brackets, "[]"))
+			if err != nil {
+				index = -1
+			}
+			p, rest = append(p, step{array: true, index: index}), rest[len(brackets):]
+		}
+		if rest == "" {
+			return p, nil
+		}
+	}
+	return nil, apierr.Field(field, `is %.100q, which is no path such as a.b, a[].b or a."b.c"`, text)
+}
+
+// any reports whether test is true for a value at the path.
+func (p path) any(v jsontext.Value, test func(jsontext.Value) bool) bool {
+	switch {
+	case len(v) == 0:
+		return false
+	case len(p) == 0:
+		return test(v)
+	case !p[0].array:
+		return p[1:].any(member(v, p[0].name), test)
+	}
+	for i, element := range elements(v) {
+		if (p[0].index < 0 || p[0].index == i) && p[1:].any(element, test) {
+			return true
+		}
+	}
+	return false
+}
+
+// anyElement is any, except that an array at the end of the path stands for its elements.
+func (p path) anyElement(v jsontext.Value, test func(jsontext.Value) bool) bool {
+	return p.any(v, func(v jsontext.Value) bool {
+		if v.Kind() == '[' {
+			return slices.ContainsFunc(elements(v), test)
+		}
+		return test(v)
+	})
+}
+
+// projection is a set of paths, as a trie.
+type projection struct {
+	whole bool // a path ends here
+	next  map[step]*projection
+}
+
+func newProjection(field string, paths []string) (*projection, error) {
+	root := &projection{}
+	for _, text := range paths {
+		p, err := parsePath(field, text)
+		if err != nil {
+			return nil, err
+		}
+		at := root
+		for _, s := range p {
+			if at.next == nil {
+				at.next = map[step]*projection{}
+			}
+			if at.next[s] == nil {
+				at.next[s] = &projection{}
+			}
+			at = at.next[s]
+		}
+		at.whole = true
+	}
+	return root, nil
+}
+
+// apply appends the parts of v that are under the paths or, if include is false, the other parts. As in Qdrant, a path
+// with an index selects nothing.
+func (p *projection) apply(b []byte, v jsontext.Value, include bool) []byte {
+	switch v.Kind() {
+	case '{':
+		b = append(b, '{')
+		members(v, func(name string, value jsontext.Value) bool {
+			below := p.next[step{name: name}]
+			if below == nil && include || below != nil && below.whole && !include {
+				return true
+			}
+			b = append(jsonbody.AppendText(appendComma(b), name), ':')
+			if below == nil || below.whole {
+				b = append(b, value...)
+			} else {
+				b = below.apply(b, value, include)
+			}
+			return true
+		})
+		return append(b, '}')
+	case '[':
+		below := p.next[step{array: true, index: -1}]
+		if below == nil && include || below != nil && below.whole && !include {
+			return append(b, "[]"...)
+		}
+		if below != nil && !below.whole {
+			b = append(b, '[')
+			for _, element := range elements(v) {
+				b = below.apply(appendComma(b), element, include)
+			}
+			return append(b, ']')
+		}
+	}
+	return append(b, v...)
+}
+
+// appendComma appends a comma, unless an object or an array has just been opened.
+func appendComma(b []byte) []byte {
+	if last := b[len(b)-1]; last == '{' || last == '[' {
+		return b
+	}
+	return append(b, ',')
+}

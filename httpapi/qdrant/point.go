@@ -1,0 +1,239 @@
+package qdrant
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// point is a document of a collection of points, with the vector of its first snippet. In any other collection it is a
+// snippet, and its payload has the snippet's text and the document's title and metadata.
+type point struct {
+	id       pointID
+	document *snippet.Document
+	payload  jsontext.Value
+	embedded bool
+	vector   snippet.Vector // nil unless it was asked for
+}
+
+// snippetPiece is how many snippets of a document are read at once.
+const snippetPiece = 64
+
+// reader reads the points of one collection that a request may see.
+type reader struct {
+	view   View
+	coll   *snippet.Collection
+	lookup query.Lookup
+}
+
+// open returns the reader of the request's collection.
+func (r *Request) open(v View) (*reader, error) {
+	coll, err := v.Collection(r.Collection)
+	if err == nil && coll == nil {
+		err = r.noCollection()
+	}
+	// Each view has its own time, or a change would be repeated for a point that has expired since the request began.
+	lookup := query.Lookup{Owner: r.Scope, NowMs: r.Searcher.Now().UnixMilli()}
+	return &reader{view: v, coll: coll, lookup: lookup}, err
+}
+
+// noCollection has Qdrant's words, because applications look for them.
+func (r *Request) noCollection() error {
+	return apierr.New(wire.CodeNotFound, "", "Not found: Collection `%s` doesn't exist!", r.Collection)
+}
+
+// read is view for a request about points.
+func (r *Request) read(ctx context.Context, read func(*reader) error) error {
+	return r.view(ctx, func(v View) error {
+		rd, err := r.open(v)
+		if err != nil {
+			return err
+		}
+		if rd.coll.IDsPerOwner && r.Scope.IsZero() {
+			return apierr.New(wire.CodeForbidden, "",
+				"the ids of collection %q are per owner, so its points need a token for one owner", r.Collection)
+		}
+		return read(rd)
+	})
+}
+
+// newPoint returns the point of a snippet.
+func (r *reader) newPoint(d *snippet.Document, s *snippet.Snippet) *point {
+	p := &point{
+		id: pointID{d.Key().ID(), s.Index}, document: d, payload: jsontext.Value(jsonbody.Metadata(d.Metadata)),
+		embedded: s.Embedded, vector: s.Vector,
+	}
+	if !r.coll.Points {
+		b := jsonbody.AppendText([]byte(`{"text":`), s.Content)
+		b = jsonbody.AppendText(append(b, `,"title":`...), d.Title)
+		b = jsonbody.AppendText(append(b, `,"document_id":`...), p.id.document)
+		p.payload = append(append(append(b, `,"metadata":`...), p.payload...), '}')
+	}
+	return p
+}
+
+// selected yields the selected points from an id on, in the order of their ids, without their vectors. The zero id is
+// the beginning. expected is how many the caller will probably take. An error is the last value.
+func (r *reader) selected(ctx context.Context, s selection, from pointID, expected int) iter.Seq2[*point, error] {
+	return func(yield func(*point, error) bool) {
+		for d, err := range r.documents(ctx, s, from.document, expected) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			index, end := 0, r.pointsIn(d)
+			if d.Key().ID() == from.document {
+				index = from.index
+			}
+			for ; index < end; index += snippetPiece {
+				piece, err := r.points(ctx, d, index, min(snippetPiece, end-index))
+				if err != nil {
+					yield(nil, err)
+					return
+				}
+				for _, p := range piece {
+					if s.holds(p) && !yield(p, nil) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// pointsIn returns the number of a document's points.
+func (r *reader) pointsIn(d *snippet.Document) int {
+	if r.coll.Points {
+		return 1
+	}
+	return d.SnippetCount
+}
+
+// points returns n points of a document, without their vectors.
+func (r *reader) points(ctx context.Context, d *snippet.Document, from, n int) (all []*point, err error) {
+	if r.coll.Points && d.SnippetCount <= 1 { // the document says all that is needed
+		return []*point{r.newPoint(d, &snippet.Snippet{Embedded: d.EmbeddedCount > 0})}, ctx.Err()
+	}
+	snippets, err := r.view.Snippets(ctx, r.coll.ID, d, from, n, false)
+	for i := range snippets {
+		all = append(all, r.newPoint(d, &snippets[i]))
+	}
+	return all, err
+}
+
+// loadVector sets the vector of a point that has one.
+func (r *reader) loadVector(ctx context.Context, p *point) error {
+	if !p.embedded || p.vector != nil {
+		return nil
+	}
+	found, err := r.view.Snippets(ctx, r.coll.ID, p.document, p.id.index, 1, true)
+	if len(found) > 0 {
+		p.vector = found[0].Vector
+	}
+	return err
+}
+
+// documents yields the documents that may have selected points, from an id on.
+func (r *reader) documents(
+	ctx context.Context, s selection, from string, expected int,
+) iter.Seq2[*snippet.Document, error] {
+	if s.documents != nil {
+		first, _ := slices.BinarySearch(s.documents, from)
+		return r.named(ctx, s.documents[first:])
+	}
+	return func(yield func(*snippet.Document, error) bool) {
+		q := snippet.ListQuery{
+			Owner: r.lookup.Owner, Filter: s.filter, NowMs: r.lookup.NowMs, Order: snippet.ByID,
+			Limit: min(expected, snippet.MaxPage),
+		}
+		if from != "" { // a listing begins after a key, not at it
+			q.After = string(r.lookup.Key(r.coll, from))
+			for d, err := range r.named(ctx, []string{from}) {
+				if !yield(d, err) || err != nil {
+					return
+				}
+			}
+		}
+		for {
+			page, err := query.Documents(ctx, r.view, r.coll, q)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for i := range page.Documents {
+				if !yield(&page.Documents[i], nil) {
+					return
+				}
+			}
+			if page.NextCursor == "" {
+				return
+			}
+			q.After, q.Cursor, q.Limit = "", page.NextCursor, min(4*q.Limit, snippet.MaxPage)
+		}
+	}
+}
+
+// named yields the documents with these ids, in that order, without the missing ones.
+func (r *reader) named(ctx context.Context, ids []string) iter.Seq2[*snippet.Document, error] {
+	return func(yield func(*snippet.Document, error) bool) {
+		for some := range slices.Chunk(ids, snippet.MaxPage) {
+			keys := make([]snippet.Key, len(some))
+			for i, id := range some {
+				keys[i] = r.lookup.Key(r.coll, id)
+			}
+			if err := query.Gather(ctx, r.view, keys); err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, key := range keys {
+				d, err := query.Document(r.view, r.coll.ID, key)
+				if err != nil {
+					yield(nil, err)
+					return
+				}
+				if !r.lookup.Missing(d) && !yield(d, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// byID returns the points with these ids. The caller bounds their number.
+func (r *reader) byID(ctx context.Context, ids []pointID) (map[pointID]*point, error) {
+	var names []string
+	indexes := map[string][]int{}
+	for _, id := range ids {
+		if indexes[id.document] == nil {
+			names = append(names, id.document)
+		}
+		indexes[id.document] = append(indexes[id.document], id.index)
+	}
+	found := make(map[pointID]*point, len(ids))
+	for d, err := range r.named(ctx, names) {
+		if err != nil {
+			return nil, err
+		}
+		for _, index := range indexes[d.Key().ID()] {
+			if index >= r.pointsIn(d) {
+				continue
+			}
+			one, err := r.points(ctx, d, index, 1)
+			if err != nil {
+				return nil, err
+			}
+			for _, p := range one {
+				found[p.id] = p
+			}
+		}
+	}
+	return found, nil
+}

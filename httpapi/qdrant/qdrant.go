@@ -1,0 +1,151 @@
+// Package qdrant serves the part of Qdrant's REST API that applications use, as a translation onto the operations of
+// httpapi. A point is a document with one snippet, and its payload is the document's metadata. Package httpapi has the
+// routes and checks the requests; other programs have no use for this package. Users read README.md.
+package qdrant
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"strconv"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Version is the release of Qdrant whose behaviour the tests compare with. Clients compare it with their own.
+const Version = "1.21.0"
+
+const (
+	// electionWait is how long a request is retried while the cluster has no leader.
+	electionWait = 15 * time.Second
+	// retryPause is the shortest pause between two attempts.
+	retryPause = 25 * time.Millisecond
+	// pieceBytes is how much of a response is collected before it is sent.
+	pieceBytes = 256 << 10
+)
+
+// View is the state at one position.
+type View interface {
+	query.View
+	Collections(after string, limit int) ([]snippet.Collection, error)
+	// Total returns a collection with the counts of all shards, or nil if it has just been deleted.
+	Total(c *snippet.Collection) (*snippet.Collection, error)
+}
+
+// Request is an authorized request. Its exported methods are the handlers of the routes.
+type Request struct {
+	Collection string
+	Body       []byte
+	// Scope is the owner to whose documents the request is limited, or zero.
+	Scope snippet.Owner
+	// Allowed are the collections to which the token is limited; empty: all.
+	Allowed []string
+
+	// Open returns a linearizable view, because Qdrant's clients have no session. The caller closes it.
+	Open     func(context.Context) (View, error)
+	Searcher *query.Searcher
+	// Write is nil for a read.
+	Write *write.Operation
+	// Send sends a piece of a long response.
+	Send func(piece []byte) error
+
+	out     []byte // what has not been sent of the response
+	sent    bool   // a piece has been sent
+	changed bool   // a command of this request has been applied
+}
+
+// Serve calls a handler, and returns the response, or the rest of it if Send has been called.
+func (r *Request) Serve(ctx context.Context, handler func(*Request, context.Context) error) ([]byte, error) {
+	const usualBytes = 8 << 10
+	start := time.Now()
+	r.out = append(make([]byte, 0, usualBytes), `{"result":`...)
+	if err := handler(r, ctx); err != nil {
+		return nil, r.withOutcome(err)
+	}
+	r.text(`,"status":"ok","time":`)
+	r.out = strconv.AppendFloat(r.out, time.Since(start).Seconds(), 'f', 6, 64)
+	return append(r.out, "}\n"...), nil
+}
+
+// Failure returns the status and the body with which Qdrant reports an error. status is that of snipdb's own API.
+func Failure(e *apierr.Error, status int) (int, any) {
+	switch {
+	case e.Code == wire.CodeAlreadyExists:
+		status = 409
+	case e.Code == wire.CodeRouteNotFound || e.Code == wire.CodeMethodNotAllowed:
+		status = 501 // clients take 404 for a missing collection, and go on
+	case status == 422:
+		status = 400
+	}
+	return status, map[string]any{"status": map[string]string{"error": e.Detail}, "time": 0}
+}
+
+// text adds a piece of JSON to the response.
+func (r *Request) text(piece string) { r.out = append(r.out, piece...) }
+
+// value adds a value to the response.
+func (r *Request) value(v any) (err error) {
+	r.out, err = jsonbody.Append(r.out, v)
+	return err
+}
+
+// flush sends what has been collected of the response, if that is much.
+func (r *Request) flush() error {
+	if len(r.out) < pieceBytes {
+		return nil
+	}
+	r.sent = true
+	err := r.Send(r.out)
+	r.out = r.out[:0]
+	return err
+}
+
+// view calls read with a view. It starts over after an election, unless a part of the response has been sent.
+func (r *Request) view(ctx context.Context, read func(View) error) error {
+	start := len(r.out)
+	return r.retry(ctx, func() error {
+		r.out = r.out[:start]
+		v, err := r.Open(ctx)
+		if err != nil {
+			return err
+		}
+		defer v.Close()
+		return read(v)
+	})
+}
+
+// retry repeats an attempt while it fails for a reason that passes. Qdrant's clients know one address, and don't retry.
+func (r *Request) retry(ctx context.Context, attempt func() error) error {
+	for until := time.Now().Add(electionWait); ; {
+		err := attempt()
+		if err == nil || r.sent {
+			return err
+		}
+		pause := retryPause
+		if overload, ok := errors.AsType[*contract.OverloadError](err); ok && r.changed {
+			// A write that has been admitted is slowed down instead of being left half done.
+			pause = max(pause, overload.RetryAfter)
+		} else if !transient(err) || time.Now().After(until) {
+			return err
+		}
+		if !contract.Pause(ctx, pause+rand.N(retryPause)) {
+			return err
+		}
+	}
+}
+
+// transient reports whether an error is one of those that an election or a concurrent write causes.
+func transient(err error) bool {
+	switch apierr.Translate(err).Code {
+	case wire.CodeNoLeader, wire.CodeNotLeader, wire.CodeBehind, wire.CodeWriteConflict, wire.CodeOutcomeUnknown:
+		return true
+	}
+	return errors.Is(err, contract.ErrNotReady)
+}

@@ -1,0 +1,239 @@
+package qdrant
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// hit is a found point. A scan keeps only the id, and load reads the point again.
+type hit struct {
+	id         pointID
+	similarity float32
+	point      *point
+}
+
+// overfetch is the factor by which a search asks for more hits, after the filter has rejected some.
+const overfetch = 8
+
+// rank returns the hits of a search up to the end of its page, best first.
+func (r *Request) rank(ctx context.Context, rd *reader, s *search) ([]hit, error) {
+	n := s.offset + s.limit
+	switch {
+	case s.vector == nil:
+		return rd.first(ctx, s, n)
+	case s.mmr == nil:
+		return r.nearest(ctx, rd, s, n)
+	}
+	candidates := s.limit
+	if s.mmr.Candidates != nil {
+		candidates = *s.mmr.Candidates
+	}
+	if candidates < 0 || candidates > snippet.MaxHits {
+		return nil, apierr.Field("query.mmr", "may have 0 to %d candidates, it has %d", snippet.MaxHits, candidates)
+	}
+	hits, err := r.nearest(ctx, rd, s, candidates)
+	if err != nil {
+		return nil, err
+	}
+	return rd.diversify(ctx, hits, s.mmr, n)
+}
+
+// first returns the first n selected points in the order of their ids. Qdrant gives each the score 1.
+func (r *reader) first(ctx context.Context, s *search, n int) (hits []hit, err error) {
+	for p, err := range r.selected(ctx, s.selection, pointID{}, n) {
+		if err != nil {
+			return nil, err
+		}
+		if hits = append(hits, hit{id: p.id, similarity: scoreOf(r.coll.Metric, 1)}); len(hits) == n {
+			break
+		}
+	}
+	return hits, nil
+}
+
+// nearest returns the n nearest selected points. It searches with the pushed-down filter, and asks for more hits while
+// the whole filter leaves too few. Where snipdb's search can't tell, it scans.
+func (r *Request) nearest(ctx context.Context, rd *reader, s *search, n int) ([]hit, error) {
+	if n == 0 || s.documents != nil && len(s.documents) == 0 {
+		return nil, nil
+	}
+	if errors.Is(s.vector.Validate(), snippet.ErrVectorZero) {
+		return rd.scan(ctx, s, n)
+	}
+	where := query.Request{Collection: r.Collection, Scope: r.Scope}
+	where.Consistency.Level = contract.Linearizable
+	where.Consistency.Reached, _ = rd.view.AppliedPosition()
+	for limit := min(n, snippet.MaxHits); ; limit = min(limit*overfetch, snippet.MaxHits) {
+		q := &snippet.Search{
+			Mode: snippet.ByVector, Vector: s.vector, Filter: s.filter, Limit: limit,
+			Approximate: true, Exact: s.exact, WithEmbeddings: s.with.vector || s.mmr != nil,
+		}
+		if len(s.documents) <= snippet.MaxSearchIDs {
+			q.IDs = s.documents
+		}
+		result, err := r.Searcher.Search(ctx, where, q)
+		if err != nil || result.Found == nil {
+			return nil, cmp.Or(err, r.noCollection())
+		}
+		hits, complete := rd.keep(s, result.Found.Hits, n)
+		if complete || len(result.Found.Hits) < limit {
+			return hits, nil
+		}
+		if limit == snippet.MaxHits {
+			return rd.scan(ctx, s, n)
+		}
+	}
+}
+
+// keep returns up to n of snipdb's hits that the search selects. complete is true if later ones can add nothing.
+func (r *reader) keep(s *search, found []snippet.Hit, n int) (hits []hit, complete bool) {
+	hits = make([]hit, 0, min(n, len(found)))
+	for i := range found {
+		h := &found[i]
+		if h.Similarity == nil || h.Index >= r.pointsIn(&h.Document) {
+			continue
+		}
+		similarity := finite(*h.Similarity)
+		if similarity <= s.above {
+			return hits, true
+		}
+		p := r.newPoint(&h.Document, &snippet.Snippet{Index: h.Index, Content: h.Content, Embedded: true, Vector: h.Vector})
+		if !s.holds(p) {
+			continue
+		}
+		if hits = append(hits, hit{p.id, similarity, p}); len(hits) == n {
+			return hits, true
+		}
+	}
+	return hits, false
+}
+
+// scan is nearest by brute force: it reads the vector of each selected point.
+func (r *reader) scan(ctx context.Context, s *search, n int) (hits []hit, err error) {
+	best := func() []hit {
+		slices.SortStableFunc(hits, func(a, b hit) int { return cmp.Compare(b.similarity, a.similarity) })
+		return hits[:min(n, len(hits))]
+	}
+	// Programs send zeros to list points. All scores are equal then, so the first points will do.
+	allEqual := r.coll.Metric != snippet.Euclidean && s.vector.Validate() != nil
+	for p, err := range r.selected(ctx, s.selection, pointID{}, snippet.MaxPage) {
+		if err == nil {
+			err = r.loadVector(ctx, p)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if len(p.vector) != len(s.vector) {
+			continue
+		}
+		if x := similarity(r.coll.Metric, s.vector, p.vector); x > s.above {
+			hits = append(hits, hit{id: p.id, similarity: x})
+		}
+		if allEqual && len(hits) == n {
+			break
+		}
+		if len(hits) == 2*n {
+			hits = best()
+		}
+	}
+	return best(), nil
+}
+
+// load returns the hits with their points.
+func (r *reader) load(ctx context.Context, hits []hit) ([]hit, error) {
+	if len(hits) == 0 || hits[0].point != nil {
+		return hits, nil
+	}
+	ids := make([]pointID, len(hits))
+	for i, h := range hits {
+		ids[i] = h.id
+	}
+	found, err := r.byID(ctx, ids)
+	for i := range hits {
+		hits[i].point = found[hits[i].id]
+	}
+	return slices.DeleteFunc(hits, func(h hit) bool { return h.point == nil }), err
+}
+
+// similarity is that of snipdb's search: the cosine, the dot product, or the negative distance.
+func similarity(metric snippet.Metric, a, b snippet.Vector) float32 {
+	if metric == snippet.Cosine {
+		return finite(a.Cosine(b))
+	}
+	var product, squares float64
+	for i := range a.Dimension() {
+		x, y := float64(a.At(i)), float64(b.At(i))
+		product += float64(x * y)
+		squares += float64((x - y) * (x - y))
+	}
+	if metric == snippet.Dot {
+		return finite(product)
+	}
+	return finite(-math.Sqrt(squares))
+}
+
+// finite returns a float32 that JSON can hold. The cosine with zeros, which is NaN, becomes 0.
+func finite(x float64) float32 {
+	if math.IsNaN(x) {
+		return 0
+	}
+	return float32(min(max(x, -math.MaxFloat32), math.MaxFloat32))
+}
+
+// mmr asks for maximal marginal relevance.
+type mmr struct {
+	Diversity  *float64 `json:"diversity"`
+	Candidates *int     `json:"candidates_limit"`
+}
+
+func (m *mmr) validate() error {
+	if m != nil && m.Diversity != nil && (*m.Diversity < 0 || *m.Diversity > 1) {
+		return apierr.Field("query.mmr.diversity", "must be 0 to 1, it is %v", *m.Diversity)
+	}
+	return nil
+}
+
+// diversify picks n of the candidates: the best, and then always the one for which
+//
+//	(1 − diversity)·similarity − diversity·(similarity to the most similar pick)
+//
+// is highest. snipdb's own diversity has other candidates and another scale, and so gives another order.
+func (r *reader) diversify(ctx context.Context, candidates []hit, m *mmr, n int) ([]hit, error) {
+	hits, err := r.load(ctx, candidates)
+	for i := 0; i < len(hits) && err == nil; i++ {
+		err = r.loadVector(ctx, hits[i].point)
+	}
+	if err != nil {
+		return nil, err
+	}
+	hits = slices.DeleteFunc(hits, func(h hit) bool { return h.point.vector == nil }) // changed in another shard
+	diversity, n := *cmp.Or(m.Diversity, new(0.5)), min(n, len(hits))
+	nearest := slices.Repeat([]float32{-math.MaxFloat32}, len(hits))
+	scaled := func(similarity float32) float64 {
+		if x := float64(similarity); r.coll.Metric == snippet.Euclidean {
+			return -(x * x) // Qdrant weighs squared distances
+		}
+		return float64(similarity)
+	}
+	for picked := 1; picked < n && ctx.Err() == nil; picked++ {
+		best, highest := picked, math.Inf(-1)
+		for i := picked; i < len(hits); i++ {
+			nearest[i] = max(nearest[i], similarity(r.coll.Metric, hits[i].point.vector, hits[picked-1].point.vector))
+			worth := float64((1-diversity)*scaled(hits[i].similarity)) - float64(diversity*scaled(nearest[i]))
+			if worth > highest {
+				best, highest = i, worth
+			}
+		}
+		hits[picked], hits[best] = hits[best], hits[picked]
+		nearest[picked], nearest[best] = nearest[best], nearest[picked]
+	}
+	return hits[:n], ctx.Err()
+}

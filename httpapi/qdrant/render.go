@@ -1,0 +1,122 @@
+package qdrant
+
+import (
+	"context"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// withParts are the members of a request that say which parts of a point it wants.
+type withParts struct {
+	Payload jsontext.Value `json:"with_payload"`
+	Vector  jsontext.Value `json:"with_vector"`
+	Vectors jsontext.Value `json:"with_vectors"` // another name of with_vector
+}
+
+// parts says which parts of a point a response has.
+type parts struct {
+	payload, vector bool
+	// paths, if not nil, are the paths of the payload to include, or else to exclude.
+	paths   *projection
+	include bool
+}
+
+// parse returns the parts. payload is the default of with_payload.
+func (w *withParts) parse(coll *snippet.Collection, payload bool) (out parts, err error) {
+	vector := w.Vector
+	if absent(vector) {
+		vector = w.Vectors
+	}
+	var names []string
+	if out.vector = vector.Kind() == 't'; !out.vector && vector.Kind() != 'f' && !absent(vector) {
+		if json.Unmarshal(vector, &names) != nil {
+			return out, apierr.Field("with_vector", "must be a boolean or a list of names")
+		}
+	}
+	for _, name := range names {
+		if name != coll.VectorName {
+			return out, noVector("with_vector", name, coll)
+		}
+		out.vector = true
+	}
+
+	paths := w.Payload
+	switch kind := paths.Kind(); {
+	case absent(paths) || kind == 't' || kind == 'f':
+		out.payload = kind == 't' || kind != 'f' && payload
+		return out, nil
+	case kind == '[':
+		out.include = true
+	case !absent(member(paths, "include")):
+		out.include, paths = true, member(paths, "include")
+	default:
+		paths = member(paths, "exclude")
+	}
+	if absent(paths) || json.Unmarshal(paths, &names) != nil {
+		return out, apierr.Field("with_payload", `must be a boolean, a list of paths, or {"include"} or {"exclude"} with one`)
+	}
+	out.payload = true
+	out.paths, err = newProjection("with_payload", names)
+	return out, err
+}
+
+// noVector is the error for the name of a vector that the collection lacks. It has Qdrant's words, which LlamaIndex
+// looks for before it tries the other name.
+func noVector(field, name string, coll *snippet.Collection) error {
+	if name == "" {
+		return apierr.New(wire.CodeInvalidField, field,
+			"Wrong input: Collection requires specified vector name in the request, available names: %s", coll.VectorName)
+	}
+	return apierr.New(wire.CodeInvalidField, field,
+		"Wrong input: Not existing vector name error: %.100s; the collection's only vector has the name %q",
+		name, coll.VectorName)
+}
+
+// writePoints writes a list of points. each calls its argument for each of them, with further members as JSON.
+func (r *Request) writePoints(
+	ctx context.Context, rd *reader, with parts, each func(write func(p *point, more []byte) error) error,
+) error {
+	r.text("[")
+	separator := ""
+	err := each(func(p *point, more []byte) error {
+		r.text(separator)
+		r.text(`{"id":`)
+		separator = ","
+		r.out = append(p.id.appendJSON(r.out, rd.coll.Points), more...)
+		if with.payload {
+			r.text(`,"payload":`)
+			if with.paths == nil {
+				r.out = append(r.out, p.payload...)
+			} else {
+				r.out = with.paths.apply(r.out, p.payload, with.include)
+			}
+		}
+		if with.vector {
+			if err := rd.loadVector(ctx, p); err != nil {
+				return err
+			}
+			r.out = appendVector(append(r.out, `,"vector":`...), rd.coll.VectorName, p.vector)
+		}
+		r.text("}")
+		return r.flush()
+	})
+	r.text("]")
+	return err
+}
+
+func appendVector(b []byte, name string, v snippet.Vector) []byte {
+	switch {
+	case v == nil:
+		return append(b, "{}"...)
+	case name == "":
+		return wire.Floats(v.Floats()).AppendJSON(b)
+	}
+	b = append(jsonbody.AppendText(append(b, '{'), name), ':')
+	return append(wire.Floats(v.Floats()).AppendJSON(b), '}')
+}

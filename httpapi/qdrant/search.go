@@ -1,0 +1,232 @@
+package qdrant
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// maxSearches bounds the searches of one request.
+const maxSearches = 1_000
+
+// searchInput is the body of a query, which has Query and Using, or of a search, its older form, which has Vector.
+type searchInput struct {
+	Query  queryInput `json:"query"`
+	Using  string     `json:"using"`
+	Vector queryInput `json:"vector"`
+
+	Filter    *filter  `json:"filter"`
+	Limit     *uint64  `json:"limit"`
+	Top       *uint64  `json:"top"` // another name of limit
+	Offset    uint64   `json:"offset"`
+	Threshold *float32 `json:"score_threshold"`
+	Params    struct {
+		Exact bool   `json:"exact"`
+		Rest  others `json:",embed"`
+	} `json:"params"`
+	withParts
+	Rest others `json:",embed"`
+}
+
+// queryInput is a vector, or an object that has one.
+type queryInput struct {
+	given  bool
+	vector wire.Floats
+	name   string
+	mmr    *mmr
+	// unserved is the error of any other kind of query.
+	unserved error
+}
+
+// UnmarshalJSONFrom implements json.UnmarshalerFrom.
+func (q *queryInput) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	kind := d.PeekKind()
+	q.given = kind != 'n'
+	if kind != '{' {
+		raw, err := d.ReadValue()
+		if err != nil || kind == '[' || kind == 'n' {
+			return cmp.Or(err, parseDense(raw, &q.vector))
+		}
+		q.unserved = unserved("query", "queries by the id of a point")
+		return nil
+	}
+	var in struct {
+		Nearest queryInput `json:"nearest"`
+		MMR     *mmr       `json:"mmr"`
+		Name    string     `json:"name"`
+		Vector  queryInput `json:"vector"`
+		Rest    others     `json:",embed"`
+	}
+	err := json.UnmarshalDecode(d, &in)
+	if q.vector, q.name, q.mmr = in.Nearest.vector, in.Name, in.MMR; q.vector == nil {
+		q.vector = in.Vector.vector
+	}
+	q.unserved = cmp.Or(in.Rest.refuse("query."), in.Nearest.unserved, in.Vector.unserved)
+	return err
+}
+
+// Query finds the points that are nearest to a vector.
+func (r *Request) Query(ctx context.Context) error { return r.searchOne(ctx, true) }
+
+// Search is the older form of Query, whose result is a bare list.
+func (r *Request) Search(ctx context.Context) error { return r.searchOne(ctx, false) }
+
+func (r *Request) searchOne(ctx context.Context, isQuery bool) error {
+	var in searchInput
+	if err := r.decode(&in, &in.Rest); err != nil {
+		return err
+	}
+	return r.read(ctx, func(rd *reader) error {
+		s, err := in.parse(rd.coll, isQuery)
+		if err != nil {
+			return err
+		}
+		return r.writeSearch(ctx, rd, s, isQuery)
+	})
+}
+
+// QueryBatch is Query for several vectors.
+func (r *Request) QueryBatch(ctx context.Context) error {
+	var in struct {
+		Searches []searchInput `json:"searches"`
+		Rest     others        `json:",embed"`
+	}
+	if err := r.decode(&in, &in.Rest); err != nil {
+		return err
+	}
+	if len(in.Searches) > maxSearches {
+		return apierr.Field("searches", "may have at most %d entries, it has %d", maxSearches, len(in.Searches))
+	}
+	return r.read(ctx, func(rd *reader) (err error) {
+		searches := make([]*search, len(in.Searches))
+		for i := range searches { // all are checked before the response begins
+			if searches[i], err = in.Searches[i].parse(rd.coll, true); err != nil {
+				return err
+			}
+		}
+		r.text("[")
+		for i, s := range searches {
+			if i > 0 {
+				r.text(",")
+			}
+			if err := r.writeSearch(ctx, rd, s, true); err != nil {
+				return err
+			}
+		}
+		r.text("]")
+		return nil
+	})
+}
+
+// search is a checked search.
+type search struct {
+	selection
+	// vector is nil for a query that only filters.
+	vector        snippet.Vector
+	limit, offset int
+	// above is the similarity that a hit must exceed.
+	above float32
+	exact bool
+	mmr   *mmr
+	with  parts
+}
+
+func (in *searchInput) parse(coll *snippet.Collection, isQuery bool) (*search, error) {
+	field, q, name := "query", &in.Query, in.Using
+	if !isQuery {
+		field, q, name = "vector", &in.Vector, in.Vector.name
+	}
+	err := cmp.Or(in.Rest.refuse(""), q.unserved, q.mmr.validate(),
+		in.Params.Rest.refuse("params.", "hnsw_ef", "quantization", "indexed_only", "acorn"))
+	switch {
+	case err != nil:
+		return nil, err
+	case q.vector == nil && (q.given || !isQuery || in.Vector.given):
+		return nil, apierr.Field(field, "needs a vector")
+	case q.vector != nil && name != coll.VectorName:
+		return nil, noVector("using", name, coll)
+	}
+	s := &search{offset: capped(in.Offset), above: float32(math.Inf(-1)), exact: in.Params.Exact, mmr: q.mmr}
+	if in.Threshold != nil {
+		s.above = scoreOf(coll.Metric, *in.Threshold)
+	}
+	if q.vector != nil {
+		if err := checkDimension(field, q.vector, coll); err != nil {
+			return nil, err
+		}
+		s.vector = snippet.VectorOf(q.vector)
+	}
+	if s.limit, err = limitOf("limit", cmp.Or(in.Limit, in.Top)); err != nil {
+		return nil, err
+	}
+	if s.with, err = in.withParts.parse(coll, false); err != nil {
+		return nil, err
+	}
+	s.selection, err = in.Filter.selection(coll)
+	return s, err
+}
+
+// scoreOf converts between snipdb's similarity and Qdrant's score, which for Euclid is the distance.
+func scoreOf(metric snippet.Metric, x float32) float32 {
+	if metric == snippet.Euclidean {
+		return 0 - x // not -x, which would be -0 for 0
+	}
+	return x
+}
+
+func (r *Request) writeSearch(ctx context.Context, rd *reader, s *search, isQuery bool) error {
+	hits, err := r.rank(ctx, rd, s)
+	if err != nil {
+		return err
+	}
+	if isQuery {
+		r.text(`{"points":`)
+		defer r.text("}")
+	}
+	return r.writePoints(ctx, rd, s.with, func(write func(*point, []byte) error) error {
+		var more []byte
+		for some := range slices.Chunk(hits[min(s.offset, len(hits)):], pointsAtOnce) {
+			loaded, err := rd.load(ctx, some)
+			if err != nil {
+				return err
+			}
+			for _, h := range loaded {
+				more = strconv.AppendUint(append(more[:0], `,"version":`...), h.point.document.Revision, 10)
+				score := scoreOf(rd.coll.Metric, h.similarity)
+				more = strconv.AppendFloat(append(more, `,"score":`...), float64(score), 'g', -1, 32)
+				if err := write(h.point, more); err != nil {
+					return err
+				}
+			}
+			clear(some) // a long result isn't kept in memory
+		}
+		return nil
+	})
+}
+
+// parseDense parses a dense vector. It is nil for null.
+func parseDense(raw jsontext.Value, into *wire.Floats) error {
+	if raw.Kind() == '[' && raw[1:].Kind() == '[' {
+		return fmt.Errorf("snipdb doesn't serve %s of Qdrant's API", features["multivector_config"])
+	}
+	return into.UnmarshalJSON(raw)
+}
+
+// checkDimension has Qdrant's words, because applications look for them.
+func checkDimension(field string, v wire.Floats, coll *snippet.Collection) error {
+	if len(v) == coll.Dimension || coll.Dimension == 0 && len(v) > 0 {
+		return nil
+	}
+	return apierr.New(wire.CodeDimensionMismatch, field,
+		"Wrong input: Vector dimension error: expected dim: %d, got %d, in %s", coll.Dimension, len(v), field)
+}
