@@ -185,9 +185,9 @@ lint-vuln:
 
 # mypy's cache is kept in the virtual environment, which has the libraries that take it longest to read.
 lint-python:
-	@set -e; for folder in $(CURDIR)/httpapi/clients/python*; do \
+	@set -e; for folder in $(CURDIR)/httpapi/clients/python* $(CURDIR)/httpapi/qdrant/tests; do \
 		cd $$folder; \
-		if ! python=$$(../python/venv.sh requirements-dev.txt); then \
+		if ! python=$$($(CURDIR)/httpapi/clients/python/venv.sh requirements-dev.txt); then \
 			echo "ruff and mypy for $${folder##*/}: pip can't install them" $(SKIPPED); continue; fi; \
 		$$python -m ruff check --no-cache --quiet .; \
 		$$python -m ruff format --no-cache --quiet --check .; \

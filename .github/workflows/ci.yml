@@ -45,7 +45,7 @@ jobs:
           path: |
             /go/pkg/mod
             ~/.cache
-          key: gate-${{ hashFiles('go.sum', 'Makefile', 'httpapi/clients/*/requirements-dev.txt', 'httpapi/clients/typescript/package-lock.json') }}
+          key: gate-${{ hashFiles('go.sum', 'Makefile', 'httpapi/*/*/requirements-dev.txt', 'httpapi/clients/typescript/package-lock.json') }}
           restore-keys: gate-
 
       - name: Lint and test

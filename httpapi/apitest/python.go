@@ -20,7 +20,7 @@ func Python(t *testing.T, requirements, unchecked string) string {
 		t.Skip("installs and runs a program")
 	}
 	folder, file := filepath.Split(requirements)
-	cmd := exec.Command("../python/venv.sh", file)
+	cmd := exec.Command("../../clients/python/venv.sh", file) // every such folder is two levels below httpapi
 	cmd.Dir = folder
 	output, err := cmd.Output()
 	var exit *exec.ExitError

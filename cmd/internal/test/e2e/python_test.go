@@ -17,6 +17,7 @@ import (
 
 const (
 	pythonClient = "../../../../httpapi/clients/python"
+	qdrantTests  = "../../../../httpapi/qdrant/tests"
 	serverWheel  = "../../../../deploy/package/server_wheel.py"
 )
 
@@ -55,6 +56,38 @@ func TestPythonLangGraph(t *testing.T) {
 
 func TestPythonLlamaIndex(t *testing.T) {
 	testPython(t, "../../../../httpapi/clients/python-llamaindex", "LlamaIndex with snipdb")
+}
+
+// The clients of Qdrant and OpenAI, against three nodes.
+func TestPythonQdrant(t *testing.T) {
+	t.Parallel()
+	python := apitest.Python(t, filepath.Join(qdrantTests, "requirements-dev.txt"), "Qdrant's API")
+	model := newModelServer(t)
+	config := filepath.Join(t.TempDir(), "snipdb.yaml")
+	embedders := model.config("private") + model.embedder("offered") + "    embeddings_api: true\n"
+	if err := os.WriteFile(config, []byte(embedders), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := proctest.Start(t, model.cluster("private", "--config", config, "--default-embedder", "private"))
+	t.Log(mustRun(t, pythonCommand(t, c, qdrantTests, python, "-m", "pytest", "-q", "-p", "no:cacheprovider")))
+}
+
+// The points of each request are in two shards.
+func TestPythonQdrantAcrossGroups(t *testing.T) {
+	t.Parallel()
+	python := apitest.Python(t, filepath.Join(qdrantTests, "requirements-dev.txt"), "Qdrant's API with shards")
+	c := proctest.Start(t, proctest.Options{Nodes: 1})
+	c.AddShard("b", 1)
+	cmd := pythonCommand(t, c, qdrantTests, python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "test_differential.py")
+	cmd.Env = append(cmd.Env, "QDRANT_SEED=2", "QDRANT_STEPS=100")
+	t.Log(mustRun(t, cmd))
+}
+
+// Qdrant's client knows one follower and doesn't retry. It sees no error while the leader is killed.
+func TestPythonQdrantSurvivesTheLeader(t *testing.T) {
+	python := apitest.Python(t, filepath.Join(qdrantTests, "requirements-dev.txt"), "Qdrant's API while a leader fails")
+	c := proctest.Start(t, proctest.Options{})
+	killLeaderOfWriters(t, c, pythonCommand(t, nil, qdrantTests, python, "writers.py", c.Followers()[0].URL))
 }
 
 // testPython runs the tests of a package against real nodes with these flags.
