@@ -95,8 +95,8 @@ func refuseQdrantRoute(c *call) (*reply, error) {
 		return nil, apierr.New(wire.CodeRouteNotFound, "", "snipdb doesn't serve Qdrant's gRPC API: turn prefer_grpc off")
 	}
 	return nil, apierr.New(wire.CodeRouteNotFound, "",
-		"snipdb doesn't serve %.20s %.300q of Qdrant's API; httpapi/qdrant/README.md lists what it serves",
-		r.Method, r.URL.Path)
+		"snipdb doesn't serve %.20s %.300q of Qdrant's API; httpapi/qdrant/README.md lists what it serves. "+
+			"snipdb's own routes begin with /v1", r.Method, r.URL.Path)
 }
 
 // parseQdrantQuery is parseQuery for Qdrant's routes. Every write waits and is ordered, and every read is linearizable,

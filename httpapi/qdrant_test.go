@@ -192,6 +192,7 @@ func TestQdrantRefusesWhatItDoesNotServe(t *testing.T) {
 		words         string
 	}{
 		{"POST /collections/aliases", `{}`, 501, "aliases"},
+		{"GET /collections/c/docs", "", 501, "/v1"},
 		{"GET /aliases", "", 501, "aliases"},
 		{"POST /collections/c/snapshots", "", 501, "snapshots"},
 		{"POST " + pointsPath + "/recommend", `{}`, 501, "recommend"},
@@ -233,6 +234,10 @@ func TestQdrantRefusesWhatItDoesNotServe(t *testing.T) {
 		{del, `{"filter":{"must":{"key":"i","range":{"gt":"soon"}}}}`, 400, "all times"},
 		{del, `{"filter":{"must":{"key":"a..b","match":{"value":1}}}}`, 400, "no path"},
 		{del, `{"filter":` + strings.Repeat(`{"must":`, 50) + `{"has_id":[1]}` + strings.Repeat("}", 51), 400, "levels"},
+		// These would take many times their size in memory.
+		{query, `{"with_payload":["a` + strings.Repeat(".a", 40) + `"]}`, 400, "at most 32 steps"},
+		{query, `{"with_payload":["a"` + strings.Repeat(`,"a"`, 1000) + `]}`, 400, "at most 1000 paths"},
+		{"PUT " + pointsPath, second + `{"id":6,"vector":[1,1],"payload":{` + strings.Repeat(" ", 1<<20) + `}}]}`, 400, "at most"},
 		// A wrong point keeps the others from being written.
 		{"PUT " + pointsPath, second + `{"id":"a","vector":[1,1]}]}`, 400, "point ID"},
 		{"PUT " + pointsPath, second + `{"id":"a#0","vector":[1,1]}]}`, 400, "points[1].id"},
@@ -416,4 +421,36 @@ func TestQdrantChangeOfAPointThatExpiresMeanwhile(t *testing.T) {
 	}
 	n.result(t, "PUT", pointsPath+"/payload", `{"filter":{},"payload":{"a":1}}`)
 	n.wantResult(t, pointsPath+"/scroll", `{}`, `{"points":[{"id":1,"payload":{"a":1}}],"next_page_offset":null}`)
+}
+
+// The filter reads each payload thousands of times: 18 GB for all hits.
+func TestQdrantSearchEndsAtItsDeadline(t *testing.T) {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	n.result(t, "PUT", pointsPath, manyPoints(100, 20_000))
+	const empty = `{"is_empty":{"key":"z"}}`
+	body := `{"query":[1,0],"limit":100,"filter":{"must":[` + strings.Repeat(empty+",", 9000) + empty + `]}}`
+	if a := n.do(t, "POST", pointsPath+"/query", body, wire.HeaderTimeout, "300ms"); a.status < 503 {
+		t.Errorf("%d %.200s", a.status, a.body)
+	}
+}
+
+// A filter that is pushed down must not lose points whose keys mean something else to snipdb's filters.
+func TestQdrantPathsThatAreAmbiguousToOurFilters(t *testing.T) {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	n.result(t, "PUT", pointsPath, `{"points":[{"id":1,"vector":[1,1],"payload":{
+		"segments":{"0":"v"},"list":[{"0":"v"}],"x":{"a.b":"other","a":{"b":"v"}}}}]}`)
+	for _, key := range []string{"segments.0", "list[].0", "list[0].0", "x.a.b"} {
+		n.wantResult(t, pointsPath+"/count", `{"filter":{"must":{"key":"`+key+`","match":{"value":"v"}}}}`, `{"count":1}`)
+	}
+	n.want(t, 201, nil, "PUT", "/v1/collections/d/docs/a", `{"content":"a","metadata":{"a.b":"other","a":{"b":"v"}}}`)
+	n.wantResult(t, "/collections/d/points/count", `{"filter":{"must":{"key":"metadata.a.b","match":{"value":"v"}}}}`,
+		`{"count":1}`)
+}
+
+func TestQdrantVersionHasAHead(t *testing.T) {
+	if a := startNode(t, nil).do(t, "HEAD", "/", ""); a.status != 200 {
+		t.Errorf("status %d", a.status)
+	}
 }

@@ -86,7 +86,7 @@ func (s *Server) newRouter() *gin.Engine {
 		return func(g *gin.Context) {
 			switch r := g.Request; {
 			case console.Serve(g.Writer, r):
-			case r.URL.Path == "/" && r.Method == http.MethodGet:
+			case r.URL.Path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead):
 				s.handler(&qdrantVersion)(g)
 			case isQdrantPath(r.URL.Path):
 				s.handler(&noQdrantRoute)(g)

@@ -77,12 +77,12 @@ const (
 	maxConditions  = snippet.MaxFilterConditions
 )
 
-// selection compiles the filter, which may be nil, for a collection.
-func (f *filter) selection(coll *snippet.Collection) (selection, error) {
+// selection compiles the filter, which may be nil, for a collection of points or another one.
+func (f *filter) selection(points bool) (selection, error) {
 	if f == nil {
 		return selection{holds: func(*point) bool { return true }}, nil
 	}
-	c, err := (&compiler{coll: coll}).compile("filter", f, 0)
+	c, err := (&compiler{points: points}).compile("filter", f, 0)
 	if err != nil {
 		return selection{}, err
 	}
@@ -95,7 +95,7 @@ func (f *filter) selection(coll *snippet.Collection) (selection, error) {
 }
 
 type compiler struct {
-	coll       *snippet.Collection
+	points     bool
 	conditions int
 }
 
@@ -174,8 +174,9 @@ func (c *compiler) anyValue(key path, test valueTest) condition {
 // metadataField returns the field under which snipdb's filters find at least the values at a path of the payload, or ""
 // if there is none. same is true if they find no others; they enter arrays even where the path doesn't.
 func (c *compiler) metadataField(key path) (field string, same bool) {
-	if !c.coll.Points {
-		if len(key) < 2 || key[0].name != "metadata" || key[1].array {
+	if !c.points {
+		// Nested paths are left out, because the metadata may also have the key "a.b", which hides the b in a.
+		if len(key) != 2 || key[0].name != "metadata" || key[1].array {
 			return "", false
 		}
 		key = key[1:]

@@ -93,9 +93,9 @@ func wordTest(query string, all bool) valueTest {
 	want := words(query)
 	test := valueTest{passes: func(v jsontext.Value) bool {
 		text, _ := textOf(v)
-		have, found := words(text), 0
-		for _, word := range want {
-			if slices.Contains(have, word) {
+		found := 0
+		for _, word := range words(text) {
+			if _, ok := slices.BinarySearch(want, word); ok {
 				found++
 			}
 		}
@@ -109,6 +109,7 @@ func wordTest(query string, all bool) valueTest {
 }
 
 // words is Qdrant's default tokenizer: runs of letters and digits, whatever their case. It folds the case as $ilike does.
+// The result is sorted, and has each word once.
 func words(text string) []string {
 	all := strings.FieldsFunc(text, func(r rune) bool {
 		return !unicode.In(r, unicode.Letter, unicode.Number, unicode.Other_Alphabetic)
@@ -116,7 +117,8 @@ func words(text string) []string {
 	for i, word := range all {
 		all[i] = strings.ToLower(strings.ToUpper(word))
 	}
-	return all
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // bounds is a range of numbers or of times.

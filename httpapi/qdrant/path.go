@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // path leads to values in a payload: a.b, a[].b, a[0].b or a."b.c". Unlike a path of snipdb's filters, it enters an
@@ -23,8 +24,8 @@ type step struct {
 	index int // -1: each element
 }
 
-// maxPathBytes bounds a path, and so the recursion over its steps.
-const maxPathBytes = 1 << 10
+// These bound the steps of a path and the paths of a projection, which take far more memory than their text.
+const maxSteps, maxPaths = 2 * snippet.MaxMetadataDepth, 1_000
 
 var (
 	nameSyntax  = regexp.MustCompile(`^(?:"[^"]*"|[^."\[\]]+)`)
@@ -32,13 +33,17 @@ var (
 )
 
 func parsePath(field, text string) (p path, err error) {
-	for rest, ok := text, len(text) <= maxPathBytes; ok; rest, ok = strings.CutPrefix(rest, ".") {
+	for rest, ok := text, true; ok && len(p) < maxSteps; rest, ok = strings.CutPrefix(rest, ".") {
 		name := nameSyntax.FindString(rest)
 		if name == "" {
 			break
 		}
 		p, rest = append(p, step{name: strings.Trim(name, `"`)}), rest[len(name):]
-		for brackets := indexSyntax.FindString(rest); brackets != ""; brackets = indexSyntax.FindString(rest) {
+		for len(p) < maxSteps {
+			brackets := indexSyntax.FindString(rest)
+			if brackets == "" {
+				break
+			}
 			index, err := strconv.Atoi(strings.Trim(brackets, "[]"))
 			if err != nil {
 				index = -1
@@ -49,7 +54,8 @@ func parsePath(field, text string) (p path, err error) {
 			return p, nil
 		}
 	}
-	return nil, apierr.Field(field, `is %.100q, which is no path such as a.b, a[].b or a."b.c"`, text)
+	return nil, apierr.Field(field,
+		`is %.100q, which is no path of at most %d steps, such as a.b, a[].b or a."b.c"`, text, maxSteps)
 }
 
 // any reports whether test is true for a value at the path.
@@ -87,6 +93,9 @@ type projection struct {
 }
 
 func newProjection(field string, paths []string) (*projection, error) {
+	if len(paths) > maxPaths {
+		return nil, apierr.Field(field, "may have at most %d paths, it has %d", maxPaths, len(paths))
+	}
 	root := &projection{}
 	for _, text := range paths {
 		p, err := parsePath(field, text)

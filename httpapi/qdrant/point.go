@@ -100,6 +100,10 @@ func (r *reader) selected(ctx context.Context, s selection, from pointID, expect
 					return
 				}
 				for _, p := range piece {
+					if err := ctx.Err(); err != nil { // a long filter is slow
+						yield(nil, err)
+						return
+					}
 					if s.holds(p) && !yield(p, nil) {
 						return
 					}
@@ -120,7 +124,7 @@ func (r *reader) pointsIn(d *snippet.Document) int {
 // points returns n points of a document, without their vectors.
 func (r *reader) points(ctx context.Context, d *snippet.Document, from, n int) (all []*point, err error) {
 	if r.coll.Points && d.SnippetCount <= 1 { // the document says all that is needed
-		return []*point{r.newPoint(d, &snippet.Snippet{Embedded: d.EmbeddedCount > 0})}, ctx.Err()
+		return []*point{r.newPoint(d, &snippet.Snippet{Embedded: d.EmbeddedCount > 0})}, nil
 	}
 	snippets, err := r.view.Snippets(ctx, r.coll.ID, d, from, n, false)
 	for i := range snippets {

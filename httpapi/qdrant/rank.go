@@ -83,9 +83,9 @@ func (r *Request) nearest(ctx context.Context, rd *reader, s *search, n int) ([]
 		if err != nil || result.Found == nil {
 			return nil, cmp.Or(err, r.noCollection())
 		}
-		hits, complete := rd.keep(s, result.Found.Hits, n)
-		if complete || len(result.Found.Hits) < limit {
-			return hits, nil
+		hits, complete := rd.keep(ctx, s, result.Found.Hits, n)
+		if err := ctx.Err(); err != nil || complete || len(result.Found.Hits) < limit {
+			return hits, err
 		}
 		if limit == snippet.MaxHits {
 			return rd.scan(ctx, s, n)
@@ -93,10 +93,11 @@ func (r *Request) nearest(ctx context.Context, rd *reader, s *search, n int) ([]
 	}
 }
 
-// keep returns up to n of snipdb's hits that the search selects. complete is true if later ones can add nothing.
-func (r *reader) keep(s *search, found []snippet.Hit, n int) (hits []hit, complete bool) {
+// keep returns up to n of snipdb's hits that the search selects. complete is true if later ones can add nothing. It
+// stops when ctx ends, because a long filter is slow.
+func (r *reader) keep(ctx context.Context, s *search, found []snippet.Hit, n int) (hits []hit, complete bool) {
 	hits = make([]hit, 0, min(n, len(found)))
-	for i := range found {
+	for i := 0; i < len(found) && ctx.Err() == nil; i++ {
 		h := &found[i]
 		if h.Similarity == nil || h.Index >= r.pointsIn(&h.Document) {
 			continue

@@ -78,7 +78,7 @@ func (r *Request) Scroll(ctx context.Context) error {
 	}
 	return r.read(ctx, func(rd *reader) error {
 		with, err := in.parse(rd.coll, true)
-		s, wrong := in.Filter.selection(rd.coll)
+		s, wrong := in.Filter.selection(rd.coll.Points)
 		if err := cmp.Or(err, wrong); err != nil {
 			return err
 		}
@@ -122,7 +122,7 @@ func (r *Request) Count(ctx context.Context) error {
 
 // count counts the points that match a filter, which may be nil.
 func (r *Request) count(ctx context.Context, rd *reader, f *filter) (n int, err error) {
-	s, err := f.selection(rd.coll)
+	s, err := f.selection(rd.coll.Points)
 	if err != nil {
 		return 0, err
 	}
@@ -172,7 +172,7 @@ func (r *Request) Facet(ctx context.Context) error {
 		return err
 	}
 	return r.read(ctx, func(rd *reader) error {
-		s, err := in.Filter.selection(rd.coll)
+		s, err := in.Filter.selection(rd.coll.Points)
 		if err != nil {
 			return err
 		}

@@ -86,13 +86,7 @@ func (r *Request) searchOne(ctx context.Context, isQuery bool) error {
 	if err := r.decode(&in, &in.Rest); err != nil {
 		return err
 	}
-	return r.read(ctx, func(rd *reader) error {
-		s, err := in.parse(rd.coll, isQuery)
-		if err != nil {
-			return err
-		}
-		return r.writeSearch(ctx, rd, s, isQuery)
-	})
+	return r.read(ctx, func(rd *reader) error { return r.writeSearch(ctx, rd, &in, isQuery) })
 }
 
 // QueryBatch is Query for several vectors.
@@ -107,19 +101,19 @@ func (r *Request) QueryBatch(ctx context.Context) error {
 	if len(in.Searches) > maxSearches {
 		return apierr.Field("searches", "may have at most %d entries, it has %d", maxSearches, len(in.Searches))
 	}
-	return r.read(ctx, func(rd *reader) (err error) {
-		searches := make([]*search, len(in.Searches))
-		for i := range searches { // all are checked before the response begins
-			if searches[i], err = in.Searches[i].parse(rd.coll, true); err != nil {
+	return r.read(ctx, func(rd *reader) error {
+		// All are checked before the response begins. They are parsed twice, so that only one is in memory.
+		for i := range in.Searches {
+			if _, err := in.Searches[i].parse(rd.coll, true); err != nil {
 				return err
 			}
 		}
 		r.text("[")
-		for i, s := range searches {
+		for i := range in.Searches {
 			if i > 0 {
 				r.text(",")
 			}
-			if err := r.writeSearch(ctx, rd, s, true); err != nil {
+			if err := r.writeSearch(ctx, rd, &in.Searches[i], true); err != nil {
 				return err
 			}
 		}
@@ -172,7 +166,7 @@ func (in *searchInput) parse(coll *snippet.Collection, isQuery bool) (*search, e
 	if s.with, err = in.withParts.parse(coll, false); err != nil {
 		return nil, err
 	}
-	s.selection, err = in.Filter.selection(coll)
+	s.selection, err = in.Filter.selection(coll.Points)
 	return s, err
 }
 
@@ -184,7 +178,11 @@ func scoreOf(metric snippet.Metric, x float32) float32 {
 	return x
 }
 
-func (r *Request) writeSearch(ctx context.Context, rd *reader, s *search, isQuery bool) error {
+func (r *Request) writeSearch(ctx context.Context, rd *reader, in *searchInput, isQuery bool) error {
+	s, err := in.parse(rd.coll, isQuery)
+	if err != nil {
+		return err
+	}
 	hits, err := r.rank(ctx, rd, s)
 	if err != nil {
 		return err

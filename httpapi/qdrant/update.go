@@ -37,12 +37,15 @@ func (s *selector) asFilter() (*filter, error) {
 // sweep changes all points that match a filter, a page at a time. A page whose points have changed meanwhile is read
 // again. Each page has its own view, so none is held while a write waits.
 func (r *Request) sweep(ctx context.Context, f *filter, page pageChange) error {
+	s, err := f.selection(true) // once, because it may have a long list of ids
+	if err != nil {
+		return err
+	}
 	for from, size := (pointID{}), batchPoints; ; {
 		var next *pointID
 		n := 0
 		err := r.read(ctx, func(rd *reader) error {
-			s, err := f.selection(rd.coll)
-			if err := cmp.Or(checkWritable(rd.coll), err); err != nil {
+			if err := checkWritable(rd.coll); err != nil {
 				return err
 			}
 			page.reset()

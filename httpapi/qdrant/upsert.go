@@ -11,6 +11,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -190,6 +191,9 @@ func (p *pointInput) put(at string, coll *snippet.Collection) (op wire.Operation
 
 // checkPayload returns a payload as metadata.
 func checkPayload(field string, payload []byte) ([]byte, error) {
+	if len(payload) > write.MaxRawMetadata { // parsing takes many times as much memory
+		return nil, apierr.Field(field, "may have at most %d bytes, it has %d", snippet.MaxMetadataBytes, len(payload))
+	}
 	metadata, err := snippet.CanonicalMetadata(field, payload)
 	// To snipdb's filters the key "a.b" hides the b in a, so a pushed-down filter would lose the point.
 	members(metadata, func(name string, _ jsontext.Value) bool {

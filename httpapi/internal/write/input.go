@@ -98,14 +98,14 @@ func (b *Builder) PutDocument(id string, in *wire.DocumentInput) (*command.Mutat
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PutDocument{PutDocument: doc}}, nil
 }
 
-// maxRawMetadata bounds metadata as it is sent. It leaves room for escapes and indentation, which the limit on stored
+// MaxRawMetadata bounds metadata as it is sent. It leaves room for escapes and indentation, which the limit on stored
 // metadata doesn't count.
-const maxRawMetadata = 16 * snippet.MaxMetadataBytes
+const MaxRawMetadata = 16 * snippet.MaxMetadataBytes
 
 // Metadata returns metadata in its canonical form. It checks the size first, because parsing takes many times as much
 // memory.
 func (b *Builder) Metadata(raw []byte) ([]byte, error) {
-	if len(raw) > maxRawMetadata {
+	if len(raw) > MaxRawMetadata {
 		return nil, b.wrong("metadata", "may have at most %d bytes, it has %d", snippet.MaxMetadataBytes, len(raw))
 	}
 	return snippet.CanonicalMetadata(b.field("metadata"), raw)

@@ -60,7 +60,7 @@ func repositoryURL(t *testing.T) string {
 
 // killLeaderOfWriters runs a program whose writers put notes until its input ends, and kills the leader meanwhile. The
 // program prints a line for every hundred notes. At the end it fails unless each note is there once.
-func killLeaderOfWriters(t *testing.T, c *proctest.Cluster, writers *exec.Cmd) {
+func killLeaderOfWriters(t *testing.T, leader *proctest.Node, writers *exec.Cmd) {
 	t.Helper()
 	writers.Stderr = os.Stderr
 	stdin, err := writers.StdinPipe()
@@ -75,7 +75,6 @@ func killLeaderOfWriters(t *testing.T, c *proctest.Cluster, writers *exec.Cmd) {
 		t.Fatal(err)
 	}
 	lines := bufio.NewScanner(stdout)
-	leader := c.Leader()
 	hundreds := 0
 	for ; lines.Scan(); hundreds++ {
 		switch hundreds {

@@ -87,7 +87,11 @@ func TestPythonQdrantAcrossGroups(t *testing.T) {
 func TestPythonQdrantSurvivesTheLeader(t *testing.T) {
 	python := apitest.Python(t, filepath.Join(qdrantTests, "requirements-dev.txt"), "Qdrant's API while a leader fails")
 	c := proctest.Start(t, proctest.Options{})
-	killLeaderOfWriters(t, c, pythonCommand(t, nil, qdrantTests, python, "writers.py", c.Followers()[0].URL))
+	leader, other := c.Leader(), c.Nodes[0]
+	if other == leader { // even after another election, the client's node is not the one that is killed
+		other = c.Nodes[1]
+	}
+	killLeaderOfWriters(t, leader, pythonCommand(t, nil, qdrantTests, python, "writers.py", other.URL))
 }
 
 // testPython runs the tests of a package against real nodes with these flags.
@@ -208,5 +212,5 @@ func TestPythonWritersSurviveTheLeader(t *testing.T) {
 	c := proctest.Start(t, proctest.Options{})
 	cmd := pythonCommand(t, c, pythonClient, python, "tests/writers.py")
 	cmd.Env = append(cmd.Env, "PYTHONPATH=src")
-	killLeaderOfWriters(t, c, cmd)
+	killLeaderOfWriters(t, c.Leader(), cmd)
 }

@@ -40,7 +40,7 @@ func TestTypeScriptClient(t *testing.T) {
 		writers := exec.CommandContext(ctx, "node", "test/writers.js")
 		writers.Dir = client.Dir
 		writers.Env = append(os.Environ(), "SNIPDB_ENDPOINTS="+endpoints)
-		killLeaderOfWriters(t, c, writers)
+		killLeaderOfWriters(t, c.Leader(), writers)
 	})
 }
 
