@@ -191,12 +191,12 @@ func TestQdrantRefusesWhatItDoesNotServe(t *testing.T) {
 		status        int
 		words         string
 	}{
-		{"POST /collections/aliases", `{}`, 501, "aliases"},
-		{"GET /collections/c/docs", "", 501, "/v1"},
-		{"GET /aliases", "", 501, "aliases"},
-		{"POST /collections/c/snapshots", "", 501, "snapshots"},
-		{"POST " + pointsPath + "/recommend", `{}`, 501, "recommend"},
-		{"POST /qdrant.Points/Upsert", `{}`, 501, "gRPC"},
+		{"POST /collections/aliases", `{}`, 400, "aliases"},
+		{"GET /collections/c/docs", "", 400, "/v1"},
+		{"GET /aliases", "", 400, "aliases"},
+		{"POST /collections/c/snapshots", "", 400, "snapshots"},
+		{"POST " + pointsPath + "/recommend", `{}`, 400, "recommend"},
+		{"POST /qdrant.Points/Upsert", `{}`, 400, "gRPC"},
 		{"POST /collections/none/points/delete", `{"points":[1]}`, 404, "doesn't exist"},
 		{"PUT /collections/none/points", manyPoints(1, 1), 404, "doesn't exist"},
 		{"PUT /collections/d", `{"vectors":{"size":2,"distance":"Manhattan"}}`, 400, "Manhattan"},
@@ -369,7 +369,7 @@ func TestQdrantUpsertOfSeveralCommands(t *testing.T) {
 			return nil
 		}
 	}
-	failSecond(contract.ErrToken)
+	failSecond(contract.ErrExpired)
 	n.wantRefusal(t, 504, "only a part of the points is written", "PUT", pointsPath, manyPoints(600, 1))
 	limited := &contract.OverloadError{Reason: contract.RateLimited, Detail: "slow down"}
 	failSecond(limited)
@@ -377,6 +377,16 @@ func TestQdrantUpsertOfSeveralCommands(t *testing.T) {
 	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":600}`)
 	n.onPropose = func(context.Context, *command.Command) error { return limited }
 	n.wantRefusal(t, 429, "slow down", "PUT", pointsPath, manyPoints(1, 1))
+}
+
+// Repeating wouldn't help, so the status must not be one that clients retry.
+func TestQdrantUpsertThatReachesAQuotaHalfway(t *testing.T) {
+	n := startSecured(t)
+	ana := n.as(n.token(t, `{"role":"write","owner":{"type":"user","id":"ana"}}`))
+	n.want(t, 201, nil, "PUT", "/v1/collections/c",
+		`{"point_vector":"","dimension":2,"quota":{"documents":550}}`, n.as(rootToken)...)
+	n.wantRefusal(t, 403, "only a part of the points is written", "PUT", pointsPath, manyPoints(600, 1), ana...)
+	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":500}`, ana...)
 }
 
 // No body makes a route fail with an internal error, or answer with anything but JSON.

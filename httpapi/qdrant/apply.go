@@ -64,22 +64,19 @@ func (r *Request) applyPuts(ctx context.Context, puts []wire.Operation) error {
 
 // withOutcome makes the error of a request say what it means for the data.
 func (r *Request) withOutcome(err error) error {
-	_, unknown := errors.AsType[*contract.OutcomeUnknownError](err)
-	switch {
-	case r.Write == nil || unknown || errors.As(err, new(missingPoint)):
+	if _, unknown := errors.AsType[*contract.OutcomeUnknownError](err); unknown || r.Write == nil {
 		return err
-	case r.changed:
-		return &contract.OutcomeUnknownError{Cause: err, Detail: fmt.Sprintf(
-			"only a part of the points is written, so repeat the request: %s", apierr.Translate(err).Detail)}
 	}
-	return &contract.NotAppliedError{Cause: err}
+	if !r.changed {
+		return &contract.NotAppliedError{Cause: err}
+	}
+	e := *apierr.Translate(err)
+	e.Detail += "; only a part of the points is written"
+	if e.Code.Info().Status < 500 { // such as a quota, where repeating doesn't help
+		return &e
+	}
+	return &contract.OutcomeUnknownError{Cause: err, Detail: e.Detail + ", so repeat the request"}
 }
-
-// missingPoint is the error of a change of several points of which one doesn't exist. As in Qdrant, the others have
-// been changed.
-type missingPoint struct{ error }
-
-func (e missingPoint) Unwrap() error { return e.error }
 
 // completed writes the result of a change of points, unless that has failed.
 func (r *Request) completed(err error) error {

@@ -79,9 +79,8 @@ func Failure(e *apierr.Error, status int) (int, any) {
 	switch {
 	case e.Code == wire.CodeAlreadyExists:
 		status = 409
-	case e.Code == wire.CodeRouteNotFound || e.Code == wire.CodeMethodNotAllowed:
-		status = 501 // clients take 404 for a missing collection, and go on
-	case status == 422:
+	case e.Code == wire.CodeRouteNotFound || status == 422:
+		// Clients take 404 for a missing collection and go on, and alerts and load balancers take 501 for a failing node.
 		status = 400
 	}
 	return status, map[string]any{"status": map[string]string{"error": e.Detail}, "time": 0}

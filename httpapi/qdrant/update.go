@@ -198,9 +198,10 @@ func (r *Request) rewrite(ctx context.Context, s selector, edit func(*point, *wi
 	if err := r.sweep(ctx, f, w); err != nil {
 		return err
 	}
+	// As in Qdrant, a missing point is an error after the others have been changed.
 	if i := slices.IndexFunc(s.Points, func(id pointID) bool { return w.missing[id] }); i >= 0 {
 		id := strings.Trim(string(s.Points[i].appendJSON(nil, true)), `"`)
-		return missingPoint{apierr.New(wire.CodeNotFound, "", "Not found: No point with id %s found", id)}
+		return apierr.New(wire.CodeNotFound, "", "Not found: No point with id %s found", id)
 	}
 	return r.completed(nil)
 }
