@@ -183,6 +183,10 @@ func (c *change) configure(op *command.PutCollection) error {
 		if err := snippet.ValidateVectorName("point_vector", op.GetPointVector()); err != nil {
 			return invalid(err)
 		}
+		if !c.coll.Points && c.coll.Documents > 0 { // they would lose their ids and texts in Qdrant's API, for good
+			return refuse(command.Outcome_COLLECTION_CONFLICT,
+				"the collection can't become one of points while %d documents are stored", c.coll.Documents)
+		}
 		c.coll.Points, c.coll.VectorName = true, op.GetPointVector()
 	}
 	if op.Quota != nil {

@@ -464,3 +464,36 @@ func TestQdrantVersionHasAHead(t *testing.T) {
 		t.Errorf("status %d", a.status)
 	}
 }
+
+func TestQdrantChangeOfAPayloadAndTheEmbeddersVector(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.Embedders = unlimitedModels{} })
+	const points = "/collections/notes/points"
+	n.want(t, 201, nil, "PUT", notes, `{"point_vector":"","embedder":"a"}`)
+	n.want(t, 201, nil, "PUT", notes+"/docs/d", `{"created_at":"2026-01-01T00:00:00Z","metadata":{"text":"milk"},
+		"snippets":[{"content":"milk","vector":[1,0,0],"model":"a","embedded_by":"embedder"}]}`)
+	for _, c := range [][2]string{{`{"a":1}`, "embedder"}, {`{"text":"zebra"}`, "none"}} {
+		n.result(t, "POST", points+"/payload", `{"points":["d#0"],"payload":`+c[0]+`}`)
+		if got := n.vectorOf(t); got != c[1] {
+			t.Errorf("after %s the vector is of %s, want %s", c[0], got, c[1])
+		}
+	}
+}
+
+// There is no way back, and an application could then delete the documents.
+func TestQdrantDocumentsDoNotBecomePoints(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", notes+"/docs/d", `{"content":"a"}`)
+	n.want(t, 409, nil, "PUT", notes, `{"point_vector":""}`)
+	n.result(t, "PUT", "/collections/c", plane)
+	n.result(t, "PUT", pointsPath, manyPoints(1, 1))
+	n.want(t, 200, nil, "PUT", "/v1/collections/c", `{"point_vector":""}`)
+}
+
+func TestQdrantNamesThePointWhosePayloadIsTooLarge(t *testing.T) {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	n.result(t, "PUT", pointsPath, manyPoints(1, 1))
+	large := `{"filter":{},"payload":{"%s":"` + strings.Repeat("x", 40_000) + `"}}`
+	n.result(t, "POST", pointsPath+"/payload", fmt.Sprintf(large, "a"))
+	n.wantRefusal(t, 400, "payload of point 0", "POST", pointsPath+"/payload", fmt.Sprintf(large, "b"))
+}

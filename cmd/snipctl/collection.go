@@ -109,6 +109,9 @@ func collectionFields(c *wire.Collection) *table {
 	if c.Quota != nil {
 		t.add("quota", display.Quota(c.Quota))
 	}
+	if c.PointVector != nil {
+		t.add("points", "yes, for Qdrant's API")
+	}
 	if c.Approximate {
 		t.add("searches", "may be approximate")
 	}

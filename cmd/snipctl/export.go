@@ -61,8 +61,8 @@ func (a *app) exportCommand() *cobra.Command {
 		Long: `Writes documents with their snippets and vectors, one JSON object per line, to FILE or
 standard output. "snipctl import" reads them back. The export is a consistent snapshot. It doesn't
 have the collection's settings, so the command prints how to create one with the same. If the
-collection has ids per owner or a quota, they go to FILE` + ingest.SettingsSuffix + ` instead, from which
-"snipctl import" creates the collection.
+collection has ids per owner, a quota or points, they go to FILE` + ingest.SettingsSuffix + ` instead,
+from which "snipctl import" creates the collection.
 
   snipctl export notes notes.ndjson
 

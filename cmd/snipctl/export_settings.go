@@ -28,6 +28,10 @@ func (a *app) exportSettings(c *wire.Collection, file string) error {
 	}
 	if c == nil {
 		fmt.Fprintln(a.stderr, noSettings)
+	} else if c.PointVector != nil { // "collection create" has no flag for it
+		body, _ := json.Marshal(settingsOf(c)) // can't fail for decoded JSON
+		fmt.Fprintf(a.stderr, "the collection's settings are not in the export; before you import it elsewhere, send\n"+
+			"  PUT /v1/collections/NAME %s\n", body)
 	} else if flags := settingsFlags(c); flags != "" {
 		fmt.Fprintf(a.stderr, "the collection's settings are not in the export; before you import it elsewhere, run\n"+
 			"  snipctl collection create NAME%s\n", flags)

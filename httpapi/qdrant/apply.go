@@ -46,11 +46,12 @@ func (r *Request) apply(ctx context.Context, propose func() (*command.Result, er
 	return err
 }
 
-// applyPuts applies puts of documents, all or none. They never create the collection.
-func (r *Request) applyPuts(ctx context.Context, puts []wire.Operation) error {
+// applyPuts applies puts of documents, all or none. They never create the collection. With removeVectors, a put
+// without a vector removes the stored one.
+func (r *Request) applyPuts(ctx context.Context, puts []wire.Operation, removeVectors bool) error {
 	var operations []write.OperationBody
 	for _, put := range puts {
-		if put.Doc.Snippets[0].Vector == nil {
+		if removeVectors && put.Doc.Snippets[0].Vector == nil {
 			// A put keeps the vector of a text that stays the same, so an earlier one removes the text.
 			empty := put
 			empty.Doc, put.IfRevision = &wire.DocumentInput{Owner: put.Doc.Owner}, 0

@@ -45,7 +45,7 @@ func (o others) refuse(at string, tuning ...string) error {
 	for _, name := range slices.Sorted(maps.Keys(o)) {
 		feature, known := features[name]
 		if !absent(o[name]) && (!known || string(o[name]) != "[]") && !slices.Contains(tuning, name) {
-			return unserved(at+name, cmp.Or(feature, "this field"))
+			return unserved(at+name, cmp.Or(feature, "a field of this name"))
 		}
 	}
 	return nil
@@ -53,7 +53,7 @@ func (o others) refuse(at string, tuning ...string) error {
 
 // unserved is the error for a feature of Qdrant that snipdb lacks.
 func unserved(field, feature string) error {
-	return apierr.New(wire.CodeInvalidField, field, "%.200s: snipdb doesn't serve %s of Qdrant's API", field, feature)
+	return apierr.New(wire.CodeInvalidField, field, "%.200s: snipdb doesn't serve %s", field, feature)
 }
 
 func absent(v jsontext.Value) bool { return len(v) == 0 || v.Kind() == 'n' }

@@ -162,7 +162,7 @@ func parseVectors(vectors jsontext.Value) (*wire.CollectionInput, error) {
 		})
 	}
 	if count != 1 {
-		return nil, unserved("vectors", "collections with several dense vectors, or with none,")
+		return nil, unserved("vectors", "collections with several dense vectors, or with none")
 	}
 	size, _ := keyword(member(vectors, "size")).(int64)
 	distance, _ := textOf(member(vectors, "distance"))

@@ -56,6 +56,9 @@ func (id pointID) isUUID() bool {
 		id.document == strings.ToLower(id.document)
 }
 
+// String returns the id for an error about a collection of points.
+func (id pointID) String() string { return strings.Trim(string(id.appendJSON(nil, true)), `"`) }
+
 // appendJSON appends the id as clients know it. points says whether it is from a collection of points.
 func (id pointID) appendJSON(b []byte, points bool) []byte {
 	if n, ok := id.number(); ok && points {

@@ -3,7 +3,7 @@ package qdrant
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"math"
 	"slices"
 	"strconv"
@@ -215,7 +215,7 @@ func (r *Request) writeSearch(ctx context.Context, rd *reader, in *searchInput, 
 // parseDense parses a dense vector. It is nil for null.
 func parseDense(raw jsontext.Value, into *wire.Floats) error {
 	if raw.Kind() == '[' && raw[1:].Kind() == '[' {
-		return fmt.Errorf("snipdb doesn't serve %s of Qdrant's API", features["multivector_config"])
+		return errors.New("snipdb doesn't serve multivectors")
 	}
 	return into.UnmarshalJSON(raw)
 }

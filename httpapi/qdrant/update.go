@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -136,6 +135,8 @@ func (r *Request) Delete(ctx context.Context) error {
 type rewrite struct {
 	// edit changes a point's document, which has at least one snippet.
 	edit func(p *point, d *wire.DocumentInput) error
+	// setsVectors says that edit changes vectors, and may remove them.
+	setsVectors bool
 	// missing are the points that the request names, and that have not been written yet.
 	missing map[pointID]bool
 	puts    []wire.Operation
@@ -158,7 +159,7 @@ func (w *rewrite) add(ctx context.Context, rd *reader, p *point) (int, error) {
 	}
 	for _, s := range snippets {
 		in := wire.SnippetInput{Content: s.Content}
-		if s.Embedded {
+		if s.Embedded && !s.ByEmbedder { // an embedder's vector stays while its text does
 			in.Vector, in.Model = s.Vector.Floats(), s.Model
 		}
 		d.Snippets = append(d.Snippets, in)
@@ -175,7 +176,7 @@ func (w *rewrite) add(ctx context.Context, rd *reader, p *point) (int, error) {
 }
 
 func (w *rewrite) commit(ctx context.Context, r *Request) (done bool, err error) {
-	err = r.applyPuts(ctx, w.puts)
+	err = r.applyPuts(ctx, w.puts, w.setsVectors)
 	if hasCode(err, wire.CodeRevisionMismatch) || hasCode(err, wire.CodeNotFound) {
 		return false, nil
 	}
@@ -186,12 +187,12 @@ func (w *rewrite) commit(ctx context.Context, r *Request) (done bool, err error)
 }
 
 // rewrite edits the selected points.
-func (r *Request) rewrite(ctx context.Context, s selector, edit func(*point, *wire.DocumentInput) error) error {
+func (r *Request) rewrite(ctx context.Context, s selector, w *rewrite) error {
 	f, err := s.asFilter()
 	if err != nil {
 		return err
 	}
-	w := &rewrite{edit: edit, missing: map[pointID]bool{}}
+	w.missing = map[pointID]bool{}
 	for _, id := range s.Points {
 		w.missing[id] = true
 	}
@@ -200,22 +201,21 @@ func (r *Request) rewrite(ctx context.Context, s selector, edit func(*point, *wi
 	}
 	// As in Qdrant, a missing point is an error after the others have been changed.
 	if i := slices.IndexFunc(s.Points, func(id pointID) bool { return w.missing[id] }); i >= 0 {
-		id := strings.Trim(string(s.Points[i].appendJSON(nil, true)), `"`)
-		return apierr.New(wire.CodeNotFound, "", "Not found: No point with id %s found", id)
+		return apierr.New(wire.CodeNotFound, "", "Not found: No point with id %s found", s.Points[i])
 	}
 	return r.completed(nil)
 }
 
 // changePayloads gives each selected point the payload that change makes of its old one.
 func (r *Request) changePayloads(ctx context.Context, s selector, change func(old jsontext.Value) []byte) error {
-	return r.rewrite(ctx, s, func(p *point, d *wire.DocumentInput) (err error) {
-		d.Metadata, err = checkPayload("payload", change(p.payload))
+	return r.rewrite(ctx, s, &rewrite{edit: func(p *point, d *wire.DocumentInput) (err error) {
+		d.Metadata, err = checkPayload("payload of point "+p.id.String(), change(p.payload))
 		// A text that didn't come from the payload was written through snipdb's own routes, and stays.
 		if first := &d.Snippets[0]; first.Content == textIn(p.payload) {
 			first.Content = textIn(jsontext.Value(d.Metadata))
 		}
 		return err
-	})
+	}})
 }
 
 // decodePayload decodes a request that has a payload for some points.
@@ -324,10 +324,11 @@ func (r *Request) UpdateVectors(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.rewrite(ctx, selector{Points: ids}, func(p *point, d *wire.DocumentInput) error {
+	edit := func(p *point, d *wire.DocumentInput) error {
 		if vector, given := vectors[p.id]; given {
 			d.Snippets[0].Vector, d.Snippets[0].Model = vector, ""
 		}
 		return nil
-	})
+	}
+	return r.rewrite(ctx, selector{Points: ids}, &rewrite{setsVectors: true, edit: edit})
 }

@@ -167,7 +167,7 @@ func (r *Request) Upsert(ctx context.Context) error {
 		for bytes := 0; n < min(len(puts), batchPoints) && bytes < batchBytes; n++ {
 			bytes += sizeOf(puts[n].Doc)
 		}
-		if err := r.applyPuts(ctx, puts[:n]); err != nil {
+		if err := r.applyPuts(ctx, puts[:n], true); err != nil {
 			return err
 		}
 		puts = puts[n:]
