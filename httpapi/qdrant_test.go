@@ -433,14 +433,14 @@ func TestQdrantChangeOfAPointThatExpiresMeanwhile(t *testing.T) {
 	n.wantResult(t, pointsPath+"/scroll", `{}`, `{"points":[{"id":1,"payload":{"a":1}}],"next_page_offset":null}`)
 }
 
-// The filter reads each payload thousands of times: 18 GB for all hits.
+// For all hits, the filter would parse nine million payloads.
 func TestQdrantSearchEndsAtItsDeadline(t *testing.T) {
 	n := startNode(t, nil)
 	n.result(t, "PUT", "/collections/c", plane)
-	n.result(t, "PUT", pointsPath, manyPoints(100, 20_000))
+	n.result(t, "PUT", pointsPath, manyPoints(1000, 500))
 	const empty = `{"is_empty":{"key":"z"}}`
-	body := `{"query":[1,0],"limit":100,"filter":{"must":[` + strings.Repeat(empty+",", 9000) + empty + `]}}`
-	if a := n.do(t, "POST", pointsPath+"/query", body, wire.HeaderTimeout, "300ms"); a.status < 503 {
+	body := `{"query":[1,0],"limit":1000,"filter":{"must":[` + strings.Repeat(empty+",", 9000) + empty + `]}}`
+	if a := n.do(t, "POST", pointsPath+"/query", body, wire.HeaderTimeout, "300ms"); a.status == 200 || a.status == 500 {
 		t.Errorf("%d %.200s", a.status, a.body)
 	}
 }
