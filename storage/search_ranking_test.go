@@ -149,7 +149,15 @@ func TestACorrectionOrAnotherFormIsLessRelevant(t *testing.T) {
 	}
 }
 
-func TestAHitAboutASimilarNameIsNoGoodMatchAndHidesNoOther(t *testing.T) {
+func TestAHitAboutACorrectedNameMayBeRelated(t *testing.T) {
+	db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(3), fact("a", 0, "Kristen is allergic", 0.9))...)
+	hits, _ := recall(t, db, snippet.Search{Text: "Is Krsiten allergic?", Typos: true})
+	if got := *hits[0].Relevance; got < 0.5 || got >= 0.7 {
+		t.Errorf("the relevance is %v", got)
+	}
+}
+
+func TestAHitAboutASimilarNameIsWeakAndHidesNoOther(t *testing.T) {
 	memories := append(unrelatedFacts(600), fact("mario", 0, "Mario, they say, is allergic to many a thing", 0.7))
 	for i := range 150 {
 		memories = append(memories, fact(fmt.Sprint("maria", i), 0, "Maria is allergic", 0.8+float64(i)/1000))
@@ -157,10 +165,10 @@ func TestAHitAboutASimilarNameIsNoGoodMatchAndHidesNoOther(t *testing.T) {
 	db := storeMemories(t, snippet.Cosine, 1, memories...)
 	for _, mode := range []snippet.Mode{snippet.ByVector, snippet.Hybrid} {
 		q := snippet.Search{Mode: mode, Text: "Is Mario allergic?", Typos: true}
-		if hits, names := recall(t, db, q); *hits[1].Relevance != 0.6 {
+		if hits, names := recall(t, db, q); *hits[1].Relevance >= 0.5 {
 			t.Errorf("%s: %s has the relevance %v", mode, names[1], *hits[1].Relevance)
 		}
-		q.MinRelevance = 0.7
+		q.MinRelevance = 0.5
 		if _, names := recall(t, db, q); !slices.Equal(names, []string{"mario"}) {
 			t.Errorf("%s: the good matches are %v", mode, names)
 		}

@@ -40,9 +40,9 @@ func sCurve(cosine, baseline, half float64) float64 {
 	return near * near / (float64(near*near) + float64(far*far))
 }
 
-// MixUpRelevance is the highest relevance of a hit that has a similar name in place of one of the query's. It may be
-// related, because one of the two may be misspelled, but it is no good match.
-const MixUpRelevance = 0.6
+// MixUpRelevance is the highest relevance of a hit that has a similar name in place of one of the query's: it is weak.
+// CorrectedNameRelevance applies if the query's name was corrected to the hit's. That hit may be related.
+const MixUpRelevance, CorrectedNameRelevance = 0.45, 0.6
 
 // shortQueryWords is the length of a query, in rare words, that a good hit is expected to contain in full.
 const shortQueryWords = 3
@@ -106,11 +106,11 @@ func (r *Ranking) relevant(hits []Scored, want int) (kept []Scored, all bool, er
 }
 
 // exhausted reports whether a longer list of one side would add no hit that reaches MinRelevance: the list has all
-// hits, or its last hit is below that limit. A hit that is capped at MixUpRelevance says nothing about those after it.
+// hits, or its last hit is below that limit. A hit that is capped for its name says nothing about those after it.
 func (r *Ranking) exhausted(list []Scored, all bool) (bool, error) {
 	if all || r.Search.MinRelevance == 0 || len(list) == 0 {
 		return all, nil
 	}
 	relevance, err := r.Relevance(list[len(list)-1])
-	return relevance < r.Search.MinRelevance && relevance != MixUpRelevance, err
+	return relevance < r.Search.MinRelevance && relevance != MixUpRelevance && relevance != CorrectedNameRelevance, err
 }

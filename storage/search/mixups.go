@@ -6,7 +6,7 @@ import (
 )
 
 // relevance returns the relevance of a hit: how well it matches, but no more than rank.MixUpRelevance if it has a
-// similar name in place of one of the query's.
+// similar name in place of one of the query's that wasn't corrected to it.
 func (x *searcher) relevance(number uint64) (float64, error) {
 	relevance, err := x.matchRelevance(number)
 	if err != nil || relevance <= rank.MixUpRelevance {
@@ -23,8 +23,11 @@ func (x *searcher) relevance(number uint64) (float64, error) {
 		return relevance, err
 	}
 	title, err := x.title(number) // which may have the query's name
-	if err != nil || !x.queryNames.MixedUpIn(title+"\n"+content) {
+	if content = title + "\n" + content; err != nil || !x.queryNames.MixedUpIn(content) {
 		return relevance, err
+	}
+	if x.parsed != "" && !text.NamesIn(string(x.coll.Analyzer), x.parsed).MixedUpIn(content) {
+		return min(relevance, rank.CorrectedNameRelevance), nil
 	}
 	return rank.MixUpRelevance, nil
 }

@@ -93,6 +93,8 @@ type searcher struct {
 	index      *text.Index
 	textQuery  *text.Query
 	textScores textScores
+	// parsed is the text of textQuery, with typos corrected.
+	parsed string
 	// outdated means that the text is searched in an index that may lack some of its terms.
 	outdated bool
 

@@ -36,6 +36,7 @@ func (x *searcher) parse(query string) error {
 	} else {
 		x.textQuery = text.Parse(x.index.Analyzer, query)
 	}
+	x.parsed = query
 	x.textQuery.MarkCorrections(x.index.Analyzer, x.q.Text, query)
 	return x.index.AddForms(x.textQuery)
 }
