@@ -196,18 +196,19 @@ func (s *searchView) NewestAt(
 
 // Created implements search.CreatedView.
 func (s *searchView) Created(
-	ctx context.Context, coll uint32, owner snippet.Owner,
+	ctx context.Context, coll uint32, owner snippet.Owner, p snippet.Period,
 ) (firstMs, lastMs int64, ok bool, err error) {
 	prefix := appendListingPrefix(nil, coll, listCreated)
 	if !owner.IsZero() {
 		prefix = snippet.AppendOwner(appendListingPrefix(nil, coll, listOwnerCreated), owner)
 	}
-	for key := range s.rows(ctx, cfListing, prefix, prefixEnd(prefix), scanKeysOnly, &err) {
+	lo, hi := periodKeys(prefix, p)
+	for key := range s.rows(ctx, cfListing, lo, hi, scanKeysOnly, &err) {
 		firstMs, ok = parseTime(key[len(prefix):]), true
 		break
 	}
 	if ok {
-		for key := range s.rows(ctx, cfListing, prefix, prefixEnd(prefix), scanReverse, &err) {
+		for key := range s.rows(ctx, cfListing, lo, hi, scanReverse, &err) {
 			return firstMs, parseTime(key[len(prefix):]), true, nil
 		}
 	}

@@ -4,14 +4,24 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// storeTalks gives a store those of 150 documents that it keeps: conversations and facts, one for each day of 1970.
+// createdDay returns the day of a document of storeTalks: one for each day from 1970 on, but the last is years later.
+func createdDay(doc int) int64 {
+	if doc == 149 {
+		return 1000
+	}
+	return int64(doc)
+}
+
+// storeTalks gives a store those of 150 documents that it keeps: conversations and facts.
 func storeTalks(t *testing.T, keeps func(doc int) bool) *Store {
 	t.Helper()
 	o := small()
@@ -28,8 +38,8 @@ func storeTalks(t *testing.T, keeps func(doc int) bool) *Store {
 			}
 			r := rand.New(rand.NewPCG(uint64(doc), 2))
 			c.LastOrdinal++
-			d := &snippet.Document{ID: fmt.Sprintf("n%03d", doc), Ordinal: c.LastOrdinal, CreatedMs: int64(doc) * dayMs,
-				SnippetCount: 1, Metadata: json.RawMessage(`{"kind":"fact"}`)}
+			d := &snippet.Document{ID: fmt.Sprintf("n%03d", doc), Ordinal: c.LastOrdinal,
+				CreatedMs: createdDay(doc) * dayMs, SnippetCount: 1, Metadata: json.RawMessage(`{"kind":"fact"}`)}
 			beginnings := []string{"Ana has", "Bo has", "Note: on 3 March", "Hobby: Ana likes"}
 			if doc%4 > 0 {
 				d.SnippetCount, d.Metadata = 6, json.RawMessage(`{"kind":"chat"}`)
@@ -116,5 +126,106 @@ func TestAFilterAmongTurnsNeedsNoSecondVector(t *testing.T) {
 	must(t, err)
 	if !got.Understood.OnlyTurns {
 		t.Errorf("understood %+v", got.Understood)
+	}
+}
+
+func chat(id string, day int64, cosines []float64, turns ...string) memory {
+	return memory{id: id, day: day, texts: turns, cosines: cosines}
+}
+
+func TestWhatIsSaidToTheSpeakerIsNotBuried(t *testing.T) {
+	for _, test := range []struct {
+		before, said string
+		cosine       float64 // of before
+		first        []string
+	}{
+		{"Ana: Fine, I went shopping.", "Ben: The lab called, your blood type is O negative.", 0.1, []string{"chat#2"}},
+		{"Ana: Fine.", "Ben: I called the lab. Your blood type is O. How are you?", 0.1, []string{"chat#2"}},
+		{"Ana: Fine.", "Ben: The blood type is O.", 0.1, []string{"chat#2"}},
+		{"Ana: Fine.", "Agent: I called the lab. The blood type is O.", 0.1, []string{"chat#2"}},
+		{"Ana: What is my blood type?", "Ben: Ana, your blood type is O.", 0.75, []string{"chat#1", "chat#2"}},
+		// These aren't about Ana, so her reply is more likely the answer.
+		{"Ana: Fine.", "Ben: Good for you! What is your blood type?", 0.1, []string{"chat#3"}},
+		{"Ana: Fine.", "Ben: Good for you! My blood type is O.", 0.1, []string{"chat#3"}},
+	} {
+		db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(5), chat("chat", 0,
+			[]float64{0.1, test.cosine, 0.7, 0.1}, "Ben: How was your day?", test.before, test.said, "Ana: Thanks!"),
+			chat("other", 0, make([]float64, 5), slices.Repeat([]string{"Ana: I went for a walk."}, 5)...))...)
+		for _, q := range []snippet.Search{{}, {OneADocument: true}, {Fusion: snippet.RRF}, {Mode: snippet.ByText}} {
+			q.Text, q.Understand, q.Limit = "What is Ana's blood type?", true, len(test.first)
+			want := test.first
+			if q.OneADocument {
+				q.Limit, want = 1, want[:1]
+			} else if want[0] == "chat#3" && (q.Mode != "" || q.Fusion != "") {
+				continue // only the default search ranks by context
+			}
+			if _, got := recall(t, db, q); !slices.Equal(got, want) {
+				t.Errorf("%q (%s %s %v): got %v, want %v", test.said, q.Mode, q.Fusion, q.OneADocument, got, want)
+			}
+		}
+	}
+}
+
+func TestAStatementThatIsFarAheadComesBeforeTheSpeakersGoodMatch(t *testing.T) {
+	db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(5), chat("chat", 0, []float64{0.55, 0.75, 0.1},
+		"Ana: I also need a taxi.", "Agent: Your taxi comes at 6 am.", "Ana: I'll be ready."))...)
+	q := snippet.Search{Text: "When does Ana's taxi come?", Understand: true}
+	if _, got := recall(t, db, q); got[0] != "chat#1" {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestADateLiftsNoOtherSubjectAboveAGoodMatch(t *testing.T) {
+	facts := append(unrelatedFacts(20), fact("ramen", 0, "Her favourite food is ramen.", 0.7),
+		fact("flight", 0, "Flight to Oslo on 25 August 1970.", 0.3), fact("late", 300, "It snows.", 0))
+	q := snippet.Search{Text: "What is her favourite food in August 1970?", Understand: true}
+	if _, got := recall(t, storeMemories(t, snippet.Cosine, 1, facts...), q); got[0] != "ramen" {
+		t.Errorf("got %v", got)
+	}
+	facts = append(facts, fact("soup", 0, "Her food in August was soup.", 0.6))
+	if _, got := recall(t, storeMemories(t, snippet.Cosine, 1, facts...), q); got[0] != "soup" {
+		t.Errorf("with a hit that has the date and the subject: got %v", got)
+	}
+}
+
+func TestADateWithoutAYearIsTheLatestThatHasDocuments(t *testing.T) {
+	const july1970, july1971, may1973 = 190, 555, 1220
+	db := storeMemories(t, snippet.Cosine, 1, fact("a", 0, "camping", 0.5), fact("b", july1970, "camping", 0.5),
+		fact("c", july1971, "camping", 0.5), fact("d", may1973, "camping", 0.5))
+	for when, want := range map[string]string{
+		"in July": "1971-07-01", "in May": "1973-05-01", "in July 1972": "1972-07-01", "on 1 January": "1970-01-01",
+		"on 9 July": "1971-07-09", // which is the day before
+		"in March":  "1973-03-01", // no March has documents
+	} {
+		q := snippet.Search{Text: "camping " + when, Understand: true}
+		must(t, q.Normalize())
+		r, _, err := db.search(t.Context(), "c", &q)
+		must(t, err)
+		if since := r.Understood.Around.Since; since == nil {
+			t.Errorf("%q is not understood", when)
+		} else if got := time.UnixMilli(*since).UTC().Format(time.DateOnly); got != want {
+			t.Errorf("%q begins on %s, want %s", when, got, want)
+		}
+	}
+}
+
+func TestAHitFromTheTimeOfTheQueryMatchesItsDate(t *testing.T) {
+	const may8 = 127
+	db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(20),
+		chat("then", may8, []float64{0.1}, "Ana: What I did was go to a support group."),
+		chat("later", 300, []float64{0.1, 0.1}, "Ana: What I did was go to a pottery class.", "Ana: Do go on!"))...)
+	for _, test := range []struct {
+		text, hit string
+		weak      bool
+	}{
+		{"What did Ana do on 8 May 1970?", "then", false},
+		{"What did Ana do on 1970-05-08?", "then", false},
+		{"What did Ana do on 8 May 1970?", "later", true},
+		{"What did Ana say about the submarine on 8 May 1970?", "then", true},
+	} {
+		hits, names := recall(t, db, snippet.Search{Text: test.text, Understand: true})
+		if got := *hits[slices.Index(names, test.hit)].Relevance; got < 0.5 != test.weak {
+			t.Errorf("%q: %s has the relevance %.2f", test.text, test.hit, got)
+		}
 	}
 }

@@ -20,14 +20,14 @@ func withoutUnderstanding(q *snippet.Search) *snippet.Search {
 }
 
 func addClues(m *searchpb.Counts, c rank.Clues) {
-	m.FirstCreatedMs, m.LastCreatedMs = c.FirstMs, c.LastMs
+	m.FirstCreatedMs, m.LastCreatedMs, m.YearMs = c.FirstMs, c.LastMs, c.YearMs
 	for term, snippets := range c.Turns {
 		m.Turns = append(m.Turns, &searchpb.Term{Term: []byte(term), Snippets: int64(snippets)})
 	}
 }
 
 func cluesFromProto(m *searchpb.Counts) rank.Clues {
-	c := rank.Clues{FirstMs: m.FirstCreatedMs, LastMs: m.LastCreatedMs}
+	c := rank.Clues{FirstMs: m.FirstCreatedMs, LastMs: m.LastCreatedMs, YearMs: m.YearMs}
 	if len(m.Turns) > 0 {
 		c.Turns = make(map[string]int, len(m.Turns))
 	}

@@ -107,8 +107,8 @@ type SearchResult struct {
 
 // Understood is what a search has found in its text.
 type Understood struct {
-	// Speakers are those that the text names, as it writes them, and "I" if it is in the first person too. If there is
-	// exactly one, that speaker's turns were preferred.
+	// Speakers are those that the text names, as it writes them. If there is exactly one, and the text has no "I" or
+	// "my", that speaker's turns were preferred.
 	Speakers []string `json:"speakers,omitempty"`
 	// Around is the period of the text's dates, which was preferred.
 	Around *Period `json:"around,omitempty"`

@@ -80,7 +80,7 @@ type Candidate struct {
 	Text, Similarity *float64
 	// Vector is set only for a search with diversity.
 	Vector snippet.Vector
-	// Relevance is set only for a search with MinRelevance, and CreatedMs only for one that prefers a time.
+	// Relevance is set only if Source.Relevance may be called, and CreatedMs only for a search that prefers a time.
 	Relevance float64
 	CreatedMs int64
 	// WrittenMs is set only for a search with RecencyMs (writtenSource). The last release doesn't send it.

@@ -26,7 +26,8 @@
 //	score += 0.2 · score of each such neighbour; 0.4 for the one just before a turn of the named speaker
 //
 // Time (time.go), with recency, around, or a date in the query (understand.go). A snippet that names that date counts as
-// created then. closeness is how near a hit comes to the best by text and by vector, from 0 to 1:
+// created then, unless that is all it shares with the query and the best hit is a good match. closeness is how near a
+// hit comes to the best by text and by vector, from 0 to 1:
 //
 //	boost  = (1 + 2·decay(age)) · (1 + 9·decay(time outside the period)), where decay halves with each half-life
 //	score += (boost / lowest boost − 1) · (max(score, closeness) + 0.02 for a date in the query)
@@ -35,6 +36,10 @@
 //
 //	score ·= 1/8 for the turns of others
 //
+// The exception is a statement among the two turns that match best, not counting the speaker's weak ones
+// (statements.go). It stays ahead of the weak hits that are less relevant. It keeps its score if it addresses or names
+// the speaker, and had twice the score of any turn of theirs before context and time.
+//
 // The last two steps also apply to a search by text, and time to one by vector. The fusions rrf and dbsf keep their
 // published formulas and have no context. Before these two steps, scores other than those of the fusion above are
 // squared, so that they fall about as steeply.
@@ -42,5 +47,5 @@
 // Then come the limit on relevance, one hit for each document, and maximal marginal relevance, as far as the search asks
 // for them. If more hits are wanted than these lists have, another round with ten times as many follows (ranking.go).
 //
-// A hit's relevance is no part of its score. It depends only on the query and that snippet (relevance.go).
+// A hit's relevance is no term of its score. It depends only on the query, that snippet and its time (relevance.go).
 package rank

@@ -27,7 +27,8 @@ type Source interface {
 	// first few hits, or that is the only hit in its document. It may return nil if that leaves none.
 	Places(hits []Scored, few int) ([]Place, error)
 
-	// Relevance returns the relevance of a hit. It is only called for a search with MinRelevance.
+	// Relevance returns the relevance of a hit. It is only called for a search with MinRelevance, and as far as
+	// Understanding.NeedsRelevance says.
 	Relevance(hit Scored) (float64, error)
 
 	// The methods below are only called for a search that prefers a time.
@@ -151,7 +152,7 @@ func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 			c.hits, err = r.preferTime(&c, depth)
 		}
 		if err == nil && r.Understanding.speaker != "" {
-			err = r.preferSpeaker(c.hits, want)
+			err = r.preferSpeaker(c.hits, c.statements, want)
 		}
 		if err != nil {
 			return nil, false, err
@@ -182,6 +183,8 @@ type round struct {
 	hits []Scored
 	// complete: these are all hits of the search. last: there are no other hits that reach MinRelevance.
 	complete, last bool
+	// statements are those of findStatements.
+	statements map[uint64]bool
 }
 
 // round returns the best depth hits of each side that the mode uses, fused.
@@ -189,6 +192,9 @@ func (r *Ranking) round(depth int) (c round, err error) {
 	if r.Search.Mode != snippet.Hybrid {
 		if c.hits, c.complete, err = r.oneSide(depth); err == nil {
 			c.last, err = r.exhausted(c.hits, c.complete)
+		}
+		if err == nil {
+			c.statements, err = r.findStatements(c.hits)
 		}
 		return c, err
 	}
@@ -229,10 +235,18 @@ func (r *Ranking) round(depth int) (c round, err error) {
 			return c, err
 		}
 	}
-	if r.Search.Fusion == snippet.Relative { // the others give every hit so high a score that context would dominate
+	if c.statements, err = r.findStatements(c.hits); err != nil {
+		return c, err
+	}
+	if r.fusesRelative() { // the others give every hit so high a score that context would dominate
 		err = r.addContext(c.hits)
 	}
 	return c, err
+}
+
+// fusesRelative reports whether the scores come from the relative fusion.
+func (r *Ranking) fusesRelative() bool {
+	return r.Search.Mode == snippet.Hybrid && r.Search.Fusion == snippet.Relative
 }
 
 // vectorSide returns the side of a fusion for the hits by vector.

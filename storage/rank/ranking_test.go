@@ -44,6 +44,7 @@ func TestTheNamedSpeakerComesFirst(t *testing.T) {
 	}
 	s.wantFirst(t, ask("Do Ana and Bo have dogs?"), bo, ana)
 	s.wantFirst(t, ask("What did I tell Ana about dogs?"), bo, ana)
+	s.wantFirst(t, ask("May I ask whether Ana has a dog?"), ana)
 	s.wantFirst(t, ask("Does Ana have a dog?"+strings.Repeat(" And so on.", 50)), bo, ana)
 }
 

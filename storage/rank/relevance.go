@@ -64,6 +64,14 @@ func TextRelevance(score, highest float64, snippets int64) float64 {
 	return odds / (1 + odds)
 }
 
+// DatedRelevance is TextRelevance for a query with a date, whose words are ofDate of highest. The date counts as one
+// rare word instead, which a hit has as far as it was created in that period.
+func DatedRelevance(score, highest, ofDate float64, snippets int64, period snippet.Period, createdMs int64) float64 {
+	word := highestIDF(snippets)
+	score += float64(word * nearness(period, createdMs))
+	return TextRelevance(score, highest-ofDate+float64(word*text.Saturation), snippets)
+}
+
 // highestIDF is about the IDF of a word that none of so many snippets has.
 func highestIDF(snippets int64) float64 { return portable.Log(1 + 2*float64(max(snippets, 1))) }
 

@@ -112,10 +112,15 @@ func (s fakeSource) docFreq(term string) (n int, err error) {
 	return n, nil
 }
 
-func (s fakeSource) created() (firstMs, lastMs *int64, err error) {
+func (s fakeSource) created(p snippet.Period) (firstMs, lastMs *int64, err error) {
 	first, last := int64(math.MaxInt64), int64(math.MinInt64)
 	for _, f := range s {
-		first, last = min(first, f.createdMs()), max(last, f.createdMs())
+		if p.Before == nil || f.createdMs() < *p.Before {
+			first, last = min(first, f.createdMs()), max(last, f.createdMs())
+		}
+	}
+	if first > last {
+		return nil, nil, nil
 	}
 	return &first, &last, nil
 }

@@ -15,14 +15,18 @@ const otherSpeakerWeight = 1.0 / 8
 // preferSpeaker weights the candidates of a round by who said them, scales the scores to 0 to 1, and sorts the hits.
 //
 // Each hit's traits cost a read. So it stops reading once want hits have kept their scores: no later hit can pass them.
-func (r *Ranking) preferSpeaker(hits []Scored, want int) error {
+func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want int) error {
 	if r.Search.MinRelevance > 0 { // any number of hits may still be dropped
 		want = len(hits)
 	}
-	if !r.Search.PrefersTime() && (r.Search.Mode != snippet.Hybrid || r.Search.Fusion != snippet.Relative) {
+	if !r.Search.PrefersTime() && !r.fusesRelative() {
 		for i := range hits { // as the relative fusion and preferTime do
 			hits[i].Score *= hits[i].Score
 		}
+	}
+	stated, err := r.statementScores(hits, statements)
+	if err != nil {
+		return err
 	}
 	var talks map[string]bool
 	kept, lowestKept := 0, 0.0
@@ -48,10 +52,13 @@ func (r *Ranking) preferSpeaker(hits []Scored, want int) error {
 			}
 			other = talks[id]
 		}
-		if other {
-			hits[i].Score *= otherSpeakerWeight
-		} else {
+		switch score, isStatement := stated[hit.Number]; {
+		case !other:
 			kept, lowestKept = kept+1, hit.Score
+		case isStatement:
+			hits[i].Score = score
+		default:
+			hits[i].Score *= otherSpeakerWeight
 		}
 	}
 	scaleToOne(hits)

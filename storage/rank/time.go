@@ -62,16 +62,21 @@ func boost(q *snippet.Search, createdMs, ageMs int64) float64 {
 		factor += float64((recencyBoost - 1) * decay(ageMs, q.RecencyMs))
 	}
 	if p := q.Around; p.Bounded() {
-		var outsideMs int64
-		if p.Since != nil {
-			outsideMs = max(outsideMs, *p.Since-createdMs)
-		}
-		if p.Before != nil {
-			outsideMs = max(outsideMs, createdMs-*p.Before)
-		}
-		factor *= 1 + float64((aroundBoost-1)*decay(outsideMs, aroundHalfLifeMs(p)))
+		factor *= 1 + float64((aroundBoost-1)*nearness(p, createdMs))
 	}
 	return factor
+}
+
+// nearness is 1 for a time within a period, and decays outside it.
+func nearness(p snippet.Period, ms int64) float64 {
+	var outsideMs int64
+	if p.Since != nil {
+		outsideMs = max(outsideMs, *p.Since-ms)
+	}
+	if p.Before != nil {
+		outsideMs = max(outsideMs, ms-*p.Before)
+	}
+	return decay(outsideMs, aroundHalfLifeMs(p))
 }
 
 // preferTime returns the candidates of a round with boosted scores from 0 to 1, sorted.
@@ -126,6 +131,10 @@ func (r *Ranking) boosts(hits []Scored) ([]float64, error) {
 			newest = max(newest, ms)
 		}
 	}
+	answered, err := r.isAnswered(hits)
+	if err != nil {
+		return nil, err
+	}
 	boosts := make([]float64, len(hits))
 	for i, hit := range hits {
 		createdMs, err := r.Created(hit)
@@ -137,13 +146,32 @@ func (r *Ranking) boosts(hits []Scored) ([]float64, error) {
 			if err != nil {
 				return nil, err
 			}
-			if traits&AboutDate != 0 { // the date may be the subject of the question, so the hit counts as written then
+			// The date may be the subject of the question, so the hit counts as written then.
+			if traits&AboutDate != 0 && (traits&OnlyDate == 0 || !answered) {
 				createdMs = *r.Search.Around.Since
 			}
 		}
 		boosts[i] = boost(r.Search, createdMs, newest-min(times[i], newest))
 	}
 	return boosts, nil
+}
+
+// isAnswered reports whether the best hit of a query with a date is a good match by more than that date. A hit that has
+// only the date in common with the query is then about something else. Otherwise it may be the answer in other words.
+func (r *Ranking) isAnswered(hits []Scored) (bool, error) {
+	if len(r.Understanding.dates) == 0 || len(hits) == 0 {
+		return false, nil
+	}
+	for _, hit := range hits[:Tied(hits)] {
+		traits, err := r.Traits(hit)
+		if err != nil {
+			return false, err
+		}
+		if relevance, err := r.Relevance(hit); err != nil || relevance >= goodRelevance && traits&OnlyDate == 0 {
+			return true, err
+		}
+	}
+	return false, nil
 }
 
 // addPreferred appends the best depth hits of the preferred times to a list. If thousands of snippets match about

@@ -24,13 +24,17 @@ type Clues struct {
 	// FirstMs and LastMs are when the oldest and the newest document of the searched owners were created. They are nil if
 	// the text has no date, or if there is no document.
 	FirstMs, LastMs *int64
+	// YearMs is the latest time for dates.Span that gives a date without a year a period with documents, or nil.
+	YearMs *int64
 }
 
-// FindClues returns the clues for a search. docFreq counts the searched snippets that have a term, and created returns
-// FirstMs and LastMs. They are called only if the text may need them.
-func FindClues(
-	q *snippet.Search, docFreq func(term string) (int, error), created func() (firstMs, lastMs *int64, err error),
-) (c Clues, err error) {
+// CreatedIn returns when the oldest and the newest document of the searched owners were created, among those of a
+// period. Both are nil if there is none.
+type CreatedIn func(snippet.Period) (firstMs, lastMs *int64, err error)
+
+// FindClues returns the clues for a search. docFreq counts the searched snippets that have a term. It and created are
+// called only if the text may need them.
+func FindClues(q *snippet.Search, docFreq func(term string) (int, error), created CreatedIn) (c Clues, err error) {
 	if !q.Understand || len(q.Text) > maxUnderstoodBytes {
 		return c, nil
 	}
@@ -38,10 +42,42 @@ func FindClues(
 		return c, err
 	}
 	hasOwnTime := q.Around.Bounded() || q.CreatedSince != nil || q.CreatedBefore != nil
-	if !hasOwnTime && !q.OnlyUnderstand && len(dates.When(q.Text)) > 0 {
-		c.FirstMs, c.LastMs, err = created()
+	if hasOwnTime || q.OnlyUnderstand {
+		return c, nil
+	}
+	list := dates.When(q.Text)
+	if len(list) > 0 {
+		c.FirstMs, c.LastMs, err = created(snippet.Period{})
+	}
+	if err == nil && c.LastMs != nil && list[len(list)-1].Year == 0 {
+		c.YearMs, err = findYear(list, notAfterNow(q, *c.LastMs), created)
 	}
 	return c, err
+}
+
+// notAfterNow limits a time to that of the search. A document from the future must not decide the year.
+func notAfterNow(q *snippet.Search, ms int64) int64 {
+	if q.NowMs > 0 {
+		return min(ms, q.NowMs)
+	}
+	return ms
+}
+
+// findYear returns Clues.YearMs, going back from latestMs. It skips the years without documents. The day after a period
+// counts too, because people tell of yesterday.
+func findYear(list []dates.Date, latestMs int64, created CreatedIn) (*int64, error) {
+	for latestMs >= 0 { // this bounds the number of lookups
+		from, to := dates.Span(list, time.UnixMilli(latestMs))
+		_, lastMs, err := created(snippet.Period{Before: new(to.AddDate(0, 0, 1).UnixMilli())})
+		if err != nil || lastMs == nil {
+			return nil, err
+		}
+		if *lastMs >= from.UnixMilli() {
+			return &latestMs, nil
+		}
+		latestMs = *lastMs
+	}
+	return nil, nil
 }
 
 // add adds the clues of another shard.
@@ -58,6 +94,9 @@ func (c *Clues) add(other Clues) {
 	if other.LastMs != nil && (c.LastMs == nil || *other.LastMs > *c.LastMs) {
 		c.LastMs = other.LastMs
 	}
+	if other.YearMs != nil && (c.YearMs == nil || *other.YearMs > *c.YearMs) {
+		c.YearMs = other.YearMs
+	}
 }
 
 // Understanding is what the text of a search says besides its words.
@@ -66,6 +105,9 @@ type Understanding struct {
 	// speaker is the one whose turns are preferred, or "". dates are those that Around spans.
 	speaker string
 	dates   []dates.Date
+	// DateWords are the words of these dates in the text.
+	DateWords string
+	subject   subject
 	// twoVectors is snippet.Search.HasTwoVectors.
 	twoVectors bool
 }
@@ -74,9 +116,10 @@ type Understanding struct {
 // has the period as Around.
 func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *snippet.Search) {
 	u := Understanding{twoVectors: q.HasTwoVectors()}
-	if speakers, rest := speaker.Named(q.Text, c.Turns, snippets); len(speakers) > 0 {
-		if u.Speakers = speakers; len(speakers) == 1 {
-			u.speaker = speakers[0]
+	speakers, rest := speaker.Named(q.Text, c.Turns, snippets)
+	if len(speakers) > 0 {
+		if u.Speakers = speakers; len(speakers) == 1 && !speaker.IsAboutAsker(q.Text) {
+			u.speaker, u.subject = speakers[0], subjectOf(rest, "")
 		}
 		if text.HasContentWord(rest) { // otherwise the question is about the speaker: "Who is Ana?"
 			u.WithoutNames, u.OnlyTurns = rest, int64(c.Turns[speaker.AnyTurn]) == snippets
@@ -85,9 +128,9 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	if c.FirstMs == nil || c.LastMs == nil {
 		return u, q
 	}
-	latest := *c.LastMs
-	if q.NowMs > 0 { // a document from the future must not decide the year
-		latest = min(latest, q.NowMs)
+	latest := notAfterNow(q, *c.LastMs)
+	if c.YearMs != nil {
+		latest = *c.YearMs
 	}
 	list := dates.When(q.Text)
 	from, to := dates.Span(list, time.UnixMilli(latest))
@@ -100,6 +143,8 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	}
 	around := *q
 	u.dates, u.Around, around.Around = list, period, period
+	u.DateWords = dates.Words(q.Text)
+	u.subject = subjectOf(rest, u.DateWords)
 	return u, &around
 }
 
@@ -116,6 +161,12 @@ const (
 	Labelled
 	// AboutDate names a date of the query.
 	AboutDate
+	// OnlyDate is AboutDate, and has no word of what the query asks about that time.
+	OnlyDate
+	// Statement is ByOther or Labelled, and tells something that may be about the preferred speaker.
+	Statement
+	// ToSpeaker is a Statement that addresses or names that speaker.
+	ToSpeaker
 )
 
 // IsTurn reports whether the snippet is compared with the vector for turns.
@@ -124,10 +175,17 @@ func (t Traits) IsTurn() bool { return t&(BySpeaker|ByOther|Labelled) != 0 }
 // Ranks reports whether the ranking depends on the traits of hits.
 func (u *Understanding) Ranks() bool { return u.speaker != "" || len(u.dates) > 0 || u.twoVectors }
 
+// NeedsRelevance reports whether the ranking may ask for the relevance of a hit with some traits.
+func (u *Understanding) NeedsRelevance(t Traits) bool {
+	return len(u.dates) > 0 || u.speaker != "" && (t&ByOther == 0 || t&Statement != 0)
+}
+
 // TraitsOf returns the traits of a snippet.
 func (u *Understanding) TraitsOf(title, content string) (traits Traits) {
 	if dates.AnyIn(content, u.dates) || dates.AnyIn(title, u.dates) {
-		traits = AboutDate
+		if traits = AboutDate; len(u.subject) > 0 && u.subject.wordsIn(content)+u.subject.wordsIn(title) == 0 {
+			traits |= OnlyDate
+		}
 	}
 	turn, isTurn := speaker.Cut(content)
 	switch {
@@ -141,6 +199,9 @@ func (u *Understanding) TraitsOf(title, content string) (traits Traits) {
 		traits |= ByOther
 	default:
 		traits |= Labelled
+	}
+	if u.speaker != "" && traits&(ByOther|Labelled) != 0 {
+		traits |= u.subject.statementIn(turn, u.speaker)
 	}
 	return traits
 }

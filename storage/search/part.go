@@ -192,7 +192,12 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
 		} else if ok {
 			l.Similarity = &score
 		}
-		if x.q.MinRelevance > 0 {
+		if x.understanding.Ranks() {
+			if l.Traits, err = x.traitsOf(hit); err != nil {
+				return nil, err
+			}
+		}
+		if x.q.MinRelevance > 0 || x.understanding.NeedsRelevance(l.Traits) {
 			if l.Relevance, err = x.relevance(hit.Number); err != nil {
 				return nil, err
 			}
@@ -204,11 +209,6 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
 		}
 		if x.q.RecencyMs > 0 {
 			if l.WrittenMs, err = (ranked{x}).Written(hit); err != nil {
-				return nil, err
-			}
-		}
-		if x.understanding.Ranks() {
-			if l.Traits, err = x.traitsOf(hit); err != nil {
 				return nil, err
 			}
 		}

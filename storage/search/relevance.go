@@ -15,21 +15,8 @@ const inexactNameDiscount = 0.7
 
 // matchRelevance returns the higher of a hit's relevances by text and by vector, as far as the mode uses them.
 func (x *searcher) matchRelevance(number uint64) (relevance float64, err error) {
-	if score, ok := x.textScores.of(number); ok {
-		snippets := x.index.Snippets
-		if x.index.Global != nil {
-			snippets = x.index.Global.Snippets
-		}
-		relevance = rank.TextRelevance(score, x.index.Expected, int64(snippets))
-		if x.textQuery.OnlyStopWords() {
-			relevance *= stopWordsDiscount
-		}
-		if x.index.InexactName {
-			relevance *= inexactNameDiscount
-		}
-	}
-	if x.q.Mode == snippet.ByText {
-		return relevance, nil
+	if relevance, err = x.textRelevance(number); err != nil || x.q.Mode == snippet.ByText {
+		return relevance, err
 	}
 	cosine, ok, err := x.cosine(number)
 	if err != nil || !ok {
@@ -40,6 +27,36 @@ func (x *searcher) matchRelevance(number uint64) (relevance float64, err error) 
 		byVector, err = x.factRelevance(number, byVector)
 	}
 	return max(relevance, byVector), err
+}
+
+// textRelevance returns the relevance of a hit by text, or 0 if it has none of the words.
+func (x *searcher) textRelevance(number uint64) (float64, error) {
+	score, ok := x.textScores.of(number)
+	if !ok {
+		return 0, nil
+	}
+	snippets := int64(x.index.Snippets)
+	if x.index.Global != nil {
+		snippets = int64(x.index.Global.Snippets)
+	}
+	relevance := rank.TextRelevance(score, x.index.Expected, snippets)
+	if x.understanding.DateWords != "" {
+		traits, err := x.traitsOf(rank.Scored{Number: number})
+		if err != nil {
+			return 0, err
+		}
+		if traits&rank.AboutDate == 0 { // otherwise its score counts the date already
+			relevance = rank.DatedRelevance(score, x.index.Expected, x.index.ExpectedOfDate, snippets,
+				x.understanding.Around, x.docsByNumber[number].CreatedMs)
+		}
+	}
+	if x.textQuery.OnlyStopWords() {
+		relevance *= stopWordsDiscount
+	}
+	if x.index.InexactName {
+		relevance *= inexactNameDiscount
+	}
+	return relevance, nil
 }
 
 // cosine returns the cosine of a snippet's vector and the query's, whatever the collection's metric; ok is false if the

@@ -173,6 +173,7 @@ func (x *searcher) topTexts(want int) (hits []rank.Scored, cut bool, err error) 
 		}
 		x.index.Only, x.index.Filter = x.selected.Sorted, x.selected.Set
 	}
+	x.textQuery.MarkDate(x.index.Analyzer, x.understanding.DateWords)
 	top := rank.NewTop(want)
 	x.index.AlwaysScored = slices.Sorted(maps.Keys(x.textScores))
 	err = x.index.Search(x.ctx, x.textQuery, want, func(hits []text.Hit) {

@@ -41,13 +41,15 @@ func (x *searcher) keptWith(term string) (int, error) {
 
 // CreatedView is a View that knows over which time documents were created. Without that, no dates are understood.
 type CreatedView interface {
-	// Created returns when the oldest and the newest document of an owner were created, or those of the whole
-	// collection for the zero owner. ok is false if there is no document.
-	Created(ctx context.Context, coll uint32, owner snippet.Owner) (firstMs, lastMs int64, ok bool, err error)
+	// Created returns when the oldest and the newest document of an owner were created in a period, or those of the
+	// whole collection for the zero owner. ok is false if there is no document.
+	Created(
+		ctx context.Context, coll uint32, owner snippet.Owner, p snippet.Period,
+	) (firstMs, lastMs int64, ok bool, err error)
 }
 
-// created returns when the oldest and the newest document of the searched owners were created, or nil.
-func (x *searcher) created() (firstMs, lastMs *int64, err error) {
+// created implements rank.CreatedIn.
+func (x *searcher) created(p snippet.Period) (firstMs, lastMs *int64, err error) {
 	view, ok := x.view.(CreatedView)
 	if !ok {
 		return nil, nil, nil
@@ -57,7 +59,7 @@ func (x *searcher) created() (firstMs, lastMs *int64, err error) {
 		owners = []snippet.Owner{{}}
 	}
 	for _, owner := range owners {
-		first, last, ok, err := view.Created(x.ctx, x.coll.ID, owner)
+		first, last, ok, err := view.Created(x.ctx, x.coll.ID, owner, p)
 		if err != nil {
 			return nil, nil, err
 		}

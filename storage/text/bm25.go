@@ -85,6 +85,8 @@ type Index struct {
 	Expected float64
 	// InexactName is set by Search if that holds for a name.
 	InexactName bool
+	// ExpectedOfDate is set by Search. It is the part of Expected that the words of a date have (Query.MarkDate).
+	ExpectedOfDate float64
 
 	// emptyParts says for some terms how many of the first parts lack them. UnknownWords has found that out, and Search
 	// needn't look again.
@@ -115,7 +117,7 @@ func (ix *Index) Search(ctx context.Context, q *Query, k int, fn func([]Hit)) er
 }
 
 func (s *search) run(q *Query, k int, fn func([]Hit)) error {
-	s.Highest, s.Expected, s.InexactName = 0, 0, false
+	s.Highest, s.Expected, s.ExpectedOfDate, s.InexactName = 0, 0, 0, false
 	for i := range q.Clauses {
 		first := len(s.terms)
 		highest, onlyForms, err := s.addForms(&q.Clauses[i])
@@ -128,6 +130,9 @@ func (s *search) run(q *Query, k int, fn func([]Hit)) error {
 			s.InexactName = s.InexactName || q.Clauses[i].Name
 		}
 		s.Expected += highest
+		if q.Clauses[i].InDate {
+			s.ExpectedOfDate += highest
+		}
 		kept := slices.DeleteFunc(s.terms[first:], func(t term) bool { return t.docFreq == 0 && !t.Must })
 		s.terms = s.terms[:first+len(kept)]
 	}

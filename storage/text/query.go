@@ -42,6 +42,8 @@ type Clause struct {
 	Corrected bool
 	// Name means that the term is probably a name (lookalikes.go).
 	Name bool
+	// InDate means that the term is a word of a date (Query.MarkDate).
+	InDate bool
 	// Times is how often the clause occurs in the query. Its score is multiplied by that.
 	Times int
 }
@@ -97,6 +99,20 @@ func ParsePlain(a *Analyzer, s string) *Query {
 	p.words(s)
 	p.markNames(s)
 	return p.done()
+}
+
+// MarkDate marks the clauses that are among the words of a date.
+func (q *Query) MarkDate(a *Analyzer, words string) {
+	if words == "" {
+		return
+	}
+	for _, word := range ParsePlain(a, words).Clauses {
+		for i := range q.Clauses {
+			if c := &q.Clauses[i]; !c.operator() && c.Terms[0] == word.Terms[0] {
+				c.InDate = true
+			}
+		}
+	}
 }
 
 // operand reports whether a + or - before s is an operator. If s begins with a number, the result is numbers.

@@ -654,6 +654,7 @@ type Counts struct {
 	Turns          []*Term `protobuf:"bytes,10,rep,name=turns,proto3" json:"turns,omitempty"`
 	FirstCreatedMs *int64  `protobuf:"varint,11,opt,name=first_created_ms,json=firstCreatedMs,proto3,oneof" json:"first_created_ms,omitempty"`
 	LastCreatedMs  *int64  `protobuf:"varint,12,opt,name=last_created_ms,json=lastCreatedMs,proto3,oneof" json:"last_created_ms,omitempty"`
+	YearMs         *int64  `protobuf:"varint,13,opt,name=year_ms,json=yearMs,proto3,oneof" json:"year_ms,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -740,6 +741,13 @@ func (x *Counts) GetFirstCreatedMs() int64 {
 func (x *Counts) GetLastCreatedMs() int64 {
 	if x != nil && x.LastCreatedMs != nil {
 		return *x.LastCreatedMs
+	}
+	return 0
+}
+
+func (x *Counts) GetYearMs() int64 {
+	if x != nil && x.YearMs != nil {
+		return *x.YearMs
 	}
 	return 0
 }
@@ -2073,7 +2081,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\x11_around_before_ms\"+\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\fR\x04type\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\fR\x02id\"\x8e\x03\n" +
+	"\x02id\x18\x02 \x01(\fR\x02id\"\xb8\x03\n" +
 	"\x06Counts\x12\x1a\n" +
 	"\bsnippets\x18\x01 \x01(\x03R\bsnippets\x12\x1a\n" +
 	"\bembedded\x18\x02 \x01(\x03R\bembedded\x120\n" +
@@ -2083,11 +2091,14 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\x05turns\x18\n" +
 	" \x03(\v2\x16.snipdb.search.v1.TermR\x05turns\x12-\n" +
 	"\x10first_created_ms\x18\v \x01(\x03H\x01R\x0efirstCreatedMs\x88\x01\x01\x12+\n" +
-	"\x0flast_created_ms\x18\f \x01(\x03H\x02R\rlastCreatedMs\x88\x01\x01B\f\n" +
+	"\x0flast_created_ms\x18\f \x01(\x03H\x02R\rlastCreatedMs\x88\x01\x01\x12\x1c\n" +
+	"\ayear_ms\x18\r \x01(\x03H\x03R\x06yearMs\x88\x01\x01B\f\n" +
 	"\n" +
 	"_newest_msB\x13\n" +
 	"\x11_first_created_msB\x12\n" +
-	"\x10_last_created_ms\"o\n" +
+	"\x10_last_created_msB\n" +
+	"\n" +
+	"\b_year_ms\"o\n" +
 	"\vUnknownWord\x12\x12\n" +
 	"\x04word\x18\x01 \x01(\fR\x04word\x126\n" +
 	"\n" +

@@ -23,8 +23,8 @@ const firstYear, lastYear = 1900, 2199
 // found is a date in a list of words.
 type found struct {
 	Date
-	// before are the words before it, in lower case.
-	before []string
+	// before are the words before it, in lower case, and written are its own.
+	before, written []string
 }
 
 // parse returns all that may be dates in a text.
@@ -40,7 +40,7 @@ func parse(text string) (list []found) {
 		d, n := parseAt(words[i:])
 		isVerb := n == 1 && written[i] == "may" && i > 0 && words[i-1] == "this" // "this may help"
 		if n > 0 && d.exists() && !isVerb {
-			list = append(list, found{d, words[:i]})
+			list = append(list, found{d, words[:i], written[i : i+n]})
 		}
 		i += max(n, 1)
 	}
@@ -156,12 +156,28 @@ func (f found) saysWhen() bool {
 
 // When returns the dates that a query gives as the time of what it asks for.
 func When(query string) (list []Date) {
+	for _, f := range when(query) {
+		list = append(list, f.Date)
+	}
+	return list
+}
+
+// Words returns the words of the dates that When returns, as the query writes them, with spaces between them.
+func Words(query string) string {
+	var words []string
+	for _, f := range when(query) {
+		words = append(words, f.written...)
+	}
+	return strings.Join(words, " ")
+}
+
+func when(query string) (list []found) {
 	all := parse(query)
 	for i, f := range all {
 		opens := i+1 < len(all) && f.after("between", "from") && all[i+1].after("and", "to")
 		continues := len(list) > 0 && f.after("and", "to", "or")
 		if opens || continues || f.saysWhen() {
-			list = append(list, f.Date)
+			list = append(list, f)
 		}
 	}
 	return list

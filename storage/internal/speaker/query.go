@@ -5,10 +5,9 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-)
 
-// Self is the speaker of a query in the first person.
-const Self = "I"
+	"github.com/snipdb/snipdb/storage/internal/dates"
+)
 
 // candidate is a word of a query that may be a speaker's name.
 type candidate struct {
@@ -22,13 +21,13 @@ type candidate struct {
 // word may be one.
 func candidates(query string) (list []candidate) {
 	anyCase := !strings.ContainsFunc(query, unicode.IsUpper)
-	for at, word := range words(query) {
+	for at, word := range Words(query) {
 		first, size := utf8.DecodeRuneInString(word)
 		switch {
 		case size == len(word), !unicode.IsLetter(first), !anyCase && unicode.IsLower(first), kindOf(word) != name:
 		case strings.HasSuffix(" "+query[:at], " -"): // an excluded word
 		case (at == 0 || anyCase) && isAuxiliary(word) && possessive(query[at+len(word):]) == 0:
-		case anyCase && marksOrdinaryWord(query[:at]):
+		case marksOrdinaryWord(query[:at]):
 		default:
 			list = append(list, candidate{word, at, at > 0 && unicode.IsUpper(first)})
 		}
@@ -41,10 +40,12 @@ func isAuxiliary(word string) bool {
 	return strings.EqualFold(word, "will") || strings.EqualFold(word, "may")
 }
 
-// marksOrdinaryWord reports whether a text ends in words that no name follows: "the bill", "how to mark".
+// marksOrdinaryWord reports whether a text ends in words that no person's name follows: "the bill", "how to mark",
+// "Which Python version".
 func marksOrdinaryWord(before string) bool {
-	return slices.ContainsFunc([]string{"the", "a", "an", "my", "our", "your", "his", "their", "how to"},
-		func(words string) bool { return strings.HasSuffix(" "+before, " "+words+" ") })
+	return strings.EqualFold(before, "which ") ||
+		slices.ContainsFunc([]string{"the", "a", "an", "my", "our", "your", "his", "their", "how to"},
+			func(words string) bool { return strings.HasSuffix(" "+before, " "+words+" ") })
 }
 
 // possessive returns the length of the 's with which a text begins, or 0.
@@ -95,8 +96,7 @@ func (c candidate) speaks(counts map[string]int, snippets int64) bool {
 }
 
 // Named returns the speakers that a query names, as it writes them, and the query without their names. counts are those
-// of Count, among so many snippets. A query that names somebody and is in the first person also has the speaker Self:
-// what answers "What did I tell Ana?" was not said by Ana.
+// of Count, among so many snippets.
 func Named(query string, counts map[string]int, snippets int64) (speakers []string, rest string) {
 	if len(counts) == 0 {
 		return nil, query
@@ -104,7 +104,7 @@ func Named(query string, counts map[string]int, snippets int64) (speakers []stri
 	var kept strings.Builder
 	copied, nameEnd := 0, 0
 	for _, c := range candidates(query) {
-		if !c.speaks(counts, snippets) {
+		if !c.speaks(counts, snippets) || slices.Contains(strings.Fields(dates.Words(query)), c.word) { // "in May"
 			continue
 		}
 		if between := query[nameEnd:c.at]; nameEnd > 0 && (between == " " || between == "-") {
@@ -119,11 +119,6 @@ func Named(query string, counts map[string]int, snippets int64) (speakers []stri
 	if len(speakers) == 0 {
 		return nil, query
 	}
-	for _, word := range words(query) {
-		if word == "I" || word == "i" || strings.EqualFold(word, "my") {
-			speakers = append(speakers, Self)
-		}
-	}
 	var distinct []string
 	for _, s := range speakers {
 		if !slices.ContainsFunc(distinct, func(other string) bool { return strings.EqualFold(s, other) }) {
@@ -131,4 +126,19 @@ func Named(query string, counts map[string]int, snippets int64) (speakers []stri
 		}
 	}
 	return distinct, strings.Join(strings.Fields(kept.String()+query[copied:]), " ")
+}
+
+// IsAboutAsker reports whether a query has "I" or "my", other than in a polite opening. Then the answer may be the
+// asker's own turn: what answers "What did I tell Ana?" was not said by Ana.
+func IsAboutAsker(query string) bool {
+	query = strings.ToLower(query)
+	for _, opening := range []string{"may i ask", "can i ask", "could i ask", "i wonder", "i want to know"} {
+		query = strings.TrimPrefix(query, opening)
+	}
+	for _, word := range Words(query) {
+		if word == "i" || word == "my" {
+			return true
+		}
+	}
+	return false
 }

@@ -73,8 +73,8 @@ func inWord(r rune) bool {
 	return unicode.IsLetter(r) || unicode.IsMark(r)
 }
 
-// words yields the words of a text with their offsets.
-func words(text string) iter.Seq2[int, string] {
+// Words yields the words of a text with their offsets.
+func Words(text string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		from := -1
 		for i, r := range text {
@@ -132,7 +132,7 @@ func kindOf(word string) kind {
 
 // HasRole reports whether the label is a role and not a name.
 func (t Turn) HasRole() bool {
-	for _, word := range words(t.Label) {
+	for _, word := range Words(t.Label) {
 		if kindOf(word) == role {
 			return true
 		}
@@ -142,9 +142,9 @@ func (t Turn) HasRole() bool {
 
 // By reports whether the label has all words of a name. So the turns of "Ana Silva" are by "Ana" too.
 func (t Turn) By(name string) bool {
-	for _, wanted := range words(name) {
+	for _, wanted := range Words(name) {
 		found := false
-		for _, word := range words(t.Label) {
+		for _, word := range Words(t.Label) {
 			found = found || strings.EqualFold(word, wanted)
 		}
 		if !found {
@@ -179,19 +179,13 @@ func (t Turn) Spoken() bool {
 	if strings.ContainsAny(t.Said, "?!") || strings.Contains(t.Said, "؟") {
 		return true
 	}
-	for _, word := range words(t.Said) {
-		switch word {
-		case "I", "i", "me", "my", "My", "we", "We", "our", "Our", "you", "You", "your", "Your":
-			return true
-		}
-	}
-	return false
+	return HasFirstPerson(t.Said) || hasSecondPerson(t.Said)
 }
 
 // Mentions reports whether what is said has a word of a name.
 func (t Turn) Mentions(name string) bool {
-	for _, word := range words(t.Said) {
-		for _, wanted := range words(name) {
+	for _, word := range Words(t.Said) {
+		for _, wanted := range Words(name) {
 			if len(word) == len(wanted) && strings.EqualFold(word, wanted) {
 				return true
 			}
@@ -218,7 +212,7 @@ func Terms(text string) []string {
 		return terms
 	}
 	spoken := t.Spoken()
-	for _, word := range words(t.Label) {
+	for _, word := range Words(t.Label) {
 		if terms = append(terms, turnsTerm(word)); spoken {
 			terms = append(terms, spokenTerm(word))
 		}

@@ -64,7 +64,8 @@ func named(t *testing.T, query string, snippets []string) string {
 
 func TestNamed(t *testing.T) {
 	snippets := slices.Repeat([]string{
-		"Ana Silva: I moved.", "Bo: Did you?", "Will: So did I.", "Mark: Me too!", "User: How do I log in?",
+		"Ana Silva: I moved.", "Bo: Did you?", "Will: So did I.", "Mark: Me too!", "May: I see.",
+		"User: How do I log in?",
 		"Assistant: You can't.", "Note: I forgot.", "Q: Why?", "Error: I failed!", "Backup: runs at night.",
 	}, 2)
 	snippets = append(snippets, "Paris: I love it.", "Ana is a vegetarian.")
@@ -74,7 +75,12 @@ func TestNamed(t *testing.T) {
 		"Ana’s job":                     `["Ana"] job`,
 		"What is Ana Silva's job?":      `["Ana Silva"] What is job?`,
 		"Did Ana tell Bo or ANA?":       `["Ana" "Bo"] Did tell or ?`,
-		"What did I tell Bo?":           `["Bo" "I"] What did I tell ?`,
+		"What did I tell Bo?":           `["Bo"] What did I tell ?`,
+		"What did Will do in May?":      `["Will"] What did do in May?`,
+		"What did May do?":              `["May"] What did do?`,
+		"Which Mark version do we use?": "",
+		"Where is the Mark file?":       "",
+		"the book which Bo likes":       `["Bo"] the book which likes`,
 		"Will Bo come?":                 `["Bo"] Will come?`,
 		"Where is Will?":                `["Will"] Where is ?`,
 		"How to mark a file?":           "",

@@ -46,7 +46,7 @@ var mayImport = map[string][]string{
 		"storage/snippet", "storage/text", "storage/internal/portable", "storage/internal/speaker", "storage/internal/dates",
 	},
 
-	"storage/internal/speaker": {},
+	"storage/internal/speaker": {"storage/internal/dates"},
 	"storage/internal/dates":   {},
 
 	"storage/internal/portable":  {},
