@@ -21,7 +21,10 @@ func (c *cleaner) iconText(node *html.Node, around surroundings) string {
 		return ""
 	}
 	label, class := attribute(node, "aria-label"), attribute(node, "class")
-	switch {
+	switch state := attribute(node, "aria-checked"); {
+	case hasRole(node, "pagebreak"): // its label is the number of the page
+	case label != "" && (state == "true" || state == "false"):
+		return checkBox(state == "true") + " " + label
 	case label != "" && attribute(node, "aria-hidden") != "true":
 		return label
 	case around.tables == 0 || !iconClass.MatchString(class):

@@ -35,6 +35,8 @@ var pageCases = []struct{ page, want string }{
 	{`<table><tr><th>a<th>b<th>c<th>d<tr><td><i class="fa fa-check" aria-label=yes></i><td><span class="bi bi-x-lg"></span>` +
 		`<td><i class="fas fa-check"></i><td><i class=icon-star title=best> </i></table><p>e<span title=f></span>`,
 		"| a | b | c | d |⏎|-|-|-|-|⏎| yes | ✗ | ✓ | best |⏎⏎e"},
+	{`5<span role=doc-pagebreak aria-label=12></span> mg`, "5 mg"},
+	{`<span role=checkbox aria-checked=false aria-label=Approved></span> by Ana`, "[ ] Approved by Ana"},
 	{"<del><h2>a</h2><ul><li>b</ul></del>", "## ~~a~~⏎⏎- ~~b~~"},
 	{`<input type=checkbox checked>a <input type=radio>b ☑ c <input value=12><input type=hidden value=x>` +
 		`<select><option>d<option selected>e</select><span role=checkbox aria-checked=true>f</span>`, "[x] a [ ] b [x] c 12 e [x] f"},
