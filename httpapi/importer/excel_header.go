@@ -54,7 +54,7 @@ func (r *recordRows) continuesHeader(rows []sheetLine) bool {
 		}
 		isRaw := i < len(r.columns) && r.in.isRaw(r.columns[i].name)
 		switch {
-		case isOwn(row, i) && isRaw && i > spanEnd:
+		case isOwn(row, i) && isRaw && (i > spanEnd || isProse(row.cells[i].plain, proseWords)):
 			return false // it has an id, a title or a text
 		case isOwn(row, i):
 			text := row.cells[i].plain

@@ -165,6 +165,7 @@ func TestLowerRowsOfAHeaderNameTheColumns(t *testing.T) {
 			`f.xlsx:3||seal the pump|{"cost_labour":"3","cost_parts_gross":"2","cost_parts_net":"1"}`},
 		{"no column becomes the id", "Text,Doc\n,Kind,ID\nseal the pump,1,2\n", "A1:A2 B1:C1", "f.xlsx:2||seal the pump|"},
 		{"numbers are data", "Text,Size\n,1,2\nseal the pump,3,4\n", "B1:C1", "f.xlsx:1||"},
+		{"a sentence below a wide cell", "Pumps,Text,\n,The lamp is out\n,The door is stuck\n", "A1:A2 B1:C1", "f.xlsx:1||The lamp"},
 		{"a caption beside the only row", "Pumps,Text,Date\n,seal,today\n", "A1:A2", "f.xlsx:1||seal"},
 	} {
 		sheet := sheetData(sheetOf(c.table))
