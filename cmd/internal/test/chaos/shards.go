@@ -229,32 +229,40 @@ func (r *shardRun) growAndDrain() {
 	r.grown++
 	name := fmt.Sprint("g", r.grown)
 	var added []*proctest.Node
-	r.pageAcross(func() { r.withFaults(func() { added = r.cluster.AddShard(name, 1) }) })
+	r.pageAcross(func() { r.withFaults(func(<-chan struct{}) { added = r.cluster.AddShard(name, 1) }) })
 	r.cluster.WaitReady()
 	r.load.WaitWrites(phaseOps)
 	added[0].Must(http.StatusNoContent, http.MethodPost, "/v1/cluster/shards/"+name+"/drain", nil, nil)
 	r.shards = append(r.shards, added)
-	r.withFaults(func() {
-		proctest.Eventually(r.tb, name+" is drained", func() error {
-			status, err := r.shards[0][0].Status()
-			if err != nil {
-				return err
+	drained := func() error {
+		status, err := r.shards[0][0].Status()
+		if err != nil {
+			return err
+		}
+		for _, s := range status.Shards {
+			if s.Name == name && s.State != wire.ShardDrained {
+				return fmt.Errorf("%+v", s)
 			}
-			for _, s := range status.Shards {
-				if s.Name == name && s.State != wire.ShardDrained {
-					return fmt.Errorf("%+v", s)
-				}
+		}
+		return nil
+	}
+	r.withFaults(func(faultsEnded <-chan struct{}) {
+		for drained() != nil {
+			select {
+			case <-faultsEnded:
+				return
+			case <-time.After(100 * time.Millisecond): // the poll interval
 			}
-			return nil
-		})
+		}
 	})
+	proctest.Eventually(r.tb, name+" is drained", drained) // the deadline begins after the faults, which stall the drain
 	r.shards = r.shards[:len(r.shards)-1]
 	added[0].Kill()
 }
 
 // withFaults injects other faults while do runs. Their number is limited, because slots can't finish moving while a
 // node keeps dying.
-func (r *shardRun) withFaults(do func()) {
+func (r *shardRun) withFaults(do func(faultsEnded <-chan struct{})) {
 	stop, ended := make(chan struct{}), make(chan struct{})
 	defer func() {
 		close(stop)
@@ -274,7 +282,7 @@ func (r *shardRun) withFaults(do func()) {
 			f.run(r)
 		}
 	}()
-	do()
+	do(ended)
 }
 
 // waitTxnsResolved waits until no shard has a prepared part or a commit record of a cross-shard transaction.
