@@ -133,7 +133,7 @@ func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, erro
 		return &snippet.SearchResult{Understood: u.Understood}, nil
 	}
 	ranking := Ranking{Source: c, Search: c.q, Metric: metric, Understanding: u, Traits: c.traits,
-		NearWhole: c.nearWhole}
+		AllTraits: c.traits, NearWhole: c.nearWhole}
 	end := c.q.Offset + c.q.Limit
 	hits, err := ranking.Best(end)
 	if err != nil {

@@ -62,9 +62,10 @@ type Ranking struct {
 	Source
 	Search *snippet.Search
 	Metric snippet.Metric
-	// Understanding is that of Search. If it ranks, Traits must return the traits of a hit.
-	Understanding Understanding
-	Traits        func(hit Scored) (Traits, error)
+	// Understanding is that of Search. If it ranks, Traits must return the traits of a hit. It may leave out those of
+	// Understanding.StatementOf, which AllTraits must include.
+	Understanding     Understanding
+	Traits, AllTraits func(hit Scored) (Traits, error)
 	// NearWhole is Source.Near for Search.WholeVector. It is needed if the search has two vectors. Source.Similarity
 	// must know its hits afterwards.
 	NearWhole func(want int) ([]Scored, error)

@@ -141,6 +141,13 @@ func (s fakeSource) search(t *testing.T, q snippet.Search, want int) (contents [
 	r := Ranking{Source: s, Metric: snippet.Cosine}
 	r.Understanding, r.Search = Understand(&q, clues, int64(len(s)))
 	r.Traits = func(hit Scored) (Traits, error) { return r.Understanding.TraitsOf("", s[hit.Number].content), nil }
+	r.AllTraits = func(hit Scored) (Traits, error) {
+		traits, err := r.Traits(hit)
+		if r.Understanding.MayState(traits) {
+			traits |= r.Understanding.StatementOf(s[hit.Number].content)
+		}
+		return traits, err
+	}
 	r.NearWhole = func(want int) ([]Scored, error) {
 		best, _, err := s.best(want, func(f fake) float64 { return f.whole })
 		return best, err

@@ -28,7 +28,7 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 	if err != nil {
 		return err
 	}
-	var talks map[string]bool
+	talks := conversations{ranking: r, unread: hits, ids: map[string]bool{}}
 	kept, lowestKept := 0, 0.0
 	for i, hit := range hits {
 		if kept >= want && hit.Score < lowestKept {
@@ -41,16 +41,9 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 		}
 		other := traits&ByOther != 0
 		if traits&Labelled != 0 { // it is a turn if its document is a conversation with the speaker
-			if talks == nil {
-				if talks, err = r.conversations(hits); err != nil {
-					return err
-				}
-			}
-			id, err := r.Document(hit)
-			if err != nil {
+			if other, err = talks.have(hit); err != nil {
 				return err
 			}
-			other = talks[id]
 		}
 		switch score, isStatement := stated[hit.Number]; {
 		case !other:
@@ -66,23 +59,34 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 	return nil
 }
 
-// conversations returns the ids of the documents in which one of the hits is a turn of the preferred speaker.
-func (r *Ranking) conversations(hits []Scored) (map[string]bool, error) {
-	ids := map[string]bool{}
-	for _, hit := range hits {
-		traits, err := r.Traits(hit)
+// conversations are the documents in which a candidate is a turn of the preferred speaker. The candidates are read only
+// as far as needed.
+type conversations struct {
+	ranking *Ranking
+	unread  []Scored
+	ids     map[string]bool
+}
+
+// have reports whether a hit is in one of the conversations.
+func (c *conversations) have(hit Scored) (bool, error) {
+	wanted, err := c.ranking.Document(hit)
+	if err != nil {
+		return false, err
+	}
+	for ; !c.ids[wanted] && len(c.unread) > 0; c.unread = c.unread[1:] {
+		traits, err := c.ranking.Traits(c.unread[0])
 		if err != nil {
-			return nil, err
+			return false, err
 		}
 		if traits&BySpeaker != 0 {
-			id, err := r.Document(hit)
+			id, err := c.ranking.Document(c.unread[0])
 			if err != nil {
-				return nil, err
+				return false, err
 			}
-			ids[id] = true
+			c.ids[id] = true
 		}
 	}
-	return ids, nil
+	return c.ids[wanted], nil
 }
 
 // fuseFacts gives the fused hits that are no turns the scores that they get with the whole query's vector, and adds

@@ -13,6 +13,9 @@ const (
 	passingShare = 0.01
 )
 
+// StatementDepth is among how many of the best hits such a statement is looked for.
+const StatementDepth = 20
+
 // The relevance below which a hit is weak, and that from which it is a good match.
 const weakRelevance, goodRelevance = 0.5, 0.7
 
@@ -27,11 +30,11 @@ func (r *Ranking) findStatements(hits []Scored) (map[uint64]bool, error) {
 		factor = math.Sqrt(farAhead)
 	}
 	statements, turns, lowest := map[uint64]bool{}, 0, 0.0
-	for _, hit := range hits[:above(hits, contextSources)] {
+	for _, hit := range hits[:above(hits, StatementDepth)] {
 		if turns >= statementTurns && hit.Score < lowest {
 			break
 		}
-		traits, err := r.Traits(hit)
+		traits, err := r.AllTraits(hit)
 		if err != nil {
 			return nil, err
 		}

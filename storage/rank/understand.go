@@ -180,7 +180,7 @@ func (u *Understanding) NeedsRelevance(t Traits) bool {
 	return len(u.dates) > 0 || u.speaker != "" && (t&ByOther == 0 || t&Statement != 0)
 }
 
-// TraitsOf returns the traits of a snippet.
+// TraitsOf returns the traits of a snippet, except for those of StatementOf.
 func (u *Understanding) TraitsOf(title, content string) (traits Traits) {
 	if dates.AnyIn(content, u.dates) || dates.AnyIn(title, u.dates) {
 		if traits = AboutDate; len(u.subject) > 0 && u.subject.wordsIn(content)+u.subject.wordsIn(title) == 0 {
@@ -200,8 +200,15 @@ func (u *Understanding) TraitsOf(title, content string) (traits Traits) {
 	default:
 		traits |= Labelled
 	}
-	if u.speaker != "" && traits&(ByOther|Labelled) != 0 {
-		traits |= u.subject.statementIn(turn, u.speaker)
-	}
 	return traits
+}
+
+// MayState reports whether a snippet with some traits may be a Statement.
+func (u *Understanding) MayState(t Traits) bool { return u.speaker != "" && t&(ByOther|Labelled) != 0 }
+
+// StatementOf returns the traits Statement and ToSpeaker of a snippet that MayState. They cost more than all others
+// together, and matter only for the best few hits.
+func (u *Understanding) StatementOf(content string) Traits {
+	turn, _ := speaker.Cut(content)
+	return u.subject.statementIn(turn, u.speaker)
 }

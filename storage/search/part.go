@@ -193,7 +193,11 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
 			l.Similarity = &score
 		}
 		if x.understanding.Ranks() {
-			if l.Traits, err = x.traitsOf(hit); err != nil {
+			traitsOf := x.allTraitsOf
+			if x.q.Mode == snippet.ByText && i >= rank.StatementDepth { // without fusion, merging moves no hit up
+				traitsOf = x.traitsOf
+			}
+			if l.Traits, err = traitsOf(hit); err != nil {
 				return nil, err
 			}
 		}

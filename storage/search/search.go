@@ -196,7 +196,7 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 	}
 	end := x.q.Offset + x.q.Limit
 	ranking := rank.Ranking{Source: ranked{x}, Search: x.q, Metric: x.coll.Metric, Understanding: x.understanding,
-		Traits: x.traitsOf, NearWhole: x.nearestWhole}
+		Traits: x.traitsOf, AllTraits: x.allTraitsOf, NearWhole: x.nearestWhole}
 	hits, err := ranking.Best(end)
 	if err != nil {
 		return nil, err

@@ -83,15 +83,29 @@ func (x *searcher) traitsOf(hit rank.Scored) (rank.Traits, error) {
 		return 0, err
 	}
 	content := string(t.Content) // the row is valid until the next one is read
-	d := x.docs[string(t.DocumentID)]
-	if d == nil {
-		if d, err = x.documentByID(string(t.DocumentID)); err != nil {
-			return 0, err
+	title := ""
+	if x.understanding.DateWords != "" { // only a date is looked for in the title
+		d := x.docs[string(t.DocumentID)]
+		if d == nil {
+			if d, err = x.documentByID(string(t.DocumentID)); err != nil {
+				return 0, err
+			}
 		}
+		title, x.docsByNumber[hit.Number] = d.Title, d
 	}
-	traits := x.understanding.TraitsOf(d.Title, content)
-	x.traits[hit.Number], x.docsByNumber[hit.Number] = traits, d
+	traits := x.understanding.TraitsOf(title, content)
+	x.traits[hit.Number] = traits
 	return traits, nil
+}
+
+// allTraitsOf implements rank.Ranking.AllTraits.
+func (x *searcher) allTraitsOf(hit rank.Scored) (rank.Traits, error) {
+	traits, err := x.traitsOf(hit)
+	if err != nil || !x.understanding.MayState(traits) {
+		return traits, err
+	}
+	content, err := x.content(hit.Number)
+	return traits | x.understanding.StatementOf(content), err
 }
 
 // nearestWhole implements rank.Ranking.NearWhole. It scans the same vectors as nearest, with scores of its own.

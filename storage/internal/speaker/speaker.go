@@ -176,7 +176,7 @@ func (t Turn) IsQA() bool {
 // Spoken reports whether the turn sounds like speech: it asks, exclaims, or has the first or second person in English.
 // Most turns of a conversation do, and few notes or definitions with a label.
 func (t Turn) Spoken() bool {
-	if strings.ContainsAny(t.Said, "?!") || strings.Contains(t.Said, "؟") {
+	if strings.Contains(t.Said, "?") || strings.Contains(t.Said, "!") || strings.Contains(t.Said, "؟") {
 		return true
 	}
 	return HasFirstPerson(t.Said) || hasSecondPerson(t.Said)

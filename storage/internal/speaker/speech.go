@@ -23,8 +23,10 @@ func Sentences(text string) iter.Seq[string] {
 	}
 }
 
-// Asks reports whether a text has a question mark.
-func Asks(text string) bool { return strings.ContainsAny(text, "?؟？") }
+// Asks reports whether a text has a question mark. strings.ContainsAny is far slower with marks beyond ASCII.
+func Asks(text string) bool {
+	return strings.Contains(text, "?") || strings.Contains(text, "؟") || strings.Contains(text, "？")
+}
 
 // HasFirstPerson reports whether a text has a pronoun of the first person in English.
 func HasFirstPerson(text string) bool {
