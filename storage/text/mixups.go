@@ -39,6 +39,9 @@ func NamesIn(analyzer, query string) (names Names) {
 
 // MixedUpIn reports whether a text lacks one of the names, and has another name that is one edit away from it.
 func (names Names) MixedUpIn(s string) bool {
+	if len(names) == 1 && beginsWithWord(s, names[0].word) { // as the turns of the speaker whom a query names do
+		return false
+	}
 	present := make([]bool, len(names)) // whether the text is known to have a name, which takes a scan to find out
 	for other := range capitalizedWords(s) {
 		if slices.ContainsFunc(names, func(n queryName) bool { return n.word == other }) {
@@ -82,6 +85,11 @@ func capitalizedWords(s string) iter.Seq2[string, bool] {
 			inSentence = !endsSentence(piece)
 		}
 	}
+}
+
+func beginsWithWord(s, word string) bool {
+	end := strings.IndexFunc(s, separatesWords)
+	return end >= 0 && strings.EqualFold(s[:end], word)
 }
 
 func hasWord(s, word string) bool {
