@@ -59,9 +59,10 @@ func (db *DB) warm() {
 			"err", err)
 		return
 	}
+	words := db.words // tests replace the field meanwhile
 	db.vectors.Warm(colls, func() {
-		db.words.LoadVocabularies()
-		db.words.BuildSignatures()
+		words.LoadVocabularies()
+		words.BuildSignatures()
 	})
 }
 
