@@ -52,7 +52,7 @@ To build snipdb you need:
   - a C and a C++ compiler (gcc and g++, or set CC and CXX)
   - GNU make
 On Debian 12 and 13 this script installs all of it. On other systems install RocksDB by
-hand (Ubuntu LTS has version 6 or 8): deploy/INSTALL.md says how to compile it. If it is in
+hand (Ubuntu LTS has version 6 or 8): deploy/manual/INSTALL.md says how to compile it. If it is in
 an unusual place, set CGO_CFLAGS=-I<dir> and CGO_LDFLAGS=-L<dir>.
 TEXT
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file is one shard's change feed: what commands record for it, and how a view serves it. DESIGN.md has the rules.
+// This file is one shard's change feed: what commands record for it, and how a view serves it.
+// storage/feed/DESIGN.md has the rules.
 
 const (
 	// TombstoneRetentionMs is how long the leader keeps tombstones, by the replicated clock. It isn't part of the

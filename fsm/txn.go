@@ -21,7 +21,7 @@ import (
 // Each participant shard prepares its part: it checks the mutations, stores them and takes locks. One shard, the
 // commit-record shard, does not prepare. It applies its own mutations and writes the commit record in a single log
 // entry, which is the commit point. The participants then finish their parts. A transaction without a commit record
-// counts as aborted (presumed abort). DESIGN.md has the states and transitions.
+// counts as aborted (presumed abort). cluster/shards/PROTOCOLS.md has the states and transitions.
 //
 // Row keys and refusal texts are part of the stored format. They say "joint write" for a cross-shard transaction,
 // "decided" for committed and "dropped" for aborted.

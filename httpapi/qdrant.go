@@ -95,7 +95,7 @@ func refuseQdrantRoute(c *call) (*reply, error) {
 		return nil, apierr.New(wire.CodeRouteNotFound, "", "snipdb doesn't serve Qdrant's gRPC API: turn prefer_grpc off")
 	}
 	return nil, apierr.New(wire.CodeRouteNotFound, "",
-		"snipdb doesn't serve %.20s %.300q of Qdrant's API; httpapi/qdrant/README.md lists what it serves. "+
+		"snipdb doesn't serve %.20s %.300q of Qdrant's API; deploy/manual/QDRANT.md lists what it serves. "+
 			"snipdb's own routes begin with /v1", r.Method, r.URL.Path)
 }
 

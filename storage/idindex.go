@@ -9,8 +9,8 @@ import (
 
 // IDEntry is an entry of the id index, the global secondary index from a document's id to its owner in a cluster of
 // several shards. The entry is in the shard with the id's slot, and the owner determines the shard with the document.
-// An entry without an owner is a fence: no entry up to its version may create a document in this shard. fsm/DESIGN.md
-// has the protocol.
+// An entry without an owner is a fence: no entry up to its version may create a document in this shard.
+// cluster/shards/PROTOCOLS.md has the protocol.
 type IDEntry struct {
 	Version uint64
 	Owner   snippet.Owner

@@ -16,7 +16,7 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
-// This file removes deleted rows from all files of a store. DESIGN.md says where they rest, under "Purging".
+// This file removes deleted rows from all files of a store. cmd/internal/purge/DESIGN.md says where they rest.
 
 const (
 	// manifestBytes is the size above which RocksDB begins a new MANIFEST. It is small, because RocksDB has no call for

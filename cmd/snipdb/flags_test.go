@@ -17,7 +17,7 @@ var updateReadme = flag.Bool("update-readme", false, "write the generated tables
 // The table of flags in SETTINGS.md is generated:
 // go test ./cmd/snipdb -run Readme -update-readme
 func TestReadmeFlags(t *testing.T) {
-	const page, begin, end = "../../deploy/SETTINGS.md", "<!-- flags -->\n", "<!-- /flags -->"
+	const page, begin, end = "../../deploy/manual/SETTINGS.md", "<!-- flags -->\n", "<!-- /flags -->"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
 // Package qdrant serves the part of Qdrant's REST API that applications use, as a translation onto the operations of
 // httpapi. A point is a document with one snippet, and its payload is the document's metadata. Package httpapi has the
-// routes and checks the requests; other programs have no use for this package. Users read README.md.
+// routes and checks the requests; other programs have no use for this package. Users read deploy/manual/QDRANT.md.
 package qdrant
 
 import (

@@ -235,7 +235,7 @@ func TestRestoreToAMoment(t *testing.T) {
 // point in time.
 func TestBackupPage(t *testing.T) {
 	t.Parallel()
-	const page = "../../../../deploy/BACKUP.md"
+	const page = "../../../../deploy/manual/BACKUP.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

@@ -90,7 +90,7 @@ func refused(t *testing.T, n *proctest.Node, why string) {
 	}
 }
 
-// The steps of deploy/RUNBOOK.md. If the next node were stopped before the last one is a voter again, the cluster
+// The steps of the runbook. If the next node were stopped before the last one is a voter again, the cluster
 // would lose its quorum for good.
 func TestDisksAreReplacedOneByOne(t *testing.T) {
 	skipIfShort(t)

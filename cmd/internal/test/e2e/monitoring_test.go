@@ -235,7 +235,7 @@ func TestMonitoringUsesMetricsThatExist(t *testing.T) {
 		}
 	}
 	// Documentation names a histogram without _bucket.
-	for _, problem := range checkPage(t, "../../../../storage/OPTIONS.md", shown) {
+	for _, problem := range checkPage(t, "../../../../deploy/manual/ROCKSDB.md", shown) {
 		t.Error(problem)
 	}
 	for name := range notScraped {
@@ -363,7 +363,7 @@ func checkMatcher(metric string, labels series, matcher [3]string, used map[stri
 
 // Each alert has a summary and a description, a section in ALERTS.md, and a test in which it fires.
 func TestEveryAlertIsExplained(t *testing.T) {
-	const pageName = "deploy/ALERTS.md"
+	const pageName = "deploy/manual/ALERTS.md"
 	page, err := os.ReadFile(filepath.Join("../../../..", pageName))
 	if err != nil {
 		t.Fatal(err)

@@ -14,9 +14,9 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// OPTIONS.md has all RocksDB options with their defaults.
+// ROCKSDB.md has all RocksDB options with their defaults.
 func TestReadmeOptions(t *testing.T) {
-	text, err := os.ReadFile("../../../../storage/OPTIONS.md")
+	text, err := os.ReadFile("../../../../deploy/manual/ROCKSDB.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func TestReadmeOptions(t *testing.T) {
 		documented = append(documented, storage.OptionDefault{Name: row[1], Small: row[2], Default: row[3], Large: row[4]})
 	}
 	if want := storage.OptionDefaults(); !slices.Equal(documented, want) {
-		t.Errorf("OPTIONS.md has\n%v\nthe options are\n%v", documented, want)
+		t.Errorf("ROCKSDB.md has\n%v\nthe options are\n%v", documented, want)
 	}
 }
 
@@ -36,13 +36,13 @@ var commandLine = regexp.MustCompile("(?m)(?:^ *|`)(?:bin/)?(snipdb|snipctl) ([a
 // The commands in the documentation exist, with all their flags.
 func TestReadmeCommandsExist(t *testing.T) {
 	t.Parallel()
-	pages, err := filepath.Glob("../../../../deploy/*.md")
+	pages, err := filepath.Glob("../../../../deploy/manual/*.md")
 	if err != nil || len(pages) == 0 {
 		t.Fatal(pages, err)
 	}
 	inText := regexp.MustCompile("`[^`\n]+`")
 	seen := map[string]bool{}
-	for _, page := range append(pages, "../../../../README.md", "../../../../httpapi/README.md") {
+	for _, page := range append(pages, "../../../../README.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
@@ -69,7 +69,7 @@ func TestReadmeCommandsExist(t *testing.T) {
 	}
 }
 
-// testReadmeExamples runs the shell commands of README.md, httpapi/README.md and the pages for agents against a cluster
+// testReadmeExamples runs the shell commands of README.md, the API's pages and the pages for agents against a cluster
 // of three nodes. Those of README.md kill the leader.
 func testReadmeExamples(t *testing.T, c *proctest.Cluster) {
 	if _, err := exec.LookPath("curl"); err != nil {
@@ -80,9 +80,12 @@ func testReadmeExamples(t *testing.T, c *proctest.Cluster) {
 	if !found {
 		t.Fatal("README.md has no `kill -9 PID`")
 	}
-	runExamples(t, c, shellBlocks(t, "../../../../httpapi/README.md"))
-	_, memory, _ := strings.Cut(shellBlocks(t, "../../../../deploy/MEMORY.md"), "\n") // the first line starts a node
-	agents := shellBlocks(t, "../../../../deploy/CONCEPTS.md") + memory
+	for _, page := range []string{"API", "QUOTAS", "EMBEDDINGS", "SEARCH", "UPLOADS", "FEED"} {
+		runExamples(t, c, shellBlocks(t, "../../../../deploy/manual/"+page+".md"))
+	}
+	// The first line starts a node.
+	_, memory, _ := strings.Cut(shellBlocks(t, "../../../../deploy/manual/MEMORY.md"), "\n")
+	agents := shellBlocks(t, "../../../../deploy/manual/CONCEPTS.md") + memory
 	runExamples(t, c, "export SNIPCTL_ENDPOINTS=http://127.0.0.1:8001\nsnipctl() { bin/snipctl \"$@\"; }\n"+agents)
 	runExamples(t, c, before)
 	c.Leader().Kill()

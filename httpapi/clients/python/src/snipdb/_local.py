@@ -44,7 +44,7 @@ NO_SERVER = """snipdb.local() needs the server: the package snipdb-server, or th
 On Linux, `make package` in a clone of https://github.com/snipdb/snipdb builds the wheel:
   pip install bin/packages/snipdb_server-*.whl
 On macOS and Windows, run the container image and connect with snipdb.Client("http://127.0.0.1:8001"), or use WSL:
-  https://github.com/snipdb/snipdb/blob/main/deploy/INSTALL.md"""
+  https://github.com/snipdb/snipdb/blob/main/deploy/manual/INSTALL.md"""
 
 log = logging.getLogger("snipdb")
 _nodes: weakref.WeakSet[_Node] = weakref.WeakSet()
