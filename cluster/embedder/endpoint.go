@@ -20,10 +20,10 @@ import (
 // messageBytes limits how much of a server's error message is shown.
 const messageBytes = 200
 
-// endpoint is the HTTP API of a model server. key is sent as a bearer token, unless it is empty.
+// endpoint is the HTTP API of a model server. key and keyHeader are as in Options.
 type endpoint struct {
-	client   *http.Client
-	url, key string
+	client              *http.Client
+	url, key, keyHeader string
 }
 
 func newClient(idleConnections int) *http.Client {
@@ -41,6 +41,8 @@ type callError struct {
 	text string
 	// refused means that the server rejected the input.
 	refused bool
+	// wantsTexts means that the server has refused the request for lack of the field "texts", as TEI does.
+	wantsTexts bool
 	// slow means that the call timed out.
 	slow bool
 	// limited means that the server has rate-limited the call. after is how long the server asks to be left alone; 0
@@ -54,6 +56,11 @@ func (e *callError) Error() string { return e.text }
 func isRefused(err error) bool {
 	var e *callError
 	return errors.As(err, &e) && e.refused
+}
+
+func wantsTexts(err error) bool {
+	var e *callError
+	return errors.As(err, &e) && e.wantsTexts
 }
 
 func isLimited(err error) bool {
@@ -79,8 +86,12 @@ func (p endpoint) post(ctx context.Context, timeout time.Duration, in any, limit
 		return nil, &callError{text: "its url is invalid"}
 	}
 	request.Header.Set("Content-Type", "application/json")
-	if p.key != "" {
+	switch {
+	case p.key == "":
+	case p.keyHeader == "" || strings.EqualFold(p.keyHeader, "Authorization"):
 		request.Header.Set("Authorization", "Bearer "+p.key)
+	default:
+		request.Header.Set(p.keyHeader, p.key)
 	}
 	response, err := p.client.Do(request)
 	if err != nil {
@@ -128,6 +139,7 @@ func (p endpoint) failure(response *http.Response, content []byte) error {
 	switch response.StatusCode {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 		e.refused = true
+		e.wantsTexts = strings.Contains(message, "missing field `texts`")
 	case http.StatusInternalServerError:
 		e.refused = tooLong.MatchString(message)
 	case http.StatusTooManyRequests:

@@ -100,7 +100,7 @@ func (m *model) call(ctx context.Context, priority bert.Priority, timeout time.D
 		in.Dimensions = m.Dimensions
 	}
 	limit := len(texts)*max(m.Dimensions, usualDimensions)*numberBytes + 64<<10
-	content, err := endpoint{m.client, m.URL, m.Key}.post(ctx, timeout, in, limit)
+	content, err := endpoint{m.client, m.URL, m.Key, m.KeyHeader}.post(ctx, timeout, in, limit)
 	if err != nil {
 		return nil, err
 	}

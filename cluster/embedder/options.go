@@ -31,8 +31,11 @@ type Options struct {
 	// DocumentPrefix and QueryPrefix are prepended to snippets and to queries. Some models were trained with such
 	// prefixes, and have a lower recall without them.
 	DocumentPrefix, QueryPrefix string
-	// Key is sent as a bearer token, unless it is empty. It must appear nowhere else.
+	// Key is sent with each request, unless it is empty. It must appear nowhere else.
 	Key string
+	// KeyHeader is the header whose value is Key, such as Azure OpenAI's api-key. By default Key is a bearer token in
+	// Authorization.
+	KeyHeader string
 	// Batch is the largest number of texts in a call. Default 32, which is the limit of Text Embeddings Inference.
 	Batch int
 	// Concurrency is the number of parallel calls. Default 2.
@@ -89,6 +92,7 @@ func (o Options) Validate() error {
 	if o.local == nil {
 		errs = append(errs, CheckURL(o.URL, "/v1/embeddings", "api_key_env or api_key_file"))
 	}
+	errs = append(errs, CheckKeyHeader("api_key_header", o.KeyHeader))
 	if o.Model == "" {
 		errs = append(errs, errors.New("model is missing"))
 	}
@@ -133,4 +137,15 @@ func CheckURL(address, path, keySetting string) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+var headerName = regexp.MustCompile(`^[A-Za-z0-9_-]*$`)
+
+// CheckKeyHeader checks a setting that names the header for a key. The error doesn't quote the value, which may be a
+// whole header with the key.
+func CheckKeyHeader(setting, header string) error {
+	if !headerName.MatchString(header) {
+		return fmt.Errorf("%s must be only the name of a header, such as api-key", setting)
+	}
+	return nil
 }

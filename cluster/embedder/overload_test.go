@@ -133,7 +133,7 @@ func TestAFloodOfRerankingsLeavesAnotherOwnerItsTurn(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := NewRemoteReranker("http://model/v1/rerank", "", "")
 				r.endpoint.client.Transport = newQueueingServer(t, server.workers, server.each,
-					`{"results":[{"index":0,"relevance_score":1}]}`)
+					`{"results":[{"index":0,"relevance_score":8}]}`)
 				flood, other := underFlood(t, 32, func(ctx context.Context, text string) error {
 					ctx, cancel := context.WithTimeout(ctx, 8*time.Second)
 					defer cancel()

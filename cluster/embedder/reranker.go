@@ -1,12 +1,13 @@
 package embedder
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/embedder/internal/callqueue"
@@ -15,14 +16,24 @@ import (
 const (
 	// rerankTimeout is a backstop: the deadline of the search ends a call sooner.
 	rerankTimeout = time.Minute
-	// rerankBytes is where a query or a text is truncated for a rerank API. Some servers refuse a whole call because of
-	// one text that is too long for their model.
+	// rerankBytes is where a query or a text is truncated for a rerank API.
 	rerankBytes = 4 << 10
+	// minRerankBytes is how far they are truncated for a server that refuses the call, as vLLM and llama.cpp do if one
+	// text is too long. A token has at least one byte, so a pair then fits into 256 tokens, with the special ones.
+	minRerankBytes = 120
 	// rerankOverhead is the fixed cost of a call, as bytes of text that take as long.
 	rerankOverhead = 8 << 10
 )
 
-// RemoteReranker calls a rerank API in Cohere's form, which vLLM, llama.cpp, Jina and Voyage also serve.
+// RerankerOptions configure the client of a rerank API. All but URL may be empty.
+type RerankerOptions struct {
+	URL, Model string
+	// Key and KeyHeader are as in Options.
+	Key, KeyHeader string
+}
+
+// RemoteReranker calls a rerank API in Cohere's form, which vLLM, llama.cpp, Jina and Voyage also serve, or in that of
+// Text Embeddings Inference (TEI).
 type RemoteReranker struct {
 	endpoint endpoint
 	model    string
@@ -30,13 +41,22 @@ type RemoteReranker struct {
 	gate *gate
 	// queue measures work in bytes.
 	queue *callqueue.Queue
+	// tei is set once the server has asked for TEI's form. A request can't have the fields of both forms, because
+	// hosted APIs refuse fields that they don't know.
+	tei   atomic.Bool
+	scale scoreScale
 }
 
 // NewRemoteReranker returns the client of the API at a URL. model and key may be empty.
 func NewRemoteReranker(url, model, key string) *RemoteReranker {
+	return NewRemoteRerankerWithOptions(RerankerOptions{URL: url, Model: model, Key: key})
+}
+
+// NewRemoteRerankerWithOptions returns the client of a rerank API.
+func NewRemoteRerankerWithOptions(o RerankerOptions) *RemoteReranker {
 	const idleConnections = 16
 	return &RemoteReranker{
-		endpoint: endpoint{newClient(idleConnections), url, key}, model: model, gate: newGate(2),
+		endpoint: endpoint{newClient(idleConnections), o.URL, o.Key, o.KeyHeader}, model: o.Model, gate: newGate(2),
 		queue: callqueue.New(callqueue.Options{
 			Slots: 4, MinSlots: 1, TargetLatency: 2 * time.Second, UnitTime: 10 * time.Microsecond,
 		}),
@@ -52,38 +72,83 @@ type rerankRequest struct {
 	Documents []string `json:"documents"`
 }
 
+type teiRerankRequest struct {
+	Query    string   `json:"query"`
+	Texts    []string `json:"texts"`
+	Truncate bool     `json:"truncate"`
+}
+
 type rerankResult struct {
-	Index *int     `json:"index"`
-	Score *float32 `json:"relevance_score"`
+	Index          *int     `json:"index"`
+	RelevanceScore *float32 `json:"relevance_score"`
+	Score          *float32 `json:"score"` // TEI
 }
 
 // Score returns a logit for each text. Calls wait for their turn, fairly among the owners of their contexts, and
 // one that can't finish before its deadline isn't begun. The errors are meant to be shown to clients.
-func (r *RemoteReranker) Score(ctx context.Context, query string, texts []string) ([]float32, error) {
+func (r *RemoteReranker) Score(ctx context.Context, query string, texts []string) (scores []float32, err error) {
 	if err := r.gate.closed(); err != nil {
 		return nil, err
 	}
-	in := rerankRequest{Model: r.model, Query: cut(query, rerankBytes)}
-	limit, work := 64<<10, rerankOverhead
+	work := rerankOverhead
 	for _, text := range texts {
-		text = cmp.Or(cut(text, rerankBytes), " ") // some servers refuse an empty text
-		in.Documents = append(in.Documents, text)
-		limit += 6*rerankBytes + 256 // some servers repeat the text, and JSON may escape each byte
-		work += len(in.Query) + len(text)
+		work += min(len(query), rerankBytes) + min(len(text), rerankBytes)
 	}
-	var content []byte
-	err := r.queue.Do(ctx, callqueue.Size{Slots: 1, Work: float64(work)}, func() (err error) {
-		content, err = r.call(ctx, in, limit)
+	err = r.queue.Do(ctx, callqueue.Size{Slots: 1, Work: float64(work)}, func() (err error) {
+		if scores, err = r.scoreShortening(ctx, query, texts); err == nil {
+			r.scale.toLogits(scores, func() ([]float32, error) {
+				return r.call(ctx, scaleProbeQuery, scaleProbeTexts, rerankBytes)
+			})
+		}
 		return err
 	})
+	return scores, err
+}
+
+// scoreShortening returns the server's scores. After a refusal it halves the length to which the query and the texts
+// are cut, so that short ones stay whole. Any refusal counts, because servers have no common way of saying that a text
+// is too long. The length isn't kept for later searches: one text with many tokens per byte would shorten everybody's.
+func (r *RemoteReranker) scoreShortening(ctx context.Context, query string, texts []string) ([]float32, error) {
+	length := len(query)
+	for _, text := range texts {
+		length = max(length, len(text))
+	}
+	for length = min(length, rerankBytes); ; length = max(length/2, minRerankBytes) {
+		scores, err := r.call(ctx, query, texts, length)
+		if !isRefused(err) || length <= minRerankBytes {
+			return scores, err
+		}
+	}
+}
+
+// call returns the server's scores for a query and texts that are cut to length bytes each.
+func (r *RemoteReranker) call(ctx context.Context, query string, texts []string, length int) ([]float32, error) {
+	query, texts = cut(query, length), slices.Clone(texts)
+	limit := 64 << 10
+	for i, text := range texts {
+		texts[i] = cmp.Or(cut(text, length), " ") // some servers refuse an empty text
+		limit += 6*rerankBytes + 256              // some servers repeat the text, and JSON may escape each byte
+	}
+	var (
+		content []byte
+		err     error
+	)
+	tei := r.tei.Load()
+	if !tei {
+		content, err = r.post(ctx, rerankRequest{Model: r.model, Query: query, Documents: texts}, limit)
+	}
+	if tei || wantsTexts(err) {
+		r.tei.Store(true)
+		content, err = r.post(ctx, teiRerankRequest{Query: query, Texts: texts, Truncate: true}, limit)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return parseScores(content, len(texts))
 }
 
-// call sends a request, and reports the outcome to the circuit breaker.
-func (r *RemoteReranker) call(ctx context.Context, in rerankRequest, limit int) ([]byte, error) {
+// post sends a request, and reports the outcome to the circuit breaker.
+func (r *RemoteReranker) post(ctx context.Context, in any, limit int) ([]byte, error) {
 	if err := r.gate.closed(); err != nil {
 		return nil, err // it has tripped while the call waited
 	}
@@ -97,13 +162,17 @@ func (r *RemoteReranker) call(ctx context.Context, in rerankRequest, limit int) 
 	return content, err
 }
 
-// parseScores returns the scores in the order of the texts, as logits.
+// parseScores returns the scores in the order of the texts.
 func parseScores(content []byte, texts int) ([]float32, error) {
 	var out struct {
 		Results []rerankResult `json:"results"`
 		Data    []rerankResult `json:"data"` // Voyage
 	}
-	if err := json.Unmarshal(content, &out); err != nil {
+	var into any = &out
+	if bytes.HasPrefix(bytes.TrimSpace(content), []byte("[")) { // TEI
+		into = &out.Results
+	}
+	if err := json.Unmarshal(content, into); err != nil {
 		return nil, &callError{text: "its response is not the JSON of a rerank API"}
 	}
 	results := append(out.Results, out.Data...)
@@ -112,18 +181,11 @@ func parseScores(content []byte, texts int) ([]float32, error) {
 	}
 	scores, seen := make([]float32, texts), make([]bool, texts)
 	for _, r := range results {
-		if r.Index == nil || r.Score == nil || *r.Index < 0 || *r.Index >= texts || seen[*r.Index] {
-			return nil, &callError{text: "its results don't have an index and a relevance_score for each text"}
+		score := cmp.Or(r.RelevanceScore, r.Score)
+		if r.Index == nil || score == nil || *r.Index < 0 || *r.Index >= texts || seen[*r.Index] {
+			return nil, &callError{text: "its results don't have an index and a score for each text"}
 		}
-		scores[*r.Index], seen[*r.Index] = *r.Score, true
-	}
-	// Most servers return probabilities, but llama.cpp returns logits.
-	if slices.Min(scores) >= 0 && slices.Max(scores) <= 1 {
-		const margin = 1e-7 // keeps the logits of 0 and 1 finite
-		for i, score := range scores {
-			p := min(max(float64(score), margin), 1-margin)
-			scores[i] = float32(math.Log(p / (1 - p)))
-		}
+		scores[*r.Index], seen[*r.Index] = *score, true
 	}
 	return scores, nil
 }

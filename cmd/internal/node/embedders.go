@@ -34,6 +34,7 @@ type EmbedderConfig struct {
 	QueryPrefix    string         `yaml:"query_prefix,omitempty"`
 	APIKeyEnv      string         `yaml:"api_key_env,omitempty"`
 	APIKeyFile     string         `yaml:"api_key_file,omitempty"`
+	APIKeyHeader   string         `yaml:"api_key_header,omitempty"`
 	Batch          int            `yaml:"batch"`
 	Concurrency    int            `yaml:"concurrency"`
 	Timeout        string         `yaml:"timeout"`
@@ -72,6 +73,7 @@ func (c *EmbedderConfig) complete(environ []string) error {
 		SendDimensions: c.SendDimensions,
 		DocumentPrefix: c.DocumentPrefix,
 		QueryPrefix:    c.QueryPrefix,
+		KeyHeader:      c.APIKeyHeader,
 		Batch:          c.Batch,
 		Concurrency:    c.Concurrency,
 		MaxBytes:       int(c.MaxBytes),
@@ -148,6 +150,8 @@ func (c *EmbedderConfig) key(environ []string) (string, error) {
 				key = strings.TrimSpace(value)
 			}
 		}
+	case c.APIKeyHeader != "":
+		return "", errors.New("api_key_header needs api_key_env or api_key_file")
 	default:
 		return "", nil
 	}

@@ -18,8 +18,8 @@ import (
 type RerankerConfig struct {
 	// Source is a cross-encoder's name on Hugging Face, its folder, or the URL of a rerank API. Empty: no reranker.
 	Source string
-	// Model and KeyFile are for a rerank API.
-	Model, KeyFile string
+	// Model, KeyFile and KeyHeader are for a rerank API.
+	Model, KeyFile, KeyHeader string
 }
 
 func (c *RerankerConfig) register(f *pflag.FlagSet) {
@@ -28,11 +28,19 @@ func (c *RerankerConfig) register(f *pflag.FlagSet) {
 			"cross-encoder/ms-marco-MiniLM-L6-v2, a folder, or the URL of a rerank API")
 	f.StringVar(&c.Model, "reranker-model", "", "name of the model in requests to the rerank API")
 	f.StringVar(&c.KeyFile, "reranker-key-file", "", "file with the key for the rerank API")
+	f.StringVar(&c.KeyHeader, "reranker-key-header", "",
+		"header for the key of the rerank API, such as api-key; by default the key is a bearer token")
 }
 
 func (c *RerankerConfig) isRemote() bool { return strings.Contains(c.Source, "://") }
 
 func (c *RerankerConfig) validate(insecure bool) error {
+	if c.KeyHeader != "" && c.KeyFile == "" {
+		return errors.New("--reranker-key-header needs --reranker-key-file")
+	}
+	if err := embedder.CheckKeyHeader("--reranker-key-header", c.KeyHeader); err != nil {
+		return err
+	}
 	if !c.isRemote() {
 		if c.Model != "" || c.KeyFile != "" {
 			return errors.New("--reranker-model and --reranker-key-file need --reranker with the URL of a rerank API")
@@ -76,7 +84,9 @@ func (s *server) loadReranker(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.reranker = embedder.NewRemoteReranker(c.Source, c.Model, key)
+		s.reranker = embedder.NewRemoteRerankerWithOptions(embedder.RerankerOptions{
+			URL: c.Source, Model: c.Model, Key: key, KeyHeader: c.KeyHeader,
+		})
 		return nil
 	}
 	source, err := s.openModel(c.Source)

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -44,6 +45,48 @@ func TestRerankers(t *testing.T) {
 				t.Errorf("the search finds %+v", found)
 			}
 		})
+	}
+}
+
+func TestKeysGoIntoTheHeaderThatTheSettingsName(t *testing.T) {
+	t.Parallel()
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Api-Key") != "sk-1" || r.Header.Get("Authorization") != "" {
+			t.Errorf("%s gets the headers %v", r.URL, r.Header)
+		}
+		if r.URL.Path == "/rerank" {
+			_, _ = io.WriteString(w, `{"results":[{"index":0,"relevance_score":7}]}`)
+		} else {
+			_, _ = io.WriteString(w, `{"data":[{"embedding":[1,0]}]}`)
+		}
+	}))
+	defer api.Close()
+	key := keyFile(t)
+	yaml := fmt.Sprintf("default-embedder: e\nembedders: {e: {url: '%s/embeddings?api-version=2024-10-21', model: m, "+
+		"dimensions: 2, api_key_file: %q, api_key_header: api-key}}", api.URL, key)
+	base, _ := startWith(t, modelConfig(t, "n1", t.TempDir(), yaml,
+		"--reranker", api.URL+"/rerank", "--reranker-key-file", key, "--reranker-key-header", "api-key"))
+	nodetest.Request(t, "PUT", base+notes+"/docs/a?wait=embedded", `{"content":"a crane"}`)
+	found := request[wire.SearchResult](t, "POST", base+notes+"/search", `{"text":"crane","mode":"text","rerank":true}`)
+	if len(found.Hits) != 1 || found.Hits[0].RerankScore == nil {
+		t.Errorf("the search finds %+v", found)
+	}
+}
+
+func TestWrongKeyHeaders(t *testing.T) {
+	const embedder = "embedders: {e: {url: 'https://models.example', model: m, dimensions: 2, "
+	const reranker = "{reranker: 'https://models.example', "
+	key := keyFile(t)
+	for yaml, want := range map[string]string{
+		embedder + "api_key_header: api-key}}":                                             "needs api_key_env",
+		embedder + "api_key_header: 'api-key: sk-1', api_key_file: " + key + "}}":          "only the name of a header",
+		reranker + "reranker-key-header: api-key}":                                         "needs --reranker-key-file",
+		reranker + "reranker-key-header: 'api-key: sk-1', reranker-key-file: " + key + "}": "only the name of a header",
+	} {
+		_, _, err := nodetest.LoadConfig(t, yaml, nil)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "sk-1") {
+			t.Errorf("%s: %v, want %q", yaml, err, want)
+		}
 	}
 }
 
