@@ -102,6 +102,12 @@ func (e *Embedders) Dimensions(name string) int {
 	return 0
 }
 
+// Serves reports whether this node has a collection's embedder, with a model that fits the stored vectors.
+func (e *Embedders) Serves(c *snippet.Collection) bool {
+	m := e.models[c.Embedder]
+	return m != nil && m.fits(c) == nil
+}
+
 // Query embeds the text of a search with the collection's embedder, within two
 // seconds. Its errors are meant to be shown to clients.
 func (e *Embedders) Query(ctx context.Context, c *snippet.Collection, text string) (snippet.Vector, error) {

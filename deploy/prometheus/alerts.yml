@@ -561,6 +561,29 @@ groups:
           summary: "{{ $value }} snippets wait for the embedder {{ $labels.embedder }}, no fewer than half an hour ago"
           description: "Until they are embedded, only keyword searches find them."
           runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbembedderbehind
+      # Each node has one series of snipdb_embedder_pending_snippets for each of its embedders.
+      - alert: SnipdbEmbedderMissing
+        expr: >-
+          (count by (cluster, instance) (snipdb_embedder_pending_snippets)
+          or 0 * count by (cluster, instance) (snipdb_build_info))
+          < on (cluster) group_left () count by (cluster) (count by (cluster, embedder) (snipdb_embedder_pending_snippets))
+          or max by (cluster, instance) (snipdb_embedder_unserved_collections) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} lacks an embedder or a model that other nodes have, or that a collection needs"
+          description: "It searches that embedder's collections by keyword only, and their new snippets get no vectors while it leads."
+          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbembeddermissing
+      - alert: SnipdbDefaultEmbedderDiffers
+        expr: max by (cluster, embedder) (snipdb_embedder_default) != min by (cluster, embedder) (snipdb_embedder_default)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.embedder }} is the default embedder on only some nodes of {{ $labels.cluster }}"
+          description: "Which embedder a new collection gets, if any, depends on the node through which it is created."
+          runbook_url: https://github.com/snipdb/snipdb/blob/main/deploy/manual/ALERTS.md#snipdbdefaultembedderdiffers
   - name: snipdb-backups
     rules:
       - alert: SnipdbBackupFailing

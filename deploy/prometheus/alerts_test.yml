@@ -819,6 +819,42 @@ tests:
         eval_time: 70m
         exp_samples:
           - {labels: '{alertname="SnipdbEmbedderBehind"}', value: 1}
+  - name: nodes that lack an embedder; other clusters have other embedders, or none
+    interval: 15s
+    input_series:
+      - {series: 'snipdb_build_info{instance="both",job="snipdb",cluster="c"}', values: '1x400'}
+      - {series: 'snipdb_build_info{instance="one",job="snipdb",cluster="c"}', values: '1x400'}
+      - {series: 'snipdb_build_info{instance="none",job="snipdb",cluster="c"}', values: '1x400'}
+      - {series: 'snipdb_build_info{instance="other model",job="snipdb",cluster="d"}', values: '1x400'}
+      - {series: 'snipdb_build_info{instance="fine",job="snipdb",cluster="d"}', values: '1x400'}
+      - {series: 'snipdb_build_info{instance="keywords",job="snipdb",cluster="k"}', values: '1x400'}
+      - {series: 'snipdb_embedder_pending_snippets{instance="both",job="snipdb",cluster="c",embedder="e"}', values: '0x400'}
+      - {series: 'snipdb_embedder_pending_snippets{instance="both",job="snipdb",cluster="c",embedder="f"}', values: '0x400'}
+      - {series: 'snipdb_embedder_pending_snippets{instance="one",job="snipdb",cluster="c",embedder="e"}', values: '0x400'}
+      - {series: 'snipdb_embedder_pending_snippets{instance="other model",job="snipdb",cluster="d",embedder="g"}', values: '0x400'}
+      - {series: 'snipdb_embedder_pending_snippets{instance="fine",job="snipdb",cluster="d",embedder="g"}', values: '0x400'}
+      - {series: 'snipdb_embedder_unserved_collections{instance="none",job="snipdb",cluster="c"}', values: '1x400'}
+      - {series: 'snipdb_embedder_unserved_collections{instance="other model",job="snipdb",cluster="d"}', values: '1x400'}
+      - {series: 'snipdb_embedder_unserved_collections{instance="fine",job="snipdb",cluster="d"}', values: '0x400'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SnipdbEmbedderMissing",instance="one"}', value: 1}
+          - {labels: '{alertname="SnipdbEmbedderMissing",instance="none"}', value: 1}
+          - {labels: '{alertname="SnipdbEmbedderMissing",instance="other model"}', value: 1}
+  - name: a node without the default embedder of the others
+    interval: 15s
+    input_series:
+      - {series: 'snipdb_embedder_default{instance="a",job="snipdb",cluster="c",embedder="e"}', values: '1x400'}
+      - {series: 'snipdb_embedder_default{instance="b",job="snipdb",cluster="c",embedder="e"}', values: '0x400'}
+      - {series: 'snipdb_embedder_default{instance="a",job="snipdb",cluster="c",embedder="f"}', values: '0x400'}
+      - {series: 'snipdb_embedder_default{instance="b",job="snipdb",cluster="c",embedder="f"}', values: '0x400'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SnipdbDefaultEmbedderDiffers"}', value: 1}
   - name: a backup that failed
     interval: 15s
     input_series:

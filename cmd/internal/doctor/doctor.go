@@ -182,8 +182,16 @@ func nodeChecks(n wire.NodeStatus) []Check {
 			"Revoked tokens still work on this node. Give default a leader, open the network from this node to its "+
 				"Raft ports, or restart the node with a --join that names one of its nodes."))
 	}
-	if len(n.Errors) > 0 {
-		checks = append(checks, newCheck("errors", n.ID, Warn, strings.Join(n.Errors, "; "),
+	if len(n.EmbedderErrors) > 0 {
+		checks = append(checks, newCheck("embedders", n.ID, Fail, strings.Join(n.EmbedderErrors, "; "),
+			"Restart the node with the same --model, embedders and --default-embedder as the others. Without a "+
+				"collection's embedder, a node searches it by keyword only, and embeds nothing for it while it leads."))
+	}
+	others := slices.DeleteFunc(slices.Clone(n.Errors), func(e string) bool {
+		return slices.Contains(n.EmbedderErrors, e)
+	})
+	if len(others) > 0 {
+		checks = append(checks, newCheck("errors", n.ID, Warn, strings.Join(others, "; "),
 			"See the other findings about the node, and its log."))
 	}
 	return checks

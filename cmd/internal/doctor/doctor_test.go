@@ -257,3 +257,17 @@ func TestMachine(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestWrongEmbeddersFail(t *testing.T) {
+	const lacks = "it lacks the embedder local"
+	checks := Nodes(&wire.Status{Leader: "n1", Nodes: []wire.NodeStatus{
+		{ID: "n1", Reachable: true, Errors: []string{"another error", lacks}, EmbedderErrors: []string{lacks}},
+	}})
+	c := find(t, checks, "embedders", "n1")
+	if c.Verdict != Fail || c.Found != lacks || !strings.Contains(c.Advice, "--model") {
+		t.Errorf("got %+v", c)
+	}
+	if c := find(t, checks, "errors", "n1"); c.Found != "another error" {
+		t.Errorf("got %+v, want only the other error", c)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -86,6 +87,7 @@ type admin struct {
 	*backups.Runner
 	purge  *purge.Runner
 	shards *shards.Shards
+	store  *storage.Store
 }
 
 var _ httpapi.Admin = (*admin)(nil)
@@ -93,7 +95,7 @@ var _ httpapi.Admin = (*admin)(nil)
 func (a *admin) Status(ctx context.Context) (*wire.Status, error) {
 	status, err := a.shards.Status(ctx, a.Group.Status)
 	if err == nil {
-		noteDifferentModels(status)
+		noteEmbedderProblems(status, storedCollections(a.store))
 	}
 	return status, err
 }

@@ -152,6 +152,35 @@ func TestModelsInTheFile(t *testing.T) {
 	}
 }
 
+func TestANodeWithoutTheEmbedderIsReported(t *testing.T) {
+	t.Parallel()
+	first, _ := startWith(t, modelConfig(t, "n1", t.TempDir(), "", "--model", berttest.Encoder(1).Write(t)))
+	nodetest.Request(t, "PUT", first+notes+"/docs/a?wait=embedded", `{"content":"crane"}`)
+	bare, _ := startWith(t, modelConfig(t, "n2", t.TempDir(), "", "--join", first, "--learner"))
+	wantWarning(t, bare+notes, "--model")
+	wantMetric(t, first, `snipdb_embedder_default{embedder="local"} 1`)
+	wantMetric(t, first, "snipdb_embedder_unserved_collections 0")
+	wantMetric(t, bare, "snipdb_embedder_unserved_collections 1")
+	for _, base := range []string{first, bare} {
+		proctest.Eventually(t, "the status names the node without the embedder", func() error {
+			for _, n := range request[wire.Status](t, "GET", base+"/v1/cluster/status", "").Nodes {
+				lacks := strings.Contains(strings.Join(n.EmbedderErrors, "\n"), "lacks the embedder local")
+				if lacks != (n.ID == "n2") {
+					return fmt.Errorf("%s has the errors %q", n.ID, n.Errors)
+				}
+			}
+			return nil
+		})
+	}
+}
+
+func wantMetric(t *testing.T, base, line string) {
+	t.Helper()
+	if !bytes.Contains(nodetest.Request(t, "GET", base+"/metrics", ""), []byte("\n"+line+"\n")) {
+		t.Errorf("the metrics of %s lack %s", base, line)
+	}
+}
+
 func TestNodesNoticeDifferentWeights(t *testing.T) {
 	t.Parallel()
 	model := berttest.Encoder(1).Write(t)
@@ -162,6 +191,7 @@ func TestNodesNoticeDifferentWeights(t *testing.T) {
 	same, _ := startWith(t, modelConfig(t, "n2", t.TempDir(), "", "--model", model, "--join", first, "--learner"))
 	wantSameVector(t, same+notes, "crane")
 	wantWarning(t, odd+notes, "tiny@sha256:")
+	wantMetric(t, odd, "snipdb_embedder_unserved_collections 1")
 	proctest.Eventually(t, "the status names the node with other weights", func() error {
 		for _, n := range request[wire.Status](t, "GET", first+"/v1/cluster/status", "").Nodes {
 			differs := strings.Contains(strings.Join(n.Errors, "\n"), "its embedder local")

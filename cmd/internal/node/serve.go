@@ -169,6 +169,7 @@ func (s *server) start(ctx context.Context) (err error) {
 		return err
 	}
 	s.startEmbedders()
+	s.registerEmbedderChecks()
 	s.backups = backups.Start(s.backupOptions())
 	s.purge = purge.Start(s.purgeOptions())
 	s.stopReclaim = s.startReclaiming()
@@ -360,7 +361,7 @@ func (s *server) serveAPI() error {
 	registerReady(cluster.GroupRegisterer(s.registry, s.config.Shard), s.shards.Ready)
 	s.api, err = httpapi.New(
 		&backend{shards: s.shards, group: s.group, fsm: s.fsm},
-		&admin{Group: s.group, Runner: s.backups, purge: s.purge, shards: s.shards},
+		&admin{Group: s.group, Runner: s.backups, purge: s.purge, shards: s.shards, store: s.store},
 		options,
 	)
 	if err != nil {

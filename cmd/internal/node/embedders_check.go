@@ -1,0 +1,185 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/snipdb/snipdb/cluster/embedder"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Embedders are settings of each node, and nothing makes them equal. But only the leader embeds snippets, and the node
+// that gets a request embeds its query and chooses the embedder of a new collection. This file reports the differences.
+
+// wantedEmbedders is what each node of a cluster should have.
+type wantedEmbedders struct {
+	// usual has each embedder that any node has, as most nodes have it.
+	usual map[string]wire.Embedder
+	// used has the names of the embedders of the collections.
+	used map[string]bool
+	// usualDefault is the default embedder of most nodes; empty: none.
+	usualDefault string
+}
+
+// noteEmbedderProblems compares the embedders of all reachable nodes, in any shard, with each other and with those
+// that the collections name.
+func noteEmbedderProblems(status *wire.Status, collections []snippet.Collection) {
+	lists := [][]wire.NodeStatus{status.Nodes}
+	for _, shard := range status.Shards {
+		lists = append(lists, shard.Nodes)
+	}
+	// Each node counts once, although those of the responding shard are listed twice.
+	byNode := map[string][]wire.Embedder{}
+	for _, n := range slices.Concat(lists...) {
+		if n.Reachable {
+			byNode[n.ID] = n.Embedders
+		}
+	}
+	wanted := wantedBy(byNode, collections)
+	for _, nodes := range lists {
+		for i := range nodes {
+			if n := &nodes[i]; n.Reachable {
+				n.EmbedderErrors = wanted.problems(n.Embedders)
+				n.Errors = append(slices.Clip(n.Errors), n.EmbedderErrors...)
+			}
+		}
+	}
+}
+
+func wantedBy(byNode map[string][]wire.Embedder, collections []snippet.Collection) wantedEmbedders {
+	w := wantedEmbedders{usual: map[string]wire.Embedder{}, used: map[string]bool{}}
+	for i := range collections {
+		if name := collections[i].Embedder; name != "" {
+			w.used[name] = true
+		}
+	}
+	ids := slices.Sorted(maps.Keys(byNode)) // so that all nodes break ties alike
+	byName, most := map[string][]wire.Embedder{}, 0
+	for _, id := range ids {
+		most = max(most, len(byNode[id]))
+		for _, e := range byNode[id] {
+			byName[e.Name] = append(byName[e.Name], e)
+		}
+	}
+	for name, all := range byName {
+		w.usual[name] = commonest(all, func(a, b wire.Embedder) bool {
+			return embedder.SameModel(a.Model, b.Model) && a.Dimensions == b.Dimensions
+		})
+	}
+	var defaults []string
+	for _, id := range ids {
+		// A node that lacks an embedder can't have it as its default, so it doesn't count.
+		if len(byNode[id]) == most {
+			defaults = append(defaults, defaultOf(byNode[id]))
+		}
+	}
+	w.usualDefault = commonest(defaults, func(a, b string) bool { return a == b })
+	return w
+}
+
+// problems returns what is wrong with a node that has these embedders.
+func (w wantedEmbedders) problems(embedders []wire.Embedder) (problems []string) {
+	note := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
+	own := map[string]wire.Embedder{}
+	for _, e := range embedders {
+		own[e.Name] = e
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.usual)) {
+		switch e, usual := own[name], w.usual[name]; {
+		case e.Name == "":
+			note("it lacks the embedder %s, which other nodes have with the model %s", name, usual.Model)
+		case !embedder.SameModel(e.Model, usual.Model):
+			note("its embedder %s has the model %s, but on other nodes it has %s; all nodes need the same",
+				name, e.Model, usual.Model)
+		case e.Dimensions != usual.Dimensions:
+			note("its embedder %s has %d dimensions, but on other nodes it has %d", name, e.Dimensions, usual.Dimensions)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.used)) {
+		if _, onSomeNode := w.usual[name]; !onSomeNode {
+			note("it lacks the embedder %s, which a collection uses", name)
+		}
+	}
+	if ownDefault := defaultOf(embedders); ownDefault != w.usualDefault {
+		note("collections created through it get %s, but through other nodes %s",
+			embedderText(ownDefault), embedderText(w.usualDefault))
+	}
+	return problems
+}
+
+// defaultOf returns the name of the default embedder; empty if there is none.
+func defaultOf(embedders []wire.Embedder) string {
+	for _, e := range embedders {
+		if e.Default {
+			return e.Name
+		}
+	}
+	return ""
+}
+
+func embedderText(name string) string {
+	if name == "" {
+		return "no embedder"
+	}
+	return "the embedder " + name
+}
+
+// commonest returns the first of the values that occur most often.
+func commonest[T any](values []T, same func(a, b T) bool) (first T) {
+	most := 0
+	for _, value := range values {
+		count := 0
+		for _, other := range values {
+			if same(value, other) {
+				count++
+			}
+		}
+		if count > most {
+			first, most = value, count
+		}
+	}
+	return first
+}
+
+// storedCollections returns the collections of this node's shard. It returns none while the store can't be read, which
+// the status and the metrics of the storage report.
+func storedCollections(store *storage.Store) []snippet.Collection {
+	view, err := store.View()
+	if err != nil {
+		return nil
+	}
+	defer view.Close()
+	all, _ := view.Collections("", 0)
+	return all
+}
+
+// registerEmbedderChecks adds the metrics by which alerts find wrong settings of embedders. A node without embedders
+// needs them too.
+func (s *server) registerEmbedderChecks() {
+	factory := promauto.With(s.registry)
+	isDefault := factory.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "snipdb_embedder_default", Help: "1 if new collections get this embedder, otherwise 0.",
+	}, []string{"embedder"})
+	for name := range s.embedderOptions {
+		if gauge := isDefault.WithLabelValues(name); name == s.config.DefaultEmbedder {
+			gauge.Set(1)
+		}
+	}
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "snipdb_embedder_unserved_collections",
+		Help: "Collections whose embedder this node lacks, or has with another model than made their vectors.",
+	}, func() (count float64) {
+		for _, c := range storedCollections(s.store) {
+			if c.Embedder != "" && (s.embedders == nil || !s.embedders.Serves(&c)) {
+				count++
+			}
+		}
+		return count
+	})
+}
