@@ -46,6 +46,8 @@ func newNormalizer(d *normalizerDefinition) (normalizer, error) {
 		return newNormalizerSequence(d.Normalizers)
 	case "BertNormalizer":
 		return d.normalizeAsBERT, nil
+	case "NFC":
+		return toNFC, nil
 	case "Precompiled":
 		m, err := newCharsMap(d.CharsMap)
 		if err != nil {

@@ -1,6 +1,7 @@
 package tokenizer
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,6 +23,9 @@ type preTokenizerDefinition struct {
 	AddPrefix     *bool  `json:"add_prefix_space"`
 	PrependScheme string `json:"prepend_scheme"`
 	Split         *bool  `json:"split"`
+
+	// ByteLevel, which has AddPrefix too. Both are on unless they say otherwise.
+	UseRegex *bool `json:"use_regex"`
 }
 
 func newPreTokenizer(d *preTokenizerDefinition) (preTokenizer, error) {
@@ -32,6 +36,9 @@ func newPreTokenizer(d *preTokenizerDefinition) (preTokenizer, error) {
 	case "Sequence":
 		all := splitNothing
 		for _, step := range slices.Backward(d.PreTokenizers) {
+			if step != nil && step.Type == "ByteLevel" {
+				return nil, errors.New(`the pre-tokenizer "ByteLevel" is not supported in a sequence`)
+			}
 			first, err := newPreTokenizer(step)
 			if err != nil {
 				return nil, err
@@ -42,6 +49,8 @@ func newPreTokenizer(d *preTokenizerDefinition) (preTokenizer, error) {
 		return all, nil
 	case "BertPreTokenizer":
 		return splitAsBERT, nil
+	case "ByteLevel":
+		return d.splitAsGPT2, nil
 	case "WhitespaceSplit":
 		return splitAtSpaces, nil
 	case "Metaspace":

@@ -14,7 +14,7 @@ type postProcessorDefinition struct {
 	Pair    []templateItem                   `json:"pair"`
 	Special map[string]struct{ IDs []int32 } `json:"special_tokens"`
 
-	// BertProcessing: each is a token and its id.
+	// BertProcessing and RobertaProcessing: each is a token and its id.
 	CLS [2]any `json:"cls"`
 	SEP [2]any `json:"sep"`
 }
@@ -40,11 +40,14 @@ func newTemplates(d *postProcessorDefinition, ids, types int) (single, pair temp
 	switch d.Type {
 	case "TemplateProcessing":
 		single, pair = d.template(d.Single), d.template(d.Pair)
-	case "BertProcessing":
+	case "BertProcessing", "RobertaProcessing":
 		cls, _ := d.CLS[1].(float64)
 		sep, _ := d.SEP[1].(float64)
 		single = template{{id: int32(cls)}, {text: "A"}, {id: int32(sep)}}
 		pair = slices.Concat(single, template{{text: "B", tokenType: 1}, {id: int32(sep), tokenType: 1}})
+		if d.Type == "RobertaProcessing" {
+			pair = slices.Concat(single, template{{id: int32(sep)}, {text: "B"}, {id: int32(sep)}})
+		}
 	default:
 		return nil, nil, fmt.Errorf("the post-processor %q is not supported", d.Type)
 	}

@@ -1,6 +1,6 @@
 // Package tokenizer turns texts into a model's token ids. It reads the tokenizer.json of Hugging Face's tokenizers
-// library, and has the components that BERT models use: WordPiece, and SentencePiece's Unigram. A definition with
-// another component is refused.
+// library, and has the components that encoders use: WordPiece, SentencePiece's Unigram, and byte-level BPE. A
+// definition with another component is refused.
 package tokenizer
 
 import (
@@ -38,6 +38,8 @@ type modelDefinition struct {
 	// Unigram
 	UnknownID    *int32 `json:"unk_id"`
 	ByteFallback bool   `json:"byte_fallback"`
+
+	bpeDefinition
 }
 
 // addedToken is a string that is one token wherever it stands in a text, such as [SEP].
@@ -86,6 +88,9 @@ func New(d *Definition, ids, types int) (*Tokenizer, error) {
 	if t.model, err = newSubwords(&d.Model, ids); err != nil {
 		return nil, err
 	}
+	if _, isBPE := t.model.(*bpe); isBPE != (d.PreTokenizer != nil && d.PreTokenizer.Type == "ByteLevel") {
+		return nil, errNotByteLevel
+	}
 	t.scripts = sync.OnceValue(func() []*unicode.RangeTable { return coveredScripts(t.model.tokens()) })
 	if t.normalize, err = newNormalizer(d.Normalizer); err != nil {
 		return nil, err
@@ -120,8 +125,10 @@ func newSubwords(d *modelDefinition, ids int) (subwords, error) {
 		return newWordPiece(d, ids)
 	case d.Type == "Unigram", d.Type == "" && d.UnknownID != nil:
 		return newUnigram(d, ids)
+	case d.Type == "BPE", d.Type == "" && d.Merges != nil:
+		return newBPE(d, ids)
 	}
-	return nil, fmt.Errorf("the tokenizer is of the type %q; only WordPiece and Unigram are supported", d.Type)
+	return nil, fmt.Errorf("the tokenizer is of the type %q; only WordPiece, Unigram and BPE are supported", d.Type)
 }
 
 var errNoUnknown = errors.New("the vocabulary has no token for unknown text")

@@ -124,10 +124,10 @@ func TestCharsMap(t *testing.T) {
 
 func TestOtherDefinitionsAreRefused(t *testing.T) {
 	for _, test := range []struct{ definition, from, to, want string }{
-		{bertDefinition, `"WordPiece"`, `"BPE"`, `"BPE"`},
+		{bertDefinition, `"WordPiece"`, `"WordLevel"`, `"WordLevel"`},
 		{bertDefinition, `"BertNormalizer"`, `"Nmt"`, `"Nmt"`},
 		{bertDefinition, `"BertPreTokenizer"`, `"ByteLevel"`, `"ByteLevel"`},
-		{bertDefinition, `"BertProcessing"`, `"RobertaProcessing"`, `"RobertaProcessing"`},
+		{bertDefinition, `"BertProcessing"`, `"Sequence"`, `"Sequence"`},
 		{bertDefinition, `"normalized"`, `"single_word"`, "single_word"},
 		{bertDefinition, `"unk_token": "[UNK]"`, `"unk_token": "?"`, "unknown text"},
 		{bertDefinition, `"a": 3`, `"a": -3`, "token id -3"},
@@ -137,6 +137,7 @@ func TestOtherDefinitionsAreRefused(t *testing.T) {
 		{unigramDefinition, `"unk_id": 0`, `"unk_id": 0, "byte_fallback": true`, "byte_fallback"},
 		{unigramDefinition, `["c", -9]`, `["c"]`, "entry 5"},
 		{unigramDefinition, `"ids": [1]`, `"ids": []`, "template"},
+		{unigramDefinition, `"Metaspace"`, `"ByteLevel"`, "in a sequence"},
 		{unigramDefinition, `" {2,}"`, `"(?!a)"`, "Replace"},
 	} {
 		_, err := parse(strings.Replace(test.definition, test.from, test.to, 1))

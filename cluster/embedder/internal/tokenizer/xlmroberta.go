@@ -1,0 +1,21 @@
+package tokenizer
+
+import "slices"
+
+// AsXLMRoberta changes a Unigram definition as the class XLMRobertaTokenizer of transformers 5 does: it keeps only
+// SentencePiece's own normalization, and splits at all white space. Published files differ in how they treat spaces,
+// because they were converted by different versions of that library.
+func (d *Definition) AsXLMRoberta(prefixSpace bool) {
+	if d.Model.UnknownID == nil {
+		return
+	}
+	steps := []*normalizerDefinition{d.Normalizer}
+	if d.Normalizer != nil {
+		steps = append(steps, d.Normalizer.Normalizers...)
+	}
+	steps = slices.DeleteFunc(steps, func(n *normalizerDefinition) bool { return n == nil || n.Type != "Precompiled" })
+	d.Normalizer = &normalizerDefinition{Type: "Sequence", Normalizers: steps}
+	d.PreTokenizer = &preTokenizerDefinition{Type: "Sequence", PreTokenizers: []*preTokenizerDefinition{
+		{Type: "WhitespaceSplit"}, {Type: "Metaspace", Replacement: "▁", AddPrefix: &prefixSpace},
+	}}
+}
