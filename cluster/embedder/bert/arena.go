@@ -24,7 +24,7 @@ func (a *arena) allocate(floats int) ([]float32, error) {
 		chunk, err := unix.Mmap(-1, 0, 4*max(size, chunkFloats),
 			unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 		if err != nil {
-			return nil, fmt.Errorf("allocate memory for the weights: %w", err)
+			return nil, fmt.Errorf("allocate memory for the model: %w", err)
 		}
 		_ = unix.Madvise(chunk, unix.MADV_HUGEPAGE) // only a hint
 		a.chunks = append(a.chunks, chunk)

@@ -1,11 +1,9 @@
 package bert
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"runtime"
 	"time"
 
@@ -17,31 +15,18 @@ import (
 // usualMultiplications is how many weights a CPU multiplies in a second. It gives the first estimate of a model's speed.
 const usualMultiplications = 25e9
 
+// maxPairTokens is the most that a cross-encoder reads of a query and a text. With a window of 8,192 tokens, one long
+// hit would take more time than a search has.
+const maxPairTokens = 1024
+
 // CrossEncoder is a model that reads a query and a text together, and scores the text's relevance. It is safe for
 // concurrent use.
 type CrossEncoder struct {
 	model
-	pooler, classifier linear
+	head *head
 	// queue has a slot for each of the cpus. A call's work is its tokens per slot.
 	queue *callqueue.Queue
 	cpus  int
-}
-
-// linear is a layer of the classification head. It runs once for each text, so it needs no kernel.
-type linear struct{ weights, bias []float32 }
-
-func (l *linear) read(file *safetensors, name string, inputs, outputs int) error {
-	if _, err := file.find(name+".weight", []int{outputs, inputs}); err != nil {
-		return err
-	}
-	l.weights, l.bias = make([]float32, outputs*inputs), make([]float32, outputs)
-	return cmp.Or(
-		file.read(l.weights, name+".weight", []int{outputs, inputs}),
-		file.read(l.bias, name+".bias", []int{outputs}))
-}
-
-func (l *linear) output(i int, x []float32) float64 {
-	return dot(x, l.weights[i*len(x):]) + float64(l.bias[i])
 }
 
 // LoadCrossEncoder loads a reranking model. The error says why a model can't be had or can't run.
@@ -64,19 +49,19 @@ func loadCrossEncoder(ctx context.Context, source *hub.Source, k kernel) (*Cross
 	case len(c.Labels) > 1:
 		return nil, fmt.Errorf("it is a classifier with %d labels, and a reranker has a single score", len(c.Labels))
 	}
-	weights := c.Layers * c.Hidden * (4*c.Hidden + 2*c.Intermediate)
+	weights := c.Layers * c.layerWeights()
 	e := &CrossEncoder{cpus: runtime.GOMAXPROCS(0)}
 	e.queue = callqueue.New(callqueue.Options{
 		Slots: int64(e.cpus), UnitTime: time.Duration(float64(weights) / usualMultiplications * float64(time.Second)),
 	})
-	err = e.load(ctx, source, c, 0, k, func(file *safetensors) error {
-		return cmp.Or(
-			e.pooler.read(file, "pooler.dense", c.Hidden, c.Hidden),
-			e.classifier.read(file, "classifier", c.Hidden, 1))
+	err = e.load(ctx, source, c, 0, k, func(file *safetensors) (err error) {
+		e.head, err = architectures[c.Type].readHead(c, file)
+		return err
 	})
 	if err != nil {
 		return nil, err
 	}
+	e.maxTokens = min(e.maxTokens, maxPairTokens)
 	return e, nil
 }
 
@@ -92,14 +77,10 @@ func (e *CrossEncoder) Score(ctx context.Context, query string, texts []string) 
 		inputs[i] = e.tokenizer.EncodePair(query, text, e.maxTokens)
 	}
 	logits := make([]float32, len(texts))
-	classify := func(text int, s states) {
-		pooled := make([]float32, s.width)
-		for i := range pooled {
-			pooled[i] = float32(math.Tanh(e.pooler.output(i, s.token(0))))
-		}
-		logits[text] = float32(e.classifier.output(0, pooled))
-	}
-	err := e.queue.Do(ctx, e.size(inputs), func() error { return e.network.run(ctx, reranking, inputs, true, classify) })
+	classify := func(text int, s states) { logits[text] = e.head.logit(s) }
+	err := e.queue.Do(ctx, e.size(inputs), func() error {
+		return e.network.run(ctx, reranking, inputs, !e.head.mean, classify)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -150,7 +150,10 @@ func (e *Encoder) Prefixes() (query, document string) { return e.queryPrefix, e.
 func (e *Encoder) CountTokens(text string) int { return len(e.encode(text, math.MaxInt).IDs) }
 
 func (e *Encoder) encode(text string, limit int) tokenizer.Encoding {
-	if text = strings.TrimSpace(text); e.lowerCase {
+	if e.trims {
+		text = strings.TrimSpace(text)
+	}
+	if e.lowerCase {
 		text = strings.ToLower(text)
 	}
 	return e.tokenizer.Encode(text, limit)

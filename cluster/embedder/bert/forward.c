@@ -12,6 +12,8 @@
 
 // Adding this to a float rounds it to an integer, which is then in the low bits.
 #define ROUND 0x1.8p23f
+// An attention score that gets no weight in the softmax.
+#define MASKED -1e30f
 
 enum {
   // The input of a matrix product is processed in blocks of this many floats,
@@ -19,6 +21,9 @@ enum {
   BLOCK_FLOATS = 96 << 10,
   // Attention scores are computed for this many tokens at a time.
   QUERY_ROWS = 48,
+  // All but attention is computed for this many tokens at a time, so that a
+  // long text needs no memory for the intermediate layer of all its tokens.
+  LAYER_ROWS = 512,
 };
 
 // Rows of floats that begin stride floats apart.
@@ -45,24 +50,42 @@ static inline int quantized_stride(int width) {
 
 // The scratch memory of a pass.
 typedef struct {
-  // One row for each token. wide has the queries, keys and values first, and
-  // then the intermediate layer.
-  matrix wide, context, residual;
+  // One row for each token. stream is the residual stream; without pre_norm it
+  // is the states themselves.
+  matrix qkv, context, stream;
+  // For each position, the cosines and then the sines of RoPE's angles.
+  matrix rope, window_rope;
+  // Up to LAYER_ROWS rows. wide, the intermediate layer, shares qkv's memory.
+  matrix wide, residual;
   float* quantized;  // the input of a linear layer
   // For one attention head.
   matrix scores, head;
   float *keys, *values, *mask, *zeros;
 } buffers;
 
+// The self-attention of one text in one layer.
+typedef struct {
+  int tokens;
+  int queries;  // how many of the first tokens need a result
+  int window;
+  const snip_bert_pass* pass;
+} attention;
+
+static inline int canceled(const snip_bert_pass* pass) {
+  return __atomic_load_n(&pass->canceled, __ATOMIC_RELAXED);
+}
+
 typedef struct {
   int panel, quantized;
   void (*linear)(matrix y, matrix x, int rows, const snip_bert_linear* l,
                  const buffers* b);
   void (*activate)(matrix x, int rows, int width);
-  void (*normalize)(matrix x, matrix residual, int rows,
+  void (*gate)(matrix x, int rows, int width);
+  void (*normalize)(matrix y, matrix x, matrix residual, int rows,
                     const snip_bert_model* m, snip_bert_norm norm);
-  void (*attend)(matrix y, matrix qkv, int tokens, int queries,
-                 const snip_bert_model* m, const buffers* b);
+  void (*rotate)(matrix qkv, int tokens, matrix rope, const snip_bert_model* m);
+  void (*attend)(matrix y, matrix qkv, attention a, const snip_bert_model* m,
+                 const buffers* b);
 } kernels;
 
 // A tile has as many sums as the registers can hold beside its weights.
@@ -140,12 +163,21 @@ static matrix take(arena* a, int rows, int width) {
 static buffers take_buffers(arena* a, const snip_bert_model* m,
                             const snip_bert_pass* pass) {
   const int size = m->hidden / m->heads;
-  buffers b;
-  b.wide = take(a, pass->tokens, larger(3 * m->hidden, m->intermediate));
+  const int rows = smaller(pass->tokens, LAYER_ROWS);
+  buffers b = {0};
+  arena shared = *a;
+  b.qkv = take(a, pass->tokens, 3 * m->hidden);
+  b.wide = take(&shared, rows, (m->gated ? 2 : 1) * m->intermediate);
+  if (shared.used > a->used) *a = shared;
   b.context = take(a, pass->tokens, m->hidden);
-  b.residual = take(a, pass->tokens, m->hidden);
+  if (m->pre_norm) b.stream = take(a, pass->tokens, m->hidden);
+  if (m->rope_base > 0) {
+    b.rope = take(a, pass->longest, size);
+    b.window_rope = take(a, pass->longest, size);
+  }
+  b.residual = take(a, rows, m->hidden);
   const int widest = larger(m->hidden, m->intermediate);
-  b.quantized = take(a, pass->tokens, (widest + 1) / 2).values;
+  b.quantized = take(a, rows, (widest + 1) / 2).values;
   b.scores = take(a, QUERY_ROWS, pass->longest);
   b.head = take(a, QUERY_ROWS, size);
   b.keys = take(a, size, pass->longest).values;
@@ -173,41 +205,85 @@ typedef struct {
 
 // With first_only, everything after the keys and values is computed for each
 // text's first token alone, which moves to the row with the text's index.
-static void run_layer(const job* j, const snip_bert_layer* l, int first_only) {
+static void run_attention(const job* j, const snip_bert_layer* l,
+                          int first_only) {
   const snip_bert_model* m = j->model;
   const kernels* k = all_kernels[m->kernel];
   const buffers* b = &j->buffers;
-  const matrix x = j->states;
-  const int rows = first_only ? j->pass->texts : j->pass->tokens;
-
-  k->linear(b->wide, x, j->pass->tokens, &l->qkv, b);
+  const int all = j->pass->tokens;
+  for (int first = 0; first < all && !canceled(j->pass); first += LAYER_ROWS) {
+    k->linear(part(b->qkv, first, 0), part(j->states, first, 0),
+              smaller(all - first, LAYER_ROWS), &l->qkv, b);
+  }
   for (int text = 0, first = 0; text < j->pass->texts; text++) {
     const int tokens = j->lengths[text];
-    k->attend(part(b->context, first_only ? text : first, 0),
-              part(b->wide, first, 0), tokens, first_only ? 1 : tokens, m, b);
+    const matrix qkv = part(b->qkv, first, 0);
+    if (m->rope_base > 0) {
+      k->rotate(qkv, tokens, l->window ? b->window_rope : b->rope, m);
+    }
+    const attention a = {tokens, first_only ? 1 : tokens, l->window, j->pass};
+    k->attend(part(b->context, first_only ? text : first, 0), qkv, a, m, b);
     if (first_only) {
-      memmove(row(x, text), row(x, first), sizeof(float) * m->hidden);
+      memmove(row(b->stream, text), row(b->stream, first),
+              sizeof(float) * m->hidden);
     }
     first += tokens;
   }
-  k->linear(b->residual, b->context, rows, &l->attention_output, b);
-  k->normalize(x, b->residual, rows, m, l->attention_norm);
+}
+
+// Computes the rest of a layer for up to LAYER_ROWS rows.
+static void run_feed_forward(const job* j, const snip_bert_layer* l, int first,
+                             int rows) {
+  const snip_bert_model* m = j->model;
+  const kernels* k = all_kernels[m->kernel];
+  const buffers* b = &j->buffers;
+  const matrix x = part(j->states, first, 0);
+  const matrix stream = part(b->stream, first, 0);
+  const matrix context = part(b->context, first, 0);
+
+  k->linear(b->residual, context, rows, &l->attention_output, b);
+  k->normalize(x, stream, b->residual, rows, m, l->attention_norm);
 
   k->linear(b->wide, x, rows, &l->intermediate, b);
-  k->activate(b->wide, rows, m->intermediate);
+  (m->gated ? k->gate : k->activate)(b->wide, rows, m->intermediate);
   k->linear(b->residual, b->wide, rows, &l->output, b);
-  k->normalize(x, b->residual, rows, m, l->output_norm);
+  k->normalize(x, stream, b->residual, rows, m, l->output_norm);
+}
+
+// The angles are rounded to floats as in PyTorch, which shows in long texts.
+static void fill_rope(matrix rope, int positions, int size, float base) {
+  for (int i = 0; i < size / 2; i++) {
+    const float frequency = 1 / powf(base, 2.f * i / size);
+    for (int t = 0; t < positions; t++) {
+      row(rope, t)[i] = cosf(t * frequency);
+      row(rope, t)[size / 2 + i] = sinf(t * frequency);
+    }
+  }
 }
 
 static void run(const job* j) {
   const snip_bert_model* m = j->model;
-  const matrix context = j->buffers.context;  // attend leaves out its padding
-  memset(context.values, 0, sizeof(float) * context.stride * j->pass->tokens);
-  memset(j->buffers.zeros, 0, sizeof(float) * j->buffers.head.stride);
-  all_kernels[m->kernel]->normalize(j->states, (matrix){0}, j->pass->tokens, m,
-                                    m->embedding_norm);
-  for (int i = 0; i < m->layers; i++) {
-    run_layer(j, &j->layers[i], j->pass->first_only && i == m->layers - 1);
+  const snip_bert_pass* pass = j->pass;
+  const buffers* b = &j->buffers;
+  const size_t bytes = sizeof(float) * j->states.stride * pass->tokens;
+  memset(b->context.values, 0, bytes);  // attend leaves out its padding
+  memset(b->zeros, 0, sizeof(float) * b->head.stride);
+  if (m->rope_base > 0) {
+    const int size = m->hidden / m->heads;
+    fill_rope(b->rope, pass->longest, size, m->rope_base);
+    fill_rope(b->window_rope, pass->longest, size, m->window_rope_base);
+  }
+  all_kernels[m->kernel]->normalize(j->states, j->states, (matrix){0},
+                                    pass->tokens, m, m->embedding_norm);
+  if (m->pre_norm) memcpy(b->stream.values, j->states.values, bytes);
+  for (int i = 0; i < m->layers && !canceled(pass); i++) {
+    const int first_only = pass->first_only && i == m->layers - 1;
+    const int rows = first_only ? pass->texts : pass->tokens;
+    run_attention(j, &j->layers[i], first_only);
+    for (int first = 0; first < rows && !canceled(pass); first += LAYER_ROWS) {
+      run_feed_forward(j, &j->layers[i], first,
+                       smaller(rows - first, LAYER_ROWS));
+    }
   }
 }
 
@@ -246,6 +322,7 @@ int snip_bert_forward(const snip_bert_model* model,
       .states = {states, snip_bert_stride(model->hidden)},
       .buffers = take_buffers(&memory, model, pass),
   };
+  if (!model->pre_norm) j.buffers.stream = j.states;
   if (pass->nice > 0) return run_in_thread(&j);
   run(&j);
   return 0;

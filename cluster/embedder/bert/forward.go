@@ -6,11 +6,12 @@ package bert
 import "C"
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"runtime"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"unsafe"
 
@@ -38,13 +39,15 @@ func (k kernel) String() string {
 	return "portable"
 }
 
-// network is a BERT encoder with its weights. It never changes after loadNetwork.
+// network is an encoder with its weights. It never changes after loadNetwork.
 type network struct {
 	model  C.snip_bert_model
 	layers []C.snip_bert_layer
 	hidden int
-	// The embedding tables have one row of hidden values for each id.
+	// The embedding tables have one row of hidden values for each id. An architecture may have only words.
 	words, positions, types []float32
+	// padding is config.padding.
+	padding int
 	// memory holds all weights. It is unmapped when the network is garbage, so the network must be kept alive while
 	// they are read.
 	memory *arena
@@ -52,29 +55,14 @@ type network struct {
 
 // loadNetwork reads an encoder's weights and packs them for a kernel.
 func loadNetwork(c *config, file *safetensors, k kernel) (*network, error) {
-	n := &network{hidden: c.Hidden, memory: &arena{}}
+	n := &network{hidden: c.Hidden, padding: c.padding(), memory: &arena{}}
 	runtime.AddCleanup(n, (*arena).free, n.memory)
-	p := packer{file: file, memory: n.memory, panel: int(C.snip_bert_panel(C.int(k))), quantize: k.quantized()}
-	n.words = p.table("embeddings.word_embeddings.weight", c.Vocabulary, c.Hidden)
-	n.positions = p.table("embeddings.position_embeddings.weight", c.Positions, c.Hidden)
-	n.types = p.table("embeddings.token_type_embeddings.weight", c.Types, c.Hidden)
 	n.model = C.snip_bert_model{
 		kernel: C.int(k), layers: C.int(c.Layers), hidden: C.int(c.Hidden), heads: C.int(c.Heads),
 		intermediate: C.int(c.Intermediate), epsilon: C.float(c.Epsilon),
-		embedding_norm: p.norm(c.Hidden, "embeddings.LayerNorm"),
 	}
-	for i := 0; i < c.Layers && p.err == nil; i++ {
-		layer := fmt.Sprintf("encoder.layer.%d.", i)
-		self := layer + "attention.self."
-		n.layers = append(n.layers, C.snip_bert_layer{
-			qkv:              p.linear(c.Hidden, c.Hidden, self+"query", self+"key", self+"value"),
-			attention_output: p.linear(c.Hidden, c.Hidden, layer+"attention.output.dense"),
-			attention_norm:   p.norm(c.Hidden, layer+"attention.output.LayerNorm"),
-			intermediate:     p.linear(c.Hidden, c.Intermediate, layer+"intermediate.dense"),
-			output:           p.linear(c.Intermediate, c.Hidden, layer+"output.dense"),
-			output_norm:      p.norm(c.Hidden, layer+"output.LayerNorm"),
-		})
-	}
+	p := &packer{file: file, memory: n.memory, panel: int(C.snip_bert_panel(C.int(k))), quantize: k.quantized()}
+	architectures[c.Type].readWeights(n, c, p)
 	if p.err != nil {
 		return nil, p.err
 	}
@@ -87,6 +75,8 @@ type packer struct {
 	memory   *arena
 	panel    int
 	quantize bool
+	// unbiased is for layers that have no bias in the file. They get one of zeros.
+	unbiased bool
 	buffer   []float32
 	err      error
 }
@@ -130,8 +120,15 @@ func (p *packer) vector(length int, names ...string) *C.float {
 	return (*C.float)(&vector[0])
 }
 
+func (p *packer) bias(length int, names ...string) *C.float {
+	if !p.unbiased {
+		return p.vector(length, names...)
+	}
+	return (*C.float)(unsafe.SliceData(p.allocate(padded(len(names)*length), nil)))
+}
+
 func (p *packer) norm(width int, name string) C.snip_bert_norm {
-	return C.snip_bert_norm{gain: p.vector(width, name+".weight"), bias: p.vector(width, name+".bias")}
+	return C.snip_bert_norm{gain: p.vector(width, name+".weight"), bias: p.bias(width, name+".bias")}
 }
 
 // linear packs linear layers with the same input as one, whose outputs are theirs in order.
@@ -164,7 +161,7 @@ func (p *packer) linear(inputs, outputs int, layers ...string) C.snip_bert_linea
 		}
 	}
 	l := C.snip_bert_linear{
-		weights: (*C.float)(&packed[0]), bias: p.vector(outputs, biases...),
+		weights: (*C.float)(&packed[0]), bias: p.bias(outputs, biases...),
 		inputs: C.int(inputs), outputs: C.int(total),
 	}
 	if p.quantize {
@@ -195,38 +192,50 @@ type states struct {
 
 func (s states) token(i int) []float32 { return s.values[i*s.stride:][:s.width] }
 
-// scratchMemory holds the memory of finished passes, as *[]float32.
-var scratchMemory sync.Pool
+// newPass returns the size of a pass, and how many floats of memory it needs.
+func (n *network) newPass(texts []tokenizer.Encoding) (pass *C.snip_bert_pass, floats int) {
+	pass = &C.snip_bert_pass{texts: C.int(len(texts))}
+	for _, text := range texts {
+		pass.tokens += C.int(len(text.IDs))
+		pass.longest = max(pass.longest, C.int(len(text.IDs)))
+	}
+	model := n.model
+	return pass, int(pass.tokens)*n.stride() + int(C.snip_bert_scratch(&model, pass))
+}
+
+// stride returns the distance between the states of two tokens, in floats.
+func (n *network) stride() int { return int(C.snip_bert_stride(C.int(n.hidden))) }
 
 // forward runs texts through the network in one pass, and calls use with the states of each, which are valid during
 // that call. With firstOnly, only the state of each text's first token is computed. If nice is positive, the pass
-// runs at a priority that is lower by that much.
-func (n *network) forward(texts []tokenizer.Encoding, firstOnly bool, nice int, use func(text int, s states)) error {
+// runs at a priority that is lower by that much. The pass stops when the context ends: a long one can take minutes.
+func (n *network) forward(ctx context.Context, texts []tokenizer.Encoding, firstOnly bool, nice int,
+	use func(text int, s states),
+) error {
 	defer runtime.KeepAlive(n)
-	pass := C.snip_bert_pass{texts: C.int(len(texts)), nice: C.int(nice)}
-	if firstOnly {
+	pass, floats := n.newPass(texts)
+	if pass.nice = C.int(nice); firstOnly {
 		pass.first_only = 1
 	}
 	lengths := make([]C.int32_t, len(texts))
 	for i, text := range texts {
 		lengths[i] = C.int32_t(len(text.IDs))
-		pass.tokens += C.int(len(text.IDs))
-		pass.longest = max(pass.longest, C.int(len(text.IDs)))
 	}
-	model, stride := n.model, int(C.snip_bert_stride(C.int(n.hidden)))
-	size := int(pass.tokens) * stride
-	need := size + int(C.snip_bert_scratch(&model, &pass))
-	memory, _ := scratchMemory.Get().(*[]float32)
-	if memory == nil || len(*memory) < need {
-		memory = new(make([]float32, need))
+	memory, release, err := allocateScratch(floats, isLong(texts))
+	if err != nil {
+		return err
 	}
-	defer scratchMemory.Put(memory)
-	rows, scratch := (*memory)[:size], (*memory)[size:]
+	defer release()
+	model, stride := n.model, n.stride()
+	rows, scratch := memory[:int(pass.tokens)*stride], memory[int(pass.tokens)*stride:]
 
 	n.lookUp(rows, stride, texts)
-	errno := C.snip_bert_forward(&model, &n.layers[0], &pass, &lengths[0],
+	stop := context.AfterFunc(ctx, func() { atomic.StoreInt32((*int32)(&pass.canceled), 1) })
+	errno := C.snip_bert_forward(&model, &n.layers[0], pass, &lengths[0],
 		(*C.float)(&rows[0]), (*C.float)(&scratch[0]))
-	if errno != 0 {
+	if !stop() {
+		return ctx.Err()
+	} else if errno != 0 {
 		return fmt.Errorf("start a thread for the model: %w", syscall.Errno(errno))
 	}
 	for i, text := range texts {
@@ -242,15 +251,26 @@ func (n *network) forward(texts []tokenizer.Encoding, firstOnly bool, nice int, 
 
 // lookUp writes the input embedding of each token into a row.
 func (n *network) lookUp(rows []float32, stride int, texts []tokenizer.Encoding) {
+	add := func(table []float32, id int) {
+		if table == nil {
+			return
+		}
+		for j, v := range table[id*n.hidden:][:n.hidden] {
+			rows[j] += v
+		}
+	}
 	for _, text := range texts {
+		position := n.padding
 		for i, id := range text.IDs {
-			word := n.words[int(id)*n.hidden:][:n.hidden]
-			position := n.positions[i*n.hidden:][:n.hidden]
-			segment := n.types[int(text.Types[i])*n.hidden:][:n.hidden]
-			for j := range word {
-				rows[j] = word[j] + segment[j] + position[j]
+			clear(rows[:stride])
+			add(n.words, int(id))
+			add(n.types, int(text.Types[i]))
+			if int(id) == n.padding { // a text may have "<pad>" in it
+				add(n.positions, n.padding)
+			} else {
+				position++
+				add(n.positions, position)
 			}
-			clear(rows[n.hidden:stride])
 			rows = rows[stride:]
 		}
 	}

@@ -1,4 +1,4 @@
-// The forward pass of a BERT encoder. forward.go is its only caller.
+// The forward pass of an encoder of the BERT family.
 #ifndef SNIPDB_BERT_FORWARD_H
 #define SNIPDB_BERT_FORWARD_H
 
@@ -41,7 +41,12 @@ typedef struct {
 typedef struct {
   snip_bert_linear qkv;  // the query, key and value projections, concatenated
   snip_bert_linear attention_output, intermediate, output;
+  // These follow the attention and the feed-forward network. With pre_norm,
+  // output_norm is thus the one before the next layer, or the final one.
   snip_bert_norm attention_norm, output_norm;
+  // If positive, a token attends only to those at most this far away (sliding
+  // window attention).
+  int window;
 } snip_bert_layer;
 
 typedef struct {
@@ -49,6 +54,18 @@ typedef struct {
   int layers, hidden, heads, intermediate;
   float epsilon;
   snip_bert_norm embedding_norm;
+  // The residual connections bypass the normalizations.
+  int pre_norm;
+  // The intermediate layer has twice the outputs, and the second half gates the
+  // first (GeGLU).
+  int gated;
+  // If positive, the bases of the rotary position embeddings (RoPE) in layers
+  // without a window, and in those with one.
+  float rope_base, window_rope_base;
+  // If not NULL, it has 2 * positions - 1 values for each head. They are added
+  // to the attention scores, by the key's position minus the query's.
+  const float* relative_bias;
+  int positions;
 } snip_bert_model;
 
 // The size of one forward pass. The tokens of its texts follow each other
@@ -61,6 +78,8 @@ typedef struct {
   int first_only;
   // If positive, the pass runs in a thread whose nice value is higher by this.
   int nice;
+  // Another thread may set this to end the pass early, without a result.
+  int32_t canceled;
 } snip_bert_pass;
 
 // Returns the fastest kernel that this CPU runs. It also runs those before it.

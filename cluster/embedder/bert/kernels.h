@@ -217,9 +217,22 @@ TARGET static void NAME(activate)(matrix x, int rows, int width) {
   }
 }
 
-// Adds residual to x, unless its values are NULL, and normalizes x's rows.
-TARGET static void NAME(normalize)(matrix x, matrix residual, int rows,
-                                   const snip_bert_model* m,
+// Activates the first width values of each row, and multiplies them by the next
+// width values. The result is padded with zeros.
+TARGET static void NAME(gate)(matrix x, int rows, int width) {
+  for (int r = 0; r < rows; r++) {
+    float* values = row(x, r);
+    for (int i = 0; i < width; i += LANES) {
+      AT(values + i) = NAME(gelu)(AT(values + i)) * AT(values + width + i);
+    }
+    AT(values + width) = (floats){0};
+  }
+}
+
+// Adds residual to x, unless its values are NULL, and writes x's normalized rows
+// to y, which may be x.
+TARGET static void NAME(normalize)(matrix y, matrix x, matrix residual,
+                                   int rows, const snip_bert_model* m,
                                    snip_bert_norm norm) {
   const int width = m->hidden, padding = round_up(width, LANES) - width;
   for (int r = 0; r < rows; r++) {
@@ -237,8 +250,8 @@ TARGET static void NAME(normalize)(matrix x, matrix residual, int rows,
     const float variance = (NAME(sum)(squares) - padding * mean * mean) / width;
     const float scale = 1 / sqrtf(variance + m->epsilon);
     for (int i = 0; i < width; i += LANES) {
-      AT(values + i) = (AT(values + i) - mean) * scale * AT(norm.gain + i) +
-                       AT(norm.bias + i);
+      AT(row(y, r) + i) = (AT(values + i) - mean) * scale * AT(norm.gain + i) +
+                          AT(norm.bias + i);
     }
   }
 }
@@ -276,31 +289,79 @@ INLINE void NAME(pack_head)(const buffers* b, matrix keys, matrix values,
   }
 }
 
-// Computes multi-head self-attention for the first queries tokens of one text.
-TARGET static void NAME(attend)(matrix y, matrix qkv, int tokens, int queries,
+// Applies RoPE to the queries and keys of one text. Each value in the first half
+// of a head is rotated with its counterpart in the second.
+TARGET static void NAME(rotate)(matrix qkv, int tokens, matrix rope,
+                                const snip_bert_model* m) {
+  const int half = m->hidden / m->heads / 2;
+  for (int t = 0; t < tokens; t++) {
+    const float *cosines = row(rope, t), *sines = cosines + half;
+    for (int head = 0; head < 2 * m->heads; head++) {
+      float* restrict x = row(qkv, t) + 2 * half * head;
+      float* restrict y = x + half;
+      for (int i = 0; i < half; i++) {
+        const float rotated = x[i] * cosines[i] - y[i] * sines[i];
+        y[i] = y[i] * cosines[i] + x[i] * sines[i];
+        x[i] = rotated;
+      }
+    }
+  }
+}
+
+// Computes one head's attention for up to QUERY_ROWS queries, from the token
+// first on. bias, if not NULL, is the head's relative bias at the distance 0.
+INLINE void NAME(attend_rows)(matrix y, matrix queries, int first, int size,
+                              attention a, const float* bias,
+                              const buffers* b) {
+  const int rows = smaller(a.queries - first, QUERY_ROWS);
+  // Only the keys that are in the window of one of the queries get a score.
+  const int reach = a.window ? a.window : a.tokens;
+  const int from = larger(first - reach, 0) / PANEL * PANEL;
+  const int count = smaller(first + rows + reach, a.tokens) - from;
+  const snip_bert_linear keys = {b->keys + (size_t)from * size, b->mask + from,
+                                 size, count, NULL};
+  NAME(linear_block)(b->scores, part(queries, first, 0), rows, &keys);
+  float scales[QUERY_ROWS];
+  for (int r = 0; r < rows; r++) {
+    float* scores = row(b->scores, r);
+    const int self = first + r - from;
+    if (bias) {
+      for (int t = 0; t < count; t++) scores[t] += bias[t - self];
+    }
+    for (int t = 0; t < self - reach; t++) scores[t] = MASKED;
+    for (int t = self + reach + 1; t < round_up(count, LANES); t++) {
+      scores[t] = MASKED;
+    }
+    scales[r] = 1 / NAME(softmax)(scores, count);
+  }
+  for (int o = 0; o < size; o += PANEL) {
+    const float* panel = b->values + (size_t)o * a.tokens + from * PANEL;
+    const snip_bert_linear values = {panel, b->zeros, count, PANEL, NULL};
+    NAME(linear_block)(part(b->head, 0, o), b->scores, rows, &values);
+  }
+  for (int r = 0; r < rows; r++) {
+    float* to = row(y, first + r);
+    for (int i = 0; i < size; i++) to[i] = row(b->head, r)[i] * scales[r];
+  }
+}
+
+// Computes the multi-head self-attention of one text.
+TARGET static void NAME(attend)(matrix y, matrix qkv, attention a,
                                 const snip_bert_model* m, const buffers* b) {
   const int size = m->hidden / m->heads;
   // The mask, as the bias of the scores, takes the padding out of the softmax.
-  for (int t = 0; t < round_up(tokens, PANEL); t++) {
-    b->mask[t] = t < tokens ? 0 : -1e30f;
+  for (int t = 0; t < round_up(a.tokens, PANEL); t++) {
+    b->mask[t] = t < a.tokens ? 0 : MASKED;
   }
-  const snip_bert_linear keys = {b->keys, b->mask, size, tokens, NULL};
-  const snip_bert_linear values = {b->values, b->zeros, tokens, size, NULL};
-  for (int head = 0; head < m->hidden; head += size) {
-    NAME(pack_head)(b, part(qkv, 0, m->hidden + head),
-                    part(qkv, 0, 2 * m->hidden + head), tokens, size);
-    for (int first = 0; first < queries; first += QUERY_ROWS) {
-      const int rows = smaller(queries - first, QUERY_ROWS);
-      float scales[QUERY_ROWS];
-      NAME(linear_block)(b->scores, part(qkv, first, head), rows, &keys);
-      for (int r = 0; r < rows; r++) {
-        scales[r] = 1 / NAME(softmax)(row(b->scores, r), tokens);
-      }
-      NAME(linear_block)(b->head, b->scores, rows, &values);
-      for (int r = 0; r < rows; r++) {
-        float* to = row(y, first + r) + head;
-        for (int i = 0; i < size; i++) to[i] = row(b->head, r)[i] * scales[r];
-      }
+  for (int head = 0; head < m->heads && !canceled(a.pass); head++) {
+    const int column = head * size;
+    const float* bias = m->relative_bias;
+    if (bias) bias += (size_t)head * (2 * m->positions - 1) + m->positions - 1;
+    NAME(pack_head)(b, part(qkv, 0, m->hidden + column),
+                    part(qkv, 0, 2 * m->hidden + column), a.tokens, size);
+    for (int first = 0; first < a.queries; first += QUERY_ROWS) {
+      NAME(attend_rows)(part(y, 0, column), part(qkv, 0, column), first, size,
+                        a, bias, b);
     }
   }
 }
@@ -310,7 +371,9 @@ static const kernels NAME(kernels) = {
     .quantized = QUANTIZED,
     .linear = NAME(linear),
     .activate = NAME(activate),
+    .gate = NAME(gate),
     .normalize = NAME(normalize),
+    .rotate = NAME(rotate),
     .attend = NAME(attend),
 };
 

@@ -1,6 +1,6 @@
-// Package bert runs BERT models on the CPU, from the files that they are published in: sentence-transformers, which
-// embed texts (Encoder), and cross-encoders, which score how well a text answers a query (CrossEncoder).
-// ../DESIGN.md explains how.
+// Package bert runs BERT, RoBERTa, XLM-RoBERTa, MPNet and ModernBERT on the CPU, from the files that models are
+// published in: sentence-transformers, which embed texts (Encoder), and cross-encoders, which score how well a text
+// answers a query (CrossEncoder). ../DESIGN.md explains how.
 package bert
 
 import (
@@ -43,6 +43,8 @@ type config struct {
 	Epsilon       float64  `json:"layer_norm_eps"`
 
 	Labels map[string]string `json:"id2label"`
+
+	architectureConfig
 }
 
 // readJSON decodes one of a model's files. If the file doesn't exist, the error is fs.ErrNotExist.
@@ -72,13 +74,14 @@ func readOptionalJSON(ctx context.Context, source *hub.Source, name string, to a
 // readConfig reads config.json, and refuses what this package would compute wrongly.
 func readConfig(ctx context.Context, source *hub.Source) (*config, error) {
 	c := &config{Activation: "gelu", PositionType: "absolute", Types: 2, Epsilon: 1e-12}
+	c.architectureConfig = defaultArchitectureConfig()
 	if err := readJSON(ctx, source, "config.json", c); err != nil {
 		return nil, err
 	}
+	if err := c.applyArchitecture(); err != nil {
+		return nil, err
+	}
 	switch {
-	case c.Type != "bert":
-		return nil, unsupported("its architecture is %q %q, and only BERT models run in the server",
-			c.Type, c.Architectures)
 	case c.Decoder:
 		return nil, unsupported("it is a decoder, and only encoders run in the server")
 	case c.Activation != "gelu":
@@ -123,6 +126,9 @@ type model struct {
 	name      string
 	digest    string // the SHA-256 of the weights file
 	maxTokens int
+	// trims says that white space around a text is removed, as sentence-transformers once did. Collections of BERT
+	// models have vectors that were made so. The later architectures get the text as it is: BPE has tokens for spaces.
+	trims bool
 }
 
 // Name returns the model's name on the hub, or that of its folder.
@@ -142,7 +148,7 @@ func (m *model) Kernel() string { return kernel(m.network.model.kernel).String()
 func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxTokens int, k kernel,
 	head func(*safetensors) error,
 ) error {
-	m.name = source.Name()
+	m.name, m.trims = source.Name(), c.Type == "bert"
 	if err := m.loadTokenizer(ctx, source, c, maxTokens); err != nil {
 		return err
 	}
@@ -181,12 +187,15 @@ func (m *model) loadTokenizer(ctx context.Context, source *hub.Source, c *config
 		}
 		maxTokens = int(min(settings.MaxTokens, maxSize))
 	}
-	if m.maxTokens = min(maxTokens, c.Positions); m.maxTokens < minTokens {
+	if m.maxTokens = min(maxTokens, c.window()); m.maxTokens < minTokens {
 		return fmt.Errorf("its token limit is %d; it must be at least %d", m.maxTokens, minTokens)
 	}
 	var definition tokenizer.Definition
 	err := readJSON(ctx, source, "tokenizer.json", &definition)
 	if err != nil {
+		return err
+	}
+	if err := applyTokenizerClass(ctx, source, c, &definition); err != nil {
 		return err
 	}
 	if m.tokenizer, err = tokenizer.New(&definition, c.Vocabulary, c.Types); err != nil {

@@ -34,7 +34,7 @@ func TestModelsThatCannotRunAreRefused(t *testing.T) {
 		change func(*berttest.Model)
 		want   string
 	}{
-		{setConfig("model_type", "mpnet"), `its architecture is "mpnet"`},
+		{setConfig("model_type", "qwen3"), `its architecture is "qwen3"`},
 		{setConfig("hidden_act", "relu"), `"relu"`},
 		{setConfig("position_embedding_type", "alibi"), `"alibi"`},
 		{setConfig("is_decoder", true), "decoder"},
@@ -52,7 +52,7 @@ func TestModelsThatCannotRunAreRefused(t *testing.T) {
 		{setFile("1_Pooling/config.json", object{"pooling_mode_cls_token": true, "pooling_mode_max_tokens": true}),
 			`["cls_token" "max_tokens"]`},
 		{setFile("1_Pooling/config.json", object{"pooling_mode": "mean", "include_prompt": false}), "prompt"},
-		{setFile("tokenizer.json", object{"model": object{"type": "BPE"}}), `"BPE"`},
+		{setFile("tokenizer.json", object{"model": object{"type": "WordLevel"}}), `"WordLevel"`},
 		{func(m *berttest.Model) { delete(m.Files, "tokenizer.json") }, "has no tokenizer.json"},
 		{func(m *berttest.Model) { m.Tensors[query].Values[7] = float32(math.Inf(1)) }, "has the value +Inf"},
 	} {

@@ -1,6 +1,7 @@
 package bert
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"hash/crc32"
@@ -34,9 +35,11 @@ type reference struct {
 	} `json:"cross_encoders"`
 }
 
+// readReference reads the results for BERT models. With BERT_REFERENCE=architectures it reads those for the other
+// architectures, whose models are a download of over 2 GB.
 func readReference(t *testing.T) (r reference, texts []string) {
 	t.Helper()
-	content, err := os.ReadFile("testdata/reference.json")
+	content, err := os.ReadFile("testdata/" + cmp.Or(os.Getenv("BERT_REFERENCE"), "reference") + ".json")
 	if err == nil {
 		err = json.Unmarshal(content, &r)
 	}
@@ -79,7 +82,10 @@ func TestPublishedEncoders(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			lowest := 1.0
+			lowest, allowed := 1.0, 0.001
+			if e.network.model.pre_norm != 0 {
+				allowed = 0.002 // ModernBERT has a few very large activations, which leave fewer bits for the others
+			}
 			for i, got := range vectors {
 				ids := e.encode(texts[i], e.MaxTokens()).IDs
 				encoded, _ := binary.Append(nil, binary.LittleEndian, ids)
@@ -89,7 +95,7 @@ func TestPublishedEncoders(t *testing.T) {
 				vector := make([]float32, e.Dimensions())
 				decodeFloats(vector, want.Vectors[i], "F16")
 				cosine := dot(got, vector) / math.Sqrt(dot(got, got)*dot(vector, vector))
-				if ratio := dot(got, got) / dot(vector, vector); !(cosine >= 0.99999) || math.Abs(ratio-1) > 0.001 {
+				if ratio := dot(got, got) / dot(vector, vector); !(cosine >= 0.99999) || math.Abs(ratio-1) > allowed {
 					t.Errorf("%.60q: cosine %.7f, ratio of the squared lengths %.4f", texts[i], cosine, ratio)
 				}
 				lowest = min(lowest, cosine)
@@ -125,18 +131,20 @@ func TestPublishedCrossEncoders(t *testing.T) {
 	}
 }
 
-// BenchmarkEmbed reports how many texts all-MiniLM-L6-v2 embeds in a second of CPU time. The texts are the lines of
-// the file that BERT_TEXTS names. testdata/speed.py runs it beside ONNX Runtime.
+// BenchmarkEmbed reports how many texts BERT_MODEL, or all-MiniLM-L6-v2, embeds in a second of CPU time. The texts are
+// the lines of the file that BERT_TEXTS names. testdata/speed.py runs it beside ONNX Runtime, and speed_torch.py beside
+// PyTorch.
 func BenchmarkEmbed(b *testing.B) {
 	content, err := os.ReadFile(os.Getenv("BERT_TEXTS"))
 	if err != nil {
 		b.Skipf("BERT_TEXTS: %v", err)
 	}
 	texts := slices.Collect(strings.Lines(string(content)))
+	model := cmp.Or(os.Getenv("BERT_MODEL"), "sentence-transformers/all-MiniLM-L6-v2")
 	for k := range bestKernel() + 1 {
 		for name, batch := range map[string]int{"single": 1, "batch": 32} {
 			b.Run(k.String()+"/"+name, func(b *testing.B) {
-				e, err := loadEncoder(b.Context(), published(b, "sentence-transformers/all-MiniLM-L6-v2"), k)
+				e, err := loadEncoder(b.Context(), published(b, model), k)
 				if err != nil {
 					b.Fatal(err)
 				}

@@ -36,6 +36,9 @@ type tensor struct {
 // floatBytes has the size of each supported type.
 var floatBytes = map[string]int{"F32": 4, "F16": 2, "BF16": 2}
 
+// encoderNames are those under which a model with a head, such as a cross-encoder, has its encoder.
+var encoderNames = []string{"bert", "roberta", "mpnet", "model"}
+
 // oldNames translates the names of tensors in models that were converted from TensorFlow.
 var oldNames = strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
 
@@ -63,8 +66,10 @@ func openSafetensors(file io.ReaderAt, size int64) (*safetensors, error) {
 		if err := json.Unmarshal(description, &t); err != nil {
 			return nil, fmt.Errorf("tensor %q: %w", name, err)
 		}
-		// A model with a head, such as a cross-encoder, has its encoder under "bert.".
-		s.tensors[oldNames.Replace(strings.TrimPrefix(name, "bert."))] = t
+		if first, rest, _ := strings.Cut(name, "."); slices.Contains(encoderNames, first) {
+			name = rest
+		}
+		s.tensors[oldNames.Replace(name)] = t
 	}
 	return s, nil
 }

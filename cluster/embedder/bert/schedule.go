@@ -48,7 +48,7 @@ var (
 )
 
 // run is network.forward for any number of texts. use may be called concurrently. When the context ends, run returns
-// its error as soon as the passes that have started are done.
+// its error as soon as the passes that have started have stopped.
 func (n *network) run(ctx context.Context, priority Priority, texts []tokenizer.Encoding, firstOnly bool,
 	use func(text int, s states),
 ) error {
@@ -67,6 +67,13 @@ func (n *network) run(ctx context.Context, priority Priority, texts []tokenizer.
 		first, pass := done, nextPass(texts[done:])
 		done += len(pass)
 		passes.Go(func() error {
+			if isLong(pass) {
+				memory, bytes := longPassMemory[priority], n.reservation(pass)
+				if err := memory.Acquire(ctx, owner, bytes); err != nil {
+					return err
+				}
+				defer memory.Release(owner, bytes)
+			}
 			nice := backgroundNice
 			if cpus := priority.cpus(); cpus != nil {
 				if err := cpus.Acquire(ctx, owner, 1); err != nil {
@@ -78,7 +85,7 @@ func (n *network) run(ctx context.Context, priority Priority, texts []tokenizer.
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			return n.forward(pass, firstOnly, nice, func(text int, s states) { use(first+text, s) })
+			return n.forward(ctx, pass, firstOnly, nice, func(text int, s states) { use(first+text, s) })
 		})
 	}
 	return passes.Wait()

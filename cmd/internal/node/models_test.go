@@ -210,9 +210,9 @@ func TestNodesNoticeDifferentWeights(t *testing.T) {
 
 func TestWrongModelsStopTheStart(t *testing.T) {
 	model, other := berttest.Encoder(1).Write(t), berttest.Encoder(1)
-	other.Config()["model_type"] = "mpnet"
+	other.Config()["model_type"] = "qwen3"
 	for yaml, want := range map[string]string{
-		"model: " + other.Write(t): "mpnet",
+		"model: " + other.Write(t): "qwen3",
 		"model: ./missing":         "neither a folder nor a name",
 		"model: acme/encoder":      "set HF_HOME",
 		"embedders: {e: {model: " + model + ", dimensions: 384}}": "dimensions is 384",

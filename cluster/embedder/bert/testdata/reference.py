@@ -1,11 +1,14 @@
 """Writes reference.json: what sentence-transformers computes for ordinary and for odd texts.
 
-pip install sentence-transformers && python reference.py
+pip install sentence-transformers && python reference.py [architectures]
+
+With the argument it writes architectures.json, for the models that are not BERT.
 """
 
 import base64
 import hashlib
 import json
+import sys
 import zlib
 from pathlib import Path
 
@@ -20,6 +23,13 @@ ENCODERS = [
     "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2",
 ]
 CROSS_ENCODERS = ["cross-encoder/ms-marco-MiniLM-L6-v2"]
+OTHER_ENCODERS = [
+    "sentence-transformers/all-mpnet-base-v2",
+    "ibm-granite/granite-embedding-107m-multilingual",
+    "ibm-granite/granite-embedding-small-english-r2",
+    "answerdotai/ModernBERT-base",
+]
+OTHER_CROSS_ENCODERS = ["cross-encoder/mmarco-mMiniLMv2-L12-H384-v1", "cross-encoder/stsb-distilroberta-base"]
 
 # Each text with the number of its repetitions.
 TEXTS = [
@@ -40,12 +50,17 @@ TEXTS = [
     ("A long text is truncated at the model's limit. ", 60),
     ("没有空格的长句子", 90),
 ]
+OTHER_TEXTS = [
+    ("  I'll say it's 'S ok'd?!'t\n\n\tif x:\n" + " " * 30 + "y = 1234567 ", 1),
+    ("<pad> a <pad><pad> [PAD] b |||EMAIL_ADDRESS||| <|endoftext|>", 1),
+]
 
 
 def encoder(name: str, texts: list[str]) -> dict[str, object]:
-    model = SentenceTransformer(name, device="cpu")
+    model = SentenceTransformer(name, device="cpu", model_kwargs={"dtype": torch.float32})
     weights = Path(hf_hub_download(name, "model.safetensors")).read_bytes()
-    ids = model.tokenizer([text.strip() for text in texts], truncation=True, max_length=model.max_seq_length)
+    inputs = texts if name in OTHER_ENCODERS else [text.strip() for text in texts]
+    ids = model.tokenizer(inputs, truncation=True, max_length=model.max_seq_length)
     return {
         "fingerprint": hashlib.sha256(weights).hexdigest()[:16],
         "max_tokens": model.max_seq_length,
@@ -60,14 +75,21 @@ def cross_encoder(name: str, texts: list[str]) -> dict[str, object]:
     return {"logits": [round(float(logit), 5) for logit in logits]}
 
 
-def main() -> None:
-    texts = [text * times for text, times in TEXTS]
+def write(file: str, repeated: list[tuple[str, int]], encoders: list[str], cross_encoders: list[str]) -> None:
+    texts = [text * times for text, times in repeated]
     reference = {
-        "texts": [{"text": text, "times": times} for text, times in TEXTS],
-        "encoders": {name: encoder(name, texts) for name in ENCODERS},
-        "cross_encoders": {name: cross_encoder(name, texts) for name in CROSS_ENCODERS},
+        "texts": [{"text": text, "times": times} for text, times in repeated],
+        "encoders": {name: encoder(name, texts) for name in encoders},
+        "cross_encoders": {name: cross_encoder(name, texts) for name in cross_encoders},
     }
-    Path(__file__).with_suffix(".json").write_text(json.dumps(reference, indent=1) + "\n")
+    Path(__file__).with_name(file).write_text(json.dumps(reference, indent=1) + "\n")
+
+
+def main() -> None:
+    if sys.argv[1:] == ["architectures"]:
+        write("architectures.json", TEXTS + OTHER_TEXTS, OTHER_ENCODERS, OTHER_CROSS_ENCODERS)
+    else:
+        write("reference.json", TEXTS, ENCODERS, CROSS_ENCODERS)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,90 @@
+package bert
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// head is the classification head of a cross-encoder. It runs once for each text, so it needs no kernel.
+type head struct {
+	// mean says that its input is the mean of all tokens' states, and not the state of the first.
+	mean       bool
+	dense      linear
+	activation func(float64) float64
+	// norm, if it has weights, is a layer normalization after the activation.
+	norm       linear
+	epsilon    float64
+	classifier linear
+}
+
+// activations are those that a head may have, by their names in config.json.
+var activations = map[string]func(float64) float64{
+	"gelu": func(x float64) float64 { return x * (1 + math.Erf(x/math.Sqrt2)) / 2 },
+	"silu": func(x float64) float64 { return x / (1 + math.Exp(-x)) },
+}
+
+// tanhHead returns the reader of BERT's head, whose two layers have other names in other architectures.
+func tanhHead(dense, classifier string) func(*config, *safetensors) (*head, error) {
+	return func(c *config, file *safetensors) (*head, error) {
+		h := &head{activation: math.Tanh}
+		return h, cmp.Or(
+			h.dense.read(file, dense, true, c.Hidden, c.Hidden),
+			h.classifier.read(file, classifier, true, 1, c.Hidden))
+	}
+}
+
+func (h *head) logit(s states) float32 {
+	pooled := slices.Clone(s.token(0)) // without mean, s has only that token
+	for t := 1; t < s.tokens; t++ {
+		for i, v := range s.token(t) {
+			pooled[i] += v
+		}
+	}
+	for i := range pooled {
+		pooled[i] /= float32(s.tokens)
+	}
+	x := make([]float32, s.width)
+	for i := range x {
+		x[i] = float32(h.activation(h.dense.output(i, pooled)))
+	}
+	if h.norm.weights != nil {
+		h.normalize(x)
+	}
+	return float32(h.classifier.output(0, x))
+}
+
+func (h *head) normalize(x []float32) {
+	var sum float64
+	for _, v := range x {
+		sum += float64(v)
+	}
+	mean := sum / float64(len(x))
+	deviation := math.Sqrt(max(dot(x, x)/float64(len(x))-mean*mean, 0) + h.epsilon)
+	for i, v := range x {
+		x[i] = float32((float64(v)-mean)/deviation)*h.norm.weights[i] + h.norm.bias[i]
+	}
+}
+
+// linear is a layer of a head.
+type linear struct{ weights, bias []float32 }
+
+// read reads weights of a shape that begins with the number of outputs. Unless biased, the bias is zero.
+func (l *linear) read(file *safetensors, name string, biased bool, shape ...int) error {
+	if _, err := file.find(name+".weight", shape); err != nil {
+		return err
+	}
+	size := 1
+	for _, n := range shape {
+		size *= n
+	}
+	l.weights, l.bias = make([]float32, size), make([]float32, shape[0])
+	if err := file.read(l.weights, name+".weight", shape); err != nil || !biased {
+		return err
+	}
+	return file.read(l.bias, name+".bias", shape[:1])
+}
+
+func (l *linear) output(i int, x []float32) float64 {
+	return dot(x, l.weights[i*len(x):]) + float64(l.bias[i])
+}
