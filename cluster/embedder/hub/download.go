@@ -15,23 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	// attempts is how often a download is tried. Each attempt continues where the last one stopped.
-	attempts = 3
-	// lockPoll is how often a process looks whether another one has finished the same download.
-	lockPoll = 100 * time.Millisecond
-)
-
-// retryPause is the pause between two attempts. Tests shorten it.
-var retryPause = time.Second
+// lockPoll is how often a process looks whether another one has finished the same download.
+const lockPoll = 100 * time.Millisecond
 
 // download brings a file into the cache.
 func (s *Source) download(ctx context.Context, name string) (File, error) {
 	client := newClient()
 	defer client.CloseIdleConnections()
-	file, err := backoff.Retry(ctx, func() (File, error) { return s.tryDownload(ctx, client, name) },
-		backoff.WithBackOff(backoff.NewConstantBackOff(retryPause)), backoff.WithMaxTries(attempts),
-		backoff.WithMaxElapsedTime(0))
+	file, err := s.retry(ctx, func(reached *int64) (File, error) { return s.tryDownload(ctx, client, name, reached) })
 	var missing missingError
 	var onDisk *fs.PathError
 	switch {
@@ -49,7 +40,8 @@ func (s *Source) download(ctx context.Context, name string) (File, error) {
 	return File{}, fmt.Errorf("download %s from %s: %w", name, s.host(), err)
 }
 
-func (s *Source) tryDownload(ctx context.Context, client *http.Client, name string) (File, error) {
+// tryDownload is one attempt. It continues where the last one stopped, and sets reached to the bytes that it then has.
+func (s *Source) tryDownload(ctx context.Context, client *http.Client, name string, reached *int64) (File, error) {
 	remote, err := s.describe(ctx, client, name)
 	if s.commit == "" && remote.commit != "" {
 		// All other files come from the same commit.
@@ -75,6 +67,9 @@ func (s *Source) tryDownload(ctx context.Context, client *http.Client, name stri
 	file, err := readFile(blob, remote.checksum)
 	if err != nil {
 		if file, err = s.downloadBlob(ctx, client, name, remote, blob); err != nil {
+			if partial, err := os.Stat(blob + partialSuffix); err == nil {
+				*reached = partial.Size()
+			}
 			return File{}, err
 		}
 	}
@@ -86,7 +81,7 @@ func (s *Source) tryDownload(ctx context.Context, client *http.Client, name stri
 func (s *Source) downloadBlob(ctx context.Context, client *http.Client, name string, remote remoteFile, blob string) (
 	File, error,
 ) {
-	partial, err := create(blob + ".incomplete")
+	partial, err := create(blob + partialSuffix)
 	if err != nil {
 		return File{}, backoff.Permanent(err)
 	}
@@ -133,7 +128,7 @@ func (s *Source) fetch(ctx context.Context, client *http.Client, name string, si
 			return err
 		}
 	default:
-		return statusError(response)
+		return s.statusError(response)
 	}
 	for buffer := make([]byte, 256<<10); ; {
 		n, readErr := response.Body.Read(buffer)

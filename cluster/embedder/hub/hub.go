@@ -1,12 +1,14 @@
 // Package hub finds the files of a model: in a folder, or on the Hugging Face Hub, from where each is downloaded
 // once. The cache has the layout of the Python library huggingface_hub, so the two share their downloads:
 //
-//	models--OWNER--NAME/refs/main                the commit that the first download found
+//	models--OWNER--NAME/refs/main                the commit that the first download found; Python moves it
 //	models--OWNER--NAME/blobs/CHECKSUM           a file's content
 //	models--OWNER--NAME/snapshots/COMMIT/FILE    a symbolic link to the blob
 //	models--OWNER--NAME/.no_exist/COMMIT/FILE    records that the model has no such file
+//	models--OWNER--NAME/trees/COMMIT.json        lists the model's files; written by `hf download`
 //
-// A model that is in the cache needs no network, and is never updated: other weights would make other vectors.
+// A model that is in the cache needs no network, and this package never updates it: other weights would make other
+// vectors.
 package hub
 
 import (
@@ -18,8 +20,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
+	"time"
 )
 
 // Options say where models come from. The zero value can open folders only.
@@ -30,39 +32,12 @@ type Options struct {
 	Cache string
 	// Token gives access to private models. It is sent only to Endpoint, and only over TLS or to loopback.
 	Token string
-	// Offline forbids the network. Files that are not in the cache don't exist then.
+	// Offline forbids the network. A file that is not in the cache is an error then.
 	Offline bool
 	// Progress, if not nil, is called while a file is downloaded, and last with done equal to total if it succeeds.
 	Progress func(model, file string, done, total int64)
-}
-
-// FromEnvironment returns the options that Hugging Face's variables set: HF_ENDPOINT, HF_HOME, HF_HUB_CACHE,
-// HF_TOKEN and HF_HUB_OFFLINE. environ is as from os.Environ.
-func FromEnvironment(environ []string) Options {
-	variables := map[string]string{}
-	for _, entry := range environ {
-		name, value, _ := strings.Cut(entry, "=")
-		variables[name] = value
-	}
-	below := func(folder, name string) string {
-		if folder == "" {
-			return ""
-		}
-		return filepath.Join(folder, name)
-	}
-	caches := cmp.Or(variables["XDG_CACHE_HOME"], below(variables["HOME"], ".cache"))
-	home := cmp.Or(variables["HF_HOME"], below(caches, "huggingface"))
-	token := variables["HF_TOKEN"]
-	if token == "" {
-		saved, _ := os.ReadFile(below(home, "token")) // written by `hf auth login`; most models need none
-		token = string(saved)
-	}
-	return Options{
-		Endpoint: strings.TrimRight(cmp.Or(variables["HF_ENDPOINT"], "https://huggingface.co"), "/"),
-		Cache:    cmp.Or(variables["HF_HUB_CACHE"], below(home, "hub")),
-		Token:    strings.TrimSpace(token),
-		Offline:  slices.Contains([]string{"1", "on", "yes", "true"}, strings.ToLower(variables["HF_HUB_OFFLINE"])),
-	}
+	// RateLimited, if not nil, is called before a download waits for the hub's rate limit.
+	RateLimited func(model string, wait time.Duration)
 }
 
 // Source is where the files of one model are. It is not safe for concurrent use.
@@ -75,10 +50,15 @@ type Source struct {
 	repository string // OWNER/NAME
 	revision   string // a branch, a tag or a commit
 	commit     string // of the revision; empty until it is known
+
+	// tokenRefused is set once the hub has answered the token with 401. Further requests go without it.
+	tokenRefused bool
+	// unreachable is set once a download has failed for lack of a connection.
+	unreachable bool
 }
 
 var (
-	modelName  = regexp.MustCompile(`^(\w[\w.-]*/\w[\w.-]*)(?:@(\w[\w.-]*))?$`)
+	modelName  = regexp.MustCompile(`^(\w[\w.-]*/\w[\w.-]*)(?:@(\w[\w.-]*(?:/\w[\w.-]*)*))?$`)
 	commitHash = regexp.MustCompile(`^[0-9a-f]{40}$`)
 )
 
@@ -133,6 +113,17 @@ func (s *Source) Folder() string {
 	return s.cached("snapshots", s.commit)
 }
 
+// Commit returns the commit that the files come from. It is empty for a folder, and before the first download.
+func (s *Source) Commit() string { return s.commit }
+
+// Pin makes the files come from a commit that the revision pointed to earlier. Call it before File. It does nothing for
+// a folder, or for a model that was opened by a commit.
+func (s *Source) Pin(commit string) {
+	if s.folder == "" && !commitHash.MatchString(s.revision) && commitHash.MatchString(commit) {
+		s.commit = commit
+	}
+}
+
 // cached returns a path in the model's part of the cache.
 func (s *Source) cached(elements ...string) string {
 	return filepath.Join(s.o.Cache, s.cacheName(), filepath.Join(elements...))
@@ -154,7 +145,8 @@ func (e missingError) Error() string        { return string(e) }
 func (e missingError) Is(target error) bool { return target == fs.ErrNotExist }
 
 // File returns one of the model's files, by its slash-separated path. A file of the hub is downloaded if the cache
-// lacks it or has a damaged copy. If the model has no such file, the error is fs.ErrNotExist.
+// lacks it or has a damaged copy. If the model has no such file, the error is fs.ErrNotExist. If that
+// can't be found out, it is another error, because the file might have settings.
 func (s *Source) File(ctx context.Context, name string) (File, error) {
 	if !fs.ValidPath(name) {
 		return File{}, fmt.Errorf("%q is not the name of a file of the model", name)
@@ -171,15 +163,22 @@ func (s *Source) File(ctx context.Context, name string) (File, error) {
 		if err == nil || s.o.Offline && !errors.Is(err, fs.ErrNotExist) {
 			return file, err
 		}
-		if _, err := os.Stat(s.cached(".no_exist", s.commit, name)); err == nil {
+		if s.isKnownAbsent(name) {
 			return File{}, missingError("it has no " + name)
 		}
 	}
-	if s.o.Offline {
-		return File{}, missingError(
-			fmt.Sprintf("%s is not in the cache %s, and HF_HUB_OFFLINE is set", name, s.o.Cache))
+	if (s.o.Offline || s.unreachable) && s.isProbablyAbsent(name) {
+		return File{}, missingError("it has no " + name)
 	}
-	return s.download(ctx, name)
+	if s.o.Offline {
+		return File{}, fmt.Errorf("%s is not in the cache %s, and HF_HUB_OFFLINE is set. Run `snipdb pull %s` once "+
+			"with a network", name, s.o.Cache, s.given)
+	}
+	file, err := s.download(ctx, name)
+	if s.unreachable = errors.Is(err, errUnreachable) && ctx.Err() == nil; s.unreachable && s.isProbablyAbsent(name) {
+		return File{}, missingError("it has no " + name)
+	}
+	return file, err
 }
 
 // fromCache returns a file of the commit, checked against the checksum that its blob is named after.

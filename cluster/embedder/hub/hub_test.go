@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -33,6 +34,7 @@ var weightsContent = strings.Repeat("0123456789", 100_000)
 // fakeHub responds as huggingface.co does: small files after a relative redirect, and large ones from a CDN.
 type fakeHub struct {
 	options Options
+	public  atomic.Bool // the model needs no token
 
 	mu       sync.Mutex
 	requests []string // method, path and range
@@ -53,7 +55,7 @@ func startHub(t *testing.T) *fakeHub {
 	t.Cleanup(cdn.Close)
 	hub := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.note(r)
-		if r.Header.Get("Authorization") != "Bearer "+token {
+		if sent := r.Header.Get("Authorization"); sent != "Bearer "+token && (sent != "" || !h.public.Load()) {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
@@ -63,9 +65,9 @@ func startHub(t *testing.T) *fakeHub {
 			http.ServeContent(w, r, "", time.Time{}, strings.NewReader(config))
 			return
 		}
-		rest, found := strings.CutPrefix(r.URL.Path, "/"+model+"/resolve/")
+		rest, found := strings.CutPrefix(r.URL.EscapedPath(), "/"+model+"/resolve/")
 		revision, name, _ := strings.Cut(rest, "/")
-		if !found || revision != "main" && revision != commit {
+		if !found || revision != "main" && revision != "refs%2Fpr%2F1" && revision != commit {
 			w.Header().Set("X-Error-Code", "RepoNotFound")
 			w.WriteHeader(http.StatusNotFound)
 			return
@@ -106,6 +108,15 @@ func (h *fakeHub) take(text string) []string {
 	requests := h.requests
 	h.requests = nil
 	return slices.DeleteFunc(requests, func(r string) bool { return !strings.Contains(r, text) })
+}
+
+func (h *fakeHub) open(t *testing.T, model string) *Source {
+	t.Helper()
+	source, err := Open(model, h.options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return source
 }
 
 // read opens the model anew, as a node that starts, and returns a file's content.
@@ -160,6 +171,23 @@ func TestAModelIsDownloadedOnce(t *testing.T) {
 	}
 	if got, err := h.read(t, model+"@"+commit, "config.json"); got != config || len(h.take("")) > 0 {
 		t.Errorf("by its commit: %q, %v", got, err)
+	}
+}
+
+func TestAnExpiredTokenDoesNotKeepFromAPublicModel(t *testing.T) {
+	h := startHub(t)
+	h.public.Store(true)
+	h.options.Token = "hf_expired"
+	h.want(t, "config.json", config)
+	h.want(t, weights, weightsContent)
+}
+
+func TestARevisionMayHaveSlashes(t *testing.T) {
+	h := startHub(t)
+	for _, h.options.Offline = range []bool{false, true} {
+		if got, err := h.read(t, model+"@refs/pr/1", "config.json"); got != config {
+			t.Errorf("offline %v: got %q, %v", h.options.Offline, got, err)
+		}
 	}
 }
 
@@ -241,6 +269,8 @@ func TestFailuresSayWhatToDo(t *testing.T) {
 		{"acme/typo", "config.json", nil, "Check the name"},
 		{model + "@v9", "config.json", nil, "no such model or revision"},
 		{model, "config.json", func(o *Options) { o.Token = "" }, "HF_TOKEN"},
+		{model, "config.json", func(o *Options) { o.Token = "hf_old" }, "the token has expired"},
+		{model + "@a/../../b", "config.json", nil, "neither a folder nor a name"},
 		{model, "broken", nil, "status 502"},
 		{model, "unchecked", nil, "can't be checked"},
 		{model, "../../file", nil, "not the name of a file"},
@@ -291,6 +321,21 @@ func TestFromEnvironment(t *testing.T) {
 		got := strings.ReplaceAll(fmt.Sprintf("%s %s %s %v", o.Endpoint, o.Cache, o.Token, o.Offline), home, "~")
 		if got != want {
 			t.Errorf("%s: got %q, want %q", environ, got, want)
+		}
+	}
+}
+
+func TestPathsInTheEnvironmentAreExpanded(t *testing.T) {
+	for variable, want := range map[string]string{
+		"HF_HOME=~":              "/h/hub",
+		"HF_HOME=~/hf":           "/h/hf/hub",
+		"HF_HOME=/a/~":           "/a/~/hub",
+		"HF_HUB_CACHE=${HOME}/c": "/h/c",
+		"HF_HUB_CACHE=/$UNSET":   "/$UNSET",
+		"XDG_CACHE_HOME=~/x":     "/h/x/huggingface/hub",
+	} {
+		if got := FromEnvironment([]string{"HOME=/h", variable}).Cache; got != want {
+			t.Errorf("%s: the cache is %s, want %s", variable, got, want)
 		}
 	}
 }

@@ -60,7 +60,8 @@ func (s *Source) request(ctx context.Context, client *http.Client, method, name 
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
 		return nil, backoff.Permanent(errors.New("it must be a URL such as https://huggingface.co"))
 	}
-	u = u.JoinPath(s.repository, "resolve", cmp.Or(s.commit, s.revision), name)
+	// A revision such as refs/pr/1 is one element of the path.
+	u = u.JoinPath(s.repository, "resolve", url.PathEscape(cmp.Or(s.commit, s.revision)), name)
 	request, err := http.NewRequestWithContext(ctx, method, u.String(), nil)
 	if err != nil {
 		return nil, unreachable(ctx, err)
@@ -68,12 +69,20 @@ func (s *Source) request(ctx context.Context, client *http.Client, method, name 
 	request.Header = header
 	header.Set("User-Agent", "snipdb")
 	confidential := u.Scheme == "https" || u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
-	if s.o.Token != "" && confidential {
+	withToken := s.o.Token != "" && confidential && !s.tokenRefused
+	if withToken {
 		header.Set("Authorization", "Bearer "+s.o.Token)
 	}
 	response, err := client.Do(request)
 	if err != nil {
 		return nil, unreachable(ctx, err)
+	}
+	if withToken && response.StatusCode == http.StatusUnauthorized {
+		// The hub refuses an expired token even for a public model, which needs none.
+		response.Body.Close()
+		s.tokenRefused = true
+		header.Del("Authorization")
+		return s.request(ctx, client, method, name, header)
 	}
 	return response, nil
 }
@@ -122,7 +131,7 @@ func (s *Source) describe(ctx context.Context, client *http.Client, name string)
 		}
 	}
 	if response.StatusCode >= http.StatusBadRequest {
-		return remoteFile{}, statusError(response)
+		return remoteFile{}, s.statusError(response)
 	}
 	remote.checksum = strings.Trim(strings.TrimPrefix(cmp.Or(header("X-Linked-Etag"), header("Etag")), "W/"), `"`)
 	if cmp.Or(remote.commit, s.commit) == "" || !checksumForm.MatchString(remote.checksum) {
@@ -138,14 +147,19 @@ func (s *Source) describe(ctx context.Context, client *http.Client, name string)
 }
 
 // statusError explains a response that isn't the file. The error is permanent unless a retry may help.
-func statusError(response *http.Response) error {
+func (s *Source) statusError(response *http.Response) error {
 	err := fmt.Errorf("status %d", response.StatusCode)
 	switch status := response.StatusCode; {
+	case status == http.StatusUnauthorized && s.tokenRefused:
+		return backoff.Permanent(fmt.Errorf("%w: the token has expired or is wrong, and there is no public model of "+
+			"this name. Check the name; for a private or gated model, set HF_TOKEN or run `hf auth login`", err))
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, status == http.StatusNotFound:
 		// The hub doesn't tell a private model from one that doesn't exist.
 		return backoff.Permanent(fmt.Errorf("%w: there is no such folder here, and no such model or revision there. "+
 			"Check the name; a private or gated model needs a valid HF_TOKEN", err))
-	case status == http.StatusTooManyRequests, status >= http.StatusInternalServerError:
+	case status == http.StatusTooManyRequests:
+		return &rateLimitError{reset: resetAfter(response.Header)}
+	case status >= http.StatusInternalServerError:
 		return err
 	}
 	return backoff.Permanent(err)

@@ -1,0 +1,74 @@
+package hub
+
+import (
+	"encoding/json"
+	"os"
+	"slices"
+	"strings"
+)
+
+// This file answers what the cache knows without the network.
+
+// partialSuffix ends the name of a blob that is being downloaded.
+const partialSuffix = ".incomplete"
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// listing returns the files of the commit as `hf download` has recorded them, or nil if it hasn't.
+func (s *Source) listing() map[string]struct{} {
+	var tree struct {
+		Version int                 `json:"format_version"`
+		Files   map[string]struct{} `json:"files"`
+	}
+	text, err := os.ReadFile(s.cached("trees", s.commit+".json"))
+	if err != nil || json.Unmarshal(text, &tree) != nil || tree.Version != 1 {
+		return nil
+	}
+	return tree.Files
+}
+
+// isKnownAbsent reports whether the hub has said earlier that the commit lacks a file.
+func (s *Source) isKnownAbsent(name string) bool {
+	files := s.listing()
+	_, listed := files[name]
+	return files != nil && !listed || exists(s.cached(".no_exist", s.commit, name))
+}
+
+// isProbablyAbsent reports whether a finished download of the whole repository lacks a file. Older versions of
+// `hf download` leave no listing, but they leave .gitattributes, which no library fetches to load a model.
+func (s *Source) isProbablyAbsent(name string) bool {
+	blobs, _ := os.ReadDir(s.cached("blobs"))
+	isPartial := func(blob os.DirEntry) bool { return strings.HasSuffix(blob.Name(), partialSuffix) }
+	return s.Has(".gitattributes") && !s.Has(name) && s.listing() == nil && !slices.ContainsFunc(blobs, isPartial)
+}
+
+// Has reports whether the cache has a file of the model. It is false for a folder.
+func (s *Source) Has(name string) bool {
+	return s.commit != "" && exists(s.cached("snapshots", s.commit, name))
+}
+
+// FindCommit returns a commit in the cache whose copy of a file is the wanted one, or "" if there is none. It tries the
+// source's own commit first.
+func (s *Source) FindCommit(name string, wanted func(File) bool) string {
+	if s.folder != "" {
+		return ""
+	}
+	commits := []string{s.commit}
+	snapshots, _ := os.ReadDir(s.cached("snapshots"))
+	for _, snapshot := range snapshots {
+		if snapshot.Name() != s.commit {
+			commits = append(commits, snapshot.Name())
+		}
+	}
+	for _, commit := range commits {
+		other := *s
+		other.commit = commit
+		if file, err := other.fromCache(name); err == nil && wanted(file) {
+			return commit
+		}
+	}
+	return ""
+}
