@@ -1,0 +1,41 @@
+package tokenizer
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// format2Definition is in the form in which version 1.0.1 of the tokenizers library saves the tokenizer of XLM-RoBERTa.
+// The expected tokens are that library's too.
+const format2Definition = `{"version": "2.0", "added_tokens": [],
+ "normalizer": {"type": "Replace", "pattern": {"Regex": {"pattern": "c+", "syntax": "fancy_regex"}}, "content": "b"},
+ "piece_normalizer": {"type": "Metaspace", "prepend": "always", "replacement": "▁", "whitespace_match": "any_unicode"},
+ "pre_tokenizer": {"type": "Split", "behavior": "MergedWithNext", "invert": false, "pattern": {"String": "▁"}},
+ "post_processor": {"type": "TemplateProcessing", "single": [{"ids": [1]}, {"seq": "A"}, {"ids": [2]}],
+  "pair": [{"ids": [1]}, {"seq": "A"}, {"ids": [2, 2]}, {"seq": "B", "type_id": 1}, {"ids": [2], "type_id": 1}]},
+ "model": {"type": "Unigram", "unk_id": 0, "vocab": [
+  ["<unk>", 0], ["<s>", 0], ["</s>", 0], ["▁", -2], ["a", -3], ["b", -3], ["▁a", -3], ["▁b", -3]]}}`
+
+func TestFormat2(t *testing.T) {
+	checkIDs(t, format2Definition, map[string]string{"a b": "[1 6 7 2]", " a \t\n ccc": "[1 6 7 2]"})
+	checkIDs(t, strings.Replace(format2Definition, "any_unicode", "only_space", 1),
+		map[string]string{"a  b": "[1 6 3 7 2]", "a\tb": "[1 6 0 5 2]"})
+	pair := mustParse(t, format2Definition).EncodePair("a", "b", 10)
+	if got := fmt.Sprint(pair); got != "{[1 6 2 2 7 2] [0 0 0 0 1 1]}" {
+		t.Errorf("a pair is %s", got)
+	}
+	for _, test := range []struct{ old, new, want string }{
+		{`"2.0"`, `"3.0"`, `version "3.0"`},
+		{"Metaspace", "PrefixSpace", `piece_normalizer "PrefixSpace"`},
+		{"any_unicode", "tabs", `whitespace_match "tabs"`},
+		{"MergedWithNext", "Removed", "only with a split"},
+		{`"replacement": "▁"`, `"replacement": {}`, "only with a split"},
+		{`{"seq": "A"}`, `7`, "cannot unmarshal"},
+	} {
+		_, err := parse(strings.Replace(format2Definition, test.old, test.new, 1))
+		if err == nil || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("with %s: got %v, want %s", test.new, err, test.want)
+		}
+	}
+}
