@@ -1,6 +1,7 @@
 package embedder
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -213,7 +214,7 @@ func (k *taker) batchOf(ctx context.Context, l *lane, w *pending) (b *batch, err
 	if w.place.coll == nil {
 		return nil, nil
 	}
-	b = &batch{model: k.model, coll: w.place.coll}
+	b = &batch{model: cmp.Or(w.place.model, k.model), coll: w.place.coll}
 	for len(b.texts) == 0 && err == nil && k.nextRetry(w, &b.group) {
 		b.texts, err = b.group.read(ctx, k.state, b.coll.ID)
 	}

@@ -121,8 +121,8 @@ func (t *term) embed(b *batch) []*command.NumberedVector {
 
 // store writes vectors in one command. The only error is the end of the term.
 func (t *term) store(b *batch, vectors []*command.NumberedVector) error {
-	c := b.coll
-	set := &command.SetVectors{CollectionId: c.ID, Model: b.Model, Metric: string(c.Metric), Vectors: vectors}
+	c, model := b.coll, t.storedName(b.model)
+	set := &command.SetVectors{CollectionId: c.ID, Model: model, Metric: string(c.Metric), Vectors: vectors}
 	r, err := t.propose(&command.Mutation{Collection: c.Name, Op: &command.Mutation_SetVectors{SetVectors: set}})
 	switch {
 	case err != nil:

@@ -96,7 +96,7 @@ func (e *Embedders) Names() []string { return slices.Sorted(maps.Keys(e.models))
 
 // Dimensions returns the length of an embedder's vectors, or 0 if there is no embedder of that name.
 func (e *Embedders) Dimensions(name string) int {
-	if m := e.models[name]; m != nil {
+	if m := e.forNewCollections(name); m != nil {
 		return m.Dimensions
 	}
 	return 0
@@ -111,11 +111,13 @@ func (e *Embedders) Serves(c *snippet.Collection) bool {
 // Query embeds the text of a search with the collection's embedder, within two
 // seconds. Its errors are meant to be shown to clients.
 func (e *Embedders) Query(ctx context.Context, c *snippet.Collection, text string) (snippet.Vector, error) {
-	m := e.models[c.Embedder]
-	if m == nil {
+	if e.models[c.Embedder] == nil {
 		return nil, e.unknown(c.Embedder)
 	}
-	err := m.fits(c)
+	m, err := e.forCollection(ctx, c)
+	if err == nil {
+		err = m.matches(c)
+	}
 	if err == nil {
 		var v snippet.Vector
 		if v, err = e.query(ctx, m, text); err == nil {
@@ -133,14 +135,14 @@ func (e *Embedders) unknown(name string) error {
 // CheckModel returns an error if an embedder has another model than the one with which stored vectors were made. The
 // error is meant to be shown to clients.
 func (e *Embedders) CheckModel(name, stored string) error {
-	if m := e.models[name]; m != nil {
+	if m := e.forNewCollections(name); m != nil {
 		return m.checkModel(stored)
 	}
 	return e.unknown(name)
 }
 
 func (m *model) checkModel(stored string) error {
-	if stored == "" || SameModel(stored, m.Model) {
+	if stored == "" || m.hasMade(stored) {
 		return nil
 	}
 	return fmt.Errorf("its model is %q, and the stored vectors were made by %q; to replace them: POST …/reembed, "+
@@ -152,9 +154,17 @@ func baseName(model string) string {
 	return strings.TrimSuffix(strings.ToLower(path.Base(model)), ":latest")
 }
 
-// fits returns an error if the collection has vectors that can't be compared with the model's. That happens when the
-// configuration gives an embedder another model.
+// fits is matches for a model with either its present or its former settings.
 func (m *model) fits(c *snippet.Collection) error {
+	if m.former != nil && m.former.matches(c) == nil {
+		return nil
+	}
+	return m.matches(c)
+}
+
+// matches returns an error if the collection has vectors that can't be compared with the model's. That happens when the
+// configuration gives an embedder another model.
+func (m *model) matches(c *snippet.Collection) error {
 	if c.Dimension != 0 && c.Dimension != m.Dimensions {
 		return fmt.Errorf("its vectors have %d dimensions, and those of the collection have %d", m.Dimensions, c.Dimension)
 	}

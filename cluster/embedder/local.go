@@ -14,10 +14,6 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// fingerprintMark stands between the name of a local model and the fingerprint of its weights. Vectors are stored
-// with both, so every node can tell whether its own weights made them.
-const fingerprintMark = "@sha256:"
-
 // WithLocalDefaults is WithDefaults for a model that runs in the process.
 func (o Options) WithLocalDefaults() Options {
 	// A batch is stored when all its texts are done, and a larger one is no faster.
@@ -33,20 +29,31 @@ func (o Options) WithLocalDefaults() Options {
 // WithLocal returns the options of an embedder that runs a model in the process. Prefixes that are not set are the
 // model's own. It fails if Dimensions is set and is not the model's.
 func (o Options) WithLocal(encoder *bert.Encoder) (Options, error) {
-	if o.Dimensions != 0 && o.Dimensions != encoder.Dimensions() {
+	former := encoder.Former()
+	if n := o.Dimensions; n != 0 && n != encoder.Dimensions() && n != cmp.Or(former, encoder).Dimensions() {
 		return o, fmt.Errorf("dimensions is %d, but the model's vectors have %d; leave it out",
 			o.Dimensions, encoder.Dimensions())
 	}
-	fingerprint := fingerprintMark + encoder.Fingerprint()
+	local := o.withEncoder(encoder)
+	if former != nil {
+		// The configured prefixes may replace all that differs.
+		if before := o.withEncoder(former); before.Model != local.Model {
+			local.formerOptions = &before
+		}
+	}
+	return local, local.Validate()
+}
+
+func (o Options) withEncoder(encoder *bert.Encoder) Options {
 	query, document := encoder.Prefixes()
-	o.local = encoder
-	o.Model = cut(encoder.Name(), snippet.MaxModelBytes-len(fingerprint)) + fingerprint
-	o.Dimensions = encoder.Dimensions()
-	o.MaxTokens = encoder.MaxTokens()
 	o.QueryPrefix = cmp.Or(o.QueryPrefix, query)
 	o.DocumentPrefix = cmp.Or(o.DocumentPrefix, document)
-	o = o.WithLocalDefaults()
-	return o, o.Validate()
+	fingerprint := settingsMark + encoder.SettingsFingerprint(o.DocumentPrefix) + weightsMark + encoder.Fingerprint()
+	o.Model = cut(encoder.Name(), snippet.MaxModelBytes-len(fingerprint)) + fingerprint
+	o.local, o.ignored = encoder, strings.Join(encoder.Ignored(), ", ")
+	o.Dimensions = encoder.Dimensions()
+	o.MaxTokens = encoder.MaxTokens()
+	return o.WithLocalDefaults()
 }
 
 // embedLocally is call for a model in the process.
@@ -55,16 +62,16 @@ func (m *model) embedLocally(ctx context.Context, priority bert.Priority, timeou
 ) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	prefix := m.DocumentPrefix
+	encoder, prefix := m.local, m.DocumentPrefix
 	if priority == bert.Interactive {
-		prefix = m.QueryPrefix
+		encoder, prefix = m.local.ForQueries(), m.QueryPrefix
 	}
 	// Unknown tokens would draw a text towards all others that have some.
 	readable := make([]string, len(texts))
 	for i, text := range texts {
 		readable[i] = m.local.Readable(text)
 	}
-	embeddings, err := m.local.Embed(ctx, priority, readable)
+	embeddings, err := encoder.Embed(ctx, priority, readable)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, timedOut(timeout)
 	} else if err != nil {
@@ -93,7 +100,7 @@ func (m *model) exceedsTokenLimit(input string) bool {
 // TokenLimit returns how many tokens of a snippet an embedder reads; 0 if that is unknown. count returns how many it
 // gets for a snippet, with the title, the prefix and the special tokens. It is nil unless the model is local.
 func (e *Embedders) TokenLimit(name string) (limit int, count func(title, text string) int) {
-	m := e.models[name]
+	m := e.forNewCollections(name)
 	switch {
 	case m == nil:
 		return 0, nil
@@ -110,15 +117,4 @@ func (o Options) Describe(name string) wire.Embedder {
 	return wire.Embedder{
 		Name: name, Model: o.Model, Local: o.local != nil, Dimensions: o.Dimensions, MaxTokens: o.MaxTokens,
 	}
-}
-
-// SameModel reports whether the vectors of two models can be compared. Two local models must have the same weights,
-// whatever their names. The weights of a model server are unknown, so there the names decide.
-func SameModel(a, b string) bool {
-	nameA, weightsA, localA := strings.Cut(a, fingerprintMark)
-	nameB, weightsB, localB := strings.Cut(b, fingerprintMark)
-	if localA && localB {
-		return weightsA == weightsB
-	}
-	return baseName(nameA) == baseName(nameB)
 }

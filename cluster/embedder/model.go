@@ -32,6 +32,16 @@ const (
 // model calls one embedder.
 type model struct {
 	Options
+	*calls
+	// former is the model with formerOptions, if it has any.
+	former *model
+
+	mu    sync.Mutex
+	cache map[string]snippet.Vector // by the text of a search
+}
+
+// calls limits and counts the calls of an embedder, with whichever options they are made.
+type calls struct {
 	name   string
 	client *http.Client
 	met    *metrics
@@ -52,20 +62,22 @@ type model struct {
 	successes, answered atomic.Uint64
 	// warmingUp is true while the call for a query goes on although its search has stopped waiting.
 	warmingUp atomic.Bool
-
-	mu    sync.Mutex
-	cache map[string]snippet.Vector // by the text of a search
 }
 
 func newModel(name string, o Options, met *metrics) *model {
 	slots := fair.Limits{Capacity: int64(o.Concurrency)}
-	m := &model{
-		Options: o, name: name, met: met, cache: map[string]snippet.Vector{},
+	m := &model{Options: o, cache: map[string]snippet.Vector{}}
+	m.calls = &calls{
+		name: name, met: met,
 		batches: newGate(o.Concurrency), queries: newGate(0), bulkSlots: fair.NewSemaphore(slots),
 		client: newClient(o.Concurrency + 2), queryQueue: newQueryQueue(o),
 	}
 	if m.expressSlots = m.bulkSlots; o.local != nil {
 		m.expressSlots = fair.NewSemaphore(slots)
+	}
+	if o.formerOptions != nil {
+		m.former = &model{Options: *o.formerOptions, calls: m.calls, cache: map[string]snippet.Vector{}}
+		m.former.BaselineCosine = o.BaselineCosine
 	}
 	return m
 }

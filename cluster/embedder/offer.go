@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/cluster/fair"
@@ -19,8 +18,7 @@ func (e *Embedders) Offered(requested string) (name string, dimensions int, err 
 	m := e.models[requested]
 	for _, name := range e.Names() {
 		other := e.models[name]
-		model, _, _ := strings.Cut(other.Model, fingerprintMark)
-		if m == nil && other.offered() && baseName(model) == baseName(requested) {
+		if m == nil && other.offered() && baseName(parseModelName(other.Model).name) == baseName(requested) {
 			m = other
 		}
 	}

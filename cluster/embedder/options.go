@@ -56,6 +56,10 @@ type Options struct {
 
 	// local, if not nil, is called instead of URL. WithLocal sets it.
 	local *bert.Encoder
+	// formerOptions, if not nil, run the local model as earlier releases did, for the collections that they embedded.
+	formerOptions *Options
+	// ignored lists the settings of the local model that these options don't apply.
+	ignored string
 }
 
 // Limits of the options.

@@ -28,6 +28,8 @@ type place struct {
 	first, unfound uint64
 
 	embedder string
+	// model is the embedder with the collection's settings, if it has former ones too.
+	model *model
 	// coll is the collection at the last poll; nil while its texts can't be embedded.
 	coll     *snippet.Collection
 	lastPoll uint64 // the last poll that saw the collection

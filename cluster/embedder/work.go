@@ -1,6 +1,7 @@
 package embedder
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -34,7 +35,10 @@ type term struct {
 	places map[uint32]*place
 	// backlogs are by the name of the embedder.
 	backlogs map[string]*backlog
-	polls    uint64
+	// chosen has the settings of the collections that have work to do, if their embedder has former ones too. It is nil
+	// for a collection if they are unknown at present.
+	chosen map[uint32]*model
+	polls  uint64
 	// collections is how many the last poll has read.
 	collections int
 	// seen is the applied index at the last poll; 0 forces another poll.
@@ -135,6 +139,7 @@ func (t *term) poll(applied uint64) (more bool) {
 		return false
 	}
 	t.seen, t.wake, t.collections = applied, time.Time{}, len(all)
+	t.chooseSettings(ctx, all)
 	places := t.withWork(all)
 	if t.ctx.Err() != nil {
 		return false
@@ -189,6 +194,23 @@ func (t *term) startBatches(ctx context.Context, k *taker, q *backlog) error {
 	return nil
 }
 
+// chooseSettings sets t.chosen. It may wait for other shards, which withWork must not, because it holds a lock.
+func (t *term) chooseSettings(ctx context.Context, all []snippet.Collection) {
+	ctx, cancel := context.WithTimeout(ctx, otherShardsTimeout)
+	defer cancel()
+	t.chosen = map[uint32]*model{}
+	for i := range all {
+		c := &all[i]
+		if m := t.models[c.Embedder]; m == nil || m.former == nil || c.Snippets == c.Embedded && c.StaleBelow == 0 {
+			continue
+		}
+		var err error
+		if t.chosen[c.ID], err = t.forCollection(ctx, c); err != nil {
+			t.wake = time.Now().Add(otherShardsTimeout)
+		}
+	}
+}
+
 // withWork updates the places, and returns those of the collections that have snippets without a vector. It also moves
 // the groups that have failed to the backlogs.
 func (t *term) withWork(all []snippet.Collection) (list []*place) {
@@ -204,7 +226,9 @@ func (t *term) withWork(all []snippet.Collection) (list []*place) {
 		c := &all[i]
 		p := t.places[c.ID]
 		stale := c.StaleBelow > 0
-		if p != nil && (p.embedder != c.Embedder || stale && !p.dropping) {
+		chosen, hasChoice := t.chosen[c.ID]
+		if p != nil && (p.embedder != c.Embedder || stale && !p.dropping ||
+			chosen != nil && p.model != nil && chosen != p.model) {
 			t.end(errSettings) // the vectors under way are old ones
 			return nil
 		}
@@ -213,6 +237,14 @@ func (t *term) withWork(all []snippet.Collection) (list []*place) {
 			continue
 		}
 		pending[c.Embedder] += c.Unembedded()
+		if hasChoice {
+			if m = chosen; m == nil {
+				if p != nil {
+					p.lastPoll, p.coll = t.polls, nil
+				}
+				continue
+			}
+		}
 		if p == nil || p.dropping && !stale {
 			p = newPlace(c)
 			t.places[c.ID] = p
@@ -221,14 +253,14 @@ func (t *term) withWork(all []snippet.Collection) (list []*place) {
 				t.batches.Go(func() { t.drop(m, c) })
 			}
 		}
-		p.lastPoll, p.coll = t.polls, nil
+		p.lastPoll, p.coll, p.model = t.polls, nil, cmp.Or(chosen, p.model)
 		if stale {
 			continue
 		}
 		if c.Snippets == c.Embedded {
 			p.next, p.old = c.NextSnippet, 0
 			p.coll = c // what is left of it in the backlog turns out to be gone
-		} else if m.fits(c) == nil {
+		} else if m.matches(c) == nil {
 			p.coll = c
 			list = append(list, p)
 		}

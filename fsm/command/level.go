@@ -118,6 +118,10 @@ const ReleaseCheckLevel = 7
 // RenewalLevel is the format level from which a document records when a put has replaced its text.
 const RenewalLevel = 7
 
+// ModelSettingsLevel is the format level from which the name of a local model has a fingerprint of its settings too,
+// and its vectors are made with all of them.
+const ModelSettingsLevel = 7
+
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))
 

@@ -23,6 +23,16 @@ type Encoder struct {
 	normalize, lowerCase bool
 
 	queryPrefix, documentPrefix string
+	// queryTokens is the token limit of a query, and maxTokens that of a document.
+	queryTokens, dimensions int
+	// skipsPrompt says that the pooling leaves out the tokens of the prefix.
+	skipsPrompt bool
+
+	files      files
+	overridden string // the normalizer's settings, if they aren't those of tokenizer.json
+	former     *Encoder
+	ignored    []string
+	unchecked  error
 }
 
 // poolings are the supported ways to make one vector of the states of a text's tokens.
@@ -38,7 +48,21 @@ func LoadEncoder(ctx context.Context, source *hub.Source) (*Encoder, error) {
 	return e, nil
 }
 
+// LoadFormerEncoder is LoadEncoder for vectors that an earlier release has made. If the model has settings that can't
+// be applied, it returns the encoder that Former describes, and not ErrSetting.
+func LoadFormerEncoder(ctx context.Context, source *hub.Source) (*Encoder, error) {
+	e, err := readEncoder(ctx, source, bestKernel(), true)
+	if err != nil {
+		return nil, fmt.Errorf("model %s: %w", source, err)
+	}
+	return e, nil
+}
+
 func loadEncoder(ctx context.Context, source *hub.Source, k kernel) (*Encoder, error) {
+	return readEncoder(ctx, source, k, false)
+}
+
+func readEncoder(ctx context.Context, source *hub.Source, k kernel, mayIgnore bool) (*Encoder, error) {
 	c, err := readConfig(ctx, source)
 	if err != nil {
 		return nil, err
@@ -46,27 +70,68 @@ func loadEncoder(ctx context.Context, source *hub.Source, k kernel) (*Encoder, e
 	if c.isCrossEncoder() {
 		return nil, errors.New("it is a cross-encoder, which reranks hits and makes no vectors")
 	}
+	s, err := readSettings(ctx, source, c)
+	if err != nil {
+		return nil, err
+	}
 	e := &Encoder{pooling: "mean"}
 	if err := e.readModules(ctx, source); err != nil {
 		return nil, err
 	}
-	var settings struct {
-		MaxTokens int  `json:"max_seq_length"`
-		LowerCase bool `json:"do_lower_case"`
+	refused := s.unsupported()
+	if query, document := s.model.prefixes(source.Name(), ""); e.skipsPrompt && query+document != "" {
+		refused = append(refused, "include_prompt")
 	}
-	if err := readOptionalJSON(ctx, source, "sentence_bert_config.json", &settings); err != nil {
+	if len(refused) > 0 && !mayIgnore {
+		return nil, unsupported("its settings %q are %w", refused, ErrSetting)
+	}
+	basic, _ := s.limit("max_seq_length")
+	query, _ := s.limit(queryLimits...)
+	document, _ := s.limit(documentLimits...)
+	if least := min(basic, query, document); least < minTokens {
+		return nil, fmt.Errorf("its token limit is %d; it must be at least %d", least, minTokens)
+	}
+	if err := e.load(ctx, source, c, max(basic, query, document), k, nil); err != nil {
 		return nil, err
 	}
-	e.lowerCase = settings.LowerCase
-	var prompts prompts
-	if err := readOptionalJSON(ctx, source, "config_sentence_transformers.json", &prompts); err != nil {
+	if e.files, err = describeFiles(ctx, source, c); err != nil {
 		return nil, err
 	}
-	if err := e.load(ctx, source, c, settings.MaxTokens, k, nil); err != nil {
+
+	// First the settings that all releases apply, and then the others.
+	mostTokens := e.maxTokens
+	e.maxTokens, e.queryTokens, e.dimensions = min(basic, mostTokens), min(basic, mostTokens), e.network.hidden
+	e.queryPrefix, e.documentPrefix = s.model.prefixes(e.name, e.digest)
+	e.lowerCase, e.unchecked = s.transformer["do_lower_case"] == true, s.unchecked
+	former := *e
+	changed, err := s.apply(ctx, source, c, e, mostTokens)
+	former.ignored = slices.Concat(refused, changed)
+	switch {
+	case err != nil:
 		return nil, err
+	case len(refused) > 0:
+		return &former, nil
+	case len(changed) > 0 && c.Type == "bert": // earlier releases ran no other architecture
+		e.former = &former
 	}
-	e.queryPrefix, e.documentPrefix = prompts.prefixes(e.name, e.digest)
 	return e, nil
+}
+
+// Former returns the model as the releases up to format level 7 ran it, or nil if it makes the same vectors. They
+// applied only the pooling, max_seq_length, do_lower_case and most prompts. The two encoders share their weights.
+func (e *Encoder) Former() *Encoder { return e.former }
+
+// Ignored returns the names of the model's settings that the encoder doesn't apply, because it is a former one.
+func (e *Encoder) Ignored() []string { return e.ignored }
+
+// Unchecked returns an error if the hub couldn't be asked for a file that a cached model probably doesn't need.
+func (e *Encoder) Unchecked() error { return e.unchecked }
+
+// ForQueries returns the encoder with the token limit of queries. That of e is for documents.
+func (e *Encoder) ForQueries() *Encoder {
+	queries := *e
+	queries.maxTokens = e.queryTokens
+	return &queries
 }
 
 // readModules reads the steps that follow the transformer.
@@ -102,18 +167,19 @@ func (e *Encoder) readPooling(ctx context.Context, source *hub.Source, name stri
 		if mode, ok := strings.CutPrefix(key, "pooling_mode_"); ok && value == true {
 			modes = append(modes, mode)
 		} else if key == "pooling_mode" && value != nil {
-			modes = append(modes, fmt.Sprint(value))
+			modes = append(modes, strings.Fields(strings.Trim(fmt.Sprint(value), "[]"))...) // it may be a list
 		}
 	}
 	slices.Sort(modes)
 	if len(modes) == 1 {
 		e.pooling = strings.TrimSuffix(strings.TrimSuffix(modes[0], "_tokens"), "_token")
 	}
+	e.skipsPrompt = settings["include_prompt"] == false
 	switch {
 	case len(modes) != 1 || !slices.Contains(poolings, e.pooling):
 		return unsupported("its pooling is %q, and only one of %q is supported", modes, poolings)
-	case settings["include_prompt"] == false && e.pooling != "cls":
-		return unsupported("its pooling leaves out the prompt, which is not supported")
+	case e.skipsPrompt && e.pooling != "cls":
+		return unsupported("its pooling leaves out the prompt (include_prompt), which is not supported")
 	}
 	return nil
 }
@@ -130,9 +196,13 @@ var e5Name = regexp.MustCompile(`(?i)(^|[/_-])e5-(small|base|large)`)
 
 const e5SmallV2 = "45bfa60070649aae2244fbc9d508537779b93b6f353c17b0f95ceccb1c5116c1"
 
+func (p prompts) document() string {
+	return cmp.Or(p.ByName["document"], p.ByName["passage"], p.ByName["corpus"])
+}
+
 func (p prompts) prefixes(name, digest string) (query, document string) {
 	query = cmp.Or(p.ByName["query"], p.ByName[p.Default])
-	document = cmp.Or(p.ByName["document"], p.ByName["passage"], p.ByName["corpus"], p.ByName[p.Default])
+	document = cmp.Or(p.document(), p.ByName[p.Default])
 	if query == "" && document == "" && (e5Name.MatchString(name) || digest == e5SmallV2) {
 		return "query: ", "passage: "
 	}
@@ -140,7 +210,7 @@ func (p prompts) prefixes(name, digest string) (query, document string) {
 }
 
 // Dimensions returns the length of the vectors.
-func (e *Encoder) Dimensions() int { return e.network.hidden }
+func (e *Encoder) Dimensions() int { return e.dimensions }
 
 // Prefixes returns what the model expects before a query and before a document. Embed doesn't add them.
 func (e *Encoder) Prefixes() (query, document string) { return e.queryPrefix, e.documentPrefix }
@@ -198,7 +268,7 @@ func (e *Encoder) pool(s states) []float32 {
 	for i := range vector {
 		vector[i] /= float32(divisor)
 	}
-	return vector
+	return vector[:e.dimensions] // sentence-transformers doesn't normalize it again either
 }
 
 func dot(a, b []float32) (sum float64) {

@@ -23,6 +23,9 @@ func (s *Source) listing() map[string]struct{} {
 		Version int                 `json:"format_version"`
 		Files   map[string]struct{} `json:"files"`
 	}
+	if s.commit == "" {
+		return nil
+	}
 	text, err := os.ReadFile(s.cached("trees", s.commit+".json"))
 	if err != nil || json.Unmarshal(text, &tree) != nil || tree.Version != 1 {
 		return nil
@@ -30,11 +33,15 @@ func (s *Source) listing() map[string]struct{} {
 	return tree.Files
 }
 
+// Lists reports whether the cache has a listing of the model's files, and that names a file.
+func (s *Source) Lists(name string) bool {
+	_, listed := s.listing()[name]
+	return listed
+}
+
 // isKnownAbsent reports whether the hub has said earlier that the commit lacks a file.
 func (s *Source) isKnownAbsent(name string) bool {
-	files := s.listing()
-	_, listed := files[name]
-	return files != nil && !listed || exists(s.cached(".no_exist", s.commit, name))
+	return s.listing() != nil && !s.Lists(name) || exists(s.cached(".no_exist", s.commit, name))
 }
 
 // isProbablyAbsent reports whether a finished download of the whole repository lacks a file. Older versions of

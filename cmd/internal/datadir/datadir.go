@@ -21,6 +21,7 @@ import (
 //	state/      the documents (package storage)
 //	RESTORING   there while a backup is restored; the node doesn't start
 //	snapshots/  checkpoints of the state (package fsm/snapshot)
+//	models.json the commits of the models from Hugging Face (package node)
 //	catalog     only with several shards: a copy of the catalog (package cluster/shards)
 //	catalog.ids only in the shard default: what this node's last rebuild of the id index has covered
 //
@@ -50,6 +51,9 @@ func (d *Dir) Snapshots() string { return filepath.Join(d.path, "snapshots") }
 
 // Catalog returns the file with the node's copy of the catalog.
 func (d *Dir) Catalog() string { return filepath.Join(d.path, "catalog") }
+
+// Models returns the file with the commits of the node's models.
+func (d *Dir) Models() string { return filepath.Join(d.path, "models.json") }
 
 // Open locks the data directory. It creates what is missing, accessible only for this
 // user.

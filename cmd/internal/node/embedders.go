@@ -13,6 +13,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/embedder"
+	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -170,12 +171,26 @@ func (c *EmbedderConfig) sendsKeyInClear() bool {
 // startEmbedders starts the workers that embed snippets, if any are configured.
 func (s *server) startEmbedders() {
 	if len(s.embedderOptions) > 0 {
-		s.embedders = embedder.Start(embedderNode{s.localShard()}, s.embedderOptions, s.log, s.registry)
+		s.embedders = embedder.Start(embedderNode{s.localShard(), s.shards}, s.embedderOptions, s.log, s.registry)
 	}
 }
 
 // embedderNode is the node's interface for the embedders.
-type embedderNode struct{ *localShard }
+type embedderNode struct {
+	*localShard
+	shards *shards.Shards
+}
+
+var _ embedder.Cluster = embedderNode{}
+
+func (n embedderNode) FormatLevel() uint32 {
+	level, _ := n.fsm.Level()
+	return level
+}
+
+func (n embedderNode) ModelInOtherShards(ctx context.Context, collection string) (string, error) {
+	return n.shards.ModelInOtherShards(ctx, collection)
+}
 
 // State pins a state with all acknowledged writes, so that a new leader doesn't embed texts again.
 func (n embedderNode) State(ctx context.Context) (embedder.State, error) {

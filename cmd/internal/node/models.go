@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -20,50 +21,97 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// loadModels downloads and loads the models that run in the process, and sets s.embedderOptions.
+// loadModels downloads and loads the models that run in the process, and sets s.embedderOptions and s.reranker.
 func (s *server) loadModels(ctx context.Context) error {
+	stored, err := s.storedModels()
+	if err != nil {
+		return err
+	}
+	if s.revisions, err = readRevisions(s.dir.Models()); err != nil {
+		return err
+	}
 	s.embedderOptions = map[string]embedder.Options{}
 	for name, c := range s.config.allEmbedders() {
 		options := c.options
 		if c.isLocal() {
-			source, err := s.openModel(c.Model)
-			if err != nil {
+			if options, err = s.loadEmbedder(ctx, name, c, stored[name]); err != nil {
 				return err
 			}
-			encoder, err := bert.LoadEncoder(ctx, source)
-			if err != nil {
-				return err
-			}
-			if options, err = options.WithLocal(encoder); err == nil {
-				options, err = options.WithMeasuredBaseline(ctx)
-			}
-			if err != nil {
-				return fmt.Errorf("embedder %s: %w", name, err)
-			}
-			s.log.Info("loaded a model", "embedder", name, "model", options.Model, "dimensions", options.Dimensions,
-				"max_tokens", options.MaxTokens, "baseline_cosine", options.BaselineCosine, "kernel", encoder.Kernel())
 		}
 		s.embedderOptions[name] = options
 	}
-	return nil
+	if err := s.loadReranker(ctx); err != nil {
+		return s.revisions.explain(s.config.Reranker.Source, err)
+	}
+	return s.revisions.record()
 }
 
-// openModel returns the source of a model, which is a folder or a name on Hugging Face.
-func (s *server) openModel(model string) (*hub.Source, error) {
-	options := hub.FromEnvironment(s.config.environ)
+// loadEmbedder loads a local model. stored has the models of the vectors that the embedder has made so far.
+func (s *server) loadEmbedder(ctx context.Context, name string, c *EmbedderConfig, stored []string) (
+	options embedder.Options, err error,
+) {
+	source, err := s.openModel(c.Model, stored...)
+	if err != nil {
+		return options, err
+	}
+	encoder, err := bert.LoadEncoder(ctx, source)
+	if errors.Is(err, bert.ErrSetting) && len(stored) > 0 {
+		// An earlier release may have ignored the setting. Its collections must go on after the upgrade.
+		former, _ := bert.LoadFormerEncoder(ctx, source) // if it fails too, the first error says more
+		if former != nil && slices.ContainsFunc(stored, func(model string) bool {
+			return embedder.WeightsOf(model) == former.Fingerprint()
+		}) {
+			encoder, err = former, nil
+		}
+	}
+	if err != nil {
+		return options, s.revisions.explain(c.Model, err)
+	}
+	if options, err = c.options.WithLocal(encoder); err == nil {
+		options, err = options.WithMeasuredBaseline(ctx)
+	}
+	if err != nil {
+		return options, fmt.Errorf("embedder %s: %w", name, err)
+	}
+	s.log.Info("loaded a model", "embedder", name, "model", options.Model, "commit", source.Commit(),
+		"dimensions", options.Dimensions, "max_tokens", options.MaxTokens, "baseline_cosine", options.BaselineCosine,
+		"kernel", encoder.Kernel())
+	if ignored := encoder.Ignored(); len(ignored) > 0 {
+		s.log.Warn("the model runs without some of its settings, as in earlier releases",
+			"embedder", name, "settings", ignored)
+	}
+	if err := encoder.Unchecked(); err != nil {
+		s.log.Warn("the model runs without a file that may have settings", "embedder", name, "error", err)
+	}
+	return options, nil
+}
+
+// openModel returns the source of a model, which is a folder or a name on Hugging Face, at the commit that the node
+// keeps. stored is as for loadEmbedder.
+func (s *server) openModel(model string, stored ...string) (*hub.Source, error) {
 	bar := s.output
 	if s.config.LogFormat == "json" {
 		bar = nil
 	}
-	options.Progress = downloadProgress(bar, s.log)
-	return hub.Open(model, options)
+	source, err := hub.Open(model, hubOptions(s.config.environ, bar, s.log))
+	if err == nil {
+		s.revisions.pin(source, stored)
+	}
+	return source, err
+}
+
+func hubOptions(environ []string, output io.Writer, log *slog.Logger) hub.Options {
+	options := hub.FromEnvironment(environ)
+	options.Progress = downloadProgress(output, log)
+	options.RateLimited = func(model string, wait time.Duration) {
+		log.Warn("waiting for the rate limit of Hugging Face", "model", model, "wait", wait)
+	}
+	return options
 }
 
 // Pull downloads a model, checks that it can run, and returns its folder. It shows the progress on output.
 func Pull(ctx context.Context, model string, environ []string, output io.Writer) (folder string, err error) {
-	options := hub.FromEnvironment(environ)
-	options.Progress = downloadProgress(output, slog.New(slog.NewTextHandler(output, nil)))
-	source, err := hub.Open(model, options)
+	source, err := hub.Open(model, hubOptions(environ, output, slog.New(slog.NewTextHandler(output, nil))))
 	if err != nil {
 		return "", err
 	}
@@ -73,8 +121,11 @@ func Pull(ctx context.Context, model string, environ []string, output io.Writer)
 	}
 	if reranks {
 		_, err = bert.LoadCrossEncoder(ctx, source)
-	} else {
-		_, err = bert.LoadEncoder(ctx, source)
+		return source.Folder(), err
+	}
+	encoder, err := bert.LoadEncoder(ctx, source)
+	if err == nil && encoder.Unchecked() != nil {
+		fmt.Fprintf(output, "warning: a file that may have settings is missing: %v\n", encoder.Unchecked())
 	}
 	return source.Folder(), err
 }

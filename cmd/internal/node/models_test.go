@@ -190,7 +190,7 @@ func TestNodesNoticeDifferentWeights(t *testing.T) {
 		"--model", berttest.Encoder(2).Write(t), "--join", first, "--learner"))
 	same, _ := startWith(t, modelConfig(t, "n2", t.TempDir(), "", "--model", model, "--join", first, "--learner"))
 	wantSameVector(t, same+notes, "crane")
-	wantWarning(t, odd+notes, "tiny@sha256:")
+	wantWarning(t, odd+notes, "tiny@settings:")
 	wantMetric(t, odd, "snipdb_embedder_unserved_collections 1")
 	proctest.Eventually(t, "the status names the node with other weights", func() error {
 		for _, n := range request[wire.Status](t, "GET", first+"/v1/cluster/status", "").Nodes {

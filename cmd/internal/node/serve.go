@@ -48,6 +48,7 @@ type server struct {
 	parserCommand []string
 	output        io.Writer // where the log goes
 
+	revisions       *revisions
 	embedderOptions map[string]embedder.Options // with the models that run in the process
 	reranker        httpapi.Reranker            // nil: none
 
@@ -144,21 +145,19 @@ func (s *server) start(ctx context.Context) (err error) {
 	if s.dir, err = datadir.Open(s.config.DataDir); err != nil {
 		return err
 	}
-	// A download may take minutes. Until it is done, the node must neither accept connections nor become the leader.
-	if err := s.loadModels(ctx); err != nil {
-		return err
-	}
-	if err := s.loadReranker(ctx); err != nil {
-		return err
-	}
-	// Take the API's port before joining the cluster, which announces the address.
-	if err := s.listen(); err != nil {
-		return err
-	}
 	// On a full disk a start could wait forever, and its clients with it. Exit
 	// instead: they go to another node.
 	defer s.exitIfOutOfSpace()()
 	if err := s.openStorage(); err != nil {
+		return err
+	}
+	// The state says which revision of a model its vectors need. A download may take minutes. Until it is done, the node
+	// must neither accept connections nor become the leader.
+	if err := s.loadModels(ctx); err != nil {
+		return err
+	}
+	// Take the API's port before joining the cluster, which announces the address.
+	if err := s.listen(); err != nil {
 		return err
 	}
 	if err := s.openStateMachine(); err != nil {

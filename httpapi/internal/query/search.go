@@ -100,6 +100,9 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 		return result, err
 	}
 	result.Found.Warn(warning)
+	if w, ok := s.Embedders.(warner); ok && !ownVector && len(q.Vector) > 0 {
+		result.Found.Warn(w.Warning(ctx, coll))
+	}
 	if reranked {
 		s.rerank(ctx, r, q, result.Found)
 	}
@@ -156,6 +159,11 @@ func (s *Searcher) settings(ctx context.Context, r *Request, q *snippet.Search) 
 		q.BaselineCosine = s.BaselineCosines[coll.Embedder]
 	}
 	return coll, err
+}
+
+// warner is implemented by Embedders that may have to say something about the vectors of a collection.
+type warner interface {
+	Warning(ctx context.Context, c *snippet.Collection) string
 }
 
 // embedText adds the vector of the text to a search without one, if the collection

@@ -130,7 +130,7 @@ func asMetaspace(piece, split object) (object, error) {
 	case match == "any_unicode" && split != nil && piece["prepend"] == "always":
 		return object{"type": "Sequence", "pretokenizers": []object{{"type": "WhitespaceSplit"}, metaspace}}, nil
 	default:
-		return nil, fmt.Errorf("the piece_normalizer Metaspace with the whitespace_match %q is not supported here", match)
+		return nil, fmt.Errorf("this piece_normalizer with the whitespace_match %q is not supported", match)
 	}
 }
 

@@ -10,7 +10,8 @@ import (
 // The expected tokens are that library's too.
 const format2Definition = `{"version": "2.0", "added_tokens": [],
  "normalizer": {"type": "Replace", "pattern": {"Regex": {"pattern": "c+", "syntax": "fancy_regex"}}, "content": "b"},
- "piece_normalizer": {"type": "Metaspace", "prepend": "always", "replacement": "▁", "whitespace_match": "any_unicode"},
+ "piece_normalizer": {"type": "Metaspace", "prepend": "always", "replacement": "▁",
+  "whitespace_match": "any_unicode"},
  "pre_tokenizer": {"type": "Split", "behavior": "MergedWithNext", "invert": false, "pattern": {"String": "▁"}},
  "post_processor": {"type": "TemplateProcessing", "single": [{"ids": [1]}, {"seq": "A"}, {"ids": [2]}],
   "pair": [{"ids": [1]}, {"seq": "A"}, {"ids": [2, 2]}, {"seq": "B", "type_id": 1}, {"ids": [2], "type_id": 1}]},

@@ -1,0 +1,132 @@
+package embedder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Vectors are stored with the name of their model, so every node can tell whether its own model makes the same. That of
+// a local model is NAME@settings:FINGERPRINT@sha256:FINGERPRINT. The weights come last, where the releases before
+// command.ModelSettingsLevel look for them.
+const (
+	settingsMark = "@settings:"
+	weightsMark  = "@sha256:"
+)
+
+// modelName is the name of a model in its parts. That of a model server has no fingerprints.
+type modelName struct{ name, settings, weights string }
+
+func parseModelName(model string) (n modelName) {
+	n.name, n.weights, _ = strings.Cut(model, weightsMark)
+	if n.weights != "" {
+		n.name, n.settings, _ = strings.Cut(n.name, settingsMark)
+	}
+	return n
+}
+
+// WeightsOf returns the fingerprint of the weights in the name of a local model, and "" for any other name.
+func WeightsOf(model string) string { return parseModelName(model).weights }
+
+// SameModel reports whether the vectors of two models can be compared. Two local models must have the same weights and
+// settings, whatever their names; if the settings of one weren't recorded, the weights decide. The weights of a model
+// server are unknown, so there the names decide.
+func SameModel(a, b string) bool {
+	x, y := parseModelName(a), parseModelName(b)
+	if x.weights == "" || y.weights == "" {
+		return baseName(x.name) == baseName(y.name)
+	}
+	return x.weights == y.weights && (x.settings == y.settings || x.settings == "" || y.settings == "")
+}
+
+// hasMade reports whether stored vectors are like those of the model.
+func (m *model) hasMade(stored string) bool {
+	if n := parseModelName(stored); m.former != nil && n.weights != "" && n.settings == "" {
+		return false // an earlier release has made them, with the former settings
+	}
+	return SameModel(stored, m.Model)
+}
+
+// Cluster is implemented by a Node that may have vectors of earlier releases, or other shards.
+type Cluster interface {
+	// FormatLevel returns that of the node's shard.
+	FormatLevel() uint32
+	// ModelInOtherShards returns the model of the vectors that other shards have in a collection, or "" if they have
+	// none. In that case, the error wraps command.ErrLevel if one of them is below command.ModelSettingsLevel.
+	ModelInOtherShards(ctx context.Context, collection string) (string, error)
+}
+
+// otherShardsTimeout bounds a call of Cluster.ModelInOtherShards.
+const otherShardsTimeout = 2 * time.Second
+
+// isUpgraded reports whether all nodes of the shard know the fingerprints of settings, and apply all settings.
+func (e *Embedders) isUpgraded() bool {
+	c, ok := e.node.(Cluster)
+	return !ok || c.FormatLevel() >= command.ModelSettingsLevel
+}
+
+// storedName returns the name with which a model's vectors are stored.
+func (e *Embedders) storedName(m *model) string {
+	if n := parseModelName(m.Model); m.local != nil && !e.isUpgraded() {
+		return n.name + weightsMark + n.weights
+	}
+	return m.Model
+}
+
+// forNewCollections returns an embedder with the settings that a new collection gets; nil if there is no such embedder.
+func (e *Embedders) forNewCollections(name string) *model {
+	m := e.models[name]
+	if m != nil && m.former != nil && !e.isUpgraded() {
+		return m.former
+	}
+	return m
+}
+
+// forCollection returns a collection's embedder with the settings that its vectors were made with; nil if there is no
+// such embedder. It asks other shards only if the model has former settings and this shard has no vectors to tell by.
+func (e *Embedders) forCollection(ctx context.Context, c *snippet.Collection) (*model, error) {
+	m := e.forNewCollections(c.Embedder)
+	if m == nil || m.former == nil {
+		return m, nil
+	}
+	var stored string
+	if c.Embedded > 0 {
+		stored = c.Model
+	}
+	if cluster, ok := e.node.(Cluster); ok && stored == "" {
+		ctx, cancel := context.WithTimeout(ctx, otherShardsTimeout)
+		defer cancel()
+		var err error
+		if stored, err = cluster.ModelInOtherShards(ctx, c.Name); errors.Is(err, command.ErrLevel) {
+			return m.former, nil
+		} else if err != nil {
+			return nil, fmt.Errorf("ask the other shards for the settings of their vectors: %w", err)
+		}
+	}
+	switch {
+	case stored != "" && !m.hasMade(stored) && m.former.hasMade(stored):
+		return m.former, nil
+	case stored == "" && c.StaleBelow == 0 && c.Dimension != m.Dimensions && c.Dimension == m.former.Dimensions:
+		return m.former, nil // an earlier release has created it
+	}
+	return m, nil
+}
+
+// Warning returns what clients should know about the vectors of a collection that has an embedder, or "".
+func (e *Embedders) Warning(ctx context.Context, c *snippet.Collection) string {
+	m, _ := e.forCollection(ctx, c) // Query reports the error
+	if m == nil || m.ignored == "" {
+		return ""
+	}
+	remedy := "to apply them, finish any upgrade, and then POST …/reembed, or snipctl collection reembed"
+	if m == e.models[c.Embedder] {
+		remedy = "they are not supported, so run the model in a model server, or choose another one"
+	}
+	return fmt.Sprintf("the collection is embedded as by earlier releases, without the model's settings %s; %s",
+		m.ignored, remedy)
+}

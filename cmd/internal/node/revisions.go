@@ -1,0 +1,104 @@
+package node
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/snipdb/snipdb/cluster/embedder"
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
+	"github.com/snipdb/snipdb/cluster/embedder/hub"
+)
+
+// revisions keeps a node on the commits of its models. The cache can't: Python's libraries share it, and move its
+// branches to the newest commit whenever they load a model.
+type revisions struct {
+	path string
+	// recorded has the commits of the last start, and sources the models of this one, by their names in the
+	// configuration.
+	recorded map[string]string
+	sources  map[string]*hub.Source
+}
+
+func readRevisions(path string) (*revisions, error) {
+	r := &revisions{path: path, sources: map[string]*hub.Source{}}
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return r, nil
+	} else if err == nil {
+		err = json.Unmarshal(text, &r.recorded)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the commits of the models from %s: %w; remove that file", path, err)
+	}
+	return r, nil
+}
+
+// pin gives a source the commit that the node has used before. If none is recorded, as after an upgrade or a restore,
+// it looks in the cache for the weights of the stored models.
+func (r *revisions) pin(source *hub.Source, stored []string) {
+	commit := r.recorded[source.String()]
+	for _, model := range stored {
+		if weights := embedder.WeightsOf(model); commit == "" && weights != "" {
+			commit = bert.FindWeights(source, weights)
+		}
+	}
+	source.Pin(commit)
+	r.sources[source.String()] = source
+}
+
+// explain adds to the error of a model that can't be loaded how to get away from its recorded commit.
+func (r *revisions) explain(model string, err error) error {
+	if commit := r.recorded[model]; commit != "" {
+		return fmt.Errorf("%w. This node keeps the commit %s, as %s records; for another one, name the model as "+
+			"OWNER/NAME@COMMIT", err, commit, r.path)
+	}
+	return err
+}
+
+// record stores the commits of the models that have been loaded.
+func (r *revisions) record() error {
+	commits := map[string]string{}
+	for model, source := range r.sources {
+		if commit := source.Commit(); commit != "" {
+			commits[model] = commit
+		}
+	}
+	if maps.Equal(commits, r.recorded) {
+		return nil
+	}
+	text, _ := json.MarshalIndent(commits, "", "  ") // strings can always be encoded
+	f, err := os.OpenFile(r.path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err == nil {
+		_, err = f.Write(append(text, '\n'))
+		err = errors.Join(err, f.Sync(), f.Close())
+	}
+	if err == nil {
+		err = os.Rename(f.Name(), r.path)
+	}
+	if err != nil {
+		return fmt.Errorf("record the commits of the models: %w", err)
+	}
+	return nil
+}
+
+// storedModels returns the models that have made the vectors in the node's state, by the name of the embedder.
+func (s *server) storedModels() (map[string][]string, error) {
+	view, err := s.store.View()
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	collections, err := view.Collections("", 0)
+	models := map[string][]string{}
+	for _, c := range collections {
+		if c.Embedded > 0 && c.Model != "" && !slices.Contains(models[c.Embedder], c.Model) {
+			models[c.Embedder] = append(models[c.Embedder], c.Model)
+		}
+	}
+	return models, err
+}

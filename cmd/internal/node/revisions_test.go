@@ -1,0 +1,139 @@
+package node_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cluster/embedder/bert/berttest"
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// startUpgraded starts a node with a model, and waits until it has raised the format level.
+func startUpgraded(t *testing.T, dir, model string, environ ...string) (base string, stop func()) {
+	t.Helper()
+	config, _, err := nodetest.LoadConfig(t, "", environ, "--model", model, "--node-id", "n1", "--data-dir", dir,
+		"--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--profile", "small", "--log-level", "error")
+	if err != nil {
+		t.Fatal(err)
+	}
+	base, stop = startWith(t, config)
+	proctest.Eventually(t, "the format level is raised", func() error {
+		status := request[wire.Status](t, "GET", base+"/v1/cluster/status", "")
+		if status.FormatLevel < command.ModelSettingsLevel {
+			return fmt.Errorf("it is %d", status.FormatLevel)
+		}
+		return nil
+	})
+	return base, stop
+}
+
+func encoderWith(file string, content berttest.Object) *berttest.Model {
+	model := berttest.Encoder(1)
+	model.Files[file] = content
+	return model
+}
+
+func TestANodeKeepsItsRevisionWhenTheBranchMoves(t *testing.T) {
+	t.Parallel()
+	dir, cache := t.TempDir(), t.TempDir()
+	environ := []string{"HF_HUB_CACHE=" + cache, "HF_HUB_OFFLINE=1"}
+	// publish does to the cache what Python does when it loads the newest commit.
+	publish := func(digit string, model *berttest.Model) (commit string) {
+		commit, root := strings.Repeat(digit, 40), filepath.Join(cache, "models--acme--tiny")
+		model.Files[".gitattributes"] = ""
+		err := errors.Join(os.CopyFS(filepath.Join(root, "snapshots", commit), os.DirFS(model.Write(t))),
+			os.MkdirAll(root+"/refs", 0o755), os.WriteFile(root+"/refs/main", []byte(commit), 0o644))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return commit
+	}
+	publish("b", berttest.Encoder(1))
+	base, stop := startUpgraded(t, dir, "acme/tiny", environ...)
+	nodetest.Request(t, "PUT", base+notes+"/docs/a?wait=embedded", `{"content":"crane"}`)
+	stop()
+
+	// A backup and an earlier release have no record of the commit.
+	publish("a", berttest.Encoder(2))
+	if err := os.Remove(filepath.Join(dir, "models.json")); err != nil {
+		t.Fatal(err)
+	}
+	base, stop = startUpgraded(t, dir, "acme/tiny", environ...)
+	wantSameVector(t, base+notes, "crane")
+	stop()
+
+	corrected := publish("c", encoderWith("1_Pooling/config.json", berttest.Object{"pooling_mode": "cls"}))
+	base, stop = startUpgraded(t, dir, "acme/tiny", environ...)
+	wantSameVector(t, base+notes, "crane")
+	stop()
+
+	// The same weights with another pooling are another model.
+	base, _ = startUpgraded(t, dir, "acme/tiny@"+corrected, environ...)
+	wantWarning(t, base+notes, "reembed")
+}
+
+func TestCollectionsOfEarlierReleasesGoOnAsTheyWereEmbedded(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	base, stop := startUpgraded(t, dir, berttest.Encoder(1).Write(t))
+	// The collection gets a vector as an earlier release has recorded it: with the weights alone.
+	nodetest.Request(t, "PUT", base+"/v1/collections/source/docs/a?wait=embedded", `{"content":"crane"}`)
+	made := request[wire.Document](t, "GET", base+"/v1/collections/source/docs/a?with_embeddings=base64", "").Snippets[0]
+	model := regexp.MustCompile(`@settings:\w+`).ReplaceAllString(made.Model, "")
+	nodetest.Request(t, "PUT", base+notes+"/docs/a", fmt.Sprintf(
+		`{"snippets":[{"content":"crane","vector_base64":%q,"model":%q,"embedded_by":"embedder"}]}`,
+		made.VectorBase64, model))
+	if got := request[wire.Document](t, "GET", base+notes+"/docs/a", "").Snippets[0].Model; got != model {
+		t.Fatalf("the vector of %s wasn't taken; there is one of %q", model, got)
+	}
+	stop()
+
+	goesOn := func(id, setting string) {
+		t.Helper()
+		nodetest.Request(t, "PUT", base+notes+"/docs/"+id+"?wait=embedded", `{"content":"ship"}`)
+		wantSameVector(t, base+notes, "crane")
+		found := request[searchResult](t, "POST", base+notes+"/search", `{"text":"crane"}`)
+		if !strings.Contains(found.Warning, setting) {
+			t.Errorf("the warning %q doesn't name %s", found.Warning, setting)
+		}
+	}
+	truncating := encoderWith("config_sentence_transformers.json", berttest.Object{"truncate_dim": 24}).Write(t)
+	base, stop = startUpgraded(t, dir, truncating)
+	goesOn("b", "truncate_dim")
+	stop()
+
+	// A setting that can't be applied stops only a node without such collections.
+	refused := encoderWith("tokenizer_config.json", berttest.Object{"truncation_side": "left"}).Write(t)
+	err := nodetest.Run(t.Context(), modelConfig(t, "n1", t.TempDir(), "", "--model", refused), io.Discard)
+	if err == nil || !strings.Contains(err.Error(), "truncation_side") {
+		t.Errorf("a new node: %v", err)
+	}
+	base, stop = startUpgraded(t, dir, refused)
+	goesOn("c", "truncation_side")
+	stop()
+
+	base, _ = startUpgraded(t, dir, truncating)
+	nodetest.Request(t, "PUT", base+"/v1/collections/new/docs/a?wait=embedded", `{"content":"crane"}`)
+	nodetest.Request(t, "POST", base+notes+"/reembed", "{}")
+	for _, collection := range []string{base + notes, base + "/v1/collections/new"} {
+		proctest.Eventually(t, "the collection has truncated vectors", func() error {
+			if c := request[wire.Collection](t, "GET", collection, ""); c.Embedding.Pending > 0 || c.Dimension != 24 {
+				return fmt.Errorf("%d dimensions, %+v", c.Dimension, c.Embedding)
+			}
+			return nil
+		})
+		wantSameVector(t, collection, "crane")
+		if found := request[searchResult](t, "POST", collection+"/search", `{"text":"crane"}`); found.Warning != "" {
+			t.Errorf("%s: %s", collection, found.Warning)
+		}
+	}
+}
