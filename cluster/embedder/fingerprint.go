@@ -56,7 +56,7 @@ func (m *model) hasMade(stored string) bool {
 type Cluster interface {
 	// FormatLevel returns that of the node's shard.
 	FormatLevel() uint32
-	// ModelInOtherShards returns the model of the vectors that other shards have in a collection, or "" if they have
+	// ModelInOtherShards returns the model that another shard has recorded for a collection, or "" if there is
 	// none. In that case, the error wraps command.ErrLevel if one of them is below command.ModelSettingsLevel.
 	ModelInOtherShards(ctx context.Context, collection string) (string, error)
 }
@@ -88,16 +88,13 @@ func (e *Embedders) forNewCollections(name string) *model {
 }
 
 // forCollection returns a collection's embedder with the settings that its vectors were made with; nil if there is no
-// such embedder. It asks other shards only if the model has former settings and this shard has no vectors to tell by.
+// such embedder. It asks other shards only if the model has former settings and this shard has recorded none.
 func (e *Embedders) forCollection(ctx context.Context, c *snippet.Collection) (*model, error) {
 	m := e.forNewCollections(c.Embedder)
 	if m == nil || m.former == nil {
 		return m, nil
 	}
-	var stored string
-	if c.Embedded > 0 {
-		stored = c.Model
-	}
+	stored := c.Model // it counts without vectors too, because they may have moved to a shard that has no record
 	if cluster, ok := e.node.(Cluster); ok && stored == "" {
 		ctx, cancel := context.WithTimeout(ctx, otherShardsTimeout)
 		defer cancel()

@@ -7,9 +7,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// ModelInOtherShards returns the model with which an embedder has made the vectors that other shards have in a
-// collection, or "" if they have none. In that case, the error wraps command.ErrLevel if a shard is below
-// command.ModelSettingsLevel.
+// ModelInOtherShards returns the model that another shard has recorded for the vectors of a collection, or "" if there
+// is none. In that case, the error wraps command.ErrLevel if a shard is below command.ModelSettingsLevel.
 func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (string, error) {
 	opened, err := s.View(ctx, contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
@@ -26,7 +25,7 @@ func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (str
 			if err != nil {
 				return "", err
 			}
-			if part != nil && part.Embedded > 0 && part.Model != "" {
+			if part != nil && part.Model != "" {
 				return part.Model, nil
 			}
 		}

@@ -96,7 +96,7 @@ func (s *server) storedModels() (map[string][]string, error) {
 	collections, err := view.Collections("", 0)
 	models := map[string][]string{}
 	for _, c := range collections {
-		if c.Embedded > 0 && c.Model != "" && !slices.Contains(models[c.Embedder], c.Model) {
+		if c.Model != "" && !slices.Contains(models[c.Embedder], c.Model) {
 			models[c.Embedder] = append(models[c.Embedder], c.Model)
 		}
 	}

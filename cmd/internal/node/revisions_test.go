@@ -137,3 +137,41 @@ func TestCollectionsOfEarlierReleasesGoOnAsTheyWereEmbedded(t *testing.T) {
 		}
 	}
 }
+
+func TestANewShardEmbedsWithTheSettingsOfTheCollection(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	first, stop := startUpgraded(t, dir, berttest.Encoder(1).Write(t))
+	// Each collection has one document. Some of them will move, and leave no vector in the shard that knows the model.
+	collection := func(i int) string { return fmt.Sprint(first, "/v1/collections/c", i) }
+	const text = `{"content":"a b c d e f g h i j k l"}`
+	for i := range 6 {
+		nodetest.Request(t, "PUT", collection(i)+"/docs/a?wait=embedded", text)
+	}
+	stop()
+
+	model := encoderWith("sentence_bert_config.json",
+		berttest.Object{"max_seq_length": berttest.MaxTokens, "document_length": 8}).Write(t)
+	first, _ = startUpgraded(t, dir, model)
+	startWith(t, modelConfig(t, "n2", t.TempDir(), "",
+		"--model", model, "--shard", "b", "--bootstrap-expect", "1", "--join", first))
+	proctest.Eventually(t, "the new shard has its slots", func() error {
+		shards := request[wire.Status](t, "GET", first+"/v1/cluster/status", "").Shards
+		if len(shards) != 2 || shards[0].Slots != shards[1].Slots || shards[0].Leaving+shards[1].Leaving > 0 {
+			return fmt.Errorf("%+v", shards)
+		}
+		return nil
+	})
+	for i := range 6 {
+		vector := func(id string) string {
+			url := collection(i) + "/docs/" + id + "?with_embeddings=base64"
+			return request[wire.Document](t, "GET", url, "").Snippets[0].VectorBase64
+		}
+		for id := range 4 {
+			nodetest.Request(t, "PUT", fmt.Sprint(collection(i), "/docs/", id, "?wait=embedded"), text)
+			if vector(fmt.Sprint(id)) != vector("a") {
+				t.Errorf("collection %d has two vectors for one text", i)
+			}
+		}
+	}
+}
