@@ -14,6 +14,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/mcpserver"
 	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // mcpTimeout is the default of --timeout. It is short because a user is waiting for the agent, but long enough for
@@ -33,8 +34,8 @@ func (a *app) mcpCommand() *cobra.Command {
 		Long: `Serves tools with which a model remembers, searches and forgets texts in a collection. A
 client starts the command and talks to it over standard input and output:
 
-  claude mcp add memory -- snipctl mcp
-  {"mcpServers": {"memory": {"command": "snipctl", "args": ["mcp"]}}}
+  claude mcp add memory -- snipctl mcp --ids per_owner
+  {"mcpServers": {"memory": {"command": "snipctl", "args": ["mcp", "--ids", "per_owner"]}}}
 
 With --listen, it serves many clients over HTTP, at /mcp. Each client then sends its own
 token, which the nodes check; --token is not used. The scope of a token limits what its
@@ -43,13 +44,15 @@ client can see and change.
 Without --timeout, requests to the nodes take 10 s at most. Texts are found by meaning if
 the collection has an embedder:
 
-  snipctl collection create memory --embedder NAME
+  snipctl collection update memory --embedder NAME
 
-If several owners share the collection, create it with --ids per_owner, so that each has
-its own ids.`,
+With --ids per_owner, the collection is created so that each owner has its own ids: two
+agents can both have a memory "profile".`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&options.Collection, "collection", "memory", "collection with the memories; created by the first write")
+	f.Var(oneOf(&options.IDs, "", wire.IDsGlobal, wire.IDsPerOwner), "ids",
+		"global or per_owner: create the collection with these ids (default global)")
 	f.Var(&owner, "owner", "use only the memories of this owner, as TYPE/ID (default: all that the token may see)")
 	f.BoolVar(&options.ReadOnly, "read-only", false, "offer only the tools that read")
 	f.StringVar(&listen, "listen", "", "serve HTTP on this address, such as 127.0.0.1:8010, instead of standard input")

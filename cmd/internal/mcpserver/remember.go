@@ -1,11 +1,13 @@
 package mcpserver
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -121,6 +123,10 @@ func (m *memories) save(ctx context.Context, cl *client.Client, in rememberInput
 		ID: in.ID, Owner: owner, Title: in.Title, Metadata: metadata, ExpiresAt: in.expiry(),
 		Content: wire.Content{in.Text}, Split: true, Verbatim: true,
 	}
+	otherIDs, err := m.createCollection(ctx, cl)
+	if err != nil {
+		return nil, err
+	}
 	wait := []client.WriteOption{client.WaitEmbedded()}
 	saved, _, err := remote.Put(ctx, cl, m.collection, doc, wait)
 	if remote.IsOlderNode(err) {
@@ -131,10 +137,35 @@ func (m *memories) save(ctx context.Context, cl *client.Client, in rememberInput
 		return nil, err
 	}
 	out := &rememberOutput{ID: saved.ID, Owner: m.shownOwner(saved.Owner)}
+	if otherIDs && in.ID != "" { // generated ids are unique either way
+		out.note(fmt.Sprintf("the collection was not created with --ids %s, and its ids can't be changed; "+
+			"to have them, the user must choose another --collection", m.ids))
+	}
 	if in.ID == "" && in.Owner != "" {
 		out.note("owner was ignored, because it only says whose memory to replace")
 	}
 	return out, nil
+}
+
+// createCollection creates the collection with the ids of the options, unless it exists or they leave that to the
+// write. It runs before each write, because the collection may have been deleted. An existing collection with other ids
+// stays in use, so that adding the flag to a configuration doesn't take an agent's memories away.
+func (m *memories) createCollection(ctx context.Context, cl *client.Client) (otherIDs bool, err error) {
+	if m.ids == "" {
+		return false, nil
+	}
+	c, _, err := cl.GetCollection(ctx, m.collection, remote.Linearizable)
+	if remote.IsMissing(err) || remote.IsForbidden(err) {
+		// A token for one owner can't read settings. Its PUT creates the collection, or only compares them.
+		c, _, err = cl.PutCollection(ctx, m.collection, wire.CollectionInput{IDs: &m.ids})
+	}
+	switch {
+	case err == nil:
+		return cmp.Or(c.IDs, wire.IDsGlobal) != m.ids, nil
+	case remote.IsForbidden(err), client.CodeOf(err) == wire.CodeCollectionConflict:
+		return true, nil // if the token may not write at all, the write says so
+	}
+	return false, fmt.Errorf("create the collection with --ids %s: %w", m.ids, err)
 }
 
 // withText returns the memory that has this text, or nil. It compares the texts too, because another program may have

@@ -24,6 +24,7 @@ const shutdownTimeout = 5 * time.Second
 // Options says what a server offers.
 type Options struct {
 	Collection string
+	IDs        string      // of the collection if it has to be created; "" for the default
 	Owner      *wire.Owner // nil: everybody's memories
 	ReadOnly   bool        // offer only the tools that read
 	Version    string      // of the program, which clients are told
@@ -31,7 +32,7 @@ type Options struct {
 
 // ServeStdio serves one client over a pair of streams, until its input or the context ends.
 func ServeStdio(ctx context.Context, cl *client.Client, o Options, in io.Reader, out io.Writer) error {
-	m := &memories{collection: o.Collection, owner: o.Owner}
+	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner}
 	m.client = func(*mcp.CallToolRequest) *client.Client { return cl }
 	streams := &mcp.IOTransport{Reader: io.NopCloser(in), Writer: unclosed{out}}
 	err := m.server(o).Run(ctx, streams)
@@ -48,7 +49,7 @@ func (unclosed) Close() error { return nil }
 // ServeHTTP serves many clients at /mcp, until the context ends. Each sends its own token, so cl must have no
 // credentials.
 func ServeHTTP(ctx context.Context, cl *client.Client, o Options, listener net.Listener) error {
-	m := &memories{collection: o.Collection, owner: o.Owner}
+	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner}
 	m.client = func(r *mcp.CallToolRequest) *client.Client { return cl.WithToken(bearerToken(r.GetExtra().Header)) }
 	server := m.server(o)
 	tools := mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{

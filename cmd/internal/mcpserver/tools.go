@@ -34,6 +34,7 @@ const instructions = `A long-term memory that outlasts this conversation. ` +
 // memories presents the documents of a collection to a model, as MCP tools.
 type memories struct {
 	collection string
+	ids        string      // see Options.IDs
 	owner      *wire.Owner // nil: everybody's
 	// client returns a client with the caller's token.
 	client func(*mcp.CallToolRequest) *client.Client
