@@ -34,6 +34,8 @@ type importFlags struct {
 	continueFrom int
 	owner        ownerFlag
 	quiet        bool
+	// wait is set if the import waits for the vectors, and hasWait if --wait says so, and not the terminal.
+	wait, hasWait bool
 }
 
 func (a *app) importCommand() *cobra.Command {
@@ -80,7 +82,10 @@ the folder changes.
 
 Importing again replaces the documents. A document that can't be imported is reported, the others
 are imported, and the exit code is 1. The import waits through restarts and elections; if it stops
-early, it prints how to continue.`,
+early, it prints how to continue.
+
+Snippets are embedded in the background. At a terminal, the import shows the progress and waits
+for it; Ctrl-C ends only the waiting. In a script it says what is left, unless --wait is given.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&fl.godoc, "godoc", "", "import the documentation of the Go packages in this directory")
@@ -113,9 +118,14 @@ early, it prints how to continue.`,
 	f.BoolVar(&fl.internal, "internal", false, "with --godoc: include internal packages")
 	f.IntVar(&fl.continueFrom, "continue-from", 1, "start at this line or document")
 	f.Var(&fl.owner, "owner", "owner of documents that don't name one, as TYPE/ID")
+	f.BoolVar(&fl.wait, "wait", false,
+		"wait until the texts can be found by meaning; --wait=false for never (default: at a terminal)")
 	f.BoolVarP(&fl.quiet, "quiet", "q", false, "don't show progress")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		fl.hasWindow = f.Changed("window")
+		if fl.hasWait = f.Changed("wait"); !fl.hasWait {
+			fl.wait = terminal(a.stdout) && terminal(a.stderr)
+		}
 		return a.importDocuments(ctx, cl, &fl, args[0], args[1:])
 	})
 	return cmd
@@ -153,13 +163,29 @@ func (a *app) importDocuments(
 	if err := j.Configure(ctx); err != nil {
 		return fmt.Errorf("nothing is imported: %w", err)
 	}
-	switch {
-	case fl.watch:
-		return j.Watch(ctx, a.importResult)
-	case fl.sync:
-		return a.importResult(j.Sync(ctx))
+	if fl.watch {
+		fl.wait = false // the next change must not wait for the embedder
+		return j.Watch(ctx, func(report *ingest.Report, err error) error {
+			return a.finishImport(ctx, cl, fl, collection, report, err)
+		})
 	}
-	return a.importResult(j.Import(ctx))
+	write := j.Import
+	if fl.sync {
+		write = j.Sync
+	}
+	report, err := write(ctx)
+	return a.finishImport(ctx, cl, fl, collection, report, err)
+}
+
+// finishImport prints the report, and turns to the vectors unless the import has broken off.
+func (a *app) finishImport(
+	ctx context.Context, cl *client.Client, fl *importFlags, collection string, report *ingest.Report, err error,
+) error {
+	failed := a.importResult(report, err)
+	if err != nil || fl.dryRun || report.Documents+report.Unchanged == 0 {
+		return failed
+	}
+	return cmp.Or(failed, a.afterImport(ctx, cl, fl, collection))
 }
 
 // check gives the job its arguments and options, and reports a mistake in them or in the flags.
@@ -183,6 +209,8 @@ func (fl *importFlags) check(j *ingest.Job, args []string) (err error) {
 		return usagef("--force needs --sync")
 	case fl.watch && fl.dryRun:
 		return usagef("give either --watch or --dry-run")
+	case fl.watch && fl.wait && fl.hasWait:
+		return usagef("give either --watch or --wait")
 	case fl.Window < 0:
 		return usagef("--window must not be negative")
 	}

@@ -215,13 +215,14 @@ func TestNoNodeRuns(t *testing.T) {
 	}
 }
 
-// Standard input of a terminal waits for the user, who has to know that.
-func TestInputFromATerminal(t *testing.T) {
+// openTerminal returns both ends of a pseudoterminal: the user's, and the device that a program gets.
+func openTerminal(t *testing.T) (screen, device *os.File) {
+	t.Helper()
 	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
 		t.Skipf("there are no terminals here: %v", err)
 	}
-	defer screen.Close()
+	t.Cleanup(func() { screen.Close() })
 	fd := int(screen.Fd())
 	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
 	if err == nil {
@@ -230,15 +231,21 @@ func TestInputFromATerminal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keyboard, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|syscall.O_NOCTTY, 0)
+	device, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer keyboard.Close()
+	t.Cleanup(func() { device.Close() })
+	t.Setenv("TERM", "xterm")
+	return screen, device
+}
+
+// Standard input of a terminal waits for the user, who has to know that.
+func TestInputFromATerminal(t *testing.T) {
+	screen, keyboard := openTerminal(t)
 	if _, err := screen.WriteString("typed\n\x04"); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("TERM", "xterm")
 	for _, args := range [][]string{{"doc", "put", "c", "d"}, {"import", "c", "-", "--dry-run", "--prefix", "p"}} {
 		var out, errOut bytes.Buffer
 		url, _ := server(t, http.StatusOK, wire.Document{ID: "d"})

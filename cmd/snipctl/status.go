@@ -112,6 +112,7 @@ func (a *app) embedding(ctx context.Context, views []view, status *wire.Status) 
 				continue
 			}
 			all[at].PerSecond += e.PerSecond
+			all[at].Refused += e.Refused
 			all[at].Error = cmp.Or(all[at].Error, e.Error)
 		}
 	}

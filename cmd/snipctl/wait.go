@@ -24,14 +24,29 @@ func (a *app) waitCommand() *cobra.Command {
 		quiet bool
 	)
 	cmd := &cobra.Command{
-		Use:   "wait",
-		Short: "Wait until the cluster is ready",
+		Use:   "wait [COLLECTION]",
+		Short: "Wait until the cluster is ready, or a collection is embedded",
 		Long: `Waits until all endpoints are ready, there is a leader, and no node still has to get its vote or to
 rebuild a text index. After that, the next node may be stopped or get a new disk. The exit code is 5
 if it takes longer than --timeout.
 
-  snipctl wait --nodes 3 --timeout 2m`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.wait(cmd.Context(), nodes, quiet) },
+  snipctl wait --nodes 3 --timeout 2m
+
+With a collection, it waits instead until all snippets have their vectors, so that searches find
+them by meaning. Without --timeout, it waits for as long as the embedder makes progress.
+
+  snipctl wait notes`,
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return a.wait(cmd.Context(), nodes, quiet)
+		}
+		if nodes > 0 {
+			return usagef("give either a collection or --nodes")
+		}
+		return a.run(func(ctx context.Context, cl *client.Client, args []string) error {
+			return a.waitEmbedded(ctx, cl, args[0], cmd.Flags().Changed("timeout"), quiet)
+		})(cmd, args)
 	}
 	cmd.Flags().IntVar(&nodes, "nodes", 0, "also wait until this many nodes are reachable")
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "print nothing on success")
@@ -71,6 +86,27 @@ func (a *app) wait(ctx context.Context, nodes int, quiet bool) error {
 		case <-time.After(pollEvery):
 		}
 	}
+}
+
+func (a *app) waitEmbedded(ctx context.Context, cl *client.Client, collection string, hasTimeout, quiet bool) error {
+	begin, stall := time.Now(), embeddingStall
+	if hasTimeout {
+		late := &exitError{exitUnavailable, fmt.Errorf("stopped waiting after %s", a.timeout)}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, a.timeout, late)
+		defer cancel()
+		stall = max(stall, a.timeout)
+	}
+	err := a.awaitVectors(ctx, cl, collection, stall, quiet)
+	if errors.Is(err, errNoEmbedder) {
+		return errors.New(wire.NoEmbedderWarning(collection, ""))
+	}
+	if err != nil || quiet {
+		return err
+	}
+	took := time.Since(begin)
+	return a.print(map[string]any{"waited_seconds": took.Seconds(), "collection": collection},
+		fields("waited", took.Round(time.Millisecond), "collection", collection))
 }
 
 // complete returns an error unless all endpoints are ready and belong to one cluster that has a leader, the expected

@@ -21,6 +21,8 @@ const (
 	HeaderReplayed       = "Idempotency-Replayed"
 	// HeaderMissingShards names the shards that a listing or export with partial=true lacks, separated by commas.
 	HeaderMissingShards = "X-Snipdb-Missing-Shards"
+	// HeaderWarning says why a request that has succeeded didn't do what its client probably expects, and what to do.
+	HeaderWarning = "X-Snipdb-Warning"
 	// HeaderReembedded and HeaderOtherModel have the counts of a write's VectorReport, unless they are 0.
 	HeaderReembedded = "X-Snipdb-Reembedded"
 	HeaderOtherModel = "X-Snipdb-Other-Model"
