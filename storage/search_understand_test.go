@@ -196,6 +196,8 @@ func TestADateWithoutAYearIsTheLatestThatHasDocuments(t *testing.T) {
 		"in July": "1971-07-01", "in May": "1973-05-01", "in July 1972": "1972-07-01", "on 1 January": "1970-01-01",
 		"on 9 July": "1971-07-09", // which is the day before
 		"in March":  "1973-03-01", // no March has documents
+
+		"between April and June": "1973-04-01", // the newest document is older than its end
 	} {
 		q := snippet.Search{Text: "camping " + when, Understand: true}
 		must(t, q.Normalize())
@@ -226,6 +228,23 @@ func TestAHitFromTheTimeOfTheQueryMatchesItsDate(t *testing.T) {
 		hits, names := recall(t, db, snippet.Search{Text: test.text, Understand: true})
 		if got := *hits[slices.Index(names, test.hit)].Relevance; got < 0.5 != test.weak {
 			t.Errorf("%q: %s has the relevance %.2f", test.text, test.hit, got)
+		}
+	}
+}
+
+// The hits of that day have lower scores than 150 others, but the date makes them relevant.
+func TestMinRelevanceHidesNoHitFromTheTimeOfTheQuery(t *testing.T) {
+	const may8 = 127
+	memories := unrelatedFacts(100)
+	for i := range 150 {
+		memories = append(memories, fact(fmt.Sprint("later", i), 300, "pottery", 0),
+			fact(fmt.Sprint("then", i), may8, "pottery class", 0))
+	}
+	db := storeMemories(t, snippet.Cosine, 1, memories...)
+	for _, mode := range []snippet.Mode{snippet.ByText, snippet.Hybrid} {
+		q := snippet.Search{Mode: mode, Text: "pottery on 8 May 1970", Understand: true, Limit: 500, MinRelevance: 0.5}
+		if hits, _ := recall(t, db, q); len(hits) != 150 {
+			t.Errorf("%s: found %d of 150 hits", mode, len(hits))
 		}
 	}
 }

@@ -36,7 +36,7 @@ type Source interface {
 	// Created returns when a hit's document was created, in Unix milliseconds.
 	Created(hit Scored) (int64, error)
 	// Within returns the hits of Near and of Match, as far as the mode uses them, among the documents that were created
-	// in a period, or with RecencyMs renewed in it. all is true if both lists have all such hits.
+	// in a period, or with RecencyMs renewed in it, in that order. all is true if both lists have all such hits.
 	Within(created snippet.Period, want int) (hits []Scored, all bool, err error)
 	// Newest returns when the newest document of the searched owners was written, or nil. Documents that are dated in
 	// the future don't count. It needs RecencyMs.

@@ -146,6 +146,26 @@ func TestADocumentFromTheFutureDoesNotDecideTheYear(t *testing.T) {
 	}
 }
 
+// Only one shard has documents after February begins, and only the other has some in the period.
+func TestShardsGiveARangeOfDatesTheYearThatOneDatabaseDoes(t *testing.T) {
+	a, b := fakeSource{{day: -20}, {day: 345}}, fakeSource{{day: 450}}
+	q := ask("What happened between November and February?")
+	for _, shards := range [][]fakeSource{{slices.Concat(a, b)}, {a, b}} {
+		var sum Clues
+		for _, s := range shards {
+			clues, err := FindClues(&q, s.docFreq, s.created)
+			if err != nil {
+				t.Fatal(err)
+			}
+			sum.add(clues)
+		}
+		u, _ := Understand(&q, sum, 3)
+		if got := time.UnixMilli(*u.Around.Since).UTC().Format(time.DateOnly); got != "2026-11-01" {
+			t.Errorf("with %d shards, the period begins on %s", len(shards), got)
+		}
+	}
+}
+
 func TestTheTextToEmbed(t *testing.T) {
 	turns := fakeSource{{content: "Ana: I moved.", text: 1}, {content: "Ana: Did you?"}, {content: "User: No."}}
 	for _, test := range []struct {

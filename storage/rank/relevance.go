@@ -122,3 +122,38 @@ func (r *Ranking) exhausted(list []Scored, all bool) (bool, error) {
 	relevance, err := r.Relevance(list[len(list)-1])
 	return relevance < r.Search.MinRelevance && relevance != MixUpRelevance && relevance != CorrectedNameRelevance, err
 }
+
+// exhaustedInPeriod is exhausted for the hits by text from the period of the query's dates, which reach MinRelevance
+// with a lower score than others (DatedRelevance). found and all are the results of Source.Within for depth.
+func (r *Ranking) exhaustedInPeriod(found []Scored, all bool, depth int) (bool, error) {
+	if all || len(found) < depth {
+		return true, nil
+	}
+	anyRelevant := false
+	// The hits by text come last. If some of these are by vector, there are no more by text anyway.
+	for i := len(found) - depth; i < len(found); i++ {
+		below, err := r.exhausted(found[:i+1], false)
+		if err != nil {
+			return false, err
+		}
+		if !below {
+			anyRelevant = true
+			continue
+		}
+		if dated, err := r.isDatedByCreation(found[i]); err != nil || dated {
+			return true, err
+		}
+	}
+	return !anyRelevant, nil
+}
+
+// isDatedByCreation reports whether the relevance of a hit counts the query's date in full. It doesn't if the hit was
+// only renewed in that period, or if it names the date, whose words then count instead.
+func (r *Ranking) isDatedByCreation(hit Scored) (bool, error) {
+	traits, err := r.Traits(hit)
+	if err != nil {
+		return false, err
+	}
+	createdMs, err := r.Created(hit)
+	return traits&AboutDate == 0 && r.Search.Around.Has(createdMs), err
+}

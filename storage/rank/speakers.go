@@ -3,8 +3,6 @@ package rank
 import (
 	"math"
 	"slices"
-
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // otherSpeakerWeight is the factor for the turns of others if the query names one speaker, who has nearly always said
@@ -127,7 +125,7 @@ func (r *Ranking) fuseFacts(hits []Scored, byText Side, whole []Scored) ([]Score
 			merged = append(merged, hit)
 		}
 	}
-	if r.Search.Fusion == snippet.Relative {
+	if r.fusesRelative() {
 		scaleToOne(merged)
 	}
 	slices.SortFunc(merged, compare)

@@ -84,7 +84,7 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 	hits, fused := c.hits, len(c.hits)
 	if !c.complete {
 		var err error
-		if hits, err = r.addPreferred(hits, depth); err != nil {
+		if hits, err = r.addPreferred(c, depth); err != nil {
 			return nil, err
 		}
 	}
@@ -174,9 +174,11 @@ func (r *Ranking) isAnswered(hits []Scored) (bool, error) {
 	return false, nil
 }
 
-// addPreferred appends the best depth hits of the preferred times to a list. If thousands of snippets match about
-// equally well, those of these times needn't be among the best of all.
-func (r *Ranking) addPreferred(hits []Scored, depth int) ([]Scored, error) {
+// addPreferred returns the hits of a round, followed by the best depth hits of the preferred times. If thousands of
+// snippets match about equally well, those of these times needn't be among the best of all. It clears c.last if
+// further hits of the query's dates may be relevant.
+func (r *Ranking) addPreferred(c *round, depth int) ([]Scored, error) {
+	hits := c.hits
 	listed := make(map[uint64]bool, len(hits))
 	for _, hit := range hits {
 		listed[hit.Number] = true
@@ -193,7 +195,11 @@ func (r *Ranking) addPreferred(hits []Scored, depth int) ([]Scored, error) {
 	}
 	found := hits
 	if r.Search.Around.Bounded() {
-		if _, _, err := add(r.Search.Around); err != nil {
+		inPeriod, all, err := add(r.Search.Around)
+		if err == nil && c.last && len(r.Understanding.dates) > 0 {
+			c.last, err = r.exhaustedInPeriod(inPeriod, all, depth)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -50,7 +50,7 @@ func FindClues(q *snippet.Search, docFreq func(term string) (int, error), create
 		c.FirstMs, c.LastMs, err = created(snippet.Period{})
 	}
 	if err == nil && c.LastMs != nil && list[len(list)-1].Year == 0 {
-		c.YearMs, err = findYear(list, notAfterNow(q, *c.LastMs), created)
+		c.YearMs, err = findYear(list, notAfterNow(q, addYears(*c.LastMs, 1)), created)
 	}
 	return c, err
 }
@@ -65,6 +65,9 @@ func notAfterNow(q *snippet.Search, ms int64) int64 {
 
 // findYear returns Clues.YearMs, going back from latestMs. It skips the years without documents. The day after a period
 // counts too, because people tell of yesterday.
+//
+// A range of dates may end up to a year after a document in it. So the search begins, and goes on, a year after the
+// newest document that is left. Otherwise the result would depend on which documents a shard has.
 func findYear(list []dates.Date, latestMs int64, created CreatedIn) (*int64, error) {
 	for latestMs >= 0 { // this bounds the number of lookups
 		from, to := dates.Span(list, time.UnixMilli(latestMs))
@@ -75,9 +78,13 @@ func findYear(list []dates.Date, latestMs int64, created CreatedIn) (*int64, err
 		if *lastMs >= from.UnixMilli() {
 			return &latestMs, nil
 		}
-		latestMs = *lastMs
+		latestMs = min(addYears(latestMs, -1), addYears(*lastMs, 1))
 	}
 	return nil, nil
+}
+
+func addYears(ms int64, years int) int64 {
+	return time.UnixMilli(ms).UTC().AddDate(years, 0, 0).UnixMilli()
 }
 
 // add adds the clues of another shard.

@@ -41,13 +41,18 @@ func (x *searcher) textRelevance(number uint64) (float64, error) {
 	}
 	relevance := rank.TextRelevance(score, x.index.Expected, snippets)
 	if x.understanding.DateWords != "" {
-		traits, err := x.traitsOf(rank.Scored{Number: number})
+		hit := rank.Scored{Number: number}
+		traits, err := x.traitsOf(hit)
+		if err != nil {
+			return 0, err
+		}
+		d, err := x.documentOf(hit)
 		if err != nil {
 			return 0, err
 		}
 		if traits&rank.AboutDate == 0 { // otherwise its score counts the date already
 			relevance = rank.DatedRelevance(score, x.index.Expected, x.index.ExpectedOfDate, snippets,
-				x.understanding.Around, x.docsByNumber[number].CreatedMs)
+				x.understanding.Around, d.CreatedMs)
 		}
 	}
 	if x.textQuery.OnlyStopWords() {

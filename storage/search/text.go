@@ -87,7 +87,7 @@ func (x *searcher) countText(counts *rank.Counts, corrected string) (err error) 
 	return err
 }
 
-// content reads a text for a phrase.
+// content reads the text of a snippet, which must exist.
 func (x *searcher) content(number uint64) (string, error) {
 	t, err := x.text(number)
 	return string(t.Content), err

@@ -78,20 +78,17 @@ func (x *searcher) traitsOf(hit rank.Scored) (rank.Traits, error) {
 	if traits, ok := x.traits[hit.Number]; ok {
 		return traits, nil
 	}
-	t, err := x.text(hit.Number)
+	content, err := x.content(hit.Number)
 	if err != nil {
 		return 0, err
 	}
-	content := string(t.Content) // the row is valid until the next one is read
 	title := ""
 	if x.understanding.DateWords != "" { // only a date is looked for in the title
-		d := x.docs[string(t.DocumentID)]
-		if d == nil {
-			if d, err = x.documentByID(string(t.DocumentID)); err != nil {
-				return 0, err
-			}
+		d, err := x.documentOf(hit)
+		if err != nil {
+			return 0, err
 		}
-		title, x.docsByNumber[hit.Number] = d.Title, d
+		title = d.Title
 	}
 	traits := x.understanding.TraitsOf(title, content)
 	x.traits[hit.Number] = traits
