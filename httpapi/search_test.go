@@ -40,8 +40,10 @@ func TestSearchByTimeAndRelevance(t *testing.T) {
 
 func TestAReplacedFactIsNewAlsoAfterAnExportAndImport(t *testing.T) {
 	n := startNode(t, nil)
-	n.want(t, 201, nil, "PUT", notes+"/docs/home", `{"content":"Ana lives in Lisbon","created_at":"2001-01-01T00:00:00Z"}`)
-	n.want(t, 201, nil, "PUT", notes+"/docs/chat", `{"content":"Ana lives in Porto","created_at":"2003-01-01T00:00:00Z"}`)
+	n.want(t, 201, nil, "PUT", notes+"/docs/home",
+		`{"content":"Ana lives in Lisbon","created_at":"2001-01-01T00:00:00Z"}`)
+	n.want(t, 201, nil, "PUT", notes+"/docs/chat",
+		`{"content":"Ana lives in Porto","created_at":"2003-01-01T00:00:00Z"}`)
 	n.want(t, 200, nil, "PUT", notes+"/docs/home", `{"content":"Ana lives in Madrid"}`)
 	const copied = "/v1/collections/copy"
 	for line := range strings.Lines(string(n.do(t, "GET", notes+"/export", "").body)) {
@@ -53,7 +55,8 @@ func TestAReplacedFactIsNewAlsoAfterAnExportAndImport(t *testing.T) {
 		n.want(t, 200, &result, "POST", collection+"/search", `{"text":"Ana","recency":"30d"}`)
 		n.want(t, 200, &home, "GET", collection+"/docs/home", "")
 		if result.Hits[0].ID != "home" || home.CreatedAt.Year() != 2001 {
-			t.Errorf("%s: the first hit is %s, and the fact was created at %v", collection, result.Hits[0].ID, home.CreatedAt)
+			t.Errorf("%s: the first hit is %s, and the fact was created at %v",
+				collection, result.Hits[0].ID, home.CreatedAt)
 		}
 	}
 }

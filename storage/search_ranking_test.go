@@ -254,7 +254,8 @@ func TestRecencyCountsFromTheRenewalAndNotFromTheFuture(t *testing.T) {
 		}
 		db := storeMemories(t, snippet.Cosine, 1, logs...)
 		for i, mode := range slices.Concat(allModes, allModes) {
-			q := snippet.Search{Mode: mode, Text: "backup", Limit: snippet.MaxHits, RecencyMs: 30 * dayMs, NowMs: 2000 * dayMs}
+			q := snippet.Search{Mode: mode, Text: "backup", Limit: snippet.MaxHits,
+				RecencyMs: 30 * dayMs, NowMs: 2000 * dayMs}
 			if i >= len(allModes) {
 				q.Owners = []snippet.Owner{owner(1)}
 			}

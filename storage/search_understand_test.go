@@ -78,8 +78,8 @@ func TestSeveralDatabasesUnderstandWhatOneDoes(t *testing.T) {
 	for range 120 {
 		who, when := pick("Ana", "Bo", "Ana and Bo", "Cy"), pick("", " in March", " on 3 March 1970")
 		q := snippet.Search{
-			Text: fmt.Sprintf("Which %s did %s like%s?", pick("dog", "soup or rice", "boat"), who, when), Understand: true,
-			Vector: noteVector(r, 64), Mode: snippet.Mode(pick("text", "hybrid", "hybrid", "hybrid")),
+			Text:       fmt.Sprintf("Which %s did %s like%s?", pick("dog", "soup or rice", "boat"), who, when),
+			Understand: true, Vector: noteVector(r, 64), Mode: snippet.Mode(pick("text", "hybrid", "hybrid", "hybrid")),
 			Fusion: snippet.Fusion(pick("relative", "relative", "rrf", "dbsf")),
 			Limit:  1 + r.IntN(30), Offset: r.IntN(3) * r.IntN(150), OneADocument: r.IntN(4) == 0,
 		}
@@ -98,7 +98,8 @@ func TestSeveralDatabasesUnderstandWhatOneDoes(t *testing.T) {
 		must(t, q.Normalize())
 		want, _, err := one.Search(t.Context(), "c", &q)
 		must(t, err)
-		if u := want.Understood; (len(u.Speakers) > 0) != (who != "Cy" && kind != "fact") || u.Around.Bounded() != (when != "") {
+		if u := want.Understood; (len(u.Speakers) > 0) != (who != "Cy" && kind != "fact") ||
+			u.Around.Bounded() != (when != "") {
 			t.Errorf("%q among the kind %q: understood %+v", q.Text, kind, u)
 		}
 		parts := make([]rank.Shard, len(stores))

@@ -14,12 +14,12 @@ func (e *Embedders) CanRead(name, text string) bool {
 	return m == nil || m.local == nil || m.local.CanRead(text)
 }
 
-// scatter turns the vector of a text that the model can't read into one that is unrelated to all others. The model gives
-// all such texts about the same vector, which with some models is also near every query.
+// scatter turns the vector of a text that the model can't read into one that is unrelated to all others. The model
+// gives all such texts about the same vector, which with some models is also near every query.
 //
 // The vector is mixed with a random direction, which in many dimensions is nearly orthogonal to any other. Enough of it
-// remains that the cosine of two results is the model's baseline, as that of other unrelated texts is. Its length stays.
-// The text is the seed, so equal texts still match, on every node.
+// remains that the cosine of two results is the model's baseline, as that of other unrelated texts is. Its length
+// stays. The text is the seed, so equal texts still match, on every node.
 func scatter(vector []float32, text string, baseline float64) {
 	random := rand.New(rand.NewChaCha8(sha256.Sum256([]byte(strings.TrimSpace(text)))))
 	noise := make([]float64, len(vector))

@@ -13,7 +13,9 @@ import (
 func TestSpeakersOnOneShardAndThree(t *testing.T) {
 	single, all := startNode(t, Default), startNodes(t, Default, "b", "c")
 	// Each text has an owner of its own, so a shard may see too few of Ana's turns to know her by itself.
-	texts := []string{"Ana: I keep a small dog.", "Ana: Do you?", "Bo: Ana, my dog!", "Bo: I do.", "Ana feeds no cat or dog."}
+	texts := []string{
+		"Ana: I keep a small dog.", "Ana: Do you?", "Bo: Ana, my dog!", "Bo: I do.", "Ana feeds no cat or dog.",
+	}
 	for _, n := range []*node{single, all[0]} {
 		for i, content := range texts {
 			n.propose(put(fmt.Sprint("d", i), content, fmt.Sprint("a", i)))
@@ -38,12 +40,16 @@ func TestSpeakersOnOneShardAndThree(t *testing.T) {
 			c := contract.Consistency{Level: contract.Linearizable}
 			result, _, _, err := n.shards.Search(t.Context(), c, "c", q)
 			must(t, err)
-			got := convert(result.Hits, func(hit snippet.Hit) string { return fmt.Sprint(hit.Document.ID, " ", hit.Score) })
+			got := convert(result.Hits, func(hit snippet.Hit) string {
+				return fmt.Sprint(hit.Document.ID, " ", hit.Score)
+			})
 			if n == single {
 				want = got
 			}
-			if fmt.Sprint(result.Understood.Speakers) != test.speakers || got[0][:2] != test.first || !slices.Equal(got, want) {
-				t.Errorf("%+v at %s: understood %+v and found %q; one shard has %q", test, n.id, result.Understood, got, want)
+			if fmt.Sprint(result.Understood.Speakers) != test.speakers || got[0][:2] != test.first ||
+				!slices.Equal(got, want) {
+				t.Errorf("%+v at %s: understood %+v and found %q; one shard has %q",
+					test, n.id, result.Understood, got, want)
 			}
 			result, _, _, err = n.shards.Search(t.Context(), c, "c", &only)
 			must(t, err)

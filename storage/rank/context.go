@@ -8,8 +8,8 @@ const (
 	// contextWeight is that share, and contextReach the number of neighbours on each side.
 	contextWeight = 0.2
 	contextReach  = 2
-	// Only the best contextSources hits pass on their scores, and only the best contextTargets gain. Lower scores are too
-	// small to matter, and each of these hits costs a read.
+	// Only the best contextSources hits pass on their scores, and only the best contextTargets gain. Lower scores are
+	// too small to matter, and each of these hits costs a read.
 	contextSources = 20
 	contextTargets = 100
 	// If the query names a speaker, that speaker's turns gain replyWeight of the turn before them, which often has the

@@ -22,9 +22,9 @@ import (
 
 // Shard is an open search in one pinned state of a shard, which holds some of a collection's documents.
 type Shard interface {
-	// Count returns the shard's statistics. A search by vector alone calls it only if it has RecencyMs. If the query has
-	// typos, it is called again with the corrected text, which replaces the query's from then on. corrected is empty the
-	// first time.
+	// Count returns the shard's statistics. A search by vector alone calls it only if it has RecencyMs. If the query
+	// has typos, it is called again with the corrected text, which replaces the query's from then on. corrected is
+	// empty the first time.
 	Count(ctx context.Context, corrected string) (*Counts, error)
 	// List returns the shard's best candidates: at most match for the text, and at most near for the vector. totals are
 	// the sums of all shards' counts, from which the shard computes its text scores. If created is bounded, only

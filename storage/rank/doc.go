@@ -3,8 +3,8 @@
 //
 // # The formula
 //
-// A search by text ranks by BM25, and one by vector by similarity. A hybrid search takes the best 100 hits of each side,
-// and goes through these steps. After each, the scores are divided by the highest.
+// A search by text ranks by BM25, and one by vector by similarity. A hybrid search takes the best 100 hits of each
+// side, and goes through these steps. After each, the scores are divided by the highest.
 //
 // Fusion (rank.go). Each side shares out a total of one, and is trusted as far as its best hit stands out:
 //
@@ -25,9 +25,9 @@
 //
 //	score += 0.2 · score of each such neighbour; 0.4 for the one just before a turn of the named speaker
 //
-// Time (time.go), with recency, around, or a date in the query (understand.go). A snippet that names that date counts as
-// created then, unless that is all it shares with the query and the best hit is a good match. closeness is how near a
-// hit comes to the best by text and by vector, from 0 to 1:
+// Time (time.go), with recency, around, or a date in the query (understand.go). A snippet that names that date counts
+// as created then, unless that is all it shares with the query and the best hit is a good match. closeness is how near
+// a hit comes to the best by text and by vector, from 0 to 1:
 //
 //	boost  = (1 + 2·decay(age)) · (1 + 9·decay(time outside the period)), where decay halves with each half-life
 //	score += (boost / lowest boost − 1) · (max(score, closeness) + 0.02 for a date in the query)
@@ -44,8 +44,9 @@
 // published formulas and have no context. Before these two steps, scores other than those of the fusion above are
 // squared, so that they fall about as steeply.
 //
-// Then come the limit on relevance, one hit for each document, and maximal marginal relevance, as far as the search asks
-// for them. If more hits are wanted than these lists have, another round with ten times as many follows (ranking.go).
+// Then come the limit on relevance, one hit for each document, and maximal marginal relevance, as far as the search
+// asks for them. If more hits are wanted than these lists have, another round with ten times as many follows
+// (ranking.go).
 //
 // A hit's relevance is no term of its score. It depends only on the query, that snippet and its time (relevance.go).
 package rank

@@ -135,8 +135,8 @@ type Side struct {
 	Best []Scored
 	// Score returns the score of any snippet, or false if it has none.
 	Score func(number uint64) (float64, bool)
-	// Margin says how far a score stands out from the end of the list, for the relative fusion. It is 0 for scores at or
-	// below the end.
+	// Margin says how far a score stands out from the end of the list, for the relative fusion. It is 0 for scores at
+	// or below the end.
 	Margin func(score float64) float64
 	// Trust is the weight of the list in the relative fusion, which depends on the query.
 	Trust float64
@@ -145,8 +145,8 @@ type Side struct {
 // textWeight is the factor of the text's trust. Between 0.6 and 1, the quality of the ranking hardly differs.
 const textWeight = 0.75
 
-// weighText sets the margin and the trust of the text results. floor is the score at the end of the list, highest is the
-// upper bound of BM25 for the query, and snippets is the number of searched snippets.
+// weighText sets the margin and the trust of the text results. floor is the score at the end of the list, highest is
+// the upper bound of BM25 for the query, and snippets is the number of searched snippets.
 //
 // The trust is the geometric mean of two signals. best/highest says how much of the query the best text contains; it is
 // low for a paraphrase, which shares only common words. And a BM25 score is a log-odds ratio, so best/ln(snippets) says
@@ -165,8 +165,9 @@ const maxVectorMargin = 2
 // query, and embedded is the share of the searched snippets that have a vector.
 //
 // The margin of a hit is how much farther the last hit is, relative to the hit's own distance. So a step towards the
-// query counts more the nearer a hit already is, and it matters little whether a model's cosines are all high. The trust
-// is the margin of the best hit: if a model knows little about a query, the nearest vectors are all about equally far.
+// query counts more the nearer a hit already is, and it matters little whether a model's cosines are all high. The
+// trust is the margin of the best hit: if a model knows little about a query, the nearest vectors are all about equally
+// far.
 func (s *Side) weighVector(distance func(score float64) float64, embedded float64) {
 	if len(s.Best) == 0 {
 		s.Margin = func(float64) float64 { return 0 }
@@ -186,9 +187,9 @@ func (s *Side) weighVector(distance func(score float64) float64, embedded float6
 }
 
 // Some models, such as e5, have an anisotropic embedding space: all cosines are high, and even a paraphrase keeps a
-// distance of 0.1 from the query. Ratios of distances then understate how far the best hit stands out, and the text gets
-// too much weight. Clients don't say which model made their vectors, so that is told from the list: in many dimensions,
-// its last hit is otherwise at least usualLastDistance away.
+// distance of 0.1 from the query. Ratios of distances then understate how far the best hit stands out, and the text
+// gets too much weight. Clients don't say which model made their vectors, so that is told from the list: in many
+// dimensions, its last hit is otherwise at least usualLastDistance away.
 //
 // If the best hit's margin is below clearMargin, the model knows little about the query, and more trust does harm.
 const (
@@ -264,8 +265,8 @@ func part(weight float64, list int) float64 {
 //
 //	(1 − weight)·trust·share + weight·trust·share
 //
-// of the text and the vector, divided by the highest result. The shares of a list's hits sum to one, in proportion to the
-// squares of their margins. So a few hits that stand out get large shares, and hits that are all alike get
+// of the text and the vector, divided by the highest result. The shares of a list's hits sum to one, in proportion to
+// the squares of their margins. So a few hits that stand out get large shares, and hits that are all alike get
 // small ones. A snippet without a vector is assumed to have the same share by vector as by text.
 func relative(hits []Scored, text, vector Side, weight float64) {
 	byText, byVector := text.shares(), vector.shares()

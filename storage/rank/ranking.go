@@ -8,8 +8,8 @@ import (
 
 // Source has the snippets that a search ranks.
 type Source interface {
-	// Match returns the best want hits by text. If there are fewer, it returns all of them, and all is true. near are the
-	// hits by vector, whose text scores the fusion needs as well.
+	// Match returns the best want hits by text. If there are fewer, it returns all of them, and all is true. near are
+	// the hits by vector, whose text scores the fusion needs as well.
 	Match(want int, near []Scored) (best []Scored, all bool, err error)
 	// Near returns the best want hits by vector, in the same way.
 	Near(want int) (best []Scored, all bool, err error)
@@ -23,8 +23,8 @@ type Source interface {
 	Document(hit Scored) (string, error)
 	// Vector returns the vector of a hit, or nil.
 	Vector(hit Scored) (snippet.Vector, error)
-	// Places returns the places of hits. It may leave out, as a zero Place, a hit that is in none of the documents of the
-	// first few hits, or that is the only hit in its document. It may return nil if that leaves none.
+	// Places returns the places of hits. It may leave out, as a zero Place, a hit that is in none of the documents of
+	// the first few hits, or that is the only hit in its document. It may return nil if that leaves none.
 	Places(hits []Scored, few int) ([]Place, error)
 
 	// Relevance returns the relevance of a hit. It is only called for a search with MinRelevance, and as far as
@@ -73,8 +73,8 @@ type Ranking struct {
 
 // Best returns at least the first want hits, or all if there are fewer.
 //
-// Invariant: the order of hits doesn't depend on want, here and in everything that Best calls. That is why pages neither
-// repeat nor skip a hit.
+// Invariant: the order of hits doesn't depend on want, here and in everything that Best calls. That is why pages
+// neither repeat nor skip a hit.
 func (r *Ranking) Best(want int) ([]Scored, error) {
 	if r.Search.Diversity > 0 {
 		want = (want + diverseBlock - 1) / diverseBlock * diverseBlock
@@ -122,7 +122,8 @@ func (r *Ranking) oneSide(want int) (hits []Scored, all bool, err error) {
 func (r *Ranking) relevantOfOneSide(want int) (hits []Scored, all bool, err error) {
 	depth := want
 	if r.Search.Mode == snippet.ByVector && r.Metric != snippet.Cosine {
-		// If vectors differ in length, a relevant hit may follow an irrelevant one. Then it matters where the list ends.
+		// If vectors differ in length, a relevant hit may follow an irrelevant one. Then it matters where the list
+		// ends.
 		depth = fusedDepth
 	}
 	for ; ; depth *= 10 {
@@ -140,10 +141,10 @@ func (r *Ranking) relevantOfOneSide(want int) (hits []Scored, all bool, err erro
 	}
 }
 
-// inRounds ranks by scores that depend on the other candidates, as those of a fusion do. So the number of candidates must
-// not depend on want. The first round has the best fusedDepth hits of each side. If more hits are wanted, the next round
-// has ten times as many, and its new hits follow, and so on. The scores of one round are 0 to 1, and each round lowers
-// them by one more, which keeps the result sorted.
+// inRounds ranks by scores that depend on the other candidates, as those of a fusion do. So the number of candidates
+// must not depend on want. The first round has the best fusedDepth hits of each side. If more hits are wanted, the next
+// round has ten times as many, and its new hits follow, and so on. The scores of one round are 0 to 1, and each round
+// lowers them by one more, which keeps the result sorted.
 func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 	seen := map[uint64]bool{}
 	lower := 0.0

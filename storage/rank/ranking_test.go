@@ -25,7 +25,8 @@ func TestTheFusionTrustsAModelWhoseCosinesAreAllHigh(t *testing.T) {
 	}
 }
 
-// With long queries about a special subject, all hits of such a model are about equally near, and the text knows better.
+// With long queries about a special subject, all hits of such a model are about equally near, and the text knows
+// better.
 func TestAFlatListOfHighCosinesGetsNoMoreTrust(t *testing.T) {
 	if flat, steep := anisotropy(0.2, 0.19, 384), anisotropy(0.7, 0.19, 384); flat != 1 || steep != maxAnisotropy {
 		t.Errorf("the factors are %v for a flat list and %v for a steep one", flat, steep)
@@ -69,7 +70,8 @@ func TestOnlyTheTurnsOfOthersAreDemoted(t *testing.T) {
 		{content: "Bo: I like nuts.", demoted: true},
 		{content: "Assistant: Nuts are seeds.", demoted: true},
 	} {
-		s := withNoise(0.1, fake{content: turn, doc: "chat", text: 5, cosine: 0.5}, fake{content: "Ana: Do you?"}, fake{},
+		s := withNoise(0.1, fake{content: turn, doc: "chat", text: 5, cosine: 0.5},
+			fake{content: "Ana: Do you?"}, fake{},
 			fake{content: test.content, doc: test.doc, text: 6, cosine: 0.6})
 		want := []string{test.content, turn}
 		if test.demoted {
@@ -112,7 +114,8 @@ func TestAReplyGainsFromTheTurnBeforeIt(t *testing.T) {
 
 func TestADateInTheQuery(t *testing.T) {
 	const january, march, plan = "cooked soup", "cooked rice", "will cook fish on 20 March"
-	s := withNoise(0.1, fake{content: january, day: 5, text: 6, cosine: 0.6}, fake{content: march, day: 78, text: 5, cosine: 0.5},
+	s := withNoise(0.1, fake{content: january, day: 5, text: 6, cosine: 0.6},
+		fake{content: march, day: 78, text: 5, cosine: 0.5},
 		fake{content: plan, day: 20, text: 5.5, cosine: 0.55})
 	// What was written then comes first, and what names the date.
 	s.wantFirst(t, ask("What was cooked on 20 March?"), plan, march, january)
@@ -194,7 +197,8 @@ func TestTheOrderDoesNotDependOnHowManyHitsAreWanted(t *testing.T) {
 			text: max(0, 20*r.Float64()-12), cosine: r.Float64(), whole: r.Float64()})
 	}
 	for _, q := range []snippet.Search{
-		{}, {Mode: snippet.ByText}, {MinRelevance: 0.9}, {OneADocument: true}, {WholeVector: snippet.VectorOf([]float32{1})},
+		{}, {Mode: snippet.ByText}, {MinRelevance: 0.9}, {OneADocument: true},
+		{WholeVector: snippet.VectorOf([]float32{1})},
 	} {
 		q.Text, q.Understand = "What did Ana say on 3 May?", true
 		all, _ := s.search(t, q, 1000)

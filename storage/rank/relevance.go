@@ -47,12 +47,12 @@ const MixUpRelevance, CorrectedNameRelevance = 0.45, 0.6
 // shortQueryWords is the length of a query, in rare words, that a good hit is expected to contain in full.
 const shortQueryWords = 3
 
-// TextRelevance returns the relevance of a hit from its BM25 score. highest is the upper bound of BM25 for the query, and
-// snippets is the number of searched snippets.
+// TextRelevance returns the relevance of a hit from its BM25 score. highest is the upper bound of BM25 for the query,
+// and snippets is the number of searched snippets.
 //
 // It is an S-curve of the share of the query that the hit contains, with each word weighted by its IDF: 0.5 for half of
-// the query, and 0.89 for all of it. No text has all words of a long query, so beyond shortQueryWords the expected score
-// grows only with the square root of the query's weight.
+// the query, and 0.89 for all of it. No text has all words of a long query, so beyond shortQueryWords the expected
+// score grows only with the square root of the query's weight.
 func TextRelevance(score, highest float64, snippets int64) float64 {
 	if score <= 0 || highest <= 0 {
 		return 0

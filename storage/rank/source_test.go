@@ -96,7 +96,7 @@ func (f fake) createdMs() int64 {
 func (s fakeSource) Within(created snippet.Period, want int) ([]Scored, bool, error) {
 	within := slices.Clone(s)
 	for i, f := range within {
-		if created.Since != nil && f.createdMs() < *created.Since || created.Before != nil && f.createdMs() >= *created.Before {
+		if !created.Has(f.createdMs()) {
 			within[i] = fake{}
 		}
 	}

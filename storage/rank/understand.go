@@ -21,8 +21,8 @@ const maxUnderstoodBytes = 500
 type Clues struct {
 	// Turns has the document frequencies of the terms that index the speakers of turns.
 	Turns map[string]int
-	// FirstMs and LastMs are when the oldest and the newest document of the searched owners were created. They are nil if
-	// the text has no date, or if there is no document.
+	// FirstMs and LastMs are when the oldest and the newest document of the searched owners were created. They are nil
+	// if the text has no date, or if there is no document.
 	FirstMs, LastMs *int64
 	// YearMs is the latest time for dates.Span that gives a date without a year a period with documents, or nil.
 	YearMs *int64

@@ -8,7 +8,8 @@ import (
 
 // turns bounds the searches of the process that rank at once. Go's scheduler shares the CPUs among goroutines, so
 // without it an owner with 200 searches would get 200 times the CPU time of an owner with one. There are several places
-// for each CPU, because searches also wait for the disk, and so that a few slow ones don't hold up their owner's others.
+// for each CPU, because searches also wait for the disk, and so that a few slow ones don't hold up their owner's
+// others.
 var turns = fair.NewSemaphore(fair.Limits{
 	Capacity: 4 * int64(runtime.GOMAXPROCS(0)),
 	Reserve:  2 * int64(runtime.GOMAXPROCS(0)),

@@ -126,8 +126,8 @@ func (x *searcher) nearestWhole(want int) ([]rank.Scored, error) {
 }
 
 // factRelevance returns the relevance by vector of a hit in a search with two vectors, given that by Vector. For a
-// snippet that is no turn, it is the mean of both: with the name, any fact about that person seems relevant, and without
-// it, the right fact hardly does.
+// snippet that is no turn, it is the mean of both: with the name, any fact about that person seems relevant, and
+// without it, the right fact hardly does.
 func (x *searcher) factRelevance(number uint64, withoutNames float64) (float64, error) {
 	traits, err := x.traitsOf(rank.Scored{Number: number})
 	if err != nil || traits.IsTurn() {

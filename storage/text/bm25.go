@@ -80,8 +80,9 @@ type Index struct {
 	// Highest is set by Search. It is the limit of the score of a snippet that contains one form of every query term
 	// arbitrarily often.
 	Highest float64
-	// Expected is set by Search, for the relevance of hits. It is Highest if the snippets have the query's words as they
-	// were typed. It is higher if only a correction or other forms match a word, so that these match less of the query.
+	// Expected is set by Search, for the relevance of hits. It is Highest if the snippets have the query's words as
+	// they were typed. It is higher if only a correction or other forms match a word, so that these match less of the
+	// query.
 	Expected float64
 	// InexactName is set by Search if that holds for a name.
 	InexactName bool

@@ -105,7 +105,8 @@ func irregularStems(word, stem string) string {
 	if !irregular {
 		family = families.byStem[stem]
 	}
-	return strings.Join(slices.DeleteFunc(slices.Clone(family), func(s string) bool { return s == stem }), unionSeparator)
+	others := slices.DeleteFunc(slices.Clone(family), func(s string) bool { return s == stem })
+	return strings.Join(others, unionSeparator)
 }
 
 // stemFamilies has, for each line of irregular.txt, the sorted stems of its words.

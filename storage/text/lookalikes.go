@@ -8,9 +8,9 @@ import (
 )
 
 // Many names are one edit away from another name: Mario and Maria, Bryan and Brian, Ireland and Iceland. A search for
-// one must not find the other. So if either the query or the snippets write a word with a capital letter, it is corrected
-// only for a slip of the fingers, which rarely gives a real name. German nouns and words that only occur in headings
-// fall under this rule too.
+// one must not find the other. So if either the query or the snippets write a word with a capital letter, it is
+// corrected only for a slip of the fingers, which rarely gives a real name. German nouns and words that only occur in
+// headings fall under this rule too.
 
 const (
 	// maxNameTexts is how many snippets are read to see whether a word occurs in lower case.

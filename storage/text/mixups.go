@@ -67,8 +67,8 @@ func (n queryName) looksLike(other string) bool {
 	return n.certain || n.word[0] == other[0] && n.word+"d" != other && other+"d" != n.word
 }
 
-// capitalizedWords yields, in lower case, the words that may be names in an English text, and whether each stands within
-// a sentence. They have only the letters a to z, of which just the first is a capital.
+// capitalizedWords yields, in lower case, the words that may be names in an English text, and whether each stands
+// within a sentence. They have only the letters a to z, of which just the first is a capital.
 func capitalizedWords(s string) iter.Seq2[string, bool] {
 	return func(yield func(string, bool) bool) {
 		inSentence := false

@@ -327,9 +327,9 @@ const (
 	minStem   = 4
 )
 
-// findStemmedCandidates is findCandidates for an index of stems, which doesn't know the words themselves. A candidate is
-// a spelling that is one edit away from the word, and whose stem a snippet has. Stemming all such spellings would take
-// longer than the search, so the vocabulary narrows them down. That misses some typos where stem and ending meet.
+// findStemmedCandidates is findCandidates for an index of stems, which doesn't know the words themselves. A candidate
+// is a spelling that is one edit away from the word, and whose stem a snippet has. Stemming all such spellings would
+// take longer than the search, so the vocabulary narrows them down. That misses some typos where stem and ending meet.
 func (s *search) findStemmedCandidates(u *UnknownWord, v *Vocabulary, word string) error {
 	// try adds the first of the spellings that has a given stem.
 	try := func(stem string, spellings iter.Seq[string]) error {

@@ -74,9 +74,9 @@ func TestTyposInOtherLanguages(t *testing.T) {
 func TestNamesAreNotCorrectedToOtherNames(t *testing.T) {
 	for _, analyzer := range []string{Standard, "english"} {
 		for typed, stored := range map[string]string{
-			"Mario": "Maria", "Marta": "Maria", "Bryan": "Brian", "Julia": "Julian", "Daniela": "Daniel", "Jason": "Mason",
-			"Ireland": "Iceland", "Christina": "Christian", "Karin": "Karen", "Gambia": "Zambia", "Francesco": "Francisco",
-			"Марина": "Карина",
+			"Mario": "Maria", "Marta": "Maria", "Bryan": "Brian", "Julia": "Julian", "Daniela": "Daniel",
+			"Ireland": "Iceland", "Christina": "Christian", "Karin": "Karen", "Gambia": "Zambia",
+			"Jason": "Mason", "Francesco": "Francisco", "Марина": "Карина",
 		} {
 			ix := indexOf(t, analyzer, stored+" is here.", "Write to "+strings.ToLower(stored)+"@example.com")
 			for _, query := range []string{"Is " + typed + " here?", strings.ToLower(typed)} {
@@ -85,7 +85,8 @@ func TestNamesAreNotCorrectedToOtherNames(t *testing.T) {
 				}
 			}
 		}
-		ix := indexOf(t, analyzer, "Melanie, Martina, Maria and Caroline", "Budget", "The meter", "Paint it", "red paint")
+		ix := indexOf(t, analyzer, "Melanie, Martina, Maria and Caroline",
+			"Budget", "The meter", "Paint it", "red paint")
 		for query, want := range map[string]string{
 			"Marina Marisa":   "Marina Marisa",
 			"Peter":           "Peter",
@@ -113,7 +114,8 @@ func TestAWordIsANameOnlyIfNoShardHasItInLowerCase(t *testing.T) {
 	}
 	for other, want := range map[string]string{"Paint": "", "nothing": "", "red paint": "paint"} {
 		a, b := unknown("Paint it"), unknown(other)
-		if ab, ba := UnknownToBoth(a, b)[0], UnknownToBoth(b, a)[0]; ab.Correction() != want || ba.Correction() != want {
+		ab, ba := UnknownToBoth(a, b)[0], UnknownToBoth(b, a)[0]
+		if ab.Correction() != want || ba.Correction() != want {
 			t.Errorf("with %q in the other shard: %+v and %+v, want the correction %q", other, ab, ba, want)
 		}
 	}

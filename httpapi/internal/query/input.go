@@ -82,7 +82,8 @@ func halfLifeMs(text string) (int64, error) {
 	}
 	d, err := time.ParseDuration(duration)
 	if err != nil || d < time.Millisecond {
-		return 0, apierr.Field("recency", `must be a half-life above zero, such as "30d", "12h" or "90m"; it is %.40q`, text)
+		return 0, apierr.Field("recency",
+			`must be a half-life above zero, such as "30d", "12h" or "90m"; it is %.40q`, text)
 	}
 	return d.Milliseconds() * factor, nil
 }

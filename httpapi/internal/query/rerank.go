@@ -102,7 +102,8 @@ func (s *Searcher) reorder(ctx context.Context, r Request, query string, result 
 		texts    []string
 	)
 	for rank, h := range hits {
-		// A hit that the reranker can't read keeps its rank. A multilingual embedder may have had reason to put it there.
+		// A hit that the reranker can't read keeps its rank. A multilingual embedder may have had reason to put it
+		// there.
 		if model.CanRead(textOf(&h, "")) {
 			ranks, readable = append(ranks, rank), append(readable, h)
 			texts = append(texts, model.Readable(textOf(&h, previous[rank])))

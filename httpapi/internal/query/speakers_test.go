@@ -30,7 +30,8 @@ func (n *talkNode) Query(_ context.Context, _ *snippet.Collection, text string) 
 
 func TestTheEmbedderGetsTheTextWithoutNames(t *testing.T) {
 	const whole, without = "Where does Ana live?", "Where does live?"
-	turns, mixed := snippet.Understood{WithoutNames: without, OnlyTurns: true}, snippet.Understood{WithoutNames: without}
+	turns := snippet.Understood{WithoutNames: without, OnlyTurns: true}
+	mixed := snippet.Understood{WithoutNames: without}
 	for name, c := range map[string]struct {
 		q          snippet.Search
 		understood snippet.Understood

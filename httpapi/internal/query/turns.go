@@ -56,8 +56,8 @@ func (s *Searcher) previousTurns(ctx context.Context, r Request, hits []snippet.
 	return previous, err
 }
 
-// previousTurn returns the end of the snippet before a hit. The view may be newer than that of the search, so the result
-// is empty if the hit is no longer in its place, or its id now belongs to another owner.
+// previousTurn returns the end of the snippet before a hit. The view may be newer than that of the search, so the
+// result is empty if the hit is no longer in its place, or its id now belongs to another owner.
 func previousTurn(ctx context.Context, v View, coll *snippet.Collection, h *snippet.Hit) (string, error) {
 	doc, err := Document(v, coll.ID, h.Document.Key())
 	if err != nil || doc == nil || doc.Owner != h.Document.Owner || h.Index >= doc.SnippetCount {

@@ -25,8 +25,8 @@ const (
 )
 
 // CanRead reports whether the model can read most of a text, or at least about a sentence of it. Letters count by their
-// bytes, because a Chinese character says more than a Latin one. Anything else that is unknown, such as an emoji, counts
-// as one byte. A word before a colon doesn't count: it is a label, such as a speaker's name.
+// bytes, because a Chinese character says more than a Latin one. Anything else that is unknown, such as an emoji,
+// counts as one byte. A word before a colon doesn't count: it is a label, such as a speaker's name.
 func (t *Tokenizer) CanRead(text string) bool {
 	known, unknown := 0, 0
 	last := 0 // what the last piece has added to known
