@@ -92,7 +92,7 @@ class Hits(list[Hit]):
     """No better hit was missed."""
     corrections: Sequence[Correction] = ()
     speakers: Sequence[str] = ()
-    """The speakers that the text names. If there is exactly one, that speaker's turns were preferred."""
+    """The speakers that the text names. A single one's turns were preferred, unless the text has "I" or "my"."""
     around: tuple[datetime | None, datetime | None] | None = None
     """The beginning and the end of the period that the text names, which was preferred."""
     missing_shards: Sequence[str] = ()
