@@ -266,14 +266,14 @@ last-release:
 
 # The golden files say what released versions read and write. No later release may change them. The
 # positional ones were for nodes that no longer fit into a cluster with this version.
-GOLDEN = cluster/shards/testdata fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata
+GOLDEN = 'cluster/*/testdata/search/*' fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata
 
 release: ## test and tag a release: VERSION=v0.1.0
 	@[[ "$(VERSION)" =~ ^v[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo "usage: make release VERSION=v0.1.0"; exit 1; }
 	@[ -z "$$(git status --porcelain)" ] || { echo "commit your changes first"; exit 1; }
 	@! grep -i 'no version is tagged yet' README.md deploy/manual/UPGRADE.md || \
 		{ echo "correct these lines first"; exit 1; }
-	git diff --exit-code --diff-filter=MD $(LAST_RELEASE) -- $(GOLDEN) ':!*.positional'
+	git diff --exit-code --find-renames=100% --diff-filter=MD $(LAST_RELEASE) -- $(GOLDEN) ':!*.positional'
 	.ci/run
 	git tag --annotate --message 'snipdb $(VERSION)' $(VERSION)
 	@echo "now: git push origin $(VERSION)"

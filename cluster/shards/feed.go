@@ -106,13 +106,15 @@ func (r *pageReader) read(ctx context.Context) (*feed.Page, error) {
 		page.More, slotLeft = page.More || part.More, slotLeft || part.SlotLeft
 	}
 	if slotLeft {
-		// The owner's slot may have passed through any shard on its way, and left tombstones there.
+		// The owner's slot may have passed through any shard on its way, and left tombstones there. So the next page
+		// reads all shards. If one has been drained since the cursor was made, its tombstones are out of reach.
 		if r.in.Cursor != nil && r.in.Cursor.Drained != from.Drained {
 			return nil, feed.ErrExpired
 		}
 		addShards(&from, dataShards(r.catalog))
 		page.More = page.More || len(from.Positions) > len(page.Parts)
 	}
+	// From stays beside End, because a consumer that takes only some changes needs a cursor between the two.
 	from.Cluster = feed.GroupID(r.s.ClusterID())
 	page.From, page.End = from, from
 	page.End.Positions = slices.Clone(from.Positions)
@@ -163,7 +165,9 @@ func (r *pageReader) firstCursor(ctx context.Context) (feed.Cursor, error) {
 	}
 	addShards(&from, r.neededShards())
 	// With the sources of a migration first, a page that reaches the end can't miss a document on its way.
-	slices.SortStableFunc(from.Positions, func(a, b feed.Position) int { return r.turn(a.Shard) - r.turn(b.Shard) })
+	slices.SortStableFunc(from.Positions, func(a, b feed.Position) int {
+		return r.readOrder(a.Shard) - r.readOrder(b.Shard)
+	})
 	if r.in.Cursor != nil {
 		return from, nil
 	}
@@ -179,8 +183,8 @@ func (r *pageReader) firstCursor(ctx context.Context) (feed.Cursor, error) {
 	return from, nil
 }
 
-// turn is 0 for the source of a running migration, and 1 for any other shard.
-func (r *pageReader) turn(shard string) int {
+// readOrder is 0 for the source of a running migration, and 1 for any other shard.
+func (r *pageReader) readOrder(shard string) int {
 	if r.catalog != nil && len(migrationTargets(r.catalog, shard)) > 0 {
 		return 0
 	}

@@ -111,6 +111,13 @@ func must(tb testing.TB, err error) {
 	}
 }
 
+func convert[From, To any](all []From, f func(From) To) (out []To) {
+	for _, one := range all {
+		out = append(out, f(one))
+	}
+	return out
+}
+
 // seed returns the seed of the random tests: 1, or the value of SHARDS_SEED.
 func seed(tb testing.TB) uint64 {
 	tb.Helper()

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/searchrpc"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -31,6 +32,14 @@ type readPosition struct {
 	Slots    slotSet `json:"slots,omitempty"`
 	Leaving  slotSet `json:"leaving,omitempty"`
 	Arriving slotSet `json:"arriving,omitempty"`
+}
+
+func (p readPosition) toRPC() *searchrpc.Position {
+	return &searchrpc.Position{Index: p.Index, Txns: p.Txns, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving}
+}
+
+func readPositionFromRPC(p *searchrpc.Position) readPosition {
+	return readPosition{Index: p.Index, Txns: p.Txns, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving}
 }
 
 // slotSet is a bit set of slots: slot n is bit n%8 of byte n/8. nil is the empty set.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/searchrpc"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -89,7 +90,7 @@ func (s *Shards) searchOnce(
 	names := s.availableShards(ctx, partial, c, s.shardsOfOwners(collection, q.Owners))
 	searches := make([]*shardSearch, len(names))
 	for i, name := range names {
-		searches[i] = &shardSearch{s: s, local: g, shard: name, query: searchQuery{
+		searches[i] = &shardSearch{s: s, local: g, shard: name, query: searchrpc.Query{
 			Consistency: s.consistencyIn(name, c), Collection: collection, Search: *q,
 		}}
 		defer searches[i].close()
@@ -166,7 +167,7 @@ type shardSearch struct {
 	s     *Shards
 	local Searcher
 	shard string
-	query searchQuery
+	query searchrpc.Query
 	// position is that of the pinned state; nil until the first step has succeeded.
 	position *readPosition
 
@@ -178,7 +179,7 @@ type shardSearch struct {
 }
 
 // run runs one step.
-func (h *shardSearch) run(ctx context.Context, request *searchRequest) (response *searchResponse, err error) {
+func (h *shardSearch) run(ctx context.Context, request *searchrpc.Request) (response *searchrpc.Response, err error) {
 	first := h.position == nil
 	if first {
 		request.Query = &h.query
@@ -194,21 +195,23 @@ func (h *shardSearch) run(ctx context.Context, request *searchRequest) (response
 	if response.Position == nil {
 		return nil, fmt.Errorf("shards: search: the response of shard %s has no read position", h.shard)
 	}
-	h.position = response.Position
+	h.position = new(readPositionFromRPC(response.Position))
 	h.s.observeIndex(h.shard, h.position.Index)
 	return response, nil
 }
 
-func (h *shardSearch) runLocal(ctx context.Context, request *searchRequest) (_ *searchResponse, err error) {
+func (h *shardSearch) runLocal(ctx context.Context, request *searchrpc.Request) (_ *searchrpc.Response, err error) {
 	if h.own == nil {
-		if h.own, err = h.query.open(ctx, h.local); err != nil {
+		if h.own, err = openSearch(ctx, h.local, &h.query); err != nil {
 			return nil, err
 		}
 	}
 	return runStep(ctx, h.own, request)
 }
 
-func (h *shardSearch) runRemote(ctx context.Context, request *searchRequest) (response *searchResponse, err error) {
+func (h *shardSearch) runRemote(
+	ctx context.Context, request *searchrpc.Request,
+) (response *searchrpc.Response, err error) {
 	remote := h.s.remote(h.shard)
 	client := searchClient{remote, remote.callNode}
 	node := h.node
@@ -222,7 +225,7 @@ func (h *shardSearch) runRemote(ctx context.Context, request *searchRequest) (re
 	}
 	if response.Error != nil {
 		h.id = 0 // the node has closed the search
-		return nil, response.Error.err()
+		return nil, response.Error.Err()
 	}
 	h.node, h.id = node, response.ID
 	return response, nil
@@ -250,7 +253,7 @@ func (h *shardSearch) reset(minIndex uint64) {
 // searchAlone runs a search that concerns no other shard. That takes a single step, unless validate asks for a retry.
 func (h *shardSearch) searchAlone(ctx context.Context, validate func() (bool, error)) (*snippet.SearchResult, error) {
 	for {
-		response, err := h.run(ctx, &searchRequest{Step: stepSearch})
+		response, err := h.run(ctx, &searchrpc.Request{Step: searchrpc.StepSearch})
 		if err != nil {
 			return nil, err
 		}
@@ -268,7 +271,7 @@ func (h *shardSearch) searchAlone(ctx context.Context, validate func() (bool, er
 
 // Count implements rank.Shard.
 func (h *shardSearch) Count(ctx context.Context, corrected string) (*rank.Counts, error) {
-	response, err := h.run(ctx, &searchRequest{Step: stepCount, Corrected: corrected})
+	response, err := h.run(ctx, &searchrpc.Request{Step: searchrpc.StepCount, Corrected: corrected})
 	if err != nil {
 		return nil, err
 	}
@@ -279,7 +282,9 @@ func (h *shardSearch) Count(ctx context.Context, corrected string) (*rank.Counts
 func (h *shardSearch) List(
 	ctx context.Context, totals *rank.Counts, match, near int, created snippet.Period,
 ) (*rank.Candidates, error) {
-	response, err := h.run(ctx, &searchRequest{Step: stepList, Match: match, Near: near, Totals: totals, Created: created})
+	response, err := h.run(ctx, &searchrpc.Request{
+		Step: searchrpc.StepList, Match: match, Near: near, Totals: totals, Created: created,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -288,7 +293,7 @@ func (h *shardSearch) List(
 
 // Fetch implements rank.Shard.
 func (h *shardSearch) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, error) {
-	response, err := h.run(ctx, &searchRequest{Step: stepFetch, Hits: hits})
+	response, err := h.run(ctx, &searchrpc.Request{Step: searchrpc.StepFetch, Hits: hits})
 	if err != nil {
 		return nil, err
 	}
@@ -296,4 +301,15 @@ func (h *shardSearch) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.
 		return nil, fmt.Errorf("shards: search: shard %s returned %d hits instead of %d", h.shard, got, len(hits))
 	}
 	return response.Result.Hits, nil
+}
+
+// withoutUnderstanding returns the search to run if a shard's release doesn't know Search.Understand. It is on by
+// default, so searches must not fail for it during an upgrade.
+func withoutUnderstanding(q *snippet.Search) *snippet.Search {
+	plain := *q
+	plain.Understand, plain.VectorWithoutNames, plain.WholeVector = false, false, nil
+	if q.HasTwoVectors() {
+		plain.Vector = q.WholeVector
+	}
+	return &plain
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
+	"github.com/snipdb/snipdb/cluster/internal/searchrpc"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -133,11 +134,10 @@ func (m *mixedShard) search(t *testing.T, q *snippet.Search, nodes string, wantE
 	t.Helper()
 	m.calls = nil
 	members := convert(strings.Fields(nodes), func(id string) *command.Member { return &command.Member{NodeId: id} })
-	response, _, err := m.client.open(t.Context(), members, &searchRequest{Step: stepSearch, Query: &searchQuery{
-		Consistency: contract.Consistency{Level: contract.Local}, Collection: "c", Search: *q,
-	}})
+	query := &searchrpc.Query{Consistency: contract.Consistency{Level: contract.Local}, Collection: "c", Search: *q}
+	response, _, err := m.client.open(t.Context(), members, &searchrpc.Request{Step: searchrpc.StepSearch, Query: query})
 	if !errors.Is(err, wantErr) || err == nil && len(response.Result.Hits) != 1 {
-		t.Errorf("the search returned %s, %v; want the error %v", dump(response), err, wantErr)
+		t.Errorf("the search returned %+v, %v; want the error %v", response, err, wantErr)
 	}
 	if !slices.Equal(m.calls, wantCalls) {
 		t.Errorf("the RPCs were %q, want %q", m.calls, wantCalls)

@@ -1,3 +1,3 @@
 // Package searchpb has the protobuf messages of distributed search. search.proto has the rules for changing them, and
-// package shards converts them.
+// package searchrpc converts them.
 package searchpb

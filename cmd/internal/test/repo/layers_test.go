@@ -83,7 +83,11 @@ var mayImport = map[string][]string{
 		"cluster/fair",
 		"cluster/contract", "cluster/internal/peers", "cluster/internal/outbox",
 		"fsm/command", "httpapi/wire", "storage/failpoint", "storage/snippet",
-		"cluster/internal/searchpb", "storage/rank", "storage/text", "storage/feed",
+		"cluster/internal/searchrpc", "storage/rank", "storage/feed",
+	},
+	"cluster/internal/searchrpc": {
+		"cluster/contract", "cluster/internal/searchpb", "fsm/command",
+		"storage/rank", "storage/snippet", "storage/text",
 	},
 	"cluster/internal/searchpb": {"fsm/command"},
 	"cluster": {

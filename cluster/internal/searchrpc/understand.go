@@ -1,4 +1,4 @@
-package shards
+package searchrpc
 
 import (
 	"github.com/snipdb/snipdb/cluster/internal/searchpb"
@@ -7,17 +7,6 @@ import (
 )
 
 // This file has the parts of the search RPC that find the speakers and dates of a query.
-
-// withoutUnderstanding returns the search to run if a shard's release doesn't know Search.Understand. It is on by
-// default, so searches must not fail for it during an upgrade.
-func withoutUnderstanding(q *snippet.Search) *snippet.Search {
-	plain := *q
-	plain.Understand, plain.VectorWithoutNames, plain.WholeVector = false, false, nil
-	if q.HasTwoVectors() {
-		plain.Vector = q.WholeVector
-	}
-	return &plain
-}
 
 func addClues(m *searchpb.Counts, c rank.Clues) {
 	m.FirstCreatedMs, m.LastCreatedMs, m.YearMs = c.FirstMs, c.LastMs, c.YearMs

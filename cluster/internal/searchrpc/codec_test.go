@@ -1,4 +1,4 @@
-package shards
+package searchrpc
 
 import (
 	"encoding/json"
@@ -30,13 +30,13 @@ import (
 // the messages below.
 
 // goldenRequests returns the requests of the golden files, by name. No two flags have the same value in all of them.
-func goldenRequests(t testing.TB) map[string]*searchRequest {
+func goldenRequests(t testing.TB) map[string]*Request {
 	filter, err := snippet.ParseFilter("filter", []byte(`{"lang":"de"}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := func(step searchStep, flags string) *searchRequest {
-		return &searchRequest{Step: step, Query: &searchQuery{
+	first := func(step Step, flags string) *Request {
+		return &Request{Step: step, Query: &Query{
 			Consistency: contract.Consistency{Level: contract.Bounded, MaxStaleness: 5 * time.Second, MinIndex: 300},
 			Collection:  "notes",
 			Search: snippet.Search{
@@ -52,15 +52,15 @@ func goldenRequests(t testing.TB) map[string]*searchRequest {
 			},
 		}}
 	}
-	everything := first(stepList, "11111")
+	everything := first(StepList, "11111")
 	everything.ID, everything.Match, everything.Near, everything.Totals = 1<<40, 11, 12, goldenCounts()
 	everything.Hits = []rank.Scored{{Number: 13, Score: 0.75}, {Number: 14, Score: -2}}
-	return map[string]*searchRequest{
+	return map[string]*Request{
 		"request-everything": everything,
-		"request-search":     first(stepSearch, "10101"),
-		"request-count":      first(stepCount, "01100"),
-		"request-list":       first(stepList, "00011"),
-		"request-fetch":      {ID: 7, Step: stepFetch, Hits: everything.Hits},
+		"request-search":     first(StepSearch, "10101"),
+		"request-count":      first(StepCount, "01100"),
+		"request-list":       first(StepList, "00011"),
+		"request-fetch":      {ID: 7, Step: StepFetch, Hits: everything.Hits},
 	}
 }
 
@@ -72,7 +72,7 @@ func goldenCounts() *rank.Counts {
 }
 
 // goldenResponses returns the responses of the golden files, by name.
-func goldenResponses() map[string]*searchResponse {
+func goldenResponses() map[string]*Response {
 	hit := snippet.Hit{
 		Document: snippet.Document{
 			ID: "d1", Owner: snippet.Owner{Type: "agent", ID: "a1"}, Ordinal: 21, Title: "Äpfel",
@@ -86,10 +86,10 @@ func goldenResponses() map[string]*searchResponse {
 		Highlights: []string{"**grüne**", "**Äpfel**"},
 	}
 	sparse := snippet.Hit{Document: snippet.Document{ID: "d2"}, Similarity: new(0.0), TitleMatched: true}
-	return map[string]*searchResponse{
+	return map[string]*Response{
 		"response-everything": {
 			ID: 1 << 40,
-			Position: &readPosition{
+			Position: &Position{
 				Index: 301, Slots: []byte{1, 2}, Leaving: []byte{3}, Arriving: []byte{4},
 				Txns: &command.TxnState{
 					Settled: 29, After: []*command.Position{{Shard: "b", Index: 30}},
@@ -108,14 +108,21 @@ func goldenResponses() map[string]*searchResponse {
 				Snippets: 500, Embedded: 400, Highest: 9.5, Perfect: 1.5, Exact: true, Warning: "w2",
 			},
 		},
-		"response-no-hits":       {Position: &readPosition{Index: 1}, Found: true},
-		"response-no-collection": {Position: &readPosition{Index: 1}},
-		"response-field": {Error: &searchError{
+		"response-no-hits":       {Position: &Position{Index: 1}, Found: true},
+		"response-no-collection": {Position: &Position{Index: 1}},
+		"response-field": {Error: &Error{
 			Field: &snippet.FieldError{Field: "text", Reason: "is too long"},
 		}},
-		"response-dimension": {Error: &searchError{Dimension: &snippet.DimensionError{Have: 2, Want: 384}}},
-		"response-indexing":  {Error: &searchError{Indexing: true}},
-		"response-slow":      {Error: &searchError{Slow: true}},
+		"response-dimension": {Error: &Error{Dimension: &snippet.DimensionError{Have: 2, Want: 384}}},
+		"response-indexing":  {Error: &Error{Indexing: true}},
+		"response-slow":      {Error: &Error{Slow: true}},
+	}
+}
+
+func must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
 	}
 }
 
@@ -127,7 +134,7 @@ func goldenFile(t testing.TB, name string) []byte {
 }
 
 // sameResponse is reflect.DeepEqual, except for the protobuf message in a response, which has hidden state.
-func sameResponse(a, b searchResponse) bool {
+func sameResponse(a, b Response) bool {
 	if a.Position != nil && b.Position != nil && proto.Equal(a.Position.Txns, b.Position.Txns) {
 		position := *a.Position
 		position.Txns = b.Position.Txns
@@ -143,7 +150,7 @@ func dump(v any) []byte {
 
 func TestSearchRequestsMatchTheGoldenFiles(t *testing.T) {
 	for name, want := range goldenRequests(t) {
-		got, err := decodeSearchRequest(goldenFile(t, name+".protobuf"))
+		got, err := DecodeRequest(goldenFile(t, name+".protobuf"))
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: decoded as %s (%v)", name, dump(got), err)
 		}
@@ -152,7 +159,7 @@ func TestSearchRequestsMatchTheGoldenFiles(t *testing.T) {
 
 func TestSearchResponsesMatchTheGoldenFiles(t *testing.T) {
 	for name, want := range goldenResponses() {
-		got, err := decodeSearchResponse(goldenFile(t, name+".protobuf"))
+		got, err := DecodeResponse(goldenFile(t, name+".protobuf"))
 		if err != nil || !sameResponse(*got, *want) {
 			t.Errorf("%s: decoded as %s (%v)", name, dump(got), err)
 		}
@@ -240,30 +247,30 @@ func setField(t *testing.T, path string, v reflect.Value) {
 // This test fails if a field is added to snippet.Search, snippet.Hit, rank.Candidates or any other type in a request or
 // response, but not to search.proto and its converters.
 func TestProtobufCarriesEveryField(t *testing.T) {
-	eachField(t, func(path string, want *searchRequest) {
-		body, err := encodeSearchRequest(want)
+	eachField(t, func(path string, want *Request) {
+		body, err := EncodeRequest(want)
 		must(t, err)
-		m := new(searchpb.Request) // decodeSearchRequest would refuse these made-up values
+		m := new(searchpb.Request) // DecodeRequest would refuse these made-up values
 		must(t, proto.Unmarshal(body, m))
 		if path == ".Query.Consistency.Reached" { // an index of the sender's own log must not arrive
 			want.Query.Consistency.Reached = 0
 		}
 		if got, err := requestFromProto(m); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("the protobuf form of a request loses %s (%v): see search_proto.go", path, err)
+			t.Errorf("the protobuf form of a request loses %s (%v): see proto.go", path, err)
 		}
 	})
-	eachField(t, func(path string, want *searchResponse) {
-		body, err := encodeSearchResponse(want)
+	eachField(t, func(path string, want *Response) {
+		body, err := EncodeResponse(want)
 		must(t, err)
-		if got, err := decodeSearchResponse(body); err != nil || !sameResponse(*got, *want) {
-			t.Errorf("the protobuf form of a response loses %s (%v): see search_proto.go", path, err)
+		if got, err := DecodeResponse(body); err != nil || !sameResponse(*got, *want) {
+			t.Errorf("the protobuf form of a response loses %s (%v): see proto.go", path, err)
 		}
 	})
 }
 
 // A field that a later release adds to any message of a request is refused.
 func TestAFutureRequestFieldIsRefused(t *testing.T) {
-	body, err := encodeSearchRequest(goldenRequests(t)["request-everything"])
+	body, err := EncodeRequest(goldenRequests(t)["request-everything"])
 	must(t, err)
 	for _, name := range []string{"Request", "Query", "Search", "Owner", "Counts", "TextCounts", "Term", "Scored"} {
 		file := protodesc.ToFileDescriptorProto(searchpb.File_cluster_internal_searchpb_search_proto)
@@ -280,7 +287,7 @@ func TestAFutureRequestFieldIsRefused(t *testing.T) {
 		setFuture(request)
 		newer, err := proto.Marshal(request)
 		must(t, err)
-		if _, err := decodeSearchRequest(newer); !errors.Is(err, contract.ErrOldRelease) {
+		if _, err := DecodeRequest(newer); !errors.Is(err, contract.ErrOldRelease) {
 			t.Errorf("%s.future in protobuf: %v", name, err)
 		}
 	}
@@ -314,7 +321,7 @@ func TestAFutureValueIsRefused(t *testing.T) {
 		change(m)
 		body, err := proto.Marshal(m)
 		must(t, err)
-		if _, err := decodeSearchRequest(body); !errors.Is(err, contract.ErrOldRelease) {
+		if _, err := DecodeRequest(body); !errors.Is(err, contract.ErrOldRelease) {
 			t.Errorf("a future %s in protobuf: %v", name, err)
 		}
 	}
@@ -327,9 +334,9 @@ func TestProtobufCarriesUnusualSearches(t *testing.T) {
 	must(t, err)
 	q := &want.Query.Search
 	q.Text, q.Filter = "caf\xe9", q.Filter.And(largest)
-	body, err := encodeSearchRequest(want)
+	body, err := EncodeRequest(want)
 	must(t, err)
-	if got, err := decodeSearchRequest(body); err != nil || !reflect.DeepEqual(got, want) {
+	if got, err := DecodeRequest(body); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("the search has changed: %v", err)
 	}
 }
@@ -347,7 +354,7 @@ func TestCandidatesWithAShortColumnAreRefused(t *testing.T) {
 		}
 		body, err := proto.Marshal(m)
 		must(t, err)
-		if _, err := decodeSearchResponse(body); err == nil {
+		if _, err := DecodeResponse(body); err == nil {
 			t.Errorf("no error without the column %s", columns.Get(i).Name())
 		}
 	}
@@ -361,17 +368,17 @@ func BenchmarkSearchCodec(b *testing.B) {
 	request.Query.Search.Vector = snippet.VectorOf(slices.Repeat([]float32{0.05}, 384))
 	hit := goldenResponses()["response-everything"].Result.Hits[0]
 	hit.Content, hit.Vector, hit.Highlights = strings.Repeat("word ", 40), nil, nil
-	response := &searchResponse{Position: &readPosition{Index: 1}, Found: true}
+	response := &Response{Position: &Position{Index: 1}, Found: true}
 	response.Result.Hits = slices.Repeat([]snippet.Hit{hit}, 10)
 	candidate := rank.Candidate{Number: 1000, ID: "document-1", Score: 0.3, Text: new(1.3), Similarity: new(0.3)}
 	list := slices.Repeat([]rank.Candidate{candidate}, 70)
-	for name, response := range map[string]*searchResponse{
+	for name, response := range map[string]*Response{
 		"hits": response, "candidates": {ID: 1, Candidates: &rank.Candidates{Near: list, Match: list}},
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				roundTrip(b, request, encodeSearchRequest, decodeSearchRequest)
-				roundTrip(b, response, encodeSearchResponse, decodeSearchResponse)
+				roundTrip(b, request, EncodeRequest, DecodeRequest)
+				roundTrip(b, response, EncodeResponse, DecodeResponse)
 			}
 		})
 	}

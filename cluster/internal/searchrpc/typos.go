@@ -1,4 +1,4 @@
-package shards
+package searchrpc
 
 import (
 	"github.com/snipdb/snipdb/cluster/internal/searchpb"

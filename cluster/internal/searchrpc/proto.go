@@ -1,4 +1,4 @@
-package shards
+package searchrpc
 
 import (
 	"cmp"
@@ -19,24 +19,25 @@ import (
 // searchpb/search.proto, run `make proto`, and add a line each to searchToProto and searchFromProto.
 // TestProtobufCarriesEveryField fails until that is done.
 
-func encodeSearchRequest(r *searchRequest) ([]byte, error) {
-	return marshalSearch(requestToProto(r))
+// EncodeRequest returns the body of a request.
+func EncodeRequest(r *Request) ([]byte, error) {
+	return marshal(requestToProto(r))
 }
 
-// decodeSearchRequest returns an *unsupportedError if the request has a field or a value that this release doesn't
+// DecodeRequest returns an *UnsupportedError if the request has a field or a value that this release doesn't
 // know.
-func decodeSearchRequest(body []byte) (*searchRequest, error) {
+func DecodeRequest(body []byte) (*Request, error) {
 	m := new(searchpb.Request)
 	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(body, m); err != nil {
-		return nil, fmt.Errorf("shards: decode a search request: %w", err)
+		return nil, fmt.Errorf("searchrpc: decode a search request: %w", err)
 	}
 	// The sender's encoding is minimal, so the message is shorter than the body exactly if a field was discarded, at
 	// whatever depth. That is much cheaper than a walk through the message with reflection.
 	if proto.Size(m) != len(body) {
-		return nil, &unsupportedError{"a field of the search request"}
+		return nil, &UnsupportedError{"a field of the search request"}
 	}
 	if _, known := searchpb.Step_name[int32(m.GetStep())]; !known {
-		return nil, &unsupportedError{fmt.Sprintf("step %d of a search", m.GetStep())}
+		return nil, &UnsupportedError{fmt.Sprintf("step %d of a search", m.GetStep())}
 	}
 	r, err := requestFromProto(m)
 	if err == nil && r.Query != nil {
@@ -47,7 +48,7 @@ func decodeSearchRequest(body []byte) (*searchRequest, error) {
 		err = cmp.Or(options.Normalize(), checkLevel(r.Query.Consistency.Level))
 	}
 	if err != nil {
-		return nil, &unsupportedError{fmt.Sprintf("a value of the search: %q", err)}
+		return nil, &UnsupportedError{fmt.Sprintf("a value of the search: %q", err)}
 	}
 	return r, nil
 }
@@ -60,35 +61,36 @@ func checkLevel(level contract.Level) error {
 	return fmt.Errorf("unknown consistency level %s", level)
 }
 
-func encodeSearchResponse(r *searchResponse) ([]byte, error) {
-	return marshalSearch(responseToProto(r))
+// EncodeResponse returns the body of a response.
+func EncodeResponse(r *Response) ([]byte, error) {
+	return marshal(responseToProto(r))
 }
 
-// encodeUnsupported returns the response that refuses a request.
-func encodeUnsupported(e *unsupportedError) ([]byte, error) {
-	return marshalSearch(&searchpb.Response{Unsupported: e.what})
+// EncodeUnsupported returns the response that refuses a request.
+func EncodeUnsupported(e *UnsupportedError) ([]byte, error) {
+	return marshal(&searchpb.Response{Unsupported: e.what})
 }
 
-// decodeSearchResponse returns an *unsupportedError if the node has refused the request.
-func decodeSearchResponse(body []byte) (*searchResponse, error) {
+// DecodeResponse returns an *UnsupportedError if the node has refused the request.
+func DecodeResponse(body []byte) (*Response, error) {
 	m := new(searchpb.Response)
 	if err := proto.Unmarshal(body, m); err != nil {
-		return nil, fmt.Errorf("shards: decode a search response: %w", err)
+		return nil, fmt.Errorf("searchrpc: decode a search response: %w", err)
 	}
 	if m.GetUnsupported() != "" {
-		return nil, &unsupportedError{m.GetUnsupported()}
+		return nil, &UnsupportedError{m.GetUnsupported()}
 	}
 	if c := m.GetCandidates(); !columnsMatch(c.GetNear()) || !columnsMatch(c.GetMatch()) ||
 		!columnsMatch(c.GetWhole()) {
-		return nil, errors.New("shards: decode a search response: the columns of its candidates differ in length")
+		return nil, errors.New("searchrpc: decode a search response: the columns of its candidates differ in length")
 	}
 	return responseFromProto(m), nil
 }
 
-func marshalSearch(m proto.Message) ([]byte, error) {
+func marshal(m proto.Message) ([]byte, error) {
 	body, err := proto.Marshal(m)
 	if err != nil {
-		return nil, fmt.Errorf("shards: encode %s: %w", proto.MessageName(m), err)
+		return nil, fmt.Errorf("searchrpc: encode %s: %w", proto.MessageName(m), err)
 	}
 	return body, nil
 }
@@ -108,7 +110,7 @@ func convert[From, To any](all []From, f func(From) To) []To {
 func toBytes(s string) []byte  { return []byte(s) }
 func toString(b []byte) string { return string(b) }
 
-func requestToProto(r *searchRequest) *searchpb.Request {
+func requestToProto(r *Request) *searchpb.Request {
 	m := &searchpb.Request{
 		SearchId:        r.ID,
 		Step:            r.Step,
@@ -134,8 +136,8 @@ func requestToProto(r *searchRequest) *searchpb.Request {
 	return m
 }
 
-func requestFromProto(m *searchpb.Request) (r *searchRequest, err error) {
-	r = &searchRequest{
+func requestFromProto(m *searchpb.Request) (r *Request, err error) {
+	r = &Request{
 		ID:      m.GetSearchId(),
 		Step:    m.GetStep(),
 		Match:   int(m.GetMatch()),
@@ -148,7 +150,7 @@ func requestFromProto(m *searchpb.Request) (r *searchRequest, err error) {
 		Corrected: string(m.GetCorrected()),
 	}
 	if q := m.GetQuery(); q.GetSearch() != nil {
-		r.Query = &searchQuery{
+		r.Query = &Query{
 			Consistency: contract.Consistency{
 				Level:        contract.Level(q.GetConsistency()),
 				MaxStaleness: time.Duration(q.GetMaxStalenessNs()),
@@ -288,7 +290,7 @@ func countsFromProto(m *searchpb.Counts) *rank.Counts {
 	return c
 }
 
-func responseToProto(r *searchResponse) *searchpb.Response {
+func responseToProto(r *Response) *searchpb.Response {
 	m := &searchpb.Response{
 		SearchId:   r.ID,
 		Found:      r.Found,
@@ -310,8 +312,8 @@ func responseToProto(r *searchResponse) *searchpb.Response {
 	return m
 }
 
-func responseFromProto(m *searchpb.Response) *searchResponse {
-	r := &searchResponse{
+func responseFromProto(m *searchpb.Response) *Response {
+	r := &Response{
 		ID:    m.SearchId,
 		Found: m.Found,
 		Result: snippet.SearchResult{
@@ -327,7 +329,7 @@ func responseFromProto(m *searchpb.Response) *searchResponse {
 	r.Result.Corrections = convert(m.Corrections, correctionFromProto)
 	r.Result.Understood = understoodFromProto(m.Understood)
 	if p := m.Position; p != nil {
-		r.Position = &readPosition{
+		r.Position = &Position{
 			Index: p.Index, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving, Txns: p.Txns,
 		}
 	}
@@ -555,7 +557,7 @@ func hitFromProto(m *searchpb.Hit) snippet.Hit {
 	}
 }
 
-func errorToProto(e *searchError) *searchpb.Error {
+func errorToProto(e *Error) *searchpb.Error {
 	if e == nil {
 		return nil
 	}
@@ -569,11 +571,11 @@ func errorToProto(e *searchError) *searchpb.Error {
 	return m
 }
 
-func errorFromProto(m *searchpb.Error) *searchError {
+func errorFromProto(m *searchpb.Error) *Error {
 	if m == nil {
 		return nil
 	}
-	e := &searchError{Indexing: m.Indexing, Slow: m.Slow}
+	e := &Error{Indexing: m.Indexing, Slow: m.Slow}
 	if m.Field != nil {
 		e.Field = &snippet.FieldError{Field: string(m.Field.Field), Reason: string(m.Field.Reason)}
 	}
