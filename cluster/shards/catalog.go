@@ -229,6 +229,10 @@ func registerShard(current *command.Catalog, defaultShard, in *command.Shard) (*
 		return nil, nil
 	}
 	next.Shards[at] = in
+	// If all nodes have new addresses, the reporting shard needs those of the default shard in the same version.
+	if first := next.GetShards()[0]; first.GetClusterId() == defaultShard.GetClusterId() {
+		first.Nodes = defaultShard.GetNodes()
+	}
 	return next, nil
 }
 

@@ -157,3 +157,30 @@ func TestAShardReturnsToTheOriginalDefaultShard(t *testing.T) {
 	first.open()
 	eventually(t, "the shard serves again", b.shards.Ready)
 }
+
+// Other shards reach a node at the address in the catalog. A load balancer that trusts /readyz would get errors until
+// the catalog has the new one.
+func TestANodeAtANewAddressIsReadyOnceTheCatalogHasIt(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	moved := all[1]
+	for _, n := range all {
+		must(t, n.close(t.Context()))
+		n.addr, n.pollInterval = "", time.Hour // only this test polls
+	}
+	for _, n := range all {
+		n.open()
+	}
+	if err := moved.shards.Ready(); !errors.Is(err, contract.ErrNotReady) {
+		t.Fatalf("before the catalog has its address: %v", err)
+	}
+	must(t, moved.shards.syncCatalog(t.Context()))
+	for _, n := range all {
+		must(t, n.shards.Ready())
+		for _, other := range all {
+			if listed, _ := findMember(n.shards.catalog(), other.id); listed.GetRaftAddr() != other.addr {
+				t.Errorf("%s knows %s at %s, not at %s", n.id, other.id, listed.GetRaftAddr(), other.addr)
+			}
+		}
+	}
+}

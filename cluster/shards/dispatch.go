@@ -3,6 +3,7 @@ package shards
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -15,11 +16,16 @@ import (
 // This file chooses between the path for a cluster of one shard, which goes straight to the local Raft group, and the
 // path for several shards. ProposeFor makes the same choice for writes. Callers never need to know which applies.
 
-// readyTimeout bounds the look at the local state in Ready.
-const readyTimeout = time.Second
+const (
+	// readyTimeout bounds the look at the local state in Ready.
+	readyTimeout = time.Second
+	// newAddressTimeout is how long after its start a node is not ready while the catalog has its former address. It is
+	// bounded because an outage of the default shard must not stop the others.
+	newAddressTimeout = 5 * time.Second
+)
 
 // Ready returns nil if this node can serve clients, or the reason why it can't: its Raft group is not ready, or its
-// shard is excluded, still joining, or drained.
+// shard is excluded, still joining, or drained, or the other shards don't know its new address yet.
 func (s *Shards) Ready() error {
 	g, err := s.servingGroup()
 	if err != nil {
@@ -36,7 +42,18 @@ func (s *Shards) Ready() error {
 		return err
 	}
 	own.Close()
+	if time.Since(s.opened) < newAddressTimeout && s.hasNewAddress(g) {
+		return fmt.Errorf("%w: the catalog doesn't have this node's new address yet", contract.ErrNotReady)
+	}
 	return ready
+}
+
+// hasNewAddress reports whether the catalog lists this node at another address than its Raft group does.
+func (s *Shards) hasNewAddress(g Group) bool {
+	listed, _ := findMember(s.catalog(), s.o.NodeID)
+	return listed != nil && slices.ContainsFunc(g.Members(), func(m contract.Member) bool {
+		return m.ID == s.o.NodeID && m.RaftAddr != listed.GetRaftAddr()
+	})
 }
 
 // AdmitWrite is the admission check before a write's body is read. With several shards it admits every write, because

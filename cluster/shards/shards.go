@@ -118,6 +118,8 @@ type Shards struct {
 	o     Options
 	log   *slog.Logger
 	conns *peers.Multiplexer
+	// opened is when Open was called.
+	opened time.Time
 	// catalogCopy is this node's copy of the catalog; nil on nodes of the default shard, which read the catalog from
 	// their state. A stored catalog is never modified.
 	catalogCopy atomic.Pointer[command.Catalog]
@@ -174,7 +176,8 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 	o.orphanAfter, o.lockTimeout = cmp.Or(o.orphanAfter, orphanAfter), cmp.Or(o.lockTimeout, lockTimeout)
 	o.pollInterval, o.staleAfter = cmp.Or(o.pollInterval, pollInterval), cmp.Or(o.staleAfter, staleAfter)
 	s := &Shards{o: o, log: o.Logger.With("component", "shards"), remotes: map[string]*remoteShard{}}
-	s.freshness.since = time.Now()
+	s.opened = time.Now()
+	s.freshness.since = s.opened
 	s.views.pinned = map[uint64]pinnedView{}
 	// Other nodes may still hold the ids of views from before a restart. Those ids must not name the views of this run.
 	s.views.last = rand.Uint64N(1 << 52)
