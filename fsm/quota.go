@@ -159,8 +159,10 @@ func (x *execution) checkQuota(g *growth) (operation int, err error) {
 	limitsDocuments := coll.Quota.Documents > 0 && g.documents.amount > 0
 	limitsBytes := coll.Quota.Bytes > 0 && g.bytes.amount > 0
 	if !limitsDocuments && !limitsBytes {
-		return 0, nil
+		return 0, nil // an owner who is over one limit may still shrink, or grow in another resource
 	}
+	// An owner's usage is counted when a quota first needs it. A count that is too long for one command continues in
+	// the next, and until it has ended, writes are refused.
 	row, err := x.b.UsageRow(coll.ID, g.owner)
 	if err == nil && (row == nil || row.CountedTo != "") {
 		g.counted = true
@@ -184,8 +186,8 @@ func (x *execution) checkQuota(g *growth) (operation int, err error) {
 		{"bytes", limitsBytes, coll.Quota.Bytes, row.Bytes, bytes, g.bytes},
 	} {
 		switch requested := uint64(r.amount); {
-		case !r.limited || r.after+r.added <= r.limit:
-		case r.after > r.freed && r.after-r.freed > r.limit:
+		case !r.limited || r.after+r.added <= r.limit: // it fits even if all prepared parts that add commit
+		case r.after > r.freed && r.after-r.freed > r.limit: // it doesn't fit even if all those that free commit
 			return r.operation, quotaExceeded(g, &command.QuotaViolation{
 				Resource: r.name, Limit: r.limit, Used: r.after - requested, Requested: requested,
 			})
