@@ -58,6 +58,7 @@ func (s session) selectSnippets(
 	if m == nil {
 		return s.selectByReading(ctx, coll, selector, exhaustive)
 	}
+	defer m.Close()
 	if m.Undecided() > fewDocuments && !exhaustive {
 		return nil, nil
 	}

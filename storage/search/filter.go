@@ -25,6 +25,9 @@ func (x *searcher) filtered() bool { return x.expired || x.q.Filtered() || x.wri
 func (x *searcher) selector() *snippet.Selector {
 	selector := x.q.Selector()
 	selector.Written = x.written
+	if !x.expired {
+		selector.NowMs = 0 // spares the filter index a look at each document's expiry
+	}
 	return selector
 }
 

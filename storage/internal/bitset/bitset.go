@@ -23,6 +23,9 @@ func New(lo, hi uint64) *Set {
 	return &Set{base: base, words: make([]uint64, (hi-1-base)/64+1)}
 }
 
+// FromWords is the inverse of Words. base is a multiple of 64. The set takes the words over.
+func FromWords(base uint64, words []uint64) *Set { return &Set{base: base, words: words} }
+
 // Add adds a number. It panics if the number is outside the window.
 func (s *Set) Add(number uint64) { s.words[(number-s.base)/64] |= 1 << (number % 64) }
 

@@ -22,6 +22,7 @@
 //	snippets.go  the snippet numbers of rows
 //	snapshot.go  the index as one view sees it
 //	evaluate.go  evaluating a filter
-//	rowset.go    bitmaps of rows
+//	bitmap.go    bitmaps of rows and of snippets
+//	frequent.go  the bitmaps that frequent values keep
 //	matches.go   what a query gets: snippet numbers, a page of ids, or counts
 package docindex

@@ -30,31 +30,31 @@ func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Mat
 		// The cheap conditions go first. They often leave so few rows that the others need not scan their terms.
 		slices.SortStableFunc(conjuncts, func(a, b *predicate) int { return cmp.Compare(a.cost, b.cost) })
 	}
-	var rows []uint32
-	var within rowSet // nil once the remaining rows are few; then rows has them
+	m := &Matches{s: s, evaluated: and(conjuncts)}
 	if len(selector.IDs)+len(selector.Owners) == 0 {
-		within = s.visible()
-	} else if rows = s.scope(selector); len(conjuncts) > 0 && !s.few(len(rows)) {
-		within = s.newSet()
-		for _, row := range rows {
-			within.add(row)
+		m.set = s.visible()
+	} else if m.rows = s.scope(selector); len(conjuncts) > 0 && !s.few(len(m.rows)) {
+		m.set = s.newSet()
+		for _, row := range m.rows {
+			m.set.add(row)
 		}
+		m.rows = nil
 	}
-	var sure rowSet // nil: all rows of within are
-	for ; within != nil && len(conjuncts) > 0 && !s.few(within.len()); conjuncts = conjuncts[1:] {
-		found := s.evaluate(ctx, conjuncts[0], within)
-		if within = found.possible; sure == nil {
+	m.documents = m.set.len() + len(m.rows)
+	var sure bitmap // nil: all rows of the set are
+	for ; m.set != nil && len(conjuncts) > 0 && !s.few(m.documents); conjuncts = conjuncts[1:] {
+		found := s.evaluate(ctx, conjuncts[0], m.set)
+		m.set.free()
+		m.set, m.documents = found.possible, found.possible.len()
+		if sure == nil {
 			sure = found.sure
 		} else if found.sure != nil {
 			sure.and(found.sure)
 		}
 	}
-	if within != nil {
-		rows = within.rows()
-	}
-	m := &Matches{s: s, rows: s.inPeriods(rows, selector)}
+	m.keepPeriods(selector)
 	if len(conjuncts) > 0 || sure != nil {
-		m.test(ctx, &predicate{Condition: &snippet.Condition{Op: snippet.OpAnd}, operands: conjuncts}, sure)
+		m.test(ctx, and(conjuncts), sure)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -62,33 +62,33 @@ func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Mat
 	return m, nil
 }
 
+func and(operands []*predicate) *predicate {
+	return &predicate{Condition: &snippet.Condition{Op: snippet.OpAnd}, operands: operands}
+}
+
 func (s *Snapshot) few(rows int) bool { return rows*rowCost < int(s.rows) }
 
-// inPeriods returns the rows whose times the selector accepts. It overwrites rows.
-func (s *Snapshot) inPeriods(rows []uint32, selector *snippet.Selector) []uint32 {
+// keepPeriods keeps the rows whose times the selector accepts.
+func (m *Matches) keepPeriods(selector *snippet.Selector) {
+	s := m.s
 	if selector.Created.Bounded() {
-		rows = slices.DeleteFunc(rows, func(row uint32) bool { return !selector.Created.Has(s.created[row]) })
+		m.deleteFunc(func(row uint32) bool { return !selector.Created.Has(s.created[row]) })
 	}
 	if selector.Updated.Bounded() {
-		rows = slices.DeleteFunc(rows, func(row uint32) bool { return !selector.Updated.Has(s.updated[row]) })
+		m.deleteFunc(func(row uint32) bool { return !selector.Updated.Has(s.updated[row]) })
 	}
 	if selector.Written.Bounded() {
-		rows = slices.DeleteFunc(rows, func(row uint32) bool {
-			return !selector.Written.HasEither(s.created[row], s.renewed[row])
-		})
+		m.deleteFunc(func(row uint32) bool { return !selector.Written.HasEither(s.created[row], s.renewed[row]) })
 	}
 	if s.firstExpiry != 0 && s.firstExpiry <= selector.NowMs {
-		rows = slices.DeleteFunc(rows, func(row uint32) bool {
-			return s.expires[row] != 0 && s.expires[row] <= selector.NowMs
-		})
+		m.deleteFunc(func(row uint32) bool { return s.expires[row] != 0 && s.expires[row] <= selector.NowMs })
 	}
-	return rows
 }
 
 // test keeps the rows that p may hold for, and notes those that are undecided. If sure is not nil, the rows outside it
 // are undecided already.
-func (m *Matches) test(ctx context.Context, p *predicate, sure rowSet) {
-	kept := m.rows[:0]
+func (m *Matches) test(ctx context.Context, p *predicate, sure bitmap) {
+	kept := m.list()[:0]
 	for i, row := range m.rows {
 		if i%checkEvery == 0 && ctx.Err() != nil {
 			return
@@ -102,7 +102,7 @@ func (m *Matches) test(ctx context.Context, p *predicate, sure rowSet) {
 			m.undecided = append(m.undecided, row)
 		}
 	}
-	m.rows = kept
+	m.rows, m.documents = kept, len(kept)
 }
 
 // predicate is a condition whose fields and values have been looked up in a snapshot.
@@ -116,6 +116,8 @@ type predicate struct {
 	keys []float32
 	// cost is the number of terms that an evaluation scans.
 	cost int
+	// frequent are the terms with bitmaps that evaluate has found a leaf to accept.
+	frequent []uint32
 }
 
 func (s *Snapshot) compile(c *snippet.Condition) *predicate {
@@ -199,12 +201,12 @@ func (s *Snapshot) concerns(p *predicate, t uint32) bool {
 
 // outcome has the rows for which a predicate may hold and, of these, the rows for which it surely holds.
 type outcome struct {
-	possible rowSet
-	sure     rowSet // nil: the same as possible
+	possible bitmap
+	sure     bitmap // nil: the same as possible
 }
 
 // sureRows returns the rows that are sure, as a set of their own.
-func (o outcome) sureRows() rowSet {
+func (o outcome) sureRows() bitmap {
 	if o.sure == nil {
 		return slices.Clone(o.possible)
 	}
@@ -212,12 +214,12 @@ func (o outcome) sureRows() rowSet {
 }
 
 // evaluate evaluates a predicate, term at a time, on the rows of within. The caller owns the sets of the result.
-func (s *Snapshot) evaluate(ctx context.Context, p *predicate, within rowSet) outcome {
+func (s *Snapshot) evaluate(ctx context.Context, p *predicate, within bitmap) outcome {
 	switch p.Op {
 	case snippet.OpAnd:
-		return s.combine(ctx, p.operands, within, slices.Clone(within), rowSet.and)
+		return s.combine(ctx, p.operands, within, slices.Clone(within), bitmap.and)
 	case snippet.OpOr:
-		return s.combine(ctx, p.operands, within, s.newSet(), rowSet.or)
+		return s.combine(ctx, p.operands, within, s.newSet(), bitmap.or)
 	case snippet.OpNot:
 		inner := s.evaluate(ctx, p.operands[0], within)
 		inner.possible.subtractFrom(within)
@@ -241,11 +243,11 @@ func (s *Snapshot) evaluate(ctx context.Context, p *predicate, within rowSet) ou
 			maybe = append(maybe, t)
 		}
 	}
-	sure := s.union(yes, within)
+	sure := s.union(p, yes, within)
 	if len(maybe) == 0 {
 		return outcome{possible: sure}
 	}
-	possible := s.union(maybe, within)
+	possible := s.union(p, maybe, within)
 	possible.or(sure)
 	return outcome{possible: possible, sure: sure}
 }
@@ -266,7 +268,7 @@ func (p *predicate) inRange() (terms []uint32) {
 
 // combine folds the outcomes of some operands into start, which is the neutral element of op.
 func (s *Snapshot) combine(
-	ctx context.Context, operands []*predicate, within, start rowSet, op func(rowSet, rowSet),
+	ctx context.Context, operands []*predicate, within, start bitmap, op func(bitmap, bitmap),
 ) outcome {
 	all := outcome{possible: start}
 	for i := 0; i < len(operands) && ctx.Err() == nil; i++ {
@@ -276,14 +278,19 @@ func (s *Snapshot) combine(
 			op(all.sure, one.sureRows())
 		}
 		op(all.possible, one.possible)
+		one.possible.free()
 	}
 	return all
 }
 
-// union returns the rows of within that have one of the terms.
-func (s *Snapshot) union(terms []uint32, within rowSet) rowSet {
+// union returns the rows of within that have one of some terms of a leaf.
+func (s *Snapshot) union(p *predicate, terms []uint32, within bitmap) bitmap {
 	set := s.newSet()
-	s.eachList(terms, func(rows []uint32) {
+	s.eachList(terms, func(t uint32, rows []uint32) {
+		if len(rows) >= minFrequent && s.addFrequent(set, t) {
+			p.frequent = append(p.frequent, t)
+			return
+		}
 		for _, row := range rows {
 			set.add(row)
 		}

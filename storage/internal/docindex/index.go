@@ -22,7 +22,7 @@ type index struct {
 	mu sync.RWMutex
 	columns
 	// dead has a bit for each row that was replaced or deleted, and deaths lists these rows in the order of commits.
-	dead   rowSet
+	dead   bitmap
 	deaths []death
 	fields map[string]*field
 	// dictionary maps a hash of field and value to the term. After a collision, a term has the next free hash.
@@ -32,6 +32,9 @@ type index struct {
 	lists    [][]uint32
 	// indirectBytes is the memory of what the slices and maps above refer to.
 	indirectBytes int64
+	// frequent has the bitmaps of the frequent terms (frequent.go), and frequentBytes is their memory.
+	frequent      map[uint32]*bitmaps
+	frequentBytes int64
 	// garbage is an estimate of the memory that only dead rows use.
 	garbage int64
 }
@@ -100,6 +103,7 @@ type death struct {
 const (
 	bytesPerIndex      = 1024
 	bytesPerField      = 120
+	bytesPerBitmaps    = 80
 	bytesPerDictionary = 16 // an entry of index.dictionary, with the free slots of the map
 	bytesPerRow        = 6*8 + int64(unsafe.Sizeof(span(0))) + 4
 	bytesPerEntry      = 4 + 4 // in columns.entries and in a posting list
@@ -114,6 +118,7 @@ func newIndex(since uint64) *index {
 		seed:       maphash.MakeSeed(),
 		fields:     map[string]*field{},
 		dictionary: map[uint32]uint32{},
+		frequent:   map[uint32]*bitmaps{},
 	}
 }
 
@@ -123,7 +128,7 @@ func capBytes[T any](s []T) int64 { return int64(cap(s)) * int64(unsafe.Sizeof(*
 func (x *index) bytes() int64 {
 	return bytesPerIndex + x.indirectBytes + int64(cap(x.born))*bytesPerRow + capBytes(x.entries) +
 		capBytes(x.spanLists) + capBytes(x.terms) + capBytes(x.values) + capBytes(x.dead) + capBytes(x.deaths) +
-		capBytes(x.postings) + capBytes(x.lists) + int64(len(x.dictionary))*bytesPerDictionary
+		capBytes(x.postings) + capBytes(x.lists) + int64(len(x.dictionary))*bytesPerDictionary + x.frequentBytes
 }
 
 // appendCounted is append for a slice whose memory is counted in x.indirectBytes.
@@ -147,14 +152,17 @@ func (x *index) apply(updates []update, at uint64) {
 	defer x.mu.Unlock()
 	for i := range updates {
 		u := &updates[i]
-		var before span
+		var snippets span
+		var before, after uint32 = noRow, noRow
 		if row, ok := x.liveRow(u.document.ID); ok {
-			before = x.snippets[row]
+			before, snippets = row, x.snippets[row]
 			x.kill(row, at)
 		}
 		if !u.deleted {
-			x.appendRow(&u.document, x.changeSnippets(before, u.added, u.removed), at)
+			after = uint32(len(x.born))
+			x.appendRow(&u.document, x.changeSnippets(snippets, u.added, u.removed), at)
 		}
+		x.updateFrequent(before, after)
 	}
 }
 

@@ -176,6 +176,7 @@ func BenchmarkSelect(b *testing.B) {
 		{"one value", `{"n":7}`, ""},
 		{"a tenth", `{"lang":"l1"}`, ""},
 		{"nine tenths", `{"lang":{"$ne":"l1"}}`, ""},
+		{"a tenth, but one", `{"lang":"l1","n":{"$ne":1}}`, ""},
 		{"range", `{"n":{"$between":[1000,2000]}}`, ""},
 		{"range within an owner", `{"n":{"$gt":1000}}`, "777"},
 	} {
@@ -188,6 +189,7 @@ func BenchmarkSelect(b *testing.B) {
 				m, err := s.Select(b.Context(), selector)
 				must(b, err)
 				m.Snippets()
+				m.Close()
 			}
 			b.ReportMetric(float64(db.Stats().Bytes)/n, "index-B/document")
 		})

@@ -139,6 +139,7 @@ func (w *Indexes) read(l *load) (*index, error) {
 			x.snippets[row] = x.snippetsOf(numbers)
 		}
 	}
+	x.chooseFrequent()
 	return x, err
 }
 

@@ -15,12 +15,44 @@ import (
 // looks into a value that the index doesn't contain (snippet.Term). Matches belong to one goroutine.
 type Matches struct {
 	s *Snapshot
-	// rows are all of these documents, and undecided is a subset of rows. Both are ascending.
+	// set has all of these documents or, if it is nil, rows has them. undecided is a subset of rows. Both are ascending.
+	set             bitmap
 	rows, undecided []uint32
+	documents       int
+	// evaluated is the filter that has led to set.
+	evaluated *predicate
+}
+
+// list turns the set into a list of rows, and returns that.
+func (m *Matches) list() []uint32 {
+	if m.set != nil {
+		m.rows = slices.AppendSeq(make([]uint32, 0, m.documents), m.set.all)
+		m.Close()
+	}
+	return m.rows
+}
+
+func (m *Matches) deleteFunc(del func(row uint32) bool) {
+	if m.set == nil {
+		m.rows = slices.DeleteFunc(m.rows, del)
+		m.documents = len(m.rows)
+	}
+	for row := range m.set.all {
+		if del(row) {
+			m.set.remove(row)
+			m.documents--
+		}
+	}
+}
+
+// Close lets other queries use the memory of the Matches. Calling it is optional.
+func (m *Matches) Close() {
+	m.set.free()
+	m.set = nil
 }
 
 // Len returns the number of documents, including the undecided ones.
-func (m *Matches) Len() int { return len(m.rows) }
+func (m *Matches) Len() int { return m.documents }
 
 // Undecided returns the number of undecided documents.
 func (m *Matches) Undecided() int { return len(m.undecided) }
@@ -40,7 +72,7 @@ func (m *Matches) Decide(matches func(id string) (bool, error)) error {
 	}
 	m.undecided = nil
 	if len(rejected) > 0 {
-		m.rows = slices.DeleteFunc(m.rows, func(row uint32) bool {
+		m.deleteFunc(func(row uint32) bool {
 			_, found := slices.BinarySearch(rejected, row)
 			return found
 		})
@@ -56,12 +88,14 @@ const maxSpacing = 512
 // slice, which is not nil even if it is empty. The other result is nil.
 func (m *Matches) Snippets() (sorted []uint64, set *bitset.Set) {
 	s := m.s
-	count, low, high := uint64(len(m.rows)), s.firstSnippet, s.endSnippet
+	count, low, high := uint64(m.documents), s.firstSnippet, s.endSnippet
 	if (high-low)/maxSpacing >= count { // few documents, but they may have many snippets, or adjacent ones
 		count, low, high = 0, math.MaxUint64, 0
 		for run := range m.spans {
 			count, low, high = count+run.count(), min(low, run.first()), max(high, run.end())
 		}
+	} else if m.set != nil {
+		return nil, m.denseSnippets()
 	}
 	if count == 0 || (high-low)/maxSpacing >= count {
 		sorted = make([]uint64, 0, count)
@@ -73,26 +107,39 @@ func (m *Matches) Snippets() (sorted []uint64, set *bitset.Set) {
 		slices.Sort(sorted)
 		return sorted, nil
 	}
-	set = bitset.New(low, high)
-	snippets := s.snippets
+	base := low &^ 63
+	snippets := newBitmap(high - base)
 	for _, row := range m.rows {
-		if run := snippets[row]; run.count() == 1 { // this loop is most of the cost of a broad filter
-			set.Add(run.first())
-			continue
-		}
-		for _, run := range s.spansOf(snippets[row : row+1]) {
-			for number := run.first(); number < run.end(); number++ {
-				set.Add(number)
-			}
+		snippets.flip(s.spansOfRow(row), base)
+	}
+	return nil, bitset.FromWords(base, snippets)
+}
+
+// denseSnippets returns the snippets of m.set. It begins with what the bitmaps of the frequent values give, and
+// inverts the snippets of each row about which these are wrong (D2).
+func (m *Matches) denseSnippets() *bitset.Set {
+	guess, newest := m.s.x.guess(m.evaluated, m.documents)
+	defer guess.rows.free()
+	wrong := guess.rows
+	if wrong.xor(m.set) > m.documents {
+		wrong = m.set
+		clear(guess.snippets)
+	}
+	base := newest.snippetBase()
+	for row := range wrong.all {
+		if run := newest.snippets[row]; run.count() == 1 { // this loop is most of the cost of a broad range
+			guess.snippets[(run.first()-base)/64] ^= 1 << (run.first() % 64)
+		} else {
+			guess.snippets.flip(newest.spansOfRow(row), base)
 		}
 	}
-	return nil, set
+	return bitset.FromWords(base, guess.snippets)
 }
 
 // spans yields the snippets of all rows.
 func (m *Matches) spans(yield func(span) bool) {
-	for _, row := range m.rows {
-		for _, run := range m.s.spansOf(m.s.snippets[row : row+1]) {
+	for _, row := range m.list() {
+		for _, run := range m.s.spansOfRow(row) {
 			if !yield(run) {
 				return
 			}
@@ -123,7 +170,7 @@ func (m *Matches) Page(order snippet.Order, after *snippet.Document, limit int) 
 			start = sortKey{id: []byte(after.ID)}
 		}
 	}
-	compare, rows := sortKey.compare, slices.All(m.rows)
+	compare, rows := sortKey.compare, slices.All(m.list())
 	if order[0] == '-' {
 		// Rows are roughly in the order of all three keys. Reading the best first rejects most others at once.
 		compare, rows = func(a, b sortKey) int { return b.compare(a) }, slices.Backward(m.rows)
@@ -185,18 +232,19 @@ func (m *Matches) Count(ctx context.Context, field string, maxUnknown int) (
 	name, indexed := snippet.TermField(field)
 	f, exists := s.field(name)
 	if field == "" || indexed && !exists {
-		return &snippet.Count{Documents: len(m.rows)}, nil, nil
+		return &snippet.Count{Documents: m.Len()}, nil, nil
 	}
 	count = &snippet.Count{}
 	groups := map[uint32]*snippet.Group{} // by term; nil for the term of a list
 	var ofRow []*snippet.Group
-	for i := 0; i < len(m.rows) && len(unknown) <= maxUnknown && !count.TooManyGroups(); i++ {
+	rows := m.list()
+	for i := 0; i < len(rows) && len(unknown) <= maxUnknown && !count.TooManyGroups(); i++ {
 		if i%checkEvery == 0 && ctx.Err() != nil {
 			return nil, nil, ctx.Err()
 		}
 		known := indexed
 		ofRow = ofRow[:0]
-		for _, t := range s.termsOf(m.rows[i])[1:] {
+		for _, t := range s.termsOf(rows[i])[1:] {
 			if !known || s.terms[t].field != f.id {
 				continue
 			}
@@ -211,7 +259,7 @@ func (m *Matches) Count(ctx context.Context, field string, maxUnknown int) (
 			}
 		}
 		if !known {
-			unknown = append(unknown, string(s.id(m.rows[i])))
+			unknown = append(unknown, string(s.id(rows[i])))
 			continue
 		}
 		count.Documents++

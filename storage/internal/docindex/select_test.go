@@ -62,6 +62,9 @@ func (g generator) filter(depth int) string {
 		}
 		return fmt.Sprintf(`{%q:[%s,%s]}`, pick(g, "$and", "$and", "$or"), g.filter(depth+1), g.filter(depth+1))
 	}
+	if g.IntN(3) == 0 {
+		return fmt.Sprintf(`{"kind":{%q:%d}}`, pick(g, "$eq", "$ne", "$lte"), g.kind())
+	}
 	var operand string
 	operator := pick(g, "$eq", "$ne", "$gt", "$gte", "$lt", "$lte", "$between", "$in", "$nin", "$exists", "$contains",
 		"$like", "$ilike")
@@ -81,6 +84,9 @@ func (g generator) filter(depth int) string {
 	}
 	return fmt.Sprintf(`{"%s":{%q:%s}}`, pick(g, names...), operator, operand)
 }
+
+// kind returns one of a few values, some of which are frequent.
+func (g generator) kind() int { return g.IntN(1 + g.IntN(8)) }
 
 func (g generator) id() string { return fmt.Sprint("d", g.IntN(400)) }
 
@@ -126,7 +132,8 @@ func (g generator) change(t *testing.T, db *database) {
 	case n == 1 && exists:
 		db.put(1, old.Document, g.IntN(2), g.IntN(2))
 	default:
-		metadata, err := snippet.CanonicalMetadata("metadata", []byte(g.object(0)))
+		object := strings.Replace(fmt.Sprintf(`{"kind":%d,%s`, g.kind(), g.object(0)[1:]), ",}", "}", 1)
+		metadata, err := snippet.CanonicalMetadata("metadata", []byte(object))
 		must(t, err)
 		db.put(1, snippet.Document{ID: id, Owner: g.owner(), Metadata: metadata, CreatedMs: g.Int64N(20),
 			UpdatedMs: g.Int64N(20), ExpiresMs: g.Int64N(2) * g.Int64N(40)}, g.IntN(3), g.IntN(4))
@@ -146,7 +153,12 @@ func TestSnapshotsEqualAScan(t *testing.T) {
 					g.change(t, db)
 				}
 			}))
+			if g.IntN(15) == 0 { // as after a restart
+				db.loads.Wait()
+				db.Commit(&Changes{}, []uint32{1}, db.state.at)
+			}
 			snapshots = append(snapshots, db.loaded(1))
+			checkFrequent(t, snapshots[round])
 			for range 40 {
 				i := round - g.IntN(2)*g.IntN(round+1)
 				// Half of the older snapshots are made only now, from an index that has later commits.
@@ -228,6 +240,7 @@ func compareWithScan(t *testing.T, g generator, s *Snapshot, st state) {
 	if rest := m.Page(order, after, limit); len(rest) > 0 {
 		t.Fatalf("%+v by %s: %v follow the last page", selector, order, rest)
 	}
+	m.Close()
 }
 
 // The index decides by itself unless a condition looks into a long text or compares whole lists or objects.

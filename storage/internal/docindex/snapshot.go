@@ -28,7 +28,7 @@ func (x *index) snapshot(at uint64) *Snapshot {
 	return s
 }
 
-func (s *Snapshot) newSet() rowSet { return make(rowSet, (s.rows+63)/64) }
+func (s *Snapshot) newSet() bitmap { return newBitmap(uint64(s.rows)) }
 
 // laterDeaths returns the rows that commits after the snapshot have replaced or deleted. The caller holds s.x.mu.
 func (s *Snapshot) laterDeaths() []death {
@@ -40,11 +40,11 @@ func (s *Snapshot) laterDeaths() []death {
 }
 
 // visible returns the rows of all documents of the snapshot.
-func (s *Snapshot) visible() rowSet {
+func (s *Snapshot) visible() bitmap {
 	set := s.newSet()
 	s.x.mu.RLock()
-	for i := range set {
-		set[i] = ^s.x.dead[i]
+	for i, dead := range s.x.dead[:len(set)] {
+		set[i] = ^dead
 	}
 	later := s.laterDeaths()
 	s.x.mu.RUnlock()
@@ -111,7 +111,7 @@ func (s *Snapshot) find(field uint32, value []byte) (t uint32, ok bool) {
 const termsPerLock = 256
 
 // eachList calls fn with the posting list of each term, without rows that are newer than the snapshot.
-func (s *Snapshot) eachList(terms []uint32, fn func(rows []uint32)) {
+func (s *Snapshot) eachList(terms []uint32, fn func(t uint32, rows []uint32)) {
 	var lists [termsPerLock][]uint32
 	for some := range slices.Chunk(terms, len(lists)) {
 		s.x.mu.RLock()
@@ -119,8 +119,8 @@ func (s *Snapshot) eachList(terms []uint32, fn func(rows []uint32)) {
 			lists[i] = s.x.rowsOf(t)
 		}
 		s.x.mu.RUnlock()
-		for _, rows := range lists[:len(some)] {
-			fn(below(rows, s.rows))
+		for i, rows := range lists[:len(some)] {
+			fn(some[i], below(rows, s.rows))
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (s *Snapshot) scope(selector *snippet.Selector) []uint32 {
 	}
 	terms = slices.Compact(terms) // equal ids and owners are adjacent
 	var rows []uint32
-	s.eachList(terms, func(list []uint32) { rows = append(rows, list...) })
+	s.eachList(terms, func(_ uint32, list []uint32) { rows = append(rows, list...) })
 	if len(terms) > 1 {
 		slices.Sort(rows)
 	}

@@ -44,6 +44,12 @@ func (c *columns) spansOf(s []span) []span {
 	return s
 }
 
+func (c *columns) spansOfRow(row uint32) []span { return c.spansOf(c.snippets[row : row+1]) }
+
+// snippetBase is the number that the first bit of a bitmap of snippets stands for, and snippetBits is its length.
+func (c *columns) snippetBase() uint64 { return c.firstSnippet &^ 63 }
+func (c *columns) snippetBits() uint64 { return c.endSnippet - c.snippetBase() }
+
 // changeSnippets returns the snippets of a document's new version. before are those of the previous version, which
 // snapshots may still read. The added numbers are above all numbers of before.
 func (x *index) changeSnippets(before span, added, removed []uint64) span {
@@ -91,6 +97,9 @@ func (x *index) cover(numbers []uint64) {
 	}
 	if x.endSnippet == 0 || numbers[0] < x.firstSnippet {
 		x.firstSnippet = numbers[0]
+		// The bits of the snippets move. Each term gets new bitmaps with its next row.
+		clear(x.frequent)
+		x.frequentBytes = 0
 	}
 	x.endSnippet = max(x.endSnippet, numbers[len(numbers)-1]+1)
 }
