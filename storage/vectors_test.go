@@ -531,6 +531,43 @@ func TestAStartReadsTheSpillFile(t *testing.T) {
 	done()
 }
 
+// A spill file may fail while searches read it. They find the same, first among the stored vectors and then in a new set.
+func TestSearchesOutliveTheirSpillFile(t *testing.T) {
+	const documents, dim = 5000, 256
+	r := rand.New(rand.NewPCG(1, 1))
+	db := openDB(t, t.TempDir(), small())
+	c := embedEach(t, db, "c", documents, func(int) snippet.Vector { return randomVector(r, dim) })
+	for _, q := range []snippet.Search{{}, {Text: "word3", Fusion: snippet.DBSF}} {
+		q.Vector = randomVector(r, dim)
+		hits := func() (all []string) {
+			for _, hit := range mustSearch(t, db, "c", q).Hits {
+				all = append(all, fmt.Sprint(hit.Document.ID, " ", hit.Score))
+			}
+			return all
+		}
+		want := hits()
+		reopenVectors(db, func(o *vectorcache.Options) { o.LimitBytes = documents * dim * 2 / 3 })
+		eventually(t, "a set with spilled rows", func() bool {
+			hits()
+			spilled := db.vectors.NotResident([]snippet.Collection{*c})["c"]
+			return spilled > 0 && spilled < documents*dim
+		})
+		hits() // maps the file
+		loads := db.vectors.Stats().Loads
+		paths, err := filepath.Glob(filepath.Join(db.dir, "vectors-*.cache"))
+		must(t, err)
+		must(t, os.Truncate(paths[0], 100))
+		for range 2 {
+			if got := hits(); !slices.Equal(got, want) {
+				t.Errorf("text %q: the hits are %v, want %v", q.Text, got, want)
+			}
+		}
+		if s := db.vectors.Stats(); s.Loads == loads {
+			t.Errorf("text %q: the set isn't loaded again: %+v", q.Text, s)
+		}
+	}
+}
+
 // A full disk doesn't keep a database from opening as long as the spill files can be removed.
 func TestSpillFilesGiveWayToAStart(t *testing.T) {
 	dir := t.TempDir()

@@ -76,7 +76,7 @@ func (x *searcher) scoreTextHits(hits []rank.Scored) ([]rank.Scored, error) {
 		for i, hit := range hits {
 			numbers[i] = hit.Number
 		}
-		if err := x.scoreCached(numbers...); err != nil {
+		if err := x.scoreCached(numbers...); err != nil && !x.cacheFailed(err) {
 			return nil, err
 		}
 	}
@@ -120,7 +120,9 @@ func (x *searcher) fusionScore(number uint64) (score float64, ok bool, err error
 	}
 	switch {
 	case x.needsAllScores() && x.cached != nil:
-		err = x.scoreCached(number)
+		if err = x.scoreCached(number); x.cacheFailed(err) {
+			return x.fusionScore(number)
+		}
 	case x.needsAllScores():
 		var v snippet.Vector
 		if v, err = x.vectorOf(number); v != nil {

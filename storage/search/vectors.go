@@ -2,6 +2,7 @@ package search
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -73,13 +74,19 @@ func (x *searcher) prepareVectors() error {
 	if snapshot != nil {
 		x.owners = snapshot.Owners
 		x.cached = &vector.Search{Query: x.query, Scopes: snapshot.Scopes, MinBound: x.minSimilarity(),
-			ByScore: x.quantized, Stored: x.storedVector}
+			ByScore: x.quantized}
 	}
 	return nil
 }
 
-func (x *searcher) storedVector(owner uint32, number uint64) (snippet.Vector, error) {
-	return x.view.Vector(x.coll.ID, x.owners[owner], number)
+// cacheFailed reports whether an error says that the spill file is damaged. The search then goes on with the stored
+// vectors, which give the same hits.
+func (x *searcher) cacheFailed(err error) bool {
+	failed := errors.Is(err, vector.ErrDamaged)
+	if failed {
+		x.cached = nil
+	}
+	return failed
 }
 
 func (x *searcher) minSimilarity() float64 {
@@ -103,6 +110,9 @@ func (x *searcher) nearest(want int) (best []rank.Scored, all bool, err error) {
 		best, err = x.nearestForFusion(want)
 	default:
 		best, err = x.nearestInTiers(want)
+	}
+	if x.cacheFailed(err) {
+		best, err = x.nearestUncached(want)
 	}
 	return best, len(best) < want, err
 }
@@ -325,7 +335,7 @@ func (x *searcher) vectorOf(number uint64) (snippet.Vector, error) {
 		if !ok {
 			return nil, nil
 		}
-		return x.storedVector(owner, number)
+		return x.view.Vector(x.coll.ID, x.owners[owner], number)
 	}
 	if len(x.known) == 1 {
 		return x.view.Vector(x.coll.ID, x.known[0], number)

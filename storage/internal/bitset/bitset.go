@@ -35,6 +35,19 @@ func (s *Set) Has(number uint64) bool {
 	return i < uint64(len(s.words)) && s.words[i]>>(number%64)&1 == 1
 }
 
+// Positions returns the indexes of those numbers that are in the set. It writes them to a buffer that is at least as
+// long as numbers. It doesn't branch on the bits, which the CPU couldn't predict.
+func (s *Set) Positions(numbers []uint64, buffer []uint16) []uint16 {
+	base, words, n := s.base, s.words, uint64(0)
+	for at, number := range numbers {
+		if i := (number - base) / 64; i < uint64(len(words)) {
+			buffer[n] = uint16(at)
+			n += words[i] >> (number % 64) & 1
+		}
+	}
+	return buffer[:n]
+}
+
 // Len returns the number of members. It counts them, in time proportional to the window.
 func (s *Set) Len() (n int) {
 	for _, word := range s.words {

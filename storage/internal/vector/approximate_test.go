@@ -82,7 +82,6 @@ func (c *corpus) build(tb testing.TB) *corpus {
 func (c *corpus) search(q *Query, logIndex uint64, filter *bitset.Set) *Search {
 	s := searchOf(q, c.set, logIndex)
 	s.Scopes[0].Index, s.Filter = c.index, filter
-	s.Stored = c.stored
 	return s
 }
 

@@ -45,7 +45,7 @@ func (x *Index) calibrate(ctx context.Context, v *View, vectors int, stored Stor
 			continue
 		}
 		s := &Search{Query: NewQuery(snippet.Cosine, query), Scopes: []Scope{{View: *v, Rows: vectors, Index: x}},
-			MinBound: math.Inf(-1), Stored: stored}
+			MinBound: math.Inf(-1)}
 		depths, ok, err := s.missedHits(ctx, row)
 		if err != nil {
 			return err

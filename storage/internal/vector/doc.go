@@ -10,6 +10,7 @@
 //	set.go          the quantized vectors of a collection or an owner
 //	view.go         the rows that a log index sees, and the lookup by snippet number
 //	spill.go        the rows in a spill file
+//	mapped.go       reading single rows from that file
 //	search.go       the exact search, with or without a filter
 //	index.go        training and building the inverted lists
 //	approximate.go  the search of the inverted lists

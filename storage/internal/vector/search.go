@@ -63,9 +63,6 @@ type Search struct {
 	MinBound float64
 	// ByScore ranks matches by Score instead of Bound.
 	ByScore bool
-	// Stored is called for rows that are not resident, if that is cheaper than reading their
-	// chunk from the spill file, or if the file is damaged.
-	Stored StoredVectors
 
 	// broad: the filter keeps most rows. Then it is quicker to compare all rows, and test only the good ones.
 	broad bool
@@ -100,6 +97,7 @@ func (s *Search) passes(number uint64) bool {
 }
 
 // Best returns the best depth matches in order, or all if there are fewer. Equal ones are sorted by snippet number.
+// The error is ErrDamaged or ctx's.
 func (s *Search) Best(ctx context.Context, depth int) ([]Match, error) {
 	sc := newScanner(s, depth)
 	defer sc.release()
@@ -181,10 +179,6 @@ const batchRows = 128
 // minRunRows is the number of consecutive rows from which they are scanned instead of gathered.
 const minRunRows = 64
 
-// fewRows is the number of a spilled chunk's rows up to which reading their stored vectors is quicker than reading the
-// chunk.
-const fewRows = 16
-
 // scanner compares rows with a query and keeps the best. It belongs to one goroutine.
 type scanner struct {
 	search *Search
@@ -194,7 +188,7 @@ type scanner struct {
 	// nearest, if its depth is not 0, gets the same matches as best.
 	nearest topMatches
 
-	// scope is that of the rows in the batch and in spilled.
+	// scope is that of the rows in the batch.
 	scope *Scope
 	// The batch has the rows for the next call of the gather kernel. The kernel gets the addresses as an integer,
 	// because cgo would otherwise want each of them pinned, at more than the cost of a dot product. They stay valid:
@@ -204,10 +198,11 @@ type scanner struct {
 	addresses [batchRows]C.snip_address
 	found     [ChunkRows]C.snip_match
 
-	// spilled are rows that wait for their chunks to be read into buffer, and unread those that need Search.Stored.
-	spilled []Row
-	buffer  []int8
-	unread  []Match
+	// copies has the quantized values of the batch's spilled rows. damaged: one of them couldn't be read.
+	copies  []int8
+	damaged bool
+	// passed is scratch space for the rows of a span that pass the filter.
+	passed [ChunkRows]uint16
 }
 
 var scanners = sync.Pool{New: func() any { return new(scanner) }}
@@ -222,8 +217,7 @@ func newScanner(s *Search, depth int) *scanner {
 
 func (sc *scanner) release() {
 	clear(sc.addresses[:])
-	sc.search, sc.scope, sc.batched = nil, nil, 0
-	sc.spilled, sc.buffer, sc.unread = nil, nil, nil
+	sc.search, sc.scope, sc.batched, sc.damaged = nil, nil, 0, false
 	scanners.Put(sc)
 }
 
@@ -245,7 +239,7 @@ func (sc *scanner) scanInParallel(ctx context.Context) {
 			}
 			rows += int64(span.To - span.From)
 		}
-		worker.flush()
+		worker.gather()
 	}
 	var wait sync.WaitGroup
 	workers := make([]*scanner, runtime.GOMAXPROCS(0)-1)
@@ -259,7 +253,7 @@ func (sc *scanner) scanInParallel(ctx context.Context) {
 		for _, m := range worker.best.matches {
 			sc.best.add(m)
 		}
-		sc.unread = append(sc.unread, worker.unread...)
+		sc.damaged = sc.damaged || worker.damaged
 		worker.release()
 	}
 }
@@ -310,13 +304,15 @@ func (sc *scanner) scanSpan(scope *Scope, span Span) {
 		}
 		return
 	}
-	if len(sc.spilled) >= ChunkRows {
-		sc.flush()
+	if s.Filter != nil {
+		for _, i := range s.Filter.Positions(c.numbers[from:from+n], sc.passed[:]) {
+			sc.addFrom(c, span.From+Row(i))
+		}
+		return
 	}
-	filter := s.Filter
-	for i, number := range c.numbers[from : from+n] {
-		if filter != nil && filter.Has(number) || filter == nil && s.passes(number) { // Has is inlined
-			sc.add(span.From + Row(i))
+	for i := range n {
+		if s.Only == nil || s.passes(c.numbers[from+i]) { // without a filter, don't even load the numbers
+			sc.addFrom(c, span.From+Row(i))
 		}
 	}
 }
@@ -324,26 +320,46 @@ func (sc *scanner) scanSpan(scope *Scope, span Span) {
 // enter makes a scope the one that rows are from.
 func (sc *scanner) enter(scope *Scope) {
 	if sc.scope != scope {
-		sc.flush()
+		sc.gather()
 		sc.scope = scope
 	}
 }
 
 // add queues a row before the end of the scope's view.
 func (sc *scanner) add(row Row) {
-	c, i := sc.scope.at(row)
-	if bytes := c.bytes.Load(); bytes != nil {
-		sc.addAt(row, (*int8)(unsafe.Add(unsafe.Pointer(bytes), i*c.dim)), &c.params[i])
-	} else if sc.scope.sees(row) {
-		sc.spilled = append(sc.spilled, row)
-	}
+	c, _ := sc.scope.at(row)
+	sc.addFrom(c, row)
 }
 
-func (sc *scanner) addAt(row Row, bytes *int8, params *C.snip_row) {
-	sc.batch[sc.batched], sc.addresses[sc.batched] = row, C.snip_address{bytes: (*C.int8_t)(bytes), row: params}
+// addFrom is add for a row whose chunk is known.
+func (sc *scanner) addFrom(c *Chunk, row Row) {
+	_, i := row.Split()
+	bytes := c.bytes.Load()
+	if bytes != nil {
+		bytes = (*int8)(unsafe.Add(unsafe.Pointer(bytes), i*c.dim))
+	} else if bytes = sc.copySpilled(c, row); bytes == nil {
+		return
+	}
+	sc.batch[sc.batched], sc.addresses[sc.batched] = row, C.snip_address{bytes: (*C.int8_t)(bytes), row: &c.params[i]}
 	if sc.batched++; sc.batched == batchRows {
 		sc.gather()
 	}
+}
+
+// copySpilled copies a spilled row to its place in the batch. It returns nil if the row isn't visible or can't be read.
+func (sc *scanner) copySpilled(c *Chunk, row Row) *int8 {
+	if sc.damaged || !sc.scope.sees(row) {
+		return nil
+	}
+	if len(sc.copies) < batchRows*c.dim {
+		sc.copies = make([]int8, batchRows*c.dim)
+	}
+	to := sc.copies[sc.batched*c.dim:][:c.dim]
+	if _, i := row.Split(); !c.readRow(i, to) {
+		sc.damaged = true
+		return nil
+	}
+	return &to[0]
 }
 
 // gather compares the rows of the batch.
@@ -360,52 +376,11 @@ func (sc *scanner) gather() {
 	}
 }
 
-// flush compares the queued rows, except those that need Search.Stored.
-func (sc *scanner) flush() {
-	sc.gather()
-	slices.Sort(sc.spilled)
-	for rows := sc.spilled; len(rows) > 0; {
-		c, first := sc.scope.at(rows[0])
-		n, _ := slices.BinarySearch(rows, rows[0]-Row(first)+ChunkRows)
-		var bytes []int8
-		if n > fewRows {
-			if sc.buffer == nil {
-				sc.buffer = make([]int8, ChunkRows*c.dim)
-			}
-			bytes = c.Read(sc.buffer)
-		}
-		for _, row := range rows[:n] {
-			if _, i := row.Split(); bytes != nil {
-				sc.addAt(row, &bytes[i*c.dim], &c.params[i])
-			} else {
-				sc.unread = append(sc.unread, Match{Number: c.numbers[i], Owner: sc.scope.FirstOwner + c.states[i].owner})
-			}
-		}
-		sc.gather() // before the buffer is used again
-		rows = rows[n:]
-	}
-	sc.spilled = sc.spilled[:0]
-}
-
-// finish compares all queued rows. It must be called by the goroutine that the search belongs to.
+// finish compares the queued rows. The error is ErrDamaged or ctx's.
 func (sc *scanner) finish(ctx context.Context) error {
-	sc.flush()
-	for _, row := range sc.unread {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		v, err := sc.search.Stored(row.Owner, row.Number)
-		if err != nil {
-			return err
-		}
-		if v.Dimension() != len(sc.search.Query.values) {
-			continue // it is missing from a damaged database, or has changed during a calibration
-		}
-		if row.Score, row.Bound = sc.search.Query.Quantized(v); row.Bound >= sc.minBound {
-			sc.keep(row)
-		}
+	if sc.gather(); sc.damaged {
+		return ErrDamaged
 	}
-	sc.unread = sc.unread[:0]
 	return ctx.Err()
 }
 
@@ -423,14 +398,9 @@ func (sc *scanner) offer(row Row, found C.snip_match) {
 	if sc.best.key(&m) >= sc.best.floor() && sc.scope.sees(row) {
 		c, i := sc.scope.at(row)
 		m.Number, m.Owner = c.numbers[i], sc.scope.FirstOwner+c.states[i].owner
-		sc.keep(m)
-	}
-}
-
-func (sc *scanner) keep(m Match) {
-	sc.best.add(m)
-	if sc.nearest.depth > 0 {
-		sc.nearest.add(m)
+		if sc.best.add(m); sc.nearest.depth > 0 {
+			sc.nearest.add(m)
+		}
 	}
 }
 

@@ -4,8 +4,10 @@ package vector
 import "C"
 
 import (
+	"errors"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"unsafe"
 
@@ -28,16 +30,24 @@ import (
 type File struct {
 	*os.File
 	damaged atomic.Bool
+	// mu guards newest, the longest memory map of the file so far.
+	mu     sync.Mutex
+	newest *mapping
 }
 
-// Damaged reports whether a chunk could not be read. Searches read its stored vectors instead.
+// Damaged reports whether a chunk could not be read.
 func (f *File) Damaged() bool { return f.damaged.Load() }
+
+// Discard frees the disk space of a file at once, although it may still be mapped. Searches that need it get ErrDamaged.
+func (f *File) Discard() error { return errors.Join(f.Truncate(0), f.Close()) }
 
 // fileExtent is where the quantized values of a chunk are in a spill file.
 type fileExtent struct {
 	file *File
 	at   int64
 	sum  uint64
+	// mapped is nil until a search needs a row from the file.
+	mapped atomic.Pointer[mappedChunk]
 }
 
 const (
@@ -63,7 +73,7 @@ func (c *Chunk) Write(f *File, end int64) (int64, error) {
 	if _, err := f.WriteAt(bytes, at); err != nil {
 		return 0, err
 	}
-	c.inFile.Store(&fileExtent{f, at, head[2]})
+	c.inFile.Store(&fileExtent{file: f, at: at, sum: head[2]})
 	return at + int64(len(bytes)), nil
 }
 
@@ -95,7 +105,7 @@ func (s *Set) AddSpilled(f *File, at int64) (end int64, err error) {
 	if _, err := f.ReadAt(rows[:1], end-1); err != nil { // the file is truncated
 		return 0, err
 	}
-	c.inFile.Store(&fileExtent{f, at, head[2]})
+	c.inFile.Store(&fileExtent{file: f, at: at, sum: head[2]})
 	s.chunks.Store(new(append(s.Chunks(), c)))
 	s.rows += n
 	s.size += int64(n) * (BytesPerVector(s.dim) - int64(s.dim))

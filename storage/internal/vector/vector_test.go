@@ -2,6 +2,7 @@ package vector
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -191,7 +192,7 @@ func TestAnExactSearchReadsFewVectors(t *testing.T) {
 }
 
 // A search finds exactly the rows that its view sees and its filter keeps: for each form and size of filter, in all
-// rows and in some spans, and while the rows are resident, spilled, or in a damaged spill file.
+// rows and in some spans, and while the rows are resident or spilled.
 func TestSearchesEqualABruteForceScan(t *testing.T) {
 	const loaded, dim, commits, depth = parallelRows + 2000, 16, 30, 40
 	r := rand.New(rand.NewPCG(1, 1))
@@ -250,7 +251,6 @@ func TestSearchesEqualABruteForceScan(t *testing.T) {
 				}
 				for i, s := range searches {
 					s.Query, s.MinBound, s.Scopes = q, math.Inf(-1), []Scope{{View: view, Rows: set.Len()}}
-					s.Stored = func(_ uint32, number uint64) (snippet.Vector, error) { return state[number], nil }
 					if r.IntN(2) == 0 {
 						s.Scopes[0].Spans = [][]Span{slices.Collect(new(set.View(commits)).spans(0))}
 					}
@@ -265,10 +265,42 @@ func TestSearchesEqualABruteForceScan(t *testing.T) {
 		}
 	}
 	check("resident")
-	file := spill(t, set)
+	spill(t, set)
 	check("spilled")
-	must(t, file.Truncate(100_000))
-	check("damaged")
+	for _, c := range set.Chunks()[:set.spilled] {
+		c.mapped(c.inFile.Load()).mapping = nil
+	}
+	check("spilled to a file that can't be mapped")
+}
+
+// Whatever happens to a spill file, before or after it was mapped, a search neither crashes nor uses wrong rows.
+func TestADamagedSpillFileIsAnError(t *testing.T) {
+	vectors := clustered(rand.New(rand.NewPCG(1, 1)), parallelRows+ChunkRows, 64, 10, snippet.Cosine)
+	for name, damage := range map[string]func(f *File, size int64) error{
+		"cut in half":       func(f *File, size int64) error { return f.Truncate(size / 2) },
+		"cut within a page": func(f *File, size int64) error { return f.Truncate(size - 20) },
+		"discarded":         func(f *File, _ int64) error { return f.Discard() },
+		"overwritten": func(f *File, size int64) error {
+			_, err := f.WriteAt([]byte("wrong"), size-100)
+			return err
+		},
+	} {
+		for _, mapped := range []bool{false, true} {
+			set := setOf(vectors)
+			file, s := spill(t, set), searchOf(NewQuery(snippet.Cosine, vectors[0]), set, 0)
+			if mapped {
+				if best(t, s, 1); file.newest == nil {
+					t.Fatal("a search doesn't map the file")
+				}
+			}
+			info, err := file.Stat()
+			must(t, err)
+			must(t, damage(file, info.Size()))
+			if _, err := s.Best(t.Context(), 1); !errors.Is(err, ErrDamaged) || !file.Damaged() {
+				t.Errorf("%s, mapped before: %t: the error is %v", name, mapped, err)
+			}
+		}
+	}
 }
 
 // spill moves the full chunks of a set to a file.

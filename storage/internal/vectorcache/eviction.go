@@ -140,18 +140,24 @@ func (c *Cache) mayPageIn(set *cachedSet) bool {
 func wasteful(deleted, rows int) bool { return deleted > 100 && deleted > rows/3 }
 
 // reloadIfNeeded loads a set again if it is wasteful, or if its spill file is damaged or purged. Searches use the old
-// set meanwhile, if there is room for both.
+// set meanwhile, if it is intact and there is room for both.
 func (c *Cache) reloadIfNeeded(set *cachedSet) {
-	damaged := set.file.damaged() || set.purged
-	if !damaged && !wasteful(set.Deleted(), set.Len()) || c.sets[set.setKey] != set || c.loads[set.setKey] != nil {
+	if c.sets[set.setKey] != set || c.loads[set.setKey] != nil {
 		return
 	}
-	if damaged {
+	damaged := set.file.damaged()
+	if !damaged && !set.purged && !wasteful(set.Deleted(), set.Len()) {
+		return
+	}
+	if damaged || set.purged {
 		_ = os.Remove(c.spillPath(set.coll)) // if that fails, the next set is found damaged too
+	}
+	if damaged {
+		c.remove(set)
 	}
 	if need := int64(set.Len()) * vector.BytesPerVector(set.dimension); need <= c.loadLimit() && c.admit(need) {
 		c.startLoad(set.setKey, need, false)
-	} else if (damaged || set.Deleted() > set.Len()/2) && c.sets[set.setKey] == set {
+	} else if (set.purged || set.Deleted() > set.Len()/2) && c.sets[set.setKey] == set {
 		c.remove(set)
 	}
 }

@@ -184,17 +184,14 @@ func (db *memoryDB) check(c *snippet.Collection, owners ...snippet.Owner) bool {
 }
 
 // searchOf returns a search of a snapshot.
-func searchOf(s *Snapshot, v *memoryView, c *snippet.Collection, query snippet.Vector) *vector.Search {
-	return &vector.Search{Query: vector.NewQuery(snippet.Cosine, query), Scopes: s.Scopes, MinBound: math.Inf(-1),
-		Stored: func(owner uint32, number uint64) (snippet.Vector, error) {
-			return v.Vector(c.ID, Key{s.Owners[owner], number})
-		}}
+func searchOf(s *Snapshot, query snippet.Vector) *vector.Search {
+	return &vector.Search{Query: vector.NewQuery(snippet.Cosine, query), Scopes: s.Scopes, MinBound: math.Inf(-1)}
 }
 
 // checkSnapshot checks invariant V1: a scan finds exactly the vectors of the view, each once and with its owner.
 func checkSnapshot(tb testing.TB, s *Snapshot, v *memoryView, c *snippet.Collection, owners []snippet.Owner) {
 	tb.Helper()
-	search := searchOf(s, v, c, randomVector(c.Dimension, 1<<40))
+	search := searchOf(s, randomVector(c.Dimension, 1<<40))
 	matches, err := search.Best(tb.Context(), 1<<30)
 	must(tb, err)
 	want := maps.Clone(v.colls[c.ID])

@@ -422,7 +422,7 @@ func (c *Cache) removeFiles() error {
 			c.remove(set)
 		}
 		set.ForgetFile()
-		_ = set.file.Close() // an open file would keep its space
+		_ = set.file.Discard() // if that fails, the space is freed when the last search has ended
 		set.file = spillFile{}
 	}
 	c.mu.Unlock()
