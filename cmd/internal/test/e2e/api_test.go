@@ -28,7 +28,7 @@ func TestExportImportAndDocumentedExamples(t *testing.T) {
 	leader := c.Leader()
 	follower := c.Followers()[0]
 	t.Run("export and import", func(t *testing.T) { exportAndImport(t, leader, follower) })
-	t.Run("examples of the documentation", func(t *testing.T) { testReadmeExamples(t, c) })
+	t.Run("examples of the manual", func(t *testing.T) { runManualExamples(t, c) })
 }
 
 // exportAndImport copies a collection. An update has moved the documents' snippets, so that

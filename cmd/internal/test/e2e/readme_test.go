@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -69,29 +68,6 @@ func TestReadmeCommandsExist(t *testing.T) {
 	}
 }
 
-// testReadmeExamples runs the shell commands of README.md, the API's pages and the pages for agents against a cluster
-// of three nodes. Those of README.md kill the leader.
-func testReadmeExamples(t *testing.T, c *proctest.Cluster) {
-	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("curl is not installed")
-	}
-	_, tour, _ := strings.Cut(shellBlocks(t, "../../../../README.md"), "export SNIPCTL_ENDPOINTS")
-	before, after, found := strings.Cut("export SNIPCTL_ENDPOINTS"+tour, "kill -9 PID\n")
-	if !found {
-		t.Fatal("README.md has no `kill -9 PID`")
-	}
-	for _, page := range []string{"API", "QUOTAS", "EMBEDDINGS", "SEARCH", "UPLOADS", "FEED"} {
-		runExamples(t, c, shellBlocks(t, "../../../../deploy/manual/"+page+".md"))
-	}
-	// The first line starts a node.
-	_, memory, _ := strings.Cut(shellBlocks(t, "../../../../deploy/manual/MEMORY.md"), "\n")
-	agents := shellBlocks(t, "../../../../deploy/manual/CONCEPTS.md") + memory
-	runExamples(t, c, "export SNIPCTL_ENDPOINTS=http://127.0.0.1:8001\nsnipctl() { bin/snipctl \"$@\"; }\n"+agents)
-	runExamples(t, c, before)
-	c.Leader().Kill()
-	runExamples(t, c, before[:strings.Index(before, "\n")+1]+after)
-}
-
 // shellBlocks returns the shell commands of a page.
 func shellBlocks(t *testing.T, page string) string {
 	t.Helper()
@@ -104,18 +80,4 @@ func shellBlocks(t *testing.T, page string) string {
 		b.WriteString(block[1])
 	}
 	return b.String()
-}
-
-func runExamples(t *testing.T, c *proctest.Cluster, script string) {
-	t.Helper()
-	for i, n := range c.Nodes {
-		script = strings.ReplaceAll(script, fmt.Sprintf("http://127.0.0.1:%d", 8001+i), n.URL)
-	}
-	script = strings.ReplaceAll(script, "bin/snipctl", proctest.Binary(t, "snipctl"))
-	const strict = "set -eo pipefail\ncurl() { command curl --silent --show-error --fail-with-body --max-time " +
-		"20 \"$@\"; }\n"
-	output, err := exec.CommandContext(t.Context(), "bash", "-c", strict+script).CombinedOutput()
-	if err != nil {
-		t.Errorf("%v\n%s", err, output)
-	}
 }

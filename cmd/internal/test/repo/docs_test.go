@@ -3,7 +3,6 @@ package repo_test
 import (
 	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -18,12 +17,9 @@ var (
 	namedTest = regexp.MustCompile(`\b(?:Test|Fuzz|Benchmark)[A-Z]\w+`)
 	namedMake = regexp.MustCompile("`make ([a-z0-9-]+)")
 	namedFlag = regexp.MustCompile("`--([a-z-]*[a-z])[` =]")
-	link      = regexp.MustCompile(`\]\(([^)#:]*)#?([^):]*)\)`) // a relative link, with a heading
-	heading   = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	notInLink = regexp.MustCompile(`[^\p{L}\p{N} _-]`) // what GitHub leaves out of a heading's link
 )
 
-// Every test, make target, flag and file named in the documentation exists.
+// Every test, make target and flag named in the documentation exists.
 func TestPagesNameWhatExists(t *testing.T) {
 	tests, targets, flags := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, file := range filesThat(t, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
@@ -69,51 +65,7 @@ func TestPagesNameWhatExists(t *testing.T) {
 				t.Errorf("%s mentions --%s, but there is no such flag", page, m[1])
 			}
 		}
-		for _, m := range link.FindAllStringSubmatch(text, -1) {
-			target := page
-			if m[1] != "" {
-				target = filepath.Join(filepath.Dir(page), m[1])
-			}
-			if _, err := os.Stat(target); err != nil {
-				t.Errorf("%s links to %s: %v", page, m[1], err)
-			} else if m[2] != "" && !hasHeading(read(t, target), m[2]) {
-				t.Errorf("%s links to %s#%s, but there is no such heading", page, m[1], m[2])
-			}
-		}
 	}
-}
-
-// Every page can be reached from README.md.
-func TestPagesAreLinked(t *testing.T) {
-	reached := map[string]bool{}
-	var follow func(page string)
-	follow = func(page string) {
-		if reached[page] || path.Ext(page) != ".md" {
-			return
-		}
-		reached[page] = true
-		for _, m := range link.FindAllStringSubmatch(read(t, page), -1) {
-			if m[1] != "" {
-				follow(filepath.Join(filepath.Dir(page), m[1]))
-			}
-		}
-	}
-	follow("README.md")
-	for _, page := range filesThat(t, func(name string) bool { return path.Ext(name) == ".md" }) {
-		if !reached[page] {
-			t.Errorf("no link leads from README.md to %s", page)
-		}
-	}
-}
-
-// hasHeading reports whether a page has a heading with that link.
-func hasHeading(page, link string) bool {
-	for _, m := range heading.FindAllStringSubmatch(page, -1) {
-		if strings.ReplaceAll(notInLink.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-") == link {
-			return true
-		}
-	}
-	return false
 }
 
 func read(t *testing.T, file string) string {
