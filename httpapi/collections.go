@@ -61,7 +61,7 @@ func (c *call) confirmCollection(in *wire.CollectionInput) (*reply, error) {
 		return nil, nil
 	}
 	out := c.s.renderCollection(v, coll)
-	out.Documents, out.Snippets, out.Embedded, out.Embedding = 0, 0, 0, nil
+	out.Documents, out.Snippets, out.Embedded, out.Embedding, out.SuggestApproximate = 0, 0, 0, nil, false
 	same := isOrAbsent(in.Dimension, out.Dimension) && isOrAbsent(in.Metric, out.Metric) &&
 		isOrAbsent(in.Analyzer, out.Analyzer) && isOrAbsent(in.Embedder, out.Embedder) &&
 		isOrAbsent(in.Approximate, out.Approximate) && isOrAbsent(in.Alpha, out.Alpha) &&

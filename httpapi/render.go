@@ -142,6 +142,7 @@ func (s *service) renderCollection(v View, c *snippet.Collection) wire.Collectio
 		Normalized:  c.Metric == snippet.Cosine,
 		Quota:       renderQuota(c.Quota.Documents, c.Quota.Bytes),
 	}
+	out.SuggestApproximate = suggestsApproximate(v, c)
 	if now := v.Indexing(c); now != nil {
 		out.Indexing = &wire.Indexing{Analyzer: string(now.Analyzer), Done: now.Done}
 	}

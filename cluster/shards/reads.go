@@ -316,6 +316,9 @@ func (v *view) Total(c *snippet.Collection) (*snippet.Collection, error) {
 	}
 }
 
+// DataShards returns the number of shards over which a collection is spread.
+func (v *view) DataShards() int { return len(dataShards(v.s.catalog())) }
+
 // sumCounts is one attempt of Total, without the check that the shards' views are consistent.
 func (v *view) sumCounts(ctx context.Context, c *snippet.Collection, names []string) (*snippet.Collection, error) {
 	all := *c

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/snipdb/snipdb/cmd/internal/display"
+	"github.com/snipdb/snipdb/cmd/internal/doctor"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -282,7 +283,32 @@ func (a *app) showCollection(
 	if c.Embedding != nil {
 		c.Embedding = embeddingProgress(ctx, cl, c)
 	}
+	defer a.suggest(*c)
 	return c, a.print(c, collectionFields(c))
+}
+
+// suggest tells a user at a terminal which collections would gain by the setting approximate.
+func (a *app) suggest(collections ...wire.Collection) {
+	for i := range collections {
+		if c := &collections[i]; c.SuggestApproximate && terminal(a.stdout) && terminal(a.stderr) {
+			fmt.Fprintln(a.stderr, doctor.ApproximateAdvice(c.Name))
+		}
+	}
+}
+
+// allCollections reads all pages of the list of collections.
+func allCollections(ctx context.Context, cl *client.Client, opts ...client.ReadOption) (wire.CollectionList, error) {
+	all := wire.CollectionList{Items: []wire.Collection{}}
+	for cursor := ""; ; {
+		page, _, err := cl.ListCollections(ctx, 0, cursor, opts...)
+		if err != nil {
+			return all, err
+		}
+		all.Items = append(all.Items, page.Items...)
+		if cursor = page.NextCursor; cursor == "" {
+			return all, nil
+		}
+	}
 }
 
 // embeddingProgress asks the leader, because only it knows the embedder's speed and errors.
@@ -308,18 +334,11 @@ func (a *app) collectionList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List collections"}
 	read.add(cmd, client.LevelLinearizable)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, _ []string) error {
-		opts := read.options()
-		all := wire.CollectionList{Items: []wire.Collection{}}
-		for cursor := ""; ; {
-			page, _, err := cl.ListCollections(ctx, 0, cursor, opts...)
-			if err != nil {
-				return err
-			}
-			all.Items = append(all.Items, page.Items...)
-			if cursor = page.NextCursor; cursor == "" {
-				break
-			}
+		all, err := allCollections(ctx, cl, read.options()...)
+		if err != nil {
+			return err
 		}
+		defer a.suggest(all.Items...)
 		t := newTable("NAME", ">DIMENSION", "METRIC", "ANALYZER", ">DOCUMENTS", ">SNIPPETS", ">EMBEDDED")
 		for _, c := range all.Items {
 			t.add(c.Name, c.Dimension, c.Metric, c.Analyzer, c.Documents, c.Snippets, c.Embedded)

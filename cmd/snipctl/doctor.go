@@ -102,6 +102,7 @@ func (a *app) examine(ctx context.Context) []doctor.Check {
 	checks = append(checks, doctor.IDs(status)...)
 	checks = append(checks, doctor.Versions(status, version))
 	checks = append(checks, a.idIndexChecks(ctx, views)...)
+	checks = append(checks, a.collectionChecks(ctx, views)...)
 	var members []string
 	for _, n := range status.Nodes {
 		if n.ID != "?" {
@@ -203,6 +204,19 @@ func (a *app) idIndexChecks(ctx context.Context, views []view) (checks []doctor.
 			if err == nil {
 				checks = doctor.IDIndex(last)
 			}
+			return err
+		})
+	}
+	return checks
+}
+
+// collectionChecks reports on the collections, as the first node that has answered lists them. If it can't, the other
+// checks say why.
+func (a *app) collectionChecks(ctx context.Context, views []view) (checks []doctor.Check) {
+	if i := slices.IndexFunc(views, func(v view) bool { return v.err == nil }); i >= 0 {
+		_ = a.once(ctx, views[i].endpoint, func(ctx context.Context, cl *client.Client) error {
+			all, err := allCollections(ctx, cl)
+			checks = doctor.Collections(all.Items)
 			return err
 		})
 	}

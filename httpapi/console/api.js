@@ -28,7 +28,7 @@
  * @typedef {{
  *   name: string, dimension: number, metric: string, analyzer: string, updated_at: string, documents: number,
  *   snippets: number, embedded: number, embedder?: string, approximate?: boolean, ids?: string, quota?: Quota,
- *   indexing?: { analyzer: string, done: number },
+ *   suggest_approximate?: boolean, indexing?: { analyzer: string, done: number },
  *   embedding?: { pending: number, per_second?: number, refused?: number, error?: string },
  * }} Collection
  */

@@ -364,6 +364,13 @@ export function collectionPage(name, params, tools) {
     about?.embedding && about.embedding.pending > 0 && vectors(about),
     about?.indexing &&
       h("p.note", null, `The text index is being rebuilt: ${Math.floor(about.indexing.done * 100)} %.`),
+    about?.suggest_approximate &&
+      h(
+        "p.note",
+        null,
+        "Searches of the whole collection are several times faster if they may miss about 1 % of the nearest vectors: ",
+        h("code", null, `snipctl collection update ${name} --approximate`),
+      ),
     form(),
     failure ? trouble(failure) : result ? found(result) : newest(),
     more &&

@@ -97,6 +97,9 @@ type Collection struct {
 	Embedder  string `json:"embedder,omitempty"`
 	// Approximate: searches may miss some of the nearest vectors.
 	Approximate bool `json:"approximate,omitempty"`
+	// SuggestApproximate: the collection is so large that the setting approximate would make searches of all its
+	// vectors several times faster. Only reads of collections have it.
+	SuggestApproximate bool `json:"suggest_approximate,omitempty"`
 	// Alpha is the weight of the vector in hybrid searches that give no alpha; absent for the default.
 	Alpha float64 `json:"alpha,omitempty"`
 	// Rerank: searches with a text are reranked, unless they opt out.

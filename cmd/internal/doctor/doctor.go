@@ -31,7 +31,7 @@ type Check struct {
 	Where   string  `json:"where"` // a node, an endpoint, a directory, or "here"
 	Verdict Verdict `json:"verdict"`
 	Found   string  `json:"found"`
-	// Advice says what to do; empty if the verdict is ok.
+	// Advice says what to do; if the verdict is ok, it is empty or a suggestion.
 	Advice string `json:"advice,omitempty"`
 }
 
