@@ -74,7 +74,7 @@ func (c *corpus) stored(_ uint32, number uint64) (snippet.Vector, error) {
 func (c *corpus) build(tb testing.TB) *corpus {
 	tb.Helper()
 	var err error
-	c.index, err = BuildIndex(tb.Context(), new(c.set.View(0)), c.n, c.stored)
+	c.index, err = BuildIndex(tb.Context(), new(c.set.View(0)), c.n, true, c.stored)
 	must(tb, err)
 	return c
 }
@@ -171,42 +171,108 @@ func TestRecall(t *testing.T) {
 	for i, data := range []struct {
 		name   string
 		vector func(uint64) snippet.Vector
-		// clustered: at least the share indexed of the searches with a filter must use the index.
-		clustered bool
 	}{
-		{"many topics", synthetic(192, 200, 0.8, nil), true},
-		{"few topics, 64 dimensions", synthetic(64, 40, 0.8, nil), true},
-		{"more topics than lists", synthetic(256, 3000, 0.8, nil), false},
-		{"no topics", synthetic(128, 0, 1, nil), false},
+		{"many topics", synthetic(192, 200, 0.8, nil)},
+		{"few topics, 64 dimensions", synthetic(64, 40, 0.8, nil)},
+		{"more topics than lists", synthetic(256, 3000, 0.8, nil)},
+		{"no topics", synthetic(128, 0, 1, nil)},
 		{"far from the origin", synthetic(100, 400, 0.8, func(i int, x float32) float32 {
 			return x + float32(i*i%7-3)
-		}), true},
+		})},
 		{"the first dimensions are larger", synthetic(128, 400, 0.8, func(i int, x float32) float32 {
 			return x / float32(math.Sqrt(float64(i+1)))
-		}), true},
+		})},
 		{"only the last dimensions differ", synthetic(256, 400, 0.8, func(i int, x float32) float32 {
 			return x * float32(i/192)
-		}), true},
+		})},
 	} {
 		if testing.Short() && i > 0 {
 			break
 		}
 		t.Run(data.name, func(t *testing.T) {
-			c := newCorpus(data.vector, 30_000, 30).build(t)
-			if c.index.Bytes() > IndexBytes(c.n, c.set.dim) {
-				t.Errorf("the index has %d bytes, and %d were expected", c.index.Bytes(), IndexBytes(c.n, c.set.dim))
+			c := newCorpus(data.vector, 30_000, 200).build(t)
+			if most := IndexBytes(c.n, c.set.dim, true); c.index.Bytes() > most {
+				t.Errorf("the index has %d bytes, and %d were expected", c.index.Bytes(), most)
 			}
-			for _, filter := range []struct{ share, adverse, indexed float64 }{
-				{1, 0, 1}, {0.9, 0, 1}, {0.5, 0, 0.9}, {0.1, 0, 0}, {0.001, 0, 0},
-				{0.9, 0.003, 0.3}, {0.5, 0.003, 0}, {0.9, 0.1, 0}, {0.1, 0.1, 0},
-			} {
-				recall, indexed := c.recall(t, c.searches(t, filter.share, filter.adverse), 10, 10, Thorough)
-				t.Logf("filter %+v: the recall is %.3f, and %.2f of the searches use the index", filter, recall, indexed)
-				if recall < 0.99 || data.clustered && indexed < filter.indexed || filter.share < 0.01 && indexed > 0 {
-					t.Errorf("filter %+v: the recall is too low, or the wrong searches use the index", filter)
+			check := func(what string, searches []*Search, wantIndexed float64) {
+				t.Helper()
+				recall, indexed := c.recall(t, searches, 10, 10, Thorough)
+				if t.Logf("%s: the recall is %.3f", what, recall); recall < 0.99 || indexed < wantIndexed ||
+					wantIndexed == 0 && indexed > 0 {
+					t.Errorf("%s: the recall is too low, or %.2f of the searches use the index", what, indexed)
 				}
 			}
+			check("no filter", c.searches(t, 1, 0), 1)
+			c.queries = c.queries[:30] // filters are slow to make
+			// Behind a cut through the scores, so many vectors may be tied that the search is exact.
+			for _, filter := range []struct{ share, adverse, indexed float64 }{
+				{0.5, 0, 1}, {0.1, 0, 1}, {0.001, 0, 0}, {0.9, 0.003, 1}, {0.9, 0.1, 0.6}, {0.1, 0.1, 1},
+			} {
+				check(fmt.Sprintf("filter %+v", filter), c.searches(t, filter.share, filter.adverse), filter.indexed)
+			}
+			c.index.flat = false
+			check("without flat codes", c.searches(t, 0.2, 0.003), 1)
+			check("without flat codes, a selective filter", c.searches(t, 0.05, 0), 0)
+			c.index.flat = true
+			noise := synthetic(data.vector(0).Dimension(), 0, 1, nil)
+			for i := range c.queries {
+				c.queries[i] = NewQuery(snippet.Cosine, noise(uint64(c.n+i)))
+			}
+			check("queries without a topic", c.searches(t, 1, 0), 1)
 		})
+	}
+}
+
+// A search probes few lists if its neighbours are near, and turns to the flat codes instead of probing most lists.
+func TestTheWorkDependsOnTheQuery(t *testing.T) {
+	c := newCorpus(synthetic(192, 200, 0.8, nil), 20_000, 1).build(t)
+	for adverse, wantDone := range map[float64]bool{0: true, 0.1: false} {
+		p := new(prober)
+		p.begin(c.searches(t, 0.9, adverse)[0], 10, Thorough)
+		if done, err := p.probeLists(t.Context(), c.n*9/10); err != nil || done != wantDone || p.scanned > c.n/3 {
+			t.Errorf("without the nearest %v, it scans %d entries; done: %v, %v", adverse, p.scanned, done, err)
+		}
+	}
+}
+
+// The flat codes follow the snippet numbers, which may have gaps, come in any order, and exceed 32 bits.
+func TestFilteredSearchesAmongScatteredNumbers(t *testing.T) {
+	const n, first = 8000, 1<<32 - 5000
+	vector := synthetic(128, 50, 0.8, nil)
+	c := &corpus{vector: vector, n: n, set: NewSet(128)}
+	r := rand.New(rand.NewPCG(1, 1))
+	for _, i := range r.Perm(2 * n)[:n] {
+		c.set.Append(first+uint64(i), 0, vector(first+uint64(i)))
+	}
+	for i := range uint64(200) { // their low 32 bits pass the filter
+		c.set.Append(first+1<<32+i*50, 0, vector(i%20))
+	}
+	c.set.BuildLookup()
+	c.build(t)
+	// From log index 1 on, a third of the numbers have other vectors, or their first.
+	c.vector = func(number uint64) snippet.Vector { return vector(number + (1-min(number%3, 1))<<40) }
+	for number := uint64(first + 3 - first%3); number < first+2*n; number += 3 {
+		c.set.Put(1, number, 0, c.vector(number))
+	}
+	for _, when := range []string{"before", "after"} {
+		for _, share := range []float64{0.15, 0.9} { // for the flat codes, and for the lists
+			filter := bitset.New(first+1000, first+2*n-1000)
+			for number := uint64(first + 1000); number < first+2*n-1000; number++ {
+				if r.Float64() < share {
+					filter.Add(number)
+				}
+			}
+			var searches []*Search
+			for i := range uint64(20) {
+				searches = append(searches, c.search(NewQuery(snippet.Cosine, vector(i)), 1, filter))
+			}
+			if recall, indexed := c.recall(t, searches, 10, 10, Thorough); recall < 0.99 || indexed < 1 {
+				t.Errorf("%s the extension, share %v: the recall is %.3f, indexed: %.2f", when, share, recall, indexed)
+			}
+		}
+		var err error
+		c.index, err = c.index.Extend(t.Context(), new(c.set.View(1)))
+		must(t, err)
 	}
 }
 
@@ -220,7 +286,8 @@ func TestApproximateKernelsAgree(t *testing.T) {
 				portable = c.index
 			}
 			same := func(a, b invertedList) bool { return a.entries == b.entries && bytes.Equal(a.blocks, b.blocks) }
-			if !slices.EqualFunc(c.index.lists, portable.lists, same) {
+			if !slices.EqualFunc(c.index.lists, portable.lists, same) || c.index.margin != portable.margin ||
+				!bytes.Equal(c.index.segments[0].codes, portable.segments[0].codes) {
 				t.Errorf("%d dimensions, level %d: the index differs from the portable one", dim, level)
 			}
 		})
@@ -228,7 +295,9 @@ func TestApproximateKernelsAgree(t *testing.T) {
 		q, entries, outside := c.queries[0], 0, 0
 		eachLevel(func() {
 			p := new(prober)
-			p.begin(c.search(q, 0, nil), 1, Effort{deviations: 1})
+			p.begin(c.search(q, 0, nil), c.n+1, Effort{deviations: 1}) // so it has no floor
+			must(t, p.scanFlat(t.Context()))
+			p.rankLists()
 			p.refineLists(0, len(p.order))
 			for at := range p.order {
 				p.scanList(at)
@@ -244,7 +313,7 @@ func TestApproximateKernelsAgree(t *testing.T) {
 				}
 			}
 		})
-		if entries < c.n || outside > entries*7/100 {
+		if entries < 2*c.n || outside > entries*7/100 {
 			t.Errorf("%d dimensions: %d of %d estimates are off by more than two deviations", dim, outside, entries)
 		}
 	}
@@ -260,7 +329,7 @@ func TestApproximateKernelsAgree(t *testing.T) {
 		}
 	})
 	must(t, file.Truncate(100_000))
-	if _, err := BuildIndex(t.Context(), &s.Scopes[0].View, c.n, c.stored); !errors.Is(err, ErrDamaged) {
+	if _, err := BuildIndex(t.Context(), &s.Scopes[0].View, c.n, true, c.stored); !errors.Is(err, ErrDamaged) {
 		t.Errorf("building an index from a damaged file returns %v", err)
 	}
 }
@@ -309,7 +378,7 @@ func TestTheIndexFollowsItsSet(t *testing.T) {
 		}
 	}
 	c.set.BuildLookup()
-	c.index, err = assignments.Rebuild(t.Context(), new(c.set.View(2)))
+	c.index, err = assignments.Rebuild(t.Context(), new(c.set.View(2)), true)
 	must(t, err)
 	check("after the set was loaded again", 2)
 	if c.index.added != 3101 || c.index.Outdated(n) || !c.index.Outdated(n/4) {
@@ -357,8 +426,8 @@ func BenchmarkApproximate(b *testing.B) {
 	c := newCorpus(vector, n, queries)
 	before := cpuTime(b)
 	c.build(b)
-	fmt.Printf("per vector, the index takes %v of CPU time and %d bytes, and a search scans at least %.2f entries\n",
-		(cpuTime(b)-before)/time.Duration(n), c.index.Bytes()/int64(n), c.index.minShare)
+	fmt.Printf("per vector, the index takes %v of CPU time and %d bytes, and its margin is %.3f\n",
+		(cpuTime(b)-before)/time.Duration(n), c.index.Bytes()/int64(n), c.index.margin)
 	run := func(name string, share, adverse float64, k int, effort Effort) {
 		b.Run(name, func(b *testing.B) {
 			searches := c.searches(b, share, adverse)
@@ -396,7 +465,7 @@ func TestAnIndexIsBuiltAfterEarlyVectorsWereDeleted(t *testing.T) {
 	for number := uint64(0); number < 1000; number += 5 {
 		c.set.Delete(1, number)
 	}
-	index, err := BuildIndex(t.Context(), new(c.set.View(1)), c.n-200, c.stored)
+	index, err := BuildIndex(t.Context(), new(c.set.View(1)), c.n-200, true, c.stored)
 	must(t, err)
 	c.index = index
 	matches, _ := approximate(t, c.search(c.queries[0], 1, nil), 10, Thorough)

@@ -337,15 +337,12 @@ static inline int passes(const uint64_t* filter, const snip_probe* p,
   return bit < p->filter_bits && filter[bit / 64] >> bit % 64 & 1;
 }
 
-// One in so many entries is sampled to count those that pass the filter.
-#define SAMPLE_EVERY 8
-
 int snip_fast_scan(int level, const uint8_t* list, int n, const uint8_t* next,
-                   int dim, const uint8_t* tables, snip_probe* probe,
+                   int dim, const uint8_t* tables, const snip_probe* probe,
                    const uint64_t* filter, snip_candidate* found) {
   const block_kernel kernel = kernel_of(level);
   const size_t size = block_bytes(dim);
-  int count = 0, sampled = 0;
+  int count = 0;
   for (; n > 0; n -= SNIP_BLOCK, list += size) {
     const snip_block* block = (const void*)list;
     const int entries = n < SNIP_BLOCK ? n : SNIP_BLOCK;
@@ -359,11 +356,7 @@ int snip_fast_scan(int level, const uint8_t* list, int n, const uint8_t* next,
                            estimates[j] + block->factor[j] * probe->spread};
       count += !filter || passes(filter, probe, block->numbers[j]);
     }
-    for (int j = 0; j < entries; j += SAMPLE_EVERY) {
-      sampled += !filter || passes(filter, probe, block->numbers[j]);
-    }
   }
-  probe->eligible = sampled * SAMPLE_EVERY;
   return count;
 }
 

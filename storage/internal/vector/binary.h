@@ -43,8 +43,6 @@ typedef struct snip_probe {
   float spread, floor;
   // The filter is a bitset of filter_bits snippet numbers from filter_base on.
   uint32_t filter_base, filter_bits;
-  // The scan sets eligible to about how many entries pass the filter.
-  int32_t eligible;
 } snip_probe;
 
 // An entry that a fast scan keeps.
@@ -77,7 +75,7 @@ void snip_encode(const float* x, float offset, const int8_t* centroid,
 // and returns their number. filter may be NULL. It prefetches the beginning of
 // the list next.
 int snip_fast_scan(int level, const uint8_t* list, int n, const uint8_t* next,
-                   int dim, const uint8_t* tables, snip_probe* probe,
+                   int dim, const uint8_t* tables, const snip_probe* probe,
                    const uint64_t* filter, snip_candidate* found);
 
 // snip_estimate writes the estimates of all n entries of a list, and -infinity

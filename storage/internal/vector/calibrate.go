@@ -9,34 +9,35 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A search ends when candidates have become rare. That overlooks neighbours that are spread thinly over all lists, as
-// they are if the data has many more topics than the index has lists. No single search can notice those. So a new index
-// is calibrated: some of its own vectors are searched for, and each search then goes on through the remaining lists, to
-// see where the neighbours are that it would have missed.
+// How far below the k-th best score the centroid of a neighbour may be depends on the data: on its dimension, and on
+// whether it has many more topics than the index has lists. So a new index is calibrated. It finds the true neighbours
+// of some of its own vectors, and takes the margin (prober.threshold) with which a search would reach nearly all.
 const (
 	calibrationQueries = 300
 	calibrationHits    = 10
+	// One in calibrationStride neighbours stands for a hit of a search with a filter.
+	calibrationStride = 8
 	// maxMissed is the share of the hits that the calibration may miss. It is below 1 %, because it is measured with
-	// few queries, and real queries differ from the indexed vectors. Filtered searches get a wider margin, because the
-	// calibration has no filter. The last few misses are by far the most expensive to find.
-	maxMissed, maxMissedFiltered = 0.004, 0.002
+	// few queries, and real queries differ from the indexed vectors.
+	maxMissed = 0.004
+	// minMargin is in standard deviations of the cosine of unrelated vectors, 1/√dim. It is for data whose own
+	// neighbours are all easy to find, which says nothing about a query that is far from all topics.
+	minMargin = 2.2
 )
 
-// calibrate sets the least shares in the codebook of a new index, whose view has so many vectors.
-func (x *Index) calibrate(ctx context.Context, v *View, vectors int, stored StoredVectors) error {
-	random := rand.New(rand.NewPCG(1, 2))
-	var missed []int
-	tried, declined := 0, 0
-	// If most searches decline to use the index, it isn't worth the time that they take.
-	for draw := 0; draw < 100*calibrationQueries && tried < calibrationQueries && declined < 10+tried/2; draw++ {
-		row := Row(random.Uint32N(uint32(max(v.end, 1))))
-		if row >= v.end {
+// calibrate sets the margin in the codebook of a new index, whose view has so many vectors. assigned has the lists of
+// each row.
+func (x *Index) calibrate(
+	ctx context.Context, v *View, vectors int, assigned []assignment, stored StoredVectors,
+) error {
+	x.margin = float32(math.Inf(1)) // so these searches skip no list
+	var needed [2][]float32         // without and with a filter
+	sampled := sample(rand.New(rand.NewPCG(1, 2)), calibrationQueries, vectors)
+	for self := range v.rows(0) {
+		if !sampled(self) {
 			continue
 		}
-		c, i := v.at(row)
-		if i >= c.Len() || !v.sees(row) { // a small chunk leaves a gap in the row numbers
-			continue
-		}
+		c, i := v.at(self)
 		query, err := stored(c.states[i].owner, c.numbers[i])
 		if err != nil {
 			return err
@@ -46,62 +47,45 @@ func (x *Index) calibrate(ctx context.Context, v *View, vectors int, stored Stor
 		}
 		s := &Search{Query: NewQuery(snippet.Cosine, query), Scopes: []Scope{{View: *v, Rows: vectors, Index: x}},
 			MinBound: math.Inf(-1)}
-		depths, ok, err := s.missedHits(ctx, row)
-		if err != nil {
+		if err := s.neededMargins(ctx, self, assigned, &needed); err != nil {
 			return err
 		}
-		if tried++; !ok {
-			declined++
-		}
-		missed = append(missed, depths...)
 	}
-	slices.Sort(missed)
-	share := func(mayMiss float64) float64 {
-		allowed := int(mayMiss * calibrationHits * float64(tried))
-		if len(missed) <= allowed {
-			return 0
+	x.margin = float32(minMargin / math.Sqrt(float64(x.dim)))
+	for _, margins := range needed {
+		if slices.Sort(margins); len(margins) > 0 {
+			x.margin = max(x.margin, margins[len(margins)-1-int(maxMissed*float64(len(margins)))])
 		}
-		return float64(missed[len(missed)-1-allowed]) / float64(vectors)
 	}
-	x.minShare, x.minShareFiltered = share(maxMissed), share(maxMissedFiltered)
 	return nil
 }
 
-// missedHits searches for the neighbours of a row. For each one that the search misses, it returns how many entries it
-// would have had to scan. ok is that of Approximate.
-func (s *Search) missedHits(ctx context.Context, self Row) (depths []int, ok bool, err error) {
+// neededMargins finds the neighbours of a row. For each hit of a search without and with a filter, it appends the least
+// margin with which that search probes one of the hit's lists.
+func (s *Search) neededMargins(ctx context.Context, self Row, assigned []assignment, needed *[2][]float32) error {
 	p := probers.Get().(*prober)
 	defer p.release()
-	p.begin(s, calibrationHits, Thorough)
-	p.mark(self, markSeen|markRescored) // so it is no hit
-	if ok, err = p.run(ctx, p.scope.Rows); !ok || err != nil {
-		return nil, false, err
+	p.begin(s, calibrationHits*calibrationStride, Effort{deviations: 2, margin: 1})
+	p.markRescored(self) // so it is no hit
+	if err := p.run(ctx, p.scope.Rows); err != nil || !p.sc.nearest.full() {
+		return err
 	}
-	foundAt := map[uint64]int{}
-	for _, m := range p.sc.nearest.matches {
-		foundAt[m.Number] = 0
-	}
-	for p.refineLists(p.probed, len(p.order)); p.probed < len(p.order); p.probed++ {
-		p.candidates = p.candidates[:0]
-		if p.scanList(p.probed); len(p.candidates) == 0 {
-			continue
-		}
-		for i := range p.candidates {
-			p.rescore(&p.candidates[i])
-		}
-		if err := p.sc.finish(ctx); err != nil {
-			return nil, false, err
-		}
-		for _, m := range p.sc.nearest.matches {
-			if _, known := foundAt[m.Number]; !known {
-				foundAt[m.Number] = p.scanned
+	p.rankLists()
+	p.refineLists(0, len(p.order))
+	nearest, always := p.sc.nearest.sorted(), p.order[:min(minProbed, len(p.order))]
+	for kind, stride := range []int{1, calibrationStride} {
+		threshold := p.threshold(nearest[calibrationHits*stride-1].Score, 0)
+		for hit := range calibrationHits {
+			margin := float32(math.MaxFloat32)
+			for _, id := range assigned[p.scope.find(nearest[(hit+1)*stride-1].Number)] {
+				if slices.Contains(always, int32(id)-1) {
+					margin = 0
+				} else if id > 0 {
+					margin = min(margin, (threshold-p.scores[id-1])/p.norm)
+				}
 			}
+			needed[kind] = append(needed[kind], margin)
 		}
 	}
-	for _, m := range p.sc.nearest.matches {
-		if depth := foundAt[m.Number]; depth > 0 {
-			depths = append(depths, depth)
-		}
-	}
-	return depths, true, nil
+	return nil
 }

@@ -13,9 +13,11 @@
 //	mapped.go       reading single rows from that file
 //	search.go       the exact search, with or without a filter
 //	index.go        training and building the inverted lists
-//	approximate.go  the search of the inverted lists
-//	calibrate.go    measuring how many lists a search must probe at least
+//	flat.go         the flat index, for searches with a selective filter
+//	approximate.go  the search of the inverted lists or the flat index
+//	calibrate.go    measuring how far a search must probe
 //	scalar.c        kernels: scalar quantization, exact scores
 //	scan.c          kernels: int8 dot products
 //	binary.c        kernels: rotation, binary quantization, fast scan
+//	flat.c          kernels: flat codes
 package vector

@@ -31,13 +31,17 @@ import (
 
 // Index is an inverted file (IVF) over the first rows of a set, for the metric cosine. Spherical k-means divides the
 // vectors into lists. Each vector is in the list of its nearest centroid and in a second one, chosen as in SOAR (Sun
-// and others, NeurIPS 2023). An entry has the binary quantization of the vector's residual (binary.h).
+// and others, NeurIPS 2023). An entry has the binary quantization of the vector's residual (binary.h). Beside the lists,
+// there is a flat index for searches with a selective filter (flat.go).
 //
 // An Index never changes. It has the rows that were visible when they were indexed, so a search checks each candidate
 // against its view, and scans the newer rows directly.
 type Index struct {
 	*codebook
 	lists []invertedList
+	// flat: the index has flat codes, which are in segments. One that is short of memory does without.
+	flat     bool
+	segments []flatSegment
 	// end is the first row that isn't indexed, and logIndex is that of the view whose rows were indexed last.
 	end      Row
 	logIndex uint64
@@ -59,9 +63,10 @@ type codebook struct {
 	codes invertedList
 	// trainedOn is the number of vectors that the set had.
 	trainedOn int
-	// minShare is the least number of entries that a search scans, as a share of the number of vectors (calibrate.go).
-	// minShareFiltered is the same for a search with a filter.
-	minShare, minShareFiltered float64
+	// radius is the root mean square of the centred vectors' norms.
+	radius float32
+	// margin is how much lower the threshold for probing is than the k-th best score suggests (calibrate.go).
+	margin float32
 }
 
 // invertedList is an array of snip_block. An Index that extends another one appends to the same memory, behind the
@@ -101,10 +106,13 @@ func listBytes(entries, dim int) int {
 }
 
 // IndexBytes returns the most memory that building the index of some vectors takes.
-func IndexBytes(vectors, dimension int) int64 {
+func IndexBytes(vectors, dimension int, flat bool) int64 {
 	dim, lists := padded(dimension), listCount(vectors)
 	entries := listBytes(2*vectors, dim) + lists*blockBytes(dim)
 	training := vectors*int(unsafe.Sizeof(assignment{})) + lists*dim*4
+	if flat {
+		entries += vectors * (codeBytes(dim) + 2*int(unsafe.Sizeof(noRow)))
+	}
 	return int64(entries+training) + codebookBytes(lists, dim)
 }
 
@@ -123,26 +131,28 @@ func (x *Index) Outdated(vectors int) bool {
 // Behind returns about how many rows of a view are not indexed.
 func (x *Index) Behind(v *View) int { return max(int(v.end)-int(x.end), 0) }
 
-// BuildIndex trains, builds and calibrates the index of a view that has so many vectors. stored may read a later state
-// than the view. The error is ErrDamaged, stored's or ctx's.
-func BuildIndex(ctx context.Context, v *View, vectors int, stored StoredVectors) (*Index, error) {
+// BuildIndex trains, builds and calibrates the index of a view that has so many vectors, with or without flat codes.
+// stored may read a later state than the view. The error is ErrDamaged, stored's or ctx's.
+func BuildIndex(ctx context.Context, v *View, vectors int, flat bool, stored StoredVectors) (*Index, error) {
 	book, err := train(ctx, v, vectors)
 	if err != nil {
 		return nil, err
 	}
-	x, err := book.emptyIndex().extend(ctx, v, make([]assignment, v.end))
+	assigned := make([]assignment, v.end)
+	x, err := book.emptyIndex(flat).extend(ctx, v, assigned)
 	if err != nil {
 		return nil, err
 	}
 	x.added = 0
-	if err := x.calibrate(ctx, v, vectors, stored); err != nil {
+	if err := x.calibrate(ctx, v, vectors, assigned, stored); err != nil {
 		return nil, err
 	}
 	return x, nil
 }
 
-func (b *codebook) emptyIndex() *Index {
-	return &Index{codebook: b, lists: make([]invertedList, len(b.scales)), bytes: codebookBytes(len(b.scales), b.dim)}
+func (b *codebook) emptyIndex(flat bool) *Index {
+	lists := len(b.scales)
+	return &Index{codebook: b, lists: make([]invertedList, lists), flat: flat, bytes: codebookBytes(lists, b.dim)}
 }
 
 // Extend returns an index that also has the new rows of a later view of the same set. An index may be extended only
@@ -183,7 +193,7 @@ func (x *Index) Assignments(v *View) *Assignments {
 
 // Rebuild builds the index of a set that was loaded again, with the codebook of the previous set. Vectors that both
 // sets have stay in their lists, which saves most of the time of BuildIndex.
-func (a *Assignments) Rebuild(ctx context.Context, v *View) (*Index, error) {
+func (a *Assignments) Rebuild(ctx context.Context, v *View, flat bool) (*Index, error) {
 	known := make([]assignment, v.end)
 	for i, number := range a.numbers {
 		if row := v.find(number); row != noRow {
@@ -192,7 +202,7 @@ func (a *Assignments) Rebuild(ctx context.Context, v *View) (*Index, error) {
 			}
 		}
 	}
-	x := a.book.emptyIndex()
+	x := a.book.emptyIndex(flat)
 	x.added = a.added
 	return x.extend(ctx, v, known)
 }
@@ -219,11 +229,17 @@ func (x *Index) extend(ctx context.Context, v *View, assigned []assignment) (*In
 		growth[a[1]]++
 	}
 	next.reserve(growth[1:])
+	var codeOf func(Row) []uint8
+	if x.flat {
+		codeOf = next.reserveCodes(v, x.end, slices.Collect(v.rows(x.end)))
+	}
 	err = w.eachRow(ctx, v, x.end, func(Row) bool { return true }, func(row Row) {
-		c, i := v.at(row)
+		if x.flat {
+			w.encodeFlat(codeOf(row), row)
+		}
 		for _, id := range assigned[row-x.end] {
 			if id > 0 {
-				w.encode(&next.lists[id-1], int(id-1), row, c.numbers[i])
+				w.encode(&next.lists[id-1], int(id-1), row, v.number(row))
 			}
 		}
 	})
@@ -264,31 +280,21 @@ func train(ctx context.Context, v *View, vectors int) (*codebook, error) {
 	for i := range b.signs {
 		b.signs[i] = float32(2*random.IntN(2) - 1)
 	}
-	// sample selects exactly n of the vectors (Knuth's algorithm S).
-	sample := func(n int) func(Row) bool {
-		left := vectors
-		return func(Row) bool {
-			selected := n > 0 && random.IntN(max(left, 1)) < n
-			if left--; selected {
-				n--
-			}
-			return selected
-		}
-	}
 	w := newWorkspace(b)
 
 	const meanSample = 4096
 	mean := make([]float32, dim)
-	err := w.eachQuantized(ctx, v, 0, sample(meanSample), func(Row) {
+	err := w.eachQuantized(ctx, v, 0, sample(random, meanSample, vectors), func(Row) {
 		addTo(mean, w.x[:dim], 1/float32(min(meanSample, vectors)))
 	})
 	if err != nil {
 		return nil, err
 	}
-	b.mean = mean
+	// The vectors have unit length. The lower limit is for vectors that are all the same.
+	b.mean, b.radius = mean, float32(math.Sqrt(float64(max(1-squaredNorm(mean), 1e-4))))
 
 	sums, seeds := make([]float32, lists*dim), 0
-	err = w.eachRow(ctx, v, 0, sample(lists), func(Row) {
+	err = w.eachRow(ctx, v, 0, sample(random, lists, vectors), func(Row) {
 		copy(sums[seeds*dim:], w.x[:dim])
 		seeds++
 	})
@@ -301,7 +307,7 @@ func train(ctx context.Context, v *View, vectors int) (*codebook, error) {
 		for i := range sums {
 			sums[i] /= 4
 		}
-		err = w.eachRow(ctx, v, 0, sample(perList*lists), func(Row) {
+		err = w.eachRow(ctx, v, 0, sample(random, perList*lists, vectors), func(Row) {
 			nearest := int(w.ids[w.nearestCentroids()])
 			addTo(sums[nearest*dim:(nearest+1)*dim], w.x[:dim], 1)
 		})
@@ -311,6 +317,17 @@ func train(ctx context.Context, v *View, vectors int) (*codebook, error) {
 	}
 	w.setCentroids(sums)
 	return b, nil
+}
+
+// sample selects exactly n of so many vectors, if it is asked about each (Knuth's algorithm S).
+func sample(random *rand.Rand, n, vectors int) func(Row) bool {
+	return func(Row) bool {
+		selected := n > 0 && random.IntN(max(vectors, 1)) < n
+		if vectors--; selected {
+			n--
+		}
+		return selected
+	}
 }
 
 func addTo(sum, x []float32, weight float32) {

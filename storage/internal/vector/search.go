@@ -398,9 +398,13 @@ func (sc *scanner) offer(row Row, found C.snip_match) {
 	if sc.best.key(&m) >= sc.best.floor() && sc.scope.sees(row) {
 		c, i := sc.scope.at(row)
 		m.Number, m.Owner = c.numbers[i], sc.scope.FirstOwner+c.states[i].owner
-		if sc.best.add(m); sc.nearest.depth > 0 {
+		if sc.nearest.depth > 0 {
+			if !sc.search.passes(m.Number) { // the fast scan has tested only the low 32 bits of the number
+				return
+			}
 			sc.nearest.add(m)
 		}
+		sc.best.add(m)
 	}
 }
 

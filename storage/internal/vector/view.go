@@ -134,6 +134,9 @@ func (v *View) sees(row Row) bool {
 // at returns the chunk of a row before v.end, and the row's index in it.
 func (v *View) at(row Row) (c *Chunk, i int) { return v.chunks[row/ChunkRows], int(row % ChunkRows) }
 
+// number returns the snippet number of a row before v.end.
+func (v *View) number(row Row) uint64 { return v.chunks[row/ChunkRows].numbers[row%ChunkRows] }
+
 // find returns the visible row of a snippet, or noRow.
 func (v *View) find(number uint64) Row {
 	_, row := v.lookup.find(v.set, v.chunks, number)
@@ -179,6 +182,19 @@ func (v *View) spans(from Row) iter.Seq[Span] {
 			span := Span{max(from, RowAt(chunk, 0)), min(v.end, RowAt(chunk, v.chunks[chunk].Len()))}
 			if span.From < span.To && !yield(span) {
 				return
+			}
+		}
+	}
+}
+
+// rows yields the visible rows, beginning with one.
+func (v *View) rows(from Row) iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		for span := range v.spans(from) {
+			for row := span.From; row < span.To; row++ {
+				if v.sees(row) && !yield(row) {
+					return
+				}
 			}
 		}
 	}

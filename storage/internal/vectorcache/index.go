@@ -57,6 +57,15 @@ func (c *Cache) mayIndex(set *cachedSet) bool {
 		!set.file.damaged() && !c.now().Before(set.retryIndexAt)
 }
 
+// indexSize returns the memory for building the index of a set. The index has flat codes, unless they would leave no
+// room for it even with all rows spilled: they only speed up searches with a selective filter.
+func (c *Cache) indexSize(set *cachedSet) (need int64, flat bool) {
+	vectors := set.vectors()
+	spilled := int64(set.Len()) * vector.BytesPerVector(0)
+	flat = spilled+vector.IndexBytes(vectors, set.dimension, true) <= c.loadLimit()
+	return vector.IndexBytes(vectors, set.dimension, flat), flat
+}
+
 // maintainIndex starts what the index of a set needs, if anything. Other vectors give way to a new index only if a
 // search asks for it. The caller holds c.mu.
 func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
@@ -65,7 +74,7 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 	}
 	index, view, vectors := set.index, set.newest(), set.vectors()
 	outdated := index == nil || index.Outdated(vectors)
-	need := vector.IndexBytes(vectors, set.dimension)
+	need, flat := c.indexSize(set)
 	switch {
 	case outdated && vectors < c.opts.ApproximateFrom:
 		set.index = nil
@@ -73,7 +82,7 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 	case outdated && (c.used+need <= c.loadLimit() || searched && c.makeRoomForIndex(set, need)):
 		coll, owners := set.coll, set.owners
 		c.startIndexing(set, need, func(ctx context.Context) (*vector.Index, error) {
-			return c.buildIndex(ctx, coll, owners, view, vectors)
+			return c.buildIndex(ctx, coll, owners, view, vectors, flat)
 		})
 	case index != nil && index.Behind(view) >= max(minUnindexed, vectors/unindexedShare):
 		c.startIndexing(set, 0, func(ctx context.Context) (*vector.Index, error) { return index.Extend(ctx, view) })
@@ -82,7 +91,7 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 
 // buildIndex trains a new index. That takes one CPU at a time, however many collections need it.
 func (c *Cache) buildIndex(
-	ctx context.Context, coll uint32, owners []snippet.Owner, rows *vector.View, vectors int,
+	ctx context.Context, coll uint32, owners []snippet.Owner, rows *vector.View, vectors int, flat bool,
 ) (*vector.Index, error) {
 	select {
 	case c.training <- struct{}{}:
@@ -97,7 +106,7 @@ func (c *Cache) buildIndex(
 			view.Close()
 		}
 	}()
-	return vector.BuildIndex(ctx, rows, vectors, func(owner uint32, number uint64) (_ snippet.Vector, err error) {
+	return vector.BuildIndex(ctx, rows, vectors, flat, func(owner uint32, number uint64) (_ snippet.Vector, err error) {
 		if view == nil {
 			if view, err = c.db.View(); err != nil {
 				return nil, err
@@ -128,7 +137,7 @@ func (c *Cache) makeRoomForIndex(set *cachedSet, need int64) bool {
 // inheritIndex gives a set that was loaded again an index like that of the set that it replaces.
 func (c *Cache) inheritIndex(set, old *cachedSet) {
 	set.indexWanted = old.indexWanted
-	need := vector.IndexBytes(set.vectors(), set.dimension)
+	need, flat := c.indexSize(set)
 	if old.index == nil || old.index.Outdated(set.vectors()) || !old.Takes(set.dimension) || !c.mayIndex(set) ||
 		c.used+need > c.loadLimit() {
 		return
@@ -137,7 +146,7 @@ func (c *Cache) inheritIndex(set, old *cachedSet) {
 	c.startIndexing(set, need, func(ctx context.Context) (*vector.Index, error) {
 		assignments := oldIndex.Assignments(oldView)
 		oldIndex, oldView = nil, nil // their memory no longer counts as used
-		return assignments.Rebuild(ctx, view)
+		return assignments.Rebuild(ctx, view, flat)
 	})
 }
 
