@@ -13,6 +13,7 @@
 //	mapped.go       reading single rows from that file
 //	search.go       the exact search, with or without a filter
 //	index.go        training and building the inverted lists
+//	assignments.go  the stored form of an index
 //	flat.go         the flat index, for searches with a selective filter
 //	approximate.go  the search of the inverted lists or the flat index
 //	calibrate.go    measuring how far a search must probe

@@ -195,11 +195,9 @@ func (x *Index) Assignments(v *View) *Assignments {
 // sets have stay in their lists, which saves most of the time of BuildIndex.
 func (a *Assignments) Rebuild(ctx context.Context, v *View, flat bool) (*Index, error) {
 	known := make([]assignment, v.end)
-	for i, number := range a.numbers {
-		if row := v.find(number); row != noRow {
-			if c, at := v.at(row); c.digests[at] == a.digests[i] {
-				known[row] = a.lists[i]
-			}
+	for i, lists := range a.lists {
+		if row := a.rowOf(v, i); row != noRow {
+			known[row] = lists
 		}
 	}
 	x := a.book.emptyIndex(flat)
@@ -271,11 +269,15 @@ func (x *Index) reserve(growth []int) {
 	}
 }
 
+func newCodebook(dim, lists, trainedOn int) *codebook {
+	return &codebook{dim: dim, mean: make([]float32, dim), signs: make([]float32, C.SNIP_ROUNDS*dim),
+		centroids: allocate[int8](lists * dim), scales: make([]float32, lists), trainedOn: trainedOn}
+}
+
 // train runs spherical k-means on samples of a view.
 func train(ctx context.Context, v *View, vectors int) (*codebook, error) {
 	dim, lists := v.set.dim, listCount(vectors)
-	b := &codebook{dim: dim, mean: make([]float32, dim), signs: make([]float32, C.SNIP_ROUNDS*dim),
-		centroids: allocate[int8](lists * dim), scales: make([]float32, lists), trainedOn: vectors}
+	b := newCodebook(dim, lists, vectors)
 	random := rand.New(rand.NewPCG(1, 1))
 	for i := range b.signs {
 		b.signs[i] = float32(2*random.IntN(2) - 1)

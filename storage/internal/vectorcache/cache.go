@@ -44,6 +44,9 @@ type Cache struct {
 	used int64
 	// dropped are deleted collections whose spill files are still there.
 	dropped []uint32
+	// unstored has the changes that the index files lack, by collection. purges counts the calls of Purge.
+	unstored map[uint32]*unstoredChanges
+	purges   int
 	// retrySpillAt is when a load may write a spill file again, after one has failed to.
 	retrySpillAt time.Time
 	// The counters of Stats.
@@ -96,6 +99,7 @@ func New(db Database, o Options) *Cache {
 		loads:        map[setKey]*load{},
 		lru:          list.New(),
 		seen:         map[uint32]bool{},
+		unstored:     map[uint32]*unstoredChanges{},
 		files:        map[string]int64{},
 		databaseScan: fair.NewSemaphore(fair.Limits{Capacity: 1}),
 		training:     make(chan struct{}, 1),
@@ -127,6 +131,7 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 	defer c.mu.Unlock()
 	var indexed []*cachedSet
 	for change := range changes {
+		c.noteChange(change.Collection)
 		if err := c.createIfFirst(change.Collection, change.Vector); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@
 //	spill.go     the spill files, and loading a set with their help
 //	eviction.go  which vectors are resident
 //	index.go     keeping the approximate index up to date
+//	indexfile.go storing that index
 package vectorcache
 
 import (

@@ -27,6 +27,10 @@ type indexState struct {
 	// indexWanted: the collection is searched approximately.
 	indexWanted bool
 	index       *vector.Index
+	// trainedAfter is Cache.purges when the training of the index began. A centroid may reveal a deleted vector, so an
+	// index from before a purge is never stored. indexStored: the index file has the centroids of this index.
+	trainedAfter int
+	indexStored  bool
 	// stopIndexing ends the running build or extension; nil: there is none.
 	stopIndexing context.CancelFunc
 	// retryIndexAt is when a build may begin again, after one has failed.
@@ -73,7 +77,7 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 		return
 	}
 	index, view, vectors := set.index, set.newest(), set.vectors()
-	outdated := index == nil || index.Outdated(vectors)
+	outdated := index == nil || index.Outdated(vectors) || set.trainedAfter != c.purges
 	need, flat := c.indexSize(set)
 	switch {
 	case outdated && vectors < c.opts.ApproximateFrom:
@@ -81,11 +85,18 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 		c.account(set)
 	case outdated && (c.used+need <= c.loadLimit() || searched && c.makeRoomForIndex(set, need)):
 		coll, owners := set.coll, set.owners
-		c.startIndexing(set, need, func(ctx context.Context) (*vector.Index, error) {
+		c.startIndexing(set, need, c.purges, func(ctx context.Context) (*vector.Index, error) {
+			if index == nil {
+				if stored := c.readIndexFile(coll, view, vectors); stored != nil {
+					return stored.Rebuild(ctx, view, flat)
+				}
+			}
 			return c.buildIndex(ctx, coll, owners, view, vectors, flat)
 		})
 	case index != nil && index.Behind(view) >= max(minUnindexed, vectors/unindexedShare):
-		c.startIndexing(set, 0, func(ctx context.Context) (*vector.Index, error) { return index.Extend(ctx, view) })
+		c.startIndexing(set, 0, set.trainedAfter, func(ctx context.Context) (*vector.Index, error) {
+			return index.Extend(ctx, view)
+		})
 	}
 }
 
@@ -143,7 +154,7 @@ func (c *Cache) inheritIndex(set, old *cachedSet) {
 		return
 	}
 	oldIndex, oldView, view := old.index, old.newest(), set.newest()
-	c.startIndexing(set, need, func(ctx context.Context) (*vector.Index, error) {
+	c.startIndexing(set, need, old.trainedAfter, func(ctx context.Context) (*vector.Index, error) {
 		assignments := oldIndex.Assignments(oldView)
 		oldIndex, oldView = nil, nil // their memory no longer counts as used
 		return assignments.Rebuild(ctx, view, flat)
@@ -151,7 +162,9 @@ func (c *Cache) inheritIndex(set, old *cachedSet) {
 }
 
 // startIndexing calls build in the background, with some memory reserved, and makes the result the set's index.
-func (c *Cache) startIndexing(set *cachedSet, reserved int64, build func(context.Context) (*vector.Index, error)) {
+func (c *Cache) startIndexing(
+	set *cachedSet, reserved int64, trainedAfter int, build func(context.Context) (*vector.Index, error),
+) {
 	ctx, stop := context.WithCancel(c.ctx)
 	set.stopIndexing = stop
 	c.used += reserved
@@ -169,7 +182,8 @@ func (c *Cache) startIndexing(set *cachedSet, reserved int64, build func(context
 			c.opts.Log.Warn("can't build the approximate index, so searches are exact for now", "err", err)
 			set.retryIndexAt = c.now().Add(minResidency)
 		}
-		set.index = index // nil after an error
+		set.index, set.trainedAfter = index, trainedAfter  // nil after an error
+		set.indexStored = set.indexStored && reserved == 0 // only an extension reserves nothing
 		c.account(set)
 		if c.shrink(); set.index != nil {
 			c.maintainIndex(set, false)

@@ -5,14 +5,15 @@ import "errors"
 // errPurged ends a load that began before a purge, and would write deleted vectors to a new spill file.
 var errPurged = errors.New("vectorcache: the load began before a purge")
 
-// Purge removes the spill files, and ensures that no later file has a vector that was deleted before the call. The sets
-// still have rows for such vectors, so they are loaded again before they are written. Searches use the old sets
-// meanwhile, if there is room for both.
+// Purge removes the spill and index files, and ensures that no later file has a vector that was deleted before the
+// call. Indexes are trained again (indexState.trainedAfter). The sets still have rows for such vectors, so they are
+// loaded again before they are written. Searches use the old sets meanwhile, if there is room for both.
 func (c *Cache) Purge() error {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.purges++
 	for key, load := range c.loads {
 		if key.all {
 			load.abandoned, load.purged = true, true

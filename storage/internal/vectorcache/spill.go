@@ -254,7 +254,7 @@ func (c *Cache) writeFiles() {
 			return
 		case <-tick.C:
 		}
-		if err := c.writeSome(); err != nil {
+		if err := errors.Join(c.writeSome(), c.writeIndexFiles()); err != nil {
 			c.fileMu.Lock()
 			c.filesDisabled = true
 			err = errors.Join(err, c.removeFiles()) // from now on, nobody would remove them on a full disk
@@ -300,7 +300,7 @@ func (c *Cache) writeSome() error {
 	}
 	c.mu.Unlock()
 	for _, coll := range dropped {
-		if err := c.removeFile(c.spillPath(coll)); err != nil {
+		if err := errors.Join(c.removeFile(c.spillPath(coll)), c.removeFile(c.indexPath(coll))); err != nil {
 			return err
 		}
 	}
@@ -480,7 +480,7 @@ func (c *Cache) sweep(colls []snippet.Collection) {
 	defer c.fileMu.Unlock()
 	keep := map[string]bool{}
 	for i := range colls {
-		keep[c.spillPath(colls[i].ID)] = true
+		keep[c.spillPath(colls[i].ID)], keep[c.indexPath(colls[i].ID)] = true, true
 	}
 	for _, path := range spillPaths(c.opts.Dir) {
 		if info, err := os.Stat(path); err == nil && keep[path] {
