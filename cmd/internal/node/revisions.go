@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/snipdb/snipdb/cluster/embedder"
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
@@ -39,11 +40,16 @@ func readRevisions(path string) (*revisions, error) {
 }
 
 // pin gives a source the commit that the node has used before. If none is recorded, as after an upgrade or a restore,
-// it looks in the cache for the weights of the stored models.
+// it looks in the cache for the weights of the stored models, unless the operator has just named another revision.
 func (r *revisions) pin(source *hub.Source, stored []string) {
 	commit := r.recorded[source.String()]
+	hasRecord := false // of any revision
+	for model := range r.recorded {
+		name, _, _ := strings.Cut(model, "@")
+		hasRecord = hasRecord || name == source.Name()
+	}
 	for _, model := range stored {
-		if weights := embedder.WeightsOf(model); commit == "" && weights != "" {
+		if weights := embedder.WeightsOf(model); !hasRecord && commit == "" && weights != "" {
 			commit = bert.FindWeights(source, weights)
 		}
 	}

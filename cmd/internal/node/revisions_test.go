@@ -77,7 +77,16 @@ func TestANodeKeepsItsRevisionWhenTheBranchMoves(t *testing.T) {
 	stop()
 
 	// The same weights with another pooling are another model.
-	base, _ = startUpgraded(t, dir, "acme/tiny@"+corrected, environ...)
+	base, stop = startUpgraded(t, dir, "acme/tiny@"+corrected, environ...)
+	wantWarning(t, base+notes, "reembed")
+	stop()
+
+	// A tag that the operator names counts, although the cache has the weights of the collection.
+	tag := filepath.Join(cache, "models--acme--tiny", "refs", "v2")
+	if err := os.WriteFile(tag, []byte(publish("d", berttest.Encoder(3))), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	base, _ = startUpgraded(t, dir, "acme/tiny@v2", environ...)
 	wantWarning(t, base+notes, "reembed")
 }
 
