@@ -4,6 +4,7 @@ package bert
 import "C"
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -76,18 +77,24 @@ func (c *config) applyArchitecture() error {
 	return nil
 }
 
-// applyTokenizerClass changes a tokenizer's definition where the transformers library overrides it.
+// defaultTokenizerClasses are those of the models whose tokenizer_config.json names none, by their model_type.
+var defaultTokenizerClasses = map[string]string{"roberta": "RobertaTokenizer", "xlm-roberta": "XLMRobertaTokenizer"}
+
+// applyTokenizerClass changes a tokenizer's definition where its class in the transformers library overrides it.
 func applyTokenizerClass(ctx context.Context, source *hub.Source, c *config, d *tokenizer.Definition) error {
-	if c.Type != "xlm-roberta" {
+	if c.Type == "bert" { // collections have vectors that were made with the definition as it is
 		return nil
 	}
-	settings := struct {
+	var settings struct {
 		Class       string `json:"tokenizer_class"`
-		PrefixSpace bool   `json:"add_prefix_space"`
-	}{"XLMRobertaTokenizer", true}
+		PrefixSpace *bool  `json:"add_prefix_space"`
+	}
 	err := readOptionalJSON(ctx, source, "tokenizer_config.json", &settings)
-	if strings.HasPrefix(settings.Class, "XLMRobertaTokenizer") {
-		d.AsXLMRoberta(settings.PrefixSpace)
+	switch strings.TrimSuffix(cmp.Or(settings.Class, defaultTokenizerClasses[c.Type]), "Fast") {
+	case "RobertaTokenizer":
+		d.AsRoberta(*cmp.Or(settings.PrefixSpace, new(false)))
+	case "XLMRobertaTokenizer":
+		d.AsXLMRoberta(*cmp.Or(settings.PrefixSpace, new(true)))
 	}
 	return err
 }

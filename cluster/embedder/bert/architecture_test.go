@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -148,6 +149,7 @@ func TestSettingsOfArchitecturesAreRefusedByName(t *testing.T) {
 		{"modernbert", "is_causal", true, "decoder"},
 		{"modernbert", "rope_scaling", object{"factor": 2}, "rope_scaling"},
 		{"modernbert", "rope_parameters", object{"full_attention": object{"rope_type": "yarn"}}, `"yarn"`},
+		{"modernbert", "rope_parameters", object{"sliding_attention": object{"type": "linear"}}, `"linear"`},
 		{"modernbert", "layer_types", []string{"chunked_attention"}, `"chunked_attention"`},
 		{"modernbert", "layer_types", []string{}, "0 layer_types"},
 		{"modernbert", "global_attn_every_n_layers", 0, "global_attn_every_n_layers"},
@@ -178,6 +180,66 @@ func TestWhiteSpaceIsTreatedAsInSentenceTransformers(t *testing.T) {
 		model.Files["tokenizer_config.json"] = object{"tokenizer_class": class}
 		if got := load(t, model).CountTokens("a "); got != want {
 			t.Errorf("%s: got %d tokens, want %d", class, got, want)
+		}
+	}
+}
+
+func TestRoBERTasClassDecidesAboutASpaceBeforeTheText(t *testing.T) {
+	// A byte-level vocabulary has a token for each byte: the printable ones, and 68 letters that stand for the others.
+	vocabulary := object{}
+	for r := '!'; r < 256+68; r++ {
+		vocabulary[string(r)] = 3
+	}
+	for _, test := range []struct {
+		architecture string
+		inDefinition bool
+		settings     object
+		want         int
+	}{
+		{"roberta", false, object{"tokenizer_class": "RobertaTokenizer", "add_prefix_space": true}, 4},
+		{"roberta", false, object{"add_prefix_space": true}, 4},
+		{"roberta", true, object{}, 3},
+		{"xlm-roberta", false, object{"tokenizer_class": "RobertaTokenizerFast", "add_prefix_space": true}, 4},
+		{"roberta", false, object{"tokenizer_class": "PreTrainedTokenizerFast", "add_prefix_space": true}, 3},
+		{"roberta", true, object{"tokenizer_class": "PreTrainedTokenizerFast"}, 4},
+	} {
+		model := berttest.Of("xlm-roberta", false)
+		model.Config()["model_type"], model.Files["tokenizer_config.json"] = test.architecture, test.settings
+		definition := model.Files["tokenizer.json"].(object)
+		definition["pre_tokenizer"] = object{"type": "ByteLevel", "add_prefix_space": test.inDefinition}
+		definition["model"] = object{"type": "BPE", "vocab": vocabulary}
+		if got := load(t, model).CountTokens("a"); got != test.want {
+			t.Errorf("%+v: got %d tokens", test, got)
+		}
+	}
+}
+
+func TestALocalRopeThetaOfNullIsTheGlobalOne(t *testing.T) {
+	null, global := berttest.Of("modernbert", false), berttest.Of("modernbert", false)
+	null.Config()["local_rope_theta"], global.Config()["local_rope_theta"] = nil, global.Config()["global_rope_theta"]
+	if !slices.Equal(embedOne(t, load(t, null), "a b c"), embedOne(t, load(t, global), "a b c")) {
+		t.Error("the vectors differ")
+	}
+	missing := berttest.Of("modernbert", false)
+	delete(missing.Config(), "local_rope_theta")
+	if settingsFingerprint(load(t, null)) == settingsFingerprint(load(t, missing)) {
+		t.Error("the default has the same fingerprint")
+	}
+}
+
+// A field that is added to config fails this test until it is in the fingerprint, or listed here.
+func TestTheFingerprintCoversTheConfiguration(t *testing.T) {
+	others := []string{
+		// The shapes of the weights, and the token limit, have these.
+		"vocab_size", "type_vocab_size", "hidden_size", "intermediate_size", "max_position_embeddings",
+		// These have only one supported value.
+		"is_decoder", "is_causal", "position_embedding_type", "relative_attention_num_buckets", "rope_scaling", "auto_map",
+		// Only cross-encoders use these.
+		"architectures", "id2label", "classifier_pooling", "classifier_activation", "classifier_bias",
+	}
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[config]()) {
+		if key := field.Tag.Get("json"); key != "" && slices.Contains(networkKeys, key) == slices.Contains(others, key) {
+			t.Errorf("%s must be either in networkKeys or in this test's list", key)
 		}
 	}
 }

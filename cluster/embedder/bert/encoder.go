@@ -117,7 +117,7 @@ func readEncoder(ctx context.Context, source *hub.Source, k kernel, mayIgnore bo
 	return e, nil
 }
 
-// Former returns the model as the releases up to format level 7 ran it, or nil if it makes the same vectors. They
+// Former returns the model as the releases before format level 7 ran it, or nil if it makes the same vectors. They
 // applied only the pooling, max_seq_length, do_lower_case and most prompts. The two encoders share their weights.
 func (e *Encoder) Former() *Encoder { return e.former }
 

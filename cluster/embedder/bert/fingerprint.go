@@ -18,7 +18,7 @@ import (
 var networkKeys = []string{
 	"model_type", "num_hidden_layers", "num_attention_heads", "hidden_act", "hidden_activation", "layer_norm_eps",
 	"norm_eps", "pad_token_id", "layer_types", "global_attn_every_n_layers", "local_attention", "global_rope_theta",
-	"local_rope_theta", "rope_parameters",
+	"local_rope_theta", "rope_parameters", "attention_bias", "mlp_bias", "norm_bias",
 }
 
 // tokenizerKeys are the keys of tokenizer.json that decide a text's tokens.
@@ -49,7 +49,8 @@ func describeFiles(ctx context.Context, source *hub.Source, c *config) (files, e
 	add := func(file map[string]json.RawMessage, keys []string) {
 		for _, key := range keys {
 			var value bytes.Buffer
-			if json.Compact(&value, file[key]) == nil && value.String() != "null" { // it fails for a missing key
+			// Compact fails for a missing key. null means the same as that, except in local_rope_theta.
+			if json.Compact(&value, file[key]) == nil && (value.String() != "null" || key == "local_rope_theta") {
 				fmt.Fprintf(digest, "%s=%s\n", key, value.Bytes())
 			}
 		}

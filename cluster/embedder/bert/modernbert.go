@@ -21,10 +21,10 @@ type modernBERTConfig struct {
 	Causal         bool `json:"is_causal"`
 
 	// Files of transformers 4 have these.
-	GlobalEvery int     `json:"global_attn_every_n_layers"`
-	GlobalBase  float64 `json:"global_rope_theta"`
-	LocalBase   float64 `json:"local_rope_theta"`
-	RopeScaling any     `json:"rope_scaling"`
+	GlobalEvery int      `json:"global_attn_every_n_layers"`
+	GlobalBase  float64  `json:"global_rope_theta"`
+	LocalBase   *float64 `json:"local_rope_theta"` // null stands for GlobalBase
+	RopeScaling any      `json:"rope_scaling"`
 	// Later ones have these, which take precedence.
 	LayerTypes []string `json:"layer_types"`
 	Rope       struct {
@@ -38,8 +38,9 @@ type modernBERTConfig struct {
 }
 
 type ropeConfig struct {
-	Type string  `json:"rope_type"`
-	Base float64 `json:"rope_theta"`
+	Type    string  `json:"rope_type"`
+	OldType string  `json:"type"`
+	Base    float64 `json:"rope_theta"`
 }
 
 const globalLayer, localLayer = "full_attention", "sliding_attention"
@@ -47,7 +48,7 @@ const globalLayer, localLayer = "full_attention", "sliding_attention"
 func defaultModernBERTConfig() modernBERTConfig {
 	return modernBERTConfig{
 		HiddenActivation: "gelu", NormEpsilon: 1e-5, LocalAttention: 128, GlobalEvery: 3, GlobalBase: 160000,
-		LocalBase: 10000, HeadPooling: "cls", HeadActivation: "gelu",
+		LocalBase: new(10000.0), HeadPooling: "cls", HeadActivation: "gelu",
 	}
 }
 
@@ -55,10 +56,11 @@ func configureModernBERT(c *config) error {
 	// Many files also have BERT's settings for these, which ModernBERT ignores.
 	c.Activation, c.Epsilon, c.PositionType, c.Types = c.HiddenActivation, c.NormEpsilon, "absolute", 1
 	c.Decoder = c.Decoder || c.Causal
-	c.GlobalBase, c.LocalBase = cmp.Or(c.Rope.Global.Base, c.GlobalBase), cmp.Or(c.Rope.Local.Base, c.LocalBase)
+	c.GlobalBase = cmp.Or(c.Rope.Global.Base, c.GlobalBase)
+	c.LocalBase = new(cmp.Or(c.Rope.Local.Base, *cmp.Or(c.LocalBase, &c.GlobalBase)))
 	for _, rope := range []ropeConfig{c.Rope.Global, c.Rope.Local} {
-		if rope.Type != "" && rope.Type != "default" {
-			return unsupported("its rope_type is %q, and only default is supported", rope.Type)
+		if kind := cmp.Or(rope.Type, rope.OldType, "default"); kind != "default" {
+			return unsupported("its rope_type is %q, and only default is supported", kind)
 		}
 	}
 	for _, layer := range c.LayerTypes {
@@ -77,7 +79,7 @@ func configureModernBERT(c *config) error {
 		return fmt.Errorf("config.json: it has %d layer_types for %d layers", len(c.LayerTypes), c.Layers)
 	case c.LocalAttention < 2 || c.LocalAttention > maxSize:
 		return fmt.Errorf("config.json: local_attention is %d; it must be 2 to %d", c.LocalAttention, maxSize)
-	case c.GlobalEvery < 1 || c.GlobalBase < 1 || c.LocalBase < 1:
+	case c.GlobalEvery < 1 || c.GlobalBase < 1 || *c.LocalBase < 1:
 		return errors.New("config.json: global_attn_every_n_layers and each rope_theta must be at least 1")
 	case c.Heads > 0 && c.Hidden/c.Heads%2 != 0:
 		return errors.New("config.json: hidden_size must be an even multiple of num_attention_heads")
@@ -105,7 +107,7 @@ func readModernBERT(n *network, c *config, p *packer) {
 	n.words = p.table("embeddings.tok_embeddings.weight", c.Vocabulary, c.Hidden)
 	n.model.embedding_norm = norm("embeddings.norm") // also the first layer's, which has none of its own
 	n.model.pre_norm, n.model.gated = 1, 1
-	n.model.rope_base, n.model.window_rope_base = C.float(c.GlobalBase), C.float(c.LocalBase)
+	n.model.rope_base, n.model.window_rope_base = C.float(c.GlobalBase), C.float(*c.LocalBase)
 	for i := 0; i < c.Layers && p.err == nil; i++ {
 		name, nextNorm := fmt.Sprintf("layers.%d.", i), fmt.Sprintf("layers.%d.attn_norm", i+1)
 		if i == c.Layers-1 {

@@ -2,6 +2,14 @@ package tokenizer
 
 import "slices"
 
+// AsRoberta changes a byte-level definition as the class RobertaTokenizer of transformers does: its own setting decides
+// whether a text gets a space before its first word.
+func (d *Definition) AsRoberta(prefixSpace bool) {
+	if d.PreTokenizer != nil && d.PreTokenizer.Type == "ByteLevel" {
+		d.PreTokenizer.AddPrefix = &prefixSpace
+	}
+}
+
 // AsXLMRoberta changes a Unigram definition as the class XLMRobertaTokenizer of transformers 5 does: it keeps only
 // SentencePiece's own normalization, and splits at all white space. Published files differ in how they treat spaces,
 // because they were converted by different versions of that library.
