@@ -21,7 +21,7 @@ type architecture struct {
 	// configure, if not nil, checks the architecture's own settings, and brings the common ones into BERT's form.
 	configure   func(*config) error
 	readWeights func(*network, *config, *packer)
-	readHead    func(*config, *safetensors) (*head, error)
+	readHead    func(*config, *tensorFile) (*head, error)
 	// positionsAfterPadding says that the positions are numbered from the id of the padding token on, as in fairseq.
 	positionsAfterPadding bool
 	// gated says that the intermediate layer has a gate for each output.

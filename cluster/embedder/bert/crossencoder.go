@@ -54,7 +54,7 @@ func loadCrossEncoder(ctx context.Context, source *hub.Source, k kernel) (*Cross
 	e.queue = callqueue.New(callqueue.Options{
 		Slots: int64(e.cpus), UnitTime: time.Duration(float64(weights) / usualMultiplications * float64(time.Second)),
 	})
-	err = e.load(ctx, source, c, 0, k, func(file *safetensors) (err error) {
+	err = e.load(ctx, source, c, 0, k, func(file *tensorFile) (err error) {
 		e.head, err = architectures[c.Type].readHead(c, file)
 		return err
 	})

@@ -72,5 +72,9 @@ func (e *Encoder) SettingsFingerprint(documentPrefix string) string {
 
 // FindWeights returns a commit of a model whose weights are in the cache and have a fingerprint, or "".
 func FindWeights(source *hub.Source, fingerprint string) (commit string) {
-	return source.FindCommit(weightsFile, func(f hub.File) bool { return strings.HasPrefix(f.SHA256, fingerprint) })
+	wanted := func(f hub.File) bool { return strings.HasPrefix(f.SHA256, fingerprint) }
+	if commit := source.FindCommit(weightsFile, wanted); commit != "" {
+		return commit
+	}
+	return source.FindCommit(pyTorchFile, wanted)
 }

@@ -54,7 +54,7 @@ type network struct {
 }
 
 // loadNetwork reads an encoder's weights and packs them for a kernel.
-func loadNetwork(c *config, file *safetensors, k kernel) (*network, error) {
+func loadNetwork(c *config, file *tensorFile, k kernel) (*network, error) {
 	n := &network{hidden: c.Hidden, padding: c.padding(), memory: &arena{}}
 	runtime.AddCleanup(n, (*arena).free, n.memory)
 	n.model = C.snip_bert_model{
@@ -71,7 +71,7 @@ func loadNetwork(c *config, file *safetensors, k kernel) (*network, error) {
 
 // packer copies tensors into an arena, in the layout of forward.h. After the first error it does nothing.
 type packer struct {
-	file     *safetensors
+	file     *tensorFile
 	memory   *arena
 	panel    int
 	quantize bool

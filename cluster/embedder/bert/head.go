@@ -25,8 +25,8 @@ var activations = map[string]func(float64) float64{
 }
 
 // tanhHead returns the reader of BERT's head, whose two layers have other names in other architectures.
-func tanhHead(dense, classifier string) func(*config, *safetensors) (*head, error) {
-	return func(c *config, file *safetensors) (*head, error) {
+func tanhHead(dense, classifier string) func(*config, *tensorFile) (*head, error) {
+	return func(c *config, file *tensorFile) (*head, error) {
 		h := &head{activation: math.Tanh}
 		return h, cmp.Or(
 			h.dense.read(file, dense, true, c.Hidden, c.Hidden),
@@ -70,7 +70,7 @@ func (h *head) normalize(x []float32) {
 type linear struct{ weights, bias []float32 }
 
 // read reads weights of a shape that begins with the number of outputs. Unless biased, the bias is zero.
-func (l *linear) read(file *safetensors, name string, biased bool, shape ...int) error {
+func (l *linear) read(file *tensorFile, name string, biased bool, shape ...int) error {
 	if _, err := file.find(name+".weight", shape); err != nil {
 		return err
 	}

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	weightsFile = "model.safetensors"
+	// weightsFile has a model's weights, or else pyTorchFile.
+	weightsFile, pyTorchFile = "model.safetensors", "pytorch_model.bin"
 	// fingerprintDigits of the weights' SHA-256 tell models apart.
 	fingerprintDigits = 16
 	// maxSize bounds each size in config.json, so that products of two can't overflow.
@@ -134,7 +135,7 @@ type model struct {
 // Name returns the model's name on the hub, or that of its folder.
 func (m *model) Name() string { return m.name }
 
-// Fingerprint identifies the weights. It is the beginning of the SHA-256 of model.safetensors.
+// Fingerprint identifies the weights. It is the beginning of the SHA-256 of their file.
 func (m *model) Fingerprint() string { return m.digest[:fingerprintDigits] }
 
 // MaxTokens returns how many tokens of an input the model reads, including its special tokens.
@@ -146,15 +147,20 @@ func (m *model) Kernel() string { return kernel(m.network.model.kernel).String()
 // load reads the tokenizer, and then the weights, so that nothing large is downloaded for a model that can't run.
 // maxTokens is the model's own limit, or 0 for that of its tokenizer. head, if not nil, reads further tensors.
 func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxTokens int, k kernel,
-	head func(*safetensors) error,
+	head func(*tensorFile) error,
 ) error {
 	m.name, m.trims = source.Name(), c.Type == "bert"
 	if err := m.loadTokenizer(ctx, source, c, maxTokens); err != nil {
 		return err
 	}
-	weights, err := source.File(ctx, weightsFile)
+	name, openTensors := weightsFile, openSafetensors
+	weights, err := source.File(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w; weights in PyTorch's or ONNX's format can't be read", err)
+		name, openTensors = pyTorchFile, openPyTorch
+		weights, err = source.File(ctx, name)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w and no %s; weights in several files or in ONNX's format can't be read", err, weightsFile)
 	} else if err != nil {
 		return err
 	}
@@ -164,7 +170,7 @@ func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxToke
 		return err
 	}
 	defer file.Close()
-	tensors, err := openSafetensors(file, weights.Size)
+	tensors, err := openTensors(file, weights.Size)
 	if err == nil && head != nil {
 		err = head(tensors)
 	}
@@ -172,7 +178,7 @@ func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxToke
 		m.network, err = loadNetwork(c, tensors, k)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", weightsFile, err)
+		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil
 }

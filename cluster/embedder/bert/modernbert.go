@@ -128,7 +128,7 @@ func readModernBERT(n *network, c *config, p *packer) {
 	}
 }
 
-func readModernBERTHead(c *config, file *safetensors) (*head, error) {
+func readModernBERTHead(c *config, file *tensorFile) (*head, error) {
 	h := &head{mean: c.HeadPooling == "mean", activation: activations[c.HeadActivation], epsilon: c.Epsilon}
 	return h, cmp.Or(
 		h.dense.read(file, "head.dense", c.HeadBias, c.Hidden, c.Hidden),

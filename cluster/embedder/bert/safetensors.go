@@ -6,46 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
-	"slices"
-	"strings"
 )
 
-const (
-	// maxHeaderBytes bounds the header of a safetensors file. BERT-large's has 45 KB.
-	maxHeaderBytes = 16 << 20
-	// negligible is the magnitude below which a weight is read as zero. Products with such weights are subnormal
-	// numbers, which CPUs compute many times slower.
-	negligible = 1e-20
-)
-
-// safetensors is a file of tensors: the length of a JSON header as 8 bytes in little-endian order, the header, and
-// the values (https://github.com/huggingface/safetensors).
-type safetensors struct {
-	data    *io.SectionReader
-	tensors map[string]tensor
-	buffer  [64 << 10]byte
-}
-
-type tensor struct {
-	Type    string   `json:"dtype"`
-	Shape   []int    `json:"shape"`
-	Offsets [2]int64 `json:"data_offsets"`
-}
-
-// floatBytes has the size of each supported type.
-var floatBytes = map[string]int{"F32": 4, "F16": 2, "BF16": 2}
-
-// encoderNames are those under which a model with a head, such as a cross-encoder, has its encoder.
-var encoderNames = []string{"bert", "roberta", "mpnet", "model"}
-
-// oldNames translates the names of tensors in models that were converted from TensorFlow.
-var oldNames = strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
+// maxHeaderBytes bounds the header of a safetensors file. BERT-large's has 45 KB.
+const maxHeaderBytes = 16 << 20
 
 var errNotSafetensors = errors.New(
 	"it is not a safetensors file; in a clone of a Git repository, fetch it with git lfs pull")
 
-func openSafetensors(file io.ReaderAt, size int64) (*safetensors, error) {
+// openSafetensors reads the header of a safetensors file. That has the length of a JSON header as 8 bytes in
+// little-endian order, the header, and the values (https://github.com/huggingface/safetensors).
+func openSafetensors(file io.ReaderAt, size int64) (*tensorFile, error) {
 	var prefix [8]byte
 	if _, err := file.ReadAt(prefix[:], 0); err != nil {
 		return nil, errNotSafetensors
@@ -60,83 +31,13 @@ func openSafetensors(file io.ReaderAt, size int64) (*safetensors, error) {
 	}
 	delete(header, "__metadata__")
 	start := 8 + int64(length)
-	s := &safetensors{data: io.NewSectionReader(file, start, size-start), tensors: map[string]tensor{}}
+	s := &tensorFile{data: io.NewSectionReader(file, start, size-start), tensors: map[string]tensor{}}
 	for name, description := range header {
 		var t tensor
 		if err := json.Unmarshal(description, &t); err != nil {
 			return nil, fmt.Errorf("tensor %q: %w", name, err)
 		}
-		if first, rest, _ := strings.Cut(name, "."); slices.Contains(encoderNames, first) {
-			name = rest
-		}
-		s.tensors[oldNames.Replace(name)] = t
+		s.add(name, t)
 	}
 	return s, nil
-}
-
-// find returns a tensor, if it has the given shape and the file has all its values.
-func (s *safetensors) find(name string, shape []int) (tensor, error) {
-	t, ok := s.tensors[name]
-	size := int64(floatBytes[t.Type])
-	for _, n := range shape {
-		size *= int64(n)
-	}
-	switch from, to := t.Offsets[0], t.Offsets[1]; {
-	case !ok:
-		return t, fmt.Errorf("the tensor %s is missing", name)
-	case floatBytes[t.Type] == 0:
-		return t, fmt.Errorf("the tensor %s has the type %q; only F32, F16 and BF16 are supported", name, t.Type)
-	case !slices.Equal(t.Shape, shape):
-		return t, fmt.Errorf("the tensor %s has the shape %v, but config.json implies %v", name, t.Shape, shape)
-	case from < 0 || to < from || to > s.data.Size() || to-from != size:
-		return t, fmt.Errorf("the tensor %s is incomplete: the file is truncated or damaged", name)
-	}
-	return t, nil
-}
-
-// read writes a tensor's values to the beginning of to.
-func (s *safetensors) read(to []float32, name string, shape []int) error {
-	t, err := s.find(name, shape)
-	if err != nil {
-		return err
-	}
-	for at := t.Offsets[0]; at < t.Offsets[1]; {
-		chunk := s.buffer[:min(int64(len(s.buffer)), t.Offsets[1]-at)]
-		if _, err := s.data.ReadAt(chunk, at); err != nil {
-			return fmt.Errorf("read the tensor %s: %w", name, err)
-		}
-		values := to[:len(chunk)/floatBytes[t.Type]]
-		decodeFloats(values, chunk, t.Type)
-		for i, v := range values {
-			if v-v != 0 {
-				return fmt.Errorf("the tensor %s has the value %v: the file is damaged", name, v)
-			} else if math.Abs(float64(v)) < negligible {
-				values[i] = 0
-			}
-		}
-		at, to = at+int64(len(chunk)), to[len(values):]
-	}
-	return nil
-}
-
-func decodeFloats(to []float32, from []byte, floatType string) {
-	switch floatType {
-	case "F32":
-		for i := range to {
-			to[i] = math.Float32frombits(binary.LittleEndian.Uint32(from[4*i:]))
-		}
-	case "BF16":
-		for i := range to {
-			to[i] = math.Float32frombits(uint32(binary.LittleEndian.Uint16(from[2*i:])) << 16)
-		}
-	case "F16":
-		for i := range to {
-			half := uint32(binary.LittleEndian.Uint16(from[2*i:]))
-			// The multiplication corrects the exponent's bias, also for subnormal numbers.
-			to[i] = math.Float32frombits(half&0x8000<<16|half&0x7fff<<13) * 0x1p112
-			if half&0x7c00 == 0x7c00 { // infinite, or not a number
-				to[i] = float32(math.NaN())
-			}
-		}
-	}
 }

@@ -51,7 +51,7 @@ const lateFileTimeout = 10 * time.Second
 func readSettings(ctx context.Context, source *hub.Source, c *config) (*settings, error) {
 	s := &settings{transformer: map[string]any{}}
 	s.tokenizer.MaxTokens = maxSize
-	isCached := source.Has("modules.json") && source.Has(weightsFile)
+	isCached := source.Has("modules.json") && (source.Has(weightsFile) || source.Has(pyTorchFile))
 	for _, name := range transformerFiles {
 		var file map[string]any
 		if err := readOptionalJSON(ctx, source, name, &file); err != nil {
