@@ -63,6 +63,7 @@ SNIPCTL_BENCH_KV_CLIENTS or "clients:" under "bench:" and "kv:". Flags win over 
 environment, which wins over the file.
 
 ` + exitCodesHelp,
+		Version:       version,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {

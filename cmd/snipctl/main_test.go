@@ -127,6 +127,13 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
+func TestVersionFlag(t *testing.T) {
+	got := snipctl(t, "http://127.0.0.1:1", "", "--version")
+	if got.code != 0 || got.out != "snipctl version "+version+"\n" {
+		t.Errorf("code %d, stdout %q, stderr %q", got.code, got.out, got.errOut)
+	}
+}
+
 func TestUsageErrors(t *testing.T) {
 	for _, args := range [][]string{
 		{"frob"},

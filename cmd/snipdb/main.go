@@ -72,6 +72,7 @@ func rootCommand(config *node.Config) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "snipdb",
 		Short:         "A replicated database for text snippets and their embeddings",
+		Version:       version,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}

@@ -38,3 +38,13 @@ func TestVersion(t *testing.T) {
 		t.Errorf("-o xml: %v", err)
 	}
 }
+
+func TestVersionFlag(t *testing.T) {
+	var out bytes.Buffer
+	root := rootCommand(new(node.Config))
+	root.SetArgs([]string{"--version"})
+	root.SetOut(&out)
+	if err := root.Execute(); err != nil || out.String() != "snipdb version "+version+"\n" {
+		t.Errorf("%q, %v", out.String(), err)
+	}
+}
