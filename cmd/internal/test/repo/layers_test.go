@@ -149,6 +149,7 @@ var mayImport = map[string][]string{
 	"cmd/internal/test/chaos":    {"cmd/internal/test/proctest", "cmd/internal/test/workload", "httpapi/client", "httpapi/wire", "storage/failpoint"},
 
 	"cmd/internal/cgroup":   {},
+	"cmd/internal/notices":  {},
 	"cmd/internal/settings": {},
 	"cmd/internal/bench":    {"httpapi/client", "httpapi/wire", "storage/snippet"},
 	"cmd/internal/doctor":   {"cmd/internal/cgroup", "httpapi/wire"},

@@ -1,0 +1,114 @@
+package main
+
+import (
+	_ "embed"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A library is a C or C++ library in the server. Its notices are the copyright file of its Debian package.
+type library struct {
+	name, license string
+	linkedAs      []string // as in the linker's -l. The first one finds the package
+	commonLicense string   // a license that the copyright file only refers to
+}
+
+// libraries are all that the server links besides RocksDB, including those that the compiler adds by itself.
+var libraries = []library{
+	{"Snappy", "BSD-3-Clause", []string{"snappy"}, ""},
+	{"LZ4", "BSD-2-Clause", []string{"lz4"}, ""},
+	{"Zstandard", "BSD-3-Clause", []string{"zstd"}, ""},
+	{"zlib", "Zlib", []string{"z"}, ""},
+	{"bzip2", "bzip2-1.0.6", []string{"bz2"}, ""},
+	{"GNU C Library", "LGPL-2.1-or-later", []string{"c", "m", "dl", "pthread", "resolv"}, "LGPL-2.1"},
+	{"GCC's libstdc++ and libgcc", "GPL-3.0-or-later WITH GCC-exception-3.1", []string{"stdc++", "gcc"}, "GPL-3"},
+}
+
+// rocksDBNotices are taken from the source of RocksDB 7.8.3. The library often doesn't come from a package, and
+// Debian's copyright file lacks the licenses of LevelDB and xxHash.
+//
+//go:embed rocksdb.txt
+var rocksDBNotices string
+
+var (
+	linkerFlag = regexp.MustCompile(`^-l(?::lib)?(.*?)(?:\.a)?$`) // -lz or -l:libz.a
+	builtUsing = regexp.MustCompile(`\bglibc \(= (.*?)\)`)
+)
+
+// librariesOf returns the C and C++ libraries. It fails if a package links one that it doesn't know.
+func librariesOf(packages []listed) ([]component, error) {
+	known := []string{"rocksdb"}
+	components := []component{
+		{"RocksDB", []string{"Apache-2.0", "BSD-2-Clause", "BSD-3-Clause"}, []text{{"notices", rocksDBNotices}}},
+	}
+	for _, l := range libraries {
+		known = append(known, l.linkedAs...)
+		components = append(components, component{l.name, []string{l.license}, l.texts()})
+	}
+	for _, p := range packages {
+		for _, flag := range p.CgoLDFLAGS {
+			if m := linkerFlag.FindStringSubmatch(flag); m != nil && !slices.Contains(known, m[1]) {
+				return nil, fmt.Errorf("%s links %s: add it to the libraries in cmd/internal/notices", p.ImportPath, flag)
+			}
+		}
+	}
+	return components, nil
+}
+
+// texts uses this machine's packages in a cross build too: notices don't depend on the architecture.
+func (l library) texts() []text {
+	name, _, _ := strings.Cut(debianPackage("gcc", l.linkedAs[0]), ":")
+	texts := readExisting(filepath.Join("/usr/share/doc", name, "copyright"))
+	if len(texts) > 0 && l.commonLicense != "" {
+		texts = append(texts, readExisting(filepath.Join("/usr/share/common-licenses", l.commonLicense))...)
+	}
+	return texts
+}
+
+// glibcSource returns the source package of a compiler's C library as NAME=VERSION, or "" if it has none.
+func glibcSource(compiler string) string {
+	name := debianPackage(compiler, "c")
+	if name == "" {
+		return ""
+	}
+	// The package of a cross compiler has another source package, which was built with that of glibc.
+	if m := builtUsing.FindStringSubmatch(output("dpkg-query", "-W", "-f", "${Built-Using}", name)); m != nil {
+		return "glibc=" + m[1]
+	}
+	return output("dpkg-query", "-W", "-f", "${source:Package}=${source:Version}", name)
+}
+
+// debianPackage returns the package with the static library that a compiler links for -lNAME, or "" if there is none.
+func debianPackage(compiler, name string) string {
+	file, err := filepath.EvalSymlinks(output(compiler, "-print-file-name=lib"+name+".a"))
+	if err != nil || !filepath.IsAbs(file) {
+		return ""
+	}
+	found, _, _ := strings.Cut(output("dpkg-query", "--search", file), ": ")
+	return found
+}
+
+// output returns what a command prints, or "" if it fails. Systems other than Debian have no dpkg-query.
+func output(program string, args ...string) string {
+	out, err := exec.Command(program, args...).Output()
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// readExisting returns the texts of those files that can be read.
+func readExisting(files ...string) []text {
+	var texts []text
+	for _, file := range files {
+		if content, err := os.ReadFile(file); err == nil {
+			texts = append(texts, text{filepath.Base(file), string(content)})
+		}
+	}
+	return texts
+}

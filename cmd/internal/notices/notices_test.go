@@ -1,0 +1,95 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+const (
+	mit = "Permission is hereby granted, free of charge, to any\nperson. The above copyright notice shall be included."
+	bsd = "Redistributions in binary\n  form must reproduce the above copyright notice."
+	gpl = "GNU GENERAL PUBLIC LICENSE\nVersion 3, 29 June 2007"
+)
+
+// This also fails when a new dependency has a license that isn't accepted.
+func TestNoticesOfThePrograms(t *testing.T) {
+	t.Chdir("../../..")
+	var out strings.Builder
+	if err := run(&out, "v1.2.3", runtime.GOARCH, "gcc"); err != nil {
+		t.Fatal(err)
+	}
+	patterns := []string{
+		`^Licenses and notices of snipdb v1\.2\.3 `,
+		`^License-Expression: Apache-2\.0 AND .*LGPL-2\.1-or-later.* AND MPL-2\.0`,
+		`^github\.com/hashicorp/raft@v\S+: MPL-2\.0$`,
+		`^Mozilla Public License,? [Vv]ersion 2\.0`,
+		`^github\.com/modelcontextprotocol/go-sdk@`, // in snipctl
+		`^github\.com/prometheus/common@v\S+, NOTICE$`,
+		`The LevelDB Authors`,
+		`^Stop words by language(.*\n)+.*Olly Betts`,
+	}
+	if _, err := exec.LookPath("dpkg-query"); err == nil {
+		patterns = append(patterns, `^Glibc-Source: glibc=2\.\d+`, `GNU LESSER GENERAL PUBLIC LICENSE\s+Version 2\.1`,
+			`GCC RUNTIME LIBRARY EXCEPTION`, `Jean-loup Gailly`, `Julian R\.? Seward`)
+	}
+	for _, pattern := range patterns {
+		if !regexp.MustCompile("(?m)" + pattern).MatchString(out.String()) {
+			t.Errorf("nothing matches %s", pattern)
+		}
+	}
+	for _, unwanted := range []string{"pgregory.net/rapid", "[arabic]"} { // a module of the tests, and a list of words
+		if strings.Contains(out.String(), unwanted) {
+			t.Errorf("the notices contain %s", unwanted)
+		}
+	}
+}
+
+func TestLicensesOfAModule(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		files map[string]string // the linked package is a/b
+		want  string            // the licenses, or a part of the error
+	}{
+		{"at the root", map[string]string{"LICENSE.md": mit}, "MIT"},
+		{"two in one file", map[string]string{"COPYING": mit + bsd}, "BSD-2-Clause, MIT"},
+		{"above the package", map[string]string{"LICENSE": mit, "a/LICENSE": bsd + " endorse or promote"}, "BSD-3-Clause, MIT"},
+		{"of a package that isn't linked", map[string]string{"LICENSE": mit, "c/LICENSE": gpl}, "MIT"},
+		{"not accepted", map[string]string{"LICENSE": mit, "a/b/COPYING": gpl}, "a/b/COPYING is none of the accepted"},
+		{"only a notice", map[string]string{"NOTICE": mit, "license.go": mit}, "there is no license file"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			root := t.TempDir()
+			c.files["a/b/b.go"] = "package b"
+			for name, content := range c.files {
+				file := filepath.Join(root, name)
+				if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+					t.Fatal(err)
+				}
+				if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			modules, err := modulesOf([]listed{
+				{ImportPath: "example.com/m/a/b", Dir: root + "/a/b", Module: &module{Path: "example.com/m", Version: "v1"}},
+			})
+			if err != nil && !strings.Contains(err.Error(), c.want) ||
+				err == nil && strings.Join(modules[0].Licenses, ", ") != c.want {
+				t.Errorf("got %v, %v; want %s", modules, err, c.want)
+			}
+		})
+	}
+}
+
+func TestUnknownLibraryIsRefused(t *testing.T) {
+	for _, flag := range []string{"-lreadline", "-l:libreadline.a"} {
+		_, err := librariesOf([]listed{{ImportPath: "example.com/m", CgoLDFLAGS: []string{"-l:libz.a", "-lm", flag}}})
+		if err == nil || !strings.Contains(err.Error(), "example.com/m links "+flag) {
+			t.Errorf("%s: %v", flag, err)
+		}
+	}
+}
