@@ -9,9 +9,13 @@ SHELL       := /bin/bash
 TAGS        := netgo,osusergo,nomsgpack
 VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS     := -X main.version=$(VERSION)
-STATIC      := -linkmode external -extldflags "-static"
+STATIC       = -linkmode external -extldflags "-static$(if $(LIBC), -B$(abspath $(LIBC))/)"
 GOFLAGS_ALL := -trimpath -tags=$(TAGS) -buildvcs=false
 FUZZ_TIME   ?= 10s
+
+# LIBC is a folder with another build of glibc to link the server with, which the LGPL entitles its users to.
+LIBC   :=
+PYTHON := python3
 
 # ARM64 runs a command with the cross compiler. CROSS is ARCH if that isn't this machine's architecture. ARCH counts
 # only on make's command line, because other tools set it in the environment.
@@ -43,6 +47,7 @@ setup: ## install missing Debian packages; build does this too
 
 build: setup ## build bin/snipdb and bin/snipctl
 	@[ -e bin/snipdb ] || echo "Compiling snipdb with the packages that it needs. The first time, this takes some minutes."
+	$(if $(LIBC),rm -f bin/snipdb # Go doesn't notice that a library has changed)
 	go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS) $(STATIC)' -o bin/snipdb ./cmd/snipdb
 	CGO_ENABLED=0 go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o bin/snipctl ./cmd/snipctl
 
@@ -50,8 +55,20 @@ build-arm64: ## cross-compile bin/arm64/snipdb and bin/arm64/snipctl
 	$(ARM64) go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS) $(STATIC)' -o bin/arm64/snipdb ./cmd/snipdb
 	GOARCH=arm64 CGO_ENABLED=0 go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o bin/arm64/snipctl ./cmd/snipctl
 
+PACK = BUILD_FLAGS='$(GOFLAGS_ALL)' PYTHON='$(PYTHON)' deploy/package/build.sh $@ '$(VERSION)' $(CROSS)
+
+wheel: $(if $(filter arm64,$(CROSS)),build-arm64,build) ## make one wheel with the Python client and the server; ARCH=arm64
+	@$(PACK)
+
 package: build $(if $(filter arm64,$(CROSS)),build-arm64) ## make a .deb, an .rpm, a tarball, an image and the clients' packages; ARCH=arm64
-	@deploy/package/build.sh '$(VERSION)' $(CROSS)
+	@$(PACK)
+
+source: setup ## pack the sources that must be offered along with the packages; ARCH=arm64
+	@$(PACK)
+
+# deploy/package/pip_backend.py reads the version from here.
+version:
+	@echo '$(VERSION)'
 
 run: build ## start three nodes with some data; DIR=dir keeps it
 	@deploy/run.sh $${DIR:+"$$DIR"}
@@ -302,6 +319,6 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 clean: ## delete bin
 	rm -rf bin
 
-.PHONY: help setup build package run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
+.PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
 .PHONY: proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: build-arm64 test-arm64 bench bench-compare bench-feed bench-flood bench-shards clean

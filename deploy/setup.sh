@@ -2,8 +2,9 @@
 # Installs what is needed to build snipdb: RocksDB 7.8, a C and C++ compiler, make, and the root certificates for the Go
 # module proxy. Does nothing if all is there. Before that, it checks that there is a Go that can build snipdb.
 #
-#   deploy/setup.sh            as make does it
-#   deploy/setup.sh packages   without looking for Go, which may not be in root's PATH
+#   deploy/setup.sh              as make does it
+#   deploy/setup.sh packages     without looking for Go, which may not be in root's PATH
+#   deploy/setup.sh unattended   without asking for a password: pip hides the output of a build
 set -euo pipefail
 
 # grocksdb v1.7.14 is written against RocksDB 7.8; another major version has another C API. Nodes also send each other
@@ -104,6 +105,19 @@ TEXT
   fi
 }
 
+# check_unattended fails if installing needs a password. pip may delete this copy of the source, so the advice has a clone.
+check_unattended() {
+  if [ "$(id -u)" != 0 ] && ! sudo -n true 2>/dev/null; then
+    cat >&2 <<TEXT
+deploy/setup.sh: these packages are missing, and installing them needs root: $1
+Run this once, the second line as root, and then try again:
+  git clone https://github.com/snipdb/snipdb
+  snipdb/deploy/setup.sh packages
+TEXT
+    exit 1
+  fi
+}
+
 as_root() {
   if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi
 }
@@ -163,6 +177,7 @@ main() {
   fi
   if [ "${1:-}" != packages ]; then check_go; fi
   if [ -n "$missing" ]; then
+    if [ "${1:-}" = unattended ]; then check_unattended "$missing"; fi
     check_root "$missing"
     echo "deploy/setup.sh: installing missing packages, which takes about a minute: $missing"
     as_root apt-get update -qq

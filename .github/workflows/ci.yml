@@ -66,3 +66,9 @@ jobs:
           name: packages
           path: bin/packages
           if-no-files-found: error
+
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: wheel
+          path: bin/wheel
+          if-no-files-found: error

@@ -1,10 +1,15 @@
 #!/usr/bin/env bash
-# `make package`: packs bin/snipdb and bin/snipctl as a .deb, an .rpm, a tarball, a container image and a wheel, and
-# makes the packages of the Python and TypeScript clients. The files go to bin/packages.
+# Packs bin/snipdb and bin/snipctl for the Makefile's targets of the same names, which set BUILD_FLAGS and PYTHON:
 #
-#   deploy/package/build.sh VERSION [arm64]
+#   deploy/package/build.sh wheel|package|source VERSION [arm64]
 #
-# With arm64, it packs the cross-compiled programs in bin/arm64, and the files go to bin/arm64/packages. The man pages
+#   wheel     bin/wheel: one wheel with the programs and the Python client. It has a folder of its own, because
+#             bin/packages/snipdb-*.whl must match the client alone
+#   package   bin/packages: a .deb, an .rpm, a tarball, a container image, the wheel snipdb-server, and the packages of
+#             the Python and TypeScript clients. Also bin/wheel
+#   source    bin/source: the sources that the LGPL and the MPL ask a distributor of the programs to offer
+#
+# With arm64, it packs the cross-compiled programs in bin/arm64, and the folders are in bin/arm64. The man pages
 # and completions still come from the programs in bin, which run on this machine.
 #
 # The image is made without a container engine: it is one layer with the two static programs,
@@ -14,9 +19,14 @@ cd "$(dirname "$0")/../.."
 
 readonly nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 readonly uid=10001 # of the user in the image
-readonly version=$1 cross=${2:-}
+readonly target=$1 version=$2 cross=${3:-}
 readonly programs=bin${cross:+/$cross}
 readonly out=$programs/packages
+
+fail() {
+  echo "deploy/package/build.sh: $1" >&2
+  exit 1
+}
 
 # release prints a version that Debian and RPM can order. A build between two releases is newer than the first one;
 # one without any release has its date.
@@ -33,20 +43,32 @@ archive() { tar --sort=name --mtime="@$time" --numeric-owner "$@"; }
 
 digest() { sha256sum "$1" | cut -d ' ' -f 1; }
 
+empty_folder() { rm -rf "$1" && mkdir -p "$1"; }
+
+# notice prints the value of a field in the notices.
+notice() { sed -n "s/^$1: //p" "$notices"; }
+
+# stage_programs puts the programs and their notices where they are installed.
+stage_programs() {
+  local name
+  install -D -m 644 "$notices" "$1/usr/share/doc/snipdb/copyright"
+  for name in snipdb snipctl; do
+    install -D -m 755 "$programs/$name" "$1/usr/bin/$name"
+    "${cross:+aarch64-linux-gnu-}strip" "$1/usr/bin/$name" # of what only debuggers read
+    if readelf --dynamic "$1/usr/bin/$name" | grep -q NEEDED; then
+      fail "$programs/$name needs shared libraries; build it with make build"
+    fi
+  done
+}
+
 # stage lays out the files of the packages as they are installed.
 stage() {
   local name
   install -D -m 644 deploy/snipdb.service "$1/usr/lib/systemd/system/snipdb.service"
   install -D -m 644 deploy/package/snipdb.yaml "$1/etc/snipdb/snipdb.yaml"
-  install -D -m 644 LICENSE "$1/usr/share/doc/snipdb/copyright"
+  stage_programs "$1"
   mkdir -p "$1"/usr/share/{man/man1,bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
   for name in snipdb snipctl; do
-    install -D -m 755 "$programs/$name" "$1/usr/bin/$name"
-    "${cross:+aarch64-linux-gnu-}strip" "$1/usr/bin/$name" # of what only debuggers read
-    if readelf --dynamic "$1/usr/bin/$name" | grep -q NEEDED; then
-      echo "deploy/package/build.sh: $programs/$name needs shared libraries; build it with make build" >&2
-      exit 1
-    fi
     deploy/package/manpage.sh "bin/$name" "$version" | gzip -9n >"$1/usr/share/man/man1/$name.1.gz"
     "bin/$name" completion bash >"$1/usr/share/bash-completion/completions/$name"
     "bin/$name" completion zsh >"$1/usr/share/zsh/vendor-completions/_$name"
@@ -54,13 +76,16 @@ stage() {
   done
 }
 
-# image makes the image from the staged programs. Only root certificates and the user are added.
+# image makes the image from the staged programs and notices. Only root certificates and the user are added.
 image() {
   local files=$1 root=$2 to=$3 config
   mkdir -p "$root"/{usr/bin,etc/ssl/certs,tmp,var/lib/snipdb}
   chmod 1777 "$root/tmp"
   ln "$files"/usr/bin/* "$root/usr/bin/"
+  install -D -m 644 "$notices" "$root/usr/share/doc/snipdb/copyright"
   cp /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/"
+  install -D -m 644 {,"$root"}/usr/share/doc/ca-certificates/copyright ||
+    echo "deploy/package/build.sh: the image lacks the license of its root certificates" >&2
   echo "snipdb:x:$uid:$uid::/var/lib/snipdb:/sbin/nologin" >"$root/etc/passwd"
   echo "snipdb:x:$uid:" >"$root/etc/group"
   archive -C "$root" --owner=0 --group=0 -cf "$root.tar" etc tmp usr
@@ -70,7 +95,8 @@ image() {
     \"User\":\"$uid:$uid\",\"Env\":[\"PATH=/usr/bin\",\"SNIPDB_DATA_DIR=/var/lib/snipdb\"],
     \"Entrypoint\":[\"snipdb\"],\"Cmd\":[\"serve\"],\"WorkingDir\":\"/var/lib/snipdb\",
     \"Volumes\":{\"/var/lib/snipdb\":{}},\"ExposedPorts\":{\"8001/tcp\":{},\"7001/tcp\":{}},
-    \"Labels\":{\"org.opencontainers.image.version\":\"$version\",\"org.opencontainers.image.licenses\":\"Apache-2.0\"}},
+    \"Labels\":{\"org.opencontainers.image.version\":\"$version\",
+      \"org.opencontainers.image.licenses\":\"$(notice License-Expression)\"}},
     \"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"sha256:$(digest "$root.tar")\"]}}"
   rm -r "$root"
   mkdir "$root"
@@ -82,14 +108,27 @@ image() {
   archive -C "$root" --owner=0 --group=0 -cf "$to" manifest.json "$config" layer.tar.gz
 }
 
-# wheels makes the wheel with the staged programs, and those of the Python client and the frameworks.
+# full_wheel makes the wheel with the staged programs and the Python client.
+full_wheel() {
+  empty_folder "$programs/wheel"
+  "$PYTHON" deploy/package/wheels.py snipdb "$version" "$arch" "$1/usr/bin" "$notices" "$programs/wheel"
+}
+
+# wheels makes the two wheels with the staged programs, and those of the Python client and the frameworks.
 wheels() {
-  if ! python3 -m venv "$dir/venv" >/dev/null 2>&1; then
+  local client
+  if ! "$PYTHON" -m venv "$dir/venv" >/dev/null 2>&1; then
     echo "deploy/package/build.sh: no wheels were made; they need python3 and python3-venv" >&2
     return
   fi
-  python3 deploy/package/server_wheel.py "$release" "$arch" "$1/usr/bin" "$out"
-  SOURCE_DATE_EPOCH=$time "$dir/venv/bin/pip" wheel --quiet --no-deps --wheel-dir "$out" ./httpapi/clients/python*
+  "$PYTHON" deploy/package/wheels.py snipdb-server "$release" "$arch" "$1/usr/bin" "$notices" "$out"
+  mkdir "$dir/clients"
+  for client in httpapi/clients/python*; do # their build backend takes a license only from their own folder
+    mkdir "$dir/clients/${client##*/}"
+    cp -r LICENSE "$client"/{pyproject.toml,README.md,src} "$dir/clients/${client##*/}"
+  done
+  SOURCE_DATE_EPOCH=$time "$dir/venv/bin/pip" wheel --quiet --no-deps --wheel-dir "$out" "$dir"/clients/*
+  full_wheel "$1"
 }
 
 # npm_package makes what `npm pack` would, without needing Node.js.
@@ -97,36 +136,88 @@ npm_package() {
   local from=httpapi/clients/typescript number
   number=$(sed -n 's/^  "version": "\(.*\)",$/\1/p' $from/package.json)
   archive -C $from --owner=0 --group=0 --transform 's,^,package/,' -czf "$out/snipdb-$number.tgz" \
-    package.json README.md cjs src
+    package.json README.md cjs src -C "$PWD" LICENSE
+}
+
+packages() {
+  local format folder=snipdb-$release-linux-$arch
+  empty_folder "$out"
+  stage "$dir/stage"
+  # nfpm expands no variables in this field.
+  sed "s/^license: .*/license: $(notice License-Expression)/" deploy/package/nfpm.yaml >"$dir/nfpm.yaml"
+  for format in deb rpm; do
+    ARCH=$arch RELEASE=$release STAGE=$dir/stage go run "$nfpm" package -f "$dir/nfpm.yaml" -p "$format" -t "$out" >/dev/null
+  done
+  mkdir "$dir/$folder"
+  cp -r "$dir"/stage/{etc,usr} "$dir/$folder/"
+  archive -C "$dir" --owner=0 --group=0 -czf "$out/$folder.tar.gz" "$folder"
+  image "$dir/stage" "$dir/image" "$out/$folder.image.tar"
+  wheels "$dir/stage"
+  npm_package
+}
+
+# glibc_source downloads the source package of the linked C library into a folder. apt uses a state directory of its
+# own for that, because few systems have the lists of source packages.
+glibc_source() (
+  package=$(notice Glibc-Source)
+  [ -n "$package" ] || fail "the C library isn't from a Debian package, so its source can't be downloaded"
+  mkdir -p "$1" "$dir"/apt/{lists,cache/archives}/partial
+  # shellcheck disable=SC2016 # apt-get replaces the names
+  apt-get indextargets --format 'deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(REPO_URI) $(RELEASE) main' \
+    'Created-By: Packages' 'Origin: Debian' | sort -u >"$dir/apt/sources.list"
+  [ -s "$dir/apt/sources.list" ] || fail "apt knows no Debian mirror; run apt-get update first"
+  apt=(apt-get -qq -o Dir::Etc::SourceList="$dir/apt/sources.list" -o Dir::Etc::SourceParts=-
+    -o Dir::State::Lists="$dir/apt/lists" -o Dir::Cache="$dir/apt/cache" -o APT::Sandbox::User="$(id -un)")
+  cd "$1"
+  "${apt[@]}" update
+  "${apt[@]}" source --download-only "$package" >/dev/null ||
+    fail "can't download $package. If Debian has replaced that version, upgrade this system and build the packages again"
+)
+
+# sources packs this repository's files, the modules that it needs, and glibc.
+sources() {
+  local folder=snipdb-$release-source-$arch
+  empty_folder "$programs/source"
+  glibc_source "$dir/$folder/glibc"
+  mkdir "$dir/$folder/snipdb"
+  git ls-files -z | xargs -0 cp --parents -t "$dir/$folder/snipdb"
+  go mod vendor -o "$dir/$folder/snipdb/vendor"
+  cp "$notices" "$dir/$folder/"
+  archive -C "$dir" --owner=0 --group=0 -czf "$programs/source/$folder.tar.gz" "$folder"
 }
 
 main() {
-  local format folder
-  if [ -n "$cross" ] && [ "$cross" != arm64 ]; then
-    echo "deploy/package/build.sh: ARCH=$cross can't be built here; use ARCH=arm64, or no ARCH for this machine's" >&2
-    exit 1
-  fi
+  local compiler=${CC:-gcc}
+  case $cross in
+    '') ;;
+    arm64) compiler=aarch64-linux-gnu-gcc ;;
+    *) fail "ARCH=$cross can't be built here; use ARCH=arm64, or no ARCH for this machine's" ;;
+  esac
   dir=$(mktemp -d)
   trap 'rm -rf "$dir"' EXIT
   arch=${cross:-$(go env GOARCH)}
   time=$(git log -1 --format=%ct 2>/dev/null || date +%s)
   release=$(release "$version")
   tag=${release//+/-} # a tag has no plus sign
-  rm -rf "$out"
-  mkdir -p "$out"
+  notices=$dir/NOTICES
+  GOFLAGS="${GOFLAGS:-} $BUILD_FLAGS" go run ./cmd/internal/notices "$version" "$arch" "$compiler" >"$notices"
 
-  stage "$dir/stage"
-  for format in deb rpm; do
-    ARCH=$arch RELEASE=$release STAGE=$dir/stage go run "$nfpm" package -f deploy/package/nfpm.yaml -p "$format" -t "$out" >/dev/null
-  done
-  folder=snipdb-$release-linux-$arch
-  mkdir "$dir/$folder"
-  cp -r "$dir"/stage/{etc,usr} "$dir/$folder/"
-  archive -C "$dir" --owner=0 --group=0 -czf "$out/$folder.tar.gz" "$folder"
-  image "$dir/stage" "$dir/image" "$out/snipdb-$release-linux-$arch.image.tar"
-  wheels "$dir/stage"
-  npm_package
-  ls -sh "$out"
+  case $target in
+    wheel)
+      command -v "$PYTHON" >/dev/null || fail "the wheel needs $PYTHON: apt-get install python3"
+      stage_programs "$dir/stage"
+      full_wheel "$dir/stage"
+      ls -sh "$programs"/wheel/*
+      ;;
+    package)
+      packages
+      ls -sh "$out"/* "$programs"/wheel/* 2>/dev/null || true # without Python there is no wheel
+      ;;
+    source)
+      sources
+      ls -sh "$programs"/source/*
+      ;;
+  esac
 }
 
 main

@@ -11,7 +11,7 @@ description: |
   Every node holds all the data and serves searches by keyword, by vector, or both.
   Writes go through Raft. snipctl is the client for the command line.
 homepage: https://github.com/snipdb/snipdb
-license: Apache-2.0
+license: Apache-2.0 # build.sh adds the licenses of the components
 contents:
   - src: ${STAGE}/usr
     dst: /usr

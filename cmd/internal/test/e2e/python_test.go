@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	pythonClient = "../../../../httpapi/clients/python"
-	qdrantTests  = "../../../../httpapi/qdrant/tests"
-	serverWheel  = "../../../../deploy/package/server_wheel.py"
+	pythonClient  = "../../../../httpapi/clients/python"
+	qdrantTests   = "../../../../httpapi/qdrant/tests"
+	packageSource = "../../../../deploy/package"
 )
 
 // pythonCommand returns a command with the addresses of the nodes in its environment. It writes no caches.
@@ -137,44 +137,96 @@ assert snipdb.Client(url, token).collection("notes").count() == 1`
 	mustRun(t, cmd)
 }
 
-// Users install the client from a wheel or from a repository, and begin with the examples of its README.
+// Users install client and server with one command, and begin with the examples of the client's README. pip gets them
+// by `make wheel`, so this tests that wheel too.
+func TestPythonInstalledWithTheServer(t *testing.T) {
+	t.Parallel()
+	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "the wheel with client and server")
+	from := "git+" + repositoryURL(t) + "#subdirectory=deploy/package"
+	c := proctest.Start(t, newModelServer(t).cluster("local", "--default-embedder", "local")) // as make run
+	examples := examplesOf(t, filepath.Join(pythonClient, "README.md"), "python", "", c)
+	examples = regexp.MustCompile(`, model="sentence-transformers/.*"`).ReplaceAllString(examples, "") // no download
+	dir, output := runInstalled(t, python, examples, from)
+	if !strings.Contains(output, "coffee Ana drinks") {
+		t.Errorf("the example printed %s", output)
+	}
+	const checkMetadata = `from importlib.metadata import distribution
+wheel = distribution("snipdb")
+assert not [name for name in wheel.requires if "snipdb" in name], "these names on PyPI aren't ours"
+assert "LGPL-2.1-or-later" in wheel.metadata["License-Expression"]
+assert "github.com/hashicorp/raft@" in wheel.read_text("licenses/NOTICES")`
+	test := regexp.MustCompile(`def test_.*\n(    .*\n)+`).FindString(examples)
+	if err := os.WriteFile(filepath.Join(dir, "test_readme.py"), []byte(test), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range [][]string{
+		{python, "-m", "pytest", "-q", "test_readme.py"},
+		{python, "-c", checkMetadata},
+		{"packages/bin/snipdb", "--version"},
+		{"packages/bin/snipctl", "--version"},
+	} {
+		cmd := pythonCommand(t, nil, dir, command...)
+		cmd.Env = append(cmd.Env, "PYTHONPATH=packages")
+		mustRun(t, cmd)
+	}
+}
+
+// The client can be installed alone, from a repository or as a wheel. It then finds the server in the wheel snipdb-server.
 func TestPythonClientInstalled(t *testing.T) {
 	t.Parallel()
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "the package of the Python client")
-	c := proctest.Start(t, newModelServer(t).cluster("local", "--default-embedder", "local")) // as make run
 	source, err := filepath.Abs(pythonClient)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dist := t.TempDir()
+	// Scripts stand in for the programs, which would take seconds to compress.
+	dist, files := t.TempDir(), map[string]string{"NOTICES": "License-Expression: Apache-2.0\n"}
+	for _, name := range []string{"snipdb", "snipctl"} {
+		files[name] = "#!/bin/sh\nexec '" + proctest.Binary(t, name) + "' \"$@\"\n"
+	}
+	for name, content := range files {
+		if err := os.WriteFile(filepath.Join(dist, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 	pip(t, dist, python, "wheel", "--no-deps", source)
-	mustRun(t, pythonCommand(t, nil, ".", python, serverWheel, "0.0.0", runtime.GOARCH, programs(t), dist))
+	mustRun(t, pythonCommand(t, nil, ".", python, packageSource+"/wheels.py",
+		"snipdb-server", "0.0.0", runtime.GOARCH, dist, filepath.Join(dist, "NOTICES"), dist))
 	wheels, err := filepath.Glob(filepath.Join(dist, "snipdb*.whl"))
 	if err != nil || len(wheels) != 2 {
 		t.Fatalf("the wheels are %q, %v", wheels, err)
 	}
-	examples := examplesOf(t, filepath.Join(pythonClient, "README.md"), "python", "", c)
-	examples = regexp.MustCompile(`, model="sentence-transformers/.*"`).ReplaceAllString(examples, "") // no download
-	dir, output := runInstalled(t, python, examples, wheels...)
-	if !strings.Contains(output, "coffee Ana drinks") {
-		t.Errorf("the example printed %s", output)
-	}
-	t.Run("the fixture and the commands", func(t *testing.T) {
-		test := regexp.MustCompile(`def test_.*\n(    .*\n)+`).FindString(examples)
-		if err := os.WriteFile(filepath.Join(dir, "test_readme.py"), []byte(test), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		pytest := []string{python, "-m", "pytest", "-q", "test_readme.py"}
-		for _, command := range [][]string{pytest, {"packages/bin/snipctl", "--help"}} {
-			cmd := pythonCommand(t, nil, dir, command...)
-			cmd.Env = append(cmd.Env, "PYTHONPATH=packages")
-			mustRun(t, cmd)
-		}
-	})
+	runInstalled(t, python, "import snipdb; snipdb.local().close()", wheels...)
 	t.Run("from a repository", func(t *testing.T) {
 		from := "git+" + repositoryURL(t) + "#subdirectory=httpapi/clients/python"
 		runInstalled(t, python, "import snipdb; snipdb.Client('http://127.0.0.1:8001').close()", from)
 	})
+}
+
+// Where the server can't be built, pip says what is missing, and what to install instead.
+func TestPythonInstallWithoutGo(t *testing.T) {
+	t.Parallel()
+	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "pip's errors")
+	path := t.TempDir()
+	for _, name := range []string{"bash", "awk", "tr", "cat", "gcc", "g++", "make"} {
+		found, err := exec.LookPath(name)
+		if err == nil {
+			err = os.Symlink(found, filepath.Join(path, name))
+		}
+		if err != nil {
+			t.Skip(err)
+		}
+	}
+	cmd := pythonCommand(t, nil, ".", python, "-m", "pip", "install", "--target", t.TempDir(), packageSource)
+	cmd.Env = append(cmd.Env, "PATH="+path)
+	output, err := cmd.CombinedOutput()
+	if noRegistry.Match(output) { // Python 3.10 needs a package to run the backend
+		t.Skipf("pip's errors: %s", output)
+	}
+	want := regexp.MustCompile(`(?s)Go is not installed.*make wheel.*#subdirectory=httpapi/clients/python`)
+	if err == nil || !want.Match(output) || strings.Contains(string(output), "Traceback") {
+		t.Errorf("%v: %s", err, output)
+	}
 }
 
 // noRegistry matches what pip writes if it can't reach a registry, or loses the connection.

@@ -40,9 +40,10 @@ STOP_TIMEOUT = 15  # seconds; the supervisor kills the node before that
 LOG_HEAD = 1 << 20  # bytes of the log in which the address is looked for
 LOG_TAIL = 2000  # bytes of the log that an error shows
 
-NO_SERVER = """snipdb.local() needs the server: the package snipdb-server, or the program snipdb in the PATH.
-On Linux, `make package` in a clone of https://github.com/snipdb/snipdb builds the wheel:
-  pip install bin/packages/snipdb_server-*.whl
+NO_SERVER = """snipdb.local() needs the server, but only the client is installed, and snipdb isn't in the PATH.
+On Debian 12 or 13 with Go, this compiles the server and installs both:
+  pip install "git+https://github.com/snipdb/snipdb#subdirectory=deploy/package"
+On any other Linux, install the wheel that `make wheel` builds on such a machine.
 On macOS and Windows, run the container image and connect with snipdb.Client("http://127.0.0.1:8001"), or use WSL:
   https://github.com/snipdb/snipdb/blob/main/deploy/manual/INSTALL.md"""
 
@@ -200,7 +201,7 @@ class _Node:
 
 
 def _server() -> str:
-    package = find_spec("snipdb_server")
+    package = find_spec("snipdb_programs") or find_spec("snipdb_server")  # from the wheels snipdb and snipdb-server
     program = str(Path(package.origin).with_name("snipdb")) if package and package.origin else shutil.which("snipdb")
     if program is None or sys.platform == "win32":
         raise Error(NO_SERVER)

@@ -1,0 +1,63 @@
+"""The build backend (PEP 517) with which pip installs client and server from source. It runs `make wheel`."""
+
+import platform
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import wheels
+
+WITHOUT_BUILDING = """
+Without building the server here, you can:
+  - on Linux, install the wheel that `make wheel` has built on a machine with Debian 12 or 13;
+  - on any system, install the client alone, and connect it to a server or container:
+      pip install "git+https://github.com/snipdb/snipdb#subdirectory=httpapi/clients/python"
+See https://github.com/snipdb/snipdb/blob/main/deploy/manual/INSTALL.md"""
+
+
+class UnsupportedOperation(Exception):
+    """PEP 517's error for a backend that makes no source distribution."""
+
+
+def prepare_metadata_for_build_wheel(metadata_directory, config_settings=None):
+    """Let pip resolve the dependencies before the compilation, which takes minutes."""
+    version = set_up()
+    info = Path(metadata_directory, f"snipdb-{wheels.full_version(version)}.dist-info")
+    info.mkdir()
+    (info / "METADATA").write_text(wheels.metadata("snipdb", version), "utf-8")
+    return info.name
+
+
+def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
+    run("make", "wheel", f"VERSION={set_up()}", f"PYTHON={sys.executable}")
+    [wheel] = (wheels.ROOT / "bin/wheel").glob("*.whl")
+    shutil.copy(wheel, wheel_directory)
+    return wheel.name
+
+
+def build_sdist(sdist_directory, config_settings=None):
+    raise UnsupportedOperation("snipdb has no source distribution; build the wheel from a clone")
+
+
+def set_up():
+    """Make sure that this machine can build the server, and return the version of the source."""
+    if sys.platform != "linux" or platform.machine() not in wheels.MACHINES.values():
+        fail(f"the server runs on Linux with x86_64 or aarch64, and this is {sys.platform} with {platform.machine()}.")
+    if not (wheels.ROOT / "go.mod").exists():
+        fail("this folder was copied out of the repository, as pip before 21.3 does. Upgrade pip.")
+    run("bash", "deploy/setup.sh", "unattended")
+    return run("make", "--silent", "--no-print-directory", "version", stdout=subprocess.PIPE).strip()
+
+
+def run(*command, stdout=None):
+    try:
+        return subprocess.run(command, cwd=wheels.ROOT, stdout=stdout, text=True, check=True).stdout
+    except FileNotFoundError:
+        fail(f"{command[0]} is not installed.")
+    except subprocess.CalledProcessError:
+        fail(f"`{' '.join(command[:2])}` failed; the lines above say why.")
+
+
+def fail(reason):
+    sys.exit(f"\nsnipdb's server can't be built: {reason}\n{WITHOUT_BUILDING}")  # without a traceback
