@@ -3,6 +3,7 @@ package text
 import (
 	"cmp"
 	"html"
+	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -22,8 +23,8 @@ type match struct {
 	term     string
 }
 
-// Highlight returns up to three passages of a text that contain query terms, in order. They are HTML, with the matches
-// in <em>.
+// Highlight returns up to three passages of a text that contain query terms, in order and without overlap. They are
+// HTML, with the matches in <em>.
 func Highlight(a *Analyzer, q *Query, s string) []string {
 	matches := q.matches(a, s)
 	if len(matches) == 0 {
@@ -53,8 +54,16 @@ func Highlight(a *Analyzer, q *Query, s string) []string {
 	fragments = fragments[:min(len(fragments), maxFragments)]
 	slices.SortFunc(fragments, func(a, b fragment) int { return cmp.Compare(a.matches[0].from, b.matches[0].from) })
 	var list []string
-	for _, f := range fragments {
-		list = append(list, mark(s, f.matches))
+	to := 0
+	for i, f := range fragments {
+		// The context ends before the next passage's first match, and begins after the previous passage.
+		limit := len(s)
+		if i+1 < len(fragments) {
+			limit = fragments[i+1].matches[0].from
+		}
+		from := max(wordStart(s, f.matches[0].from), to)
+		to = wordEnd(s[:limit], f.matches[len(f.matches)-1].to)
+		list = append(list, mark(s, from, to, f.matches))
 	}
 	return list
 }
@@ -92,6 +101,31 @@ func (q *Query) positiveTerms() *queryTerms {
 	return q.terms
 }
 
+// markedTerms returns the terms that highlights mark. Stop words are among them only if they are required, or if the
+// query has nothing else.
+func (q *Query) markedTerms(a *Analyzer) *queryTerms {
+	if q.marked != nil {
+		return q.marked
+	}
+	all, isStopWord := q.positiveTerms(), stopWords()[a.name]
+	hasContentWord := func(c Clause) bool {
+		return !c.Not && !c.OverridesNot &&
+			(c.Prefix || slices.ContainsFunc(c.Terms, func(term string) bool { return !isStopWord[term] }))
+	}
+	if !slices.ContainsFunc(q.Clauses, hasContentWord) {
+		q.marked = all
+		return all
+	}
+	q.marked = &queryTerms{terms: maps.Clone(all.terms), prefixes: all.prefixes}
+	maps.DeleteFunc(q.marked.terms, func(term string, _ bool) bool { return isStopWord[term] })
+	for _, c := range q.Clauses {
+		if c.Must && len(c.Terms) == 1 {
+			q.marked.terms[c.Terms[0]] = true
+		}
+	}
+	return q.marked
+}
+
 func (q *queryTerms) has(term []byte) bool {
 	return q.terms[string(term)] || slices.ContainsFunc(q.prefixes, func(prefix string) bool {
 		return strings.HasPrefix(string(term), prefix)
@@ -108,10 +142,10 @@ func (q *Query) In(a *Analyzer, s string) (found bool) {
 	return found
 }
 
-// matches returns the occurrences of the query's terms, except excluded ones.
+// matches returns the occurrences of the terms that highlights mark.
 func (q *Query) matches(a *Analyzer, s string) []match {
 	var matches []match
-	terms := q.positiveTerms()
+	terms := q.markedTerms(a)
 	a.Each(s, func(w Token) {
 		if terms.has(w.Text) {
 			matches = append(matches, match{from: w.From, to: w.To, term: string(w.Text)})
@@ -130,13 +164,12 @@ func (q *Query) matches(a *Analyzer, s string) []match {
 	return merged
 }
 
-// mark returns a passage of s with its matches marked.
-func mark(s string, matches []match) string {
-	from := wordStart(s, matches[0].from)
-	to := wordEnd(s, matches[len(matches)-1].to)
+// mark returns s[from:to] with its matches marked.
+func mark(s string, from, to int, matches []match) string {
 	var b strings.Builder
 	if from > 0 {
 		b.WriteString("… ")
+		from = matches[0].from - len(strings.TrimLeftFunc(s[from:matches[0].from], unicode.IsSpace))
 	}
 	for _, p := range matches {
 		b.WriteString(html.EscapeString(s[from:p.from]))
@@ -145,11 +178,10 @@ func mark(s string, matches []match) string {
 		b.WriteString("</em>")
 		from = p.to
 	}
-	b.WriteString(html.EscapeString(s[from:to]))
-	if to < len(s) {
-		b.WriteString(" …")
+	if to == len(s) {
+		return b.String() + html.EscapeString(s[from:])
 	}
-	return b.String()
+	return b.String() + html.EscapeString(strings.TrimRightFunc(s[from:to], unicode.IsSpace)) + " …"
 }
 
 // wordStart returns the start of a word about fragmentContext before i.

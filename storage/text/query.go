@@ -16,6 +16,7 @@ const maxClauses = 2048
 type Query struct {
 	Clauses []Clause
 	terms   *queryTerms // caches positiveTerms
+	marked  *queryTerms // caches markedTerms
 }
 
 // Clause is a term, a prefix or a phrase. BM25 scores each clause like a single term.
