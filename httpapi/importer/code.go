@@ -56,6 +56,7 @@ func readCode(in *input, yield func(record) bool) error {
 	}
 	language := cmp.Or(languageOf(in.path), configLanguages[extension(in.path)])
 	rec := in.textRecord("code", in.path, text, fields{"language": {text: language}})
+	rec.firstLine = 1
 	rec.sections = func(text string, o SplitOptions) []section { return codeSections(text, language, o) }
 	yield(rec)
 	return nil

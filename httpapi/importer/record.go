@@ -33,6 +33,10 @@ type record struct {
 	hasID           bool // the id is known, even if it is ""
 	// isFile marks the record that a search for the name of its file must find.
 	isFile bool
+	// firstLine is the line of the file at which text begins, or 0 if the file doesn't have the text line by line.
+	firstLine int
+	// lines has the line at which each snippet begins, once the text is split.
+	lines []int
 	// sections divides the text; nil means that it is Markdown.
 	sections func(text string, o SplitOptions) []section
 	// exported marks a line of snipdb's own export, which is imported unchanged.
@@ -286,7 +290,7 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 				cmp.Or(rec.fields.names(), "no others"))
 		}
 		// Searches find only snippets.
-		rec.text, rec.sections = rec.title, plainSections
+		rec.text, rec.sections, rec.firstLine = rec.title, plainSections, 0
 		if rec.isFile && rec.title == path.Base(in.path) {
 			rec.text = stem(in.path)
 		}
@@ -547,7 +551,11 @@ func (in *input) split(rec *record, text, title string) []string {
 		first := &sections[0]
 		first.blocks = append(first.blocks, block{kind: headingBlock, text: "File: " + stem(in.path)})
 	}
-	return o.snippets(sections)
+	p := o.pack(sections)
+	if rec.firstLine > 0 && lineBreaks(text) == lineBreaks(rec.text) { // a picture may have taken several lines
+		rec.lines = startLines(tidy(text), rec.firstLine, p.own)
+	}
+	return p.out
 }
 
 // mayBeVector reports whether a field has the name of a vector, and is a list or object that isn't empty.
@@ -609,6 +617,9 @@ func (f *files) record(in *input, rec record) bool {
 		item.Number = max(item.Number, rec.line)
 	}
 	item.Doc, item.Err = in.document(&rec)
+	if len(rec.lines) <= snippet.MaxSnippets { // the text isn't continued in further documents
+		item.Lines = rec.lines
+	}
 	if item.Err == nil {
 		item.Doc.ID, item.Err = f.uniqueID(in, &rec, &item.Doc, item.Number)
 	}

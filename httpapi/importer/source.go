@@ -36,6 +36,8 @@ type Item struct {
 	File string
 	// Hash identifies the content of File and the options, if the file is this one document. See Previous.
 	Hash string
+	// Lines has the line of the file at which each snippet begins, if the file is Markdown, source code or plain text.
+	Lines []int
 	// Exported is set if the document is a line of an export of snipdb.
 	Exported bool
 	// Err is set if this document could not be read. Others may follow.

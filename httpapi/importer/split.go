@@ -66,6 +66,8 @@ type block struct {
 	text string
 	// tight means that no blank line precedes the block.
 	tight bool
+	// repeated means that an earlier snippet has the text too.
+	repeated bool
 	// head and foot are the first and last lines of text that each of its parts needs: the header of a table, or the
 	// fences of code.
 	head, foot string
@@ -118,20 +120,23 @@ func (o SplitOptions) limits() (target, largest size) {
 }
 
 // snippets packs the blocks of each section into snippets.
-func (o SplitOptions) snippets(sections []section) []string {
+func (o SplitOptions) snippets(sections []section) []string { return o.pack(sections).out }
+
+// pack is snippets, but returns the packer.
+func (o SplitOptions) pack(sections []section) *packer {
 	target, largest := o.limits()
 	var p packer
 	for _, s := range sections {
 		heading, rest := s.heading(largest.share(contextShare))
 		used := sizeOf(heading)
-		p = packer{out: p.out, heading: heading, target: target.minus(used), largest: largest.minus(used)}
+		p = packer{out: p.out, own: p.own, heading: heading, target: target.minus(used), largest: largest.minus(used)}
 		for _, text := range rest {
 			p.add([]block{{kind: headingBlock, text: text}}, "")
 		}
 		p.add(s.blocks, "")
 		p.flush()
 	}
-	return p.out
+	return &p
 }
 
 // heading returns the path of the section's headings as one Markdown heading. If that is too long, it leaves out outer
@@ -166,6 +171,7 @@ func length(texts []string) (n int) {
 // packer fills the snippets of one section.
 type packer struct {
 	out             []string
+	own             [][]string // the parts of each snippet that are slices of the text, and not repeated
 	heading         string
 	target, largest size // without the heading
 
@@ -239,7 +245,7 @@ func (p *packer) place(b block, intro string) {
 		p.flush()
 	}
 	if len(p.blocks) == 0 && intro != "" && sizeOf(intro).plus(n).within(p.largest) {
-		p.blocks, p.used = append(p.blocks, block{text: intro}), sizeOf(intro)
+		p.blocks, p.used = append(p.blocks, block{text: intro, repeated: true}), sizeOf(intro)
 		b.tight = false
 	}
 	// Code at the start of a section is explained by the text after it.
@@ -258,7 +264,11 @@ func (p *packer) flush() {
 	}
 	var text strings.Builder
 	text.WriteString(p.heading)
+	var own []string
 	for i, b := range p.blocks {
+		if !b.repeated && b.kind != headingBlock {
+			own = append(own, b.body())
+		}
 		switch {
 		case i > 0 && b.tight:
 			text.WriteString("\n")
@@ -270,7 +280,7 @@ func (p *packer) flush() {
 		}
 		text.WriteString(b.text)
 	}
-	p.out = append(p.out, text.String())
+	p.out, p.own = append(p.out, text.String()), append(p.own, own)
 	p.blocks, p.used, p.open = p.blocks[:0], size{}, false
 }
 
@@ -302,7 +312,9 @@ func (b *block) cut(room size) (parts []block) {
 		if head == "" && b.kind != codeBlock {
 			text = strings.TrimLeft(text, " \t")
 		}
-		parts = append(parts, block{kind: b.kind, text: head + text + foot, tight: b.tight && len(parts) == 0})
+		parts = append(parts, block{
+			kind: b.kind, text: head + text + foot, head: head, foot: foot, tight: b.tight && len(parts) == 0,
+		})
 	}
 	return parts
 }

@@ -56,12 +56,12 @@ func readText(in *input, yield func(record) bool) error {
 			text, rest = text[:at], text[at:]
 		}
 		rec := in.textRecord("text", path.Base(in.path), text, nil)
-		rec.sections = textSections
+		rec.sections, rec.firstLine = textSections, 1
 		if extension(in.path) == ".log" {
 			rec.sections = plainSections
 		}
 		if part > 1 {
-			rec.id, rec.isFile = fmt.Sprintf("%s:%d", in.path, part), false
+			rec.id, rec.isFile, rec.firstLine = fmt.Sprintf("%s:%d", in.path, part), false, 0
 		}
 		if !yield(rec) || rest == "" {
 			return nil
@@ -84,9 +84,11 @@ func readMarkdown(in *input, yield func(record) bool) error {
 	if err != nil {
 		return err
 	}
+	breaks := lineBreaks(text)
 	if text = lineEnds.Replace(in.withoutPictures(text)); len(text) > maxTextFile {
 		return errTooMuchText
 	}
+	keepsLines := lineBreaks(text) == breaks // a picture may have taken several lines
 	f := fields{}
 	if matter := frontMatter(text); matter != nil {
 		// Front matter that can't be parsed stays in the text, so that nothing is lost.
@@ -96,7 +98,11 @@ func readMarkdown(in *input, yield func(record) bool) error {
 			text = matter.text + "\n" + text[matter.size:]
 		}
 	}
-	yield(in.textRecord("markdown", cmp.Or(firstHeading(text), path.Base(in.path)), text, f))
+	rec := in.textRecord("markdown", cmp.Or(firstHeading(text), path.Base(in.path)), text, f)
+	if keepsLines {
+		rec.firstLine = 1 + breaks - lineBreaks(text) // after the front matter
+	}
+	yield(rec)
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"iter"
 	"path/filepath"
 	"strings"
@@ -17,6 +18,9 @@ import (
 
 // originField is the metadata field in which a document says where it was imported from.
 const originField = "_import"
+
+// maxLines is the number of snippets up to which a document has their lines. Each hit carries all of them.
+const maxLines = 1000
 
 // origin is the value of originField. It is all that --sync knows of earlier imports, so any machine can continue them.
 type origin struct {
@@ -34,6 +38,9 @@ type origin struct {
 	Hash string `json:"hash"`
 	// Snippets reveals a large document whose import broke off.
 	Snippets int `json:"snippets"`
+	// Lines has the line of the file at which each snippet begins, for showing hits: "1,14,30". It is a text because
+	// indented JSON would take a line for each element of an array.
+	Lines string `json:"lines,omitempty"`
 	// Inode tells the folder from another one at its path: see inodeOf. Earlier releases didn't write it.
 	Inode *string `json:"inode,omitempty"`
 	// Fields has a hash of the name of each metadata field that came from the file.
@@ -71,6 +78,10 @@ func originOf(doc *wire.Document) origin {
 func (o origin) of(item *importer.Item) origin {
 	o.File, o.Hash, o.Snippets = item.File, item.Hash, len(item.Doc.Content)+len(item.Doc.Snippets)
 	o.NamedOwner, o.Fields = item.Doc.Owner != nil, hashNames(item.Doc.Metadata)
+	o.Lines = ""
+	if len(item.Lines) <= maxLines {
+		o.Lines = strings.ReplaceAll(strings.Trim(fmt.Sprint(item.Lines), "[]"), " ", ",")
+	}
 	if o.Hash == "" {
 		raw, _ := json.Marshal(item.Doc) // an error comes again when the document is sent
 		sum := sha256.Sum256(raw)

@@ -215,6 +215,12 @@ func (m *memories) newest(ctx context.Context, cl *client.Client, r *wire.Search
 func (m *memories) shown(doc *wire.Document, passage string) foundMemory {
 	metadata := metadataOf(doc)
 	delete(metadata, hashField)
+	// An import records the line of every snippet of a file, which would cost an agent tokens with each hit.
+	var origin map[string]json.RawMessage
+	if json.Unmarshal(metadata["_import"], &origin) == nil && origin["lines"] != nil {
+		delete(origin, "lines")
+		metadata["_import"], _ = json.Marshal(origin) // it was valid JSON
+	}
 	return foundMemory{
 		ID: doc.ID, Title: doc.Title, Text: passage, Partial: doc.SnippetCount > 1, Metadata: metadata,
 		Owner: m.shownOwner(doc.Owner), Saved: doc.UpdatedAt.Format(time.RFC3339),
