@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -111,6 +112,14 @@ func terminal(stream any) bool {
 		return false
 	}
 	return term.IsTerminal(int(f.Fd())) && os.Getenv("TERM") != "dumb"
+}
+
+// colors reports whether a terminal may get escape sequences for colours and bold text (https://no-color.org).
+func (a *app) colors() bool {
+	return !slices.ContainsFunc(a.environ, func(variable string) bool {
+		value, ok := strings.CutPrefix(variable, "NO_COLOR=")
+		return ok && value != ""
+	})
 }
 
 // commandBody is a command that needs a client.

@@ -104,7 +104,7 @@ func (t *table) transposed() *table {
 
 // wrap breaks a cell into lines of at most so many columns, at spaces if there are some.
 func wrap(cell string, columns int) (lines []string) {
-	for cellWidth(cell) > columns {
+	for {
 		at, space, n := 0, 0, 0
 		escaped := false
 		for i, r := range cell {
@@ -119,7 +119,10 @@ func wrap(cell string, columns int) (lines []string) {
 				space = at
 			}
 		}
-		if at < len(cell) && cell[at] == ' ' {
+		if at == len(cell) {
+			break
+		}
+		if cell[at] == ' ' {
 			space = at
 		}
 		if space > at/2 {

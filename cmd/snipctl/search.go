@@ -48,8 +48,12 @@ collection has an embedder, TEXT also searches by meaning.
   snipctl search notes 'repl*'                     # a prefix
   snipctl search notes holiday --around 2026-03    # prefer what was created then
 
-SCORE only orders the hits of one search. RELEVANCE goes from 0 to 1, and means the same in
-every search. Below 0.5 a hit is weak: it may be unrelated, or the answer in other words.`,
+At a terminal, each hit has its document, its line or page, its headings, and the passage
+with the words found. NO_COLOR=1 turns the colours off. In a pipe, and with -o table, each
+hit is a row of a table, whose SCORE only orders the hits of one search.
+
+The relevance goes from 0 to 1, and means the same in every search. Below 0.5 a hit is weak:
+it may be unrelated, or the answer in other words.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&vectorFile, "vector-file", "",
@@ -100,9 +104,19 @@ every search. Below 0.5 a hit is weak: it may be unrelated, or the answer in oth
 		if a.output == "json" {
 			return a.printJSON(found)
 		}
-		if err := a.hitTable(found, needsOwners(ctx, cl, args[0], &in, found, opts)); err != nil {
+		switch {
+		case len(found.Hits) == 0:
+			fmt.Fprintln(a.stderr, "no hits")
+		case terminal(a.stdout) && !cmd.Flags().Changed("output"):
+			page := hitPage{columns: terminalWidth(a.stdout), colors: a.colors(), owners: len(in.Owners) != 1}
+			err = page.render(a.stdout, found.Hits)
+		default:
+			err = a.hitTable(found.Hits, needsOwners(ctx, cl, args[0], &in, found, opts))
+		}
+		if err != nil {
 			return err
 		}
+		a.printSearchNotes(found)
 		var reasons []string
 		switch {
 		case len(found.MissingShards) > 0: // the requests below would wait for those shards
@@ -276,14 +290,14 @@ func needsOwners(
 	return perOwner || err != nil
 }
 
-func (a *app) hitTable(found *wire.SearchResult, withOwners bool) error {
+func (a *app) hitTable(hits []wire.Hit, withOwners bool) error {
 	t := newTable(">SCORE", "DOCUMENT", ">INDEX", ">RELEVANCE", "TEXT")
 	const ownerColumn = 2
 	if withOwners {
 		t.header = slices.Insert(t.header, ownerColumn, "OWNER")
 	}
-	bold := terminal(a.stdout)
-	for _, hit := range found.Hits {
+	bold := terminal(a.stdout) && a.colors()
+	for _, hit := range hits {
 		row := []any{
 			fmt.Sprintf("%.4f", hit.Score), hit.ID, hit.Index, fmt.Sprintf("%.2f", hit.Relevance), hitText(&hit, bold),
 		}
@@ -292,11 +306,11 @@ func (a *app) hitTable(found *wire.SearchResult, withOwners bool) error {
 		}
 		t.add(row...)
 	}
-	if len(found.Hits) == 0 {
-		fmt.Fprintln(a.stderr, "no hits")
-	} else if err := t.render(a.stdout); err != nil {
-		return err
-	}
+	return t.render(a.stdout)
+}
+
+// printSearchNotes says what the search has made of the query, and what it may have missed.
+func (a *app) printSearchNotes(found *wire.SearchResult) {
 	for _, c := range found.Corrections {
 		fmt.Fprintf(a.stderr, "searched for %q instead of %q; --typos=false searches as typed\n", c.To, c.From)
 	}
@@ -312,7 +326,6 @@ func (a *app) hitTable(found *wire.SearchResult, withOwners bool) error {
 	if !found.Exact && len(found.MissingShards) == 0 {
 		fmt.Fprintln(a.stderr, "the search was approximate: better hits may be missing; --exact misses none")
 	}
-	return nil
 }
 
 // hitText returns what the table shows of a hit: the highlighted passages, or the beginning of

@@ -1,0 +1,271 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"html"
+	"io"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/snipdb/snipdb/cmd/internal/display"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// This file lays out hits for a person at a terminal.
+
+// The colours are those of ripgrep.
+const (
+	fileStyle    = "\x1b[35m"
+	lineStyle    = "\x1b[32m"
+	matchStyle   = "\x1b[1;31m"
+	faintStyle   = "\x1b[2m"
+	headingStyle = "\x1b[1m"
+	noStyle      = "\x1b[0m"
+)
+
+const (
+	// passageRows is how many rows of a hit's text are shown. Most snippets of prose fit.
+	passageRows = 8
+	// headingRows bounds a hit's title and headings.
+	headingRows = 2
+	// defaultColumns is the width of a terminal that doesn't tell its own.
+	defaultColumns = 80
+	// margin indents everything but the first line of a hit.
+	margin = "  "
+)
+
+// hitPage shows hits as a search page does.
+type hitPage struct {
+	columns int
+	colors  bool
+	owners  bool // the hits may have different owners
+}
+
+var escapeSequence = regexp.MustCompile("\x1b[^m]*m")
+
+func (p hitPage) render(w io.Writer, hits []wire.Hit) error {
+	p.columns = max(cmp.Or(p.columns, defaultColumns), minColumnWidth)
+	var b strings.Builder
+	for i := range hits {
+		b.WriteString(strings.Join(p.hit(&hits[i]), "\n") + "\n\n")
+	}
+	text := b.String()
+	if !p.colors {
+		text = escapeSequence.ReplaceAllString(text, "")
+	}
+	_, err := io.WriteString(w, text)
+	return err
+}
+
+// hit returns the rows of one hit: where it is, its headings, and its passage.
+func (p hitPage) hit(hit *wire.Hit) []string {
+	source := sourceOf(hit)
+	text := readSnippet(hit.Content, source.Format, source.line(hit.Index))
+	words := foundWords(hit.Highlights)
+	rows := wrapStyled(p.location(hit, source, text.page), p.columns)
+
+	headings := text.headings
+	if title := display.OneSpace(hit.Title); title != "" && title != hit.ID && title != path.Base(hit.ID) &&
+		(len(headings) == 0 || headings[0] != inlineText(title)) {
+		headings = slices.Insert(headings, 0, title)
+	}
+	if len(headings) > 0 {
+		all := wrapStyled(words.mark(display.Clean(strings.Join(headings, " › ")), headingStyle), p.columns-2*len(margin))
+		if len(all) > headingRows {
+			all = all[:headingRows]
+			all[headingRows-1] += " …"
+		}
+		for _, row := range all {
+			rows = append(rows, margin+row)
+		}
+	}
+	return append(rows, p.passage(text.lines, words)...)
+}
+
+// location returns the first line of a hit. It begins with FILE:LINE, which terminals and editors can open.
+func (p hitPage) location(hit *wire.Hit, source hitSource, page string) string {
+	text := fileStyle + display.Clean(hit.ID) + noStyle
+	var facts []string
+	switch line := source.line(hit.Index); {
+	case line > 0:
+		text += ":" + lineStyle + strconv.Itoa(line) + noStyle
+	case page != "":
+		text += ", " + lineStyle + "page " + page + noStyle
+	case hit.Index > 0:
+		facts = append(facts, fmt.Sprintf("index %d", hit.Index))
+	}
+	if file := cmp.Or(source.Path, source.Import.File); !strings.Contains(hit.ID, file) {
+		facts = append(facts, "in "+file)
+	}
+	if p.owners && hit.Owner != nil {
+		facts = append(facts, "owner "+display.Owner(hit.Owner))
+	}
+	facts = append(facts, fmt.Sprintf("relevance %.2f", hit.Relevance))
+	if hit.Relevance < wire.WeakRelevance {
+		facts = append(facts, "weak match")
+	}
+	return text + gap + faintStyle + display.Clean(strings.Join(facts, " · ")) + noStyle
+}
+
+// passage returns the rows of a text around its best matches. Source code has its line numbers.
+func (p hitPage) passage(lines []textLine, words *wordMarker) []string {
+	digits := 0
+	for _, line := range lines {
+		if line.number > 0 {
+			digits = len(strconv.Itoa(line.number))
+		}
+	}
+	var rows []string
+	for _, line := range lines {
+		first, others := margin, margin
+		if digits > 0 {
+			others += strings.Repeat(" ", digits) + gap
+			if first = others; line.number > 0 {
+				first = fmt.Sprintf("%s%s%*d%s%s", margin, lineStyle, digits, line.number, noStyle, gap)
+			}
+		}
+		text := strings.TrimLeft(line.text, " ")
+		indent := strings.Repeat(" ", min(len(line.text)-len(text), p.columns/4))
+		hanging := strings.Repeat(" ", len(listMarker.FindString(text)))
+		width := max(p.columns-len(others+indent+hanging), 2) // a character takes up to two columns
+		for i, row := range wrapStyled(words.mark(text, ""), width) {
+			if i > 0 {
+				first, row = others, hanging+row
+			}
+			rows = append(rows, strings.TrimRight(first+indent+row, " "))
+		}
+	}
+	from, to := bestRows(rows)
+	more := []string{margin + faintStyle + "…" + noStyle}
+	return slices.Concat(more[:min(from, 1)], rows[from:to], more[:min(len(rows)-to, 1)])
+}
+
+var markedWord = regexp.MustCompile(regexp.QuoteMeta(matchStyle) + "[^\x1b]*")
+
+// bestRows returns the first range of passageRows rows that has the most different marked words.
+func bestRows(rows []string) (from, to int) {
+	if len(rows) <= passageRows+1 { // the ellipsis would take a row too
+		return 0, len(rows)
+	}
+	marked := make([][]string, len(rows))
+	for i, row := range rows {
+		marked[i] = markedWord.FindAllString(strings.ToLower(row), -1)
+	}
+	most := 0
+	for start := range rows {
+		// Apart from the text's beginning, a passage begins one row before a match.
+		if start > 0 && (start+1 == len(rows) || len(marked[start+1]) == 0) {
+			continue
+		}
+		words := slices.Concat(marked[start:min(start+passageRows, len(rows))]...)
+		slices.Sort(words)
+		if n := len(slices.Compact(words)); n > most {
+			from, most = start, n
+		}
+	}
+	if from = min(from, len(rows)-passageRows); from == 1 {
+		return 0, passageRows + 1
+	}
+	return from, from + passageRows
+}
+
+// wrapStyled is like wrap, but each row begins and ends its own styles, so that rows can be left out.
+func wrapStyled(text string, columns int) []string {
+	rows := wrap(text, columns)
+	open := ""
+	for i, row := range rows {
+		row = open + row
+		if open = ""; strings.Contains(row, "\x1b") {
+			if last := escapeSequence.FindString(row[strings.LastIndexByte(row, '\x1b'):]); last != noStyle {
+				open, row = last, row+noStyle
+			}
+		}
+		rows[i] = row
+	}
+	return rows
+}
+
+// hitSource is what an import has written into the metadata of a hit.
+type hitSource struct {
+	Format string `json:"format"`
+	Path   string `json:"path"`
+	Import struct {
+		File  string `json:"file"`
+		Lines string `json:"lines"`
+	} `json:"_import"`
+}
+
+func sourceOf(hit *wire.Hit) (source hitSource) {
+	_ = json.Unmarshal(hit.Metadata, &source) // users' fields of these names may have other types, and are skipped
+	return source
+}
+
+// line returns the line of the file at which a snippet begins, or 0 if that is not known.
+func (s hitSource) line(index int) (line int) {
+	if lines := strings.Split(s.Import.Lines, ","); index >= 0 && index < len(lines) {
+		line, _ = strconv.Atoi(lines[index])
+	}
+	return line
+}
+
+// wordMarker marks the words that a search has found. Highlights have them only in some passages of the raw text.
+type wordMarker struct {
+	byFirstByte [256][]string // the longest first
+}
+
+var emphasized = regexp.MustCompile(`<em>([^<]+)</em>`)
+
+func foundWords(highlights []string) *wordMarker {
+	var words []string
+	for _, match := range emphasized.FindAllStringSubmatch(strings.Join(highlights, " "), -1) {
+		words = append(words, display.Clean(html.UnescapeString(match[1])))
+	}
+	slices.SortFunc(words, func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) })
+	m := new(wordMarker)
+	for _, word := range slices.Compact(words) {
+		m.byFirstByte[word[0]] = append(m.byFirstByte[word[0]], word)
+	}
+	return m
+}
+
+// mark returns a clean text with the words in matchStyle, and the rest in the given style.
+func (m *wordMarker) mark(text, style string) string {
+	var b strings.Builder
+	b.WriteString(style)
+	for at := 0; at < len(text); {
+		words := m.byFirstByte[text[at]]
+		if i := slices.IndexFunc(words, func(word string) bool { return hasWordAt(text, at, word) }); i >= 0 {
+			b.WriteString(matchStyle + words[i] + noStyle + style)
+			at += len(words[i])
+		} else {
+			b.WriteByte(text[at])
+			at++
+		}
+	}
+	if style != "" {
+		b.WriteString(noStyle)
+	}
+	return b.String()
+}
+
+// hasWordAt reports whether a word is at this offset, and is not just a piece of a longer one. The parts of camelCase
+// are words, and so is anything in a script without case, which may have no spaces.
+func hasWordAt(text string, at int, word string) bool {
+	rest, ok := strings.CutPrefix(text[at:], word)
+	if !ok {
+		return false
+	}
+	continues := func(left, right string) bool {
+		l, _ := utf8.DecodeLastRuneInString(left)
+		r, _ := utf8.DecodeRuneInString(right)
+		return unicode.In(l, unicode.Ll, unicode.Lu) && unicode.IsLower(r) || unicode.IsDigit(l) && unicode.IsDigit(r)
+	}
+	return !continues(text[:at], word) && !continues(word, rest)
+}
