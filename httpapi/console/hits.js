@@ -3,14 +3,16 @@
 import { documentKey, ownedBy, query } from "./api.js";
 import { h } from "./draw.js";
 import { ownerName } from "./format.js";
-import { markdown, mayBeMarkdown } from "./markdown.js";
+import { inline, markdown, mayBeMarkdown } from "./markdown.js";
 
 /** @typedef {import("./api.js").Hit} Hit */
 
-/** How many characters of a text without marked words are shown. */
+/** How many characters of a plain text are shown, rounded up to whole sentences. */
 const shown = 360;
 /** How many characters of Markdown are rendered, rounded up to whole blocks. */
 const rendered = 600;
+/** How many lines of source code are shown. */
+const codeLines = 8;
 /** Finds signs of Markdown: a heading, a list, a quote, a table, code, bold text or a link. */
 const markup = /^(#{1,6}|[-*>]|\d+\.) \S|^\||`|\*\*\S|\]\(/m;
 
@@ -32,8 +34,7 @@ const entities = /** @type {Record<string, string>} */ ({
 });
 
 /**
- * Splits the excerpts of the API, which are HTML with the found words in <em>, into plain and marked parts. Among
- * longer words, "a" and "is" are not worth a mark.
+ * Splits the excerpts of the API, which are HTML with the found words in <em>, into plain and marked parts.
  * @param {Hit} hit
  */
 export function excerpts(hit) {
@@ -42,12 +43,10 @@ export function excerpts(hit) {
     .replace(/\n\s*\n/g, "\n")
     .replace(/…\s+…/g, "…")
     .replace(/…\s*\n/g, "… ");
-  const parts = html
-    .split(/<\/?em>/)
-    .map((part) => part.replace(/&(?:lt|gt|amp|#34|#39);/g, (entity) => entities[entity] ?? entity));
-  const small = /^[a-z]{1,2}$/i;
-  const all = !parts.some((part, i) => i % 2 === 1 && !small.test(part));
-  return parts.map((text, i) => ({ text, marked: i % 2 === 1 && (all || !small.test(text)) }));
+  return html.split(/<\/?em>/).map((part, i) => ({
+    text: part.replace(/&(?:lt|gt|amp|#34|#39);/g, (entity) => entities[entity] ?? entity),
+    marked: i % 2 === 1,
+  }));
 }
 
 /**
@@ -70,58 +69,124 @@ function wordSplitter(hit) {
 }
 
 /**
- * Renders the Markdown of a hit. Of a long text, it shows the first block if that is short, as the path of headings
- * is, and then the blocks around the one with the most found words.
+ * Separates the text of a hit from the path of headings with which the importer begins it. In a PDF file, that is the
+ * page.
  * @param {Hit} hit
  */
-function passage(hit) {
-  const split = wordSplitter(hit);
-  const blocks = markdown(hit.content, (text) =>
-    split(text).map((part, i) => (i % 2 === 1 ? h("mark", null, part) : part)),
-  );
-  const from = blocks.length > 1 && blocks[0].source.length < shown / 2 ? 1 : 0;
-  const found = blocks.slice(from).map((block) => split(block.source).length);
-  let start = from + found.indexOf(Math.max(...found));
+function read({ content, metadata }) {
+  const [first = "", path = ""] = /^#{1,6} +(\S.*)\n\n(?=[^])/.exec(content) ?? [];
+  const page = metadata?.format === "pdf" ? /^Page (\d+)$/.exec(path)?.[1] : undefined;
+  return { page, headings: path && !page ? path.split(" > ") : [], text: content.slice(first.length) };
+}
+
+/** The line of its file at which a hit begins, if an import has recorded it. @param {Hit} hit */
+function lineOf({ metadata, index }) {
+  const lines = /** @type {{ lines?: unknown } | undefined} */ (metadata?._import)?.lines;
+  return (typeof lines === "string" && Number(lines.split(",")[index])) || undefined;
+}
+
+/**
+ * Returns the pieces around the one with the most different found words, up to a total weight, and whether others come
+ * before and after them.
+ * @template T
+ * @param {T[]} pieces @param {(piece: T) => string[]} split @param {(piece: T) => number} weight @param {number} limit
+ */
+function around(pieces, split, weight, limit) {
+  const words = (/** @type {T} */ piece) => split(piece).flatMap((part, i) => (i % 2 === 1 ? part.toLowerCase() : []));
+  const found = pieces.map((piece) => new Set(words(piece)).size);
+  let start = Math.max(0, found.indexOf(Math.max(...found)));
   let [end, size] = [start, 0];
-  while (end < blocks.length && size < rendered) size += blocks[end++].source.length;
-  while (start > from && size + blocks[start - 1].source.length <= rendered) size += blocks[--start].source.length;
-  const gap = h("p.quiet", null, "…");
-  return h(
-    "div.markdown",
-    null,
-    from > 0 && blocks[0].element,
-    start > from && gap,
-    blocks.slice(start, end).map((block) => block.element),
-    end < blocks.length && gap,
+  while (end < pieces.length && size < limit) size += weight(pieces[end++]);
+  while (start > 0 && size + weight(pieces[start - 1]) <= limit) size += weight(pieces[--start]);
+  return { kept: pieces.slice(start, end), before: start > 0, after: end < pieces.length };
+}
+
+const gap = () => h("p.quiet", null, "…");
+
+/** @typedef {(text: string) => string[]} Split */
+
+/** @param {Split} split @returns {import("./markdown.js").Show} */
+const marking = (split) => (text) => split(text).map((part, i) => (i % 2 === 1 ? h("mark", null, part) : part));
+
+/** Renders the best blocks of Markdown. @param {string} text @param {Split} split */
+function markdownPassage(text, split) {
+  const { kept, before, after } = around(
+    markdown(text, marking(split)),
+    (block) => split(block.source),
+    (block) => block.source.length,
+    rendered,
+  );
+  return h("div.markdown", null, before && gap(), kept.map((block) => block.element), after && gap());
+}
+
+/**
+ * Renders the best lines of source code, with their numbers if the first is known.
+ * @param {string} code @param {Split} split @param {number | undefined} first
+ */
+function codePassage(code, split, first) {
+  const lines = code.split("\n").map((text, i) => ({ text, number: first && first + i }));
+  const { kept, before, after } = around(lines, (line) => split(line.text), () => 1, codeLines);
+  const rows = kept.map(({ text, number }) => h("span", { "data-line": number }, marking(split)(text), "\n"));
+  return h("div.markdown", null, before && gap(), h("pre", null, h("code", null, rows)), after && gap());
+}
+
+/** Renders the best sentences of a plain text. @param {string} text @param {Split} split */
+function plainPassage(text, split) {
+  // A long line that is followed by lower case is wrapped prose. A text without sentences is cut between words.
+  const prose = text.replace(/\n\s*\n/g, "\n").replace(/(?<=.{60})\n(?=\p{Ll})/gu, " ");
+  const sentences = prose.match(/[^]{1,200}?(?:[.!?]\s|[\n。]|$)|[^]{1,200}\s|[^]{1,200}/gu) ?? [];
+  const { kept, before, after } = around(sentences, split, (sentence) => sentence.length, shown);
+  return h("p.text", { dir: "auto" }, before && "… ", marking(split)(kept.join("").trimEnd()), after && " …");
+}
+
+/** @param {Hit} hit @param {string} text @param {Split} split */
+function passage(hit, text, split) {
+  const [, , code] = (hit.metadata?.format === "code" && /^(`{3,})\w*\n([^]*)\n\1$/.exec(text)) || [];
+  if (code) {
+    // Two parts of a definition may share a snippet. The number of empty lines between them is unknown.
+    const joined = code.replace(/\n`{3,}\n+`{3,}\w*\n/g, "\n\n");
+    return codePassage(joined, split, joined === code ? lineOf(hit) : undefined);
+  }
+  // One block of a very long snippet may be longer than the page.
+  const isMarkdown = mayBeMarkdown(hit.metadata) && text.length <= 8 * rendered && markup.test(text);
+  return isMarkdown ? markdownPassage(text, split) : plainPassage(text, split);
+}
+
+/** Where a hit is: its file, its line or page, and its headings. @param {Hit} hit @param {Split} split */
+function place(hit, split) {
+  const { page, headings } = read(hit);
+  const line = lineOf(hit);
+  const name = hit.title || hit.id;
+  const file = hit.metadata?.format ? hit.metadata.path : undefined;
+  const source = typeof file === "string" ? file !== name && file : hit.id !== name && `id ${hit.id}`;
+  const where = [source, line && `line ${line}`, page && `page ${page}`].filter(Boolean);
+  const path = headings.slice(headings[0] === hit.title ? 1 : 0).join(" › ");
+  return (
+    (where.length > 0 || path !== "") &&
+    h(
+      "p.place",
+      null,
+      where.length > 0 && h("bdi", null, where.join(", ")),
+      where.length > 0 && path !== "" && " · ",
+      h("bdi", null, mayBeMarkdown(hit.metadata) ? inline(path, marking(split)) : marking(split)(path)),
+    )
   );
 }
 
 /**
  * Caches the texts of hits, because the page is drawn again with every key and every poll of the cluster's status.
- * @type {WeakMap<Hit, import("./draw.js").Element>}
+ * @type {WeakMap<Hit, import("./draw.js").Child>}
  */
 const texts = new WeakMap();
 
 /** @param {Hit} hit */
 function textOf(hit) {
-  const text = texts.get(hit) ?? (isMarkdown(hit) ? passage(hit) : plainText(hit));
-  texts.set(hit, text);
-  return text;
+  if (!texts.has(hit)) {
+    const split = wordSplitter(hit);
+    texts.set(hit, [place(hit, split), passage(hit, read(hit).text, split)]);
+  }
+  return texts.get(hit);
 }
-
-/** Excerpts show a very long snippet better than its rendered blocks would. @param {Hit} hit */
-const isMarkdown = (hit) =>
-  mayBeMarkdown(hit.metadata) && hit.content.length <= 8 * rendered && markup.test(hit.content);
-
-/** @param {Hit} hit */
-const plainText = (hit) =>
-  h(
-    "p.text",
-    { dir: "auto" },
-    hit.highlights?.length
-      ? excerpts(hit).map((part) => (part.marked ? h("mark", null, part.text) : part.text))
-      : beginning(hit.content),
-  );
 
 /** @param {string} text */
 export function beginning(text) {

@@ -182,8 +182,8 @@ const span = new RegExp(
   "gu",
 );
 
-/** @param {string} text @param {Show} show @returns {Child[]} */
-function inline(text, show, depth = 0) {
+/** Renders the markup within a line. @param {string} text @param {Show} show @returns {Child[]} */
+export function inline(text, show, depth = 0) {
   if (depth === maxDepth) return [show(text)];
   /** @type {Child[]} */
   const out = [];

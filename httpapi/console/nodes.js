@@ -119,7 +119,8 @@ function row(n, mixed) {
         h("span.dot", { "aria-hidden": "true" }),
         h("b", null, n.id),
         n.id === live.node && h("span.tag", null, "this node"),
-        h("small", null, n.http.replace(/^https?:\/\//, ""), mixed && ` · release ${n.version || "unknown"}`),
+        h("small.address", { title: n.http }, n.http.replace(/^https?:\/\//, "")),
+        mixed && h("small", null, `release ${n.version || "unknown"}`),
       ),
     ),
     h(

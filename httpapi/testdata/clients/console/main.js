@@ -318,6 +318,23 @@ await see(page, "A **bold** snake_case_name");
 await go(page, "#/notes?q=bold", "notes");
 await page.locator(".hits strong mark", { hasText: "bold" }).waitFor();
 
+// A hit says where it is, and shows its passage without the importer's markup.
+const filler = "Nothing of interest is said here. ".repeat(30);
+for (const [path, format, content, place, passage] of [
+  ["a.pdf", "pdf", `# Page 14\n\n${filler}The derrick stands. ${filler}`, "a.pdf, page 14", /^… The derrick .* …$/],
+  ["a.md", "markdown", "## Site > `Tools` > Big\n\nThe derrick", "a.md, line 7 · Tools › Big", /^The derrick$/],
+  ["a.py", "code", "# class A\n\n```python\n# the **derrick**\n```", "a.py, line 7 · class A", /^# the \*\*derrick/],
+]) {
+  const metadata = { path, format, _import: format === "pdf" ? {} : { lines: "7" } };
+  await api("PUT", `${format}/docs/${path}`, { title: "Site", content: [content], metadata });
+  await go(page, `#/${format}?q=the derrick`, format);
+  assert.equal(await page.locator(".place").innerText(), place);
+  assert.match(await page.locator(".place + *").innerText(), passage);
+  assert.deepEqual(await page.locator("mark").allInnerTexts(), ["derrick"]);
+}
+await page.locator("[data-line='7']").waitFor();
+await check(page, "source code");
+
 // Ids per owner: an export with three documents "profile" becomes a new collection.
 const profiles = [
   { id: "profile", content: "Nobody likes tea." },
@@ -380,6 +397,15 @@ await check(phone, "the hits on a phone");
 await go(phone, "#/", "The node is healthy");
 await phone.getByRole("link", { name: "notes" }).waitFor();
 await check(phone, "the first page on a phone");
+
+// An address doesn't wrap, however narrow its column is.
+await phone.setViewportSize({ width: 650, height: 740 });
+const addressLines = await phone.locator(".node small").evaluate((address) => {
+  address.textContent = "snipdb-0.snipdb-nodes.a-long-name-of-a-namespace.svc.cluster.local:8001";
+  return Math.round(address.clientHeight / parseFloat(getComputedStyle(address).lineHeight));
+});
+assert.equal(addressLines, 1);
+await check(phone, "a long address");
 
 // The node goes away.
 await phone.route("**/*", (route) => route.abort());
