@@ -45,6 +45,9 @@ func storeTalks(t *testing.T, keeps func(doc int) bool) *Store {
 				d.SnippetCount, d.Metadata = 6, json.RawMessage(`{"kind":"chat"}`)
 				beginnings = []string{"Ana: I like", "Ana: my", "Bo: Ana, you like", "Bo: It is"}
 			}
+			if doc%8 == 1 { // a page with sections
+				beginnings = []string{"## Pets > Dog\n\n", "## Food > Soup or rice\n\n", "## Work > Job\n\n"}
+			}
 			for i := range d.SnippetCount {
 				content := beginnings[r.IntN(len(beginnings))]
 				for range 1 + r.IntN(8) {

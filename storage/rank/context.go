@@ -18,14 +18,20 @@ const (
 	speakerTargets = 2 * contextTargets
 )
 
+// sectionBoost is the factor for the first snippet below a heading that the query names. All snippets of a page on
+// "Backup and restore" have both words, so BM25 and the vectors prefer the shortest, and a list of commands loses.
+const sectionBoost = 2
+
 // Place is where a snippet is.
 type Place struct {
 	Document string
 	Index    int
+	// BeginsNamedSection is the trait of that name.
+	BeginsNamedSection bool
 }
 
-// addContext adds to the scores of sorted hits those of their neighbours, scales them so that the best is 1, and sorts
-// the hits again.
+// addContext adds to the scores of sorted hits those of their neighbours, boosts the sections that the query names,
+// scales the scores so that the best is 1, and sorts the hits again.
 func (r *Ranking) addContext(hits []Scored) error {
 	sources, targets := above(hits, contextSources), above(hits, contextTargets)
 	if r.Understanding.speaker != "" {
@@ -59,6 +65,11 @@ func (r *Ranking) addContext(hits []Scored) error {
 			if traits&BySpeaker != 0 {
 				hits[i].Score += float64((replyWeight - contextWeight) * before)
 			}
+		}
+		// A Source may leave out the places in other documents than those of the best hits, so these never gain.
+		inDocument := func(source Place) bool { return source.Document == place.Document }
+		if place.BeginsNamedSection && slices.ContainsFunc(places[:sources], inDocument) {
+			hits[i].Score *= sectionBoost
 		}
 	}
 	scaleToOne(hits)

@@ -85,7 +85,7 @@ type Candidate struct {
 	CreatedMs int64
 	// WrittenMs is set only for a search with RecencyMs (writtenSource). The last release doesn't send it.
 	WrittenMs int64
-	// Traits are set only if the search's Understanding ranks.
+	// Traits other than BeginsNamedSection are set only if the search's Understanding ranks.
 	Traits Traits
 	// Hit is the hit in full. If it is nil, Shard.Fetch returns it.
 	Hit *snippet.Hit
@@ -452,7 +452,8 @@ func (c *coordinator) Vector(hit Scored) (snippet.Vector, error) {
 func (c *coordinator) Places(hits []Scored, _ int) ([]Place, error) {
 	places := make([]Place, len(hits))
 	for i, hit := range hits {
-		places[i] = Place{c.hits[hit.Number].ID, c.hits[hit.Number].Index}
+		l := c.hits[hit.Number]
+		places[i] = Place{l.ID, l.Index, l.Traits&BeginsNamedSection != 0}
 	}
 	return places, nil
 }

@@ -25,6 +25,8 @@
 //
 //	score += 0.2 · score of each such neighbour; 0.4 for the one just before a turn of the named speaker
 //
+// In the documents of these hits, the first snippet below a heading that the query names then counts twice.
+//
 // Time (time.go), with recency, around, or a date in the query (understand.go). A snippet that names that date counts
 // as created then, unless that is all it shares with the query and the best hit is a good match. closeness is how near
 // a hit comes to the best by text and by vector, from 0 to 1:

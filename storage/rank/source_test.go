@@ -74,7 +74,7 @@ func (s fakeSource) Document(hit Scored) (string, error) {
 
 func (s fakeSource) Places(hits []Scored, _ int) (places []Place, err error) {
 	for _, hit := range hits {
-		places = append(places, Place{s[hit.Number].doc, int(hit.Number)})
+		places = append(places, Place{Document: s[hit.Number].doc, Index: int(hit.Number)})
 	}
 	return places, nil
 }

@@ -174,6 +174,8 @@ const (
 	Statement
 	// ToSpeaker is a Statement that addresses or names that speaker.
 	ToSpeaker
+	// BeginsNamedSection is the first snippet below a heading that the query names. Shards set it in every hybrid search.
+	BeginsNamedSection
 )
 
 // IsTurn reports whether the snippet is compared with the vector for turns.

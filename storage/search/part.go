@@ -179,13 +179,17 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
 		l := &list[i]
 		l.Number, l.Score = hit.Number, hit.Score
 		var err error
-		if len(hits) <= fullLists {
+		full := len(hits) <= fullLists
+		if !full || x.q.Mode == snippet.Hybrid { // a full hit has all that brief reads, except for the section
+			if err = x.brief(l); err != nil {
+				return nil, err
+			}
+		}
+		if full {
 			if l.Hit, err = x.hit(hit); err != nil {
 				return nil, err
 			}
 			l.ID, l.Index, l.Text = l.Hit.Document.ID, l.Hit.Index, l.Hit.TextScore
-		} else if err = x.brief(l); err != nil {
-			return nil, err
 		}
 		if score, ok, err := x.fusionScore(hit.Number); err != nil {
 			return nil, err
@@ -197,9 +201,11 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
 			if x.q.Mode == snippet.ByText && i >= rank.StatementDepth { // without fusion, merging moves no hit up
 				traitsOf = x.traitsOf
 			}
-			if l.Traits, err = traitsOf(hit); err != nil {
+			traits, err := traitsOf(hit)
+			if err != nil {
 				return nil, err
 			}
+			l.Traits |= traits
 		}
 		if x.q.MinRelevance > 0 || x.understanding.NeedsRelevance(l.Traits) {
 			if l.Relevance, err = x.relevance(hit.Number); err != nil {
@@ -235,7 +241,14 @@ func (x *searcher) brief(l *rank.Candidate) error {
 	if score, ok := x.textScores.of(l.Number); ok {
 		l.Text = &score
 	}
-	return nil
+	if x.q.Mode != snippet.Hybrid {
+		return nil
+	}
+	begins, err := x.beginsNamedSection(l.Number, t)
+	if begins {
+		l.Traits |= rank.BeginsNamedSection
+	}
+	return err
 }
 
 // placeAll corrects the indexes of hits in the same document. Its snippets may have moved since their texts were

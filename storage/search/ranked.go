@@ -76,6 +76,9 @@ func (r ranked) Places(hits []rank.Scored, few int) ([]rank.Place, error) {
 		}
 		if d := docs[string(t.DocumentID)]; d != nil {
 			places[i].Document = d.ID
+			if places[i].BeginsNamedSection, err = r.x.beginsNamedSection(hit.Number, t); err != nil {
+				return nil, err
+			}
 			if places[i].Index, err = r.x.place(d, hit.Number, t.Index); err != nil {
 				return nil, err
 			}

@@ -1,0 +1,45 @@
+package text
+
+import (
+	"bytes"
+	"unicode"
+	"unicode/utf8"
+)
+
+// maxHeadingBytes bounds the search for the end of a heading. The importer's are shorter.
+const maxHeadingBytes = 1 << 10
+
+// HeadingPath returns the Markdown heading with which a snippet begins, without its marks, or nil. The importer writes
+// there the path of all headings above the snippet: "Backups > Restore".
+func HeadingPath(content []byte) []byte {
+	if len(content) == 0 || content[0] != '#' {
+		return nil
+	}
+	line, _, ended := bytes.Cut(content[:min(len(content), maxHeadingBytes)], []byte("\n"))
+	if path, ok := bytes.CutPrefix(bytes.TrimLeft(line, "#"), []byte(" ")); ok && ended {
+		return path
+	}
+	return nil
+}
+
+// NamesHeading reports whether the query has more than half of the words of the last heading in a path. Stop words
+// don't count, and neither do numbers that the query lacks, such as those of "3.1 Scope".
+func (q *Query) NamesHeading(a *Analyzer, path []byte) bool {
+	const separator = " > "
+	if at := bytes.LastIndex(path, []byte(separator)); at >= 0 {
+		path = path[at+len(separator):]
+	}
+	terms, isStopWord := q.positiveTerms(), stopWords()[a.name]
+	found, missing := 0, 0
+	a.Each(string(path), func(w Token) {
+		first, _ := utf8.DecodeRune(w.Text)
+		switch {
+		case w.Kind != Plain || isStopWord[string(w.Text)]:
+		case terms.has(w.Text):
+			found++
+		case !unicode.IsDigit(first):
+			missing++
+		}
+	})
+	return found > missing
+}
