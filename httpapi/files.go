@@ -60,6 +60,7 @@ func (c *call) file() (write.File, error) {
 		Dates:      c.params.Get(wire.ParamDates),
 		Decimals:   c.params.Get(wire.ParamDecimals),
 		Sync:       c.query.sync,
+		InFolder:   c.query.inFolder,
 	}
 	if f.Name == "" {
 		return f, apierr.Param(wire.ParamName, "is missing; the file's name, such as notes.md, tells its format and id")

@@ -299,3 +299,35 @@ func TestEveryNodeTakesADocumentThatFitsInALogEntry(t *testing.T) {
 	text := `"` + strings.Repeat("x", 900<<10) + `"`
 	n.want(t, 201, nil, "PUT", notes+"/docs/d", `{"content":[`+text+`,`+text+`]}`, wire.HeaderTimeout, "1m")
 }
+
+func TestAnUploadSaysThatItReplacesAnotherText(t *testing.T) {
+	n := startNode(t, nil)
+	for _, step := range []struct {
+		query, file string
+		replaced    bool
+	}{
+		{"name=README.md", "Refunds are paid.", false},
+		{"name=README.md", "Refunds are paid.", false},
+		{"name=README.md", "Parcels arrive.", true},
+		{"name=shipping/README.md", "Trucks leave.", false},
+		{"name=faq.csv", table("one", "two"), false},
+		{"name=faq.csv", table("one", "three"), true},
+	} {
+		if got := n.upload(t, step.query, step.file); got.Replaced != step.replaced {
+			t.Errorf("%s with %q: %+v", step.query, step.file, got)
+		}
+	}
+}
+
+func TestAFileOfAFolderIsSkippedUnlessItsFormatIsKnown(t *testing.T) {
+	n := startNode(t, nil)
+	for name, file := range map[string]string{"key.pem": "secret", "app.yaml": "password: x"} {
+		if got := n.upload(t, "in_folder=true&name="+name, file); got.Documents != 0 || len(got.Notes) != 1 {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+	n.want(t, 404, nil, "GET", "/v1/collections/c", "")
+	n.upload(t, "in_folder=true&name=a/b.md", "The text.")
+	n.want(t, 422, nil, "POST", filesPath+"?in_folder=true&name=broken.docx", "no archive")
+	n.wantIDs(t, "a/b.md")
+}

@@ -41,6 +41,7 @@ type parsedQuery struct {
 	withSnippets  bool
 	stopOnError   bool
 	sync          bool
+	inFolder      bool
 	errorsOnly    bool
 	julepVectors  bool
 	// existingCollection forbids a write to create its collection.
@@ -108,6 +109,8 @@ func (q *parsedQuery) set(name, text string) (err error) {
 		q.withSnippets, err = parseWord(name, text, flagWords)
 	case wire.ParamStopOnError:
 		q.stopOnError, err = parseWord(name, text, flagWords)
+	case wire.ParamInFolder:
+		q.inFolder, err = parseWord(name, text, flagWords)
 	case wire.ParamSync:
 		q.sync, err = parseWord(name, text, flagWords)
 	case wire.ParamDimension:

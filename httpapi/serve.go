@@ -166,6 +166,7 @@ func (x *exchange) serveWrite(leave func()) (*reply, error) {
 		leave() // free the place for other writes during the wait
 		if !x.write.AwaitVectors(x.ctx()) {
 			rep.status = http.StatusAccepted
+			x.warnIfNoEmbedder(true)
 		}
 	}
 	return rep, err

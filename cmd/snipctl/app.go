@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/httpapi/client"
 )
 
@@ -36,8 +37,10 @@ type app struct {
 
 	// started is true once the command line is parsed. Errors before that are usage errors.
 	started bool
-	cl      *client.Client
-	retries retryMonitor
+	// explainsWarnings is set by a command that says itself why vectors are missing.
+	explainsWarnings bool
+	cl               *client.Client
+	retries          retryMonitor
 }
 
 // check validates the flags that all commands share.
@@ -93,7 +96,13 @@ func (a *app) client() (*client.Client, error) {
 func (a *app) clientOptions() client.Options {
 	// By the second product, a node tells this snipctl from older ones, which can't import embedded_by.
 	agent := "snipctl/" + version + " snipdb-go"
-	return client.Options{Token: a.token, CertsDir: a.certsDir, Timeout: a.timeout, UserAgent: agent}
+	return client.Options{Token: a.token, CertsDir: a.certsDir, Timeout: a.timeout, UserAgent: agent, OnWarning: a.warn}
+}
+
+func (a *app) warn(warning string) {
+	if !a.explainsWarnings {
+		fmt.Fprintln(a.stderr, "warning:", display.Clean(warning))
+	}
 }
 
 func (a *app) close() {

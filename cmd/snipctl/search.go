@@ -96,7 +96,8 @@ it may be unrelated, or the answer in other words.`,
 		}
 		in.Limit = &limit
 		in.Highlight = in.Text != ""
-		found, _, err := cl.Search(ctx, args[0], in, opts...)
+		a.explainsWarnings = true
+		found, meta, err := cl.Search(ctx, args[0], in, opts...)
 		if err != nil {
 			return err
 		}
@@ -124,6 +125,9 @@ it may be unrelated, or the answer in other words.`,
 			reasons = whyNoHits(ctx, cl, args[0], &in, found, opts)
 		case !byMeaning(found.Hits) && found.Warning == "" && found.Unembedded == 0:
 			reasons = whyWordsOnly(ctx, cl, args[0], &in, opts)
+		}
+		if len(reasons) == 0 && meta.Warning != "" { // a token for one owner can't read the settings
+			reasons = []string{display.Clean(meta.Warning)}
 		}
 		for _, reason := range reasons {
 			fmt.Fprintln(a.stderr, reason)

@@ -266,6 +266,9 @@ func (c *core) do(ctx context.Context, r *request) (*answer, Meta, error) {
 		}
 		if fail == nil {
 			t.succeeded(ep, a.header)
+			if meta.Warning != "" {
+				c.warnings.report(meta.Warning, c.opts.OnWarning)
+			}
 			return a, meta, nil
 		}
 		if !t.again(ctx, ep, fail) {
@@ -473,6 +476,7 @@ func metaOf(a *answer, ep *endpoint, attempts int) Meta {
 		ForwardedBy: h.Get(wire.HeaderForwardedBy),
 		Replayed:    h.Get(wire.HeaderReplayed) == "true",
 		Vectors:     vectorReport(h),
+		Warning:     h.Get(wire.HeaderWarning),
 		Attempts:    attempts,
 		Endpoint:    ep.url,
 		Status:      a.status,

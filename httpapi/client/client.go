@@ -21,10 +21,11 @@ type Client struct {
 
 // core is what a Client and its Sessions share.
 type core struct {
-	opts   Options
-	http   *http.Client
-	pool   *pool
-	budget *budget
+	opts     Options
+	http     *http.Client
+	pool     *pool
+	budget   *budget
+	warnings *warnings
 	// own is the transport to close, nil if the caller passed an HTTPClient.
 	own *http.Transport
 
@@ -45,7 +46,7 @@ func New(endpoints []string, o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &core{opts: o, pool: p, budget: newBudget(o.Budget)}
+	c := &core{opts: o, pool: p, budget: newBudget(o.Budget), warnings: &warnings{seen: map[string]bool{}}}
 	if o.HTTPClient != nil {
 		copied := *o.HTTPClient
 		c.http = &copied

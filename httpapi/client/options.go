@@ -79,6 +79,8 @@ type Options struct {
 	NoDiscovery bool
 	// OnRetry, if set, is called before each retry, in the goroutine of the call.
 	OnRetry func(RetryEvent)
+	// OnWarning is called once for each distinct Meta.Warning, in the goroutine of the call. nil means slog.Warn.
+	OnWarning func(warning string)
 }
 
 // RetryBudget is a token bucket that bounds the retries of all calls of a Client. A

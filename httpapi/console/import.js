@@ -22,6 +22,7 @@ const maxFileBytes = 64 << 20;
 const uploadSeconds = 90;
 /** How many files of a list are shown. */
 const shown = 20;
+const sameNameAdvice = "To keep different files with one name, drop their folders, or rename them.";
 
 /**
  * @param {string} collection
@@ -48,6 +49,10 @@ export function importing(collection, files, tools) {
   const refused = [];
   /** @type {Remark[]} */
   const notes = [];
+  /** The files that were chosen before another one with the same name, which has taken their place. @type {Remark[]} */
+  const superseded = [];
+  /** @type {Remark[]} */
+  const replaced = [];
   /** @type {string | undefined} */
   let broke;
   const stop = new AbortController();
@@ -55,7 +60,12 @@ export function importing(collection, files, tools) {
   /** @param {Dropped[]} more */
   function add(more) {
     if (step !== "choose") return;
-    for (const { path, file } of more) found.set(path, file);
+    for (const { path, file } of more) {
+      const earlier = found.get(path);
+      if (earlier && (earlier.size !== file.size || earlier.lastModified !== file.lastModified))
+        superseded.push({ path, text: `Only the last one is imported. ${sameNameAdvice}` });
+      found.set(path, file);
+    }
     tools.redraw();
   }
   add(files);
@@ -88,6 +98,8 @@ export function importing(collection, files, tools) {
       applied += result.documents;
       stale += result.stale ?? 0;
       deleted += result.deleted ?? 0;
+      if (result.replaced)
+        replaced.push({ path, text: `Another text was stored under this name. ${sameNameAdvice}` });
       const failures = result.failures ?? [];
       for (const { id, number, detail } of failures)
         refused.push({ path: `${path}: ${id ?? `document ${number}`}`, text: sentence(detail) });
@@ -141,6 +153,7 @@ export function importing(collection, files, tools) {
         }),
       ),
       sizes.length > 0 && remarks("ul.files", sizes),
+      problems("Files with the same name", superseded),
       h("label", { for: "into" }, "Into the collection"),
       h(
         "datalist",
@@ -214,6 +227,8 @@ export function importing(collection, files, tools) {
         { role: "alert" },
         `The import ended early: ${broke} Import the same files again to go on.`,
       ),
+    problems("Files with the same name", superseded),
+    problems(`${counted(replaced.length, "file")} replaced`, replaced),
     problems(`${counted(leftOut.length, "file")} left out`, leftOut),
     problems(`${counted(refused.length, "document")} refused`, refused),
     problems("Notes", notes),

@@ -60,7 +60,7 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 		return nil, err
 	}
 	f := newFiles(o)
-	f.single, f.file = true, name
+	f.single, f.file = !o.InFolder, name
 	source := f.source(func() error {
 		return f.seekable(name, io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))))
 	})

@@ -114,6 +114,9 @@ type Options struct {
 	NoIgnore bool
 	// ConfigFiles also reads the YAML and TOML files of a folder or archive, as source code. They often hold passwords.
 	ConfigFiles bool
+	// InFolder makes ReadFile treat its file as one of a folder: it is skipped if its name is of no known format, if it
+	// is generated, or if it has no text.
+	InFolder bool
 	// IDsPerOwner is set if the collection has ids per owner, so that documents of different owners may share an id.
 	// Owner is then the owner that the caller gives to documents which name none.
 	IDsPerOwner bool
@@ -256,7 +259,7 @@ func (f *files) source(read func() error) Source {
 		Items: func(yield func(Item) bool) {
 			f.yield = yield
 			err := read()
-			if err == nil && f.number == 0 && !f.single && f.Previous == nil {
+			if err == nil && f.number == 0 && !f.single && f.Previous == nil && !f.InFolder {
 				err = fmt.Errorf("there is no file that can be imported (%s)", f.reasons())
 			}
 			if err != nil && !errors.Is(err, errStopped) && !errors.Is(err, errSkipArchive) {

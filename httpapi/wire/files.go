@@ -12,6 +12,9 @@ type FileResult struct {
 	Failed int `json:"failed"`
 	// Failures are the first 100 of them.
 	Failures []FileFailure `json:"failures,omitempty"`
+	// Replaced: the file has replaced another text that was stored under its name. That was an earlier version, or a
+	// different file with the same name. A replay doesn't report it.
+	Replaced bool `json:"replaced,omitempty"`
 	// Stale is how many documents of an earlier file with this name are left, which this file doesn't have.
 	Stale int `json:"stale,omitempty"`
 	// Deleted is how many such documents sync=true has deleted.

@@ -128,15 +128,16 @@ func (m *memories) save(ctx context.Context, cl *client.Client, in rememberInput
 		return nil, err
 	}
 	wait := []client.WriteOption{client.WaitEmbedded()}
-	saved, _, err := remote.Put(ctx, cl, m.collection, doc, wait)
+	saved, meta, err := remote.Put(ctx, cl, m.collection, doc, wait)
 	if remote.IsOlderNode(err) {
 		doc.Content, doc.Split, doc.Verbatim = importer.CutText(in.Text, importer.SplitOptions{}), false, false
-		saved, _, err = remote.Put(ctx, cl, m.collection, doc, wait)
+		saved, meta, err = remote.Put(ctx, cl, m.collection, doc, wait)
 	}
 	if err != nil {
 		return nil, err
 	}
 	out := &rememberOutput{ID: saved.ID, Owner: m.shownOwner(saved.Owner)}
+	out.note(forUser(meta.Warning))
 	if otherIDs && in.ID != "" { // generated ids are unique either way
 		out.note(fmt.Sprintf("the collection was not created with --ids %s, and its ids can't be changed; "+
 			"to have them, the user must choose another --collection", m.ids))

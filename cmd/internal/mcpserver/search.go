@@ -126,11 +126,11 @@ func (m *memories) find(
 	if m.owner != nil {
 		r.Owners = []wire.Owner{*m.owner}
 	}
-	found, _, err := cl.Search(ctx, m.collection, *r, remote.Linearizable)
+	found, meta, err := cl.Search(ctx, m.collection, *r, remote.Linearizable)
 	if remote.IsOlderNode(err) {
 		r.MinRelevance, r.Recency, r.Around = 0, "", nil
 		out.note("the database is of an older release, so min_relevance, recency and around have no effect")
-		found, _, err = cl.Search(ctx, m.collection, *r, remote.Linearizable)
+		found, meta, err = cl.Search(ctx, m.collection, *r, remote.Linearizable)
 	}
 	if err != nil {
 		return err
@@ -140,6 +140,7 @@ func (m *memories) find(
 		out.note("the search understood " + found.Understood.String())
 	}
 	out.note(found.Warning)
+	out.note(forUser(meta.Warning))
 	if found.Unembedded > 0 {
 		out.note(fmt.Sprintf("%d passages have no vector yet, so only their words were searched", found.Unembedded))
 	}

@@ -94,6 +94,14 @@ func (n *notes) note(text string) {
 	n.Note += text
 }
 
+// forUser returns a node's warning as a note. The model can't change the settings, but can pass the advice on.
+func forUser(warning string) string {
+	if warning == "" {
+		return ""
+	}
+	return "tell the user once: " + warning
+}
+
 // output is the result of a tool: a pointer to a struct with notes.
 type output interface{ note(text string) }
 

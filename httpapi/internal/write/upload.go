@@ -39,6 +39,8 @@ type File struct {
 	Dates, Decimals string
 	// Sync deletes the documents of an earlier file with this name that this one doesn't have: see upload_stale.go.
 	Sync bool
+	// InFolder is as in importer.Options. A file that is skipped is no error.
+	InFolder bool
 }
 
 // Upload parses a file and stores its documents.
@@ -48,7 +50,15 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 	if err := u.parse(ctx); err != nil {
 		return nil, err
 	}
-	if err := u.findMark(ctx); err != nil {
+	if f.InFolder && len(u.items) == 0 {
+		u.result.IDs = []string{}
+		return &u.result, nil
+	}
+	err := u.findMark(ctx)
+	if err == nil {
+		u.result.Replaced, err = u.replacesOtherText(ctx)
+	}
+	if err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
 	if err := u.store(ctx); err != nil {
@@ -112,7 +122,7 @@ func (u *upload) parse(ctx context.Context) error {
 	f := &u.file
 	options := importer.Options{
 		Window: window.tokens, Prefix: f.IDPrefix, ID: f.IDField, Title: f.TitleField, Text: f.TextFields,
-		Dates: f.Dates, Decimals: f.Decimals,
+		Dates: f.Dates, Decimals: f.Decimals, InFolder: f.InFolder,
 	}
 	options.IDsPerOwner, options.Owner = coll != nil && coll.IDsPerOwner, f.Owner
 	keep := func(item parser.Item) error { return u.keep(ctx, item) }

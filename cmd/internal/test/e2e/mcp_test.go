@@ -235,6 +235,37 @@ func TestMemoriesAreFaithful(t *testing.T) {
 	}
 }
 
+// With --ids per_owner, two agents can both have a profile. A collection that exists with global ids stays in use.
+func TestAgentsHaveTheirOwnIDs(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := proctest.Start(t, proctest.Options{Nodes: 1, TLS: true})
+	n := c.Nodes[0]
+	start := func(name string, flags ...string) *agent {
+		token := newToken(n, wire.TokenInput{Role: "write", Owner: &wire.Owner{Type: "agent", ID: name}})
+		args := append([]string{"--endpoints", n.URL, "--certs-dir", c.CertsDir(), "--token", token, "mcp"}, flags...)
+		command := exec.CommandContext(context.WithoutCancel(t.Context()), proctest.Binary(t, "snipctl"), args...)
+		return newAgent(t, &mcp.CommandTransport{Command: command})
+	}
+	type object = map[string]any
+	const advice = "snipctl collection update memory --embedder local"
+	a1, a2 := start("a1", "--ids", "per_owner"), start("a2", "--ids", "per_owner")
+	a1.must("remember", object{"id": "profile", "text": "Likes tea."}, advice, "!--ids")
+	a2.must("remember", object{"id": "profile", "text": "Likes juice."}, "!--ids")
+	a1.must("read", object{"id": "profile"}, "tea")
+	a2.must("read", object{"id": "profile"}, "juice")
+	a1.must("search", object{"query": "favourite drink"}, `"memories":[]`, advice)
+
+	start("a3", "--collection", "old").remember("Without the flag.")
+	var old wire.Collection
+	if n.Must(http.StatusOK, http.MethodGet, "/v1/collections/old", nil, &old); old.IDs != wire.IDsGlobal {
+		t.Errorf("without --ids, the ids are %s", old.IDs)
+	}
+	later := start("a3", "--collection", "old", "--ids", "per_owner")
+	later.must("remember", object{"id": "profile", "text": "With the flag."}, "not created with --ids per_owner")
+	later.must("search", object{"query": "flag"}, "Without the flag.", "With the flag.")
+}
+
 // serveHTTP starts snipctl mcp as an HTTP server until the test ends, and returns its URL.
 func serveHTTP(t *testing.T, command *exec.Cmd) string {
 	t.Helper()

@@ -1,9 +1,11 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Collection = void 0;
+const batch_js_1 = require("./batch.js");
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
 const feed_js_1 = require("./feed.js");
+const folder_js_1 = require("./folder.js");
 const ids_js_1 = require("./ids.js");
 const settings_js_1 = require("./settings.js");
 const transport_js_1 = require("./transport.js");
@@ -173,6 +175,8 @@ class Collection {
                 }
                 continue;
             }
+            if (wait && !embedder && fields.snippets.some((text) => !("vector_base64" in text)))
+                this.#warnOfNoEmbedder();
             const line = JSON.stringify({ id, ...fields });
             if (waiting.length === maxImportLines || size + line.length > maxImportChars)
                 await flush();
@@ -196,18 +200,98 @@ class Collection {
         for (const [key, value] of Object.entries(parameters))
             if (value)
                 query.set(key, value);
+        const { result, refused, replaced } = await this.#upload(file, query, options);
+        if (replaced && !sync && !name.includes("/")) {
+            console.warn(`snipdb: ${JSON.stringify(name)} has replaced another text with that name. To keep files with the same name ` +
+                "apart, use putFolder, or pass their paths as the name; for a new version, pass sync: true");
+        }
+        if (wait)
+            await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded([result], options);
+        if (refused)
+            throw refused;
+        return result;
+    }
+    async putFolder(folder, { skip, owner, idPrefix, wait, ...options } = {}) {
+        const query = this.#filter({ owner });
+        query.set("in_folder", "true");
+        if (idPrefix)
+            query.set("id_prefix", idPrefix);
+        const stored = { documents: 0, files: new Map(), skipped: new Map() };
+        const errors = [];
+        const fileOf = new Map();
+        for await (const { name, data } of (0, folder_js_1.filesOf)(folder, skip, stored.skipped)) {
+            query.set("name", name);
+            let upload;
+            try {
+                upload = await this.#upload(data, query, options);
+            }
+            catch (error) {
+                if (!(0, folder_js_1.refusesFile)(error))
+                    throw error;
+                errors.push((0, errors_js_1.amended)(error, { id: name }));
+                continue;
+            }
+            const { result, refused } = upload;
+            errors.push(...(refused?.errors ?? []));
+            if (result.documents === 0)
+                stored.skipped.set(name, result.notes.join("; ") || "it has no text");
+            else
+                stored.files.set(name, result);
+            stored.documents += result.documents;
+            const shared = result.ids.find((id) => fileOf.has(id));
+            if (shared !== undefined) {
+                const [one, other, example] = [name, fileOf.get(shared), shared].map((text) => JSON.stringify(text));
+                console.warn(`snipdb: ${one} has replaced documents of ${other} with the same ids, such as ${example}. To keep both, ` +
+                    "use putFile with an idPrefix for each, or snipctl import");
+            }
+            for (const id of result.ids)
+                fileOf.set(id, name);
+        }
+        if (wait && stored.documents > 0) {
+            await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded(stored.files.values(), options);
+        }
+        if (errors.length > 0)
+            throw new errors_js_1.PutManyError(errors);
+        return stored;
+    }
+    async #upload(file, query, options) {
         const { body } = await this.#settings.write({
             method: "POST", path: `${this.#path}/files`, query, body: new Blob([(file)]),
             type: "application/octet-stream", slow: true, ...options,
         });
-        const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [] } = body;
-        if (wait && (await this.#settings.embedder(options))) {
-            await this.forOwner(owner ?? this.#owner).#untilEmbedded(ids, options);
-        }
-        if (!failed)
-            return { documents, snippets, ids, notes, stale, deleted };
+        const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [], replaced } = body;
+        const result = { documents, snippets, ids, notes, stale, deleted };
         const refusal = (failure) => (0, errors_js_1.errorOf)(failure, failure.detail, { id: failure.id, outcome: "not_applied" });
-        throw new errors_js_1.PutManyError(failures.map(refusal), failed);
+        return { result, refused: failed ? new errors_js_1.PutManyError(failures.map(refusal), failed) : undefined, replaced };
+    }
+    async batch(operations, { wait, ...options } = {}) {
+        const body = { operations: Array.from(operations, (operation) => (0, batch_js_1.operationOf)(operation, this.#owner)) };
+        if (body.operations.length === 0)
+            return [];
+        try {
+            const reply = await this.#create({ method: "POST", path: "/batch", body, wait: wait === "embedded", ...options });
+            const { headers } = reply;
+            warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
+            return reply.body.results.map(({ id, revision = 0 }) => ({ id, revision }));
+        }
+        catch (error) {
+            if (!(error instanceof errors_js_1.SnipdbError) || error.operation === undefined)
+                throw error;
+            throw (0, errors_js_1.amended)(error, { id: body.operations[error.operation]?.id });
+        }
+    }
+    async #untilFilesEmbedded(files, options) {
+        if (!(await this.#settings.embedder(options)))
+            return this.#warnOfNoEmbedder();
+        for (const { ids } of files) {
+            if (!(await this.#untilEmbedded(ids, options)))
+                return;
+        }
+    }
+    #warnOfNoEmbedder() {
+        this.#transport.warnOnce(`the collection "${this.#name}" has no embedder, so its texts get no vectors and are found by their words ` +
+            "only. To search by meaning, start the nodes with --model unless they have one, and run: " +
+            `snipctl collection update ${this.#name} --embedder local`);
     }
     async #untilEmbedded(ids, options) {
         const end = performance.now() + (options.timeout ?? this.#transport.timeout);
@@ -218,10 +302,11 @@ class Collection {
                 const query = new URLSearchParams({ limit: "1" });
                 const read = { path: "/docs", query, consistency: "linearizable", advancesSession: true, ...options };
                 await this.#call({ method: "GET", ...read });
-                return;
+                return true;
             }
             await (0, transport_js_1.sleep)(vectorPollInterval, options.signal);
         }
+        return false;
     }
     async #import(docs, options) {
         const lines = docs.map(({ line }) => line).join("\n");

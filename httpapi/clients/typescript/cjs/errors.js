@@ -4,7 +4,7 @@ exports.PutManyError = exports.hasCode = exports.errorOf = exports.QuotaError = 
 exports.amended = amended;
 class SnipdbError extends Error {
     name = "SnipdbError";
-    constructor(detail, { code = "", status = 0, outcome, field, id, requestID, attempts = 0, cause } = {}) {
+    constructor(detail, { code = "", status = 0, outcome, field, id, operation, requestID, attempts = 0, cause } = {}) {
         const what = `${code && `${code}: `}${id === undefined ? "" : `document "${id}": `}${detail}`;
         const doubt = outcome === "unknown" ? "; the write may have been applied" : "";
         super(`${what}${doubt}${requestID ? `; request ${requestID}` : ""}`, { cause });
@@ -14,6 +14,7 @@ class SnipdbError extends Error {
         this.outcome = outcome;
         this.field = field;
         this.id = id;
+        this.operation = operation;
         this.requestID = requestID;
         this.attempts = attempts;
     }

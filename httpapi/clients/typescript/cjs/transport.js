@@ -80,6 +80,9 @@ class Transport {
                 this.#nodes.up(node);
                 if (write)
                     this.#nodes.leads(reply.headers.get("X-Snipdb-Leader") ?? node);
+                const warning = reply.headers.get("X-Snipdb-Warning");
+                if (warning)
+                    this.warnOnce(warning);
                 if (reply.status !== 202 || !request.wait || Math.min(began - left(), left()) < shortestWait)
                     return reply;
                 stored = reply;
@@ -230,7 +233,7 @@ const noProof = ["idempotency_key_reused", "route_not_found", "write_conflict"];
 function failure({ write }, node, reply, attempts, mayBeApplied) {
     const { status, lost } = reply;
     const problem = problemOf(reply);
-    const { code, field, request_id: requestID } = problem ?? {};
+    const { code, field, operation, request_id: requestID } = problem ?? {};
     const stored = code === "quota_exceeded" || [404, 409, 412, 422].includes(status);
     const refused = code && !field && stored && !noProof.includes(code);
     const outcome = !write ? undefined : mayBeApplied && !refused ? "unknown" : "not_applied";
@@ -240,7 +243,7 @@ function failure({ write }, node, reply, attempts, mayBeApplied) {
     if (tlsRefused(lost)) {
         detail = `no TLS connection to ${node.url}: ${reason(lost)}. Check the address and NODE_EXTRA_CA_CERTS`;
     }
-    return (0, errors_js_1.errorOf)(problem ?? {}, detail, { status, outcome, field, requestID, attempts, cause: lost });
+    return (0, errors_js_1.errorOf)(problem ?? {}, detail, { status, outcome, field, operation, requestID, attempts, cause: lost });
 }
 const reason = (error) => error?.cause?.message || error?.cause?.code || error?.message || String(error);
 const wasRefused = (error) => /REFUSED|NOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT/.test(error?.cause?.code) || tlsRefused(error);

@@ -1,6 +1,8 @@
+import { operationOf } from "./batch.js";
 import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
 import { changesOf } from "./feed.js";
+import { filesOf, refusesFile } from "./folder.js";
 import { newID } from "./ids.js";
 import { Settings } from "./settings.js";
 import { retryOf, sleep } from "./transport.js";
@@ -11,8 +13,9 @@ import { encodeVector } from "./vectors.js";
 /**
  * @import {
  *   AppendOptions, CallOptions, Change, ChangesOptions, CollectionOptions, CollectionSettings, CountOptions,
- *   DeleteOptions, Document, DocumentInput, FeedEvent, FileOptions, FileResult, FilterOptions, GetOptions, Hits, ID,
- *   ListOptions, Owner, OwnerInput, OwnerUsage, PutOptions, ReadOptions, SearchOptions, Stored, Vector
+ *   DeleteOptions, Document, DocumentInput, FeedEvent, FileOptions, FileResult, FilterOptions, FolderOptions,
+ *   FolderResult, GetOptions, Hits, ID, ListOptions, Operation, Owner, OwnerInput, OwnerUsage, PutOptions, ReadOptions,
+ *   SearchOptions, Stored, Vector
  * } from "./index.js"
  * @import { Reply, Request, Transport } from "./transport.js"
  */
@@ -273,6 +276,7 @@ export class Collection {
         }
         continue;
       }
+      if (wait && !embedder && fields.snippets.some((text) => !("vector_base64" in text))) this.#warnOfNoEmbedder();
       const line = JSON.stringify({ id, ...fields });
       if (waiting.length === maxImportLines || size + line.length > maxImportChars) await flush();
       waiting.push({ id, owner: fields.owner, line });
@@ -298,22 +302,128 @@ export class Collection {
     const fields = textFields?.join(",");
     const parameters = toJSON({ name, idPrefix, idField, titleField, textFields: fields, dates, decimals, sync });
     for (const [key, value] of Object.entries(parameters)) if (value) query.set(key, value);
+    const { result, refused, replaced } = await this.#upload(file, query, options);
+    // A name with a folder in it is unlikely to be that of two files.
+    if (replaced && !sync && !name.includes("/")) {
+      console.warn(
+        `snipdb: ${JSON.stringify(name)} has replaced another text with that name. To keep files with the same name ` +
+          "apart, use putFolder, or pass their paths as the name; for a new version, pass sync: true",
+      );
+    }
+    if (wait) await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded([result], options);
+    if (refused) throw refused;
+    return result;
+  }
+
+  /**
+   * @param {string} folder
+   * @param {FolderOptions} [options]
+   * @returns {Promise<FolderResult>}
+   */
+  async putFolder(folder, { skip, owner, idPrefix, wait, ...options } = {}) {
+    const query = this.#filter({ owner });
+    query.set("in_folder", "true");
+    if (idPrefix) query.set("id_prefix", idPrefix);
+    /** @type {FolderResult} */
+    const stored = { documents: 0, files: new Map(), skipped: new Map() };
+    /** @type {SnipdbError[]} */
+    const errors = [];
+    /** @type {Map<string, string>} */
+    const fileOf = new Map(); // by document id
+    for await (const { name, data } of filesOf(folder, skip, stored.skipped)) {
+      query.set("name", name);
+      let upload;
+      try {
+        upload = await this.#upload(data, query, options);
+      } catch (error) {
+        if (!refusesFile(error)) throw error;
+        errors.push(amended(error, { id: name }));
+        continue;
+      }
+      const { result, refused } = upload;
+      errors.push(...(refused?.errors ?? []));
+      if (result.documents === 0) stored.skipped.set(name, result.notes.join("; ") || "it has no text");
+      else stored.files.set(name, result);
+      stored.documents += result.documents;
+      const shared = result.ids.find((id) => fileOf.has(id));
+      if (shared !== undefined) {
+        const [one, other, example] = [name, fileOf.get(shared), shared].map((text) => JSON.stringify(text));
+        console.warn(
+          `snipdb: ${one} has replaced documents of ${other} with the same ids, such as ${example}. To keep both, ` +
+            "use putFile with an idPrefix for each, or snipctl import",
+        );
+      }
+      for (const id of result.ids) fileOf.set(id, name);
+    }
+    if (wait && stored.documents > 0) {
+      await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded(stored.files.values(), options);
+    }
+    if (errors.length > 0) throw new PutManyError(errors);
+    return stored;
+  }
+
+  /**
+   * Sends a file. Returns what is stored, what is refused, and whether it has replaced another text.
+   *
+   * @param {Blob | Uint8Array | ArrayBuffer} file
+   * @param {URLSearchParams} query
+   * @param {CallOptions} options
+   */
+  async #upload(file, query, options) {
     const { body } = await this.#settings.write({
       method: "POST", path: `${this.#path}/files`, query, body: new Blob([/** @type {BlobPart} */ (file)]),
       type: "application/octet-stream", slow: true, ...options,
     });
-    const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [] } = body;
-    if (wait && (await this.#settings.embedder(options))) {
-      await this.forOwner(owner ?? this.#owner).#untilEmbedded(ids, options);
-    }
-    if (!failed) return { documents, snippets, ids, notes, stale, deleted };
+    const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [], replaced } = body;
+    /** @type {FileResult} */
+    const result = { documents, snippets, ids, notes, stale, deleted };
     /** @param {{ detail: string, code: string, id?: string }} failure */
     const refusal = (failure) => errorOf(failure, failure.detail, { id: failure.id, outcome: "not_applied" });
-    throw new PutManyError(failures.map(refusal), failed);
+    return { result, refused: failed ? new PutManyError(failures.map(refusal), failed) : undefined, replaced };
   }
 
   /**
-   * Waits until the texts of documents have their vectors, or the time of a call is over.
+   * @param {Iterable<Operation<Meta>>} operations
+   * @param {PutOptions} [options]
+   * @returns {Promise<{ id: string, revision: number }[]>}
+   */
+  async batch(operations, { wait, ...options } = {}) {
+    const body = { operations: Array.from(operations, (operation) => operationOf(operation, this.#owner)) };
+    if (body.operations.length === 0) return [];
+    try {
+      const reply = await this.#create({ method: "POST", path: "/batch", body, wait: wait === "embedded", ...options });
+      const { headers } = reply;
+      warnOfVectors(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
+      return reply.body.results.map((/** @type {Stored} */ { id, revision = 0 }) => ({ id, revision }));
+    } catch (error) {
+      if (!(error instanceof SnipdbError) || error.operation === undefined) throw error;
+      throw amended(error, { id: body.operations[error.operation]?.id });
+    }
+  }
+
+  /**
+   * @param {Iterable<FileResult>} files
+   * @param {CallOptions} options
+   */
+  async #untilFilesEmbedded(files, options) {
+    if (!(await this.#settings.embedder(options))) return this.#warnOfNoEmbedder();
+    for (const { ids } of files) {
+      // If the embedder is stuck, each further file would take another timeout.
+      if (!(await this.#untilEmbedded(ids, options))) return;
+    }
+  }
+
+  /** Gives the nodes' warning for a write with `wait`, in a call in which the client does the waiting. */
+  #warnOfNoEmbedder() {
+    this.#transport.warnOnce(
+      `the collection "${this.#name}" has no embedder, so its texts get no vectors and are found by their words ` +
+        "only. To search by meaning, start the nodes with --model unless they have one, and run: " +
+        `snipctl collection update ${this.#name} --embedder local`,
+    );
+  }
+
+  /**
+   * Waits until the texts of documents have their vectors, or the time of a call is over. Then it returns false.
    *
    * @param {string[]} ids
    * @param {CallOptions} options
@@ -328,10 +438,11 @@ export class Collection {
         const query = new URLSearchParams({ limit: "1" });
         const read = { path: "/docs", query, consistency: "linearizable", advancesSession: true, ...options };
         await this.#call({ method: "GET", ...read });
-        return;
+        return true;
       }
       await sleep(vectorPollInterval, options.signal);
     }
+    return false;
   }
 
   /**

@@ -8,7 +8,7 @@ export class SnipdbError extends Error {
    * @param {string} detail
    * @param {ErrorFields} [more]
    */
-  constructor(detail, { code = "", status = 0, outcome, field, id, requestID, attempts = 0, cause } = {}) {
+  constructor(detail, { code = "", status = 0, outcome, field, id, operation, requestID, attempts = 0, cause } = {}) {
     const what = `${code && `${code}: `}${id === undefined ? "" : `document "${id}": `}${detail}`;
     const doubt = outcome === "unknown" ? "; the write may have been applied" : "";
     super(`${what}${doubt}${requestID ? `; request ${requestID}` : ""}`, { cause });
@@ -18,6 +18,7 @@ export class SnipdbError extends Error {
     this.outcome = outcome;
     this.field = field;
     this.id = id;
+    this.operation = operation;
     this.requestID = requestID;
     this.attempts = attempts;
   }

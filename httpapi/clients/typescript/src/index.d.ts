@@ -128,8 +128,23 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   /**
    * Has a node read a file as `snipctl import` does, and store its documents. If only some are refused, a
    * `PutManyError` lists the first hundred after the others are stored.
+   *
+   * Files with the same name replace each other, with a warning. `putFolder` keeps them apart.
    */
   putFile(file: Blob | Uint8Array | ArrayBuffer, options?: FileOptions): Promise<FileResult>;
+
+  /**
+   * Stores the files of a folder and its subfolders, each named by its path below the folder. It needs Node.js 20.16
+   * or newer. Hidden files, links and unknown formats are skipped; .gitignore is not read. A refused file doesn't stop
+   * the others: a `PutManyError` lists it after they are stored. Nothing is deleted; `snipctl import --sync` does that.
+   */
+  putFolder(folder: string, options?: FolderOptions): Promise<FolderResult>;
+
+  /**
+   * Applies up to 1,000 operations, in order and atomically: all of them, or none. If one is refused, `operation` and
+   * `id` of the error name it.
+   */
+  batch(operations: Iterable<Operation<Meta>>, options?: PutOptions): Promise<{ id: string; revision: number }[]>;
 
   /** Returns a document, or null if there is none. */
   get(id: ID, options?: GetOptions): Promise<Document<Meta> | null>;
@@ -395,6 +410,27 @@ export interface FileResult {
   deleted: number;
 }
 
+export interface FolderOptions extends Pick<FileOptions, keyof PutOptions | "owner" | "idPrefix"> {
+  /** Is called with the path of each file and subfolder below the folder. true leaves it out. */
+  skip?: (path: string) => boolean;
+}
+
+/** What `putFolder` has stored. The keys are paths below the folder. */
+export interface FolderResult {
+  documents: number;
+  files: Map<string, FileResult>;
+  /** Why a file or a folder was left out. */
+  skipped: Map<string, string>;
+}
+
+/** An operation of a batch. With `revision`, the document must still have it. A deleted document need not exist. */
+export type Operation<Meta extends object = Record<string, unknown>> = { owner?: OwnerInput; revision?: number } & (
+  | ({ op: "put"; new?: boolean } & DocumentInput<Meta>)
+  | ({ op: "append"; id: ID } & Pick<DocumentInput, "content" | "vector" | "vectors" | "model">)
+  | ({ op: "update"; id: ID } & Pick<Change<Meta>, "metadata" | "title" | "expiresAt">)
+  | { op: "delete"; id: ID }
+);
+
 export interface AppendOptions extends PutOptions {
   split?: boolean;
   vector?: Vector;
@@ -524,6 +560,7 @@ export interface ErrorFields {
   outcome?: Outcome | undefined;
   field?: string | undefined;
   id?: string | undefined;
+  operation?: number | undefined;
   requestID?: string | undefined;
   attempts?: number;
   cause?: unknown;
@@ -536,6 +573,8 @@ export class SnipdbError extends Error {
   readonly code: string;
   /** What is wrong, and what to do. */
   readonly detail: string;
+  /** Which operation of a batch was refused, from 0. */
+  readonly operation: number | undefined;
   /** The HTTP status, or 0 if no node responded. */
   readonly status: number;
   /** The outcome of a write. Reads have none. */

@@ -45,6 +45,7 @@ import { Nodes } from "./nodes.js";
  * @property {string} [detail]
  * @property {Outcome} [outcome]
  * @property {string} [field]
+ * @property {number} [operation]
  * @property {string} [leader]
  * @property {string} [request_id]
  * @property {QuotaFigures} [quota]
@@ -156,6 +157,8 @@ export class Transport {
       if (reply.status >= 200 && reply.status < 300 && (reply.body !== undefined || reply.status === 204)) {
         this.#nodes.up(node);
         if (write) this.#nodes.leads(reply.headers.get("X-Snipdb-Leader") ?? node);
+        const warning = reply.headers.get("X-Snipdb-Warning");
+        if (warning) this.warnOnce(warning);
         if (reply.status !== 202 || !request.wait || Math.min(began - left(), left()) < shortestWait) return reply;
         stored = reply; // the wait for vectors timed out; a retry waits again, and writes nothing twice
         continue;
@@ -350,7 +353,7 @@ const noProof = ["idempotency_key_reused", "route_not_found", "write_conflict"];
 function failure({ write }, node, reply, attempts, mayBeApplied) {
   const { status, lost } = reply;
   const problem = problemOf(reply);
-  const { code, field, request_id: requestID } = problem ?? {};
+  const { code, field, operation, request_id: requestID } = problem ?? {};
   // The cluster stores a refusal under the request's idempotency key, so a refusal proves that no earlier attempt was
   // applied. That doesn't hold for the codes in noProof, or for refusals before the log, such as an invalid field.
   const stored = code === "quota_exceeded" || [404, 409, 412, 422].includes(status);
@@ -362,7 +365,7 @@ function failure({ write }, node, reply, attempts, mayBeApplied) {
   if (tlsRefused(lost)) {
     detail = `no TLS connection to ${node.url}: ${reason(lost)}. Check the address and NODE_EXTRA_CA_CERTS`;
   }
-  return errorOf(problem ?? {}, detail, { status, outcome, field, requestID, attempts, cause: lost });
+  return errorOf(problem ?? {}, detail, { status, outcome, field, operation, requestID, attempts, cause: lost });
 }
 
 /**

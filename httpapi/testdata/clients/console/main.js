@@ -130,6 +130,22 @@ answerImport();
 await see(page, "4 documents are in notes.");
 await see(page, "1 file left out");
 await check(page, "the result of the import");
+
+// Files with the same name, in one import and in a later one.
+await page.getByRole("dialog").getByRole("button", { name: "Close" }).click();
+await page.getByRole("dialog").waitFor({ state: "detached" });
+await api("PUT", "notes/docs/raft.md", { content: "Another file." });
+const namesakes = await page.evaluateHandle((texts) => {
+  const data = new DataTransfer();
+  for (const text of texts) data.items.add(new File([text], "raft.md"));
+  return data;
+}, ["A third file.", files["raft.md"]]);
+await page.dispatchEvent("main", "drop", { dataTransfer: namesakes });
+await see(page, "Only the last one is imported.");
+await page.getByLabel("Into the collection").fill("notes");
+await page.getByRole("button", { name: "Import 1 file" }).click();
+await see(page, "1 file replaced");
+await check(page, "the warnings of the import");
 await page.getByRole("link", { name: "Open notes" }).click();
 await shown(page, "notes");
 assert.equal((await api("GET", "notes/docs/raft.md")).metadata.lang, "en");

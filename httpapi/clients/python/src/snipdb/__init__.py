@@ -5,7 +5,20 @@ import logging
 from ._calls import new_id
 from ._client import AsyncClient, AsyncCollection, Client, Collection
 from ._cluster import __version__
-from ._data import Change, CollectionInfo, Correction, Document, FileResult, Hit, Hits, Owner, Quota, Usage
+from ._data import (
+    Change,
+    CollectionInfo,
+    Correction,
+    Document,
+    FileResult,
+    FolderResult,
+    Hit,
+    Hits,
+    OperationResult,
+    Owner,
+    Quota,
+    Usage,
+)
 from ._errors import Error, PutManyError, QuotaError
 from ._local import local
 from ._values import json_value
@@ -23,8 +36,10 @@ __all__ = [
     "Document",
     "Error",
     "FileResult",
+    "FolderResult",
     "Hit",
     "Hits",
+    "OperationResult",
     "Owner",
     "PutManyError",
     "Quota",

@@ -6,6 +6,7 @@ import json
 import logging
 import math
 import random
+import warnings
 from collections.abc import Mapping
 from time import monotonic
 from typing import Any
@@ -49,6 +50,10 @@ BASE_PAUSE = 0.1
 MAX_PAUSE = 5.0
 SHORTEST_WAIT = 1.0  # for vectors
 ELECTION_PAUSE = 0.5  # refusals cost a node without a leader little, and writes go on soon after the election
+
+
+def warn(warning: str) -> None:
+    warnings.warn(f"snipdb: {warning}", RuntimeWarning, stacklevel=1)
 
 
 def retry_of(code: str, status: int) -> str:
@@ -128,6 +133,15 @@ class Cluster:
                 raise ValueError(f"the header {name} must be printable ASCII text")  # httpx's error would show it
         self.prepared: set[tuple[str, str]] = set()
         """The collections that have the settings which this client wants."""
+        self.warned: set[str] = set()
+        self.uploaded: dict[tuple[object, ...], str] = {}
+        """The path of each file that put_file has stored, by its collection, owner and name."""
+
+    def warn_once(self, warning: str) -> None:
+        """Show a warning. The log would hide it, unless the application has set that up."""
+        if warning not in self.warned:
+            self.warned.add(warning)
+            warn(warning)
 
     def call(self, request: Request) -> Steps[Reply]:
         """Send a request until it succeeds, can't succeed, or the time is over."""
@@ -150,6 +164,9 @@ class Cluster:
                 self.session.saw(reply)
             if reply.ok:
                 self._learn(node, request, reply)
+                if warning := reply.headers.get("x-snipdb-warning"):
+                    self.warn_once(warning)
+                    return reply  # there is no embedder to wait for
                 now = monotonic()
                 waiting = reply.status == 202 and request.waits_for_vectors
                 if not waiting or min(now - begin, retries.deadline - now) < SHORTEST_WAIT:
@@ -293,6 +310,7 @@ class _RetryState:
             request_id=problem.get("request_id") or reply.headers.get("x-request-id", ""),
             field=problem.get("field", ""),
             attempts=self.attempts,
+            operation=problem.get("operation"),
         )
 
     def _outcome(self, reply: Reply, code: str, field: str) -> Outcome:

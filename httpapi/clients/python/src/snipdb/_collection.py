@@ -15,14 +15,16 @@ from time import monotonic
 from typing import IO, Any, Literal, TypeAlias
 
 from ._calls import Callback, Reply, Request, Sleep, Steps, new_id, quoted, to_json
-from ._cluster import Cluster, log
+from ._cluster import Cluster, log, warn
 from ._data import (
     Change,
     CollectionInfo,
     Document,
     FileResult,
+    FolderResult,
     Hits,
     Id,
+    OperationResult,
     Quota,
     Usage,
     Vector,
@@ -39,6 +41,7 @@ from ._data import (
 )
 from ._errors import Error, PutManyError, error_of
 from ._feed import MAX_WAIT, Feed
+from ._files import refuses_file, walk, warn_of_namesake
 from ._import import Import, warn_of_vectors
 from ._settings import Settings, given
 from ._update_queue import UpdateTicket
@@ -52,6 +55,12 @@ Given: TypeAlias = Mapping[str, Any] | Document | tuple[Id, str]
 OwnerPair: TypeAlias = Sequence[Id]
 
 PUT_FIELDS = {"text", "title", "metadata", "vectors", "model", "owner", "created_at", "expires_at", "split"}
+OPERATION_FIELDS = {
+    "put": PUT_FIELDS | {"new"},
+    "append": {"text", "vectors", "model"},
+    "update": {"metadata", "title", "expires_at"},
+    "delete": set(),
+}
 
 MAX_PAGE = 1000  # documents of a listing
 
@@ -167,7 +176,9 @@ class Calls:
 
         Without an id it gets a new one. With wait="embedded", searches by meaning find it when this returns. If
         the call times out first, or the collection has no embedder, the write is still stored, and `embedded` of the
-        result is false. With new=True nothing is replaced: if the document exists, the error is "already_exists".
+        result is false. A missing embedder also gives a RuntimeWarning.
+
+        With new=True nothing is replaced: if the document exists, the error is "already_exists".
         With split=True, the node splits each text into snippets that fit the collection's model.
 
         The write is atomic, and above 2 MiB it gets up to six times the client's timeout. If the nodes refuse it as too
@@ -212,10 +223,14 @@ class Calls:
         embedder = wait and (yield from self._settings.embedder())
         request = Import(self._path)
         ids: list[str] = []
+        lacks_vectors = False
 
         def add(some: Iterable[Given]) -> Steps[None]:
+            nonlocal lacks_vectors
             for one in some:
                 id, line = self._line(one)
+                if wait and not embedder and not lacks_vectors:
+                    lacks_vectors = _lacks_vectors(json.loads(line))
                 if request.full(line):
                     yield from self._send(request, embedder)
                 request.add(id, line)
@@ -228,6 +243,8 @@ class Calls:
         else:
             yield from add(documents)
         yield from self._send(request, embedder)
+        if lacks_vectors:
+            self._settings.warn_of_no_embedder()
         if request.refused:
             raise PutManyError(request.refused)
         return ids
@@ -254,8 +271,11 @@ class Calls:
         file. If only some documents are refused, PutManyError lists them after the others are stored. With sync=True,
         the documents of an earlier upload under this name are deleted if the file no longer has them. `dates` and
         `decimals` say how a table's ambiguous values, such as 01/02/2024 and 1,234, are read.
+
+        Files with the same name replace each other, with a RuntimeWarning. put_folder keeps them apart.
         """
         path = file if isinstance(file, str | os.PathLike) else getattr(file, "name", None)
+        named = bool(name)
         name = name or (Path(path).name if isinstance(path, str | os.PathLike) else None)
         if not name:
             raise ValueError('give the name of the file, such as name="notes.md": it tells the format')
@@ -267,22 +287,89 @@ class Calls:
         query = {"id_prefix": id_prefix, "id_field": id_field, "title_field": title_field, "text_fields": fields}
         query |= {"dates": dates, "decimals": decimals}
         query = given(query) | self._filter(None, owner) | {"name": name} | ({"sync": "true"} if sync else {})
-        request = Request("POST", f"{self._path}/files", query=query, write=True)
-        request.body, request.slow = data, True
-        request.headers["Content-Type"] = "application/octet-stream"
-        raw = json.loads((yield from self._settings.write(request)).body)
-        result = FileResult(raw["documents"], raw["snippets"], raw["ids"], raw.get("notes", []))
-        result.stale, result.deleted = raw.get("stale", 0), raw.get("deleted", 0)
-        for note in result.notes:
-            log.warning("%s: %s", name, note)
-        if wait and (yield from self._settings.embedder()):
-            yield from self.for_owner(owner or self.owner)._until_embedded(result.ids)
-        if raw["failed"]:
-            errors = [
-                error_of(one, one["detail"], outcome="not_applied", id=one.get("id", "")) for one in raw["failures"]
-            ]
-            raise PutManyError(errors, raw["failed"])
+        result, failed, replaced = yield from self._upload(data, query)
+        source = Path(path) if isinstance(path, str | os.PathLike) else None
+        key = (self.name, as_owner(owner) or self.owner, id_prefix)
+        warn_of_namesake(self._cluster, key, name, source, doubt=replaced and not named and not sync)
+        if wait:
+            yield from self.for_owner(owner or self.owner)._until_files_embedded([result])
+        if failed:
+            raise failed
         return result
+
+    def put_folder(
+        self,
+        folder: str | os.PathLike[str],
+        *,
+        skip: Callable[[str], object] | None = None,
+        owner: OwnerPair | None = None,
+        id_prefix: str | None = None,
+        wait: Literal["embedded"] | None = None,
+    ) -> Steps[FolderResult]:
+        """Store the files of a folder and its subfolders, each named by its path below the folder.
+
+        Hidden files, links and unknown formats are skipped, and so is each file or subfolder for whose path `skip`
+        returns true. .gitignore is not read. A refused file doesn't stop the others: PutManyError lists it after they
+        are stored. Nothing is deleted; `snipctl import --sync` does that.
+        """
+        query = given({"id_prefix": id_prefix}) | self._filter(None, owner) | {"in_folder": "true"}
+        result = FolderResult()
+        errors: list[Error] = []
+        file_of: dict[str, str] = {}  # by document id
+        for name, path in walk(Path(folder), skip, result.skipped):
+            try:
+                stored, failed, _ = yield from self._upload(path.read_bytes(), query | {"name": name})
+            except Error as error:
+                error.id = name
+                if not refuses_file(error):
+                    raise
+                errors.append(error)
+                continue
+            errors += failed.errors if failed else []
+            if not stored.documents:
+                result.skipped[name] = "; ".join(stored.notes) or "it has no text"
+                continue
+            result.files[name] = stored
+            if shared := next((id for id in stored.ids if id in file_of), None):
+                warn(
+                    f"{name!r} has replaced documents of {file_of[shared]!r} with the same ids, such as {shared!r}. To "
+                    "keep both, use put_file with an id_prefix for each, or snipctl import"
+                )
+            file_of |= dict.fromkeys(stored.ids, name)
+        if wait and result.files:
+            yield from self.for_owner(owner or self.owner)._until_files_embedded(result.files.values())
+        if errors:
+            raise PutManyError(errors)
+        return result
+
+    def batch(
+        self, operations: Iterable[Mapping[str, Any]], *, wait: Literal["embedded"] | None = None
+    ) -> Steps[Sequence[OperationResult]]:
+        """Apply up to 1,000 operations, in order and atomically: all of them, or none.
+
+        Each has an "op", an "id", and the parameters of its call:
+
+            {"op": "put", "id": "n1", "text": "…", "new": True}
+            {"op": "append", "id": "log", "text": "…"}
+            {"op": "update", "id": "n2", "metadata": {…}}    # or "title", "expires_at"
+            {"op": "delete", "id": "n3"}                     # it need not exist
+
+        Any may have an "owner", and a "revision" that the document must still have. If one is refused, `operation` and
+        `id` of the error name it.
+        """
+        body = [self._operation(one) for one in operations]
+        if not body:
+            return []
+        request = self._request("POST", "/batch", {"operations": body}, query={"wait": wait} if wait else None)
+        try:
+            reply = yield from self._settings.write(request)
+        except Error as error:
+            if error.operation is not None:
+                error.id = body[error.operation]["id"]
+            raise
+        counts = (int(reply.headers.get(f"x-snipdb-{name}", 0)) for name in ("reembedded", "other-model"))
+        warn_of_vectors(request.path, *counts)
+        return [OperationResult(one["id"], one.get("revision", 0)) for one in json.loads(reply.body)["results"]]
 
     def get(
         self,
@@ -727,7 +814,30 @@ class Calls:
             scope = self if own else self.for_owner(None)  # which finds the documents of all owners
             yield from scope._until_embedded([id for id, _ in lines])
 
-    def _until_embedded(self, ids: Iterable[str]) -> Steps[None]:
+    def _upload(self, data: bytes, query: dict[str, Any]) -> Steps[tuple[FileResult, PutManyError | None, bool]]:
+        """Send a file. Return what is stored, what is refused, and whether it has replaced another text."""
+        request = Request("POST", f"{self._path}/files", query=query, write=True)
+        request.body, request.slow = data, True
+        request.headers["Content-Type"] = "application/octet-stream"
+        raw = json.loads((yield from self._settings.write(request)).body)
+        result = FileResult(raw["documents"], raw["snippets"], raw["ids"], raw.get("notes", []))
+        result.stale, result.deleted = raw.get("stale", 0), raw.get("deleted", 0)
+        for note in result.notes:
+            log.warning("%s: %s", query["name"], note)
+        errors = [
+            error_of(one, one["detail"], outcome="not_applied", id=one.get("id", "")) for one in raw.get("failures", ())
+        ]
+        return result, PutManyError(errors, raw["failed"]) if errors else None, raw.get("replaced", False)
+
+    def _until_files_embedded(self, files: Iterable[FileResult]) -> Steps[None]:
+        if not (yield from self._settings.embedder()):
+            self._settings.warn_of_no_embedder()
+            return
+        for file in files:
+            if not (yield from self._until_embedded(file.ids)):
+                return  # the embedder is stuck, and each further file would take another timeout
+
+    def _until_embedded(self, ids: Iterable[str]) -> Steps[bool]:
         deadline = monotonic() + self._cluster.timeout
         while monotonic() < deadline:
             found = yield from self.get(ids)
@@ -737,8 +847,30 @@ class Calls:
                 newest = Request("GET", self._path + "/docs", query={"limit": 1, **_level("linearizable")})
                 newest.advances_session = True
                 yield from self._cluster.call(newest)
-                return
+                return True
             yield Sleep(0.05)
+        return False
+
+    def _operation(self, source: Mapping[str, Any]) -> dict[str, Any]:
+        """Return an operation of a batch as the API takes it."""
+        fields = dict(source)
+        op, id, revision = fields.pop("op", None), fields.pop("id", None), fields.pop("revision", None)
+        if op not in OPERATION_FIELDS:
+            raise ValueError(f'"op" is one of {", ".join(OPERATION_FIELDS)}, not {op!r}')
+        id = new_id() if id is None and op == "put" else identifier(id)
+        owner = fields.pop("owner", None) or self.owner
+        if unknown := fields.keys() - OPERATION_FIELDS[op]:
+            raise ValueError(f"the {op} of {id!r} can't have {', '.join(sorted(unknown))}")
+        out = given({"id": id, "if_revision": revision, "if_absent": fields.pop("new", None)})
+        if op == "put":
+            return out | {"op": "put_doc", "doc": self._input(fields.pop("text", None), owner=owner, **fields)}
+        out |= {"owner": owner_json(owner)} if owner else {}
+        if op == "append":
+            texts = snippets(as_texts(fields.get("text")), fields.get("vectors"), fields.get("model"))
+            return out | {"op": "append_snippets", "snippets": texts}
+        if op == "update":
+            return out | {"op": "patch_doc", "patch": {name: json_value(fields[name], name) for name in fields}}
+        return out | {"op": "delete_doc", "missing_ok": not revision}
 
     def _change(self, old: Document, changes: dict[str, Any]) -> Steps[Document]:
         unknown = changes.keys() - {"metadata", "title", "text", "vectors", "model", "expires_at"}
@@ -843,6 +975,10 @@ def _owner_query(owner: OwnerPair | None) -> dict[str, Any]:
 def _refuses_owner(error: Error) -> bool:
     """Tell whether a node takes no owner in a request by id, as those of older releases don't."""
     return error.code == "invalid_parameter" and error.field in ("owner_type", "owner_id")
+
+
+def _lacks_vectors(line: Mapping[str, Any]) -> bool:
+    return any(not text.keys() & {"vector", "vector_base64"} for text in line["snippets"])
 
 
 def _where(where: Where) -> Any:

@@ -174,6 +174,26 @@ class FileResult:
     """How many such documents sync=True has deleted."""
 
 
+@dataclass(slots=True)
+class FolderResult:
+    """What put_folder has stored. The keys are paths below the folder."""
+
+    files: dict[str, FileResult] = field(default_factory=dict)
+    skipped: dict[str, str] = field(default_factory=dict)
+    """Why a file or a folder was left out."""
+
+    @property
+    def documents(self) -> int:
+        return sum(file.documents for file in self.files.values())
+
+
+class OperationResult(NamedTuple):
+    """The document of an operation of a batch."""
+
+    id: str
+    revision: int
+
+
 def as_texts(value: object) -> list[str]:
     """Take one text, or several."""
     if isinstance(value, str):

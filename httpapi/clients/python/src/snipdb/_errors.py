@@ -22,7 +22,9 @@ class Error(Exception):
     field: str
     """The wrong field or parameter, if it is about one."""
     id: str
-    """The document, if put_many sent several."""
+    """The document, if the call sent several."""
+    operation: int | None = None
+    """Which operation of a batch was refused, from 0."""
     attempts: int
     """How many requests were sent."""
 
@@ -36,6 +38,7 @@ class Error(Exception):
         self.request_id = more.get("request_id", "")
         self.field = more.get("field", "")
         self.id = more.get("id", "")
+        self.operation = more.get("operation")
         self.attempts = more.get("attempts", 1)
         super().__init__(detail)
 
@@ -82,7 +85,7 @@ def error_of(problem: Mapping[str, Any], detail: str, **more: Any) -> Error:
 
 
 class PutManyError(Error):
-    """put_many or put_file stored all documents but these. It has the code and the id of the first."""
+    """put_many, put_file or put_folder stored all documents but these. It has the code and the id of the first."""
 
     errors: list[Error]
     """One error for each document that was refused; of a file, for the first 100."""

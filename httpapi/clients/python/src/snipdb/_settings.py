@@ -43,6 +43,14 @@ class Settings:
         """Return the name of the collection's embedder. This request is allowed to every token that may write."""
         return _info((yield from self.write(Request("PUT", self.path, body={}, write=True)))).embedder
 
+    def warn_of_no_embedder(self) -> None:
+        """Give the nodes' warning for a write with wait="embedded", in a call in which the client does the waiting."""
+        self._cluster.warn_once(
+            f'the collection "{self.name}" has no embedder, so its texts get no vectors and are found by their words '
+            "only. To search by meaning, start the nodes with --model unless they have one, and run: "
+            f"snipctl collection update {self.name} --embedder local"
+        )
+
     def write(self, request: Request) -> Steps[Reply]:
         """Send a write that would create a missing collection with the default settings.
 

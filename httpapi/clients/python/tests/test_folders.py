@@ -1,0 +1,102 @@
+"""Folders, files with the same name, batches, and the warning of a collection without an embedder."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+from uuid import uuid4
+
+import pytest
+
+import snipdb
+
+pytestmark = pytest.mark.filterwarnings("error:snipdb")
+
+READMES = {"billing/README.md": "Refunds are paid.", "shipping/README.md": "Parcels arrive."}
+
+
+def write(folder: Path, files: dict[str, str]) -> None:
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+
+
+def test_a_folder_is_stored_by_paths(db: Any, tmp_path: Path) -> None:
+    write(tmp_path, READMES | {".env": "KEY=1", "key.pem": "secret", "build/out.md": "Made."})
+    (tmp_path / "loop").symlink_to(tmp_path)
+    notes = db.collection(f"notes-{uuid4()}", embedder="local", owner=("user", "ana"), ids="per_owner")
+    result = notes.put_folder(tmp_path, skip=lambda path: path == "build", wait="embedded")
+    assert (result.documents, [*result.files]) == (2, [*READMES])
+    assert result.skipped.keys() == {".env", "key.pem", "build", "loop"}
+    assert {doc.id: (doc.text, doc.embedded) for doc in notes.list()} == {id: (READMES[id], True) for id in READMES}
+
+
+def test_a_bad_file_does_not_stop_a_folder(notes: Any, tmp_path: Path) -> None:
+    write(tmp_path, {"a.docx": "no archive", "b.csv": "id,text\nr1,one\n", "c.csv": "id,text\nr1,two\n"})
+    with pytest.warns(RuntimeWarning, match="'c.csv' has replaced"), pytest.raises(snipdb.PutManyError) as refused:
+        notes.put_folder(tmp_path)
+    assert [(error.id, error.code) for error in refused.value.errors] == [("a.docx", "invalid_file")]
+    assert notes.get("r1").text == "two"
+
+
+def test_files_with_the_same_name_give_a_warning(notes: Any, endpoints: list[str], tmp_path: Path) -> None:
+    write(tmp_path, READMES)
+    first, second = (tmp_path / name for name in READMES)
+    notes.put_file(first)
+    first.write_text("A new version.")
+    notes.put_file(first)
+    with pytest.warns(RuntimeWarning, match="billing.*put_folder"):
+        assert notes.put_file(second).ids == ["README.md"]
+    with snipdb.Client(endpoints) as later:  # another run of the program
+        same = later.collection(notes.info().name)
+        with pytest.warns(RuntimeWarning, match="replaced another text"):
+            same.put_file(first)
+
+
+def test_a_batch_is_atomic(db: Any) -> None:
+    notes = db.collection(f"notes-{uuid4()}", owner=("user", "ana"), ids="per_owner")
+    notes.put_many({"id": id, "text": id, "metadata": {"kept": 1}} for id in ("log", "old", "tagged"))
+    operations = [
+        {"op": "put", "id": "new", "text": "new", "new": True},
+        {"op": "append", "id": "log", "text": "more"},
+        {"op": "update", "id": "tagged", "metadata": {"done": True}},
+        {"op": "delete", "id": "missing"},
+    ]
+    revision = notes.get("old").revision
+    with pytest.raises(snipdb.Error) as refused:
+        notes.batch([*operations, {"op": "delete", "id": "old", "revision": revision + 1}])
+    assert (refused.value.code, refused.value.operation, refused.value.id) == ("revision_mismatch", 4, "old")
+    assert {doc.id: doc.texts for doc in notes.list()} == {"log": ["log"], "old": ["old"], "tagged": ["tagged"]}
+
+    results = notes.batch([*operations, {"op": "delete", "id": "old", "revision": revision}])
+    assert results[0] == ("new", notes.get("new").revision)
+    assert {doc.id: doc.texts for doc in notes.list()} == {"log": ["log", "more"], "new": ["new"], "tagged": ["tagged"]}
+    assert notes.get("tagged").metadata == {"kept": 1, "done": True}
+    assert notes.batch([]) == []
+    for wrong in ({"op": "move", "id": "log"}, {"op": "update", "id": "log", "text": "x"}):
+        with pytest.raises(ValueError, match=r"is one of|can't have"):
+            notes.batch([wrong])
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda notes: notes.put("a", "coffee", wait="embedded"),
+        lambda notes: notes.append("old", "coffee", wait="embedded"),
+        lambda notes: notes.put_many([("a", "coffee")], wait="embedded"),
+        lambda notes: notes.put_file(b"coffee", name="a.md", wait="embedded"),
+        lambda notes: notes.batch([{"op": "put", "text": "coffee"}], wait="embedded"),
+        lambda notes: notes.search("espresso"),
+    ],
+)
+def test_a_missing_embedder_gives_one_warning(notes: Any, call: Any) -> None:
+    notes.put("old", "tea")
+    with pytest.warns(RuntimeWarning, match="has no embedder.*snipctl collection update"):
+        call(notes)
+    call(notes)
+
+
+def test_vectors_of_the_program_need_no_embedder(notes: Any) -> None:
+    assert notes.put("a", "coffee", vectors=[1, 0], wait="embedded").embedded
+    notes.put_many([{"text": "tea", "vectors": [0, 1]}], wait="embedded")
+    assert notes.search("espresso") == []

@@ -1,0 +1,25 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.operationOf = operationOf;
+const documents_js_1 = require("./documents.js");
+const values_js_1 = require("./values.js");
+function operationOf({ op, revision, new: absent, ...rest }, defaultOwner) {
+    const conditions = { if_revision: revision, if_absent: absent };
+    if (op === "put") {
+        const { id, fields } = (0, documents_js_1.inputOf)((rest), defaultOwner);
+        return { op: "put_doc", id, ...conditions, doc: fields };
+    }
+    const { id, owner, ...given } = rest;
+    const target = { id: (0, values_js_1.idOf)(id), owner: (0, documents_js_1.ownerOf)(owner) ?? defaultOwner, ...conditions };
+    switch (op) {
+        case "append": {
+            const { fields } = (0, documents_js_1.inputOf)((rest), undefined);
+            return { op: "append_snippets", ...fields, ...target };
+        }
+        case "update":
+            return { op: "patch_doc", ...target, patch: (0, documents_js_1.toJSON)(given) };
+        case "delete":
+            return { op: "delete_doc", ...(0, documents_js_1.toJSON)(given), ...target, missing_ok: !revision };
+    }
+    throw new TypeError(`snipdb: op is one of put, append, update, delete, not ${JSON.stringify(op)}`);
+}

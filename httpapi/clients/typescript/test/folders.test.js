@@ -1,0 +1,112 @@
+// Folders, files with the same name, batches, and the warning of a collection without an embedder.
+// They need real nodes, which have the embedder "local": SNIPDB_ENDPOINTS=http://…,http://… node --test
+import assert from "node:assert/strict";
+import { mkdir, mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import test from "node:test";
+import { Snipdb } from "snipdb";
+
+const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
+const options = { skip: !endpoints && "SNIPDB_ENDPOINTS names no nodes", timeout: 120_000 };
+let collections = 0;
+const open = (settings) => new Snipdb({ endpoints }).collection(`folders-${Date.now()}-${++collections}`, settings);
+const ofAna = { owner: ["user", "ana"], ids: "per_owner" };
+
+/** Returns the list into which the warnings of the test go. */
+function warningsOf(t) {
+  const warnings = [];
+  t.mock.method(console, "warn", (text) => warnings.push(text));
+  return warnings;
+}
+
+async function folderWith(t, files) {
+  const folder = await mkdtemp(join(tmpdir(), "snipdb-"));
+  t.after(() => rm(folder, { recursive: true }));
+  for (const [name, text] of Object.entries(files)) {
+    await mkdir(dirname(join(folder, name)), { recursive: true });
+    await writeFile(join(folder, name), text);
+  }
+  return folder;
+}
+
+async function contents(notes) {
+  const all = {};
+  for await (const { id, content } of notes.list()) all[id] = content;
+  return all;
+}
+
+test("a folder is stored by paths", options, async (t) => {
+  const readmes = { "billing/README.md": "Refunds are paid.", "shipping/README.md": "Parcels arrive." };
+  const folder = await folderWith(t, { ...readmes, ".env": "KEY=1", "key.pem": "secret", "build/out.md": "Made." });
+  await symlink(folder, join(folder, "loop"));
+  const notes = open({ ...ofAna, embedder: "local" });
+  const result = await notes.putFolder(folder, { skip: (path) => path === "build", wait: "embedded" });
+  assert.deepEqual([result.documents, ...result.files.keys()], [2, ...Object.keys(readmes)]);
+  assert.deepEqual([...result.skipped.keys()], [".env", "build", "key.pem", "loop"]);
+  assert.deepEqual(await contents(notes), readmes);
+  assert.equal((await notes.info()).embedded, 2);
+});
+
+test("a bad file doesn't stop a folder", options, async (t) => {
+  const [notes, warnings] = [open(), warningsOf(t)];
+  const files = { "a.docx": "no archive", "b.csv": "id,text\nr1,one\n", "c.csv": "id,text\nr1,two\n" };
+  const refused = { name: "PutManyError", id: "a.docx", code: "invalid_file" };
+  await assert.rejects(notes.putFolder(await folderWith(t, files)), refused);
+  assert.deepEqual(await contents(notes), { r1: "two" });
+  assert.match(warnings.join(), /"c.csv" has replaced documents of "b.csv"/);
+});
+
+test("files with the same name give a warning", options, async (t) => {
+  const [notes, warnings] = [open(), warningsOf(t)];
+  await notes.putFile(new File(["Refunds are paid."], "README.md"));
+  await notes.putFile(new File(["Refunds are paid."], "README.md"));
+  await notes.putFile(new File(["A new version."], "README.md"), { sync: true });
+  assert.deepEqual(warnings, []);
+  assert.deepEqual((await notes.putFile(new File(["Parcels arrive."], "README.md"))).ids, ["README.md"]);
+  assert.match(warnings.join(), /replaced another text.*putFolder/);
+});
+
+test("a batch is atomic", options, async () => {
+  const notes = open(ofAna);
+  await notes.putMany(["log", "old", "tagged"].map((id) => ({ id, content: id, metadata: { kept: 1 } })));
+  const { revision } = await notes.get("old");
+  const operations = [
+    { op: "put", id: "new", content: "new", new: true },
+    { op: "append", id: "log", content: "more" },
+    { op: "update", id: "tagged", metadata: { done: true } },
+    { op: "delete", id: "missing" },
+  ];
+  const refused = notes.batch([...operations, { op: "delete", id: "old", revision: revision + 1 }]);
+  await assert.rejects(refused, { code: "revision_mismatch", operation: 4, id: "old" });
+  assert.deepEqual(await contents(notes), { log: "log", old: "old", tagged: "tagged" });
+
+  const [first] = await notes.batch([...operations, { op: "delete", id: "old", revision }]);
+  assert.deepEqual(first, { id: "new", revision: (await notes.get("new")).revision });
+  assert.deepEqual(await contents(notes), { log: "log\n\nmore", new: "new", tagged: "tagged" });
+  assert.deepEqual((await notes.get("tagged")).metadata, { kept: 1, done: true });
+  assert.deepEqual(await notes.batch([]), []);
+  await assert.rejects(notes.batch([{ op: "move", id: "log" }]), /op is one of/);
+  await assert.rejects(notes.batch([{ op: "update", id: "log", content: "x" }]), { code: "invalid_json" });
+});
+
+test("a missing embedder gives one warning", options, async (t) => {
+  const [warnings, wait] = [warningsOf(t), { wait: "embedded" }];
+  for (const call of [
+    (notes) => notes.put({ content: "coffee" }, wait),
+    (notes) => notes.append("old", "coffee", wait),
+    (notes) => notes.putMany([{ content: "coffee" }], wait),
+    (notes) => notes.putFile(new File(["coffee"], "a.md"), wait),
+    (notes) => notes.batch([{ op: "put", content: "coffee" }], wait),
+    (notes) => notes.search("espresso"),
+  ]) {
+    const notes = open();
+    await notes.put({ id: "old", content: "tea" });
+    await call(notes);
+    await call(notes);
+    assert.equal(warnings.length, 1, String(call));
+    assert.match(warnings.pop(), /has no embedder.*snipctl collection update/);
+  }
+  await open().putMany([{ content: "tea", vector: [0, 1] }], wait);
+  assert.deepEqual(warnings, []);
+});
