@@ -171,6 +171,11 @@ func TestANodeAtANewAddressIsReadyOnceTheCatalogHasIt(t *testing.T) {
 	for _, n := range all {
 		n.open()
 	}
+	moved.shards.opened = time.Now().Add(-newAddressTimeout)
+	if err := moved.shards.Ready(); err != nil {
+		t.Fatalf("the wait must end, because the default shard may be down: %v", err)
+	}
+	moved.shards.opened = time.Now().Add(time.Hour) // however slow this machine is, the wait doesn't end again
 	if err := moved.shards.Ready(); !errors.Is(err, contract.ErrNotReady) {
 		t.Fatalf("before the catalog has its address: %v", err)
 	}
