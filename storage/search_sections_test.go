@@ -12,7 +12,9 @@ func TestTheSectionThatAQueryNamesBeginsTheHits(t *testing.T) {
 		{"Restore", "how do I restore a backup", "page#4"},
 		{"3.1 Restoring it", "how do I restore a backup", "page#4"},
 		{"Restore one shard", "how do I restore a backup", "page"}, // half of the words are too few
-		{"Restore", "backup", "page"},                              // an outer heading names no section
+		{"Page 14", "restore a page of a backup", "page"},          // else the query would name every page of a PDF file
+		{"Page 14", "restore page 14 of a backup", "page#4"},
+		{"Restore", "backup", "page"}, // an outer heading names no section
 	} {
 		const page = "## Backup and restore > "
 		db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(20), memory{

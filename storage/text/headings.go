@@ -23,21 +23,22 @@ func HeadingPath(content []byte) []byte {
 }
 
 // NamesHeading reports whether the query has more than half of the words of the last heading in a path. Stop words
-// don't count, and neither do numbers that the query lacks, such as those of "3.1 Scope".
+// don't count, and neither does the numbering of "3.1 Scope". A later number does, or "page" would name each "Page 14".
 func (q *Query) NamesHeading(a *Analyzer, path []byte) bool {
 	const separator = " > "
 	if at := bytes.LastIndex(path, []byte(separator)); at >= 0 {
 		path = path[at+len(separator):]
 	}
 	terms, isStopWord := q.positiveTerms(), stopWords()[a.name]
-	found, missing := 0, 0
+	found, missing, numbering := 0, 0, true
 	a.Each(string(path), func(w Token) {
 		first, _ := utf8.DecodeRune(w.Text)
+		numbering = numbering && unicode.IsDigit(first)
 		switch {
 		case w.Kind != Plain || isStopWord[string(w.Text)]:
 		case terms.has(w.Text):
 			found++
-		case !unicode.IsDigit(first):
+		case !numbering:
 			missing++
 		}
 	})
