@@ -14,6 +14,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/display"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // originField is the metadata field in which a document says where it was imported from.
@@ -90,8 +91,13 @@ func (o origin) of(item *importer.Item) origin {
 	return o
 }
 
-// addTo adds the origin to a document's metadata.
-func (o origin) addTo(doc *wire.DocumentInput) { importer.SetMetadata(doc, originField, o) }
+// addTo adds the origin to a document's metadata. Large metadata gets no lines, which could take it over its limit.
+func (o origin) addTo(doc *wire.DocumentInput) {
+	if len(doc.Metadata) > snippet.MaxMetadataBytes/2 {
+		o.Lines = ""
+	}
+	importer.SetMetadata(doc, originField, o)
+}
 
 // mark adds the origin to the documents of a folder, so that a later --sync knows them. Exports stay unchanged.
 func (o origin) mark(items iter.Seq[importer.Item]) iter.Seq[importer.Item] {

@@ -1,0 +1,32 @@
+package ingest
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+func TestLinesAreRecordedOnlyIfThereIsRoom(t *testing.T) {
+	many := slices.Repeat([]int{12345}, maxLines)
+	for name, c := range map[string]struct {
+		lines         []int
+		metadataBytes int
+		want          string
+	}{
+		"a few":          {[]int{1, 14, 30}, 100, "1,14,30"},
+		"none":           {nil, 100, ""},
+		"too many":       {append(many, 12346), 100, ""},
+		"large metadata": {many, snippet.MaxMetadataBytes - 1000, ""},
+	} {
+		item := importer.Item{Lines: c.lines}
+		importer.SetMetadata(&item.Doc, "note", strings.Repeat("x", c.metadataBytes))
+		origin{Source: "s"}.of(&item).addTo(&item.Doc)
+		if got := originOf(&wire.Document{Metadata: item.Doc.Metadata}); got.Source != "s" || got.Lines != c.want {
+			t.Errorf("%s: the source is %q, and the lines are %.40q", name, got.Source, got.Lines)
+		}
+	}
+}
