@@ -72,3 +72,20 @@ func TestAnEarlierCommitIsFoundAndPinned(t *testing.T) {
 		t.Error("a pin overrides the commit in the model's name")
 	}
 }
+
+func TestTheSuggestedPullNamesAPinnedCommit(t *testing.T) {
+	h := startHub(t)
+	h.want(t, "config.json", config)
+	h.options.Offline = true
+	lost := strings.Repeat("b", 40)
+	for _, test := range []struct{ given, pin, want string }{
+		{model, "", model}, {model, lost, model + "@" + lost}, {model + "@v2", lost, model + "@" + lost},
+	} {
+		s := h.open(t, test.given)
+		s.Pin(test.pin)
+		_, err := s.File(t.Context(), weights)
+		if err == nil || !strings.Contains(err.Error(), "`snipdb pull "+test.want+"`") {
+			t.Errorf("%+v: %v", test, err)
+		}
+	}
+}

@@ -50,6 +50,7 @@ type Source struct {
 	repository string // OWNER/NAME
 	revision   string // a branch, a tag or a commit
 	commit     string // of the revision; empty until it is known
+	pinned     bool   // the commit is not the one that the cache has for the revision
 
 	// tokenRefused is set once the hub has answered the token with 401. Further requests go without it.
 	tokenRefused bool
@@ -120,8 +121,17 @@ func (s *Source) Commit() string { return s.commit }
 // a folder, or for a model that was opened by a commit.
 func (s *Source) Pin(commit string) {
 	if s.folder == "" && !commitHash.MatchString(s.revision) && commitHash.MatchString(commit) {
+		s.pinned = s.pinned || commit != s.commit
 		s.commit = commit
 	}
+}
+
+// nameToPull returns the name under which another process gets the same files.
+func (s *Source) nameToPull() string {
+	if s.pinned {
+		return s.repository + "@" + s.commit
+	}
+	return s.given
 }
 
 // cached returns a path in the model's part of the cache.
@@ -172,7 +182,7 @@ func (s *Source) File(ctx context.Context, name string) (File, error) {
 	}
 	if s.o.Offline {
 		return File{}, fmt.Errorf("%s is not in the cache %s, and HF_HUB_OFFLINE is set. Run `snipdb pull %s` once "+
-			"with a network", name, s.o.Cache, s.given)
+			"with a network", name, s.o.Cache, s.nameToPull())
 	}
 	file, err := s.download(ctx, name)
 	if s.unreachable = errors.Is(err, errUnreachable) && ctx.Err() == nil; s.unreachable && s.isProbablyAbsent(name) {
