@@ -60,8 +60,6 @@ func (o Options) withEncoder(encoder *bert.Encoder) Options {
 func (m *model) embedLocally(ctx context.Context, priority bert.Priority, timeout time.Duration, texts []string) (
 	[]snippet.Vector, error,
 ) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	encoder, prefix := m.local, m.DocumentPrefix
 	if priority == bert.Interactive {
 		encoder, prefix = m.local.ForQueries(), m.QueryPrefix
@@ -71,17 +69,37 @@ func (m *model) embedLocally(ctx context.Context, priority bert.Priority, timeou
 	for i, text := range texts {
 		readable[i] = m.local.Readable(text)
 	}
-	embeddings, err := encoder.Embed(ctx, priority, readable)
+	embeddings, err := encode(ctx, encoder, priority, timeout, readable)
+	if err != nil {
+		return nil, err
+	}
+	for i, embedding := range embeddings {
+		if text := strings.TrimPrefix(texts[i], prefix); !m.local.CanRead(text) {
+			scatter(embedding, text, m.BaselineCosine)
+		}
+	}
+	return vectorsOf(embeddings)
+}
+
+// encode runs a model on texts as they are.
+func encode(
+	ctx context.Context, encoder *bert.Encoder, priority bert.Priority, timeout time.Duration, texts []string,
+) ([][]float32, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	embeddings, err := encoder.Embed(ctx, priority, texts)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, timedOut(timeout)
 	} else if err != nil {
 		return nil, &callError{text: err.Error()}
 	}
-	vectors, usable := make([]snippet.Vector, len(texts)), false
+	return embeddings, nil
+}
+
+// vectorsOf returns nil for each embedding that is no valid vector, and errNoVector if none is.
+func vectorsOf(embeddings [][]float32) ([]snippet.Vector, error) {
+	vectors, usable := make([]snippet.Vector, len(embeddings)), false
 	for i, embedding := range embeddings {
-		if text := strings.TrimPrefix(texts[i], prefix); !m.local.CanRead(text) {
-			scatter(embedding, text, m.BaselineCosine)
-		}
 		if v := snippet.VectorOf(embedding); v.Validate() == nil {
 			vectors[i], usable = v, true
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/cluster/fair"
@@ -66,7 +67,7 @@ func (m *model) embedForClient(ctx context.Context, texts []string) (vectors []s
 	if err := m.batches.closed(); err != nil {
 		return nil, 0, err
 	}
-	if vectors, err = m.batch(ctx, bert.Foreground, texts); err != nil {
+	if vectors, err = m.batchForClient(ctx, texts); err != nil {
 		return nil, 0, err
 	}
 	for i, text := range texts {
@@ -80,4 +81,19 @@ func (m *model) embedForClient(ctx context.Context, texts []string) (vectors []s
 		}
 	}
 	return vectors, tokens, nil
+}
+
+// batchForClient is batch without the special treatment of unknown tokens. Other programs compare the vectors with
+// those that they get from the same model elsewhere.
+func (m *model) batchForClient(ctx context.Context, texts []string) (_ []snippet.Vector, err error) {
+	if m.local == nil {
+		return m.batch(ctx, bert.Foreground, texts)
+	}
+	start := time.Now()
+	defer func() { m.met.call(m.name, kindBatch, err, time.Since(start)) }()
+	embeddings, err := encode(ctx, m.local, bert.Foreground, m.Timeout, texts)
+	if err != nil {
+		return nil, err
+	}
+	return vectorsOf(embeddings)
 }
