@@ -131,6 +131,9 @@ type Parts struct {
 
 	// The functions below may be nil.
 
+	// EmbedderErrors says which stored vectors don't fit the embedders, for the status.
+	EmbedderErrors func() []string
+
 	// Pressure says how close the storage is to slowing writes down, which it does at 1.
 	Pressure func() (pressure float64, detail string)
 	// Unflushed returns how many bytes the state machine must still write to disk.

@@ -111,6 +111,10 @@ func (g *Group) LocalStatus() wire.NodeStatus {
 		Leader:      g.Leader().ID,
 		Embedders:   g.parts.Embedders,
 	}
+	if g.parts.EmbedderErrors != nil {
+		s.EmbedderErrors = g.parts.EmbedderErrors()
+		s.Errors = append(s.Errors, s.EmbedderErrors...)
+	}
 	if g.fencing.removed() != nil { // its own configuration may lack that
 		s.Role, s.Voter = string(contract.Unknown), false
 	}

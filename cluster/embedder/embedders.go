@@ -141,6 +141,27 @@ func (e *Embedders) CheckModel(name, stored string) error {
 	return e.unknown(name)
 }
 
+// CheckQueries is CheckModel for the model that embeds the queries of a collection. It returns nil if there is none.
+func (e *Embedders) CheckQueries(ctx context.Context, c *snippet.Collection, stored string) error {
+	m, err := e.forCollection(ctx, c)
+	if m != nil {
+		err = m.checkModel(stored)
+	}
+	if err != nil {
+		return fmt.Errorf("the embedder %q: %w", c.Embedder, err)
+	}
+	return nil
+}
+
+// CheckCollection returns an error if a collection has vectors that can't be compared with those of an embedder.
+func (o Options) CheckCollection(c *snippet.Collection) error {
+	m := &model{Options: o}
+	if o.formerOptions != nil {
+		m.former = &model{Options: *o.formerOptions}
+	}
+	return m.fits(c)
+}
+
 func (m *model) checkModel(stored string) error {
 	if stored == "" || m.hasMade(stored) {
 		return nil

@@ -112,6 +112,7 @@ func (s *Shards) searchOnce(
 	}
 	if len(searches) == 1 {
 		result, err = searches[0].searchAlone(ctx, validate)
+		s.warnOfOtherModels(ctx, collection, q, searches, result)
 		index, term = s.o.State.Applied()
 		return result, index, term, err
 	}
@@ -136,6 +137,7 @@ func (s *Shards) searchOnce(
 		}
 	}
 	result, err = rank.ScatterGather(ctx, q, coll.Metric, all, validate)
+	s.warnOfOtherModels(ctx, collection, q, searches, result)
 	return result, index, term, err
 }
 
@@ -170,6 +172,8 @@ type shardSearch struct {
 	query searchrpc.Query
 	// position is that of the pinned state; nil until the first step has succeeded.
 	position *readPosition
+	// model has made the vectors of that state; empty if it is unknown.
+	model string
 
 	// own is the open search if the shard is this node's.
 	own LocalSearch
@@ -195,7 +199,7 @@ func (h *shardSearch) run(ctx context.Context, request *searchrpc.Request) (resp
 	if response.Position == nil {
 		return nil, fmt.Errorf("shards: search: the response of shard %s has no read position", h.shard)
 	}
-	h.position = new(readPositionFromRPC(response.Position))
+	h.position, h.model = new(readPositionFromRPC(response.Position)), response.Position.Model
 	h.s.observeIndex(h.shard, h.position.Index)
 	return response, nil
 }

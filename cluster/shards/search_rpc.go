@@ -26,6 +26,9 @@ func runStep(
 	response = &searchrpc.Response{}
 	if request.Query != nil {
 		response.Position = readPositionOf(search.View(), request.Query.Collection).toRPC()
+		if response.Position.Model, err = recordedModel(search.View(), request.Query.Collection); err != nil {
+			return nil, err
+		}
 	}
 	switch request.Step {
 	case searchrpc.StepSearch:

@@ -45,6 +45,9 @@ type Options struct {
 	Logger   *slog.Logger
 	// Registerer receives the metrics; nil registers nothing.
 	Registerer prometheus.Registerer
+	// CheckModel returns an error for clients if this node embeds a collection's queries with another model than the
+	// given one. It may be nil.
+	CheckModel func(ctx context.Context, collection, model string) error
 
 	// These override the constants of the same names in tests; 0 keeps the constant.
 	orphanAfter, lockTimeout, pollInterval, staleAfter time.Duration

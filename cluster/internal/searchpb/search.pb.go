@@ -1263,6 +1263,7 @@ type ReadPosition struct {
 	Leaving       []byte                 `protobuf:"bytes,3,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	Arriving      []byte                 `protobuf:"bytes,4,opt,name=arriving,proto3" json:"arriving,omitempty"`
 	Txns          *command.TxnState      `protobuf:"bytes,5,opt,name=txns,proto3" json:"txns,omitempty"`
+	Model         []byte                 `protobuf:"bytes,6,opt,name=model,proto3" json:"model,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1328,6 +1329,13 @@ func (x *ReadPosition) GetArriving() []byte {
 func (x *ReadPosition) GetTxns() *command.TxnState {
 	if x != nil {
 		return x.Txns
+	}
+	return nil
+}
+
+func (x *ReadPosition) GetModel() []byte {
+	if x != nil {
+		return x.Model
 	}
 	return nil
 }
@@ -2150,13 +2158,14 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"only_turns\x18\x05 \x01(\bR\tonlyTurnsB\x12\n" +
 	"\x10_around_since_msB\x13\n" +
-	"\x11_around_before_ms\"\xa1\x01\n" +
+	"\x11_around_before_ms\"\xb7\x01\n" +
 	"\fReadPosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05slots\x18\x02 \x01(\fR\x05slots\x12\x18\n" +
 	"\aleaving\x18\x03 \x01(\fR\aleaving\x12\x1a\n" +
 	"\barriving\x18\x04 \x01(\fR\barriving\x12/\n" +
-	"\x04txns\x18\x05 \x01(\v2\x1b.snipdb.command.v1.TxnStateR\x04txns\"\xe7\x02\n" +
+	"\x04txns\x18\x05 \x01(\v2\x1b.snipdb.command.v1.TxnStateR\x04txns\x12\x14\n" +
+	"\x05model\x18\x06 \x01(\fR\x05model\"\xe7\x02\n" +
 	"\n" +
 	"Candidates\x123\n" +
 	"\x04near\x18\x01 \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x04near\x125\n" +

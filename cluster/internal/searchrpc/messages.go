@@ -70,6 +70,8 @@ type Position struct {
 	Index                    uint64
 	Txns                     *command.TxnState
 	Slots, Leaving, Arriving []byte
+	// Model has made the collection's vectors in that view. It is empty if there are none, or if it is unknown.
+	Model string
 }
 
 // Error is an error of package snippet on its way to the client. The RPC layer itself preserves only the errors

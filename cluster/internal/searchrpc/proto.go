@@ -307,6 +307,7 @@ func responseToProto(r *Response) *searchpb.Response {
 	if p := r.Position; p != nil {
 		m.Position = &searchpb.ReadPosition{
 			Index: p.Index, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving, Txns: p.Txns,
+			Model: []byte(p.Model),
 		}
 	}
 	return m
@@ -331,6 +332,7 @@ func responseFromProto(m *searchpb.Response) *Response {
 	if p := m.Position; p != nil {
 		r.Position = &Position{
 			Index: p.Index, Slots: p.Slots, Leaving: p.Leaving, Arriving: p.Arriving, Txns: p.Txns,
+			Model: string(p.Model),
 		}
 	}
 	return r

@@ -184,8 +184,9 @@ func nodeChecks(n wire.NodeStatus) []Check {
 	}
 	if len(n.EmbedderErrors) > 0 {
 		checks = append(checks, newCheck("embedders", n.ID, Fail, strings.Join(n.EmbedderErrors, "; "),
-			"Restart the node with the same --model, embedders and --default-embedder as the others. Without a "+
-				"collection's embedder, a node searches it by keyword only, and embeds nothing for it while it leads."))
+			"Restart the node with the same --model, embedders and --default-embedder as the others. Then run "+
+				"snipctl collection reembed for collections with vectors of another model. Without a collection's "+
+				"model, a node searches it by keyword only, and embeds nothing for it while it leads."))
 	}
 	others := slices.DeleteFunc(slices.Clone(n.Errors), func(e string) bool {
 		return slices.Contains(n.EmbedderErrors, e)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -45,8 +46,9 @@ func noteEmbedderProblems(status *wire.Status, collections []snippet.Collection)
 	for _, nodes := range lists {
 		for i := range nodes {
 			if n := &nodes[i]; n.Reachable {
-				n.EmbedderErrors = wanted.problems(n.Embedders)
-				n.Errors = append(slices.Clip(n.Errors), n.EmbedderErrors...)
+				problems := wanted.problems(n.Embedders)
+				n.EmbedderErrors = append(slices.Clip(n.EmbedderErrors), problems...)
+				n.Errors = append(slices.Clip(n.Errors), problems...)
 			}
 		}
 	}
@@ -163,6 +165,50 @@ func storedCollections(store *storage.Store) []snippet.Collection {
 	defer view.Close()
 	all, _ := view.Collections("", 0)
 	return all
+}
+
+// otherModels returns an error for each embedder that doesn't fit the vectors of some collections in this node's shard.
+func (s *server) otherModels() (problems []string) {
+	if len(s.embedderOptions) == 0 {
+		return nil
+	}
+	first, count := map[string]string{}, map[string]int{}
+	for _, c := range storedCollections(s.store) {
+		options, configured := s.embedderOptions[c.Embedder]
+		if !configured || c.StaleBelow > 0 { // the old vectors are being dropped
+			continue
+		}
+		if err := options.CheckCollection(&c); err != nil {
+			if count[c.Embedder]++; count[c.Embedder] == 1 {
+				first[c.Embedder] = fmt.Sprintf("the collection %s: %v", c.Name, err)
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(first)) {
+		more := ""
+		if count[name] > 1 {
+			more = fmt.Sprintf("%d collections, such as ", count[name])
+		}
+		problems = append(problems, fmt.Sprintf("its embedder %s doesn't fit %s%s", name, more, first[name]))
+	}
+	return problems
+}
+
+// checkModel is shards.Options.CheckModel.
+func (s *server) checkModel(ctx context.Context, collection, model string) error {
+	if s.embedders == nil {
+		return nil
+	}
+	view, err := s.store.View()
+	if err != nil {
+		return err
+	}
+	c, err := view.Collection(collection)
+	view.Close()
+	if err != nil || c == nil {
+		return err
+	}
+	return s.embedders.CheckQueries(ctx, c, model)
 }
 
 // registerEmbedderChecks adds the metrics by which alerts find wrong settings of embedders. A node without embedders

@@ -85,6 +85,8 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		Unflushed:    s.store.Unflushed,
 		Storage:      s.storageStatus,
 		Embedders:    s.describeEmbedders(),
+
+		EmbedderErrors: s.otherModels,
 		// A checkpoint flushes the memtables while no entry can be applied. Flushing
 		// them before keeps that pause short.
 		BeforeSnapshot: s.store.Flush,

@@ -29,6 +29,7 @@ func (s *server) openShards(ctx context.Context) (err error) {
 		Endpoint:   s.host.NewEndpoint("/shards"),
 		Logger:     s.log,
 		Registerer: cluster.GroupRegisterer(s.registry, s.config.Shard),
+		CheckModel: s.checkModel,
 	})
 	return err
 }
