@@ -104,9 +104,9 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 		score := hits[i].Score
 		switch {
 		case r.Search.Mode != snippet.Hybrid:
-			score = closeness[i]
+			score = closeness[i] // a BM25 score has no upper bound, and a similarity may be negative
 		case i >= fused:
-			score = 0
+			score = 0 // addPreferred has found it by its time, so it took no part in the fusion
 		case r.Search.Fusion != snippet.Relative:
 			score *= score // as the relative fusion does
 		}
