@@ -25,6 +25,12 @@ const (
 	MaxSnippets = 10_000
 	// MaxDimension bounds the length of a vector.
 	MaxDimension = 16_384
+	// MinApproximateDimension is the lowest dimension that is searched approximately. The signs of fewer dimensions say
+	// too little, and scanning such vectors is quick.
+	MinApproximateDimension = 64
+	// MinApproximateVectors is the number of vectors in a shard from which they are searched approximately. An exact
+	// search of fewer takes a few milliseconds at most.
+	MinApproximateVectors = 100_000
 	// MaxModelBytes bounds the name of an embedding model.
 	MaxModelBytes = 128
 	// MaxBatch bounds the operations of one atomic batch.

@@ -77,9 +77,6 @@ type invertedList struct {
 }
 
 const (
-	// MinIndexDimension is the lowest dimension that can be indexed. The signs of fewer dimensions say too little, and
-	// scanning such vectors is quick.
-	MinIndexDimension = 64
 	// listVectors is the mean number of vectors whose nearest centroid is that of one list. maxLists bounds the time
 	// to assign a vector, and to rank the lists for a query.
 	listVectors = 100

@@ -90,7 +90,7 @@ type cachedSet struct {
 
 // New returns an empty cache.
 func New(db Database, o Options) *Cache {
-	o.ApproximateFrom = cmp.Or(o.ApproximateFrom, defaultApproximateFrom)
+	o.ApproximateFrom = cmp.Or(o.ApproximateFrom, snippet.MinApproximateVectors)
 	c := &Cache{
 		db:           db,
 		opts:         o,

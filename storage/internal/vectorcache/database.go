@@ -84,6 +84,7 @@ type Options struct {
 	// OutOfSpace reports whether a write of the database waits for disk space.
 	OutOfSpace func() bool
 	Log        *slog.Logger
-	// ApproximateFrom is the number of vectors from which a search may be approximate; 0 means 100,000.
+	// ApproximateFrom is the number of vectors from which a search may be approximate; 0 means
+	// snippet.MinApproximateVectors.
 	ApproximateFrom int
 }

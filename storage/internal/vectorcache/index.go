@@ -11,10 +11,6 @@ import (
 // The approximate index of a collection is built, extended and retrained in the background, once a search has asked for
 // it. No search waits for that: it is exact while there is no index, and scans the rows that the index still lacks.
 
-// defaultApproximateFrom is the default of Options.ApproximateFrom. An exact search of fewer vectors takes a few
-// milliseconds at most.
-const defaultApproximateFrom = 100_000
-
 // An index is extended when it lacks minUnindexed rows, and one in unindexedShare. Each search scans these rows, and
 // each extension copies the headers of all lists.
 const (
@@ -46,7 +42,7 @@ func (s *indexState) indexBytes() int64 {
 
 // CanApproximate reports whether the vectors of a collection can be searched approximately.
 func CanApproximate(c *snippet.Collection) bool {
-	return c.Metric == snippet.Cosine && c.Dimension >= vector.MinIndexDimension
+	return c.Metric == snippet.Cosine && c.Dimension >= snippet.MinApproximateDimension
 }
 
 // vectors returns the number of vectors that aren't deleted.
