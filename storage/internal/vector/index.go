@@ -120,9 +120,11 @@ func codebookBytes(lists, dim int) int64 {
 // Bytes returns the memory of the index.
 func (x *Index) Bytes() int64 { return x.bytes }
 
-// Outdated reports whether a set that has so many vectors by now should get a newly trained index.
+// Outdated reports whether a set that has so many vectors by now should get a newly trained index. Those that were
+// added don't make up for those that are gone: they may be of another model, which needs other centroids and another
+// margin.
 func (x *Index) Outdated(vectors int) bool {
-	return x.trainedOn+x.added >= retrainFactor*x.trainedOn || vectors*retrainFactor <= x.trainedOn
+	return x.trainedOn+x.added >= retrainFactor*x.trainedOn || (vectors-x.added)*retrainFactor <= x.trainedOn
 }
 
 // Behind returns about how many rows of a view are not indexed.

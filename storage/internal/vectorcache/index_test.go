@@ -1,6 +1,7 @@
 package vectorcache
 
 import (
+	"bytes"
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/internal/vector"
@@ -81,6 +82,31 @@ func TestTheIndexIsMaintainedInTheBackground(t *testing.T) {
 	db.warm()
 	if index, _ := db.settledIndex(c); index == nil {
 		t.Error("after a start, a collection with the setting approximate has no index")
+	}
+}
+
+// A client may overwrite its vectors with those of another model, for which the old centroids and margin are wrong.
+func TestTheIndexIsTrainedAgainWhenMostVectorsAreReplaced(t *testing.T) {
+	const n, dim = 2000, 64
+	db := newDB(t)
+	db.opts.ApproximateFrom = n
+	c := db.embed("c", n, 1, dim)
+	c.Approximate = true
+	db.check(c)
+	db.settledIndex(c)
+	var changes []Change
+	for number := range uint64(n) {
+		changes = append(changes, Change{Key: Key{owner(0), number}, Vector: randomVector(dim, n+number)})
+	}
+	db.commit(c, changes)
+	index, _ := db.settledIndex(c)
+	db.mu.Lock()
+	view := db.sets[setKey{coll: c.ID, all: true}].newest()
+	db.mu.Unlock()
+	want, err := db.buildIndex(t.Context(), c.ID, []snippet.Owner{owner(0)}, view, n, true)
+	must(t, err)
+	if !bytes.Equal(index.Assignments(view).Encode(), want.Assignments(view).Encode()) {
+		t.Error("the index isn't the one that training on the new vectors gives")
 	}
 }
 
