@@ -192,6 +192,9 @@ func (m *model) matches(c *snippet.Collection) error {
 	if c.Embedded == 0 {
 		return nil
 	}
+	if err := m.checkReproduced(c); err != nil {
+		return err
+	}
 	return m.checkModel(c.Model)
 }
 

@@ -60,6 +60,8 @@ type Options struct {
 	formerOptions *Options
 	// ignored lists the settings of the local model that these options don't apply.
 	ignored string
+	// unreproduced, if not nil, has the ids of the collections that WithCheckedVectors has found.
+	unreproduced *[]uint32
 }
 
 // Limits of the options.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -165,6 +166,24 @@ func storedCollections(store *storage.Store) []snippet.Collection {
 	defer view.Close()
 	all, _ := view.Collections("", 0)
 	return all
+}
+
+// checkVectorsTimeout bounds how long checkVectors delays a start.
+const checkVectorsTimeout = 30 * time.Second
+
+// checkVectors applies Options.WithCheckedVectors to the node's state. The node starts even if that fails.
+func (s *server) checkVectors(ctx context.Context, name string, options embedder.Options) embedder.Options {
+	ctx, cancel := context.WithTimeout(ctx, checkVectorsTimeout)
+	defer cancel()
+	view, err := s.store.View()
+	if err == nil {
+		defer view.Close()
+		options, err = options.WithCheckedVectors(ctx, name, view)
+	}
+	if err != nil {
+		s.log.Warn("not all vectors of earlier releases were compared with the model", "embedder", name, "error", err)
+	}
+	return options
 }
 
 // otherModels returns an error for each embedder that doesn't fit the vectors of some collections in this node's shard.

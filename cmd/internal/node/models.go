@@ -37,6 +37,7 @@ func (s *server) loadModels(ctx context.Context) error {
 			if options, err = s.loadEmbedder(ctx, name, c, stored[name]); err != nil {
 				return err
 			}
+			options = s.checkVectors(ctx, name, options)
 		}
 		s.embedderOptions[name] = options
 	}

@@ -1,0 +1,113 @@
+package embedder
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The releases before command.ModelSettingsLevel recorded a model's weights, but not its settings. Whether those have
+// changed since shows only in the vectors, so this file embeds some stored snippets again and compares.
+
+const (
+	// sampleDocuments is how many documents of a collection are tried. One that matches is enough, because a client may
+	// have imported a vector with an edited text.
+	sampleDocuments = 4
+	// enoughMatches bounds the time of a start: after so many collections that match, the others are taken to match too.
+	enoughMatches = 8
+	// sameVectorCosine leaves room for the rounding errors of other kernels.
+	sameVectorCosine = 0.999
+)
+
+// Stored is the part of *storage.View that WithCheckedVectors uses.
+type Stored interface {
+	Collections(after string, limit int) ([]snippet.Collection, error)
+	Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error)
+	Snippets(ctx context.Context, coll uint32, d *snippet.Document, from, limit int, withVectors bool) (
+		[]snippet.Snippet, error)
+}
+
+// WithCheckedVectors returns the options of a local embedder that refuses the collections whose settings weren't
+// recorded and whose vectors it doesn't reproduce. After an error, it refuses those that it has found until then.
+func (o Options) WithCheckedVectors(ctx context.Context, name string, state Stored) (Options, error) {
+	o.unreproduced = &[]uint32{}
+	m := &model{Options: o}
+	if o.formerOptions != nil {
+		o.formerOptions = new(*o.formerOptions)
+		o.formerOptions.unreproduced = o.unreproduced
+		m.Options = *o.formerOptions
+	}
+	collections, err := state.Collections("", 0)
+	if err != nil {
+		return o, err
+	}
+	matches := 0
+	for _, c := range collections {
+		if c.Embedder != name || !lacksSettings(&c) || m.matches(&c) != nil {
+			continue
+		}
+		same, differs, err := m.reproduces(ctx, state, &c)
+		switch {
+		case err != nil:
+			return o, fmt.Errorf("collection %s: %w", c.Name, err)
+		case same:
+			if matches++; matches >= enoughMatches && len(*o.unreproduced) == 0 {
+				return o, nil
+			}
+		case differs:
+			*o.unreproduced = append(*o.unreproduced, c.ID)
+		}
+	}
+	return o, nil
+}
+
+// lacksSettings reports whether a collection has vectors of a local model whose settings weren't recorded.
+func lacksSettings(c *snippet.Collection) bool {
+	n := parseModelName(c.Model)
+	return c.Embedded > 0 && n.weights != "" && n.settings == ""
+}
+
+// reproduces embeds the first snippets of some documents again. Both results are false if none has the model's vector.
+func (m *model) reproduces(ctx context.Context, state Stored, c *snippet.Collection) (same, differs bool, err error) {
+	page, err := state.Documents(ctx, c.ID, snippet.ListQuery{Order: snippet.ByID, Limit: sampleDocuments})
+	if err != nil {
+		return false, false, err
+	}
+	for _, d := range page.Documents {
+		first, err := state.Snippets(ctx, c.ID, &d, 0, 1, true)
+		if err != nil {
+			return false, false, err
+		}
+		if len(first) == 0 || first[0].Model != c.Model || len(first[0].Vector) == 0 {
+			continue
+		}
+		// Earlier releases treated long titles and unknown tokens differently, so such texts prove nothing.
+		text := first[0].Content
+		input := m.inputs([]snippet.NumberedText{{Title: d.Title, Content: text}})[0].Content
+		if m.shortTitle(d.Title) != d.Title || m.local.Readable(input) != input ||
+			!m.local.CanRead(input[len(m.DocumentPrefix):]) {
+			continue
+		}
+		made, err := encode(ctx, m.local, bert.Foreground, m.Timeout, []string{cut(input, m.MaxBytes)})
+		if err != nil {
+			return false, false, err
+		}
+		if v := snippet.VectorOf(made[0]); len(v) == len(first[0].Vector) && v.Cosine(first[0].Vector) >= sameVectorCosine {
+			return true, false, nil
+		}
+		differs = true
+	}
+	return false, differs, nil
+}
+
+// checkReproduced returns an error for a collection that WithCheckedVectors has found, until it is embedded again.
+func (m *model) checkReproduced(c *snippet.Collection) error {
+	if m.unreproduced == nil || !lacksSettings(c) || !slices.Contains(*m.unreproduced, c.ID) {
+		return nil
+	}
+	return fmt.Errorf("the stored vectors have the weights of its model %q, but other settings, such as the pooling or "+
+		"the prefix; restore those, or finish any upgrade and then POST …/reembed, or snipctl collection reembed", m.Model)
+}

@@ -1,0 +1,52 @@
+package node_test
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cluster/embedder/bert/berttest"
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func TestAChangedPoolingIsNoticedWithoutRecordedSettings(t *testing.T) {
+	t.Parallel()
+	dir, mean := t.TempDir(), berttest.Encoder(1).Write(t)
+	base, stop := startUpgraded(t, dir, mean)
+	// The collection gets a vector as an earlier release has recorded it: with the weights alone.
+	const source = "/v1/collections/source/docs/a"
+	nodetest.Request(t, "PUT", base+source+"?wait=embedded", `{"content":"crane"}`)
+	made := request[wire.Document](t, "GET", base+source+"?with_embeddings=base64", "").Snippets[0]
+	nodetest.Request(t, "PUT", base+notes+"/docs/a", fmt.Sprintf(
+		`{"snippets":[{"content":"crane","vector_base64":%q,"model":%q,"embedded_by":"embedder"}]}`,
+		made.VectorBase64, regexp.MustCompile(`@settings:\w+`).ReplaceAllString(made.Model, "")))
+	nodetest.Request(t, "DELETE", base+"/v1/collections/source", "")
+	stop()
+
+	cls := encoderWith("1_Pooling/config.json", berttest.Object{"pooling_mode_cls_token": true,
+		"pooling_mode_mean_tokens": false}).Write(t)
+	base, stop = startUpgraded(t, dir, cls)
+	wantWarning(t, base+notes, "pooling")
+	n := request[wire.Status](t, "GET", base+"/v1/cluster/status", "").Nodes[0]
+	if !strings.Contains(strings.Join(n.EmbedderErrors, ""), "pooling") {
+		t.Errorf("the status has the errors %q", n.EmbedderErrors)
+	}
+	stop()
+
+	base, stop = startUpgraded(t, dir, mean)
+	wantSameVector(t, base+notes, "crane")
+	stop()
+
+	base, _ = startUpgraded(t, dir, cls)
+	nodetest.Request(t, "POST", base+notes+"/reembed", "{}")
+	proctest.Eventually(t, "the collection is embedded again", func() error {
+		if c := request[wire.Collection](t, "GET", base+notes, ""); c.Embedding.Pending > 0 {
+			return fmt.Errorf("%+v", c.Embedding)
+		}
+		return nil
+	})
+	wantSameVector(t, base+notes, "crane")
+}
