@@ -31,6 +31,8 @@ type backlog struct {
 	wire.Embedding
 	// snippets is how many the collection has; 0 if the token may not know.
 	snippets uint64
+	// ofOwner is set if only the snippets of the token's owner are counted.
+	ofOwner bool
 }
 
 func (b *backlog) String() string {
@@ -47,28 +49,42 @@ func (b *backlog) String() string {
 // readBacklog returns the backlog of a collection, or errNoEmbedder.
 func readBacklog(ctx context.Context, cl *client.Client, collection string) (*backlog, error) {
 	c, _, err := cl.GetCollection(ctx, collection, remote.Linearizable)
-	ofOwner := remote.IsForbidden(err)
-	if ofOwner { // a token for one owner gets the settings from a PUT that changes nothing
-		c, _, err = cl.PutCollection(ctx, collection, wire.CollectionInput{}, client.NoCreateCollection())
-	}
 	switch {
+	case remote.IsForbidden(err):
+		return readOwnersBacklog(ctx, cl, collection)
 	case err != nil:
 		return nil, err
 	case c.Embedder == "" && (c.Embedded == 0 || c.Embedded < c.Snippets):
 		return nil, errNoEmbedder
-	case c.Embedding != nil:
-		return &backlog{*c.Embedding, c.Snippets}, nil
-	case !ofOwner: // the client has sent all vectors
+	case c.Embedding == nil: // the client has sent all vectors
 		return &backlog{}, nil
 	}
-	// It may not see the collection's counts, but a search by any vector counts the owner's snippets that have none.
+	return &backlog{Embedding: *c.Embedding, snippets: c.Snippets}, nil
+}
+
+// readOwnersBacklog is readBacklog for a token for one owner, which may not read a collection. It gets the settings
+// from a PUT that changes nothing, and a search by any vector counts the owner's snippets that have none.
+func readOwnersBacklog(ctx context.Context, cl *client.Client, collection string) (*backlog, error) {
+	c, _, err := cl.PutCollection(ctx, collection, wire.CollectionInput{}, client.NoCreateCollection())
+	switch {
+	case remote.IsForbidden(err):
+		return nil, fmt.Errorf("%w; to wait, a token must reach the collection, and one for an owner needs the role write",
+			err)
+	case err != nil:
+		return nil, err
+	case c.Embedder == "" && c.Dimension == 0:
+		return nil, errNoEmbedder
+	}
 	probe := wire.SearchInput{Vector: make(wire.Floats, max(c.Dimension, 1)), Limit: new(1)}
 	probe.Vector[0] = 1
 	found, _, err := cl.Search(ctx, collection, probe, remote.Linearizable)
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, err
+	case c.Embedder == "" && found.Unembedded > 0:
+		return nil, errNoEmbedder
 	}
-	return &backlog{Embedding: wire.Embedding{Pending: found.Unembedded}}, nil
+	return &backlog{Embedding: wire.Embedding{Pending: found.Unembedded}, ofOwner: true}, nil
 }
 
 // addLeaders adds what only the leaders know: how many texts the embedder has refused, and its error.
@@ -116,13 +132,17 @@ func (a *app) awaitVectors(
 func (a *app) followBacklog(
 	ctx context.Context, cl *client.Client, collection string, stall time.Duration, latest *atomic.Pointer[backlog],
 ) error {
+	read := readBacklog
+	if latest.Load().ofOwner { // each forbidden request would be a line of the audit log
+		read = readOwnersBacklog
+	}
 	for changed := time.Now(); ; {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-time.After(embeddingPoll):
 		}
-		now, err := readBacklog(ctx, cl, collection)
+		now, err := read(ctx, cl, collection)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		} else if err != nil {
@@ -133,7 +153,7 @@ func (a *app) followBacklog(
 		}
 		// Refused also counts texts that were deleted since, so it only ends a wait that makes no progress.
 		quiet := time.Since(changed) >= embeddingQuiet
-		if quiet {
+		if quiet && !now.ofOwner {
 			a.addLeaders(ctx, collection, now)
 		}
 		latest.Store(now)
