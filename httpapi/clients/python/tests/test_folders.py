@@ -31,6 +31,20 @@ def test_a_folder_is_stored_by_paths(db: Any, tmp_path: Path) -> None:
     assert {doc.id: (doc.text, doc.embedded) for doc in notes.list()} == {id: (READMES[id], True) for id in READMES}
 
 
+def test_a_folder_is_stored_without_what_git_ignores(notes: Any, tmp_path: Path) -> None:
+    kept = ["a.md", "docs/a.log", "docs/top.md", "keep.log", "local.md", "out/a.md", "v1.md"]
+    ignored = ["a.log", "top.md", "private.md", "out/b.md", "docs/local.md", "docs/private.md", "docs/x/y/draft2.md"]
+    ignored += ["v2.md", "keys/a.md", "node_modules/p/a.md", "venv/lib/site-packages/a.md"]
+    write(tmp_path, dict.fromkeys(kept + ignored, "A text."))
+    rules = "/top.md\n# a.md\n*.log \n!keep.log\ndocs/**/draft?.md\nout/**\n!out/a.md\nv[!1].md\nkeys/\na.md/\n[z-a]\n"
+    write(tmp_path, {".gitignore": rules, "docs/.gitignore": "!*.log\r\nlocal.md", ".git/info/exclude": "private.md"})
+    assert [*notes.put_folder(tmp_path).files] == kept
+    assert sorted(doc.id for doc in notes.list()) == kept
+    assert [*notes.put_folder(tmp_path / "docs").files] == ["a.log", "top.md"]
+    assert [*notes.put_folder(tmp_path / "keys").files] == ["a.md"]
+    assert notes.put_folder(tmp_path, no_ignore=True).files.keys() == {*kept, *ignored}
+
+
 def test_a_bad_file_does_not_stop_a_folder(notes: Any, tmp_path: Path) -> None:
     write(tmp_path, {"a.docx": "no archive", "b.csv": "id,text\nr1,one\n", "c.csv": "id,text\nr1,two\n"})
     with pytest.warns(RuntimeWarning, match="'c.csv' has replaced"), pytest.raises(snipdb.PutManyError) as refused:

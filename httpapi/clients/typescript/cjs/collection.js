@@ -211,7 +211,7 @@ class Collection {
             throw refused;
         return result;
     }
-    async putFolder(folder, { skip, owner, idPrefix, wait, ...options } = {}) {
+    async putFolder(folder, { skip, noIgnore, owner, idPrefix, wait, ...options } = {}) {
         const query = this.#filter({ owner });
         query.set("in_folder", "true");
         if (idPrefix)
@@ -219,7 +219,7 @@ class Collection {
         const stored = { documents: 0, files: new Map(), skipped: new Map() };
         const errors = [];
         const fileOf = new Map();
-        for await (const { name, data } of (0, folder_js_1.filesOf)(folder, skip, stored.skipped)) {
+        for await (const { name, data } of (0, folder_js_1.filesOf)(folder, { skip, noIgnore }, stored.skipped)) {
             query.set("name", name);
             let upload;
             try {

@@ -320,7 +320,7 @@ export class Collection {
    * @param {FolderOptions} [options]
    * @returns {Promise<FolderResult>}
    */
-  async putFolder(folder, { skip, owner, idPrefix, wait, ...options } = {}) {
+  async putFolder(folder, { skip, noIgnore, owner, idPrefix, wait, ...options } = {}) {
     const query = this.#filter({ owner });
     query.set("in_folder", "true");
     if (idPrefix) query.set("id_prefix", idPrefix);
@@ -330,7 +330,7 @@ export class Collection {
     const errors = [];
     /** @type {Map<string, string>} */
     const fileOf = new Map(); // by document id
-    for await (const { name, data } of filesOf(folder, skip, stored.skipped)) {
+    for await (const { name, data } of filesOf(folder, { skip, noIgnore }, stored.skipped)) {
       query.set("name", name);
       let upload;
       try {

@@ -1,6 +1,10 @@
 import { SnipdbError } from "./errors.js";
+import { isIgnored, readRules, rulesAbove } from "./gitignore.js";
+
+/** @import { Rule } from "./gitignore.js" */
 
 const maxFileBytes = 64 << 20; // what a node accepts
+const packageFolders = ["node_modules", "site-packages"];
 
 // The codes with which a node refuses one file. After any other error, the next file would fare no better.
 const fileFaults = [
@@ -19,32 +23,50 @@ export const refusesFile = (error) =>
  * Reads the files of a folder with their names, which are the ids that `snipctl import` gives them.
  *
  * @param {string} folder
- * @param {((path: string) => boolean) | undefined} skip
+ * @param {{ skip: ((path: string) => boolean) | undefined, noIgnore: boolean | undefined }} options
  * @param {Map<string, string>} skipped gets the reason for each file or folder that is left out
  * @returns {AsyncGenerator<{ name: string, data: Uint8Array }, void, undefined>}
  */
-export async function* filesOf(folder, skip, skipped, below = "") {
+export async function* filesOf(folder, { skip, noIgnore }, skipped) {
   // An import of the module would break bundles for browsers.
   const fs = /** @type {any} */ (globalThis).process?.getBuiltinModule?.("node:fs/promises");
   if (!fs) throw new TypeError("snipdb: putFolder needs Node.js 20.16 or newer; elsewhere, call putFile for each file");
   if (typeof folder !== "string") throw new TypeError("snipdb: a folder is a path, as a string");
-  for (const entry of (await fs.readdir(folder)).sort()) {
-    const [name, path] = [below + entry, `${folder}/${entry}`];
-    const hidden = /^(\.|~\$|__MACOSX$)/.test(entry);
-    if (hidden || skip?.(name)) {
-      skipped.set(name, hidden ? "hidden" : "left out by skip");
-      continue;
-    }
-    const info = await fs.lstat(path);
-    if (info.isDirectory()) {
-      yield* filesOf(path, skip, skipped, `${name}/`);
-    } else if (!info.isFile()) {
-      skipped.set(name, "a link or a special file");
-    } else if (info.size > maxFileBytes) {
-      skipped.set(name, `larger than ${maxFileBytes >> 20} MiB; use snipctl import`);
-      console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${skipped.get(name)}`);
-    } else {
-      yield { name, data: await fs.readFile(path) };
+
+  /**
+   * @param {string} parent
+   * @param {string} below
+   * @param {Rule[]} inherited
+   * @returns {AsyncGenerator<{ name: string, data: Uint8Array }, void, undefined>}
+   */
+  async function* files(parent, below, inherited) {
+    const rules = noIgnore ? [] : inherited.concat(await readRules(fs, parent));
+    for (const entry of (await fs.readdir(parent)).sort()) {
+      const [name, path] = [below + entry, `${parent}/${entry}`];
+      const hidden = /^(\.|~\$|__MACOSX$)/.test(entry);
+      if (hidden || skip?.(name)) {
+        skipped.set(name, hidden ? "hidden" : "left out by skip");
+        continue;
+      }
+      const info = await fs.lstat(path);
+      if (!info.isDirectory() && !info.isFile()) {
+        skipped.set(name, "a link or a special file");
+      } else if (isIgnored(rules, path, info.isDirectory())) {
+        skipped.set(name, "named in .gitignore");
+      } else if (packageFolders.includes(entry) && !noIgnore) {
+        skipped.set(name, "installed packages");
+      } else if (info.isDirectory()) {
+        yield* files(path, `${name}/`, rules);
+      } else if (info.size > maxFileBytes) {
+        skipped.set(name, `larger than ${maxFileBytes >> 20} MiB; use snipctl import`);
+        console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${skipped.get(name)}`);
+      } else {
+        yield { name, data: await fs.readFile(path) };
+      }
     }
   }
+
+  const real = await fs.realpath(folder);
+  const root = real.startsWith("/") ? real : real.replaceAll("\\", "/"); // Windows takes slashes too
+  yield* files(root, "", await rulesAbove(fs, root));
 }

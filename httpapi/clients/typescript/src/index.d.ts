@@ -79,6 +79,8 @@ export interface CollectionInfo extends Required<Omit<CollectionSettings, "alpha
   embedding?: Record<string, unknown>;
   /** The progress of a reindex, while it runs. */
   indexing?: Record<string, unknown>;
+  /** The collection is so large that the setting `approximate` would make its searches several times faster. */
+  suggestApproximate?: boolean;
   createdAt: Date;
   updatedAt: Date;
   revision: number;
@@ -135,8 +137,9 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
 
   /**
    * Stores the files of a folder and its subfolders, each named by its path below the folder. It needs Node.js 20.16
-   * or newer. Hidden files, links and unknown formats are skipped; .gitignore is not read. A refused file doesn't stop
-   * the others: a `PutManyError` lists it after they are stored. Nothing is deleted; `snipctl import --sync` does that.
+   * or newer. It doesn't send hidden files, links, what .gitignore names, node_modules or site-packages. The node skips
+   * unknown formats, YAML and TOML. A refused file doesn't stop the others: a `PutManyError` lists it after they are
+   * stored. Nothing is deleted; `snipctl import --sync` does that.
    */
   putFolder(folder: string, options?: FolderOptions): Promise<FolderResult>;
 
@@ -413,6 +416,8 @@ export interface FileResult {
 export interface FolderOptions extends Pick<FileOptions, keyof PutOptions | "owner" | "idPrefix"> {
   /** Is called with the path of each file and subfolder below the folder. true leaves it out. */
   skip?: (path: string) => boolean;
+  /** Also stores what .gitignore names, node_modules and site-packages. */
+  noIgnore?: boolean;
 }
 
 /** What `putFolder` has stored. The keys are paths below the folder. */

@@ -302,21 +302,23 @@ class Calls:
         folder: str | os.PathLike[str],
         *,
         skip: Callable[[str], object] | None = None,
+        no_ignore: bool = False,
         owner: OwnerPair | None = None,
         id_prefix: str | None = None,
         wait: Literal["embedded"] | None = None,
     ) -> Steps[FolderResult]:
         """Store the files of a folder and its subfolders, each named by its path below the folder.
 
-        Hidden files, links and unknown formats are skipped, and so is each file or subfolder for whose path `skip`
-        returns true. .gitignore is not read. A refused file doesn't stop the others: PutManyError lists it after they
-        are stored. Nothing is deleted; `snipctl import --sync` does that.
+        Hidden files and links are not sent, nor is a file or subfolder for whose path `skip` returns true. Unless
+        no_ignore=True, the same goes for what .gitignore names, node_modules and site-packages. The node skips unknown
+        formats, YAML and TOML. A refused file doesn't stop the others: PutManyError lists it after they are stored.
+        Nothing is deleted; `snipctl import --sync` does that.
         """
         query = given({"id_prefix": id_prefix}) | self._filter(None, owner) | {"in_folder": "true"}
         result = FolderResult()
         errors: list[Error] = []
         file_of: dict[str, str] = {}  # by document id
-        for name, path in walk(Path(folder), skip, result.skipped):
+        for name, path in walk(Path(folder), skip, result.skipped, no_ignore=no_ignore):
             try:
                 stored, failed, _ = yield from self._upload(path.read_bytes(), query | {"name": name})
             except Error as error:

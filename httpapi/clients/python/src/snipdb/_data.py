@@ -156,6 +156,8 @@ class CollectionInfo:
     updated_at: datetime | None = None
     ids: Ids = "global"
     quota: Quota = field(default_factory=Quota)
+    suggest_approximate: bool = False
+    """The collection is so large that approximate=True would make its searches several times faster."""
 
 
 @dataclass(slots=True)

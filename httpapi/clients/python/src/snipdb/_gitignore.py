@@ -1,0 +1,72 @@
+"""The rules of .gitignore files, as `snipctl import` applies them. See gitignore(5)."""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+MAX_BYTES = 1 << 20  # of a file with rules
+
+# One part of a pattern: ** as a folder's name, stars, a set of characters, an escaped character, or any other.
+PART = re.compile(r"(?<![^/])\*\*(?:/|$)|\*+|\[[!^]?\]?[^\]]*\]|\\.|.")
+WILDCARDS = {"**/": "(?:.*/)?", "?": "[^/]"}
+
+
+class Rule(NamedTuple):
+    folder: Path
+    pattern: re.Pattern[str]
+    """For the path below the folder."""
+    negated: bool
+    folders_only: bool
+
+
+def rules_above(folder: Path) -> list[Rule]:
+    """Return the rules that a folder inherits from the repository that it is in."""
+    rules: list[Rule] = []
+    for at in (folder, *folder.parents):
+        if at != folder:
+            rules = read_rules(at) + rules
+        if (at / ".git").exists():
+            return read_rules(at, ".git/info/exclude") + rules
+    return []
+
+
+def read_rules(folder: Path, name: str = ".gitignore") -> list[Rule]:
+    """Return the rules of a file. Like git, go on without a file or a pattern that can't be read."""
+    path, lines, rules = folder / name, [], []
+    with suppress(OSError):
+        if path.is_file() and path.stat().st_size <= MAX_BYTES:
+            lines = path.read_text(encoding="utf-8-sig", errors="replace").splitlines()
+    for line in lines:
+        text = re.sub(r"(?<!\\) +$", "", line)
+        if not text or text.startswith("#"):
+            continue
+        glob = text.removeprefix("!").removesuffix("/")
+        anchored = glob.removeprefix("/") if "/" in glob else "**/" + glob
+        with suppress(re.error):
+            pattern = re.compile(PART.sub(_translate, anchored), re.DOTALL)
+            rules.append(Rule(folder, pattern, text.startswith("!"), text.endswith("/")))
+    return rules
+
+
+def is_ignored(rules: list[Rule], path: Path) -> bool:
+    """Tell whether the last rule that matches a file or a folder leaves it out."""
+    is_folder = path.is_dir()
+    below = {folder: path.relative_to(folder).as_posix() for folder in {rule.folder for rule in rules}}
+    for rule in reversed(rules):
+        if (is_folder or not rule.folders_only) and rule.pattern.fullmatch(below[rule.folder]):
+            return not rule.negated
+    return False
+
+
+def _translate(match: re.Match[str]) -> str:
+    part = match[0]
+    if part in WILDCARDS:
+        return WILDCARDS[part]
+    if part.startswith("*"):
+        return ".+" if part == "**" and match.string[: match.start()].endswith("/") else "[^/]*"
+    if part.startswith("[") and len(part) > 1:
+        return "(?!/)" + re.sub(r"^\[!", "[^", part)
+    return re.escape(part[-1])
