@@ -31,7 +31,7 @@ func (b *backend) Changes(ctx context.Context, c contract.Consistency, in *feed.
 		return nil, err
 	}
 	return &feed.Page{
-		Parts: []feed.Part{{Batch: batch, Reader: v}},
+		Parts: []feed.ShardPage{{Batch: batch, Reader: v}},
 		End:   feed.Cursor{Positions: []feed.Position{batch.End}},
 		More:  batch.More,
 		Close: v.Close,

@@ -192,14 +192,16 @@ func (r *pageReader) readOrder(shard string) int {
 }
 
 // readShard reads the feed of one shard from a new view, which stays open for the snippets.
-func (r *pageReader) readShard(ctx context.Context, from feed.Position, begin bool, limit int) (feed.Part, error) {
+func (r *pageReader) readShard(
+	ctx context.Context, from feed.Position, begin bool, limit int,
+) (feed.ShardPage, error) {
 	q := &feed.Query{Collection: r.in.Collection, Owner: r.in.Owner, From: from, Begin: begin, Limit: limit}
 	var batch *feed.Batch
 	var reader shardReader
 	if from.Shard == r.s.o.Name {
 		v, b, err := r.s.readFeed(ctx, r.g, r.want, q)
 		if err != nil {
-			return feed.Part{}, err
+			return feed.ShardPage{}, err
 		}
 		batch, reader = b, localReader{&v, r.s, r.want}
 	} else {
@@ -207,15 +209,15 @@ func (r *pageReader) readShard(ctx context.Context, from feed.Position, begin bo
 		b, err := f.feed(ctx, q)
 		if err != nil {
 			f.close()
-			return feed.Part{}, err
+			return feed.ShardPage{}, err
 		}
 		batch, reader = b, f
 	}
 	r.readers = append(r.readers, reader)
 	if batch.Move > r.catalog.GetMove() {
-		return feed.Part{}, errMoved
+		return feed.ShardPage{}, errMoved
 	}
-	return feed.Part{Batch: batch, Reader: snippetReader{reader, r.in.Collection}}, nil
+	return feed.ShardPage{Batch: batch, Reader: snippetReader{reader, r.in.Collection}}, nil
 }
 
 // snippetReader implements feed.SnippetReader.

@@ -142,15 +142,18 @@ type SnippetReader interface {
 		[]snippet.Snippet, error)
 }
 
-// Part is one shard's share of a Page.
-type Part struct {
+// ShardPage is one shard's share of a Page.
+type ShardPage struct {
 	*Batch
 	Reader SnippetReader
 }
 
+// Part is the released name of ShardPage.
+type Part = ShardPage
+
 // Page is the response to a Request. The consumer must get its changes in order, part by part.
 type Page struct {
-	Parts []Part
+	Parts []ShardPage
 	// From and End are the cursors before and after all changes.
 	From, End Cursor
 	// More is false if End is the end of the feed.
@@ -161,7 +164,7 @@ type Page struct {
 
 // Empty reports whether the page has no changes.
 func (p *Page) Empty() bool {
-	return !slices.ContainsFunc(p.Parts, func(part Part) bool { return len(part.Changes) > 0 })
+	return !slices.ContainsFunc(p.Parts, func(part ShardPage) bool { return len(part.Changes) > 0 })
 }
 
 // CursorPast returns the cursor for a consumer that gets the page only up to and including one change of one part.

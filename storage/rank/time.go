@@ -82,7 +82,7 @@ func nearness(p snippet.Period, ms int64) float64 {
 // preferTime returns the candidates of a round with boosted scores from 0 to 1, sorted.
 func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 	hits, fused := c.hits, len(c.hits)
-	if !c.complete {
+	if !c.complete { // a boost may lift a hit that is beyond the depth of both rankings
 		var err error
 		if hits, err = r.addPreferred(c, depth); err != nil {
 			return nil, err

@@ -48,11 +48,11 @@ func (x *searcher) resolve(exhaustive bool) error {
 	if !x.unresolved() {
 		return nil
 	}
-	if exhaustive && x.turn == nil { // typos and speakers need the filter before the search ranks
-		if err := x.takeTurn(); err != nil {
+	if exhaustive && x.permit == nil { // typos and speakers need the filter before the search ranks
+		if err := x.acquirePermit(); err != nil {
 			return err
 		}
-		defer x.turn.end()
+		defer x.permit.release()
 	}
 	var err error
 	x.selected, err = x.view.Select(x.ctx, x.coll.ID, x.selector(), exhaustive)

@@ -20,16 +20,16 @@ const minQuantizedDimension = 64
 // fusedHits is about how many hits a hybrid search fuses.
 const fusedHits = 200
 
-// farther is less than any similarity. It is the score of a vector that is below min_similarity, and of one whose score
+// noScore is less than any similarity. It is the score of a vector that is below min_similarity, and of one whose score
 // is too low to matter.
-var farther = math.Inf(-1)
+var noScore = math.Inf(-1)
 
 // rankingScore returns the score by which a vector is ranked, from its quantized and its exact score. A quantized score
 // is raised to min_similarity, so that the coordinator of several shards can apply that limit to it.
 func (x *searcher) rankingScore(quantized, exact float64) float64 {
 	switch {
 	case exact < x.minSimilarity():
-		return farther
+		return noScore
 	case x.quantized:
 		return max(quantized, x.minSimilarity())
 	}
@@ -58,7 +58,7 @@ func (x *searcher) scoreMatch(m vector.Match) (float64, error) {
 		var ok bool
 		var err error
 		if exact, ok, err = x.similarity(m.Number); err != nil || !ok {
-			return farther, err
+			return noScore, err
 		}
 	}
 	score := x.rankingScore(m.Score, exact)
@@ -131,7 +131,7 @@ func (x *searcher) fusionScore(number uint64) (score float64, ok bool, err error
 		}
 	default:
 		if ok, err = x.hasVector(number); ok {
-			x.fusionScores[number] = farther
+			x.fusionScores[number] = noScore
 		}
 	}
 	score, ok = x.fusionScores[number]

@@ -121,8 +121,8 @@ type searcher struct {
 	queryNames *text.Names
 	// merged: the lists of hits will be merged with those of other databases.
 	merged bool
-	// turn is set while the search ranks. The copies that within makes share it.
-	turn *turn
+	// permit is set while the search ranks. The copies that within makes share it.
+	permit *permit
 }
 
 func (x *searcher) close() { x.view.Close() }
@@ -183,10 +183,10 @@ func (x *searcher) result() (*snippet.SearchResult, error) {
 
 // run ranks the snippets and reads what the hits of the page show.
 func (x *searcher) run() (*snippet.SearchResult, error) {
-	if err := x.takeTurn(); err != nil {
+	if err := x.acquirePermit(); err != nil {
 		return nil, err
 	}
-	defer x.turn.end()
+	defer x.permit.release()
 	result := &snippet.SearchResult{Exact: x.exactly()}
 	if len(x.q.Vector) > 0 {
 		result.Unembedded = uint64(x.counts.Snippets - x.counts.Embedded)

@@ -235,7 +235,7 @@ func (x *searcher) rescore(matches []vector.Match, want int, before []rank.Score
 		if err != nil {
 			return nil, false, err
 		}
-		if score != farther && score <= ceiling {
+		if score != noScore && score <= ceiling {
 			top.Add(rank.Scored{Number: m.Number, Score: score})
 		}
 	}
@@ -288,7 +288,7 @@ func (x *searcher) readSelected(top *rank.Top) error {
 
 // scanStored offers all stored vectors of the searched owners to top.
 func (x *searcher) scanStored(top *rank.Top) error {
-	x.turn.end() // these scans have a queue of their own, in which they must not hold up other searches
+	x.permit.release() // these scans have a queue of their own, in which they must not hold up other searches
 	end, err := x.sources.Vectors.BeginDatabaseScan(x.ctx, x.owner())
 	if err != nil {
 		return err
@@ -317,7 +317,7 @@ func (x *searcher) scanStored(top *rank.Top) error {
 // offerStored offers a stored vector to top, if the filter keeps its snippet.
 func (x *searcher) offerStored(top *rank.Top, number uint64, v snippet.Vector) error {
 	score, exact := x.scoreStored(v)
-	if score == farther || score < top.Floor() {
+	if score == noScore || score < top.Floor() {
 		return nil
 	}
 	ok, err := x.keeps(number)

@@ -41,7 +41,7 @@ const (
 type Fusion string
 
 // The fusions. Relative is the default, because it ranked real texts best
-// (storage/DESIGN.md).
+// (storage/rank/DESIGN.md).
 const (
 	RRF      Fusion = "rrf"
 	DBSF     Fusion = "dbsf"

@@ -9,16 +9,19 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Part is a search in one state of a collection of which other databases have the other documents. It implements
-// rank.Shard. Its methods must not be called at the same time.
-type Part struct {
+// ShardSearch is one shard's side of a distributed search, in one pinned state. It implements rank.Shard. Its methods
+// must not be called at the same time.
+type ShardSearch struct {
 	x      *searcher
 	cancel context.CancelFunc
 }
 
+// Part is the released name of ShardSearch.
+type Part = ShardSearch
+
 // BeginPart begins a search by calling begin, with a context that outlives ctx once begin has returned. The caller
-// closes the part.
-func BeginPart(ctx context.Context, begin func(context.Context) (Search, error)) (*Part, error) {
+// closes the search.
+func BeginPart(ctx context.Context, begin func(context.Context) (Search, error)) (*ShardSearch, error) {
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()
 	s, err := begin(own)
@@ -26,20 +29,20 @@ func BeginPart(ctx context.Context, begin func(context.Context) (Search, error))
 		cancel()
 		return nil, cmp.Or(ctx.Err(), err)
 	}
-	return &Part{s.x, cancel}, nil
+	return &ShardSearch{s.x, cancel}, nil
 }
 
 // Close frees the state.
-func (p *Part) Close() {
+func (p *ShardSearch) Close() {
 	p.cancel()
 	p.x.close()
 }
 
-// View returns the state. It is closed with the part.
-func (p *Part) View() View { return p.x.view }
+// View returns the state. It is closed with the search.
+func (p *ShardSearch) View() View { return p.x.view }
 
 // step does one step of the search. If its context ends meanwhile, the search does, too.
-func (p *Part) step(ctx context.Context, do func(x *searcher) error) error {
+func (p *ShardSearch) step(ctx context.Context, do func(x *searcher) error) error {
 	if p.x.coll == nil {
 		return nil
 	}
@@ -50,8 +53,8 @@ func (p *Part) step(ctx context.Context, do func(x *searcher) error) error {
 	return nil
 }
 
-// Search searches only this part. The result is nil if there is no such collection.
-func (p *Part) Search(ctx context.Context) (result *snippet.SearchResult, err error) {
+// Search searches only this shard. The result is nil if there is no such collection.
+func (p *ShardSearch) Search(ctx context.Context) (result *snippet.SearchResult, err error) {
 	err = p.step(ctx, func(x *searcher) (err error) {
 		result, err = x.result()
 		return err
@@ -60,7 +63,7 @@ func (p *Part) Search(ctx context.Context) (result *snippet.SearchResult, err er
 }
 
 // Count implements rank.Shard.
-func (p *Part) Count(ctx context.Context, corrected string) (*rank.Counts, error) {
+func (p *ShardSearch) Count(ctx context.Context, corrected string) (*rank.Counts, error) {
 	counts := &rank.Counts{}
 	err := p.step(ctx, func(x *searcher) (err error) {
 		counts.Snippets, counts.Embedded = x.counts.Snippets, x.counts.Embedded
@@ -83,15 +86,15 @@ func (p *Part) Count(ctx context.Context, corrected string) (*rank.Counts, error
 }
 
 // List implements rank.Shard.
-func (p *Part) List(
+func (p *ShardSearch) List(
 	ctx context.Context, all *rank.Counts, match, near int, created snippet.Period,
 ) (*rank.Candidates, error) {
 	lists := &rank.Candidates{Exact: true}
 	err := p.step(ctx, func(x *searcher) error {
-		if err := x.takeTurn(); err != nil {
+		if err := x.acquirePermit(); err != nil {
 			return err
 		}
-		defer x.turn.end()
+		defer x.permit.release()
 		x.understand(all.Clues, all.Snippets)
 		return x.within(created, func(w *searcher) error {
 			return w.lists(lists, all, match, near, w.q.HasTwoVectors() && !created.Bounded())
@@ -101,7 +104,7 @@ func (p *Part) List(
 }
 
 // Fetch implements rank.Shard.
-func (p *Part) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, error) {
+func (p *ShardSearch) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, error) {
 	shown := make([]snippet.Hit, 0, len(hits))
 	err := p.step(ctx, func(x *searcher) error {
 		for _, hit := range hits {
@@ -150,13 +153,13 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 		}
 		lists.Highest = x.index.Highest
 	}
-	if lists.Near, err = x.listed(nearest); err != nil {
+	if lists.Near, err = x.candidates(nearest); err != nil {
 		return err
 	}
-	if lists.Match, err = x.listed(matching); err != nil {
+	if lists.Match, err = x.candidates(matching); err != nil {
 		return err
 	}
-	if lists.Whole, err = x.listed(whole); err != nil {
+	if lists.Whole, err = x.candidates(whole); err != nil {
 		return err
 	}
 	if err = x.placeAll(lists.Near, lists.Match, lists.Whole); err != nil {
@@ -172,16 +175,16 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 // fullLists is up to how many hits a list has them in full. Nearly all that are shown are then there already.
 const fullLists = 32
 
-// listed returns what other databases must know of hits.
-func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
+// candidates returns what the coordinator must know of hits to merge them with those of other shards.
+func (x *searcher) candidates(hits []rank.Scored) ([]rank.Candidate, error) {
 	list := make([]rank.Candidate, len(hits))
 	for i, hit := range hits {
 		l := &list[i]
 		l.Number, l.Score = hit.Number, hit.Score
 		var err error
 		full := len(hits) <= fullLists
-		if !full || x.q.Mode == snippet.Hybrid { // a full hit has all that brief reads, except for the section
-			if err = x.brief(l); err != nil {
+		if !full || x.q.Mode == snippet.Hybrid { // a full hit has all that readSortKey reads but the section
+			if err = x.readSortKey(l); err != nil {
 				return nil, err
 			}
 		}
@@ -231,8 +234,8 @@ func (x *searcher) listed(hits []rank.Scored) ([]rank.Candidate, error) {
 	return list, nil
 }
 
-// brief reads only what the rank of a hit may depend on.
-func (x *searcher) brief(l *rank.Candidate) error {
+// readSortKey reads only what the rank of a hit may depend on.
+func (x *searcher) readSortKey(l *rank.Candidate) error {
 	t, err := x.text(l.Number)
 	if err != nil {
 		return err

@@ -12,10 +12,10 @@ import (
 
 func TestAnOwnersSearchesLeaveCPUTimeForOthers(t *testing.T) {
 	busy := fair.DocumentOwner("user", "busy")
-	for turns.TryAcquire(busy, 1) {
-		defer turns.Release(busy, 1)
+	for permits.TryAcquire(busy, 1) {
+		defer permits.Release(busy, 1)
 	}
-	before, _ := turns.Load()
+	before, _ := permits.Load()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // a search that has to wait fails
 	for id, want := range map[string]error{"busy": context.Canceled, "other": nil} {
@@ -29,7 +29,7 @@ func TestAnOwnersSearchesLeaveCPUTimeForOthers(t *testing.T) {
 			t.Errorf("the search of %s in one of several shards: %v, want %v", id, err, want)
 		}
 	}
-	if after, _ := turns.Load(); after != before {
+	if after, _ := permits.Load(); after != before {
 		t.Errorf("%d places are held, want %d", after, before)
 	}
 }
@@ -42,12 +42,12 @@ func (selectsNothing) Select(context.Context, uint32, *snippet.Selector, bool) (
 }
 
 // Typos and speakers need the filter before the search ranks, and resolving it may take a scan of all documents.
-func TestAScanForAFilterWaitsForItsTurn(t *testing.T) {
+func TestAScanForAFilterWaitsForAPermit(t *testing.T) {
 	busy := fair.DocumentOwner("user", "busy")
-	for turns.TryAcquire(busy, 1) {
-		defer turns.Release(busy, 1)
+	for permits.TryAcquire(busy, 1) {
+		defer permits.Release(busy, 1)
 	}
-	before, _ := turns.Load()
+	before, _ := permits.Load()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for id, want := range map[string]error{"busy": context.Canceled, "other": nil} {
@@ -57,7 +57,7 @@ func TestAScanForAFilterWaitsForItsTurn(t *testing.T) {
 			t.Errorf("the scan of %s: %v, want %v", id, err, want)
 		}
 	}
-	if after, _ := turns.Load(); after != before {
+	if after, _ := permits.Load(); after != before {
 		t.Errorf("%d places are held, want %d", after, before)
 	}
 }
