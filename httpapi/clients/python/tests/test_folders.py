@@ -40,8 +40,8 @@ def test_a_folder_is_stored_without_what_git_ignores(notes: Any, tmp_path: Path)
     write(tmp_path, {".gitignore": rules, "docs/.gitignore": "!*.log\r\nlocal.md", ".git/info/exclude": "private.md"})
     assert [*notes.put_folder(tmp_path).files] == kept
     assert sorted(doc.id for doc in notes.list()) == kept
-    assert [*notes.put_folder(tmp_path / "docs").files] == ["a.log", "top.md"]
-    assert [*notes.put_folder(tmp_path / "keys").files] == ["a.md"]
+    assert [*notes.put_folder(tmp_path / "docs", id_prefix="d/").files] == ["a.log", "top.md"]
+    assert [*notes.put_folder(tmp_path / "keys", id_prefix="k/").files] == ["a.md"]
     assert notes.put_folder(tmp_path, no_ignore=True).files.keys() == {*kept, *ignored}
 
 
@@ -65,6 +65,51 @@ def test_files_with_the_same_name_give_a_warning(notes: Any, endpoints: list[str
         same = later.collection(notes.info().name)
         with pytest.warns(RuntimeWarning, match="replaced another text"):
             same.put_file(first)
+
+
+def test_bytes_with_the_same_name_give_a_warning(notes: Any) -> None:
+    notes.put_file(b"One.", name="r.md")
+    notes.put_file(b"One.", name="r.md")
+    notes.put_file(b"A new version.", name="r.md", sync=True)
+    with pytest.warns(RuntimeWarning, match="'r.md' has replaced another text"):
+        notes.put_file(b"Two.", name="r.md")
+
+
+def test_folders_with_the_same_paths_give_a_warning(notes: Any, endpoints: list[str], tmp_path: Path) -> None:
+    write(tmp_path, READMES)
+    billing, shipping = tmp_path / "billing", tmp_path / "shipping"
+    notes.put_file(b"A single file.", name="README.md")
+    with pytest.warns(RuntimeWarning, match="replaced another text.*id_prefix"):
+        notes.put_folder(billing)
+    write(billing, {"README.md": "A new version."})
+    notes.put_folder(billing)
+    notes.put_folder(shipping, id_prefix="shipping/")
+    with pytest.warns(RuntimeWarning, match="shipping.*billing.*id_prefix"):
+        notes.put_folder(shipping)
+    with snipdb.Client(endpoints) as later:  # another run of the program
+        same = later.collection(notes.info().name)
+        write(shipping, {"README.md": "Trucks leave."})
+        same.put_folder(shipping, id_prefix="shipping/")
+        with pytest.warns(RuntimeWarning, match="replaced another text.*id_prefix"):
+            same.put_folder(billing)
+
+
+def test_empty_files_are_skipped(notes: Any, tmp_path: Path) -> None:
+    write(tmp_path, {"__init__.py": "", "a.md": "A text.", "blank.py": " \n"})
+    result = notes.put_folder(tmp_path)
+    assert [*result.files] == ["a.md"]
+    assert result.skipped["__init__.py"] == "empty"
+
+
+def test_a_batch_refuses_what_it_would_misread(notes: Any) -> None:
+    notes.put("p", "kept")
+    for operation in ({"op": "delete"}, {"op": "put", "text": "x"}, {"op": "append", "text": "x"}):
+        with pytest.raises(ValueError, match="revisions begin at 1"):
+            notes.batch([{**operation, "id": "p", "revision": 0}])
+    for wrong in ({"op": "delete", "id": "p"}, ["p"]):
+        with pytest.raises(TypeError, match="a list of operations"):
+            notes.batch(wrong)
+    assert notes.get("p").text == "kept"
 
 
 def test_a_batch_is_atomic(db: Any) -> None:

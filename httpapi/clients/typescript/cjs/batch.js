@@ -1,10 +1,17 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.operationOf = operationOf;
+exports.operationsOf = operationsOf;
 const documents_js_1 = require("./documents.js");
 const values_js_1 = require("./values.js");
+function operationsOf(operations, defaultOwner) {
+    const list = Symbol.iterator in Object(operations) ? [...operations] : undefined;
+    if (!list?.every((operation) => operation && typeof operation === "object")) {
+        throw new TypeError('snipdb: a batch is a list of operations, such as [{ op: "delete", id: "n1" }]');
+    }
+    return list.map((operation) => operationOf(operation, defaultOwner));
+}
 function operationOf({ op, revision, new: absent, ...rest }, defaultOwner) {
-    const conditions = { if_revision: revision, if_absent: absent };
+    const conditions = { if_revision: (0, values_js_1.revisionOf)(revision), if_absent: absent };
     if (op === "put") {
         const { id, fields } = (0, documents_js_1.inputOf)((rest), defaultOwner);
         return { op: "put_doc", id, ...conditions, doc: fields };

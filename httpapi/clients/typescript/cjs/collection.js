@@ -201,9 +201,12 @@ class Collection {
             if (value)
                 query.set(key, value);
         const { result, refused, replaced } = await this.#upload(file, query, options);
-        if (replaced && !sync && !name.includes("/")) {
-            console.warn(`snipdb: ${JSON.stringify(name)} has replaced another text with that name. To keep files with the same name ` +
-                "apart, use putFolder, or pass their paths as the name; for a new version, pass sync: true");
+        const doubt = replaced && !sync && !name.includes("/");
+        const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
+        const clash = (0, folder_js_1.nameClash)(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, doubt });
+        if (clash) {
+            console.warn(`snipdb: ${clash}. To keep files with the same name apart, use putFolder, or pass their paths as the name; ` +
+                "for a new version, pass sync: true");
         }
         if (wait)
             await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded([result], options);
@@ -219,7 +222,9 @@ class Collection {
         const stored = { documents: 0, files: new Map(), skipped: new Map() };
         const errors = [];
         const fileOf = new Map();
-        for await (const { name, data } of (0, folder_js_1.filesOf)(folder, { skip, noIgnore }, stored.skipped)) {
+        const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
+        const clashes = [];
+        for await (const { name, path, data } of (0, folder_js_1.filesOf)(folder, { skip, noIgnore }, stored.skipped)) {
             query.set("name", name);
             let upload;
             try {
@@ -231,13 +236,18 @@ class Collection {
                 errors.push((0, errors_js_1.amended)(error, { id: name }));
                 continue;
             }
-            const { result, refused } = upload;
+            const { result, refused, replaced } = upload;
             errors.push(...(refused?.errors ?? []));
-            if (result.documents === 0)
+            if (result.documents === 0) {
                 stored.skipped.set(name, result.notes.join("; ") || "it has no text");
-            else
-                stored.files.set(name, result);
+                continue;
+            }
+            stored.files.set(name, result);
             stored.documents += result.documents;
+            const doubt = replaced && !idPrefix;
+            const clash = (0, folder_js_1.nameClash)(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, path, doubt });
+            if (clash)
+                clashes.push(clash);
             const shared = result.ids.find((id) => fileOf.has(id));
             if (shared !== undefined) {
                 const [one, other, example] = [name, fileOf.get(shared), shared].map((text) => JSON.stringify(text));
@@ -246,6 +256,10 @@ class Collection {
             }
             for (const id of result.ids)
                 fileOf.set(id, name);
+        }
+        if (clashes.length > 0) {
+            const what = clashes[0] + (clashes.length > 1 ? ` (one of ${clashes.length} such files)` : "");
+            console.warn(`snipdb: ${what}. Unless that was an earlier version, give each folder its own idPrefix`);
         }
         if (wait && stored.documents > 0) {
             await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded(stored.files.values(), options);
@@ -265,7 +279,7 @@ class Collection {
         return { result, refused: failed ? new errors_js_1.PutManyError(failures.map(refusal), failed) : undefined, replaced };
     }
     async batch(operations, { wait, ...options } = {}) {
-        const body = { operations: Array.from(operations, (operation) => (0, batch_js_1.operationOf)(operation, this.#owner)) };
+        const body = { operations: (0, batch_js_1.operationsOf)(operations, this.#owner) };
         if (body.operations.length === 0)
             return [];
         try {

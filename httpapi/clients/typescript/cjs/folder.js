@@ -2,9 +2,11 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.refusesFile = void 0;
 exports.filesOf = filesOf;
+exports.nameClash = nameClash;
 const errors_js_1 = require("./errors.js");
 const gitignore_js_1 = require("./gitignore.js");
 const maxFileBytes = 64 << 20;
+const maxRemembered = 100_000;
 const packageFolders = ["node_modules", "site-packages"];
 const fileFaults = [
     "dimension_mismatch", "document_too_large", "invalid_field", "invalid_file", "invalid_vector", "limit_exceeded",
@@ -40,16 +42,35 @@ async function* filesOf(folder, { skip, noIgnore }, skipped) {
             else if (info.isDirectory()) {
                 yield* files(path, `${name}/`, rules);
             }
+            else if (info.size === 0) {
+                skipped.set(name, "empty");
+            }
             else if (info.size > maxFileBytes) {
                 skipped.set(name, `larger than ${maxFileBytes >> 20} MiB; use snipctl import`);
                 console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${skipped.get(name)}`);
             }
             else {
-                yield { name, data: await fs.readFile(path) };
+                yield { name, path, data: await fs.readFile(path) };
             }
         }
     }
     const real = await fs.realpath(folder);
     const root = real.startsWith("/") ? real : real.replaceAll("\\", "/");
     yield* files(root, "", await (0, gitignore_js_1.rulesAbove)(fs, root));
+}
+function nameClash(uploaded, { scope, name, path, doubt }) {
+    const key = JSON.stringify([...scope, name]);
+    const earlier = uploaded.get(key);
+    if (uploaded.size >= maxRemembered)
+        uploaded.clear();
+    if (path)
+        uploaded.set(key, path);
+    else
+        uploaded.delete(key);
+    if (!path || !earlier)
+        return doubt ? `${JSON.stringify(name)} has replaced another text with that name` : undefined;
+    if (earlier === path)
+        return undefined;
+    const [one, other] = [path, earlier].map((text) => JSON.stringify(text));
+    return `${one} was stored under the same name as ${other}, and replaces its documents`;
 }

@@ -6,6 +6,7 @@ exports.sleep = sleep;
 const errors_js_1 = require("./errors.js");
 const ids_js_1 = require("./ids.js");
 const nodes_js_1 = require("./nodes.js");
+const values_js_1 = require("./values.js");
 const maxAttempts = 10;
 const maxHops = 2;
 const attemptShare = 3;
@@ -23,6 +24,7 @@ class Transport {
     #index = 0;
     #cluster = "";
     #warned = new Set();
+    uploaded = new Map();
     constructor(options) {
         if (!(options.timeout > 0))
             throw new TypeError(`snipdb: timeout is ${options.timeout}, not above 0 milliseconds`);
@@ -146,7 +148,7 @@ class Transport {
             headers["Authorization"] = `Bearer ${this.#options.token}`;
         if (body)
             headers["Content-Type"] = type;
-        if (revision)
+        if ((0, values_js_1.revisionOf)(revision))
             headers["If-Match"] = `"${revision}"`;
         if (absent)
             headers["If-None-Match"] = "*";

@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.isList = exports.idsOf = void 0;
 exports.jsonOf = jsonOf;
 exports.idOf = idOf;
+exports.revisionOf = revisionOf;
 const maxDepth = 100;
 function jsonOf(value, path, { filter = false } = {}, depth = 0) {
     const nested = (item, name) => jsonOf(item, path + name, { filter }, depth + 1);
@@ -49,3 +50,8 @@ const idsOf = (ids) => ((0, exports.isList)(ids) ? Array.from(ids, (id) => idOf(
 exports.idsOf = idsOf;
 const isList = (value) => typeof value === "object" && typeof value?.[Symbol.iterator] === "function";
 exports.isList = isList;
+function revisionOf(revision) {
+    if (revision === undefined || revision === null || revision)
+        return revision;
+    throw new TypeError(`snipdb: revisions begin at 1, not ${revision}; to put only if absent, pass new: true`);
+}

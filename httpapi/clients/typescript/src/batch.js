@@ -1,7 +1,22 @@
 import { inputOf, ownerOf, toJSON } from "./documents.js";
-import { idOf } from "./values.js";
+import { idOf, revisionOf } from "./values.js";
 
 /** @import { DocumentInput, Operation, Owner } from "./index.js" */
+
+/**
+ * Returns the operations of a batch as the API takes them.
+ *
+ * @param {Iterable<Operation<object>>} operations
+ * @param {Owner | undefined} defaultOwner
+ */
+export function operationsOf(operations, defaultOwner) {
+  // Array.from would make an empty batch of a single operation.
+  const list = Symbol.iterator in Object(operations) ? [...operations] : undefined;
+  if (!list?.every((operation) => operation && typeof operation === "object")) {
+    throw new TypeError('snipdb: a batch is a list of operations, such as [{ op: "delete", id: "n1" }]');
+  }
+  return list.map((operation) => operationOf(operation, defaultOwner));
+}
 
 /**
  * Returns an operation of a batch as the API takes it. The nodes refuse the fields that it can't have.
@@ -9,8 +24,8 @@ import { idOf } from "./values.js";
  * @param {Operation<object> & { new?: boolean }} operation
  * @param {Owner | undefined} defaultOwner
  */
-export function operationOf({ op, revision, new: absent, ...rest }, defaultOwner) {
-  const conditions = { if_revision: revision, if_absent: absent };
+function operationOf({ op, revision, new: absent, ...rest }, defaultOwner) {
+  const conditions = { if_revision: revisionOf(revision), if_absent: absent };
   if (op === "put") {
     const { id, fields } = inputOf(/** @type {DocumentInput} */ (rest), defaultOwner);
     return { op: "put_doc", id, ...conditions, doc: fields };

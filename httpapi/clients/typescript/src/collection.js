@@ -1,8 +1,8 @@
-import { operationOf } from "./batch.js";
+import { operationsOf } from "./batch.js";
 import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
 import { changesOf } from "./feed.js";
-import { filesOf, refusesFile } from "./folder.js";
+import { filesOf, nameClash, refusesFile } from "./folder.js";
 import { newID } from "./ids.js";
 import { Settings } from "./settings.js";
 import { retryOf, sleep } from "./transport.js";
@@ -304,10 +304,13 @@ export class Collection {
     for (const [key, value] of Object.entries(parameters)) if (value) query.set(key, value);
     const { result, refused, replaced } = await this.#upload(file, query, options);
     // A name with a folder in it is unlikely to be that of two files.
-    if (replaced && !sync && !name.includes("/")) {
+    const doubt = replaced && !sync && !name.includes("/");
+    const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
+    const clash = nameClash(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, doubt });
+    if (clash) {
       console.warn(
-        `snipdb: ${JSON.stringify(name)} has replaced another text with that name. To keep files with the same name ` +
-          "apart, use putFolder, or pass their paths as the name; for a new version, pass sync: true",
+        `snipdb: ${clash}. To keep files with the same name apart, use putFolder, or pass their paths as the name; ` +
+          "for a new version, pass sync: true",
       );
     }
     if (wait) await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded([result], options);
@@ -330,7 +333,9 @@ export class Collection {
     const errors = [];
     /** @type {Map<string, string>} */
     const fileOf = new Map(); // by document id
-    for await (const { name, data } of filesOf(folder, { skip, noIgnore }, stored.skipped)) {
+    const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
+    const clashes = [];
+    for await (const { name, path, data } of filesOf(folder, { skip, noIgnore }, stored.skipped)) {
       query.set("name", name);
       let upload;
       try {
@@ -340,11 +345,17 @@ export class Collection {
         errors.push(amended(error, { id: name }));
         continue;
       }
-      const { result, refused } = upload;
+      const { result, refused, replaced } = upload;
       errors.push(...(refused?.errors ?? []));
-      if (result.documents === 0) stored.skipped.set(name, result.notes.join("; ") || "it has no text");
-      else stored.files.set(name, result);
+      if (result.documents === 0) {
+        stored.skipped.set(name, result.notes.join("; ") || "it has no text");
+        continue;
+      }
+      stored.files.set(name, result);
       stored.documents += result.documents;
+      const doubt = replaced && !idPrefix; // a prefix is unlikely to be that of two folders
+      const clash = nameClash(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, path, doubt });
+      if (clash) clashes.push(clash);
       const shared = result.ids.find((id) => fileOf.has(id));
       if (shared !== undefined) {
         const [one, other, example] = [name, fileOf.get(shared), shared].map((text) => JSON.stringify(text));
@@ -354,6 +365,10 @@ export class Collection {
         );
       }
       for (const id of result.ids) fileOf.set(id, name);
+    }
+    if (clashes.length > 0) {
+      const what = clashes[0] + (clashes.length > 1 ? ` (one of ${clashes.length} such files)` : "");
+      console.warn(`snipdb: ${what}. Unless that was an earlier version, give each folder its own idPrefix`);
     }
     if (wait && stored.documents > 0) {
       await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded(stored.files.values(), options);
@@ -388,7 +403,7 @@ export class Collection {
    * @returns {Promise<{ id: string, revision: number }[]>}
    */
   async batch(operations, { wait, ...options } = {}) {
-    const body = { operations: Array.from(operations, (operation) => operationOf(operation, this.#owner)) };
+    const body = { operations: operationsOf(operations, this.#owner) };
     if (body.operations.length === 0) return [];
     try {
       const reply = await this.#create({ method: "POST", path: "/batch", body, wait: wait === "embedded", ...options });

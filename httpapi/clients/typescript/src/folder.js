@@ -4,6 +4,7 @@ import { isIgnored, readRules, rulesAbove } from "./gitignore.js";
 /** @import { Rule } from "./gitignore.js" */
 
 const maxFileBytes = 64 << 20; // what a node accepts
+const maxRemembered = 100_000; // paths of stored files
 const packageFolders = ["node_modules", "site-packages"];
 
 // The codes with which a node refuses one file. After any other error, the next file would fare no better.
@@ -25,7 +26,7 @@ export const refusesFile = (error) =>
  * @param {string} folder
  * @param {{ skip: ((path: string) => boolean) | undefined, noIgnore: boolean | undefined }} options
  * @param {Map<string, string>} skipped gets the reason for each file or folder that is left out
- * @returns {AsyncGenerator<{ name: string, data: Uint8Array }, void, undefined>}
+ * @returns {AsyncGenerator<{ name: string, path: string, data: Uint8Array }, void, undefined>}
  */
 export async function* filesOf(folder, { skip, noIgnore }, skipped) {
   // An import of the module would break bundles for browsers.
@@ -37,7 +38,7 @@ export async function* filesOf(folder, { skip, noIgnore }, skipped) {
    * @param {string} parent
    * @param {string} below
    * @param {Rule[]} inherited
-   * @returns {AsyncGenerator<{ name: string, data: Uint8Array }, void, undefined>}
+   * @returns {AsyncGenerator<{ name: string, path: string, data: Uint8Array }, void, undefined>}
    */
   async function* files(parent, below, inherited) {
     const rules = noIgnore ? [] : inherited.concat(await readRules(fs, parent));
@@ -57,11 +58,13 @@ export async function* filesOf(folder, { skip, noIgnore }, skipped) {
         skipped.set(name, "installed packages");
       } else if (info.isDirectory()) {
         yield* files(path, `${name}/`, rules);
+      } else if (info.size === 0) {
+        skipped.set(name, "empty");
       } else if (info.size > maxFileBytes) {
         skipped.set(name, `larger than ${maxFileBytes >> 20} MiB; use snipctl import`);
         console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${skipped.get(name)}`);
       } else {
-        yield { name, data: await fs.readFile(path) };
+        yield { name, path, data: await fs.readFile(path) };
       }
     }
   }
@@ -69,4 +72,24 @@ export async function* filesOf(folder, { skip, noIgnore }, skipped) {
   const real = await fs.realpath(folder);
   const root = real.startsWith("/") ? real : real.replaceAll("\\", "/"); // Windows takes slashes too
   yield* files(root, "", await rulesAbove(fs, root));
+}
+
+/**
+ * Returns a warning if the file that was just stored may have replaced another one with its name and prefix. The paths
+ * tell, if this client has stored both. Otherwise `doubt` decides: the node has replaced another text, and nothing says
+ * that the caller meant to.
+ *
+ * @param {Map<string, string>} uploaded see Transport
+ * @param {{ scope: unknown[], name: string, path?: string, doubt: boolean }} file
+ */
+export function nameClash(uploaded, { scope, name, path, doubt }) {
+  const key = JSON.stringify([...scope, name]);
+  const earlier = uploaded.get(key);
+  if (uploaded.size >= maxRemembered) uploaded.clear();
+  if (path) uploaded.set(key, path);
+  else uploaded.delete(key);
+  if (!path || !earlier) return doubt ? `${JSON.stringify(name)} has replaced another text with that name` : undefined;
+  if (earlier === path) return undefined;
+  const [one, other] = [path, earlier].map((text) => JSON.stringify(text));
+  return `${one} was stored under the same name as ${other}, and replaces its documents`;
 }

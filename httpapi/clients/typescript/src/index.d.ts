@@ -131,7 +131,9 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
    * Has a node read a file as `snipctl import` does, and store its documents. If only some are refused, a
    * `PutManyError` lists the first hundred after the others are stored.
    *
-   * Files with the same name replace each other, with a warning. `putFolder` keeps them apart.
+   * Files with the same name replace each other, with a warning unless `sync` is set or the name has a folder in it.
+   * `putFolder` names them by their paths. Records with the same id of their own replace each other without a warning:
+   * give each file an `idPrefix`.
    */
   putFile(file: Blob | Uint8Array | ArrayBuffer, options?: FileOptions): Promise<FileResult>;
 
@@ -140,6 +142,10 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
    * or newer. It doesn't send hidden files, links, what .gitignore names, node_modules or site-packages. The node skips
    * unknown formats, YAML and TOML. A refused file doesn't stop the others: a `PutManyError` lists it after they are
    * stored. Nothing is deleted; `snipctl import --sync` does that.
+   *
+   * Give each folder of a collection its own `idPrefix`, or files with the same path replace each other, with a
+   * warning. Without a prefix, it also warns of an edited file, unless this client has stored it before. Records with
+   * the same id of their own, as in two CSV files, replace each other; `snipctl import` keeps both.
    */
   putFolder(folder: string, options?: FolderOptions): Promise<FolderResult>;
 

@@ -1,6 +1,7 @@
 import { errorOf } from "./errors.js";
 import { newID } from "./ids.js";
 import { Nodes } from "./nodes.js";
+import { revisionOf } from "./values.js";
 
 /**
  * @import { Outcome, QuotaFigures, SnipdbOptions } from "./index.js"
@@ -87,6 +88,12 @@ export class Transport {
   #cluster = "";
   /** @type {Set<string>} */
   #warned = new Set();
+  /**
+   * The path of each file that putFolder has stored, by its collection, owner and name.
+   *
+   * @type {Map<string, string>}
+   */
+  uploaded = new Map();
 
   /** @param {SnipdbOptions & { endpoints: readonly string[], timeout: number, fetch: typeof fetch }} options */
   constructor(options) {
@@ -223,7 +230,7 @@ export class Transport {
     const headers = { ...this.#headers };
     if (this.#options.token) headers["Authorization"] = `Bearer ${this.#options.token}`;
     if (body) headers["Content-Type"] = type;
-    if (revision) headers["If-Match"] = `"${revision}"`;
+    if (revisionOf(revision)) headers["If-Match"] = `"${revision}"`;
     if (absent) headers["If-None-Match"] = "*";
     if (write) headers["Idempotency-Key"] = request.shared?.key ?? newID();
     if (wait) query.set("wait", "embedded");

@@ -63,3 +63,13 @@ export const idsOf = (ids) => (isList(ids) ? Array.from(ids, (id) => idOf(id)) :
  * @returns {value is Iterable<unknown>}
  */
 export const isList = (value) => typeof value === "object" && typeof value?.[Symbol.iterator] === "function";
+
+/**
+ * Returns the revision that a write requires, if any. It refuses 0, which would be taken for no condition.
+ *
+ * @param {number | undefined} revision
+ */
+export function revisionOf(revision) {
+  if (revision === undefined || revision === null || revision) return revision;
+  throw new TypeError(`snipdb: revisions begin at 1, not ${revision}; to put only if absent, pass new: true`);
+}

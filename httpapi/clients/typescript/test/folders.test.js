@@ -63,8 +63,8 @@ test("a folder is stored without what git ignores", options, async (t) => {
   const stored = async (below, more) => [...(await notes.putFolder(join(folder, below), more)).files.keys()].sort();
   assert.deepEqual(await stored(""), kept);
   assert.deepEqual(Object.keys(await contents(notes)).sort(), kept);
-  assert.deepEqual(await stored("docs"), ["a.log", "top.md"]);
-  assert.deepEqual(await stored("keys"), ["a.md"]);
+  assert.deepEqual(await stored("docs", { idPrefix: "d/" }), ["a.log", "top.md"]);
+  assert.deepEqual(await stored("keys", { idPrefix: "k/" }), ["a.md"]);
   assert.deepEqual(await stored("", { noIgnore: true }), [...kept, ...ignored].sort());
 });
 
@@ -85,6 +85,47 @@ test("files with the same name give a warning", options, async (t) => {
   assert.deepEqual(warnings, []);
   assert.deepEqual((await notes.putFile(new File(["Parcels arrive."], "README.md"))).ids, ["README.md"]);
   assert.match(warnings.join(), /replaced another text.*putFolder/);
+});
+
+test("folders with the same paths give a warning", options, async (t) => {
+  const [notes, warnings] = [open(), warningsOf(t)];
+  const billing = await folderWith(t, { "README.md": "Refunds are paid." });
+  const shipping = await folderWith(t, { "README.md": "Parcels arrive." });
+  const warningOf = async (call) => (await call, warnings.splice(0).join());
+  await notes.putFolder(billing);
+  await writeFile(join(billing, "README.md"), "A new version.");
+  assert.equal(await warningOf(notes.putFolder(billing)), "");
+  await notes.putFile(new File(["A single file."], "README.md"), { sync: true });
+  assert.match(await warningOf(notes.putFolder(billing)), /replaced another text.*idPrefix/);
+  assert.equal(await warningOf(notes.putFolder(shipping, { idPrefix: "shipping/" })), "");
+  assert.match(await warningOf(notes.putFolder(shipping)), /under the same name as.*idPrefix/);
+
+  const later = new Snipdb({ endpoints }).collection(notes.name); // another run of the program
+  await writeFile(join(shipping, "README.md"), "Trucks leave.");
+  assert.equal(await warningOf(later.putFolder(shipping, { idPrefix: "shipping/" })), "");
+  assert.match(await warningOf(later.putFolder(billing)), /replaced another text.*idPrefix/);
+});
+
+test("empty files are skipped", options, async (t) => {
+  const folder = await folderWith(t, { "__init__.py": "", "a.md": "A text.", "blank.py": " \n" });
+  const { files, skipped } = await open().putFolder(folder);
+  assert.deepEqual([...files.keys(), skipped.get("__init__.py")], ["a.md", "empty"]);
+});
+
+test("the revision 0 is refused", options, async () => {
+  const notes = open();
+  await notes.put({ id: "p", content: "kept" });
+  for (const operation of [{ op: "delete" }, { op: "put", content: "x" }, { op: "append", content: "x" }]) {
+    await assert.rejects(notes.batch([{ ...operation, id: "p", revision: 0 }]), /revisions begin at 1/);
+  }
+  await assert.rejects(notes.put({ id: "p", content: "x" }, { revision: 0 }), /revisions begin at 1/);
+  assert.deepEqual(await contents(notes), { p: "kept" });
+});
+
+test("a batch is a list", options, async () => {
+  for (const wrong of [{ op: "delete", id: "p" }, ["p"]]) {
+    await assert.rejects(open().batch(wrong), /a list of operations/);
+  }
 });
 
 test("a batch is atomic", options, async () => {

@@ -135,7 +135,7 @@ class Cluster:
         """The collections that have the settings which this client wants."""
         self.warned: set[str] = set()
         self.uploaded: dict[tuple[object, ...], str] = {}
-        """The path of each file that put_file has stored, by its collection, owner and name."""
+        """The path of each file that this client has stored, by its collection, owner and name."""
 
     def warn_once(self, warning: str) -> None:
         """Show a warning. The log would hide it, unless the application has set that up."""

@@ -41,7 +41,7 @@ from ._data import (
 )
 from ._errors import Error, PutManyError, error_of
 from ._feed import MAX_WAIT, Feed
-from ._files import refuses_file, walk, warn_of_namesake
+from ._files import name_clash, refuses_file, walk
 from ._import import Import, warn_of_vectors
 from ._settings import Settings, given
 from ._update_queue import UpdateTicket
@@ -272,10 +272,11 @@ class Calls:
         the documents of an earlier upload under this name are deleted if the file no longer has them. `dates` and
         `decimals` say how a table's ambiguous values, such as 01/02/2024 and 1,234, are read.
 
-        Files with the same name replace each other, with a RuntimeWarning. put_folder keeps them apart.
+        Files with the same name replace each other, with a RuntimeWarning; put_folder names them by their paths. With
+        sync=True or a folder in `name`, it only warns if this client has read them from different paths. Records with
+        the same id of their own replace each other without a warning: give each file an `id_prefix`.
         """
         path = file if isinstance(file, str | os.PathLike) else getattr(file, "name", None)
-        named = bool(name)
         name = name or (Path(path).name if isinstance(path, str | os.PathLike) else None)
         if not name:
             raise ValueError('give the name of the file, such as name="notes.md": it tells the format')
@@ -289,8 +290,13 @@ class Calls:
         query = given(query) | self._filter(None, owner) | {"name": name} | ({"sync": "true"} if sync else {})
         result, failed, replaced = yield from self._upload(data, query)
         source = Path(path) if isinstance(path, str | os.PathLike) else None
-        key = (self.name, as_owner(owner) or self.owner, id_prefix)
-        warn_of_namesake(self._cluster, key, name, source, doubt=replaced and not named and not sync)
+        scope = (self.name, as_owner(owner) or self.owner)
+        doubt = replaced and not sync and "/" not in name  # a name with a folder is unlikely to be that of two files
+        if clash := name_clash(self._cluster, scope, (id_prefix or "") + name, source, doubt=doubt):
+            warn(
+                f"{clash}. To keep files with the same name apart, use put_folder, or pass their paths as name=; for a "
+                "new version, pass sync=True"
+            )
         if wait:
             yield from self.for_owner(owner or self.owner)._until_files_embedded([result])
         if failed:
@@ -313,14 +319,20 @@ class Calls:
         no_ignore=True, the same goes for what .gitignore names, node_modules and site-packages. The node skips unknown
         formats, YAML and TOML. A refused file doesn't stop the others: PutManyError lists it after they are stored.
         Nothing is deleted; `snipctl import --sync` does that.
+
+        Give each folder of a collection its own `id_prefix`, or files with the same path replace each other, with a
+        RuntimeWarning. Without a prefix, it also warns of an edited file, unless this client has stored it before.
+        Records with the same id of their own, as in two CSV files, replace each other; snipctl import keeps both.
         """
         query = given({"id_prefix": id_prefix}) | self._filter(None, owner) | {"in_folder": "true"}
         result = FolderResult()
         errors: list[Error] = []
         file_of: dict[str, str] = {}  # by document id
+        scope = (self.name, as_owner(owner) or self.owner)
+        clashes: list[str] = []
         for name, path in walk(Path(folder), skip, result.skipped, no_ignore=no_ignore):
             try:
-                stored, failed, _ = yield from self._upload(path.read_bytes(), query | {"name": name})
+                stored, failed, replaced = yield from self._upload(path.read_bytes(), query | {"name": name})
             except Error as error:
                 error.id = name
                 if not refuses_file(error):
@@ -332,12 +344,18 @@ class Calls:
                 result.skipped[name] = "; ".join(stored.notes) or "it has no text"
                 continue
             result.files[name] = stored
+            doubt = replaced and not id_prefix  # a prefix is unlikely to be that of two folders
+            if clash := name_clash(self._cluster, scope, (id_prefix or "") + name, path, doubt=doubt):
+                clashes.append(clash)
             if shared := next((id for id in stored.ids if id in file_of), None):
                 warn(
                     f"{name!r} has replaced documents of {file_of[shared]!r} with the same ids, such as {shared!r}. To "
                     "keep both, use put_file with an id_prefix for each, or snipctl import"
                 )
             file_of |= dict.fromkeys(stored.ids, name)
+        if clashes:
+            more = f" (one of {len(clashes)} such files)" if len(clashes) > 1 else ""
+            warn(f"{clashes[0]}{more}. Unless that was an earlier version, give each folder its own id_prefix")
         if wait and result.files:
             yield from self.for_owner(owner or self.owner)._until_files_embedded(result.files.values())
         if errors:
@@ -855,6 +873,8 @@ class Calls:
 
     def _operation(self, source: Mapping[str, Any]) -> dict[str, Any]:
         """Return an operation of a batch as the API takes it."""
+        if not isinstance(source, Mapping):
+            raise TypeError('a batch is a list of operations, such as [{"op": "delete", "id": "n1"}]')
         fields = dict(source)
         op, id, revision = fields.pop("op", None), fields.pop("id", None), fields.pop("revision", None)
         if op not in OPERATION_FIELDS:
@@ -863,6 +883,8 @@ class Calls:
         owner = fields.pop("owner", None) or self.owner
         if unknown := fields.keys() - OPERATION_FIELDS[op]:
             raise ValueError(f"the {op} of {id!r} can't have {', '.join(sorted(unknown))}")
+        if revision is not None and not revision:  # the nodes would take it for no condition
+            raise ValueError(f'revisions begin at 1, not {revision!r}; to put {id!r} only if absent, pass "new": True')
         out = given({"id": id, "if_revision": revision, "if_absent": fields.pop("new", None)})
         if op == "put":
             return out | {"op": "put_doc", "doc": self._input(fields.pop("text", None), owner=owner, **fields)}

@@ -25,6 +25,15 @@ def refuses_file(error: Error) -> bool:
     return error.code in FILE_FAULTS or error.status == 413
 
 
+def _wrong_size(name: str, size: int) -> str | None:
+    """Return why a file of this size isn't sent, if it isn't. Only a large one is worth a warning."""
+    if size <= MAX_FILE_BYTES:
+        return None if size else "empty"
+    reason = f"larger than {MAX_FILE_BYTES >> 20} MiB; use snipctl import"
+    warn(f"{name!r} is left out, because it is {reason}")
+    return reason
+
+
 def walk(
     folder: Path, skip: Callable[[str], object] | None, skipped: dict[str, str], *, no_ignore: bool
 ) -> Iterator[tuple[str, Path]]:
@@ -46,9 +55,8 @@ def walk(
                 skipped[name] = "installed packages"
             elif path.is_dir():
                 yield from files(path, name + "/", rules)
-            elif path.stat().st_size > MAX_FILE_BYTES:
-                skipped[name] = f"larger than {MAX_FILE_BYTES >> 20} MiB; use snipctl import"
-                warn(f"{name!r} is left out, because it is {skipped[name]}")
+            elif reason := _wrong_size(name, path.stat().st_size):
+                skipped[name] = reason
             else:
                 yield name, path
 
@@ -56,20 +64,19 @@ def walk(
     return files(root, "", rules_above(root))
 
 
-def warn_of_namesake(cluster: Cluster, key: tuple[object, ...], name: str, path: Path | None, *, doubt: bool) -> None:
-    """Warn if the file that was just stored may have replaced another one with its name.
+def name_clash(cluster: Cluster, scope: tuple[object, ...], name: str, path: Path | None, *, doubt: bool) -> str | None:
+    """Return a warning if the file that was just stored may have replaced another one with its name and prefix.
 
     The paths tell, if this client has stored both. Otherwise `doubt` decides: the node has replaced another text, and
     nothing says that the caller meant to.
     """
-    earlier = cluster.uploaded.pop((*key, name), None)
+    earlier = cluster.uploaded.pop((*scope, name), None)
     if len(cluster.uploaded) >= MAX_REMEMBERED:
         cluster.uploaded.clear()
     if path:
-        cluster.uploaded[(*key, name)] = str(path.resolve())
-    advice = "To keep files with the same name apart, use put_folder, or pass their paths as name="
-    if path and earlier:
-        if earlier != str(path.resolve()):
-            warn(f"{str(path)!r} was stored under the same name as {earlier!r}, and replaces its documents. {advice}")
-    elif doubt:
-        warn(f"{name!r} has replaced another text with that name. {advice}; for a new version, pass sync=True")
+        cluster.uploaded[(*scope, name)] = str(path.resolve())
+    if not path or not earlier:
+        return f"{name!r} has replaced another text with that name" if doubt else None
+    if earlier == str(path.resolve()):
+        return None
+    return f"{str(path)!r} was stored under the same name as {earlier!r}, and replaces its documents"
