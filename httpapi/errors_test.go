@@ -67,6 +67,12 @@ func TestErrorTable(t *testing.T) {
 	}
 }
 
+func TestATooLargeWriteIsToldTheLimitOfBatches(t *testing.T) {
+	if got := apierr.Translate(contract.ErrTooLarge).Detail; !strings.HasPrefix(got, "a batch has at most 2 MiB") {
+		t.Error(got)
+	}
+}
+
 func TestEveryContractErrorHasACode(t *testing.T) {
 	for _, err := range []error{
 		contract.ErrNoLeader, contract.ErrNotReady, contract.ErrRemoved, contract.ErrInUse, contract.ErrForeign, contract.ErrReplaced,

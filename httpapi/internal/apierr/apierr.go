@@ -90,8 +90,8 @@ var sentinels = []struct {
 	{contract.ErrToken, wire.CodeUnauthorized, "the token was revoked or has expired, or the cluster now needs one"},
 	// Before ErrLevel: until an upgrade is finished, a large document gets the response that clients know.
 	{contract.ErrTooLarge, wire.CodeDocumentTooLarge,
-		"a put of one document has at most 64 MiB as stored; any other write has at most 2 MiB, " +
-			"and so has every write until all nodes are upgraded. Write less at once, " +
+		"a batch has at most 2 MiB as stored, and so has any other write but the put of one document, " +
+			"which may have 64 MiB once all nodes are upgraded. Write less at once, put a large document on its own, " +
 			"or send the documents to /import, one a line"},
 	{command.ErrLevel, wire.CodeNotReady, command.ErrLevel.Error()},
 	{contract.ErrNotReady, wire.CodeNotReady, "this node is starting, restoring, or not a member yet; ask another node"},
