@@ -91,9 +91,14 @@ func (o origin) of(item *importer.Item) origin {
 	return o
 }
 
-// addTo adds the origin to a document's metadata. Large metadata gets no lines, which could take it over its limit.
+// hasRoomForLines is false for large metadata, which the lines could take over its limit.
+func hasRoomForLines(doc *wire.DocumentInput) bool {
+	return len(doc.Metadata) <= snippet.MaxMetadataBytes/2
+}
+
+// addTo adds the origin to a document's metadata.
 func (o origin) addTo(doc *wire.DocumentInput) {
-	if len(doc.Metadata) > snippet.MaxMetadataBytes/2 {
+	if !hasRoomForLines(doc) {
 		o.Lines = ""
 	}
 	importer.SetMetadata(doc, originField, o)

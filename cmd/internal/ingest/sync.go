@@ -218,6 +218,16 @@ func (s *folderSync) compareAll(ctx context.Context, items []importer.Item) erro
 	return nil
 }
 
+// hasLines reports whether writing doc again would leave the stored lines as they are. The hash of a document, unlike
+// that of a file, doesn't cover them.
+func (d *storedDocument) hasLines(lines string, doc wire.DocumentInput) bool {
+	if d.Lines == lines {
+		return true
+	}
+	keepFields(&doc, d.added)
+	return d.Lines == "" && !hasRoomForLines(&doc)
+}
+
 // compare is compareAll for one item.
 func (s *folderSync) compare(ctx context.Context, item *importer.Item, others map[string]*wire.Document) error {
 	now := s.origin.of(item)
@@ -237,7 +247,8 @@ func (s *folderSync) compare(ctx context.Context, item *importer.Item, others ma
 		s.notes[`the id ends with "~`+s.origin.Source+`", because a document from elsewhere has it`]++
 	}
 	stored := s.own[key]
-	if stored != nil && !stored.wanted && stored.complete && stored.File == now.File && stored.Hash == now.Hash {
+	if stored != nil && !stored.wanted && stored.complete && stored.File == now.File && stored.Hash == now.Hash &&
+		stored.hasLines(now.Lines, item.Doc) {
 		stored.wanted, item.Err = true, importer.ErrUnchanged
 		return nil
 	}

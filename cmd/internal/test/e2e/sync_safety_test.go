@@ -485,6 +485,23 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.wantField("tag", "b.html=0 u.csv:1=1")
 	})
 
+	run("an unchanged text gets the lines that it has now", func(f *syncedFolder) {
+		wantLines := func(lines string) {
+			f.run("1 0 0 0", "--sync")
+			wantText(f.t, string(f.documents()[0].Metadata), `"lines":"`+lines+`"`)
+			f.wantField("tag", "n.txt=1")
+			f.run("0 1 0 0", "--sync")
+		}
+		f.write("n.txt", "Words")
+		f.run("1 0 0 0", "--sync")
+		f.patch("n.txt", `{"tag":1,"_import":{"lines":null}}`) // as f7ad437 wrote it
+		wantLines("1")
+		f.write("n.txt", "\n\nWords")
+		wantLines("3")
+		f.patch("n.txt", `{"large":"`+strings.Repeat("x", 40<<10)+`","_import":{"lines":null}}`) // no room for lines
+		f.run("0 1 0 0", "--sync")
+	})
+
 	run("a second copy with added metadata stays", func(f *syncedFolder) {
 		f.write("a.md", "A")
 		f.run("1 0 0 0", asOwner...)
