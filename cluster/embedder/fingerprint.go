@@ -52,6 +52,11 @@ func (m *model) hasMade(stored string) bool {
 	return SameModel(stored, m.Model)
 }
 
+// HasMade reports whether stored vectors are like those of an embedder, with its present or its former settings.
+func (o Options) HasMade(stored string) bool {
+	return SameModel(stored, o.Model) || o.formerOptions != nil && SameModel(stored, o.formerOptions.Model)
+}
+
 // Cluster is implemented by a Node that may have vectors of earlier releases, or other shards.
 type Cluster interface {
 	// FormatLevel returns that of the node's shard.
@@ -112,6 +117,21 @@ func (e *Embedders) forCollection(ctx context.Context, c *snippet.Collection) (*
 		return m.former, nil // an earlier release has created it
 	}
 	return m, nil
+}
+
+// FormerDimensions returns the length of an embedder's vectors with the settings of earlier releases, or 0 if new
+// collections get the same settings.
+func (e *Embedders) FormerDimensions(name string) int {
+	if m := e.forNewCollections(name); m != nil && m.former != nil {
+		return m.former.Dimensions
+	}
+	return 0
+}
+
+// KeepsFormerSettings reports whether a collection is embedded with other settings than a new one would be.
+func (e *Embedders) KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error) {
+	m, err := e.forCollection(ctx, c)
+	return err == nil && m != e.forNewCollections(c.Embedder), err
 }
 
 // Warning returns what clients should know about the vectors of a collection that has an embedder, or "".

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
@@ -70,11 +71,10 @@ func (e *Encoder) SettingsFingerprint(documentPrefix string) string {
 	return fmt.Sprintf("%x", digest[:4])
 }
 
-// FindWeights returns a commit of a model whose weights are in the cache and have a fingerprint, or "".
-func FindWeights(source *hub.Source, fingerprint string) (commit string) {
-	wanted := func(f hub.File) bool { return strings.HasPrefix(f.SHA256, fingerprint) }
-	if commit := source.FindCommit(weightsFile, wanted); commit != "" {
-		return commit
+// FindWeights returns the commits of a model whose weights are in the cache and have one of some fingerprints.
+func FindWeights(source *hub.Source, fingerprints []string) (commits []string) {
+	wanted := func(f hub.File) bool {
+		return slices.ContainsFunc(fingerprints, func(one string) bool { return strings.HasPrefix(f.SHA256, one) })
 	}
-	return source.FindCommit(pyTorchFile, wanted)
+	return append(source.FindCommits(weightsFile, wanted), source.FindCommits(pyTorchFile, wanted)...)
 }

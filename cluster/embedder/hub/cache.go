@@ -57,11 +57,11 @@ func (s *Source) Has(name string) bool {
 	return s.commit != "" && exists(s.cached("snapshots", s.commit, name))
 }
 
-// FindCommit returns a commit in the cache whose copy of a file is the wanted one, or "" if there is none. It tries the
-// source's own commit first.
-func (s *Source) FindCommit(name string, wanted func(File) bool) string {
-	if s.folder != "" {
-		return ""
+// FindCommits returns the commits in the cache whose copy of a file is the wanted one, with the source's own first. It
+// returns none if Pin would do nothing.
+func (s *Source) FindCommits(name string, wanted func(File) bool) []string {
+	if s.folder != "" || commitHash.MatchString(s.revision) {
+		return nil
 	}
 	commits := []string{s.commit}
 	snapshots, _ := os.ReadDir(s.cached("snapshots"))
@@ -70,12 +70,10 @@ func (s *Source) FindCommit(name string, wanted func(File) bool) string {
 			commits = append(commits, snapshot.Name())
 		}
 	}
-	for _, commit := range commits {
+	return slices.DeleteFunc(commits, func(commit string) bool {
 		other := *s
 		other.commit = commit
-		if file, err := other.fromCache(name); err == nil && wanted(file) {
-			return commit
-		}
-	}
-	return ""
+		file, err := other.fromCache(name)
+		return err != nil || !wanted(file)
+	})
 }

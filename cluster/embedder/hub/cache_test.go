@@ -60,10 +60,10 @@ func TestAnEarlierCommitIsFoundAndPinned(t *testing.T) {
 		}
 	}
 	s := h.open(t, model)
-	if got := s.FindCommit(weights, func(File) bool { return true }); got != moved {
-		t.Errorf("of two commits, %q is preferred to that of the branch", got)
+	if got := s.FindCommits(weights, func(File) bool { return true }); len(got) != 2 || got[0] != moved {
+		t.Errorf("got %q, want two commits, and that of the branch first", got)
 	}
-	s.Pin(s.FindCommit(weights, func(f File) bool { return f.Size == int64(len(weightsContent)) }))
+	s.Pin(s.FindCommits(weights, func(f File) bool { return f.Size == int64(len(weightsContent)) })[0])
 	if _, err := s.File(t.Context(), "config.json"); err != nil || s.Commit() != commit {
 		t.Errorf("the commit is %s: %v", s.Commit(), err)
 	}

@@ -51,10 +51,11 @@ func (s *server) loadModels(ctx context.Context) error {
 func (s *server) loadEmbedder(ctx context.Context, name string, c *EmbedderConfig, stored []string) (
 	options embedder.Options, err error,
 ) {
-	source, err := s.openModel(c.Model, stored...)
+	source, err := s.openModel(c.Model)
 	if err != nil {
 		return options, err
 	}
+	s.revisions.pinToVectors(ctx, source, c.options, stored)
 	encoder, err := bert.LoadEncoder(ctx, source)
 	if errors.Is(err, bert.ErrSetting) && len(stored) > 0 {
 		// An earlier release may have ignored the setting. Its collections must go on after the upgrade.
@@ -88,15 +89,15 @@ func (s *server) loadEmbedder(ctx context.Context, name string, c *EmbedderConfi
 }
 
 // openModel returns the source of a model, which is a folder or a name on Hugging Face, at the commit that the node
-// keeps. stored is as for loadEmbedder.
-func (s *server) openModel(model string, stored ...string) (*hub.Source, error) {
+// has recorded.
+func (s *server) openModel(model string) (*hub.Source, error) {
 	bar := s.output
 	if s.config.LogFormat == "json" {
 		bar = nil
 	}
 	source, err := hub.Open(model, hubOptions(s.config.environ, bar, s.log))
 	if err == nil {
-		s.revisions.pin(source, stored)
+		s.revisions.pin(source)
 	}
 	return source, err
 }

@@ -1,12 +1,14 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -39,22 +41,61 @@ func readRevisions(path string) (*revisions, error) {
 	return r, nil
 }
 
-// pin gives a source the commit that the node has used before. If none is recorded, as after an upgrade or a restore,
-// it looks in the cache for the weights of the stored models, unless the operator has just named another revision.
-func (r *revisions) pin(source *hub.Source, stored []string) {
-	commit := r.recorded[source.String()]
-	hasRecord := false // of any revision
+// pin gives a source the commit that the node has used before.
+func (r *revisions) pin(source *hub.Source) {
+	source.Pin(r.recorded[source.String()])
+	r.sources[source.String()] = source
+}
+
+// pinToVectors looks in the cache for the commit that has made the stored vectors, if none is recorded, as after an
+// upgrade or a restore. A record of another revision means that the operator has just named this one, which counts.
+func (r *revisions) pinToVectors(ctx context.Context, source *hub.Source, o embedder.Options, stored []string) {
 	for model := range r.recorded {
-		name, _, _ := strings.Cut(model, "@")
-		hasRecord = hasRecord || name == source.Name()
-	}
-	for _, model := range stored {
-		if weights := embedder.WeightsOf(model); !hasRecord && commit == "" && weights != "" {
-			commit = bert.FindWeights(source, weights)
+		if name, _, _ := strings.Cut(model, "@"); name == source.Name() {
+			return
 		}
 	}
-	source.Pin(commit)
-	r.sources[source.String()] = source
+	var weights []string
+	for _, model := range stored {
+		if fingerprint := embedder.WeightsOf(model); fingerprint != "" {
+			weights = append(weights, fingerprint)
+		}
+	}
+	if len(weights) == 0 {
+		return
+	}
+	commits := bert.FindWeights(source, weights)
+	for _, commit := range commits {
+		// Most commits leave the weights as they are, and only a loaded model has the fingerprint of its settings.
+		candidate := *source
+		if candidate.Pin(commit); len(commits) == 1 || hasMade(ctx, &candidate, o, stored) {
+			source.Pin(commit)
+			return
+		}
+	}
+	if len(commits) > 0 {
+		source.Pin(commits[0])
+	}
+}
+
+// hasMade reports whether some stored vectors have a model's weights, and all of those have its settings too.
+func hasMade(ctx context.Context, source *hub.Source, o embedder.Options, stored []string) (found bool) {
+	defer runtime.GC() // the weights are outside Go's heap, so nothing else would free them before the next are loaded
+	encoder, err := bert.LoadFormerEncoder(ctx, source)
+	if err == nil {
+		o, err = o.WithLocal(encoder)
+	}
+	if err != nil {
+		return false
+	}
+	for _, model := range stored {
+		if embedder.WeightsOf(model) == embedder.WeightsOf(o.Model) {
+			if found = o.HasMade(model); !found {
+				break
+			}
+		}
+	}
+	return found
 }
 
 // explain adds to the error of a model that can't be loaded how to get away from its recorded commit.

@@ -76,6 +76,14 @@ func TestANodeKeepsItsRevisionWhenTheBranchMoves(t *testing.T) {
 	wantSameVector(t, base+notes, "crane")
 	stop()
 
+	// Without the record, the fingerprint of the settings tells the two commits with these weights apart.
+	if err := os.Remove(filepath.Join(dir, "models.json")); err != nil {
+		t.Fatal(err)
+	}
+	base, stop = startUpgraded(t, dir, "acme/tiny", environ...)
+	wantSameVector(t, base+notes, "crane")
+	stop()
+
 	// The same weights with another pooling are another model.
 	base, stop = startUpgraded(t, dir, "acme/tiny@"+corrected, environ...)
 	wantWarning(t, base+notes, "reembed")
@@ -117,7 +125,23 @@ func TestCollectionsOfEarlierReleasesGoOnAsTheyWereEmbedded(t *testing.T) {
 	}
 	truncating := encoderWith("config_sentence_transformers.json", berttest.Object{"truncate_dim": 24}).Write(t)
 	base, stop = startUpgraded(t, dir, truncating)
+	// Applications repeat their settings whenever they start, and may turn the embedder off for a while.
+	withDimension := func(n int) string { return fmt.Sprintf(`{"embedder":"local","dimension":%d}`, n) }
+	for _, settings := range []string{
+		`{"embedder":"local"}`, withDimension(berttest.Hidden), `{"embedder":""}`, `{"embedder":"local"}`,
+	} {
+		if status, body := nodetest.Send(t, "PUT", base+notes, settings); status != 200 {
+			t.Errorf("%s: %d %s", settings, status, body)
+		}
+	}
+	if status, body := nodetest.Send(t, "PUT", base+notes, withDimension(24)); status != 409 {
+		t.Errorf("another dimension: %d %s", status, body)
+	}
 	goesOn("b", "truncate_dim")
+	// The settings in an export have the dimension.
+	nodetest.Request(t, "PUT", base+"/v1/collections/copy", withDimension(berttest.Hidden))
+	nodetest.Request(t, "PUT", base+"/v1/collections/copy/docs/a?wait=embedded", `{"content":"crane"}`)
+	wantSameVector(t, base+"/v1/collections/copy", "crane")
 	stop()
 
 	// A setting that can't be applied stops only a node without such collections.
@@ -162,7 +186,7 @@ func TestANewShardEmbedsWithTheSettingsOfTheCollection(t *testing.T) {
 	model := encoderWith("sentence_bert_config.json",
 		berttest.Object{"max_seq_length": berttest.MaxTokens, "document_length": 8}).Write(t)
 	first, _ = startUpgraded(t, dir, model)
-	startWith(t, modelConfig(t, "n2", t.TempDir(), "",
+	second, _ := startWith(t, modelConfig(t, "n2", t.TempDir(), "",
 		"--model", model, "--shard", "b", "--bootstrap-expect", "1", "--join", first))
 	proctest.Eventually(t, "the new shard has its slots", func() error {
 		shards := request[wire.Status](t, "GET", first+"/v1/cluster/status", "").Shards
@@ -171,15 +195,21 @@ func TestANewShardEmbedsWithTheSettingsOfTheCollection(t *testing.T) {
 		}
 		return nil
 	})
+	// An export of a new collection has vectors with the new settings.
+	nodetest.Request(t, "PUT", first+notes+"/docs/a?wait=embedded", text)
+	made := request[wire.Document](t, "GET", first+notes+"/docs/a?with_embeddings=base64", "").Snippets[0]
+	exported := fmt.Sprintf(`{"snippets":[{"content":%q,"vector_base64":%q,"model":%q,"embedded_by":"embedder"}]}`,
+		made.Content, made.VectorBase64, made.Model)
 	for i := range 6 {
 		vector := func(id string) string {
 			url := collection(i) + "/docs/" + id + "?with_embeddings=base64"
 			return request[wire.Document](t, "GET", url, "").Snippets[0].VectorBase64
 		}
-		for id := range 4 {
-			nodetest.Request(t, "PUT", fmt.Sprint(collection(i), "/docs/", id, "?wait=embedded"), text)
+		for id, body := range []string{exported, text, text, text} {
+			url := fmt.Sprintf("%s/v1/collections/c%d/docs/%d?wait=embedded", second, i, id)
+			nodetest.Request(t, "PUT", url, body)
 			if vector(fmt.Sprint(id)) != vector("a") {
-				t.Errorf("collection %d has two vectors for one text", i)
+				t.Errorf("collection %d: the document %d has another vector for the same text", i, id)
 			}
 		}
 	}

@@ -93,6 +93,18 @@ func (w *Writer) mayJoin(coll *snippet.Collection, v *vectorSlot) bool {
 	return coll.Embedded == 0 || coll.Model == v.model || w.opts.Embedders.CheckModel(coll.Embedder, coll.Model) == nil
 }
 
+// mayKeepFormerSettings reports whether a collection's vectors may be unlike those that hasModel accepts. If that is
+// unknown because another shard is down, the write goes on, and its texts are embedded again.
+func (w *Writer) mayKeepFormerSettings(ctx context.Context, name string, coll snippet.Collection) bool {
+	e, ok := w.opts.Embedders.(formerSettings)
+	if !ok {
+		return false
+	}
+	coll.Name = name // the command may create it
+	keeps, err := e.KeepsFormerSettings(ctx, &coll)
+	return keeps || err != nil
+}
+
 // hasClientVectors reports whether a write has vectors of a client's own, if its collection gets an embedder.
 func (w *Writer) hasClientVectors(p *Proposal, embedder string) bool {
 	coll := &snippet.Collection{Embedder: embedder}
@@ -107,6 +119,7 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal, mayMark 
 		return err
 	}
 	var states []snippet.Collection
+	var isFormer []bool // for each of the states
 	for i := range p.vectors.slots {
 		v := &p.vectors.slots[i]
 		if v.embeddedBy == "" && !v.inferred() {
@@ -126,6 +139,9 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal, mayMark 
 				return err
 			}
 			states = collectionStates(now, p.command)
+			for _, coll := range states {
+				isFormer = append(isFormer, o.w.mayKeepFormerSettings(ctx, p.collection, coll))
+			}
 		}
 		// An owner's claim is never believed, because it would make any data free of quota.
 		believed := mayMark && o.Scope.IsZero() && !v.edited()
@@ -134,7 +150,7 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal, mayMark 
 			if coll.Embedder != "" {
 				p.Vectors.OtherModel++
 			}
-		case believed && (coll.Embedder == "" || o.w.mayJoin(coll, v)):
+		case believed && (coll.Embedder == "" || !isFormer[v.changes] && o.w.mayJoin(coll, v)):
 			v.snippet.ByEmbedder = new(true)
 		case coll.Embedder != "": // without one, nobody could make the vector again, so it is kept as a client's
 			v.dropped, v.snippet.Model, v.snippet.Vector = true, "", nil

@@ -1,9 +1,12 @@
 package write
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -20,7 +23,7 @@ func (o *Operation) checkEmbedderChange(ctx context.Context, p *Proposal) error 
 			return nil
 		}
 		if put.GetEmbedder() != "" && o.Scope.IsZero() {
-			if err := o.checkEmbedder(ctx, p.collection, put.GetEmbedder()); err != nil {
+			if err := o.checkEmbedder(ctx, p, put); err != nil {
 				return err
 			}
 		}
@@ -28,26 +31,51 @@ func (o *Operation) checkEmbedderChange(ctx context.Context, p *Proposal) error 
 	return nil
 }
 
-func (o *Operation) checkEmbedder(ctx context.Context, collection, embedder string) error {
+// checkEmbedder checks one change. For a collection that keeps its embedder's former settings, it also corrects the
+// dimension.
+func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command.PutCollection) error {
 	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	coll, err := v.Collection(collection)
-	// The state machine refuses another dimension. Vectors that are being replaced don't count.
-	if err != nil || coll == nil || coll.Embedder == embedder || coll.StaleBelow > 0 ||
-		coll.Dimension != o.w.opts.Embedders.Dimensions(embedder) {
+	coll, err := v.Collection(p.collection)
+	if err != nil || coll == nil || coll.StaleBelow > 0 { // vectors that are being replaced don't count
 		return err
+	}
+	embedder := put.GetEmbedder()
+	isSame, fits := coll.Embedder == embedder, coll.Dimension == int(put.GetDimension())
+	fitsFormer := coll.Dimension > 0 && coll.Dimension == formerDimensions(o.w.opts.Embedders, embedder)
+	if isSame && fits || !fits && !fitsFormer { // the state machine refuses another dimension
+		return nil
 	}
 	stored, err := storedModel(ctx, v, coll)
 	if err != nil {
 		return err
 	}
+	if e, ok := o.w.opts.Embedders.(formerSettings); ok && fitsFormer {
+		changed := *coll
+		changed.Embedder, changed.Model = embedder, cmp.Or(stored, coll.Model)
+		keeps, err := e.KeepsFormerSettings(ctx, &changed)
+		if keeps && slices.ContainsFunc(p.vectors.changes, func(c collectionChange) bool { return c.inferred == put }) {
+			put.Dimension = new(uint32(coll.Dimension))
+		}
+		if keeps || err != nil || !fits {
+			return err
+		}
+	}
 	if err := o.w.opts.Embedders.CheckModel(embedder, stored); err != nil {
 		return apierr.New(wire.CodeCollectionConflict, "embedder", "the embedder can't become %q: %v", embedder, err)
 	}
 	return nil
+}
+
+// formerDimensions is formerSettings.FormerDimensions for any Embedders.
+func formerDimensions(e Embedders, name string) int {
+	if e, ok := e.(formerSettings); ok {
+		return e.FormerDimensions(name)
+	}
+	return 0
 }
 
 // storedModel returns the model with which an embedder made the vectors of a collection, or "" if that is unknown.

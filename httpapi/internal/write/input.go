@@ -272,19 +272,21 @@ func (b *Builder) PutCollection(in *wire.CollectionInput) (*command.Mutation, er
 			return nil, err
 		}
 	}
+	change := collectionChange{metric: in.Metric}
 	if in.Embedder != nil && *in.Embedder != "" {
 		dimension, err := b.embedder(*in.Embedder)
 		if err != nil {
 			return nil, err
 		}
-		if in.Dimension != nil && *in.Dimension != dimension {
+		if in.Dimension == nil {
+			put.Dimension, change.inferred = proto.Uint32(uint32(dimension)), put
+		} else if *in.Dimension != dimension && *in.Dimension != formerDimensions(b.embedders, *in.Embedder) {
 			return nil, b.wrong("dimension",
 				"is %d, and the vectors of the embedder %q have %d numbers; leave dimension out",
 				*in.Dimension, *in.Embedder, dimension)
 		}
-		put.Dimension = proto.Uint32(uint32(dimension))
 	}
-	b.vectors.changes = append(b.vectors.changes, collectionChange{metric: in.Metric})
+	b.vectors.changes = append(b.vectors.changes, change)
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PutCollection{PutCollection: put}}, nil
 }
 

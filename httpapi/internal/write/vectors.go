@@ -3,6 +3,7 @@ package write
 import (
 	"fmt"
 
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -37,6 +38,8 @@ type vectorSlot struct {
 type collectionChange struct {
 	deleted bool
 	metric  *string // nil: unchanged
+	// inferred is the change, if its dimension is that of its embedder and not one that the client has sent.
+	inferred *command.PutCollection
 }
 
 // prepare puts the vectors into the command, for a collection that is nil if it

@@ -33,6 +33,15 @@ type Embedders interface {
 	CheckModel(name, stored string) error
 }
 
+// formerSettings is implemented by Embedders whose models may have settings that earlier releases ignored. The
+// collections of those releases keep the former settings. Dimensions and CheckModel describe those of a new collection.
+type formerSettings interface {
+	// FormerDimensions returns the length of an embedder's vectors with former settings; 0: it has none.
+	FormerDimensions(name string) int
+	// KeepsFormerSettings may ask other shards, because this one may have no record of the collection's model.
+	KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error)
+}
+
 // Memory bounds the memory that uploads take.
 type Memory interface {
 	// FileLimit returns the largest file that the node accepts, which also bounds the documents of one file.
