@@ -145,7 +145,8 @@ func (m *model) MaxTokens() int { return m.maxTokens }
 func (m *model) Kernel() string { return kernel(m.network.model.kernel).String() }
 
 // load reads the tokenizer, and then the weights, so that nothing large is downloaded for a model that can't run.
-// maxTokens is the model's own limit, or 0 for that of its tokenizer. head, if not nil, reads further tensors.
+// maxTokens is the limit of an encoder, which applies tokenizer_config.json itself. With 0, that file gives the limit
+// and the normalizer's settings. head, if not nil, reads further tensors.
 func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxTokens int, k kernel,
 	head func(*tensorFile) error,
 ) error {
@@ -184,10 +185,8 @@ func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxToke
 }
 
 func (m *model) loadTokenizer(ctx context.Context, source *hub.Source, c *config, maxTokens int) error {
+	settings := tokenizerSettings{MaxTokens: maxSize}
 	if maxTokens == 0 {
-		settings := struct {
-			MaxTokens float64 `json:"model_max_length"` // 1e30 stands for no limit
-		}{maxSize}
 		if err := readOptionalJSON(ctx, source, "tokenizer_config.json", &settings); err != nil {
 			return err
 		}
@@ -204,6 +203,7 @@ func (m *model) loadTokenizer(ctx context.Context, source *hub.Source, c *config
 	if err := applyTokenizerClass(ctx, source, c, &definition); err != nil {
 		return err
 	}
+	settings.override(&definition)
 	if m.tokenizer, err = tokenizer.New(&definition, c.Vocabulary, c.Types); err != nil {
 		return fmt.Errorf("tokenizer.json: %w", err)
 	}

@@ -26,18 +26,20 @@ type settings struct {
 		prompts
 		TruncateDim int `json:"truncate_dim"`
 	}
-	// tokenizer is tokenizer_config.json.
-	tokenizer struct {
-		Class          string  `json:"tokenizer_class"`
-		MaxTokens      float64 `json:"model_max_length"` // 1e30 stands for no limit
-		LowerCase      *bool   `json:"do_lower_case"`
-		StripAccents   *bool   `json:"strip_accents"`
-		SplitChinese   *bool   `json:"tokenize_chinese_chars"`
-		TruncationSide string  `json:"truncation_side"`
-		SplitSpecial   bool    `json:"split_special_tokens"`
-	}
+	tokenizer tokenizerSettings
 	// unchecked is why a file couldn't be had, if the model runs without it.
 	unchecked error
+}
+
+// tokenizerSettings is tokenizer_config.json.
+type tokenizerSettings struct {
+	Class          string  `json:"tokenizer_class"`
+	MaxTokens      float64 `json:"model_max_length"` // 1e30 stands for no limit
+	LowerCase      *bool   `json:"do_lower_case"`
+	StripAccents   *bool   `json:"strip_accents"`
+	SplitChinese   *bool   `json:"tokenize_chinese_chars"`
+	TruncationSide string  `json:"truncation_side"`
+	SplitSpecial   bool    `json:"split_special_tokens"`
 }
 
 // transformerFiles are the names that sentence-transformers has given sentence_bert_config.json.
@@ -190,23 +192,38 @@ func (s *settings) apply(ctx context.Context, source *hub.Source, c *config, e *
 	return append(changed, overridden...), err
 }
 
-// overrideNormalizer applies the settings in which tokenizer_config.json contradicts the normalizer in tokenizer.json,
-// as the BERT tokenizers of transformers do. It returns their names.
+// overrideNormalizer gives an encoder the tokenizer that tokenizerSettings.override makes, if that is another one.
 func (s *settings) overrideNormalizer(ctx context.Context, source *hub.Source, c *config, e *Encoder) (
 	changed []string, err error,
 ) {
-	t := &s.tokenizer
 	var stated struct{ Type string }
 	_ = json.Unmarshal(e.files.normalizer, &stated) // the tokenizer has been loaded from it
-	isGeneric := t.Class == "PreTrainedTokenizerFast" || t.Class == "TokenizersBackend"
-	if stated.Type != "BertNormalizer" || isGeneric {
-		return nil, nil
+	if stated.Type != bertNormalizer {
+		return nil, nil // without decoding a large vocabulary again
 	}
 	var definition tokenizer.Definition
 	if err := readJSON(ctx, source, "tokenizer.json", &definition); err != nil {
 		return nil, err
 	}
+	if changed = s.tokenizer.override(&definition); len(changed) == 0 {
+		return nil, nil
+	}
 	n := definition.Normalizer
+	e.overridden = fmt.Sprint(n.LowerCase, *cmp.Or(n.StripAccents, &n.LowerCase), n.SplitChinese)
+	e.tokenizer, err = tokenizer.New(&definition, c.Vocabulary, c.Types)
+	return changed, err
+}
+
+const bertNormalizer = "BertNormalizer"
+
+// override applies the settings that contradict the normalizer in tokenizer.json, as the BERT tokenizers of
+// transformers do. It returns their names.
+func (t *tokenizerSettings) override(d *tokenizer.Definition) (changed []string) {
+	n := d.Normalizer
+	isGeneric := t.Class == "PreTrainedTokenizerFast" || t.Class == "TokenizersBackend"
+	if n == nil || n.Type != bertNormalizer || isGeneric {
+		return nil
+	}
 	if t.StripAccents != nil && *t.StripAccents != *cmp.Or(n.StripAccents, t.LowerCase, &n.LowerCase) {
 		n.StripAccents, changed = t.StripAccents, append(changed, "strip_accents")
 	}
@@ -216,10 +233,5 @@ func (s *settings) overrideNormalizer(ctx context.Context, source *hub.Source, c
 	if t.SplitChinese != nil && *t.SplitChinese != n.SplitChinese {
 		n.SplitChinese, changed = *t.SplitChinese, append(changed, "tokenize_chinese_chars")
 	}
-	if len(changed) == 0 {
-		return nil, nil
-	}
-	e.overridden = fmt.Sprint(n.LowerCase, *cmp.Or(n.StripAccents, &n.LowerCase), n.SplitChinese)
-	e.tokenizer, err = tokenizer.New(&definition, c.Vocabulary, c.Types)
-	return changed, err
+	return changed
 }

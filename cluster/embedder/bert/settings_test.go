@@ -92,6 +92,29 @@ func TestSettingsAreApplied(t *testing.T) {
 	}
 }
 
+func TestARerankerAppliesTheSettingsOfItsNormalizer(t *testing.T) {
+	for _, test := range []struct {
+		settings     object
+		text, readAs string // "?" is unknown
+	}{
+		{object{}, "A é", "a e"},
+		{object{"do_lower_case": false}, "A", "?"},
+		{object{"strip_accents": false}, "é", "?"},
+		{object{"do_lower_case": false, "tokenizer_class": "PreTrainedTokenizerFast"}, "A", "a"},
+	} {
+		model := berttest.CrossEncoder(1)
+		model.Files[tokenizerFile] = test.settings
+		e, err := LoadCrossEncoder(t.Context(), open(t, model.Write(t)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, want := e.tokenizer.Encode(test.text, 10).IDs, e.tokenizer.Encode(test.readAs, 10).IDs
+		if !slices.Equal(got, want) {
+			t.Errorf("%v: %q has the tokens %v, want %v", test.settings, test.text, got, want)
+		}
+	}
+}
+
 func TestAnEmptyPromptBesideAnotherMeansNone(t *testing.T) {
 	for want, prompts := range map[string]object{
 		"Q|":  {"query": "Q", "document": "", "all": "A"},
