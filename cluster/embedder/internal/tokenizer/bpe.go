@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"strings"
-	"unicode/utf8"
 )
 
 // bpeDefinition has the settings that only a BPE model has.
@@ -37,7 +35,6 @@ func (m *mergeDefinition) UnmarshalJSON(data []byte) error {
 type bpe struct {
 	bytes  [256]int32 // the token of each byte
 	merges map[[2]int32]merge
-	texts  []string // the tokens that consist of whole characters
 }
 
 type merge struct{ rank, id int32 }
@@ -71,24 +68,16 @@ func newBPE(d *modelDefinition, ids int) (*bpe, error) {
 		return nil, fmt.Errorf("the vocabulary: %w", err)
 	}
 	b := &bpe{merges: make(map[[2]int32]merge, len(d.Merges))}
-	byteOf := map[rune]byte{}
 	for value, letter := range byteLetters() {
 		id, ok := vocabulary[string(letter)]
 		if inUTF8 := value != 0xc0 && value != 0xc1 && value < 0xf5; inUTF8 && !ok {
 			return nil, fmt.Errorf("the vocabulary has no token for the byte %#02x", value)
 		}
-		b.bytes[value], byteOf[letter] = id, byte(value)
+		b.bytes[value] = id
 	}
-	for token, id := range vocabulary {
+	for _, id := range vocabulary {
 		if err := checkID(id, ids); err != nil {
 			return nil, err
-		}
-		var text []byte
-		for _, letter := range token {
-			text = append(text, byteOf[letter])
-		}
-		if utf8.Valid(text) {
-			b.texts = append(b.texts, string(text))
 		}
 	}
 	for rank, pair := range d.Merges {
@@ -105,7 +94,8 @@ func newBPE(d *modelDefinition, ids int) (*bpe, error) {
 
 var errNotByteLevel = errors.New(`the tokenizer "BPE" and the pre-tokenizer "ByteLevel" are only supported together`)
 
-func (b *bpe) tokens() iter.Seq[string] { return slices.Values(b.texts) }
+// tokens yields none: they only decide which scripts a model can read, and bytes spell all of them.
+func (b *bpe) tokens() iter.Seq[string] { return func(func(string) bool) {} }
 func (b *bpe) unknownID() int32         { return noToken }
 
 // symbol is a token in a linked list, at the index of its first byte.

@@ -55,9 +55,10 @@ func TestBPE(t *testing.T) {
 	if got := len(tokenizer.Encode(strings.Repeat("a", 1<<16), math.MaxInt).IDs); got != 1<<14+2 {
 		t.Errorf("a long word has %d tokens", got)
 	}
-	// Every text has tokens, but a model that has only the bytes of a script can't read it.
-	if tokenizer.CanRead("ปลา") || !tokenizer.CanRead("café") {
-		t.Error("it must read Latin, and not Thai")
+	for _, text := range []string{"ปลา", "the word кот, or 猫, means cat 👍"} {
+		if got := tokenizer.Readable(text); got != text || !tokenizer.CanRead(text) {
+			t.Errorf("%q has tokens for all its bytes, but it is read as %q, or not at all", text, got)
+		}
 	}
 	spaced, err := byteLevel(`"add_prefix_space": false`, `"add_prefix_space": true`)
 	if err != nil {

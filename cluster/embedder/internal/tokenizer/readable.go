@@ -78,6 +78,10 @@ func isAlphanumeric(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit
 // character, or a whole word that is unknown although its characters are not.
 func (t *Tokenizer) pieces(text string) iter.Seq2[string, bool] {
 	return func(yield func(string, bool) bool) {
+		if _, isByteLevel := t.model.(*bpe); isByteLevel { // no text is out of its vocabulary
+			yield(text, true)
+			return
+		}
 		for word := range cutAt(text, isSeparator) {
 			if t.readsWord(word) {
 				if !yield(word, true) {
