@@ -48,8 +48,9 @@ function translate(part, offset, glob) {
     if (part === "?")
         return "[^/]";
     if (part.startsWith("*"))
-        return part === "**" && glob[offset - 1] === "/" ? ".+" : "[^/]*";
-    if (part.startsWith("[") && part.length > 1)
-        return `(?!/)${part.replace(/^\[!/, "[^")}`;
+        return glob.slice(Math.max(offset - 1, 0)) === "/**" ? ".+" : "[^/]*";
+    if (part.startsWith("[") && part.length > 1) {
+        return `(?!/)${part.replace(/^\[!/, "[^").replace(/^(\[\^?)\]/, "$1\\]")}`;
+    }
     return part.slice(-1).replace(/\W/, "\\$&");
 }

@@ -80,7 +80,9 @@ export function isIgnored(rules, path, isFolder) {
 function translate(part, offset, glob) {
   if (part === "**/") return "(?:.*/)?";
   if (part === "?") return "[^/]";
-  if (part.startsWith("*")) return part === "**" && glob[offset - 1] === "/" ? ".+" : "[^/]*";
-  if (part.startsWith("[") && part.length > 1) return `(?!/)${part.replace(/^\[!/, "[^")}`;
+  if (part.startsWith("*")) return glob.slice(Math.max(offset - 1, 0)) === "/**" ? ".+" : "[^/]*";
+  if (part.startsWith("[") && part.length > 1) {
+    return `(?!/)${part.replace(/^\[!/, "[^").replace(/^(\[\^?)\]/, "$1\\]")}`; // a first ] doesn't end the set
+  }
   return part.slice(-1).replace(/\W/, "\\$&");
 }

@@ -52,10 +52,12 @@ test("a folder is stored without what git ignores", options, async (t) => {
   const kept = ["a.md", "docs/a.log", "docs/top.md", "keep.log", "local.md", "out/a.md", "v1.md"];
   const ignored = ["a.log", "top.md", "private.md", "out/b.md", "docs/local.md", "docs/private.md", "v2.md"];
   ignored.push("docs/x/y/draft2.md", "keys/a.md", "node_modules/p/a.md", "venv/lib/site-packages/a.md");
+  ignored.push("secret.md", "w1.md");
   const folder = await folderWith(t, {
     ...Object.fromEntries([...kept, ...ignored].map((name) => [name, "A text."])),
     ".gitignore":
-      "/top.md\n# a.md\n*.log \n!keep.log\ndocs/**/draft?.md\nout/**\n!out/a.md\nv[!1].md\nkeys/\na.md/\n[z-a]",
+      "/top.md\n# a.md\n*.log \n!keep.log\ndocs/**/draft?.md\nout/**\n!out/a.md\nv[!1].md\nkeys/\na.md/\n[z-a]\n" +
+      "**secret.md\nw[]1].md\n# no new line\f*\n",
     "docs/.gitignore": "!*.log\r\nlocal.md",
     ".git/info/exclude": "private.md",
   });

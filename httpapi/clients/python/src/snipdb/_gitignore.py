@@ -38,7 +38,7 @@ def read_rules(folder: Path, name: str = ".gitignore") -> list[Rule]:
     path, lines, rules = folder / name, [], []
     with suppress(OSError):
         if path.is_file() and path.stat().st_size <= MAX_BYTES:
-            lines = path.read_text(encoding="utf-8-sig", errors="replace").splitlines()
+            lines = path.read_text(encoding="utf-8-sig", errors="replace").split("\n")
     for line in lines:
         text = re.sub(r"(?<!\\) +$", "", line)
         if not text or text.startswith("#"):
@@ -66,7 +66,7 @@ def _translate(match: re.Match[str]) -> str:
     if part in WILDCARDS:
         return WILDCARDS[part]
     if part.startswith("*"):
-        return ".+" if part == "**" and match.string[: match.start()].endswith("/") else "[^/]*"
+        return ".+" if match.string[max(match.start() - 1, 0) :] == "/**" else "[^/]*"
     if part.startswith("[") and len(part) > 1:
         return "(?!/)" + re.sub(r"^\[!", "[^", part)
     return re.escape(part[-1])
