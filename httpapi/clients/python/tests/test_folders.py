@@ -47,6 +47,12 @@ def test_a_folder_is_stored_without_what_git_ignores(notes: Any, tmp_path: Path)
     assert notes.put_folder(tmp_path, no_ignore=True).files.keys() == {*kept, *ignored}
 
 
+def test_a_folder_that_git_ignores_entirely_gives_a_warning(notes: Any, tmp_path: Path) -> None:
+    write(tmp_path, {".git/HEAD": "", ".gitignore": "data/*", "data/a.md": "A text."})
+    with pytest.warns(RuntimeWarning, match="nothing of.*no_ignore"):
+        notes.put_folder(tmp_path / "data")
+
+
 def test_a_bad_file_does_not_stop_a_folder(notes: Any, tmp_path: Path) -> None:
     write(tmp_path, {"a.docx": "no archive", "b.csv": "id,text\nr1,one\n", "c.csv": "id,text\nr1,two\n"})
     with pytest.warns(RuntimeWarning, match="'c.csv' has replaced"), pytest.raises(snipdb.PutManyError) as refused:

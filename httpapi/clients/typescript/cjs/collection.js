@@ -257,6 +257,10 @@ class Collection {
             for (const id of result.ids)
                 fileOf.set(id, name);
         }
+        if (stored.files.size === 0 && errors.length === 0 && [...stored.skipped.values()].includes(folder_js_1.ignored)) {
+            const advice = "To store what .gitignore names, pass noIgnore: true";
+            console.warn(`snipdb: nothing of ${JSON.stringify(folder)} is stored. ${advice}`);
+        }
         if (clashes.length > 0) {
             const what = clashes[0] + (clashes.length > 1 ? ` (one of ${clashes.length} such files)` : "");
             console.warn(`snipdb: ${what}. Unless that was an earlier version, give each folder its own idPrefix`);

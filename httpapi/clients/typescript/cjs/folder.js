@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.refusesFile = void 0;
+exports.refusesFile = exports.ignored = void 0;
 exports.filesOf = filesOf;
 exports.nameClash = nameClash;
 const errors_js_1 = require("./errors.js");
@@ -8,6 +8,7 @@ const gitignore_js_1 = require("./gitignore.js");
 const maxFileBytes = 64 << 20;
 const maxRemembered = 100_000;
 const packageFolders = ["node_modules", "site-packages"];
+exports.ignored = "named in .gitignore";
 const fileFaults = [
     "dimension_mismatch", "document_too_large", "invalid_field", "invalid_file", "invalid_vector", "limit_exceeded",
     "owner_conflict", "quota_exceeded",
@@ -34,7 +35,7 @@ async function* filesOf(folder, { skip, noIgnore }, skipped) {
                 skipped.set(name, "a link or a special file");
             }
             else if ((0, gitignore_js_1.isIgnored)(rules, path, info.isDirectory())) {
-                skipped.set(name, "named in .gitignore");
+                skipped.set(name, exports.ignored);
             }
             else if (packageFolders.includes(entry) && !noIgnore) {
                 skipped.set(name, "installed packages");

@@ -2,7 +2,7 @@ import { operationsOf } from "./batch.js";
 import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
 import { changesOf } from "./feed.js";
-import { filesOf, nameClash, refusesFile } from "./folder.js";
+import { filesOf, ignored, nameClash, refusesFile } from "./folder.js";
 import { newID } from "./ids.js";
 import { Settings } from "./settings.js";
 import { retryOf, sleep } from "./transport.js";
@@ -365,6 +365,10 @@ export class Collection {
         );
       }
       for (const id of result.ids) fileOf.set(id, name);
+    }
+    if (stored.files.size === 0 && errors.length === 0 && [...stored.skipped.values()].includes(ignored)) {
+      const advice = "To store what .gitignore names, pass noIgnore: true";
+      console.warn(`snipdb: nothing of ${JSON.stringify(folder)} is stored. ${advice}`);
     }
     if (clashes.length > 0) {
       const what = clashes[0] + (clashes.length > 1 ? ` (one of ${clashes.length} such files)` : "");

@@ -6,6 +6,7 @@ import { isIgnored, readRules, rulesAbove } from "./gitignore.js";
 const maxFileBytes = 64 << 20; // what a node accepts
 const maxRemembered = 100_000; // paths of stored files
 const packageFolders = ["node_modules", "site-packages"];
+export const ignored = "named in .gitignore"; // a reason for skipping
 
 // The codes with which a node refuses one file. After any other error, the next file would fare no better.
 const fileFaults = [
@@ -53,7 +54,7 @@ export async function* filesOf(folder, { skip, noIgnore }, skipped) {
       if (!info.isDirectory() && !info.isFile()) {
         skipped.set(name, "a link or a special file");
       } else if (isIgnored(rules, path, info.isDirectory())) {
-        skipped.set(name, "named in .gitignore");
+        skipped.set(name, ignored);
       } else if (packageFolders.includes(entry) && !noIgnore) {
         skipped.set(name, "installed packages");
       } else if (info.isDirectory()) {

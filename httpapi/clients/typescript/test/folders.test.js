@@ -70,6 +70,13 @@ test("a folder is stored without what git ignores", options, async (t) => {
   assert.deepEqual(await stored("", { noIgnore: true }), [...kept, ...ignored].sort());
 });
 
+test("a folder that git ignores entirely gives a warning", options, async (t) => {
+  const warnings = warningsOf(t);
+  const folder = await folderWith(t, { ".git/HEAD": "", ".gitignore": "data/*", "data/a.md": "A text." });
+  await open().putFolder(join(folder, "data"));
+  assert.match(warnings.join(), /nothing of.*noIgnore/);
+});
+
 test("a bad file doesn't stop a folder", options, async (t) => {
   const [notes, warnings] = [open(), warningsOf(t)];
   const files = { "a.docx": "no archive", "b.csv": "id,text\nr1,one\n", "c.csv": "id,text\nr1,two\n" };

@@ -41,7 +41,7 @@ from ._data import (
 )
 from ._errors import Error, PutManyError, error_of
 from ._feed import MAX_WAIT, Feed
-from ._files import name_clash, refuses_file, walk
+from ._files import IGNORED, name_clash, refuses_file, walk
 from ._import import Import, warn_of_vectors
 from ._settings import Settings, given
 from ._update_queue import UpdateTicket
@@ -353,6 +353,8 @@ class Calls:
                     "keep both, use put_file with an id_prefix for each, or snipctl import"
                 )
             file_of |= dict.fromkeys(stored.ids, name)
+        if not result.files and not errors and IGNORED in result.skipped.values():
+            warn(f"nothing of {str(folder)!r} is stored. To store what .gitignore names, pass no_ignore=True")
         if clashes:
             more = f" (one of {len(clashes)} such files)" if len(clashes) > 1 else ""
             warn(f"{clashes[0]}{more}. Unless that was an earlier version, give each folder its own id_prefix")

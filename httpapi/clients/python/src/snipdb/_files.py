@@ -13,6 +13,7 @@ from ._gitignore import Rule, is_ignored, read_rules, rules_above
 MAX_FILE_BYTES = 64 << 20  # what a node accepts
 MAX_REMEMBERED = 100_000  # paths of stored files
 PACKAGE_FOLDERS = ("node_modules", "site-packages")
+IGNORED = "named in .gitignore"  # a reason for skipping
 
 # The codes with which a node refuses one file. After any other error, the next file would fare no better.
 FILE_FAULTS = (
@@ -50,7 +51,7 @@ def walk(
             elif path.is_symlink() or not (path.is_dir() or path.is_file()):
                 skipped[name] = "a link or a special file"
             elif is_ignored(rules, path):
-                skipped[name] = "named in .gitignore"
+                skipped[name] = IGNORED
             elif path.name in PACKAGE_FOLDERS and not no_ignore:
                 skipped[name] = "installed packages"
             elif path.is_dir():
