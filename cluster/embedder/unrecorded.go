@@ -81,7 +81,8 @@ func (m *model) reproduces(ctx context.Context, state Stored, c *snippet.Collect
 		if err != nil {
 			return false, false, err
 		}
-		if len(first) == 0 || first[0].Model != c.Model || len(first[0].Vector) == 0 {
+		// A client's vector proves nothing, because a client can give it the name of any model.
+		if len(first) == 0 || !first[0].ByEmbedder || first[0].Model != c.Model || len(first[0].Vector) == 0 {
 			continue
 		}
 		// Earlier releases treated long titles and unknown tokens differently, so such texts prove nothing.

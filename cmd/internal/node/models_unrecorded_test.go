@@ -50,3 +50,26 @@ func TestAChangedPoolingIsNoticedWithoutRecordedSettings(t *testing.T) {
 	})
 	wantSameVector(t, base+notes, "crane")
 }
+
+func TestClientsVectorsAreNotComparedWithTheModel(t *testing.T) {
+	t.Parallel()
+	dir, model := t.TempDir(), berttest.Encoder(1).Write(t)
+	base, stop := startUpgraded(t, dir, model)
+	// put stores the text "crane" with the vector of some text, and names the model as an earlier release does.
+	put := func(id, vectorOf, by string) {
+		const source = "/v1/collections/source/docs/a"
+		nodetest.Request(t, "PUT", base+source+"?wait=embedded", fmt.Sprintf(`{"content":%q}`, vectorOf))
+		made := request[wire.Document](t, "GET", base+source+"?with_embeddings=base64", "").Snippets[0]
+		nodetest.Request(t, "PUT", base+notes+"/docs/"+id, fmt.Sprintf(
+			`{"snippets":[{"content":"crane","vector_base64":%q,"model":%q,"embedded_by":%q}]}`,
+			made.VectorBase64, regexp.MustCompile(`@settings:\w+`).ReplaceAllString(made.Model, ""), by))
+	}
+	put("a", "crane", wire.EmbeddedByEmbedder)
+	for id := range 4 { // these ids come first, so they are the whole sample
+		put(fmt.Sprint(id), "ship", wire.EmbeddedByClient)
+	}
+	stop()
+
+	base, _ = startUpgraded(t, dir, model)
+	wantSameVector(t, base+notes, "crane")
+}
