@@ -131,7 +131,10 @@ func (e *Embedders) FormerDimensions(name string) int {
 // KeepsFormerSettings reports whether a collection is embedded with other settings than a new one would be.
 func (e *Embedders) KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error) {
 	m, err := e.forCollection(ctx, c)
-	return err == nil && m != e.forNewCollections(c.Embedder), err
+	if err != nil || m == nil {
+		return false, err
+	}
+	return m != e.forNewCollections(c.Embedder) || m.checkReproduced(c) != nil, nil
 }
 
 // Warning returns what clients should know about the vectors of a collection that has an embedder, or "".

@@ -34,6 +34,18 @@ func TestAChangedPoolingIsNoticedWithoutRecordedSettings(t *testing.T) {
 	if !strings.Contains(strings.Join(n.EmbedderErrors, ""), "pooling") {
 		t.Errorf("the status has the errors %q", n.EmbedderErrors)
 	}
+	// An imported vector with the changed pooling must not join the others.
+	nodetest.Request(t, "PUT", base+source+"?wait=embedded", `{"content":"ship"}`)
+	made = request[wire.Document](t, "GET", base+source+"?with_embeddings=base64", "").Snippets[0]
+	nodetest.Request(t, "PUT", base+notes+"/docs/imported", fmt.Sprintf(
+		`{"snippets":[{"content":"ship","vector_base64":%q,"model":%q,"embedded_by":"embedder"}]}`,
+		made.VectorBase64, made.Model))
+	imported := request[wire.Document](t, "GET", base+notes+"/docs/imported?with_embeddings=base64", "")
+	if imported.Snippets[0].VectorBase64 != "" {
+		t.Error("the collection has taken a vector with another pooling")
+	}
+	nodetest.Request(t, "DELETE", base+notes+"/docs/imported", "")
+	nodetest.Request(t, "DELETE", base+"/v1/collections/source", "")
 	stop()
 
 	base, stop = startUpgraded(t, dir, mean)

@@ -142,6 +142,13 @@ func TestCollectionsOfEarlierReleasesGoOnAsTheyWereEmbedded(t *testing.T) {
 	nodetest.Request(t, "PUT", base+"/v1/collections/copy", withDimension(berttest.Hidden))
 	nodetest.Request(t, "PUT", base+"/v1/collections/copy/docs/a?wait=embedded", `{"content":"crane"}`)
 	wantSameVector(t, base+"/v1/collections/copy", "crane")
+	// A collection that has recorded the new settings would get no vectors of that length.
+	const emptied = "/v1/collections/emptied"
+	nodetest.Request(t, "PUT", base+emptied+"/docs/a?wait=embedded", `{"content":"crane"}`)
+	nodetest.Request(t, "DELETE", base+emptied+"/docs/a", "")
+	if status, body := nodetest.Send(t, "PUT", base+emptied, withDimension(berttest.Hidden)); status != 409 {
+		t.Errorf("the former dimension for a new collection: %d %s", status, body)
+	}
 	stop()
 
 	// A setting that can't be applied stops only a node without such collections.

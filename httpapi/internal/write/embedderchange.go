@@ -46,6 +46,12 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 	embedder := put.GetEmbedder()
 	isSame, fits := coll.Embedder == embedder, coll.Dimension == int(put.GetDimension())
 	fitsFormer := coll.Dimension > 0 && coll.Dimension == formerDimensions(o.w.opts.Embedders, embedder)
+	// The former dimension selects the former settings only in a collection that has recorded no model.
+	want := o.w.opts.Embedders.Dimensions(embedder)
+	if coll.Model != "" && !fitsFormer && put.Dimension != nil && int(put.GetDimension()) != want {
+		return apierr.New(wire.CodeCollectionConflict, "dimension",
+			"the vectors of the embedder %q have %d numbers in this collection; leave dimension out", embedder, want)
+	}
 	if isSame && fits || !fits && !fitsFormer { // the state machine refuses another dimension
 		return nil
 	}
