@@ -123,7 +123,7 @@ func TestSeveralDatabasesUnderstandWhatOneDoes(t *testing.T) {
 
 // Most texts begin with a capital letter, so the first question is whether there are any turns. It needs no filter.
 func TestAFilterAmongTurnsNeedsNoSecondVector(t *testing.T) {
-	st := storeTalks(t, func(doc int) bool { return doc%4 > 0 })
+	st := storeTalks(t, func(doc int) bool { return doc%4 > 0 && doc%8 != 1 }) // neither facts nor pages
 	q := snippet.Search{Text: "Which dog did Ana like?", Understand: true, CreatedSince: new(int64(100 * dayMs))}
 	must(t, q.Normalize())
 	got, _, err := st.Search(t.Context(), "c", &q)
