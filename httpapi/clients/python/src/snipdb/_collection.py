@@ -41,7 +41,7 @@ from ._data import (
 )
 from ._errors import Error, PutManyError, error_of
 from ._feed import MAX_WAIT, Feed
-from ._files import IGNORED, name_clash, refuses_file, walk
+from ._files import IGNORED, name_clash, refuses_file, walk, warn_of_folder_clashes
 from ._import import Import, warn_of_vectors
 from ._settings import Settings, given
 from ._update_queue import UpdateTicket
@@ -355,9 +355,7 @@ class Calls:
             file_of |= dict.fromkeys(stored.ids, name)
         if not result.files and not errors and IGNORED in result.skipped.values():
             warn(f"nothing of {str(folder)!r} is stored. To store what .gitignore names, pass no_ignore=True")
-        if clashes:
-            more = f" (one of {len(clashes)} such files)" if len(clashes) > 1 else ""
-            warn(f"{clashes[0]}{more}. Unless that was an earlier version, give each folder its own id_prefix")
+        warn_of_folder_clashes(clashes)
         if wait and result.files:
             yield from self.for_owner(owner or self.owner)._until_files_embedded(result.files.values())
         if errors:

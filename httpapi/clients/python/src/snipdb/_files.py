@@ -81,3 +81,10 @@ def name_clash(cluster: Cluster, scope: tuple[object, ...], name: str, path: Pat
     if earlier == str(path.resolve()):
         return None
     return f"{str(path)!r} was stored under the same name as {earlier!r}, and replaces its documents"
+
+
+def warn_of_folder_clashes(clashes: list[str]) -> None:
+    """Warn once for all results of name_clash in a folder."""
+    if clashes:
+        more = f" (one of {len(clashes)} such files)" if len(clashes) > 1 else ""
+        warn(f"{clashes[0]}{more}. Unless that was an earlier version, give each folder its own id_prefix")
