@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math"
 	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -35,21 +34,6 @@ func generatedModels() map[string]*berttest.Model {
 // generatedTexts have lengths around the sliding window, the blocks of queries and of rows, and the token limit.
 func generatedTexts() []string {
 	return append(letters(0, 9, 10, 47, 150, 511, 800), "a b [PAD] c [PAD] [PAD] d")
-}
-
-// TestWriteGeneratedModels writes the input of testdata/generated.py, which runs it.
-func TestWriteGeneratedModels(t *testing.T) {
-	folder := os.Getenv("BERT_GENERATED")
-	if folder == "" {
-		t.Skip("BERT_GENERATED is not set")
-	}
-	texts, err := json.Marshal(generatedTexts())
-	for name, model := range generatedModels() {
-		err = errors.Join(err, os.CopyFS(filepath.Join(folder, name), os.DirFS(model.Write(t))))
-	}
-	if err := errors.Join(err, os.WriteFile(filepath.Join(folder, "texts.json"), texts, 0o644)); err != nil {
-		t.Fatal(err)
-	}
 }
 
 func TestArchitecturesEqualTheirReference(t *testing.T) {

@@ -39,7 +39,7 @@ def results(folder: Path, texts: list[str]) -> dict[str, object]:
 
 def main() -> None:
     with tempfile.TemporaryDirectory() as models:
-        command = ["go", "test", "-count", "1", "-run", "TestWriteGeneratedModels"]
+        command = ["go", "test", "-tags", "generator", "-count", "1", "-run", "TestWriteGeneratedModels"]
         package = Path(__file__).resolve().parent.parent
         subprocess.run(command, cwd=package, env=os.environ | {"BERT_GENERATED": models}, check=True)
         texts = json.loads(Path(models, "texts.json").read_text())
