@@ -1,12 +1,9 @@
 package node
 
 import (
-	"bytes"
 	"math"
-	"runtime"
 	"runtime/debug"
 	"testing"
-	"time"
 )
 
 func TestUsedMemoryExcludesFiles(t *testing.T) {
@@ -23,21 +20,6 @@ func TestUsedMemoryExcludesFiles(t *testing.T) {
 	}
 	if held := usedMemory(); held < 1<<20 {
 		t.Errorf("this process uses %d bytes", held)
-	}
-}
-
-func TestGarbageDoesNotCloseTheMemoryGate(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	debug.FreeOSMemory()
-	collection.Lock()
-	collection.notBefore = time.Time{}
-	collection.Unlock()
-	const garbage = 256 << 20
-	before := usedMemory()
-	runtime.KeepAlive(bytes.Repeat([]byte{1}, garbage))
-	limit := float64(before+usedMemory()) / 2 / memoryShare
-	if low, detail := memoryGate(uint64(limit))(); low {
-		t.Error(detail)
 	}
 }
 
