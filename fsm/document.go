@@ -83,7 +83,7 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	}
 	if d == nil {
 		if err := c.checkCreation(in.GetId(), owner); err != nil {
-			return nil, err
+			return nil, c.withoutMoveIfRemoved(in.GetId(), err)
 		}
 	}
 	if c.hides(d) { // before the condition, which would tell the revision

@@ -97,6 +97,21 @@ func (c *change) wasHere(id string, owner *snippet.Owner) bool {
 	return removed && (owner == nil || of == *owner) && !empty(c.sys.shard.row.GetLeaving())
 }
 
+// rollbackCheckLevel is the format level from which withoutMoveIfRemoved also applies to a command's first operation.
+// That operation's refusal may be stored under the idempotency key, so lower levels must keep it as it was.
+const rollbackCheckLevel = 7
+
+// withoutMoveIfRemoved takes the move number out of a refusal if the running command has deleted the document, or has
+// removed it as expired. The number would tell the slot's new shard that the document isn't here, but the rollback
+// brings it back.
+func (c *change) withoutMoveIfRemoved(id string, err error) error {
+	var r *refusal
+	if errors.As(err, &r) && r.move != 0 && c.wasHere(id, nil) && (c.operation > 0 || c.sys.level >= rollbackCheckLevel) {
+		r.move, r.current = 0, 0
+	}
+	return err
+}
+
 // checkTargetSlot refuses a command about a document if this shard doesn't have the target slot, or if the slot is
 // leaving and neither the document nor its id index entry is still here. This way the result is stored, under its
 // idempotency key, in the shard where a retry will look for it.
@@ -300,6 +315,12 @@ func (x *execution) addRemainingIDEntries(refused error, rest []*command.Mutatio
 		if id == "" || c.coll == nil || named || c.where.GetIdReleased() {
 			continue
 		}
+		// The router acts on these ids as if the document were not here. But the rollback brings back one that the batch
+		// has deleted, and a prepared part may be creating one.
+		t := target{collection: c.name, id: id}
+		if _, removed := x.removed[t]; removed || x.sys.shard.lockHolder(t) != nil {
+			continue
+		}
 		d, err := c.b.Document(c.coll.ID, id)
 		if err != nil {
 			return err
@@ -368,7 +389,7 @@ func (x *execution) eachIDEntry(
 		}
 		item, err := each(c, want, current)
 		if err != nil {
-			return nil, err
+			return nil, c.withoutMoveIfRemoved(id, err)
 		}
 		r.Items = append(r.Items, item)
 	}

@@ -395,7 +395,11 @@ func (x *execution) txnOperation(o *command.TxnOperation) (*command.Result, erro
 		move:       r.GetMove(),
 		quota:      r.GetQuota(),
 	}
-	if refused.current == r.GetIndex() {
+	switch {
+	case refused.move != 0:
+		// New documents get revisions above this one, also those that addRemainingIDEntries adds for this shard.
+		refused.current = max(refused.current, x.revision)
+	case refused.current == r.GetIndex():
 		refused.current = x.at.Index // an earlier operation of the batch made that revision
 	}
 	return nil, refused

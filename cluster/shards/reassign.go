@@ -25,9 +25,9 @@ type reassignment struct {
 	// reassignAll is set once a shard has refused a put that follows a deletion. From then on, the plan reassigns the
 	// id of every document that the batch deletes and puts again.
 	reassignAll bool
-	// guessedDeleted concerns the puts that follow a deletion by owner, where the plan may not know whether the
-	// deletion covers the old document. It is keyed by the index of the client's mutation. true means that the plan
-	// assumes so and reassigns the id; false means that a shard has disproved the assumption.
+	// guessedDeleted concerns the puts that follow a deletion by owner or with an owner as its condition, where the plan
+	// may not know whether the deletion covers the old document. It is keyed by the index of the client's mutation. true
+	// means that the plan assumes so and reassigns the id; false means that a shard has disproved the assumption.
 	guessedDeleted map[int]bool
 	// neededCollections holds the dimension that a put gives to a collection which the batch has deleted before, keyed
 	// by the index of the client's mutation.
@@ -206,14 +206,14 @@ func (p *plan) learnReassignment(r *command.Result) bool {
 	case !p.reassignAll && (deleted || ownerDeleted):
 		p.reassignAll = true
 		return true
-	case ownerDeleted && r.GetMove() == 0:
+	case (ownerDeleted || deleted) && r.GetMove() == 0:
 		p.guessDeleted(o.clientOp)
 		return true
 	}
 	return false
 }
 
-// guessDeleted assumes that a deletion by owner has removed the old document of the put clientOp. To save attempts, it
+// guessDeleted assumes that an earlier deletion has removed the old document of the put clientOp. To save attempts, it
 // assumes the same for each later put whose old document was found in the slot of its id, where no id index entry
 // reveals the owner, unless that assumption was tried before.
 func (p *plan) guessDeleted(clientOp int) {

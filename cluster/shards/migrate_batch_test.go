@@ -1,0 +1,173 @@
+package shards
+
+import (
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+// stalledMove is two shards that exchange half of their slots. Nothing moves until resume is called.
+type stalledMove struct {
+	t       *testing.T
+	nodes   []*node
+	catalog *command.Catalog // during the move
+	resumed atomic.Bool
+	names   int // how many names have been tried
+}
+
+// slotPath is the indexes of the shards that have a slot before and after a move.
+type slotPath struct{ source, target byte }
+
+var slotPaths = []slotPath{{0, 0}, {0, 1}, {1, 0}, {1, 1}}
+
+func newStalledMove(t *testing.T) *stalledMove {
+	m := &stalledMove{t: t}
+	for _, name := range []string{Default, "b"} {
+		m.nodes = append(m.nodes, startNodeWith(t, name, func(n *node) {
+			n.bootstrap()
+			n.intercept, n.pollInterval = m.propose, 20*time.Millisecond
+		}, m.nodes...))
+	}
+	awaitBalanced(t, m.nodes)
+	m.catalog = proto.CloneOf(m.nodes[0].state.Catalog())
+	m.catalog.Version++
+	m.catalog.Move = m.catalog.GetVersion()
+	var slots [2]int
+	for slot, shard := range m.catalog.GetSlots() {
+		slots[shard]++
+		m.catalog.Next[slot] = shard ^ byte(slots[shard]%2)
+	}
+	return m
+}
+
+func (m *stalledMove) propose(n *node, _ contract.Write, c *command.Command) (*command.Result, error) {
+	if part := c.GetPrepare().GetMutations(); len(part) > 0 && part[0].GetMoveAway() != nil && !m.resumed.Load() {
+		return nil, &contract.NotAppliedError{Cause: contract.ErrNoLeader}
+	}
+	c.ProposedMs = 1
+	return n.apply(c)
+}
+
+// begin starts the move, and waits until both shards know of it.
+func (m *stalledMove) begin() {
+	_, err := m.propose(m.nodes[0], contract.Write{},
+		&command.Command{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: m.catalog}}})
+	must(m.t, err)
+	eventually(m.t, "the move has begun", func() error {
+		for _, n := range m.nodes {
+			if n.shards.assignedSlots.Load().GetMove() != m.catalog.GetMove() {
+				return fmt.Errorf("not in %s", n.name)
+			}
+		}
+		return nil
+	})
+}
+
+// resume lets the move complete.
+func (m *stalledMove) resume() {
+	m.resumed.Store(true)
+	awaitBalanced(m.t, m.nodes)
+}
+
+// name returns a new id or owner whose slot takes a path. slotOf is command.Slot or ownerSlot.
+func (m *stalledMove) name(path slotPath, slotOf func(collection, name string) byte) string {
+	for {
+		m.names++
+		name := fmt.Sprint("n", m.names)
+		if slot := slotOf("c", name); path == (slotPath{m.catalog.GetSlots()[slot], m.catalog.GetNext()[slot]}) {
+			return name
+		}
+	}
+}
+
+// recreation is a document that a batch deletes and creates again with another owner.
+type recreation struct {
+	id, oldOwner, newOwner string
+	paths                  string // of the three slots, for failure messages
+}
+
+// recreations stores a document for each combination of the paths of its id's, its old and its new owner's slots.
+func (m *stalledMove) recreations() (all []recreation) {
+	owner := func(i int) string {
+		if i == len(slotPaths) {
+			return ""
+		}
+		return m.name(slotPaths[i], ownerSlot)
+	}
+	for _, idPath := range slotPaths {
+		for old := range len(slotPaths) + 1 {
+			for next := range len(slotPaths) + 1 {
+				d := recreation{m.name(idPath, command.Slot), owner(old), owner(next), fmt.Sprint(idPath, old, next)}
+				m.nodes[0].propose(put(d.id, "old", d.oldOwner))
+				all = append(all, d)
+			}
+		}
+	}
+	return all
+}
+
+// A batch deletes a document and creates it again while slots move. If the batch is refused on the way, the document is
+// still in its source shard, so no operation may conclude that it has left.
+func TestABatchRecreatesADocumentWhileSlotsMove(t *testing.T) {
+	t.Parallel()
+	type batch = []*command.Mutation
+	owner := func(d recreation) *command.Owner { return &command.Owner{Type: "agent", Id: d.oldOwner} }
+	for _, tc := range []struct {
+		name       string
+		needsOwner bool
+		// deletion returns the operations before the creation. others create documents in slots that are moving.
+		deletion func(d recreation, others batch) batch
+	}{
+		{"by id", false, func(d recreation, others batch) batch {
+			return slices.Concat(batch{remove(d.id, false)}, others)
+		}},
+		{"by id, if it exists", false, func(d recreation, others batch) batch {
+			return slices.Concat(batch{remove(d.id, true)}, others)
+		}},
+		{"by owner", true, func(d recreation, _ batch) batch {
+			patch := &command.Mutation_PatchDocument{PatchDocument: &command.PatchDocument{Id: d.id}}
+			byOwner := &command.Mutation_DeleteOwner{DeleteOwner: &command.DeleteOwner{Owner: owner(d)}}
+			return batch{{Collection: "c", Op: patch}, {Collection: "c", Op: byOwner}}
+		}},
+		{"by id and owner", true, func(d recreation, _ batch) batch {
+			deletion := remove(d.id, false)
+			deletion.Condition = &command.Condition{IfOwner: owner(d)}
+			return batch{put(d.id, "between", ""), deletion}
+		}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			m := newStalledMove(t)
+			all := slices.DeleteFunc(m.recreations(), func(d recreation) bool { return tc.needsOwner && d.oldOwner == "" })
+			check := func(d recreation) {
+				t.Helper()
+				inFirst, inSecond := m.nodes[0].has(d.id), m.nodes[1].has(d.id)
+				if got := m.nodes[0].read(contract.Linearizable, d.id); got != "new" || inFirst == inSecond {
+					t.Fatalf("%+v has the text %q; in the first shard: %t, in the second: %t", d, got, inFirst, inSecond)
+				}
+			}
+			m.begin()
+			for _, d := range all {
+				others := batch{
+					put(m.name(slotPath{0, 1}, command.Slot), "", ""), put(m.name(slotPath{1, 0}, command.Slot), "", ""),
+				}
+				r := m.nodes[0].batch(append(tc.deletion(d, others), put(d.id, "new", d.newOwner))...)
+				if !r.GetOutcome().Applied() {
+					t.Fatalf("%+v: %v", d, r)
+				}
+				check(d)
+			}
+			m.resume()
+			for _, d := range all {
+				check(d)
+			}
+		})
+	}
+}
