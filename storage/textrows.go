@@ -1,9 +1,11 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"iter"
+	"slices"
 
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -143,6 +145,46 @@ func (v wordsView) Texts(
 			}
 		}
 	}
+}
+
+func (v wordsView) OwnedTexts(
+	ctx context.Context, coll uint32, o snippet.Owner, failed *error,
+) iter.Seq[*textindex.Text] {
+	return func(yield func(*textindex.Text) bool) {
+		var numbers []uint64
+		if numbers, *failed = v.ownedNumbers(ctx, coll, o); *failed != nil {
+			return
+		}
+		var d *snippet.Document // kept, because texts of a document are usually adjacent
+		for _, number := range numbers {
+			row, err := v.get(cfText, appendTextKey(v.key(), coll, number))
+			if *failed = cmp.Or(err, ctx.Err()); *failed != nil {
+				return
+			}
+			t := cutText(row)
+			content := string(t.content) // the row is valid until the next one is read
+			if d, *failed = v.documentOfText(coll, t, d); *failed != nil {
+				return
+			}
+			if !yield(&textindex.Text{Collection: coll, Owner: o, Number: number, Title: d.Title, Content: content}) {
+				return
+			}
+		}
+	}
+}
+
+// ownedNumbers returns the sorted numbers of an owner's snippets.
+func (v wordsView) ownedNumbers(ctx context.Context, coll uint32, o snippet.Owner) (numbers []uint64, err error) {
+	prefix := snippet.AppendOwner(appendCollectionPrefix(nil, coll), o)
+	for _, row := range v.rows(ctx, cfSnippetMeta, prefix, prefixEnd(prefix), scanPast, &err) {
+		number, _, _, err := vectorOf(row)
+		if err != nil {
+			return nil, err
+		}
+		numbers = append(numbers, number)
+	}
+	slices.Sort(numbers)
+	return numbers, err
 }
 
 func (v wordsView) Contents(

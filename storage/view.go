@@ -149,22 +149,31 @@ func (s session) texts(
 		for key, row := range s.rows(ctx, cfText, lo, hi, flags, failed) {
 			t := cutText(row)
 			t.number = binary.BigEndian.Uint64(key[4:])
-			if d == nil || d.ID != string(t.id) {
-				var err error
-				if d, err = readDocument(s, coll, string(t.id)); err == nil && d == nil {
-					err = fmt.Errorf("storage: a text belongs to document %s, which does not exist: %w",
-						snippet.QuoteDocument(string(t.id)), ErrCorrupt)
-				}
-				if err != nil {
-					*failed = err
-					return
-				}
+			var err error
+			if d, err = s.documentOfText(coll, t, d); err != nil {
+				*failed = err
+				return
 			}
 			if !yield(d, t) {
 				return
 			}
 		}
 	}
+}
+
+// documentOfText returns the document of a text, which must exist. It needs no read if that is previous, which may be
+// nil.
+func (s session) documentOfText(coll uint32, t storedText, previous *snippet.Document) (*snippet.Document, error) {
+	if previous != nil && previous.ID == string(t.id) {
+		return previous, nil
+	}
+	id := string(t.id)
+	d, err := readDocument(s, coll, id)
+	if err == nil && d == nil {
+		err = fmt.Errorf("storage: a text belongs to document %s, which does not exist: %w",
+			snippet.QuoteDocument(id), ErrCorrupt)
+	}
+	return d, err
 }
 
 // read calls fn with a session on the view.

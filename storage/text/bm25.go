@@ -34,7 +34,8 @@ type TooBroadError struct{ Reason string }
 
 func (e *TooBroadError) Error() string { return e.Reason }
 
-// Part is a segment or a range of a delta, limited to some owners. It may still contain deleted snippets.
+// Part is a segment or a range of a delta, limited to some owners, or all snippets of some small owners. It may still
+// contain deleted snippets.
 type Part interface {
 	// Numbers returns the range of its snippets' numbers, [from, to).
 	Numbers() (from, to uint64)

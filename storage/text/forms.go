@@ -42,17 +42,17 @@ func (v *Vocabulary) otherForms(word, inflection string) string {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	var stem uint64
-	if id, found := v.find(word); found {
+	if id, found := v.words.find(word); found {
 		stem = v.stems[id]
 	} else {
 		stem = newStemmer().stemHash(word)
 	}
 	union := make([]byte, 0, 256)
-	if _, found := v.find(inflection); found || wordLength(inflection) == 0 {
+	if _, found := v.words.find(inflection); found || wordLength(inflection) == 0 {
 		union = append(append(union, unionSeparator...), inflection...)
 	}
 	for id := range v.byStem.with(uint32(stem)) {
-		if form := v.word(id); v.stems[id] == stem && string(form) != word && string(form) != inflection {
+		if form := v.words.term(id); v.stems[id] == stem && string(form) != word && string(form) != inflection {
 			union = append(append(union, unionSeparator...), form...)
 		}
 	}

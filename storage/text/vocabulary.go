@@ -12,20 +12,17 @@ import (
 // Vocabulary is a set of the words of an index. It finds the other forms of a word (forms.go), and the words that are
 // one edit away from it (typos.go). It is safe for concurrent use.
 //
-// It only proposes terms. It may have words that no snippet has any more, and it has the words of all owners, so
+// It only proposes terms. It may have words that no snippet has any more, and the words of other owners, so
 // nothing that a search returns may depend on a word that isn't in the posting lists of the searched owners.
 //
 // It has no pointers for the garbage collector to follow, and takes about 60 bytes a word.
 type Vocabulary struct {
-	mu sync.RWMutex
-	// text has all words, one after the other, and ends the end of each. A word's id is its index in ends.
-	text []byte
-	ends []uint32
+	mu    sync.RWMutex
+	words termTable
 	// stems has the stemHash of each word. stemmer is nil if the analyzer has stemmed the words already.
 	stems   []uint64
 	stemmer *stemmer
-
-	byWord, byStem hashChains
+	byStem  hashChains
 	// alphabet has the letters of all words, sorted.
 	alphabet []rune
 }
@@ -66,12 +63,10 @@ func (v *Vocabulary) Add(term string) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if _, found := v.find(term); found || uint64(len(v.text)+len(term)) > math.MaxUint32 {
+	if _, found := v.words.find(term); found || uint64(len(v.words.text)+len(term)) > math.MaxUint32 {
 		return
 	}
-	v.text = append(v.text, term...)
-	v.ends = append(v.ends, uint32(len(v.text)))
-	v.byWord.add(wordHash(term))
+	v.words.add(term)
 	for _, r := range term {
 		if at, found := slices.BinarySearch(v.alphabet, r); !found {
 			v.alphabet = slices.Insert(v.alphabet, at, r)
@@ -100,31 +95,13 @@ func (v *Vocabulary) AddDelta(d *Delta, skip int) int {
 func (v *Vocabulary) Bytes() int {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	return cap(v.text) + 4*cap(v.ends) + 8*cap(v.stems) + v.byWord.bytes() + v.byStem.bytes()
-}
-
-// word returns the word with an id. The caller holds mu.
-func (v *Vocabulary) word(id uint32) []byte {
-	if id == 0 {
-		return v.text[:v.ends[0]]
-	}
-	return v.text[v.ends[id-1]:v.ends[id]]
-}
-
-// find returns the id of a word. The caller holds mu.
-func (v *Vocabulary) find(word string) (id uint32, found bool) {
-	for id := range v.byWord.with(wordHash(word)) {
-		if string(v.word(id)) == word {
-			return id, true
-		}
-	}
-	return 0, false
+	return v.words.bytes() + 8*cap(v.stems) + v.byStem.bytes()
 }
 
 func (v *Vocabulary) has(word string) bool {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	_, found := v.find(word)
+	_, found := v.words.find(word)
 	return found
 }
 
@@ -143,12 +120,12 @@ func (v *Vocabulary) neighbours(word string) []string {
 	}
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	if len(v.ends) == 0 {
+	if len(v.words.ends) == 0 {
 		return nil
 	}
 	hashes := make([]uint32, 0, 64)
 	try := func(hash uint64) {
-		if v.byWord.mayHave(uint32(hash >> 32)) {
+		if v.words.byHash.mayHave(uint32(hash >> 32)) {
 			hashes = append(hashes, uint32(hash>>32))
 		}
 	}
@@ -171,8 +148,8 @@ func (v *Vocabulary) neighbours(word string) []string {
 	}
 	var list []string
 	for _, hash := range hashes {
-		for id := range v.byWord.with(hash) {
-			if other := v.word(id); oneEditApart(word, other) {
+		for id := range v.words.byHash.with(hash) {
+			if other := v.words.term(id); oneEditApart(word, other) {
 				list = append(list, string(other))
 			}
 		}

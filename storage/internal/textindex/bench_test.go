@@ -66,12 +66,13 @@ func cpuTime(b *testing.B) time.Duration {
 
 // benchmarkSearch is a kind of search: parsing, reading the posting lists and ranking, without fetching the hits.
 type benchmarkSearch struct {
-	name    string
-	queries []string
-	k       int
-	owner   func(i int) snippet.Owner // nil: all owners
-	filter  *bitset.Set
-	cold    bool // the cache is empty before each search
+	name     string
+	queries  []string
+	k        int
+	owner    func(i int) snippet.Owner // nil: all owners
+	filter   *bitset.Set
+	cold     bool // the cache is empty before each search
+	segments bool // owners have no index of their own
 }
 
 func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
@@ -81,7 +82,7 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 			for _, part := range f.postings.parts {
 				clear(part.terms)
 			}
-			f.postings.bytes = f.postings.filterBytes
+			f.postings.bytes = f.postings.reserved
 		}
 		var owners []snippet.Owner
 		if s.owner != nil {
@@ -99,10 +100,11 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 			}
 		}))
 	}
+	f.smallOwners.dropCollection(f.coll.ID)
 	for i := range 2 * len(s.queries) { // cached spans get their skip lists in the second round
 		search(i)
-		for len(f.ownerFilterRequests) > 0 {
-			f.must(f.buildOwnerFilter(b.Context(), <-f.ownerFilterRequests))
+		if !s.segments {
+			f.loadOwners()
 		}
 	}
 	b.ReportAllocs()
@@ -163,7 +165,9 @@ func BenchmarkSearch(b *testing.B) {
 		{name: "filter 50%", queries: queries, k: 100, filter: filter(50)},
 		{name: "owner of 100", queries: queries, k: 100, owner: small},
 		{name: "owner of 1000", queries: queries, k: 100, owner: large},
-		{name: "owner of 100, cold", queries: queries, k: 100, owner: small, cold: true},
+		{name: "owner of 100, segments", queries: queries, k: 100, owner: small, segments: true},
+		{name: "owner of 1000, segments", queries: queries, k: 100, owner: large, segments: true},
+		{name: "owner of 100, cold", queries: queries, k: 100, owner: small, segments: true, cold: true},
 	} {
 		b.Run(s.name, func(b *testing.B) { s.run(b, f) })
 	}
@@ -171,7 +175,7 @@ func BenchmarkSearch(b *testing.B) {
 		f := fill(single)
 		for _, s := range []benchmarkSearch{
 			{name: "warm", queries: queries, k: 100, owner: single},
-			{name: "cold", queries: queries, k: 100, owner: single, cold: true},
+			{name: "cold", queries: queries, k: 100, owner: single, segments: true, cold: true},
 		} {
 			b.Run(s.name, func(b *testing.B) { s.run(b, f) })
 		}

@@ -107,6 +107,7 @@ func (w *Indexes) Committed(changes *Changes) {
 	defer w.mu.Unlock()
 	for _, id := range changes.Dropped {
 		delete(w.colls, id)
+		w.smallOwners.dropCollection(id)
 	}
 	w.dropped = true
 	w.wake()
@@ -191,6 +192,7 @@ func (c *commit) add(texts []tokenizedText) error {
 			return err
 		}
 		c.totalDeltaBytes.Add(int64(s.index.add(s.Number, counts.number, s.tokens)))
+		c.smallOwners.apply(s.index.ownerID(counts.number), ownerChange{number: s.Number, tokens: s.tokens})
 		counts.add(Counts{Snippets: 1, tokens: int64(s.tokens.Count)})
 		s.index.total.add(Counts{Snippets: 1, tokens: int64(s.tokens.Count)})
 	}
@@ -221,6 +223,7 @@ func (c *commit) remove(gone *Text) error {
 		x.mu.Lock()
 		x.state.Load().tombstones.Mark(gone.Number, c.at)
 		x.mu.Unlock()
+		c.smallOwners.apply(x.ownerID(counts.number), ownerChange{number: gone.Number, deletedAt: c.at})
 		c.key = x.tombstoneKey(c.key[:0], gone.Number)
 		c.rows.Put(c.key, nil, binary.BigEndian.AppendUint64(nil, c.at))
 	}

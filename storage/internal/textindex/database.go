@@ -13,6 +13,8 @@
 //     statistics at any position;
 //   - tombstones for the snippets that were deleted since their segment was written.
 //
+// Searches within small owners use a cached index of each owner instead of the deltas and segments (owners.go).
+//
 // A restart rebuilds the delta from the texts that are in no segment.
 //
 // Invariant W1: a commit is in the index before it is in the database. So the index has everything that a view has. It
@@ -64,6 +66,8 @@ type View interface {
 	Collections() ([]snippet.Collection, error)
 	// Texts yields the texts of a collection with numbers in [from, to), in order.
 	Texts(ctx context.Context, coll uint32, from, to uint64, failed *error) iter.Seq[*Text]
+	// OwnedTexts yields the texts of an owner, in order. It takes point reads, so it is only for a small owner.
+	OwnedTexts(ctx context.Context, coll uint32, o snippet.Owner, failed *error) iter.Seq[*Text]
 	// Contents yields the numbers and texts of snippets with numbers in [from, to), in order.
 	Contents(ctx context.Context, coll uint32, from, to uint64, failed *error) iter.Seq2[uint64, string]
 	// VectorOwners yields the owner of each vector of a collection.

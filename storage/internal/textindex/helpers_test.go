@@ -18,6 +18,9 @@ type memoryDB struct {
 	rows   map[string][]byte
 	sorted []string // the keys; nil after a write
 	index  uint64
+	// texts are those that aren't deleted, in order. afterTexts, if not nil, is called when OwnedTexts has taken them.
+	texts      []Text
+	afterTexts func() error
 	// gets and iterators count the reads of segments.
 	gets, iterators int
 }
@@ -34,7 +37,7 @@ func (db *memoryDB) Get(key []byte) ([]byte, error) {
 }
 
 type memoryView struct {
-	View // nil: the methods that read texts aren't needed
+	View // nil: the other methods aren't needed
 	db   *memoryDB
 }
 
@@ -64,6 +67,21 @@ func (v memoryView) All(_ context.Context, lo, hi []byte, _ *error) iter.Seq2[[]
 
 func (v memoryView) Keys(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
 	return v.Few(lo, hi, failed)
+}
+
+func (v memoryView) OwnedTexts(_ context.Context, _ uint32, o snippet.Owner, failed *error) iter.Seq[*Text] {
+	return func(yield func(*Text) bool) {
+		var owned []*Text
+		for _, t := range v.db.texts {
+			if t.Owner == o {
+				owned = append(owned, new(t))
+			}
+		}
+		if v.db.afterTexts != nil {
+			*failed = v.db.afterTexts()
+		}
+		slices.Values(owned)(yield)
+	}
 }
 
 // memoryRows applies each change at once.
@@ -116,6 +134,10 @@ func (f *fixture) commit(changes *Changes) {
 	f.db.index++
 	f.must(f.Commit(changes, f.db.index, f.db.NewRows()))
 	f.Committed(changes)
+	f.db.texts = append(f.db.texts, changes.Added...)
+	for _, gone := range changes.Removed {
+		f.db.texts = slices.DeleteFunc(f.db.texts, func(t Text) bool { return t.Number == gone.Number })
+	}
 }
 
 // add commits n texts. snippetOf returns the owner and the text for a snippet number.
@@ -129,6 +151,13 @@ func (f *fixture) add(n int, snippetOf func(number uint64) (snippet.Owner, strin
 	}
 	f.commit(changes)
 	f.must(f.flushFull(f.tb.Context()))
+}
+
+// loadOwners loads the indexes of small owners that searches have requested.
+func (f *fixture) loadOwners() {
+	for len(f.ownerRequests) > 0 {
+		f.must(f.loadOwner(f.tb.Context(), <-f.ownerRequests))
+	}
 }
 
 // open returns the index as a search among the owners sees it.

@@ -32,6 +32,7 @@ func (w *Indexes) rebuild(ctx context.Context, id uint32, c *collectionIndexes, 
 	if err == nil && w.colls[id] == c {
 		c.current = r.x
 		w.swaps.Add(1)
+		w.smallOwners.dropCollection(id)
 	}
 	w.mu.Unlock()
 	if err != nil {

@@ -31,7 +31,8 @@ type Search struct {
 	r       Reader
 	coll    *snippet.Collection
 	x       *Index
-	owners  *text.Owners // the numbers of Known; nil for all owners
+	numbers []uint32     // those of Known, in the same order
+	owners  *text.Owners // the same as a set; nil for all owners
 	key     []byte       // scratch space
 	// lastSignatures caches the last result of signatures.
 	lastSignatures *text.PhraseSignatures
@@ -63,7 +64,6 @@ func (s *Search) count(owners []snippet.Owner) error {
 		}
 		return err
 	}
-	var numbers []uint32
 	s.Known = []snippet.Owner{}
 	seen := map[snippet.Owner]bool{}
 	for _, o := range owners {
@@ -85,9 +85,9 @@ func (s *Search) count(owners []snippet.Owner) error {
 		}
 		s.add(counts)
 		s.Known = append(s.Known, o)
-		numbers = append(numbers, counts.number)
+		s.numbers = append(s.numbers, counts.number)
 	}
-	s.owners = text.NewOwners(numbers)
+	s.owners = text.NewOwners(s.numbers)
 	return nil
 }
 
@@ -104,7 +104,6 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 	state := s.x.state.Load()
 	index := &text.Index{
 		Analyzer:   a,
-		Parts:      make([]text.Part, 0, len(state.segments)+2*len(state.deltas)),
 		Tombstones: state.tombstones,
 		Position:   at,
 		Snippets:   uint64(s.Snippets),
@@ -118,6 +117,14 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 		}
 		return vocabulary, err
 	}
+	if owned, ok := s.ownerIndexes(at); ok {
+		index.Parts, index.Tombstones = []text.Part{text.NewOwnersPart(owned, s.coll.NextSnippet, at)}, noTombstones
+		if len(owned) == 1 {
+			vocabulary = owned[0].Vocabulary()
+		}
+		return index
+	}
+	index.Parts = make([]text.Part, 0, len(state.segments)+2*len(state.deltas))
 	form := segmentLists
 	if s.owners != nil {
 		form = segmentChunks
@@ -133,6 +140,9 @@ func (s *Search) Text(ctx context.Context, a *text.Analyzer, at uint64) *text.In
 	}
 	return index
 }
+
+// noTombstones is for the indexes of small owners, which leave deleted snippets out themselves. It is never changed.
+var noTombstones = text.NewTombstones()
 
 // A search in a whole collection splits a delta in two. The head is a multiple of deltaStep numbers, so it stays the
 // same for many commits, and its posting lists are cached if they have at least minCachedPostings postings. Only the
@@ -218,12 +228,9 @@ func (p *segmentPart) Postings(term string, arena *text.Arena) (text.PostingList
 // appendPostings appends the postings of a single term, sorted by number.
 func (p *segmentPart) appendPostings(list []text.Posting, term string) (_ []text.Posting, err error) {
 	n := len(list)
-	switch {
-	case p.owners == nil:
+	if p.owners == nil {
 		list, err = p.appendAll(list, term)
-	case p.ownersLack(term):
-		return list, nil
-	default:
+	} else {
 		list, err = p.appendOwners(list, term, p.cache.get(term))
 	}
 	if err != nil {

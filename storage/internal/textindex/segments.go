@@ -51,11 +51,12 @@ func Open(db Database, o Options) (*Indexes, error) {
 		work:            make(chan struct{}, 1), stop: stop, done: make(chan struct{}),
 		postings:          newPostingsCache(o.CacheBytes - o.CacheBytes/signatureShare),
 		signatureRequests: make(chan signatureRequest, 1024), signatureLimit: o.CacheBytes / signatureShare,
-		ownerFilterRequests: make(chan ownerFilterRequest, 256),
-		vocabularyRequests:  make(chan *Index, 256),
-		purgeRequests:       make(chan purgeRequest),
-		vocabularyLimit:     o.CacheBytes / vocabularyShare,
+		ownerRequests:      make(chan ownerOfIndex, 256),
+		vocabularyRequests: make(chan *Index, 256),
+		purgeRequests:      make(chan purgeRequest),
+		vocabularyLimit:    o.CacheBytes / vocabularyShare,
 	}
+	w.smallOwners = newOwnerCache(w.postings)
 	w.reindexesTitles.Store(o.ReindexesTitles)
 	if err := w.load(); err != nil {
 		stop()
@@ -307,9 +308,9 @@ func (w *Indexes) run(ctx context.Context) {
 				w.log.Error("phrase searches stay slow: the texts for their signatures can't be read", "err", err)
 			}
 			continue
-		case request := <-w.ownerFilterRequests:
-			if err := w.buildOwnerFilter(ctx, request); err != nil && ctx.Err() == nil {
-				w.log.Error("searches within owners stay slow: a segment of the text index can't be read", "err", err)
+		case request := <-w.ownerRequests:
+			if err := w.loadOwner(ctx, request); err != nil && ctx.Err() == nil {
+				w.log.Error("searches within an owner stay slow: its texts can't be read", "err", err)
 			}
 			continue
 		case x := <-w.vocabularyRequests:

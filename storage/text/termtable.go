@@ -2,6 +2,52 @@ package text
 
 import "iter"
 
+// termTable interns terms: it gives each an id, counting up from 0. It has no pointer for each term that the garbage
+// collector would have to follow.
+type termTable struct {
+	// text has all terms, one after the other, and ends the end of each. A term's id is its index in ends.
+	text   []byte
+	ends   []uint32
+	byHash hashChains // by wordHash
+}
+
+// add adds a term that the table doesn't have.
+func (t *termTable) add(term string) {
+	t.text = append(t.text, term...)
+	t.ends = append(t.ends, uint32(len(t.text)))
+	t.byHash.add(wordHash(term))
+}
+
+// term returns the term with an id.
+func (t *termTable) term(id uint32) []byte {
+	if id == 0 {
+		return t.text[:t.ends[0]]
+	}
+	return t.text[t.ends[id-1]:t.ends[id]]
+}
+
+// find returns the id of a term.
+func (t *termTable) find(term string) (id uint32, found bool) {
+	for id := range t.byHash.with(wordHash(term)) {
+		if string(t.term(id)) == term {
+			return id, true
+		}
+	}
+	return 0, false
+}
+
+// appendWithPrefix appends the terms that begin with a prefix.
+func (t *termTable) appendWithPrefix(list []string, prefix string) []string {
+	for id := range uint32(len(t.ends)) {
+		if term := t.term(id); len(term) >= len(prefix) && string(term[:len(prefix)]) == prefix {
+			list = append(list, string(term))
+		}
+	}
+	return list
+}
+
+func (t *termTable) bytes() int { return cap(t.text) + 4*cap(t.ends) + t.byHash.bytes() }
+
 // hashChains is a hash table with chaining that maps a hash to the ids with that hash. Ids count up from 0.
 type hashChains struct {
 	// heads and link.next hold an id plus one, or 0 at the end of a chain. The length of heads is a power of two.

@@ -1,0 +1,297 @@
+package textindex
+
+import (
+	"container/list"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+// A search looks up each word of its query, the word's other forms and the candidates for typos. In the segments, each
+// of these takes a lookup in every segment, and a small owner has few of them. So the first search within a small owner
+// has the background goroutine load a text.OwnerIndex from the owner's texts, in which a term takes one lookup. These
+// indexes only save time: searches have the same results without them.
+//
+// Invariant W4: an owner's index in the cache has the texts of the view that it was loaded from, and every later commit
+// before the database has it. So it serves all views from that one on.
+
+const (
+	// A search is within small owners if they have at most so many snippets and tokens together. Loading the index of
+	// such an owner takes less than a tenth of a second, for which flushes wait.
+	smallOwnerSnippets = 1 << 12
+	smallOwnerTokens   = 1 << 18
+	// All these indexes take at most 1/ownerCacheShare of the postings cache. Each is loaded only if it takes at most
+	// 1/ownerIndexShare of that.
+	ownerCacheShare = 2
+	ownerIndexShare = 8
+	// An index that was used within ownerIdleTime isn't evicted for the load of another, so the cache can't thrash if
+	// more owners search than it has room for.
+	ownerIdleTime = time.Minute
+	// An index is dropped when it has grown to twice its size plus ownerGrowthBytes. The next search has it loaded
+	// again, without the deleted snippets, if the owner is still small.
+	ownerGrowthBytes = 64 << 10
+	// maxPendingChanges is how many changes may wait for the end of a load. If there are more, the load is given up.
+	maxPendingChanges = 1 << 10
+)
+
+func (c *Counts) small() bool {
+	return c.Snippets <= smallOwnerSnippets && c.tokens <= smallOwnerTokens
+}
+
+// matchesTexts reports whether the index has the terms that its analyzer finds in the stored texts and titles.
+func (x *Index) matchesTexts() bool { return x.version == text.Version && !x.oldTitles.Load() }
+
+// ownerIndexes returns the indexes of the searched owners for the view with the Raft index at. ok is false if one of
+// them has none; it is then requested if the owners are small.
+func (s *Search) ownerIndexes(at uint64) (indexes []*text.OwnerIndex, ok bool) {
+	if s.owners == nil || len(s.Known) > fewOwners || !s.x.matchesTexts() {
+		return nil, false
+	}
+	now := time.Now()
+	for i, number := range s.numbers {
+		index, load := s.indexes.smallOwners.get(s.x.ownerID(number), at, now)
+		if index != nil {
+			indexes = append(indexes, index)
+		} else if load && s.small() {
+			select {
+			case s.indexes.ownerRequests <- ownerOfIndex{s.x, s.Known[i]}:
+			default: // a later search repeats the request
+			}
+		}
+	}
+	return indexes, len(indexes) == len(s.numbers)
+}
+
+// loadOwner loads the index of an owner, unless it is cached, there is no room, or the owner is no longer small.
+func (w *Indexes) loadOwner(ctx context.Context, r ownerOfIndex) error {
+	v, e, err := w.beginOwnerLoad(r)
+	if v != nil {
+		defer v.Close()
+	}
+	if e == nil {
+		return err
+	}
+	index, err := readOwnerIndex(ctx, v, r.x, r.o, w.smallOwners.maxIndexBytes())
+	w.smallOwners.finishLoad(e, index)
+	return err
+}
+
+// beginOwnerLoad opens a view, and adds an entry that collects the changes of all later commits (W4). The entry is nil
+// if there is nothing to load.
+func (w *Indexes) beginOwnerLoad(r ownerOfIndex) (View, *ownerEntry, error) {
+	at, release := w.db.Hold()
+	defer release()
+	v, err := w.db.View()
+	if err != nil || !slices.Contains(w.of(r.x.coll), r.x) {
+		return v, nil, err
+	}
+	row, err := v.Get(r.x.ownerKey(nil, r.o))
+	if err != nil || row == nil {
+		return v, nil, err
+	}
+	counts, err := parseCounts(row)
+	if err != nil || !counts.small() {
+		return v, nil, err
+	}
+	return v, w.smallOwners.beginLoad(r.x.ownerID(counts.number), at, time.Now()), nil
+}
+
+// readOwnerIndex indexes the texts of an owner. It returns nil if that takes more than maxBytes.
+func readOwnerIndex(ctx context.Context, v View, x *Index, o snippet.Owner, maxBytes int64) (*text.OwnerIndex, error) {
+	analyzer, err := text.New(x.name)
+	if err != nil {
+		return nil, err
+	}
+	index := text.NewOwnerIndex(x.name)
+	var buf []byte
+	for t := range v.OwnedTexts(ctx, x.coll, o, &err) {
+		var tokens text.Tokens
+		buf, tokens = analyzer.AppendTokens(buf[:0], t.Title, t.Content)
+		if index.Add(t.Number, tokens); int64(index.Bytes()) > maxBytes {
+			return nil, nil
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	index.Compact()
+	return index, nil
+}
+
+// ownerID identifies an owner of an index by its number.
+type ownerID struct{ coll, build, number uint32 }
+
+func (x *Index) ownerID(number uint32) ownerID { return ownerID{x.coll, x.build, number} }
+
+// ownerChange is a new snippet with its tokens or, if deletedAt isn't 0, a deleted one.
+type ownerChange struct {
+	number, deletedAt uint64
+	tokens            text.Tokens
+}
+
+func (c *ownerChange) applyTo(index *text.OwnerIndex) {
+	if c.deletedAt != 0 {
+		index.Delete(c.number, c.deletedAt)
+	} else {
+		index.Add(c.number, c.tokens)
+	}
+}
+
+// ownerCache is an LRU cache of the indexes of small owners. It takes its memory from the postings cache.
+type ownerCache struct {
+	postings *postingsCache
+	limit    int64 // in bytes
+
+	// mu guards the fields below and those of all entries. It is taken after Indexes.mu, and before postingsCache.mu.
+	mu      sync.Mutex
+	entries map[ownerID]*ownerEntry
+	byUse   list.List // of *ownerEntry, the most recently used first
+	bytes   int64
+}
+
+type ownerEntry struct {
+	id ownerID
+	// loadedAt is the Raft index of the view that the index is loaded from.
+	loadedAt uint64
+	// index is nil while it is loaded, and if that has failed. The entry then prevents another load until it is idle.
+	index *text.OwnerIndex
+	// pending are the changes since loadedAt while loading is true.
+	loading bool
+	pending []ownerChange
+
+	bytes, maxBytes int64
+	used            time.Time
+	element         *list.Element
+}
+
+// ownerEntryBytes is the memory of an entry without its index.
+const ownerEntryBytes = 250
+
+func newOwnerCache(postings *postingsCache) *ownerCache {
+	return &ownerCache{postings: postings, limit: postings.limit / ownerCacheShare, entries: map[ownerID]*ownerEntry{}}
+}
+
+func (c *ownerCache) maxIndexBytes() int64 { return c.limit / ownerIndexShare }
+
+// get returns the index of an owner for the view with the Raft index at, or nil. load says that it should be loaded.
+func (c *ownerCache) get(id ownerID, at uint64, now time.Time) (index *text.OwnerIndex, load bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[id]
+	if e != nil && e.index == nil && e.idle(now) {
+		c.drop(e)
+		e = nil
+	}
+	if e == nil {
+		return nil, c.hasRoom() || c.oldest().idle(now)
+	}
+	if e.index == nil || at < e.loadedAt {
+		return nil, false
+	}
+	e.used = now
+	c.byUse.MoveToFront(e.element)
+	return e.index, false
+}
+
+func (e *ownerEntry) idle(now time.Time) bool { return now.Sub(e.used) > ownerIdleTime }
+
+// hasRoom reports whether the largest index fits, which it does if there are no entries. The caller holds mu.
+func (c *ownerCache) hasRoom() bool { return c.bytes+c.maxIndexBytes() <= c.limit }
+
+// oldest returns the least recently used entry, of which there must be one. The caller holds mu.
+func (c *ownerCache) oldest() *ownerEntry { return c.byUse.Back().Value.(*ownerEntry) }
+
+// beginLoad adds the entry of an owner, or returns nil if there is one already or there is no room.
+func (c *ownerCache) beginLoad(id ownerID, at uint64, now time.Time) *ownerEntry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.entries[id] != nil {
+		return nil
+	}
+	for !c.hasRoom() {
+		if !c.oldest().idle(now) {
+			return nil
+		}
+		c.drop(c.oldest())
+	}
+	e := &ownerEntry{id: id, loadedAt: at, loading: true, used: now}
+	c.entries[id], e.element = e, c.byUse.PushFront(e)
+	c.resize(e, ownerEntryBytes)
+	return e
+}
+
+// finishLoad sets the index of an entry. index is nil if the load has failed.
+func (c *ownerCache) finishLoad(e *ownerEntry, index *text.OwnerIndex) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	pending := e.pending
+	e.loading, e.pending = false, nil
+	if index == nil || c.entries[e.id] != e {
+		return
+	}
+	for i := range pending {
+		pending[i].applyTo(index)
+	}
+	bytes := ownerEntryBytes + int64(index.Bytes())
+	e.index, e.maxBytes = index, 2*bytes+ownerGrowthBytes
+	c.resize(e, bytes)
+}
+
+// apply applies a change of a commit to the index of an owner, if there is one (W4).
+func (c *ownerCache) apply(id ownerID, change ownerChange) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[id]
+	if e != nil && e.loading {
+		if e.pending = append(e.pending, change); len(e.pending) > maxPendingChanges {
+			c.drop(e)
+		}
+	}
+	if e == nil || e.index == nil {
+		return
+	}
+	index := e.index
+	c.mu.Unlock() // a long text must not hold up the searches of other owners
+	change.applyTo(index)
+	bytes := ownerEntryBytes + int64(index.Bytes())
+	c.mu.Lock()
+	switch {
+	case c.entries[id] != e:
+	case bytes > e.maxBytes:
+		c.drop(e)
+	case bytes != e.bytes:
+		c.resize(e, bytes)
+	}
+}
+
+// resize sets the size of an entry, and evicts entries, perhaps that one, until the cache fits. The caller holds mu.
+func (c *ownerCache) resize(e *ownerEntry, bytes int64) {
+	c.bytes, e.bytes = c.bytes+bytes-e.bytes, bytes
+	for c.bytes > c.limit {
+		c.drop(c.oldest())
+	}
+	c.postings.reserve(c.bytes)
+}
+
+// drop removes an entry. The searches that have its index may go on, because their views are open. The caller holds mu.
+func (c *ownerCache) drop(e *ownerEntry) {
+	delete(c.entries, e.id)
+	c.byUse.Remove(e.element)
+	c.bytes -= e.bytes
+	c.postings.reserve(min(c.bytes, c.limit))
+}
+
+// dropCollection removes the entries of a collection.
+func (c *ownerCache) dropCollection(coll uint32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id, e := range c.entries {
+		if id.coll == coll {
+			c.drop(e)
+		}
+	}
+}
