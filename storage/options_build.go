@@ -65,9 +65,9 @@ func (r *resolved) buildOptions(
 			o.EnableBlobFiles(true)
 			o.EnableBlobGC(true)
 		}
-		if cf == cfDocs || cf == cfIdempotency {
-			// Most writes look for a document and an idempotency key that don't exist yet. A Bloom filter
-			// of 1 % of the memtable saves the search in it.
+		if cf == cfDocs || cf == cfIdempotency || cf == cfText || cf == cfVectors {
+			// Most writes look for a document and an idempotency key that don't exist yet, and most hits
+			// are older than the memtable. A Bloom filter of 1 % of the memtable saves the search in it.
 			o.SetMemtableWholeKeyFiltering(true)
 			o.SetMemTablePrefixBloomSizeRatio(0.01)
 		}
