@@ -25,6 +25,9 @@ func (b *Batch) PutDocument(coll uint32, d, before *snippet.Document) error {
 	}
 	b.rowBuf = row
 	b.indexed.documents.Put(coll, d, before)
+	if d.SnippetCount > 1 {
+		b.indexed.SeveralSnippets = append(b.indexed.SeveralSnippets, coll)
+	}
 	if before != nil {
 		if before.Title != d.Title {
 			b.indexed.Retitled = append(b.indexed.Retitled, coll)

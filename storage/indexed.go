@@ -16,8 +16,8 @@ type indexed struct {
 
 // indexedLen is the length of each list, for a savepoint.
 type indexedLen struct {
-	colls, added, removed, embedded, retitled, dropped, vectors int
-	documents                                                   docindex.Mark
+	colls, added, removed, embedded, retitled, several, dropped, vectors int
+	documents                                                            docindex.Mark
 }
 
 // vectorChange is a vector that was set, with its place in the batch, or removed if len is 0.
@@ -29,14 +29,14 @@ type vectorChange struct {
 }
 
 func (i *indexed) mark() indexedLen {
-	return indexedLen{len(i.Collections), len(i.Added), len(i.Removed), len(i.Embedded), len(i.Retitled), len(i.Dropped),
-		len(i.vectors), i.documents.Mark()}
+	return indexedLen{len(i.Collections), len(i.Added), len(i.Removed), len(i.Embedded), len(i.Retitled),
+		len(i.SeveralSnippets), len(i.Dropped), len(i.vectors), i.documents.Mark()}
 }
 
 func (i *indexed) cut(n indexedLen) {
 	i.Collections, i.Added, i.Removed = i.Collections[:n.colls], i.Added[:n.added], i.Removed[:n.removed]
 	i.Embedded, i.Retitled, i.Dropped = i.Embedded[:n.embedded], i.Retitled[:n.retitled], i.Dropped[:n.dropped]
-	i.vectors = i.vectors[:n.vectors]
+	i.SeveralSnippets, i.vectors = i.SeveralSnippets[:n.several], i.vectors[:n.vectors]
 	i.documents.Truncate(n.documents)
 }
 

@@ -200,6 +200,16 @@ func (v wordsView) Contents(
 	}
 }
 
+func (v wordsView) HasSeveralSnippets(ctx context.Context, coll uint32) (_ bool, err error) {
+	lo, hi := appendCollectionPrefix(nil, coll), appendCollectionPrefix(nil, coll+1)
+	for key := range v.rows(ctx, cfSnippetMeta, lo, hi, scanPast|scanKeysOnly, &err) {
+		if index := binary.BigEndian.Uint32(key[len(key)-4:]); index > 0 {
+			return true, nil
+		}
+	}
+	return false, err
+}
+
 func (v wordsView) VectorOwners(ctx context.Context, coll uint32, failed *error) iter.Seq[snippet.Owner] {
 	return func(yield func(snippet.Owner) bool) {
 		lo, hi := appendCollectionPrefix(nil, coll), appendCollectionPrefix(nil, coll+1)

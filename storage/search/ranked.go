@@ -53,8 +53,11 @@ func (r ranked) Vector(hit rank.Scored) (snippet.Vector, error) {
 }
 
 // Places reads as little as it can, because it is called for every hybrid search: nothing but the first few hits if
-// their documents have one snippet each.
+// their documents have one snippet each, and not even these if all documents have.
 func (r ranked) Places(hits []rank.Scored, few int) ([]rank.Place, error) {
+	if r.x.words.OneSnippetEach(r.x.view.Index()) {
+		return nil, nil
+	}
 	docs := map[string]*foundDocument{} // of the first few hits, with several snippets
 	for _, hit := range hits[:few] {
 		d, err := r.x.documentOf(hit)

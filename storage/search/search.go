@@ -86,7 +86,8 @@ type searcher struct {
 	coll    *snippet.Collection // nil: there is no such collection
 	q       *snippet.Search
 
-	// counts and known are those of textindex.Search.
+	// words is the collection's text index, whose counts and known owners follow.
+	words  *textindex.Search
 	counts textindex.Counts
 	known  []snippet.Owner
 
@@ -139,7 +140,7 @@ func (x *searcher) prepare() error {
 	if err != nil {
 		return err
 	}
-	x.counts, x.known = words.Counts, words.Known
+	x.words, x.counts, x.known = words, words.Counts, words.Known
 	if x.q.Mode != snippet.ByVector {
 		if err := x.prepareText(words); err != nil {
 			return err

@@ -19,6 +19,8 @@ type Changes struct {
 	Embedded    []Embedded
 	// Retitled are the collections of documents with a new title.
 	Retitled []uint32
+	// SeveralSnippets are the collections of written documents with more than one snippet.
+	SeveralSnippets []uint32
 	// Dropped are the deleted collections.
 	Dropped []uint32
 	// ReindexesTitles says that Options.ReindexesTitles holds from this commit on.
@@ -74,6 +76,11 @@ func (w *Indexes) Commit(changes *Changes, at uint64, rows Rows) error {
 	}
 	if !w.reindexesTitles.Load() {
 		c.keepOldTitles()
+	}
+	for _, coll := range c.SeveralSnippets {
+		for _, x := range c.of(coll) {
+			x.singles.broken.Store(true)
+		}
 	}
 	for i := range c.Removed {
 		if err := c.remove(&c.Removed[i]); err != nil {

@@ -70,6 +70,8 @@ type View interface {
 	OwnedTexts(ctx context.Context, coll uint32, o snippet.Owner, failed *error) iter.Seq[*Text]
 	// Contents yields the numbers and texts of snippets with numbers in [from, to), in order.
 	Contents(ctx context.Context, coll uint32, from, to uint64, failed *error) iter.Seq2[uint64, string]
+	// HasSeveralSnippets reports whether a document of a collection has more than one snippet.
+	HasSeveralSnippets(ctx context.Context, coll uint32) (bool, error)
 	// VectorOwners yields the owner of each vector of a collection.
 	VectorOwners(ctx context.Context, coll uint32, failed *error) iter.Seq[snippet.Owner]
 	Close()

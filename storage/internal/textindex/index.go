@@ -139,6 +139,8 @@ type Indexes struct {
 	// These queue the indexes of small owners and the vocabularies for it to load.
 	ownerRequests      chan ownerOfIndex
 	vocabularyRequests chan *Index
+	// singlesRequests queues the calls of checkSingles.
+	singlesRequests chan *Index
 	// vocabularyLimit and vocabulariesChecked, a time in Unix seconds, are for dropIdleVocabularies.
 	vocabularyLimit     int64
 	vocabulariesChecked atomic.Int64
@@ -184,6 +186,7 @@ type Index struct {
 	old  uint64
 	done atomic.Uint64
 
+	singles    singles
 	signatures signatureCache
 	vocabulary atomic.Pointer[vocabulary] // nil until a search needs it
 

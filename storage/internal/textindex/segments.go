@@ -53,6 +53,7 @@ func Open(db Database, o Options) (*Indexes, error) {
 		signatureRequests: make(chan signatureRequest, 1024), signatureLimit: o.CacheBytes / signatureShare,
 		ownerRequests:      make(chan ownerOfIndex, 256),
 		vocabularyRequests: make(chan *Index, 256),
+		singlesRequests:    make(chan *Index, 256),
 		purgeRequests:      make(chan purgeRequest),
 		vocabularyLimit:    o.CacheBytes / vocabularyShare,
 	}
@@ -311,6 +312,11 @@ func (w *Indexes) run(ctx context.Context) {
 		case request := <-w.ownerRequests:
 			if err := w.loadOwner(ctx, request); err != nil && ctx.Err() == nil {
 				w.log.Error("searches within an owner stay slow: its texts can't be read", "err", err)
+			}
+			continue
+		case x := <-w.singlesRequests:
+			if err := w.checkSingles(ctx, x); err != nil && ctx.Err() == nil {
+				w.log.Error("hybrid searches stay slower: the snippets of a collection can't be listed", "err", err)
 			}
 			continue
 		case x := <-w.vocabularyRequests:
