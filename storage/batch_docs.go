@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -25,7 +26,7 @@ func (b *Batch) PutDocument(coll uint32, d, before *snippet.Document) error {
 	}
 	b.rowBuf = row
 	b.indexed.documents.Put(coll, d, before)
-	if d.SnippetCount > 1 {
+	if d.SnippetCount > 1 && !slices.Contains(b.indexed.SeveralSnippets, coll) {
 		b.indexed.SeveralSnippets = append(b.indexed.SeveralSnippets, coll)
 	}
 	if before != nil {

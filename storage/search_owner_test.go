@@ -72,7 +72,7 @@ func TestSmallOwnersFindTheSameWithTheirOwnIndex(t *testing.T) {
 		if !reflect.DeepEqual(results[1], results[0]) || turn >= 20 && len(results[0].Corrections) != 1 {
 			t.Fatalf("turn %d:\n got %+v\nwant %+v, with a correction", turn, results[1], results[0])
 		}
-		if turn == 30 {
+		if turn == 40 {
 			eventually(t, "the owners are loaded", func() bool { return loads.Load() == int64(len(owners)) })
 			must(t, dbs[1].words.Purge(t.Context())) // runs after the last load, and drops tombstones
 		}

@@ -102,6 +102,7 @@ func (x *OwnerIndex) Delete(number, position uint64) {
 }
 
 // Compact makes the postings of each term adjacent, so that following a list doesn't miss the CPU cache at every step.
+// It also frees unused capacity. No search may have the index yet.
 func (x *OwnerIndex) Compact() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -116,7 +117,12 @@ func (x *OwnerIndex) Compact() {
 			sorted[len(sorted)-1].next = 0
 		}
 	}
-	x.postings = sorted
+	x.postings, x.snippets = sorted, slices.Clone(x.snippets)
+	x.wordHeads, x.otherHeads = slices.Clone(x.wordHeads), slices.Clone(x.otherHeads)
+	x.others.shrink()
+	v := x.vocabulary
+	v.words.shrink()
+	v.stems, v.byStem.links = slices.Clone(v.stems), slices.Clone(v.byStem.links)
 }
 
 // Bytes returns the approximate memory of the index.

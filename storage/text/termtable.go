@@ -1,6 +1,9 @@
 package text
 
-import "iter"
+import (
+	"iter"
+	"slices"
+)
 
 // termTable interns terms: it gives each an id, counting up from 0. It has no pointer for each term that the garbage
 // collector would have to follow.
@@ -44,6 +47,11 @@ func (t *termTable) appendWithPrefix(list []string, prefix string) []string {
 		}
 	}
 	return list
+}
+
+// shrink frees unused capacity.
+func (t *termTable) shrink() {
+	t.text, t.ends, t.byHash.links = slices.Clone(t.text), slices.Clone(t.ends), slices.Clone(t.byHash.links)
 }
 
 func (t *termTable) bytes() int { return cap(t.text) + 4*cap(t.ends) + t.byHash.bytes() }

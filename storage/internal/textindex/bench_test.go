@@ -82,7 +82,7 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 			for _, part := range f.postings.parts {
 				clear(part.terms)
 			}
-			f.postings.bytes = f.postings.reserved
+			f.postings.bytes = f.postings.filterBytes + f.postings.reserved
 		}
 		var owners []snippet.Owner
 		if s.owner != nil {
@@ -103,6 +103,9 @@ func (s *benchmarkSearch) run(b *testing.B, f *fixture) {
 	f.smallOwners.dropCollection(f.coll.ID)
 	for i := range 2 * len(s.queries) { // cached spans get their skip lists in the second round
 		search(i)
+		for len(f.ownerFilterRequests) > 0 {
+			f.must(f.buildOwnerFilter(b.Context(), <-f.ownerFilterRequests))
+		}
 		if !s.segments {
 			f.loadOwners()
 		}

@@ -26,8 +26,9 @@ type postingsCache struct {
 	mu    sync.RWMutex
 	parts map[partID]*partCache
 	bytes int64
-	// reserved is the part of bytes that the indexes of small owners take.
-	reserved int64
+	// filterBytes and reserved are the parts of bytes that the owner filters and the indexes of small owners take. Their
+	// limits add up to less than limit, so evict can always make room.
+	filterBytes, reserved int64
 }
 
 // partID identifies a segment or a delta with a form of its postings. Ids aren't reused while the database is open.
@@ -50,6 +51,10 @@ const (
 type partCache struct {
 	cache *postingsCache
 	terms map[string]*cacheEntry // nil after the part was dropped
+
+	// filter is nil until it is built, and lookups counts the lookups without it. They don't need mu.
+	filter  atomic.Pointer[ownerFilter]
+	lookups atomic.Uint64
 }
 
 // cacheEntry has the postings of a term. It is immutable, except for used.
@@ -152,7 +157,7 @@ func (p *partCache) putSpan(term string, span text.OwnerSpan) {
 // replace sets the entry of a term, and evicts entries if the cache is then too large. The caller holds mu.
 func (p *partCache) replace(term string, e *cacheEntry) {
 	c := p.cache
-	if p.terms == nil || e.memory() > c.limit-c.reserved {
+	if p.terms == nil || e.memory() > c.limit-c.filterBytes-c.reserved {
 		return
 	}
 	if old := p.terms[term]; old != nil {
@@ -181,7 +186,7 @@ func (c *postingsCache) evict() {
 	}
 }
 
-// reserve sets how much of the cache the indexes of small owners take, which must not exceed the limit.
+// reserve sets how much of the cache the indexes of small owners take.
 func (c *postingsCache) reserve(bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -197,6 +202,10 @@ func (c *postingsCache) drop(id partID) {
 	part := c.parts[id]
 	for _, e := range part.terms {
 		c.bytes -= e.memory()
+	}
+	if filter := part.filter.Load(); filter != nil {
+		c.bytes -= filter.bytes()
+		c.filterBytes -= filter.bytes()
 	}
 	part.terms = nil
 	delete(c.parts, id)

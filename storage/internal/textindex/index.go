@@ -99,7 +99,7 @@ type Options struct {
 	SegmentSnippets int
 	// DeltaBytes limits the deltas of all collections together; 0 means deltaBytes.
 	DeltaBytes int
-	// CacheBytes limits the cached posting lists, indexes of small owners and phrase signatures together.
+	// CacheBytes limits the cached posting lists, owner filters and indexes, and phrase signatures together.
 	CacheBytes int64
 	// ReindexesTitles says that the database's format level gives a document's snippets new numbers when its title
 	// changes, so that they are indexed again with the new title.
@@ -136,9 +136,10 @@ type Indexes struct {
 	// together take at most signatureLimit bytes.
 	signatureRequests chan signatureRequest
 	signatureLimit    int64
-	// These queue the indexes of small owners and the vocabularies for it to load.
-	ownerRequests      chan ownerOfIndex
-	vocabularyRequests chan *Index
+	// These queue the owner filters for it to build, and the indexes of small owners and the vocabularies for it to load.
+	ownerFilterRequests chan ownerFilterRequest
+	ownerRequests       chan ownerOfIndex
+	vocabularyRequests  chan *Index
 	// singlesRequests queues the calls of checkSingles.
 	singlesRequests chan *Index
 	// vocabularyLimit and vocabulariesChecked, a time in Unix seconds, are for dropIdleVocabularies.
@@ -264,7 +265,7 @@ type Stats struct {
 	// WordSegments is the number of segments, and WordDeltaBytes the size of the deltas. The names follow the released
 	// metrics, which call the inverted index "words".
 	WordSegments, WordDeltaBytes uint64
-	// WordCacheBytes is the size of the cached posting lists, indexes of small owners and phrase signatures.
+	// WordCacheBytes is the size of the cached posting lists, owner filters and indexes, and phrase signatures.
 	WordCacheBytes uint64
 	// VocabularyBytes is the size of the vocabularies, which aren't part of that cache.
 	VocabularyBytes uint64

@@ -12,9 +12,13 @@ import (
 )
 
 // A search looks up each word of its query, the word's other forms and the candidates for typos. In the segments, each
-// of these takes a lookup in every segment, and a small owner has few of them. So the first search within a small owner
-// has the background goroutine load a text.OwnerIndex from the owner's texts, in which a term takes one lookup. These
+// of these takes a lookup in every segment, and a small owner has few of them. So repeated searches within a small owner
+// have the background goroutine load a text.OwnerIndex from the owner's texts, in which a term takes one lookup. These
 // indexes only save time: searches have the same results without them.
+//
+// A load costs as much as many searches, so the cache admits owners as LRU-K does: an owner gets an index at its K-th
+// search, where K grows with the cost of the load. If the cache is full, the least recently used index makes room only
+// if it wasn't used since the first of these searches. So owners that search in turns never evict each other.
 //
 // Invariant W4: an owner's index in the cache has the texts of the view that it was loaded from, and every later commit
 // before the database has it. So it serves all views from that one on.
@@ -26,40 +30,47 @@ const (
 	smallOwnerTokens   = 1 << 18
 	// All these indexes take at most 1/ownerCacheShare of the postings cache. Each is loaded only if it takes at most
 	// 1/ownerIndexShare of that.
-	ownerCacheShare = 2
+	ownerCacheShare = 3
 	ownerIndexShare = 8
-	// An index that was used within ownerIdleTime isn't evicted for the load of another, so the cache can't thrash if
-	// more owners search than it has room for.
+	// An index that was used within ownerIdleTime isn't evicted for the load of another. That bounds the work of loading
+	// for any order of searches.
 	ownerIdleTime = time.Minute
-	// An index is dropped when it has grown to twice its size plus ownerGrowthBytes. The next search has it loaded
+	// maxCandidates is for how many owners without an index searches are counted. Then all counts start again.
+	maxCandidates = 1 << 13
+	// An index is dropped when it has grown to twice its size plus ownerGrowthBytes. Later searches have it loaded
 	// again, without the deleted snippets, if the owner is still small.
 	ownerGrowthBytes = 64 << 10
-	// maxPendingChanges is how many changes may wait for the end of a load. If there are more, the load is given up.
-	maxPendingChanges = 1 << 10
+	// maxPendingTokens limits the changes that wait for the end of a load, each of which counts as one more token. If
+	// there are more, the load is given up.
+	maxPendingTokens = 1 << 13
 )
 
 func (c *Counts) small() bool {
 	return c.Snippets <= smallOwnerSnippets && c.tokens <= smallOwnerTokens
 }
 
+// searchesBeforeLoad returns the K of a small owner. A load then costs each of these searches at most about 2 ms.
+func (c *Counts) searchesBeforeLoad() int { return int(3 + c.Snippets/128 + c.tokens/4096) }
+
 // matchesTexts reports whether the index has the terms that its analyzer finds in the stored texts and titles.
 func (x *Index) matchesTexts() bool { return x.version == text.Version && !x.oldTitles.Load() }
 
 // ownerIndexes returns the indexes of the searched owners for the view with the Raft index at. ok is false if one of
-// them has none; it is then requested if the owners are small.
+// them has none; the search then counts toward its admission if the owners are small.
 func (s *Search) ownerIndexes(at uint64) (indexes []*text.OwnerIndex, ok bool) {
 	if s.owners == nil || len(s.Known) > fewOwners || !s.x.matchesTexts() {
 		return nil, false
 	}
 	now := time.Now()
 	for i, number := range s.numbers {
-		index, load := s.indexes.smallOwners.get(s.x.ownerID(number), at, now)
+		cache, id := s.indexes.smallOwners, s.x.ownerID(number)
+		index, missing := cache.get(id, at, now)
 		if index != nil {
 			indexes = append(indexes, index)
-		} else if load && s.small() {
+		} else if missing && s.small() && cache.admits(id, s.searchesBeforeLoad(), now) {
 			select {
 			case s.indexes.ownerRequests <- ownerOfIndex{s.x, s.Known[i]}:
-			default: // a later search repeats the request
+			default: // later searches repeat the request
 			}
 		}
 	}
@@ -151,6 +162,14 @@ type ownerCache struct {
 	entries map[ownerID]*ownerEntry
 	byUse   list.List // of *ownerEntry, the most recently used first
 	bytes   int64
+	// candidates are the small owners that were searched without an entry.
+	candidates map[ownerID]candidate
+}
+
+// candidate counts the searches within an owner since a time.
+type candidate struct {
+	searches int
+	since    time.Time
 }
 
 type ownerEntry struct {
@@ -159,9 +178,10 @@ type ownerEntry struct {
 	loadedAt uint64
 	// index is nil while it is loaded, and if that has failed. The entry then prevents another load until it is idle.
 	index *text.OwnerIndex
-	// pending are the changes since loadedAt while loading is true.
-	loading bool
-	pending []ownerChange
+	// pending are the changes since loadedAt while loading is true, and pendingTokens is their size.
+	loading       bool
+	pending       []ownerChange
+	pendingTokens int
 
 	bytes, maxBytes int64
 	used            time.Time
@@ -172,13 +192,14 @@ type ownerEntry struct {
 const ownerEntryBytes = 250
 
 func newOwnerCache(postings *postingsCache) *ownerCache {
-	return &ownerCache{postings: postings, limit: postings.limit / ownerCacheShare, entries: map[ownerID]*ownerEntry{}}
+	return &ownerCache{postings: postings, limit: postings.limit / ownerCacheShare, entries: map[ownerID]*ownerEntry{},
+		candidates: map[ownerID]candidate{}}
 }
 
 func (c *ownerCache) maxIndexBytes() int64 { return c.limit / ownerIndexShare }
 
-// get returns the index of an owner for the view with the Raft index at, or nil. load says that it should be loaded.
-func (c *ownerCache) get(id ownerID, at uint64, now time.Time) (index *text.OwnerIndex, load bool) {
+// get returns the index of an owner for the view with the Raft index at, or nil. missing says that it has no entry.
+func (c *ownerCache) get(id ownerID, at uint64, now time.Time) (index *text.OwnerIndex, missing bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entries[id]
@@ -186,15 +207,31 @@ func (c *ownerCache) get(id ownerID, at uint64, now time.Time) (index *text.Owne
 		c.drop(e)
 		e = nil
 	}
-	if e == nil {
-		return nil, c.hasRoom() || c.oldest().idle(now)
-	}
-	if e.index == nil || at < e.loadedAt {
-		return nil, false
+	if e == nil || e.index == nil || at < e.loadedAt {
+		return nil, e == nil
 	}
 	e.used = now
 	c.byUse.MoveToFront(e.element)
 	return e.index, false
+}
+
+// admits counts a search within an owner without an entry, and reports whether to load its index. It decides at every
+// k-th search.
+func (c *ownerCache) admits(id ownerID, k int, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	seen, found := c.candidates[id]
+	if !found {
+		if seen.since = now; len(c.candidates) == maxCandidates {
+			clear(c.candidates)
+		}
+	}
+	if seen.searches++; seen.searches < k {
+		c.candidates[id] = seen
+		return false
+	}
+	delete(c.candidates, id)
+	return c.hasRoom() || c.oldest().idle(now) && c.oldest().used.Before(seen.since)
 }
 
 func (e *ownerEntry) idle(now time.Time) bool { return now.Sub(e.used) > ownerIdleTime }
@@ -247,7 +284,8 @@ func (c *ownerCache) apply(id ownerID, change ownerChange) {
 	defer c.mu.Unlock()
 	e := c.entries[id]
 	if e != nil && e.loading {
-		if e.pending = append(e.pending, change); len(e.pending) > maxPendingChanges {
+		e.pending = append(e.pending, change)
+		if e.pendingTokens += 1 + change.tokens.Count; e.pendingTokens > maxPendingTokens {
 			c.drop(e)
 		}
 	}

@@ -60,9 +60,14 @@ func (f *fixture) write(o snippet.Owner, content string) {
 	f.add(1, func(uint64) (snippet.Owner, string) { return o, content })
 }
 
-// searchTwice lets a first search request the index of an owner, and reports whether the second has it.
-func (f *fixture) searchTwice(o snippet.Owner) bool {
-	f.open([]snippet.Owner{o})
+// searchOften searches until any small owner has requested its index, and reports whether the next search has it.
+func (f *fixture) searchOften(o snippet.Owner) bool {
+	largest := Counts{Snippets: smallOwnerSnippets, tokens: smallOwnerTokens}
+	for range largest.searchesBeforeLoad() {
+		if usesOwnerIndexes(f.open([]snippet.Owner{o})) || len(f.ownerRequests) > 0 {
+			break
+		}
+	}
 	f.loadOwners()
 	return usesOwnerIndexes(f.open([]snippet.Owner{o}))
 }
@@ -120,7 +125,7 @@ func TestOwnerIndexesChangeNoResult(t *testing.T) {
 			}
 			f.must(f.maintain(t.Context()))
 		}
-		if used < 800 || corrected < 100 {
+		if used < 700 || corrected < 100 {
 			t.Errorf("%s: only %d searches have used owners' indexes, %d with typos", analyzer, used, corrected)
 		}
 	}
@@ -134,7 +139,7 @@ func TestAnOwnerThatWritesAndSearchesInTurnsReadsNoSegmentAndFewTexts(t *testing
 	for turn := range turns {
 		f.write(o, fmt.Sprintf("painted wall%d", turn))
 		f.write(numberedOwner(2), "paints")
-		f.searchTwice(o)
+		f.searchOften(o)
 		if got := f.found(fmt.Sprintf("painting missing%d", turn), o); len(got) != turn+1 {
 			t.Fatalf("turn %d finds %d snippets", turn, len(got))
 		}
@@ -151,7 +156,7 @@ func TestAViewFromBeforeTheLoadDoesNotGetTheOwnersIndex(t *testing.T) {
 	f.must(err)
 	at, texts := f.db.index, slices.Clone(f.db.texts)
 	f.commit(&Changes{Removed: texts})
-	if !f.searchTwice(o) {
+	if !f.searchOften(o) {
 		t.Fatal("the owner has no index")
 	}
 	if got := f.answer(s.Text(t.Context(), f.index().analyzer, at), "old", texts); len(got.Scores) != 1 {
@@ -171,14 +176,20 @@ func TestOwnersWithoutAnIndex(t *testing.T) {
 		"little memory": func(f *fixture) { f.smallOwners.limit = 4 * ownerEntryBytes },
 		"many changes during the load": func(f *fixture) {
 			f.db.afterTexts = func() error {
-				f.add(maxPendingChanges+1, func(uint64) (snippet.Owner, string) { return o, "word" })
+				f.add(maxPendingTokens+1, func(uint64) (snippet.Owner, string) { return o, "" })
+				return nil
+			}
+		},
+		"a long text during the load": func(f *fixture) {
+			f.db.afterTexts = func() error {
+				f.write(o, strings.Repeat("word ", maxPendingTokens))
 				return nil
 			}
 		},
 	} {
 		f := newFixture(t, Options{CacheBytes: 64 << 20})
 		f.write(o, "word")
-		if prepare(f); f.searchTwice(o) {
+		if prepare(f); f.searchOften(o) {
 			t.Errorf("%s: the owner has an index", name)
 		}
 	}
@@ -188,21 +199,23 @@ func TestAFailedLoadIsRepeatedOnlyAfterAWhile(t *testing.T) {
 	f, o, failure := newFixture(t, Options{CacheBytes: 1 << 20}), numberedOwner(1), errors.New("the disk fails")
 	f.write(o, "word")
 	f.db.afterTexts = func() error { return failure }
-	f.found("word", o)
-	if err := f.loadOwner(t.Context(), <-f.ownerRequests); !errors.Is(err, failure) {
+	if err := f.loadOwner(t.Context(), ownerOfIndex{f.index(), o}); !errors.Is(err, failure) {
 		t.Fatalf("the load returns %v", err)
 	}
 	f.db.afterTexts = nil
-	if f.write(o, "word"); f.searchTwice(o) || len(f.found("word", o)) != 2 {
+	if f.write(o, "word"); f.searchOften(o) || len(f.found("word", o)) != 2 {
 		t.Error("the next search doesn't find both snippets in the delta")
 	}
-	if f.ageOwners(); !f.searchTwice(o) {
+	if f.ageOwners(); !f.searchOften(o) {
 		t.Error("the load is never repeated")
 	}
 }
 
-// ageOwners makes all indexes of small owners idle.
+// ageOwners lets so much time pass that all indexes of small owners are idle.
 func (f *fixture) ageOwners() {
+	for id, c := range f.smallOwners.candidates {
+		f.smallOwners.candidates[id] = candidate{c.searches, c.since.Add(-ownerIdleTime - time.Second)}
+	}
 	for _, e := range f.smallOwners.entries {
 		e.used = e.used.Add(-ownerIdleTime - time.Second)
 	}
@@ -219,7 +232,7 @@ func TestOwnerIndexesStayWithinTheirMemory(t *testing.T) {
 	}
 	loaded := 0
 	for i := range owners {
-		if f.write(numberedOwner(i), "word"); f.searchTwice(numberedOwner(i)) {
+		if f.write(numberedOwner(i), "word"); f.searchOften(numberedOwner(i)) {
 			loaded++
 		}
 		checkSize()
@@ -230,16 +243,69 @@ func TestOwnerIndexesStayWithinTheirMemory(t *testing.T) {
 	}
 	f.ageOwners()
 	f.open([]snippet.Owner{first})
-	if !f.searchTwice(last) || !usesOwnerIndexes(f.open([]snippet.Owner{first})) {
+	if !f.searchOften(last) || !usesOwnerIndexes(f.open([]snippet.Owner{first})) {
 		t.Error("an idle index isn't evicted for another, or one in use is")
 	}
 	for i := range 2000 {
 		f.write(first, fmt.Sprint("word", i))
 		checkSize()
 	}
-	f.searchTwice(last)
+	f.searchOften(last)
 	if f.commit(&Changes{Dropped: []uint32{f.coll.ID}}); f.Stats().WordCacheBytes != 0 {
 		t.Errorf("%d bytes are left of a deleted collection", f.Stats().WordCacheBytes)
+	}
+}
+
+func TestALargerOwnerNeedsMoreSearchesForItsIndex(t *testing.T) {
+	for _, c := range []struct{ snippets, words, searches int }{{100, 10, 3}, {1000, 10, 12}, {10, 5000, 15}} {
+		f, o := newFixture(t, Options{CacheBytes: 64 << 20}), numberedOwner(1)
+		f.add(c.snippets, func(uint64) (snippet.Owner, string) { return o, strings.Repeat("word ", c.words) })
+		searches := 0
+		for ; len(f.ownerRequests) == 0 && searches < 100; searches++ {
+			f.open([]snippet.Owner{o})
+		}
+		if searches != c.searches {
+			t.Errorf("%+v: the index is requested by search %d", c, searches)
+		}
+	}
+}
+
+func TestOwnersThatSearchInTurnsDoNotEvictEachOther(t *testing.T) {
+	const owners = 100
+	f, loads := newFixture(t, Options{CacheBytes: 100 << 10}), 0
+	f.add(owners, func(n uint64) (snippet.Owner, string) { return numberedOwner(int(n)), "word" })
+	f.db.afterTexts = func() error { loads++; return nil }
+	for range 20 {
+		for i := range owners {
+			f.open([]snippet.Owner{numberedOwner(i)})
+			f.loadOwners()
+			f.ageOwners()
+		}
+	}
+	if cached := len(f.smallOwners.entries); cached < 2 || cached == owners || loads != cached {
+		t.Errorf("%d of %d owners have an index, after %d loads", cached, owners, loads)
+	}
+}
+
+func TestAnIndexInUseIsNotEvictedForABusierOwner(t *testing.T) {
+	const owners = 100
+	f := newFixture(t, Options{CacheBytes: 100 << 10})
+	f.add(owners, func(n uint64) (snippet.Owner, string) { return numberedOwner(int(n)), "word" })
+	for i := range owners {
+		f.searchOften(numberedOwner(i))
+	}
+	if !usesOwnerIndexes(f.open([]snippet.Owner{numberedOwner(0)})) {
+		t.Error("the first owner has lost its index")
+	}
+}
+
+func TestTheSearchesOfFewOwnersAreCounted(t *testing.T) {
+	c := newOwnerCache(newPostingsCache(1 << 20))
+	for number := range uint32(2 * maxCandidates) {
+		c.admits(ownerID{number: number}, 3, time.Time{})
+	}
+	if len(c.candidates) > maxCandidates {
+		t.Errorf("the searches of %d owners are counted", len(c.candidates))
 	}
 }
 
@@ -248,7 +314,7 @@ func TestDeletedSnippetsLeaveTheOwnersIndex(t *testing.T) {
 	for i := range 5000 {
 		f.commit(&Changes{Removed: slices.Clone(f.db.texts)})
 		f.write(o, fmt.Sprint("state", i))
-		if !f.searchTwice(o) || f.smallOwners.bytes > 2*ownerGrowthBytes {
+		if !f.searchOften(o) || f.smallOwners.bytes > 2*ownerGrowthBytes {
 			t.Fatalf("after %d replacements, the index is missing or takes %d bytes", i, f.smallOwners.bytes)
 		}
 	}

@@ -228,9 +228,12 @@ func (p *segmentPart) Postings(term string, arena *text.Arena) (text.PostingList
 // appendPostings appends the postings of a single term, sorted by number.
 func (p *segmentPart) appendPostings(list []text.Posting, term string) (_ []text.Posting, err error) {
 	n := len(list)
-	if p.owners == nil {
+	switch {
+	case p.owners == nil:
 		list, err = p.appendAll(list, term)
-	} else {
+	case p.ownersLack(term):
+		return list, nil
+	default:
 		list, err = p.appendOwners(list, term, p.cache.get(term))
 	}
 	if err != nil {

@@ -51,11 +51,12 @@ func Open(db Database, o Options) (*Indexes, error) {
 		work:            make(chan struct{}, 1), stop: stop, done: make(chan struct{}),
 		postings:          newPostingsCache(o.CacheBytes - o.CacheBytes/signatureShare),
 		signatureRequests: make(chan signatureRequest, 1024), signatureLimit: o.CacheBytes / signatureShare,
-		ownerRequests:      make(chan ownerOfIndex, 256),
-		vocabularyRequests: make(chan *Index, 256),
-		singlesRequests:    make(chan *Index, 256),
-		purgeRequests:      make(chan purgeRequest),
-		vocabularyLimit:    o.CacheBytes / vocabularyShare,
+		ownerFilterRequests: make(chan ownerFilterRequest, 256),
+		ownerRequests:       make(chan ownerOfIndex, 256),
+		vocabularyRequests:  make(chan *Index, 256),
+		singlesRequests:     make(chan *Index, 256),
+		purgeRequests:       make(chan purgeRequest),
+		vocabularyLimit:     o.CacheBytes / vocabularyShare,
 	}
 	w.smallOwners = newOwnerCache(w.postings)
 	w.reindexesTitles.Store(o.ReindexesTitles)
@@ -307,6 +308,11 @@ func (w *Indexes) run(ctx context.Context) {
 		case request := <-w.signatureRequests:
 			if err := w.buildSignatureBlock(ctx, request); err != nil && ctx.Err() == nil {
 				w.log.Error("phrase searches stay slow: the texts for their signatures can't be read", "err", err)
+			}
+			continue
+		case request := <-w.ownerFilterRequests:
+			if err := w.buildOwnerFilter(ctx, request); err != nil && ctx.Err() == nil {
+				w.log.Error("searches within owners stay slow: a segment of the text index can't be read", "err", err)
 			}
 			continue
 		case request := <-w.ownerRequests:

@@ -1,0 +1,140 @@
+package textindex
+
+import (
+	"context"
+	"hash/maphash"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+// ownerFilter is a blocked Bloom filter of the pairs of term and owner in a segment. A search within owners looks up
+// each word of its query, the word's other forms and the candidates for typos in every segment, and an owner has few
+// of them. The filter rules out nearly all the others with one memory access each. It serves the owners that have no
+// index of their own (owners.go).
+//
+// It only saves time. The background goroutine builds it for a segment that searches within owners keep reading, if
+// there is room in the postings cache.
+type ownerFilter []uint64
+
+const (
+	// pairsPerWord gives a pair about 10 bits, for about 2 % of false positives.
+	pairsPerWord = 6
+	// All filters together take at most 1/ownerFilterShare of the postings cache.
+	ownerFilterShare = 2
+	// ownerFilterLookups is the number of lookups in a segment after which its filter is requested. If it isn't built,
+	// it is requested again whenever that number has doubled.
+	ownerFilterLookups = 1 << 10
+)
+
+var termSeed = maphash.MakeSeed()
+
+// pairHash returns the hash of a pair, given the hash of its term.
+func pairHash(term uint64, owner uint32) uint32 {
+	return uint32((term ^ uint64(owner)*0x9e3779b97f4a7c15) * 0xff51afd7ed558ccd >> 32)
+}
+
+// locate returns the word and the bits of a pair.
+func (f ownerFilter) locate(pair uint32) (word *uint64, bits uint64) {
+	mixed := uint64(pair) * 0xc4ceb9fe1a85ec53
+	bits = 1<<(mixed>>58) | 1<<(mixed>>52&63) | 1<<(mixed>>46&63) | 1<<(mixed>>40&63)
+	return &f[uint64(pair)*uint64(len(f))>>32], bits
+}
+
+// mayHave is true if one of the owners has a term, and seldom otherwise.
+func (f ownerFilter) mayHave(term string, owners []uint32) bool {
+	hash := maphash.String(termSeed, term)
+	return slices.ContainsFunc(owners, func(owner uint32) bool {
+		word, bits := f.locate(pairHash(hash, owner))
+		return *word&bits == bits
+	})
+}
+
+func (f ownerFilter) bytes() int64 { return 8 * int64(len(f)) }
+
+// ownerFilterRequest asks the background goroutine to build the filter of a segment.
+type ownerFilterRequest struct {
+	x       *Index
+	segment *SegmentRecord
+	cache   *partCache
+}
+
+// ownersLack reports whether the segment's filter shows that none of the searched owners has a term.
+func (p *segmentPart) ownersLack(term string) bool {
+	owners := p.owners.List()
+	if len(owners) > fewOwners {
+		return false
+	}
+	if filter := p.cache.filter.Load(); filter != nil {
+		return !filter.mayHave(term, owners)
+	}
+	if n := p.cache.lookups.Add(1); n >= ownerFilterLookups && n&(n-1) == 0 {
+		select {
+		case p.indexes.ownerFilterRequests <- ownerFilterRequest{p.x, p.segment, p.cache}:
+		default:
+		}
+	}
+	return false
+}
+
+// buildOwnerFilter builds a filter from the rows of its segment, unless it would be too large.
+func (w *Indexes) buildOwnerFilter(ctx context.Context, r ownerFilterRequest) error {
+	v, err := w.db.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	// The view has all rows of the segment if the segment is still in use after the view was opened (W2).
+	if r.cache.filter.Load() != nil || !slices.Contains(w.of(r.x.coll), r.x) ||
+		!slices.Contains(r.x.state.Load().segments, r.segment) {
+		return nil
+	}
+	maxPairs := w.postings.roomForFilters() / 8 * pairsPerWord
+	var pairs []uint32
+	lo, hi := r.x.segmentKey(nil, r.segment.Id), r.x.segmentKey(nil, r.segment.Id+1)
+	for key, row := range v.All(ctx, lo, hi, &err) {
+		if len(key) < len(lo)+chunkKeySuffix || len(row) == 0 {
+			return damaged("the row %x of a segment is too short", key)
+		}
+		term := maphash.Bytes(termSeed, key[len(lo):len(key)-chunkKeySuffix])
+		damage := text.EachOwner(row[1:], func(owner uint32, _ []byte) error {
+			pairs = append(pairs, pairHash(term, owner))
+			return nil
+		})
+		if damage != nil || int64(len(pairs)) >= maxPairs {
+			return corrupt(damage)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	filter := make(ownerFilter, 1+len(pairs)/pairsPerWord)
+	for _, pair := range pairs {
+		word, bits := filter.locate(pair)
+		*word |= bits
+	}
+	r.cache.putFilter(filter)
+	return nil
+}
+
+// roomForFilters returns how many bytes another filter may take.
+func (c *postingsCache) roomForFilters() int64 {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.limit/ownerFilterShare - c.filterBytes
+}
+
+// putFilter caches the filter of a segment, for as long as the segment exists.
+func (p *partCache) putFilter(filter ownerFilter) {
+	c := p.cache
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p.terms == nil {
+		return
+	}
+	p.filter.Store(&filter)
+	c.filterBytes += filter.bytes()
+	for c.bytes += filter.bytes(); c.bytes > c.limit; {
+		c.evict()
+	}
+}
