@@ -126,7 +126,12 @@ type searcher struct {
 	permit *permit
 }
 
-func (x *searcher) close() { x.view.Close() }
+func (x *searcher) close() {
+	if x.selected != nil && x.selected.Set != nil {
+		x.selected.Set.Free()
+	}
+	x.view.Close()
+}
 
 // prepare reads the counts and takes what is in memory.
 func (x *searcher) prepare() error {

@@ -14,7 +14,7 @@ type Selection struct {
 	Documents int
 	// Sorted is the sparse form: snippet numbers in ascending order.
 	Sorted []uint64
-	// Set is the dense form.
+	// Set is the dense form. The search frees it when it is closed.
 	Set *bitset.Set
 }
 

@@ -5,6 +5,7 @@ package bitset
 import (
 	"iter"
 	"math/bits"
+	"sync"
 )
 
 // Set is a dense bitset over a window of snippet numbers, [base, base+64*len(words)). The zero Set is empty and has an
@@ -25,6 +26,31 @@ func New(lo, hi uint64) *Set {
 
 // FromWords is the inverse of Words. base is a multiple of 64. The set takes the words over.
 func FromWords(base uint64, words []uint64) *Set { return &Set{base: base, words: words} }
+
+// freed has the words of bitsets that queries no longer need. Allocating them costs several times as much as filling
+// them, because in a large heap new memory is in no CPU cache, and often not mapped yet.
+var freed sync.Pool
+
+// NewWords returns n words that are zero, in freed memory if there is any.
+func NewWords(n int) []uint64 {
+	if old, ok := freed.Get().(*[]uint64); ok {
+		return append((*old)[:0], make([]uint64, n)...)
+	}
+	return make([]uint64, n)
+}
+
+// FreeWords lets another query use some words, which may be nil. Calling it is optional.
+func FreeWords(words []uint64) {
+	if words != nil {
+		freed.Put(&words)
+	}
+}
+
+// Free empties the set, and lets another query use its memory. Calling it is optional.
+func (s *Set) Free() {
+	FreeWords(s.words)
+	s.words = nil
+}
 
 // Add adds a number. It panics if the number is outside the window.
 func (s *Set) Add(number uint64) { s.words[(number-s.base)/64] |= 1 << (number % 64) }

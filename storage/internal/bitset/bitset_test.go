@@ -49,3 +49,21 @@ func TestAllStopsEarly(t *testing.T) {
 		break
 	}
 }
+
+func TestFreedWordsAreClearedAndHandedOutOnce(t *testing.T) {
+	for n := range 50 {
+		s := FromWords(0, slices.Repeat([]uint64{math.MaxUint64}, 20))
+		s.Free()
+		s.Free()
+		first := NewWords(n)
+		for i := range first {
+			if first[i] != 0 {
+				t.Fatalf("word %d of %d is %x", i, n, first[i])
+			}
+			first[i] = 1
+		}
+		if second := NewWords(n); len(first) != n || slices.Contains(second, 1) || slices.Contains(first, 0) {
+			t.Fatalf("%d words, twice: %v and %v", n, first, second)
+		}
+	}
+}

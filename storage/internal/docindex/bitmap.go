@@ -2,37 +2,22 @@ package docindex
 
 import (
 	"math/bits"
-	"sync"
+
+	"github.com/snipdb/snipdb/storage/internal/bitset"
 )
 
 // bitmap has one bit for each row of an index, or for each snippet number from columns.snippetBase on. Bitmaps that are
 // combined have the same length, unless a method says otherwise.
 type bitmap []uint64
 
-// freed has bitmaps that queries no longer need. Allocating a bitmap costs several times as much as filling it.
-var freed sync.Pool
-
 // newBitmap returns an empty bitmap for a query.
-func newBitmap(bits uint64) bitmap {
-	var s bitmap
-	if old, ok := freed.Get().(*bitmap); ok {
-		s = (*old)[:0]
-	}
-	return s.grown(bits)
-}
+func newBitmap(bits uint64) bitmap { return bitset.NewWords(int((bits + 63) / 64)) }
 
 // free lets another query use a bitmap, which may be nil. Calling it is optional.
-func (s bitmap) free() {
-	if s != nil {
-		freed.Put(&s)
-	}
-}
+func (s bitmap) free() { bitset.FreeWords(s) }
 
 // grown returns the bitmap with room for at least so many bits.
 func (s bitmap) grown(bits uint64) bitmap {
-	if s == nil {
-		return make(bitmap, (bits+63)/64)
-	}
 	return append(s, make(bitmap, max(int((bits+63)/64)-len(s), 0))...)
 }
 
