@@ -187,7 +187,7 @@ func TestOwnersWithoutAnIndex(t *testing.T) {
 			}
 		},
 	} {
-		f := newFixture(t, Options{CacheBytes: 64 << 20})
+		f := newFixture(t, Options{CacheBytes: 384 << 20})
 		f.write(o, "word")
 		if prepare(f); f.searchOften(o) {
 			t.Errorf("%s: the owner has an index", name)
@@ -223,7 +223,7 @@ func (f *fixture) ageOwners() {
 
 func TestOwnerIndexesStayWithinTheirMemory(t *testing.T) {
 	const owners = 100
-	f := newFixture(t, Options{CacheBytes: 100 << 10})
+	f := newFixture(t, Options{CacheBytes: 768 << 10})
 	checkSize := func() {
 		t.Helper()
 		if c := f.smallOwners; c.bytes > c.limit || int64(f.Stats().WordCacheBytes) != c.bytes {
@@ -258,7 +258,7 @@ func TestOwnerIndexesStayWithinTheirMemory(t *testing.T) {
 
 func TestALargerOwnerNeedsMoreSearchesForItsIndex(t *testing.T) {
 	for _, c := range []struct{ snippets, words, searches int }{{100, 10, 3}, {1000, 10, 12}, {10, 5000, 15}} {
-		f, o := newFixture(t, Options{CacheBytes: 64 << 20}), numberedOwner(1)
+		f, o := newFixture(t, Options{CacheBytes: 384 << 20}), numberedOwner(1)
 		f.add(c.snippets, func(uint64) (snippet.Owner, string) { return o, strings.Repeat("word ", c.words) })
 		searches := 0
 		for ; len(f.ownerRequests) == 0 && searches < 100; searches++ {
@@ -272,7 +272,7 @@ func TestALargerOwnerNeedsMoreSearchesForItsIndex(t *testing.T) {
 
 func TestOwnersThatSearchInTurnsDoNotEvictEachOther(t *testing.T) {
 	const owners = 100
-	f, loads := newFixture(t, Options{CacheBytes: 100 << 10}), 0
+	f, loads := newFixture(t, Options{CacheBytes: 768 << 10}), 0
 	f.add(owners, func(n uint64) (snippet.Owner, string) { return numberedOwner(int(n)), "word" })
 	f.db.afterTexts = func() error { loads++; return nil }
 	for range 20 {
@@ -289,7 +289,7 @@ func TestOwnersThatSearchInTurnsDoNotEvictEachOther(t *testing.T) {
 
 func TestAnIndexInUseIsNotEvictedForABusierOwner(t *testing.T) {
 	const owners = 100
-	f := newFixture(t, Options{CacheBytes: 100 << 10})
+	f := newFixture(t, Options{CacheBytes: 768 << 10})
 	f.add(owners, func(n uint64) (snippet.Owner, string) { return numberedOwner(int(n)), "word" })
 	for i := range owners {
 		f.searchOften(numberedOwner(i))
@@ -310,7 +310,7 @@ func TestTheSearchesOfFewOwnersAreCounted(t *testing.T) {
 }
 
 func TestDeletedSnippetsLeaveTheOwnersIndex(t *testing.T) {
-	f, o := newFixture(t, Options{CacheBytes: 64 << 20}), numberedOwner(1)
+	f, o := newFixture(t, Options{CacheBytes: 384 << 20}), numberedOwner(1)
 	for i := range 5000 {
 		f.commit(&Changes{Removed: slices.Clone(f.db.texts)})
 		f.write(o, fmt.Sprint("state", i))
