@@ -128,6 +128,18 @@ func (e *Embedders) FormerDimensions(name string) int {
 	return 0
 }
 
+// ModelFor returns the length of the vectors that a collection gets from its embedder, and CheckModel for these.
+// dimensions is 0 if there is no such embedder.
+func (e *Embedders) ModelFor(ctx context.Context, c *snippet.Collection) (
+	dimensions int, check func(stored string) error, err error,
+) {
+	m, err := e.forCollection(ctx, c)
+	if m == nil {
+		return 0, nil, err
+	}
+	return m.Dimensions, m.checkModel, nil
+}
+
 // KeepsFormerSettings reports whether a collection is embedded with other settings than a new one would be.
 func (e *Embedders) KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error) {
 	m, err := e.forCollection(ctx, c)

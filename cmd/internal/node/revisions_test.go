@@ -142,13 +142,6 @@ func TestCollectionsOfEarlierReleasesGoOnAsTheyWereEmbedded(t *testing.T) {
 	nodetest.Request(t, "PUT", base+"/v1/collections/copy", withDimension(berttest.Hidden))
 	nodetest.Request(t, "PUT", base+"/v1/collections/copy/docs/a?wait=embedded", `{"content":"crane"}`)
 	wantSameVector(t, base+"/v1/collections/copy", "crane")
-	// A collection that has recorded the new settings would get no vectors of that length.
-	const emptied = "/v1/collections/emptied"
-	nodetest.Request(t, "PUT", base+emptied+"/docs/a?wait=embedded", `{"content":"crane"}`)
-	nodetest.Request(t, "DELETE", base+emptied+"/docs/a", "")
-	if status, body := nodetest.Send(t, "PUT", base+emptied, withDimension(berttest.Hidden)); status != 409 {
-		t.Errorf("the former dimension for a new collection: %d %s", status, body)
-	}
 	stop()
 
 	// A setting that can't be applied stops only a node without such collections.
@@ -219,5 +212,61 @@ func TestANewShardEmbedsWithTheSettingsOfTheCollection(t *testing.T) {
 				t.Errorf("collection %d: the document %d has another vector for the same text", i, id)
 			}
 		}
+	}
+}
+
+func TestAnEmptiedCollectionGetsVectorsAfterEachAcceptedChange(t *testing.T) {
+	t.Parallel()
+	const truncated, whole = 24, berttest.Hidden
+	model := encoderWith("config_sentence_transformers.json", berttest.Object{"truncate_dim": truncated})
+	base, _ := startUpgraded(t, t.TempDir(), model.Write(t))
+	const local = `{"embedder":"local"}`
+	only := func(n int) string { return fmt.Sprintf(`{"dimension":%d}`, n) }
+	both := func(n int) string { return fmt.Sprintf(`{"embedder":"local","dimension":%d}`, n) }
+	off := func(n int) string { return fmt.Sprintf(`{"embedder":"","dimension":%d}`, n) }
+	const text = `{"content":"crane"}`
+	ofAnotherModel := `{"snippets":[{"content":"crane","model":"other","embedded_by":"embedder","vector":[1` +
+		strings.Repeat(",0", whole-1) + `]}]}`
+	for i, test := range []struct {
+		name              string
+		created, document string
+		accepted, refused []string
+		want              int
+	}{
+		{"the former settings", both(whole), text, []string{local}, []string{both(truncated), only(truncated)}, whole},
+		{"the present settings", local, text, []string{only(truncated)}, []string{both(whole), only(7)}, truncated},
+		{"back to the former dimension", both(whole), text, []string{off(truncated), both(whole)}, nil, whole},
+		{"back without a dimension", both(whole), text, []string{off(truncated), local}, nil, whole},
+		{"another model", off(whole), ofAnotherModel, []string{local}, []string{both(whole)}, truncated},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			collection := fmt.Sprint(base, "/v1/collections/c", i)
+			fill := func(document string) wire.Collection {
+				t.Helper()
+				nodetest.Request(t, "PUT", collection+"/docs/a", document)
+				var c wire.Collection
+				proctest.Eventually(t, "the text has a vector", func() error {
+					if c = request[wire.Collection](t, "GET", collection, ""); c.Embedded == 0 {
+						return fmt.Errorf("%d dimensions, %+v", c.Dimension, c.Embedding)
+					}
+					return nil
+				})
+				return c
+			}
+			nodetest.Request(t, "PUT", collection, test.created)
+			fill(test.document)
+			nodetest.Request(t, "DELETE", collection+"/docs/a", "")
+			for _, settings := range test.refused {
+				if status, body := nodetest.Send(t, "PUT", collection, settings); status != 409 {
+					t.Fatalf("%s: %d %s", settings, status, body)
+				}
+			}
+			for _, settings := range test.accepted {
+				nodetest.Request(t, "PUT", collection, settings)
+			}
+			if got := fill(text).Dimension; got != test.want {
+				t.Errorf("the dimension is %d, want %d", got, test.want)
+			}
+		})
 	}
 }

@@ -13,17 +13,24 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// checkEmbedderChange refuses to give a collection an embedder whose model didn't make the stored vectors, because
-// vectors of two models can't be compared. The state machine knows only the names of embedders, so it can't check this.
+// checkEmbedderChange refuses settings with which a collection would get no vectors from its embedder, or vectors that
+// can't be compared with the stored ones. The state machine knows only the names of embedders, so it can't check this.
 // If vectors are stored between this check and the command, the embedder notices, and searches carry a warning.
 func (o *Operation) checkEmbedderChange(ctx context.Context, p *Proposal) error {
+	if o.w.opts.Embedders == nil || !o.Scope.IsZero() {
+		return nil
+	}
+	var embedder *string // the last one that the command has set
 	for _, m := range mutationsOf(p.command) {
 		put := m.GetPutCollection()
 		if m.GetDeleteCollection() != nil || put.GetReembed() {
 			return nil
 		}
-		if put.GetEmbedder() != "" && o.Scope.IsZero() {
-			if err := o.checkEmbedder(ctx, p, put); err != nil {
+		if put == nil || m.GetCondition().GetIfAbsent() {
+			continue
+		}
+		if embedder = cmp.Or(put.Embedder, embedder); put.Dimension != nil { // an embedder always comes with one
+			if err := o.checkEmbedder(ctx, p, put, embedder); err != nil {
 				return err
 			}
 		}
@@ -31,9 +38,9 @@ func (o *Operation) checkEmbedderChange(ctx context.Context, p *Proposal) error 
 	return nil
 }
 
-// checkEmbedder checks one change. For a collection that keeps its embedder's former settings, it also corrects the
-// dimension.
-func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command.PutCollection) error {
+// checkEmbedder checks one change, after which the collection has the given embedder; nil: its present one. If the
+// client has left out the dimension, it sets the one that the embedder uses for this collection.
+func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command.PutCollection, name *string) error {
 	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
 		return err
@@ -43,37 +50,44 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 	if err != nil || coll == nil || coll.StaleBelow > 0 { // vectors that are being replaced don't count
 		return err
 	}
-	embedder := put.GetEmbedder()
-	isSame, fits := coll.Embedder == embedder, coll.Dimension == int(put.GetDimension())
-	fitsFormer := coll.Dimension > 0 && coll.Dimension == formerDimensions(o.w.opts.Embedders, embedder)
-	// The former dimension selects the former settings only in a collection that has recorded no model.
-	want := o.w.opts.Embedders.Dimensions(embedder)
-	if coll.Model != "" && !fitsFormer && put.Dimension != nil && int(put.GetDimension()) != want {
-		return apierr.New(wire.CodeCollectionConflict, "dimension",
-			"the vectors of the embedder %q have %d numbers in this collection; leave dimension out", embedder, want)
+	inferred := slices.ContainsFunc(p.vectors.changes, func(c collectionChange) bool { return c.inferred == put })
+	changed := *coll
+	if changed.Embedder = *cmp.Or(name, &coll.Embedder); !inferred {
+		changed.Dimension = int(put.GetDimension())
 	}
-	if isSame && fits || !fits && !fitsFormer { // the state machine refuses another dimension
+	dimension, checkModel, err := modelFor(ctx, o.w.opts.Embedders, &changed)
+	if err != nil || dimension == 0 {
+		return err
+	}
+	if !inferred && changed.Dimension != dimension {
+		return apierr.New(wire.CodeCollectionConflict, "dimension",
+			"the vectors of the embedder %q have %d numbers in this collection; leave dimension out",
+			changed.Embedder, dimension)
+	}
+	put.Dimension = new(uint32(dimension)) // the state machine refuses it if vectors of another one are stored
+	if changed.Embedder == coll.Embedder {
 		return nil
 	}
 	stored, err := storedModel(ctx, v, coll)
 	if err != nil {
 		return err
 	}
-	if e, ok := o.w.opts.Embedders.(formerSettings); ok && fitsFormer {
-		changed := *coll
-		changed.Embedder, changed.Model = embedder, cmp.Or(stored, coll.Model)
-		keeps, err := e.KeepsFormerSettings(ctx, &changed)
-		if keeps && slices.ContainsFunc(p.vectors.changes, func(c collectionChange) bool { return c.inferred == put }) {
-			put.Dimension = new(uint32(coll.Dimension))
-		}
-		if keeps || err != nil || !fits {
-			return err
-		}
-	}
-	if err := o.w.opts.Embedders.CheckModel(embedder, stored); err != nil {
-		return apierr.New(wire.CodeCollectionConflict, "embedder", "the embedder can't become %q: %v", embedder, err)
+	if err := checkModel(stored); err != nil {
+		return apierr.New(wire.CodeCollectionConflict, "embedder",
+			"the embedder can't become %q: %v", changed.Embedder, err)
 	}
 	return nil
+}
+
+// modelFor is formerSettings.ModelFor for any Embedders.
+func modelFor(ctx context.Context, e Embedders, c *snippet.Collection) (int, func(stored string) error, error) {
+	if e, ok := e.(formerSettings); ok {
+		return e.ModelFor(ctx, c)
+	}
+	if c.Embedder == "" {
+		return 0, nil, nil
+	}
+	return e.Dimensions(c.Embedder), func(stored string) error { return e.CheckModel(c.Embedder, stored) }, nil
 }
 
 // formerDimensions is formerSettings.FormerDimensions for any Embedders.

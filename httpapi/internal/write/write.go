@@ -40,6 +40,9 @@ type formerSettings interface {
 	FormerDimensions(name string) int
 	// KeepsFormerSettings may ask other shards, because this one may have no record of the collection's model.
 	KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error)
+	// ModelFor returns Dimensions and CheckModel for the settings that a collection is embedded with. It may ask other
+	// shards too. dimensions is 0 if the node lacks the collection's embedder.
+	ModelFor(ctx context.Context, c *snippet.Collection) (dimensions int, check func(stored string) error, err error)
 }
 
 // Memory bounds the memory that uploads take.
