@@ -217,6 +217,9 @@ func (c *change) moveSnippets(d *snippet.Document, list []*command.MovedSnippet)
 			// DropVectors.
 			if v.Dimension() == c.coll.Dimension {
 				s.Model, s.Vector, s.ByEmbedder = in.GetModel(), v, m.GetByEmbedder()
+				if s.ByEmbedder && c.sys.level >= command.ModelSettingsLevel {
+					c.recordFirstModel(s.Model)
+				}
 				c.countEmbedding(d, false, true)
 			}
 		}

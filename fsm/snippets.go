@@ -149,15 +149,21 @@ func (c *change) putEmbedding(d *snippet.Document, index int, in *command.Snippe
 	return c.putMeta(d, index, m)
 }
 
-// accountVector charges a client's vector to the quota. An embedder's vector is free, and the collection records its
-// model as SetVectors does, so that another model is noticed later. The proposer has checked that the model fits. Call
-// it before countEmbedding.
+// accountVector charges a client's vector to the quota. An embedder's vector is free, and the proposer has checked that
+// its model fits. Call it before countEmbedding.
 func (c *change) accountVector(in *command.SnippetInput) {
-	switch {
-	case !in.GetByEmbedder():
+	if in.GetByEmbedder() {
+		c.recordFirstModel(in.GetModel())
+	} else {
 		c.snippetBytes += len(in.GetVector())
-	case c.coll.StaleBelow == 0 && (c.coll.Model == "" || c.coll.Embedded == 0):
-		c.coll.Model = in.GetModel()
+	}
+}
+
+// recordFirstModel records the model of an embedder's vector as SetVectors does, so that another model is noticed
+// later, unless the stored vectors have a record. Call it before countEmbedding.
+func (c *change) recordFirstModel(model string) {
+	if c.coll.StaleBelow == 0 && (c.coll.Model == "" || c.coll.Embedded == 0) {
+		c.coll.Model = model
 	}
 }
 

@@ -45,10 +45,7 @@ func (t *term) work(b *batch, busy *atomic.Int64) {
 		if slow {
 			b.slow.Store(false)
 		}
-		select {
-		case t.finished <- struct{}{}:
-		default:
-		}
+		t.pollAgain()
 	}()
 	slots, owner := b.bulkSlots, b.group.owner
 	if b.express {

@@ -64,9 +64,12 @@ type Cluster interface {
 	// ModelInOtherShards returns the model that another shard has recorded for a collection, or "" if there is
 	// none. In that case, the error wraps command.ErrLevel if one of them is below command.ModelSettingsLevel.
 	ModelInOtherShards(ctx context.Context, collection string) (string, error)
+	// CheckOtherShards calls check with the model of each other shard that has vectors of a collection, and returns
+	// the first error.
+	CheckOtherShards(ctx context.Context, collection string, check func(model string) error) error
 }
 
-// otherShardsTimeout bounds a call of Cluster.ModelInOtherShards.
+// otherShardsTimeout bounds a call of Cluster that asks the other shards.
 const otherShardsTimeout = 2 * time.Second
 
 // isUpgraded reports whether all nodes of the shard know the fingerprints of settings, and apply all settings.

@@ -1,6 +1,7 @@
 package embedder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -37,6 +38,10 @@ type shard struct {
 func (s shard) FormatLevel() uint32 { return s.level }
 
 func (s shard) ModelInOtherShards(context.Context, string) (string, error) { return s.others, s.err }
+
+func (s shard) CheckOtherShards(_ context.Context, _ string, check func(string) error) error {
+	return cmp.Or(s.err, check(s.others))
+}
 
 func TestACollectionKeepsTheSettingsOfItsVectors(t *testing.T) {
 	const (

@@ -1,6 +1,7 @@
 package embedder
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -13,6 +14,8 @@ import (
 type progress struct {
 	wire.Embedding
 	rate rate
+	// refusal is why the last poll has left the texts without vectors; nil if it hasn't.
+	refusal error
 }
 
 // Progress returns what was done for a collection since this node became leader.
@@ -23,9 +26,10 @@ func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
 	if !e.node.Leader().Self {
 		return &out
 	}
+	var refusal error
 	e.mu.Lock()
 	if p := e.progress[c.ID]; p != nil {
-		out = p.Embedding
+		out, refusal = p.Embedding, p.refusal
 		out.Pending, out.MaxTokens = c.Unembedded(), maxTokens
 		out.PerSecond = math.Round(p.rate.perSecond()*10) / 10
 	}
@@ -37,7 +41,7 @@ func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
 	if m == nil {
 		err = e.unknown(c.Embedder)
 	} else if err = m.fits(c); err == nil || c.StaleBelow > 0 {
-		err = m.batches.last()
+		err = cmp.Or(refusal, m.batches.last())
 	}
 	if err != nil {
 		out.Error = fmt.Sprintf("the embedder %q can't embed the snippets: %v", c.Embedder, err)

@@ -37,6 +37,8 @@ type place struct {
 	dropping bool
 	// deleted means that the collection is gone.
 	deleted bool
+
+	others otherShards
 }
 
 func newPlace(c *snippet.Collection) *place {

@@ -45,7 +45,7 @@ type term struct {
 	seen uint64
 	// wake is when the next retry is due; zero if there is none.
 	wake time.Time
-	// finished has a value if a batch was completed since the last poll.
+	// finished has a value if a batch was completed, or the other shards have answered, since the last poll.
 	finished chan struct{}
 	batches  sync.WaitGroup
 	// retries has the groups that have failed since the last poll. Embedders.mu guards it.
@@ -164,6 +164,14 @@ func (t *term) poll(applied uint64) (more bool) {
 	return more
 }
 
+// pollAgain makes the leader poll at once, although the state may be the same.
+func (t *term) pollAgain() {
+	select {
+	case t.finished <- struct{}{}:
+	default:
+	}
+}
+
 // startBatches starts as many batches of a model as may be in memory.
 func (t *term) startBatches(ctx context.Context, k *taker, q *backlog) error {
 	// The lanes alternate in going first, which matters while a rate limit allows only one batch.
@@ -260,7 +268,8 @@ func (t *term) withWork(all []snippet.Collection) (list []*place) {
 		if c.Snippets == c.Embedded {
 			p.next, p.old = c.NextSnippet, 0
 			p.coll = c // what is left of it in the backlog turns out to be gone
-		} else if m.matches(c) == nil {
+			p.others.wanted, t.progress[c.ID].refusal = false, nil
+		} else if t.mayEmbed(m, c, p) {
 			p.coll = c
 			list = append(list, p)
 		}

@@ -12,27 +12,62 @@ import (
 // ModelInOtherShards returns the model that another shard has recorded for the vectors of a collection, or "" if there
 // is none. In that case, the error wraps command.ErrLevel if a shard is below command.ModelSettingsLevel.
 func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (string, error) {
+	others, err := s.inOtherShards(ctx, collection)
+	for _, other := range others {
+		if other.Model != "" {
+			return other.Model, nil
+		}
+	}
+	if err != nil || !s.Several() {
+		return "", err
+	}
+	return "", s.requireLevel(ctx, command.ModelSettingsLevel)
+}
+
+// CheckOtherShards calls check with the model of each other shard that has vectors of a collection, and returns the
+// first error. It fails if a shard can't be asked.
+func (s *Shards) CheckOtherShards(ctx context.Context, collection string, check func(model string) error) error {
+	others, err := s.inOtherShards(ctx, collection)
+	if err != nil {
+		return fmt.Errorf("ask the other shards for the model of their vectors: %w", err)
+	}
+	for _, other := range others {
+		if err := check(other.Model); err != nil && other.Embedded > 0 {
+			return fmt.Errorf("it doesn't fit the vectors in shard %s: %w", other.shard, err)
+		}
+	}
+	return nil
+}
+
+// shardCollection is a collection as one shard has it.
+type shardCollection struct {
+	shard string
+	*snippet.Collection
+}
+
+// inOtherShards reads a collection in each other shard that has it. With an error, it returns those read until then.
+func (s *Shards) inOtherShards(ctx context.Context, collection string) (found []shardCollection, err error) {
 	opened, err := s.View(ctx, contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	defer opened.Close()
 	v, ok := opened.(*view)
 	if !ok {
-		return "", nil // there is only one shard
+		return nil, nil // there is only one shard
 	}
 	for _, name := range dataShards(s.catalog()) {
 		if other := v.remote(name); other != nil {
-			part, err := other.collection(ctx, collection)
+			c, err := other.collection(ctx, collection)
 			if err != nil {
-				return "", err
+				return found, err
 			}
-			if part != nil && part.Model != "" {
-				return part.Model, nil
+			if c != nil {
+				found = append(found, shardCollection{name, c})
 			}
 		}
 	}
-	return "", s.requireLevel(ctx, command.ModelSettingsLevel)
+	return found, nil
 }
 
 // recordedModel returns the model that has made a collection's vectors in one shard; "" if there are none.
@@ -44,12 +79,12 @@ func recordedModel(v View, collection string) (string, error) {
 	return c.Model, nil
 }
 
-// warnOfOtherModels adds a warning to a result if the search's vector was compared with those of another model. Each
-// shard's leader embeds with its own model, and the embedder of the query knows only the record of this node's shard.
+// warnOfOtherModels adds a warning to a result if the embedder's vector of a query was compared with those of another
+// model. The embedder knows only the record of this node's shard. A client's own vector may be of any model.
 func (s *Shards) warnOfOtherModels(
 	ctx context.Context, collection string, q *snippet.Search, searches []*shardSearch, result *snippet.SearchResult,
 ) {
-	if result == nil || len(q.Vector) == 0 || s.o.CheckModel == nil {
+	if result == nil || len(q.Vector) == 0 || !q.VectorByEmbedder || s.o.CheckModel == nil {
 		return
 	}
 	fits := map[string]bool{"": true}

@@ -119,7 +119,7 @@ const ReleaseCheckLevel = 7
 const RenewalLevel = 7
 
 // ModelSettingsLevel is the format level from which the name of a local model has a fingerprint of its settings too,
-// and its vectors are made with all of them.
+// and its vectors are made with all of them. From this level, a shard also records the model of vectors that move in.
 const ModelSettingsLevel = 7
 
 // newestLevel is the level at which all fields may be used.

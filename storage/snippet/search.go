@@ -84,6 +84,8 @@ type Search struct {
 	// OnlyUnderstand asks for no hits, but only for the speakers in SearchResult.Understood.
 	OnlyUnderstand bool
 	Vector         Vector
+	// VectorByEmbedder means that this node's embedder has made Vector, and not the client. Other shards ignore it.
+	VectorByEmbedder bool
 	// VectorWithoutNames means that Vector is that of Understood.WithoutNames. WholeVector may then be that of Text, and
 	// a hybrid search without MinSimilarity ranks the snippets that are no turns by it.
 	VectorWithoutNames bool

@@ -192,6 +192,10 @@ func (n embedderNode) ModelInOtherShards(ctx context.Context, collection string)
 	return n.shards.ModelInOtherShards(ctx, collection)
 }
 
+func (n embedderNode) CheckOtherShards(ctx context.Context, collection string, check func(model string) error) error {
+	return n.shards.CheckOtherShards(ctx, collection, check)
+}
+
 // State pins a state with all acknowledged writes, so that a new leader doesn't embed texts again.
 func (n embedderNode) State(ctx context.Context) (embedder.State, error) {
 	stamp, err := n.Group.ReadIndex(ctx, contract.Consistency{Level: contract.Linearizable})

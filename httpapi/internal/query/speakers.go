@@ -32,6 +32,7 @@ func (s *Searcher) findSpeakers(ctx context.Context, r Request, q *snippet.Searc
 func (s *Searcher) embedQuery(
 	ctx context.Context, coll *snippet.Collection, q *snippet.Search, named snippet.Understood,
 ) (err error) {
+	q.VectorByEmbedder = true
 	var whole snippet.Vector
 	if named.WithoutNames == "" || !named.OnlyTurns {
 		if whole, err = s.Embedders.Query(ctx, coll, q.Text); err != nil || named.WithoutNames == "" {

@@ -1,0 +1,67 @@
+package embedder
+
+import (
+	"context"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Each shard records the model of its own vectors. A shard that has none yet must not begin with another model than
+// the other shards have, so its leader asks them first.
+
+const (
+	// maxOtherShardsPause is the longest that a leader waits before it asks the other shards again.
+	maxOtherShardsPause = 10 * time.Second
+	// otherShardsValidity is how long their answer holds. The first vectors may come much later, if the model is down.
+	otherShardsValidity = 5 * time.Second
+)
+
+// otherShards is what a leader knows about the models of a collection in the other shards. Embedders.mu guards it.
+type otherShards struct {
+	// wanted means that texts wait for the answer, and asking that a goroutine is getting it.
+	wanted, asking bool
+	// fitUntil is when the answer expires that the models fit, and err why there is no such answer.
+	fitUntil time.Time
+	err      error
+}
+
+// mayEmbed reports whether a model's vectors fit those of a collection, and notes in its progress why they don't. The
+// other shards are asked in the background, so that one that is down delays no other collection. Embedders.mu must be
+// held.
+func (t *term) mayEmbed(m *model, c *snippet.Collection, p *place) bool {
+	err, others := m.matches(c), &p.others
+	cluster, ok := t.node.(Cluster)
+	others.wanted = ok && err == nil && (c.Embedded == 0 || c.Model == "")
+	t.progress[c.ID].refusal = err
+	if !others.wanted {
+		return err == nil
+	}
+	fit := time.Now().Before(others.fitUntil)
+	if !fit && !others.asking {
+		others.asking = true
+		t.batches.Go(func() {
+			pause := newPause(retryPause, maxOtherShardsPause)
+			for !t.askOtherShards(cluster, m, c, p) && contract.Pause(t.ctx, pause.NextBackOff()) {
+			}
+		})
+	}
+	t.progress[c.ID].refusal = others.err
+	return fit
+}
+
+// askOtherShards compares the model with those of the other shards once. done is false if they must be asked again.
+func (t *term) askOtherShards(cluster Cluster, m *model, c *snippet.Collection, p *place) (done bool) {
+	ctx, cancel := context.WithTimeout(t.ctx, otherShardsTimeout)
+	defer cancel()
+	err := cluster.CheckOtherShards(ctx, c.Name, m.checkModel)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p.others.err = err; err == nil {
+		p.others.fitUntil = time.Now().Add(otherShardsValidity)
+	}
+	p.others.asking = err != nil && p.others.wanted && !p.deleted
+	t.pollAgain()
+	return !p.others.asking
+}
