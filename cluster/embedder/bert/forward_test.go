@@ -210,6 +210,24 @@ func TestScoresEqualANaiveComputation(t *testing.T) {
 	})
 }
 
+func TestARerankerTruncatesOnTheSideThatItsTokenizerNames(t *testing.T) {
+	const half = berttest.Positions / 2 // tokens; no text keeps more if both are long
+	a, b, c := strings.Repeat("a ", half), strings.Repeat("b ", half), strings.Repeat("c ", 4*half)
+	for side, long := range map[string][2]string{"right": {a + c, b + c}, "left": {c + a, c + b}} {
+		model := berttest.CrossEncoder(2)
+		model.Files[tokenizerFile] = object{"truncation_side": side}
+		e, err := LoadCrossEncoder(t.Context(), open(t, model.Write(t)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := e.Score(t.Context(), long[0], []string{long[1]})
+		want, wantErr := e.Score(t.Context(), a, []string{b})
+		if err != nil || wantErr != nil || got[0] != want[0] {
+			t.Errorf("%s: got %v, %v, want %v, %v", side, got, err, want, wantErr)
+		}
+	}
+}
+
 func TestAVectorDoesNotDependOnItsBatch(t *testing.T) {
 	texts := letters(7, 0, 33, 62, 200, 1, 12, 13, 50, 50, 50)
 	forEachKernel(t, func(t *testing.T, k kernel) {

@@ -207,6 +207,7 @@ func (m *model) loadTokenizer(ctx context.Context, source *hub.Source, c *config
 	if m.tokenizer, err = tokenizer.New(&definition, c.Vocabulary, c.Types); err != nil {
 		return fmt.Errorf("tokenizer.json: %w", err)
 	}
+	m.tokenizer.TruncatePairsLeft = settings.TruncationSide == "left"
 	return nil
 }
 

@@ -63,6 +63,9 @@ type subwords interface {
 
 // Tokenizer is safe for concurrent use.
 type Tokenizer struct {
+	// TruncatePairsLeft makes EncodePair keep the ends of long texts. Set it before the first use.
+	TruncatePairsLeft bool
+
 	// raw tokens are matched before the text is normalized, and normalized ones after.
 	raw, normalized addedTokens
 	normalize       normalizer
@@ -151,14 +154,18 @@ func (t *Tokenizer) Encode(text string, limit int) Encoding {
 func (t *Tokenizer) EncodePair(first, second string, limit int) Encoding {
 	room := max(limit-t.pair.special(), 0)
 	a := t.tokenize(first, math.MaxInt)
-	b := t.tokenize(second, max(room, len(a)))
+	enough, keep := max(room, len(a)), func(ids []int32, n int) []int32 { return ids[:n] }
+	if t.TruncatePairsLeft {
+		enough, keep = math.MaxInt, func(ids []int32, n int) []int32 { return ids[len(ids)-n:] }
+	}
+	b := t.tokenize(second, enough)
 	shorter, longer := &a, &b
 	if len(a) > len(b) {
 		shorter, longer = &b, &a
 	}
 	if len(a)+len(b) > room {
-		*shorter = (*shorter)[:min(len(*shorter), room/2)]
-		*longer = (*longer)[:room-len(*shorter)]
+		*shorter = keep(*shorter, min(len(*shorter), room/2))
+		*longer = keep(*longer, room-len(*shorter))
 	}
 	return t.pair.fill(a, b)
 }
