@@ -195,6 +195,7 @@ var foreignRequests = map[string]struct {
 	"POST /collections/:collection/points/payload/delete": {"", `{}`, 400},
 	"POST /collections/:collection/points/payload/clear":  {"", `{}`, 400},
 	"POST /v1/embeddings":                                 {"", `{"input":"a"}`, 404},
+	"GET /v1/models":                                      {"", "", 200},
 }
 
 // try sends the route's foreign request.

@@ -18,6 +18,8 @@ type TextEmbedder interface {
 	// Offered returns the name of the embedder that clients mean by a model's name, and the length of its vectors. It
 	// fails if there is none, or if the operator hasn't allowed its use.
 	Offered(model string) (name string, dimensions int, err error)
+	// OfferedNames returns the names of the embedders that Offered accepts, sorted.
+	OfferedNames() []string
 	// Embed returns a vector for each text, and the number of tokens that the model has read.
 	Embed(ctx context.Context, name string, texts []string) (vectors []snippet.Vector, tokens int, err error)
 }
@@ -29,6 +31,28 @@ const maxEmbeddingInputs = 2048
 var openAIRoutes = []route{
 	{Method: "POST", Path: "/v1/embeddings", API: apiOpenAI, Kind: onThisNode, Class: classEmbed, Role: roleRead,
 		Serve: createEmbeddings, Body: searchJSON},
+	{Method: "GET", Path: "/v1/models", API: apiOpenAI, Kind: onThisNode, Class: classRead, Role: roleRead,
+		Serve: listModels},
+}
+
+// listModels lists the embedders that createEmbeddings accepts, which are the same for every token.
+func listModels(c *call) (*reply, error) {
+	type model struct {
+		ID      string `json:"id"`
+		Object  string `json:"object"`
+		Created int64  `json:"created"` // is unknown, but OpenAI's clients need a number
+		OwnedBy string `json:"owned_by"`
+	}
+	list := struct {
+		Object string  `json:"object"`
+		Data   []model `json:"data"`
+	}{"list", []model{}}
+	if embedder := c.s.opts.TextEmbedder; embedder != nil {
+		for _, name := range embedder.OfferedNames() {
+			list.Data = append(list.Data, model{ID: name, Object: "model", OwnedBy: "snipdb"})
+		}
+	}
+	return &reply{status: http.StatusOK, body: list}, nil
 }
 
 type embeddingsInput struct {

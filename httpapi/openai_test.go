@@ -20,6 +20,8 @@ func (lengths) Offered(model string) (string, int, error) {
 	return model, 2, nil
 }
 
+func (lengths) OfferedNames() []string { return []string{"m"} }
+
 func (lengths) Embed(_ context.Context, _ string, texts []string) (vectors []snippet.Vector, tokens int, err error) {
 	for _, text := range texts {
 		if text == "fail" {
@@ -60,6 +62,18 @@ func TestEmbeddingsInOpenAIsForm(t *testing.T) {
 		a := n.do(t, "POST", "/v1/embeddings", c.body)
 		if json.Unmarshal(a.body, &out) != nil || a.status != c.status || !strings.Contains(out.Error.Message, c.words) {
 			t.Errorf("%.100s: %d %s", c.body, a.status, a.body)
+		}
+	}
+}
+
+func TestModelsInOpenAIsForm(t *testing.T) {
+	for data, embedder := range map[string]TextEmbedder{
+		`{"id":"m","object":"model","created":0,"owned_by":"snipdb"}`: lengths{}, "": nil,
+	} {
+		n := startNode(t, func(s *settings) { s.TextEmbedder = embedder })
+		a := n.do(t, "GET", "/v1/models", "")
+		if a.status != 200 || strings.TrimSpace(string(a.body)) != `{"object":"list","data":[`+data+`]}` {
+			t.Errorf("%d %s", a.status, a.body)
 		}
 	}
 }

@@ -52,7 +52,7 @@ type Options struct {
 	RootToken string
 	// Embedders make vectors; nil: the node has none.
 	Embedders Embedders
-	// TextEmbedder serves POST /v1/embeddings; nil: the node has no embedder.
+	// TextEmbedder serves POST /v1/embeddings and GET /v1/models; nil: the node has no embedder.
 	TextEmbedder TextEmbedder
 	// DefaultEmbedder is the embedder of new collections whose clients choose no other; empty: none.
 	DefaultEmbedder string

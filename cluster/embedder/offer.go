@@ -33,6 +33,11 @@ func (e *Embedders) Offered(requested string) (name string, dimensions int, err 
 	return m.name, m.Dimensions, nil
 }
 
+// OfferedNames returns the names of the embedders that Offered accepts, sorted.
+func (e *Embedders) OfferedNames() []string {
+	return slices.DeleteFunc(e.Names(), func(name string) bool { return !e.models[name].offered() })
+}
+
 func (m *model) offered() bool { return m.local != nil || m.Offer }
 
 // Embed returns the vectors of texts, from an embedder that Offered has returned. It adds no prefix, because it can't

@@ -44,6 +44,9 @@ func TestAModelServerIsOfferedOnlyIfAllowed(t *testing.T) {
 			t.Errorf("%q means %q, %v", requested, name, err)
 		}
 	}
+	if names := e.OfferedNames(); !slices.Equal(names, []string{"free"}) {
+		t.Errorf("%q are listed", names)
+	}
 }
 
 func TestClientsTakeTurnsAtAModel(t *testing.T) {
