@@ -24,7 +24,8 @@ func TestWarningWhenNothingWillBeEmbedded(t *testing.T) {
 		}{
 			{"PUT", "/docs/a", `{"content":"coffee"}`, false},
 			{"PUT", "/docs/a?wait=embedded", `{"content":"coffee"}`, true},
-			{"POST", "/batch?wait=embedded", `{"operations":[{"op":"put_doc","id":"b","doc":{"content":"tea"}}]}`, true},
+			{"POST", "/batch?wait=embedded",
+				`{"operations":[{"op":"put_doc","id":"b","doc":{"content":"tea"}}]}`, true},
 			{"POST", "/search", `{"text":"espresso"}`, true},
 			{"POST", "/search", `{"text":"espresso","mode":"text"}`, false},
 			{"POST", "/search", `{"text":"coffee"}`, false},

@@ -43,7 +43,8 @@ func TestRemoteReranker(t *testing.T) {
 				var in rerankRequest
 				if err := json.NewDecoder(r.Body).Decode(&in); err != nil || in.Model != "m" ||
 					r.Header.Get("Authorization") != "Bearer sk-1" ||
-					in.Query != scaleProbeQuery && (in.Query != "q" || !slices.Equal(in.Documents, []string{"a", " "})) {
+					in.Query != scaleProbeQuery &&
+						(in.Query != "q" || !slices.Equal(in.Documents, []string{"a", " "})) {
 					t.Errorf("the request is %+v, %v", in, err)
 				}
 				w.WriteHeader(c.status)
@@ -62,7 +63,9 @@ func TestRemoteReranker(t *testing.T) {
 
 // rerankServer starts a rerank API in Cohere's form, and returns its client and the number of its calls. score returns
 // the score of a pair, or a status and a body with which the whole call fails.
-func rerankServer(t *testing.T, score func(query, text string) (float64, int, string)) (*RemoteReranker, *atomic.Int64) {
+func rerankServer(t *testing.T, score func(query, text string) (float64, int, string)) (
+	*RemoteReranker, *atomic.Int64,
+) {
 	t.Helper()
 	calls := new(atomic.Int64)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -126,7 +129,8 @@ func TestARefusedRerankingIsShortened(t *testing.T) {
 			})
 			for search := range int64(2) { // the first one leaves nothing behind that changes the second
 				scores, err := r.Score(t.Context(), c.query, []string{strings.Repeat("s", 100), c.text})
-				if got := fmt.Sprint(scores, err); !strings.Contains(got, c.want) || calls.Load() != (search+1)*c.calls {
+				got := fmt.Sprint(scores, err)
+				if !strings.Contains(got, c.want) || calls.Load() != (search+1)*c.calls {
 					t.Errorf("got %s after %d calls, want %s and %d calls each", got, calls.Load(), c.want, c.calls)
 				}
 			}

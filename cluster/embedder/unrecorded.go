@@ -16,7 +16,8 @@ const (
 	// sampleDocuments is how many documents of a collection are tried. One that matches is enough, because a client may
 	// have imported a vector with an edited text.
 	sampleDocuments = 4
-	// enoughMatches bounds the time of a start: after so many collections that match, the others are taken to match too.
+	// enoughMatches bounds the time of a start: after so many collections that match, the others are taken to match
+	// too.
 	enoughMatches = 8
 	// sameVectorCosine leaves room for the rounding errors of other kernels.
 	sameVectorCosine = 0.999
@@ -96,7 +97,8 @@ func (m *model) reproduces(ctx context.Context, state Stored, c *snippet.Collect
 		if err != nil {
 			return false, false, err
 		}
-		if v := snippet.VectorOf(made[0]); len(v) == len(first[0].Vector) && v.Cosine(first[0].Vector) >= sameVectorCosine {
+		v := snippet.VectorOf(made[0])
+		if len(v) == len(first[0].Vector) && v.Cosine(first[0].Vector) >= sameVectorCosine {
 			return true, false, nil
 		}
 		differs = true
@@ -109,6 +111,7 @@ func (m *model) checkReproduced(c *snippet.Collection) error {
 	if m.unreproduced == nil || !lacksSettings(c) || !slices.Contains(*m.unreproduced, c.ID) {
 		return nil
 	}
-	return fmt.Errorf("the stored vectors have the weights of its model %q, but other settings, such as the pooling or "+
-		"the prefix; restore those, or finish any upgrade and then POST …/reembed, or snipctl collection reembed", m.Model)
+	return fmt.Errorf("the stored vectors have the weights of its model %q, but other settings, such as the "+
+		"pooling or the prefix; restore those, or finish any upgrade and then POST …/reembed, "+
+		"or snipctl collection reembed", m.Model)
 }

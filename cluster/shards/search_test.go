@@ -135,7 +135,8 @@ func (m *mixedShard) search(t *testing.T, q *snippet.Search, nodes string, wantE
 	m.calls = nil
 	members := convert(strings.Fields(nodes), func(id string) *command.Member { return &command.Member{NodeId: id} })
 	query := &searchrpc.Query{Consistency: contract.Consistency{Level: contract.Local}, Collection: "c", Search: *q}
-	response, _, err := m.client.open(t.Context(), members, &searchrpc.Request{Step: searchrpc.StepSearch, Query: query})
+	response, _, err := m.client.open(t.Context(), members,
+		&searchrpc.Request{Step: searchrpc.StepSearch, Query: query})
 	if !errors.Is(err, wantErr) || err == nil && len(response.Result.Hits) != 1 {
 		t.Errorf("the search returned %+v, %v; want the error %v", response, err, wantErr)
 	}

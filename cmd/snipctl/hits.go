@@ -77,7 +77,8 @@ func (p hitPage) hit(hit *wire.Hit) []string {
 		headings = slices.Insert(headings, 0, title)
 	}
 	if len(headings) > 0 {
-		all := wrapStyled(words.mark(display.Clean(strings.Join(headings, " › ")), headingStyle), p.columns-2*len(margin))
+		all := wrapStyled(words.mark(display.Clean(strings.Join(headings, " › ")), headingStyle),
+			p.columns-2*len(margin))
 		if len(all) > headingRows {
 			all = all[:headingRows]
 			all[headingRows-1] += " …"

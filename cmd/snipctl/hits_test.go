@@ -25,7 +25,8 @@ func shownHits(t *testing.T, columns int, hits ...wire.Hit) string {
 	text := markedWord.ReplaceAllStringFunc(b.String(), func(word string) string {
 		return "[" + strings.TrimPrefix(word, matchStyle) + "]"
 	})
-	return strings.NewReplacer(fileStyle, "", lineStyle, "", faintStyle, "", headingStyle, "", noStyle, "").Replace(text)
+	return strings.NewReplacer(fileStyle, "", lineStyle, "", faintStyle, "", headingStyle, "", noStyle, "").
+		Replace(text)
 }
 
 func found(words ...string) []string {
@@ -44,8 +45,10 @@ func TestHitsAtATerminal(t *testing.T) {
 	}{
 		"Markdown": {
 			wire.Hit{ID: "ops/backup.md", Index: 1, Title: "Backups", Highlights: found("Restore", "restore"),
-				Content: "## Backups > `Restore`\n\n1. **Stop** all [nodes](nodes.md) that still run, as `a **b**` says, and\n" +
-					"   Then restore what is unrestored:\n\n   ```sh\n   # snipdb restore\n   ```\n\n| a | b |\n| - | - |\n| 2*3 | `c` |"},
+				Content: "## Backups > `Restore`\n\n" +
+					"1. **Stop** all [nodes](nodes.md) that still run, as `a **b**` says, and\n" +
+					"   Then restore what is unrestored:\n\n   ```sh\n   # snipdb restore\n   ```\n\n" +
+					"| a | b |\n| - | - |\n| 2*3 | `c` |"},
 			`{"format":"markdown","path":"ops/backup.md","_import":{"lines":"3,71"}}`, `
 ops/backup.md:71  relevance 0.80
   Backups › [Restore]
@@ -55,7 +58,8 @@ ops/backup.md:71  relevance 0.80
   a │ b
   2*3 │ c`},
 		"PDF": {
-			wire.Hit{ID: "spec.pdf", Index: 9, Title: "The spec", Content: "# Page 14\n\n# of `units`", Highlights: found("units")},
+			wire.Hit{ID: "spec.pdf", Index: 9, Title: "The spec", Content: "# Page 14\n\n# of `units`",
+				Highlights: found("units")},
 			`{"format":"pdf"}`, "\nspec.pdf, page 14  relevance 0.80\n  The spec\n  # of `[units]`"},
 		"code": {
 			wire.Hit{ID: "a.py", Title: "a.py", Highlights: found("total", "Total"),
@@ -73,7 +77,8 @@ a.py:98  relevance 0.80
 		"a record": {
 			wire.Hit{ID: "17", Title: "Crane", Content: strings.Repeat("oil ", 16) + "\nTown: Leeds"},
 			`{"_import":{"file":"cranes.csv"}}`,
-			"\n17  in cranes.csv · relevance 0.80\n  Crane\n " + strings.Repeat(" oil", 12) + "\n  oil oil oil oil\n  Town: Leeds"},
+			"\n17  in cranes.csv · relevance 0.80\n  Crane\n " + strings.Repeat(" oil", 12) +
+				"\n  oil oil oil oil\n  Town: Leeds"},
 		"a long text": {
 			wire.Hit{ID: "log", Content: long.String(), Highlights: found("entry1", "entry14", "entry16")}, `null`, `
 log  relevance 0.80

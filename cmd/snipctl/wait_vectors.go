@@ -68,8 +68,8 @@ func readOwnersBacklog(ctx context.Context, cl *client.Client, collection string
 	c, _, err := cl.PutCollection(ctx, collection, wire.CollectionInput{}, client.NoCreateCollection())
 	switch {
 	case remote.IsForbidden(err):
-		return nil, fmt.Errorf("%w; to wait, a token must reach the collection, and one for an owner needs the role write",
-			err)
+		return nil, fmt.Errorf(
+			"%w; to wait, a token must reach the collection, and one for an owner needs the role write", err)
 	case err != nil:
 		return nil, err
 	case c.Embedder == "" && c.Dimension == 0:

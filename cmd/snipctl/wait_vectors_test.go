@@ -21,7 +21,8 @@ func embeddingNode(t *testing.T, snippets int64) (endpoint string, pending *atom
 	pending.Store(snippets)
 	collection, _ := url.Parse(fakeNode(t, "n1", func(http.ResponseWriter, *http.Request) any {
 		left := uint64(max(pending.Add(-1), 0))
-		return wire.Collection{Name: "c", Snippets: uint64(snippets), Embedder: "e", Embedding: &wire.Embedding{Pending: left}}
+		return wire.Collection{Name: "c", Snippets: uint64(snippets), Embedder: "e",
+			Embedding: &wire.Embedding{Pending: left}}
 	}))
 	mux := http.NewServeMux()
 	mux.Handle("/", httputil.NewSingleHostReverseProxy(target))
@@ -49,7 +50,8 @@ func TestImportAtATerminalWaitsForVectors(t *testing.T) {
 	_, device := openTerminal(t)
 	for flag, waits := range map[string]bool{"--quiet=false": true, "--wait=false": false} {
 		node, pending := embeddingNode(t, 3)
-		code := run([]string{"--endpoints", node, "import", "c", "-", flag}, strings.NewReader(oneDocument), device, device)
+		code := run([]string{"--endpoints", node, "import", "c", "-", flag},
+			strings.NewReader(oneDocument), device, device)
 		if code != exitOK || waits != (pending.Load() <= 0) {
 			t.Errorf("%s: code %d, with %d snippets left", flag, code, pending.Load())
 		}
@@ -66,9 +68,11 @@ func TestWaitForVectorsThatDoNotCome(t *testing.T) {
 	}{
 		{"no embedder", wire.Collection{Snippets: 2}, "1m", exitFailed, "snipctl collection update c --embedder local"},
 		{"the client's own vectors", wire.Collection{Snippets: 2, Embedded: 2}, "1m", exitOK, ""},
-		{"refused texts", wire.Collection{Embedder: "e", Embedding: &wire.Embedding{Pending: 2, Refused: 2, Error: "bad"}},
+		{"refused texts",
+			wire.Collection{Embedder: "e", Embedding: &wire.Embedding{Pending: 2, Refused: 2, Error: "bad"}},
 			"1m", exitOK, "2 snippets get no vector, so only their words are found: bad"},
-		{"no progress", wire.Collection{Embedder: "e", Embedding: &wire.Embedding{Pending: 2}}, "300ms", exitUnavailable, ""},
+		{"no progress", wire.Collection{Embedder: "e", Embedding: &wire.Embedding{Pending: 2}},
+			"300ms", exitUnavailable, ""},
 	} {
 		node, _ := server(t, http.StatusOK, c.collection)
 		got := snipctl(t, node, "", "wait", "c", "--timeout", c.timeout)

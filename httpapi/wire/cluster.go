@@ -125,8 +125,8 @@ type NodeStatus struct {
 	StaleCatalog bool `json:"stale_catalog,omitempty"`
 	// Embedders are those of the node's configuration.
 	Embedders []Embedder `json:"embedders,omitempty"`
-	// EmbedderErrors are those of the errors that say how the node's embedders differ from the other nodes', or from what
-	// the collections need.
+	// EmbedderErrors are those of the errors that say how the node's embedders differ from the other nodes', or from
+	// what the collections need.
 	EmbedderErrors []string `json:"embedder_errors,omitempty"`
 }
 

@@ -150,7 +150,8 @@ const mpnetBuckets = 32
 
 func configureMPNet(c *config) error {
 	if c.Buckets != mpnetBuckets {
-		return unsupported("its relative_attention_num_buckets is %d, and only %d is supported", c.Buckets, mpnetBuckets)
+		return unsupported("its relative_attention_num_buckets is %d, and only %d is supported",
+			c.Buckets, mpnetBuckets)
 	}
 	c.Types, c.Padding = 1, 1 // the transformers library ignores pad_token_id here
 	return nil

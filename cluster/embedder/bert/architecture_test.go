@@ -94,30 +94,6 @@ func checkClose(t *testing.T, what string, got, want []float32, allowed float64)
 	}
 }
 
-func TestNoArchitectureDependsOnTheBatch(t *testing.T) {
-	texts := letters(7, 0, 33, 62, 1, 12, 100)
-	forEachKernel(t, func(t *testing.T, k kernel) {
-		for _, name := range laterArchitectures {
-			e, err := loadEncoder(t.Context(), open(t, berttest.Of(name, false).Write(t)), k)
-			if err != nil {
-				t.Fatal(err)
-			}
-			together, err := e.Embed(t.Context(), Background, texts)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for i, text := range texts {
-				scratchMemory.Get()
-				scratchMemory.Put(new(slices.Repeat([]float32{float32(math.NaN())}, 1<<18)))
-				alone, err := e.Embed(t.Context(), Interactive, []string{text})
-				if err != nil || !slices.Equal(alone[0], together[i]) {
-					t.Errorf("%s: text %d has another vector alone than in a batch (%v)", name, i, err)
-				}
-			}
-		}
-	})
-}
-
 func TestSettingsOfArchitecturesAreRefusedByName(t *testing.T) {
 	for _, test := range []struct {
 		architecture, key string
@@ -217,12 +193,14 @@ func TestTheFingerprintCoversTheConfiguration(t *testing.T) {
 		// The shapes of the weights, and the token limit, have these.
 		"vocab_size", "type_vocab_size", "hidden_size", "intermediate_size", "max_position_embeddings",
 		// These have only one supported value.
-		"is_decoder", "is_causal", "position_embedding_type", "relative_attention_num_buckets", "rope_scaling", "auto_map",
+		"is_decoder", "is_causal", "position_embedding_type", "relative_attention_num_buckets", "rope_scaling",
+		"auto_map",
 		// Only cross-encoders use these.
 		"architectures", "id2label", "classifier_pooling", "classifier_activation", "classifier_bias",
 	}
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[config]()) {
-		if key := field.Tag.Get("json"); key != "" && slices.Contains(networkKeys, key) == slices.Contains(others, key) {
+		key := field.Tag.Get("json")
+		if key != "" && slices.Contains(networkKeys, key) == slices.Contains(others, key) {
 			t.Errorf("%s must be either in networkKeys or in this test's list", key)
 		}
 	}

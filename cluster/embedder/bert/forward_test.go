@@ -230,25 +230,31 @@ func TestARerankerTruncatesOnTheSideThatItsTokenizerNames(t *testing.T) {
 
 func TestAVectorDoesNotDependOnItsBatch(t *testing.T) {
 	texts := letters(7, 0, 33, 62, 200, 1, 12, 13, 50, 50, 50)
+	models := map[string]*berttest.Model{"bert": berttest.Encoder(3)}
+	for _, name := range laterArchitectures {
+		models[name] = berttest.Of(name, false)
+	}
 	forEachKernel(t, func(t *testing.T, k kernel) {
-		e, err := loadEncoder(t.Context(), open(t, berttest.Encoder(3).Write(t)), k)
-		if err != nil {
-			t.Fatal(err)
-		}
-		together, err := e.Embed(t.Context(), Background, texts)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for i, text := range texts {
-			// Whatever an earlier pass has left in the scratch memory must not matter either.
-			scratchMemory.Get()
-			scratchMemory.Put(new(slices.Repeat([]float32{float32(math.NaN())}, 1<<17)))
-			alone, err := e.Embed(t.Context(), Interactive, []string{text})
-			if err != nil || !slices.Equal(alone[0], together[i]) {
-				t.Errorf("text %d has another vector alone than in a batch (%v)", i, err)
+		for name, model := range models {
+			e, err := loadEncoder(t.Context(), open(t, model.Write(t)), k)
+			if err != nil {
+				t.Fatal(err)
 			}
-			if length := dot(together[i], together[i]); math.Abs(length-1) > 1e-5 {
-				t.Errorf("the vector of text %d has the squared length %v", i, length)
+			together, err := e.Embed(t.Context(), Background, texts)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i, text := range texts {
+				// Whatever an earlier pass has left in the scratch memory must not matter either.
+				scratchMemory.Get()
+				scratchMemory.Put(new(slices.Repeat([]float32{float32(math.NaN())}, 1<<18)))
+				alone, err := e.Embed(t.Context(), Interactive, []string{text})
+				if err != nil || !slices.Equal(alone[0], together[i]) {
+					t.Errorf("%s: text %d has another vector alone than in a batch (%v)", name, i, err)
+				}
+				if length := dot(together[i], together[i]); math.Abs(length-1) > 1e-5 {
+					t.Errorf("%s: the vector of text %d has the squared length %v", name, i, length)
+				}
 			}
 		}
 	})

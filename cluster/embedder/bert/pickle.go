@@ -8,8 +8,9 @@ import (
 	"slices"
 )
 
-// This file reads the part of Python's pickle format that torch.save writes for a model's weights. A pickle is a program
-// for a stack machine, and may call any Python function. Nothing is called here: a call becomes a value that records it.
+// This file reads the part of Python's pickle format that torch.save writes for a model's weights. A pickle is a
+// program for a stack machine, and may call any Python function. Nothing is called here: a call becomes a value that
+// records it.
 
 // A pickled value is nil, a bool, an int, a string, or one of these.
 type (

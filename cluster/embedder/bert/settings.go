@@ -104,8 +104,8 @@ var (
 
 func limitsWith(own string) []string {
 	return []string{
-		"processing_kwargs.text.max_length", own, "tokenizer_args.model_max_length", "processor_kwargs.model_max_length",
-		"max_seq_length",
+		"processing_kwargs.text.max_length", own, "tokenizer_args.model_max_length",
+		"processor_kwargs.model_max_length", "max_seq_length",
 	}
 }
 

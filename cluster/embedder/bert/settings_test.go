@@ -167,7 +167,8 @@ func TestTheFingerprintCoversWhatDecidesTheVectors(t *testing.T) {
 	seen := map[string]bool{plain: true}
 	for i, model := range []*berttest.Model{
 		unnormalized,
-		withSettings("1_Pooling/config.json", object{"pooling_mode_mean_tokens": false, "pooling_mode_cls_token": true}),
+		withSettings("1_Pooling/config.json",
+			object{"pooling_mode_mean_tokens": false, "pooling_mode_cls_token": true}),
 		withSettings("config.json", object{"num_attention_heads": 4}),
 		withSettings("tokenizer.json", object{"normalizer": nil}),
 		withSettings(transformerFile, object{"max_seq_length": 32}),

@@ -101,7 +101,8 @@ func (w wantedEmbedders) problems(embedders []wire.Embedder) (problems []string)
 			note("its embedder %s has the model %s, but on other nodes it has %s; all nodes need the same",
 				name, e.Model, usual.Model)
 		case !sameDimensions(e, usual):
-			note("its embedder %s has %d dimensions, but on other nodes it has %d", name, e.Dimensions, usual.Dimensions)
+			note("its embedder %s has %d dimensions, but on other nodes it has %d",
+				name, e.Dimensions, usual.Dimensions)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.used)) {

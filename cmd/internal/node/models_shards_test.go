@@ -111,7 +111,8 @@ func TestTheStatusReportsVectorsOfAnotherModel(t *testing.T) {
 	wantWarning(t, base+notes, "reembed")
 	status := func() wire.NodeStatus { return request[wire.Status](t, "GET", base+"/v1/cluster/status", "").Nodes[0] }
 	if n := status(); len(n.EmbedderErrors) != 1 || !slices.Contains(n.Errors, n.EmbedderErrors[0]) ||
-		!strings.Contains(n.EmbedderErrors[0], "collection notes") || !strings.Contains(n.EmbedderErrors[0], "reembed") {
+		!strings.Contains(n.EmbedderErrors[0], "collection notes") ||
+		!strings.Contains(n.EmbedderErrors[0], "reembed") {
 		t.Errorf("the errors are %q and %q", n.Errors, n.EmbedderErrors)
 	}
 	nodetest.Request(t, "POST", base+notes+"/reembed", "{}")

@@ -104,7 +104,8 @@ func TestCollectionsOfEarlierReleasesGoOnAsTheyWereEmbedded(t *testing.T) {
 	base, stop := startUpgraded(t, dir, berttest.Encoder(1).Write(t))
 	// The collection gets a vector as an earlier release has recorded it: with the weights alone.
 	nodetest.Request(t, "PUT", base+"/v1/collections/source/docs/a?wait=embedded", `{"content":"crane"}`)
-	made := request[wire.Document](t, "GET", base+"/v1/collections/source/docs/a?with_embeddings=base64", "").Snippets[0]
+	made := request[wire.Document](t, "GET",
+		base+"/v1/collections/source/docs/a?with_embeddings=base64", "").Snippets[0]
 	model := regexp.MustCompile(`@settings:\w+`).ReplaceAllString(made.Model, "")
 	nodetest.Request(t, "PUT", base+notes+"/docs/a", fmt.Sprintf(
 		`{"snippets":[{"content":"crane","vector_base64":%q,"model":%q,"embedded_by":"embedder"}]}`,

@@ -151,8 +151,8 @@ func (s *server) start(ctx context.Context) (err error) {
 	if err := s.openStorage(); err != nil {
 		return err
 	}
-	// The state says which revision of a model its vectors need. A download may take minutes. Until it is done, the node
-	// must neither accept connections nor become the leader.
+	// The state says which revision of a model its vectors need. A download may take minutes. Until it is done, the
+	// node must neither accept connections nor become the leader.
 	if err := s.loadModels(ctx); err != nil {
 		return err
 	}

@@ -53,7 +53,8 @@ func librariesOf(packages []listed) ([]component, error) {
 	for _, p := range packages {
 		for _, flag := range p.CgoLDFLAGS {
 			if m := linkerFlag.FindStringSubmatch(flag); m != nil && !slices.Contains(known, m[1]) {
-				return nil, fmt.Errorf("%s links %s: add it to the libraries in cmd/internal/notices", p.ImportPath, flag)
+				return nil, fmt.Errorf("%s links %s: add it to the libraries in cmd/internal/notices",
+					p.ImportPath, flag)
 			}
 		}
 	}

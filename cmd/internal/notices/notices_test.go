@@ -57,7 +57,8 @@ func TestLicensesOfAModule(t *testing.T) {
 	}{
 		{"at the root", map[string]string{"LICENSE.md": mit}, "MIT"},
 		{"two in one file", map[string]string{"COPYING": mit + bsd}, "BSD-2-Clause, MIT"},
-		{"above the package", map[string]string{"LICENSE": mit, "a/LICENSE": bsd + " endorse or promote"}, "BSD-3-Clause, MIT"},
+		{"above the package", map[string]string{"LICENSE": mit, "a/LICENSE": bsd + " endorse or promote"},
+			"BSD-3-Clause, MIT"},
 		{"of a package that isn't linked", map[string]string{"LICENSE": mit, "c/LICENSE": gpl}, "MIT"},
 		{"not accepted", map[string]string{"LICENSE": mit, "a/b/COPYING": gpl}, "a/b/COPYING is none of the accepted"},
 		{"only a notice", map[string]string{"NOTICE": mit, "license.go": mit}, "there is no license file"},
@@ -75,7 +76,8 @@ func TestLicensesOfAModule(t *testing.T) {
 				}
 			}
 			modules, err := modulesOf([]listed{
-				{ImportPath: "example.com/m/a/b", Dir: root + "/a/b", Module: &module{Path: "example.com/m", Version: "v1"}},
+				{ImportPath: "example.com/m/a/b", Dir: root + "/a/b",
+					Module: &module{Path: "example.com/m", Version: "v1"}},
 			})
 			if err != nil && !strings.Contains(err.Error(), c.want) ||
 				err == nil && strings.Join(modules[0].Licenses, ", ") != c.want {

@@ -171,7 +171,8 @@ assert "github.com/hashicorp/raft@" in wheel.read_text("licenses/NOTICES")`
 	}
 }
 
-// The client can be installed alone, from a repository or as a wheel. It then finds the server in the wheel snipdb-server.
+// The client can be installed alone, from a repository or as a wheel. It then finds the server in the wheel
+// snipdb-server.
 func TestPythonClientInstalled(t *testing.T) {
 	t.Parallel()
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), "the package of the Python client")
