@@ -1,6 +1,16 @@
 package httpapi
 
-import "testing"
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
 
 // oneEmbedder knows the dimension of its vectors, and is asked for nothing else.
 type oneEmbedder struct{ Embedders }
@@ -14,4 +24,40 @@ func TestARefusedWriteCreatesNoCollection(t *testing.T) {
 		t.Errorf("%d %s", a.status, a.body)
 	}
 	n.want(t, 404, nil, "GET", notes, "")
+}
+
+// With shards, each creation is a transaction in all of them, and concurrent ones abort each other.
+func TestTheLinesOfAnImportCreateTheirCollectionOnce(t *testing.T) {
+	const lines = 20
+	n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
+	var lookups, creations atomic.Int32
+	lookedUp := make(chan struct{})
+	n.onView = func(context.Context, contract.Consistency) error {
+		if lookups.Add(1) == lines {
+			close(lookedUp)
+		}
+		return nil
+	}
+	n.onPropose = func(ctx context.Context, c *command.Command) error {
+		if c.GetMutation().GetPutCollection() == nil {
+			return nil
+		}
+		creations.Add(1)
+		select {
+		case <-lookedUp: // the other lines have found no collection either
+			return nil
+		case <-ctx.Done():
+			return contract.ErrExpired
+		}
+	}
+	var body strings.Builder
+	for i := range lines {
+		fmt.Fprintf(&body, `{"id":"%d","content":"a"}`+"\n", i)
+	}
+	n.want(t, 200, nil, "POST", notes+"/import", body.String(), "Content-Type", wire.TypeNDJSON, wire.HeaderTimeout, "20s")
+	v := n.view()
+	defer v.Close()
+	if got, err := v.Collection("notes"); creations.Load() != 1 || got == nil || got.Embedder != "e" {
+		t.Errorf("%d creations of %+v, %v", creations.Load(), got, err)
+	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 )
 
 // applyDefaultEmbedder sets the default embedder on a collection that the command is about to create, unless the
@@ -30,12 +31,7 @@ func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error
 	if mutations[0].GetPutCollection().GetIdsPerOwner() && !creates(mutations[0]) {
 		return nil // a collection that is created before this batch would have global ids
 	}
-	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Local})
-	if err != nil {
-		return err
-	}
-	defer v.Close()
-	if coll, err := v.Collection(p.collection); err != nil || coll != nil {
+	if exists, err := o.w.hasCollection(ctx, p.collection); err != nil || exists {
 		return err
 	}
 	dimension := proto.Uint32(uint32(o.w.opts.Embedders.Dimensions(name)))
@@ -45,16 +41,45 @@ func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error
 			return nil
 		}
 	}
+	return o.createCollection(ctx, p, &command.PutCollection{Embedder: &name, Dimension: dimension})
+}
+
+// createCollection creates the collection of a proposal, unless it exists.
+//
+// A node does that for one write per collection at a time. With shards, each creation is a transaction in all of them,
+// and those of an import's first lines would conflict with each other until their deadlines.
+func (o *Operation) createCollection(ctx context.Context, p *Proposal, put *command.PutCollection) error {
+	done := make(chan struct{})
+	for {
+		other, running := o.w.creating.LoadOrStore(p.collection, done)
+		if !running {
+			break
+		}
+		select {
+		case <-other.(chan struct{}):
+		case <-ctx.Done():
+			return contract.ErrExpired
+		}
+	}
+	defer close(done)
+	defer o.w.creating.Delete(p.collection)
+	if exists, err := o.w.hasCollection(ctx, p.collection); err != nil || exists {
+		return err
+	}
 	first := &command.Mutation{
 		Collection: p.collection,
 		Condition:  &command.Condition{IfAbsent: true},
-		Op: &command.Mutation_PutCollection{
-			PutCollection: &command.PutCollection{Embedder: &name, Dimension: dimension},
-		},
+		Op:         &command.Mutation_PutCollection{PutCollection: put},
 	}
 	// With the scope, the collection counts against the owner's limit and gets the default quota. If it exists by now,
 	// the refusal doesn't matter.
 	op := &command.Command_Mutation{Mutation: first}
-	_, err = o.w.node.ProposeFor(ctx, o.origin(0), &command.Command{Scope: p.command.GetScope(), Op: op})
+	_, err := o.w.node.ProposeFor(ctx, o.origin(0), &command.Command{Scope: p.command.GetScope(), Op: op})
 	return err
+}
+
+// hasCollection reports whether a collection exists in this node's state, which may lag.
+func (w *Writer) hasCollection(ctx context.Context, name string) (bool, error) {
+	coll, err := query.CollectionAt(ctx, w.node, name, contract.Local)
+	return coll != nil, err
 }

@@ -6,6 +6,7 @@ package write
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -88,6 +89,8 @@ type Writer struct {
 	node   Backend
 	opts   Options
 	sweeps sweeps
+	// creating maps the name of each collection that createCollection is creating to a channel that is closed then.
+	creating sync.Map
 	// written is the highest index of a write that was answered through this node.
 	written atomic.Uint64
 }
