@@ -61,6 +61,7 @@ func (c *call) file() (write.File, error) {
 		Decimals:   c.params.Get(wire.ParamDecimals),
 		Sync:       c.query.sync,
 		InFolder:   c.query.inFolder,
+		AllIDs:     c.query.allIDs,
 	}
 	if f.Name == "" {
 		return f, apierr.Param(wire.ParamName, "is missing; the file's name, such as notes.md, tells its format and id")

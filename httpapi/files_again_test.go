@@ -312,9 +312,22 @@ func TestAnUploadSaysThatItReplacesAnotherText(t *testing.T) {
 		{"name=shipping/README.md", "Trucks leave.", false},
 		{"name=faq.csv", table("one", "two"), false},
 		{"name=faq.csv", table("one", "three"), true},
+		{"name=2024.csv", "id,text\nr1,one\n", false},
+		{"name=2024.csv", "id,text\nr1,one\n", false},
+		{"name=2025.csv", "id,text\nr1,two\n", true},
+		{"name=2024.csv&id_prefix=2024/", "id,text\nr1,one\n", false},
 	} {
 		if got := n.upload(t, step.query, step.file); got.Replaced != step.replaced {
 			t.Errorf("%s with %q: %+v", step.query, step.file, got)
+		}
+	}
+}
+
+func TestAnUploadListsAllIDsOnRequest(t *testing.T) {
+	n := startNode(t, nil)
+	for query, want := range map[string]int{"name=a.csv": 1000, "name=a.csv&all_ids=true": 1001} {
+		if got := n.upload(t, query, records(1001)); len(got.IDs) != want {
+			t.Errorf("%s: %d ids, want %d", query, len(got.IDs), want)
 		}
 	}
 }

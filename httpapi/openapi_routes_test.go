@@ -189,6 +189,7 @@ var parameterSchemas = map[string]object{
 	wire.ParamRedirect:       flagSchema,
 	wire.ParamResults:        schemaRef("ImportResults"),
 	wire.ParamStopOnError:    flagSchema,
+	wire.ParamAllIDs:         flagSchema,
 	wire.ParamInFolder:       flagSchema,
 	wire.ParamSync:           flagSchema,
 	wire.ParamTimeout:        durationSchema,

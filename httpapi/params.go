@@ -42,6 +42,7 @@ type parsedQuery struct {
 	stopOnError   bool
 	sync          bool
 	inFolder      bool
+	allIDs        bool
 	errorsOnly    bool
 	julepVectors  bool
 	// existingCollection forbids a write to create its collection.
@@ -111,6 +112,8 @@ func (q *parsedQuery) set(name, text string) (err error) {
 		q.stopOnError, err = parseWord(name, text, flagWords)
 	case wire.ParamInFolder:
 		q.inFolder, err = parseWord(name, text, flagWords)
+	case wire.ParamAllIDs:
+		q.allIDs, err = parseWord(name, text, flagWords)
 	case wire.ParamSync:
 		q.sync, err = parseWord(name, text, flagWords)
 	case wire.ParamDimension:

@@ -151,7 +151,7 @@ var (
 	fileParams   = []string{
 		wire.ParamName, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamWait,
 		wire.ParamIDPrefix, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields, wire.ParamSync,
-		wire.ParamDates, wire.ParamDecimals, wire.ParamInFolder,
+		wire.ParamDates, wire.ParamDecimals, wire.ParamInFolder, wire.ParamAllIDs,
 	}
 	changesParams = []string{
 		wire.ParamCursor, wire.ParamMaxWait, wire.ParamLimit, wire.ParamOwnerType, wire.ParamOwnerID,

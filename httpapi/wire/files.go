@@ -6,14 +6,14 @@ type FileResult struct {
 	Documents int `json:"documents"`
 	// Snippets is how many snippets these documents have.
 	Snippets int `json:"snippets"`
-	// IDs are those of the first 1,000 stored documents, in the order of the file.
+	// IDs are those of the first 1,000 stored documents, in the order of the file. With all_ids=true, it has all.
 	IDs []string `json:"ids"`
 	// Failed is how many documents of the file were refused.
 	Failed int `json:"failed"`
 	// Failures are the first 100 of them.
 	Failures []FileFailure `json:"failures,omitempty"`
-	// Replaced: the file has replaced another text that was stored under its name. That was an earlier version, or a
-	// different file with the same name. A replay doesn't report it.
+	// Replaced: the file has replaced another text that was stored under its name, or under the id of one of its first
+	// 250 records. That was an earlier version, or a different file. A replay doesn't report it.
 	Replaced bool `json:"replaced,omitempty"`
 	// Stale is how many documents of an earlier file with this name are left, which this file doesn't have.
 	Stale int `json:"stale,omitempty"`

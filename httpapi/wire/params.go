@@ -41,6 +41,7 @@ const (
 	ParamDates          = "dates"          // upload: how ambiguous dates of tables are read
 	ParamDecimals       = "decimals"       // upload: the decimal mark of tables
 	ParamInFolder       = "in_folder"      // upload: skip the file if the import of a folder would
+	ParamAllIDs         = "all_ids"        // upload: list the ids of all stored documents
 	ParamSync           = "sync"           // upload: delete the documents that only an earlier file with the name has
 	// ParamAfterOwnerType and ParamAfterOwnerID name the owner of the document in ParamAfter, if ids are per owner.
 	ParamAfterOwnerType = "after_owner_type"

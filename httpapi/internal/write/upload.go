@@ -41,6 +41,8 @@ type File struct {
 	Sync bool
 	// InFolder is as in importer.Options. A file that is skipped is no error.
 	InFolder bool
+	// AllIDs lifts the limit on the ids in the result. The memory for the file's documents bounds them.
+	AllIDs bool
 }
 
 // Upload parses a file and stores its documents.

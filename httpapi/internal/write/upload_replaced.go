@@ -10,15 +10,14 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// replacesOtherText reports whether the file is going to replace another text that has its name as the id. Only the
-// client can know whether that is an earlier version, or a file of the same name from another folder. Of a file with
-// many documents, the first ones are compared.
+// replacesOtherText reports whether the file is going to replace another text. Only the client can know whether that
+// is an earlier version, or another file with the same name or with records of the same ids. Of a file with many
+// documents, the first ones are compared.
 func (u *upload) replacesOtherText(ctx context.Context) (differs bool, err error) {
 	var sample []*importer.Document
 	for i := 0; i < len(u.items) && len(sample) < FileBatchDocuments; i++ {
-		doc := &u.items[i].Document
-		if u.items[i].Problem == "" && u.file.isNameInIDs(madeSuffix.ReplaceAllString(doc.First.ID, "")) {
-			sample = append(sample, doc)
+		if u.items[i].Problem == "" {
+			sample = append(sample, &u.items[i].Document)
 		}
 	}
 	if len(sample) == 0 {

@@ -74,8 +74,9 @@ type staleFinder struct {
 // record whose id has changed is never missing.
 func (u *upload) handleStale(ctx context.Context) error {
 	if u.ownIDs && u.replaced && !u.marked {
-		u.result.Notes = append(u.result.Notes, fmt.Sprintf("documents of an earlier file with this name may be left: "+
-			"those with ids of their own can only be counted and deleted if they were uploaded with %s=true",
+		u.result.Notes = append(u.result.Notes, fmt.Sprintf("documents with the same ids were replaced. If they came "+
+			"from an earlier version of this file, others of it may be left: those with ids of their own can only be "+
+			"counted and deleted if they were uploaded with %s=true",
 			wire.ParamSync))
 	}
 	stale, err := u.findStale(ctx)

@@ -61,6 +61,31 @@ def test_a_bad_file_does_not_stop_a_folder(notes: Any, tmp_path: Path) -> None:
     assert notes.get("r1").text == "two"
 
 
+def rows(first: int, last: int) -> str:
+    return "id,text\n" + "".join(f"r{n},row {n} after {first}\n" for n in range(first, last + 1))
+
+
+def test_records_with_the_same_ids_give_one_warning(notes: Any, tmp_path: Path) -> None:
+    write(tmp_path, {"a.csv": rows(1, 1100), "b.csv": rows(1100, 1101), "c.jsonl": '{"id":"r1050","text":"last"}'})
+    with pytest.warns(RuntimeWarning, match="'b.csv' has replaced documents of 'a.csv'.*'r1100'.*one of 2") as seen:
+        notes.put_folder(tmp_path)
+    assert len(seen) == 1
+    assert notes.get("r1050").text == "last"
+    with pytest.warns(RuntimeWarning, match="'d.csv' has replaced another text.*id_prefix"):
+        notes.put_file(rows(5, 6).encode(), name="d.csv")
+
+
+@pytest.mark.parametrize("call", ["put_file", "put_folder"])
+def test_the_wait_covers_all_records_of_a_file(db: Any, tmp_path: Path, call: str) -> None:
+    notes = db.collection(f"notes-{uuid4()}", embedder="local")
+    table = tmp_path / "a.csv"
+    table.write_text(rows(1, 1000))
+    notes.put_file(table, wait="embedded")  # these rows keep their vectors, so a wait for only them ends at once
+    table.write_text(rows(1, 2000))
+    getattr(notes, call)(table if call == "put_file" else tmp_path, wait="embedded")
+    assert notes.info().embedded == 2000
+
+
 def test_files_with_the_same_name_give_a_warning(notes: Any, endpoints: list[str], tmp_path: Path) -> None:
     write(tmp_path, READMES)
     first, second = (tmp_path / name for name in READMES)

@@ -200,16 +200,16 @@ class Collection {
         for (const [key, value] of Object.entries(parameters))
             if (value)
                 query.set(key, value);
+        if (wait)
+            query.set("wait", "embedded");
         const { result, refused, replaced } = await this.#upload(file, query, options);
         const doubt = replaced && !sync && !name.includes("/");
         const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
         const clash = (0, folder_js_1.nameClash)(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, doubt });
         if (clash) {
             console.warn(`snipdb: ${clash}. To keep files with the same name apart, use putFolder, or pass their paths as the name; ` +
-                "for a new version, pass sync: true");
+                "for records with the same ids, pass an idPrefix; for a new version, pass sync: true");
         }
-        if (wait)
-            await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded([result], options);
         if (refused)
             throw refused;
         return result;
@@ -217,6 +217,7 @@ class Collection {
     async putFolder(folder, { skip, noIgnore, owner, idPrefix, wait, ...options } = {}) {
         const query = this.#filter({ owner });
         query.set("in_folder", "true");
+        query.set("all_ids", "true");
         if (idPrefix)
             query.set("id_prefix", idPrefix);
         const stored = { documents: 0, files: new Map(), skipped: new Map() };
@@ -224,6 +225,7 @@ class Collection {
         const fileOf = new Map();
         const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
         const clashes = [];
+        const idClashes = [];
         for await (const { name, path, data } of (0, folder_js_1.filesOf)(folder, { skip, noIgnore }, stored.skipped)) {
             query.set("name", name);
             let upload;
@@ -244,16 +246,15 @@ class Collection {
             }
             stored.files.set(name, result);
             stored.documents += result.documents;
-            const doubt = replaced && !idPrefix;
-            const clash = (0, folder_js_1.nameClash)(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, path, doubt });
-            if (clash)
-                clashes.push(clash);
             const shared = result.ids.find((id) => fileOf.has(id));
             if (shared !== undefined) {
                 const [one, other, example] = [name, fileOf.get(shared), shared].map((text) => JSON.stringify(text));
-                console.warn(`snipdb: ${one} has replaced documents of ${other} with the same ids, such as ${example}. To keep both, ` +
-                    "use putFile with an idPrefix for each, or snipctl import");
+                idClashes.push(`${one} has replaced documents of ${other} with the same ids, such as ${example}`);
             }
+            const doubt = replaced && !shared && !idPrefix;
+            const clash = (0, folder_js_1.nameClash)(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, path, doubt });
+            if (clash)
+                clashes.push(clash);
             for (const id of result.ids)
                 fileOf.set(id, name);
         }
@@ -261,10 +262,8 @@ class Collection {
             const advice = "To store what .gitignore names, pass noIgnore: true";
             console.warn(`snipdb: nothing of ${JSON.stringify(folder)} is stored. ${advice}`);
         }
-        if (clashes.length > 0) {
-            const what = clashes[0] + (clashes.length > 1 ? ` (one of ${clashes.length} such files)` : "");
-            console.warn(`snipdb: ${what}. Unless that was an earlier version, give each folder its own idPrefix`);
-        }
+        (0, folder_js_1.warnOfFolderClashes)(clashes, "Unless that was an earlier version, give each folder its own idPrefix");
+        (0, folder_js_1.warnOfFolderClashes)(idClashes, "To keep both, use putFile with an idPrefix for each, or snipctl import");
         if (wait && stored.documents > 0) {
             await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded(stored.files.values(), options);
         }
@@ -302,8 +301,10 @@ class Collection {
         if (!(await this.#settings.embedder(options)))
             return this.#warnOfNoEmbedder();
         for (const { ids } of files) {
-            if (!(await this.#untilEmbedded(ids, options)))
-                return;
+            for (let start = 0; start < ids.length; start += folder_js_1.idsPerWait) {
+                if (!(await this.#untilEmbedded(ids.slice(start, start + folder_js_1.idsPerWait), options)))
+                    return;
+            }
         }
     }
     #warnOfNoEmbedder() {

@@ -1,12 +1,14 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.refusesFile = exports.ignored = void 0;
+exports.refusesFile = exports.ignored = exports.idsPerWait = void 0;
 exports.filesOf = filesOf;
 exports.nameClash = nameClash;
+exports.warnOfFolderClashes = warnOfFolderClashes;
 const errors_js_1 = require("./errors.js");
 const gitignore_js_1 = require("./gitignore.js");
 const maxFileBytes = 64 << 20;
 const maxRemembered = 100_000;
+exports.idsPerWait = 1000;
 const packageFolders = ["node_modules", "site-packages"];
 exports.ignored = "named in .gitignore";
 const fileFaults = [
@@ -68,10 +70,18 @@ function nameClash(uploaded, { scope, name, path, doubt }) {
         uploaded.set(key, path);
     else
         uploaded.delete(key);
-    if (!path || !earlier)
-        return doubt ? `${JSON.stringify(name)} has replaced another text with that name` : undefined;
+    if (!path || !earlier) {
+        if (!doubt)
+            return undefined;
+        return `${JSON.stringify(name)} has replaced another text with that name, or with the ids of its records`;
+    }
     if (earlier === path)
         return undefined;
     const [one, other] = [path, earlier].map((text) => JSON.stringify(text));
     return `${one} was stored under the same name as ${other}, and replaces its documents`;
+}
+function warnOfFolderClashes(clashes, advice) {
+    const more = clashes.length > 1 ? ` (one of ${clashes.length} such files)` : "";
+    if (clashes.length > 0)
+        console.warn(`snipdb: ${clashes[0]}${more}. ${advice}`);
 }

@@ -2,7 +2,7 @@ import { operationsOf } from "./batch.js";
 import { documentOf, filterOf, fromJSON, inputOf, merge, ownerOf, toJSON } from "./documents.js";
 import { PutManyError, SnipdbError, amended, errorOf, hasCode } from "./errors.js";
 import { changesOf } from "./feed.js";
-import { filesOf, ignored, nameClash, refusesFile } from "./folder.js";
+import { filesOf, idsPerWait, ignored, nameClash, refusesFile, warnOfFolderClashes } from "./folder.js";
 import { newID } from "./ids.js";
 import { Settings } from "./settings.js";
 import { retryOf, sleep } from "./transport.js";
@@ -302,6 +302,8 @@ export class Collection {
     const fields = textFields?.join(",");
     const parameters = toJSON({ name, idPrefix, idField, titleField, textFields: fields, dates, decimals, sync });
     for (const [key, value] of Object.entries(parameters)) if (value) query.set(key, value);
+    // Not the call's option `wait`, which retries: one attempt has all the time, and a replay lacks `replaced`.
+    if (wait) query.set("wait", "embedded");
     const { result, refused, replaced } = await this.#upload(file, query, options);
     // A name with a folder in it is unlikely to be that of two files.
     const doubt = replaced && !sync && !name.includes("/");
@@ -310,10 +312,9 @@ export class Collection {
     if (clash) {
       console.warn(
         `snipdb: ${clash}. To keep files with the same name apart, use putFolder, or pass their paths as the name; ` +
-          "for a new version, pass sync: true",
+          "for records with the same ids, pass an idPrefix; for a new version, pass sync: true",
       );
     }
-    if (wait) await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded([result], options);
     if (refused) throw refused;
     return result;
   }
@@ -326,6 +327,7 @@ export class Collection {
   async putFolder(folder, { skip, noIgnore, owner, idPrefix, wait, ...options } = {}) {
     const query = this.#filter({ owner });
     query.set("in_folder", "true");
+    query.set("all_ids", "true");
     if (idPrefix) query.set("id_prefix", idPrefix);
     /** @type {FolderResult} */
     const stored = { documents: 0, files: new Map(), skipped: new Map() };
@@ -335,6 +337,7 @@ export class Collection {
     const fileOf = new Map(); // by document id
     const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
     const clashes = [];
+    const idClashes = [];
     for await (const { name, path, data } of filesOf(folder, { skip, noIgnore }, stored.skipped)) {
       query.set("name", name);
       let upload;
@@ -353,27 +356,22 @@ export class Collection {
       }
       stored.files.set(name, result);
       stored.documents += result.documents;
-      const doubt = replaced && !idPrefix; // a prefix is unlikely to be that of two folders
-      const clash = nameClash(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, path, doubt });
-      if (clash) clashes.push(clash);
       const shared = result.ids.find((id) => fileOf.has(id));
       if (shared !== undefined) {
         const [one, other, example] = [name, fileOf.get(shared), shared].map((text) => JSON.stringify(text));
-        console.warn(
-          `snipdb: ${one} has replaced documents of ${other} with the same ids, such as ${example}. To keep both, ` +
-            "use putFile with an idPrefix for each, or snipctl import",
-        );
+        idClashes.push(`${one} has replaced documents of ${other} with the same ids, such as ${example}`);
       }
+      const doubt = replaced && !shared && !idPrefix; // a prefix is unlikely to be that of two folders
+      const clash = nameClash(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, path, doubt });
+      if (clash) clashes.push(clash);
       for (const id of result.ids) fileOf.set(id, name);
     }
     if (stored.files.size === 0 && errors.length === 0 && [...stored.skipped.values()].includes(ignored)) {
       const advice = "To store what .gitignore names, pass noIgnore: true";
       console.warn(`snipdb: nothing of ${JSON.stringify(folder)} is stored. ${advice}`);
     }
-    if (clashes.length > 0) {
-      const what = clashes[0] + (clashes.length > 1 ? ` (one of ${clashes.length} such files)` : "");
-      console.warn(`snipdb: ${what}. Unless that was an earlier version, give each folder its own idPrefix`);
-    }
+    warnOfFolderClashes(clashes, "Unless that was an earlier version, give each folder its own idPrefix");
+    warnOfFolderClashes(idClashes, "To keep both, use putFile with an idPrefix for each, or snipctl import");
     if (wait && stored.documents > 0) {
       await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded(stored.files.values(), options);
     }
@@ -427,8 +425,10 @@ export class Collection {
   async #untilFilesEmbedded(files, options) {
     if (!(await this.#settings.embedder(options))) return this.#warnOfNoEmbedder();
     for (const { ids } of files) {
-      // If the embedder is stuck, each further file would take another timeout.
-      if (!(await this.#untilEmbedded(ids, options))) return;
+      for (let start = 0; start < ids.length; start += idsPerWait) {
+        // If the embedder is stuck, each further wait would take another timeout.
+        if (!(await this.#untilEmbedded(ids.slice(start, start + idsPerWait), options))) return;
+      }
     }
   }
 

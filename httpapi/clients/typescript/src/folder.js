@@ -5,6 +5,7 @@ import { isIgnored, readRules, rulesAbove } from "./gitignore.js";
 
 const maxFileBytes = 64 << 20; // what a node accepts
 const maxRemembered = 100_000; // paths of stored files
+export const idsPerWait = 1000; // documents that are polled together for their vectors
 const packageFolders = ["node_modules", "site-packages"];
 export const ignored = "named in .gitignore"; // a reason for skipping
 
@@ -89,8 +90,22 @@ export function nameClash(uploaded, { scope, name, path, doubt }) {
   if (uploaded.size >= maxRemembered) uploaded.clear();
   if (path) uploaded.set(key, path);
   else uploaded.delete(key);
-  if (!path || !earlier) return doubt ? `${JSON.stringify(name)} has replaced another text with that name` : undefined;
+  if (!path || !earlier) {
+    if (!doubt) return undefined;
+    return `${JSON.stringify(name)} has replaced another text with that name, or with the ids of its records`;
+  }
   if (earlier === path) return undefined;
   const [one, other] = [path, earlier].map((text) => JSON.stringify(text));
   return `${one} was stored under the same name as ${other}, and replaces its documents`;
+}
+
+/**
+ * Warns once for all files of a folder that have replaced other documents for the same reason.
+ *
+ * @param {string[]} clashes
+ * @param {string} advice
+ */
+export function warnOfFolderClashes(clashes, advice) {
+  const more = clashes.length > 1 ? ` (one of ${clashes.length} such files)` : "";
+  if (clashes.length > 0) console.warn(`snipdb: ${clashes[0]}${more}. ${advice}`);
 }

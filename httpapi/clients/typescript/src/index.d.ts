@@ -132,8 +132,8 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
    * `PutManyError` lists the first hundred after the others are stored.
    *
    * Files with the same name replace each other, with a warning unless `sync` is set or the name has a folder in it.
-   * `putFolder` names them by their paths. Records with the same id of their own replace each other without a warning:
-   * give each file an `idPrefix`.
+   * `putFolder` names them by their paths. The same goes for records with the same id of their own, of which the first
+   * 250 are compared: give each file an `idPrefix`.
    */
   putFile(file: Blob | Uint8Array | ArrayBuffer, options?: FileOptions): Promise<FileResult>;
 
@@ -145,7 +145,8 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
    *
    * Give each folder of a collection its own `idPrefix`, or files with the same path replace each other, with a
    * warning. Without a prefix, it also warns of an edited file, unless this client has stored it before. Records with
-   * the same id of their own, as in two CSV files, replace each other; `snipctl import` keeps both.
+   * the same id of their own, as in two CSV files, also replace each other, with a warning.
+   * `snipctl import` keeps both.
    */
   putFolder(folder: string, options?: FolderOptions): Promise<FolderResult>;
 
@@ -409,7 +410,7 @@ export interface FileOptions extends PutOptions {
 export interface FileResult {
   documents: number;
   snippets: number;
-  /** Those of the first 1,000 documents. */
+  /** Those of the first 1,000 documents; after `putFolder`, of all. */
   ids: string[];
   /** What was left out of the file, or converted. */
   notes: string[];

@@ -86,6 +86,33 @@ test("a bad file doesn't stop a folder", options, async (t) => {
   assert.match(warnings.join(), /"c.csv" has replaced documents of "b.csv"/);
 });
 
+const rows = (first, last) =>
+  "id,text\n" + Array.from({ length: last - first + 1 }, (_, n) => `r${first + n},row ${n}\n`).join("");
+
+test("records with the same ids give one warning", options, async (t) => {
+  const [notes, warnings] = [open(), warningsOf(t)];
+  const files = { "a.csv": rows(1, 1100), "b.csv": rows(1100, 1101), "c.jsonl": '{"id":"r1050","text":"last"}' };
+  await notes.putFolder(await folderWith(t, files));
+  assert.equal(warnings.length, 1);
+  assert.match(warnings.pop(), /"b.csv" has replaced documents of "a.csv".*"r1100".*one of 2/);
+  assert.equal((await notes.get("r1050")).content, "last");
+  await notes.putFile(new File([rows(5, 6)], "d.csv"));
+  assert.match(warnings.join(), /"d.csv" has replaced another text.*idPrefix/);
+});
+
+test("the wait covers all records of a file", options, async (t) => {
+  warningsOf(t);
+  const folder = await folderWith(t, { "a.csv": rows(1, 2000) });
+  const file = (last) => new File([rows(1, last)], "a.csv");
+  for (const [call, source] of Object.entries({ putFile: file(2000), putFolder: folder })) {
+    const notes = open({ embedder: "local" });
+    // These rows keep their vectors, so a wait for only them ends at once.
+    await notes.putFile(file(1000), { wait: "embedded" });
+    await notes[call](source, { wait: "embedded" });
+    assert.equal((await notes.info()).embedded, 2000, call);
+  }
+});
+
 test("files with the same name give a warning", options, async (t) => {
   const [notes, warnings] = [open(), warningsOf(t)];
   await notes.putFile(new File(["Refunds are paid."], "README.md"));

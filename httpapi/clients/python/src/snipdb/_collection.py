@@ -41,7 +41,7 @@ from ._data import (
 )
 from ._errors import Error, PutManyError, error_of
 from ._feed import MAX_WAIT, Feed
-from ._files import IGNORED, name_clash, refuses_file, walk, warn_of_folder_clashes
+from ._files import IDS_PER_WAIT, IGNORED, name_clash, refuses_file, walk, warn_of_folder_clashes
 from ._import import Import, warn_of_vectors
 from ._settings import Settings, given
 from ._update_queue import UpdateTicket
@@ -272,9 +272,9 @@ class Calls:
         the documents of an earlier upload under this name are deleted if the file no longer has them. `dates` and
         `decimals` say how a table's ambiguous values, such as 01/02/2024 and 1,234, are read.
 
-        Files with the same name replace each other, with a RuntimeWarning; put_folder names them by their paths. With
-        sync=True or a folder in `name`, it only warns if this client has read them from different paths. Records with
-        the same id of their own replace each other without a warning: give each file an `id_prefix`.
+        Files with the same name replace each other, with a RuntimeWarning; put_folder names them by their paths. So do
+        records with the same id of their own, of which the first 250 are compared: give each file an `id_prefix`. With
+        sync=True or a folder in `name`, it only warns if this client has read files of one name from different paths.
         """
         path = file if isinstance(file, str | os.PathLike) else getattr(file, "name", None)
         name = name or (Path(path).name if isinstance(path, str | os.PathLike) else None)
@@ -286,7 +286,7 @@ class Calls:
             raise TypeError('open the file in binary mode, with "rb"')
         fields = text_fields and ",".join(as_texts(text_fields))
         query = {"id_prefix": id_prefix, "id_field": id_field, "title_field": title_field, "text_fields": fields}
-        query |= {"dates": dates, "decimals": decimals}
+        query |= {"dates": dates, "decimals": decimals, "wait": "embedded" if wait else None}
         query = given(query) | self._filter(None, owner) | {"name": name} | ({"sync": "true"} if sync else {})
         result, failed, replaced = yield from self._upload(data, query)
         source = Path(path) if isinstance(path, str | os.PathLike) else None
@@ -294,11 +294,9 @@ class Calls:
         doubt = replaced and not sync and "/" not in name  # a name with a folder is unlikely to be that of two files
         if clash := name_clash(self._cluster, scope, (id_prefix or "") + name, source, doubt=doubt):
             warn(
-                f"{clash}. To keep files with the same name apart, use put_folder, or pass their paths as name=; for a "
-                "new version, pass sync=True"
+                f"{clash}. To keep files with the same name apart, use put_folder, or pass their paths as name=; for "
+                "records with the same ids, pass an id_prefix; for a new version, pass sync=True"
             )
-        if wait:
-            yield from self.for_owner(owner or self.owner)._until_files_embedded([result])
         if failed:
             raise failed
         return result
@@ -322,14 +320,16 @@ class Calls:
 
         Give each folder of a collection its own `id_prefix`, or files with the same path replace each other, with a
         RuntimeWarning. Without a prefix, it also warns of an edited file, unless this client has stored it before.
-        Records with the same id of their own, as in two CSV files, replace each other; snipctl import keeps both.
+        Records with the same id of their own, as in two CSV files, also replace each other, with a RuntimeWarning;
+        `snipctl import` keeps both.
         """
-        query = given({"id_prefix": id_prefix}) | self._filter(None, owner) | {"in_folder": "true"}
+        query = given({"id_prefix": id_prefix}) | self._filter(None, owner) | {"in_folder": "true", "all_ids": "true"}
         result = FolderResult()
         errors: list[Error] = []
         file_of: dict[str, str] = {}  # by document id
         scope = (self.name, as_owner(owner) or self.owner)
         clashes: list[str] = []
+        id_clashes: list[str] = []
         for name, path in walk(Path(folder), skip, result.skipped, no_ignore=no_ignore):
             try:
                 stored, failed, replaced = yield from self._upload(path.read_bytes(), query | {"name": name})
@@ -344,18 +344,19 @@ class Calls:
                 result.skipped[name] = "; ".join(stored.notes) or "it has no text"
                 continue
             result.files[name] = stored
-            doubt = replaced and not id_prefix  # a prefix is unlikely to be that of two folders
+            shared = next((id for id in stored.ids if id in file_of), None)
+            if shared:
+                id_clashes.append(
+                    f"{name!r} has replaced documents of {file_of[shared]!r} with the same ids, such as {shared!r}"
+                )
+            doubt = replaced and not shared and not id_prefix  # a prefix is unlikely to be that of two folders
             if clash := name_clash(self._cluster, scope, (id_prefix or "") + name, path, doubt=doubt):
                 clashes.append(clash)
-            if shared := next((id for id in stored.ids if id in file_of), None):
-                warn(
-                    f"{name!r} has replaced documents of {file_of[shared]!r} with the same ids, such as {shared!r}. To "
-                    "keep both, use put_file with an id_prefix for each, or snipctl import"
-                )
             file_of |= dict.fromkeys(stored.ids, name)
         if not result.files and not errors and IGNORED in result.skipped.values():
             warn(f"nothing of {str(folder)!r} is stored. To store what .gitignore names, pass no_ignore=True")
-        warn_of_folder_clashes(clashes)
+        warn_of_folder_clashes(clashes, "Unless that was an earlier version, give each folder its own id_prefix")
+        warn_of_folder_clashes(id_clashes, "To keep both, use put_file with an id_prefix for each, or snipctl import")
         if wait and result.files:
             yield from self.for_owner(owner or self.owner)._until_files_embedded(result.files.values())
         if errors:
@@ -838,6 +839,7 @@ class Calls:
         """Send a file. Return what is stored, what is refused, and whether it has replaced another text."""
         request = Request("POST", f"{self._path}/files", query=query, write=True)
         request.body, request.slow = data, True
+        request.waits_for_vectors = False  # one attempt has all the time, and a replay doesn't report `replaced`
         request.headers["Content-Type"] = "application/octet-stream"
         raw = json.loads((yield from self._settings.write(request)).body)
         result = FileResult(raw["documents"], raw["snippets"], raw["ids"], raw.get("notes", []))
@@ -854,8 +856,9 @@ class Calls:
             self._settings.warn_of_no_embedder()
             return
         for file in files:
-            if not (yield from self._until_embedded(file.ids)):
-                return  # the embedder is stuck, and each further file would take another timeout
+            for start in range(0, len(file.ids), IDS_PER_WAIT):
+                if not (yield from self._until_embedded(file.ids[start : start + IDS_PER_WAIT])):
+                    return  # the embedder is stuck, and each further wait would take another timeout
 
     def _until_embedded(self, ids: Iterable[str]) -> Steps[bool]:
         deadline = monotonic() + self._cluster.timeout

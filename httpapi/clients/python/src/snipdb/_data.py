@@ -167,7 +167,7 @@ class FileResult:
     documents: int
     snippets: int
     ids: list[str]
-    """Those of the first 1,000 documents."""
+    """Those of the first 1,000 documents; after put_folder, of all."""
     notes: list[str]
     """What was left out of the file, or converted."""
     stale: int = 0

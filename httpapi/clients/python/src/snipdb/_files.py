@@ -12,6 +12,7 @@ from ._gitignore import Rule, is_ignored, read_rules, rules_above
 
 MAX_FILE_BYTES = 64 << 20  # what a node accepts
 MAX_REMEMBERED = 100_000  # paths of stored files
+IDS_PER_WAIT = 1000  # documents that are polled together for their vectors
 PACKAGE_FOLDERS = ("node_modules", "site-packages")
 IGNORED = "named in .gitignore"  # a reason for skipping
 
@@ -77,14 +78,14 @@ def name_clash(cluster: Cluster, scope: tuple[object, ...], name: str, path: Pat
     if path:
         cluster.uploaded[(*scope, name)] = str(path.resolve())
     if not path or not earlier:
-        return f"{name!r} has replaced another text with that name" if doubt else None
+        return f"{name!r} has replaced another text with that name, or with the ids of its records" if doubt else None
     if earlier == str(path.resolve()):
         return None
     return f"{str(path)!r} was stored under the same name as {earlier!r}, and replaces its documents"
 
 
-def warn_of_folder_clashes(clashes: list[str]) -> None:
-    """Warn once for all results of name_clash in a folder."""
+def warn_of_folder_clashes(clashes: list[str], advice: str) -> None:
+    """Warn once for all files of a folder that have replaced other documents for the same reason."""
     if clashes:
         more = f" (one of {len(clashes)} such files)" if len(clashes) > 1 else ""
-        warn(f"{clashes[0]}{more}. Unless that was an earlier version, give each folder its own id_prefix")
+        warn(f"{clashes[0]}{more}. {advice}")
