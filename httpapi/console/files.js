@@ -2,6 +2,9 @@
 
 /** @typedef {{ path: string, file: File }} Dropped */
 
+/** The folders of installed packages, which the import of a folder skips. */
+const packageFolders = ["node_modules", "site-packages"];
+
 /** Files and those in folders, from a drop. @param {DataTransfer} data @returns {Promise<Dropped[]>} */
 export async function dropped(data) {
   const entries = [...data.items].map((item) => item.webkitGetAsEntry()).filter((entry) => entry !== null);
@@ -30,6 +33,6 @@ async function walk(entry) {
     /** @type {FileSystemEntry[]} */
     const some = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
     if (some.length === 0) return all;
-    for (const each of some) all.push(...(await walk(each)));
+    for (const each of some) if (!packageFolders.includes(each.name)) all.push(...(await walk(each)));
   }
 }

@@ -23,6 +23,7 @@ const uploadSeconds = 90;
 /** How many files of a list are shown. */
 const shown = 20;
 const sameNameAdvice = "To keep different files with one name, drop their folders, or rename them.";
+const sameIDAdvice = "To keep both, give the records different ids, or use snipctl import.";
 
 /**
  * @param {string} collection
@@ -53,6 +54,8 @@ export function importing(collection, files, tools) {
   const superseded = [];
   /** @type {Remark[]} */
   const replaced = [];
+  /** The path of the file that has stored each document, by id. @type {Map<string, string>} */
+  const fileOf = new Map();
   /** @type {string | undefined} */
   let broke;
   const stop = new AbortController();
@@ -95,11 +98,22 @@ export function importing(collection, files, tools) {
     }
     try {
       const result = await upload(path, file);
-      applied += result.documents;
+      if (result.documents === 0) {
+        leftOut.push({ path, text: sentence(result.notes?.join("; ") ?? "it has no text") });
+        return;
+      }
+      const shared = result.ids.filter((id) => fileOf.has(id));
+      applied += result.documents - shared.length;
       stale += result.stale ?? 0;
       deleted += result.deleted ?? 0;
-      if (result.replaced)
-        replaced.push({ path, text: `Another text was stored under this name. ${sameNameAdvice}` });
+      if (shared[0] !== undefined) {
+        const what = `${counted(shared.length, "document")} of this import, such as “${shared[0]}”`;
+        replaced.push({ path, text: `It has replaced ${what} of ${fileOf.get(shared[0])}. ${sameIDAdvice}` });
+      } else if (result.replaced) {
+        const text = `Another text was stored under this name, or under the ids of its records. ${sameNameAdvice}`;
+        replaced.push({ path, text });
+      }
+      for (const id of result.ids) fileOf.set(id, path);
       const failures = result.failures ?? [];
       for (const { id, number, detail } of failures)
         refused.push({ path: `${path}: ${id ?? `document ${number}`}`, text: sentence(detail) });
@@ -107,7 +121,9 @@ export function importing(collection, files, tools) {
         notes.push({ path, text: `${count(result.failed - failures.length)} more documents were refused.` });
       for (const note of result.notes ?? []) notes.push({ path, text: sentence(note) });
     } catch (error) {
-      if (!(error instanceof Failure) || !fileRefused.includes(error.status)) throw error;
+      if (!(error instanceof Failure)) throw error;
+      // After a file that exceeds a quota, a smaller one or a replacement may still fit.
+      if (!fileRefused.includes(error.status) && error.code !== "quota_exceeded") throw error;
       leftOut.push({ path, text: error.message });
     }
   }
@@ -115,9 +131,11 @@ export function importing(collection, files, tools) {
   /** @param {string} path @param {File} file @returns {Promise<import("./api.js").FileResult>} */
   async function upload(path, file) {
     const options = { method: "POST", type: "application/octet-stream", body: file, key: newKey() };
+    const inFolder = path.includes("/") ? "true" : undefined;
+    const parameters = { name: path, sync: sync ? "true" : undefined, in_folder: inFolder, all_ids: "true" };
+    const target = at(collection, "files") + query(parameters);
     for (let tries = 1; ; tries++) {
       try {
-        const target = at(collection, "files") + query({ name: path, sync: sync ? "true" : undefined });
         return await ask(target, { ...options, signal: stop.signal, seconds: uploadSeconds });
       } catch (error) {
         if (!(error instanceof Failure) || !transient.includes(error.status) || tries === maxTries) throw error;

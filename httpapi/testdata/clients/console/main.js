@@ -5,7 +5,8 @@
 // URL is a node that everybody may use, TOKEN-URL one that wants the token.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, resolve } from "node:path";
 import { chromium } from "playwright-core";
 
 const [executablePath, url, tokenURL, token] = process.argv.slice(2);
@@ -445,6 +446,36 @@ for (const [rows, sync, result] of [
   await see(page, result);
   await page.getByRole("button", { name: "Close" }).click();
 }
+
+// A folder. Only the browser itself can drop one.
+const folder = {
+  "2024/tickets.csv": "id,text\n" + Array.from({ length: 1001 }, (_, n) => `r${n},row ${n}\n`).join(""),
+  "2025/tickets.csv": "id,text\nr1000,again\nr0,again\n",
+  "settings.yaml": "password: secret\n",
+  "node_modules/p/README.md": "A package.",
+  ...Object.fromEntries(["a", "b"].map((id) => [`${id}.jsonl`, JSON.stringify({
+    id, content: "Beyond the quota.", owner: { type: "user", id: "ana" },
+  })])),
+};
+for (const [name, text] of Object.entries(folder)) {
+  mkdirSync(dirname(`project/${name}`), { recursive: true });
+  writeFileSync(`project/${name}`, text);
+}
+await api("PUT", "tickets", { quota: { bytes: 5 } });
+await page.getByRole("dialog").waitFor({ state: "detached" });
+const protocol = await page.context().newCDPSession(page);
+const data = { items: [], files: [resolve("project")], dragOperationsMask: 1 };
+for (const type of ["dragEnter", "dragOver", "drop"])
+  await protocol.send("Input.dispatchDragEvent", { type, x: 600, y: 300, data });
+await page.getByLabel("Into the collection").fill("tickets");
+await page.getByRole("button", { name: /^Import \d files/ }).click();
+await see(page, "Import finished");
+const report = await page.getByRole("dialog").innerText();
+assert.match(report, /1,001 documents are in tickets/);
+assert.match(report, /1 file replaced\s+\S+tickets.csv\s+It has replaced 2 documents .* of \S+tickets.csv/);
+assert.match(report, /3 files left out/);
+assert.doesNotMatch(report, /ended early/);
+assert.equal((await api("GET", "tickets")).documents, 1001);
 
 // A token, which is in no address.
 const guarded = await open(tokenURL);
