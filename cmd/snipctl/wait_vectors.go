@@ -186,7 +186,8 @@ func (a *app) afterImport(ctx context.Context, cl *client.Client, fl *importFlag
 	advice := fmt.Sprintf("searches find them by their words only; to wait for their vectors, run: snipctl wait %s",
 		collection)
 	if !fl.wait {
-		if b, err := readBacklog(ctx, cl, collection); err == nil && b.Pending > 0 {
+		// A backlog is progress, which --quiet hides, unless the embedder reports an error.
+		if b, err := readBacklog(ctx, cl, collection); err == nil && b.Pending > 0 && (!fl.quiet || b.Error != "") {
 			fmt.Fprintf(a.stderr, "note: %s; %s\n", b, advice)
 		}
 		return nil

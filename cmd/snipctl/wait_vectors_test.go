@@ -46,6 +46,14 @@ func TestImportInAScriptSaysWhatIsNotEmbedded(t *testing.T) {
 	}
 }
 
+// make run imports some fifty folders.
+func TestAQuietImportDoesNotReportTheBacklog(t *testing.T) {
+	node, _ := embeddingNode(t, 4)
+	if got := snipctl(t, node, oneDocument, "import", "c", "-", "--quiet"); got.code != exitOK || got.errOut != "" {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestImportAtATerminalWaitsForVectors(t *testing.T) {
 	_, device := openTerminal(t)
 	for flag, waits := range map[string]bool{"--quiet=false": true, "--wait=false": false} {
