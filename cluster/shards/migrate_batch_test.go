@@ -20,6 +20,8 @@ type stalledMove struct {
 	catalog *command.Catalog // during the move
 	resumed atomic.Bool
 	names   int // how many names have been tried
+	// afterRedirect, if it is set, runs once after a shard has refused a batch with REDIRECTED.
+	afterRedirect atomic.Pointer[func()]
 }
 
 // slotPath is the indexes of the shards that have a slot before and after a move.
@@ -52,7 +54,13 @@ func (m *stalledMove) propose(n *node, _ contract.Write, c *command.Command) (*c
 		return nil, &contract.NotAppliedError{Cause: contract.ErrNoLeader}
 	}
 	c.ProposedMs = 1
-	return n.apply(c)
+	r, err := n.apply(c)
+	if c.GetBatch() != nil && r.GetOutcome() == command.Outcome_REDIRECTED {
+		if hook := m.afterRedirect.Swap(nil); hook != nil {
+			(*hook)()
+		}
+	}
+	return r, err
 }
 
 // begin starts the move, and waits until both shards know of it.
@@ -169,5 +177,34 @@ func TestABatchRecreatesADocumentWhileSlotsMove(t *testing.T) {
 				check(d)
 			}
 		})
+	}
+}
+
+// The id's shard has the first document of a batch, and redirects only a later operation, so it stores nothing under the
+// idempotency key. Then the document moves. A retry starts at the id's shard, and must still find the batch's result.
+func TestABatchWhoseFirstDocumentMovesIsAppliedOnce(t *testing.T) {
+	t.Parallel()
+	m := newStalledMove(t)
+	n, id := m.nodes[0], m.name(slotPath{0, 0}, command.Slot)
+	// A reassignment writes an id index entry even for a document in the id's own shard.
+	n.propose(put(id, "first", m.name(slotPath{1, 1}, ownerSlot)))
+	n.batch(remove(id, false), put(id, "old", m.name(slotPath{0, 1}, ownerSlot)))
+	m.begin()
+	m.afterRedirect.Store(new(m.resume))
+	send := func() *command.Result {
+		t.Helper()
+		batch := &command.Batch{Mutations: []*command.Mutation{remove(id, false), put(id, "new", "")}}
+		r, err := n.shards.ProposeFor(t.Context(), contract.Write{Operations: 1}, &command.Command{
+			Idempotency: &command.Idempotency{Key: "k"}, Op: &command.Command_Batch{Batch: batch},
+		})
+		must(t, err)
+		return r
+	}
+	if r := send(); !r.GetOutcome().Applied() || !m.resumed.Load() {
+		t.Fatalf("got %v; the document has moved: %t", r, m.resumed.Load())
+	}
+	n.propose(put(id, "newer", ""))
+	if r, got := send(), n.read(contract.Linearizable, id); !r.GetReplayed() || got != "newer" {
+		t.Errorf("the document is %q after the retry: %v", got, r)
 	}
 }

@@ -22,6 +22,7 @@ type plan struct {
 	// migrating. The documents are then deleted by id or, in a batch, by owner in both shards.
 	ownerMigrating bool
 	remoteCreate   bool // the result of mayCreateRemotely
+	first          firstOperation
 	reassignment
 }
 

@@ -81,6 +81,7 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 		if err != nil {
 			return nil, err
 		}
+		p.first.accepted = r.GetFailedOperation() > 0
 		retry, err := s.handleResult(ctx, w, p, r)
 		if err != nil {
 			return nil, notApplied(err) // every attempt so far was refused

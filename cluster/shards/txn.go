@@ -65,6 +65,11 @@ type txn struct {
 // nil unless the plan is a large put, which is always one operation.
 func (s *Shards) attempt(ctx context.Context, w contract.Write, p *plan, st *staging) (*command.Result, error) {
 	catalog := s.catalog()
+	if p.restartFirstRoute(catalog) {
+		if err := s.buildOperations(ctx, p); err != nil {
+			return nil, notApplied(err)
+		}
+	}
 	mutations := make([]*command.Mutation, len(p.operations))
 	shardOfOp := make([]string, len(p.operations))
 	clientOps := make([]int, len(p.operations))
