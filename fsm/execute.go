@@ -51,6 +51,7 @@ type execution struct {
 	single     bool // the command is one mutation, not a batch or a transaction
 
 	// The remaining fields are used only with several shards.
+	keyed             bool                      // the command has an idempotency key
 	removed           map[target]snippet.Owner  // the documents that the command has deleted
 	byOwner           [][]string                // in a participant: the ids that each DeleteOwner found
 	collectionDeleted bool                      // the command has deleted the collection
@@ -150,6 +151,7 @@ func (e *entry) execute(c *command.Command) (*command.Result, error) {
 		proposedMs: c.GetProposedMs(),
 		revision:   e.sys.shard.revision(e.at.Index),
 		scope:      ownerOf(c.GetScope()),
+		keyed:      c.GetIdempotency() != nil,
 		workBefore: e.work,
 		quota:      quotaState{countedBefore: e.countedRows},
 	}

@@ -65,6 +65,9 @@ func (c *change) moveAway(in *command.MoveAway) (*command.Result, error) {
 			return nil, changedSinceRead(m.GetId())
 		}
 		if m.GetDocumentStays() {
+			if err := c.noteEntryMoved(d.ID, d.Owner); err != nil {
+				return nil, err
+			}
 			continue
 		}
 		if err := c.removeRows(d); err != nil { // a move is no deletion

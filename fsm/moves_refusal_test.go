@@ -75,3 +75,34 @@ func TestACommitPassesOnTheRevisionOfALeavingSlot(t *testing.T) {
 		}
 	}
 }
+
+// A document stays while its id's slot leaves. Once the new shard has its id index entry, a write with an idempotency
+// key is sent on to that shard. Lower levels keep their results and rows.
+func TestAKeyedWriteIsSentOnOnceTheIDEntryHasMoved(t *testing.T) {
+	for level, want := range map[uint32]command.Outcome{entryMovedLevel - 1: updated, storage.NewestLevel: wrongShard} {
+		s, old, _ := twoShards(t)
+		old.one(setLevel(level))
+		old.must(ownedDoc("d", "o"))
+		s.move, s.next[command.Slot("c", "d")] = s.version+1, 1
+		s.publishSlots()
+		patch := func() *command.Command { return mutation(patchDoc("d", "T", "")) }
+		if r := old.one(keyed("before", "r", patch())); r.GetOutcome() != updated {
+			t.Errorf("level %d, before the entry has moved: %s", level, show(r))
+		}
+		if !s.moveData(0) {
+			t.Fatal("a step of the move was refused")
+		}
+		if r := old.one(keyed("after", "r", patch())); r.GetOutcome() != want {
+			t.Errorf("level %d, with a key: %s", level, show(r))
+		}
+		if r := old.one(patch()); r.GetOutcome() != updated {
+			t.Errorf("level %d, without a key: %s", level, show(r))
+		}
+		v := old.view()
+		fence, err := v.IDEntry(old.collection("c").ID, "d")
+		v.Close()
+		if must(t, err); (fence != nil) != (level >= entryMovedLevel) {
+			t.Errorf("level %d has the fence %v", level, fence)
+		}
+	}
+}

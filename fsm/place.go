@@ -132,11 +132,11 @@ func (c *change) checkTargetSlot(m *command.Mutation) error {
 	}
 	idSlot := command.Slot(c.name, id)
 	d, err := c.b.Document(c.coll.ID, id)
-	if err != nil || d != nil && (targetSlot == idSlot || targetSlot == c.documentSlot(d.Owner, id)) {
+	if err != nil || d != nil && targetSlot == c.documentSlot(d.Owner, id) {
 		return err
 	}
 	s, err := c.idEntry(id)
-	if err != nil || targetSlot == idSlot && !s.Owner.IsZero() {
+	if err != nil || targetSlot == idSlot && (!s.Owner.IsZero() || d != nil && !c.needsStoredRedirect(m, d, s)) {
 		return err
 	}
 	return wrong
@@ -195,7 +195,7 @@ func (c *change) checkCreation(id string, owner snippet.Owner) error {
 		return err
 	}
 	if c.where.GetIdReleased() {
-		return c.raiseRevisionAbove(c.where.GetRevision())
+		return cmp.Or(c.noteEntryMoved(id, owner), c.raiseRevisionAbove(c.where.GetRevision()))
 	}
 	if c.wasHere(id, &owner) {
 		return nil
@@ -238,6 +238,9 @@ func (c *change) checkCreation(id string, owner snippet.Owner) error {
 	case c.finishing ||
 		version > s.moveFence() && (version > current.Version || version == current.Version && current.Owner == owner):
 		// The id's slot is in another shard, and the command carries an entry that isn't fenced here.
+		if version > s.moveFence() { // otherwise the part was prepared before the move, and the mover will find it
+			return c.noteEntryMoved(id, owner)
+		}
 	default:
 		return c.idEntryNeeded(id, owner, current)
 	}

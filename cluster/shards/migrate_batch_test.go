@@ -20,6 +20,8 @@ type stalledMove struct {
 	catalog *command.Catalog // during the move
 	resumed atomic.Bool
 	names   int // how many names have been tried
+	// catalogFrozen keeps the move from completing, even if all data has moved.
+	catalogFrozen atomic.Bool
 	// afterRedirect, if it is set, runs once after a shard has refused a batch with REDIRECTED.
 	afterRedirect atomic.Pointer[func()]
 }
@@ -50,7 +52,9 @@ func newStalledMove(t *testing.T) *stalledMove {
 }
 
 func (m *stalledMove) propose(n *node, _ contract.Write, c *command.Command) (*command.Result, error) {
-	if part := c.GetPrepare().GetMutations(); len(part) > 0 && part[0].GetMoveAway() != nil && !m.resumed.Load() {
+	part := c.GetPrepare().GetMutations()
+	if len(part) > 0 && part[0].GetMoveAway() != nil && !m.resumed.Load() ||
+		c.GetSetCatalog() != nil && m.catalogFrozen.Load() {
 		return nil, &contract.NotAppliedError{Cause: contract.ErrNoLeader}
 	}
 	c.ProposedMs = 1
@@ -81,7 +85,31 @@ func (m *stalledMove) begin() {
 // resume lets the move complete.
 func (m *stalledMove) resume() {
 	m.resumed.Store(true)
+	m.catalogFrozen.Store(false)
 	awaitBalanced(m.t, m.nodes)
+}
+
+// moveData lets the first shard move its documents and copy its idempotency keys, but keeps the move from completing.
+func (m *stalledMove) moveData() {
+	m.catalogFrozen.Store(true)
+	m.resumed.Store(true)
+	eventually(m.t, "the data has moved", func() error {
+		if done := m.nodes[0].shards.migration.completed.Load(); done != m.catalog.GetMove() {
+			return fmt.Errorf("the last complete move is %d", done)
+		}
+		return nil
+	})
+}
+
+// keyedBatch sends mutations to the first shard's node under an idempotency key.
+func (m *stalledMove) keyedBatch(key string, mutations ...*command.Mutation) *command.Result {
+	m.t.Helper()
+	r, err := m.nodes[0].shards.ProposeFor(m.t.Context(), contract.Write{Operations: 1}, &command.Command{
+		Idempotency: &command.Idempotency{Key: key},
+		Op:          &command.Command_Batch{Batch: &command.Batch{Mutations: mutations}},
+	})
+	must(m.t, err)
+	return r
 }
 
 // name returns a new id or owner whose slot takes a path. slotOf is command.Slot or ownerSlot.
@@ -180,8 +208,8 @@ func TestABatchRecreatesADocumentWhileSlotsMove(t *testing.T) {
 	}
 }
 
-// The id's shard has the first document of a batch, and redirects only a later operation, so it stores nothing under the
-// idempotency key. Then the document moves. A retry starts at the id's shard, and must still find the batch's result.
+// The id's shard has the first document of a batch, and redirects only a later operation, so it stores nothing under
+// the idempotency key. Then the document moves. A retry starts at the id's shard, and must still find the result.
 func TestABatchWhoseFirstDocumentMovesIsAppliedOnce(t *testing.T) {
 	t.Parallel()
 	m := newStalledMove(t)
@@ -191,20 +219,46 @@ func TestABatchWhoseFirstDocumentMovesIsAppliedOnce(t *testing.T) {
 	n.batch(remove(id, false), put(id, "old", m.name(slotPath{0, 1}, ownerSlot)))
 	m.begin()
 	m.afterRedirect.Store(new(m.resume))
-	send := func() *command.Result {
-		t.Helper()
-		batch := &command.Batch{Mutations: []*command.Mutation{remove(id, false), put(id, "new", "")}}
-		r, err := n.shards.ProposeFor(t.Context(), contract.Write{Operations: 1}, &command.Command{
-			Idempotency: &command.Idempotency{Key: "k"}, Op: &command.Command_Batch{Batch: batch},
-		})
-		must(t, err)
-		return r
-	}
+	send := func() *command.Result { return m.keyedBatch("k", remove(id, false), put(id, "new", "")) }
 	if r := send(); !r.GetOutcome().Applied() || !m.resumed.Load() {
 		t.Fatalf("got %v; the document has moved: %t", r, m.resumed.Load())
 	}
 	n.propose(put(id, "newer", ""))
 	if r, got := send(), n.read(contract.Linearizable, id); !r.GetReplayed() || got != "newer" {
 		t.Errorf("the document is %q after the retry: %v", got, r)
+	}
+}
+
+// An id's slot leaves a shard, and its document stays. A write that names only the id arrives after the shard has
+// copied its idempotency keys. After the move, a retry starts in the slot's new shard, and must find the result.
+func TestAWriteAfterTheKeysHaveMovedIsAppliedOnce(t *testing.T) {
+	t.Parallel()
+	m := newStalledMove(t)
+	n, owner := m.nodes[0], m.name(slotPath{0, 0}, ownerSlot)
+	leavingID := func() string { return m.name(slotPath{0, 1}, command.Slot) }
+	older, newer, reassigned := leavingID(), leavingID(), leavingID()
+	n.propose(put(older, "old", owner))
+	n.propose(put(reassigned, "first", ""))
+	m.begin()
+	m.moveData()
+	n.propose(put(newer, "old", owner))
+	n.batch(remove(reassigned, false), put(reassigned, "old", owner))
+	ids := map[string]string{"older than the move": older, "newer": newer, "reassigned": reassigned}
+	for name, id := range ids {
+		other := m.name(slotPath{0, 0}, ownerSlot)
+		if r := n.propose(put(id, "", other)); r.GetOutcome() != command.Outcome_OWNER_CONFLICT {
+			t.Errorf("%s: another owner's put: %v", name, r)
+		}
+		if r := m.keyedBatch(id, remove(id, false)); !r.GetOutcome().Applied() {
+			t.Errorf("%s: %v", name, r)
+		}
+	}
+	m.resume()
+	for name, id := range ids {
+		n.propose(put(id, "new", ""))
+		r := m.keyedBatch(id, remove(id, false))
+		if got := n.read(contract.Linearizable, id); !r.GetReplayed() || got != "new" {
+			t.Errorf("%s: the document is %q after the retry: %v", name, got, r)
+		}
 	}
 }
