@@ -216,7 +216,7 @@ func TestANewShardEmbedsWithTheSettingsOfTheCollection(t *testing.T) {
 	}
 }
 
-func TestAnEmptiedCollectionGetsVectorsAfterEachAcceptedChange(t *testing.T) {
+func TestAnEmptiedCollectionGetsVectorsFromAnAcceptedEmbedder(t *testing.T) {
 	t.Parallel()
 	const truncated, whole = 24, berttest.Hidden
 	model := encoderWith("config_sentence_transformers.json", berttest.Object{"truncate_dim": truncated})
@@ -234,8 +234,8 @@ func TestAnEmptiedCollectionGetsVectorsAfterEachAcceptedChange(t *testing.T) {
 		accepted, refused []string
 		want              int
 	}{
-		{"the former settings", both(whole), text, []string{local}, []string{both(truncated), only(truncated)}, whole},
-		{"the present settings", local, text, []string{only(truncated)}, []string{both(whole), only(7)}, truncated},
+		{"the former settings", both(whole), text, []string{only(7), local}, []string{both(truncated)}, whole},
+		{"the present settings", local, text, []string{only(7), local}, []string{both(whole)}, truncated},
 		{"back to the former dimension", both(whole), text, []string{off(truncated), both(whole)}, nil, whole},
 		{"back without a dimension", both(whole), text, []string{off(truncated), local}, nil, whole},
 		{"another model", off(whole), ofAnotherModel, []string{local}, []string{both(whole)}, truncated},
@@ -270,4 +270,17 @@ func TestAnEmptiedCollectionGetsVectorsAfterEachAcceptedChange(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A program may create a collection, which gets the default embedder, and only then say that it has its own vectors.
+func TestACollectionWithAnEmbedderTakesTheDimensionOfAClientsVectors(t *testing.T) {
+	t.Parallel()
+	base, _ := startUpgraded(t, t.TempDir(), berttest.Encoder(1).Write(t))
+	nodetest.Request(t, "PUT", base+notes, `{}`)
+	for range 2 { // the second time, the settings are unchanged and vectors are stored
+		nodetest.Request(t, "PUT", base+notes, `{"dimension":3}`)
+		nodetest.Request(t, "PUT", base+notes+"/docs/a", `{"snippets":[{"content":"crane","vector":[1,0,0]}]}`)
+	}
+	nodetest.Request(t, "PUT", base+notes+"/docs/b", `{"content":"ship"}`)
+	wantNoVector(t, base, "dimensions")
 }

@@ -1,7 +1,6 @@
 package write
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -13,24 +12,23 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// checkEmbedderChange refuses settings with which a collection would get no vectors from its embedder, or vectors that
-// can't be compared with the stored ones. The state machine knows only the names of embedders, so it can't check this.
+// checkEmbedderChange refuses an embedder from which a collection would get no vectors, or vectors that can't be
+// compared with the stored ones. The state machine knows only the names of embedders, so it can't check this.
 // If vectors are stored between this check and the command, the embedder notices, and searches carry a warning.
+//
+// A dimension without an embedder is not checked: its client may have vectors of its own for a collection that has got
+// the default embedder.
 func (o *Operation) checkEmbedderChange(ctx context.Context, p *Proposal) error {
 	if o.w.opts.Embedders == nil || !o.Scope.IsZero() {
 		return nil
 	}
-	var embedder *string // the last one that the command has set
 	for _, m := range mutationsOf(p.command) {
 		put := m.GetPutCollection()
 		if m.GetDeleteCollection() != nil || put.GetReembed() {
 			return nil
 		}
-		if put == nil || m.GetCondition().GetIfAbsent() {
-			continue
-		}
-		if embedder = cmp.Or(put.Embedder, embedder); put.Dimension != nil { // an embedder always comes with one
-			if err := o.checkEmbedder(ctx, p, put, embedder); err != nil {
+		if put.GetEmbedder() != "" && !m.GetCondition().GetIfAbsent() {
+			if err := o.checkEmbedder(ctx, p, put); err != nil {
 				return err
 			}
 		}
@@ -38,9 +36,9 @@ func (o *Operation) checkEmbedderChange(ctx context.Context, p *Proposal) error 
 	return nil
 }
 
-// checkEmbedder checks one change, after which the collection has the given embedder; nil: its present one. If the
-// client has left out the dimension, it sets the one that the embedder uses for this collection.
-func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command.PutCollection, name *string) error {
+// checkEmbedder checks one change. If the client has left out the dimension, it sets the one that the embedder uses for
+// this collection.
+func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command.PutCollection) error {
 	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
 		return err
@@ -52,7 +50,8 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 	}
 	inferred := slices.ContainsFunc(p.vectors.changes, func(c collectionChange) bool { return c.inferred == put })
 	changed := *coll
-	if changed.Embedder = *cmp.Or(name, &coll.Embedder); !inferred {
+	changed.Embedder = put.GetEmbedder()
+	if !inferred {
 		changed.Dimension = int(put.GetDimension())
 	}
 	dimension, checkModel, err := modelFor(ctx, o.w.opts.Embedders, &changed)
@@ -83,9 +82,6 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 func modelFor(ctx context.Context, e Embedders, c *snippet.Collection) (int, func(stored string) error, error) {
 	if e, ok := e.(formerSettings); ok {
 		return e.ModelFor(ctx, c)
-	}
-	if c.Embedder == "" {
-		return 0, nil, nil
 	}
 	return e.Dimensions(c.Embedder), func(stored string) error { return e.CheckModel(c.Embedder, stored) }, nil
 }
