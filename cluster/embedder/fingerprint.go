@@ -65,7 +65,7 @@ type Cluster interface {
 	// none. In that case, the error wraps command.ErrLevel if one of them is below command.ModelSettingsLevel.
 	ModelInOtherShards(ctx context.Context, collection string) (string, error)
 	// CheckOtherShards calls check with the model of each other shard that has vectors of a collection, and returns
-	// the first error.
+	// the first error. It skips shards that don't answer.
 	CheckOtherShards(ctx context.Context, collection string, check func(model string) error) error
 }
 

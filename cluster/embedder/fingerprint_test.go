@@ -1,7 +1,6 @@
 package embedder
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -40,7 +39,7 @@ func (s shard) FormatLevel() uint32 { return s.level }
 func (s shard) ModelInOtherShards(context.Context, string) (string, error) { return s.others, s.err }
 
 func (s shard) CheckOtherShards(_ context.Context, _ string, check func(string) error) error {
-	return cmp.Or(s.err, check(s.others))
+	return check(s.others)
 }
 
 func TestACollectionKeepsTheSettingsOfItsVectors(t *testing.T) {

@@ -2,7 +2,6 @@ package embedder
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -40,7 +39,6 @@ func TestOnlyAShardWithoutVectorsWaitsForTheOthers(t *testing.T) {
 		}{
 			{shard{others: "m"}, ""},
 			{shard{others: "another"}, "reembed"},
-			{shard{err: errors.New("down")}, "down"},
 			{shard{}, ""},
 		} {
 			node.now.Store(&test.others)

@@ -3,6 +3,7 @@ package shards
 import (
 	"context"
 	"fmt"
+	"iter"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -12,27 +13,28 @@ import (
 // ModelInOtherShards returns the model that another shard has recorded for the vectors of a collection, or "" if there
 // is none. In that case, the error wraps command.ErrLevel if a shard is below command.ModelSettingsLevel.
 func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (string, error) {
-	others, err := s.inOtherShards(ctx, collection)
-	for _, other := range others {
+	for other, err := range s.inOtherShards(ctx, collection) {
+		if err != nil {
+			return "", err
+		}
 		if other.Model != "" {
 			return other.Model, nil
 		}
 	}
-	if err != nil || !s.Several() {
-		return "", err
+	if !s.Several() {
+		return "", nil
 	}
 	return "", s.requireLevel(ctx, command.ModelSettingsLevel)
 }
 
 // CheckOtherShards calls check with the model of each other shard that has vectors of a collection, and returns the
-// first error. It fails if a shard can't be asked.
+// first error. It skips shards that don't answer, so that an outage of one doesn't stop the embedding in the others.
 func (s *Shards) CheckOtherShards(ctx context.Context, collection string, check func(model string) error) error {
-	others, err := s.inOtherShards(ctx, collection)
-	if err != nil {
-		return fmt.Errorf("ask the other shards for the model of their vectors: %w", err)
-	}
-	for _, other := range others {
-		if err := check(other.Model); err != nil && other.Embedded > 0 {
+	for other, err := range s.inOtherShards(ctx, collection) {
+		if err != nil || other.Embedded == 0 {
+			continue
+		}
+		if err := check(other.Model); err != nil {
 			return fmt.Errorf("it doesn't fit the vectors in shard %s: %w", other.shard, err)
 		}
 	}
@@ -45,29 +47,28 @@ type shardCollection struct {
 	*snippet.Collection
 }
 
-// inOtherShards reads a collection in each other shard that has it. With an error, it returns those read until then.
-func (s *Shards) inOtherShards(ctx context.Context, collection string) (found []shardCollection, err error) {
-	opened, err := s.View(ctx, contract.Consistency{Level: contract.Linearizable})
-	if err != nil {
-		return nil, err
-	}
-	defer opened.Close()
-	v, ok := opened.(*view)
-	if !ok {
-		return nil, nil // there is only one shard
-	}
-	for _, name := range dataShards(s.catalog()) {
-		if other := v.remote(name); other != nil {
-			c, err := other.collection(ctx, collection)
-			if err != nil {
-				return found, err
-			}
-			if c != nil {
-				found = append(found, shardCollection{name, c})
+// inOtherShards reads a collection in each other shard that has it. It goes on after a shard that can't be read.
+func (s *Shards) inOtherShards(ctx context.Context, collection string) iter.Seq2[shardCollection, error] {
+	return func(yield func(shardCollection, error) bool) {
+		opened, err := s.View(ctx, contract.Consistency{Level: contract.Linearizable})
+		if err != nil {
+			yield(shardCollection{}, err)
+			return
+		}
+		defer opened.Close()
+		v, ok := opened.(*view)
+		if !ok {
+			return // there is only one shard
+		}
+		for _, name := range dataShards(s.catalog()) {
+			if other := v.remote(name); other != nil {
+				c, err := other.collection(ctx, collection)
+				if (c != nil || err != nil) && !yield(shardCollection{name, c}, err) {
+					return
+				}
 			}
 		}
 	}
-	return found, nil
 }
 
 // recordedModel returns the model that has made a collection's vectors in one shard; "" if there are none.

@@ -16,9 +16,9 @@ import (
 )
 
 // joinWithAnotherModel starts the shard b, whose embedder is not that of berttest.Encoder(1), and waits for its slots.
-func joinWithAnotherModel(t *testing.T, first string) (base string) {
+func joinWithAnotherModel(t *testing.T, first string) (base string, stop func()) {
 	t.Helper()
-	base, _ = startWith(t, modelConfig(t, "n2", t.TempDir(), "",
+	base, stop = startWith(t, modelConfig(t, "n2", t.TempDir(), "",
 		"--model", berttest.Encoder(2).Write(t), "--shard", "b", "--bootstrap-expect", "1", "--join", first))
 	proctest.Eventually(t, "the new shard has its slots", func() error {
 		shards := request[wire.Status](t, "GET", first+"/v1/cluster/status", "").Shards
@@ -27,7 +27,7 @@ func joinWithAnotherModel(t *testing.T, first string) (base string) {
 		}
 		return nil
 	})
-	return base
+	return base, stop
 }
 
 // idsByShard returns the id of a document in the default shard, and of one in the shard that has joined it.
@@ -60,7 +60,7 @@ func wantNoVector(t *testing.T, leader string, words ...string) {
 func TestALeaderAddsNoVectorsToThoseOfAnotherModelInAnotherShard(t *testing.T) {
 	t.Parallel()
 	first, _ := startUpgraded(t, t.TempDir(), berttest.Encoder(1).Write(t))
-	second := joinWithAnotherModel(t, first)
+	second, _ := joinWithAnotherModel(t, first)
 	inFirst, inSecond := idsByShard("notes")
 	nodetest.Request(t, "PUT", second+notes+"/docs/"+inSecond+"?wait=embedded", `{"content":"crane"}`)
 	nodetest.Request(t, "PUT", first+notes+"/docs/"+inFirst, `{"content":"crane"}`)
@@ -90,12 +90,28 @@ func TestALeaderAddsNoVectorsToThoseOfAnotherModelInAnotherShard(t *testing.T) {
 	})
 }
 
+func TestALeaderStoresTheFirstVectorsWhileAnotherShardIsDown(t *testing.T) {
+	t.Parallel()
+	first, _ := startUpgraded(t, t.TempDir(), berttest.Encoder(1).Write(t))
+	_, stopSecond := joinWithAnotherModel(t, first)
+	nodetest.Request(t, "PUT", first+notes, `{"embedder":"local"}`)
+	stopSecond()
+	inFirst, _ := idsByShard("notes")
+	nodetest.Request(t, "PUT", first+notes+"/docs/"+inFirst, `{"content":"crane"}`)
+	proctest.Eventually(t, "the text has a vector", func() error {
+		if d := request[wire.Document](t, "GET", first+notes+"/docs/"+inFirst, ""); d.Snippets[0].Model == "" {
+			return fmt.Errorf("%+v", d)
+		}
+		return nil
+	})
+}
+
 func TestAShardRecordsTheModelOfTheVectorsThatMoveIn(t *testing.T) {
 	t.Parallel()
 	first, _ := startUpgraded(t, t.TempDir(), berttest.Encoder(1).Write(t))
 	_, moving := idsByShard("notes")
 	nodetest.Request(t, "PUT", first+notes+"/docs/"+moving+"?wait=embedded", `{"content":"crane"}`)
-	second := joinWithAnotherModel(t, first)
+	second, _ := joinWithAnotherModel(t, first)
 	wantWarning(t, second+notes, "reembed")
 	nodetest.Request(t, "POST", second+notes+"/docs/"+moving+"/snippets", `{"snippets":[{"content":"ship"}]}`)
 	wantNoVector(t, second, "reembed")
