@@ -77,7 +77,7 @@ func (st *Store) Loading() int {
 }
 
 // Unheld returns, by collection name, how many bytes of vectors are not resident in memory. A search of the whole
-// collection reads them from disk.
+// collection reads them from disk. The number includes what the approximate index of such a collection lacks.
 func (st *Store) Unheld() (map[string]uint64, error) {
 	v, err := st.View()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -400,15 +401,30 @@ func Metrics(node string, values map[string]float64, budget uint64) []Check {
 				"Make a new one with `snipdb cert`. The node uses it without a restart."))
 		}
 	}
+	return append(checks, vectorMemory(node, values)...)
+}
+
+// vectorMemory warns of each collection whose vectors don't fit into --vector-memory.
+func vectorMemory(node string, values map[string]float64) (checks []Check) {
+	var needed float64
+	var found []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if !strings.HasPrefix(name, "snipdb_storage_vector_unheld_bytes{") {
-			continue
+		switch metric, labels, _ := strings.Cut(name, "{"); metric {
+		case "snipdb_storage_vector_memory_limit_bytes":
+			needed += values[name]
+		case "snipdb_storage_vector_unheld_bytes":
+			needed += values[name]
+			_, collection, _ := strings.Cut(labels, `collection="`)
+			collection, _, _ = strings.Cut(collection, `"`)
+			found = append(found,
+				fmt.Sprintf("%s of the collection %s are only on disk", bytesText(uint64(values[name])), collection))
 		}
-		_, collection, _ := strings.Cut(name, `collection="`)
-		collection, _, _ = strings.Cut(collection, `"`)
-		checks = append(checks, newCheck("vectors", node, Warn,
-			fmt.Sprintf("%s of the collection %s are only on disk", bytesText(uint64(values[name])), collection),
-			"Searches in it are slower. Raise the nodes' --vector-memory by that much."))
+	}
+	const loadedShare = 0.9 // a node keeps the rest of the limit free for new vectors
+	advice := fmt.Sprintf("Searches in it are slower, and exact if the approximate index doesn't fit. "+
+		"Raise the nodes' --vector-memory to at least %.0fMiB.", math.Ceil(needed/loadedShare/(1<<20)))
+	for _, text := range found {
+		checks = append(checks, newCheck("vectors", node, Warn, text, advice))
 	}
 	return checks
 }

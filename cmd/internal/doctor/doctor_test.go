@@ -230,12 +230,14 @@ func TestMetrics(t *testing.T) {
 		"process_resident_memory_bytes": 8 << 30,
 		`snipdb_certificate_expiry_timestamp_seconds{file="node.crt"}`:           expires,
 		`snipdb_storage_vector_unheld_bytes{group="default",collection="notes"}`: 3 << 30,
+		`snipdb_storage_vector_memory_limit_bytes{group="default"}`:              6 << 30,
 	}
 	checks := Metrics("n1", values, 1<<30)
 	if len(checks) != 4 || checks[0].Verdict != Fail || checks[1].Verdict != Warn || checks[2].Verdict != Fail {
 		t.Errorf("got %+v", checks)
 	}
-	if got := checks[3]; got.Verdict != Warn || got.Found != "3.0GiB of the collection notes are only on disk" {
+	if got := checks[3]; got.Verdict != Warn || got.Found != "3.0GiB of the collection notes are only on disk" ||
+		!strings.Contains(got.Advice, "--vector-memory to at least 10240MiB") {
 		t.Errorf("got %+v", got)
 	}
 	values = map[string]float64{

@@ -92,7 +92,8 @@ func (m *groupMetrics) Collect(to chan<- prometheus.Metric) {
 	unheld, _ := m.store.Unheld() // fails only if the store is closed
 	for collection, bytes := range unheld {
 		send.labelled(prometheus.GaugeValue, "snipdb_storage_vector_unheld_bytes",
-			"Bytes of a collection's vectors for which --vector-memory has no room.", "collection", collection, bytes)
+			"Bytes of a collection's vectors and approximate index for which --vector-memory has no room.",
+			"collection", collection, bytes)
 	}
 }
 

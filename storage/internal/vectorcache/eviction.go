@@ -163,7 +163,7 @@ func (c *Cache) reloadIfNeeded(set *cachedSet) {
 }
 
 // NotResident returns, by collection name, how many bytes of vectors are not resident in memory. A search of the whole
-// collection reads them from disk.
+// collection reads them from disk. The number includes what the approximate index of such a collection lacks.
 func (c *Cache) NotResident(colls []snippet.Collection) map[string]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -172,9 +172,10 @@ func (c *Cache) NotResident(colls []snippet.Collection) map[string]uint64 {
 		coll, key := &colls[i], setKey{coll: colls[i].ID, all: true}
 		switch set := c.sets[key]; {
 		case set != nil && set.pagingIn == nil && set.SpilledBytes() > 0:
-			missing[coll.Name] = uint64(set.SpilledBytes())
+			missing[coll.Name] = uint64(set.SpilledBytes() + c.missingIndexBytes(coll, set))
 		case set == nil && c.loads[key] == nil && c.warming == 0 && coll.Embedded > 0:
-			missing[coll.Name] = coll.Embedded * uint64(vector.BytesPerVector(coll.Dimension))
+			missing[coll.Name] = coll.Embedded*uint64(vector.BytesPerVector(coll.Dimension)) +
+				uint64(c.missingIndexBytes(coll, nil))
 		}
 	}
 	return missing

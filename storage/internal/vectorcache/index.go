@@ -31,6 +31,8 @@ type indexState struct {
 	stopIndexing context.CancelFunc
 	// retryIndexAt is when a build may begin again, after one has failed.
 	retryIndexAt time.Time
+	// warnedOfLimit: the log has said that the index doesn't fit.
+	warnedOfLimit bool
 }
 
 func (s *indexState) indexBytes() int64 {
@@ -61,9 +63,26 @@ func (c *Cache) mayIndex(set *cachedSet) bool {
 // room for it even with all rows spilled: they only speed up searches with a selective filter.
 func (c *Cache) indexSize(set *cachedSet) (need int64, flat bool) {
 	vectors := set.vectors()
-	spilled := int64(set.Len()) * vector.BytesPerVector(0)
-	flat = spilled+vector.IndexBytes(vectors, set.dimension, true) <= c.loadLimit()
+	flat = c.mayFit(set, vector.IndexBytes(vectors, set.dimension, true))
 	return vector.IndexBytes(vectors, set.dimension, flat), flat
+}
+
+// mayFit reports whether an index of some size fits beside its set if all rows are spilled.
+func (c *Cache) mayFit(set *cachedSet, indexBytes int64) bool {
+	return int64(set.Len())*vector.BytesPerVector(0)+indexBytes <= c.loadLimit()
+}
+
+// missingIndexBytes returns how much more memory the whole index of a collection would take, if it is searched
+// approximately. set is nil if it isn't cached.
+func (c *Cache) missingIndexBytes(coll *snippet.Collection, set *cachedSet) int64 {
+	wanted, has := coll.Approximate && CanApproximate(coll), int64(0)
+	if set != nil {
+		wanted, has = wanted || set.indexWanted, set.indexBytes()
+	}
+	if !wanted || coll.Embedded < uint64(c.opts.ApproximateFrom) {
+		return 0
+	}
+	return max(vector.IndexBytes(int(coll.Embedded), coll.Dimension, true)-has, 0)
 }
 
 // maintainIndex starts what the index of a set needs, if anything. Other vectors give way to a new index only if a
@@ -89,6 +108,10 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 			}
 			return c.buildIndex(ctx, coll, owners, view, vectors, flat)
 		})
+	case index == nil && !set.warnedOfLimit && !c.mayFit(set, need):
+		set.warnedOfLimit = true
+		c.opts.Log.Warn("the approximate index doesn't fit into --vector-memory, so searches are exact; "+
+			"snipctl doctor says how much is needed", "vectors", vectors)
 	case index != nil && index.Behind(view) >= max(minUnindexed, vectors/unindexedShare):
 		c.startIndexing(set, 0, set.trainedAfter, func(ctx context.Context) (*vector.Index, error) {
 			return index.Extend(ctx, view)

@@ -2,6 +2,7 @@ package vectorcache
 
 import (
 	"bytes"
+	"log/slog"
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/internal/vector"
@@ -132,4 +133,39 @@ func TestTheIndexStaysWithinTheLimit(t *testing.T) {
 	check("with a spill file", true)
 	db.setLimit(limit / 2)
 	check("with little memory", false)
+}
+
+// Operators raise the limit by what NotResident reports. If that left out the index, they would have to do so again.
+func TestWhatIsNotResidentIncludesTheIndex(t *testing.T) {
+	const n, dim = 6000, 256
+	for _, tc := range []struct {
+		bytesPerVector int64
+		hasIndex       bool
+	}{{170, false}, {255, true}, {400, true}} {
+		db := newDB(t)
+		c := db.embed("c", n, 3, dim)
+		c.Approximate = true
+		var log bytes.Buffer
+		start := func(limit int64) (index *vector.Index, missing int64) {
+			db.writeAll()
+			db.restart()
+			db.opts.ApproximateFrom, db.opts.Log = n, slog.New(slog.NewTextHandler(&log, nil))
+			db.setLimit(limit)
+			eventually(t, "the load", func() bool { return db.check(c) })
+			for range 3 {
+				db.check(c)
+				index, _ = db.settledIndex(c)
+			}
+			return index, int64(db.NotResident([]snippet.Collection{*c})["c"])
+		}
+		limit := n * tc.bytesPerVector
+		index, missing := start(limit)
+		warnings := bytes.Count(log.Bytes(), []byte("--vector-memory"))
+		if (index != nil) != tc.hasIndex || (warnings == 0) != tc.hasIndex || warnings > 1 {
+			t.Errorf("%+v: the index is %p, and the log has %q", tc, index, &log)
+		}
+		if index, still := start((limit + missing) * 10 / 9); index == nil || still > 0 {
+			t.Errorf("%+v: with %d bytes more, the index is %p, and %d bytes are missing", tc, missing, index, still)
+		}
+	}
 }
