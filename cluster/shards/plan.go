@@ -23,6 +23,8 @@ type plan struct {
 	ownerMigrating bool
 	remoteCreate   bool // the result of mayCreateRemotely
 	first          firstOperation
+	// contended is true once the conditional creation of a collection has met a lock: see planCollection.
+	contended bool
 	reassignment
 }
 
@@ -174,6 +176,11 @@ func (s *Shards) planCollection(p *plan, i int, m *command.Mutation) {
 		// same revision, and a joining shard may not have it yet.
 		if n == 0 {
 			part.Condition, part.ExistingCollection = m.GetCondition(), m.GetExistingCollection()
+		} else if p.contended {
+			// Many programs may be creating the collection. With the condition, a participant refuses the losers
+			// without taking the lock, so they don't queue for it. The first attempt has none, because it must succeed
+			// if the default shard alone has lost the collection in a recovery.
+			part.Condition = &command.Condition{IfAbsent: true}
 		}
 		p.operations = append(p.operations, operation{mutation: part, clientOp: i, shard: name})
 	}

@@ -183,6 +183,12 @@ func (s *Shards) handleResult(
 	}
 	switch r.GetOutcome() {
 	case command.Outcome_WRITE_CONFLICT:
+		if m := p.cmd.GetMutation(); m.GetPutCollection() != nil && m.GetCondition().GetIfAbsent() {
+			p.contended = true
+			if err := s.buildOperations(ctx, p); err != nil {
+				return false, err
+			}
+		}
 		// Back off with jitter. If ctx ends first, the conflict is the client's result.
 		return contract.Pause(ctx, rand.N(retryPause)), s.checkLockAge(r)
 	case command.Outcome_COLLECTION_NEEDED:
