@@ -1,6 +1,9 @@
 package parser
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // forAPI rewrites the importer's advice, which names flags of snipctl, for a client of the HTTP API. Where the API has
 // no such parameter, the advice is to change the file.
@@ -19,3 +22,16 @@ var forAPI = strings.NewReplacer(
 	" --title", " title_field",
 	" --id", " id_field",
 )
+
+// tableFlag finds the flags for tables and records, which differ from file to file.
+var tableFlag = regexp.MustCompile(` --(text|title|id|dates|decimals)\b`)
+
+// advise rewrites a message of the importer with forAPI. The clients take the parameters for tables only for a single
+// file, so the message for a file of a folder also says how to pass them.
+func advise(message string, inFolder bool) string {
+	if inFolder && tableFlag.MatchString(message) {
+		message += ". A folder has no such option: send this file by itself with put_file or putFile, " +
+			"or use snipctl import"
+	}
+	return forAPI.Replace(message)
+}

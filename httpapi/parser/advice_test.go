@@ -24,6 +24,8 @@ func TestAdviceNamesParameters(t *testing.T) {
 		{"f.csv", "id,text\n1,x\n", importer.Options{Title: "z"}, "for title_field"},
 		{"f.csv", "text,d\nx,01/02/2024\n", importer.Options{}, "dates=day-first"},
 		{"f.csv", "text,n\nx,\"1,234\"\n", importer.Options{}, "decimals=point"},
+		{"f.csv", "a,b\n1,2\n", importer.Options{InFolder: true}, "send this file by itself"},
+		{"f.csv", "text,d\nx,01/02/2024\n", importer.Options{InFolder: true}, "send this file by itself"},
 		{"f.txt", "caf\xe9", importer.Options{}, "save it as UTF-8"},
 		{"f.docx", "text", importer.Options{}, "the right extension"},
 	} {

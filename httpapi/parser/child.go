@@ -100,7 +100,7 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 	}
 	for _, f := range file.Failures {
 		failed := importer.Document{Number: f.Number, First: wire.DocumentInput{ID: f.ID}}
-		if err := send(Item{Document: failed, Problem: forAPI.Replace(f.Detail)}); err != nil {
+		if err := send(Item{Document: failed, Problem: advise(f.Detail, j.Options.InFolder)}); err != nil {
 			return message{}, err
 		}
 	}
@@ -109,7 +109,7 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 			return message{}, err
 		}
 	}
-	return message{Notes: notesOf(file)}, nil
+	return message{Notes: notesOf(file, j.Options.InFolder)}, nil
 }
 
 // itemOf divides a document into the parts that are written one by one.
@@ -125,12 +125,12 @@ func itemOf(doc wire.DocumentInput) Item {
 }
 
 // notesOf returns what was left out of a file, and the importer's other notes.
-func notesOf(file *importer.Result) (notes []string) {
+func notesOf(file *importer.Result, inFolder bool) (notes []string) {
 	for _, omission := range file.LeftOut {
 		notes = append(notes, fmt.Sprintf("left out: %d %.200s", omission.Count, omission.What))
 	}
 	for _, note := range file.Notes {
-		notes = append(notes, fmt.Sprintf("%.500s", forAPI.Replace(note)))
+		notes = append(notes, fmt.Sprintf("%.500s", advise(note, inFolder)))
 	}
 	if len(notes) > maxNotes {
 		notes = append(notes[:maxNotes], fmt.Sprintf("and %d more notes", len(notes)-maxNotes))
