@@ -64,7 +64,8 @@
 /**
  * @typedef {{
  *   documents: number, failed: number, failures?: { number?: number, id?: string, detail: string }[], notes?: string[],
- *   ids: string[], stale?: number, deleted?: number, replaced?: boolean,
+ *   ids: string[], by_owner?: { owner?: Owner, ids: string[] }[],
+ *   stale?: number, deleted?: number, replaced?: boolean,
  * }} FileResult
  */
 /** @template T @typedef {{ items: T[], next_cursor?: string }} Page */

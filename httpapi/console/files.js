@@ -1,6 +1,6 @@
 // Lists the files that the user has dropped on the page or chosen in a file dialog.
 
-/** @typedef {{ path: string, file: File }} Dropped */
+/** @typedef {{ path: string, file: File } | { path: string, skipped: string }} Dropped `skipped` says why */
 
 /** The folders of installed packages, which the import of a folder skips. */
 const packageFolders = ["node_modules", "site-packages"];
@@ -19,12 +19,15 @@ export const chosen = (list) =>
 
 /** @param {FileSystemEntry} entry @returns {Promise<Dropped[]>} */
 async function walk(entry) {
-  if (entry.name.startsWith(".")) return [];
+  const path = entry.fullPath.replace(/^\//, "");
+  if (/^(\.|~\$|__MACOSX$)/.test(entry.name)) return [{ path, skipped: "It is hidden." }];
+  if (packageFolders.includes(entry.name) && path.includes("/"))
+    return [{ path, skipped: "It has installed packages. To import it, drop it by itself." }];
   if (entry.isFile) {
     const file = await new Promise((resolve, reject) =>
       /** @type {FileSystemFileEntry} */ (entry).file(resolve, reject),
     );
-    return [{ path: entry.fullPath.replace(/^\//, ""), file }];
+    return [{ path, file }];
   }
   const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader();
   /** @type {Dropped[]} */
@@ -33,6 +36,6 @@ async function walk(entry) {
     /** @type {FileSystemEntry[]} */
     const some = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
     if (some.length === 0) return all;
-    for (const each of some) if (!packageFolders.includes(each.name)) all.push(...(await walk(each)));
+    for (const each of some) all.push(...(await walk(each)));
   }
 }

@@ -54,7 +54,7 @@ export function importing(collection, files, tools) {
   const superseded = [];
   /** @type {Remark[]} */
   const replaced = [];
-  /** The path of the file that has stored each document, by id. @type {Map<string, string>} */
+  /** The path of the file that has stored each document, by id and owner. @type {Map<string, string>} */
   const fileOf = new Map();
   /** @type {string | undefined} */
   let broke;
@@ -63,7 +63,12 @@ export function importing(collection, files, tools) {
   /** @param {Dropped[]} more */
   function add(more) {
     if (step !== "choose") return;
-    for (const { path, file } of more) {
+    for (const each of more) {
+      if ("skipped" in each) {
+        if (!leftOut.some(({ path }) => path === each.path)) leftOut.push({ path: each.path, text: each.skipped });
+        continue;
+      }
+      const { path, file } = each;
       const earlier = found.get(path);
       if (earlier && (earlier.size !== file.size || earlier.lastModified !== file.lastModified))
         superseded.push({ path, text: `Only the last one is imported. ${sameNameAdvice}` });
@@ -102,18 +107,20 @@ export function importing(collection, files, tools) {
         leftOut.push({ path, text: sentence(result.notes?.join("; ") ?? "it has no text") });
         return;
       }
-      const shared = result.ids.filter((id) => fileOf.has(id));
+      const groups = result.by_owner ?? [{ owner: undefined, ids: result.ids }];
+      const keys = groups.flatMap(({ owner, ids }) => ids.map((id) => JSON.stringify([id, owner])));
+      const shared = keys.filter((key) => fileOf.has(key));
       applied += result.documents - shared.length;
       stale += result.stale ?? 0;
       deleted += result.deleted ?? 0;
       if (shared[0] !== undefined) {
-        const what = `${counted(shared.length, "document")} of this import, such as “${shared[0]}”`;
+        const what = `${counted(shared.length, "document")} of this import, such as “${JSON.parse(shared[0])[0]}”`;
         replaced.push({ path, text: `It has replaced ${what} of ${fileOf.get(shared[0])}. ${sameIDAdvice}` });
       } else if (result.replaced) {
         const text = `Another text was stored under this name, or under the ids of its records. ${sameNameAdvice}`;
         replaced.push({ path, text });
       }
-      for (const id of result.ids) fileOf.set(id, path);
+      for (const key of keys) fileOf.set(key, path);
       const failures = result.failures ?? [];
       for (const { id, number, detail } of failures)
         refused.push({ path: `${path}: ${id ?? `document ${number}`}`, text: sentence(detail) });
@@ -132,7 +139,8 @@ export function importing(collection, files, tools) {
   async function upload(path, file) {
     const options = { method: "POST", type: "application/octet-stream", body: file, key: newKey() };
     const inFolder = path.includes("/") ? "true" : undefined;
-    const parameters = { name: path, sync: sync ? "true" : undefined, in_folder: inFolder, all_ids: "true" };
+    const allIDs = found.size > 1 ? "true" : undefined; // to compare them with those of the other files
+    const parameters = { name: path, sync: sync ? "true" : undefined, in_folder: inFolder, all_ids: allIDs };
     const target = at(collection, "files") + query(parameters);
     for (let tries = 1; ; tries++) {
       try {
@@ -172,6 +180,7 @@ export function importing(collection, files, tools) {
       ),
       sizes.length > 0 && remarks("ul.files", sizes),
       problems("Files with the same name", superseded),
+      problems("Left out", leftOut),
       h("label", { for: "into" }, "Into the collection"),
       h(
         "datalist",

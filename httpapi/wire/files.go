@@ -8,6 +8,8 @@ type FileResult struct {
 	Snippets int `json:"snippets"`
 	// IDs are those of the first 1,000 stored documents, in the order of the file. With all_ids=true, it has all.
 	IDs []string `json:"ids"`
+	// ByOwner has the same ids for each owner. It is there with all_ids=true, if the collection's ids are per owner.
+	ByOwner []OwnerIDs `json:"by_owner,omitempty"`
 	// Failed is how many documents of the file were refused.
 	Failed int `json:"failed"`
 	// Failures are the first 100 of them.
@@ -23,6 +25,12 @@ type FileResult struct {
 	Notes []string `json:"notes,omitempty"`
 	// VectorReport is about the vectors of the stored documents. Notes explain it.
 	VectorReport
+}
+
+// OwnerIDs are the ids of the documents of a file that have the same owner, or none.
+type OwnerIDs struct {
+	Owner *Owner   `json:"owner,omitempty"`
+	IDs   []string `json:"ids"`
 }
 
 // FileFailure is a document of a file that was refused.

@@ -93,6 +93,8 @@ type upload struct {
 	// digests counts the steps with the same documents: see stepKey.
 	digests map[string]int
 	result  wire.FileResult
+	// byOwner has the index of each owner in result.ByOwner. It is nil if the result is to have no such list.
+	byOwner map[snippet.Owner]int
 	// firstQuota has the figures of the first failure, if that is quota_exceeded.
 	firstQuota *wire.QuotaViolation
 	quotas     map[snippet.Owner]quotaRefusals
@@ -127,6 +129,9 @@ func (u *upload) parse(ctx context.Context) error {
 		Dates: f.Dates, Decimals: f.Decimals, InFolder: f.InFolder,
 	}
 	options.IDsPerOwner, options.Owner = coll != nil && coll.IDsPerOwner, f.Owner
+	if f.AllIDs && options.IDsPerOwner {
+		u.byOwner = map[snippet.Owner]int{}
+	}
 	keep := func(item parser.Item) error { return u.keep(ctx, item) }
 	u.result.Notes, err = o.w.opts.Parser.File(ctx, f.Name, f.Data, options, int(o.w.opts.Memory.FileLimit()), keep)
 	if err != nil {

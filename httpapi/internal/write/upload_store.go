@@ -317,6 +317,19 @@ func (u *upload) stored(doc *importer.Document) {
 	if u.file.AllIDs || len(u.result.IDs) < maxListedIDs {
 		u.result.IDs = append(u.result.IDs, doc.First.ID)
 	}
+	if u.byOwner == nil {
+		return
+	}
+	owner := u.ownerOf(doc)
+	i, listed := u.byOwner[owner]
+	if !listed {
+		i = len(u.result.ByOwner)
+		u.byOwner[owner], u.result.ByOwner = i, append(u.result.ByOwner, wire.OwnerIDs{})
+		if !owner.IsZero() {
+			u.result.ByOwner[i].Owner = &wire.Owner{Type: owner.Type, ID: owner.ID}
+		}
+	}
+	u.result.ByOwner[i].IDs = append(u.result.ByOwner[i].IDs, doc.First.ID)
 }
 
 func (u *upload) refused(doc *importer.Document, err error) {

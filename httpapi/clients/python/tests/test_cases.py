@@ -271,6 +271,23 @@ def test_slow_vectors(last: int, embedded: bool, monkeypatch: pytest.MonkeyPatch
     assert len(set(keys)) == 1
 
 
+def test_a_file_waits_for_longer_than_a_node_does(monkeypatch: pytest.MonkeyPatch) -> None:
+    nodes = Nodes()
+    use_clock(nodes, monkeypatch)
+    stored = {"documents": 1, "snippets": 1, "ids": ["a.md"], "failed": 0}
+    responses = [httpx.Response(202, json=stored | {"replaced": True}), httpx.Response(200, json=stored)]
+
+    def answer(_: httpx.Request) -> httpx.Response:
+        nodes.now += 60  # a node's longest timeout
+        return responses.pop(0)
+
+    db = snipdb.Client(NODES, timeout=600)
+    db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
+    with pytest.warns(RuntimeWarning, match="has replaced"):
+        db.collection("notes").put_file(b"text", name="a.md", wait="embedded")
+    assert not responses
+
+
 def test_updates_take_turns() -> None:
     """Twelve updates of a document are in each other's way once, and not until the last one has no time left."""
     reads = 0

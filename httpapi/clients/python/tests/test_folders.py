@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -73,6 +74,20 @@ def test_records_with_the_same_ids_give_one_warning(notes: Any, tmp_path: Path) 
     assert notes.get("r1050").text == "last"
     with pytest.warns(RuntimeWarning, match="'d.csv' has replaced another text.*id_prefix"):
         notes.put_file(rows(5, 6).encode(), name="d.csv")
+
+
+def test_records_of_different_owners_are_kept_apart(db: Any, tmp_path: Path) -> None:
+    def profiles(user: str, count: int) -> str:
+        owner = {"type": "user", "id": user}
+        return "\n".join(json.dumps({"id": f"p{n}", "content": f"{user} {n}", "owner": owner}) for n in range(count))
+
+    notes = db.collection(f"notes-{uuid4()}", embedder="local", ids="per_owner")
+    write(tmp_path, {"a.jsonl": profiles("ana", 1), "b.jsonl": profiles("bob", 500)})
+    notes.put_folder(tmp_path, wait="embedded")
+    assert notes.info().embedded == 501
+    write(tmp_path, {"c.jsonl": profiles("ana", 1)})
+    with pytest.warns(RuntimeWarning, match="'c.jsonl' has replaced documents of 'a.jsonl'.*'p0'"):
+        notes.put_folder(tmp_path)
 
 
 @pytest.mark.parametrize("call", ["put_file", "put_folder"])

@@ -200,9 +200,7 @@ class Collection {
         for (const [key, value] of Object.entries(parameters))
             if (value)
                 query.set(key, value);
-        if (wait)
-            query.set("wait", "embedded");
-        const { result, refused, replaced } = await this.#upload(file, query, options);
+        const { result, refused, replaced } = await this.#upload(file, query, { ...options, wait: Boolean(wait) });
         const doubt = replaced && !sync && !name.includes("/");
         const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
         const clash = (0, folder_js_1.nameClash)(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, doubt });
@@ -223,6 +221,7 @@ class Collection {
         const stored = { documents: 0, files: new Map(), skipped: new Map() };
         const errors = [];
         const fileOf = new Map();
+        const written = [];
         const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
         const clashes = [];
         const idClashes = [];
@@ -238,7 +237,7 @@ class Collection {
                 errors.push((0, errors_js_1.amended)(error, { id: name }));
                 continue;
             }
-            const { result, refused, replaced } = upload;
+            const { result, refused, replaced, byOwner } = upload;
             errors.push(...(refused?.errors ?? []));
             if (result.documents === 0) {
                 stored.skipped.set(name, result.notes.join("; ") || "it has no text");
@@ -246,17 +245,21 @@ class Collection {
             }
             stored.files.set(name, result);
             stored.documents += result.documents;
-            const shared = result.ids.find((id) => fileOf.has(id));
+            const keys = byOwner.flatMap((group) => group.ids.map((id) => JSON.stringify([id, group.owner])));
+            const shared = keys.find((key) => fileOf.has(key));
             if (shared !== undefined) {
-                const [one, other, example] = [name, fileOf.get(shared), shared].map((text) => JSON.stringify(text));
+                const [id] = JSON.parse(shared);
+                const [one, other, example] = [name, fileOf.get(shared), id].map((text) => JSON.stringify(text));
                 idClashes.push(`${one} has replaced documents of ${other} with the same ids, such as ${example}`);
             }
             const doubt = replaced && !shared && !idPrefix;
             const clash = (0, folder_js_1.nameClash)(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, path, doubt });
             if (clash)
                 clashes.push(clash);
-            for (const id of result.ids)
-                fileOf.set(id, name);
+            for (const key of keys)
+                fileOf.set(key, name);
+            for (const group of byOwner)
+                written.push({ owner: owner ?? this.#owner, ...group });
         }
         if (stored.files.size === 0 && errors.length === 0 && [...stored.skipped.values()].includes(folder_js_1.ignored)) {
             const advice = "To store what .gitignore names, pass noIgnore: true";
@@ -264,9 +267,8 @@ class Collection {
         }
         (0, folder_js_1.warnOfFolderClashes)(clashes, "Unless that was an earlier version, give each folder its own idPrefix");
         (0, folder_js_1.warnOfFolderClashes)(idClashes, "To keep both, use putFile with an idPrefix for each, or snipctl import");
-        if (wait && stored.documents > 0) {
-            await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded(stored.files.values(), options);
-        }
+        if (wait && stored.documents > 0)
+            await this.#untilFilesEmbedded(written, options);
         if (errors.length > 0)
             throw new errors_js_1.PutManyError(errors);
         return stored;
@@ -279,7 +281,9 @@ class Collection {
         const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [], replaced } = body;
         const result = { documents, snippets, ids, notes, stale, deleted };
         const refusal = (failure) => (0, errors_js_1.errorOf)(failure, failure.detail, { id: failure.id, outcome: "not_applied" });
-        return { result, refused: failed ? new errors_js_1.PutManyError(failures.map(refusal), failed) : undefined, replaced };
+        const refused = failed ? new errors_js_1.PutManyError(failures.map(refusal), failed) : undefined;
+        const byOwner = body.by_owner ?? [{ ids }];
+        return { result, refused, replaced, byOwner };
     }
     async batch(operations, { wait, ...options } = {}) {
         const body = { operations: (0, batch_js_1.operationsOf)(operations, this.#owner) };
@@ -297,12 +301,12 @@ class Collection {
             throw (0, errors_js_1.amended)(error, { id: body.operations[error.operation]?.id });
         }
     }
-    async #untilFilesEmbedded(files, options) {
+    async #untilFilesEmbedded(written, options) {
         if (!(await this.#settings.embedder(options)))
             return this.#warnOfNoEmbedder();
-        for (const { ids } of files) {
+        for (const { owner, ids } of written) {
             for (let start = 0; start < ids.length; start += folder_js_1.idsPerWait) {
-                if (!(await this.#untilEmbedded(ids.slice(start, start + folder_js_1.idsPerWait), options)))
+                if (!(await this.forOwner(owner).#untilEmbedded(ids.slice(start, start + folder_js_1.idsPerWait), options)))
                     return;
             }
         }

@@ -79,6 +79,8 @@ class Transport {
             signal?.throwIfAborted();
             this.#observe(write || request.advancesSession, reply);
             if (reply.status >= 200 && reply.status < 300 && (reply.body !== undefined || reply.status === 204)) {
+                if (stored)
+                    reply.body = stored.body;
                 this.#nodes.up(node);
                 if (write)
                     this.#nodes.leads(reply.headers.get("X-Snipdb-Leader") ?? node);

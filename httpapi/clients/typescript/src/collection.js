@@ -18,6 +18,7 @@ import { encodeVector } from "./vectors.js";
  *   SearchOptions, Stored, Vector
  * } from "./index.js"
  * @import { Reply, Request, Transport } from "./transport.js"
+ * @typedef {{ owner?: OwnerInput, ids: string[] }} OwnerIDs documents of a file that have the same owner
  */
 
 // Limits of one putMany request, in lines and characters. Browsers read no response until they have sent the whole
@@ -302,9 +303,7 @@ export class Collection {
     const fields = textFields?.join(",");
     const parameters = toJSON({ name, idPrefix, idField, titleField, textFields: fields, dates, decimals, sync });
     for (const [key, value] of Object.entries(parameters)) if (value) query.set(key, value);
-    // Not the call's option `wait`, which retries: one attempt has all the time, and a replay lacks `replaced`.
-    if (wait) query.set("wait", "embedded");
-    const { result, refused, replaced } = await this.#upload(file, query, options);
+    const { result, refused, replaced } = await this.#upload(file, query, { ...options, wait: Boolean(wait) });
     // A name with a folder in it is unlikely to be that of two files.
     const doubt = replaced && !sync && !name.includes("/");
     const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
@@ -334,7 +333,9 @@ export class Collection {
     /** @type {SnipdbError[]} */
     const errors = [];
     /** @type {Map<string, string>} */
-    const fileOf = new Map(); // by document id
+    const fileOf = new Map(); // by a document's owner and id
+    /** @type {OwnerIDs[]} */
+    const written = [];
     const scope = [this.#name, query.get("owner_type"), query.get("owner_id")];
     const clashes = [];
     const idClashes = [];
@@ -348,7 +349,7 @@ export class Collection {
         errors.push(amended(error, { id: name }));
         continue;
       }
-      const { result, refused, replaced } = upload;
+      const { result, refused, replaced, byOwner } = upload;
       errors.push(...(refused?.errors ?? []));
       if (result.documents === 0) {
         stored.skipped.set(name, result.notes.join("; ") || "it has no text");
@@ -356,15 +357,18 @@ export class Collection {
       }
       stored.files.set(name, result);
       stored.documents += result.documents;
-      const shared = result.ids.find((id) => fileOf.has(id));
+      const keys = byOwner.flatMap((group) => group.ids.map((id) => JSON.stringify([id, group.owner])));
+      const shared = keys.find((key) => fileOf.has(key));
       if (shared !== undefined) {
-        const [one, other, example] = [name, fileOf.get(shared), shared].map((text) => JSON.stringify(text));
+        const [id] = JSON.parse(shared);
+        const [one, other, example] = [name, fileOf.get(shared), id].map((text) => JSON.stringify(text));
         idClashes.push(`${one} has replaced documents of ${other} with the same ids, such as ${example}`);
       }
       const doubt = replaced && !shared && !idPrefix; // a prefix is unlikely to be that of two folders
       const clash = nameClash(this.#transport.uploaded, { scope, name: (idPrefix ?? "") + name, path, doubt });
       if (clash) clashes.push(clash);
-      for (const id of result.ids) fileOf.set(id, name);
+      for (const key of keys) fileOf.set(key, name);
+      for (const group of byOwner) written.push({ owner: owner ?? this.#owner, ...group });
     }
     if (stored.files.size === 0 && errors.length === 0 && [...stored.skipped.values()].includes(ignored)) {
       const advice = "To store what .gitignore names, pass noIgnore: true";
@@ -372,9 +376,7 @@ export class Collection {
     }
     warnOfFolderClashes(clashes, "Unless that was an earlier version, give each folder its own idPrefix");
     warnOfFolderClashes(idClashes, "To keep both, use putFile with an idPrefix for each, or snipctl import");
-    if (wait && stored.documents > 0) {
-      await this.forOwner(owner ?? this.#owner).#untilFilesEmbedded(stored.files.values(), options);
-    }
+    if (wait && stored.documents > 0) await this.#untilFilesEmbedded(written, options);
     if (errors.length > 0) throw new PutManyError(errors);
     return stored;
   }
@@ -384,7 +386,7 @@ export class Collection {
    *
    * @param {Blob | Uint8Array | ArrayBuffer} file
    * @param {URLSearchParams} query
-   * @param {CallOptions} options
+   * @param {CallOptions & { wait?: boolean }} options
    */
   async #upload(file, query, options) {
     const { body } = await this.#settings.write({
@@ -396,7 +398,10 @@ export class Collection {
     const result = { documents, snippets, ids, notes, stale, deleted };
     /** @param {{ detail: string, code: string, id?: string }} failure */
     const refusal = (failure) => errorOf(failure, failure.detail, { id: failure.id, outcome: "not_applied" });
-    return { result, refused: failed ? new PutManyError(failures.map(refusal), failed) : undefined, replaced };
+    const refused = failed ? new PutManyError(failures.map(refusal), failed) : undefined;
+    /** @type {OwnerIDs[]} */
+    const byOwner = body.by_owner ?? [{ ids }];
+    return { result, refused, replaced, byOwner };
   }
 
   /**
@@ -419,15 +424,15 @@ export class Collection {
   }
 
   /**
-   * @param {Iterable<FileResult>} files
+   * @param {OwnerIDs[]} written
    * @param {CallOptions} options
    */
-  async #untilFilesEmbedded(files, options) {
+  async #untilFilesEmbedded(written, options) {
     if (!(await this.#settings.embedder(options))) return this.#warnOfNoEmbedder();
-    for (const { ids } of files) {
+    for (const { owner, ids } of written) {
       for (let start = 0; start < ids.length; start += idsPerWait) {
         // If the embedder is stuck, each further wait would take another timeout.
-        if (!(await this.#untilEmbedded(ids.slice(start, start + idsPerWait), options))) return;
+        if (!(await this.forOwner(owner).#untilEmbedded(ids.slice(start, start + idsPerWait), options))) return;
       }
     }
   }

@@ -146,6 +146,7 @@ export class Transport {
     /** @type {{ node: Node, reply: Reply } | undefined} */
     let said;
     /** @type {Reply | undefined} */
+    /** @type {Reply | undefined} */
     let stored; // but some texts have no vector yet
     for (;;) {
       signal?.throwIfAborted();
@@ -162,6 +163,7 @@ export class Transport {
       signal?.throwIfAborted();
       this.#observe(write || request.advancesSession, reply);
       if (reply.status >= 200 && reply.status < 300 && (reply.body !== undefined || reply.status === 204)) {
+        if (stored) reply.body = stored.body; // the replay of an upload doesn't say what it has replaced
         this.#nodes.up(node);
         if (write) this.#nodes.leads(reply.headers.get("X-Snipdb-Leader") ?? node);
         const warning = reply.headers.get("X-Snipdb-Warning");

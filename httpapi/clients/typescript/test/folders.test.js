@@ -100,6 +100,21 @@ test("records with the same ids give one warning", options, async (t) => {
   assert.match(warnings.join(), /"d.csv" has replaced another text.*idPrefix/);
 });
 
+test("records of different owners are kept apart", options, async (t) => {
+  const [notes, warnings] = [open({ embedder: "local", ids: "per_owner" }), warningsOf(t)];
+  const profiles = (user, length) =>
+    Array.from({ length }, (_, n) => ({ id: `p${n}`, content: `${user} ${n}`, owner: { type: "user", id: user } }))
+      .map((record) => JSON.stringify(record))
+      .join("\n");
+  const folder = await folderWith(t, { "a.jsonl": profiles("ana", 1), "b.jsonl": profiles("bob", 500) });
+  await notes.putFolder(folder, { wait: "embedded" });
+  assert.deepEqual(warnings, []);
+  assert.equal((await notes.info()).embedded, 501);
+  await writeFile(join(folder, "c.jsonl"), profiles("ana", 1));
+  await notes.putFolder(folder);
+  assert.match(warnings.join(), /"c.jsonl" has replaced documents of "a.jsonl".*"p0"/);
+});
+
 test("the wait covers all records of a file", options, async (t) => {
   warningsOf(t);
   const folder = await folderWith(t, { "a.csv": rows(1, 2000) });

@@ -451,7 +451,9 @@ for (const [rows, sync, result] of [
 const folder = {
   "2024/tickets.csv": "id,text\n" + Array.from({ length: 1001 }, (_, n) => `r${n},row ${n}\n`).join(""),
   "2025/tickets.csv": "id,text\nr1000,again\nr0,again\n",
+  "2026/bob.jsonl": JSON.stringify({ id: "r0", content: "Bob", owner: { type: "user", id: "bob" } }),
   "settings.yaml": "password: secret\n",
+  ".env": "KEY=1",
   "node_modules/p/README.md": "A package.",
   ...Object.fromEntries(["a", "b"].map((id) => [`${id}.jsonl`, JSON.stringify({
     id, content: "Beyond the quota.", owner: { type: "user", id: "ana" },
@@ -461,7 +463,7 @@ for (const [name, text] of Object.entries(folder)) {
   mkdirSync(dirname(`project/${name}`), { recursive: true });
   writeFileSync(`project/${name}`, text);
 }
-await api("PUT", "tickets", { quota: { bytes: 5 } });
+await api("PUT", "tickets", { ids: "per_owner", quota: { bytes: 5 } });
 await page.getByRole("dialog").waitFor({ state: "detached" });
 const protocol = await page.context().newCDPSession(page);
 const data = { items: [], files: [resolve("project")], dragOperationsMask: 1 };
@@ -471,11 +473,12 @@ await page.getByLabel("Into the collection").fill("tickets");
 await page.getByRole("button", { name: /^Import \d files/ }).click();
 await see(page, "Import finished");
 const report = await page.getByRole("dialog").innerText();
-assert.match(report, /1,001 documents are in tickets/);
+assert.match(report, /1,002 documents are in tickets/);
 assert.match(report, /1 file replaced\s+\S+tickets.csv\s+It has replaced 2 documents .* of \S+tickets.csv/);
-assert.match(report, /3 files left out/);
+assert.match(report, /5 files left out/);
+assert.match(report, /project\/node_modules\s+It has installed packages/);
 assert.doesNotMatch(report, /ended early/);
-assert.equal((await api("GET", "tickets")).documents, 1001);
+assert.equal((await api("GET", "tickets")).documents, 1002);
 
 // A token, which is in no address.
 const guarded = await open(tokenURL);

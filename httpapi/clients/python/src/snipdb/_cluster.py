@@ -163,6 +163,8 @@ class Cluster:
             if request.advances_session:
                 self.session.saw(reply)
             if reply.ok:
+                if stored:
+                    reply.body = stored.body  # the replay of an upload doesn't say what it has replaced
                 self._learn(node, request, reply)
                 if warning := reply.headers.get("x-snipdb-warning"):
                     self.warn_once(warning)

@@ -25,6 +25,7 @@ from ._data import (
     Hits,
     Id,
     OperationResult,
+    Owner,
     Quota,
     Usage,
     Vector,
@@ -41,7 +42,16 @@ from ._data import (
 )
 from ._errors import Error, PutManyError, error_of
 from ._feed import MAX_WAIT, Feed
-from ._files import IDS_PER_WAIT, IGNORED, name_clash, refuses_file, walk, warn_of_folder_clashes
+from ._files import (
+    IDS_PER_WAIT,
+    IGNORED,
+    OwnerIds,
+    ids_by_owner,
+    name_clash,
+    refuses_file,
+    walk,
+    warn_of_folder_clashes,
+)
 from ._import import Import, warn_of_vectors
 from ._settings import Settings, given
 from ._update_queue import UpdateTicket
@@ -288,10 +298,11 @@ class Calls:
         query = {"id_prefix": id_prefix, "id_field": id_field, "title_field": title_field, "text_fields": fields}
         query |= {"dates": dates, "decimals": decimals, "wait": "embedded" if wait else None}
         query = given(query) | self._filter(None, owner) | {"name": name} | ({"sync": "true"} if sync else {})
-        result, failed, replaced = yield from self._upload(data, query)
+        result, failed, raw = yield from self._upload(data, query)
         source = Path(path) if isinstance(path, str | os.PathLike) else None
         scope = (self.name, as_owner(owner) or self.owner)
-        doubt = replaced and not sync and "/" not in name  # a name with a folder is unlikely to be that of two files
+        # A name with a folder is unlikely to be that of two files.
+        doubt = raw.get("replaced", False) and not sync and "/" not in name
         if clash := name_clash(self._cluster, scope, (id_prefix or "") + name, source, doubt=doubt):
             warn(
                 f"{clash}. To keep files with the same name apart, use put_folder, or pass their paths as name=; for "
@@ -326,13 +337,14 @@ class Calls:
         query = given({"id_prefix": id_prefix}) | self._filter(None, owner) | {"in_folder": "true", "all_ids": "true"}
         result = FolderResult()
         errors: list[Error] = []
-        file_of: dict[str, str] = {}  # by document id
+        file_of: dict[tuple[Owner | None, str], str] = {}  # by a document's owner and id
+        written: list[OwnerIds] = []
         scope = (self.name, as_owner(owner) or self.owner)
         clashes: list[str] = []
         id_clashes: list[str] = []
         for name, path in walk(Path(folder), skip, result.skipped, no_ignore=no_ignore):
             try:
-                stored, failed, replaced = yield from self._upload(path.read_bytes(), query | {"name": name})
+                stored, failed, raw = yield from self._upload(path.read_bytes(), query | {"name": name})
             except Error as error:
                 error.id = name
                 if not refuses_file(error):
@@ -344,21 +356,25 @@ class Calls:
                 result.skipped[name] = "; ".join(stored.notes) or "it has no text"
                 continue
             result.files[name] = stored
-            shared = next((id for id in stored.ids if id in file_of), None)
+            groups = ids_by_owner(raw, scope[1])
+            written += groups
+            keys = [(of, id) for of, ids in groups for id in ids]
+            shared = next((key for key in keys if key in file_of), None)
             if shared:
                 id_clashes.append(
-                    f"{name!r} has replaced documents of {file_of[shared]!r} with the same ids, such as {shared!r}"
+                    f"{name!r} has replaced documents of {file_of[shared]!r} with the same ids, such as {shared[1]!r}"
                 )
-            doubt = replaced and not shared and not id_prefix  # a prefix is unlikely to be that of two folders
+            # A prefix is unlikely to be that of two folders.
+            doubt = raw.get("replaced", False) and not shared and not id_prefix
             if clash := name_clash(self._cluster, scope, (id_prefix or "") + name, path, doubt=doubt):
                 clashes.append(clash)
-            file_of |= dict.fromkeys(stored.ids, name)
+            file_of |= dict.fromkeys(keys, name)
         if not result.files and not errors and IGNORED in result.skipped.values():
             warn(f"nothing of {str(folder)!r} is stored. To store what .gitignore names, pass no_ignore=True")
         warn_of_folder_clashes(clashes, "Unless that was an earlier version, give each folder its own id_prefix")
         warn_of_folder_clashes(id_clashes, "To keep both, use put_file with an id_prefix for each, or snipctl import")
         if wait and result.files:
-            yield from self.for_owner(owner or self.owner)._until_files_embedded(result.files.values())
+            yield from self._until_files_embedded(written)
         if errors:
             raise PutManyError(errors)
         return result
@@ -835,11 +851,10 @@ class Calls:
             scope = self if own else self.for_owner(None)  # which finds the documents of all owners
             yield from scope._until_embedded([id for id, _ in lines])
 
-    def _upload(self, data: bytes, query: dict[str, Any]) -> Steps[tuple[FileResult, PutManyError | None, bool]]:
-        """Send a file. Return what is stored, what is refused, and whether it has replaced another text."""
+    def _upload(self, data: bytes, query: dict[str, Any]) -> Steps[tuple[FileResult, PutManyError | None, Any]]:
+        """Send a file. Return what is stored, what is refused, and the whole response."""
         request = Request("POST", f"{self._path}/files", query=query, write=True)
         request.body, request.slow = data, True
-        request.waits_for_vectors = False  # one attempt has all the time, and a replay doesn't report `replaced`
         request.headers["Content-Type"] = "application/octet-stream"
         raw = json.loads((yield from self._settings.write(request)).body)
         result = FileResult(raw["documents"], raw["snippets"], raw["ids"], raw.get("notes", []))
@@ -849,15 +864,15 @@ class Calls:
         errors = [
             error_of(one, one["detail"], outcome="not_applied", id=one.get("id", "")) for one in raw.get("failures", ())
         ]
-        return result, PutManyError(errors, raw["failed"]) if errors else None, raw.get("replaced", False)
+        return result, PutManyError(errors, raw["failed"]) if errors else None, raw
 
-    def _until_files_embedded(self, files: Iterable[FileResult]) -> Steps[None]:
+    def _until_files_embedded(self, written: Iterable[OwnerIds]) -> Steps[None]:
         if not (yield from self._settings.embedder()):
             self._settings.warn_of_no_embedder()
             return
-        for file in files:
-            for start in range(0, len(file.ids), IDS_PER_WAIT):
-                if not (yield from self._until_embedded(file.ids[start : start + IDS_PER_WAIT])):
+        for owner, ids in written:
+            for start in range(0, len(ids), IDS_PER_WAIT):
+                if not (yield from self.for_owner(owner)._until_embedded(ids[start : start + IDS_PER_WAIT])):
                     return  # the embedder is stuck, and each further wait would take another timeout
 
     def _until_embedded(self, ids: Iterable[str]) -> Steps[bool]:
