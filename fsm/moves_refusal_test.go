@@ -106,3 +106,58 @@ func TestAKeyedWriteIsSentOnOnceTheIDEntryHasMoved(t *testing.T) {
 		}
 	}
 }
+
+// Another shard may learn of a move first, and ask for an id index entry with a version of that move. If the id then
+// goes to a document in the id's own shard, that version must not pass for a sign that the new shard has an entry.
+func TestAKeyedWriteIsNotSentOnBeforeTheIDEntryHasMoved(t *testing.T) {
+	for _, prepared := range []bool{false, true} {
+		s, old, _ := twoShards(t)
+		old.one(setLevel(storage.NewestLevel))
+		move := s.version + 1
+		early := idEntryCommand("d", false)
+		early.GetSetIdEntries().GetIdEntries()[0].Above = move * versionsPerMove
+		version := old.one(early).GetItems()[0].GetIdEntries()[0].GetVersion()
+		creation := ownedDoc("d", "p")
+		creation.Place = &command.Place{Slot: uint32(command.Slot("c", "d")), FencedVersion: version}
+		if prepared {
+			ownerless := putDoc("d")
+			ownerless.Place = creation.GetPlace()
+			old.must(ownerless, deleteDoc("d")) // only the version is left
+			old.one(prepare("j", creation))
+		} else {
+			old.must(creation)
+		}
+		s.move, s.next[command.Slot("c", "d")] = move, 1
+		s.publishSlots()
+		old.one(finish("j", false))
+		patch := func(key string) *command.Result { return old.one(keyed(key, "r", mutation(patchDoc("d", "T", "")))) }
+		if r := patch("before"); r.GetOutcome() != updated {
+			t.Errorf("prepared: %t, before the entry has moved: %s", prepared, show(r))
+		}
+		if !s.moveData(0) {
+			t.Fatal("a step of the move was refused")
+		}
+		if r := patch("after"); r.GetOutcome() != wrongShard {
+			t.Errorf("prepared: %t, after the entry has moved: %s", prepared, show(r))
+		}
+	}
+}
+
+// Finish may write an id index entry that Prepare, at a lower level, did not. It must not be redirected by it (X3).
+func TestFinishIsNotRedirectedByItsOwnIDEntry(t *testing.T) {
+	s, old, _ := twoShards(t)
+	old.one(setLevel(entryMovedLevel - 1))
+	early := idEntryCommand("d", false)
+	entry := early.GetSetIdEntries().GetIdEntries()[0]
+	entry.Owner, entry.Above = nil, (s.version+1)*versionsPerMove
+	old.one(early)
+	again := deleteDoc("d")
+	again.GetDeleteDocument().MissingOk = true
+	if r := old.one(prepare("j", ownedDoc("d", "p"), deleteDoc("d"), again)); r.GetOutcome() != doneOutcome {
+		t.Fatalf("Prepare: %s", show(r))
+	}
+	old.one(setLevel(storage.NewestLevel))
+	if r := old.one(finish("j", false)); r.GetOutcome() != doneOutcome {
+		t.Errorf("Finish: %s", show(r))
+	}
+}

@@ -72,7 +72,7 @@ func (c *change) checkMissingDocument(id string) error {
 		return cmp.Or(wrong, c.requireSlot(c.documentSlot(c.scope, id)))
 	}
 	s, err := c.idEntry(id)
-	if err != nil || s.Owner.IsZero() {
+	if err != nil || s.Owner.IsZero() || c.finishing { // Finish may have written an entry that Prepare didn't see
 		return cmp.Or(err, wrong)
 	}
 	return redirect(id, s)
@@ -106,7 +106,8 @@ const rollbackCheckLevel = 7
 // brings it back.
 func (c *change) withoutMoveIfRemoved(id string, err error) error {
 	var r *refusal
-	if errors.As(err, &r) && r.move != 0 && c.wasHere(id, nil) && (c.operation > 0 || c.sys.level >= rollbackCheckLevel) {
+	mayChange := c.operation > 0 || c.sys.level >= rollbackCheckLevel
+	if mayChange && errors.As(err, &r) && r.move != 0 && c.wasHere(id, nil) {
 		r.move, r.current = 0, 0
 	}
 	return err
@@ -244,6 +245,7 @@ func (c *change) checkCreation(id string, owner snippet.Owner) error {
 	default:
 		return c.idEntryNeeded(id, owner, current)
 	}
+	c.keepEarlyEntry(id, owner, current)
 	return nil
 }
 
@@ -318,8 +320,8 @@ func (x *execution) addRemainingIDEntries(refused error, rest []*command.Mutatio
 		if id == "" || c.coll == nil || named || c.where.GetIdReleased() {
 			continue
 		}
-		// The router acts on these ids as if the document were not here. But the rollback brings back one that the batch
-		// has deleted, and a prepared part may be creating one.
+		// The router acts on these ids as if the document were not here. But the rollback brings back one that the
+		// batch has deleted, and a prepared part may be creating one.
 		t := target{collection: c.name, id: id}
 		if _, removed := x.removed[t]; removed || x.sys.shard.lockHolder(t) != nil {
 			continue

@@ -35,12 +35,28 @@ func (c *change) noteEntryMoved(id string, owner snippet.Owner) error {
 	return err
 }
 
-// needsStoredRedirect reports whether a mutation that has found its document in the id's slot must be sent on all the
-// same. That concerns only the first operation of a request with an idempotency key, and only if it names no owner,
-// because a retry would otherwise start in the owner's slot.
+// keepEarlyEntry is called for a creation that needs no id index entry. Another shard may have learned of a move first,
+// and asked for an entry with a version of that move. Without an owner, that entry would look like the fence of
+// noteEntryMoved. So it gets the new document's owner, and moves like any other entry.
+func (c *change) keepEarlyEntry(id string, owner snippet.Owner, current *storage.IDEntry) {
+	s, idSlot := c.sys.shard, command.Slot(c.name, id)
+	early := s.owns(idSlot) && current.Version > s.moveFence()+versionsPerMove ||
+		s.leaving(idSlot) && current.Version > s.moveFence() // the part was prepared before the move
+	if early && c.sys.level >= entryMovedLevel && c.documentSlot(owner, id) != idSlot {
+		c.putIDEntry(id, owner, current, 0)
+	}
+}
+
+// needsStoredRedirect reports whether a mutation that has found its document by a leaving id's slot must be sent on
+// all the same. That concerns only the first operation of a request with an idempotency key, and only if it names no
+// owner, because a retry would otherwise start in the owner's slot.
 func (c *change) needsStoredRedirect(m *command.Mutation, d *snippet.Document, current *storage.IDEntry) bool {
 	first := c.keyed && c.operation == 0 && !c.participant
 	namesOwner := !c.scope.IsZero() || !ownerOf(m.GetPutDocument().GetOwner()).IsZero()
-	return first && !namesOwner && c.staysWithoutIDSlot(d.ID, d.Owner) &&
-		current.Owner.IsZero() && current.Version >= c.sys.shard.moveFence()
+	if !first || namesOwner || !current.Owner.IsZero() || c.sys.level < entryMovedLevel {
+		return false
+	}
+	// A document in an arriving slot has always had an entry. That isn't here any more, so it has moved.
+	return contains(c.sys.shard.row.GetArriving(), c.documentSlot(d.Owner, d.ID)) ||
+		c.staysWithoutIDSlot(d.ID, d.Owner) && current.Version >= c.sys.shard.moveFence()
 }

@@ -89,13 +89,15 @@ func (m *stalledMove) resume() {
 	awaitBalanced(m.t, m.nodes)
 }
 
-// moveData lets the first shard move its documents and copy its idempotency keys, but keeps the move from completing.
+// moveData lets the shards move their documents and copy their idempotency keys, but keeps the move from completing.
 func (m *stalledMove) moveData() {
 	m.catalogFrozen.Store(true)
 	m.resumed.Store(true)
 	eventually(m.t, "the data has moved", func() error {
-		if done := m.nodes[0].shards.migration.completed.Load(); done != m.catalog.GetMove() {
-			return fmt.Errorf("the last complete move is %d", done)
+		for _, n := range m.nodes {
+			if done := n.shards.migration.completed.Load(); done != m.catalog.GetMove() {
+				return fmt.Errorf("the last complete move of %s is %d", n.name, done)
+			}
 		}
 		return nil
 	})
@@ -181,18 +183,22 @@ func TestABatchRecreatesADocumentWhileSlotsMove(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			m := newStalledMove(t)
-			all := slices.DeleteFunc(m.recreations(), func(d recreation) bool { return tc.needsOwner && d.oldOwner == "" })
+			all := slices.DeleteFunc(m.recreations(), func(d recreation) bool {
+				return tc.needsOwner && d.oldOwner == ""
+			})
 			check := func(d recreation) {
 				t.Helper()
 				inFirst, inSecond := m.nodes[0].has(d.id), m.nodes[1].has(d.id)
 				if got := m.nodes[0].read(contract.Linearizable, d.id); got != "new" || inFirst == inSecond {
-					t.Fatalf("%+v has the text %q; in the first shard: %t, in the second: %t", d, got, inFirst, inSecond)
+					t.Fatalf("%+v has the text %q; in the first shard: %t, in the second: %t",
+						d, got, inFirst, inSecond)
 				}
 			}
 			m.begin()
 			for _, d := range all {
 				others := batch{
-					put(m.name(slotPath{0, 1}, command.Slot), "", ""), put(m.name(slotPath{1, 0}, command.Slot), "", ""),
+					put(m.name(slotPath{0, 1}, command.Slot), "", ""),
+					put(m.name(slotPath{1, 0}, command.Slot), "", ""),
 				}
 				r := m.nodes[0].batch(append(tc.deletion(d, others), put(d.id, "new", d.newOwner))...)
 				if !r.GetOutcome().Applied() {
@@ -229,21 +235,22 @@ func TestABatchWhoseFirstDocumentMovesIsAppliedOnce(t *testing.T) {
 	}
 }
 
-// An id's slot leaves a shard, and its document stays. A write that names only the id arrives after the shard has
-// copied its idempotency keys. After the move, a retry starts in the slot's new shard, and must find the result.
+// An id's slot leaves a shard, and its document stays or arrives. A write that names only the id comes after the shard
+// has copied its idempotency keys. After the move, a retry starts in the slot's new shard, and must find the result.
 func TestAWriteAfterTheKeysHaveMovedIsAppliedOnce(t *testing.T) {
 	t.Parallel()
 	m := newStalledMove(t)
 	n, owner := m.nodes[0], m.name(slotPath{0, 0}, ownerSlot)
 	leavingID := func() string { return m.name(slotPath{0, 1}, command.Slot) }
-	older, newer, reassigned := leavingID(), leavingID(), leavingID()
+	older, newer, reassigned, arrived := leavingID(), leavingID(), leavingID(), leavingID()
+	n.propose(put(arrived, "old", m.name(slotPath{1, 0}, ownerSlot)))
 	n.propose(put(older, "old", owner))
 	n.propose(put(reassigned, "first", ""))
 	m.begin()
 	m.moveData()
 	n.propose(put(newer, "old", owner))
 	n.batch(remove(reassigned, false), put(reassigned, "old", owner))
-	ids := map[string]string{"older than the move": older, "newer": newer, "reassigned": reassigned}
+	ids := map[string]string{"older than the move": older, "newer": newer, "reassigned": reassigned, "arrived": arrived}
 	for name, id := range ids {
 		other := m.name(slotPath{0, 0}, ownerSlot)
 		if r := n.propose(put(id, "", other)); r.GetOutcome() != command.Outcome_OWNER_CONFLICT {
