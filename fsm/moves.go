@@ -51,7 +51,7 @@ func (v *View) Moves(
 		return nil, nil, nil
 	}
 	for _, p := range v.shard.parts {
-		if p.revision < v.shard.row.GetSince() {
+		if p.revision <= v.shard.row.GetSince() { // Prepare and SetSlots may share a log entry
 			return nil, nil, ErrPartsLeft
 		}
 	}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
@@ -159,5 +160,19 @@ func TestFinishIsNotRedirectedByItsOwnIDEntry(t *testing.T) {
 	old.one(setLevel(storage.NewestLevel))
 	if r := old.one(finish("j", false)); r.GetOutcome() != doneOutcome {
 		t.Errorf("Finish: %s", show(r))
+	}
+}
+
+// A part that was prepared in the log entry that begins a move may still create documents in the leaving slots.
+func TestAScanWaitsForAPartOfTheEntryThatBeganTheMove(t *testing.T) {
+	s, old, _ := twoShards(t)
+	s.version++
+	s.move, s.next[command.Slot("c", "d")] = s.version, 1
+	old.apply(prepare("j", putDoc("d")), s.slotsOf(0))
+	v, err := old.f.View(t.Context(), 0)
+	must(t, err)
+	defer v.Close()
+	if _, _, err := v.Moves(t.Context(), nil, 60, func(byte) string { return "s1" }); !errors.Is(err, ErrPartsLeft) {
+		t.Errorf("got %v, want ErrPartsLeft", err)
 	}
 }
