@@ -25,9 +25,10 @@ type reassignment struct {
 	// reassignAll is set once a shard has refused a put that follows a deletion. From then on, the plan reassigns the
 	// id of every document that the batch deletes and puts again.
 	reassignAll bool
-	// guessedDeleted concerns the puts that follow a deletion by owner or with an owner as its condition, where the plan
-	// may not know whether the deletion covers the old document. It is keyed by the index of the client's mutation. true
-	// means that the plan assumes so and reassigns the id; false means that a shard has disproved the assumption.
+	// guessedDeleted concerns the puts that follow a deletion by owner or with an owner as its condition, where the
+	// plan may not know whether the deletion covers the old document. It is keyed by the index of the client's
+	// mutation. true means that the plan assumes so and reassigns the id; false means that a shard has disproved the
+	// assumption.
 	guessedDeleted map[int]bool
 	// neededCollections holds the dimension that a put gives to a collection which the batch has deleted before, keyed
 	// by the index of the client's mutation.
