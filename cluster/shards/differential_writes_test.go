@@ -94,6 +94,9 @@ func (g *writeGenerator) command(number int) *command.Command {
 				batch.Mutations = append(batch.Mutations, m)
 			}
 		}
+		if g.chance(3) {
+			batch.Mutations = g.withRecreation(batch.GetMutations())
+		}
 	}
 	c := &command.Command{Op: &command.Command_Batch{Batch: batch}}
 	if len(batch.GetMutations()) == 0 {
@@ -116,6 +119,21 @@ func (g *writeGenerator) command(number int) *command.Command {
 		c.Idempotency = &command.Idempotency{Key: fmt.Sprint("key ", number), RequestHash: []byte{1}, RequestId: "r"}
 	}
 	return c
+}
+
+// withRecreation inserts the deletion of a document into a batch, and puts the document again at the end. That takes
+// the most steps in the router, and is rare among independent mutations.
+func (g *writeGenerator) withRecreation(batch []*command.Mutation) []*command.Mutation {
+	id := g.key("c")
+	deletion := &command.Mutation{Collection: "c"}
+	deletion.Op = &command.Mutation_DeleteDocument{
+		DeleteDocument: &command.DeleteDocument{Id: id, MissingOk: g.chance(2)},
+	}
+	if !g.perOwner && g.chance(4) {
+		deletion.Condition = &command.Condition{IfOwner: g.owner()}
+	}
+	put := &command.Mutation{Collection: "c", Op: &command.Mutation_PutDocument{PutDocument: g.document(id)}}
+	return append(slices.Insert(batch, g.IntN(len(batch)+1), deletion), put)
 }
 
 // recreate returns a command on the way to a collection "c" with ids per owner: its creation, or a deletion.
