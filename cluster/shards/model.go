@@ -1,9 +1,12 @@
 package shards
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
+	"slices"
+	"sync"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -13,16 +16,15 @@ import (
 // ModelInOtherShards returns the model that another shard has recorded for the vectors of a collection, or "" if there
 // is none. In that case, the error wraps command.ErrLevel if a shard is below command.ModelSettingsLevel.
 func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (string, error) {
+	var failed error
 	for other, err := range s.inOtherShards(ctx, collection) {
-		if err != nil {
-			return "", err
-		}
-		if other.Model != "" {
+		if err == nil && other.Model != "" {
 			return other.Model, nil
 		}
+		failed = cmp.Or(failed, err)
 	}
-	if !s.Several() {
-		return "", nil
+	if failed != nil || !s.Several() {
+		return "", failed
 	}
 	return "", s.requireLevel(ctx, command.ModelSettingsLevel)
 }
@@ -31,6 +33,9 @@ func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (str
 // first error. It skips shards that don't answer, so that an outage of one doesn't stop the embedding in the others.
 func (s *Shards) CheckOtherShards(ctx context.Context, collection string, check func(model string) error) error {
 	for other, err := range s.inOtherShards(ctx, collection) {
+		if err != nil && other.shard == "" {
+			return err
+		}
 		if err != nil || other.Embedded == 0 {
 			continue
 		}
@@ -47,7 +52,8 @@ type shardCollection struct {
 	*snippet.Collection
 }
 
-// inOtherShards reads a collection in each other shard that has it. It goes on after a shard that can't be read.
+// inOtherShards reads a collection in all other shards in parallel, so that one that hangs hides no other. It yields
+// those that have it or can't be read, as they answer. An error without a shard is that of this node.
 func (s *Shards) inOtherShards(ctx context.Context, collection string) iter.Seq2[shardCollection, error] {
 	return func(yield func(shardCollection, error) bool) {
 		opened, err := s.View(ctx, contract.Consistency{Level: contract.Linearizable})
@@ -60,12 +66,25 @@ func (s *Shards) inOtherShards(ctx context.Context, collection string) iter.Seq2
 		if !ok {
 			return // there is only one shard
 		}
-		for _, name := range dataShards(s.catalog()) {
-			if other := v.remote(name); other != nil {
-				c, err := other.collection(ctx, collection)
-				if (c != nil || err != nil) && !yield(shardCollection{name, c}, err) {
-					return
-				}
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		type answer struct {
+			shardCollection
+			err error
+		}
+		others := slices.DeleteFunc(dataShards(s.catalog()), func(name string) bool { return name == s.o.Name })
+		answers := make(chan answer, len(others))
+		for _, name := range others {
+			calls.Go(func() {
+				c, err := v.remote(name).collection(ctx, collection)
+				answers <- answer{shardCollection{name, c}, err}
+			})
+		}
+		for range others {
+			if a := <-answers; (a.Collection != nil || a.err != nil) && !yield(a.shardCollection, a.err) {
+				return
 			}
 		}
 	}
