@@ -146,7 +146,6 @@ export class Transport {
     /** @type {{ node: Node, reply: Reply } | undefined} */
     let said;
     /** @type {Reply | undefined} */
-    /** @type {Reply | undefined} */
     let stored; // but some texts have no vector yet
     for (;;) {
       signal?.throwIfAborted();
