@@ -67,7 +67,7 @@ func (s *Search) ownerIndexes(at uint64) (indexes []*text.OwnerIndex, ok bool) {
 		index, missing := cache.get(id, at, now)
 		if index != nil {
 			indexes = append(indexes, index)
-		} else if missing && s.small() && cache.admits(id, s.searchesBeforeLoad(), now) {
+		} else if missing && s.small() && cache.mayHold(s.tokens) && cache.admits(id, s.searchesBeforeLoad(), now) {
 			select {
 			case s.indexes.ownerRequests <- ownerOfIndex{s.x, s.Known[i]}:
 			default: // later searches repeat the request
@@ -197,6 +197,12 @@ func newOwnerCache(postings *postingsCache) *ownerCache {
 }
 
 func (c *ownerCache) maxIndexBytes() int64 { return c.limit / ownerIndexShare }
+
+// mayHold reports whether the index of so many tokens is likely to fit. A load that finds otherwise is wasted.
+func (c *ownerCache) mayHold(tokens int64) bool {
+	const bytesPerToken = 12 // those of a posting; repeated words take less, and the vocabulary more
+	return tokens*bytesPerToken <= c.maxIndexBytes()
+}
 
 // get returns the index of an owner for the view with the Raft index at, or nil. missing says that it has no entry.
 func (c *ownerCache) get(id ownerID, at uint64, now time.Time) (index *text.OwnerIndex, missing bool) {
