@@ -274,7 +274,7 @@ upgrade: setup ## upgrade a cluster to these sources under load, from the last r
 test-arm64: setup build-arm64 ## test the arm64 kernels, and a cluster of both architectures, under qemu-user
 	@command -v qemu-aarch64 >/dev/null || { echo "qemu-aarch64 is missing: apt-get install qemu-user"; exit 1; }
 	$(ARM64) go test $(GOFLAGS_ALL) -count 1 -timeout 60m -ldflags '$(STATIC)' -exec qemu-aarch64 \
-		-skip '$(MODEL_TESTS)|^TestRecall$$' ./storage/internal/portable ./storage/internal/vector ./cluster/embedder/bert
+		-skip '$(MODEL_TESTS)|^TestRecall$$|MemoryMap$$' ./storage/internal/portable ./storage/internal/vector ./cluster/embedder/bert
 	SNIPDB_ARM64=$(CURDIR)/bin/arm64/snipdb go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m $(HARNESSES)/arm64
 
 # Package proctest reads the name of the last release from here.

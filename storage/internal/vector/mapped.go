@@ -2,9 +2,12 @@ package vector
 
 import (
 	"hash/crc32"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // Searches read spilled rows through a memory map of the spill file, which costs no system call for each row. If the
@@ -78,6 +81,17 @@ func (c *Chunk) mapped(extent *fileExtent) *mappedChunk {
 	}
 	extent.mapped.Store(m)
 	return m
+}
+
+// releasePages takes the pages of a chunk out of the memory map, so that a resident chunk doesn't count twice in the
+// memory of the process. A search that still reads them gets them again from the file.
+func (c *Chunk) releasePages() {
+	extent := c.inFile.Load()
+	if m := extent.mapped.Load(); m != nil && m.mapping != nil {
+		from, to := extent.at&^int64(os.Getpagesize()-1), extent.at+int64(len(c.params)*c.dim)
+		_ = unix.Madvise(m.bytes[from:to], unix.MADV_DONTNEED) // only a hint
+		runtime.KeepAlive(m)
+	}
 }
 
 // readRow copies the quantized values of a row from the spill file. It returns false if the file is damaged.

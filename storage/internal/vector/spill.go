@@ -201,7 +201,9 @@ func (s *Set) SpillableBytes() (bytes int64) {
 // MakeResident keeps what Read has returned for the chunk that NextSpilled returns.
 func (s *Set) MakeResident(bytes []int8) {
 	s.spilled--
-	s.Chunks()[s.spilled].bytes.Store(&bytes[0])
+	c := s.Chunks()[s.spilled]
+	c.bytes.Store(&bytes[0])
+	c.releasePages()
 	s.size += int64(len(bytes))
 }
 

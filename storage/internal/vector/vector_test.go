@@ -9,7 +9,10 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
+	"runtime"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/internal/bitset"
@@ -340,4 +343,31 @@ func BenchmarkKernels(b *testing.B) {
 			s.Query.Similarity(vectors[18])
 		}
 	})
+}
+
+// After a start, searches read the spill file until its rows are resident. They must not stay in the process twice.
+func TestResidentRowsLeaveTheMemoryMap(t *testing.T) {
+	vectors := clustered(rand.New(rand.NewPCG(1, 2)), 4*ChunkRows, 256, 10, snippet.Cosine)
+	set := setOf(vectors)
+	file := spill(t, set)
+	mappedKiB := func() (sum int) {
+		maps, err := os.ReadFile("/proc/self/smaps")
+		must(t, err)
+		rss := regexp.MustCompile(regexp.QuoteMeta(file.Name()) + `\n(?s:.*?)\nRss: +(\d+)`)
+		for _, match := range rss.FindAllSubmatch(maps, -1) {
+			n, err := strconv.Atoi(string(match[1]))
+			must(t, err)
+			sum += n
+		}
+		return sum
+	}
+	best(t, searchOf(NewQuery(snippet.Cosine, vectors[0]), set, 0), 10)
+	before := mappedKiB()
+	for c, _ := set.NextSpilled(); c != nil; c, _ = set.NextSpilled() {
+		set.MakeResident(c.Read(nil))
+	}
+	if after := mappedKiB(); before == 0 || after > before/4 {
+		t.Errorf("%d KiB were mapped, and %d still are", before, after)
+	}
+	runtime.KeepAlive(set)
 }
