@@ -162,6 +162,11 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 	if err := c.raiseRevisionAbove(m.GetRevision()); err != nil {
 		return false, err
 	}
+	// A document from another shard has an id index entry. If the id's slot is leaving and the entry isn't here, it has
+	// moved, and this shard's scan may be past the id already.
+	if err := c.noteEntryMoved(in.GetId(), owner); err != nil {
+		return false, err
+	}
 	d := c.newDocument(in.GetId(), owner)
 	d.Change = c.nextChange(owner)
 	d.Origin = snippet.Origin{Shard: m.GetOriginShard(), Ordinal: m.GetOriginOrdinal()}

@@ -108,6 +108,40 @@ func TestAKeyedWriteIsSentOnOnceTheIDEntryHasMoved(t *testing.T) {
 	}
 }
 
+// A document arrives while its id's slot leaves, before or after its id index entry has left. A write with a key is
+// still sent on when the document's slot has arrived. Lower levels keep their results and rows.
+func TestAKeyedWriteToAnArrivedDocumentIsSentOn(t *testing.T) {
+	for level, want := range map[uint32]command.Outcome{entryMovedLevel - 1: updated, storage.NewestLevel: wrongShard} {
+		for first := range 2 {
+			s, old, other := twoShards(t)
+			old.one(setLevel(level))
+			creation := ownedDoc("d", "o")
+			docSlot := command.DocumentSlot("c", "d", ownerOf(creation.GetPutDocument().GetOwner()))
+			s.owner[docSlot], s.next[docSlot] = 1, 1
+			s.publishSlots()
+			version := old.one(idEntryCommand("d", false)).GetItems()[0].GetIdEntries()[0].GetVersion()
+			creation.Place = &command.Place{Slot: uint32(docSlot), IdEntryVersion: version}
+			other.must(creation)
+			s.move, s.next[command.Slot("c", "d")], s.next[docSlot] = s.version+1, 1, 0
+			s.publishSlots()
+			if !s.moveData(first) || !s.moveData(1-first) {
+				t.Fatal("a step of the move was refused")
+			}
+			s.owner[docSlot] = 0
+			s.publishSlots()
+			if r := old.one(keyed("k", "r", mutation(patchDoc("d", "T", "")))); r.GetOutcome() != want {
+				t.Errorf("level %d, shard %d first: %s", level, first, show(r))
+			}
+			v := old.view()
+			fence, err := v.IDEntry(old.collection("c").ID, "d")
+			v.Close()
+			if must(t, err); (fence.Version == version) != (level < entryMovedLevel) {
+				t.Errorf("level %d, shard %d first: the fence is %v", level, first, fence)
+			}
+		}
+	}
+}
+
 // Another shard may learn of a move first, and ask for an id index entry with a version of that move. If the id then
 // goes to a document in the id's own shard, that version must not pass for a sign that the new shard has an entry.
 func TestAKeyedWriteIsNotSentOnBeforeTheIDEntryHasMoved(t *testing.T) {

@@ -16,14 +16,16 @@ import (
 // entryMovedLevel is the format level from which a shard does what this file describes.
 const entryMovedLevel = 7
 
-// staysWithoutIDSlot reports whether a document stays in this shard while the slot of its id leaves.
+// staysWithoutIDSlot reports whether a document stays in this shard while the slot of its id leaves. That includes a
+// document in an arriving slot: a move ends separately for each old shard, so this one may own that slot at any time.
 func (c *change) staysWithoutIDSlot(id string, owner snippet.Owner) bool {
-	s := c.sys.shard
-	return c.sys.level >= entryMovedLevel && s.leaving(command.Slot(c.name, id)) && s.owns(c.documentSlot(owner, id))
+	s, docSlot := c.sys.shard, c.documentSlot(owner, id)
+	return c.sys.level >= entryMovedLevel && s.leaving(command.Slot(c.name, id)) &&
+		(s.owns(docSlot) || contains(s.row.GetArriving(), docSlot))
 }
 
 // noteEntryMoved records that the new shard of an id's slot has the id index entry of a document that stays here. An
-// entry that is still here is left alone: it leaves a fence when it moves.
+// entry that is still here is left alone: the mover's scan comes to the document after it has moved the entry.
 func (c *change) noteEntryMoved(id string, owner snippet.Owner) error {
 	if c.coll == nil || !c.staysWithoutIDSlot(id, owner) {
 		return nil
@@ -53,10 +55,6 @@ func (c *change) keepEarlyEntry(id string, owner snippet.Owner, current *storage
 func (c *change) needsStoredRedirect(m *command.Mutation, d *snippet.Document, current *storage.IDEntry) bool {
 	first := c.keyed && c.operation == 0 && !c.participant
 	namesOwner := !c.scope.IsZero() || !ownerOf(m.GetPutDocument().GetOwner()).IsZero()
-	if !first || namesOwner || !current.Owner.IsZero() || c.sys.level < entryMovedLevel {
-		return false
-	}
-	// A document in an arriving slot has always had an entry. That isn't here any more, so it has moved.
-	return contains(c.sys.shard.row.GetArriving(), c.documentSlot(d.Owner, d.ID)) ||
-		c.staysWithoutIDSlot(d.ID, d.Owner) && current.Version >= c.sys.shard.moveFence()
+	return first && !namesOwner && c.staysWithoutIDSlot(d.ID, d.Owner) &&
+		current.Owner.IsZero() && current.Version >= c.sys.shard.moveFence()
 }

@@ -20,6 +20,8 @@ type stalledMove struct {
 	catalog *command.Catalog // during the move
 	resumed atomic.Bool
 	names   int // how many names have been tried
+	// held, if it is set, moves nothing although the move has been resumed.
+	held atomic.Pointer[node]
 	// catalogFrozen keeps the move from completing, even if all data has moved.
 	catalogFrozen atomic.Bool
 	// afterRedirect, if it is set, runs once after a shard has refused a batch with REDIRECTED.
@@ -53,7 +55,7 @@ func newStalledMove(t *testing.T) *stalledMove {
 
 func (m *stalledMove) propose(n *node, _ contract.Write, c *command.Command) (*command.Result, error) {
 	part := c.GetPrepare().GetMutations()
-	if len(part) > 0 && part[0].GetMoveAway() != nil && !m.resumed.Load() ||
+	if len(part) > 0 && part[0].GetMoveAway() != nil && (!m.resumed.Load() || m.held.Load() == n) ||
 		c.GetSetCatalog() != nil && m.catalogFrozen.Load() {
 		return nil, &contract.NotAppliedError{Cause: contract.ErrNoLeader}
 	}
@@ -89,14 +91,35 @@ func (m *stalledMove) resume() {
 	awaitBalanced(m.t, m.nodes)
 }
 
-// moveData lets the shards move their documents and copy their idempotency keys, but keeps the move from completing.
-func (m *stalledMove) moveData() {
+// moveData lets one shard and then the other move its documents and copy its idempotency keys, but keeps the move from
+// completing.
+func (m *stalledMove) moveData(first int) {
 	m.catalogFrozen.Store(true)
+	m.held.Store(m.nodes[1-first])
 	m.resumed.Store(true)
-	eventually(m.t, "the data has moved", func() error {
-		for _, n := range m.nodes {
+	for _, n := range []*node{m.nodes[first], m.nodes[1-first]} {
+		eventually(m.t, "the data has moved", func() error {
 			if done := n.shards.migration.completed.Load(); done != m.catalog.GetMove() {
 				return fmt.Errorf("the last complete move of %s is %d", n.name, done)
+			}
+			return nil
+		})
+		m.held.Store(nil)
+	}
+}
+
+// completeSecond ends the move for the second shard alone, and waits until both shards know of that.
+func (m *stalledMove) completeSecond() {
+	next := completeMigration(m.nodes[0].state.Catalog(), m.nodes[1].name, m.catalog.GetMove())
+	r := m.nodes[0].applyNow(
+		&command.Command{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: next}}})
+	if !r.GetOutcome().Applied() {
+		m.t.Fatalf("complete the move: %v", r)
+	}
+	eventually(m.t, "the second shard's slots have moved", func() error {
+		for _, n := range m.nodes {
+			if n.shards.assignedSlots.Load().GetVersion() < next.GetVersion() {
+				return fmt.Errorf("not in %s", n.name)
 			}
 		}
 		return nil
@@ -239,18 +262,40 @@ func TestABatchWhoseFirstDocumentMovesIsAppliedOnce(t *testing.T) {
 // has copied its idempotency keys. After the move, a retry starts in the slot's new shard, and must find the result.
 func TestAWriteAfterTheKeysHaveMovedIsAppliedOnce(t *testing.T) {
 	t.Parallel()
+	for first, order := range []string{"the entry leaves first", "the document arrives first"} {
+		for _, completed := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, its slot has arrived: %t", order, completed), func(t *testing.T) {
+				t.Parallel()
+				writeAfterTheKeysHaveMoved(t, first, completed)
+			})
+		}
+	}
+}
+
+// writeAfterTheKeysHaveMoved is one case of that test. first is the shard that moves its data first. If completed is
+// true, the move ends for the second shard before the write.
+func writeAfterTheKeysHaveMoved(t *testing.T, first int, completed bool) {
 	m := newStalledMove(t)
-	n, owner := m.nodes[0], m.name(slotPath{0, 0}, ownerSlot)
-	leavingID := func() string { return m.name(slotPath{0, 1}, command.Slot) }
-	older, newer, reassigned, arrived := leavingID(), leavingID(), leavingID(), leavingID()
-	n.propose(put(arrived, "old", m.name(slotPath{1, 0}, ownerSlot)))
-	n.propose(put(older, "old", owner))
-	n.propose(put(reassigned, "first", ""))
+	n, ids := m.nodes[0], map[string]string{}
+	owners := map[string]string{
+		"stays": m.name(slotPath{0, 0}, ownerSlot), "arrives": m.name(slotPath{1, 0}, ownerSlot),
+	}
+	for slot, owner := range owners {
+		for _, kind := range []string{", older than the move", ", newer", ", reassigned"} {
+			ids[slot+kind] = m.name(slotPath{0, 1}, command.Slot)
+		}
+		n.propose(put(ids[slot+", older than the move"], "old", owner))
+		n.propose(put(ids[slot+", reassigned"], "first", ""))
+	}
 	m.begin()
-	m.moveData()
-	n.propose(put(newer, "old", owner))
-	n.batch(remove(reassigned, false), put(reassigned, "old", owner))
-	ids := map[string]string{"older than the move": older, "newer": newer, "reassigned": reassigned, "arrived": arrived}
+	m.moveData(first)
+	for slot, owner := range owners {
+		n.propose(put(ids[slot+", newer"], "old", owner))
+		n.batch(remove(ids[slot+", reassigned"], false), put(ids[slot+", reassigned"], "old", owner))
+	}
+	if completed {
+		m.completeSecond()
+	}
 	for name, id := range ids {
 		other := m.name(slotPath{0, 0}, ownerSlot)
 		if r := n.propose(put(id, "", other)); r.GetOutcome() != command.Outcome_OWNER_CONFLICT {
