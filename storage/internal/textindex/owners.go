@@ -67,7 +67,8 @@ func (s *Search) ownerIndexes(at uint64) (indexes []*text.OwnerIndex, ok bool) {
 		index, missing := cache.get(id, at, now)
 		if index != nil {
 			indexes = append(indexes, index)
-		} else if missing && s.small() && cache.mayHold(s.tokens) && cache.admits(id, s.searchesBeforeLoad(), now) {
+		} else if missing && s.small() && cache.mayHold(s.tokens/int64(len(s.numbers))) &&
+			cache.admits(id, s.searchesBeforeLoad(), now) {
 			select {
 			case s.indexes.ownerRequests <- ownerOfIndex{s.x, s.Known[i]}:
 			default: // later searches repeat the request

@@ -350,10 +350,12 @@ func TestResidentRowsLeaveTheMemoryMap(t *testing.T) {
 	vectors := clustered(rand.New(rand.NewPCG(1, 2)), 4*ChunkRows, 256, 10, snippet.Cosine)
 	set := setOf(vectors)
 	file := spill(t, set)
+	path, err := filepath.EvalSymlinks(file.Name())
+	must(t, err)
 	mappedKiB := func() (sum int) {
 		maps, err := os.ReadFile("/proc/self/smaps")
 		must(t, err)
-		rss := regexp.MustCompile(regexp.QuoteMeta(file.Name()) + `\n(?s:.*?)\nRss: +(\d+)`)
+		rss := regexp.MustCompile(regexp.QuoteMeta(path) + `\n(?s:.*?)\nRss: +(\d+)`)
 		for _, match := range rss.FindAllSubmatch(maps, -1) {
 			n, err := strconv.Atoi(string(match[1]))
 			must(t, err)
