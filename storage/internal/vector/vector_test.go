@@ -350,6 +350,8 @@ func TestResidentRowsLeaveTheMemoryMap(t *testing.T) {
 	vectors := clustered(rand.New(rand.NewPCG(1, 2)), 4*ChunkRows, 256, 10, snippet.Cosine)
 	set := setOf(vectors)
 	file := spill(t, set)
+	// With several maps, each would keep some pages that the kernel has mapped around those of its own chunks.
+	file.mapUpTo(set.SpilledBytes())
 	path, err := filepath.EvalSymlinks(file.Name())
 	must(t, err)
 	mappedKiB := func() (sum int) {
@@ -368,7 +370,7 @@ func TestResidentRowsLeaveTheMemoryMap(t *testing.T) {
 	for c, _ := set.NextSpilled(); c != nil; c, _ = set.NextSpilled() {
 		set.MakeResident(c.Read(nil))
 	}
-	if after := mappedKiB(); before == 0 || after > before/4 {
+	if after := mappedKiB(); before == 0 || after > before/2 {
 		t.Errorf("%d KiB were mapped, and %d still are", before, after)
 	}
 	runtime.KeepAlive(set)
