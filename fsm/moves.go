@@ -29,17 +29,7 @@ const (
 var ErrPartsLeft = errors.New("fsm: cross-shard transactions from before the move are not finished")
 
 // MoveStep moves some documents and id index entries of one collection to another shard.
-type MoveStep struct {
-	Shard string // the destination
-	// Stage yields commands that the destination must apply first: the chunks of a large document, or idempotency keys.
-	// It reads the view, which must still be open.
-	Stage iter.Seq2[*command.Command, error]
-	// Here, in the destination, and Away, in this shard, form a cross-shard transaction whose commit record is in the
-	// destination. They are nil if the step consists of Stage alone.
-	Here, Away *command.Mutation
-	// Documents and Bytes count what the step moves.
-	Documents, Bytes int
-}
+type MoveStep command.MigrationStep
 
 // Moves returns the next steps of a scan over all data in the leaving slots. The caller must run them in order. after
 // is the cursor: nil to begin, then the value of next. When next is nil, the slots that were leaving at the start of

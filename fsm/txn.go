@@ -519,12 +519,7 @@ func (v *View) TxnState(collection string) *command.TxnState {
 }
 
 // PreparedPart describes this shard's part of a cross-shard transaction that is prepared and not finished yet.
-type PreparedPart struct {
-	ID          string
-	CommitShard string // the shard with the commit record
-	Coordinator string // the id of the coordinating node
-	Ms          int64  // when it was proposed, in Unix milliseconds
-}
+type PreparedPart command.TxnPart
 
 // PreparedParts returns the unfinished parts, oldest first. The shard's leader resolves those that their coordinators
 // have abandoned.

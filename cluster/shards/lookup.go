@@ -11,6 +11,9 @@ import (
 
 // Slot is what a shard's own state says about a slot. Unlike the catalog, it is never stale relative to the documents
 // in the same view (R2).
+//
+// It has the fields of fsm.SlotState, and is a struct of its own because it is sent between nodes under these JSON
+// names.
 type Slot struct {
 	// Here is true if the shard owns the slot, even if the slot is leaving.
 	Here bool `json:"here,omitempty"`

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"math/bits"
 	"sync/atomic"
 	"time"
@@ -39,17 +38,7 @@ const (
 )
 
 // Step is one transaction of a migration, which moves documents from this shard to another.
-type Step struct {
-	Shard string // the target; "" if the documents are only to be removed here
-	// Stage yields commands that the target must apply before the transaction, such as the snippets of a document that
-	// is too large for one command. It reads from the view, which must still be open.
-	Stage iter.Seq2[*command.Command, error]
-	// Here inserts the documents in the target, and Away removes them from this shard. If they are nil, the step
-	// consists of Stage alone.
-	Here, Away *command.Mutation
-
-	Documents, Bytes int
-}
+type Step command.MigrationStep
 
 // migrationState is this node's progress in migrating slots out of its shard. It is not persisted.
 type migrationState struct {

@@ -364,9 +364,4 @@ func lockedError(why string) error {
 }
 
 // PreparedPart is a participant's part of a cross-shard transaction, between Prepare and Finish.
-type PreparedPart struct {
-	ID          string
-	CommitShard string // the commit-record shard
-	Coordinator string // the id of the coordinating node
-	Ms          int64  // when Prepare was proposed, in Unix milliseconds
-}
+type PreparedPart command.TxnPart

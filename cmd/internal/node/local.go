@@ -16,7 +16,7 @@ import (
 
 // localShard is this node's replica of its shard, as package shards and the embedders use it. It joins the consistency
 // check (package cluster) and the data (package fsm), which don't import each other. Every method that reads data waits
-// for the requested consistency first, so no read gets around the check.
+// for the requested consistency first, so no read bypasses the check.
 type localShard struct {
 	*cluster.Group
 	*httpapi.Guard
@@ -79,7 +79,8 @@ func (l *localShard) waitFor(ctx context.Context, c contract.Consistency) error 
 	return waitError(l.fsm.WaitApplied(ctx, stamp.Index), stamp)
 }
 
-// waitError translates a wait for the stamp's index that was cut short.
+// waitError returns contract.ErrBehind if the context ended before the node had applied the stamp's index. It returns
+// any other error as it is.
 func waitError(err error, stamp contract.ReadStamp) error {
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		return fmt.Errorf("%w: index %d", contract.ErrBehind, stamp.Index)
@@ -88,7 +89,8 @@ func waitError(err error, stamp contract.ReadStamp) error {
 }
 
 // RaiseLevel implements shards.Group. It tries the newest level first, so that a new shard has it before any data
-// arrives.
+// arrives. That fails while a member is down or runs an older release. A shard that has the level of sharding must
+// still get its slot assignments then.
 func (l *localShard) RaiseLevel(ctx context.Context) error {
 	if l.Group.RaiseLevel(ctx, storage.FormatLevel) == nil {
 		return nil
@@ -97,6 +99,7 @@ func (l *localShard) RaiseLevel(ctx context.Context) error {
 }
 
 // The types below only convert between the types of package fsm and those of package shards, which may not import fsm.
+// The conversions compile only while both sides have the same fields.
 
 // localSearch implements shards.LocalSearch.
 type localSearch struct{ *fsm.Part }
