@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
 	"github.com/snipdb/snipdb/cluster/internal/statecheck"
+	"github.com/snipdb/snipdb/storage/atomicfile"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
@@ -128,37 +130,18 @@ func (id *identity) write(rec identityRecord) error {
 	if err != nil {
 		return fmt.Errorf("cluster: encode identity: %w", err)
 	}
-	if err := replaceSynced(filepath.Join(id.dir, identityFile), append(raw, '\n')); err != nil {
+	err = atomicfile.Write(filepath.Join(id.dir, identityFile), bytes.NewReader(append(raw, '\n')), atomicfile.Options{
+		Mode: 0o600,
+		BeforeRename: func() error {
+			failpoint.Hit(failpoint.IdentityBeforeRename)
+			return nil
+		},
+		AfterRename: func() { failpoint.Hit(failpoint.IdentityAfterRename) },
+	})
+	if err != nil {
 		return fmt.Errorf("cluster: write identity: %w", err)
 	}
 	return nil
-}
-
-func replaceSynced(path string, data []byte) error {
-	if err := writeSynced(path+".tmp", data); err != nil {
-		return err
-	}
-	failpoint.Hit(failpoint.IdentityBeforeRename)
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	failpoint.Hit(failpoint.IdentityAfterRename)
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
-
-func writeSynced(path string, data []byte) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	if _, err = f.Write(data); err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
 }
 
 func (id *identity) record() identityRecord {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/snipdb/snipdb/storage/atomicfile"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
@@ -80,7 +81,7 @@ func (st *Store) Purge(ctx context.Context, hooks PurgeHooks) error {
 		}
 	}
 	// A power failure must not bring the names of the old files back.
-	return errors.Join(syncDir(db.dir), syncDir(st.dir))
+	return errors.Join(atomicfile.SyncDir(db.dir), atomicfile.SyncDir(st.dir))
 }
 
 // purge is one call of Store.Purge.

@@ -12,13 +12,14 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/snipdb/snipdb/storage/atomicfile"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
 // The names within a store's directory.
 const (
 	pointerFile   = "CURRENT_DB"
-	pointerTmp    = pointerFile + ".tmp"
+	pointerTmp    = pointerFile + ".tmp" // what a crash in atomicfile.Write leaves
 	dbPrefix      = "db-"
 	scratchPrefix = "restore-"
 )
@@ -204,36 +205,11 @@ func (st *Store) first() (string, error) {
 
 // writePointer changes the pointer file atomically and durably.
 func (st *Store) writePointer(name string) error {
-	tmp := filepath.Join(st.dir, pointerTmp)
-	if err := writeSynced(tmp, []byte(name+"\n")); err != nil {
-		return err
-	}
-	if err := failpoint.Error(failpoint.PointerBeforeRename); err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, filepath.Join(st.dir, pointerFile)); err != nil {
-		return err
-	}
-	failpoint.Hit(failpoint.PointerAfterRename)
-	return syncDir(st.dir)
-}
-
-func writeSynced(path string, data []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	return errors.Join(err, f.Sync(), f.Close())
-}
-
-// syncDir makes the names in a directory durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return atomicfile.Write(filepath.Join(st.dir, pointerFile), strings.NewReader(name+"\n"), atomicfile.Options{
+		Mode:         0o640,
+		BeforeRename: func() error { return failpoint.Error(failpoint.PointerBeforeRename) },
+		AfterRename:  func() { failpoint.Hit(failpoint.PointerAfterRename) },
+	})
 }
 
 // syncTree makes all files of a database's directory and their names durable.
@@ -254,7 +230,7 @@ func syncTree(dir string) error {
 			return err
 		}
 	}
-	return syncDir(dir)
+	return atomicfile.SyncDir(dir)
 }
 
 // pin returns the live generation, pinned, or nil once the store is closed.
@@ -416,7 +392,7 @@ func (st *Store) prepare(scratch string, accept func(Position, string) error) (*
 // old name and deletes the new generation. If that fails too, both directories stay,
 // because the file may name either.
 func (st *Store) point(g, old *generation) error {
-	err := syncDir(st.dir) // the new directory must exist before the pointer names it
+	err := atomicfile.SyncDir(st.dir) // the new directory must exist before the pointer names it
 	if err == nil {
 		err = st.writePointer(g.name)
 	}

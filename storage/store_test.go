@@ -138,7 +138,7 @@ var spoiled = map[string]func(t *testing.T, st *Store, scratch string){
 		must(t, os.Truncate(one(t, scratch, "*.sst"), 100))
 	},
 	"a pointer that can't be written": func(t *testing.T, st *Store, _ string) {
-		must(t, os.Mkdir(filepath.Join(st.dir, pointerTmp), 0o750))
+		must(t, os.MkdirAll(filepath.Join(st.dir, pointerTmp, "in the way"), 0o750))
 	},
 	"a symbolic link": func(t *testing.T, _ *Store, scratch string) {
 		must(t, os.Symlink("/etc/passwd", filepath.Join(scratch, "000000.sst")))

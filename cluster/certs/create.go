@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -16,6 +17,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
 // The default lifetimes. Apple's systems accept no server certificate that is valid
@@ -186,10 +189,5 @@ func writePEM(name string, mode fs.FileMode, kind string, der []byte) error {
 		return err
 	}
 	content := pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
-	temporary := name + ".new"
-	_ = os.Remove(temporary) // WriteFile would keep the mode of what a crash left
-	if err := os.WriteFile(temporary, content, mode); err != nil {
-		return err
-	}
-	return os.Rename(temporary, name)
+	return atomicfile.Write(name, bytes.NewReader(content), atomicfile.Options{Mode: mode})
 }

@@ -1,6 +1,7 @@
 package shards
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -18,6 +19,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
 const (
@@ -91,26 +93,13 @@ func (s *Shards) storeCopy(raw []byte) error {
 		return errors.New("the default shard doesn't know yet that documents have moved. If it was restored, to a " +
 			"time before that, restore all shards to one point in time")
 	}
-	if err := replaceFile(s.o.File, raw); err != nil {
+	// The copy must be durable, because it may say that this shard is excluded. With an older copy, a node that restarts
+	// while the default shard is down would serve again (R5).
+	if err := atomicfile.Write(s.o.File, bytes.NewReader(raw), atomicfile.Options{Mode: 0o600}); err != nil {
 		return fmt.Errorf("%w: %w", errStoreCopy, err)
 	}
 	s.catalogCopy.Store(c)
 	return nil
-}
-
-// replaceFile replaces a file atomically, by renaming a synced temporary file. Calls for one path must not overlap.
-func replaceFile(path string, data []byte) error {
-	f, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	if _, err = f.Write(data); err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(path+".tmp", path)
 }
 
 // awaitFirstCopy polls the join addresses until it has a copy of the catalog, the default shard rejects this node's

@@ -3,6 +3,7 @@ package shards
 import (
 	"errors"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -137,7 +138,7 @@ func TestADamagedCatalogCopyIsIgnored(t *testing.T) {
 		s := &Shards{
 			o: Options{Name: "b", File: filepath.Join(t.TempDir(), "catalog")}, log: slog.New(slog.DiscardHandler),
 		}
-		must(t, replaceFile(s.o.File, raw))
+		must(t, os.WriteFile(s.o.File, raw, 0o600))
 		must(t, s.loadCopy())
 		if got := s.catalogCopy.Load() != nil; got != want {
 			t.Errorf("a slot goes to shard %d of 2: the copy is used: %v", shard, got)

@@ -16,6 +16,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
 // A shard that loses data also loses id index entries of documents in other shards. Those documents are then not found
@@ -94,7 +95,7 @@ func (s *Shards) rebuildIDIndexLoop(ctx context.Context) {
 			continue
 		}
 		rebuilt = losses
-		if err := replaceFile(file, []byte(losses)); err != nil {
+		if err := atomicfile.Write(file, strings.NewReader(losses), atomicfile.Options{Mode: 0o600}); err != nil {
 			s.log.Warn("can't record that the id index was rebuilt; a restart repeats the rebuild", "error", err)
 		}
 	}

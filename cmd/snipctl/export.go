@@ -3,9 +3,12 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +17,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ingest"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
 // filterFlags are the flags that select documents.
@@ -119,7 +123,8 @@ off, it prints how to continue.`,
 	return cmd
 }
 
-// writeFile writes to a temporary file and renames it when it is complete.
+// writeFile writes to a temporary file and renames it when it is complete. Unlike atomicfile.Write, it keeps what a
+// failed export has written.
 func writeFile(name string, write func(io.Writer) error) error {
 	partial := name + ".partial"
 	file, err := os.Create(partial)
@@ -136,5 +141,12 @@ func writeFile(name string, write func(io.Writer) error) error {
 	if err != nil {
 		return fmt.Errorf("%s is not complete: %w", partial, err)
 	}
-	return os.Rename(partial, name)
+	if err := os.Rename(partial, name); err != nil {
+		return err
+	}
+	// A directory that may be written but not read can't be synced. The export is complete all the same.
+	if err := atomicfile.SyncDir(filepath.Dir(name)); !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	return nil
 }

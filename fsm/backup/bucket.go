@@ -11,12 +11,13 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
 const (
-	dirMode   = 0o700
-	fileMode  = 0o600
-	tmpSuffix = ".tmp"
+	dirMode  = 0o700
+	fileMode = 0o600
 )
 
 // bucket is where a store's objects are.
@@ -174,15 +175,8 @@ func (f folder) put(_ context.Context, key string, r io.Reader) error {
 	if err := makeDir(filepath.Dir(path)); err != nil {
 		return err
 	}
-	tmp := fmt.Sprintf("%s.%d%s", path, time.Now().UnixNano(), tmpSuffix) // two nodes may write the same object
-	err := writeFile(tmp, r)
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		return errors.Join(err, os.RemoveAll(tmp))
-	}
-	return SyncDir(filepath.Dir(path))
+	// Two nodes may write the same object.
+	return atomicfile.Write(path, r, atomicfile.Options{Mode: fileMode, Shared: true})
 }
 
 func (f folder) remove(_ context.Context, key string) error {
@@ -226,12 +220,8 @@ func writeFile(path string, r io.Reader) error {
 
 // SyncDir makes the creation and removal of files in a directory durable.
 func SyncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
+	if err := atomicfile.SyncDir(path); err != nil {
 		return fmt.Errorf("backup: %w", err)
-	}
-	if err := errors.Join(dir.Sync(), dir.Close()); err != nil {
-		return fmt.Errorf("backup: sync %s: %w", path, err)
 	}
 	return nil
 }

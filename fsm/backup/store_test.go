@@ -181,7 +181,7 @@ func (d *dying) put(ctx context.Context, key string, r io.Reader) error {
 		if err := makeDir(filepath.Dir(d.path(key))); err != nil {
 			return err
 		}
-		return errors.Join(errKilled, os.WriteFile(d.path(key)+".1"+tmpSuffix, []byte("half"), fileMode))
+		return errors.Join(errKilled, os.WriteFile(d.path(key)+".1.tmp", []byte("half"), fileMode))
 	}
 	d.left--
 	return d.folder.put(ctx, key, r)

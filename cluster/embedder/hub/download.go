@@ -9,10 +9,13 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
 	"golang.org/x/sys/unix"
+
+	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
 // lockPoll is how often a process looks whether another one has finished the same download.
@@ -158,21 +161,12 @@ func create(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
 }
 
-// replaceFile writes a small file atomically.
+// replaceFile writes a small file of the cache, which other nodes on the machine may write at the same time.
 func replaceFile(path, content string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".tmp")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.WriteString(content)
-	if err := errors.Join(err, f.Chmod(0o644), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return atomicfile.Write(path, strings.NewReader(content), atomicfile.Options{Mode: 0o644, Shared: true})
 }
 
 // link makes path a relative symbolic link to a blob, so that the cache can be moved. The blob's lock must be held.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder"
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
+	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
 // revisions keeps a node on the commits of its models. The cache can't: Python's libraries share it, and move its
@@ -119,14 +121,7 @@ func (r *revisions) record() error {
 		return nil
 	}
 	text, _ := json.MarshalIndent(commits, "", "  ") // strings can always be encoded
-	f, err := os.OpenFile(r.path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err == nil {
-		_, err = f.Write(append(text, '\n'))
-		err = errors.Join(err, f.Sync(), f.Close())
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), r.path)
-	}
+	err := atomicfile.Write(r.path, bytes.NewReader(append(text, '\n')), atomicfile.Options{Mode: 0o600})
 	if err != nil {
 		return fmt.Errorf("record the commits of the models: %w", err)
 	}

@@ -142,8 +142,10 @@ var mutants = []mutant{
 		breaks: "CURRENT_DB is renamed into place before its content is on disk",
 		edits: []edit{
 			replace(
-				"storage/store.go", "return errors.Join(err, f.Sync(), f.Close())",
-				"reached()\nreturn errors.Join(err, f.Close())",
+				"storage/atomicfile/atomicfile.go", "err = f.Sync()",
+				`if filepath.Base(path) != "CURRENT_DB.tmp" || !reached() {
+					err = f.Sync()
+				}`,
 			),
 		},
 		checks: []check{power("swap.before-install", "inspect", "start")},

@@ -31,9 +31,12 @@ var mayImport = map[string][]string{
 	"storage/feed":     {"storage/snippet"},
 	"fsm/command":      {"storage/snippet"},
 	"cluster/contract": {},
-	"cluster/certs":    {},
+	"cluster/certs":    {"storage/atomicfile"},
 	"cluster/fair":     {},
 	"httpapi/wire":     {},
+
+	// The one way to replace a file.
+	"storage/atomicfile": {},
 
 	// The points at which crash tests kill the process.
 	"storage/failpoint": {},
@@ -64,12 +67,12 @@ var mayImport = map[string][]string{
 	"storage": {
 		"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/textindex", "storage/search",
 		"storage/internal/vectorcache", "storage/internal/docindex", "storage/internal/rowcache",
-		"storage/requires-gcc-and-rocksdb-7.8", "storage/feed",
+		"storage/requires-gcc-and-rocksdb-7.8", "storage/feed", "storage/atomicfile",
 	},
 	"storage/requires-gcc-and-rocksdb-7.8": {},
 
 	"fsm/snapshot": {"storage/failpoint"},
-	"fsm/backup":   {},
+	"fsm/backup":   {"storage/atomicfile"},
 	"fsm":          {"storage", "storage/feed", "storage/snippet", "storage/failpoint", "fsm/command", "fsm/snapshot"},
 
 	// cluster/DESIGN.md explains these packages.
@@ -83,7 +86,7 @@ var mayImport = map[string][]string{
 		"cluster/fair",
 		"cluster/contract", "cluster/internal/peers", "cluster/internal/outbox",
 		"fsm/command", "httpapi/wire", "storage/failpoint", "storage/snippet",
-		"cluster/internal/searchrpc", "storage/rank", "storage/feed",
+		"cluster/internal/searchrpc", "storage/rank", "storage/feed", "storage/atomicfile",
 	},
 	"cluster/internal/searchrpc": {
 		"cluster/contract", "cluster/internal/searchpb", "fsm/command",
@@ -94,7 +97,7 @@ var mayImport = map[string][]string{
 		"cluster/fair",
 		"cluster/contract", "cluster/raftlog", "cluster/internal/peers", "cluster/admission", "cluster/internal/statecheck", "cluster/internal/bootstrap",
 		"cluster/internal/outbox",
-		"fsm/command", "storage/failpoint", "httpapi/wire",
+		"fsm/command", "storage/failpoint", "storage/atomicfile", "httpapi/wire",
 	},
 	"cluster/embedder": {
 		"cluster/contract", "cluster/embedder/bert", "cluster/embedder/internal/callqueue", "cluster/fair", "fsm/command",
@@ -130,7 +133,7 @@ var mayImport = map[string][]string{
 	},
 
 	// Models that run in the server.
-	"cluster/embedder/hub":                {},
+	"cluster/embedder/hub":                {"storage/atomicfile"},
 	"cluster/embedder/internal/callqueue": {"cluster/fair"},
 	"cluster/embedder/internal/tokenizer": {},
 	"cluster/embedder/bert": {
@@ -169,7 +172,7 @@ var mayImport = map[string][]string{
 		"cmd/internal/display", "cmd/internal/ingest",
 		"cmd/internal/mcpserver", "cmd/internal/period", "cmd/internal/remote",
 		"cmd/internal/settings", "cmd/internal/bench", "cmd/internal/doctor", "httpapi/importer", "httpapi/client", "httpapi/wire",
-		"storage/snippet",
+		"storage/snippet", "storage/atomicfile",
 	},
 	"cmd/internal/datadir": {"cluster/raftlog"},
 	"cmd/internal/backups": {
@@ -185,7 +188,7 @@ var mayImport = map[string][]string{
 		"cmd/internal/backups", "cmd/internal/datadir", "cmd/internal/settings",
 	},
 	"cmd/internal/node": {
-		"storage", "storage/failpoint", "storage/snippet", "storage/feed",
+		"storage", "storage/failpoint", "storage/snippet", "storage/feed", "storage/atomicfile",
 		"fsm", "fsm/snapshot", "fsm/command",
 		"cluster", "cluster/shards", "cluster/certs", "cluster/contract", "cluster/embedder", "cluster/raftlog",
 		"cluster/admission", "httpapi", "httpapi/parser", "httpapi/wire",
@@ -202,7 +205,7 @@ var mayImport = map[string][]string{
 // leaves may import only the standard library, other leaves, protobuf, and a hash.
 var leaves = []string{
 	"storage/snippet", "storage/feed", "storage/failpoint", "fsm/command", "cluster/contract", "httpapi/wire",
-	"cluster/fair",
+	"cluster/fair", "storage/atomicfile",
 }
 
 // never lists what a package must not depend on, not even indirectly. So the client, the command line and the
