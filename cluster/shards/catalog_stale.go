@@ -54,8 +54,8 @@ func (s *Shards) catalogAge(limit time.Duration) (age time.Duration, exceeds boo
 	return age, age >= limit || !f.confirmed
 }
 
-// addShardProblems adds to this node's status what its Raft group doesn't know: that its shard is excluded, or that its
-// copy of the catalog is stale.
+// addShardProblems adds to this node's status what its Raft group doesn't know: that its shard is excluded, that its
+// copy of the catalog is stale, or that its migration waits for a format level.
 func (s *Shards) addShardProblems(n *wire.NodeStatus) {
 	if err := s.Excluded(); err != nil {
 		n.Errors = append(n.Errors, err.Error())
@@ -63,6 +63,9 @@ func (s *Shards) addShardProblems(n *wire.NodeStatus) {
 		n.StaleCatalog = true
 		n.Errors = append(n.Errors, fmt.Sprintf("it has not reached shard %s for %v, so its copy of the catalog and "+
 			"the tokens is stale", Default, age.Round(time.Second)))
+	}
+	if err := s.migration.waitsFor.Load(); err != nil {
+		n.Errors = append(n.Errors, err.Error())
 	}
 }
 

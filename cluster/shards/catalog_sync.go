@@ -187,8 +187,7 @@ func (s *Shards) fetchViaJoin(ctx context.Context) error {
 			return nil
 		}
 		if errors.Is(err, peers.ErrNotReady) && id.ClusterID != "" {
-			err = fmt.Errorf("node %s at %s starts now, or it runs snipdb %s, which knows no shards: then upgrade its "+
-				"cluster first", id.NodeID, url, id.Version)
+			err = fmt.Errorf("node %s at %s is not ready yet", id.NodeID, url)
 		}
 		errs = append(errs, err)
 	}

@@ -332,8 +332,8 @@ func (f *remoteView) feed(ctx context.Context, q *feed.Query) (*feed.Batch, erro
 	switch {
 	case err != nil:
 		return nil, err
-	case out.Feed == nil: // a release without the feed ignores the field
-		return nil, command.ErrLevel
+	case out.Feed == nil:
+		return nil, fmt.Errorf("shards: the response of shard %s has no feed", f.shard.name)
 	case out.Feed.Batch != nil:
 		return out.Feed.Batch, nil
 	case feedErrors[out.Feed.Error] != nil:

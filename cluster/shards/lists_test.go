@@ -8,7 +8,6 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -163,20 +162,4 @@ func TestPagingByTimeOutlastsMigrations(t *testing.T) {
 		all = slices.Delete(all, 1, 2)
 		awaitBalanced(t, all)
 	})
-}
-
-// A shard of an older level can't store a document's origin or its time of renewal, so it must move without them.
-func TestDocumentsMoveToAShardOfAnOlderLevel(t *testing.T) {
-	t.Parallel()
-	first := startNode(t, Default)
-	ids := first.fill(20)[Default]
-	for _, id := range ids {
-		first.propose(put(id, "another text", ""))
-	}
-	older := startNodeWith(t, "b", func(n *node) { n.level = storage.IDReassignmentLevel; n.bootstrap() }, first)
-	awaitBalanced(t, []*node{first, older})
-	got, _, err := older.list(t.Context(), snippet.ListQuery{Order: snippet.ByCreated, Limit: 3}, false)
-	if err != nil || !slices.Equal(sorted(got), ids) || older.documents() == 0 {
-		t.Errorf("the list is %v, %v, and the new shard has %d documents", got, err, older.documents())
-	}
 }

@@ -47,6 +47,8 @@ type migrationState struct {
 	// documents and bytes count what this node has moved since it started. remaining estimates the documents that are
 	// still to move.
 	documents, bytes, remaining atomic.Uint64
+	// waitsFor is set while this node leads a migration that waits for a format level.
+	waitsFor atomic.Pointer[lowLevelError]
 
 	scan scan // used only by the goroutine of migrateLoop
 }
@@ -63,9 +65,13 @@ func (s *Shards) migrateLoop(ctx context.Context) {
 	for contract.Pause(ctx, s.o.pollInterval) {
 		g, err := s.servingGroup()
 		if err != nil || !g.Leader().Self || s.catalog() == nil {
+			s.migration.waitsFor.Store(nil)
 			continue
 		}
-		if err = s.migrate(ctx, g); err == nil && s.o.Name == Default {
+		err = s.migrate(ctx, g)
+		lowLevel, _ := errors.AsType[*lowLevelError](err)
+		s.migration.waitsFor.Store(lowLevel)
+		if err == nil && s.o.Name == Default {
 			err = s.startRebalance(ctx, g)
 		}
 		if err == nil {
@@ -88,8 +94,8 @@ type scan struct {
 	// closed is true while the shard is closed after a recovery. pastDuplicates is true if the last step moved
 	// something and the target had none of it yet.
 	closed, pastDuplicates bool
-	// level is the result of lowestOtherLevel; nil before the first step that moves something.
-	level *uint32
+	// levelsChecked is true once checkLevels has seen that the source and its targets have the format level.
+	levelsChecked bool
 }
 
 // stepSize returns the size of the next step in bytes. Each conflict divides it by four, because fewer documents are
@@ -184,6 +190,7 @@ func countBits(set []byte) (n uint64) {
 func (s *Shards) migrateStep(ctx context.Context, g Group, p *scan) (end bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
+	ownLevel, _ := s.o.State.Level() // before the view is opened, so that the view has at least this level
 	v, err := g.ReadView(ctx, contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
 		return false, err
@@ -199,7 +206,7 @@ func (s *Shards) migrateStep(ctx context.Context, g Group, p *scan) (end bool, e
 	if err != nil {
 		return false, err
 	}
-	if err := s.dropUnknownFields(ctx, p, steps); err != nil {
+	if err := s.checkLevels(ctx, p, steps, ownLevel); err != nil {
 		return false, err
 	}
 	p.pastDuplicates = false

@@ -2,49 +2,51 @@ package shards
 
 import (
 	"context"
-	"math"
+	"fmt"
 	"slices"
 
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// dropUnknownFields removes the documents' origins and times of renewal from migration steps, unless all shards have
-// the format level for them. A target below that level can't store them.
-func (s *Shards) dropUnknownFields(ctx context.Context, p *scan, steps []Step) error {
-	if p.level == nil && len(steps) > 0 {
-		level, err := s.lowestOtherLevel(ctx)
+// migrationLevel is the format level that the source and the targets of a migration need. A target below it can't store
+// all fields of a document, and a source below it may apply a retried write twice. A shard is below it while it has
+// data from an older release and one of its members is down.
+const migrationLevel = command.RenewalLevel
+
+// checkLevels returns an error if steps would move data although this shard, which was at ownLevel when they were read,
+// or one of its targets is below migrationLevel. migrateLoop then tries again, and the node's status says why it waits.
+//
+// Only the targets have to respond: a dead shard must not hold up a migration between others.
+func (s *Shards) checkLevels(ctx context.Context, p *scan, steps []Step, ownLevel uint32) error {
+	// A recovered shard that only removes stale copies, or has nothing to move, must be able to reopen at any level.
+	movesData := slices.ContainsFunc(steps, func(step Step) bool { return step.Shard != "" })
+	if p.levelsChecked || !movesData {
+		return nil
+	}
+	if ownLevel < migrationLevel {
+		return &lowLevelError{shard: s.o.Name, level: ownLevel}
+	}
+	for _, target := range migrationTargets(s.catalog(), s.o.Name) {
+		level, err := s.fetchLevel(ctx, target)
 		if err != nil {
 			return err
 		}
-		p.level = &level
-	}
-	for _, step := range steps {
-		for _, d := range step.Here.GetMoveHere().GetDocuments() {
-			if *p.level < command.OriginLevel {
-				d.OriginShard, d.OriginOrdinal = "", 0
-			}
-			if *p.level < command.RenewalLevel {
-				d.Document.RenewedMs = 0
-			}
+		if level < migrationLevel {
+			return &lowLevelError{shard: target, level: level}
 		}
 	}
+	p.levelsChecked = true
+	s.migration.waitsFor.Store(nil)
 	return nil
 }
 
-// lowestOtherLevel returns the lowest format level of the other shards. Only the migration's targets have to respond: a
-// dead shard must not hold up a migration between others.
-func (s *Shards) lowestOtherLevel(ctx context.Context) (uint32, error) {
-	c, lowest := s.catalog(), uint32(math.MaxUint32)
-	for _, name := range liveShards(c) {
-		if name == s.o.Name {
-			continue
-		}
-		switch level, err := s.fetchLevel(ctx, name); {
-		case err == nil:
-			lowest = min(lowest, level)
-		case slices.Contains(migrationTargets(c, s.o.Name), name):
-			return 0, err
-		}
-	}
-	return lowest, nil
+// lowLevelError says that a migration waits for a shard to reach migrationLevel.
+type lowLevelError struct {
+	shard string
+	level uint32
+}
+
+func (e *lowLevelError) Error() string {
+	return fmt.Sprintf("documents wait to move until shard %s has format level %d instead of %d: start or upgrade all "+
+		"its nodes, or remove those that are gone", e.shard, migrationLevel, e.level)
 }

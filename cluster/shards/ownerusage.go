@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -60,8 +59,8 @@ func (v *view) usageIn(ctx context.Context, shard string, q snippet.UsageQuery) 
 	if err != nil {
 		return nil, err
 	}
-	if out.Usage == nil { // an older release takes the request for a read of the collection
-		return nil, fmt.Errorf("shards: read the usage in shard %s: %w", shard, contract.ErrOldRelease)
+	if out.Usage == nil {
+		return nil, fmt.Errorf("shards: the response of shard %s has no usage", shard)
 	}
 	return out.Usage, nil
 }

@@ -80,7 +80,8 @@ type readRequest struct {
 	// Locate are the ids of a multi-get, and Slots the slot in which to look for each.
 	Locate []string `json:"locate,omitempty"`
 	Slots  []byte   `json:"slots,omitempty"`
-	// Partial allows a response with results for only the first ids of Locate.
+	// Partial says that the response may have results for only the first ids of Locate. It is always set with Locate,
+	// because a node of the previous release would otherwise send all results, even if they don't fit into an RPC.
 	Partial bool          `json:"partial,omitempty"`
 	List    *listRequest  `json:"list,omitempty"`
 	Count   *countRequest `json:"count,omitempty"`

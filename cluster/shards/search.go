@@ -64,13 +64,6 @@ func (s *Shards) distributedSearch(
 				continue
 			}
 		}
-		if q.Understand && errors.Is(err, contract.ErrOldRelease) {
-			if q.OnlyUnderstand {
-				return &snippet.SearchResult{}, index, term, nil
-			}
-			q = withoutUnderstanding(q)
-			continue
-		}
 		if errors.Is(err, errMoved) {
 			if err = s.awaitNewerCatalog(ctx); err == nil {
 				continue
@@ -305,15 +298,4 @@ func (h *shardSearch) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.
 		return nil, fmt.Errorf("shards: search: shard %s returned %d hits instead of %d", h.shard, got, len(hits))
 	}
 	return response.Result.Hits, nil
-}
-
-// withoutUnderstanding returns the search to run if a shard's release doesn't know Search.Understand. It is on by
-// default, so searches must not fail for it during an upgrade.
-func withoutUnderstanding(q *snippet.Search) *snippet.Search {
-	plain := *q
-	plain.Understand, plain.VectorWithoutNames, plain.WholeVector = false, false, nil
-	if q.HasTwoVectors() {
-		plain.Vector = q.WholeVector
-	}
-	return &plain
 }

@@ -176,9 +176,7 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 	switch {
 	case len(in.Locate) > 0:
 		out.Located, err = locate(v, in.Collection, in.Locate, in.Slots)
-		if in.Partial {
-			out.Located = out.Located[:fitting(out.Located, (*lookupResult).metadataBytes)]
-		}
+		out.Located = out.Located[:fitting(out.Located, (*lookupResult).metadataBytes)]
 		return err
 	case in.Count != nil:
 		out.Count, err = countShard(ctx, v, in.Collection, in.Count)

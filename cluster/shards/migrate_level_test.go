@@ -1,0 +1,105 @@
+package shards
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A shard of an older level can't store a document's origin or its time of renewal, so nothing moves until the source
+// and the target have the level. Both serve clients meanwhile, also after all nodes have restarted.
+func TestAMigrationWaitsForTheFormatLevel(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct{ source, target uint32 }{
+		"old target": {migrationLevel, storage.IDReassignmentLevel},
+		"old source": {migrationLevel - 1, migrationLevel},
+		"both old":   {migrationLevel - 1, migrationLevel - 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source := startNodeWith(t, Default, func(n *node) { n.level = test.source; n.bootstrap() })
+			ids := source.fill(20)[Default]
+			for _, id := range ids {
+				source.propose(put(id, "another text", ""))
+			}
+			want := source.renewals(ids)
+			target := startNodeWith(t, "b", func(n *node) { n.level = test.target; n.bootstrap() }, source)
+			all := []*node{source, target}
+			for _, old := range all {
+				if old.level >= migrationLevel {
+					continue
+				}
+				reason := fmt.Sprintf("until shard %s has format level %d", old.name, migrationLevel)
+				source.awaitProblem(reason)
+				for _, n := range all {
+					must(t, n.close(context.Background()))
+				}
+				for _, n := range all {
+					n.open()
+				}
+				source.awaitProblem(reason)
+				if got := source.renewals(ids); !maps.Equal(got, want) || target.documents() != 0 {
+					t.Fatalf("while %s is old, %d documents have moved, and the renewals are %v, want %v",
+						old.name, target.documents(), got, want)
+				}
+				_, err := old.apply(&command.Command{
+					Op: &command.Command_SetLevel{SetLevel: &command.SetLevel{Level: migrationLevel, Release: "test"}},
+				})
+				must(t, err)
+			}
+			awaitBalanced(t, all)
+			if got := target.renewals(ids); !maps.Equal(got, want) || target.documents() == 0 {
+				t.Errorf("%d documents have moved, and the renewals are %v, want %v", target.documents(), got, want)
+			}
+			if got := source.problems(); got != "" {
+				t.Errorf("the status still says %q", got)
+			}
+		})
+	}
+}
+
+// renewals returns the documents' times of renewal, by id.
+func (n *node) renewals(ids []string) map[string]int64 {
+	n.tb.Helper()
+	v := n.view(linearizable.Level)
+	defer v.Close()
+	coll, err := v.Collection("c")
+	must(n.tb, err)
+	page, err := v.Documents(n.tb.Context(), coll.ID, snippet.ListQuery{Limit: len(ids) + 1})
+	must(n.tb, err)
+	if len(page.Documents) != len(ids) {
+		n.tb.Fatalf("%s lists %d of %d documents", n.id, len(page.Documents), len(ids))
+	}
+	all := map[string]int64{}
+	for _, d := range page.Documents {
+		all[d.ID] = d.RenewedMs
+	}
+	return all
+}
+
+// problems returns the errors that the cluster's status has for the node.
+func (n *node) problems() string {
+	n.tb.Helper()
+	status, err := n.shards.Status(n.tb.Context(), func(context.Context) (*wire.Status, error) {
+		return &wire.Status{Nodes: []wire.NodeStatus{n.LocalStatus()}}, nil
+	})
+	must(n.tb, err)
+	return strings.Join(status.Nodes[0].Errors, "; ")
+}
+
+func (n *node) awaitProblem(want string) {
+	n.tb.Helper()
+	eventually(n.tb, "the status has the reason", func() error {
+		if got := n.problems(); !strings.Contains(got, want) {
+			return fmt.Errorf("it says %q, want %q", got, want)
+		}
+		return nil
+	})
+}
