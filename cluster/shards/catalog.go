@@ -144,19 +144,6 @@ func sameAssignment(known, in *command.SetSlots) bool {
 	return proto.Equal(known, next)
 }
 
-// describeShard returns the catalog entry for this node's shard, with its current members.
-func (s *Shards) describeShard(g Group) *command.Shard {
-	out := &command.Shard{
-		Name: s.o.Name, ClusterId: s.o.State.ClusterID(), EndIndex: s.o.State.LastRecovery().GetEndIndex(),
-	}
-	for _, m := range g.Members() {
-		out.Nodes = append(out.Nodes, &command.Member{
-			NodeId: m.ID, RaftAddr: m.RaftAddr, HttpAddr: m.HTTPAddr, Learner: m.Learner,
-		})
-	}
-	return out
-}
-
 // drainedNameError rejects a new shard that has the name of a drained one. The other shards still store the log index
 // of the drained shard that their states depend on, so reads would wait for an index that the new shard doesn't have.
 func drainedNameError(name string) error {

@@ -21,8 +21,8 @@ func TestANewShardHasANewName(t *testing.T) {
 	if !errors.As(err, &refused) || !strings.Contains(refused.Detail, "choose another --shard") {
 		t.Errorf("another shard with its name: %v", err)
 	}
-	s := &Shards{o: Options{Name: "b", MayBootstrap: true}}
-	s.catalogCopy.Store(c)
+	s := testCatalog(Options{Name: "b", MayBootstrap: true})
+	s.stored.Store(c)
 	if err := s.checkMayJoin(); !errors.As(err, &refused) {
 		t.Errorf("a node that would bootstrap it: %v", err)
 	}

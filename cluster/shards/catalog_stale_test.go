@@ -44,7 +44,7 @@ func (n *node) awaitStale(want bool) {
 // changeLimits changes something that the copies of the catalog carry, like the tokens.
 func changeLimits(t *testing.T, first *node) {
 	t.Helper()
-	_, err := first.shards.proposeApplied(t.Context(), Default, &command.Command{Op: &command.Command_SetLimits{
+	_, err := first.shards.client.proposeApplied(t.Context(), Default, &command.Command{Op: &command.Command_SetLimits{
 		SetLimits: &command.SetLimits{RateLimits: []*command.RateLimit{
 			{Scope: "collection", Name: "c", WritesPerSecond: 1000, Burst: 1000},
 		}},
@@ -73,7 +73,7 @@ func TestShardsLearnWhereTheDefaultShardHasMoved(t *testing.T) {
 
 	must(t, first.close(t.Context()))
 	b.awaitStale(true)
-	if age, _ := b.shards.catalogAge(0); age < b.staleAfter {
+	if age, _ := b.shards.catalog.age(0); age < b.staleAfter {
 		t.Errorf("the metric says %v", age)
 	}
 	c.restartWithoutJoin(true) // so the default shard can't reach c either, and c must ask b
@@ -109,7 +109,7 @@ func TestAReplacedShardLearnsItWithoutTheDefaultShard(t *testing.T) {
 	first.propose(put(first.idIn("b"), "kept", ""))
 	must(t, b.close(t.Context()))
 	successor := &shardIdentity{Name: "b", Cluster: "heir", Replaces: []string{b.state.ClusterID()}}
-	must(t, first.shards.admitRecovered(t.Context(), successor, true))
+	must(t, first.shards.syncer.admitRecovered(t.Context(), successor, true))
 	// Only c can reach the default shard, which never tells b where it has moved.
 	must(t, first.close(t.Context()))
 	first.addr, first.pollInterval = "", time.Hour
@@ -179,11 +179,11 @@ func TestANodeAtANewAddressIsReadyOnceTheCatalogHasIt(t *testing.T) {
 	if err := moved.shards.Ready(); !errors.Is(err, contract.ErrNotReady) {
 		t.Fatalf("before the catalog has its address: %v", err)
 	}
-	must(t, moved.shards.syncCatalog(t.Context()))
+	must(t, moved.shards.syncer.syncOnce(t.Context()))
 	for _, n := range all {
 		must(t, n.shards.Ready())
 		for _, other := range all {
-			if listed, _ := findMember(n.shards.catalog(), other.id); listed.GetRaftAddr() != other.addr {
+			if listed, _ := findMember(n.shards.catalog.current(), other.id); listed.GetRaftAddr() != other.addr {
 				t.Errorf("%s knows %s at %s, not at %s", n.id, other.id, listed.GetRaftAddr(), other.addr)
 			}
 		}

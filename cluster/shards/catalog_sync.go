@@ -1,16 +1,13 @@
 package shards
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
-	"os"
 	"strconv"
-	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -19,7 +16,6 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
 const (
@@ -31,6 +27,51 @@ const (
 	// logInterval is the minimum time between two warnings about the same persistent failure.
 	logInterval = 10 * time.Second
 )
+
+// catalogSyncer keeps the catalog and the shards in step. It polls the default shard and gossips, serves those polls on
+// a node of the default shard, proposes each change of the catalog, and has the shards apply their slot assignments.
+//
+// It owns the record of the last assignment, and has no lock: changes of the catalog are a compare-and-swap in the
+// default shard's log.
+type catalogSyncer struct {
+	*localNode
+	catalog *localCatalog
+	client  *shardClient
+	// migration is the migrator, whose progress a leader reports with each poll. It is an interface because the
+	// migrator in turn changes the catalog.
+	migration interface{ lastCompleted() uint64 }
+
+	// assignedSlots is the slot assignment that this node, as leader, last had its shard apply; nil before the first.
+	assignedSlots atomic.Pointer[command.SetSlots]
+}
+
+// assignment returns the slot assignment that this node last had its shard apply, or nil.
+func (cs *catalogSyncer) assignment() *command.SetSlots { return cs.assignedSlots.Load() }
+
+// openCopy gets a starting node outside the default shard its copy of the catalog: from its file if it has one, and
+// otherwise from the default shard, for which it waits.
+func (cs *catalogSyncer) openCopy(ctx context.Context) error {
+	// A node without data ignores its file, which may be left from a start with a wrong --shard or --join.
+	if cs.o.State.ClusterID() != "" {
+		if err := cs.catalog.loadCopy(); err != nil {
+			return err
+		}
+	}
+	if cs.catalog.storedCopy() == nil {
+		if err := cs.awaitFirstCopy(ctx); err != nil {
+			return err
+		}
+		return cs.catalog.checkMayJoin()
+	}
+	refreshCtx, cancel := context.WithTimeout(ctx, rpcTimeout)
+	defer cancel()
+	// Find out before serving whether the shard was excluded while the node was down. If the default shard doesn't
+	// respond, another shard may know. Otherwise the stored copy has to do.
+	if cs.refresh(refreshCtx) != nil {
+		cs.gossipWithAll(ctx)
+	}
+	return nil
+}
 
 // catalogRequest polls a node of the default shard for the catalog, and reports on the caller's shard.
 type catalogRequest struct {
@@ -56,64 +97,18 @@ type catalogResponse struct {
 
 func digestOf(catalog []byte) string { return strconv.FormatUint(xxhash.Sum64(catalog), 16) }
 
-// loadCopy loads the copy of the catalog that the previous run stored. A damaged copy is treated as a missing one.
-func (s *Shards) loadCopy() error {
-	raw, err := os.ReadFile(s.o.File)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	c := new(command.Catalog)
-	if err := proto.Unmarshal(raw, c); err != nil || !validCatalog(c) || c.GetClusterId() == "" {
-		s.log.Warn("the copy of the catalog can't be read; fetching a new one", "file", s.o.File, "error", err)
-		return nil
-	}
-	s.catalogCopy.Store(c)
-	return nil
-}
-
-// errStoreCopy means that this node could not write its copy of the catalog to disk.
-var errStoreCopy = errors.New("store the catalog")
-
-// storeCopy replaces this node's copy of the catalog, on disk first. It refuses a catalog that is invalid, that no
-// longer lists this node's shard, or that predates a migration which this node knows of.
-func (s *Shards) storeCopy(raw []byte) error {
-	c := new(command.Catalog)
-	if err := proto.Unmarshal(raw, c); err != nil {
-		return fmt.Errorf("decode the catalog: %w", err)
-	}
-	s.copyMu.Lock()
-	defer s.copyMu.Unlock()
-	if !validCatalog(c) || findShard(c, s.o.Name) == nil && findShard(s.catalogCopy.Load(), s.o.Name) != nil {
-		return fmt.Errorf("the catalog of version %d is invalid or lacks this shard", c.GetVersion())
-	}
-	if c.GetMove() < s.catalogCopy.Load().GetMove() {
-		return errors.New("the default shard doesn't know yet that documents have moved. If it was restored, to a " +
-			"time before that, restore all shards to one point in time")
-	}
-	// The copy must be durable, because it may say that this shard is excluded. With an older copy, a node that restarts
-	// while the default shard is down would serve again (R5).
-	if err := atomicfile.Write(s.o.File, bytes.NewReader(raw), atomicfile.Options{Mode: 0o600}); err != nil {
-		return fmt.Errorf("%w: %w", errStoreCopy, err)
-	}
-	s.catalogCopy.Store(c)
-	return nil
-}
-
 // awaitFirstCopy polls the join addresses until it has a copy of the catalog, the default shard rejects this node's
 // shard, or ctx ends.
-func (s *Shards) awaitFirstCopy(ctx context.Context) error {
+func (cs *catalogSyncer) awaitFirstCopy(ctx context.Context) error {
 	var logged time.Time
 	for {
-		err := s.fetchViaJoin(ctx)
+		err := cs.fetchViaJoin(ctx)
 		if err == nil || asRejection(err) != nil {
 			return asRejection(err)
 		}
 		if time.Since(logged) >= logInterval {
 			logged = time.Now()
-			s.log.Warn("waiting for a node of the default shard at the join addresses", "error", err)
+			cs.log.Warn("waiting for a node of the default shard at the join addresses", "error", err)
 		}
 		if !contract.Pause(ctx, pollInterval) {
 			return fmt.Errorf("no node of the default shard has responded: %w", err)
@@ -121,59 +116,14 @@ func (s *Shards) awaitFirstCopy(ctx context.Context) error {
 	}
 }
 
-// checkMayJoin checks a starting node against its first copy of the catalog. It returns an error if the node's shard
-// was drained or removed, if the node is new and its id is in use in another shard, or if the shard doesn't exist and
-// the node may not bootstrap it.
-func (s *Shards) checkMayJoin() error {
-	c := s.catalogCopy.Load()
-	if isRemoved(findShard(c, s.o.Name)) {
-		return removedError(s.o.Name)
-	}
-	if findShard(c, s.o.Name).GetState() == command.ShardState_DRAINED {
-		return drainedNameError(s.o.Name)
-	}
-	if err := s.AdmitMember(s.o.NodeID); err != nil && s.o.State.ClusterID() == "" {
-		return err
-	}
-	if s.o.MayBootstrap || findShard(c, s.o.Name) != nil {
-		return nil
-	}
-	var names []string
-	for _, shard := range c.GetShards() {
-		names = append(names, shard.GetName())
-	}
-	return fmt.Errorf("there is no shard %s, only %s: correct --shard, or bootstrap it with --bootstrap-expect 3 on "+
-		"each of its first three nodes", s.o.Name, strings.Join(names, ", "))
-}
-
-// Bootstrapped reports whether this node has no data although its shard is in the catalog already. Such a node may only
-// join the shard, whatever its flags say: bootstrapping would create a second Raft group with the same name (R5).
-func (s *Shards) Bootstrapped() bool {
-	shard := findShard(s.catalogCopy.Load(), s.o.Name)
-	if shard == nil || s.o.State.ClusterID() != "" {
-		return false
-	}
-	var urls []string
-	for _, n := range shard.GetNodes() {
-		urls = append(urls, n.GetHttpAddr())
-	}
-	s.log.Info("the shard is there already: this node joins it, if --join names one of its nodes. If all of them have "+
-		"lost their data, restore the shard from a backup", "shard", s.o.Name, "nodes", urls)
-	return true
-}
-
-// AdmitMember returns a *contract.MembershipError if a node can't be added to this shard because its id is in use in
-// another shard (R6).
-func (s *Shards) AdmitMember(id string) error { return checkNodeID(s.catalog(), s.o.Name, id) }
-
 // fetchViaJoin fetches the catalog from the first node of the default shard that responds at a join address.
-func (s *Shards) fetchViaJoin(ctx context.Context) error {
+func (cs *catalogSyncer) fetchViaJoin(ctx context.Context) error {
 	var errs []error
-	for _, url := range s.o.Join {
-		id, err := s.o.Identify(ctx, url)
-		if err == nil && id.NodeID == s.o.NodeID {
-			if shard := cmp.Or(id.Shard, Default); shard != s.o.Name {
-				errs = append(errs, nodeIDTakenError(shard, s.o.NodeID))
+	for _, url := range cs.o.Join {
+		id, err := cs.o.Identify(ctx, url)
+		if err == nil && id.NodeID == cs.o.NodeID {
+			if shard := cmp.Or(id.Shard, Default); shard != cs.o.Name {
+				errs = append(errs, nodeIDTakenError(shard, cs.o.NodeID))
 			}
 			continue
 		}
@@ -181,7 +131,7 @@ func (s *Shards) fetchViaJoin(ctx context.Context) error {
 			continue
 		}
 		if err == nil {
-			err = s.fetchCatalog(ctx, &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, false)
+			err = cs.fetchCatalog(ctx, &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, false)
 		}
 		if err == nil {
 			return nil
@@ -200,11 +150,11 @@ func (s *Shards) fetchViaJoin(ctx context.Context) error {
 // fetchCatalog polls one node of the default shard, stores the catalog if it has changed, and notes whether this node's
 // shard is rejected. A leader also reports its shard's members and migration progress. sendCopy adds this node's copy
 // to the request, for a default shard that was recovered or restored.
-func (s *Shards) fetchCatalog(ctx context.Context, n *command.Member, sendCopy bool) error {
+func (cs *catalogSyncer) fetchCatalog(ctx context.Context, n *command.Member, sendCopy bool) error {
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	in := catalogRequest{State: s.ownIdentity()}
-	if current := s.catalogCopy.Load(); current != nil {
+	in := catalogRequest{State: cs.ownIdentity()}
+	if current := cs.catalog.storedCopy(); current != nil {
 		raw, err := encode(current)
 		if err != nil {
 			return err
@@ -214,121 +164,118 @@ func (s *Shards) fetchCatalog(ctx context.Context, n *command.Member, sendCopy b
 			in.Copy = raw
 		}
 	}
-	if g, err := s.startedGroup(); err == nil && g.Leader().Self && s.assignedSlots.Load() != nil {
-		if in.Shard, err = encode(s.describeShard(g)); err != nil {
+	if g, err := cs.startedGroup(); err == nil && g.Leader().Self && cs.assignedSlots.Load() != nil {
+		if in.Shard, err = encode(cs.describeShard(g)); err != nil {
 			return err
 		}
-		in.Migrated = s.migration.completed.Load()
+		in.Migrated = cs.migration.lastCompleted()
 	}
 	var out catalogResponse
-	err := s.conns.CallJSON(ctx, n.GetRaftAddr(), n.GetNodeId(), routeCatalog, &in, &out)
+	err := cs.conns.CallJSON(ctx, n.GetRaftAddr(), n.GetNodeId(), routeCatalog, &in, &out)
 	if why := asRejection(err); why != nil && sendCopy {
-		s.rejection.Store(&why) // the copy stays as it is, because the original default shard may come back
+		cs.catalog.rejectInMemory(why) // the copy stays as it is, because the original default shard may come back
 	} else if why != nil {
-		s.reject(why)
+		cs.catalog.reject(why)
 	}
 	if err == nil && len(out.Catalog) > 0 {
-		err = s.storeCopy(out.Catalog)
+		err = cs.catalog.storeCopy(out.Catalog)
 	}
 	if err != nil {
 		return err
 	}
-	s.rejection.Store(nil)
-	s.freshness.confirm()
+	cs.catalog.confirm()
 	return nil
 }
 
-// syncCatalogLoop calls syncCatalog at jittered intervals until ctx ends.
-func (s *Shards) syncCatalogLoop(ctx context.Context) {
+// syncLoop calls syncCatalog at jittered intervals until ctx ends.
+func (cs *catalogSyncer) syncLoop(ctx context.Context) {
 	var logged time.Time
-	for contract.Pause(ctx, s.o.pollInterval/2+rand.N(s.o.pollInterval)) {
-		err := s.syncCatalog(ctx)
+	for contract.Pause(ctx, cs.o.pollInterval/2+rand.N(cs.o.pollInterval)) {
+		err := cs.syncOnce(ctx)
 		if err != nil && ctx.Err() == nil && time.Since(logged) >= logInterval {
 			logged = time.Now()
-			s.log.Warn("the catalog can't be kept up to date", "error", err)
+			cs.log.Warn("the catalog can't be kept up to date", "error", err)
 		}
 	}
 }
 
-// syncCatalog brings this node and the catalog up to date with each other. Every leader has its shard apply the slot
+// syncOnce brings this node and the catalog up to date with each other. Every leader has its shard apply the slot
 // assignment from the catalog. The leader of the default shard then updates its own entry in the catalog; the nodes of
 // other shards poll for a new copy.
-func (s *Shards) syncCatalog(ctx context.Context) error {
-	g, err := s.servingGroup()
+func (cs *catalogSyncer) syncOnce(ctx context.Context) error {
+	g, err := cs.client.servingGroup()
 	if err != nil { // an excluded shard keeps polling, because it may be admitted again
-		return cmp.Or(s.Refresh(ctx), s.Excluded())
+		return cmp.Or(cs.refresh(ctx), cs.catalog.excluded())
 	}
-	if leads := g.Leader().Self && s.o.State.ClusterID() != ""; leads && s.catalog() != nil {
+	if leads := g.Leader().Self && cs.o.State.ClusterID() != ""; leads && cs.catalog.current() != nil {
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
-		if err = s.assignOwnSlots(ctx, s.catalog()); err == nil && s.o.Name == Default {
-			return s.updateShardEntry(ctx, s.describeShard(g), s.migration.completed.Load())
+		if err = cs.assignOwnSlots(ctx, cs.catalog.current()); err == nil && cs.o.Name == Default {
+			return cs.updateShardEntry(ctx, cs.describeShard(g), cs.migration.lastCompleted())
 		}
 	}
 	// Each RPC of Refresh has a timeout of its own. With one for all, addresses that drop packets could use it up before
 	// the join addresses are tried.
-	return cmp.Or(err, s.Refresh(ctx))
+	return cmp.Or(err, cs.refresh(ctx))
 }
 
 // assignOwnSlots has this node's shard apply its slot assignment from c, unless this node has proposed the same
 // assignment before. The first assignment needs the format level of sharding.
-func (s *Shards) assignOwnSlots(ctx context.Context, c *command.Catalog) error {
-	in := slotAssignment(c, s.o.Name)
-	if sameAssignment(s.assignedSlots.Load(), in) {
+func (cs *catalogSyncer) assignOwnSlots(ctx context.Context, c *command.Catalog) error {
+	in := slotAssignment(c, cs.o.Name)
+	if sameAssignment(cs.assignedSlots.Load(), in) {
 		return nil
 	}
-	g, err := s.servingGroup()
+	g, err := cs.client.servingGroup()
 	if err == nil {
 		err = g.RaiseLevel(ctx)
 	}
 	if err == nil {
-		err = s.assignSlots(ctx, in)
+		err = cs.assignSlots(ctx, in)
 	}
 	if err != nil {
 		return err
 	}
-	s.assignedSlots.Store(in)
+	cs.assignedSlots.Store(in)
 	return nil
 }
 
 // assignSlots has a shard apply a slot assignment. The shard ignores one that is older than its own.
-func (s *Shards) assignSlots(ctx context.Context, in *command.SetSlots) error {
-	_, err := s.proposeApplied(ctx, in.GetShard(), &command.Command{Op: &command.Command_SetSlots{SetSlots: in}})
+func (cs *catalogSyncer) assignSlots(ctx context.Context, in *command.SetSlots) error {
+	_, err := cs.client.proposeApplied(ctx, in.GetShard(), &command.Command{Op: &command.Command_SetSlots{SetSlots: in}})
 	if err != nil {
 		return fmt.Errorf("set the slots of shard %s: %w", in.GetShard(), err)
 	}
 	return nil
 }
 
-// Refresh fetches the current catalog, tokens and rate limits from the default shard. It tries defaultNodes,
-// then the join addresses, and finally looks for a recovered default shard. On a node of the default shard it does
-// nothing. If the default shard is unavailable, the error is a *contract.ShardError.
-func (s *Shards) Refresh(ctx context.Context) error {
-	if s.o.Name == Default {
+// refresh implements Shards.Refresh.
+func (cs *catalogSyncer) refresh(ctx context.Context) error {
+	if cs.o.Name == Default {
 		return nil
 	}
-	err := s.refresh(ctx)
+	err := cs.pollAnyNode(ctx)
 	switch {
 	case err == nil, errors.Is(err, errStoreCopy):
 		return err
-	case s.Excluded() != nil:
-		return s.Excluded()
+	case cs.catalog.excluded() != nil:
+		return cs.catalog.excluded()
 	}
-	return s.remote(Default).unavailable(err)
+	return cs.client.remote(Default).unavailable(err)
 }
 
-func (s *Shards) refresh(ctx context.Context) error {
+func (cs *catalogSyncer) pollAnyNode(ctx context.Context) error {
 	var errs []error
-	for _, n := range s.defaultNodes() {
-		err := s.fetchCatalog(ctx, n, false)
+	for _, n := range cs.defaultNodes() {
+		err := cs.fetchCatalog(ctx, n, false)
 		if err == nil {
 			return nil
 		}
-		s.remote(Default).suspect(n) // even after a timeout: the next poll must not spend its time on this node again
+		cs.client.remote(Default).suspect(n) // even after a timeout: the next poll must not spend its time on this node again
 		errs = append(errs, err)
 	}
-	if err := s.fetchViaJoin(ctx); err != nil {
-		return s.followRecoveredDefault(ctx, errors.Join(append(errs, err)...))
+	if err := cs.fetchViaJoin(ctx); err != nil {
+		return cs.followRecoveredDefault(ctx, errors.Join(append(errs, err)...))
 	}
 	return nil
 }
@@ -336,13 +283,13 @@ func (s *Shards) refresh(ctx context.Context) error {
 // updateShardEntry runs on a node of the default shard and applies a leader's report to the catalog: in describes the
 // leader's shard, and migrated is as in catalogRequest. It makes at most one change; leaders repeat their reports with
 // every poll.
-func (s *Shards) updateShardEntry(ctx context.Context, in *command.Shard, migrated uint64) error {
-	g, err := s.servingGroup()
+func (cs *catalogSyncer) updateShardEntry(ctx context.Context, in *command.Shard, migrated uint64) error {
+	g, err := cs.client.servingGroup()
 	if err != nil {
 		return err
 	}
-	current := s.o.State.Catalog()
-	next, err := registerShard(current, s.describeShard(g), in)
+	current := cs.o.State.Catalog()
+	next, err := registerShard(current, cs.describeShard(g), in)
 	if err == nil && next == nil {
 		next = completeMigration(current, in.GetName(), migrated)
 	}
@@ -352,19 +299,19 @@ func (s *Shards) updateShardEntry(ctx context.Context, in *command.Shard, migrat
 	// The second shard is joining. The default shard gets its slot assignment before the catalog exists, so that from
 	// then on its state machine applies the rules of sharding.
 	if current == nil {
-		if err := s.assignOwnSlots(ctx, next); err != nil {
+		if err := cs.assignOwnSlots(ctx, next); err != nil {
 			return err
 		}
 	}
-	_, err = s.updateCatalog(ctx, next)
+	_, err = cs.updateCatalog(ctx, next)
 	return err
 }
 
 // updateCatalog proposes the next version of the catalog. It is a compare-and-swap on the version: done is false if
 // another change came first. After a change it pushes the new slot assignments to the shards in the background.
-func (s *Shards) updateCatalog(ctx context.Context, next *command.Catalog) (done bool, err error) {
-	current := s.catalog()
-	r, err := s.proposeTo(ctx, Default, contract.Write{Authenticated: true},
+func (cs *catalogSyncer) updateCatalog(ctx context.Context, next *command.Catalog) (done bool, err error) {
+	current := cs.catalog.current()
+	r, err := cs.client.proposeTo(ctx, Default, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: next}}})
 	if err != nil {
 		return false, fmt.Errorf("change the catalog: %w", err)
@@ -372,19 +319,19 @@ func (s *Shards) updateCatalog(ctx context.Context, next *command.Catalog) (done
 	if !r.GetOutcome().Applied() {
 		return false, nil
 	}
-	s.log.Info("the catalog has changed", "version", next.GetVersion(), "shards", liveShards(next))
+	cs.log.Info("the catalog has changed", "version", next.GetVersion(), "shards", liveShards(next))
 	switch {
 	case !migrating(current) && migrating(next):
-		s.log.Info("documents begin to move between the shards")
+		cs.log.Info("documents begin to move between the shards")
 	case migrating(current) && !migrating(next):
-		s.log.Info("all documents have moved to their shards")
+		cs.log.Info("all documents have moved to their shards")
 	}
 	for _, name := range liveShards(next) {
 		if in := slotAssignment(next, name); current == nil || !sameAssignment(slotAssignment(current, name), in) {
-			s.run(func(ctx context.Context) {
+			cs.run(func(ctx context.Context) {
 				ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 				defer cancel()
-				_ = s.assignSlots(ctx, in) // if this fails, the shard's leader catches up in syncCatalog
+				_ = cs.assignSlots(ctx, in) // if this fails, the shard's leader catches up in syncCatalog
 			})
 		}
 	}
@@ -394,4 +341,104 @@ func (s *Shards) updateCatalog(ctx context.Context, next *command.Catalog) (done
 // encode encodes deterministically, so that equal catalogs have equal digests.
 func encode(m proto.Message) ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(m)
+}
+
+// changeCatalog applies an operator's change to the newest catalog, on a node of any shard. change returns the next
+// catalog, or nil if there is nothing to do. It is called again if another change came first.
+func (cs *catalogSyncer) changeCatalog(
+	ctx context.Context, change func(context.Context, *command.Catalog) (*command.Catalog, error),
+) error {
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	for {
+		if err := cs.refresh(ctx); err != nil {
+			return notApplied(err)
+		}
+		if err := cs.catalog.excluded(); err != nil {
+			return err
+		}
+		current := proto.CloneOf(cs.catalog.current())
+		if current != nil {
+			// Only copies of the catalog have these fields.
+			current.ClusterId, current.Tokens, current.RateLimits, current.DefaultQuota = "", nil, nil, nil
+		}
+		next, err := change(ctx, current)
+		if err != nil || next == nil {
+			return err
+		}
+		done, err := cs.updateCatalog(ctx, next)
+		if done {
+			_ = cs.refresh(ctx) // let the change take effect here at once; otherwise the next poll does
+		}
+		if done || err != nil {
+			return err
+		}
+		if !contract.Pause(ctx, retryPause) {
+			return contract.ErrExpired
+		}
+	}
+}
+
+// refreshAfterPause backs off briefly and then refreshes the catalog. It is called when this node's catalog and a
+// shard's slot assignment disagree; either may be the stale one. It fails only if ctx ends.
+func (cs *catalogSyncer) refreshAfterPause(ctx context.Context) error {
+	if !contract.Pause(ctx, rand.N(retryPause)) {
+		return fmt.Errorf("%w: no shard has the slot of the document", contract.ErrExpired)
+	}
+	_ = cs.refresh(ctx) // after a failure, the next attempt ends up here again
+	return nil
+}
+
+// awaitNewerCatalog backs off and refreshes the catalog after errMoved. If ctx ends first, the error wraps
+// contract.ErrBehind.
+func (cs *catalogSyncer) awaitNewerCatalog(ctx context.Context) error {
+	if cs.refreshAfterPause(ctx) != nil {
+		return fmt.Errorf("%w: documents have moved to another shard, and no node of shard %s has told this one where",
+			contract.ErrBehind, Default)
+	}
+	return nil
+}
+
+// onCatalog serves a poll for the catalog. It first applies what the caller reports about its own shard, so the same
+// RPC also registers a shard, updates its members and completes its migration. A *contract.MembershipError means that
+// the caller's shard is rejected.
+func (cs *catalogSyncer) onCatalog(ctx context.Context, in *catalogRequest) (*catalogResponse, error) {
+	if cs.o.Name != Default || cs.catalog.clusterID() == "" {
+		return nil, contract.ErrNotReady
+	}
+	if err := cs.admitRecovered(ctx, in.State, len(in.Shard) > 0); err != nil {
+		return nil, err
+	}
+	if len(in.Copy) > 0 {
+		if err := cs.adoptCatalog(ctx, in.Copy); err != nil {
+			return nil, err
+		}
+	}
+	// The nodes of a removed shard only get the catalog, which excludes them even after a restart.
+	removed := in.State != nil && isRemoved(findShard(cs.catalog.current(), in.State.Name))
+	if len(in.Shard) > 0 && !removed {
+		shard := new(command.Shard)
+		if err := proto.Unmarshal(in.Shard, shard); err != nil {
+			return nil, err
+		}
+		if err := cs.updateShardEntry(ctx, shard, in.Migrated); err != nil {
+			return nil, err
+		}
+	}
+	g, err := cs.client.servingGroup()
+	if err != nil {
+		return nil, err
+	}
+	// A node that is cut off from its leader, or still catching up, may lack a revocation. The caller must poll another
+	// node, unless it has no copy at all.
+	if err := g.Ready(); err != nil && !errors.Is(err, contract.ErrNoVote) && in.Digest != "" && !removed {
+		return nil, err
+	}
+	c := proto.CloneOf(cs.catalog.orInitial(g))
+	c.ClusterId, c.Tokens, c.RateLimits, c.DefaultQuota = cs.catalog.clusterID(), cs.catalog.tokens(), cs.catalog.limits(), cs.catalog.defaultQuota()
+	raw, err := encode(c)
+	if err != nil || digestOf(raw) == in.Digest {
+		return &catalogResponse{}, err
+	}
+	return &catalogResponse{Catalog: raw}, nil
 }

@@ -135,20 +135,24 @@ func TestADamagedCatalogCopyIsIgnored(t *testing.T) {
 		c.Next[7] = shard
 		raw, err := encode(c)
 		must(t, err)
-		s := &Shards{
-			o: Options{Name: "b", File: filepath.Join(t.TempDir(), "catalog")}, log: slog.New(slog.DiscardHandler),
-		}
+		s := testCatalog(Options{Name: "b", File: filepath.Join(t.TempDir(), "catalog")})
 		must(t, os.WriteFile(s.o.File, raw, 0o600))
 		must(t, s.loadCopy())
-		if got := s.catalogCopy.Load() != nil; got != want {
+		if got := s.stored.Load() != nil; got != want {
 			t.Errorf("a slot goes to shard %d of 2: the copy is used: %v", shard, got)
 		}
 	}
 }
 
+// testCatalog returns the local catalog of a node that has not been started.
+func testCatalog(o Options) *localCatalog {
+	o.Logger = slog.New(slog.DiscardHandler)
+	return newLocalCatalog(newLocalNode(o))
+}
+
 // A new shard accepts catalogs that don't list it yet. Once it has seen one that does, it refuses them as stale.
 func TestWhichCatalogANewShardKeeps(t *testing.T) {
-	s := &Shards{o: Options{Name: "c", File: filepath.Join(t.TempDir(), "catalog")}}
+	s := testCatalog(Options{Name: "c", File: filepath.Join(t.TempDir(), "catalog")})
 	without := catalogOf(t, "b")
 	with, err := registerShard(without, nil, &command.Shard{Name: "c"})
 	must(t, err)
@@ -167,7 +171,7 @@ func TestWhichCatalogANewShardKeeps(t *testing.T) {
 // Requests refresh the catalog at the same time as the poll does. The file and the copy in memory must both end up with
 // the newest migration.
 func TestCatalogCopiesAreStoredConcurrently(t *testing.T) {
-	s := &Shards{o: Options{Name: "b", File: filepath.Join(t.TempDir(), "catalog")}, log: slog.New(slog.DiscardHandler)}
+	s := testCatalog(Options{Name: "b", File: filepath.Join(t.TempDir(), "catalog")})
 	c := catalogOf(t, "b")
 	c.ClusterId = "cluster"
 	for range 10 {
@@ -183,9 +187,9 @@ func TestCatalogCopiesAreStoredConcurrently(t *testing.T) {
 			})
 		}
 		stores.Wait()
-		inMemory := s.catalogCopy.Swap(nil).GetMove()
+		inMemory := s.stored.Swap(nil).GetMove()
 		must(t, s.loadCopy())
-		if onDisk := s.catalogCopy.Load().GetMove(); inMemory != c.GetMove() || onDisk != c.GetMove() {
+		if onDisk := s.stored.Load().GetMove(); inMemory != c.GetMove() || onDisk != c.GetMove() {
 			t.Fatalf("migration %d in memory and %d on disk, want %d", inMemory, onDisk, c.GetMove())
 		}
 	}

@@ -46,7 +46,7 @@ func countShard(ctx context.Context, v View, collection string, in *countRequest
 func (v *view) Count(ctx context.Context, _ uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error) {
 	in, owners := &countRequest{q, groupBy}, q.Selector().Owners
 	for {
-		names := v.s.shardsOfOwners(v.collection, owners)
+		names := v.reads.catalog.shardsOfOwners(v.collection, owners)
 		counts, errs := make([]*countResponse, len(names)), make([]error, len(names))
 		var wait sync.WaitGroup
 		for i, name := range names {

@@ -1,6 +1,7 @@
 package shards
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,12 +10,14 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file chooses between the path for a cluster of one shard, which goes straight to the local Raft group, and the
-// path for several shards. ProposeFor makes the same choice for writes. Callers never need to know which applies.
+// This file has the methods of Shards that serve clients. Each takes the path for a cluster of one shard, which goes
+// straight to the local Raft group, or the path for several shards. Callers never need to know which applies.
 
 const (
 	// readyTimeout bounds the look at the local state in Ready.
@@ -27,7 +30,7 @@ const (
 // Ready returns nil if this node can serve clients, or the reason why it can't: its Raft group is not ready, or its
 // shard is excluded, still joining, or drained, or the other shards don't know its new address yet.
 func (s *Shards) Ready() error {
-	g, err := s.servingGroup()
+	g, err := s.client.servingGroup()
 	if err != nil {
 		return err
 	}
@@ -37,29 +40,21 @@ func (s *Shards) Ready() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), readyTimeout)
 	defer cancel()
-	own, err := s.servingView(ctx, g, contract.Consistency{Level: contract.Local})
+	own, err := s.reads.servingView(ctx, g, contract.Consistency{Level: contract.Local})
 	if err != nil {
 		return err
 	}
 	own.Close()
-	if time.Since(s.opened) < newAddressTimeout && s.hasNewAddress(g) {
+	if time.Since(s.opened) < newAddressTimeout && s.catalog.hasNewAddress(g) {
 		return fmt.Errorf("%w: the catalog doesn't have this node's new address yet", contract.ErrNotReady)
 	}
 	return ready
 }
 
-// hasNewAddress reports whether the catalog lists this node at another address than its Raft group does.
-func (s *Shards) hasNewAddress(g Group) bool {
-	listed, _ := findMember(s.catalog(), s.o.NodeID)
-	return listed != nil && slices.ContainsFunc(g.Members(), func(m contract.Member) bool {
-		return m.ID == s.o.NodeID && m.RaftAddr != listed.GetRaftAddr()
-	})
-}
-
 // AdmitWrite is the admission check before a write's body is read. With several shards it admits every write, because
 // only the body says which shard's leader has to decide.
 func (s *Shards) AdmitWrite(w contract.Write, bytes int64, deletes bool) error {
-	if s.Several() {
+	if s.catalog.several() {
 		return nil
 	}
 	g, err := s.startedGroup()
@@ -67,27 +62,6 @@ func (s *Shards) AdmitWrite(w contract.Write, bytes int64, deletes bool) error {
 		return err
 	}
 	return g.AdmitWrite(w, bytes, deletes)
-}
-
-// View waits until this node may serve a read with consistency c, and returns a view of the whole cluster. Its position
-// is that of this node's shard. The caller closes the view.
-func (s *Shards) View(ctx context.Context, c contract.Consistency) (View, error) {
-	g, err := s.servingGroup()
-	if err != nil {
-		return nil, err
-	}
-	if !s.Several() {
-		v, err := g.ReadView(ctx, c)
-		if err != nil || !s.Several() {
-			return v, err
-		}
-		v.Close() // a second shard joined during the wait, and documents may have moved there already
-	}
-	own, err := s.servingView(ctx, g, c)
-	if err != nil {
-		return nil, err
-	}
-	return s.clusterView(ctx, c, own), nil
 }
 
 // Search waits like View, and searches a collection in the whole cluster. q is normalized. The result is nil if the
@@ -98,31 +72,18 @@ func (s *Shards) View(ctx context.Context, c contract.Consistency) (View, error)
 func (s *Shards) Search(
 	ctx context.Context, c contract.Consistency, collection string, q *snippet.Search,
 ) (result *snippet.SearchResult, index, term uint64, err error) {
-	g, err := s.servingGroup()
+	g, err := s.client.servingGroup()
 	if err != nil {
 		return nil, 0, 0, err
 	}
-	if !s.Several() {
+	if !s.catalog.several() {
 		result, index, term, err = g.Search(ctx, c, collection, q)
-		if err != nil || !s.Several() {
+		if err != nil || !s.catalog.several() {
 			return result, index, term, err
 		}
 		// A second shard joined during the search, and documents may have moved there already.
 	}
-	return s.distributedSearch(ctx, g, c, collection, q)
-}
-
-// servingView opens a view of this node's shard for a client's read. Every shard that may serve has all collections.
-func (s *Shards) servingView(ctx context.Context, g Group, c contract.Consistency) (View, error) {
-	own, err := g.ReadView(ctx, s.localConsistency(c))
-	if err != nil {
-		return nil, err
-	}
-	if err := s.checkServing(own); err != nil {
-		own.Close()
-		return nil, err
-	}
-	return own, nil
+	return s.reads.distributedSearch(ctx, g, c, collection, q)
 }
 
 // Status returns the status of this node's Raft group, which groupStatus collects. With several shards, it adds the
@@ -130,7 +91,7 @@ func (s *Shards) servingView(ctx context.Context, g Group, c contract.Consistenc
 func (s *Shards) Status(
 	ctx context.Context, groupStatus func(context.Context) (*wire.Status, error),
 ) (*wire.Status, error) {
-	if !s.Several() {
+	if !s.catalog.several() {
 		return groupStatus(ctx)
 	}
 	var (
@@ -144,7 +105,7 @@ func (s *Shards) Status(
 	if err = errors.Join(err, shardsErr); err != nil {
 		return nil, err
 	}
-	status.ClusterID, status.Shard, status.Shards = s.ClusterID(), s.o.Name, all
+	status.ClusterID, status.Shard, status.Shards = s.catalog.clusterID(), s.o.Name, all
 	s.addOwnShardProblems(status)
 	return status, nil
 }
@@ -167,4 +128,63 @@ func (s *Shards) addOwnShardProblems(status *wire.Status) {
 			n.StaleCatalog, n.Errors = reports[at].StaleCatalog, reports[at].Errors
 		}
 	}
+}
+
+// ModelInOtherShards returns the model that another shard has recorded for the vectors of a collection, or "" if there
+// is none. In that case, the error wraps command.ErrLevel if a shard is below command.ModelSettingsLevel.
+func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (string, error) {
+	var failed error
+	for other, err := range s.reads.inOtherShards(ctx, collection) {
+		if err == nil && other.Model != "" {
+			return other.Model, nil
+		}
+		failed = cmp.Or(failed, err)
+	}
+	if failed != nil || !s.catalog.several() {
+		return "", failed
+	}
+	return "", s.client.requireLevel(ctx, command.ModelSettingsLevel)
+}
+
+// CheckOtherShards calls check with the model of each other shard that has vectors of a collection, and returns the
+// first error. It skips shards that don't answer, so that an outage of one doesn't stop the embedding in the others.
+func (s *Shards) CheckOtherShards(ctx context.Context, collection string, check func(model string) error) error {
+	for other, err := range s.reads.inOtherShards(ctx, collection) {
+		if err != nil && other.shard == "" {
+			return err
+		}
+		if err != nil || other.Embedded == 0 {
+			continue
+		}
+		if err := check(other.Model); err != nil {
+			return fmt.Errorf("it doesn't fit the vectors in shard %s: %w", other.shard, err)
+		}
+	}
+	return nil
+}
+
+// View waits until this node may serve a read with consistency c, and returns a view of the whole cluster. Its position
+// is that of this node's shard. The caller closes the view.
+func (s *Shards) View(ctx context.Context, c contract.Consistency) (View, error) {
+	return s.reads.openView(ctx, c)
+}
+
+// Changes returns the next page of a change feed, which the caller closes. With several shards, each is read from a
+// linearizable view, whatever c says. The errors are those of packages feed and contract, and command.ErrLevel.
+func (s *Shards) Changes(ctx context.Context, c contract.Consistency, in *feed.Request) (*feed.Page, error) {
+	return s.reads.changes(ctx, c, in)
+}
+
+// AwaitChange blocks until the feed may have a change after the request's cursor, or ctx ends. The cursor must be the
+// end of a page without More.
+func (s *Shards) AwaitChange(ctx context.Context, in *feed.Request) {
+	s.reads.awaitChange(ctx, in)
+}
+
+// ProposeFor routes a client's command to the shards that it concerns, and returns its result. The errors are those of
+// Group.ProposeFor: contract.Outcome says whether the command may have been applied.
+//
+// A single put may be larger than a log entry: see staging.go.
+func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
+	return s.writes.proposeFor(ctx, w, c)
 }

@@ -41,7 +41,7 @@ func (r *remoteShard) unavailable(err error) error {
 		return fmt.Errorf("shards: shard %s: %w", r.name, err)
 	}
 	down := &contract.ShardError{Shard: r.name, Why: "of which no node answers"}
-	if awaited := findShard(r.s.catalog(), r.name).GetAwaitedMs(); awaited != 0 {
+	if awaited := findShard(r.client.catalog.current(), r.name).GetAwaitedMs(); awaited != 0 {
 		down.Why = "which must be restored to " + formatTime(awaited) + " first"
 	}
 	if err == nil { // no node is known

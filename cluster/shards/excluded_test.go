@@ -53,7 +53,7 @@ func TestAReplacedShardServesNothing(t *testing.T) {
 	all := startNodes(t, Default, "b")
 	all[0].propose(put(all[0].idIn("b"), "kept", ""))
 	successor := &shardIdentity{Name: "b", Cluster: "heir", Replaces: []string{all[1].state.ClusterID()}}
-	must(t, all[0].shards.admitRecovered(t.Context(), successor, true))
+	must(t, all[0].shards.syncer.admitRecovered(t.Context(), successor, true))
 	checkExcluded(t, all[1])
 
 	must(t, all[1].close(t.Context()))

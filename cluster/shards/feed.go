@@ -19,15 +19,14 @@ import (
 // while it was read. So the shards are read one after the other, from linearizable views, and a deletion in a slot that
 // has moved is first looked up. DESIGN.md has the details.
 
-// Changes returns the next page of a change feed, which the caller closes. With several shards, each is read from a
-// linearizable view, whatever c says. The errors are those of packages feed and contract, and command.ErrLevel.
-func (s *Shards) Changes(ctx context.Context, c contract.Consistency, in *feed.Request) (*feed.Page, error) {
-	g, err := s.servingGroup()
+// changes implements Shards.Changes.
+func (cr *clusterReader) changes(ctx context.Context, c contract.Consistency, in *feed.Request) (*feed.Page, error) {
+	g, err := cr.client.servingGroup()
 	if err == nil && in.Cursor != nil {
-		err = s.catchUpWith(ctx, g, in.Cursor)
+		err = cr.catchUpWith(ctx, g, in.Cursor)
 	}
 	for err == nil {
-		r := &pageReader{s: s, g: g, in: in, catalog: s.catalog(), want: c}
+		r := &pageReader{reads: cr, g: g, in: in, catalog: cr.catalog.current(), want: c}
 		if r.catalog != nil {
 			r.want = linearizable
 		}
@@ -37,7 +36,7 @@ func (s *Shards) Changes(ctx context.Context, c contract.Consistency, in *feed.R
 		}
 		r.close()
 		if errors.Is(err, errMoved) {
-			err = s.awaitNewerCatalog(ctx)
+			err = cr.syncer.awaitNewerCatalog(ctx)
 		}
 	}
 	return nil, err
@@ -45,8 +44,8 @@ func (s *Shards) Changes(ctx context.Context, c contract.Consistency, in *feed.R
 
 // catchUpWith makes sure that this node's catalog is at least as new as a cursor. It returns feed.ErrExpired if the
 // cursor is from before a restore or a recovery of the default shard.
-func (s *Shards) catchUpWith(ctx context.Context, g Group, cursor *feed.Cursor) error {
-	if cursor.Cluster == feed.GroupID(s.ClusterID()) && cursor.Catalog <= s.catalog().GetVersion() {
+func (cr *clusterReader) catchUpWith(ctx context.Context, g Group, cursor *feed.Cursor) error {
+	if cursor.Cluster == feed.GroupID(cr.catalog.clusterID()) && cursor.Catalog <= cr.catalog.current().GetVersion() {
 		return nil
 	}
 	v, err := g.ReadView(ctx, linearizable)
@@ -54,12 +53,12 @@ func (s *Shards) catchUpWith(ctx context.Context, g Group, cursor *feed.Cursor) 
 		return err
 	}
 	v.Close()
-	if err := s.Refresh(ctx); err != nil {
+	if err := cr.syncer.refresh(ctx); err != nil {
 		return err
 	}
-	behind := cursor.Catalog > s.catalog().GetVersion()
+	behind := cursor.Catalog > cr.catalog.current().GetVersion()
 	switch {
-	case cursor.Cluster != feed.GroupID(s.ClusterID()), behind && s.o.Name == Default:
+	case cursor.Cluster != feed.GroupID(cr.catalog.clusterID()), behind && cr.o.Name == Default:
 		return feed.ErrExpired
 	case behind: // the copy may have come from a follower
 		return fmt.Errorf("%w: the cursor is newer than this node's catalog", contract.ErrBehind)
@@ -69,7 +68,7 @@ func (s *Shards) catchUpWith(ctx context.Context, g Group, cursor *feed.Cursor) 
 
 // pageReader is one attempt of Changes, with one version of the catalog.
 type pageReader struct {
-	s       *Shards
+	reads   *clusterReader
 	g       Group
 	in      *feed.Request
 	catalog *command.Catalog // nil in a cluster of one shard
@@ -115,7 +114,7 @@ func (r *pageReader) read(ctx context.Context) (*feed.Page, error) {
 		page.More = page.More || len(from.Positions) > len(page.Parts)
 	}
 	// From stays beside End, because a consumer that takes only some changes needs a cursor between the two.
-	from.Cluster = feed.GroupID(r.s.ClusterID())
+	from.Cluster = feed.GroupID(r.reads.catalog.clusterID())
 	page.From, page.End = from, from
 	page.End.Positions = slices.Clone(from.Positions)
 	for _, part := range page.Parts {
@@ -198,14 +197,14 @@ func (r *pageReader) readShard(
 	q := &feed.Query{Collection: r.in.Collection, Owner: r.in.Owner, From: from, Begin: begin, Limit: limit}
 	var batch *feed.Batch
 	var reader shardReader
-	if from.Shard == r.s.o.Name {
-		v, b, err := r.s.readFeed(ctx, r.g, r.want, q)
+	if from.Shard == r.reads.o.Name {
+		v, b, err := r.reads.readFeed(ctx, r.g, r.want, q)
 		if err != nil {
 			return feed.ShardPage{}, err
 		}
-		batch, reader = b, localReader{&v, r.s, r.want}
+		batch, reader = b, localReader{&v, r.reads, r.want}
 	} else {
-		f := &remoteView{shard: r.s.remote(from.Shard), want: r.want}
+		f := &remoteView{shard: r.reads.client.remote(from.Shard), want: r.want}
 		b, err := f.feed(ctx, q)
 		if err != nil {
 			f.close()
@@ -242,7 +241,7 @@ func (r *pageReader) dropRecreated(ctx context.Context, b *feed.Batch) error {
 	if err != nil {
 		return err
 	}
-	v := &view{View: own, s: r.s, want: linearizable, collection: r.in.Collection, remotes: map[string]*remoteView{}}
+	v := &view{View: own, reads: r.reads, want: linearizable, collection: r.in.Collection, remotes: map[string]*remoteView{}}
 	defer v.Close()
 	var kept []feed.Change
 	for _, c := range b.Changes {
@@ -262,13 +261,13 @@ func (r *pageReader) dropRecreated(ctx context.Context, b *feed.Batch) error {
 }
 
 // readFeed reads the feed of this node's shard. Unless there is an error, the caller closes the view.
-func (s *Shards) readFeed(
+func (cr *clusterReader) readFeed(
 	ctx context.Context, g Group, c contract.Consistency, q *feed.Query,
 ) (View, *feed.Batch, error) {
 	// If the position is not in this node's past, the node either lags or has another history. A linearizable view
 	// rules out the first.
-	applied, _ := s.o.State.Applied()
-	if !q.Begin && (applied < q.From.Needs() || q.From.Group != feed.GroupID(s.o.State.ClusterID())) {
+	applied, _ := cr.o.State.Applied()
+	if !q.Begin && (applied < q.From.Needs() || q.From.Group != feed.GroupID(cr.o.State.ClusterID())) {
 		c = linearizable
 	}
 	v, err := g.ReadView(ctx, c)
@@ -277,7 +276,7 @@ func (s *Shards) readFeed(
 	}
 	for locked := ""; ; { // at first, wait only for a transaction that creates or deletes the collection
 		var b *feed.Batch
-		if v, err = s.awaitUnlocked(ctx, v, c, q.Collection, locked); err == nil {
+		if v, err = cr.awaitUnlocked(ctx, v, c, q.Collection, locked); err == nil {
 			b, err = v.Feed(ctx, q)
 		}
 		if err != nil {
@@ -304,8 +303,8 @@ var feedErrors = map[string]error{
 }
 
 // onFeed serves a readRequest with a Feed. It pins the view only if the caller may come back for snippets.
-func (s *Shards) onFeed(ctx context.Context, g Group, in *readRequest) ([]byte, error) {
-	v, b, err := s.readFeed(ctx, g, in.Consistency, in.Feed)
+func (cr *clusterReader) onFeed(ctx context.Context, g Group, in *readRequest) ([]byte, error) {
+	v, b, err := cr.readFeed(ctx, g, in.Consistency, in.Feed)
 	for name, known := range feedErrors {
 		if errors.Is(err, known) {
 			return json.Marshal(&readResponse{Feed: &feedResponse{Error: name}})
@@ -318,7 +317,7 @@ func (s *Shards) onFeed(ctx context.Context, g Group, in *readRequest) ([]byte, 
 	out.Index, _ = v.AppliedPosition()
 	if len(b.Changes) == 0 || ctx.Err() != nil {
 		v.Close()
-	} else if out.View, err = s.views.put(ctx, 0, in.QueuedFor, v); err != nil {
+	} else if out.View, err = cr.views.put(ctx, 0, in.QueuedFor, v); err != nil {
 		return nil, err
 	}
 	return json.Marshal(out)

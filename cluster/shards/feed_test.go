@@ -181,7 +181,7 @@ func exchangeSlots(t *testing.T, first *node, random *rand.Rand) bool {
 			c.Next[slot] = byte(shards[1])
 		}
 	}
-	done, err := first.shards.updateCatalog(t.Context(), c) // the default shard then moves as many back
+	done, err := first.shards.syncer.updateCatalog(t.Context(), c) // the default shard then moves as many back
 	must(t, err)
 	return done
 }
@@ -272,7 +272,7 @@ func TestTheFeedFollowsAJoinAndExpiresAfterADrain(t *testing.T) {
 	}
 	must(t, first.shards.Drain(t.Context(), "b"))
 	eventually(t, "b is drained", func() error {
-		if state := findShard(first.shards.catalog(), "b").GetState(); state != command.ShardState_DRAINED {
+		if state := findShard(first.shards.catalog.current(), "b").GetState(); state != command.ShardState_DRAINED {
 			return fmt.Errorf("it is %v", state)
 		}
 		return nil

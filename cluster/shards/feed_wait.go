@@ -22,15 +22,14 @@ const (
 	watchPause = 5 * time.Millisecond
 )
 
-// AwaitChange blocks until the feed may have a change after the request's cursor, or ctx ends. The cursor must be the
-// end of a page without More.
-func (s *Shards) AwaitChange(ctx context.Context, in *feed.Request) {
+// awaitChange implements Shards.AwaitChange.
+func (cr *clusterReader) awaitChange(ctx context.Context, in *feed.Request) {
 	wake, topics := make(chan struct{}, 1), feed.Topics(in.Collection, in.Owner)
 	for _, p := range in.Cursor.Positions {
-		if p.Shard == s.o.Name {
-			defer s.o.State.Notifier().Subscribe(p.Complete(), wake, topics...)()
+		if p.Shard == cr.o.Name {
+			defer cr.o.State.Notifier().Subscribe(p.Complete(), wake, topics...)()
 		} else {
-			defer s.remote(p.Shard).subscribe(p.Complete(), wake, topics)()
+			defer cr.client.remote(p.Shard).subscribe(p.Complete(), wake, topics)()
 		}
 	}
 	select {
@@ -53,7 +52,7 @@ func (r *remoteShard) subscribe(after uint64, wake chan<- struct{}, topics []fee
 		n := new(feed.Notifier)
 		n.Skip(after)
 		r.watch.notifier = n
-		r.s.run(func(ctx context.Context) { r.pollEvents(ctx, n) })
+		r.client.run(func(ctx context.Context) { r.pollEvents(ctx, n) })
 	}
 	return r.watch.notifier.Subscribe(after, wake, topics...)
 }
@@ -104,8 +103,8 @@ type watchRequest struct {
 }
 
 // onWatch serves routeWatch. A node that is cut off from its leader refuses, so that the caller polls another one.
-func (s *Shards) onWatch(ctx context.Context, in *watchRequest) (*feed.Events, error) {
-	g, err := s.servingGroup()
+func (cr *clusterReader) onWatch(ctx context.Context, in *watchRequest) (*feed.Events, error) {
+	g, err := cr.client.servingGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -114,12 +113,12 @@ func (s *Shards) onWatch(ctx context.Context, in *watchRequest) (*feed.Events, e
 	}
 	ctx, cancel := context.WithTimeout(ctx, watchTimeout)
 	defer cancel()
-	n, wake := s.o.State.Notifier(), make(chan struct{}, 1)
+	n, wake := cr.o.State.Notifier(), make(chan struct{}, 1)
 	defer n.Subscribe(in.After, wake, feed.Anything)()
 	select {
 	case <-wake:
 	case <-ctx.Done():
-	case <-s.ctx.Done():
+	case <-cr.ctx.Done():
 		return nil, contract.ErrNotReady
 	}
 	return new(n.Since(in.After)), nil

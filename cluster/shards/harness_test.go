@@ -277,7 +277,7 @@ func awaitBalanced(tb testing.TB, all []*node) {
 	tb.Helper()
 	eventually(tb, "all nodes know all shards", func() error {
 		for _, n := range all {
-			if c := n.shards.catalog(); len(all) > 1 && (len(dataShards(c)) != len(all) || migrating(c)) {
+			if c := n.shards.catalog.current(); len(all) > 1 && (len(dataShards(c)) != len(all) || migrating(c)) {
 				return fmt.Errorf("%s knows %d shards: %v", n.id, len(dataShards(c)), c)
 			}
 		}
@@ -467,9 +467,9 @@ func (n *node) ReadView(ctx context.Context, c contract.Consistency) (View, erro
 func (n *node) view(level contract.Level) View {
 	n.tb.Helper()
 	c := contract.Consistency{Level: level}
-	own, err := n.ReadView(n.tb.Context(), n.shards.localConsistency(c))
+	own, err := n.ReadView(n.tb.Context(), n.shards.client.localConsistency(c))
 	must(n.tb, err)
-	return n.shards.clusterView(n.tb.Context(), c, own)
+	return n.shards.reads.clusterView(n.tb.Context(), c, own)
 }
 
 // propose sends a mutation as a client of the node would.
@@ -543,7 +543,7 @@ func (n *node) idIn(shard string) string { return n.idLike("d", shard) }
 
 func (n *node) idLike(prefix, shard string) string {
 	for i := 0; ; i++ {
-		if id := fmt.Sprint(prefix, i); shardOf(n.shards.catalog(), command.Slot("c", id)) == shard {
+		if id := fmt.Sprint(prefix, i); shardOf(n.shards.catalog.current(), command.Slot("c", id)) == shard {
 			return id
 		}
 	}

@@ -116,12 +116,12 @@ func TestARepeatedDeletionWhileItsOwnerMoves(t *testing.T) {
 			v, err := n.ReadView(t.Context(), contract.Consistency{})
 			must(t, err)
 			defer v.Close()
-			if c := n.shards.catalog(); !migrating(c) || targetOf(c, slot) != Default && v.Slot(slot).Leaving == 0 {
+			if c := n.shards.catalog.current(); !migrating(c) || targetOf(c, slot) != Default && v.Slot(slot).Leaving == 0 {
 				return errors.New("not yet")
 			}
 			return nil
 		})
-		if targetOf(n.shards.catalog(), slot) == Default {
+		if targetOf(n.shards.catalog.current(), slot) == Default {
 			continue
 		}
 		moved++

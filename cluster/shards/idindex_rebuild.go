@@ -62,33 +62,33 @@ func awaitsRestore(c *command.Catalog) bool {
 	})
 }
 
-// rebuildIDIndexLoop runs on every node, and acts on the leader of the default shard. Each node records its own last
+// rebuildLoop runs on every node, and acts on the leader of the default shard. Each node records its own last
 // rebuild, so a new leader may repeat one. That costs a scan, and needs no replicated state.
 //
 // A scan can miss documents that move meanwhile. So a rebuild during a migration, which may take hours, is repeated
 // after it.
-func (s *Shards) rebuildIDIndexLoop(ctx context.Context) {
-	file := s.o.File + rebuiltSuffix
+func (ix *idIndex) rebuildLoop(ctx context.Context) {
+	file := ix.o.File + rebuiltSuffix
 	recorded, _ := os.ReadFile(file) // without the file, the rebuild is repeated
 	rebuilt, partlyRebuilt := string(recorded), ""
-	for s.o.Name == Default && contract.Pause(ctx, s.o.pollInterval) {
-		c := s.catalog()
+	for ix.o.Name == Default && contract.Pause(ctx, ix.o.pollInterval) {
+		c := ix.catalog.current()
 		losses := idIndexLosses(c)
-		g, err := s.servingGroup()
+		g, err := ix.client.servingGroup()
 		if losses == rebuilt || err != nil || !g.Leader().Self || awaitsRestore(c) ||
 			losses == partlyRebuilt && migrating(c) {
 			continue
 		}
-		if s.checkOpen(ctx, dataShards(c)) != nil {
-			contract.Pause(ctx, s.o.orphanAfter/4)
+		if ix.checkOpen(ctx, dataShards(c)) != nil {
+			contract.Pause(ctx, ix.o.orphanAfter/4)
 			continue
 		}
-		if _, started := s.idCheck.begin(s.o.NodeID, true); !started {
+		if _, started := ix.check.begin(ix.o.NodeID, true); !started {
 			continue
 		}
-		result := s.checkIDIndex(ctx, repairEntries)
+		result := ix.runCheck(ctx, repairEntries)
 		if result.Status == wire.VerifyStopped {
-			contract.Pause(ctx, s.scanTimeout())
+			contract.Pause(ctx, ix.scanTimeout())
 			continue
 		}
 		if partlyRebuilt = losses; result.Moving {
@@ -96,17 +96,17 @@ func (s *Shards) rebuildIDIndexLoop(ctx context.Context) {
 		}
 		rebuilt = losses
 		if err := atomicfile.Write(file, strings.NewReader(losses), atomicfile.Options{Mode: 0o600}); err != nil {
-			s.log.Warn("can't record that the id index was rebuilt; a restart repeats the rebuild", "error", err)
+			ix.log.Warn("can't record that the id index was rebuilt; a restart repeats the rebuild", "error", err)
 		}
 	}
 }
 
 // checkOpen returns an error if one of the shards is closed or doesn't respond.
-func (s *Shards) checkOpen(ctx context.Context, shards []string) error {
+func (ix *idIndex) checkOpen(ctx context.Context, shards []string) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	for _, shard := range shards {
-		at, err := s.fetchPosition(ctx, shard, "", contract.Linearizable)
+		at, err := ix.reads.fetchPosition(ctx, shard, "", contract.Linearizable)
 		if err != nil {
 			return err
 		}
@@ -163,36 +163,35 @@ func (c *idCheckState) add(findings []finding) {
 	})
 }
 
-// IDIndexCheck returns this node's running or last check of the id index.
-func (s *Shards) IDIndexCheck() wire.IDIndexCheck {
-	return s.idCheck.update(func(check *wire.IDIndexCheck) {
-		check.Node, check.Status = s.o.NodeID, cmp.Or(check.Status, wire.VerifyNone)
+// lastCheck implements Shards.IDIndexCheck.
+func (ix *idIndex) lastCheck() wire.IDIndexCheck {
+	return ix.check.update(func(check *wire.IDIndexCheck) {
+		check.Node, check.Status = ix.o.NodeID, cmp.Or(check.Status, wire.VerifyNone)
 	})
 }
 
-// StartIDIndexCheck compares the documents of all shards with the id index in the background, unless this node is doing
-// that already. With repair, it writes the missing entries, and deletes the older of two documents with the same id.
-func (s *Shards) StartIDIndexCheck(repair bool) (now wire.IDIndexCheck, started bool) {
+// startCheck implements Shards.StartIDIndexCheck.
+func (ix *idIndex) startCheck(repair bool) (now wire.IDIndexCheck, started bool) {
 	mode := reportOnly
 	if repair {
 		mode = repairAll
 	}
-	if now, started = s.idCheck.begin(s.o.NodeID, false); started {
-		s.run(func(ctx context.Context) { s.checkIDIndex(ctx, mode) })
+	if now, started = ix.check.begin(ix.o.NodeID, false); started {
+		ix.run(func(ctx context.Context) { ix.runCheck(ctx, mode) })
 	}
 	return now, started
 }
 
-// checkIDIndex runs the check that the caller has begun, and returns its result.
-func (s *Shards) checkIDIndex(ctx context.Context, mode repairMode) wire.IDIndexCheck {
-	before := s.catalog()
+// runCheck runs the check that the caller has begun, and returns its result.
+func (ix *idIndex) runCheck(ctx context.Context, mode repairMode) wire.IDIndexCheck {
+	before := ix.catalog.current()
 	var err error
 	if before != nil { // a cluster without shards has no id index
-		err = s.scanAllIDs(ctx, dataShards(before), mode)
+		err = ix.scanAllIDs(ctx, dataShards(before), mode)
 	}
-	result := s.idCheck.update(func(check *wire.IDIndexCheck) {
+	result := ix.check.update(func(check *wire.IDIndexCheck) {
 		check.Ended = &wire.Time{Time: time.Now()}
-		check.Moving = migrating(before) || s.catalog().GetMove() != before.GetMove()
+		check.Moving = migrating(before) || ix.catalog.current().GetMove() != before.GetMove()
 		switch {
 		case err != nil:
 			check.Status, check.Error = wire.VerifyStopped, err.Error()
@@ -204,49 +203,49 @@ func (s *Shards) checkIDIndex(ctx context.Context, mode repairMode) wire.IDIndex
 	})
 	switch {
 	case err != nil:
-		s.log.Warn("the check of the id index did not finish", "error", err)
+		ix.log.Warn("the check of the id index did not finish", "error", err)
 	case result.Status == wire.VerifyFailed:
-		s.log.Error("the id index differs from the documents: see `snipctl check consistency --deep`",
+		ix.log.Error("the id index differs from the documents: see `snipctl check consistency --deep`",
 			"missing", result.Missing, "duplicates", result.Duplicates, "problems", result.Problems)
 	default:
-		s.log.Info("the id index matches the documents", "documents", result.Documents, "repaired", result.Repaired)
+		ix.log.Info("the id index matches the documents", "documents", result.Documents, "repaired", result.Repaired)
 	}
 	return result
 }
 
-func (s *Shards) scanAllIDs(ctx context.Context, shards []string, mode repairMode) error {
-	if err := s.retry(ctx, func(ctx context.Context) error { return s.checkOpen(ctx, shards) }); err != nil {
+func (ix *idIndex) scanAllIDs(ctx context.Context, shards []string, mode repairMode) error {
+	if err := ix.retry(ctx, func(ctx context.Context) error { return ix.checkOpen(ctx, shards) }); err != nil {
 		return err
 	}
-	collections, _, err := s.allCollections(ctx, shards, mode != reportOnly)
+	collections, _, err := ix.allCollections(ctx, shards, mode != reportOnly)
 	if err != nil {
 		return err
 	}
 	scan := &idScan{
-		s: s, throttled: true,
+		ids: ix, throttled: true,
 		visit: func(ctx context.Context, suspects []suspect) error {
-			findings, err := s.examineAll(ctx, suspects, mode)
+			findings, err := ix.examineAll(ctx, suspects, mode)
 			if err != nil { // the page is scanned again, and then has only the findings that are left
 				findings = slices.DeleteFunc(findings, func(f finding) bool { return !f.repaired })
 			}
-			s.idCheck.add(findings)
+			ix.check.add(findings)
 			return err
 		},
 		pageDone: func(documents int) {
-			s.idCheck.update(func(check *wire.IDIndexCheck) { check.Documents += int64(documents) })
+			ix.check.update(func(check *wire.IDIndexCheck) { check.Documents += int64(documents) })
 		},
 	}
 	return scan.run(ctx, shards, collections)
 }
 
 // examineAll examines suspects concurrently. It returns the findings even with an error.
-func (s *Shards) examineAll(ctx context.Context, suspects []suspect, mode repairMode) ([]finding, error) {
+func (ix *idIndex) examineAll(ctx context.Context, suspects []suspect, mode repairMode) ([]finding, error) {
 	findings := make([]finding, len(suspects))
 	var all errgroup.Group
 	all.SetLimit(repairConcurrency)
 	for i := range suspects {
 		all.Go(func() error {
-			found, err := s.examine(ctx, &suspects[i], mode)
+			found, err := ix.examine(ctx, &suspects[i], mode)
 			if err == nil {
 				findings[i] = found
 			}
@@ -257,59 +256,43 @@ func (s *Shards) examineAll(ctx context.Context, suspects []suspect, mode repair
 	return slices.DeleteFunc(findings, func(f finding) bool { return f.problem == "" }), err
 }
 
-// reopenWithIDIndex rebuilds the id index entries of this node's closed shard, and then reopens the shard. If another
-// shard can't be read, it reopens anyway: one shard's outage must not keep another closed.
-//
-// A closed shard accepts new entries, but neither replaces entries nor deletes documents. That is needed only for ids
-// that were deleted and used again in the lost part of its log, and is done right after the shard has reopened.
-func (s *Shards) reopenWithIDIndex(ctx context.Context, move uint64) error {
-	if awaitsRestore(s.catalog()) { // all shards are restored to one point in time, so they agree
-		return s.reopen(ctx, move)
-	}
-	s.log.Info("the recovered shard rebuilds its id index from the documents of all shards")
-	deferred, err := s.refillIDIndex(ctx)
-	if err != nil {
-		s.log.Warn("the id index is rebuilt later, once all shards respond; until then, some documents of other "+
-			"shards may not be found by their ids", "error", err)
-	}
-	if err := s.reopen(ctx, move); err != nil {
-		return err
-	}
-	s.run(func(ctx context.Context) { // not in migrateLoop, whose migration must go on
+// repairDeferred repairs the suspects that refill has returned, once the shard has reopened. It works in the
+// background, because the caller's migration must go on.
+func (ix *idIndex) repairDeferred(deferred []suspect) {
+	ix.run(func(ctx context.Context) {
 		for page := range slices.Chunk(deferred, repairConcurrency) {
-			err := s.retry(ctx, func(ctx context.Context) error {
-				_, err := s.examineAll(ctx, page, repairResurrected)
+			err := ix.retry(ctx, func(ctx context.Context) error {
+				_, err := ix.examineAll(ctx, page, repairResurrected)
 				return err
 			})
 			if err != nil {
-				s.log.Warn("some entries of the id index are repaired later", "error", err)
+				ix.log.Warn("some entries of the id index are repaired later", "error", err)
 				return
 			}
 		}
 	})
-	return nil
 }
 
-// refillIDIndex writes the missing id index entries of this node's closed shard. It returns the suspects that can't be
+// refill writes the missing id index entries of this node's closed shard. It returns the suspects that can't be
 // repaired while the shard is closed.
-func (s *Shards) refillIDIndex(ctx context.Context) (deferred []suspect, err error) {
-	c := s.catalog()
-	collections, down, err := s.allCollections(ctx, dataShards(c), true)
-	hasEntry := func(idSlot byte) bool { return targetOf(c, idSlot) == s.o.Name }
+func (ix *idIndex) refill(ctx context.Context) (deferred []suspect, err error) {
+	c := ix.catalog.current()
+	collections, down, err := ix.allCollections(ctx, dataShards(c), true)
+	hasEntry := func(idSlot byte) bool { return targetOf(c, idSlot) == ix.o.Name }
 	scan := &idScan{
-		s: s,
+		ids: ix,
 		wanted: func(shard string, idSlot byte) bool {
 			if slices.Contains(down, shardOf(c, idSlot)) || slices.Contains(down, targetOf(c, idSlot)) {
 				return false // don't wait for that shard a second time
 			}
-			return shard == s.o.Name || hasEntry(idSlot) || shardOf(c, idSlot) == s.o.Name
+			return shard == ix.o.Name || hasEntry(idSlot) || shardOf(c, idSlot) == ix.o.Name
 		},
 		visit: func(ctx context.Context, suspects []suspect) error {
 			// MoveHere is the only command with which a closed shard stores entries.
 			missing := &command.MoveHere{}
 			for _, one := range suspects {
 				d := &one.doc
-				if one.noEntry && one.shard != s.o.Name && hasEntry(command.Slot(one.collection, d.ID)) {
+				if one.noEntry && one.shard != ix.o.Name && hasEntry(command.Slot(one.collection, d.ID)) {
 					owner := &command.Owner{Type: d.Owner.Type, Id: d.Owner.ID}
 					missing.IdEntries = append(missing.IdEntries, &command.IDEntry{Id: d.ID, Owner: owner})
 				} else if len(deferred) < maxDeferred {
@@ -320,7 +303,7 @@ func (s *Shards) refillIDIndex(ctx context.Context) (deferred []suspect, err err
 				return nil
 			}
 			m := &command.Mutation{Collection: suspects[0].collection, Op: &command.Mutation_MoveHere{MoveHere: missing}}
-			_, err := s.proposeApplied(ctx, s.o.Name, &command.Command{Op: &command.Command_Mutation{Mutation: m}})
+			_, err := ix.client.proposeApplied(ctx, ix.o.Name, &command.Command{Op: &command.Command_Mutation{Mutation: m}})
 			return err
 		},
 		pageDone: func(int) {},

@@ -32,7 +32,7 @@ func startNodesForScans(t *testing.T, names ...string) (all []*node) {
 func (n *node) agentIn(prefix, shard string) string {
 	for i := 0; ; i++ {
 		owner := snippet.Owner{Type: "agent", ID: fmt.Sprint(prefix, i)}
-		if shardOf(n.shards.catalog(), command.DocumentSlot("c", "", owner)) == shard {
+		if shardOf(n.shards.catalog.current(), command.DocumentSlot("c", "", owner)) == shard {
 			return owner.ID
 		}
 	}
@@ -96,7 +96,7 @@ func (n *node) dropIDEntry(id string) {
 	v.Close()
 	must(n.tb, err)
 	away := &command.MoveAway{Ids: []*command.MovedID{{Id: id, IdEntryVersion: entry.Version}}}
-	_, err = n.shards.proposeApplied(n.tb.Context(), n.name, &command.Command{Op: &command.Command_Mutation{
+	_, err = n.shards.client.proposeApplied(n.tb.Context(), n.name, &command.Command{Op: &command.Command_Mutation{
 		Mutation: &command.Mutation{Collection: "c", Op: &command.Mutation_MoveAway{MoveAway: away}},
 	}})
 	must(n.tb, err)
@@ -267,7 +267,7 @@ func TestARecoveredShardOutwaitsADeadOne(t *testing.T) {
 	must(t, dead.close(t.Context()))
 	victim.orphanAfter = 200 * time.Millisecond // for a short scanTimeout
 	victim.recover(end)
-	if got := victim.shards.statusOf(t.Context(), findShard(victim.shards.catalog(), "b")); got.Error == "" &&
+	if got := victim.shards.statusOf(t.Context(), findShard(victim.shards.catalog.current(), "b")); got.Error == "" &&
 		victim.state.Closed() {
 		t.Errorf("the status of a closed shard is %+v", got)
 	}
@@ -298,7 +298,7 @@ func TestTheCheckOfTheIDIndexAllowsForAMigration(t *testing.T) {
 		n.mustApply(put(fmt.Sprint("d", i), "x", fmt.Sprint("a", i)))
 	}
 	all = append(all, startNode(t, "c", all...))
-	for i := 0; len(dataShards(n.shards.catalog())) < 3 || migrating(n.shards.catalog()); i++ {
+	for i := 0; len(dataShards(n.shards.catalog.current())) < 3 || migrating(n.shards.catalog.current()); i++ {
 		if got := n.checkIDs(i%2 == 1); got.Status != wire.VerifyOK || got.Duplicates != 0 {
 			t.Fatalf("%+v", got)
 		}

@@ -39,23 +39,23 @@ var errIDChanged = errors.New("the document has changed during the repair")
 
 // examine finds out whether a suspect is really unreachable by its id, and repairs that as far as mode allows. Clients
 // may write the id meanwhile.
-func (s *Shards) examine(ctx context.Context, in *suspect, mode repairMode) (finding, error) {
+func (ix *idIndex) examine(ctx context.Context, in *suspect, mode repairMode) (finding, error) {
 	d := &in.doc
 	found := finding{problem: fmt.Sprintf("document %q %s in collection %q is not found by its id",
 		d.ID, describeOwner(d.Owner), in.collection)}
 	if in.noEntry && mode != reportOnly {
 		// The usual case needs no further reads, because an entry for a document that is gone does no harm.
-		if err := s.pointIDEntry(ctx, in, snippet.Owner{}); !errors.Is(err, errIDChanged) {
+		if err := ix.pointIDEntry(ctx, in, snippet.Owner{}); !errors.Is(err, errIDChanged) {
 			found.repaired = true
 			return found, err
 		}
 	}
-	entry, other, err := s.followID(ctx, in.collection, d.ID)
+	entry, other, err := ix.followID(ctx, in.collection, d.ID)
 	if err != nil || entry == d.Owner && !entry.IsZero() || entry.IsZero() && other != nil && other.Owner == d.Owner {
 		return finding{}, err
 	}
 	// If the document has existed from before the lookup until after it, the lookup had to lead to it.
-	if d, err = s.reread(ctx, in); err != nil || d == nil {
+	if d, err = ix.reread(ctx, in); err != nil || d == nil {
 		return finding{}, err
 	}
 	var sameShard snippet.Owner
@@ -71,11 +71,11 @@ func (s *Shards) examine(ctx context.Context, in *suspect, mode repairMode) (fin
 		found.duplicate = true
 		found.problem = fmt.Sprintf("two documents in collection %q have the id %q: one %s, and a newer one %s",
 			in.collection, d.ID, describeOwner(older.Owner), describeOwner(newer.Owner))
-		home := shardOf(s.catalog(), command.DocumentSlot(in.collection, d.ID, older.Owner))
-		if mode != repairAll && (mode != repairResurrected || home != s.o.Name) {
+		home := shardOf(ix.catalog.current(), command.DocumentSlot(in.collection, d.ID, older.Owner))
+		if mode != repairAll && (mode != repairResurrected || home != ix.o.Name) {
 			return found, nil
 		}
-		if err := s.deleteDuplicate(ctx, home, in.collection, older); err != nil || older == d {
+		if err := ix.deleteDuplicate(ctx, home, in.collection, older); err != nil || older == d {
 			found.repaired = true
 			return found, err
 		}
@@ -84,7 +84,7 @@ func (s *Shards) examine(ctx context.Context, in *suspect, mode repairMode) (fin
 		return found, nil
 	}
 	found.repaired = true
-	return found, s.pointIDEntry(ctx, in, sameShard)
+	return found, ix.pointIDEntry(ctx, in, sameShard)
 }
 
 func describeOwner(o snippet.Owner) string {
@@ -96,10 +96,10 @@ func describeOwner(o snippet.Owner) string {
 
 // followID reads an id as a client's request does. It returns the owner that the id index entry names, if one was
 // followed, and the document that it has found, if any.
-func (s *Shards) followID(
+func (ix *idIndex) followID(
 	ctx context.Context, collection, id string,
 ) (entry snippet.Owner, d *snippet.Document, err error) {
-	err = s.withView(ctx, collection, func(v *view) error {
+	err = ix.reads.withView(ctx, collection, func(v *view) error {
 		f, err := v.lookup(ctx, command.Slot(collection, id), id)
 		if err == nil && !f.IDEntry.IsZero() {
 			entry = f.IDEntry
@@ -114,8 +114,8 @@ func (s *Shards) followID(
 }
 
 // reread returns the current version of a suspect, or nil if the document was deleted or moved since the scan read it.
-func (s *Shards) reread(ctx context.Context, in *suspect) (d *snippet.Document, err error) {
-	err = s.withView(ctx, in.collection, func(v *view) error {
+func (ix *idIndex) reread(ctx context.Context, in *suspect) (d *snippet.Document, err error) {
+	err = ix.reads.withView(ctx, in.collection, func(v *view) error {
 		slot := command.DocumentSlot(in.collection, in.doc.ID, in.doc.Owner)
 		f, err := v.reader(in.shard).lookup(ctx, in.collection, slot, in.doc.ID)
 		if err == nil && f.Document != nil && f.Document.Ordinal == in.doc.Ordinal && f.Document.Owner == in.doc.Owner {
@@ -129,11 +129,11 @@ func (s *Shards) reread(ctx context.Context, in *suspect) (d *snippet.Document, 
 // pointIDEntry makes the id index entry name the owner of a suspect. Like a creation, it fences an entry for another
 // owner before it replaces that entry. The exception is an entry for sameShard, an owner in the suspect's own shard:
 // the suspect itself prevents the fence there, and also any creation.
-func (s *Shards) pointIDEntry(ctx context.Context, in *suspect, sameShard snippet.Owner) error {
+func (ix *idIndex) pointIDEntry(ctx context.Context, in *suspect, sameShard snippet.Owner) error {
 	w, id := contract.Write{Authenticated: true}, in.doc.ID
 	want := &command.IDEntry{Id: id, Owner: &command.Owner{Type: in.doc.Owner.Type, Id: in.doc.Owner.ID}}
 	for {
-		r, err := s.writeIDEntry(ctx, w, in.collection, command.Slot(in.collection, id), false, want)
+		r, err := ix.writeIDEntry(ctx, w, in.collection, command.Slot(in.collection, id), false, want)
 		if err != nil || r.GetOutcome() == command.Outcome_DONE {
 			return err
 		}
@@ -143,7 +143,7 @@ func (s *Shards) pointIDEntry(ctx context.Context, in *suspect, sameShard snippe
 		}
 		stale := r.GetIdEntries()[0]
 		if owner := ownerOf(stale.GetOwner()); owner != sameShard {
-			r, err := s.writeIDEntry(ctx, w, in.collection, command.DocumentSlot(in.collection, id, owner), true, stale)
+			r, err := ix.writeIDEntry(ctx, w, in.collection, command.DocumentSlot(in.collection, id, owner), true, stale)
 			if err != nil {
 				return err
 			}
@@ -156,8 +156,8 @@ func (s *Shards) pointIDEntry(ctx context.Context, in *suspect, sameShard snippe
 }
 
 // deleteDuplicate deletes a document in its shard, without consulting the id index, unless the document has changed.
-func (s *Shards) deleteDuplicate(ctx context.Context, shard, collection string, d *snippet.Document) error {
-	_, err := s.proposeApplied(ctx, shard, &command.Command{Op: &command.Command_Mutation{Mutation: &command.Mutation{
+func (ix *idIndex) deleteDuplicate(ctx context.Context, shard, collection string, d *snippet.Document) error {
+	_, err := ix.client.proposeApplied(ctx, shard, &command.Command{Op: &command.Command_Mutation{Mutation: &command.Mutation{
 		Collection: collection,
 		Condition:  &command.Condition{IfRevision: d.Revision},
 		Place:      &command.Place{Slot: uint32(command.DocumentSlot(collection, d.ID, d.Owner))},
@@ -166,7 +166,7 @@ func (s *Shards) deleteDuplicate(ctx context.Context, shard, collection string, 
 	if err != nil {
 		return fmt.Errorf("delete the older of two documents with the id %q: %w", d.ID, err)
 	}
-	s.log.Warn("deleted the older of two documents with the same id",
+	ix.log.Warn("deleted the older of two documents with the same id",
 		"collection", collection, "id", d.ID, "owner_type", d.Owner.Type, "owner_id", d.Owner.ID)
 	return nil
 }

@@ -3,7 +3,6 @@ package shards
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -21,7 +20,7 @@ import (
 
 // scanTimeout is how long a step of the scan is retried. It allows for an election, for the locks of an orphaned
 // transaction, and for the other shards to find a recovered one.
-func (s *Shards) scanTimeout() time.Duration { return 10 * s.o.orphanAfter }
+func (ix *idIndex) scanTimeout() time.Duration { return 10 * ix.o.orphanAfter }
 
 var linearizable = contract.Consistency{Level: contract.Linearizable}
 
@@ -39,7 +38,7 @@ type suspect struct {
 // idScan compares documents with the id index, a page at a time. It reads through the RPCs of lists and multi-gets, but
 // without their validation, so it also works on a closed shard. No view stays open between pages.
 type idScan struct {
-	s *Shards
+	ids *idIndex
 	// wanted selects the documents to compare, by their shard and the slot of their id; nil selects all.
 	wanted func(shard string, idSlot byte) bool
 	// visit is called with the suspects of each page, and is retried if it fails.
@@ -70,8 +69,8 @@ func (sc *idScan) scanCollection(ctx context.Context, shard, collection string) 
 		begun := time.Now()
 		in.NowMs = begun.UnixMilli()
 		var page *listResponse
-		err := sc.s.retry(ctx, func(ctx context.Context) error {
-			err := sc.s.withView(ctx, collection, func(v *view) (err error) {
+		err := sc.ids.retry(ctx, func(ctx context.Context) error {
+			err := sc.ids.reads.withView(ctx, collection, func(v *view) (err error) {
 				page, err = v.list(ctx, shard, in)
 				return err
 			})
@@ -102,7 +101,7 @@ func (sc *idScan) scanCollection(ctx context.Context, shard, collection string) 
 func (sc *idScan) suspects(
 	ctx context.Context, shard, collection string, documents []snippet.Document,
 ) (suspects []suspect, err error) {
-	c := sc.s.catalog()
+	c := sc.ids.catalog.current()
 	open := map[string]snippet.Document{} // those whose id no shard has known so far
 	probes := map[string]probe{}
 	for _, d := range documents {
@@ -121,7 +120,7 @@ func (sc *idScan) suspects(
 		}
 		for name, ids := range byShard {
 			var found []*lookupResult
-			err := sc.s.withView(ctx, collection, func(v *view) (err error) {
+			err := sc.ids.reads.withView(ctx, collection, func(v *view) (err error) {
 				found, err = v.locate(ctx, name, ids, probes)
 				return err
 			})
@@ -153,29 +152,13 @@ func (f *lookupResult) leadsTo(owner snippet.Owner) bool {
 	return !f.IDEntry.IsZero() && f.IDEntry == owner
 }
 
-// withView calls f with a new linearizable view of a collection in all shards.
-func (s *Shards) withView(ctx context.Context, collection string, f func(*view) error) error {
-	g, err := s.servingGroup()
-	if err != nil {
-		return err
-	}
-	own, err := g.ReadView(ctx, linearizable)
-	if err != nil {
-		return err
-	}
-	v := s.clusterView(ctx, linearizable, own).(*view)
-	defer v.Close()
-	v.collection = collection
-	return f(v)
-}
-
 // retry runs an idempotent step until it succeeds, or until scanTimeout is over.
-func (s *Shards) retry(ctx context.Context, step func(context.Context) error) error {
+func (ix *idIndex) retry(ctx context.Context, step func(context.Context) error) error {
 	for begun := time.Now(); ; {
 		attempt, cancel := context.WithTimeout(ctx, moveTimeout)
 		err := step(attempt)
 		cancel()
-		if err == nil || time.Since(begun) > s.scanTimeout() || !contract.Pause(ctx, s.o.pollInterval) {
+		if err == nil || time.Since(begun) > ix.scanTimeout() || !contract.Pause(ctx, ix.o.pollInterval) {
 			return err
 		}
 	}
@@ -190,10 +173,10 @@ type collectionsResponse struct {
 }
 
 // onCollections serves routeCollections.
-func (s *Shards) onCollections(ctx context.Context, in *collectionsRequest) (*collectionsResponse, error) {
+func (ix *idIndex) onCollections(ctx context.Context, in *collectionsRequest) (*collectionsResponse, error) {
 	out := &collectionsResponse{}
-	return out, s.withView(ctx, "", func(v *view) error {
-		page, err := v.View.Collections(in.After, collectionsPage)
+	return out, ix.reads.withView(ctx, "", func(v *view) error {
+		page, err := v.Collections(in.After, collectionsPage)
 		for _, c := range page {
 			out.Names = append(out.Names, c.Name)
 		}
@@ -201,26 +184,14 @@ func (s *Shards) onCollections(ctx context.Context, in *collectionsRequest) (*co
 	})
 }
 
-// callJSON is call for a read-only RPC with JSON bodies.
-func (r *remoteShard) callJSON(ctx context.Context, route string, in, out any) error {
-	body, err := json.Marshal(in)
-	if err == nil {
-		body, _, err = r.call(ctx, route, body, true)
-	}
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(body, out)
-}
-
 // collectionsIn returns the names of a shard's collections.
-func (s *Shards) collectionsIn(ctx context.Context, shard string) (names []string, err error) {
+func (ix *idIndex) collectionsIn(ctx context.Context, shard string) (names []string, err error) {
 	for in := (&collectionsRequest{}); ; in.After = names[len(names)-1] {
 		out := &collectionsResponse{}
-		if shard == s.o.Name {
-			out, err = s.onCollections(ctx, in)
+		if shard == ix.o.Name {
+			out, err = ix.onCollections(ctx, in)
 		} else {
-			err = s.remote(shard).callJSON(ctx, routeCollections, in, out)
+			err = ix.client.remote(shard).callJSON(ctx, routeCollections, in, out)
 		}
 		if err != nil || len(out.Names) == 0 {
 			return names, err
@@ -232,15 +203,15 @@ func (s *Shards) collectionsIn(ctx context.Context, shard string) (names []strin
 // allCollections returns the names of the collections that any of the shards has. These differ only if a shard has lost
 // the creation or deletion of a collection. With repair, such a collection is created where it is missing, so that no
 // document is lost. After an error, the names are those of the shards that are not in down.
-func (s *Shards) allCollections(
+func (ix *idIndex) allCollections(
 	ctx context.Context, shards []string, repair bool,
 ) (names, down []string, err error) {
 	holders := map[string][]string{} // the shards that have each collection
 	var errs []error
 	var responded []string
 	for _, shard := range shards {
-		err := s.retry(ctx, func(ctx context.Context) error {
-			names, err := s.collectionsIn(ctx, shard)
+		err := ix.retry(ctx, func(ctx context.Context) error {
+			names, err := ix.collectionsIn(ctx, shard)
 			if err == nil {
 				responded = append(responded, shard)
 				for _, name := range names {
@@ -262,8 +233,8 @@ func (s *Shards) allCollections(
 		if lacking < 0 {
 			continue
 		}
-		err := s.retry(ctx, func(ctx context.Context) error {
-			return s.recreateCollection(ctx, name, holders[name][0], responded[lacking])
+		err := ix.retry(ctx, func(ctx context.Context) error {
+			return ix.recreateCollection(ctx, name, holders[name][0], responded[lacking])
 		})
 		if err != nil {
 			return names, nil, fmt.Errorf("create collection %q in all shards: %w", name, err)
@@ -272,39 +243,22 @@ func (s *Shards) allCollections(
 	return names, nil, nil
 }
 
-// settledCollection returns a collection as a shard has it, or nil. It fails while a transaction on the collection is
-// prepared there, because the transaction may create or delete it.
-func (s *Shards) settledCollection(ctx context.Context, name, shard string) (c *snippet.Collection, err error) {
-	err = s.withView(ctx, name, func(v *view) (err error) {
-		if f := v.remote(shard); f != nil {
-			c, err = f.collection(ctx, name)
-		} else {
-			c, err = v.View.Collection(name)
-		}
-		if err == nil && len(v.positions([]string{shard})[shard].Txns.GetWaiting()) > 0 {
-			err = errors.New("a cross-shard transaction is changing it")
-		}
-		return err
-	})
-	return c, err
-}
-
 // recreateCollection writes the settings that a collection has in the shard holder to all shards. It does so only if
 // holder has the collection both before and after the shard lacking is seen without it. Otherwise a client has created
 // or deleted the collection meanwhile.
-func (s *Shards) recreateCollection(ctx context.Context, name, holder, lacking string) error {
-	before, err := s.settledCollection(ctx, name, holder)
+func (ix *idIndex) recreateCollection(ctx context.Context, name, holder, lacking string) error {
+	before, err := ix.reads.settledCollection(ctx, name, holder)
 	if err != nil || before == nil {
 		return err
 	}
-	if there, err := s.settledCollection(ctx, name, lacking); err != nil || there != nil {
+	if there, err := ix.reads.settledCollection(ctx, name, lacking); err != nil || there != nil {
 		return err
 	}
-	c, err := s.settledCollection(ctx, name, holder)
+	c, err := ix.reads.settledCollection(ctx, name, holder)
 	if err != nil || c == nil || c.ID != before.ID {
 		return err
 	}
-	r, err := s.ProposeFor(ctx, contract.Write{Authenticated: true}, &command.Command{
+	r, err := ix.writes.proposeFor(ctx, contract.Write{Authenticated: true}, &command.Command{
 		Op: &command.Command_Mutation{Mutation: &command.Mutation{
 			Collection: name,
 			Place:      &command.Place{}, // marks the change as implicit: the collection keeps its revision

@@ -19,13 +19,13 @@ func TestIDEntriesAreBatched(t *testing.T) {
 	owner := first.ownersIn("b", 1)[0]
 	var ids []string
 	for i := 0; len(ids) < 20; i++ {
-		if id := fmt.Sprint("d", i); shardOf(first.shards.catalog(), command.Slot("c", id)) == Default {
+		if id := fmt.Sprint("d", i); shardOf(first.shards.catalog.current(), command.Slot("c", id)) == Default {
 			ids = append(ids, id)
 		}
 	}
 	waiting := func(want int) {
 		t.Helper()
-		batcher := &first.shards.remote(Default).idEntries
+		batcher := first.shards.ids.batcher(Default)
 		eventually(t, "id index entries wait", func() error {
 			batcher.mu.Lock()
 			defer batcher.mu.Unlock()
@@ -62,7 +62,7 @@ func TestIDEntriesAreBatched(t *testing.T) {
 
 	w := contract.Write{Authenticated: true}
 	setEntry := func(id string) (*command.Result, error) {
-		return first.shards.writeIDEntry(t.Context(), w, "c", command.Slot("c", ids[0]), false,
+		return first.shards.ids.writeIDEntry(t.Context(), w, "c", command.Slot("c", ids[0]), false,
 			&command.IDEntry{Id: id, Owner: &command.Owner{Type: "agent", Id: owner}})
 	}
 	first.logMu.Lock()
@@ -87,7 +87,7 @@ func TestIDEntriesAreBatched(t *testing.T) {
 func (n *node) ownersIn(shard string, some int) (owners []string) {
 	for i := 0; len(owners) < some; i++ {
 		owner := fmt.Sprint("a", i)
-		if shardOf(n.shards.catalog(), ownerSlot("c", owner)) == shard {
+		if shardOf(n.shards.catalog.current(), ownerSlot("c", owner)) == shard {
 			owners = append(owners, owner)
 		}
 	}
@@ -102,11 +102,11 @@ func TestTheIDEntryOfALiveDocumentIsNotReplaced(t *testing.T) {
 	id := n.idIn(Default)
 	owners := n.ownersIn("b", 2)
 	n.propose(put(id, "text", owners[0]))
-	p, err := n.shards.newPlan(t.Context(), &command.Command{
+	p, err := n.shards.writes.newPlan(t.Context(), &command.Command{
 		Op: &command.Command_Mutation{Mutation: put(id, "text", owners[1])},
 	})
 	must(t, err)
-	must(t, n.shards.ensureIDEntry(t.Context(), contract.Write{Authenticated: true}, p, &command.IDEntry{
+	must(t, n.shards.writes.ensureIDEntry(t.Context(), contract.Write{Authenticated: true}, p, &command.IDEntry{
 		Id: id, Owner: &command.Owner{Type: "agent", Id: owners[1]}, Version: 1 << 60,
 	}))
 	if to := p.routes[id].followed.GetOwner().GetId(); to != owners[0] {

@@ -161,7 +161,7 @@ func (r *registerWorkload) read(ctx context.Context, n nodeHandle, c clientCall,
 	if err != nil {
 		return
 	}
-	v := n.shards.clusterView(ctx, want, own)
+	v := n.shards.reads.clusterView(ctx, want, own)
 	defer v.Close()
 	coll, err := v.Collection("c")
 	if err != nil || coll == nil {

@@ -136,7 +136,7 @@ func (v *view) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 		owners = []snippet.Owner{q.Owner}
 	}
 	for {
-		names := v.s.availableShards(ctx, v.partial, v.want, v.s.shardsOfOwners(v.collection, owners))
+		names := v.reads.availableShards(ctx, v.partial, v.want, v.reads.catalog.shardsOfOwners(v.collection, owners))
 		pages, err := v.pages(ctx, names, in)
 		if err != nil {
 			return nil, err

@@ -16,7 +16,7 @@ import (
 func TestAListHasEachIDOnce(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default, "b")
-	id, owner, catalog := all[0].idIn(Default), "", all[0].shards.catalog()
+	id, owner, catalog := all[0].idIn(Default), "", all[0].shards.catalog.current()
 	for i := 0; owner == "" || shardOf(catalog, ownerSlot("c", owner)) != "b"; i++ {
 		owner = fmt.Sprint("a", i)
 	}

@@ -59,35 +59,6 @@ func lookup(v View, collection string, slot byte, id string) (*lookupResult, err
 	return f, err
 }
 
-// checkServing returns nil if this node can serve clients, given a view of its own shard. The error wraps
-// contract.ErrNotReady if the shard is excluded, drained or still joining. Requests take the collections from the
-// node's own shard, and a joining shard has them all only once it has been assigned slots.
-func (s *Shards) checkServing(own View) error {
-	if err := s.Excluded(); err != nil {
-		return err
-	}
-	state := findShard(s.catalog(), s.o.Name).GetState()
-	switch {
-	case s.o.Name == Default || state == command.ShardState_DRAINING:
-		return nil
-	case state == command.ShardState_DRAINED:
-		return fmt.Errorf("%w: its shard %s was drained, so the node can be stopped", contract.ErrNotReady, s.o.Name)
-	case s.initialized.Load(), state == command.ShardState_ACTIVE && s.o.State.Closed(): // reads wait until it reopens
-		return nil
-	}
-	has := 0
-	for slot := range slotCount {
-		if in := own.Slot(byte(slot)); in.Here || in.Arriving != 0 {
-			has++
-		}
-	}
-	if 0 < has && has < slotCount { // before its first assignment, a state claims all slots
-		s.initialized.Store(true)
-		return nil
-	}
-	return fmt.Errorf("%w: its shard %s is joining the cluster", contract.ErrNotReady, s.o.Name)
-}
-
 // shardReader reads documents from a view of one shard, local or remote.
 type shardReader interface {
 	lookup(ctx context.Context, collection string, slot byte, id string) (*lookupResult, error)
@@ -98,13 +69,13 @@ type shardReader interface {
 
 // localReader is the shardReader for this node's shard.
 type localReader struct {
-	v    *View // lookup replaces the view with a newer one if it has to wait for a lock
-	s    *Shards
-	want contract.Consistency
+	v     *View // lookup replaces the view with a newer one if it has to wait for a lock
+	reads *clusterReader
+	want  contract.Consistency
 }
 
 func (o localReader) lookup(ctx context.Context, collection string, slot byte, id string) (f *lookupResult, err error) {
-	if *o.v, err = o.s.awaitUnlocked(ctx, *o.v, o.want, collection, id); err != nil {
+	if *o.v, err = o.reads.awaitUnlocked(ctx, *o.v, o.want, collection, id); err != nil {
 		return nil, err
 	}
 	return lookup(*o.v, collection, slot, id)
@@ -122,28 +93,12 @@ func (o localReader) snippets(
 
 func (o localReader) close() { (*o.v).Close() }
 
-// openReader opens a new view of a shard. The caller closes the reader.
-func (s *Shards) openReader(ctx context.Context, shard string, c contract.Consistency) (shardReader, error) {
-	if shard != s.o.Name {
-		return &remoteView{shard: s.remote(shard), want: c}, nil
-	}
-	g, err := s.servingGroup()
-	if err != nil {
-		return nil, err
-	}
-	v, err := g.ReadView(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	return localReader{&v, s, c}, nil
-}
-
 // lookup looks for a document in a slot. It reads the shard that owns the slot and, if the slot is migrating, then a
 // fresh view of the target shard. Documents only go from source to target, so in this order a migrating document can't
 // be missed. If neither miss is authoritative, the catalog is stale: lookup refreshes it and starts again.
 func (v *view) lookup(ctx context.Context, slot byte, id string) (*lookupResult, error) {
 	for {
-		c := v.s.catalog()
+		c := v.reads.catalog.current()
 		name, target := shardOf(c, slot), targetOf(c, slot)
 		reader := v.reader(name)
 		f, err := reader.lookup(ctx, v.collection, slot, id)
@@ -158,7 +113,7 @@ func (v *view) lookup(ctx context.Context, slot byte, id string) (*lookupResult,
 		if v.want.Level == contract.Local {
 			want = v.want
 		}
-		if reader, err = v.s.openReader(ctx, target, want); err != nil {
+		if reader, err = v.reads.openReader(ctx, target, want); err != nil {
 			return nil, err
 		}
 		v.extra = append(v.extra, reader)
@@ -170,7 +125,7 @@ func (v *view) lookup(ctx context.Context, slot byte, id string) (*lookupResult,
 			v.setLocation(id, target, reader)
 			return f, nil
 		}
-		if err := v.s.refreshAfterPause(ctx); err != nil {
+		if err := v.reads.syncer.refreshAfterPause(ctx); err != nil {
 			return nil, fmt.Errorf("%w: %v", contract.ErrBehind, err)
 		}
 	}

@@ -40,8 +40,18 @@ const (
 // Step is one transaction of a migration, which moves documents from this shard to another.
 type Step command.MigrationStep
 
-// migrationState is this node's progress in migrating slots out of its shard. It is not persisted.
-type migrationState struct {
+// migrator moves the data out of the slots that leave this node's shard and, in the default shard, starts migrations.
+// It acts only on a leader. It owns this node's progress, which is not persisted. That needs no lock, because only the
+// goroutine of migrateLoop writes it, and others read just the atomic fields.
+type migrator struct {
+	*localNode
+	catalog *localCatalog
+	client  *shardClient
+	syncer  *catalogSyncer
+	txns    *transactions
+	ids     *idIndex
+	writes  *router
+
 	// completed is the number of the last migration in which this node has emptied all leaving slots.
 	completed atomic.Uint64
 	// documents and bytes count what this node has moved since it started. remaining estimates the documents that are
@@ -53,32 +63,35 @@ type migrationState struct {
 	scan scan // used only by the goroutine of migrateLoop
 }
 
-// progress returns the counters of migrationState.
-func (s *Shards) progress() (documents, remaining, bytes uint64) {
-	return s.migration.documents.Load(), s.migration.remaining.Load(), s.migration.bytes.Load()
+// lastCompleted returns the number of the last migration in which this node has emptied all leaving slots.
+func (mg *migrator) lastCompleted() uint64 { return mg.completed.Load() }
+
+// progress returns the documents and bytes that this node has moved, and an estimate of the documents that are left.
+func (mg *migrator) progress() (documents, remaining, bytes uint64) {
+	return mg.documents.Load(), mg.remaining.Load(), mg.bytes.Load()
 }
 
 // migrateLoop runs on every node, and acts on the shard's leader. It empties the leaving slots and, in the default
 // shard, starts new migrations.
-func (s *Shards) migrateLoop(ctx context.Context) {
+func (mg *migrator) migrateLoop(ctx context.Context) {
 	quietSince := time.Now()
-	for contract.Pause(ctx, s.o.pollInterval) {
-		g, err := s.servingGroup()
-		if err != nil || !g.Leader().Self || s.catalog() == nil {
-			s.migration.waitsFor.Store(nil)
+	for contract.Pause(ctx, mg.o.pollInterval) {
+		g, err := mg.client.servingGroup()
+		if err != nil || !g.Leader().Self || mg.catalog.current() == nil {
+			mg.waitsFor.Store(nil)
 			continue
 		}
-		err = s.migrate(ctx, g)
+		err = mg.migrate(ctx, g)
 		lowLevel, _ := errors.AsType[*lowLevelError](err)
-		s.migration.waitsFor.Store(lowLevel)
-		if err == nil && s.o.Name == Default {
-			err = s.startRebalance(ctx, g)
+		mg.waitsFor.Store(lowLevel)
+		if err == nil && mg.o.Name == Default {
+			err = mg.startRebalance(ctx, g)
 		}
 		if err == nil {
 			quietSince = time.Now()
 		} else if ctx.Err() == nil && time.Since(quietSince) >= logInterval {
 			quietSince = time.Now()
-			s.log.Warn("documents can't move between the shards now; trying again", "error", err)
+			mg.log.Warn("documents can't move between the shards now; trying again", "error", err)
 		}
 	}
 }
@@ -110,14 +123,14 @@ func (p *scan) stepSize() int { return stepBytes >> (2 * (p.conflicts % 4)) }
 // closed until these duplicates are gone. They come first in the scan, so the shard reopens after the first step
 // without a duplicate. If the shard also holds slots whose migration has completed, it reopens only at the end of the
 // scan.
-func (s *Shards) migrate(ctx context.Context, g Group) error {
-	assigned, c, closed := s.assignedSlots.Load(), s.catalog(), s.o.State.Closed()
+func (mg *migrator) migrate(ctx context.Context, g Group) error {
+	assigned, c, closed := mg.syncer.assignment(), mg.catalog.current(), mg.o.State.Closed()
 	number := assigned.GetMove()
 	if assigned == nil || number != c.GetMove() ||
-		!closed && (number == s.migration.completed.Load() || len(migrationTargets(c, s.o.Name)) == 0) {
+		!closed && (number == mg.completed.Load() || len(migrationTargets(c, mg.o.Name)) == 0) {
 		return nil
 	}
-	p := &s.migration.scan
+	p := &mg.scan
 	if p.move != number || closed && !p.closed {
 		documents, err := countDocuments(ctx, g)
 		if err != nil {
@@ -126,55 +139,55 @@ func (s *Shards) migrate(ctx context.Context, g Group) error {
 		all, leaving := countBits(assigned.GetSlots()), countBits(assigned.GetLeaving())
 		*p = scan{move: number, closed: closed, total: documents * leaving / max(all, 1)}
 	}
-	defer s.migration.remaining.Store(0)
+	defer mg.remaining.Store(0)
 	for end := false; !end; {
-		if !g.Leader().Self || s.catalog().GetMove() != number { // a removal of a shard ends a migration early
+		if !g.Leader().Self || mg.catalog.current().GetMove() != number { // a removal of a shard ends a migration early
 			return nil
 		}
 		begun := time.Now()
 		var err error
-		if end, err = s.migrateStep(ctx, g, p); err != nil {
+		if end, err = mg.migrateStep(ctx, g, p); err != nil {
 			return err
 		}
-		if p.closed && (end || p.pastDuplicates && !s.holdsForeignSlots(assigned)) {
-			if err := s.reopenWithIDIndex(ctx, number); err != nil {
+		if p.closed && (end || p.pastDuplicates && !mg.holdsForeignSlots(assigned)) {
+			if err := mg.reopenWithIDIndex(ctx, number); err != nil {
 				return err
 			}
 			p.closed = false
 		}
-		s.migration.remaining.Store(p.total - min(p.moved, p.total))
+		mg.remaining.Store(p.total - min(p.moved, p.total))
 		contract.Pause(ctx, pauseFactor*time.Since(begun))
 	}
-	if len(migrationTargets(c, s.o.Name)) == 0 {
+	if len(migrationTargets(c, mg.o.Name)) == 0 {
 		return nil
 	}
-	if findShard(c, s.o.Name).GetState() == command.ShardState_DRAINING && !s.awaitNoCommitRecords(ctx) {
+	if findShard(c, mg.o.Name).GetState() == command.ShardState_DRAINING && !mg.txns.awaitNoCommitRecords(ctx) {
 		return nil
 	}
-	s.migration.completed.Store(number)
-	s.log.Info("all documents of the slots that this shard gives away have moved", "documents", p.moved)
+	mg.completed.Store(number)
+	mg.log.Info("all documents of the slots that this shard gives away have moved", "documents", p.moved)
 	return nil
 }
 
 // holdsForeignSlots reports whether this shard's recovered state has slots that the catalog has given to another shard
 // for good. Duplicates from those slots can be anywhere in the scan.
-func (s *Shards) holdsForeignSlots(assigned *command.SetSlots) bool {
-	_, has := s.o.State.Shard()
+func (mg *migrator) holdsForeignSlots(assigned *command.SetSlots) bool {
+	_, has := mg.o.State.Shard()
 	return !bytes.Equal(has, assigned.GetSlots())
 }
 
 // reopen lets this node's shard serve again after a recovery. move is the migration whose duplicates it has removed. If
 // the catalog has another one by now, the shard stays closed for the next scan.
-func (s *Shards) reopen(ctx context.Context, move uint64) error {
-	in := slotAssignment(s.catalog(), s.o.Name)
+func (mg *migrator) reopen(ctx context.Context, move uint64) error {
+	in := slotAssignment(mg.catalog.current(), mg.o.Name)
 	if in.GetMove() != move {
 		return nil
 	}
 	in.Open = true
-	if err := s.assignSlots(ctx, in); err != nil {
+	if err := mg.syncer.assignSlots(ctx, in); err != nil {
 		return err
 	}
-	s.log.Info("the recovered shard serves again: it has no documents that are in others")
+	mg.log.Info("the recovered shard serves again: it has no documents that are in others")
 	return nil
 }
 
@@ -187,18 +200,18 @@ func countBits(set []byte) (n uint64) {
 
 // migrateStep moves the next documents of a scan, and reports whether the scan is complete. After a conflict with a
 // client's write it returns no error and doesn't advance, so the next call reads the documents again.
-func (s *Shards) migrateStep(ctx context.Context, g Group, p *scan) (end bool, err error) {
+func (mg *migrator) migrateStep(ctx context.Context, g Group, p *scan) (end bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
-	ownLevel, _ := s.o.State.Level() // before the view is opened, so that the view has at least this level
+	ownLevel, _ := mg.o.State.Level() // before the view is opened, so that the view has at least this level
 	v, err := g.ReadView(ctx, contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
 		return false, err
 	}
 	defer v.Close()
-	c := s.catalog()
+	c := mg.catalog.current()
 	steps, next, err := v.Moves(ctx, p.after, p.stepSize(), func(slot byte) string {
-		if p.closed && shardOf(c, slot) != s.o.Name {
+		if p.closed && shardOf(c, slot) != mg.o.Name {
 			return "" // the slot's migration has completed, so the copies here are stale: only remove them
 		}
 		return targetOf(c, slot)
@@ -206,24 +219,24 @@ func (s *Shards) migrateStep(ctx context.Context, g Group, p *scan) (end bool, e
 	if err != nil {
 		return false, err
 	}
-	if err := s.checkLevels(ctx, p, steps, ownLevel); err != nil {
+	if err := mg.checkLevels(ctx, p, steps, ownLevel); err != nil {
 		return false, err
 	}
 	p.pastDuplicates = false
 	duplicates := 0
 	for _, step := range steps {
-		present, done, err := s.transfer(ctx, &step)
+		present, done, err := mg.transfer(ctx, &step)
 		if err != nil {
 			return false, fmt.Errorf("to shard %s: %w", step.Shard, err)
 		}
 		if !done {
 			p.conflicts++
-			return false, s.deleteExpired(ctx) // a document has changed, has expired or is locked
+			return false, mg.deleteExpired(ctx) // a document has changed, has expired or is locked
 		}
 		duplicates += present
 		p.moved += uint64(step.Documents)
-		s.migration.documents.Add(uint64(step.Documents))
-		s.migration.bytes.Add(uint64(step.Bytes))
+		mg.documents.Add(uint64(step.Documents))
+		mg.bytes.Add(uint64(step.Bytes))
 	}
 	p.after, p.conflicts, p.pastDuplicates = next, 0, duplicates == 0 && len(steps) > 0
 	return next == nil, nil
@@ -231,11 +244,11 @@ func (s *Shards) migrateStep(ctx context.Context, g Group, p *scan) (end bool, e
 
 // transfer runs one step as a transaction whose commit-record shard is the target. present counts the documents and id
 // index entries that the target had already. done is false if the step met a write conflict and moved nothing.
-func (s *Shards) transfer(ctx context.Context, step *Step) (present int, done bool, err error) {
+func (mg *migrator) transfer(ctx context.Context, step *Step) (present int, done bool, err error) {
 	if step.Stage != nil && step.Shard != "" {
 		for c, err := range step.Stage {
 			if err == nil {
-				_, err = s.proposeApplied(ctx, step.Shard, c)
+				_, err = mg.client.proposeApplied(ctx, step.Shard, c)
 			}
 			if err != nil {
 				return 0, false, err
@@ -247,11 +260,11 @@ func (s *Shards) transfer(ctx context.Context, step *Step) (present int, done bo
 	}
 	var r *command.Result
 	if step.Shard == "" { // remove without a target
-		r, err = s.proposeTo(ctx, s.o.Name, contract.Write{Authenticated: true},
+		r, err = mg.client.proposeTo(ctx, mg.o.Name, contract.Write{Authenticated: true},
 			&command.Command{Op: &command.Command_Mutation{Mutation: step.Away}})
 	} else {
-		r, err = s.runTxn(ctx, contract.Write{Authenticated: true}, &command.Command{},
-			[]*command.Mutation{step.Here, step.Away}, []string{step.Shard, s.o.Name}, nil)
+		r, err = mg.txns.runTxn(ctx, contract.Write{Authenticated: true}, &command.Command{},
+			[]*command.Mutation{step.Here, step.Away}, []string{step.Shard, mg.o.Name}, nil)
 	}
 	if err != nil || r.GetOutcome() == command.Outcome_WRITE_CONFLICT {
 		return 0, false, err
@@ -266,82 +279,29 @@ func (s *Shards) transfer(ctx context.Context, step *Step) (present int, done bo
 	return present, true, nil
 }
 
-// proposeApplied proposes an internal command in a shard, and turns a refusal into an error.
-func (s *Shards) proposeApplied(ctx context.Context, shard string, c *command.Command) (*command.Result, error) {
-	r, err := s.proposeTo(ctx, shard, contract.Write{Authenticated: true}, c)
-	if err == nil && !r.GetOutcome().Applied() {
-		err = errors.New(r.GetDetail())
-	}
-	return r, err
-}
-
 // startRebalance runs on the leader of the default shard. If a shard is joining or draining and no migration is
 // running, it copies the collections to the joining shards and starts a migration.
-func (s *Shards) startRebalance(ctx context.Context, g Group) error {
-	current := s.catalog()
+func (mg *migrator) startRebalance(ctx context.Context, g Group) error {
+	current := mg.catalog.current()
 	next := rebalance(current)
 	if next == nil {
 		return nil
 	}
 	for _, shard := range current.GetShards() {
 		if shard.GetState() == command.ShardState_JOINING {
-			if err := s.copyCollections(ctx, g); err != nil {
+			if err := mg.copyCollections(ctx, g); err != nil {
 				return fmt.Errorf("make the collections in shard %s: %w", shard.GetName(), err)
 			}
 			break
 		}
 	}
-	_, err := s.updateCatalog(ctx, next)
+	_, err := mg.syncer.updateCatalog(ctx, next)
 	return err
-}
-
-// Drain marks a shard as draining, and returns without waiting for its slots to migrate. Once the shard is drained, its
-// nodes can be stopped. The errors are *contract.MembershipError and those of ProposeFor.
-func (s *Shards) Drain(ctx context.Context, name string) error {
-	return s.changeCatalog(ctx, func(_ context.Context, current *command.Catalog) (*command.Catalog, error) {
-		return beginDrain(current, name)
-	})
-}
-
-// changeCatalog applies an operator's change to the newest catalog, on a node of any shard. change returns the next
-// catalog, or nil if there is nothing to do. It is called again if another change came first.
-func (s *Shards) changeCatalog(
-	ctx context.Context, change func(context.Context, *command.Catalog) (*command.Catalog, error),
-) error {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	for {
-		if err := s.Refresh(ctx); err != nil {
-			return notApplied(err)
-		}
-		if err := s.Excluded(); err != nil {
-			return err
-		}
-		current := proto.CloneOf(s.catalog())
-		if current != nil {
-			// Only copies of the catalog have these fields.
-			current.ClusterId, current.Tokens, current.RateLimits, current.DefaultQuota = "", nil, nil, nil
-		}
-		next, err := change(ctx, current)
-		if err != nil || next == nil {
-			return err
-		}
-		done, err := s.updateCatalog(ctx, next)
-		if done {
-			_ = s.Refresh(ctx) // let the change take effect here at once; otherwise the next poll does
-		}
-		if done || err != nil {
-			return err
-		}
-		if !contract.Pause(ctx, retryPause) {
-			return contract.ErrExpired
-		}
-	}
 }
 
 // copyCollections creates the existing collections in the joining shards. It can't miss a concurrent change: the
 // joining shards are in the catalog already, so every change of a collection includes them.
-func (s *Shards) copyCollections(ctx context.Context, g Group) error {
+func (mg *migrator) copyCollections(ctx context.Context, g Group) error {
 	for after := ""; ; {
 		v, err := g.ReadView(ctx, contract.Consistency{Level: contract.Linearizable})
 		if err != nil {
@@ -353,7 +313,7 @@ func (s *Shards) copyCollections(ctx context.Context, g Group) error {
 			return err
 		}
 		for _, c := range list {
-			if err := s.copyCollection(ctx, g, c.Name); err != nil {
+			if err := mg.copyCollection(ctx, g, c.Name); err != nil {
 				return fmt.Errorf("collection %q: %w", c.Name, err)
 			}
 			after = c.Name
@@ -362,7 +322,7 @@ func (s *Shards) copyCollections(ctx context.Context, g Group) error {
 }
 
 // copyCollection writes a collection's settings from this shard to all shards, conditional on its revision here.
-func (s *Shards) copyCollection(ctx context.Context, g Group, name string) error {
+func (mg *migrator) copyCollection(ctx context.Context, g Group, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	for {
@@ -378,10 +338,10 @@ func (s *Shards) copyCollection(ctx context.Context, g Group, name string) error
 		put := settingsOf(c)
 		// An owner's write that set the dimension may have created the collection in a joining shard, with the default
 		// quota. So say that there is none.
-		if put.Quota == nil && s.DefaultQuota() != nil {
+		if put.Quota == nil && mg.catalog.defaultQuota() != nil {
 			put.Quota = &command.Quota{}
 		}
-		r, err := s.ProposeFor(ctx, contract.Write{Authenticated: true}, &command.Command{
+		r, err := mg.writes.proposeFor(ctx, contract.Write{Authenticated: true}, &command.Command{
 			Op: &command.Command_Mutation{Mutation: &command.Mutation{
 				Collection: name,
 				Condition:  &command.Condition{IfRevision: c.Revision},
@@ -417,4 +377,26 @@ func settingsOf(c *snippet.Collection) *command.PutCollection {
 		put.Dimension = proto.Uint32(uint32(c.Dimension))
 	}
 	return put
+}
+
+// reopenWithIDIndex rebuilds the id index entries of this node's closed shard, and then reopens the shard. If another
+// shard can't be read, it reopens anyway: one shard's outage must not keep another closed.
+//
+// A closed shard accepts new entries, but neither replaces entries nor deletes documents. That is needed only for ids
+// that were deleted and used again in the lost part of its log, and is done right after the shard has reopened.
+func (mg *migrator) reopenWithIDIndex(ctx context.Context, move uint64) error {
+	if awaitsRestore(mg.catalog.current()) { // all shards are restored to one point in time, so they agree
+		return mg.reopen(ctx, move)
+	}
+	mg.log.Info("the recovered shard rebuilds its id index from the documents of all shards")
+	deferred, err := mg.ids.refill(ctx)
+	if err != nil {
+		mg.log.Warn("the id index is rebuilt later, once all shards respond; until then, some documents of other "+
+			"shards may not be found by their ids", "error", err)
+	}
+	if err := mg.reopen(ctx, move); err != nil {
+		return err
+	}
+	mg.ids.repairDeferred(deferred)
+	return nil
 }

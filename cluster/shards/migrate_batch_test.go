@@ -76,7 +76,7 @@ func (m *stalledMove) begin() {
 	must(m.t, err)
 	eventually(m.t, "the move has begun", func() error {
 		for _, n := range m.nodes {
-			if n.shards.assignedSlots.Load().GetMove() != m.catalog.GetMove() {
+			if n.shards.syncer.assignedSlots.Load().GetMove() != m.catalog.GetMove() {
 				return fmt.Errorf("not in %s", n.name)
 			}
 		}
@@ -118,7 +118,7 @@ func (m *stalledMove) completeSecond() {
 	}
 	eventually(m.t, "the second shard's slots have moved", func() error {
 		for _, n := range m.nodes {
-			if n.shards.assignedSlots.Load().GetVersion() < next.GetVersion() {
+			if n.shards.syncer.assignedSlots.Load().GetVersion() < next.GetVersion() {
 				return fmt.Errorf("not in %s", n.name)
 			}
 		}

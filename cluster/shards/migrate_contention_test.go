@@ -55,7 +55,7 @@ func TestBusyDocumentsMove(t *testing.T) {
 	}
 	random, cuts := rand.New(rand.NewPCG(2, 2)), 0
 	eventually(t, "the documents have moved", func() error {
-		c := all[0].shards.catalog()
+		c := all[0].shards.catalog.current()
 		if len(dataShards(c)) == 2 && !migrating(c) {
 			return nil
 		}
@@ -63,7 +63,7 @@ func TestBusyDocumentsMove(t *testing.T) {
 			cuts++
 			injectFault(all, random.Int32N(20), cuts%2 == 0)
 		}
-		moved, left, _ := all[0].shards.progress()
+		moved, left, _ := all[0].shards.migration.progress()
 		return fmt.Errorf("%d have, %d are left", moved, left)
 	})
 	wait.Wait()

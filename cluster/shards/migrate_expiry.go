@@ -11,15 +11,15 @@ const maxExpiryCommands = 20
 
 // deleteExpired deletes this shard's expired documents, because one of them may be why a step of a migration was
 // refused. The leader deletes them anyway, but only every few seconds, and each step would wait for that.
-func (s *Shards) deleteExpired(ctx context.Context) error {
+func (mg *migrator) deleteExpired(ctx context.Context) error {
 	for range maxExpiryCommands {
-		// The refusal has raised maxTimestampMs to the time by which the step was judged, and the deletion is dated no
+		// The refusal has raised latestMs to the time by which the step was judged, and the deletion is dated no
 		// earlier (R4).
-		deletion, err := s.o.State.Expired(ctx, int64(s.maxTimestampMs.Load()))
+		deletion, err := mg.o.State.Expired(ctx, mg.client.latestMs())
 		if err != nil || deletion == nil {
 			return err
 		}
-		r, err := s.proposeTo(ctx, s.o.Name, contract.Write{Authenticated: true}, deletion)
+		r, err := mg.client.proposeTo(ctx, mg.o.Name, contract.Write{Authenticated: true}, deletion)
 		if err != nil || !r.GetOutcome().Applied() { // a document may be locked: the next conflict leads here again
 			return err
 		}

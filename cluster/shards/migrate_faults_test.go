@@ -39,7 +39,7 @@ func TestMigrationSurvivesNetworkFailures(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	cuts := 0
 	eventually(t, "the documents have moved", func() error {
-		c := all[0].shards.catalog()
+		c := all[0].shards.catalog.current()
 		if len(dataShards(c)) == 2 && !migrating(c) {
 			return nil
 		}

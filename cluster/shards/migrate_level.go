@@ -17,17 +17,17 @@ const migrationLevel = command.RenewalLevel
 // or one of its targets is below migrationLevel. migrateLoop then tries again, and the node's status says why it waits.
 //
 // Only the targets have to respond: a dead shard must not hold up a migration between others.
-func (s *Shards) checkLevels(ctx context.Context, p *scan, steps []Step, ownLevel uint32) error {
+func (mg *migrator) checkLevels(ctx context.Context, p *scan, steps []Step, ownLevel uint32) error {
 	// A recovered shard that only removes stale copies, or has nothing to move, must be able to reopen at any level.
 	movesData := slices.ContainsFunc(steps, func(step Step) bool { return step.Shard != "" })
 	if p.levelsChecked || !movesData {
 		return nil
 	}
 	if ownLevel < migrationLevel {
-		return &lowLevelError{shard: s.o.Name, level: ownLevel}
+		return &lowLevelError{shard: mg.o.Name, level: ownLevel}
 	}
-	for _, target := range migrationTargets(s.catalog(), s.o.Name) {
-		level, err := s.fetchLevel(ctx, target)
+	for _, target := range migrationTargets(mg.catalog.current(), mg.o.Name) {
+		level, err := mg.client.fetchLevel(ctx, target)
 		if err != nil {
 			return err
 		}
@@ -36,7 +36,15 @@ func (s *Shards) checkLevels(ctx context.Context, p *scan, steps []Step, ownLeve
 		}
 	}
 	p.levelsChecked = true
-	s.migration.waitsFor.Store(nil)
+	mg.waitsFor.Store(nil)
+	return nil
+}
+
+// blocked returns the reason why this node's migration waits for a format level, or nil.
+func (mg *migrator) blocked() error {
+	if why := mg.waitsFor.Load(); why != nil {
+		return why
+	}
 	return nil
 }
 

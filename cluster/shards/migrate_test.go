@@ -42,11 +42,11 @@ func readStable(ctx context.Context, all func() []*node) error {
 		if err != nil {
 			return err
 		}
-		if n.shards.checkServing(own) != nil { // it is joining
+		if n.shards.reads.checkServing(own) != nil { // it is joining
 			own.Close()
 			continue
 		}
-		v := n.shards.clusterView(ctx, c, own)
+		v := n.shards.reads.clusterView(ctx, c, own)
 		err = readOne(ctx, v, random)
 		v.Close()
 		if err != nil && ctx.Err() == nil {
@@ -127,7 +127,7 @@ func TestMigrationUnderLoad(t *testing.T) {
 			if dropsCollection(c) {
 				makeCollection(one, nodes[0])
 			}
-			if now := all[0].shards.catalog(); done(now) {
+			if now := all[0].shards.catalog.current(); done(now) {
 				more--
 			} else if time.Since(begun) > time.Minute {
 				t.Fatalf("not yet: %s; %v", until, now)
@@ -163,7 +163,7 @@ func (n *node) serves() bool {
 	v, err := n.ReadView(n.tb.Context(), contract.Consistency{})
 	must(n.tb, err)
 	defer v.Close()
-	return n.shards.checkServing(v) == nil
+	return n.shards.reads.checkServing(v) == nil
 }
 
 // sameDocuments compares the documents of several shards with those of one.
@@ -218,18 +218,18 @@ func TestAStaleCatalogNeverGivesAPartialList(t *testing.T) {
 		all[0].propose(stable(i))
 	}
 	late := all[1]
-	before := late.shards.catalogCopy.Load()
+	before := late.shards.catalog.stored.Load()
 	all = append(all, startNode(t, "c", all...))
 	awaitBalanced(t, all)
 	blocked := late.shards.o.File + ".tmp"
 	must(t, os.Mkdir(blocked, 0o700)) // keeps the node from storing a new copy
 	list := func(owner snippet.Owner, timeout time.Duration) (int, error) {
-		late.shards.catalogCopy.Store(before)
+		late.shards.catalog.stored.Store(before)
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		own, err := late.ReadView(ctx, contract.Consistency{})
 		must(t, err)
-		v := late.shards.clusterView(ctx, contract.Consistency{Level: contract.Session}, own)
+		v := late.shards.reads.clusterView(ctx, contract.Consistency{Level: contract.Session}, own)
 		defer v.Close()
 		coll, err := v.Collection("stable")
 		must(t, err)

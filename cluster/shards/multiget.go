@@ -29,7 +29,7 @@ func (v *view) Gather(ctx context.Context, ids []string) error {
 		case errors.Is(err, errMoved):
 			behind, err = v.refreshAfterMove(ctx, v.positions(names))
 		case err == nil:
-			behind, err = v.s.catchUp(ctx, v.want.Level, v.collection, v.positions(names), nil)
+			behind, err = v.reads.catchUp(ctx, v.want.Level, v.collection, v.positions(names), nil)
 		}
 		if consistent, err := v.reopenLagging(ctx, behind, err); consistent || err != nil {
 			return err
@@ -48,7 +48,7 @@ func (v *view) rereadConsistently(ctx context.Context, id string) (*snippet.Docu
 // entry or a migrating slot redirects are looked for in the next round. gather returns the shards that it has read,
 // even with errMoved.
 func (v *view) gather(ctx context.Context, ids []string) (names []string, err error) {
-	c := v.s.catalog()
+	c := v.reads.catalog.current()
 	v.locations, v.gathered = nil, map[string]*snippet.Document{}
 	probes := map[string]probe{}
 	for _, id := range ids {

@@ -25,11 +25,11 @@ func TestDocumentsAreGatheredAfterAMove(t *testing.T) {
 	want := contract.Consistency{Level: contract.Linearizable}
 	own, err := n.ReadView(ctx, want)
 	must(t, err)
-	v := n.shards.clusterView(ctx, want, own)
+	v := n.shards.reads.clusterView(ctx, want, own)
 	defer v.Close()
 	must(t, n.shards.Drain(ctx, "b"))
 	eventually(t, "b is empty", func() error {
-		if c := n.shards.catalog(); findShard(c, "b").GetState() != command.ShardState_DRAINED {
+		if c := n.shards.catalog.current(); findShard(c, "b").GetState() != command.ShardState_DRAINED {
 			return fmt.Errorf("%v", c)
 		}
 		return nil

@@ -30,7 +30,7 @@ func (v *view) Usage(ctx context.Context, _ *snippet.Collection, q snippet.Usage
 		owners = []snippet.Owner{q.Owner}
 	}
 	for {
-		names := v.s.shardsOfOwners(v.collection, owners)
+		names := v.reads.catalog.shardsOfOwners(v.collection, owners)
 		pages, errs := make([]*snippet.UsagePage, len(names)), make([]error, len(names))
 		var wait sync.WaitGroup
 		for i, name := range names {

@@ -69,7 +69,7 @@ func TestUsageAndQuotaSurviveAMigration(t *testing.T) {
 		if got := fmt.Sprint(first.ownerUsage()); got != want {
 			t.Fatalf("the usage is %s, and was %s", got, want)
 		}
-		if c := first.shards.catalog(); len(dataShards(c)) < 2 || migrating(c) {
+		if c := first.shards.catalog.current(); len(dataShards(c)) < 2 || migrating(c) {
 			return fmt.Errorf("the catalog is %v", c)
 		}
 		return nil
@@ -93,7 +93,7 @@ func TestConcurrentTransactionsKeepTheQuota(t *testing.T) {
 	agents := map[string]string{}
 	for i := 0; len(agents) < 2; i++ {
 		owner := snippet.Owner{Type: "agent", ID: fmt.Sprint("a", i)}
-		agents[shardOf(all[0].shards.catalog(), command.Slot("c", command.OwnerKey(owner)))] = owner.ID
+		agents[shardOf(all[0].shards.catalog.current(), command.Slot("c", command.OwnerKey(owner)))] = owner.ID
 	}
 	var writers sync.WaitGroup
 	for i := range 10 {
@@ -205,7 +205,7 @@ func TestALateWriteBringsNoCollectionBack(t *testing.T) {
 	all := []*node{first, startNodeWith(t, "b", hooked, first)}
 	awaitBalanced(t, all)
 	ownerSlot := command.Slot("c", command.OwnerKey(snippet.Owner{Type: "agent", ID: "a"}))
-	ownerShard := shardOf(first.shards.catalog(), ownerSlot)
+	ownerShard := shardOf(first.shards.catalog.current(), ownerSlot)
 	id := first.idIn(map[string]string{Default: "b", "b": Default}[ownerShard])
 	deletion := &command.Mutation{
 		Collection: "c", Op: &command.Mutation_DeleteCollection{DeleteCollection: &command.DeleteCollection{}},

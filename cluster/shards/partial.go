@@ -62,7 +62,7 @@ func (p *partialRead) withMissingSlots(c *command.Catalog, positions map[string]
 
 // availableShards returns those of the named shards that can serve a read with consistency c. It probes each shard once
 // per read. If p is nil, it returns all names.
-func (s *Shards) availableShards(
+func (cr *clusterReader) availableShards(
 	ctx context.Context, p *partialRead, c contract.Consistency, names []string,
 ) []string {
 	if p == nil {
@@ -73,7 +73,7 @@ func (s *Shards) availableShards(
 	for i, name := range names {
 		var probed bool
 		if available[i], probed = p.available[name]; !probed {
-			wait.Go(func() { available[i] = name == s.o.Name || s.remote(name).probe(ctx, c) })
+			wait.Go(func() { available[i] = name == cr.o.Name || cr.client.remote(name).probe(ctx, c) })
 		}
 	}
 	wait.Wait()
@@ -96,7 +96,7 @@ func (r *remoteShard) probe(ctx context.Context, c contract.Consistency) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	v := &remoteView{shard: r, want: r.s.consistencyIn(r.name, c)}
+	v := &remoteView{shard: r, want: r.client.consistencyIn(r.name, c)}
 	defer v.close()
 	_, err := v.collection(ctx, "")
 	if err == nil || isInternal(err) || errors.As(err, new(*contract.OverloadError)) {

@@ -24,7 +24,7 @@ func (n *node) fill(documents int) map[string][]string {
 			slot = ownerSlot("c", owner)
 		}
 		n.propose(put(id, "word", owner))
-		shard := shardOf(n.shards.catalog(), slot)
+		shard := shardOf(n.shards.catalog.current(), slot)
 		ids[shard] = append(ids[shard], id)
 	}
 	return ids
@@ -33,7 +33,7 @@ func (n *node) fill(documents int) map[string][]string {
 // filledOwnerIn returns an owner to whom fill has given documents in a shard.
 func (n *node) filledOwnerIn(shard string) snippet.Owner {
 	for i := 1; ; i += 2 {
-		if id := fmt.Sprint("a", i); shardOf(n.shards.catalog(), ownerSlot("c", id)) == shard {
+		if id := fmt.Sprint("a", i); shardOf(n.shards.catalog.current(), ownerSlot("c", id)) == shard {
 			return snippet.Owner{Type: "agent", ID: id}
 		}
 	}

@@ -120,9 +120,9 @@ func (p *plan) command(mutations []*command.Mutation) *command.Command {
 }
 
 // newPlan returns the plan for the first attempt of a command.
-func (s *Shards) newPlan(ctx context.Context, c *command.Command) (*plan, error) {
+func (rt *router) newPlan(ctx context.Context, c *command.Command) (*plan, error) {
 	p := &plan{cmd: c}
-	return p, s.buildOperations(ctx, p)
+	return p, rt.buildOperations(ctx, p)
 }
 
 // mutations returns the mutations as the client sent them.
@@ -134,7 +134,7 @@ func (p *plan) mutations() []*command.Mutation {
 }
 
 // buildOperations builds p.operations from the client's mutations and from what the plan has learned so far.
-func (s *Shards) buildOperations(ctx context.Context, p *plan) error {
+func (rt *router) buildOperations(ctx context.Context, p *plan) error {
 	mutations := p.mutations()
 	if len(mutations) == 0 {
 		return fmt.Errorf("shards: an empty batch: %w", command.ErrMalformed)
@@ -150,11 +150,11 @@ func (s *Shards) buildOperations(ctx context.Context, p *plan) error {
 			// The batch has deleted the collection, and this put creates it again or sets its dimension, which must
 			// happen in all shards. The change is attributed to the previous mutation, because the client receives the
 			// result of the first operation of each mutation.
-			s.planCollection(p, i-1, implicitCollection(p.collection, needed.GetDimension()))
+			rt.planCollection(p, i-1, implicitCollection(p.collection, needed.GetDimension()))
 		}
 		if m.DocumentID() != "" {
 			p.planDocument(&before, i, m)
-		} else if err := s.planMany(ctx, p, i, m); err != nil {
+		} else if err := rt.planMany(ctx, p, i, m); err != nil {
 			return err
 		}
 		before.apply(m)
@@ -163,14 +163,14 @@ func (s *Shards) buildOperations(ctx context.Context, p *plan) error {
 }
 
 // planCollection adds a change of the collection for every live shard, as part of the client's mutation i.
-func (s *Shards) planCollection(p *plan, i int, m *command.Mutation) {
+func (rt *router) planCollection(p *plan, i int, m *command.Mutation) {
 	op := m.GetOp()
-	if q := s.DefaultQuota(); q != nil && m.GetPutCollection() != nil && p.cmd.GetScope() != nil {
+	if q := rt.catalog.defaultQuota(); q != nil && m.GetPutCollection() != nil && p.cmd.GetScope() != nil {
 		put := proto.CloneOf(m.GetPutCollection())
 		put.DefaultQuota = q
 		op = &command.Mutation_PutCollection{PutCollection: put}
 	}
-	for n, name := range liveShards(s.catalog()) {
+	for n, name := range liveShards(rt.catalog.current()) {
 		part := &command.Mutation{Collection: m.GetCollection(), Place: m.GetPlace(), Op: op}
 		// Only the default shard checks the conditions: a collection has the same settings in all shards, but not the
 		// same revision, and a joining shard may not have it yet.
@@ -200,11 +200,11 @@ func implicitCollection(collection string, dimension uint32) *command.Mutation {
 }
 
 // planMany adds the operations for the client's mutation i, which changes the collection or many documents.
-func (s *Shards) planMany(ctx context.Context, p *plan, i int, m *command.Mutation) error {
+func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutation) error {
 	add := func(shard string, m *command.Mutation) {
 		p.operations = append(p.operations, operation{mutation: m, clientOp: i, shard: shard})
 	}
-	c, owner := s.catalog(), ownerOf(m.GetDeleteOwner().GetOwner())
+	c, owner := rt.catalog.current(), ownerOf(m.GetDeleteOwner().GetOwner())
 	ownerSlot := command.Slot(p.collection, command.OwnerKey(owner))
 	switch {
 	case m.GetDeleteOwner() != nil && p.ownerMigrating && p.cmd.GetBatch() != nil &&
@@ -219,24 +219,24 @@ func (s *Shards) planMany(ctx context.Context, p *plan, i int, m *command.Mutati
 		// the idempotency key.
 		add(shardOf(c, ownerSlot), m)
 	case m.GetPutCollection() != nil, m.GetDeleteCollection() != nil:
-		s.planCollection(p, i, m)
+		rt.planCollection(p, i, m)
 	default:
 		commitShard := Default
 		if !owner.IsZero() {
 			var err error
-			if m, err = s.deleteOwnerByIDs(ctx, m); err != nil {
+			if m, err = rt.deleteOwnerByIDs(ctx, m); err != nil {
 				return err
 			}
 			// The target shard commits, so that a repeated request finds the idempotency key both during and after the
 			// migration.
-			commitShard = targetOf(s.catalog(), ownerSlot)
+			commitShard = targetOf(rt.catalog.current(), ownerSlot)
 		}
-		parts, err := s.split(ctx, m, commitShard)
+		parts, err := rt.split(ctx, m, commitShard)
 		if err != nil {
 			return err
 		}
 		add(commitShard, parts[commitShard])
-		for _, name := range liveShards(s.catalog()) {
+		for _, name := range liveShards(rt.catalog.current()) {
 			if part := parts[name]; part != nil && name != commitShard {
 				add(name, part)
 			}

@@ -2,10 +2,11 @@ package shards
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -24,22 +25,38 @@ const (
 	tokenTimeout = 4 * pollInterval
 )
 
-// ProposeFor routes a client's command to the shards that it concerns, and returns its result. The errors are those of
-// Group.ProposeFor: contract.Outcome says whether the command may have been applied.
+// router takes a client's write to the shards that it concerns. Its state for one write is a plan. It owns the two
+// fields at the end, which need no lock and only save work.
+type router struct {
+	*localNode
+	catalog *localCatalog
+	client  *shardClient
+	syncer  *catalogSyncer
+	txns    *transactions
+	reads   *clusterReader
+	ids     *idIndex
+
+	// creating maps the name of each collection for which putCollection is running to a channel that is closed when it
+	// has finished.
+	creating sync.Map
+	// lastPutCreated is true if the last put that could have needed an id index entry created a document. It is the
+	// prediction for the next such put: see likelyNew.
+	lastPutCreated atomic.Bool
+}
+
+// proposeFor implements Shards.ProposeFor.
 //
 // Routing is optimistic. Each attempt sends the mutations to the shards where the plan expects the documents, as a
 // cross-shard transaction if these are several. A shard that can't decide the write applies nothing and says what is
 // missing. handleResult supplies that, and the loop tries again until the result is final.
-//
-// A single put may be larger than a log entry: see staging.go.
-func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
+func (rt *router) proposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
 	st, c, err := newStaging(c)
 	if err != nil {
 		return nil, err
 	}
-	defer s.discardChunks(st)
-	if !s.Several() {
-		r, err := s.proposeStaged(ctx, s.proposeOnce, Default, w, c, st)
+	defer rt.discardChunks(st)
+	if !rt.catalog.several() {
+		r, err := rt.proposeStaged(ctx, rt.client.proposeOnce, Default, w, c, st)
 		if err != nil || !r.GetOutcome().OfShards() {
 			return r, err
 		}
@@ -47,7 +64,7 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 		// again.
 		w.Operations = 0
 	}
-	if err := s.Excluded(); err != nil {
+	if err := rt.catalog.excluded(); err != nil {
 		return nil, err
 	}
 	if _, ok := ctx.Deadline(); !ok {
@@ -57,45 +74,45 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 	}
 	// Every shard must know the field that carries the default quota into a new collection.
 	if c.GetSetLimits().GetDefaultQuota() != nil {
-		if err := s.requireLevel(ctx, command.DefaultQuotaLevel); err != nil {
+		if err := rt.client.requireLevel(ctx, command.DefaultQuotaLevel); err != nil {
 			return nil, notApplied(err)
 		}
 	}
 	// Tokens and limits are stored in the default shard.
 	if c.GetMutation() == nil && c.GetBatch() == nil {
-		r, err := s.proposeTo(ctx, Default, w, c)
+		r, err := rt.client.proposeTo(ctx, Default, w, c)
 		if err == nil {
-			_ = s.Refresh(ctx) // let the change take effect here at once; otherwise the next poll does
+			_ = rt.syncer.refresh(ctx) // let the change take effect here at once; otherwise the next poll does
 		}
 		return r, err
 	}
-	p, err := s.newPlan(ctx, c)
+	p, err := rt.newPlan(ctx, c)
 	if err != nil {
 		return nil, notApplied(err)
 	}
-	if err := s.prewriteIDEntry(ctx, w, p); err != nil {
+	if err := rt.prewriteIDEntry(ctx, w, p); err != nil {
 		return nil, notApplied(err)
 	}
 	for {
-		r, err := s.attempt(ctx, w, p, st)
+		r, err := rt.attempt(ctx, w, p, st)
 		if err != nil {
 			return nil, err
 		}
 		p.first.accepted = r.GetFailedOperation() > 0
-		retry, err := s.handleResult(ctx, w, p, r)
+		retry, err := rt.handleResult(ctx, w, p, r)
 		if err != nil {
 			return nil, notApplied(err) // every attempt so far was refused
 		}
 		if !retry {
-			s.notePutOutcome(p, r)
-			if r, err = s.storeRefusal(ctx, w, p, r); err != nil {
+			rt.notePutOutcome(p, r)
+			if r, err = rt.storeRefusal(ctx, w, p, r); err != nil {
 				return nil, notApplied(err)
 			}
 			return p.clientResult(r), nil
 		}
 		w.Operations = 0         // the rate limit is charged only for the first attempt
 		if c.GetBatch() != nil { // which ids are reassigned depends on what the plan has learned
-			if err := s.buildOperations(ctx, p); err != nil {
+			if err := rt.buildOperations(ctx, p); err != nil {
 				return nil, notApplied(err)
 			}
 		}
@@ -108,10 +125,10 @@ func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Co
 //
 // So storeRefusal stores the refusal under the key in the first shard too, and in its migration target, by a Commit
 // without mutations. It does nothing for an applied result or a command without a key.
-func (s *Shards) storeRefusal(
+func (rt *router) storeRefusal(
 	ctx context.Context, w contract.Write, p *plan, r *command.Result,
 ) (*command.Result, error) {
-	at, c := p.operations[0].route, s.catalog()
+	at, c := p.operations[0].route, rt.catalog.current()
 	if at == nil || p.cmd.GetIdempotency() == nil || r.GetOutcome().Applied() || !r.GetOutcome().Kept() {
 		return r, nil
 	}
@@ -120,12 +137,12 @@ func (s *Shards) storeRefusal(
 		if shard == at.shard(c) || shard == shardOf(c, at.idSlot) && shard == targetOf(c, at.idSlot) {
 			continue
 		}
-		commit := &command.Commit{Id: uuid.NewString(), StartIndex: s.knownIndex(shard)}
+		commit := &command.Commit{Id: uuid.NewString(), StartIndex: rt.client.knownIndex(shard)}
 		for range r.GetFailedOperation() {
 			commit.Operations = append(commit.Operations, &command.TxnOperation{})
 		}
 		commit.Operations = append(commit.Operations, &command.TxnOperation{Result: r})
-		stored, err := s.proposeTo(ctx, shard, w, &command.Command{
+		stored, err := rt.client.proposeTo(ctx, shard, w, &command.Command{
 			Idempotency: p.cmd.GetIdempotency(), Scope: p.cmd.GetScope(), Op: &command.Command_Commit{Commit: commit},
 		})
 		if err != nil {
@@ -139,42 +156,10 @@ func (s *Shards) storeRefusal(
 	return r, nil
 }
 
-// proposeTo proposes a command in a shard, which may be this node's own. It sets c.ProposedMs to the lower bound for
-// the command's timestamp (R4). It retries for tokenTimeout if the leader doesn't know the client's token: this node
-// has authenticated the client, so the token is probably new.
-func (s *Shards) proposeTo(
-	ctx context.Context, shard string, w contract.Write, c *command.Command,
-) (*command.Result, error) {
-	for begun := time.Now(); ; {
-		c.ProposedMs = int64(s.maxTimestampMs.Load())
-		r, err := s.proposeOnce(ctx, shard, w, c)
-		storeMax(&s.maxTimestampMs, uint64(r.GetMs()))
-		if !errors.Is(err, contract.ErrToken) || time.Since(begun) > tokenTimeout || !contract.Pause(ctx, retryPause) {
-			return r, err
-		}
-	}
-}
-
-// proposeOnce is proposeTo without the timestamp and the retries.
-func (s *Shards) proposeOnce(
-	ctx context.Context, shard string, w contract.Write, c *command.Command,
-) (*command.Result, error) {
-	if shard != s.o.Name {
-		return s.remote(shard).propose(ctx, w, c)
-	}
-	g, err := s.servingGroup()
-	if err != nil {
-		return nil, err
-	}
-	result, err := g.ProposeFor(ctx, w, c)
-	storeMax(&s.lastWriteIndex, result.GetIndex())
-	return result, err
-}
-
 // handleResult reacts to the result of an attempt. If retry is false, the result is final. If it is true, nothing was
 // applied, and handleResult has updated the plan or written what the shard asked for. After an error, the client's
 // write was not applied.
-func (s *Shards) handleResult(
+func (rt *router) handleResult(
 	ctx context.Context, w contract.Write, p *plan, r *command.Result,
 ) (retry bool, err error) {
 	w.Operations = 0 // auxiliary commands don't count against the client's rate limit
@@ -185,14 +170,14 @@ func (s *Shards) handleResult(
 	case command.Outcome_WRITE_CONFLICT:
 		if m := p.cmd.GetMutation(); m.GetPutCollection() != nil && m.GetCondition().GetIfAbsent() {
 			p.contended = true
-			if err := s.buildOperations(ctx, p); err != nil {
+			if err := rt.buildOperations(ctx, p); err != nil {
 				return false, err
 			}
 		}
 		// Back off with jitter. If ctx ends first, the conflict is the client's result.
-		return contract.Pause(ctx, rand.N(retryPause)), s.checkLockAge(r)
+		return contract.Pause(ctx, rand.N(retryPause)), rt.client.checkLockAge(r)
 	case command.Outcome_COLLECTION_NEEDED:
-		refused, err := s.putCollection(ctx, w, p, r.GetCollection())
+		refused, err := rt.putCollection(ctx, w, p, r.GetCollection())
 		if refused != nil { // that is the client's result
 			r.FailedOperation = uint32(p.operations[r.GetFailedOperation()].clientOp)
 			r.Outcome, r.Detail, r.Collection = refused.GetOutcome(), refused.GetDetail(), nil
@@ -208,37 +193,29 @@ func (s *Shards) handleResult(
 	case command.Outcome_ID_ENTRY_NEEDED:
 		var all errgroup.Group // concurrently, so that the entries are batched
 		for _, want := range r.GetIdEntries() {
-			all.Go(func() error { return s.ensureIDEntry(ctx, w, p, want) })
+			all.Go(func() error { return rt.ensureIDEntry(ctx, w, p, want) })
 		}
 		return true, all.Wait()
 	case command.Outcome_WRONG_SHARD:
-		return s.handleWrongShard(ctx, w, p, r)
+		return rt.handleWrongShard(ctx, w, p, r)
 	}
 	return false, nil
 }
 
-// checkLockAge returns an error if a WRITE_CONFLICT comes from a lock that is older than lockTimeout.
-func (s *Shards) checkLockAge(r *command.Result) error {
-	if time.Duration(r.GetLockedMs())*time.Millisecond < s.o.lockTimeout {
-		return nil
-	}
-	return lockedError(r.GetDetail())
-}
-
 // handleWrongShard corrects the plan after a WRONG_SHARD result. The results are those of handleResult.
-func (s *Shards) handleWrongShard(
+func (rt *router) handleWrongShard(
 	ctx context.Context, w contract.Write, p *plan, r *command.Result,
 ) (retry bool, err error) {
 	o := p.operations[r.GetFailedOperation()]
 	switch at := o.route; {
 	case at == nil:
 		// The operation concerns many documents or all shards. Plan from scratch, with a newer catalog.
-		if err := s.refreshAfterPause(ctx); err != nil {
+		if err := rt.syncer.refreshAfterPause(ctx); err != nil {
 			return false, err
 		}
 		*p = plan{cmd: p.cmd, ownerMigrating: r.GetMove() != 0 || p.ownerMigrating && p.cmd.GetBatch() != nil}
-		return true, s.buildOperations(ctx, p)
-	case r.GetMove() != 0 && at.shard(s.catalog()) != at.target(s.catalog()):
+		return true, rt.buildOperations(ctx, p)
+	case r.GetMove() != 0 && at.shard(rt.catalog.current()) != at.target(rt.catalog.current()):
 		// The slot is migrating and its source shard doesn't have the document: go to the target shard. The result also
 		// lists the other ids of the batch to which that applies.
 		at.redirect = r
@@ -255,21 +232,11 @@ func (s *Shards) handleWrongShard(
 		}
 	case at.followed != nil && r.GetMove() == 0:
 		// An id index entry led here, but the document is gone.
-		return true, s.fenceStaleEntry(ctx, w, p, at)
+		return true, rt.fenceStaleEntry(ctx, w, p, at)
 	default:
 		at.reset()
 	}
-	return true, s.refreshAfterPause(ctx)
-}
-
-// refreshAfterPause backs off briefly and then refreshes the catalog. It is called when this node's catalog and a
-// shard's slot assignment disagree; either may be the stale one. It fails only if ctx ends.
-func (s *Shards) refreshAfterPause(ctx context.Context) error {
-	if !contract.Pause(ctx, rand.N(retryPause)) {
-		return fmt.Errorf("%w: no shard has the slot of the document", contract.ErrExpired)
-	}
-	_ = s.Refresh(ctx) // after a failure, the next attempt ends up here again
-	return nil
+	return true, rt.syncer.refreshAfterPause(ctx)
 }
 
 // putCollection creates a collection in all shards, or sets its dimension, because the write of a plan needs that. This
@@ -279,11 +246,11 @@ func (s *Shards) refreshAfterPause(ctx context.Context) error {
 //
 // A node runs one such transaction per collection at a time, and other callers only wait for it. Otherwise the first
 // thousand lines of an import would each start one, and all would conflict with each other until their deadlines.
-func (s *Shards) putCollection(
+func (rt *router) putCollection(
 	ctx context.Context, w contract.Write, p *plan, needed *command.ResultCollection,
 ) (refused *command.Result, err error) {
 	done := make(chan struct{})
-	if other, running := s.creating.LoadOrStore(needed.GetName(), done); running {
+	if other, running := rt.creating.LoadOrStore(needed.GetName(), done); running {
 		select {
 		case <-other.(chan struct{}):
 			return nil, nil
@@ -292,15 +259,15 @@ func (s *Shards) putCollection(
 		}
 	}
 	defer close(done)
-	defer s.creating.Delete(needed.GetName())
+	defer rt.creating.Delete(needed.GetName())
 	put := implicitCollection(needed.GetName(), needed.GetDimension())
 	put.ExistingCollection = p.mutations()[0].GetExistingCollection()
 	// With the scope, a new collection counts against the owner's limit. Shards below command.QuotaLevel have no such
 	// limit, and refuse the scope.
 	op := &command.Command_Mutation{Mutation: put}
-	r, err := s.ProposeFor(ctx, w, &command.Command{Scope: p.cmd.GetScope(), Op: op})
+	r, err := rt.proposeFor(ctx, w, &command.Command{Scope: p.cmd.GetScope(), Op: op})
 	if r.GetOutcome() == command.Outcome_OUT_OF_SCOPE {
-		r, err = s.ProposeFor(ctx, w, &command.Command{Op: op})
+		r, err = rt.proposeFor(ctx, w, &command.Command{Op: op})
 	}
 	if err != nil || r.GetOutcome().Applied() {
 		return nil, err
@@ -318,4 +285,30 @@ func (s *Shards) putCollection(
 		return nil, fmt.Errorf("%w: %v", contract.ErrExpired, err)
 	}
 	return nil, err
+}
+
+// attempt sends the operations of a plan to the shards where the plan expects their documents. Either all operations
+// are applied or none. It uses a plain command if one shard is enough, and a cross-shard transaction otherwise. st is
+// nil unless the plan is a large put, which is always one operation.
+func (rt *router) attempt(ctx context.Context, w contract.Write, p *plan, st *staging) (*command.Result, error) {
+	catalog := rt.catalog.current()
+	if p.restartFirstRoute(catalog) {
+		if err := rt.buildOperations(ctx, p); err != nil {
+			return nil, notApplied(err)
+		}
+	}
+	mutations := make([]*command.Mutation, len(p.operations))
+	shardOfOp := make([]string, len(p.operations))
+	clientOps := make([]int, len(p.operations))
+	for i := range p.operations {
+		mutations[i], shardOfOp[i] = p.routed(catalog, i)
+		clientOps[i] = p.operations[i].clientOp
+	}
+	// Several operations for one client mutation need a transaction even in one shard, because only Commit merges their
+	// results.
+	severalShards := slices.ContainsFunc(shardOfOp, func(shard string) bool { return shard != shardOfOp[0] })
+	if severalShards || len(shardOfOp) > len(p.mutations()) {
+		return rt.txns.runTxn(ctx, w, p.cmd, mutations, shardOfOp, clientOps)
+	}
+	return rt.proposeStaged(ctx, rt.client.proposeTo, shardOfOp[0], w, p.command(mutations), st)
 }

@@ -41,7 +41,7 @@ func (s *Shards) broadcastUsage(ctx context.Context, in *usageRequest) {
 	ctx, cancel := context.WithTimeout(ctx, pollInterval)
 	defer cancel()
 	var wait sync.WaitGroup
-	for _, shard := range s.catalog().GetShards() {
+	for _, shard := range s.catalog.current().GetShards() {
 		if shard.GetName() == s.o.Name {
 			continue
 		}
@@ -55,7 +55,7 @@ func (s *Shards) broadcastUsage(ctx context.Context, in *usageRequest) {
 }
 
 func (s *Shards) onUsage(_ context.Context, in *usageRequest) (*empty, error) {
-	g, err := s.servingGroup()
+	g, err := s.client.servingGroup()
 	if err == nil {
 		g.AddUse(in.Used)
 	}

@@ -137,20 +137,20 @@ func laggingShards(positions map[string]readPosition) map[string]uint64 {
 // are no owners. An empty result means that the views are consistent. Otherwise the caller must reopen the view of each
 // returned shard, at the given log index or later, and validate again; validatePositions has paused briefly for that.
 // errMoved means that the views don't cover all slots, apart from those of the shards that partial has left out.
-func (s *Shards) validatePositions(
+func (cr *clusterReader) validatePositions(
 	ctx context.Context, level contract.Level, collection string, owners []snippet.Owner,
 	positions map[string]readPosition, partial *partialRead,
 ) (behind map[string]uint64, err error) {
-	if !coversSlots(partial.withMissingSlots(s.catalog(), positions), collection, owners) {
+	if !coversSlots(partial.withMissingSlots(cr.catalog.current(), positions), collection, owners) {
 		return nil, errMoved
 	}
-	return s.catchUp(ctx, level, collection, positions, partial)
+	return cr.catchUp(ctx, level, collection, positions, partial)
 }
 
 // catchUp is validatePositions without the check of the slots. If a view has a prepared part whose commit-record shard
 // was not read, catchUp fetches that shard's position too, because the transaction may have committed and been
 // acknowledged. Only a linearizable read fails if that shard can't be reached, unless it allows partial results.
-func (s *Shards) catchUp(
+func (cr *clusterReader) catchUp(
 	ctx context.Context, level contract.Level, collection string, positions map[string]readPosition,
 	partial *partialRead,
 ) (behind map[string]uint64, err error) {
@@ -160,13 +160,13 @@ func (s *Shards) catchUp(
 	all := maps.Clone(positions)
 	for _, position := range positions {
 		for _, commitShard := range position.Txns.GetDeciders() {
-			if _, known := all[commitShard]; known || isRemoved(findShard(s.catalog(), commitShard)) {
+			if _, known := all[commitShard]; known || isRemoved(findShard(cr.catalog.current(), commitShard)) {
 				continue
 			}
-			if len(s.availableShards(ctx, partial, positionConsistency(level), []string{commitShard})) == 0 {
+			if len(cr.availableShards(ctx, partial, positionConsistency(level), []string{commitShard})) == 0 {
 				continue
 			}
-			m, err := s.fetchPosition(ctx, commitShard, collection, level)
+			m, err := cr.fetchPosition(ctx, commitShard, collection, level)
 			if err != nil && level == contract.Linearizable {
 				return nil, err
 			}
@@ -192,17 +192,17 @@ func positionConsistency(level contract.Level) contract.Consistency {
 }
 
 // fetchPosition returns the current read position of a shard, for a collection.
-func (s *Shards) fetchPosition(
+func (cr *clusterReader) fetchPosition(
 	ctx context.Context, shard, collection string, level contract.Level,
 ) (readPosition, error) {
-	want := s.consistencyIn(shard, positionConsistency(level))
-	if shard != s.o.Name {
-		f := &remoteView{shard: s.remote(shard), want: want}
+	want := cr.client.consistencyIn(shard, positionConsistency(level))
+	if shard != cr.o.Name {
+		f := &remoteView{shard: cr.client.remote(shard), want: want}
 		defer f.close()
 		_, err := f.collection(ctx, collection)
 		return f.position, err
 	}
-	g, err := s.servingGroup()
+	g, err := cr.client.servingGroup()
 	if err != nil {
 		return readPosition{}, err
 	}
@@ -218,22 +218,12 @@ func (s *Shards) fetchPosition(
 // awaitNewerCatalog and start the read again.
 var errMoved = errors.New("documents have moved to another shard")
 
-// awaitNewerCatalog backs off and refreshes the catalog after errMoved. If ctx ends first, the error wraps
-// contract.ErrBehind.
-func (s *Shards) awaitNewerCatalog(ctx context.Context) error {
-	if s.refreshAfterPause(ctx) != nil {
-		return fmt.Errorf("%w: documents have moved to another shard, and no node of shard %s has told this one where",
-			contract.ErrBehind, Default)
-	}
-	return nil
-}
-
 // ensureConsistent validates the views of the named shards, as validatePositions does, and reports whether they are
 // consistent. If they are not, it has reopened the views concerned. The caller must then repeat its read and choose the
 // shards again, because the catalog may have changed.
 func (v *view) ensureConsistent(ctx context.Context, names []string, owners []snippet.Owner) (bool, error) {
 	positions := v.positions(names)
-	behind, err := v.s.validatePositions(ctx, v.want.Level, v.collection, owners, positions, v.partial)
+	behind, err := v.reads.validatePositions(ctx, v.want.Level, v.collection, owners, positions, v.partial)
 	if errors.Is(err, errMoved) {
 		behind, err = v.refreshAfterMove(ctx, positions)
 	}
@@ -249,7 +239,7 @@ func (v *view) refreshAfterMove(
 	for name, s := range positions {
 		behind[name] = s.Index
 	}
-	return behind, v.s.awaitNewerCatalog(ctx)
+	return behind, v.reads.syncer.awaitNewerCatalog(ctx)
 }
 
 // positions returns the read positions of the views of the named shards, which must have been read.
@@ -291,7 +281,7 @@ func (v *view) reopen(ctx context.Context, name string, index uint64) error {
 		f.id, f.node, f.want = 0, nil, want
 		return nil
 	}
-	g, err := v.s.servingGroup()
+	g, err := v.reads.client.servingGroup()
 	if err != nil {
 		return err
 	}

@@ -128,9 +128,9 @@ const firstSnippets = 16
 // view implements View over all shards, for one request. It opens a view of another shard when it first needs one. Its
 // methods must not be called concurrently.
 type view struct {
-	View // the view of this node's shard
-	s    *Shards
-	want contract.Consistency
+	View  // the view of this node's shard
+	reads *clusterReader
+	want  contract.Consistency
 	// deadline bounds the methods that take no context. The view can't keep the context of Shards.View instead, because
 	// that context only covers opening the view and may be cancelled afterwards.
 	deadline time.Time
@@ -149,47 +149,6 @@ type view struct {
 	extra []shardReader
 	// partial is nil unless the client allows partial results.
 	partial *partialRead
-}
-
-// localConsistency translates a client's consistency for a read of this node's shard. A client's MinIndex doesn't say
-// which shard's log it refers to, so such a read becomes linearizable, which satisfies any index. Other session reads
-// wait for this node's own writes.
-func (s *Shards) localConsistency(c contract.Consistency) contract.Consistency {
-	switch {
-	case c.Level != contract.Session:
-	case c.MinIndex > 0:
-		c = contract.Consistency{Level: contract.Linearizable, Reached: c.Reached}
-	default:
-		c.MinIndex = s.lastWriteIndex.Load()
-	}
-	return c
-}
-
-// consistencyIn translates a client's consistency for a read of any shard. Pass the index at which the shard is then
-// read to observeIndex.
-func (s *Shards) consistencyIn(shard string, c contract.Consistency) contract.Consistency {
-	c = s.localConsistency(c)
-	if shard != s.o.Name && c.Level == contract.Session {
-		c.MinIndex = s.remote(shard).seenIndex.Load()
-	}
-	return c
-}
-
-// observeIndex records that a client of this node has seen a shard at this log index. Later session reads through this
-// node see at least that index (monotonic reads).
-func (s *Shards) observeIndex(shard string, index uint64) {
-	if shard != s.o.Name {
-		s.remote(shard).observe(index)
-	}
-}
-
-// clusterView returns a view of all shards with consistency c. It takes ownership of own, a view of this node's shard.
-func (s *Shards) clusterView(ctx context.Context, c contract.Consistency, own View) View {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		deadline = time.Now().Add(readTimeout)
-	}
-	return &view{View: own, s: s, want: c, deadline: deadline, remotes: map[string]*remoteView{}}
 }
 
 const (
@@ -212,19 +171,19 @@ func (v *view) reader(name string) shardReader {
 	if f := v.remote(name); f != nil {
 		return f
 	}
-	return localReader{&v.View, v.s, v.want}
+	return localReader{&v.View, v.reads, v.want}
 }
 
 // remote returns the view of another shard, or nil for this node's shard.
 func (v *view) remote(name string) *remoteView {
-	if name == v.s.o.Name {
+	if name == v.reads.o.Name {
 		return nil
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	f := v.remotes[name]
 	if f == nil {
-		f = &remoteView{shard: v.s.remote(name), want: v.s.consistencyIn(name, v.want)}
+		f = &remoteView{shard: v.reads.client.remote(name), want: v.reads.client.consistencyIn(name, v.want)}
 		v.remotes[name] = f
 	}
 	return f
@@ -236,7 +195,7 @@ func (v *view) Document(_ uint32, id string) (*snippet.Document, error) {
 	if d, gathered := v.gathered[id]; gathered {
 		return d, nil
 	}
-	ctx, cancel := context.WithDeadline(v.s.ctx, v.deadline)
+	ctx, cancel := context.WithDeadline(v.reads.ctx, v.deadline)
 	defer cancel()
 	f, err := v.lookup(ctx, command.Slot(v.collection, id), id)
 	if err == nil && !f.IDEntry.IsZero() {
@@ -251,48 +210,13 @@ func (v *view) Document(_ uint32, id string) (*snippet.Document, error) {
 	return f.Document, nil
 }
 
-// awaitUnlocked waits until no prepared part locks a document, and returns a view from that time. The part's
-// transaction may have committed, so reading past the lock could return an old value after another shard has shown the
-// new one. Local reads don't wait.
-//
-// It takes ownership of v, and always returns an open view for the caller to close, even with an error.
-func (s *Shards) awaitUnlocked(
-	ctx context.Context, v View, c contract.Consistency, collection, id string,
-) (View, error) {
-	for begun := time.Now(); c.Level != contract.Local; {
-		p := v.Locked(collection, id)
-		if p == nil {
-			break
-		}
-		if age := time.Since(time.UnixMilli(p.Ms)); age >= s.o.lockTimeout && time.Since(begun) >= minLockWait {
-			return v, lockedError(fmt.Sprintf(
-				"a cross-shard transaction locks document %s, and waits for shard %q",
-				snippet.QuoteDocument(id), p.CommitShard))
-		}
-		g, err := s.servingGroup()
-		if err == nil && !contract.Pause(ctx, lockPollInterval) {
-			err = fmt.Errorf("%w: a cross-shard transaction is changing the document", contract.ErrBehind)
-		}
-		if err != nil {
-			return v, err
-		}
-		next, err := g.ReadView(ctx, contract.Consistency{Level: contract.Local})
-		if err != nil {
-			return v, err
-		}
-		v.Close()
-		v = next
-	}
-	return v, nil
-}
-
 // Snippets implements View. It reads from the view in which the document was found.
 func (v *view) Snippets(
 	ctx context.Context, _ uint32, d *snippet.Document, from, limit int, withVectors bool,
 ) ([]snippet.Snippet, error) {
 	in, ok := v.locations[d.ID]
 	if !ok {
-		in.shardReader = v.reader(shardOf(v.s.catalog(), command.DocumentSlot(v.collection, d.ID, d.Owner)))
+		in.shardReader = v.reader(shardOf(v.reads.catalog.current(), command.DocumentSlot(v.collection, d.ID, d.Owner)))
 	}
 	return in.snippets(ctx, v.collection, d, from, limit, withVectors)
 }
@@ -300,10 +224,10 @@ func (v *view) Snippets(
 // Total returns collection c with its counts summed over all shards, and with the revision and times that the default
 // shard has. c must come from this view. The result is nil if the collection has just been deleted.
 func (v *view) Total(c *snippet.Collection) (*snippet.Collection, error) {
-	ctx, cancel := context.WithDeadline(v.s.ctx, v.deadline)
+	ctx, cancel := context.WithDeadline(v.reads.ctx, v.deadline)
 	defer cancel()
 	for {
-		names := dataShards(v.s.catalog())
+		names := dataShards(v.reads.catalog.current())
 		all, err := v.sumCounts(ctx, c, names)
 		if err != nil {
 			return nil, err
@@ -318,7 +242,7 @@ func (v *view) Total(c *snippet.Collection) (*snippet.Collection, error) {
 }
 
 // DataShards returns the number of shards over which a collection is spread.
-func (v *view) DataShards() int { return len(dataShards(v.s.catalog())) }
+func (v *view) DataShards() int { return len(dataShards(v.reads.catalog.current())) }
 
 // sumCounts is one attempt of Total, without the check that the shards' views are consistent.
 func (v *view) sumCounts(ctx context.Context, c *snippet.Collection, names []string) (*snippet.Collection, error) {

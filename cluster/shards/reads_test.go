@@ -40,7 +40,7 @@ func TestViewIDsAreNotReusedAfterARestart(t *testing.T) {
 	n := all[1]
 	openView := func() uint64 {
 		t.Helper()
-		raw, err := n.shards.onRead(t.Context(), []byte(`{"collection":"c"}`))
+		raw, err := n.shards.reads.onRead(t.Context(), []byte(`{"collection":"c"}`))
 		must(t, err)
 		var out readResponse
 		must(t, json.Unmarshal(raw, &out))
@@ -50,7 +50,7 @@ func TestViewIDsAreNotReusedAfterARestart(t *testing.T) {
 	must(t, n.close(t.Context()))
 	n.open()
 	openView()
-	_, err := n.shards.onRead(t.Context(), fmt.Appendf(nil, `{"view":%d,"collection":"c"}`, old))
+	_, err := n.shards.reads.onRead(t.Context(), fmt.Appendf(nil, `{"view":%d,"collection":"c"}`, old))
 	if !errors.Is(err, contract.ErrNotReady) {
 		t.Errorf("a read from a view of the previous run: %v", err)
 	}

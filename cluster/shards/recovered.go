@@ -23,25 +23,6 @@ import (
 // (R4). A leader ignores a lower bound that is further ahead of its own clock.
 const ClockSkew = 10 * time.Second
 
-// Clusters returns the id of the Raft group of each shard that is not drained, by shard name.
-func (s *Shards) Clusters() map[string]string {
-	all := map[string]string{}
-	for _, one := range s.catalog().GetShards() {
-		if one.GetState() != command.ShardState_DRAINED {
-			all[one.GetName()] = one.GetClusterId()
-		}
-	}
-	all[s.o.Name] = s.o.State.ClusterID()
-	return all
-}
-
-// Mark appends a no-op to the log of this node's shard, and returns its result with the entry's timestamp. No later
-// entry has an earlier timestamp, in this shard or in any shard that learns of the entry.
-func (s *Shards) Mark(ctx context.Context) (*command.Result, error) {
-	return s.proposeTo(ctx, s.o.Name, contract.Write{Authenticated: true},
-		&command.Command{Op: &command.Command_Forget{Forget: &command.Forget{}}})
-}
-
 // RecoveryCommands returns the commands that record the new id of a recovered or restored default shard in its catalog.
 // It returns nil if there is no catalog. If restoredMs is not 0, the whole cluster is being restored to that point in
 // time: each other shard with slots is marked as awaited, and is admitted only once it has been restored to the same
@@ -95,47 +76,12 @@ type shardIdentity struct {
 	Slots      []byte   `json:"slots,omitempty"`       // the bit set of the slots in its state
 }
 
-// ownIdentity returns the identity of this node's shard, or nil if its state has no id or no slot assignment yet.
-func (s *Shards) ownIdentity() *shardIdentity {
-	state := s.o.State
-	name, has := state.Shard()
-	if name == "" || state.ClusterID() == "" {
-		return nil
-	}
-	return &shardIdentity{name, state.ClusterID(), state.Replaces(), state.LastRecovery().GetRestoredMs(), has}
-}
-
 // asRejection returns the *contract.MembershipError in the error of a catalog RPC, or nil if the RPC did not fail with
 // one.
 func asRejection(err error) error {
 	var why *contract.MembershipError
 	if errors.As(peers.DecodeError(err), &why) {
 		return why
-	}
-	return nil
-}
-
-// Excluded returns an error that wraps contract.ErrNotReady if this node's Raft group is not the one that the catalog
-// has for its shard, or if the default shard has rejected its state. An excluded group must serve nothing, because the
-// rest of the cluster would never see its writes (R5).
-func (s *Shards) Excluded() error {
-	if why := s.rejection.Load(); why != nil {
-		return fmt.Errorf("%w: %v", contract.ErrNotReady, *why)
-	}
-	if why := s.checkOwnEntry(s.catalogCopy.Load()); why != nil {
-		return fmt.Errorf("%w: %v", contract.ErrNotReady, why)
-	}
-	return nil
-}
-
-// checkOwnEntry returns a *contract.MembershipError if a catalog has removed this node's shard, or gives its name to
-// another Raft group.
-func (s *Shards) checkOwnEntry(c *command.Catalog) error {
-	switch known, id := findShard(c, s.o.Name), s.o.State.ClusterID(); {
-	case isRemoved(known):
-		return removedError(s.o.Name)
-	case known != nil && id != "" && !descendsFrom(known, id, s.o.State.Replaces()):
-		return shardExistsError(s.o.Name)
 	}
 	return nil
 }
@@ -155,8 +101,8 @@ func shardExistsError(name string) error {
 // admitRecovered runs on a node of the default shard for each catalog poll. It returns a *contract.MembershipError if
 // the caller's shard is not admissible. If the shard was recovered or restored and the caller leads it, admitRecovered
 // records the shard's new id in the catalog.
-func (s *Shards) admitRecovered(ctx context.Context, in *shardIdentity, leads bool) error {
-	current := s.o.State.Catalog()
+func (cs *catalogSyncer) admitRecovered(ctx context.Context, in *shardIdentity, leads bool) error {
+	current := cs.o.State.Catalog()
 	if in == nil || findShard(current, in.Name) == nil ||
 		findShard(current, in.Name).GetState() == command.ShardState_DRAINED {
 		return nil // registerShard deals with new shards, and with the name of a drained one
@@ -169,29 +115,29 @@ func (s *Shards) admitRecovered(ctx context.Context, in *shardIdentity, leads bo
 	next.Version++
 	known := findShard(next, in.Name)
 	known.ClusterId, known.AwaitedMs = in.Cluster, 0
-	_, err = s.proposeTo(ctx, Default, contract.Write{Authenticated: true},
+	_, err = cs.client.proposeTo(ctx, Default, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: next}}})
 	if err != nil {
 		return fmt.Errorf("change the catalog: %w", err)
 	}
-	s.log.Warn("a shard was recovered or restored, and takes part again", "shard", in.Name, "cluster", in.Cluster)
+	cs.log.Warn("a shard was recovered or restored, and takes part again", "shard", in.Name, "cluster", in.Cluster)
 	return nil
 }
 
 // adoptCatalog repairs the catalog of a recovered default shard from another node's copy, if the recovery has lost the
 // start of a migration. Otherwise nobody would look for the migrated documents in their new shards. A restored default
 // shard keeps its catalog, because the other shards must be restored to match it.
-func (s *Shards) adoptCatalog(ctx context.Context, raw []byte) error {
-	g, err := s.servingGroup()
+func (cs *catalogSyncer) adoptCatalog(ctx context.Context, raw []byte) error {
+	g, err := cs.client.servingGroup()
 	if err != nil {
 		return err
 	}
-	offered, current := new(command.Catalog), s.o.State.Catalog()
+	offered, current := new(command.Catalog), cs.o.State.Catalog()
 	if err := proto.Unmarshal(raw, offered); err != nil {
 		return fmt.Errorf("decode a copy of the catalog: %w", err)
 	}
 	if offered.GetMove() <= current.GetMove() || !validCatalog(offered) ||
-		s.o.State.LastRecovery().GetRestoredMs() != 0 {
+		cs.o.State.LastRecovery().GetRestoredMs() != 0 {
 		return nil
 	}
 	next := &command.Catalog{
@@ -199,16 +145,16 @@ func (s *Shards) adoptCatalog(ctx context.Context, raw []byte) error {
 		Slots: offered.GetSlots(), Next: offered.GetNext(), Move: offered.GetMove(),
 	}
 	// For ids and members, this shard's own entries take precedence over the copy. A removal stays.
-	for _, one := range slices.Concat(current.GetShards(), []*command.Shard{s.describeShard(g)}) {
+	for _, one := range slices.Concat(current.GetShards(), []*command.Shard{cs.describeShard(g)}) {
 		if in := findShard(next, one.GetName()); in == nil {
 			next.Shards = append(next.Shards, proto.CloneOf(one))
 		} else if !isRemoved(in) {
 			in.ClusterId, in.Nodes, in.EndIndex = one.GetClusterId(), one.GetNodes(), one.GetEndIndex()
 		}
 	}
-	s.log.Warn("this shard's recovery has lost changes of the catalog; adopting the copy of another shard's node",
+	cs.log.Warn("this shard's recovery has lost changes of the catalog; adopting the copy of another shard's node",
 		"version", offered.GetVersion())
-	_, err = s.updateCatalog(ctx, next)
+	_, err = cs.updateCatalog(ctx, next)
 	return err
 }
 
@@ -247,19 +193,19 @@ func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.R
 // It looks at the join addresses and the default shard's old addresses for a group that descends from that shard and
 // has had a leader. If there is one, and no node of the old group is left, this node switches to the new id. Otherwise
 // it returns cause, the error of Refresh.
-func (s *Shards) followRecoveredDefault(ctx context.Context, cause error) error {
-	current := s.catalogCopy.Load()
+func (cs *catalogSyncer) followRecoveredDefault(ctx context.Context, cause error) error {
+	current := cs.catalog.storedCopy()
 	if current == nil {
 		return cause
 	}
-	urls := s.o.Join
+	urls := cs.o.Join
 	for _, n := range findShard(current, Default).GetNodes() {
 		urls = append(urls[:len(urls):len(urls)], n.GetHttpAddr())
 	}
 	var successor *command.Member
 	var cluster string
 	for _, url := range urls {
-		id, err := s.o.Identify(ctx, url)
+		id, err := cs.o.Identify(ctx, url)
 		switch {
 		case err != nil:
 		case id.ClusterID == current.GetClusterId():
@@ -273,13 +219,13 @@ func (s *Shards) followRecoveredDefault(ctx context.Context, cause error) error 
 	}
 	next := proto.CloneOf(current)
 	next.ClusterId = cluster // the handshake with the successor needs the new id (R3)
-	if !s.catalogCopy.CompareAndSwap(current, next) {
+	if !cs.catalog.swapCopy(current, next) {
 		return nil // a concurrent call has changed the copy
 	}
-	if err := s.fetchCatalog(ctx, successor, true); err != nil {
-		s.catalogCopy.CompareAndSwap(next, current)
+	if err := cs.fetchCatalog(ctx, successor, true); err != nil {
+		cs.catalog.swapCopy(next, current)
 		return fmt.Errorf("the default shard was recovered or restored as cluster %s: %w", cluster, err)
 	}
-	s.log.Warn("the default shard was recovered or restored, and this node follows it", "cluster", cluster)
+	cs.log.Warn("the default shard was recovered or restored, and this node follows it", "cluster", cluster)
 	return nil
 }

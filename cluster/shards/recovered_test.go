@@ -124,7 +124,7 @@ func restored(t *testing.T, from *node, ms int64, join ...*node) *node {
 // knowsRestored returns an error until a node's catalog has the restored shards' addresses in place of the old ones.
 func knowsRestored(n *node, restored ...*node) error {
 	for _, r := range restored {
-		shard := findShard(n.shards.catalog(), r.shards.Name())
+		shard := findShard(n.shards.catalog.current(), r.shards.Name())
 		if shard.GetAwaitedMs() != 0 || len(shard.GetNodes()) != 1 ||
 			shard.GetNodes()[0].GetRaftAddr() != r.port.Addr() {
 			return fmt.Errorf("%s doesn't know the restored shard %s yet", n.id, r.shards.Name())
@@ -144,7 +144,7 @@ func TestPointInTimeRestoreKeepsTxnsAtomic(t *testing.T) {
 	}, first)
 	all := []*node{first, late}
 	eventually(t, "both shards have slots", func() error {
-		if c := late.shards.catalog(); len(dataShards(c)) != 2 || migrating(c) {
+		if c := late.shards.catalog.current(); len(dataShards(c)) != 2 || migrating(c) {
 			return errors.New("not yet")
 		}
 		return nil
@@ -187,7 +187,7 @@ func TestRestoredShardsFinishAMove(t *testing.T) {
 	all := []*node{first, startNode(t, "b", first)}
 	eventually(t, "the documents have moved", func() error {
 		for _, n := range all {
-			if c := n.shards.catalog(); len(dataShards(c)) != 2 || migrating(c) {
+			if c := n.shards.catalog.current(); len(dataShards(c)) != 2 || migrating(c) {
 				return errors.New("not yet")
 			}
 		}
@@ -205,12 +205,12 @@ func TestRestoredShardsFinishAMove(t *testing.T) {
 		at := steps[len(steps)*i/points] + int64(i%2) - 1
 		d := restored(t, first, at)
 		b := restored(t, all[1], at, d)
-		if migrating(b.shards.catalog()) {
+		if migrating(b.shards.catalog.current()) {
 			halfway++
 		}
 		eventually(t, "the restored shards have finished the move", func() error {
 			for _, n := range []*node{d, b} {
-				if c := n.shards.catalog(); len(dataShards(c)) != 2 || migrating(c) {
+				if c := n.shards.catalog.current(); len(dataShards(c)) != 2 || migrating(c) {
 					return errors.New(n.id + ": not yet")
 				}
 				if err := knowsRestored(n, d, b); err != nil {
@@ -419,7 +419,7 @@ func TestALostCatalogIsAdoptedAfterReopening(t *testing.T) {
 			n.open()
 		}
 		eventually(t, "the default shard has the catalog", func() error {
-			if own, copied := all[0].shards.catalog(), all[1].shards.catalog(); own.GetMove() != copied.GetMove() {
+			if own, copied := all[0].shards.catalog.current(), all[1].shards.catalog.current(); own.GetMove() != copied.GetMove() {
 				return fmt.Errorf("it knows move %d, not %d", own.GetMove(), copied.GetMove())
 			}
 			return nil

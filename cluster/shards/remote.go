@@ -2,6 +2,7 @@ package shards
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,9 +28,9 @@ const (
 	resendPause = 100 * time.Millisecond
 )
 
-// remoteShard is this node's client for another shard. It picks the node for each RPC, and fails over to the next.
+// remoteShard is shardClient's handle for another shard. It picks the node for each RPC, and fails over to the next.
 type remoteShard struct {
-	s      *Shards
+	client *shardClient
 	name   string
 	outbox outbox.Outbox
 	// leader is the id of the leader that the last response to a write named; nil before the first response.
@@ -45,22 +46,6 @@ type remoteShard struct {
 	released releases
 	// watch wakes the consumers on this node that wait for changes in the shard.
 	watch watch
-	// idEntries batches the id index entries to be written in the shard. This is the only field that is also used for
-	// this node's own shard.
-	idEntries idEntryBatcher
-}
-
-// remote returns the client for a shard, and creates it on first use.
-func (s *Shards) remote(name string) *remoteShard {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	r := s.remotes[name]
-	if r == nil {
-		r = &remoteShard{s: s, name: name}
-		r.outbox.Ctx, r.outbox.Run, r.outbox.Deliver = s.ctx, s.run, r.deliver
-		s.remotes[name] = r
-	}
-	return r
 }
 
 // observe notes a log index of the shard that a client of this node is about to see.
@@ -123,12 +108,12 @@ func (r *remoteShard) deliver(ctx context.Context, body []byte) ([]byte, error) 
 // RPC starts at the node with the same position in its shard as this node has in its own, which spreads the load
 // evenly. Suspect nodes come last.
 func (r *remoteShard) candidates(route string) []*command.Member {
-	catalog := r.s.catalog()
+	catalog := r.client.catalog.current()
 	nodes := findShard(catalog, r.name).GetNodes()
 	if len(nodes) == 0 {
 		return nil
 	}
-	first := indexOfNode(findShard(catalog, r.s.o.Name).GetNodes(), r.s.o.NodeID) % len(nodes)
+	first := indexOfNode(findShard(catalog, r.client.o.Name).GetNodes(), r.client.o.NodeID) % len(nodes)
 	if leader := r.leader.Load(); route == routePropose && leader != nil {
 		first = indexOfNode(nodes, *leader)
 	}
@@ -192,19 +177,31 @@ func (r *remoteShard) callNode(ctx context.Context, n *command.Member, route str
 	begun := time.Now()
 	watchdog := time.AfterFunc(pingAfter, func() {
 		for ctx.Err() == nil {
-			silence := min(time.Since(begun), time.Since(r.s.conns.Heard(n.GetRaftAddr(), n.GetNodeId())))
+			silence := min(time.Since(begun), time.Since(r.client.conns.Heard(n.GetRaftAddr(), n.GetNodeId())))
 			if silence >= maxSilence {
 				cancel()
 				return
 			}
 			if silence >= pingAfter {
 				pingCtx, cancelPing := context.WithTimeout(ctx, pingAfter)
-				_ = r.s.conns.CallJSON(pingCtx, n.GetRaftAddr(), n.GetNodeId(), routeName, &empty{}, &nameResponse{})
+				_ = r.client.conns.CallJSON(pingCtx, n.GetRaftAddr(), n.GetNodeId(), routeName, &empty{}, &nameResponse{})
 				cancelPing()
 			}
 			contract.Pause(ctx, pingAfter/4)
 		}
 	})
 	defer watchdog.Stop()
-	return r.s.conns.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), route, body)
+	return r.client.conns.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), route, body)
+}
+
+// callJSON is call for a read-only RPC with JSON bodies.
+func (r *remoteShard) callJSON(ctx context.Context, route string, in, out any) error {
+	body, err := json.Marshal(in)
+	if err == nil {
+		body, _, err = r.call(ctx, route, body, true)
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, out)
 }

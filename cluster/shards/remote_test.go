@@ -27,9 +27,9 @@ func TestCandidateOrder(t *testing.T) {
 		return ids
 	}
 	for i, want := range [][]string{{"a0", "a1", "a2"}, {"a1", "a2", "a0"}, {"a2", "a0", "a1"}} {
-		s := &Shards{o: Options{Name: "b", NodeID: fmt.Sprint("b", i)}}
-		s.catalogCopy.Store(catalog)
-		f := &remoteShard{s: s, name: "a"}
+		s := testCatalog(Options{Name: "b", NodeID: fmt.Sprint("b", i)})
+		s.stored.Store(catalog)
+		f := &remoteShard{client: &shardClient{localNode: s.localNode, catalog: s}, name: "a"}
 		if got := order(f, routeSearch); !slices.Equal(got, want) {
 			t.Errorf("%s tries %v, want %v", s.o.NodeID, got, want)
 		}

@@ -2,7 +2,6 @@ package shards
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"slices"
 
@@ -29,27 +28,6 @@ func isRemoved(shard *command.Shard) bool {
 func removedError(name string) error {
 	return &contract.MembershipError{Detail: "shard " + name + " was removed from the cluster: stop this node, or " +
 		"start it with an empty data directory and another --shard"}
-}
-
-// Remove gives up a shard that has no leader, with all its documents. Without force it changes nothing, and the error
-// says what would be lost. For a shard that is drained or removed already, it does nothing. The errors are
-// *contract.MembershipError and those of ProposeFor.
-func (s *Shards) Remove(ctx context.Context, name string, force bool) error {
-	return s.changeCatalog(ctx, func(ctx context.Context, current *command.Catalog) (*command.Catalog, error) {
-		next, err := removeShard(current, name)
-		if err != nil || next == nil {
-			return nil, err
-		}
-		all, err := s.shardStatuses(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if err := checkRemoval(all, name, force); err != nil {
-			return nil, err
-		}
-		s.log.Warn("giving up a shard and its documents", "shard", name)
-		return next, nil
-	})
 }
 
 // checkRemoval returns a *contract.MembershipError if the named shard is alive, or if force is not set.

@@ -97,7 +97,7 @@ func TestADeadShardIsRemoved(t *testing.T) {
 	// The shard dies with a transaction whose commit record it would have had.
 	locked := first.idLike("locked", Default)
 	must(t, b.close(t.Context()))
-	_, err := first.shards.proposeApplied(t.Context(), Default, &command.Command{
+	_, err := first.shards.client.proposeApplied(t.Context(), Default, &command.Command{
 		Idempotency: &command.Idempotency{Key: "k"},
 		Op: &command.Command_Prepare{Prepare: &command.Prepare{
 			Id: "t", CommitShard: "b", Coordinator: b.id, Mutations: []*command.Mutation{put(locked, "never", "")},
@@ -105,7 +105,7 @@ func TestADeadShardIsRemoved(t *testing.T) {
 	})
 	must(t, err)
 	wantRefusal(t, c.shards.Remove(t.Context(), "b", false),
-		fmt.Sprintf("All documents in its %d of 256 slots would be lost", slotCounts(c.shards.catalog())["b"]))
+		fmt.Sprintf("All documents in its %d of 256 slots would be lost", slotCounts(c.shards.catalog.current())["b"]))
 	must(t, c.shards.Remove(t.Context(), "b", true))
 	rest := []*node{first, c}
 	wantDocuments(t, rest, sorted(ids[Default], ids["c"]))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/searchrpc"
@@ -46,7 +45,7 @@ var errSearchLost = errors.New("the node that ran the search's earlier steps no 
 
 // distributedSearch is Search in a cluster of several shards. It starts over if a node loses its part of the search, or
 // if documents have migrated to a shard that was not searched.
-func (s *Shards) distributedSearch(
+func (cr *clusterReader) distributedSearch(
 	ctx context.Context, g Group, c contract.Consistency, collection string, q *snippet.Search,
 ) (result *snippet.SearchResult, index, term uint64, err error) {
 	var partial *partialRead
@@ -54,7 +53,7 @@ func (s *Shards) distributedSearch(
 		partial = newPartialRead()
 	}
 	for lost := 0; ; {
-		result, index, term, err = s.searchOnce(ctx, g, c, collection, q, partial)
+		result, index, term, err = cr.searchOnce(ctx, g, c, collection, q, partial)
 		if missing := partial.missing(); result != nil && len(missing) > 0 {
 			result.MissingShards, result.Exact = missing, false
 		}
@@ -65,7 +64,7 @@ func (s *Shards) distributedSearch(
 			}
 		}
 		if errors.Is(err, errMoved) {
-			if err = s.awaitNewerCatalog(ctx); err == nil {
+			if err = cr.syncer.awaitNewerCatalog(ctx); err == nil {
 				continue
 			}
 		}
@@ -77,14 +76,14 @@ func (s *Shards) distributedSearch(
 }
 
 // searchOnce searches the shards that hold the documents according to this node's catalog.
-func (s *Shards) searchOnce(
+func (cr *clusterReader) searchOnce(
 	ctx context.Context, g Group, c contract.Consistency, collection string, q *snippet.Search, partial *partialRead,
 ) (result *snippet.SearchResult, index, term uint64, err error) {
-	names := s.availableShards(ctx, partial, c, s.shardsOfOwners(collection, q.Owners))
+	names := cr.availableShards(ctx, partial, c, cr.catalog.shardsOfOwners(collection, q.Owners))
 	searches := make([]*shardSearch, len(names))
 	for i, name := range names {
-		searches[i] = &shardSearch{s: s, local: g, shard: name, query: searchrpc.Query{
-			Consistency: s.consistencyIn(name, c), Collection: collection, Search: *q,
+		searches[i] = &shardSearch{reads: cr, local: g, shard: name, query: searchrpc.Query{
+			Consistency: cr.client.consistencyIn(name, c), Collection: collection, Search: *q,
 		}}
 		defer searches[i].close()
 	}
@@ -95,7 +94,7 @@ func (s *Shards) searchOnce(
 		for _, search := range searches {
 			positions[search.shard] = *search.position
 		}
-		behind, err := s.validatePositions(ctx, c.Level, collection, q.Owners, positions, partial)
+		behind, err := cr.validatePositions(ctx, c.Level, collection, q.Owners, positions, partial)
 		for _, search := range searches {
 			if minIndex, isBehind := behind[search.shard]; isBehind {
 				search.reset(minIndex)
@@ -105,12 +104,12 @@ func (s *Shards) searchOnce(
 	}
 	if len(searches) == 1 {
 		result, err = searches[0].searchAlone(ctx, validate)
-		s.warnOfOtherModels(ctx, collection, q, searches, result)
-		index, term = s.o.State.Applied()
+		cr.warnOfOtherModels(ctx, collection, q, searches, result)
+		index, term = cr.o.State.Applied()
 		return result, index, term, err
 	}
 
-	own, err := s.servingView(ctx, g, c)
+	own, err := cr.servingView(ctx, g, c)
 	if err != nil {
 		return nil, 0, 0, err
 	}
@@ -125,41 +124,19 @@ func (s *Shards) searchOnce(
 	}
 	all := make([]rank.Shard, len(searches))
 	for i, search := range searches {
-		if all[i] = search; search.shard == s.o.Name {
+		if all[i] = search; search.shard == cr.o.Name {
 			search.query.Consistency.Reached = index
 		}
 	}
 	result, err = rank.ScatterGather(ctx, q, coll.Metric, all, validate)
-	s.warnOfOtherModels(ctx, collection, q, searches, result)
+	cr.warnOfOtherModels(ctx, collection, q, searches, result)
 	return result, index, term, err
-}
-
-// shardsOfOwners returns the shards that hold the documents of the owners, or all shards if there are no owners. While
-// an owner's slot migrates it also returns all shards, because a cross-shard transaction on the owner's documents may
-// have its commit record in a third shard.
-func (s *Shards) shardsOfOwners(collection string, owners []snippet.Owner) []string {
-	all := dataShards(s.catalog())
-	if len(owners) == 0 {
-		return all
-	}
-	var names []string
-	for _, o := range owners {
-		if !s.ownerInOneShard(collection, o) {
-			return all
-		}
-		name := shardOf(s.catalog(), command.Slot(collection, command.OwnerKey(o)))
-		if !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
 }
 
 // shardSearch is the coordinator's handle for the search in one shard, local or remote. Its first step opens the search
 // and pins a state of the shard, and all later steps use that state. It implements rank.Shard.
 type shardSearch struct {
-	s     *Shards
+	reads *clusterReader
 	local Searcher
 	shard string
 	query searchrpc.Query
@@ -181,7 +158,7 @@ func (h *shardSearch) run(ctx context.Context, request *searchrpc.Request) (resp
 	if first {
 		request.Query = &h.query
 	}
-	if h.shard == h.s.o.Name {
+	if h.shard == h.reads.o.Name {
 		response, err = h.runLocal(ctx, request)
 	} else {
 		response, err = h.runRemote(ctx, request)
@@ -193,7 +170,7 @@ func (h *shardSearch) run(ctx context.Context, request *searchrpc.Request) (resp
 		return nil, fmt.Errorf("shards: search: the response of shard %s has no read position", h.shard)
 	}
 	h.position, h.model = new(readPositionFromRPC(response.Position)), response.Position.Model
-	h.s.observeIndex(h.shard, h.position.Index)
+	h.reads.client.observeIndex(h.shard, h.position.Index)
 	return response, nil
 }
 
@@ -209,7 +186,7 @@ func (h *shardSearch) runLocal(ctx context.Context, request *searchrpc.Request) 
 func (h *shardSearch) runRemote(
 	ctx context.Context, request *searchrpc.Request,
 ) (response *searchrpc.Response, err error) {
-	remote := h.s.remote(h.shard)
+	remote := h.reads.client.remote(h.shard)
 	client := searchClient{remote, remote.callNode}
 	node := h.node
 	if request.ID = h.id; node == nil {
@@ -234,7 +211,7 @@ func (h *shardSearch) close() {
 		h.own.Close()
 	}
 	if h.id != 0 {
-		h.s.remote(h.shard).release(h.node, h.id)
+		h.reads.client.remote(h.shard).release(h.node, h.id)
 	}
 	h.own, h.node, h.id, h.position = nil, nil, 0, nil
 }

@@ -50,7 +50,7 @@ func runStep(
 
 // onSearch serves routeSearch: it runs a step for a coordinator in another shard. An error for the client is part of
 // the response.
-func (s *Shards) onSearch(ctx context.Context, body []byte) ([]byte, error) {
+func (cr *clusterReader) onSearch(ctx context.Context, body []byte) ([]byte, error) {
 	request, err := searchrpc.DecodeRequest(body)
 	if unsupported, ok := errors.AsType[*searchrpc.UnsupportedError](err); ok {
 		// The refusal is a response, so that the caller can tell it from the error of a node that lacks the route.
@@ -59,7 +59,7 @@ func (s *Shards) onSearch(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	response, err := s.serveStep(ctx, request)
+	response, err := cr.serveStep(ctx, request)
 	if err != nil {
 		forClient := searchrpc.ErrorOf(err)
 		if forClient == nil {
@@ -72,8 +72,8 @@ func (s *Shards) onSearch(ctx context.Context, body []byte) ([]byte, error) {
 
 // serveStep opens the search or takes it from the pinned states, runs the step, and pins the search for the next step.
 // It closes the search after an error, and after searchrpc.StepSearch, which no step follows.
-func (s *Shards) serveStep(ctx context.Context, request *searchrpc.Request) (*searchrpc.Response, error) {
-	g, err := s.servingGroup()
+func (cr *clusterReader) serveStep(ctx context.Context, request *searchrpc.Request) (*searchrpc.Response, error) {
+	g, err := cr.client.servingGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (s *Shards) serveStep(ctx context.Context, request *searchrpc.Request) (*se
 		search, err = openSearch(ctx, g, request.Query)
 	} else {
 		var pinned closer
-		pinned, owner = s.views.take(request.ID)
+		pinned, owner = cr.views.take(request.ID)
 		if search, _ = pinned.(LocalSearch); search == nil {
 			err = fmt.Errorf("%w: the search is no longer open", contract.ErrNotReady)
 		}
@@ -102,7 +102,7 @@ func (s *Shards) serveStep(ctx context.Context, request *searchrpc.Request) (*se
 		search.Close()
 		return response, err
 	}
-	response.ID, err = s.views.put(ctx, request.ID, owner, search)
+	response.ID, err = cr.views.put(ctx, request.ID, owner, search)
 	return response, err
 }
 

@@ -92,9 +92,9 @@ func TestDistributedSearchMatchesASingleShard(t *testing.T) {
 	}
 	for _, n := range all {
 		eventually(t, "the open searches are released", func() error {
-			n.shards.views.mu.Lock()
-			defer n.shards.views.mu.Unlock()
-			if open := len(n.shards.views.pinned); open > 0 {
+			n.shards.reads.views.mu.Lock()
+			defer n.shards.reads.views.mu.Unlock()
+			if open := len(n.shards.reads.views.pinned); open > 0 {
 				return fmt.Errorf("%s has %d", n.id, open)
 			}
 			return nil
@@ -123,9 +123,9 @@ func newMixedShard(t *testing.T, releases map[string]string) *mixedShard {
 		case "older":
 			body = protowire.AppendVarint(protowire.AppendTag(body, 999, protowire.VarintType), 1)
 		}
-		return n.shards.onSearch(ctx, body)
+		return n.shards.reads.onSearch(ctx, body)
 	}
-	m.client = searchClient{n.shards.remote("b"), call}
+	m.client = searchClient{n.shards.client.remote("b"), call}
 	return m
 }
 

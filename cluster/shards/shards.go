@@ -6,9 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -117,75 +114,76 @@ type Group interface {
 
 // Shards routes one node's requests to the shards that hold the documents, and serves the RPCs of other shards' nodes.
 // It is safe for concurrent use.
+//
+// It is a facade over the parts below. Each part owns its state, and uses only the parts that are listed before it,
+// apart from two interfaces that assemble names.
 type Shards struct {
-	o     Options
-	log   *slog.Logger
-	conns *peers.Multiplexer
+	*localNode
+	catalog   *localCatalog
+	client    *shardClient
+	syncer    *catalogSyncer
+	txns      *transactions
+	reads     *clusterReader
+	ids       *idIndex
+	writes    *router
+	migration *migrator
+
+	backups, purges *jobRoute
 	// opened is when Open was called.
 	opened time.Time
-	// catalogCopy is this node's copy of the catalog; nil on nodes of the default shard, which read the catalog from
-	// their state. A stored catalog is never modified.
-	catalogCopy atomic.Pointer[command.Catalog]
-	// copyMu is held while a new copy is checked and stored, because requests refresh the catalog concurrently. Readers
-	// of catalogCopy don't take it.
-	copyMu    sync.Mutex
-	freshness catalogFreshness
-	group     atomic.Pointer[Group] // nil until Start
-	// rejection is the reason why the default shard has rejected this node's shard, or nil. See Excluded.
-	rejection atomic.Pointer[error]
-	// lastWriteIndex is the highest log index of a write that this node has sent to its own shard. Session reads wait
-	// for that index.
-	lastWriteIndex atomic.Uint64
-	// maxTimestampMs is the latest timestamp in any result that this node has received. It works like a Lamport clock:
-	// proposeTo sends it with each command, and the leader dates the command no earlier. Otherwise a point-in-time
-	// restore could keep a command in one shard and drop its cause in another (R4).
-	maxTimestampMs atomic.Uint64
-	views          views
-	// lastPutCreated is true if the last put that could have needed an id index entry created a document. It is the
-	// prediction for the next such put: see likelyNew.
-	lastPutCreated atomic.Bool
-	// creating maps the name of each collection for which putCollection is running to a channel that is closed when it
-	// has finished.
-	creating sync.Map
-	// assignedSlots is the slot assignment that this node, as leader, last had its shard apply; nil before the first.
-	assignedSlots atomic.Pointer[command.SetSlots]
-	migration     migrationState
-	idCheck       idCheckState
-	backupHandler atomic.Pointer[BackupHandler]
-	purgeHandler  atomic.Pointer[PurgeHandler]
-	// initialized becomes true once this node's state has been assigned slots. It saves checkServing from checking
-	// again.
-	initialized atomic.Bool
-	// pendingTxns maps the ids of the unfinished transactions in this shard to the time when this leader first saw
-	// each. It is nil on followers, and only feeds a metric.
-	pendingTxns atomic.Pointer[map[string]time.Time]
+}
 
-	// coordinating is the set of the ids of the transactions that this node is coordinating. A transaction that is
-	// missing from its coordinator's set is an orphan: see resolveOrphansLoop.
-	coordinating sync.Map
+// assemble creates the parts and connects them. It starts nothing.
+func assemble(o Options) *Shards {
+	ln := newLocalNode(o)
+	catalog := newLocalCatalog(ln)
+	client := &shardClient{localNode: ln, catalog: catalog, remotes: map[string]*remoteShard{}}
+	syncer := &catalogSyncer{localNode: ln, catalog: catalog, client: client}
+	txns := &transactions{localNode: ln, catalog: catalog, client: client}
+	reads := newClusterReader(ln, catalog, client, syncer)
+	ids := &idIndex{
+		localNode: ln, catalog: catalog, client: client, syncer: syncer, reads: reads,
+		batchers: map[string]*idEntryBatcher{},
+	}
+	writes := &router{
+		localNode: ln, catalog: catalog, client: client, syncer: syncer, txns: txns, reads: reads, ids: ids,
+	}
+	migration := &migrator{
+		localNode: ln, catalog: catalog, client: client, syncer: syncer, txns: txns, ids: ids, writes: writes,
+	}
+	// The two places where a part calls one above it.
+	syncer.migration = migration
+	ids.writes = writes
 
-	ctx    context.Context // cancelled by Close
-	cancel context.CancelFunc
-
-	mu      sync.Mutex // guards the fields below
-	closed  bool
-	running sync.WaitGroup
-	remotes map[string]*remoteShard // by shard name
+	checkServing := func() error {
+		_, err := client.servingGroup()
+		return err
+	}
+	return &Shards{
+		localNode: ln,
+		catalog:   catalog,
+		client:    client,
+		syncer:    syncer,
+		txns:      txns,
+		reads:     reads,
+		ids:       ids,
+		writes:    writes,
+		migration: migration,
+		backups:   &jobRoute{name: routeBackup, admit: catalog.excluded},
+		purges:    &jobRoute{name: routePurge, admit: checkServing},
+		opened:    time.Now(),
+	}
 }
 
 // Open returns the Shards of a node. Outside the default shard, a node that has no data or no copy of the catalog
 // blocks until it has fetched a copy or ctx ends: without a copy it would know no tokens.
 func Open(ctx context.Context, o Options) (*Shards, error) {
-	o.orphanAfter, o.lockTimeout = cmp.Or(o.orphanAfter, orphanAfter), cmp.Or(o.lockTimeout, lockTimeout)
-	o.pollInterval, o.staleAfter = cmp.Or(o.pollInterval, pollInterval), cmp.Or(o.staleAfter, staleAfter)
-	s := &Shards{o: o, log: o.Logger.With("component", "shards"), remotes: map[string]*remoteShard{}}
-	s.opened = time.Now()
-	s.freshness.since = s.opened
-	s.views.pinned = map[uint64]pinnedView{}
-	// Other nodes may still hold the ids of views from before a restart. Those ids must not name the views of this run.
-	s.views.last = rand.Uint64N(1 << 52)
-	s.ctx, s.cancel = context.WithCancel(context.Background())
-	if err := o.Endpoint.Open(membership{s}); err != nil {
+	o.orphanAfter = cmp.Or(o.orphanAfter, orphanAfter)
+	o.lockTimeout = cmp.Or(o.lockTimeout, lockTimeout)
+	o.pollInterval = cmp.Or(o.pollInterval, pollInterval)
+	o.staleAfter = cmp.Or(o.staleAfter, staleAfter)
+	s := assemble(o)
+	if err := o.Endpoint.Open(membership{s.catalog}); err != nil {
 		return nil, err
 	}
 	s.conns = o.Endpoint.NewMultiplexer(s.muxHandlers())
@@ -193,25 +191,8 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 	if o.Name == Default {
 		return s, nil
 	}
-	var err error
-	// A node without data ignores its file, which may be left from a start with a wrong --shard or --join.
-	if o.State.ClusterID() != "" {
-		err = s.loadCopy()
-	}
-	if err == nil && s.catalogCopy.Load() == nil {
-		if err = s.awaitFirstCopy(ctx); err == nil {
-			err = s.checkMayJoin()
-		}
-	} else if err == nil {
-		refreshCtx, cancel := context.WithTimeout(ctx, rpcTimeout)
-		defer cancel()
-		// Find out before serving whether the shard was excluded while the node was down. If the default shard doesn't
-		// respond, another shard may know. Otherwise the stored copy has to do.
-		if s.Refresh(refreshCtx) != nil {
-			s.gossipWithAll(ctx)
-		}
-	}
-	if err != nil {
+	if err := s.syncer.openCopy(ctx); err != nil {
+		// The end of ctx may be why the wait has failed, and Close must still get time to stop the endpoint.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rpcTimeout)
 		defer cancel()
 		return nil, errors.Join(fmt.Errorf("shards: %w", err), s.Close(ctx))
@@ -225,14 +206,20 @@ func (s *Shards) Start(g Group) {
 	s.group.Store(&g)
 	s.registerMetrics()
 	s.run(func(ctx context.Context) {
-		for !s.Several() {
+		for !s.catalog.several() {
 			if !contract.Pause(ctx, s.o.pollInterval) {
 				return
 			}
 		}
 		for _, loop := range []func(context.Context){
-			s.syncCatalogLoop, s.reportLossesLoop, s.resolveOrphansLoop, s.migrateLoop, s.shareUsageLoop,
-			s.views.dropOld, s.rebuildIDIndexLoop, s.gossipLoop,
+			s.syncer.syncLoop,
+			s.txns.reportLossesLoop,
+			s.txns.resolveOrphansLoop,
+			s.migration.migrateLoop,
+			s.shareUsageLoop,
+			s.reads.expireViewsLoop,
+			s.ids.rebuildLoop,
+			s.syncer.gossipLoop,
 		} {
 			s.run(loop)
 		}
@@ -244,22 +231,10 @@ func (s *Shards) Close(ctx context.Context) error {
 	s.cancel()
 	s.conns.Close(ctx)
 	err := s.o.Endpoint.Shutdown(ctx)
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
-	s.running.Wait()
-	s.views.drop(true)
+	s.awaitGoroutines()
+	s.reads.closeViews() // last, because a running RPC may still pin a view
 	s.o.Endpoint.Close()
 	return err
-}
-
-// run starts f in a goroutine that Close cancels and waits for. After Close, f is not called.
-func (s *Shards) run(f func(context.Context)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.closed {
-		s.running.Go(func() { f(s.ctx) })
-	}
 }
 
 // Identify wraps Options.Identify for the discovery with which this node's shard finds its members. A node of another
@@ -283,77 +258,11 @@ func (s *Shards) Identify(ctx context.Context, url string) (wire.Identity, error
 	return other, nil
 }
 
-// servingGroup returns this node's Raft group. It fails with contract.ErrNotReady before Start, and while the shard is
-// excluded.
-func (s *Shards) servingGroup() (Group, error) {
-	if err := s.Excluded(); err != nil {
-		return nil, err
-	}
-	return s.startedGroup()
-}
-
-// startedGroup is like servingGroup, but also returns the group of an excluded shard.
-func (s *Shards) startedGroup() (Group, error) {
-	if g := s.group.Load(); g != nil {
-		return *g, nil
-	}
-	return nil, contract.ErrNotReady
-}
-
-// ClusterID returns the id of the whole cluster, which is that of the default shard.
-func (s *Shards) ClusterID() string {
-	if s.o.Name == Default {
-		return s.o.State.ClusterID()
-	}
-	return s.catalogCopy.Load().GetClusterId()
-}
-
-// Tokens returns the tokens of the cluster.
-func (s *Shards) Tokens() []*command.Token {
-	if s.o.Name == Default {
-		return s.o.State.Tokens()
-	}
-	return s.catalogCopy.Load().GetTokens()
-}
-
-// Limits returns the rate limits of the cluster.
-func (s *Shards) Limits() []*command.RateLimit {
-	if s.o.Name == Default {
-		return s.o.State.Limits()
-	}
-	return s.catalogCopy.Load().GetRateLimits()
-}
-
-// DefaultQuota returns the quota of the collections that owners create, or nil.
-func (s *Shards) DefaultQuota() *command.Quota {
-	if s.o.Name != Default {
-		return s.catalogCopy.Load().GetDefaultQuota()
-	}
-	// The method is optional, because the interface State is released.
-	if state, ok := s.o.State.(interface{ DefaultQuota() *command.Quota }); ok {
-		return state.DefaultQuota()
-	}
-	return nil
-}
-
-// Several reports whether a second shard has ever joined the cluster. Until then, there is no catalog and requests need
-// no routing.
-func (s *Shards) Several() bool { return s.catalog() != nil }
-
-// catalog returns the catalog as this node knows it, which may be stale. It is nil if no second shard has ever joined.
-// The caller must not modify it.
-func (s *Shards) catalog() *command.Catalog {
-	if s.o.Name == Default {
-		return s.o.State.Catalog()
-	}
-	return s.catalogCopy.Load()
-}
-
 // membership implements peers.Membership. Nodes of the same cluster may connect to each other, whatever their shards
 // are (R3).
-type membership struct{ s *Shards }
+type membership struct{ catalog *localCatalog }
 
-func (m membership) ClusterID() string              { return m.s.ClusterID() }
+func (m membership) ClusterID() string              { return m.catalog.clusterID() }
 func (membership) Lineage() contract.Lineage        { return nil }
 func (membership) Met(string, contract.Lineage)     {}
 func (membership) AdmitCluster(string) error        { return nil }

@@ -46,9 +46,9 @@ func TestDocumentsAreFoundAtEveryNode(t *testing.T) {
 func TestOneShardWritesWhatOtherNodesUnderstand(t *testing.T) {
 	t.Parallel()
 	s := startNodes(t, Default)[0].shards
-	p, err := s.newPlan(t.Context(), &command.Command{Op: &command.Command_Mutation{Mutation: put("d", "text", "a1")}})
+	p, err := s.writes.newPlan(t.Context(), &command.Command{Op: &command.Command_Mutation{Mutation: put("d", "text", "a1")}})
 	must(t, err)
-	m, _ := p.routed(s.catalog(), 0)
+	m, _ := p.routed(s.catalog.current(), 0)
 	_, err = command.Encode(p.command([]*command.Mutation{m}), storage.UnshardedLevel)
 	must(t, err)
 }
@@ -191,7 +191,7 @@ func TestListsAreMerged(t *testing.T) {
 				v.Close()
 				for _, d := range got.Documents {
 					slot := command.DocumentSlot("c", d.ID, d.Owner)
-					found = append(found, listKey{d, shardOf(all[0].shards.catalog(), slot)})
+					found = append(found, listKey{d, shardOf(all[0].shards.catalog.current(), slot)})
 				}
 				q.Cursor = got.NextCursor
 			}

@@ -3,7 +3,6 @@ package shards
 import (
 	"context"
 
-	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -11,7 +10,7 @@ import (
 // split divides a deletion or patch of many documents into one mutation per shard, by where the documents are now.
 // Documents that don't exist are left out, as a single shard would skip them. commitShard always gets a mutation, even
 // an empty one.
-func (s *Shards) split(
+func (rt *router) split(
 	ctx context.Context, m *command.Mutation, commitShard string,
 ) (map[string]*command.Mutation, error) {
 	deletion, patch := m.GetDeleteDocuments(), m.GetPatchDocuments()
@@ -20,8 +19,8 @@ func (s *Shards) split(
 	for _, f := range found {
 		ids = append(ids, f.GetId())
 	}
-	catalog := s.catalog()
-	locations, err := s.locateDocuments(ctx, m.GetCollection(), ids)
+	catalog := rt.catalog.current()
+	locations, err := rt.reads.locateDocuments(ctx, m.GetCollection(), ids)
 	if err != nil {
 		return nil, err
 	}
@@ -74,53 +73,10 @@ func (s *Shards) split(
 	return parts, nil
 }
 
-// locateDocuments returns the shard of each document that exists, by id.
-func (s *Shards) locateDocuments(ctx context.Context, collection string, ids []string) (map[string]string, error) {
-	v, err := s.linearizableView(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-	v.collection = collection
-	if err := v.Gather(ctx, ids); err != nil {
-		return nil, err
-	}
-	locations := map[string]string{}
-	for id, in := range v.locations {
-		locations[id] = in.shard
-	}
-	return locations, nil
-}
-
-// linearizableView opens a linearizable view of all shards. The caller closes it.
-func (s *Shards) linearizableView(ctx context.Context) (*view, error) {
-	g, err := s.servingGroup()
-	if err != nil {
-		return nil, err
-	}
-	want := contract.Consistency{Level: contract.Linearizable}
-	own, err := g.ReadView(ctx, want)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.checkServing(own); err != nil {
-		own.Close()
-		return nil, err
-	}
-	return s.clusterView(ctx, want, own).(*view), nil
-}
-
-// ownerInOneShard reports whether all documents of an owner are in one shard, that is, whether the owner's slot is not
-// migrating.
-func (s *Shards) ownerInOneShard(collection string, owner snippet.Owner) bool {
-	ownerSlot := command.Slot(collection, command.OwnerKey(owner))
-	return shardOf(s.catalog(), ownerSlot) == targetOf(s.catalog(), ownerSlot)
-}
-
 // deleteOwnerByIDs rewrites the deletion of an owner's documents as a deletion of up to snippet.MaxOwnerDelete listed
 // ids. It is used while the owner's slot is migrating and the documents are in two shards.
-func (s *Shards) deleteOwnerByIDs(ctx context.Context, m *command.Mutation) (*command.Mutation, error) {
-	v, err := s.linearizableView(ctx)
+func (rt *router) deleteOwnerByIDs(ctx context.Context, m *command.Mutation) (*command.Mutation, error) {
+	v, err := rt.reads.linearizableView(ctx)
 	if err != nil {
 		return nil, err
 	}

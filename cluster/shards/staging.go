@@ -72,7 +72,7 @@ type proposeFunc func(ctx context.Context, shard string, w contract.Write, c *co
 
 // proposeStaged proposes a command with propose. If st isn't nil, the command is its put, and proposeStaged stages the
 // chunks if the shard asks for them. The result is never CHUNKS_NEEDED.
-func (s *Shards) proposeStaged(
+func (rt *router) proposeStaged(
 	ctx context.Context, propose proposeFunc, shard string, w contract.Write, c *command.Command, st *staging,
 ) (*command.Result, error) {
 	if st == nil {
@@ -84,7 +84,7 @@ func (s *Shards) proposeStaged(
 		defer cancel()
 	}
 	if shard != st.shard {
-		s.discardChunks(st)
+		rt.discardChunks(st)
 		st.shard = shard
 	}
 	for {
@@ -99,7 +99,7 @@ func (s *Shards) proposeStaged(
 			// Without chunks the put can't be applied, however late it arrives.
 			return nil, explainLevel(err)
 		case outcome == command.Outcome_CHUNKS_NEEDED:
-			if err := s.stage(ctx, w, c, st); err != nil {
+			if err := rt.stage(ctx, w, c, st); err != nil {
 				return nil, notApplied(err)
 			}
 			failpoint.Hit(failpoint.ChunksStaged)
@@ -118,16 +118,16 @@ func (s *Shards) proposeStaged(
 }
 
 // stage sends all chunks to st.shard, under a new id. It sends one at a time, so that other writes get their turns.
-func (s *Shards) stage(ctx context.Context, w contract.Write, put *command.Command, st *staging) error {
+func (rt *router) stage(ctx context.Context, w contract.Write, put *command.Command, st *staging) error {
 	owner := put.GetScope()
 	if owner == nil {
 		owner = put.GetMutation().GetPutDocument().GetOwner()
 	}
-	s.discardChunks(st)
+	rt.discardChunks(st)
 	st.id = rand.Uint64() | 1
 	for n := 0; n < len(st.chunks); {
 		chunk := &command.StageChunk{Id: st.id, Number: uint32(n), TotalBytes: st.bytes, Snippets: st.chunks[n]}
-		r, err := s.proposeTo(ctx, st.shard, w, &command.Command{
+		r, err := rt.client.proposeTo(ctx, st.shard, w, &command.Command{
 			Scope: owner, Op: &command.Command_StageChunk{StageChunk: chunk},
 		})
 		switch outcome := r.GetOutcome(); {
@@ -169,15 +169,15 @@ func explainLevel(err error) error {
 }
 
 // discardChunks deletes what is staged of a put, in the background. If that fails, the chunks expire.
-func (s *Shards) discardChunks(st *staging) {
+func (rt *router) discardChunks(st *staging) {
 	if st == nil || st.id == 0 {
 		return
 	}
 	shard, op := st.shard, &command.Command_DiscardChunks{DiscardChunks: &command.DiscardChunks{Id: st.id}}
 	st.id = 0
-	s.run(func(stopping context.Context) {
+	rt.run(func(stopping context.Context) {
 		ctx, cancel := context.WithTimeout(stopping, stepTimeout)
 		defer cancel()
-		_, _ = s.proposeTo(ctx, shard, contract.Write{Authenticated: true}, &command.Command{Op: op})
+		_, _ = rt.client.proposeTo(ctx, shard, contract.Write{Authenticated: true}, &command.Command{Op: op})
 	})
 }

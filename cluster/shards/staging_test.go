@@ -65,7 +65,7 @@ func awaitNoChunks(t *testing.T, all ...*node) {
 func (n *node) ownerInShard(shard string) string {
 	for i := 0; ; i++ {
 		owner := snippet.Owner{Type: "agent", ID: fmt.Sprint("o", i)}
-		if shardOf(n.shards.catalog(), command.DocumentSlot("c", "", owner)) == shard {
+		if shardOf(n.shards.catalog.current(), command.DocumentSlot("c", "", owner)) == shard {
 			return owner.ID
 		}
 	}

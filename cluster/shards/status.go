@@ -40,7 +40,7 @@ func (s *Shards) shardStatuses(ctx context.Context) ([]wire.ShardStatus, error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	c := s.catalogOrInitial(g)
+	c := s.catalog.orInitial(g)
 	all := make([]wire.ShardStatus, len(c.GetShards()))
 	var wait sync.WaitGroup
 	for i, shard := range c.GetShards() {
@@ -53,17 +53,6 @@ func (s *Shards) shardStatuses(ctx context.Context) ([]wire.ShardStatus, error) 
 	}), nil
 }
 
-// catalogOrInitial returns the catalog. If no second shard has ever joined, it returns one in which this shard owns all
-// slots.
-func (s *Shards) catalogOrInitial(g Group) *command.Catalog {
-	if c := s.catalog(); c != nil {
-		return c
-	}
-	return &command.Catalog{
-		Shards: []*command.Shard{s.describeShard(g)}, Slots: make([]byte, slotCount), Next: make([]byte, slotCount),
-	}
-}
-
 // statusOf queries all nodes of a shard and merges their reports.
 func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardStatus {
 	responses := make([]statusResponse, len(shard.GetNodes()))
@@ -72,7 +61,7 @@ func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardS
 		wait.Go(func() { responses[i] = s.fetchStatus(ctx, n) })
 	}
 	wait.Wait()
-	out := s.countSlots(shard.GetName())
+	out := s.catalog.countSlots(shard.GetName())
 	out.Name, out.ClusterID = shard.GetName(), shard.GetClusterId()
 	out.State = strings.ToLower(shard.GetState().String())
 	var best *statusResponse // the leader's report, or else the one with the highest term
@@ -150,39 +139,13 @@ func (s *Shards) onStatus(ctx context.Context, _ *empty) (*statusResponse, error
 	out.Node.Errors = append([]string{}, out.Node.Errors...) // clients expect [] and not null
 	s.addShardProblems(&out.Node)
 	if out.leads() {
-		out.Moved, out.ToMove, out.MovedBytes = s.progress()
+		out.Moved, out.ToMove, out.MovedBytes = s.migration.progress()
 	}
 	out.Documents, err = countDocuments(ctx, g)
 	if err != nil {
 		out.Node.Errors = append(out.Node.Errors, err.Error())
 	}
 	return out, nil
-}
-
-// countSlots returns a status in which only the counts of a shard's owned, leaving and arriving slots are set.
-func (s *Shards) countSlots(shard string) (out wire.ShardStatus) {
-	c := s.catalog()
-	if c == nil {
-		out.Slots = slotCount
-		return out
-	}
-	for slot, has := range c.GetSlots() {
-		next := has
-		if len(c.GetNext()) > slot {
-			next = c.GetNext()[slot]
-		}
-		from, to := c.GetShards()[has].GetName() == shard, c.GetShards()[next].GetName() == shard
-		switch {
-		case from && !to:
-			out.Leaving++
-		case to && !from:
-			out.Arriving++
-		}
-		if from {
-			out.Slots++
-		}
-	}
-	return out
 }
 
 // countDocuments returns the number of documents in the local replica of this node's shard.
@@ -204,32 +167,17 @@ func countDocuments(ctx context.Context, g Group) (documents uint64, err error) 
 	}
 }
 
-// Name returns the name of this node's shard.
-func (s *Shards) Name() string { return s.o.Name }
-
-// MayAdd returns a *contract.MembershipError if a node can't be added to this node's shard because it was started for
-// another shard.
-func (s *Shards) MayAdd(ctx context.Context, m contract.Member) error {
-	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
-	defer cancel()
-	var out nameResponse
-	err := s.o.Endpoint.Call(ctx, m.RaftAddr, m.ID, routeName, &empty{}, &out)
-	if err != nil || out.Shard == s.o.Name {
-		return nil // a node that doesn't respond yet will join its own shard when it starts
+// addShardProblems adds to this node's status what its Raft group doesn't know: that its shard is excluded, that its
+// copy of the catalog is stale, or that its migration waits for a format level.
+func (s *Shards) addShardProblems(n *wire.NodeStatus) {
+	if err := s.catalog.excluded(); err != nil {
+		n.Errors = append(n.Errors, err.Error())
+	} else if age, stale := s.catalog.age(s.o.staleAfter); stale {
+		n.StaleCatalog = true
+		n.Errors = append(n.Errors, fmt.Sprintf("it has not reached shard %s for %v, so its copy of the catalog and "+
+			"the tokens is stale", Default, age.Round(time.Second)))
 	}
-	return &contract.MembershipError{Detail: fmt.Sprintf(
-		"node %s was started with --shard %s, and this is shard %s: it joins its own shard by itself", m.ID, out.Shard,
-		s.o.Name)}
-}
-
-// Elsewhere returns a *contract.MembershipError that names the shard of a node, if the node belongs to another shard
-// than this node. Otherwise it returns nil.
-func (s *Shards) Elsewhere(node string) error {
-	n, shard := findMember(s.catalog(), node)
-	if n == nil || shard.GetName() == s.o.Name {
-		return nil
+	if err := s.migration.blocked(); err != nil {
+		n.Errors = append(n.Errors, err.Error())
 	}
-	return &contract.MembershipError{Detail: fmt.Sprintf(
-		"node %s is a member of shard %s, and this is one of shard %s: send the request to a node of "+
-			"shard %s, for example %s", node, shard.GetName(), s.o.Name, shard.GetName(), n.GetHttpAddr())}
 }

@@ -17,7 +17,7 @@ func TestStatusOfAllShards(t *testing.T) {
 	for i := range 10 {
 		id := fmt.Sprint("d", i)
 		all[0].propose(put(id, "x", ""))
-		documents[shardOf(all[0].shards.catalog(), command.Slot("c", id))]++
+		documents[shardOf(all[0].shards.catalog.current(), command.Slot("c", id))]++
 	}
 	check := func(n *node, want ...wire.ShardStatus) {
 		t.Helper()

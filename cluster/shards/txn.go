@@ -53,37 +53,27 @@ const (
 	abortRetention = 40
 )
 
+// transactions runs two-phase commit. It coordinates the transactions of this node's writes and migration steps and, on
+// a leader, completes the orphans in its shard. It owns the two sets below, which need no lock. Everything else about a
+// transaction is in the shards' replicated states.
+type transactions struct {
+	*localNode
+	catalog *localCatalog
+	client  *shardClient
+
+	// coordinating is the set of the ids of the transactions that this node is coordinating. A transaction that is
+	// missing from its coordinator's set is an orphan: see resolveOrphansLoop.
+	coordinating sync.Map
+	// pending maps the ids of the unfinished transactions in this shard to the time when this leader first saw each. It
+	// is nil on followers, and only feeds a metric. A stored map is never modified.
+	pending atomic.Pointer[map[string]time.Time]
+}
+
 // txn identifies a cross-shard transaction and its shards.
 type txn struct {
 	id           string
 	commitShard  string   // the commit-record shard
 	participants []string // the other shards, each with a prepared part
-}
-
-// attempt sends the operations of a plan to the shards where the plan expects their documents. Either all operations
-// are applied or none. It uses a plain command if one shard is enough, and a cross-shard transaction otherwise. st is
-// nil unless the plan is a large put, which is always one operation.
-func (s *Shards) attempt(ctx context.Context, w contract.Write, p *plan, st *staging) (*command.Result, error) {
-	catalog := s.catalog()
-	if p.restartFirstRoute(catalog) {
-		if err := s.buildOperations(ctx, p); err != nil {
-			return nil, notApplied(err)
-		}
-	}
-	mutations := make([]*command.Mutation, len(p.operations))
-	shardOfOp := make([]string, len(p.operations))
-	clientOps := make([]int, len(p.operations))
-	for i := range p.operations {
-		mutations[i], shardOfOp[i] = p.routed(catalog, i)
-		clientOps[i] = p.operations[i].clientOp
-	}
-	// Several operations for one client mutation need a transaction even in one shard, because only Commit merges their
-	// results.
-	severalShards := slices.ContainsFunc(shardOfOp, func(shard string) bool { return shard != shardOfOp[0] })
-	if severalShards || len(shardOfOp) > len(p.mutations()) {
-		return s.runTxn(ctx, w, p.cmd, mutations, shardOfOp, clientOps)
-	}
-	return s.proposeStaged(ctx, s.proposeTo, shardOfOp[0], w, p.command(mutations), st)
 }
 
 // runTxn applies mutations in several shards atomically. Mutation i goes to shardOfOp[i], and belongs to the client's
@@ -92,7 +82,7 @@ func (s *Shards) attempt(ctx context.Context, w contract.Write, p *plan, st *sta
 //
 // The protocol runs in a goroutine of its own, which outlives ctx. If it stopped when the client leaves, the documents
 // would stay locked until the shards found the orphan.
-func (s *Shards) runTxn(
+func (tx *transactions) runTxn(
 	ctx context.Context, w contract.Write, c *command.Command, mutations []*command.Mutation, shardOfOp []string,
 	clientOps []int,
 ) (*command.Result, error) {
@@ -105,11 +95,11 @@ func (s *Shards) runTxn(
 		err    error
 	}
 	done := make(chan outcome, 1)
-	s.run(func(stopping context.Context) {
+	tx.run(func(stopping context.Context) {
 		ctx, cancel := context.WithDeadline(stopping, deadline.Add(stepTimeout))
 		defer cancel()
 		mayCommit := func() bool { return claimed.CompareAndSwap(false, true) }
-		r, err := s.coordinate(ctx, w, c, mutations, shardOfOp, clientOps, mayCommit)
+		r, err := tx.coordinate(ctx, w, c, mutations, shardOfOp, clientOps, mayCommit)
 		done <- outcome{r, err}
 	})
 	why := contract.ErrExpired
@@ -117,7 +107,7 @@ func (s *Shards) runTxn(
 	case out := <-done:
 		return out.result, out.err
 	case <-ctx.Done():
-	case <-s.ctx.Done():
+	case <-tx.ctx.Done():
 		why = contract.ErrShutdown
 	}
 	if claimed.CompareAndSwap(false, true) {
@@ -132,17 +122,17 @@ func (s *Shards) runTxn(
 // Commit is also sent if a participant has refused its part. The commit-record shard then refuses the whole batch with
 // the first refusal in the order of the mutations, as a single shard would, and stores a final refusal under the
 // client's idempotency key.
-func (s *Shards) coordinate(
+func (tx *transactions) coordinate(
 	ctx context.Context, w contract.Write, c *command.Command, mutations []*command.Mutation, shardOfOp []string,
 	clientOps []int, mayCommit func() bool,
 ) (*command.Result, error) {
 	t := &txn{id: uuid.NewString(), commitShard: shardOfOp[0]}
-	s.coordinating.Store(t.id, true)
+	tx.coordinating.Store(t.id, true)
 	commit := &command.Commit{
 		Id:          t.id,
 		Operations:  make([]*command.TxnOperation, len(mutations)),
-		StartIndex:  s.knownIndex(t.commitShard),
-		Coordinator: s.o.NodeID,
+		StartIndex:  tx.client.knownIndex(t.commitShard),
+		Coordinator: tx.o.NodeID,
 	}
 	for i, m := range mutations {
 		same := i > 0 && clientOps != nil && clientOps[i] == clientOps[i-1]
@@ -153,21 +143,21 @@ func (s *Shards) coordinate(
 			t.participants = append(t.participants, shardOfOp[i])
 		}
 	}
-	conflict, err := s.prepare(ctx, c, t, commit, mutations, shardOfOp)
+	conflict, err := tx.prepare(ctx, c, t, commit, mutations, shardOfOp)
 	if conflict == nil && err == nil {
-		err = s.linkParticipants(ctx, t, commit)
+		err = tx.linkParticipants(ctx, t, commit)
 	}
 	if conflict != nil || err != nil {
-		s.completeTxn(ctx, t, 0)
+		tx.completeTxn(ctx, t, 0)
 		return conflict, err
 	}
 	failpoint.Hit(failpoint.TxnPrepared)
 	if !mayCommit() {
-		s.completeTxn(ctx, t, 0)
+		tx.completeTxn(ctx, t, 0)
 		return nil, contract.ErrExpired
 	}
 	sent := time.Now()
-	r, err := s.proposeTo(ctx, t.commitShard, w, &command.Command{
+	r, err := tx.client.proposeTo(ctx, t.commitShard, w, &command.Command{
 		Idempotency: c.GetIdempotency(),
 		Scope:       c.GetScope(),
 		Op:          &command.Command_Commit{Commit: commit},
@@ -178,36 +168,28 @@ func (s *Shards) coordinate(
 		// Either the response was lost, or it is a replay under the idempotency key, which may stem from this
 		// transaction or from an earlier attempt. Only the commit record tells whether this transaction has committed.
 		var resolveErr error
-		if commitIndex, resolveErr = s.resolve(ctx, t.commitShard, t.id); resolveErr != nil {
-			s.coordinating.Delete(t.id) // still in doubt: leave the transaction to resolveOrphansLoop
+		if commitIndex, resolveErr = tx.resolve(ctx, t.commitShard, t.id); resolveErr != nil {
+			tx.coordinating.Delete(t.id) // still in doubt: leave the transaction to resolveOrphansLoop
 			return r, err
 		}
 		// Without a commit record the transaction is aborted, unless it has committed and the shards have already
 		// completed it as an orphan and deleted the record. They do so only after orphanAfter. From then on, the
 		// outcome has to stay unknown (R1).
-		if unknown && commitIndex == 0 && time.Since(sent) < s.o.orphanAfter {
+		if unknown && commitIndex == 0 && time.Since(sent) < tx.o.orphanAfter {
 			err = notApplied(err)
 		}
 	case err == nil && r.GetOutcome().Applied():
 		failpoint.Hit(failpoint.TxnCommitted)
 		commitIndex = r.GetIndex()
 	}
-	s.completeTxn(ctx, t, commitIndex)
+	tx.completeTxn(ctx, t, commitIndex)
 	return r, err
-}
-
-// knownIndex returns the highest log index of a shard that this node has seen in a response.
-func (s *Shards) knownIndex(shard string) uint64 {
-	if shard == s.o.Name {
-		return s.lastWriteIndex.Load()
-	}
-	return s.remote(shard).seenIndex.Load()
 }
 
 // prepare is phase one. It sends each participant its part in parallel, and copies the results and the log positions
 // into commit. conflict is the result of a participant that has met a lock, or nil. After a conflict or an error, the
 // caller must abort; the error always means "not applied".
-func (s *Shards) prepare(
+func (tx *transactions) prepare(
 	ctx context.Context, c *command.Command, t *txn, commit *command.Commit, mutations []*command.Mutation,
 	shardOfOp []string,
 ) (conflict *command.Result, err error) {
@@ -216,7 +198,7 @@ func (s *Shards) prepare(
 	parts := make([][]int, len(results))
 	var wait sync.WaitGroup
 	for n, shard := range t.participants {
-		part := &command.Prepare{Id: t.id, CommitShard: t.commitShard, Coordinator: s.o.NodeID}
+		part := &command.Prepare{Id: t.id, CommitShard: t.commitShard, Coordinator: tx.o.NodeID}
 		for i, m := range mutations {
 			if shardOfOp[i] == shard {
 				parts[n] = append(parts[n], i)
@@ -224,7 +206,7 @@ func (s *Shards) prepare(
 			}
 		}
 		wait.Go(func() {
-			results[n], errs[n] = s.proposeTo(ctx, shard, contract.Write{Authenticated: true}, &command.Command{
+			results[n], errs[n] = tx.client.proposeTo(ctx, shard, contract.Write{Authenticated: true}, &command.Command{
 				// The key keeps a late duplicate from preparing the part again. It names the shard, because migration
 				// copies keys between shards. The prefix is stored, so it keeps its old name.
 				Idempotency: &command.Idempotency{Key: "joint/" + shard + "/" + t.id},
@@ -260,7 +242,7 @@ func (s *Shards) prepare(
 //
 // The command is Forget, which all releases with shards know: a participant has no commit record to remove, so
 // recording the dependencies is all that it does.
-func (s *Shards) linkParticipants(ctx context.Context, t *txn, commit *command.Commit) error {
+func (tx *transactions) linkParticipants(ctx context.Context, t *txn, commit *command.Commit) error {
 	refused := func(o *command.TxnOperation) bool {
 		return o.GetResult() != nil && !o.GetResult().GetOutcome().Applied()
 	}
@@ -272,7 +254,7 @@ func (s *Shards) linkParticipants(ctx context.Context, t *txn, commit *command.C
 		forget := &command.Forget{Ids: []string{t.id}, After: slices.Delete(slices.Clone(commit.GetParts()), i, i+1)}
 		all.Go(func() error {
 			c := &command.Command{Op: &command.Command_Forget{Forget: forget}}
-			_, err := s.proposeApplied(ctx, own.GetShard(), c)
+			_, err := tx.client.proposeApplied(ctx, own.GetShard(), c)
 			return err
 		})
 	}
@@ -285,22 +267,22 @@ func (s *Shards) linkParticipants(ctx context.Context, t *txn, commit *command.C
 // completeTxn is phase two. It has the participants apply their parts, and then deletes the commit record. commitIndex
 // is a log index of the commit-record shard at which the record exists; 0 aborts the parts instead. completeTxn returns
 // when the participants have finished or after finishWait, and does the rest in the background.
-func (s *Shards) completeTxn(ctx context.Context, t *txn, commitIndex uint64) {
+func (tx *transactions) completeTxn(ctx context.Context, t *txn, commitIndex uint64) {
 	ctx, cancel := context.WithTimeout(ctx, finishWait)
-	s.run(func(stopping context.Context) {
-		defer s.coordinating.Delete(t.id)
-		after, err := s.finishParts(stopping, t, commitIndex)
+	tx.run(func(stopping context.Context) {
+		defer tx.coordinating.Delete(t.id)
+		after, err := tx.finishParts(stopping, t, commitIndex)
 		cancel()
 		if err == nil && commitIndex > 0 {
 			failpoint.Hit(failpoint.TxnFinished)
-			_ = s.forget(stopping, t, after)
+			_ = tx.forget(stopping, t, after)
 		}
 	}) // resolveOrphansLoop retries whatever fails here
 	<-ctx.Done()
 }
 
 // finishParts sends Finish to all participants in parallel, and returns the log positions at which they finished.
-func (s *Shards) finishParts(ctx context.Context, t *txn, commitIndex uint64) (after []*command.Position, err error) {
+func (tx *transactions) finishParts(ctx context.Context, t *txn, commitIndex uint64) (after []*command.Position, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	after = make([]*command.Position, len(t.participants))
@@ -308,11 +290,11 @@ func (s *Shards) finishParts(ctx context.Context, t *txn, commitIndex uint64) (a
 	var wait sync.WaitGroup
 	for n, shard := range t.participants {
 		after[n] = &command.Position{Shard: shard}
-		if findShard(s.catalog(), shard).GetState() == command.ShardState_DRAINED {
+		if findShard(tx.catalog.current(), shard).GetState() == command.ShardState_DRAINED {
 			continue // a drained shard has no parts, and its nodes may be stopped
 		}
 		wait.Go(func() {
-			after[n].Index, errs[n] = s.finishPart(ctx, shard, t.id, commitIndex)
+			after[n].Index, errs[n] = tx.finishPart(ctx, shard, t.id, commitIndex)
 		})
 	}
 	wait.Wait()
@@ -322,18 +304,18 @@ func (s *Shards) finishParts(ctx context.Context, t *txn, commitIndex uint64) (a
 // forget deletes the record of a transaction. A commit record may only be deleted once all participants have finished,
 // at the positions in after. The shard keeps these positions, so that readers can still detect a view of a participant
 // that lacks the transaction: see laggingShards.
-func (s *Shards) forget(ctx context.Context, t *txn, after []*command.Position) error {
+func (tx *transactions) forget(ctx context.Context, t *txn, after []*command.Position) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	_, err := s.proposeTo(ctx, t.commitShard, contract.Write{Authenticated: true},
+	_, err := tx.client.proposeTo(ctx, t.commitShard, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_Forget{Forget: &command.Forget{Ids: []string{t.id}, After: after}}})
 	return err
 }
 
 // finishPart applies a participant's prepared part, or discards it if commitIndex is 0. It returns the log index of the
 // Finish, and is idempotent.
-func (s *Shards) finishPart(ctx context.Context, shard, id string, commitIndex uint64) (uint64, error) {
-	r, err := s.proposeTo(ctx, shard, contract.Write{Authenticated: true}, &command.Command{
+func (tx *transactions) finishPart(ctx context.Context, shard, id string, commitIndex uint64) (uint64, error) {
+	r, err := tx.client.proposeTo(ctx, shard, contract.Write{Authenticated: true}, &command.Command{
 		Op: &command.Command_Finish{Finish: &command.Finish{
 			Id: id, Abort: commitIndex == 0, CommitRecordIndex: commitIndex,
 		}},
@@ -345,12 +327,12 @@ func (s *Shards) finishPart(ctx context.Context, shard, id string, commitIndex u
 // commitIndex is a log index at which the record exists. Otherwise commitIndex is 0, and the transaction can't commit
 // any more. That is also the result for a transaction that has committed and whose record was deleted after all
 // participants had finished.
-func (s *Shards) resolve(ctx context.Context, commitShard, id string) (commitIndex uint64, err error) {
-	if findShard(s.catalog(), commitShard).GetState() == command.ShardState_DRAINED {
+func (tx *transactions) resolve(ctx context.Context, commitShard, id string) (commitIndex uint64, err error) {
+	if findShard(tx.catalog.current(), commitShard).GetState() == command.ShardState_DRAINED {
 		// A shard is drained only after it has deleted all its commit records. Those of a removed shard are lost.
 		return 0, nil
 	}
-	r, err := s.proposeTo(ctx, commitShard, contract.Write{Authenticated: true},
+	r, err := tx.client.proposeTo(ctx, commitShard, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_Resolve{Resolve: &command.Resolve{Id: id}}})
 	if err != nil || r.GetOutcome() != command.Outcome_UPDATED {
 		return 0, err

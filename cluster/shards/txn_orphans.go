@@ -15,9 +15,9 @@ type activeTxnsResponse struct {
 	IDs []string `json:"ids"`
 }
 
-func (s *Shards) onActiveTxns(context.Context, *empty) (*activeTxnsResponse, error) {
+func (tx *transactions) onActiveTxns(context.Context, *empty) (*activeTxnsResponse, error) {
 	out := &activeTxnsResponse{}
-	for id := range s.coordinating.Range {
+	for id := range tx.coordinating.Range {
 		out.IDs = append(out.IDs, id.(string))
 	}
 	return out, nil
@@ -26,15 +26,15 @@ func (s *Shards) onActiveTxns(context.Context, *empty) (*activeTxnsResponse, err
 // activeTxnsOf queries a coordinator once, and returns a function that reports whether it is still working on a
 // transaction. An unknown or dead node works on none. A node that is alive but too slow to respond is assumed to work
 // on all.
-func (s *Shards) activeTxnsOf(ctx context.Context, node string) func(id string) bool {
+func (tx *transactions) activeTxnsOf(ctx context.Context, node string) func(id string) bool {
 	out := &activeTxnsResponse{}
-	if node == s.o.NodeID {
-		out, _ = s.onActiveTxns(ctx, nil)
-	} else if n, _ := findMember(s.catalog(), node); n != nil {
+	if node == tx.o.NodeID {
+		out, _ = tx.onActiveTxns(ctx, nil)
+	} else if n, _ := findMember(tx.catalog.current(), node); n != nil {
 		ctx, cancel := context.WithTimeout(ctx, maxSilence)
 		defer cancel()
-		err := s.conns.CallJSON(ctx, n.GetRaftAddr(), node, routeActiveTxns, &empty{}, out)
-		if err != nil && time.Since(s.conns.Heard(n.GetRaftAddr(), node)) < maxSilence {
+		err := tx.conns.CallJSON(ctx, n.GetRaftAddr(), node, routeActiveTxns, &empty{}, out)
+		if err != nil && time.Since(tx.conns.Heard(n.GetRaftAddr(), node)) < maxSilence {
 			return func(string) bool { return true }
 		}
 	}
@@ -51,13 +51,13 @@ func (s *Shards) activeTxnsOf(ctx context.Context, node string) func(id string) 
 //
 // Taking a live transaction for an orphan is safe: the commit-record shard's log orders Resolve and Commit, and the
 // first of them decides.
-func (s *Shards) resolveOrphansLoop(ctx context.Context) {
+func (tx *transactions) resolveOrphansLoop(ctx context.Context) {
 	since := map[string]time.Time{} // when this leader first saw each transaction, by id
-	for contract.Pause(ctx, s.o.orphanAfter/4) {
-		g, err := s.servingGroup()
+	for contract.Pause(ctx, tx.o.orphanAfter/4) {
+		g, err := tx.client.servingGroup()
 		if err != nil || !g.Leader().Self {
 			since = nil
-			s.pendingTxns.Store(nil)
+			tx.pending.Store(nil)
 			continue
 		}
 		seen := map[string]time.Time{}
@@ -71,31 +71,31 @@ func (s *Shards) resolveOrphansLoop(ctx context.Context) {
 		}
 		coordinators := map[string]func(id string) bool{}
 		orphaned := func(node, id string) bool {
-			if age(id) < s.o.orphanAfter {
+			if age(id) < tx.o.orphanAfter {
 				return false
 			}
 			if coordinators[node] == nil {
-				coordinators[node] = s.activeTxnsOf(ctx, node)
+				coordinators[node] = tx.activeTxnsOf(ctx, node)
 			}
 			return !coordinators[node](id)
 		}
 		unreachable := map[string]bool{} // shards that have failed in this round, and are skipped for the rest of it
-		for _, p := range s.o.State.PreparedParts() {
+		for _, p := range tx.o.State.PreparedParts() {
 			if orphaned(p.Coordinator, p.ID) && !unreachable[p.CommitShard] {
-				unreachable[p.CommitShard] = s.resolvePart(ctx, p) != nil
+				unreachable[p.CommitShard] = tx.resolvePart(ctx, p) != nil
 			}
 		}
 		pending := maps.Clone(seen)
-		for _, record := range s.o.State.CommitRecords() {
+		for _, record := range tx.o.State.CommitRecords() {
 			if record.GetAbortIndex() != 0 {
-				if age(record.GetId()) >= abortRetention*s.o.orphanAfter {
-					_ = s.forget(ctx, &txn{id: record.GetId(), commitShard: s.o.Name}, nil)
+				if age(record.GetId()) >= abortRetention*tx.o.orphanAfter {
+					_ = tx.forget(ctx, &txn{id: record.GetId(), commitShard: tx.o.Name}, nil)
 				}
 				continue
 			}
 			reachable := !slices.ContainsFunc(record.GetParticipants(),
 				func(shard string) bool { return unreachable[shard] })
-			if orphaned(record.GetCoordinator(), record.GetId()) && reachable && s.finishCommitted(ctx, record) != nil {
+			if orphaned(record.GetCoordinator(), record.GetId()) && reachable && tx.finishCommitted(ctx, record) != nil {
 				for _, shard := range record.GetParticipants() {
 					unreachable[shard] = true
 				}
@@ -103,20 +103,31 @@ func (s *Shards) resolveOrphansLoop(ctx context.Context) {
 			pending[record.GetId()] = seen[record.GetId()]
 		}
 		since = seen
-		s.pendingTxns.Store(&pending)
+		tx.pending.Store(&pending)
 	}
+}
+
+// oldestPending returns for how long this leader has known of the oldest unfinished transaction in its shard, or 0.
+func (tx *transactions) oldestPending() time.Duration {
+	var oldest time.Duration
+	if pending := tx.pending.Load(); pending != nil {
+		for _, since := range *pending {
+			oldest = max(oldest, time.Since(since))
+		}
+	}
+	return oldest
 }
 
 // awaitNoCommitRecords waits until this shard has had no commit record for twice orphanAfter, which gives the
 // participants time to resolve their orphans here. After that no transaction needs this shard, so it can be drained and
 // its nodes stopped. It returns false if ctx ends first.
-func (s *Shards) awaitNoCommitRecords(ctx context.Context) bool {
+func (tx *transactions) awaitNoCommitRecords(ctx context.Context) bool {
 	committed := func(record *command.CommitRecord) bool { return record.GetAbortIndex() == 0 }
-	for since := time.Now(); time.Since(since) < 2*s.o.orphanAfter; {
-		if slices.ContainsFunc(s.o.State.CommitRecords(), committed) {
+	for since := time.Now(); time.Since(since) < 2*tx.o.orphanAfter; {
+		if slices.ContainsFunc(tx.o.State.CommitRecords(), committed) {
 			since = time.Now()
 		}
-		if !contract.Pause(ctx, s.o.orphanAfter/4) {
+		if !contract.Pause(ctx, tx.o.orphanAfter/4) {
 			return false
 		}
 	}
@@ -124,25 +135,25 @@ func (s *Shards) awaitNoCommitRecords(ctx context.Context) bool {
 }
 
 // resolvePart resolves an orphaned part that is prepared in this shard, and applies or discards it.
-func (s *Shards) resolvePart(ctx context.Context, p PreparedPart) error {
+func (tx *transactions) resolvePart(ctx context.Context, p PreparedPart) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	commitIndex, err := s.resolve(ctx, p.CommitShard, p.ID)
+	commitIndex, err := tx.resolve(ctx, p.CommitShard, p.ID)
 	if err != nil {
 		return err
 	}
-	s.log.Warn("resolving an orphaned cross-shard transaction", "id", p.ID, "committed", commitIndex > 0)
-	_, err = s.finishPart(ctx, s.o.Name, p.ID, commitIndex)
+	tx.log.Warn("resolving an orphaned cross-shard transaction", "id", p.ID, "committed", commitIndex > 0)
+	_, err = tx.finishPart(ctx, tx.o.Name, p.ID, commitIndex)
 	return err
 }
 
 // finishCommitted runs phase two for an orphaned commit record of this shard.
-func (s *Shards) finishCommitted(ctx context.Context, record *command.CommitRecord) error {
-	index, _ := s.o.State.Applied()
-	t := &txn{id: record.GetId(), commitShard: s.o.Name, participants: record.GetParticipants()}
-	after, err := s.finishParts(ctx, t, index)
+func (tx *transactions) finishCommitted(ctx context.Context, record *command.CommitRecord) error {
+	index, _ := tx.o.State.Applied()
+	t := &txn{id: record.GetId(), commitShard: tx.o.Name, participants: record.GetParticipants()}
+	after, err := tx.finishParts(ctx, t, index)
 	if err != nil {
 		return err
 	}
-	return s.forget(ctx, t, after)
+	return tx.forget(ctx, t, after)
 }

@@ -108,7 +108,7 @@ func TestAForgottenCommitIsNotReportedAsNotApplied(t *testing.T) {
 		done <- err
 	}()
 	<-stalled
-	n.shards.coordinating.Clear() // to the shards, the coordinator looks dead
+	n.shards.txns.coordinating.Clear() // to the shards, the coordinator looks dead
 	awaitNoTxns(t, all)
 	close(resume)
 	err := <-done

@@ -23,7 +23,7 @@ func TestASingleShardListSeesCommittedTxns(t *testing.T) {
 	}
 	awaitBalanced(t, all)
 	owner := snippet.Owner{Type: "agent", ID: "a1"}
-	for shardOf(all[0].shards.catalog(), command.Slot("c", command.OwnerKey(owner))) != "b" {
+	for shardOf(all[0].shards.catalog.current(), command.Slot("c", command.OwnerKey(owner))) != "b" {
 		owner.ID += "1"
 	}
 	id := all[0].idIn("b")

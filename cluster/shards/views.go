@@ -114,15 +114,19 @@ func (vs *views) drop(all bool) {
 	}
 }
 
-func (vs *views) dropOld(ctx context.Context) {
+// expireViewsLoop closes the views that other nodes have abandoned, until ctx ends.
+func (cr *clusterReader) expireViewsLoop(ctx context.Context) {
 	for contract.Pause(ctx, reconnectTimeout/4) {
-		vs.drop(false)
+		cr.views.drop(false)
 	}
 }
 
+// closeViews closes all views that this node keeps for other nodes.
+func (cr *clusterReader) closeViews() { cr.views.drop(true) }
+
 // onRead serves routeRead. It opens a view or continues in a pinned one, and pins the view for the next RPC.
-func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
-	g, err := s.servingGroup()
+func (cr *clusterReader) onRead(ctx context.Context, body []byte) ([]byte, error) {
+	g, err := cr.client.servingGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -131,13 +135,13 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, fmt.Errorf("shards: decode a read request: %w", err)
 	}
 	if in.Feed != nil {
-		return s.onFeed(ctx, g, in)
+		return cr.onFeed(ctx, g, in)
 	}
 	var v View
 	if in.View == 0 {
 		v, err = g.ReadView(ctx, in.Consistency)
 	} else {
-		pinned, _ := s.views.take(in.View)
+		pinned, _ := cr.views.take(in.View)
 		if v, _ = pinned.(View); v == nil {
 			err = fmt.Errorf("%w: the view of an earlier read is no longer pinned", contract.ErrNotReady)
 		}
@@ -146,7 +150,7 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, err
 	}
 	if in.View == 0 && in.Document != "" {
-		if v, err = s.awaitUnlocked(ctx, v, in.Consistency, in.Collection, in.Document); err != nil {
+		if v, err = cr.awaitUnlocked(ctx, v, in.Consistency, in.Collection, in.Document); err != nil {
 			v.Close()
 			return nil, err
 		}
@@ -157,7 +161,7 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 	} else {
 		out.Index, _ = v.AppliedPosition()
 	}
-	if err := out.read(ctx, v, s.o.Name, in); err != nil {
+	if err := out.read(ctx, v, cr.o.Name, in); err != nil {
 		v.Close()
 		return nil, err
 	}
@@ -165,7 +169,7 @@ func (s *Shards) onRead(ctx context.Context, body []byte) ([]byte, error) {
 		v.Close()
 		return nil, ctx.Err()
 	}
-	if out.View, err = s.views.put(ctx, in.View, in.QueuedFor, v); err != nil {
+	if out.View, err = cr.views.put(ctx, in.View, in.QueuedFor, v); err != nil {
 		return nil, err
 	}
 	return json.Marshal(out)
@@ -216,9 +220,9 @@ type closeRequest struct {
 }
 
 // onClose serves routeClose: it closes the views that another node has released.
-func (s *Shards) onClose(_ context.Context, in *closeRequest) (*empty, error) {
+func (cr *clusterReader) onClose(_ context.Context, in *closeRequest) (*empty, error) {
 	for _, id := range in.Views {
-		if v, _ := s.views.take(id); v != nil {
+		if v, _ := cr.views.take(id); v != nil {
 			v.Close()
 		}
 	}
@@ -238,7 +242,7 @@ func (r *remoteShard) release(n *command.Member, id uint64) {
 	defer pending.mu.Unlock()
 	if pending.waiting == nil {
 		pending.waiting = map[*command.Member][]uint64{}
-		r.s.run(r.sendReleases)
+		r.client.run(r.sendReleases)
 	}
 	pending.waiting[n] = append(pending.waiting[n], id)
 }
@@ -252,7 +256,7 @@ func (r *remoteShard) sendReleases(ctx context.Context) {
 	for n, ids := range waiting {
 		ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 		// If the RPC fails, the node closes the views after viewIdleTimeout.
-		_ = r.s.o.Endpoint.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), routeClose,
+		_ = r.client.o.Endpoint.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), routeClose,
 			&closeRequest{slices.Clip(ids)}, &empty{})
 		cancel()
 	}

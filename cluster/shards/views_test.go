@@ -13,13 +13,13 @@ func TestNoViewIsKeptForACancelledRead(t *testing.T) {
 	n := startNode(t, Default)
 	ctx, leave := context.WithCancel(t.Context())
 	leave()
-	if _, err := n.shards.onRead(ctx, []byte(`{"collection":"c"}`)); !errors.Is(err, context.Canceled) {
+	if _, err := n.shards.reads.onRead(ctx, []byte(`{"collection":"c"}`)); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
-	n.shards.views.mu.Lock()
-	defer n.shards.views.mu.Unlock()
-	if len(n.shards.views.pinned) > 0 {
-		t.Errorf("%d states are kept", len(n.shards.views.pinned))
+	n.shards.reads.views.mu.Lock()
+	defer n.shards.reads.views.mu.Unlock()
+	if len(n.shards.reads.views.pinned) > 0 {
+		t.Errorf("%d states are kept", len(n.shards.reads.views.pinned))
 	}
 }
 
@@ -33,9 +33,9 @@ func TestTheViewsOfAStoppedNodeAreClosed(t *testing.T) {
 	must(t, reader.close(t.Context()))
 	reader.open()
 	eventually(t, "the view is closed", func() error {
-		holder.shards.views.mu.Lock()
-		defer holder.shards.views.mu.Unlock()
-		if open := len(holder.shards.views.pinned); open > 0 {
+		holder.shards.reads.views.mu.Lock()
+		defer holder.shards.reads.views.mu.Unlock()
+		if open := len(holder.shards.reads.views.pinned); open > 0 {
 			return fmt.Errorf("%d are open", open)
 		}
 		return nil

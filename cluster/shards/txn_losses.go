@@ -23,13 +23,13 @@ const (
 
 // reportLossesLoop watches the catalog until ctx ends. On a leader, it calls reportLosses for each other shard that is
 // newly recovered.
-func (s *Shards) reportLossesLoop(ctx context.Context) {
-	seen := recoveryPoints(s.catalog())
+func (tx *transactions) reportLossesLoop(ctx context.Context) {
+	seen := recoveryPoints(tx.catalog.current())
 	for contract.Pause(ctx, pollInterval) {
-		now := recoveryPoints(s.catalog())
+		now := recoveryPoints(tx.catalog.current())
 		for name, end := range now {
-			if g, err := s.servingGroup(); err == nil && g.Leader().Self && name != s.o.Name && end != seen[name] {
-				s.reportLosses(g, name, end)
+			if g, err := tx.client.servingGroup(); err == nil && g.Leader().Self && name != tx.o.Name && end != seen[name] {
+				tx.reportLosses(g, name, end)
 			}
 		}
 		seen = now
@@ -49,7 +49,7 @@ func recoveryPoints(c *command.Catalog) map[string]uint64 {
 
 // reportLosses logs the transactions that this shard has applied and that the named shard has lost, because its log was
 // cut off after index end. It can only find transactions that are still in this node's Raft log.
-func (s *Shards) reportLosses(g Group, shard string, end uint64) {
+func (tx *transactions) reportLosses(g Group, shard string, end uint64) {
 	lost := map[string]bool{}
 	documents := map[string][]string{} // by transaction id
 	moved := map[string]bool{}         // the transactions that migrated documents to the recovered shard
@@ -81,7 +81,7 @@ func (s *Shards) reportLosses(g Group, shard string, end uint64) {
 		}
 	})
 	if err != nil {
-		s.log.Warn("can't look for cross-shard transactions that a recovery has lost", "shard", shard, "error", err)
+		tx.log.Warn("can't look for cross-shard transactions that a recovery has lost", "shard", shard, "error", err)
 	}
 	for id, isLost := range lost {
 		if !isLost {
@@ -95,7 +95,7 @@ func (s *Shards) reportLosses(g Group, shard string, end uint64) {
 				"write them again"
 			shown = len(ids)
 		}
-		s.log.Error(what, "recovered", shard, "documents", ids[:min(len(ids), shown)], "count", len(ids), "txn", id)
+		tx.log.Error(what, "recovered", shard, "documents", ids[:min(len(ids), shown)], "count", len(ids), "txn", id)
 	}
 }
 

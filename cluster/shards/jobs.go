@@ -1,0 +1,101 @@
+package shards
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+// Backups and purges are jobs that span all shards. Packages above this one run them, and this file only carries their
+// RPCs between nodes.
+
+// jobRoute is the route of one kind of job. Requests and responses are JSON that only the job's handler understands.
+type jobRoute struct {
+	name string
+	// admit returns an error while this node must not serve the route.
+	admit   func() error
+	handler atomic.Pointer[jobHandler] // nil until the job's package has registered
+}
+
+type jobHandler = func(ctx context.Context, request json.RawMessage) (response any, err error)
+
+func (j *jobRoute) register(h jobHandler) { j.handler.Store(&h) }
+
+// serve passes a request to the handler.
+func (j *jobRoute) serve(ctx context.Context, in *json.RawMessage) (*any, error) {
+	h := j.handler.Load()
+	if h == nil {
+		return nil, contract.ErrNotReady
+	}
+	if err := j.admit(); err != nil {
+		return nil, err
+	}
+	out, err := (*h)(ctx, *in)
+	return &out, err
+}
+
+// callHere serves a request of this node. It encodes request and response as an RPC does, so that the caller and the
+// handler need no special case.
+func (j *jobRoute) callHere(ctx context.Context, in, out any) error {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return err
+	}
+	body, err = peers.JSON(j.name, j.serve)(ctx, body)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, out)
+}
+
+// BackupHandler serves an RPC about backups. Request and response are JSON.
+type BackupHandler func(ctx context.Context, request json.RawMessage) (response any, err error)
+
+// ServeBackups sets the handler that CallBackups reaches on this node.
+func (s *Shards) ServeBackups(h BackupHandler) { s.backups.register(h) }
+
+// CallBackups sends a request to the BackupHandler of a node of any shard, which may be this node. If node is "", the
+// request must change nothing, and goes to any node of the shard.
+func (s *Shards) CallBackups(ctx context.Context, shard, node string, in, out any) error {
+	if shard == s.o.Name && (node == "" || node == s.o.NodeID) {
+		return s.backups.callHere(ctx, in, out)
+	}
+	body, err := json.Marshal(in)
+	if err != nil {
+		return err
+	}
+	nodes := findShard(s.catalog.current(), shard).GetNodes()
+	at := slices.IndexFunc(nodes, func(n *command.Member) bool { return n.GetNodeId() == node })
+	switch {
+	case node == "":
+		body, _, err = s.client.remote(shard).call(ctx, routeBackup, body, true)
+	case at < 0:
+		err = fmt.Errorf("the catalog doesn't have node %s of shard %s yet", node, shard)
+	default:
+		body, err = s.client.remote(shard).callNode(ctx, nodes[at], routeBackup, body)
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, out)
+}
+
+// PurgeHandler serves an RPC of a purge. Request and response are JSON.
+type PurgeHandler func(ctx context.Context, request json.RawMessage) (response any, err error)
+
+// ServePurge sets the handler that CallPurge reaches on this node.
+func (s *Shards) ServePurge(h PurgeHandler) { s.purges.register(h) }
+
+// CallPurge sends a request to the PurgeHandler of a node of any shard, which may be this node.
+func (s *Shards) CallPurge(ctx context.Context, n Node, in, out any) error {
+	if n.ID == s.o.NodeID {
+		return s.purges.callHere(ctx, in, out)
+	}
+	return s.o.Endpoint.Call(ctx, n.RaftAddr, n.ID, routePurge, in, out)
+}
