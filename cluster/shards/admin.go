@@ -61,9 +61,9 @@ func (s *Shards) Elsewhere(node string) error {
 // Clusters returns the id of the Raft group of each shard that is not drained, by shard name.
 func (s *Shards) Clusters() map[string]string {
 	all := map[string]string{}
-	for _, one := range s.catalog.current().GetShards() {
-		if one.GetState() != command.ShardState_DRAINED {
-			all[one.GetName()] = one.GetClusterId()
+	for _, shard := range s.catalog.current().GetShards() {
+		if shard.GetState() != command.ShardState_DRAINED {
+			all[shard.GetName()] = shard.GetClusterId()
 		}
 	}
 	all[s.o.Name] = s.o.State.ClusterID()
@@ -110,8 +110,7 @@ func (s *Shards) Remove(ctx context.Context, name string, force bool) error {
 // another shard (R6).
 func (s *Shards) AdmitMember(id string) error { return s.catalog.admitMember(id) }
 
-// Refresh fetches the current catalog, tokens and rate limits from the default shard. It tries defaultNodes,
-// then the join addresses, and finally looks for a recovered default shard. On a node of the default shard it does
+// Refresh fetches the current catalog, tokens and rate limits from the default shard. On a node of that shard it does
 // nothing. If the default shard is unavailable, the error is a *contract.ShardError.
 func (s *Shards) Refresh(ctx context.Context) error { return s.syncer.refresh(ctx) }
 

@@ -34,16 +34,20 @@ func shardOf(c *command.Catalog, slot byte) string {
 // otherwise, for example after the file with the copy was damaged.
 func validCatalog(c *command.Catalog) bool {
 	missing := func(shard byte) bool { return int(shard) >= len(c.GetShards()) }
-	next := len(c.GetNext())
-	return len(c.GetSlots()) == slotCount && (next == 0 || next == slotCount) &&
-		!slices.ContainsFunc(c.GetSlots(), missing) && !slices.ContainsFunc(c.GetNext(), missing)
+	valid := func(shardOfSlot []byte) bool {
+		return len(shardOfSlot) == slotCount && !slices.ContainsFunc(shardOfSlot, missing)
+	}
+	if !valid(c.GetSlots()) {
+		return false
+	}
+	return len(c.GetNext()) == 0 || valid(c.GetNext())
 }
 
 // findShard returns the catalog's entry for a shard, or nil.
 func findShard(c *command.Catalog, name string) *command.Shard {
-	for _, s := range c.GetShards() {
-		if s.GetName() == name {
-			return s
+	for _, shard := range c.GetShards() {
+		if shard.GetName() == name {
+			return shard
 		}
 	}
 	return nil
@@ -51,10 +55,10 @@ func findShard(c *command.Catalog, name string) *command.Shard {
 
 // findMember returns the node with an id and its shard, or nil and nil.
 func findMember(c *command.Catalog, id string) (*command.Member, *command.Shard) {
-	for _, s := range c.GetShards() {
-		for _, n := range s.GetNodes() {
+	for _, shard := range c.GetShards() {
+		for _, n := range shard.GetNodes() {
 			if n.GetNodeId() == id {
-				return n, s
+				return n, shard
 			}
 		}
 	}
@@ -77,9 +81,9 @@ func migrating(c *command.Catalog) bool { return !bytes.Equal(c.GetSlots(), c.Ge
 // them.
 func liveShards(c *command.Catalog) []string {
 	out := []string{Default}
-	for _, s := range c.GetShards() {
-		if s.GetName() != Default && s.GetState() != command.ShardState_DRAINED {
-			out = append(out, s.GetName())
+	for _, shard := range c.GetShards() {
+		if shard.GetName() != Default && shard.GetState() != command.ShardState_DRAINED {
+			out = append(out, shard.GetName())
 		}
 	}
 	return out
@@ -88,9 +92,9 @@ func liveShards(c *command.Catalog) []string {
 // dataShards returns the shards that may hold documents, because they own or are receiving slots. The default shard is
 // always first.
 func dataShards(c *command.Catalog) (out []string) {
-	for i, name := range liveShards(c) {
-		n := slices.IndexFunc(c.GetShards(), func(s *command.Shard) bool { return s.GetName() == name })
-		if i == 0 || bytes.IndexByte(c.GetSlots(), byte(n)) >= 0 || bytes.IndexByte(c.GetNext(), byte(n)) >= 0 {
+	for _, name := range liveShards(c) {
+		index := slices.IndexFunc(c.GetShards(), func(s *command.Shard) bool { return s.GetName() == name })
+		if name == Default || hasSlots(c, index) {
 			out = append(out, name)
 		}
 	}
@@ -108,7 +112,8 @@ func slotAssignment(c *command.Catalog, name string) *command.SetSlots {
 		Version:  c.GetVersion(),
 	}
 	for slot := range slotCount {
-		owns, willOwn := shardOf(c, byte(slot)) == name, targetOf(c, byte(slot)) == name
+		owns := shardOf(c, byte(slot)) == name
+		willOwn := targetOf(c, byte(slot)) == name
 		bit := byte(1) << (slot % 8)
 		if owns {
 			in.Slots[slot/8] |= bit
@@ -121,6 +126,11 @@ func slotAssignment(c *command.Catalog, name string) *command.SetSlots {
 		}
 	}
 	return in
+}
+
+// hasSlots reports whether the shard with an index in Catalog.Shards owns or is receiving slots.
+func hasSlots(c *command.Catalog, shard int) bool {
+	return bytes.IndexByte(c.GetSlots(), byte(shard)) >= 0 || bytes.IndexByte(c.GetNext(), byte(shard)) >= 0
 }
 
 // migrationTargets returns the shards to which slots of the named shard are migrating.
@@ -181,16 +191,16 @@ func registerShard(current *command.Catalog, defaultShard, in *command.Shard) (*
 		}
 	}
 	next.Version++
-	for _, s := range next.GetShards() {
-		if s.GetState() == command.ShardState_DRAINED { // the node ids of a drained shard may be reused
-			s.Nodes = slices.DeleteFunc(s.Nodes, func(old *command.Member) bool {
+	for _, shard := range next.GetShards() {
+		if shard.GetState() == command.ShardState_DRAINED { // the node ids of a drained shard may be reused
+			shard.Nodes = slices.DeleteFunc(shard.Nodes, func(old *command.Member) bool {
 				return slices.ContainsFunc(in.GetNodes(), func(n *command.Member) bool {
 					return n.GetNodeId() == old.GetNodeId()
 				})
 			})
 		}
 	}
-	at := slices.IndexFunc(next.GetShards(), func(s *command.Shard) bool { return s.GetName() == in.GetName() })
+	at := slices.IndexFunc(next.GetShards(), func(shard *command.Shard) bool { return shard.GetName() == in.GetName() })
 	if at < 0 {
 		for _, n := range in.GetNodes() {
 			if err := checkNodeID(next, in.GetName(), n.GetNodeId()); err != nil {
@@ -202,16 +212,19 @@ func registerShard(current *command.Catalog, defaultShard, in *command.Shard) (*
 		return next, nil
 	}
 	known := next.GetShards()[at]
-	in.State = known.GetState()
+	in.State = known.GetState() // a shard reports its members, but only the catalog knows its state
 	switch {
 	case isRemoved(known):
 		return nil, removedError(in.GetName())
 	case known.GetClusterId() == in.GetClusterId():
+		// The usual case: a known shard reports. admitRecovered has recorded the new id of a recovered one before.
 	case known.GetState() == command.ShardState_DRAINED:
 		return nil, drainedNameError(in.GetName())
 	default:
 		return nil, shardExistsError(in.GetName())
 	}
+	// The nodes of a drained shard keep reporting until they are stopped. They must not put back the node ids that
+	// other shards have reused.
 	if proto.Equal(known, in) || known.GetState() == command.ShardState_DRAINED {
 		return nil, nil
 	}
@@ -239,23 +252,23 @@ func rebalance(current *command.Catalog) *command.Catalog {
 		count[at]++
 	}
 	const drainWeight = 2 * slotCount // makes a draining shard the fullest until it is empty
-	for i, s := range next.GetShards() {
+	for i, shard := range next.GetShards() {
 		switch {
-		case s.GetState() == command.ShardState_JOINING:
-			s.State = command.ShardState_ACTIVE
-		case s.GetState() == command.ShardState_DRAINING && count[i] == 0:
-			s.State = command.ShardState_DRAINED
-		case s.GetState() == command.ShardState_DRAINING:
+		case shard.GetState() == command.ShardState_JOINING:
+			shard.State = command.ShardState_ACTIVE
+		case shard.GetState() == command.ShardState_DRAINING && count[i] == 0:
+			shard.State = command.ShardState_DRAINED
+		case shard.GetState() == command.ShardState_DRAINING:
 			count[i] += drainWeight
 		}
 	}
 	for {
-		from, to := 0, 0 // the default shard is always active
-		for i, s := range next.GetShards() {
+		var from, to int // both start at the default shard, which is always active
+		for i, shard := range next.GetShards() {
 			if count[i] > count[from] {
 				from = i
 			}
-			if s.GetState() == command.ShardState_ACTIVE && count[i] < count[to] {
+			if shard.GetState() == command.ShardState_ACTIVE && count[i] < count[to] {
 				to = i
 			}
 		}
@@ -263,8 +276,9 @@ func rebalance(current *command.Catalog) *command.Catalog {
 			break
 		}
 		next.Next[bytes.IndexByte(next.GetNext(), byte(from))] = byte(to)
-		if count[from]--; count[from] == drainWeight {
-			count[from] = 0
+		count[from]--
+		if count[from] == drainWeight {
+			count[from] = 0 // the draining shard has given away its last slot
 		}
 		count[to]++
 	}
@@ -273,7 +287,7 @@ func rebalance(current *command.Catalog) *command.Catalog {
 	}
 	next.Version++
 	if migrating(next) {
-		next.Move = next.GetVersion()
+		next.Move = next.GetVersion() // versions only rise, so no two migrations have the same number
 	}
 	return next
 }

@@ -31,8 +31,8 @@ type localCatalog struct {
 
 	// stored is this node's copy of the catalog; nil on nodes of the default shard. A stored catalog is never modified.
 	stored atomic.Pointer[command.Catalog]
-	// storeMu is held while a new copy is checked and stored, because requests refresh the catalog concurrently. Readers
-	// of stored don't take it.
+	// storeMu is held while a new copy is checked and stored, because requests refresh the catalog concurrently.
+	// Readers of stored don't take it.
 	storeMu   sync.Mutex
 	freshness catalogFreshness
 	// rejection is the reason why the default shard has rejected this node's shard, or nil. See Shards.Excluded.
@@ -141,15 +141,18 @@ func (lc *localCatalog) storeCopy(raw []byte) error {
 	}
 	lc.storeMu.Lock()
 	defer lc.storeMu.Unlock()
-	if !validCatalog(c) || findShard(c, lc.o.Name) == nil && findShard(lc.stored.Load(), lc.o.Name) != nil {
+	// A new shard gets catalogs that don't list it yet. But an entry is never deleted, so once a copy has had it, a
+	// catalog without it is stale.
+	losesOwnShard := findShard(c, lc.o.Name) == nil && findShard(lc.stored.Load(), lc.o.Name) != nil
+	if !validCatalog(c) || losesOwnShard {
 		return fmt.Errorf("the catalog of version %d is invalid or lacks this shard", c.GetVersion())
 	}
 	if c.GetMove() < lc.stored.Load().GetMove() {
 		return errors.New("the default shard doesn't know yet that documents have moved. If it was restored, to a " +
 			"time before that, restore all shards to one point in time")
 	}
-	// The copy must be durable, because it may say that this shard is excluded. With an older copy, a node that restarts
-	// while the default shard is down would serve again (R5).
+	// The copy must be durable, because it may say that this shard is excluded. With an older copy, a node that
+	// restarts while the default shard is down would serve again (R5).
 	if err := atomicfile.Write(lc.o.File, bytes.NewReader(raw), atomicfile.Options{Mode: 0o600}); err != nil {
 		return fmt.Errorf("%w: %w", errStoreCopy, err)
 	}
@@ -171,7 +174,9 @@ func (lc *localCatalog) excluded() error {
 // checkOwnEntry returns a *contract.MembershipError if a catalog has removed this node's shard, or gives its name to
 // another Raft group.
 func (lc *localCatalog) checkOwnEntry(c *command.Catalog) error {
-	switch known, id := findShard(c, lc.o.Name), lc.o.State.ClusterID(); {
+	known := findShard(c, lc.o.Name)
+	id := lc.o.State.ClusterID() // empty on a node without data, which has no group to compare
+	switch {
 	case isRemoved(known):
 		return removedError(lc.o.Name)
 	case known != nil && id != "" && !descendsFrom(known, id, lc.o.State.Replaces()):
@@ -184,12 +189,13 @@ func (lc *localCatalog) checkOwnEntry(c *command.Catalog) error {
 func (lc *localCatalog) rejectInMemory(why error) { lc.rejection.Store(&why) }
 
 // reject excludes this node's shard until the default shard admits it again. It also clears the shard's Raft group in
-// the copy of the catalog, so that the node is still excluded after a restart at which it can't reach the default shard.
+// the copy of the catalog, so that the node is still excluded after a restart at which it can't reach the default
+// shard.
 func (lc *localCatalog) reject(why error) {
 	lc.rejectInMemory(why)
 	current := lc.stored.Load()
 	if findShard(current, lc.o.Name).GetClusterId() == "" {
-		return
+		return // the copy has no entry for this shard, or the entry is cleared already
 	}
 	next := proto.CloneOf(current)
 	findShard(next, lc.o.Name).ClusterId = ""
@@ -253,7 +259,11 @@ func (lc *localCatalog) pollsFail() bool {
 // or removed this node's shard, because the node may be unable to reach the default shard at any address.
 func (lc *localCatalog) learn(in *gossip) {
 	other := new(command.Catalog)
-	if !lc.pollsFail() || proto.Unmarshal(in.Catalog, other) != nil || findShard(other, Default) == nil {
+	if !lc.pollsFail() {
+		return
+	}
+	// A node whose own copy is stale sends an empty catalog.
+	if proto.Unmarshal(in.Catalog, other) != nil || findShard(other, Default) == nil {
 		return
 	}
 	lc.freshness.mu.Lock()
@@ -343,14 +353,15 @@ func (lc *localCatalog) countSlots(shard string) (out wire.ShardStatus) {
 		if len(c.GetNext()) > slot {
 			next = c.GetNext()[slot]
 		}
-		from, to := c.GetShards()[has].GetName() == shard, c.GetShards()[next].GetName() == shard
+		owns := c.GetShards()[has].GetName() == shard
+		willOwn := c.GetShards()[next].GetName() == shard
 		switch {
-		case from && !to:
+		case owns && !willOwn:
 			out.Leaving++
-		case to && !from:
+		case willOwn && !owns:
 			out.Arriving++
 		}
-		if from {
+		if owns {
 			out.Slots++
 		}
 	}

@@ -34,12 +34,19 @@ type gossip struct {
 func (cs *catalogSyncer) gossipLoop(ctx context.Context) {
 	for contract.Pause(ctx, gossipEvery*cs.o.pollInterval) {
 		g, err := cs.client.servingGroup()
-		if err == nil && (cs.catalog.pollsFail() || cs.o.Name == Default && g.Leader().Self) {
+		if err != nil {
+			continue
+		}
+		pulls := cs.catalog.pollsFail()
+		pushes := cs.o.Name == Default && g.Leader().Self
+		if pulls || pushes {
 			cs.gossipWithAll(ctx)
 		}
 	}
 }
 
+// gossipWithAll exchanges catalogs with all nodes outside the default shard, in parallel. The nodes of that shard have
+// nothing to learn, and the polls try them anyway.
 func (cs *catalogSyncer) gossipWithAll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
@@ -67,6 +74,8 @@ func (cs *catalogSyncer) gossipWithAll(ctx context.Context) {
 	wait.Wait()
 }
 
+// ownGossip returns what this node tells others. If its polls fail, that is nothing, so that stale addresses don't
+// spread.
 func (cs *catalogSyncer) ownGossip() (*gossip, error) {
 	if cs.catalog.pollsFail() {
 		return &gossip{}, nil

@@ -122,6 +122,8 @@ func (cs *catalogSyncer) fetchViaJoin(ctx context.Context) error {
 	for _, url := range cs.o.Join {
 		id, err := cs.o.Identify(ctx, url)
 		if err == nil && id.NodeID == cs.o.NodeID {
+			// The join addresses may include this node itself. But if the node there is in another shard, two nodes
+			// have the same id (R6).
 			if shard := cmp.Or(id.Shard, Default); shard != cs.o.Name {
 				errs = append(errs, nodeIDTakenError(shard, cs.o.NodeID))
 			}
@@ -164,8 +166,11 @@ func (cs *catalogSyncer) fetchCatalog(ctx context.Context, n *command.Member, se
 			in.Copy = raw
 		}
 	}
+	// A report registers a new shard, which then gets commands. So a leader reports only after its first slot
+	// assignment, which has raised the shard to the format level of sharding.
 	if g, err := cs.startedGroup(); err == nil && g.Leader().Self && cs.assignedSlots.Load() != nil {
-		if in.Shard, err = encode(cs.describeShard(g)); err != nil {
+		in.Shard, err = encode(cs.describeShard(g))
+		if err != nil {
 			return err
 		}
 		in.Migrated = cs.migration.lastCompleted()
@@ -187,7 +192,7 @@ func (cs *catalogSyncer) fetchCatalog(ctx context.Context, n *command.Member, se
 	return nil
 }
 
-// syncLoop calls syncCatalog at jittered intervals until ctx ends.
+// syncLoop calls syncOnce at jittered intervals until ctx ends.
 func (cs *catalogSyncer) syncLoop(ctx context.Context) {
 	var logged time.Time
 	for contract.Pause(ctx, cs.o.pollInterval/2+rand.N(cs.o.pollInterval)) {
@@ -205,18 +210,27 @@ func (cs *catalogSyncer) syncLoop(ctx context.Context) {
 func (cs *catalogSyncer) syncOnce(ctx context.Context) error {
 	g, err := cs.client.servingGroup()
 	if err != nil { // an excluded shard keeps polling, because it may be admitted again
-		return cmp.Or(cs.refresh(ctx), cs.catalog.excluded())
+		if err := cs.refresh(ctx); err != nil {
+			return err
+		}
+		return cs.catalog.excluded()
 	}
-	if leads := g.Leader().Self && cs.o.State.ClusterID() != ""; leads && cs.catalog.current() != nil {
+	leads := g.Leader().Self && cs.o.State.ClusterID() != ""
+	if leads && cs.catalog.several() {
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
-		if err = cs.assignOwnSlots(ctx, cs.catalog.current()); err == nil && cs.o.Name == Default {
+		err = cs.assignOwnSlots(ctx, cs.catalog.current())
+		if err == nil && cs.o.Name == Default {
 			return cs.updateShardEntry(ctx, cs.describeShard(g), cs.migration.lastCompleted())
 		}
 	}
-	// Each RPC of Refresh has a timeout of its own. With one for all, addresses that drop packets could use it up before
-	// the join addresses are tried.
-	return cmp.Or(err, cs.refresh(ctx))
+	// Each RPC of refresh has a timeout of its own. With one for all, addresses that drop packets could use it up
+	// before the join addresses are tried.
+	refreshErr := cs.refresh(ctx) // also after a failed assignment, because the tokens must stay current
+	if err != nil {
+		return err
+	}
+	return refreshErr
 }
 
 // assignOwnSlots has this node's shard apply its slot assignment from c, unless this node has proposed the same
@@ -242,21 +256,22 @@ func (cs *catalogSyncer) assignOwnSlots(ctx context.Context, c *command.Catalog)
 
 // assignSlots has a shard apply a slot assignment. The shard ignores one that is older than its own.
 func (cs *catalogSyncer) assignSlots(ctx context.Context, in *command.SetSlots) error {
-	_, err := cs.client.proposeApplied(ctx, in.GetShard(), &command.Command{Op: &command.Command_SetSlots{SetSlots: in}})
-	if err != nil {
+	c := &command.Command{Op: &command.Command_SetSlots{SetSlots: in}}
+	if _, err := cs.client.proposeApplied(ctx, in.GetShard(), c); err != nil {
 		return fmt.Errorf("set the slots of shard %s: %w", in.GetShard(), err)
 	}
 	return nil
 }
 
-// refresh implements Shards.Refresh.
+// refresh implements Shards.Refresh. It tries defaultNodes, then the join addresses, and finally looks for a recovered
+// default shard.
 func (cs *catalogSyncer) refresh(ctx context.Context) error {
 	if cs.o.Name == Default {
 		return nil
 	}
 	err := cs.pollAnyNode(ctx)
 	switch {
-	case err == nil, errors.Is(err, errStoreCopy):
+	case err == nil, errors.Is(err, errStoreCopy): // a fault of this node's disk is not the default shard's
 		return err
 	case cs.catalog.excluded() != nil:
 		return cs.catalog.excluded()
@@ -264,6 +279,7 @@ func (cs *catalogSyncer) refresh(ctx context.Context) error {
 	return cs.client.remote(Default).unavailable(err)
 }
 
+// pollAnyNode is refresh without the translation of its errors.
 func (cs *catalogSyncer) pollAnyNode(ctx context.Context) error {
 	var errs []error
 	for _, n := range cs.defaultNodes() {
@@ -271,7 +287,8 @@ func (cs *catalogSyncer) pollAnyNode(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		cs.client.remote(Default).suspect(n) // even after a timeout: the next poll must not spend its time on this node again
+		// Do this even after a timeout: the next poll must not spend its time on this node again.
+		cs.client.remote(Default).suspect(n)
 		errs = append(errs, err)
 	}
 	if err := cs.fetchViaJoin(ctx); err != nil {
@@ -327,11 +344,13 @@ func (cs *catalogSyncer) updateCatalog(ctx context.Context, next *command.Catalo
 		cs.log.Info("all documents have moved to their shards")
 	}
 	for _, name := range liveShards(next) {
-		if in := slotAssignment(next, name); current == nil || !sameAssignment(slotAssignment(current, name), in) {
+		in := slotAssignment(next, name)
+		changed := current == nil || !sameAssignment(slotAssignment(current, name), in)
+		if changed {
 			cs.run(func(ctx context.Context) {
 				ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 				defer cancel()
-				_ = cs.assignSlots(ctx, in) // if this fails, the shard's leader catches up in syncCatalog
+				_ = cs.assignSlots(ctx, in) // if this fails, the shard's leader catches up in syncOnce
 			})
 		}
 	}
@@ -360,7 +379,10 @@ func (cs *catalogSyncer) changeCatalog(
 		current := proto.CloneOf(cs.catalog.current())
 		if current != nil {
 			// Only copies of the catalog have these fields.
-			current.ClusterId, current.Tokens, current.RateLimits, current.DefaultQuota = "", nil, nil, nil
+			current.ClusterId = ""
+			current.Tokens = nil
+			current.RateLimits = nil
+			current.DefaultQuota = nil
 		}
 		next, err := change(ctx, current)
 		if err != nil || next == nil {
@@ -431,14 +453,21 @@ func (cs *catalogSyncer) onCatalog(ctx context.Context, in *catalogRequest) (*ca
 	}
 	// A node that is cut off from its leader, or still catching up, may lack a revocation. The caller must poll another
 	// node, unless it has no copy at all.
-	if err := g.Ready(); err != nil && !errors.Is(err, contract.ErrNoVote) && in.Digest != "" && !removed {
+	hasCopy := in.Digest != ""
+	if err := g.Ready(); !isCurrent(err) && hasCopy && !removed {
 		return nil, err
 	}
 	c := proto.CloneOf(cs.catalog.orInitial(g))
-	c.ClusterId, c.Tokens, c.RateLimits, c.DefaultQuota = cs.catalog.clusterID(), cs.catalog.tokens(), cs.catalog.limits(), cs.catalog.defaultQuota()
+	c.ClusterId = cs.catalog.clusterID()
+	c.Tokens = cs.catalog.tokens()
+	c.RateLimits = cs.catalog.limits()
+	c.DefaultQuota = cs.catalog.defaultQuota()
 	raw, err := encode(c)
-	if err != nil || digestOf(raw) == in.Digest {
+	if err != nil {
 		return &catalogResponse{}, err
+	}
+	if digestOf(raw) == in.Digest {
+		return &catalogResponse{}, nil // the caller's copy is current
 	}
 	return &catalogResponse{Catalog: raw}, nil
 }

@@ -52,7 +52,9 @@ func (cl *shardClient) remote(name string) *remoteShard {
 	r := cl.remotes[name]
 	if r == nil {
 		r = &remoteShard{client: cl, name: name}
-		r.outbox.Ctx, r.outbox.Run, r.outbox.Deliver = cl.ctx, cl.run, r.deliver
+		r.outbox.Ctx = cl.ctx
+		r.outbox.Run = cl.run
+		r.outbox.Deliver = r.deliver
 		cl.remotes[name] = r
 	}
 	return r
@@ -73,11 +75,13 @@ func (cl *shardClient) proposeApplied(ctx context.Context, shard string, c *comm
 func (cl *shardClient) proposeTo(
 	ctx context.Context, shard string, w contract.Write, c *command.Command,
 ) (*command.Result, error) {
-	for begun := time.Now(); ; {
+	begun := time.Now()
+	for {
 		c.ProposedMs = cl.latestMs()
 		r, err := cl.proposeOnce(ctx, shard, w, c)
 		storeMax(&cl.maxTimestampMs, uint64(r.GetMs()))
-		if !errors.Is(err, contract.ErrToken) || time.Since(begun) > tokenTimeout || !contract.Pause(ctx, retryPause) {
+		tokenMayArrive := errors.Is(err, contract.ErrToken) && time.Since(begun) <= tokenTimeout
+		if !tokenMayArrive || !contract.Pause(ctx, retryPause) {
 			return r, err
 		}
 	}
@@ -120,14 +124,17 @@ func (cl *shardClient) onPropose(ctx context.Context, body []byte) ([]byte, erro
 	var wait sync.WaitGroup
 	for i := range list {
 		r := &list[i]
-		var notLeader *contract.NotLeaderError // this node has just lost the leadership
-		if (leads || r.Err != nil) && !errors.As(r.Err, &notLeader) {
+		// A command is settled if this node has proposed it, or if it could not be decoded. Forward the others, and
+		// those that were refused because this node has just lost the leadership.
+		settled := leads || r.Err != nil
+		_, lostLeadership := errors.AsType[*contract.NotLeaderError](r.Err)
+		if settled && !lostLeadership {
 			continue
 		}
 		wait.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, r.Left)
 			defer cancel()
-			if r.Command == nil {
+			if r.Command == nil { // the caller only asks whether the leader would admit a write
 				r.Err = g.CheckAdmission(ctx, r.Write)
 				return
 			}
@@ -160,7 +167,7 @@ func (cl *shardClient) knownIndex(shard string) uint64 {
 // wait for this node's own writes.
 func (cl *shardClient) localConsistency(c contract.Consistency) contract.Consistency {
 	switch {
-	case c.Level != contract.Session:
+	case c.Level != contract.Session: // the other levels name no index
 	case c.MinIndex > 0:
 		c = contract.Consistency{Level: contract.Linearizable, Reached: c.Reached}
 	default:

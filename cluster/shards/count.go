@@ -37,28 +37,35 @@ func countShard(ctx context.Context, v View, collection string, in *countRequest
 	groups := count.Groups()
 	groups = groups[:min(len(groups), snippet.MaxGroups+1)] // enough to show that there are too many
 	if fitting(groups, func(g snippet.Group) int { return len(g.Value) }) < len(groups) {
-		return nil, nil
+		return nil, nil // the groups don't fit into an RPC
 	}
 	return &countResponse{count.Documents, groups}, nil
 }
 
 // Count implements View.
 func (v *view) Count(ctx context.Context, _ uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error) {
-	in, owners := &countRequest{q, groupBy}, q.Selector().Owners
+	in := &countRequest{q, groupBy}
+	owners := q.Selector().Owners
 	for {
 		names := v.reads.catalog.shardsOfOwners(v.collection, owners)
-		counts, errs := make([]*countResponse, len(names)), make([]error, len(names))
+		counts := make([]*countResponse, len(names))
+		errs := make([]error, len(names))
 		var wait sync.WaitGroup
 		for i, name := range names {
 			wait.Go(func() { counts[i], errs[i] = v.count(ctx, name, in) })
 		}
 		wait.Wait()
-		if err := cmp.Or(errs...); err != nil || slices.Contains(counts, nil) {
+		if err := cmp.Or(errs...); err != nil {
 			return nil, err
 		}
-		if consistent, err := v.ensureConsistent(ctx, names, owners); err != nil {
+		if slices.Contains(counts, nil) {
+			return nil, nil // a shard can't count, so the caller must list
+		}
+		consistent, err := v.ensureConsistent(ctx, names, owners)
+		if err != nil {
 			return nil, err
-		} else if !consistent {
+		}
+		if !consistent {
 			continue
 		}
 		if !disjoint(v.positions(names)) {
@@ -73,13 +80,13 @@ func (v *view) Count(ctx context.Context, _ uint32, q snippet.ListQuery, groupBy
 }
 
 func (v *view) count(ctx context.Context, shard string, in *countRequest) (*countResponse, error) {
-	f := v.remote(shard)
-	if f == nil {
+	remote := v.remote(shard)
+	if remote == nil {
 		return countShard(ctx, v.View, v.collection, in)
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	out, err := f.call(ctx, &readRequest{Collection: v.collection, Count: in})
+	remote.mu.Lock()
+	defer remote.mu.Unlock()
+	out, err := remote.call(ctx, &readRequest{Collection: v.collection, Count: in})
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +99,9 @@ func disjoint(positions map[string]readPosition) bool {
 	var owned [slotCount / 8]byte
 	for _, p := range positions {
 		for i := range owned {
-			if p.Leaving.at(i)|p.Arriving.at(i)|p.Slots.at(i)&owned[i] != 0 {
+			moving := p.Leaving.at(i) | p.Arriving.at(i)
+			ownedTwice := p.Slots.at(i) & owned[i]
+			if moving != 0 || ownedTwice != 0 {
 				return false
 			}
 			owned[i] |= p.Slots.at(i)

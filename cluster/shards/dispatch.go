@@ -35,8 +35,11 @@ func (s *Shards) Ready() error {
 		return err
 	}
 	ready := g.Ready()
-	if ready != nil && !errors.Is(ready, contract.ErrNoVote) || s.o.Name == Default {
+	if !isCurrent(ready) {
 		return ready
+	}
+	if s.o.Name == Default {
+		return ready // the checks below don't apply: this shard never joins or drains, and it has the catalog
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), readyTimeout)
 	defer cancel()
@@ -102,10 +105,12 @@ func (s *Shards) Status(
 	wait.Go(func() { all, shardsErr = s.shardStatuses(ctx) }) // which has a timeout of its own
 	status, err := groupStatus(ctx)
 	wait.Wait()
-	if err = errors.Join(err, shardsErr); err != nil {
+	if err := errors.Join(err, shardsErr); err != nil {
 		return nil, err
 	}
-	status.ClusterID, status.Shard, status.Shards = s.catalog.clusterID(), s.o.Name, all
+	status.ClusterID = s.catalog.clusterID()
+	status.Shard = s.o.Name
+	status.Shards = all
 	s.addOwnShardProblems(status)
 	return status, nil
 }
@@ -125,7 +130,8 @@ func (s *Shards) addOwnShardProblems(status *wire.Status) {
 		if n.ID == s.o.NodeID {
 			s.addShardProblems(n)
 		} else if at >= 0 && reports[at].Reachable && n.Reachable {
-			n.StaleCatalog, n.Errors = reports[at].StaleCatalog, reports[at].Errors
+			n.StaleCatalog = reports[at].StaleCatalog
+			n.Errors = reports[at].Errors
 		}
 	}
 }
@@ -151,7 +157,7 @@ func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (str
 func (s *Shards) CheckOtherShards(ctx context.Context, collection string, check func(model string) error) error {
 	for other, err := range s.reads.inOtherShards(ctx, collection) {
 		if err != nil && other.shard == "" {
-			return err
+			return err // this node itself can't read
 		}
 		if err != nil || other.Embedded == 0 {
 			continue

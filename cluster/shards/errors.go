@@ -54,7 +54,8 @@ func (r *remoteShard) unavailable(err error) error {
 // if the node has failed, the result is a *contract.ShardError and the client must repeat the request.
 func (r *remoteShard) readError(err error) error {
 	down := &contract.ShardError{Shard: r.name}
-	switch _, translated := errors.AsType[*contract.ShardError](err); {
+	_, translated := errors.AsType[*contract.ShardError](err)
+	switch {
 	case err == nil, translated, isInternal(err), errors.Is(err, context.DeadlineExceeded):
 		return err
 	case errors.Is(err, contract.ErrNoLeader):
@@ -66,6 +67,10 @@ func (r *remoteShard) readError(err error) error {
 	}
 	return fmt.Errorf("%w: %w", down, err)
 }
+
+// isCurrent reports whether a result of Group.Ready means that the node's replica keeps up with its leader. A member
+// that waits for its vote does, although it is not ready.
+func isCurrent(ready error) bool { return ready == nil || errors.Is(ready, contract.ErrNoVote) }
 
 // wasRefused reports whether a node certainly did not run an RPC, because it is down or not ready.
 func wasRefused(err error) bool {
@@ -83,6 +88,7 @@ func notApplied(err error) error {
 	case remoteSays(err, command.ErrLevel, command.ErrUnknown):
 		return fmt.Errorf("%w: %v", contract.ErrOldRelease, err)
 	case isInternal(err):
+		// Keep only the text, so that nobody finds the step's own outcome by unwrapping the cause.
 		return &contract.NotAppliedError{Cause: errors.New(err.Error())}
 	case unanswered, errors.As(err, new(*peers.RemoteError)),
 		errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):

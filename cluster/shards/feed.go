@@ -56,6 +56,8 @@ func (cr *clusterReader) catchUpWith(ctx context.Context, g Group, cursor *feed.
 	if err := cr.syncer.refresh(ctx); err != nil {
 		return err
 	}
+	// After a linearizable read, a node of the default shard has the newest catalog. A cursor that knows a newer one is
+	// from a history that a restore has discarded.
 	behind := cursor.Catalog > cr.catalog.current().GetVersion()
 	switch {
 	case cursor.Cluster != feed.GroupID(cr.catalog.clusterID()), behind && cr.o.Name == Default:
@@ -89,11 +91,15 @@ func (r *pageReader) read(ctx context.Context) (*feed.Page, error) {
 		return nil, err
 	}
 	page := &feed.Page{Close: r.close}
-	left, slotLeft := r.in.Limit, false
+	left := r.in.Limit
+	var slotLeft bool // the owner's slot has begun to leave one of the shards
 	for i, p := range from.Positions {
 		// Each shard gets its share of the limit, so that a busy one doesn't hold up the others.
 		shards := len(from.Positions) - i
-		part, err := r.readShard(ctx, p, r.in.Cursor == nil && p.Collection == 0, (left+shards-1)/shards)
+		share := (left + shards - 1) / shards
+		// firstCursor has made a new consumer begin in all shards but the first.
+		begin := r.in.Cursor == nil && p.Collection == 0
+		part, err := r.readShard(ctx, p, begin, share)
 		if err == nil {
 			err = r.dropRecreated(ctx, part.Batch)
 		}
@@ -102,7 +108,8 @@ func (r *pageReader) read(ctx context.Context) (*feed.Page, error) {
 		}
 		left -= len(part.Changes)
 		page.Parts = append(page.Parts, part)
-		page.More, slotLeft = page.More || part.More, slotLeft || part.SlotLeft
+		page.More = page.More || part.More
+		slotLeft = slotLeft || part.SlotLeft
 	}
 	if slotLeft {
 		// The owner's slot may have passed through any shard on its way, and left tombstones there. So the next page
@@ -115,7 +122,8 @@ func (r *pageReader) read(ctx context.Context) (*feed.Page, error) {
 	}
 	// From stays beside End, because a consumer that takes only some changes needs a cursor between the two.
 	from.Cluster = feed.GroupID(r.reads.catalog.clusterID())
-	page.From, page.End = from, from
+	page.From = from
+	page.End = from
 	page.End.Positions = slices.Clone(from.Positions)
 	for _, part := range page.Parts {
 		page.End.Set(part.End)
@@ -123,7 +131,8 @@ func (r *pageReader) read(ctx context.Context) (*feed.Page, error) {
 	// An owner's cursor forgets the shards that the slot has left, once it has read them to the end. It keeps them for
 	// another page if a shard was read for the first time, because only they can tell that the collection is the same.
 	unread := func(p feed.Position) bool { return p.Collection == 0 }
-	if !r.in.Owner.IsZero() && !page.More && !slotLeft && !slices.ContainsFunc(from.Positions, unread) {
+	readToEnd := !page.More && !slotLeft
+	if !r.in.Owner.IsZero() && readToEnd && !slices.ContainsFunc(from.Positions, unread) {
 		needed := r.neededShards()
 		page.End.Positions = slices.DeleteFunc(page.End.Positions,
 			func(p feed.Position) bool { return !slices.Contains(needed, p.Shard) })
@@ -157,7 +166,9 @@ func (r *pageReader) firstCursor(ctx context.Context) (feed.Cursor, error) {
 		// The last tombstones of a drained shard are gone with it. That includes a shard that has come and gone since
 		// the cursor was made.
 		gone := func(p feed.Position) bool { return !slices.Contains(live, p.Shard) }
-		if slices.ContainsFunc(old.Positions, gone) || r.in.Owner.IsZero() && old.Drained != from.Drained {
+		// For an owner's feed, that matters only if the slot has moved, which read checks.
+		missedShard := r.in.Owner.IsZero() && old.Drained != from.Drained
+		if slices.ContainsFunc(old.Positions, gone) || missedShard {
 			return from, feed.ErrExpired
 		}
 		from.Positions = slices.Clone(old.Positions)
@@ -202,19 +213,21 @@ func (r *pageReader) readShard(
 		if err != nil {
 			return feed.ShardPage{}, err
 		}
-		batch, reader = b, localReader{&v, r.reads, r.want}
+		batch = b
+		reader = localReader{&v, r.reads, r.want}
 	} else {
-		f := &remoteView{shard: r.reads.client.remote(from.Shard), want: r.want}
-		b, err := f.feed(ctx, q)
+		remote := &remoteView{shard: r.reads.client.remote(from.Shard), want: r.want}
+		b, err := remote.feed(ctx, q)
 		if err != nil {
-			f.close()
+			remote.close()
 			return feed.ShardPage{}, err
 		}
-		batch, reader = b, f
+		batch = b
+		reader = remote
 	}
 	r.readers = append(r.readers, reader)
 	if batch.Move > r.catalog.GetMove() {
-		return feed.ShardPage{}, errMoved
+		return feed.ShardPage{}, errMoved // the shard knows of a migration that this catalog lacks
 	}
 	return feed.ShardPage{Batch: batch, Reader: snippetReader{reader, r.in.Collection}}, nil
 }
@@ -241,16 +254,18 @@ func (r *pageReader) dropRecreated(ctx context.Context, b *feed.Batch) error {
 	if err != nil {
 		return err
 	}
-	v := &view{View: own, reads: r.reads, want: linearizable, collection: r.in.Collection, remotes: map[string]*remoteView{}}
+	v := &view{
+		View: own, reads: r.reads, want: linearizable, collection: r.in.Collection, remotes: map[string]*remoteView{},
+	}
 	defer v.Close()
 	var kept []feed.Change
 	for _, c := range b.Changes {
 		if c.MaybeElsewhere {
-			f, err := v.lookup(ctx, command.DocumentSlot(v.collection, c.ID, c.Owner), c.ID)
+			found, err := v.lookup(ctx, command.DocumentSlot(v.collection, c.ID, c.Owner), c.ID)
 			if err != nil {
 				return err
 			}
-			if f.Document != nil && f.Document.Owner == c.Owner {
+			if found.Document != nil && found.Document.Owner == c.Owner {
 				continue
 			}
 		}
@@ -267,16 +282,21 @@ func (cr *clusterReader) readFeed(
 	// If the position is not in this node's past, the node either lags or has another history. A linearizable view
 	// rules out the first.
 	applied, _ := cr.o.State.Applied()
-	if !q.Begin && (applied < q.From.Needs() || q.From.Group != feed.GroupID(cr.o.State.ClusterID())) {
-		c = linearizable
+	if !q.Begin {
+		inPast := applied >= q.From.Needs() && q.From.Group == feed.GroupID(cr.o.State.ClusterID())
+		if !inPast {
+			c = linearizable
+		}
 	}
 	v, err := g.ReadView(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}
-	for locked := ""; ; { // at first, wait only for a transaction that creates or deletes the collection
+	locked := "" // at first, wait only for a transaction that creates or deletes the collection
+	for {
 		var b *feed.Batch
-		if v, err = cr.awaitUnlocked(ctx, v, c, q.Collection, locked); err == nil {
+		v, err = cr.awaitUnlocked(ctx, v, c, q.Collection, locked)
+		if err == nil {
 			b, err = v.Feed(ctx, q)
 		}
 		if err != nil {
@@ -286,6 +306,7 @@ func (cr *clusterReader) readFeed(
 		if b.Locked == "" || len(b.Changes) > 0 || c.Level == contract.Local {
 			return v, b, nil
 		}
+		// The very first change is of a locked document. Wait for that transaction instead of returning an empty batch.
 		locked = b.Locked
 	}
 }
@@ -317,26 +338,29 @@ func (cr *clusterReader) onFeed(ctx context.Context, g Group, in *readRequest) (
 	out.Index, _ = v.AppliedPosition()
 	if len(b.Changes) == 0 || ctx.Err() != nil {
 		v.Close()
-	} else if out.View, err = cr.views.put(ctx, 0, in.QueuedFor, v); err != nil {
+		return json.Marshal(out)
+	}
+	out.View, err = cr.views.put(ctx, 0, in.QueuedFor, v)
+	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(out)
 }
 
 // feed opens the view and reads the shard's feed.
-func (f *remoteView) feed(ctx context.Context, q *feed.Query) (*feed.Batch, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	out, err := f.call(ctx, &readRequest{Collection: q.Collection, Feed: q})
+func (rv *remoteView) feed(ctx context.Context, q *feed.Query) (*feed.Batch, error) {
+	rv.mu.Lock()
+	defer rv.mu.Unlock()
+	out, err := rv.call(ctx, &readRequest{Collection: q.Collection, Feed: q})
 	switch {
 	case err != nil:
 		return nil, err
 	case out.Feed == nil:
-		return nil, fmt.Errorf("shards: the response of shard %s has no feed", f.shard.name)
+		return nil, fmt.Errorf("shards: the response of shard %s has no feed", rv.shard.name)
 	case out.Feed.Batch != nil:
 		return out.Feed.Batch, nil
 	case feedErrors[out.Feed.Error] != nil:
 		return nil, feedErrors[out.Feed.Error]
 	}
-	return nil, fmt.Errorf("shards: shard %s refuses to read its feed: %q", f.shard.name, out.Feed.Error)
+	return nil, fmt.Errorf("shards: shard %s refuses to read its feed: %q", rv.shard.name, out.Feed.Error)
 }

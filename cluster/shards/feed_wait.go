@@ -3,7 +3,6 @@ package shards
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"math"
 	"sync"
 	"time"
@@ -24,7 +23,8 @@ const (
 
 // awaitChange implements Shards.AwaitChange.
 func (cr *clusterReader) awaitChange(ctx context.Context, in *feed.Request) {
-	wake, topics := make(chan struct{}, 1), feed.Topics(in.Collection, in.Owner)
+	wake := make(chan struct{}, 1)
+	topics := feed.Topics(in.Collection, in.Owner)
 	for _, p := range in.Cursor.Positions {
 		if p.Shard == cr.o.Name {
 			defer cr.o.State.Notifier().Subscribe(p.Complete(), wake, topics...)()
@@ -40,7 +40,7 @@ func (cr *clusterReader) awaitChange(ctx context.Context, in *feed.Request) {
 
 // watch is this node's copy of another shard's notifier.
 type watch struct {
-	mu       sync.Mutex
+	mu       sync.Mutex     // guards notifier
 	notifier *feed.Notifier // nil unless pollEvents runs
 }
 
@@ -50,7 +50,7 @@ func (r *remoteShard) subscribe(after uint64, wake chan<- struct{}, topics []fee
 	defer r.watch.mu.Unlock()
 	if r.watch.notifier == nil {
 		n := new(feed.Notifier)
-		n.Skip(after)
+		n.Skip(after) // the first poll asks for the events after this index
 		r.watch.notifier = n
 		r.client.run(func(ctx context.Context) { r.pollEvents(ctx, n) })
 	}
@@ -74,7 +74,7 @@ func (r *remoteShard) pollEvents(ctx context.Context, n *feed.Notifier) {
 		}
 		r.watch.mu.Unlock()
 		if ends {
-			n.Skip(math.MaxUint64)
+			n.Skip(math.MaxUint64) // wakes all subscribers that are left
 			return
 		}
 	}
@@ -108,12 +108,13 @@ func (cr *clusterReader) onWatch(ctx context.Context, in *watchRequest) (*feed.E
 	if err != nil {
 		return nil, err
 	}
-	if err := g.Ready(); err != nil && !errors.Is(err, contract.ErrNoVote) {
+	if !isCurrent(g.Ready()) {
 		return nil, contract.ErrNotReady
 	}
 	ctx, cancel := context.WithTimeout(ctx, watchTimeout)
 	defer cancel()
-	n, wake := cr.o.State.Notifier(), make(chan struct{}, 1)
+	n := cr.o.State.Notifier()
+	wake := make(chan struct{}, 1)
 	defer n.Subscribe(in.After, wake, feed.Anything)()
 	select {
 	case <-wake:

@@ -132,7 +132,7 @@ func (b *idEntryBatcher) flush(ctx context.Context, ix *idIndex, shard string) {
 func (b *idEntryBatcher) take() (collection string, batch []*queuedIDEntry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for collection, batch = range b.waiting {
+	for collection, batch := range b.waiting { // any one collection, because a command has only one
 		if len(batch) > snippet.MaxBatch {
 			b.waiting[collection] = batch[snippet.MaxBatch:]
 			return collection, batch[:snippet.MaxBatch]
@@ -151,7 +151,9 @@ func (ix *idIndex) writeIDEntry(
 	ctx context.Context, w contract.Write, collection string, slot byte, fence bool, entry *command.IDEntry,
 ) (*command.Result, error) {
 	if !fence {
-		if r, err := ix.setIDEntryBatched(ctx, shardOf(ix.catalog.current(), slot), collection, entry); r != nil || err != nil {
+		// Try it in a batch first. The loop below deals with whatever makes a batch fail.
+		r, err := ix.setIDEntryBatched(ctx, shardOf(ix.catalog.current(), slot), collection, entry)
+		if r != nil || err != nil {
 			return r, err
 		}
 	}
@@ -178,9 +180,13 @@ func (ix *idIndex) writeIDEntry(
 				return nil, err
 			}
 		case command.Outcome_WRONG_SHARD:
-			if in.Move = r.GetMove(); in.Move != 0 && shard != targetOf(ix.catalog.current(), slot) {
+			in.Move = r.GetMove()
+			if in.Move != 0 && shard != targetOf(ix.catalog.current(), slot) {
+				// The slot is leaving, and the source doesn't have the entry. The target accepts the command if it
+				// carries the migration's number as proof of that (R2).
 				continue
 			}
+			// The catalog and the shard disagree. Start again at the source, with a newer catalog.
 			in.Move = 0
 			if err := ix.syncer.refreshAfterPause(ctx); err != nil {
 				return nil, err

@@ -22,10 +22,10 @@ import (
 // A shard that loses data also loses id index entries of documents in other shards. Those documents are then not found
 // by their ids, and the ids can be taken again. The index is rebuilt from the documents in three situations:
 //
-//   - A recovered or restored shard writes its missing entries before it reopens (reopenWithIDIndex), so that clients
-//     never see the damage.
+//   - A recovered or restored shard writes its missing entries before it reopens (migrator.reopenWithIDIndex), so that
+//     clients never see the damage.
 //   - The leader of the default shard rebuilds the whole index in the background whenever the catalog shows a new loss
-//     (rebuildIDIndexLoop). That covers what the first step could not do, and shards that never reopen.
+//     (rebuildLoop). That covers what the first step could not do, and shards that never reopen.
 //   - An operator compares the index with the documents, and may repair it (StartIDIndexCheck).
 
 const (
@@ -34,7 +34,7 @@ const (
 	// maxProblems bounds the problems that a check describes.
 	maxProblems = 20
 	// maxDeferred bounds the suspects that a closed shard remembers for after it has reopened. The others are left to
-	// rebuildIDIndexLoop.
+	// rebuildLoop.
 	maxDeferred = 100_000
 	// rebuiltSuffix is appended to Options.File, for the file with the idIndexLosses of this node's last rebuild.
 	rebuiltSuffix = ".ids"
@@ -44,12 +44,12 @@ const (
 // whenever the result changes, so a new reason for a rebuild only needs a case here.
 func idIndexLosses(c *command.Catalog) string {
 	var losses strings.Builder
-	for _, one := range c.GetShards() {
+	for _, shard := range c.GetShards() {
 		switch {
-		case !slices.Contains(liveShards(c), one.GetName()): // it may have left without handing over its entries
-			fmt.Fprintf(&losses, "%s has left\n", one.GetName())
-		case one.GetEndIndex() != 0:
-			fmt.Fprintf(&losses, "%s was recovered as %s\n", one.GetName(), one.GetClusterId())
+		case !slices.Contains(liveShards(c), shard.GetName()): // it may have left without handing over its entries
+			fmt.Fprintf(&losses, "%s has left\n", shard.GetName())
+		case shard.GetEndIndex() != 0:
+			fmt.Fprintf(&losses, "%s was recovered as %s\n", shard.GetName(), shard.GetClusterId())
 		}
 	}
 	return losses.String()
@@ -70,28 +70,37 @@ func awaitsRestore(c *command.Catalog) bool {
 func (ix *idIndex) rebuildLoop(ctx context.Context) {
 	file := ix.o.File + rebuiltSuffix
 	recorded, _ := os.ReadFile(file) // without the file, the rebuild is repeated
-	rebuilt, partlyRebuilt := string(recorded), ""
+	rebuilt := string(recorded)
+	var partlyRebuilt string // the losses of the last rebuild, even if documents moved during it
 	for ix.o.Name == Default && contract.Pause(ctx, ix.o.pollInterval) {
 		c := ix.catalog.current()
 		losses := idIndexLosses(c)
-		g, err := ix.client.servingGroup()
-		if losses == rebuilt || err != nil || !g.Leader().Self || awaitsRestore(c) ||
-			losses == partlyRebuilt && migrating(c) {
+		if losses == rebuilt {
 			continue
+		}
+		if g, err := ix.client.servingGroup(); err != nil || !g.Leader().Self {
+			continue
+		}
+		if awaitsRestore(c) {
+			continue // the scan needs all shards
+		}
+		if losses == partlyRebuilt && migrating(c) {
+			continue // another scan could miss documents too, until the migration has ended
 		}
 		if ix.checkOpen(ctx, dataShards(c)) != nil {
 			contract.Pause(ctx, ix.o.orphanAfter/4)
 			continue
 		}
 		if _, started := ix.check.begin(ix.o.NodeID, true); !started {
-			continue
+			continue // an operator's check is running
 		}
 		result := ix.runCheck(ctx, repairEntries)
 		if result.Status == wire.VerifyStopped {
 			contract.Pause(ctx, ix.scanTimeout())
 			continue
 		}
-		if partlyRebuilt = losses; result.Moving {
+		partlyRebuilt = losses
+		if result.Moving {
 			continue
 		}
 		rebuilt = losses
@@ -110,6 +119,7 @@ func (ix *idIndex) checkOpen(ctx context.Context, shards []string) error {
 		if err != nil {
 			return err
 		}
+		// A closed shard reports no slots at all.
 		if at.Slots == nil && at.Leaving == nil && at.Arriving == nil {
 			return fmt.Errorf("shard %s was recovered or has just joined, and doesn't serve yet", shard)
 		}
@@ -136,7 +146,8 @@ func (c *idCheckState) update(change func(*wire.IDIndexCheck)) wire.IDIndexCheck
 // begin records the start of a check, unless one is running.
 func (c *idCheckState) begin(node string, rebuild bool) (now wire.IDIndexCheck, started bool) {
 	now = c.update(func(check *wire.IDIndexCheck) {
-		if started = check.Status != wire.VerifyRunning; started {
+		started = check.Status != wire.VerifyRunning
+		if started {
 			*check = wire.IDIndexCheck{
 				Node: node, Status: wire.VerifyRunning, Rebuild: rebuild, Started: &wire.Time{Time: time.Now()},
 			}
@@ -166,7 +177,8 @@ func (c *idCheckState) add(findings []finding) {
 // lastCheck implements Shards.IDIndexCheck.
 func (ix *idIndex) lastCheck() wire.IDIndexCheck {
 	return ix.check.update(func(check *wire.IDIndexCheck) {
-		check.Node, check.Status = ix.o.NodeID, cmp.Or(check.Status, wire.VerifyNone)
+		check.Node = ix.o.NodeID
+		check.Status = cmp.Or(check.Status, wire.VerifyNone)
 	})
 }
 
@@ -176,7 +188,8 @@ func (ix *idIndex) startCheck(repair bool) (now wire.IDIndexCheck, started bool)
 	if repair {
 		mode = repairAll
 	}
-	if now, started = ix.check.begin(ix.o.NodeID, false); started {
+	now, started = ix.check.begin(ix.o.NodeID, false)
+	if started {
 		ix.run(func(ctx context.Context) { ix.runCheck(ctx, mode) })
 	}
 	return now, started
@@ -194,7 +207,8 @@ func (ix *idIndex) runCheck(ctx context.Context, mode repairMode) wire.IDIndexCh
 		check.Moving = migrating(before) || ix.catalog.current().GetMove() != before.GetMove()
 		switch {
 		case err != nil:
-			check.Status, check.Error = wire.VerifyStopped, err.Error()
+			check.Status = wire.VerifyStopped
+			check.Error = err.Error()
 		case len(check.Problems) > 0:
 			check.Status = wire.VerifyFailed
 		default:
@@ -213,6 +227,7 @@ func (ix *idIndex) runCheck(ctx context.Context, mode repairMode) wire.IDIndexCh
 	return result
 }
 
+// scanAllIDs compares all documents of the shards with the id index, and adds the findings to the running check.
 func (ix *idIndex) scanAllIDs(ctx context.Context, shards []string, mode repairMode) error {
 	if err := ix.retry(ctx, func(ctx context.Context) error { return ix.checkOpen(ctx, shards) }); err != nil {
 		return err
@@ -277,6 +292,7 @@ func (ix *idIndex) repairDeferred(deferred []suspect) {
 // repaired while the shard is closed.
 func (ix *idIndex) refill(ctx context.Context) (deferred []suspect, err error) {
 	c := ix.catalog.current()
+	// After an error, go on with the shards that have responded. The error is returned at the end.
 	collections, down, err := ix.allCollections(ctx, dataShards(c), true)
 	hasEntry := func(idSlot byte) bool { return targetOf(c, idSlot) == ix.o.Name }
 	scan := &idScan{
@@ -285,6 +301,7 @@ func (ix *idIndex) refill(ctx context.Context) (deferred []suspect, err error) {
 			if slices.Contains(down, shardOf(c, idSlot)) || slices.Contains(down, targetOf(c, idSlot)) {
 				return false // don't wait for that shard a second time
 			}
+			// The recovery can only have damaged an id whose document or entry is in this shard.
 			return shard == ix.o.Name || hasEntry(idSlot) || shardOf(c, idSlot) == ix.o.Name
 		},
 		visit: func(ctx context.Context, suspects []suspect) error {
@@ -292,7 +309,8 @@ func (ix *idIndex) refill(ctx context.Context) (deferred []suspect, err error) {
 			missing := &command.MoveHere{}
 			for _, one := range suspects {
 				d := &one.doc
-				if one.noEntry && one.shard != ix.o.Name && hasEntry(command.Slot(one.collection, d.ID)) {
+				entryLost := one.noEntry && one.shard != ix.o.Name && hasEntry(command.Slot(one.collection, d.ID))
+				if entryLost {
 					owner := &command.Owner{Type: d.Owner.Type, Id: d.Owner.ID}
 					missing.IdEntries = append(missing.IdEntries, &command.IDEntry{Id: d.ID, Owner: owner})
 				} else if len(deferred) < maxDeferred {
@@ -302,8 +320,11 @@ func (ix *idIndex) refill(ctx context.Context) (deferred []suspect, err error) {
 			if len(missing.IdEntries) == 0 {
 				return nil
 			}
-			m := &command.Mutation{Collection: suspects[0].collection, Op: &command.Mutation_MoveHere{MoveHere: missing}}
-			_, err := ix.client.proposeApplied(ctx, ix.o.Name, &command.Command{Op: &command.Command_Mutation{Mutation: m}})
+			m := &command.Mutation{
+				Collection: suspects[0].collection, Op: &command.Mutation_MoveHere{MoveHere: missing},
+			}
+			store := &command.Command{Op: &command.Command_Mutation{Mutation: m}}
+			_, err := ix.client.proposeApplied(ctx, ix.o.Name, store)
 			return err
 		},
 		pageDone: func(int) {},

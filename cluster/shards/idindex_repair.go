@@ -51,16 +51,22 @@ func (ix *idIndex) examine(ctx context.Context, in *suspect, mode repairMode) (f
 		}
 	}
 	entry, other, err := ix.followID(ctx, in.collection, d.ID)
-	if err != nil || entry == d.Owner && !entry.IsZero() || entry.IsZero() && other != nil && other.Owner == d.Owner {
+	if err != nil {
 		return finding{}, err
 	}
+	entryNamesOwner := !entry.IsZero() && entry == d.Owner
+	foundWithoutEntry := entry.IsZero() && other != nil && other.Owner == d.Owner
+	if entryNamesOwner || foundWithoutEntry {
+		return finding{}, nil // the scan has raced with a write or a migration
+	}
 	// If the document has existed from before the lookup until after it, the lookup had to lead to it.
-	if d, err = ix.reread(ctx, in); err != nil || d == nil {
+	d, err = ix.reread(ctx, in)
+	if err != nil || d == nil {
 		return finding{}, err
 	}
 	var sameShard snippet.Owner
 	switch {
-	case other == nil:
+	case other == nil: // the entry is missing or leads to nothing
 	case other.Owner == d.Owner: // the entry is wrong, but leads to the right shard until slots move
 		sameShard = entry
 	default:
@@ -72,9 +78,11 @@ func (ix *idIndex) examine(ctx context.Context, in *suspect, mode repairMode) (f
 		found.problem = fmt.Sprintf("two documents in collection %q have the id %q: one %s, and a newer one %s",
 			in.collection, d.ID, describeOwner(older.Owner), describeOwner(newer.Owner))
 		home := shardOf(ix.catalog.current(), command.DocumentSlot(in.collection, d.ID, older.Owner))
-		if mode != repairAll && (mode != repairResurrected || home != ix.o.Name) {
+		resurrected := mode == repairResurrected && home == ix.o.Name
+		if mode != repairAll && !resurrected {
 			return found, nil
 		}
+		// If the suspect is the older one, the index already leads to the document that stays.
 		if err := ix.deleteDuplicate(ctx, home, in.collection, older); err != nil || older == d {
 			found.repaired = true
 			return found, err
@@ -100,13 +108,13 @@ func (ix *idIndex) followID(
 	ctx context.Context, collection, id string,
 ) (entry snippet.Owner, d *snippet.Document, err error) {
 	err = ix.reads.withView(ctx, collection, func(v *view) error {
-		f, err := v.lookup(ctx, command.Slot(collection, id), id)
-		if err == nil && !f.IDEntry.IsZero() {
-			entry = f.IDEntry
-			f, err = v.lookup(ctx, command.DocumentSlot(collection, id, entry), id)
+		found, err := v.lookup(ctx, command.Slot(collection, id), id)
+		if err == nil && !found.IDEntry.IsZero() {
+			entry = found.IDEntry
+			found, err = v.lookup(ctx, command.DocumentSlot(collection, id, entry), id)
 		}
-		if err == nil && f.Document != nil && !f.Document.ExpiredAt(time.Now().UnixMilli()) {
-			d = f.Document
+		if err == nil && found.Document != nil && !found.Document.ExpiredAt(time.Now().UnixMilli()) {
+			d = found.Document
 		}
 		return err
 	})
@@ -117,11 +125,15 @@ func (ix *idIndex) followID(
 func (ix *idIndex) reread(ctx context.Context, in *suspect) (d *snippet.Document, err error) {
 	err = ix.reads.withView(ctx, in.collection, func(v *view) error {
 		slot := command.DocumentSlot(in.collection, in.doc.ID, in.doc.Owner)
-		f, err := v.reader(in.shard).lookup(ctx, in.collection, slot, in.doc.ID)
-		if err == nil && f.Document != nil && f.Document.Ordinal == in.doc.Ordinal && f.Document.Owner == in.doc.Owner {
-			d = f.Document
+		found, err := v.reader(in.shard).lookup(ctx, in.collection, slot, in.doc.ID)
+		if err != nil || found.Document == nil {
+			return err
 		}
-		return err
+		// A document that was deleted and created again has a new ordinal.
+		if found.Document.Ordinal == in.doc.Ordinal && found.Document.Owner == in.doc.Owner {
+			d = found.Document
+		}
+		return nil
 	})
 	return d, err
 }
@@ -130,25 +142,30 @@ func (ix *idIndex) reread(ctx context.Context, in *suspect) (d *snippet.Document
 // owner before it replaces that entry. The exception is an entry for sameShard, an owner in the suspect's own shard:
 // the suspect itself prevents the fence there, and also any creation.
 func (ix *idIndex) pointIDEntry(ctx context.Context, in *suspect, sameShard snippet.Owner) error {
-	w, id := contract.Write{Authenticated: true}, in.doc.ID
+	w := contract.Write{Authenticated: true}
+	id := in.doc.ID
 	want := &command.IDEntry{Id: id, Owner: &command.Owner{Type: in.doc.Owner.Type, Id: in.doc.Owner.ID}}
 	for {
 		r, err := ix.writeIDEntry(ctx, w, in.collection, command.Slot(in.collection, id), false, want)
 		if err != nil || r.GetOutcome() == command.Outcome_DONE {
 			return err
 		}
-		if r.GetOutcome() != command.Outcome_REDIRECTED || want.GetVersion() != 0 || in.noEntry {
-			in.noEntry = false
+		// The only refusal to expect is the one for a stale entry, and only before that entry has been fenced. If the
+		// scan saw no entry, a client has written it since.
+		foundStaleEntry := r.GetOutcome() == command.Outcome_REDIRECTED && want.GetVersion() == 0 && !in.noEntry
+		if !foundStaleEntry {
+			in.noEntry = false // so that examine looks at what is there
 			return errIDChanged
 		}
 		stale := r.GetIdEntries()[0]
 		if owner := ownerOf(stale.GetOwner()); owner != sameShard {
-			r, err := ix.writeIDEntry(ctx, w, in.collection, command.DocumentSlot(in.collection, id, owner), true, stale)
+			ownerSlot := command.DocumentSlot(in.collection, id, owner)
+			r, err := ix.writeIDEntry(ctx, w, in.collection, ownerSlot, true, stale)
 			if err != nil {
 				return err
 			}
 			if r.GetOutcome() != command.Outcome_DONE {
-				return errIDChanged
+				return errIDChanged // the other owner has a document with the id by now
 			}
 		}
 		want = &command.IDEntry{Id: id, Owner: want.GetOwner(), Version: stale.GetVersion()}
@@ -157,12 +174,13 @@ func (ix *idIndex) pointIDEntry(ctx context.Context, in *suspect, sameShard snip
 
 // deleteDuplicate deletes a document in its shard, without consulting the id index, unless the document has changed.
 func (ix *idIndex) deleteDuplicate(ctx context.Context, shard, collection string, d *snippet.Document) error {
-	_, err := ix.client.proposeApplied(ctx, shard, &command.Command{Op: &command.Command_Mutation{Mutation: &command.Mutation{
+	deletion := &command.Mutation{
 		Collection: collection,
 		Condition:  &command.Condition{IfRevision: d.Revision},
 		Place:      &command.Place{Slot: uint32(command.DocumentSlot(collection, d.ID, d.Owner))},
 		Op:         &command.Mutation_DeleteDocument{DeleteDocument: &command.DeleteDocument{Id: d.ID}},
-	}}})
+	}
+	_, err := ix.client.proposeApplied(ctx, shard, &command.Command{Op: &command.Command_Mutation{Mutation: deletion}})
 	if err != nil {
 		return fmt.Errorf("delete the older of two documents with the id %q: %w", d.ID, err)
 	}

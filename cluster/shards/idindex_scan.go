@@ -1,7 +1,6 @@
 package shards
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,7 +86,8 @@ func (sc *idScan) scanCollection(ctx context.Context, shard, collection string) 
 			return err
 		}
 		sc.pageDone(len(page.Documents))
-		if in.From = page.End; in.From == nil {
+		in.From = page.End
+		if in.From == nil {
 			return nil
 		}
 		if sc.throttled {
@@ -102,19 +102,30 @@ func (sc *idScan) suspects(
 	ctx context.Context, shard, collection string, documents []snippet.Document,
 ) (suspects []suspect, err error) {
 	c := sc.ids.catalog.current()
-	open := map[string]snippet.Document{} // those whose id no shard has known so far
+	open := map[string]snippet.Document{} // the documents for whose ids no shard has had anything so far
 	probes := map[string]probe{}
 	for _, d := range documents {
 		slot := command.Slot(collection, d.ID)
-		if !snippet.KeyHasOwner(d.ID) && shardOf(c, slot) != shard && (sc.wanted == nil || sc.wanted(shard, slot)) {
-			d.Title, d.Metadata = "", nil
-			open[d.ID], probes[d.ID] = d, probe{slot: slot}
+		// A lookup finds a document without an entry if its key names the owner, or if it is in the shard of its id.
+		needsEntry := !snippet.KeyHasOwner(d.ID) && shardOf(c, slot) != shard
+		if !needsEntry {
+			continue
 		}
+		if sc.wanted != nil && !sc.wanted(shard, slot) {
+			continue
+		}
+		// A suspect may be kept for long, so drop its large fields.
+		d.Title = ""
+		d.Metadata = nil
+		open[d.ID] = d
+		probes[d.ID] = probe{slot: slot}
 	}
 	for round, shardFor := range []func(*command.Catalog, byte) string{shardOf, targetOf} {
 		byShard := map[string][]string{}
 		for id := range open {
-			if name := shardFor(c, probes[id].slot); round == 0 || name != shardOf(c, probes[id].slot) {
+			name := shardFor(c, probes[id].slot)
+			slotMigrates := name != shardOf(c, probes[id].slot)
+			if round == 0 || slotMigrates {
 				byShard[name] = append(byShard[name], id)
 			}
 		}
@@ -127,11 +138,11 @@ func (sc *idScan) suspects(
 			if err != nil {
 				return nil, err
 			}
-			for i, f := range found {
-				if f.empty() {
+			for i, result := range found {
+				if result.empty() {
 					continue
 				}
-				if d := open[ids[i]]; !f.leadsTo(d.Owner) {
+				if d := open[ids[i]]; !result.leadsTo(d.Owner) {
 					suspects = append(suspects, suspect{collection: collection, shard: shard, doc: d})
 				}
 				delete(open, ids[i])
@@ -145,16 +156,17 @@ func (sc *idScan) suspects(
 }
 
 // leadsTo reports whether the result from an id's slot is a document of the owner, or an entry for that owner.
-func (f *lookupResult) leadsTo(owner snippet.Owner) bool {
-	if f.Document != nil {
-		return f.Document.Owner == owner
+func (r *lookupResult) leadsTo(owner snippet.Owner) bool {
+	if r.Document != nil {
+		return r.Document.Owner == owner
 	}
-	return !f.IDEntry.IsZero() && f.IDEntry == owner
+	return !r.IDEntry.IsZero() && r.IDEntry == owner
 }
 
 // retry runs an idempotent step until it succeeds, or until scanTimeout is over.
 func (ix *idIndex) retry(ctx context.Context, step func(context.Context) error) error {
-	for begun := time.Now(); ; {
+	begun := time.Now()
+	for {
 		attempt, cancel := context.WithTimeout(ctx, moveTimeout)
 		err := step(attempt)
 		cancel()
@@ -186,7 +198,8 @@ func (ix *idIndex) onCollections(ctx context.Context, in *collectionsRequest) (*
 
 // collectionsIn returns the names of a shard's collections.
 func (ix *idIndex) collectionsIn(ctx context.Context, shard string) (names []string, err error) {
-	for in := (&collectionsRequest{}); ; in.After = names[len(names)-1] {
+	in := &collectionsRequest{}
+	for {
 		out := &collectionsResponse{}
 		if shard == ix.o.Name {
 			out, err = ix.onCollections(ctx, in)
@@ -197,6 +210,7 @@ func (ix *idIndex) collectionsIn(ctx context.Context, shard string) (names []str
 			return names, err
 		}
 		names = append(names, out.Names...)
+		in.After = names[len(names)-1]
 	}
 }
 
@@ -221,12 +235,16 @@ func (ix *idIndex) allCollections(
 			return err
 		})
 		if err != nil {
-			errs, down = append(errs, err), append(down, shard)
+			errs = append(errs, err)
+			down = append(down, shard)
 		}
 	}
 	names = slices.Sorted(maps.Keys(holders))
-	if err := cmp.Or(errs...); err != nil || !repair {
-		return names, down, err // a change of a collection needs all shards
+	if len(errs) > 0 {
+		return names, down, errs[0] // no repair, because a change of a collection needs all shards
+	}
+	if !repair {
+		return names, nil, nil
 	}
 	for _, name := range names {
 		lacking := slices.IndexFunc(responded, func(in string) bool { return !slices.Contains(holders[name], in) })

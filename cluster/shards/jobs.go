@@ -63,7 +63,8 @@ func (s *Shards) ServeBackups(h BackupHandler) { s.backups.register(h) }
 // CallBackups sends a request to the BackupHandler of a node of any shard, which may be this node. If node is "", the
 // request must change nothing, and goes to any node of the shard.
 func (s *Shards) CallBackups(ctx context.Context, shard, node string, in, out any) error {
-	if shard == s.o.Name && (node == "" || node == s.o.NodeID) {
+	thisNodeWillDo := node == "" || node == s.o.NodeID
+	if shard == s.o.Name && thisNodeWillDo {
 		return s.backups.callHere(ctx, in, out)
 	}
 	body, err := json.Marshal(in)

@@ -31,7 +31,8 @@ func listKeyOf(d *snippet.Document, shard string) listKey {
 
 // compareKeys compares two positions in the order of the list.
 func compareKeys(order snippet.Order, a, b listKey) int {
-	n, ordinals := 0, cmp.Compare(a.Document.Ordinal, b.Document.Ordinal)
+	var n int
+	ordinals := cmp.Compare(a.Document.Ordinal, b.Document.Ordinal)
 	switch order {
 	case snippet.ByCreated, snippet.ByCreatedDesc:
 		n = cmp.Or(cmp.Compare(a.Document.CreatedMs, b.Document.CreatedMs), ordinals)
@@ -40,7 +41,8 @@ func compareKeys(order snippet.Order, a, b listKey) int {
 	default:
 		n = strings.Compare(a.Document.ID, b.Document.ID)
 	}
-	if n = cmp.Or(n, strings.Compare(a.Shard, b.Shard)); descending(order) {
+	n = cmp.Or(n, strings.Compare(a.Shard, b.Shard))
+	if descending(order) {
 		return -n
 	}
 	return n
@@ -67,36 +69,52 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 	if err != nil || coll == nil {
 		return &listResponse{}, err
 	}
-	q, out := in.ListQuery, &listResponse{}
+	q := in.ListQuery
+	out := &listResponse{}
 	follows := func(k listKey) bool { return in.From == nil || compareKeys(q.Order, k, *in.From) > 0 }
 	if in.From != nil {
 		q.Cursor = v.CursorAt(coll.ID, q, in.From.scanAfter(q.Order))
 	}
 	// The scan begins with the documents that are tied with From, and goes on if some of them were listed already.
-	for again := true; again; {
+	for {
 		page, err := v.Documents(ctx, coll.ID, q)
 		if err != nil {
 			return nil, err
 		}
 		read := len(page.Documents)
-		fresh := slices.DeleteFunc(page.Documents, func(d snippet.Document) bool { return !follows(listKeyOf(&d, shard)) })
-		out.Documents, out.End = append(out.Documents, fresh...), nil
-		if q.Cursor = page.NextCursor; q.Cursor == "" {
+		fresh := slices.DeleteFunc(page.Documents, func(d snippet.Document) bool {
+			return !follows(listKeyOf(&d, shard))
+		})
+		out.Documents = append(out.Documents, fresh...)
+		out.End = nil
+		q.Cursor = page.NextCursor
+		if q.Cursor == "" {
 			break
 		}
 		end, err := v.CursorPlace(coll.ID, q)
 		if err != nil {
 			return nil, err
 		}
-		out.End, q.Limit = &listKey{*end, shard}, max(1, in.Limit-len(out.Documents))
-		again = !follows(*out.End) || len(fresh) < read && len(out.Documents) < in.Limit
+		out.End = &listKey{*end, shard}
+		q.Limit = max(1, in.Limit-len(out.Documents))
+		// The page must end after From, or the client's cursor would not advance.
+		advanced := follows(*out.End)
+		shortened := len(fresh) < read && len(out.Documents) < in.Limit
+		if advanced && !shortened {
+			break
+		}
 	}
 	slices.SortFunc(out.Documents, func(a, b snippet.Document) int { // the storage leaves tied documents unordered
 		return compareKeys(q.Order, listKeyOf(&a, shard), listKeyOf(&b, shard))
 	})
-	if n := fitting(out.Documents, func(d snippet.Document) int { return len(d.Metadata) }); n < len(out.Documents) {
-		out.Documents, out.End = out.Documents[:n], new(listKeyOf(&out.Documents[n-1], shard))
+	n := fitting(out.Documents, func(d snippet.Document) int { return len(d.Metadata) })
+	if n < len(out.Documents) {
+		// The page is too large for an RPC, so it ends early.
+		out.Documents = out.Documents[:n]
+		out.End = new(listKeyOf(&out.Documents[n-1], shard))
 	} else if out.End != nil && n > 0 {
+		// End has this shard's name, but a document that has migrated here sorts by the name of its origin, and so may
+		// follow End. merge would drop it.
 		if last := listKeyOf(&out.Documents[n-1], shard); compareKeys(q.Order, last, *out.End) > 0 {
 			out.End = &last
 		}
@@ -109,7 +127,7 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 func (k listKey) scanAfter(order snippet.Order) *snippet.Document {
 	d := k.Document
 	switch {
-	case order == snippet.ByID || order == snippet.ByIDDesc || order == "":
+	case order == snippet.ByID || order == snippet.ByIDDesc || order == "": // ids are unique, so there are no ties
 	case descending(order):
 		d.Ordinal++
 	default:
@@ -128,7 +146,8 @@ func (v *view) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 		if err != nil {
 			return nil, err
 		}
-		in.From, q.Cursor = from, ""
+		in.From = from
+		q.Cursor = ""
 	}
 	in.ListQuery = q
 	var owners []snippet.Owner
@@ -136,20 +155,17 @@ func (v *view) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 		owners = []snippet.Owner{q.Owner}
 	}
 	for {
-		names := v.reads.availableShards(ctx, v.partial, v.want, v.reads.catalog.shardsOfOwners(v.collection, owners))
+		names := v.reads.catalog.shardsOfOwners(v.collection, owners)
+		names = v.reads.availableShards(ctx, v.partial, v.want, names)
 		pages, err := v.pages(ctx, names, in)
 		if err != nil {
 			return nil, err
 		}
-		if consistent, err := v.ensureConsistent(ctx, names, owners); err != nil {
+		consistent, err := v.ensureConsistent(ctx, names, owners)
+		if err != nil {
 			return nil, err
-		} else if consistent {
-			v.locations = nil
-			for i, page := range pages {
-				for _, d := range page.Documents {
-					v.setLocation(d.ID, names[i], v.reader(names[i]))
-				}
-			}
+		}
+		if consistent {
 			return v.merge(q, names, pages), nil
 		}
 	}
@@ -168,13 +184,13 @@ func (v *view) pages(ctx context.Context, names []string, in *listRequest) ([]*l
 }
 
 func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listResponse, error) {
-	f := v.remote(shard)
-	if f == nil {
+	remote := v.remote(shard)
+	if remote == nil {
 		return listShard(ctx, v.View, shard, v.collection, in)
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	out, err := f.call(ctx, &readRequest{Collection: v.collection, List: in})
+	remote.mu.Lock()
+	defer remote.mu.Unlock()
+	out, err := remote.call(ctx, &readRequest{Collection: v.collection, List: in})
 	if err != nil || out.List == nil {
 		return &listResponse{}, err
 	}
@@ -185,7 +201,7 @@ func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listRe
 // that position one shard's documents are unknown.
 //
 // Two pages can have the same id if the document was deleted in one shard, and the id reused in another, between the
-// two views. The document that was updated later wins.
+// two views. The document that was updated later wins. merge also records in which view each document was found.
 func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse) *snippet.ListPage {
 	type entry struct {
 		listKey
@@ -205,7 +221,10 @@ func (v *view) merge(q snippet.ListQuery, names []string, pages []*listResponse)
 				all[at] = entry{listKeyOf(d, names[i]), d, names[i]}
 			}
 		}
-		if page.End != nil && (end == nil || compareKeys(q.Order, *page.End, *end) < 0) {
+		if page.End == nil {
+			continue // the shard has no further documents
+		}
+		if end == nil || compareKeys(q.Order, *page.End, *end) < 0 {
 			end = page.End
 		}
 	}

@@ -26,7 +26,9 @@ type Slot struct {
 // if the shard owns the slot and the slot is not leaving, or if the slot is arriving and its source shard has missed
 // during the same migration. leftIn is Slot.Leaving from that earlier miss, or 0 if no other shard was read.
 func (s Slot) authoritative(leftIn uint64) bool {
-	return s.Here && s.Leaving == 0 || s.Arriving != 0 && s.Arriving == leftIn
+	settled := s.Here && s.Leaving == 0
+	sourceMissed := s.Arriving != 0 && s.Arriving == leftIn
+	return settled || sourceMissed
 }
 
 // lookupResult is what one shard has for a document id: the document, an id index entry, or neither.
@@ -40,23 +42,24 @@ type lookupResult struct {
 }
 
 // empty reports whether the shard has neither the document nor an id index entry.
-func (f *lookupResult) empty() bool { return f.Document == nil && f.IDEntry.IsZero() }
+func (r *lookupResult) empty() bool { return r.Document == nil && r.IDEntry.IsZero() }
 
 // lookup looks for a document in a view of one shard. slot is the slot that the reader expects the shard to own: that
 // of the id, or that of the document's owner. The id index is consulted only for the slot of the id.
 func lookup(v View, collection string, slot byte, id string) (*lookupResult, error) {
-	f := &lookupResult{}
+	found := &lookupResult{}
 	coll, err := v.Collection(collection)
 	if coll != nil && err == nil {
-		f.Document, err = v.Document(coll.ID, id)
-		if f.Document == nil && err == nil && slot == command.Slot(collection, id) && !snippet.KeyHasOwner(id) {
-			f.IDEntry, err = v.IDEntry(coll.ID, id)
+		found.Document, err = v.Document(coll.ID, id)
+		missing := err == nil && found.Document == nil
+		if missing && slot == command.Slot(collection, id) && !snippet.KeyHasOwner(id) {
+			found.IDEntry, err = v.IDEntry(coll.ID, id)
 		}
 	}
-	if f.empty() {
-		f.Slot = v.Slot(slot)
+	if found.empty() {
+		found.Slot = v.Slot(slot)
 	}
-	return f, err
+	return found, err
 }
 
 // shardReader reads documents from a view of one shard, local or remote.
@@ -74,24 +77,26 @@ type localReader struct {
 	want  contract.Consistency
 }
 
-func (o localReader) lookup(ctx context.Context, collection string, slot byte, id string) (f *lookupResult, err error) {
-	if *o.v, err = o.reads.awaitUnlocked(ctx, *o.v, o.want, collection, id); err != nil {
+func (lr localReader) lookup(ctx context.Context, collection string, slot byte, id string) (*lookupResult, error) {
+	unlocked, err := lr.reads.awaitUnlocked(ctx, *lr.v, lr.want, collection, id)
+	*lr.v = unlocked // also after an error, because the former view may be closed
+	if err != nil {
 		return nil, err
 	}
-	return lookup(*o.v, collection, slot, id)
+	return lookup(*lr.v, collection, slot, id)
 }
 
-func (o localReader) snippets(
+func (lr localReader) snippets(
 	ctx context.Context, collection string, d *snippet.Document, from, limit int, withVectors bool,
 ) ([]snippet.Snippet, error) {
-	coll, err := (*o.v).Collection(collection)
+	coll, err := (*lr.v).Collection(collection)
 	if err != nil || coll == nil {
 		return nil, err
 	}
-	return (*o.v).Snippets(ctx, coll.ID, d, from, limit, withVectors)
+	return (*lr.v).Snippets(ctx, coll.ID, d, from, limit, withVectors)
 }
 
-func (o localReader) close() { (*o.v).Close() }
+func (lr localReader) close() { (*lr.v).Close() }
 
 // lookup looks for a document in a slot. It reads the shard that owns the slot and, if the slot is migrating, then a
 // fresh view of the target shard. Documents only go from source to target, so in this order a migrating document can't
@@ -99,31 +104,36 @@ func (o localReader) close() { (*o.v).Close() }
 func (v *view) lookup(ctx context.Context, slot byte, id string) (*lookupResult, error) {
 	for {
 		c := v.reads.catalog.current()
-		name, target := shardOf(c, slot), targetOf(c, slot)
+		name := shardOf(c, slot)
+		target := targetOf(c, slot)
 		reader := v.reader(name)
-		f, err := reader.lookup(ctx, v.collection, slot, id)
+		found, err := reader.lookup(ctx, v.collection, slot, id)
 		if err != nil {
 			return nil, err
 		}
-		if !f.empty() || f.Slot.authoritative(0) {
+		if !found.empty() || found.Slot.authoritative(0) {
 			v.setLocation(id, name, reader)
-			return f, nil
+			return found, nil
 		}
+		// The target's view must be newer than the miss in the source, or the document could have moved between the
+		// two. A local read accepts that risk, because it must not wait for a leader.
 		want := contract.Consistency{Level: contract.Linearizable}
 		if v.want.Level == contract.Local {
 			want = v.want
 		}
-		if reader, err = v.reads.openReader(ctx, target, want); err != nil {
+		reader, err = v.reads.openReader(ctx, target, want)
+		if err != nil {
 			return nil, err
 		}
 		v.extra = append(v.extra, reader)
-		leftIn := f.Slot.Leaving
-		if f, err = reader.lookup(ctx, v.collection, slot, id); err != nil {
+		leftIn := found.Slot.Leaving
+		found, err = reader.lookup(ctx, v.collection, slot, id)
+		if err != nil {
 			return nil, err
 		}
-		if !f.empty() || f.Slot.authoritative(leftIn) || v.want.Level == contract.Local {
+		if !found.empty() || found.Slot.authoritative(leftIn) || v.want.Level == contract.Local {
 			v.setLocation(id, target, reader)
-			return f, nil
+			return found, nil
 		}
 		if err := v.reads.syncer.refreshAfterPause(ctx); err != nil {
 			return nil, fmt.Errorf("%w: %v", contract.ErrBehind, err)

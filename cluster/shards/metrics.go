@@ -14,7 +14,8 @@ func (s *Shards) registerMetrics() {
 	}, func() float64 { return float64(s.catalog.countSlots(s.o.Name).Leaving) })
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "snipdb_shards_catalog_age_seconds",
-		Help: "How long ago the default shard last confirmed this node's copy of the catalog and the tokens; 0 in that shard.",
+		Help: "How long ago the default shard last confirmed this node's copy of the catalog and the tokens; " +
+			"0 in that shard.",
 	}, func() float64 {
 		age, _ := s.catalog.age(0)
 		return age.Seconds()

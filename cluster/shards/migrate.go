@@ -77,7 +77,7 @@ func (mg *migrator) migrateLoop(ctx context.Context) {
 	quietSince := time.Now()
 	for contract.Pause(ctx, mg.o.pollInterval) {
 		g, err := mg.client.servingGroup()
-		if err != nil || !g.Leader().Self || mg.catalog.current() == nil {
+		if err != nil || !g.Leader().Self || !mg.catalog.several() {
 			mg.waitsFor.Store(nil)
 			continue
 		}
@@ -90,6 +90,7 @@ func (mg *migrator) migrateLoop(ctx context.Context) {
 		if err == nil {
 			quietSince = time.Now()
 		} else if ctx.Err() == nil && time.Since(quietSince) >= logInterval {
+			// Elections and locks make single attempts fail, so warn only of a failure that lasts.
 			quietSince = time.Now()
 			mg.log.Warn("documents can't move between the shards now; trying again", "error", err)
 		}
@@ -114,7 +115,7 @@ type scan struct {
 // stepSize returns the size of the next step in bytes. Each conflict divides it by four, because fewer documents are
 // less likely to include one that clients are writing. After the smallest size it returns to the largest, because a
 // document that is larger than a step takes longer to move.
-func (p *scan) stepSize() int { return stepBytes >> (2 * (p.conflicts % 4)) }
+func (pass *scan) stepSize() int { return stepBytes >> (2 * (pass.conflicts % 4)) }
 
 // migrate empties the slots that are leaving this node's shard. After an error, the next call resumes the scan. A new
 // leader starts from the beginning and finds what is left.
@@ -124,20 +125,30 @@ func (p *scan) stepSize() int { return stepBytes >> (2 * (p.conflicts % 4)) }
 // without a duplicate. If the shard also holds slots whose migration has completed, it reopens only at the end of the
 // scan.
 func (mg *migrator) migrate(ctx context.Context, g Group) error {
-	assigned, c, closed := mg.syncer.assignment(), mg.catalog.current(), mg.o.State.Closed()
+	assigned := mg.syncer.assignment()
+	c := mg.catalog.current()
+	closed := mg.o.State.Closed()
 	number := assigned.GetMove()
-	if assigned == nil || number != c.GetMove() ||
-		!closed && (number == mg.completed.Load() || len(migrationTargets(c, mg.o.Name)) == 0) {
+	if assigned == nil || number != c.GetMove() {
+		// The shard doesn't know yet which slots are leaving, so it may still create documents in them. syncOnce is
+		// about to tell it.
 		return nil
 	}
-	p := &mg.scan
-	if p.move != number || closed && !p.closed {
+	nothingToMove := number == mg.completed.Load() || len(migrationTargets(c, mg.o.Name)) == 0
+	if nothingToMove && !closed { // a closed shard scans in any case, because that is how it reopens
+		return nil
+	}
+	pass := &mg.scan
+	newlyClosed := closed && !pass.closed
+	if pass.move != number || newlyClosed {
+		// Start a new scan. Its total is only for the status, and assumes that all slots are equally full.
 		documents, err := countDocuments(ctx, g)
 		if err != nil {
 			return err
 		}
-		all, leaving := countBits(assigned.GetSlots()), countBits(assigned.GetLeaving())
-		*p = scan{move: number, closed: closed, total: documents * leaving / max(all, 1)}
+		all := countBits(assigned.GetSlots())
+		leaving := countBits(assigned.GetLeaving())
+		*pass = scan{move: number, closed: closed, total: documents * leaving / max(all, 1)}
 	}
 	defer mg.remaining.Store(0)
 	for end := false; !end; {
@@ -146,27 +157,39 @@ func (mg *migrator) migrate(ctx context.Context, g Group) error {
 		}
 		begun := time.Now()
 		var err error
-		if end, err = mg.migrateStep(ctx, g, p); err != nil {
+		end, err = mg.migrateStep(ctx, g, pass)
+		if err != nil {
 			return err
 		}
-		if p.closed && (end || p.pastDuplicates && !mg.holdsForeignSlots(assigned)) {
+		if pass.closed && mg.duplicatesGone(pass, end, assigned) {
 			if err := mg.reopenWithIDIndex(ctx, number); err != nil {
 				return err
 			}
-			p.closed = false
+			pass.closed = false
 		}
-		mg.remaining.Store(p.total - min(p.moved, p.total))
+		mg.remaining.Store(pass.total - min(pass.moved, pass.total))
 		contract.Pause(ctx, pauseFactor*time.Since(begun))
 	}
 	if len(migrationTargets(c, mg.o.Name)) == 0 {
+		return nil // the scan only served to reopen the shard, so there is nothing to report
+	}
+	// A draining shard may be stopped once it has reported, and other shards could then not resolve their parts here.
+	draining := findShard(c, mg.o.Name).GetState() == command.ShardState_DRAINING
+	if draining && !mg.txns.awaitNoCommitRecords(ctx) {
 		return nil
 	}
-	if findShard(c, mg.o.Name).GetState() == command.ShardState_DRAINING && !mg.txns.awaitNoCommitRecords(ctx) {
-		return nil
-	}
-	mg.completed.Store(number)
-	mg.log.Info("all documents of the slots that this shard gives away have moved", "documents", p.moved)
+	mg.completed.Store(number) // the next poll reports this to the default shard
+	mg.log.Info("all documents of the slots that this shard gives away have moved", "documents", pass.moved)
 	return nil
+}
+
+// duplicatesGone reports whether the scan of a closed shard has removed all documents that other shards have too. end
+// says that the scan is complete.
+func (mg *migrator) duplicatesGone(pass *scan, end bool, assigned *command.SetSlots) bool {
+	if end {
+		return true
+	}
+	return pass.pastDuplicates && !mg.holdsForeignSlots(assigned)
 }
 
 // holdsForeignSlots reports whether this shard's recovered state has slots that the catalog has given to another shard
@@ -200,7 +223,7 @@ func countBits(set []byte) (n uint64) {
 
 // migrateStep moves the next documents of a scan, and reports whether the scan is complete. After a conflict with a
 // client's write it returns no error and doesn't advance, so the next call reads the documents again.
-func (mg *migrator) migrateStep(ctx context.Context, g Group, p *scan) (end bool, err error) {
+func (mg *migrator) migrateStep(ctx context.Context, g Group, pass *scan) (end bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	ownLevel, _ := mg.o.State.Level() // before the view is opened, so that the view has at least this level
@@ -210,8 +233,8 @@ func (mg *migrator) migrateStep(ctx context.Context, g Group, p *scan) (end bool
 	}
 	defer v.Close()
 	c := mg.catalog.current()
-	steps, next, err := v.Moves(ctx, p.after, p.stepSize(), func(slot byte) string {
-		if p.closed && shardOf(c, slot) != mg.o.Name {
+	steps, next, err := v.Moves(ctx, pass.after, pass.stepSize(), func(slot byte) string {
+		if pass.closed && shardOf(c, slot) != mg.o.Name {
 			return "" // the slot's migration has completed, so the copies here are stale: only remove them
 		}
 		return targetOf(c, slot)
@@ -219,10 +242,10 @@ func (mg *migrator) migrateStep(ctx context.Context, g Group, p *scan) (end bool
 	if err != nil {
 		return false, err
 	}
-	if err := mg.checkLevels(ctx, p, steps, ownLevel); err != nil {
+	if err := mg.checkLevels(ctx, pass, steps, ownLevel); err != nil {
 		return false, err
 	}
-	p.pastDuplicates = false
+	pass.pastDuplicates = false
 	duplicates := 0
 	for _, step := range steps {
 		present, done, err := mg.transfer(ctx, &step)
@@ -230,15 +253,17 @@ func (mg *migrator) migrateStep(ctx context.Context, g Group, p *scan) (end bool
 			return false, fmt.Errorf("to shard %s: %w", step.Shard, err)
 		}
 		if !done {
-			p.conflicts++
+			pass.conflicts++
 			return false, mg.deleteExpired(ctx) // a document has changed, has expired or is locked
 		}
 		duplicates += present
-		p.moved += uint64(step.Documents)
+		pass.moved += uint64(step.Documents)
 		mg.documents.Add(uint64(step.Documents))
 		mg.bytes.Add(uint64(step.Bytes))
 	}
-	p.after, p.conflicts, p.pastDuplicates = next, 0, duplicates == 0 && len(steps) > 0
+	pass.after = next
+	pass.conflicts = 0
+	pass.pastDuplicates = duplicates == 0 && len(steps) > 0
 	return next == nil, nil
 }
 
@@ -272,6 +297,7 @@ func (mg *migrator) transfer(ctx context.Context, step *Step) (present int, done
 	if !r.GetOutcome().Applied() {
 		return 0, false, fmt.Errorf("%v: %s", r.GetOutcome(), r.GetDetail())
 	}
+	// The first item is the result of MoveHere, which counts what was new to the target. A removal has no items.
 	if len(r.GetItems()) > 0 {
 		here := step.Here.GetMoveHere()
 		present = len(here.GetDocuments()) + len(here.GetIdEntries()) - int(r.GetItems()[0].GetUpdated())
@@ -292,7 +318,7 @@ func (mg *migrator) startRebalance(ctx context.Context, g Group) error {
 			if err := mg.copyCollections(ctx, g); err != nil {
 				return fmt.Errorf("make the collections in shard %s: %w", shard.GetName(), err)
 			}
-			break
+			break // one copy reaches all joining shards
 		}
 	}
 	_, err := mg.syncer.updateCatalog(ctx, next)
@@ -302,7 +328,8 @@ func (mg *migrator) startRebalance(ctx context.Context, g Group) error {
 // copyCollections creates the existing collections in the joining shards. It can't miss a concurrent change: the
 // joining shards are in the catalog already, so every change of a collection includes them.
 func (mg *migrator) copyCollections(ctx context.Context, g Group) error {
-	for after := ""; ; {
+	after := ""
+	for {
 		v, err := g.ReadView(ctx, contract.Consistency{Level: contract.Linearizable})
 		if err != nil {
 			return err
@@ -364,8 +391,10 @@ func settingsOf(c *snippet.Collection) *command.PutCollection {
 		Metric: (*string)(&c.Metric), Analyzer: (*string)(&c.Analyzer), Embedder: &c.Embedder,
 		Approximate: &c.Approximate, CreatedMs: c.CreatedMs, PointVector: c.PointVector(),
 	}
-	if c.Alpha != 0 || c.Rerank { // otherwise they are left out, because the new shard may be below their format level
-		put.Alpha, put.Rerank = &c.Alpha, &c.Rerank
+	// Settings that are unset are left out, because a shard below their format level would refuse the fields.
+	if c.Alpha != 0 || c.Rerank {
+		put.Alpha = &c.Alpha
+		put.Rerank = &c.Rerank
 	}
 	if c.IDsPerOwner {
 		put.IdsPerOwner = &c.IDsPerOwner

@@ -17,10 +17,10 @@ const migrationLevel = command.RenewalLevel
 // or one of its targets is below migrationLevel. migrateLoop then tries again, and the node's status says why it waits.
 //
 // Only the targets have to respond: a dead shard must not hold up a migration between others.
-func (mg *migrator) checkLevels(ctx context.Context, p *scan, steps []Step, ownLevel uint32) error {
+func (mg *migrator) checkLevels(ctx context.Context, pass *scan, steps []Step, ownLevel uint32) error {
 	// A recovered shard that only removes stale copies, or has nothing to move, must be able to reopen at any level.
 	movesData := slices.ContainsFunc(steps, func(step Step) bool { return step.Shard != "" })
-	if p.levelsChecked || !movesData {
+	if pass.levelsChecked || !movesData {
 		return nil
 	}
 	if ownLevel < migrationLevel {
@@ -35,7 +35,7 @@ func (mg *migrator) checkLevels(ctx context.Context, p *scan, steps []Step, ownL
 			return &lowLevelError{shard: target, level: level}
 		}
 	}
-	p.levelsChecked = true
+	pass.levelsChecked = true
 	mg.waitsFor.Store(nil)
 	return nil
 }

@@ -31,6 +31,7 @@ func (cr *clusterReader) inOtherShards(ctx context.Context, collection string) i
 		if !ok {
 			return // there is only one shard
 		}
+		// The deferred calls run in reverse order: cancel the RPCs, wait for them, and only then close their views.
 		var calls sync.WaitGroup
 		defer calls.Wait()
 		ctx, cancel := context.WithCancel(ctx)
@@ -39,7 +40,8 @@ func (cr *clusterReader) inOtherShards(ctx context.Context, collection string) i
 			shardCollection
 			err error
 		}
-		others := slices.DeleteFunc(dataShards(cr.catalog.current()), func(name string) bool { return name == cr.o.Name })
+		isOwn := func(name string) bool { return name == cr.o.Name }
+		others := slices.DeleteFunc(dataShards(cr.catalog.current()), isOwn)
 		answers := make(chan answer, len(others))
 		for _, name := range others {
 			calls.Go(func() {
@@ -48,7 +50,11 @@ func (cr *clusterReader) inOtherShards(ctx context.Context, collection string) i
 			})
 		}
 		for range others {
-			if a := <-answers; (a.Collection != nil || a.err != nil) && !yield(a.shardCollection, a.err) {
+			a := <-answers
+			if a.Collection == nil && a.err == nil {
+				continue // the shard doesn't have the collection
+			}
+			if !yield(a.shardCollection, a.err) {
 				return
 			}
 		}
@@ -69,10 +75,11 @@ func recordedModel(v View, collection string) (string, error) {
 func (cr *clusterReader) warnOfOtherModels(
 	ctx context.Context, collection string, q *snippet.Search, searches []*shardSearch, result *snippet.SearchResult,
 ) {
-	if result == nil || len(q.Vector) == 0 || !q.VectorByEmbedder || cr.o.CheckModel == nil {
+	embedded := len(q.Vector) > 0 && q.VectorByEmbedder
+	if result == nil || !embedded || cr.o.CheckModel == nil {
 		return
 	}
-	fits := map[string]bool{"": true}
+	fits := map[string]bool{"": true} // the models that need no further check; "" is a shard without a recorded model
 	for _, search := range searches {
 		if search.shard == cr.o.Name || fits[search.model] {
 			continue

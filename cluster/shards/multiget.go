@@ -29,6 +29,7 @@ func (v *view) Gather(ctx context.Context, ids []string) error {
 		case errors.Is(err, errMoved):
 			behind, err = v.refreshAfterMove(ctx, v.positions(names))
 		case err == nil:
+			// gather has checked the slot of each document, so only the transactions are left to validate.
 			behind, err = v.reads.catchUp(ctx, v.want.Level, v.collection, v.positions(names), nil)
 		}
 		if consistent, err := v.reopenLagging(ctx, behind, err); consistent || err != nil {
@@ -49,7 +50,8 @@ func (v *view) rereadConsistently(ctx context.Context, id string) (*snippet.Docu
 // even with errMoved.
 func (v *view) gather(ctx context.Context, ids []string) (names []string, err error) {
 	c := v.reads.catalog.current()
-	v.locations, v.gathered = nil, map[string]*snippet.Document{}
+	v.locations = nil
+	v.gathered = map[string]*snippet.Document{}
 	probes := map[string]probe{}
 	for _, id := range ids {
 		v.gathered[id] = nil
@@ -71,18 +73,24 @@ func (v *view) gather(ctx context.Context, ids []string) (names []string, err er
 				return nil, err
 			}
 			for i, id := range byShard[shard] {
-				f, at := found[i], probes[id]
-				switch target := targetOf(c, at.slot); {
-				case f.Document != nil:
-					v.gathered[id] = f.Document
+				result := found[i]
+				at := probes[id]
+				target := targetOf(c, at.slot)
+				switch {
+				case result.Document != nil:
+					v.gathered[id] = result.Document
 					v.setLocation(id, shard, v.reader(shard))
-				case !f.IDEntry.IsZero():
-					ownerSlot := command.Slot(v.collection, command.OwnerKey(f.IDEntry))
+				case !result.IDEntry.IsZero():
+					ownerSlot := command.Slot(v.collection, command.OwnerKey(result.IDEntry))
 					next[id] = probe{shard: shardOf(c, ownerSlot), slot: ownerSlot}
-				case f.Slot.authoritative(at.leftIn):
+				case result.Slot.authoritative(at.leftIn):
+					// The document doesn't exist.
 				case target != shard:
-					next[id] = probe{shard: target, slot: at.slot, leftIn: f.Slot.Leaving}
+					// The slot is migrating, and the document may be in the target.
+					next[id] = probe{shard: target, slot: at.slot, leftIn: result.Slot.Leaving}
 				case v.want.Level != contract.Local:
+					// The shard doesn't have the slot, and the catalog knows no other. A local read takes that as a
+					// miss.
 					return names, errMoved
 				}
 			}
@@ -100,15 +108,16 @@ func (v *view) locate(
 	for i, id := range ids {
 		slots[i] = probes[id].slot
 	}
-	f := v.remote(shard)
-	if f == nil {
+	remote := v.remote(shard)
+	if remote == nil {
 		return locate(v.View, v.collection, ids, slots)
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	remote.mu.Lock()
+	defer remote.mu.Unlock()
 	var located []*lookupResult
-	for done := 0; done < len(ids); done = len(located) {
-		out, err := f.call(ctx, &readRequest{
+	for len(located) < len(ids) { // a response has only as many documents as fit into an RPC
+		done := len(located)
+		out, err := remote.call(ctx, &readRequest{
 			Collection: v.collection, Locate: ids[done:], Slots: slots[done:], Partial: true,
 		})
 		if err != nil {

@@ -31,7 +31,8 @@ func (v *view) Usage(ctx context.Context, _ *snippet.Collection, q snippet.Usage
 	}
 	for {
 		names := v.reads.catalog.shardsOfOwners(v.collection, owners)
-		pages, errs := make([]*snippet.UsagePage, len(names)), make([]error, len(names))
+		pages := make([]*snippet.UsagePage, len(names))
+		errs := make([]error, len(names))
 		var wait sync.WaitGroup
 		for i, name := range names {
 			wait.Go(func() { pages[i], errs[i] = v.usageIn(ctx, name, q) })
@@ -40,22 +41,24 @@ func (v *view) Usage(ctx context.Context, _ *snippet.Collection, q snippet.Usage
 		if err := cmp.Or(errs...); err != nil {
 			return nil, err
 		}
-		if consistent, err := v.ensureConsistent(ctx, names, owners); err != nil {
+		consistent, err := v.ensureConsistent(ctx, names, owners)
+		if err != nil {
 			return nil, err
-		} else if consistent {
+		}
+		if consistent {
 			return mergeUsage(pages, q.Limit), nil
 		}
 	}
 }
 
 func (v *view) usageIn(ctx context.Context, shard string, q snippet.UsageQuery) (*snippet.UsagePage, error) {
-	f := v.remote(shard)
-	if f == nil {
+	remote := v.remote(shard)
+	if remote == nil {
 		return shardUsage(ctx, v.View, v.collection, q)
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	out, err := f.call(ctx, &readRequest{Collection: v.collection, Usage: &q})
+	remote.mu.Lock()
+	defer remote.mu.Unlock()
+	out, err := remote.call(ctx, &readRequest{Collection: v.collection, Usage: &q})
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +86,7 @@ func mergeUsage(pages []*snippet.UsagePage, limit int) *snippet.UsagePage {
 	slices.SortFunc(all, func(a, b snippet.Usage) int { return snippet.CompareOwners(a.Owner, b.Owner) })
 	for _, u := range all {
 		switch n := len(merged.Owners); {
-		case n > 0 && merged.Owners[n-1].Owner == u.Owner:
+		case n > 0 && merged.Owners[n-1].Owner == u.Owner: // two shards have a share
 			merged.Owners[n-1].Documents += u.Documents
 			merged.Owners[n-1].Bytes += u.Bytes
 		case n == limit:

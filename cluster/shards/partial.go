@@ -20,8 +20,8 @@ import (
 const (
 	// probeTimeout is how long a probe waits for a shard. It is long enough to get past one frozen node.
 	probeTimeout = maxSilence + time.Second
-	// quickProbeTimeout replaces probeTimeout for suspectFor after a shard was missing, so that not every page of a list
-	// waits that long for a shard without a majority.
+	// quickProbeTimeout replaces probeTimeout for suspectFor after a shard was missing, so that not every page of a
+	// list waits that long for a shard without a majority.
 	quickProbeTimeout = 300 * time.Millisecond
 )
 
@@ -55,6 +55,8 @@ func (p *partialRead) withMissingSlots(c *command.Catalog, positions map[string]
 				slots.add(byte(slot))
 			}
 		}
+		// As both leaving and arriving, a slot counts as covered. In Slots, a full set would be taken for a new
+		// shard's.
 		all[name] = readPosition{Leaving: slots, Arriving: slots}
 	}
 	return all
@@ -71,8 +73,9 @@ func (cr *clusterReader) availableShards(
 	available := make([]bool, len(names))
 	var wait sync.WaitGroup
 	for i, name := range names {
-		var probed bool
-		if available[i], probed = p.available[name]; !probed {
+		earlier, probed := p.available[name]
+		available[i] = earlier
+		if !probed {
 			wait.Go(func() { available[i] = name == cr.o.Name || cr.client.remote(name).probe(ctx, c) })
 		}
 	}
@@ -103,7 +106,7 @@ func (r *remoteShard) probe(ctx context.Context, c contract.Consistency) bool {
 		r.missingUntil.Store(0)
 		return true
 	}
-	if !quick {
+	if !quick { // a failed quick probe doesn't extend the period, so that a slow shard gets the full time again
 		r.missingUntil.Store(time.Now().Add(suspectFor).UnixNano())
 	}
 	return false

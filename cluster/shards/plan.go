@@ -60,11 +60,17 @@ type route struct {
 }
 
 // reset returns the route to its first guess. It keeps fencedVersion, because a fence is permanent.
-func (r *route) reset() { r.slot, r.entryVersion, r.followed, r.redirect = r.createSlot, 0, nil, nil }
+func (r *route) reset() {
+	r.slot = r.createSlot
+	r.entryVersion = 0
+	r.followed = nil
+	r.redirect = nil
+}
 
 // follow points the route to the slot of the owner that an id index entry names.
 func (r *route) follow(entry *command.IDEntry, collection string) {
-	r.followed, r.redirect = entry, nil
+	r.followed = entry
+	r.redirect = nil
 	r.slot = command.Slot(collection, command.OwnerKey(ownerOf(entry.GetOwner())))
 }
 
@@ -81,6 +87,13 @@ func (r *route) shard(c *command.Catalog) string {
 // target returns the shard that owns the route's slot after the running migration.
 func (r *route) target(c *command.Catalog) string { return targetOf(c, r.slot) }
 
+// needsPlace reports whether the shard must be told more than it assumes of a mutation without a Place, which is a
+// first look in the slot of the id.
+func (r *route) needsPlace() bool {
+	hasProof := r.fencedVersion != 0 || r.redirect != nil || r.idReleased
+	return r.slot != r.idSlot || hasProof
+}
+
 // routed returns operation i as it is sent, with its routing state in Mutation.Place, and the shard to send it to.
 func (p *plan) routed(c *command.Catalog, i int) (*command.Mutation, string) {
 	o := p.operations[i]
@@ -95,7 +108,7 @@ func (p *plan) routed(c *command.Catalog, i int) (*command.Mutation, string) {
 		Collection: o.mutation.GetCollection(), Condition: o.mutation.GetCondition(), Op: o.mutation.GetOp(),
 		ExistingCollection: o.mutation.GetExistingCollection(),
 	}
-	if at.slot != at.idSlot || at.fencedVersion != 0 || at.redirect != nil || at.idReleased {
+	if at.needsPlace() {
 		m.Place = &command.Place{
 			Slot:           uint32(at.slot),
 			IdEntryVersion: at.entryVersion,
@@ -140,7 +153,8 @@ func (rt *router) buildOperations(ctx context.Context, p *plan) error {
 		return fmt.Errorf("shards: an empty batch: %w", command.ErrMalformed)
 	}
 	if p.routes == nil {
-		p.collection, p.routes = mutations[0].GetCollection(), map[string]*route{}
+		p.collection = mutations[0].GetCollection()
+		p.routes = map[string]*route{}
 	}
 	p.operations = nil
 	var before batchState
@@ -165,7 +179,10 @@ func (rt *router) buildOperations(ctx context.Context, p *plan) error {
 // planCollection adds a change of the collection for every live shard, as part of the client's mutation i.
 func (rt *router) planCollection(p *plan, i int, m *command.Mutation) {
 	op := m.GetOp()
-	if q := rt.catalog.defaultQuota(); q != nil && m.GetPutCollection() != nil && p.cmd.GetScope() != nil {
+	// A collection that an owner creates gets the default quota. Only the default shard stores that, so it travels with
+	// the mutation.
+	putByOwner := m.GetPutCollection() != nil && p.cmd.GetScope() != nil
+	if q := rt.catalog.defaultQuota(); q != nil && putByOwner {
 		put := proto.CloneOf(m.GetPutCollection())
 		put.DefaultQuota = q
 		op = &command.Mutation_PutCollection{PutCollection: put}
@@ -175,7 +192,8 @@ func (rt *router) planCollection(p *plan, i int, m *command.Mutation) {
 		// Only the default shard checks the conditions: a collection has the same settings in all shards, but not the
 		// same revision, and a joining shard may not have it yet.
 		if n == 0 {
-			part.Condition, part.ExistingCollection = m.GetCondition(), m.GetExistingCollection()
+			part.Condition = m.GetCondition()
+			part.ExistingCollection = m.GetExistingCollection()
 		} else if p.contended {
 			// Many programs may be creating the collection. With the condition, a participant refuses the losers
 			// without taking the lock, so they don't queue for it. The first attempt has none, because it must succeed
@@ -204,27 +222,34 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 	add := func(shard string, m *command.Mutation) {
 		p.operations = append(p.operations, operation{mutation: m, clientOp: i, shard: shard})
 	}
-	c, owner := rt.catalog.current(), ownerOf(m.GetDeleteOwner().GetOwner())
+	c := rt.catalog.current()
+	owner := ownerOf(m.GetDeleteOwner().GetOwner())
 	ownerSlot := command.Slot(p.collection, command.OwnerKey(owner))
+	deletesOwner := m.GetDeleteOwner() != nil
+	inBatch := p.cmd.GetBatch() != nil
+	inTwoShards := p.ownerMigrating && shardOf(c, ownerSlot) != targetOf(c, ownerSlot)
+	// While its slot migrates, an owner's deletion that is not part of a batch names the documents by id.
+	byIDs := p.ownerMigrating && !inBatch
 	switch {
-	case m.GetDeleteOwner() != nil && p.ownerMigrating && p.cmd.GetBatch() != nil &&
-		shardOf(c, ownerSlot) != targetOf(c, ownerSlot):
+	case deletesOwner && inBatch && inTwoShards:
 		// Delete by owner in both shards. A list of ids would be wrong here, because earlier mutations of the batch may
 		// create and delete documents of the owner.
 		part := &command.Mutation{Collection: p.collection, Place: &command.Place{Move: c.GetMove()}, Op: m.GetOp()}
 		add(targetOf(c, ownerSlot), part)
 		add(shardOf(c, ownerSlot), part)
-	case m.GetDeleteOwner() != nil && (!p.ownerMigrating || p.cmd.GetBatch() != nil):
+	case deletesOwner && !byIDs:
 		// Try the source shard first even if the slot is migrating: it may hold the result of an earlier attempt under
 		// the idempotency key.
 		add(shardOf(c, ownerSlot), m)
 	case m.GetPutCollection() != nil, m.GetDeleteCollection() != nil:
 		rt.planCollection(p, i, m)
 	default:
+		// A deletion or patch of listed documents, which may be in any shards.
 		commitShard := Default
 		if !owner.IsZero() {
 			var err error
-			if m, err = rt.deleteOwnerByIDs(ctx, m); err != nil {
+			m, err = rt.deleteOwnerByIDs(ctx, m)
+			if err != nil {
 				return err
 			}
 			// The target shard commits, so that a repeated request finds the idempotency key both during and after the
@@ -235,7 +260,7 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 		if err != nil {
 			return err
 		}
-		add(commitShard, parts[commitShard])
+		add(commitShard, parts[commitShard]) // first, because the shard of the first operation has the commit record
 		for _, name := range liveShards(rt.catalog.current()) {
 			if part := parts[name]; part != nil && name != commitShard {
 				add(name, part)
@@ -262,6 +287,9 @@ func (p *plan) clientResult(r *command.Result) *command.Result {
 		return r
 	}
 	one := r.GetItems()[0] // a transaction returns the result of a batch
-	one.Index, one.Term, one.Replayed, one.RequestId = r.GetIndex(), r.GetTerm(), r.GetReplayed(), r.GetRequestId()
+	one.Index = r.GetIndex()
+	one.Term = r.GetTerm()
+	one.Replayed = r.GetReplayed()
+	one.RequestId = r.GetRequestId()
 	return one
 }

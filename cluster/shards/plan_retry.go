@@ -25,21 +25,28 @@ type firstOperation struct {
 // redirect, it resets the operation's route, so that the first shard redirects the operation itself. It then returns
 // true, and the caller must build the operations again.
 func (p *plan) restartFirstRoute(c *command.Catalog) (restarted bool) {
-	at, first := p.operations[0].route, &p.first
+	at := p.operations[0].route
+	first := &p.first
 	if at == nil || c == nil || p.cmd.GetIdempotency() == nil {
 		return false
 	}
 	if at.slot != first.slot {
+		// The route has changed since the last attempt. If the shard had accepted the first operation, a later one was
+		// redirected, and the shard has stored nothing.
 		first.redirectedIn = ""
 		if first.accepted && at.followed != nil {
 			first.redirectedIn = first.shard
 		}
 	}
 	version := at.followed.GetVersion()
-	if first.redirectedIn != "" && at.shard(c) != first.redirectedIn && version != first.restartedFor {
-		first.redirectedIn, first.restartedFor, restarted = "", version, true
+	leavesWithoutRedirect := first.redirectedIn != "" && at.shard(c) != first.redirectedIn
+	if leavesWithoutRedirect && version != first.restartedFor {
+		first.redirectedIn = ""
+		first.restartedFor = version
+		restarted = true
 		at.reset()
 	}
-	first.slot, first.shard = at.slot, at.shard(c)
+	first.slot = at.slot
+	first.shard = at.shard(c)
 	return restarted
 }

@@ -98,14 +98,15 @@ func (rt *router) proposeFor(ctx context.Context, w contract.Write, c *command.C
 		if err != nil {
 			return nil, err
 		}
-		p.first.accepted = r.GetFailedOperation() > 0
+		p.first.accepted = r.GetFailedOperation() > 0 // see restartFirstRoute
 		retry, err := rt.handleResult(ctx, w, p, r)
 		if err != nil {
 			return nil, notApplied(err) // every attempt so far was refused
 		}
 		if !retry {
 			rt.notePutOutcome(p, r)
-			if r, err = rt.storeRefusal(ctx, w, p, r); err != nil {
+			r, err = rt.storeRefusal(ctx, w, p, r)
+			if err != nil {
 				return nil, notApplied(err)
 			}
 			return p.clientResult(r), nil
@@ -128,16 +129,22 @@ func (rt *router) proposeFor(ctx context.Context, w contract.Write, c *command.C
 func (rt *router) storeRefusal(
 	ctx context.Context, w contract.Write, p *plan, r *command.Result,
 ) (*command.Result, error) {
-	at, c := p.operations[0].route, rt.catalog.current()
-	if at == nil || p.cmd.GetIdempotency() == nil || r.GetOutcome().Applied() || !r.GetOutcome().Kept() {
+	at := p.operations[0].route
+	c := rt.catalog.current()
+	finalRefusal := !r.GetOutcome().Applied() && r.GetOutcome().Kept()
+	if at == nil || p.cmd.GetIdempotency() == nil || !finalRefusal {
 		return r, nil
 	}
 	w.Operations = 0
 	for _, shard := range slices.Compact([]string{shardOf(c, at.createSlot), targetOf(c, at.createSlot)}) {
-		if shard == at.shard(c) || shard == shardOf(c, at.idSlot) && shard == targetOf(c, at.idSlot) {
+		hasRefusal := shard == at.shard(c)
+		// The shard of the id has the index entry, so it has stored a redirect, unless that slot is migrating.
+		hasRedirect := shard == shardOf(c, at.idSlot) && shard == targetOf(c, at.idSlot)
+		if hasRefusal || hasRedirect {
 			continue
 		}
 		commit := &command.Commit{Id: uuid.NewString(), StartIndex: rt.client.knownIndex(shard)}
+		// Empty operations come first, so that the stored refusal has the same index.
 		for range r.GetFailedOperation() {
 			commit.Operations = append(commit.Operations, &command.TxnOperation{})
 		}
@@ -169,6 +176,7 @@ func (rt *router) handleResult(
 	switch r.GetOutcome() {
 	case command.Outcome_WRITE_CONFLICT:
 		if m := p.cmd.GetMutation(); m.GetPutCollection() != nil && m.GetCondition().GetIfAbsent() {
+			// Others may be creating the same collection. From here on, the participants check the condition too.
 			p.contended = true
 			if err := rt.buildOperations(ctx, p); err != nil {
 				return false, err
@@ -180,7 +188,9 @@ func (rt *router) handleResult(
 		refused, err := rt.putCollection(ctx, w, p, r.GetCollection())
 		if refused != nil { // that is the client's result
 			r.FailedOperation = uint32(p.operations[r.GetFailedOperation()].clientOp)
-			r.Outcome, r.Detail, r.Collection = refused.GetOutcome(), refused.GetDetail(), nil
+			r.Outcome = refused.GetOutcome()
+			r.Detail = refused.GetDetail()
+			r.Collection = nil
 		}
 		return refused == nil, err
 	case command.Outcome_REDIRECTED:
@@ -207,13 +217,16 @@ func (rt *router) handleWrongShard(
 	ctx context.Context, w contract.Write, p *plan, r *command.Result,
 ) (retry bool, err error) {
 	o := p.operations[r.GetFailedOperation()]
-	switch at := o.route; {
+	at := o.route
+	switch {
 	case at == nil:
 		// The operation concerns many documents or all shards. Plan from scratch, with a newer catalog.
 		if err := rt.syncer.refreshAfterPause(ctx); err != nil {
 			return false, err
 		}
-		*p = plan{cmd: p.cmd, ownerMigrating: r.GetMove() != 0 || p.ownerMigrating && p.cmd.GetBatch() != nil}
+		// A batch can keep ownerMigrating, because planMany checks in the catalog whether the slot still migrates.
+		keepsMigrating := p.ownerMigrating && p.cmd.GetBatch() != nil
+		*p = plan{cmd: p.cmd, ownerMigrating: r.GetMove() != 0 || keepsMigrating}
 		return true, rt.buildOperations(ctx, p)
 	case r.GetMove() != 0 && at.shard(rt.catalog.current()) != at.target(rt.catalog.current()):
 		// The slot is migrating and its source shard doesn't have the document: go to the target shard. The result also
@@ -234,6 +247,7 @@ func (rt *router) handleWrongShard(
 		// An id index entry led here, but the document is gone.
 		return true, rt.fenceStaleEntry(ctx, w, p, at)
 	default:
+		// The catalog or the shard's slot assignment is stale, so what the route has learned may be wrong.
 		at.reset()
 	}
 	return true, rt.syncer.refreshAfterPause(ctx)
@@ -258,7 +272,7 @@ func (rt *router) putCollection(
 			return nil, contract.ErrExpired
 		}
 	}
-	defer close(done)
+	defer close(done) // runs after Delete, so that a waiter that still needs the collection can start its own attempt
 	defer rt.creating.Delete(needed.GetName())
 	put := implicitCollection(needed.GetName(), needed.GetDimension())
 	put.ExistingCollection = p.mutations()[0].GetExistingCollection()

@@ -16,7 +16,8 @@ import (
 // the owner's shard.
 func (rt *router) prewriteIDEntry(ctx context.Context, w contract.Write, p *plan) error {
 	put := p.cmd.GetMutation().GetPutDocument()
-	if p.remoteCreate = p.mayCreateRemotely(rt.catalog.current()); !p.remoteCreate {
+	p.remoteCreate = p.mayCreateRemotely(rt.catalog.current())
+	if !p.remoteCreate {
 		return nil
 	}
 	if isNew, err := rt.likelyNew(ctx, p); err != nil || !isNew {
@@ -39,8 +40,8 @@ func (rt *router) prewriteIDEntry(ctx context.Context, w contract.Write, p *plan
 // the one that owns the slot of its id. Only such a put needs an id index entry.
 func (p *plan) mayCreateRemotely(c *command.Catalog) bool {
 	m := p.cmd.GetMutation()
-	if condition := m.GetCondition(); m.GetPutDocument() == nil || condition.GetIfPresent() ||
-		condition.GetIfRevision() != 0 {
+	mustExist := m.GetCondition().GetIfPresent() || m.GetCondition().GetIfRevision() != 0
+	if m.GetPutDocument() == nil || mustExist {
 		return false
 	}
 	at := p.routes[m.DocumentID()]
@@ -60,10 +61,12 @@ func (rt *router) likelyNew(ctx context.Context, p *plan) (bool, error) {
 		return false, err
 	}
 	defer v.Close()
+	// An entry can't be written before its collection exists, and a collection with ids per owner has no entries.
 	if coll, err := v.Collection(p.collection); err != nil || coll == nil || coll.IDsPerOwner {
 		return false, err
 	}
-	id, catalog := p.cmd.GetMutation().DocumentID(), rt.catalog.current()
+	id := p.cmd.GetMutation().DocumentID()
+	catalog := rt.catalog.current()
 	for _, slot := range []byte{p.routes[id].idSlot, p.routes[id].createSlot} {
 		if shardOf(catalog, slot) == rt.o.Name {
 			found, err := lookup(v, p.collection, slot, id)
@@ -104,11 +107,13 @@ func (rt *router) ensureIDEntry(ctx context.Context, w contract.Write, p *plan, 
 	case command.Outcome_DONE:
 		at.entryVersion = item.GetIdEntries()[0].GetVersion()
 	case command.Outcome_ALREADY_EXISTS: // the document is in the shard of the id: send the write there
-		at.slot, at.redirect = at.idSlot, nil
-	case command.Outcome_REDIRECTED:
+		at.slot = at.idSlot
+		at.redirect = nil
+	case command.Outcome_REDIRECTED: // the entry names another owner, who may have the document
 		at.follow(item.GetIdEntries()[0], p.collection)
 	case command.Outcome_COLLECTION_NOT_FOUND: // an earlier operation of the batch creates it, or it was just deleted
-		_, err = rt.putCollection(ctx, w, p, &command.ResultCollection{Name: p.collection}) // a refusal comes again
+		// A refusal can be ignored here, because the write's next attempt gets it too.
+		_, err = rt.putCollection(ctx, w, p, &command.ResultCollection{Name: p.collection})
 	}
 	return err
 }

@@ -73,7 +73,8 @@ func (s *Shards) FenceIDIndex(ctx context.Context) (move uint64, err error) {
 		}
 		next := proto.CloneOf(c)
 		next.Version++
-		move, next.Move = next.GetVersion(), next.GetVersion()
+		next.Move = next.GetVersion()
+		move = next.GetMove()
 		return next, nil
 	})
 	return move, err

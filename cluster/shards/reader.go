@@ -124,10 +124,13 @@ func (cr *clusterReader) checkServing(own View) error {
 	state := findShard(cr.catalog.current(), cr.o.Name).GetState()
 	switch {
 	case cr.o.Name == Default || state == command.ShardState_DRAINING:
-		return nil
+		return nil // both have all collections, however few slots they have
 	case state == command.ShardState_DRAINED:
 		return fmt.Errorf("%w: its shard %s was drained, so the node can be stopped", contract.ErrNotReady, cr.o.Name)
-	case cr.initialized.Load(), state == command.ShardState_ACTIVE && cr.o.State.Closed(): // reads wait until it reopens
+	case cr.initialized.Load():
+		return nil
+	case state == command.ShardState_ACTIVE && cr.o.State.Closed():
+		// A closed shard reports no slots, and would look as if it were joining. Its reads wait until it reopens.
 		return nil
 	}
 	has := 0
@@ -167,12 +170,14 @@ func (cr *clusterReader) openReader(ctx context.Context, shard string, c contrac
 func (cr *clusterReader) awaitUnlocked(
 	ctx context.Context, v View, c contract.Consistency, collection, id string,
 ) (View, error) {
-	for begun := time.Now(); c.Level != contract.Local; {
+	begun := time.Now()
+	for c.Level != contract.Local {
 		p := v.Locked(collection, id)
 		if p == nil {
 			break
 		}
-		if age := time.Since(time.UnixMilli(p.Ms)); age >= cr.o.lockTimeout && time.Since(begun) >= minLockWait {
+		lockAge := time.Since(time.UnixMilli(p.Ms))
+		if lockAge >= cr.o.lockTimeout && time.Since(begun) >= minLockWait {
 			return v, lockedError(fmt.Sprintf(
 				"a cross-shard transaction locks document %s, and waits for shard %q",
 				snippet.QuoteDocument(id), p.CommitShard))
@@ -184,6 +189,7 @@ func (cr *clusterReader) awaitUnlocked(
 		if err != nil {
 			return v, err
 		}
+		// The first view has satisfied the consistency, and so does any later state of this node.
 		next, err := g.ReadView(ctx, contract.Consistency{Level: contract.Local})
 		if err != nil {
 			return v, err
@@ -195,7 +201,9 @@ func (cr *clusterReader) awaitUnlocked(
 }
 
 // locateDocuments returns the shard of each document that exists, by id.
-func (cr *clusterReader) locateDocuments(ctx context.Context, collection string, ids []string) (map[string]string, error) {
+func (cr *clusterReader) locateDocuments(
+	ctx context.Context, collection string, ids []string,
+) (map[string]string, error) {
 	v, err := cr.linearizableView(ctx)
 	if err != nil {
 		return nil, err
@@ -225,19 +233,20 @@ func (cr *clusterReader) findDocuments(
 	found := make([]*snippet.Document, len(wanted))
 	for shard, indexes := range byShard {
 		for some := range slices.Chunk(indexes, snippet.MaxPage) {
-			ids, probes := make([]string, len(some)), map[string]probe{}
+			ids := make([]string, len(some))
+			probes := map[string]probe{}
 			for j, i := range some {
 				ids[j] = wanted[i].ID
 				probes[ids[j]] = probe{slot: command.DocumentSlot(collection, ids[j], wanted[i].Owner)}
 			}
 			err := cr.withView(ctx, collection, func(v *view) error {
 				located, err := v.locate(ctx, shard, ids, probes)
-				for j, f := range located {
+				for j, result := range located {
 					// The shard's own state decides, because this node's catalog may be stale.
-					if f.empty() && (!f.Slot.Here || f.Slot.Leaving != 0) {
+					if result.empty() && !result.Slot.authoritative(0) {
 						return ErrMigrating
 					}
-					found[some[j]] = f.Document
+					found[some[j]] = result.Document
 				}
 				return err
 			})
@@ -253,8 +262,8 @@ func (cr *clusterReader) findDocuments(
 // prepared there, because the transaction may create or delete it.
 func (cr *clusterReader) settledCollection(ctx context.Context, name, shard string) (c *snippet.Collection, err error) {
 	err = cr.withView(ctx, name, func(v *view) (err error) {
-		if f := v.remote(shard); f != nil {
-			c, err = f.collection(ctx, name)
+		if remote := v.remote(shard); remote != nil {
+			c, err = remote.collection(ctx, name)
 		} else {
 			c, err = v.View.Collection(name)
 		}

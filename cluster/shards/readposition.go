@@ -62,20 +62,20 @@ func (s slotSet) at(i int) byte {
 
 // readPositionOf returns the read position of a view, with the transactions that change a collection.
 func readPositionOf(v View, collection string) readPosition {
-	m := readPosition{Txns: v.TxnState(collection)}
-	m.Index, _ = v.AppliedPosition()
+	position := readPosition{Txns: v.TxnState(collection)}
+	position.Index, _ = v.AppliedPosition()
 	for i := range slotCount {
 		slot := byte(i)
 		switch in := v.Slot(slot); {
 		case in.Leaving != 0:
-			m.Leaving.add(slot)
+			position.Leaving.add(slot)
 		case in.Here:
-			m.Slots.add(slot)
+			position.Slots.add(slot)
 		case in.Arriving != 0:
-			m.Arriving.add(slot)
+			position.Arriving.add(slot)
 		}
 	}
-	return m
+	return position
 }
 
 // coversSlots reports whether the views, given by shard name, cover the slots of the owners, or all slots if there are
@@ -83,14 +83,14 @@ func readPositionOf(v View, collection string) readPosition {
 func coversSlots(positions map[string]readPosition, collection string, owners []snippet.Owner) bool {
 	all := bytes.Repeat([]byte{0xFF}, slotCount/8)
 	var here, leaving, arriving [slotCount / 8]byte
-	for name, s := range positions {
-		if name != Default && bytes.Equal(s.Slots, all) {
+	for name, position := range positions {
+		if name != Default && bytes.Equal(position.Slots, all) {
 			continue // before its first assignment, a new shard claims all slots
 		}
 		for i := range here {
-			here[i] |= s.Slots.at(i)
-			leaving[i] |= s.Leaving.at(i)
-			arriving[i] |= s.Arriving.at(i)
+			here[i] |= position.Slots.at(i)
+			leaving[i] |= position.Leaving.at(i)
+			arriving[i] |= position.Arriving.at(i)
 		}
 	}
 	for i := range here {
@@ -112,21 +112,22 @@ func coversSlots(positions map[string]readPosition, collection string, owners []
 //   - The view has a part still prepared for which another view has the commit record. The index of the Finish is not
 //     known yet, so the reader polls from the view's own index.
 func laggingShards(positions map[string]readPosition) map[string]uint64 {
-	behind, committed := map[string]uint64{}, map[string]bool{}
-	for _, s := range positions {
-		for _, e := range s.Txns.GetAfter() {
+	behind := map[string]uint64{}
+	committed := map[string]bool{}
+	for _, position := range positions {
+		for _, e := range position.Txns.GetAfter() {
 			if of, read := positions[e.GetShard()]; read && of.Index < e.GetIndex() {
 				behind[e.GetShard()] = max(behind[e.GetShard()], e.GetIndex())
 			}
 		}
-		for _, id := range s.Txns.GetDecided() {
+		for _, id := range position.Txns.GetDecided() {
 			committed[id] = true
 		}
 	}
-	for name, s := range positions {
-		for _, id := range s.Txns.GetWaiting() {
+	for name, position := range positions {
+		for _, id := range position.Txns.GetWaiting() {
 			if committed[id] {
-				behind[name] = max(behind[name], s.Index)
+				behind[name] = max(behind[name], position.Index)
 			}
 		}
 	}
@@ -160,11 +161,14 @@ func (cr *clusterReader) catchUp(
 	all := maps.Clone(positions)
 	for _, position := range positions {
 		for _, commitShard := range position.Txns.GetDeciders() {
-			if _, known := all[commitShard]; known || isRemoved(findShard(cr.catalog.current(), commitShard)) {
+			if _, known := all[commitShard]; known {
 				continue
 			}
+			if isRemoved(findShard(cr.catalog.current(), commitShard)) {
+				continue // its commit records are lost, so the part will be aborted
+			}
 			if len(cr.availableShards(ctx, partial, positionConsistency(level), []string{commitShard})) == 0 {
-				continue
+				continue // the response names the shard as missing
 			}
 			m, err := cr.fetchPosition(ctx, commitShard, collection, level)
 			if err != nil && level == contract.Linearizable {
@@ -176,7 +180,11 @@ func (cr *clusterReader) catchUp(
 		}
 	}
 	behind = laggingShards(all)
-	maps.DeleteFunc(behind, func(name string, _ uint64) bool { _, read := positions[name]; return !read })
+	// The positions that were fetched above belong to no view, so there is nothing to reopen for them.
+	maps.DeleteFunc(behind, func(name string, _ uint64) bool {
+		_, read := positions[name]
+		return !read
+	})
 	if len(behind) > 0 && !contract.Pause(ctx, lockPollInterval) {
 		return nil, fmt.Errorf("%w: cross-shard transactions are changing the collection", contract.ErrBehind)
 	}
@@ -197,10 +205,10 @@ func (cr *clusterReader) fetchPosition(
 ) (readPosition, error) {
 	want := cr.client.consistencyIn(shard, positionConsistency(level))
 	if shard != cr.o.Name {
-		f := &remoteView{shard: cr.client.remote(shard), want: want}
-		defer f.close()
-		_, err := f.collection(ctx, collection)
-		return f.position, err
+		remote := &remoteView{shard: cr.client.remote(shard), want: want}
+		defer remote.close()
+		_, err := remote.collection(ctx, collection)
+		return remote.position, err
 	}
 	g, err := cr.client.servingGroup()
 	if err != nil {
@@ -236,8 +244,8 @@ func (v *view) refreshAfterMove(
 	ctx context.Context, positions map[string]readPosition,
 ) (behind map[string]uint64, err error) {
 	behind = map[string]uint64{}
-	for name, s := range positions {
-		behind[name] = s.Index
+	for name, position := range positions {
+		behind[name] = position.Index
 	}
 	return behind, v.reads.syncer.awaitNewerCatalog(ctx)
 }
@@ -246,8 +254,8 @@ func (v *view) refreshAfterMove(
 func (v *view) positions(names []string) map[string]readPosition {
 	positions := map[string]readPosition{}
 	for _, name := range names {
-		if f := v.remote(name); f != nil {
-			positions[name] = f.position
+		if remote := v.remote(name); remote != nil {
+			positions[name] = remote.position
 		} else {
 			positions[name] = readPositionOf(v.View, v.collection)
 		}
@@ -272,13 +280,16 @@ func (v *view) reopenLagging(ctx context.Context, behind map[string]uint64, err 
 // reopen replaces the view of a shard with one at the given log index or later. A remote view is opened by its next
 // RPC.
 func (v *view) reopen(ctx context.Context, name string, index uint64) error {
+	// The index is no lower than that of the old view, so the new one is as fresh as the client has asked for.
 	want := contract.Consistency{Level: contract.Session, MinIndex: index}
 	if v.want.Level == contract.Local {
 		want = v.want
 	}
-	if f := v.remote(name); f != nil {
-		f.close()
-		f.id, f.node, f.want = 0, nil, want
+	if remote := v.remote(name); remote != nil {
+		remote.close()
+		remote.id = 0
+		remote.node = nil
+		remote.want = want
 		return nil
 	}
 	g, err := v.reads.client.servingGroup()

@@ -30,7 +30,7 @@ type View interface {
 		[]snippet.Snippet, error)
 	Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error)
 	// Count counts the documents that Documents would list, grouped by a metadata field unless groupBy is empty. It
-	// returns nil, nil if that takes a list.
+	// returns nil, nil if the documents can only be counted by listing them.
 	Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error)
 	// Feed reads the change feed of this view's own shard. Shards.Changes reads that of the cluster.
 	Feed(ctx context.Context, q *feed.Query) (*feed.Batch, error)
@@ -65,7 +65,7 @@ type readRequest struct {
 	// View is the id from an earlier response. 0 opens a new view with Consistency.
 	View        uint64               `json:"view,omitempty"`
 	Consistency contract.Consistency `json:"consistency,omitzero"`
-	// QueuedFor is the owner as whose the view counts.
+	// QueuedFor is the owner against whose share of maxViews the view counts.
 	QueuedFor fair.Owner `json:"queued_for,omitempty"`
 
 	// Collection is the collection of every operation.
@@ -114,7 +114,8 @@ const maxReadBytes = 16 << 20
 func fitting[T any](items []T, size func(T) int) int {
 	total := 0
 	for i, item := range items {
-		if total += size(item); total > maxReadBytes {
+		total += size(item)
+		if total > maxReadBytes {
 			return i
 		}
 	}
@@ -168,8 +169,8 @@ func (v *view) Collection(name string) (*snippet.Collection, error) {
 
 // reader returns the reader for a shard.
 func (v *view) reader(name string) shardReader {
-	if f := v.remote(name); f != nil {
-		return f
+	if remote := v.remote(name); remote != nil {
+		return remote
 	}
 	return localReader{&v.View, v.reads, v.want}
 }
@@ -181,12 +182,12 @@ func (v *view) remote(name string) *remoteView {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	f := v.remotes[name]
-	if f == nil {
-		f = &remoteView{shard: v.reads.client.remote(name), want: v.reads.client.consistencyIn(name, v.want)}
-		v.remotes[name] = f
+	remote := v.remotes[name]
+	if remote == nil {
+		remote = &remoteView{shard: v.reads.client.remote(name), want: v.reads.client.consistencyIn(name, v.want)}
+		v.remotes[name] = remote
 	}
-	return f
+	return remote
 }
 
 // Document implements View. It looks in the slot of the id and, if it finds an id index entry there, in the slot of the
@@ -197,17 +198,17 @@ func (v *view) Document(_ uint32, id string) (*snippet.Document, error) {
 	}
 	ctx, cancel := context.WithDeadline(v.reads.ctx, v.deadline)
 	defer cancel()
-	f, err := v.lookup(ctx, command.Slot(v.collection, id), id)
-	if err == nil && !f.IDEntry.IsZero() {
-		f, err = v.lookup(ctx, command.Slot(v.collection, command.OwnerKey(f.IDEntry)), id)
-		if err == nil && f.Document == nil && v.want.Level != contract.Local {
+	found, err := v.lookup(ctx, command.Slot(v.collection, id), id)
+	if err == nil && !found.IDEntry.IsZero() {
+		found, err = v.lookup(ctx, command.Slot(v.collection, command.OwnerKey(found.IDEntry)), id)
+		if err == nil && found.Document == nil && v.want.Level != contract.Local {
 			return v.rereadConsistently(ctx, id)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return f.Document, nil
+	return found.Document, nil
 }
 
 // Snippets implements View. It reads from the view in which the document was found.
@@ -235,7 +236,9 @@ func (v *view) Total(c *snippet.Collection) (*snippet.Collection, error) {
 		if consistent, err := v.ensureConsistent(ctx, names, nil); consistent || err != nil {
 			return all, err
 		}
-		if c, err = v.View.Collection(c.Name); c == nil || err != nil {
+		// This node's own view may have been reopened, so its counts must be read again too.
+		c, err = v.View.Collection(c.Name)
+		if c == nil || err != nil {
 			return nil, err
 		}
 	}
@@ -248,11 +251,11 @@ func (v *view) DataShards() int { return len(dataShards(v.reads.catalog.current(
 func (v *view) sumCounts(ctx context.Context, c *snippet.Collection, names []string) (*snippet.Collection, error) {
 	all := *c
 	for _, name := range names {
-		f := v.remote(name)
-		if f == nil {
+		remote := v.remote(name)
+		if remote == nil {
 			continue // c has the counts of this node's shard already
 		}
-		part, err := f.collection(ctx, c.Name)
+		part, err := remote.collection(ctx, c.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -267,16 +270,18 @@ func (v *view) sumCounts(ctx context.Context, c *snippet.Collection, names []str
 		all.Embedded += part.Embedded
 		all.Expiring += part.Expiring
 		if name == Default {
-			all.Revision, all.CreatedMs, all.UpdatedMs = part.Revision, part.CreatedMs, part.UpdatedMs
+			all.Revision = part.Revision
+			all.CreatedMs = part.CreatedMs
+			all.UpdatedMs = part.UpdatedMs
 		}
 	}
 	return &all, nil
 }
 
-func (f *remoteView) collection(ctx context.Context, name string) (*snippet.Collection, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	out, err := f.call(ctx, &readRequest{Collection: name})
+func (rv *remoteView) collection(ctx context.Context, name string) (*snippet.Collection, error) {
+	rv.mu.Lock()
+	defer rv.mu.Unlock()
+	out, err := rv.call(ctx, &readRequest{Collection: name})
 	if err != nil {
 		return nil, err
 	}
@@ -285,8 +290,8 @@ func (f *remoteView) collection(ctx context.Context, name string) (*snippet.Coll
 
 func (v *view) Close() {
 	v.View.Close()
-	for _, f := range v.remotes {
-		f.close()
+	for _, remote := range v.remotes {
+		remote.close()
 	}
 	for _, in := range v.extra {
 		in.close()
@@ -311,57 +316,64 @@ type remoteView struct {
 	}
 }
 
-// call sends a read to the view's node, or opens the view at any node of the shard. f.mu must be held.
-func (f *remoteView) call(ctx context.Context, in *readRequest) (*readResponse, error) {
-	in.View, in.Consistency, in.QueuedFor = f.id, f.want, fair.OwnerOf(ctx)
+// call sends a read to the view's node, or opens the view at any node of the shard. rv.mu must be held.
+func (rv *remoteView) call(ctx context.Context, in *readRequest) (*readResponse, error) {
+	in.View = rv.id
+	in.Consistency = rv.want
+	in.QueuedFor = fair.OwnerOf(ctx)
 	body, err := json.Marshal(in)
 	if err != nil {
 		return nil, err
 	}
 	var response []byte
-	node := f.node
+	node := rv.node
 	if node == nil {
-		response, node, err = f.shard.call(ctx, routeRead, body, true)
+		response, node, err = rv.shard.call(ctx, routeRead, body, true)
 	} else {
-		response, err = f.shard.callNode(ctx, node, routeRead, body)
-		f.shard.classify(ctx, node, err) // so that the client's retry goes to another node
+		response, err = rv.shard.callNode(ctx, node, routeRead, body)
+		rv.shard.classify(ctx, node, err) // so that the client's retry goes to another node
 	}
 	if err != nil {
-		return nil, f.shard.readError(err)
+		return nil, rv.shard.readError(err)
 	}
 	out := new(readResponse)
 	if err := json.Unmarshal(response, out); err != nil {
 		return nil, fmt.Errorf("shards: decode the response to a read: %w", err)
 	}
-	f.node, f.id, f.position = node, out.View, out.readPosition
-	f.shard.observe(out.Index)
+	rv.node = node
+	rv.id = out.View
+	rv.position = out.readPosition
+	rv.shard.observe(out.Index)
 	return out, nil
 }
 
-func (f *remoteView) lookup(ctx context.Context, collection string, slot byte, id string) (*lookupResult, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	out, err := f.call(ctx, &readRequest{Collection: collection, Document: id, Slot: slot})
+func (rv *remoteView) lookup(ctx context.Context, collection string, slot byte, id string) (*lookupResult, error) {
+	rv.mu.Lock()
+	defer rv.mu.Unlock()
+	out, err := rv.call(ctx, &readRequest{Collection: collection, Document: id, Slot: slot})
 	if err == nil && out.Found == nil {
 		err = errors.New("shards: the response to a document lookup has no result")
 	}
 	if err != nil {
 		return nil, err
 	}
-	f.first.document, f.first.snippets = id, out.Snippets
+	rv.first.document = id
+	rv.first.snippets = out.Snippets
 	return out.Found, nil
 }
 
-func (f *remoteView) snippets(
+func (rv *remoteView) snippets(
 	ctx context.Context, collection string, d *snippet.Document, from, limit int, withVectors bool,
 ) ([]snippet.Snippet, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	rv.mu.Lock()
+	defer rv.mu.Unlock()
 	limit = min(limit, d.SnippetCount-from)
-	if first := f.first.snippets; f.first.document == d.ID && !withVectors && from+limit <= len(first) {
+	first := rv.first.snippets // they came without vectors
+	cached := rv.first.document == d.ID && !withVectors && from+limit <= len(first)
+	if cached {
 		return first[from : from+limit], nil
 	}
-	out, err := f.call(ctx, &readRequest{
+	out, err := rv.call(ctx, &readRequest{
 		Collection: collection, Document: d.ID, From: from, Limit: limit, Vectors: withVectors,
 	})
 	if err != nil {
@@ -370,8 +382,8 @@ func (f *remoteView) snippets(
 	return out.Snippets, nil
 }
 
-func (f *remoteView) close() {
-	if f.id != 0 {
-		f.shard.release(f.node, f.id)
+func (rv *remoteView) close() {
+	if rv.id != 0 {
+		rv.shard.release(rv.node, rv.id)
 	}
 }

@@ -97,26 +97,37 @@ func (s *batchState) apply(m *command.Mutation) {
 // planDocument adds the client's mutation i, which concerns one document. If the mutation is a put that reassigns the
 // id, it adds the other steps around it.
 func (p *plan) planDocument(before *batchState, i int, m *command.Mutation) {
-	id, put := m.DocumentID(), m.GetPutDocument() != nil
+	id := m.DocumentID()
+	put := m.GetPutDocument() != nil
 	doc := p.documentOf(before, i, m)
 	// A command that is scoped to one owner can't give an id to another owner, so it never needs a reassignment.
 	// Neither does a key with an owner, which stays in that owner's slot.
-	deleted := doc.deleted && (p.reassignAll || doc.written || doc.route.idReleased) || p.guessedDeleted[i]
-	reassign := put && deleted && p.cmd.GetScope() == nil && !snippet.KeyHasOwner(id)
+	mayChangeOwner := p.cmd.GetScope() == nil && !snippet.KeyHasOwner(id)
+	// The plan waits for a refusal before it reassigns, unless the batch itself has put the deleted document or has
+	// freed its id.
+	needsSteps := p.reassignAll || doc.written || doc.route.idReleased
+	deleted := doc.deleted && needsSteps
+	reassign := put && mayChangeOwner && (deleted || p.guessedDeleted[i])
 	if !reassign {
 		p.operations = append(p.operations, operation{mutation: m, clientOp: i, route: doc.route})
 		switch {
 		case put && doc.deleted:
 			*doc = documentState{route: doc.route, owner: p.owner(m), written: true}
 		case put:
-			doc.owner, doc.written = cmp.Or(p.owner(m), doc.owner), true
+			doc.owner = cmp.Or(p.owner(m), doc.owner)
+			doc.written = true
 		case m.GetDeleteDocument() != nil:
+			// A deletion may be conditional on the owner. If the plan doesn't know the owner, it assumes a match.
 			only := ownerOf(m.GetCondition().GetIfOwner())
-			doc.deleted = doc.deleted || only.IsZero() || doc.owner.IsZero() && !doc.written || only == doc.owner
+			ownerUnknown := doc.owner.IsZero() && !doc.written
+			if only.IsZero() || ownerUnknown || only == doc.owner {
+				doc.deleted = true
+			}
 		}
 		return
 	}
-	old, idSlot := doc.route, doc.route.idSlot
+	old := doc.route
+	idSlot := doc.route.idSlot
 	version := max(old.entryVersion, old.followed.GetVersion())
 	add := func(clientOp int, at *route, step *command.Mutation) {
 		step.Collection = p.collection
@@ -131,7 +142,7 @@ func (p *plan) planDocument(before *batchState, i int, m *command.Mutation) {
 	if doc.written || !old.idReleased {
 		add(i-1, p.stepRoute(stepKey{i, stepRelease, old.slot}, idSlot), &command.Mutation{Op: release})
 	}
-	if old.slot != idSlot && !old.idReleased {
+	if old.slot != idSlot && !old.idReleased { // in the same slot, one release does both steps
 		add(i-1, p.stepRoute(stepKey{i, stepRelease, idSlot}, idSlot), &command.Mutation{Op: release})
 	}
 	*doc = documentState{owner: p.owner(m), written: true}
@@ -149,11 +160,15 @@ func (p *plan) documentOf(before *batchState, i int, m *command.Mutation) *docum
 	if doc := before.documents[id]; doc != nil {
 		return doc
 	}
-	doc, idSlot := &documentState{}, command.Slot(p.collection, id)
+	doc := &documentState{}
+	idSlot := command.Slot(p.collection, id)
 	if before.collectionDeleted {
-		doc.route, doc.deleted = p.stepRoute(stepKey{i, stepCreate, idSlot}, idSlot), true
+		// The deletion has freed all ids, so the routes to the earlier documents don't apply.
+		doc.route = p.stepRoute(stepKey{i, stepCreate, idSlot}, idSlot)
+		doc.deleted = true
 	} else {
-		if doc.route = p.routes[id]; doc.route == nil {
+		doc.route = p.routes[id]
+		if doc.route == nil {
 			doc.route = &route{idSlot: idSlot, createSlot: command.DocumentSlot(p.collection, id, p.owner(m))}
 			doc.route.reset()
 			p.routes[id] = doc.route
@@ -194,20 +209,28 @@ func (p *plan) learnReassignment(r *command.Result) bool {
 		ownerDeleted = ownerDeleted || m.GetDeleteOwner() != nil
 		deleted = deleted || m.GetDeleteDocument() != nil && m.DocumentID() == o.mutation.DocumentID()
 	}
+	afterDeletion := deleted || ownerDeleted
 	switch {
 	case r.GetOutcome() == command.Outcome_COLLECTION_NEEDED && collectionDeleted:
+		// putCollection can't help, because the batch would delete that collection again. The creation must be part of
+		// the batch.
 		if p.neededCollections == nil {
 			p.neededCollections = map[int]*command.ResultCollection{}
 		}
 		p.neededCollections[o.clientOp] = r.GetCollection()
 		return true
-	case o.mutation.GetPutDocument() == nil || o.route.pinned || !p.refusedAtOldSlot(o, r),
-		snippet.KeyHasOwner(o.mutation.DocumentID()):
+	case o.mutation.GetPutDocument() == nil, snippet.KeyHasOwner(o.mutation.DocumentID()):
+		return false // only a put can give an id to another owner, and not if its key names the owner
+	case o.route.pinned:
+		return false // the put is a step of a reassignment already: see resetSteps
+	case !p.refusedAtOldSlot(o, r):
 		return false
-	case !p.reassignAll && (deleted || ownerDeleted):
+	case afterDeletion && !p.reassignAll:
 		p.reassignAll = true
 		return true
-	case (ownerDeleted || deleted) && r.GetMove() == 0:
+	case afterDeletion && r.GetMove() == 0:
+		// reassignAll has not helped, so the plan doesn't know that the deletion covers the old document. A refusal
+		// with a move number only sends the put on to a migration's target.
 		p.guessDeleted(o.clientOp)
 		return true
 	}
@@ -223,8 +246,12 @@ func (p *plan) guessDeleted(clientOp int) {
 	}
 	for _, o := range p.operations {
 		_, tried := p.guessedDeleted[o.clientOp]
-		if o.clientOp > clientOp && !tried && o.mutation.GetPutDocument() != nil &&
-			o.route.slot == o.route.idSlot && o.route.slot != o.route.createSlot {
+		laterPut := o.clientOp > clientOp && o.mutation.GetPutDocument() != nil
+		if !laterPut || tried {
+			continue
+		}
+		foundInIDSlot := o.route.slot == o.route.idSlot && o.route.slot != o.route.createSlot
+		if foundInIDSlot {
 			p.guessedDeleted[o.clientOp] = true
 		}
 	}
@@ -244,11 +271,13 @@ func (p *plan) refusedAtOldSlot(o operation, r *command.Result) bool {
 // returns true if the refusal carries the current id index entry, so that the next attempt can follow the entry at
 // once. Otherwise the caller should refresh the catalog first.
 func (p *plan) resetSteps(o operation, r *command.Result) bool {
-	p.steps, p.reassignAll = nil, false
+	p.steps = nil
+	p.reassignAll = false
 	at := p.routes[o.mutation.GetReleaseId().GetId()]
 	if at == nil {
-		return false
+		return false // the step is not a release, or the batch has deleted the collection before it names the id
 	}
+	// A release is attributed to the mutation before its put. Its refusal disproves the guess for that put.
 	if p.guessedDeleted[o.clientOp+1] {
 		p.guessedDeleted[o.clientOp+1] = false
 	}

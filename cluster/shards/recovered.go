@@ -33,23 +33,21 @@ func RecoveryCommands(now *command.Catalog, cluster string, restoredMs int64) []
 	}
 	next := proto.CloneOf(now)
 	next.Version++
-	for i, one := range next.GetShards() {
+	for i, shard := range next.GetShards() {
 		switch {
-		case one.GetName() == Default:
-			one.ClusterId = cluster
-		case restoredMs == 0:
+		case shard.GetName() == Default:
+			shard.ClusterId = cluster
+		case restoredMs == 0: // only the default shard is recovered, and the others stay as they are
 		case hasSlots(next, i):
-			one.Nodes, one.AwaitedMs = nil, restoredMs
+			shard.Nodes = nil
+			shard.AwaitedMs = restoredMs
 		default:
-			one.Nodes, one.State = nil, command.ShardState_DRAINED // there is nothing to restore
+			// there is nothing to restore
+			shard.Nodes = nil
+			shard.State = command.ShardState_DRAINED
 		}
 	}
 	return []*command.Command{{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: next}}}}
-}
-
-// hasSlots reports whether the shard with an index in Catalog.Shards owns or is receiving slots.
-func hasSlots(c *command.Catalog, shard int) bool {
-	return bytes.IndexByte(c.GetSlots(), byte(shard)) >= 0 || bytes.IndexByte(c.GetNext(), byte(shard)) >= 0
 }
 
 // Awaited returns the shards that the result of RecoveryCommands marks as awaited. It maps each name to the id of the
@@ -57,9 +55,9 @@ func hasSlots(c *command.Catalog, shard int) bool {
 func Awaited(commands []*command.Command) map[string]string {
 	all := map[string]string{}
 	for _, c := range commands {
-		for _, one := range c.GetSetCatalog().GetCatalog().GetShards() {
-			if one.GetAwaitedMs() != 0 {
-				all[one.GetName()] = one.GetClusterId()
+		for _, shard := range c.GetSetCatalog().GetCatalog().GetShards() {
+			if shard.GetAwaitedMs() != 0 {
+				all[shard.GetName()] = shard.GetClusterId()
 			}
 		}
 	}
@@ -103,19 +101,26 @@ func shardExistsError(name string) error {
 // records the shard's new id in the catalog.
 func (cs *catalogSyncer) admitRecovered(ctx context.Context, in *shardIdentity, leads bool) error {
 	current := cs.o.State.Catalog()
-	if in == nil || findShard(current, in.Name) == nil ||
-		findShard(current, in.Name).GetState() == command.ShardState_DRAINED {
+	if in == nil {
+		return nil // the caller has no state to check yet
+	}
+	listed := findShard(current, in.Name)
+	if listed == nil || listed.GetState() == command.ShardState_DRAINED {
 		return nil // registerShard deals with new shards, and with the name of a drained one
 	}
-	err := checkAdmissible(current, in)
-	if err != nil || !leads || findShard(current, in.Name).GetClusterId() == in.Cluster {
+	if err := checkAdmissible(current, in); err != nil {
 		return err
+	}
+	if !leads || listed.GetClusterId() == in.Cluster {
+		return nil
 	}
 	next := proto.CloneOf(current)
 	next.Version++
 	known := findShard(next, in.Name)
-	known.ClusterId, known.AwaitedMs = in.Cluster, 0
-	_, err = cs.client.proposeTo(ctx, Default, contract.Write{Authenticated: true},
+	known.ClusterId = in.Cluster
+	known.AwaitedMs = 0
+	// If another change of the catalog comes first, this one is refused, and the caller's next poll repeats it.
+	_, err := cs.client.proposeTo(ctx, Default, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_SetCatalog{SetCatalog: &command.SetCatalog{Catalog: next}}})
 	if err != nil {
 		return fmt.Errorf("change the catalog: %w", err)
@@ -132,12 +137,14 @@ func (cs *catalogSyncer) adoptCatalog(ctx context.Context, raw []byte) error {
 	if err != nil {
 		return err
 	}
-	offered, current := new(command.Catalog), cs.o.State.Catalog()
+	offered := new(command.Catalog)
+	current := cs.o.State.Catalog()
 	if err := proto.Unmarshal(raw, offered); err != nil {
 		return fmt.Errorf("decode a copy of the catalog: %w", err)
 	}
-	if offered.GetMove() <= current.GetMove() || !validCatalog(offered) ||
-		cs.o.State.LastRecovery().GetRestoredMs() != 0 {
+	lostMigration := offered.GetMove() > current.GetMove()
+	restored := cs.o.State.LastRecovery().GetRestoredMs() != 0
+	if !lostMigration || restored || !validCatalog(offered) {
 		return nil
 	}
 	next := &command.Catalog{
@@ -145,11 +152,13 @@ func (cs *catalogSyncer) adoptCatalog(ctx context.Context, raw []byte) error {
 		Slots: offered.GetSlots(), Next: offered.GetNext(), Move: offered.GetMove(),
 	}
 	// For ids and members, this shard's own entries take precedence over the copy. A removal stays.
-	for _, one := range slices.Concat(current.GetShards(), []*command.Shard{cs.describeShard(g)}) {
-		if in := findShard(next, one.GetName()); in == nil {
-			next.Shards = append(next.Shards, proto.CloneOf(one))
+	for _, shard := range slices.Concat(current.GetShards(), []*command.Shard{cs.describeShard(g)}) {
+		if in := findShard(next, shard.GetName()); in == nil {
+			next.Shards = append(next.Shards, proto.CloneOf(shard))
 		} else if !isRemoved(in) {
-			in.ClusterId, in.Nodes, in.EndIndex = one.GetClusterId(), one.GetNodes(), one.GetEndIndex()
+			in.ClusterId = shard.GetClusterId()
+			in.Nodes = shard.GetNodes()
+			in.EndIndex = shard.GetEndIndex()
 		}
 	}
 	cs.log.Warn("this shard's recovery has lost changes of the catalog; adopting the copy of another shard's node",
@@ -163,13 +172,15 @@ func (cs *catalogSyncer) adoptCatalog(ctx context.Context, raw []byte) error {
 // from the group in the catalog. A shard that was restored alone must have the slots that the catalog gives it.
 func checkAdmissible(c *command.Catalog, in *shardIdentity) error {
 	known := findShard(c, in.Name)
-	awaited, newID := known.GetAwaitedMs(), known.GetClusterId() != in.Cluster
+	awaited := known.GetAwaitedMs()
+	newID := known.GetClusterId() != in.Cluster
 	replaces := newID && descendsFrom(known, in.Cluster, in.Replaces)
 	refuse := func(format string, a ...any) error {
 		return &contract.MembershipError{Detail: fmt.Sprintf(format, a...)}
 	}
+	restoredAsAwaited := replaces && in.RestoredMs == awaited
 	switch {
-	case awaited != 0 && !(replaces && in.RestoredMs == awaited):
+	case awaited != 0 && !restoredAsAwaited:
 		return refuse("the cluster was restored to %s, and this node's data isn't: stop the nodes of shard %s, and "+
 			"restore it into an empty directory with: snipdb restore --cluster %s --to-time %[1]s",
 			formatTime(awaited), in.Name, known.GetClusterId())
@@ -189,29 +200,30 @@ func checkAdmissible(c *command.Catalog, in *shardIdentity) error {
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }
 
-// followRecoveredDefault is the last resort of Refresh, after no node has responded under the default shard's known id.
+// followRecoveredDefault is the last resort of refresh, after no node has responded under the default shard's known id.
 // It looks at the join addresses and the default shard's old addresses for a group that descends from that shard and
 // has had a leader. If there is one, and no node of the old group is left, this node switches to the new id. Otherwise
-// it returns cause, the error of Refresh.
+// it returns cause, the error of the earlier attempts.
 func (cs *catalogSyncer) followRecoveredDefault(ctx context.Context, cause error) error {
 	current := cs.catalog.storedCopy()
 	if current == nil {
 		return cause
 	}
-	urls := cs.o.Join
+	urls := slices.Clone(cs.o.Join)
 	for _, n := range findShard(current, Default).GetNodes() {
-		urls = append(urls[:len(urls):len(urls)], n.GetHttpAddr())
+		urls = append(urls, n.GetHttpAddr())
 	}
 	var successor *command.Member
 	var cluster string
 	for _, url := range urls {
 		id, err := cs.o.Identify(ctx, url)
 		switch {
-		case err != nil:
+		case err != nil: // nobody is at this address
 		case id.ClusterID == current.GetClusterId():
 			return cause // the old group is still alive
 		case contract.Lineage(id.Lineage).Replaces(current.GetClusterId()) && id.LedMs >= 0:
-			successor, cluster = &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, id.ClusterID
+			successor = &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}
+			cluster = id.ClusterID
 		}
 	}
 	if successor == nil {

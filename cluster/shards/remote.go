@@ -68,19 +68,22 @@ func (r *remoteShard) propose(ctx context.Context, w contract.Write, c *command.
 	if err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
-	for resent := false; ; resent = true {
+	resent := false
+	for {
 		result, err := r.outbox.Send(ctx, w, encoded, c.ConflictKey())
 		// An older release reports a field that it doesn't know as an internal error, which would mean "unknown".
 		if remoteSays(err, command.ErrLevel, command.ErrUnknown) {
 			err = fmt.Errorf("shards: shard %s: %w: %w", r.name, contract.ErrNotReady, command.ErrLevel)
 		}
-		if err != nil && contract.Outcome(err) == contract.OutcomeUnknown && c.GetIdempotency() != nil &&
-			contract.Pause(ctx, resendPause) {
+		unknown := err != nil && contract.Outcome(err) == contract.OutcomeUnknown
+		if unknown && c.GetIdempotency() != nil && contract.Pause(ctx, resendPause) {
+			resent = true
 			continue
 		}
 		// An earlier attempt may have been applied. Only a result that the state machine stores under the idempotency
 		// key settles that; an error or a redirect says nothing about the earlier attempt.
-		if resent && (err != nil || !result.GetOutcome().Kept()) {
+		settled := err == nil && result.GetOutcome().Kept()
+		if resent && !settled {
 			return nil, &contract.OutcomeUnknownError{Cause: err}
 		}
 		r.observe(result.GetIndex())
@@ -143,7 +146,9 @@ func (r *remoteShard) call(ctx context.Context, route string, body []byte, readO
 ) {
 	for _, node = range r.candidates(route) {
 		response, err = r.callNode(ctx, node, route, body)
-		if accepted, unanswered := r.classify(ctx, node, err); accepted && !(unanswered && readOnly) {
+		accepted, unanswered := r.classify(ctx, node, err)
+		mayRepeat := unanswered && readOnly
+		if accepted && !mayRepeat {
 			return response, node, err
 		}
 	}
@@ -156,7 +161,8 @@ func (r *remoteShard) call(ctx context.Context, route string, body []byte, readO
 func (r *remoteShard) classify(ctx context.Context, n *command.Member, err error) (accepted, unanswered bool) {
 	refused := wasRefused(err)
 	unanswered = contract.Outcome(err) == contract.OutcomeUnknown
-	if err == nil || !refused && !unanswered || ctx.Err() != nil {
+	nodeFailed := err != nil && (refused || unanswered)
+	if !nodeFailed || ctx.Err() != nil {
 		return true, false
 	}
 	r.suspect(n)
@@ -174,24 +180,26 @@ func (r *remoteShard) suspect(n *command.Member) {
 func (r *remoteShard) callNode(ctx context.Context, n *command.Member, route string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	conns := r.client.conns
 	begun := time.Now()
 	watchdog := time.AfterFunc(pingAfter, func() {
 		for ctx.Err() == nil {
-			silence := min(time.Since(begun), time.Since(r.client.conns.Heard(n.GetRaftAddr(), n.GetNodeId())))
+			silence := min(time.Since(begun), time.Since(conns.Heard(n.GetRaftAddr(), n.GetNodeId())))
 			if silence >= maxSilence {
 				cancel()
 				return
 			}
 			if silence >= pingAfter {
+				// The result doesn't matter: any response updates Heard.
 				pingCtx, cancelPing := context.WithTimeout(ctx, pingAfter)
-				_ = r.client.conns.CallJSON(pingCtx, n.GetRaftAddr(), n.GetNodeId(), routeName, &empty{}, &nameResponse{})
+				_ = conns.CallJSON(pingCtx, n.GetRaftAddr(), n.GetNodeId(), routeName, &empty{}, &nameResponse{})
 				cancelPing()
 			}
 			contract.Pause(ctx, pingAfter/4)
 		}
 	})
 	defer watchdog.Stop()
-	return r.client.conns.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), route, body)
+	return conns.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), route, body)
 }
 
 // callJSON is call for a read-only RPC with JSON bodies.

@@ -38,7 +38,8 @@ func checkRemoval(all []wire.ShardStatus, name string, force bool) error {
 		if shard.Name == name {
 			doomed = shard
 		} else if shard.Error == "" {
-			otherSlots, otherDocuments = otherSlots+uint64(shard.Slots), otherDocuments+shard.Documents
+			otherSlots = otherSlots + uint64(shard.Slots)
+			otherDocuments = otherDocuments + shard.Documents
 		}
 	}
 	if doomed.Leader != "" {
@@ -84,7 +85,8 @@ func removeShard(current *command.Catalog, name string) (*command.Catalog, error
 	case current.GetShards()[at].GetState() == command.ShardState_DRAINED:
 		return nil, nil
 	}
-	next, removed := proto.CloneOf(current), byte(at)
+	next := proto.CloneOf(current)
+	removed := byte(at)
 	next.Version++
 	if hasSlots(next, at) {
 		// A new migration number fences the id index entries of the removed shard, and makes running scans start again.
@@ -92,17 +94,21 @@ func removeShard(current *command.Catalog, name string) (*command.Catalog, error
 	}
 	next.Shards[at] = &command.Shard{Name: name, State: command.ShardState_DRAINED}
 	for slot := range slotCount {
-		switch source, target := next.GetSlots()[slot], next.GetNext()[slot]; {
+		source := next.GetSlots()[slot]
+		target := next.GetNext()[slot]
+		switch {
 		case source == removed:
 			next.Slots[slot] = target
 		case target == removed:
 			next.Next[slot] = source
 		}
 	}
+	// What is left are the slots that were not migrating.
 	for slot := range slotCount {
 		if next.GetSlots()[slot] == removed {
 			heir := emptiestShard(next)
-			next.Slots[slot], next.Next[slot] = heir, heir
+			next.Slots[slot] = heir
+			next.Next[slot] = heir
 		}
 	}
 	return next, nil

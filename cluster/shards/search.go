@@ -52,19 +52,23 @@ func (cr *clusterReader) distributedSearch(
 	if q.Partial {
 		partial = newPartialRead()
 	}
-	for lost := 0; ; {
+	lost := 0
+	for {
 		result, index, term, err = cr.searchOnce(ctx, g, c, collection, q, partial)
 		if missing := partial.missing(); result != nil && len(missing) > 0 {
-			result.MissingShards, result.Exact = missing, false
+			result.MissingShards = missing
+			result.Exact = false
 		}
 		c.Reached = 0 // another attempt may need a newer state of this node's shard
 		if errors.Is(err, errSearchLost) {
-			if lost++; lost < searchAttempts {
+			lost++
+			if lost < searchAttempts {
 				continue
 			}
 		}
 		if errors.Is(err, errMoved) {
-			if err = cr.syncer.awaitNewerCatalog(ctx); err == nil {
+			err = cr.syncer.awaitNewerCatalog(ctx)
+			if err == nil {
 				continue
 			}
 		}
@@ -109,6 +113,7 @@ func (cr *clusterReader) searchOnce(
 		return result, index, term, err
 	}
 
+	// Merging the hits needs the collection's metric, which this node's shard has even if it isn't searched.
 	own, err := cr.servingView(ctx, g, c)
 	if err != nil {
 		return nil, 0, 0, err
@@ -124,7 +129,9 @@ func (cr *clusterReader) searchOnce(
 	}
 	all := make([]rank.Shard, len(searches))
 	for i, search := range searches {
-		if all[i] = search; search.shard == cr.o.Name {
+		all[i] = search
+		if search.shard == cr.o.Name {
+			// The view above has waited for the consistency already, so the search need not ask the leader again.
 			search.query.Consistency.Reached = index
 		}
 	}
@@ -153,43 +160,46 @@ type shardSearch struct {
 }
 
 // run runs one step.
-func (h *shardSearch) run(ctx context.Context, request *searchrpc.Request) (response *searchrpc.Response, err error) {
-	first := h.position == nil
+func (ss *shardSearch) run(ctx context.Context, request *searchrpc.Request) (response *searchrpc.Response, err error) {
+	first := ss.position == nil
 	if first {
-		request.Query = &h.query
+		request.Query = &ss.query // later steps name the open search by its id
 	}
-	if h.shard == h.reads.o.Name {
-		response, err = h.runLocal(ctx, request)
+	if ss.shard == ss.reads.o.Name {
+		response, err = ss.runLocal(ctx, request)
 	} else {
-		response, err = h.runRemote(ctx, request)
+		response, err = ss.runRemote(ctx, request)
 	}
 	if err != nil || !first {
 		return response, err
 	}
 	if response.Position == nil {
-		return nil, fmt.Errorf("shards: search: the response of shard %s has no read position", h.shard)
+		return nil, fmt.Errorf("shards: search: the response of shard %s has no read position", ss.shard)
 	}
-	h.position, h.model = new(readPositionFromRPC(response.Position)), response.Position.Model
-	h.reads.client.observeIndex(h.shard, h.position.Index)
+	ss.position = new(readPositionFromRPC(response.Position))
+	ss.model = response.Position.Model
+	ss.reads.client.observeIndex(ss.shard, ss.position.Index)
 	return response, nil
 }
 
-func (h *shardSearch) runLocal(ctx context.Context, request *searchrpc.Request) (_ *searchrpc.Response, err error) {
-	if h.own == nil {
-		if h.own, err = openSearch(ctx, h.local, &h.query); err != nil {
+func (ss *shardSearch) runLocal(ctx context.Context, request *searchrpc.Request) (_ *searchrpc.Response, err error) {
+	if ss.own == nil {
+		ss.own, err = openSearch(ctx, ss.local, &ss.query)
+		if err != nil {
 			return nil, err
 		}
 	}
-	return runStep(ctx, h.own, request)
+	return runStep(ctx, ss.own, request)
 }
 
-func (h *shardSearch) runRemote(
+func (ss *shardSearch) runRemote(
 	ctx context.Context, request *searchrpc.Request,
 ) (response *searchrpc.Response, err error) {
-	remote := h.reads.client.remote(h.shard)
+	remote := ss.reads.client.remote(ss.shard)
 	client := searchClient{remote, remote.callNode}
-	node := h.node
-	if request.ID = h.id; node == nil {
+	node := ss.node
+	request.ID = ss.id
+	if node == nil {
 		response, node, err = client.open(ctx, remote.candidates(routeSearch), request)
 	} else {
 		response, err = client.resume(ctx, node, request)
@@ -198,36 +208,40 @@ func (h *shardSearch) runRemote(
 		return nil, remote.readError(err)
 	}
 	if response.Error != nil {
-		h.id = 0 // the node has closed the search
+		ss.id = 0 // the node has closed the search
 		return nil, response.Error.Err()
 	}
-	h.node, h.id = node, response.ID
+	ss.node = node
+	ss.id = response.ID
 	return response, nil
 }
 
 // close releases the pinned state.
-func (h *shardSearch) close() {
-	if h.own != nil {
-		h.own.Close()
+func (ss *shardSearch) close() {
+	if ss.own != nil {
+		ss.own.Close()
 	}
-	if h.id != 0 {
-		h.reads.client.remote(h.shard).release(h.node, h.id)
+	if ss.id != 0 {
+		ss.reads.client.remote(ss.shard).release(ss.node, ss.id)
 	}
-	h.own, h.node, h.id, h.position = nil, nil, 0, nil
+	ss.own = nil
+	ss.node = nil
+	ss.id = 0
+	ss.position = nil
 }
 
 // reset closes the search. The next step opens it again, in a state that has applied minIndex.
-func (h *shardSearch) reset(minIndex uint64) {
-	h.close()
-	if h.query.Consistency.Level != contract.Local {
-		h.query.Consistency = contract.Consistency{Level: contract.Session, MinIndex: minIndex}
+func (ss *shardSearch) reset(minIndex uint64) {
+	ss.close()
+	if ss.query.Consistency.Level != contract.Local {
+		ss.query.Consistency = contract.Consistency{Level: contract.Session, MinIndex: minIndex}
 	}
 }
 
 // searchAlone runs a search that concerns no other shard. That takes a single step, unless validate asks for a retry.
-func (h *shardSearch) searchAlone(ctx context.Context, validate func() (bool, error)) (*snippet.SearchResult, error) {
+func (ss *shardSearch) searchAlone(ctx context.Context, validate func() (bool, error)) (*snippet.SearchResult, error) {
 	for {
-		response, err := h.run(ctx, &searchrpc.Request{Step: searchrpc.StepSearch})
+		response, err := ss.run(ctx, &searchrpc.Request{Step: searchrpc.StepSearch})
 		if err != nil {
 			return nil, err
 		}
@@ -244,8 +258,8 @@ func (h *shardSearch) searchAlone(ctx context.Context, validate func() (bool, er
 }
 
 // Count implements rank.Shard.
-func (h *shardSearch) Count(ctx context.Context, corrected string) (*rank.Counts, error) {
-	response, err := h.run(ctx, &searchrpc.Request{Step: searchrpc.StepCount, Corrected: corrected})
+func (ss *shardSearch) Count(ctx context.Context, corrected string) (*rank.Counts, error) {
+	response, err := ss.run(ctx, &searchrpc.Request{Step: searchrpc.StepCount, Corrected: corrected})
 	if err != nil {
 		return nil, err
 	}
@@ -253,10 +267,10 @@ func (h *shardSearch) Count(ctx context.Context, corrected string) (*rank.Counts
 }
 
 // List implements rank.Shard.
-func (h *shardSearch) List(
+func (ss *shardSearch) List(
 	ctx context.Context, totals *rank.Counts, match, near int, created snippet.Period,
 ) (*rank.Candidates, error) {
-	response, err := h.run(ctx, &searchrpc.Request{
+	response, err := ss.run(ctx, &searchrpc.Request{
 		Step: searchrpc.StepList, Match: match, Near: near, Totals: totals, Created: created,
 	})
 	if err != nil {
@@ -266,13 +280,13 @@ func (h *shardSearch) List(
 }
 
 // Fetch implements rank.Shard.
-func (h *shardSearch) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, error) {
-	response, err := h.run(ctx, &searchrpc.Request{Step: searchrpc.StepFetch, Hits: hits})
+func (ss *shardSearch) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, error) {
+	response, err := ss.run(ctx, &searchrpc.Request{Step: searchrpc.StepFetch, Hits: hits})
 	if err != nil {
 		return nil, err
 	}
 	if got := len(response.Result.Hits); got != len(hits) {
-		return nil, fmt.Errorf("shards: search: shard %s returned %d hits instead of %d", h.shard, got, len(hits))
+		return nil, fmt.Errorf("shards: search: shard %s returned %d hits instead of %d", ss.shard, got, len(hits))
 	}
 	return response.Result.Hits, nil
 }

@@ -24,17 +24,20 @@ func runStep(
 	ctx context.Context, search LocalSearch, request *searchrpc.Request,
 ) (response *searchrpc.Response, err error) {
 	response = &searchrpc.Response{}
-	if request.Query != nil {
+	if request.Query != nil { // the first step also tells the coordinator which state it has pinned
 		response.Position = readPositionOf(search.View(), request.Query.Collection).toRPC()
-		if response.Position.Model, err = recordedModel(search.View(), request.Query.Collection); err != nil {
+		response.Position.Model, err = recordedModel(search.View(), request.Query.Collection)
+		if err != nil {
 			return nil, err
 		}
 	}
 	switch request.Step {
 	case searchrpc.StepSearch:
 		var result *snippet.SearchResult
-		if result, err = search.Search(ctx); result != nil {
-			response.Found, response.Result = true, *result
+		result, err = search.Search(ctx)
+		if result != nil {
+			response.Found = true
+			response.Result = *result
 		}
 	case searchrpc.StepCount:
 		response.Counts, err = search.Count(ctx, request.Corrected)
@@ -87,7 +90,8 @@ func (cr *clusterReader) serveStep(ctx context.Context, request *searchrpc.Reque
 	} else {
 		var pinned closer
 		pinned, owner = cr.views.take(request.ID)
-		if search, _ = pinned.(LocalSearch); search == nil {
+		search, _ = pinned.(LocalSearch)
+		if search == nil {
 			err = fmt.Errorf("%w: the search is no longer open", contract.ErrNotReady)
 		}
 	}
@@ -130,7 +134,7 @@ func (c searchClient) open(
 		}
 		failed = err
 	}
-	if tooOld != nil {
+	if tooOld != nil { // the shard is reachable, so the client should learn that it is being upgraded
 		return nil, nil, tooOld
 	}
 	return nil, nil, c.shard.unavailable(failed)

@@ -13,7 +13,8 @@ import (
 func (rt *router) split(
 	ctx context.Context, m *command.Mutation, commitShard string,
 ) (map[string]*command.Mutation, error) {
-	deletion, patch := m.GetDeleteDocuments(), m.GetPatchDocuments()
+	deletion := m.GetDeleteDocuments()
+	patch := m.GetPatchDocuments()
 	found := append(append([]*command.FoundDocument{}, deletion.GetDocuments()...), patch.GetDocuments()...)
 	ids := append([]string{}, deletion.GetIds()...)
 	for _, f := range found {
@@ -27,7 +28,7 @@ func (rt *router) split(
 	// A document that may migrate at any moment is named in its shard and in that shard's migration targets, so that
 	// the transaction locks it wherever it is. If a newer migration has started than this catalog knows, the shards
 	// refuse the mutation because of Place.Move.
-	in := func(id string) []string {
+	shardsOf := func(id string) []string {
 		if locations[id] == "" {
 			return nil
 		}
@@ -41,6 +42,7 @@ func (rt *router) split(
 			if catalog != nil {
 				p.Place = &command.Place{Move: catalog.GetMove()}
 			}
+			// More only comes back in the result, so one part is enough to carry it.
 			more := shard == commitShard && (deletion.GetMore() || patch.GetMore())
 			if deletion != nil {
 				p.Op = &command.Mutation_DeleteDocuments{DeleteDocuments: &command.DeleteDocuments{More: more}}
@@ -55,7 +57,7 @@ func (rt *router) split(
 	}
 	part(commitShard)
 	for _, f := range found {
-		for _, shard := range in(f.GetId()) {
+		for _, shard := range shardsOf(f.GetId()) {
 			p := part(shard)
 			if in := p.GetDeleteDocuments(); in != nil {
 				in.Documents = append(in.Documents, f)
@@ -65,7 +67,7 @@ func (rt *router) split(
 		}
 	}
 	for _, id := range deletion.GetIds() {
-		for _, shard := range in(id) {
+		for _, shard := range shardsOf(id) {
 			d := part(shard).GetDeleteDocuments()
 			d.Ids = append(d.Ids, id)
 		}
@@ -96,7 +98,8 @@ func (rt *router) deleteOwnerByIDs(ctx context.Context, m *command.Mutation) (*c
 			in.Ids = append(in.Ids, d.ID)
 		}
 		q.Cursor = page.NextCursor
-		if in.More = q.Cursor != ""; !in.More {
+		in.More = q.Cursor != ""
+		if !in.More {
 			break
 		}
 	}

@@ -38,11 +38,14 @@ func newStaging(c *command.Command) (*staging, *command.Command, error) {
 		return nil, c, nil
 	}
 	st := &staging{}
-	snippets, begin, chunkBytes := put.GetSnippets(), 0, 0
+	snippets := put.GetSnippets()
+	var begin, chunkBytes int // the first snippet of the chunk that is being filled, and the chunk's size
 	for i, in := range snippets {
 		n := proto.Size(in)
-		if i > begin && chunkBytes+n > command.GroupBytes {
-			st.chunks, begin, chunkBytes = append(st.chunks, snippets[begin:i]), i, 0
+		if i > begin && chunkBytes+n > command.GroupBytes { // a chunk has at least one snippet, however large
+			st.chunks = append(st.chunks, snippets[begin:i])
+			begin = i
+			chunkBytes = 0
 		}
 		chunkBytes += n
 		st.bytes += uint64(n)
@@ -84,17 +87,20 @@ func (rt *router) proposeStaged(
 		defer cancel()
 	}
 	if shard != st.shard {
+		// The put was redirected, and chunks are only of use in the shard that applies it.
 		rt.discardChunks(st)
 		st.shard = shard
 	}
 	for {
-		c = proto.CloneOf(c)
+		c = proto.CloneOf(c) // c shares its put with the plan
 		c.GetMutation().GetPutDocument().Staged = &command.StagedChunks{
 			Id: st.id, Count: uint32(len(st.chunks)), TextBytes: st.textBytes,
 		}
 		r, err := propose(ctx, shard, w, c)
 		w.Operations = 0 // the rate limit is charged once
-		switch outcome := r.GetOutcome(); {
+		outcome := r.GetOutcome()
+		refusedForNow := outcome == command.Outcome_USAGE_PENDING || isTransient(err)
+		switch {
 		case err != nil && st.id == 0:
 			// Without chunks the put can't be applied, however late it arrives.
 			return nil, explainLevel(err)
@@ -103,7 +109,7 @@ func (rt *router) proposeStaged(
 				return nil, notApplied(err)
 			}
 			failpoint.Hit(failpoint.ChunksStaged)
-		case st.id != 0 && (outcome == command.Outcome_USAGE_PENDING || isPassing(err)):
+		case st.id != 0 && refusedForNow:
 			// The caller would retry too, but would have to stage the chunks again.
 			if !contract.Pause(ctx, rand.N(retryPause)) {
 				return r, err
@@ -124,24 +130,26 @@ func (rt *router) stage(ctx context.Context, w contract.Write, put *command.Comm
 		owner = put.GetMutation().GetPutDocument().GetOwner()
 	}
 	rt.discardChunks(st)
-	st.id = rand.Uint64() | 1
+	st.id = rand.Uint64() | 1 // never 0, which means that nothing is staged
 	for n := 0; n < len(st.chunks); {
 		chunk := &command.StageChunk{Id: st.id, Number: uint32(n), TotalBytes: st.bytes, Snippets: st.chunks[n]}
 		r, err := rt.client.proposeTo(ctx, st.shard, w, &command.Command{
 			Scope: owner, Op: &command.Command_StageChunk{StageChunk: chunk},
 		})
-		switch outcome := r.GetOutcome(); {
+		outcome := r.GetOutcome()
+		switch {
 		case outcome.Applied():
 			n++
 			continue
 		case outcome == command.Outcome_CHUNKS_NEEDED: // a purge has discarded the earlier ones
 			n = 0
 		case outcome == command.Outcome_WRITE_CONFLICT:
+			// Try again. This is the client's error if ctx ends first.
 			err = &contract.OverloadError{Reason: contract.QueueFull, Detail: r.GetDetail()}
 		case err == nil:
 			return fmt.Errorf("shards: stage chunk %d: %v: %s", n, outcome, r.GetDetail())
-		case !isPassing(err) && (contract.Outcome(err) != contract.OutcomeUnknown || isInternal(err)):
-			return err // a chunk with an unknown outcome is safe to repeat
+		case !mayResendChunk(err):
+			return err
 		}
 		if !contract.Pause(ctx, retryPause) {
 			return errors.Join(err, contract.ErrExpired)
@@ -150,13 +158,23 @@ func (rt *router) stage(ctx context.Context, w contract.Write, put *command.Comm
 	return nil
 }
 
-// isPassing reports whether a command was refused for a reason that soon passes: an election, or a backlog of writes.
-func isPassing(err error) bool {
+// mayResendChunk reports whether sending a chunk again may get past an error. A chunk is safe to repeat even if its
+// outcome is unknown, but an internal error goes to the client.
+func mayResendChunk(err error) bool {
+	unanswered := contract.Outcome(err) == contract.OutcomeUnknown && !isInternal(err)
+	return unanswered || isTransient(err)
+}
+
+// isTransient reports whether a command was refused for a reason that soon passes: an election, or a backlog of writes.
+func isTransient(err error) bool {
+	if err == nil || contract.Outcome(err) != contract.OutcomeNotApplied {
+		return false
+	}
 	if overload, ok := errors.AsType[*contract.OverloadError](err); ok {
-		return overload.Reason != contract.DiskLow && contract.Outcome(err) == contract.OutcomeNotApplied
+		return overload.Reason != contract.DiskLow
 	}
 	_, notLeader := errors.AsType[*contract.NotLeaderError](err)
-	return (notLeader || errors.Is(err, contract.ErrNoLeader)) && contract.Outcome(err) == contract.OutcomeNotApplied
+	return notLeader || errors.Is(err, contract.ErrNoLeader)
 }
 
 // explainLevel returns the error of a large put that has no chunks yet. For a shard below command.StagingLevel, that is
@@ -173,7 +191,8 @@ func (rt *router) discardChunks(st *staging) {
 	if st == nil || st.id == 0 {
 		return
 	}
-	shard, op := st.shard, &command.Command_DiscardChunks{DiscardChunks: &command.DiscardChunks{Id: st.id}}
+	shard := st.shard
+	op := &command.Command_DiscardChunks{DiscardChunks: &command.DiscardChunks{Id: st.id}}
 	st.id = 0
 	rt.run(func(stopping context.Context) {
 		ctx, cancel := context.WithTimeout(stopping, stepTimeout)

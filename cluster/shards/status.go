@@ -62,14 +62,14 @@ func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardS
 	}
 	wait.Wait()
 	out := s.catalog.countSlots(shard.GetName())
-	out.Name, out.ClusterID = shard.GetName(), shard.GetClusterId()
+	out.Name = shard.GetName()
+	out.ClusterID = shard.GetClusterId()
 	out.State = strings.ToLower(shard.GetState().String())
 	var best *statusResponse // the leader's report, or else the one with the highest term
 	for i := range responses {
-		a := &responses[i]
-		if a.Node.Reachable && (best == nil || a.leads() && !best.leads() ||
-			a.leads() == best.leads() && a.Node.Term > best.Node.Term) {
-			best = a
+		report := &responses[i]
+		if report.Node.Reachable && report.outranks(best) {
+			best = report
 		}
 	}
 	if best == nil {
@@ -80,10 +80,15 @@ func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardS
 	} else if best.Closed {
 		out.Error = "it was recovered or restored, and is comparing its documents with those of the other shards"
 	}
-	out.Leader, out.Term, out.Bytes = best.Node.Leader, best.Node.Term, best.Node.DBBytes
-	out.Documents, out.Moved, out.ToMove, out.MovedBytes = best.Documents, best.Moved, best.ToMove, best.MovedBytes
-	for _, a := range responses {
-		n := a.Node
+	out.Leader = best.Node.Leader
+	out.Term = best.Node.Term
+	out.Bytes = best.Node.DBBytes
+	out.Documents = best.Documents
+	out.Moved = best.Moved
+	out.ToMove = best.ToMove
+	out.MovedBytes = best.MovedBytes
+	for _, report := range responses {
+		n := report.Node
 		if n.Reachable && n.AppliedIndex < best.Node.CommitIndex {
 			n.Lag = best.Node.CommitIndex - n.AppliedIndex
 		}
@@ -94,7 +99,9 @@ func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardS
 			if at < 0 {
 				continue
 			}
-			n.Voter, n.AwaitsVote = best.Members[at].Voter, !best.Members[at].Voter && !best.Members[at].Learner
+			member := best.Members[at]
+			n.Voter = member.Voter
+			n.AwaitsVote = !member.Voter && !member.Learner
 		}
 		out.Nodes = append(out.Nodes, n)
 	}
@@ -102,6 +109,17 @@ func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardS
 }
 
 func (r *statusResponse) leads() bool { return r.Node.Leader == r.Node.ID && r.Node.ID != "" }
+
+// outranks reports whether r is a better source for the shard's status than other, which may be nil.
+func (r *statusResponse) outranks(other *statusResponse) bool {
+	if other == nil {
+		return true
+	}
+	if r.leads() != other.leads() {
+		return r.leads()
+	}
+	return r.Node.Term > other.Node.Term
+}
 
 // fetchStatus returns the report of a node of any shard, which may be this node. For an unreachable node, it returns
 // what the catalog knows, with the error.
@@ -129,6 +147,7 @@ func (s *Shards) fetchStatus(ctx context.Context, n *command.Member) statusRespo
 	}}
 }
 
+// onStatus serves routeStatus. It also responds while the shard is excluded, so that the operator learns the reason.
 func (s *Shards) onStatus(ctx context.Context, _ *empty) (*statusResponse, error) {
 	g, err := s.startedGroup()
 	if err != nil {
@@ -155,7 +174,8 @@ func countDocuments(ctx context.Context, g Group) (documents uint64, err error) 
 		return 0, err
 	}
 	defer v.Close()
-	for after := ""; ; {
+	after := ""
+	for {
 		page, err := v.Collections(after, collectionsPage)
 		if err != nil || len(page) == 0 {
 			return documents, err

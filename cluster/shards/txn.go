@@ -31,8 +31,8 @@ import (
 // the commit-record shard. If there is no record, Resolve stores an abort record, which makes a late Commit fail. A
 // Prepare that meets a lock is refused instead of waiting, so there are no deadlocks.
 //
-// txn_orphans.go completes the transactions whose coordinator has failed. .github/ARCHITECTURE.md has the table of
-// states and transitions.
+// txn_orphans.go completes the transactions whose coordinator has failed. PROTOCOLS.md has the tables of states and
+// transitions.
 
 const (
 	// stepTimeout bounds a command that no client waits for, such as Finish or Forget. resolveOrphansLoop completes a
@@ -127,7 +127,7 @@ func (tx *transactions) coordinate(
 	clientOps []int, mayCommit func() bool,
 ) (*command.Result, error) {
 	t := &txn{id: uuid.NewString(), commitShard: shardOfOp[0]}
-	tx.coordinating.Store(t.id, true)
+	tx.coordinating.Store(t.id, true) // before any shard hears of the transaction, or it could look like an orphan
 	commit := &command.Commit{
 		Id:          t.id,
 		Operations:  make([]*command.TxnOperation, len(mutations)),
@@ -162,13 +162,16 @@ func (tx *transactions) coordinate(
 		Scope:       c.GetScope(),
 		Op:          &command.Command_Commit{Commit: commit},
 	})
-	commitIndex := uint64(0)
-	switch unknown := err != nil && contract.Outcome(err) == contract.OutcomeUnknown; {
-	case unknown || r.GetReplayed() && r.GetOutcome().Applied():
+	var commitIndex uint64 // stays 0 unless the transaction has committed, and 0 aborts the parts
+	unknown := err != nil && contract.Outcome(err) == contract.OutcomeUnknown
+	replayed := r.GetReplayed() && r.GetOutcome().Applied()
+	switch {
+	case unknown || replayed:
 		// Either the response was lost, or it is a replay under the idempotency key, which may stem from this
 		// transaction or from an earlier attempt. Only the commit record tells whether this transaction has committed.
 		var resolveErr error
-		if commitIndex, resolveErr = tx.resolve(ctx, t.commitShard, t.id); resolveErr != nil {
+		commitIndex, resolveErr = tx.resolve(ctx, t.commitShard, t.id)
+		if resolveErr != nil {
 			tx.coordinating.Delete(t.id) // still in doubt: leave the transaction to resolveOrphansLoop
 			return r, err
 		}
@@ -195,7 +198,7 @@ func (tx *transactions) prepare(
 ) (conflict *command.Result, err error) {
 	results := make([]*command.Result, len(t.participants))
 	errs := make([]error, len(results))
-	parts := make([][]int, len(results))
+	parts := make([][]int, len(results)) // for each participant, the indexes of its mutations
 	var wait sync.WaitGroup
 	for n, shard := range t.participants {
 		part := &command.Prepare{Id: t.id, CommitShard: t.commitShard, Coordinator: tx.o.NodeID}
@@ -220,7 +223,8 @@ func (tx *transactions) prepare(
 		if errs[n] != nil {
 			return nil, notApplied(errs[n])
 		}
-		switch failed := int(r.GetFailedOperation()); {
+		failed := int(r.GetFailedOperation())
+		switch {
 		case r.GetOutcome() == command.Outcome_WRITE_CONFLICT:
 			return r, nil
 		case r.GetOutcome().Applied():
@@ -228,6 +232,8 @@ func (tx *transactions) prepare(
 				commit.Operations[i].Result = r.GetItems()[k]
 			}
 		case failed < len(parts[n]):
+			// The participant has refused its part. Commit carries the refusal, at the place of the mutation that
+			// failed.
 			commit.Operations[parts[n][failed]].Result = r
 		}
 		commit.Parts = append(commit.Parts, &command.Position{Shard: t.participants[n], Index: r.GetIndex()})
@@ -246,6 +252,7 @@ func (tx *transactions) linkParticipants(ctx context.Context, t *txn, commit *co
 	refused := func(o *command.TxnOperation) bool {
 		return o.GetResult() != nil && !o.GetResult().GetOutcome().Applied()
 	}
+	// A single participant has nobody to link to, and a refused transaction changes nothing that a reader could see.
 	if len(t.participants) < 2 || slices.ContainsFunc(commit.GetOperations(), refused) {
 		return nil
 	}
@@ -272,7 +279,7 @@ func (tx *transactions) completeTxn(ctx context.Context, t *txn, commitIndex uin
 	tx.run(func(stopping context.Context) {
 		defer tx.coordinating.Delete(t.id)
 		after, err := tx.finishParts(stopping, t, commitIndex)
-		cancel()
+		cancel() // ends the wait below: the client need not wait for Forget
 		if err == nil && commitIndex > 0 {
 			failpoint.Hit(failpoint.TxnFinished)
 			_ = tx.forget(stopping, t, after)
@@ -282,7 +289,9 @@ func (tx *transactions) completeTxn(ctx context.Context, t *txn, commitIndex uin
 }
 
 // finishParts sends Finish to all participants in parallel, and returns the log positions at which they finished.
-func (tx *transactions) finishParts(ctx context.Context, t *txn, commitIndex uint64) (after []*command.Position, err error) {
+func (tx *transactions) finishParts(
+	ctx context.Context, t *txn, commitIndex uint64,
+) (after []*command.Position, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	after = make([]*command.Position, len(t.participants))
@@ -334,8 +343,11 @@ func (tx *transactions) resolve(ctx context.Context, commitShard, id string) (co
 	}
 	r, err := tx.client.proposeTo(ctx, commitShard, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_Resolve{Resolve: &command.Resolve{Id: id}}})
-	if err != nil || r.GetOutcome() != command.Outcome_UPDATED {
+	if err != nil {
 		return 0, err
+	}
+	if r.GetOutcome() != command.Outcome_UPDATED { // with which Resolve reports a commit record
+		return 0, nil
 	}
 	return r.GetIndex(), nil
 }

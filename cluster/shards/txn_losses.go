@@ -28,7 +28,11 @@ func (tx *transactions) reportLossesLoop(ctx context.Context) {
 	for contract.Pause(ctx, pollInterval) {
 		now := recoveryPoints(tx.catalog.current())
 		for name, end := range now {
-			if g, err := tx.client.servingGroup(); err == nil && g.Leader().Self && name != tx.o.Name && end != seen[name] {
+			newlyRecovered := name != tx.o.Name && end != seen[name]
+			if !newlyRecovered {
+				continue
+			}
+			if g, err := tx.client.servingGroup(); err == nil && g.Leader().Self {
 				tx.reportLosses(g, name, end)
 			}
 		}
@@ -39,9 +43,9 @@ func (tx *transactions) reportLossesLoop(ctx context.Context) {
 // recoveryPoints returns the last log index that each recovered shard has kept, by shard name.
 func recoveryPoints(c *command.Catalog) map[string]uint64 {
 	all := map[string]uint64{}
-	for _, one := range c.GetShards() {
-		if one.GetEndIndex() != 0 {
-			all[one.GetName()] = one.GetEndIndex()
+	for _, shard := range c.GetShards() {
+		if shard.GetEndIndex() != 0 {
+			all[shard.GetName()] = shard.GetEndIndex()
 		}
 	}
 	return all
@@ -58,11 +62,14 @@ func (tx *transactions) reportLosses(g Group, shard string, end uint64) {
 	err := g.Commands(func(c *command.Command) {
 		switch {
 		case c.GetPrepare().GetCommitShard() == shard:
+			// This shard was a participant, and the recovered one had the commit record. The Finish tells whether that
+			// record is lost.
 			documents[c.GetPrepare().GetId()] = documentNames(c.GetPrepare().GetMutations())
 			moved[c.GetPrepare().GetId()] = c.GetPrepare().GetMutations()[0].GetMoveAway() != nil
 		case lostIndex(c.GetFinish().GetCommitRecordIndex()) && documents[c.GetFinish().GetId()] != nil:
 			lost[c.GetFinish().GetId()] = true
 		case c.GetCommit() != nil:
+			// This shard had the commit record, and the recovered one may have lost its Prepare.
 			var own []*command.Mutation
 			for _, o := range c.GetCommit().GetOperations() {
 				own = append(own, o.GetMutation())
@@ -75,6 +82,8 @@ func (tx *transactions) reportLosses(g Group, shard string, end uint64) {
 				lost[c.GetCommit().GetId()] = true
 			}
 		case slices.ContainsFunc(c.GetForget().GetAfter(), lostEntry):
+			// The recovered shard has lost its Finish or its Prepare. Either way its part is never applied: without the
+			// commit record, a part that is prepared again is aborted.
 			for _, id := range c.GetForget().GetIds() {
 				lost[id] = documents[id] != nil
 			}
@@ -87,7 +96,8 @@ func (tx *transactions) reportLosses(g Group, shard string, end uint64) {
 		if !isLost {
 			continue
 		}
-		ids, shown := documents[id], maxLoggedIDs
+		ids := documents[id]
+		shown := maxLoggedIDs
 		what := "a write in several shards may be only half there, because one was recovered: compare these " +
 			"documents with those that were written together with them"
 		if moved[id] {

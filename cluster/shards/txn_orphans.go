@@ -56,7 +56,7 @@ func (tx *transactions) resolveOrphansLoop(ctx context.Context) {
 	for contract.Pause(ctx, tx.o.orphanAfter/4) {
 		g, err := tx.client.servingGroup()
 		if err != nil || !g.Leader().Self {
-			since = nil
+			since = nil // a node that leads again gives each coordinator the full time
 			tx.pending.Store(nil)
 			continue
 		}
@@ -85,7 +85,7 @@ func (tx *transactions) resolveOrphansLoop(ctx context.Context) {
 				unreachable[p.CommitShard] = tx.resolvePart(ctx, p) != nil
 			}
 		}
-		pending := maps.Clone(seen)
+		pending := maps.Clone(seen) // abort records are added to seen below, but nothing waits for them
 		for _, record := range tx.o.State.CommitRecords() {
 			if record.GetAbortIndex() != 0 {
 				if age(record.GetId()) >= abortRetention*tx.o.orphanAfter {
@@ -95,9 +95,12 @@ func (tx *transactions) resolveOrphansLoop(ctx context.Context) {
 			}
 			reachable := !slices.ContainsFunc(record.GetParticipants(),
 				func(shard string) bool { return unreachable[shard] })
-			if orphaned(record.GetCoordinator(), record.GetId()) && reachable && tx.finishCommitted(ctx, record) != nil {
-				for _, shard := range record.GetParticipants() {
-					unreachable[shard] = true
+			// orphaned comes first, because it also notes that the record has been seen.
+			if orphaned(record.GetCoordinator(), record.GetId()) && reachable {
+				if err := tx.finishCommitted(ctx, record); err != nil {
+					for _, shard := range record.GetParticipants() {
+						unreachable[shard] = true
+					}
 				}
 			}
 			pending[record.GetId()] = seen[record.GetId()]
@@ -149,7 +152,7 @@ func (tx *transactions) resolvePart(ctx context.Context, p PreparedPart) error {
 
 // finishCommitted runs phase two for an orphaned commit record of this shard.
 func (tx *transactions) finishCommitted(ctx context.Context, record *command.CommitRecord) error {
-	index, _ := tx.o.State.Applied()
+	index, _ := tx.o.State.Applied() // the record was read before, so it has been written by this index
 	t := &txn{id: record.GetId(), commitShard: tx.o.Name, participants: record.GetParticipants()}
 	after, err := tx.finishParts(ctx, t, index)
 	if err != nil {

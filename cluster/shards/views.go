@@ -1,7 +1,6 @@
 package shards
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -25,7 +24,8 @@ const (
 	reconnectTimeout = 5 * time.Second
 	// maxViews bounds the views that a node pins for other nodes. Each concurrent read or search needs one.
 	maxViews = 4096
-	// reservedViews beyond maxViews are for owners who have few.
+	// reservedViews is how many views beyond maxViews are kept for owners who have few, so that one owner can't use up
+	// the table.
 	reservedViews = 1024
 	// releaseDelay is how long a node collects the ids of views that it has finished with, to release them in one RPC.
 	releaseDelay = 100 * time.Millisecond
@@ -65,7 +65,8 @@ func (vs *views) take(id uint64) (closer, fair.Owner) {
 
 func (vs *views) removeLocked(id uint64, o fair.Owner) {
 	delete(vs.pinned, id)
-	if vs.owners[o]--; vs.owners[o] == 0 {
+	vs.owners[o]--
+	if vs.owners[o] == 0 {
 		delete(vs.owners, o)
 	}
 }
@@ -75,7 +76,8 @@ func (vs *views) removeLocked(id uint64, o fair.Owner) {
 func (vs *views) put(ctx context.Context, id uint64, o fair.Owner, v closer) (uint64, error) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	if !(fair.Limits{Capacity: maxViews, Reserve: reservedViews}).Admits(int64(len(vs.pinned)), vs.owners[o], 1) {
+	limits := fair.Limits{Capacity: maxViews, Reserve: reservedViews}
+	if !limits.Admits(int64(len(vs.pinned)), vs.owners[o], 1) {
 		v.Close()
 		return 0, &contract.OverloadError{
 			Reason:     contract.Concurrency,
@@ -103,7 +105,9 @@ func (vs *views) drop(all bool) {
 	for id, v := range vs.pinned {
 		select {
 		case <-v.disconnected:
-			v.until, v.disconnected = now.Add(reconnectTimeout), nil
+			// Shorten the timeout, but only once: a nil channel is never ready.
+			v.until = now.Add(reconnectTimeout)
+			v.disconnected = nil
 			vs.pinned[id] = v
 		default:
 		}
@@ -142,15 +146,18 @@ func (cr *clusterReader) onRead(ctx context.Context, body []byte) ([]byte, error
 		v, err = g.ReadView(ctx, in.Consistency)
 	} else {
 		pinned, _ := cr.views.take(in.View)
-		if v, _ = pinned.(View); v == nil {
+		v, _ = pinned.(View)
+		if v == nil {
 			err = fmt.Errorf("%w: the view of an earlier read is no longer pinned", contract.ErrNotReady)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
+	// Waiting for a lock replaces the view, so it is possible only before the caller has read from it.
 	if in.View == 0 && in.Document != "" {
-		if v, err = cr.awaitUnlocked(ctx, v, in.Consistency, in.Collection, in.Document); err != nil {
+		v, err = cr.awaitUnlocked(ctx, v, in.Consistency, in.Collection, in.Document)
+		if err != nil {
 			v.Close()
 			return nil, err
 		}
@@ -158,7 +165,7 @@ func (cr *clusterReader) onRead(ctx context.Context, body []byte) ([]byte, error
 	out := &readResponse{}
 	if in.Document == "" {
 		out.readPosition = readPositionOf(v, in.Collection)
-	} else {
+	} else { // the read of one document is not validated against other views
 		out.Index, _ = v.AppliedPosition()
 	}
 	if err := out.read(ctx, v, cr.o.Name, in); err != nil {
@@ -169,7 +176,8 @@ func (cr *clusterReader) onRead(ctx context.Context, body []byte) ([]byte, error
 		v.Close()
 		return nil, ctx.Err()
 	}
-	if out.View, err = cr.views.put(ctx, in.View, in.QueuedFor, v); err != nil {
+	out.View, err = cr.views.put(ctx, in.View, in.QueuedFor, v)
+	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(out)
@@ -194,18 +202,21 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 	}
 	if in.Document != "" && in.Limit == 0 {
 		out.Found, err = lookup(v, in.Collection, in.Slot, in.Document)
+		if err != nil {
+			return err
+		}
 	}
-	coll, err1 := v.Collection(in.Collection)
-	if err = cmp.Or(err, err1); err != nil || coll == nil {
+	coll, err := v.Collection(in.Collection)
+	if err != nil || coll == nil {
 		return err
 	}
 	var doc *snippet.Document
 	switch {
 	case in.Document == "":
 		out.Collection = coll
-	case in.Limit > 0:
+	case in.Limit > 0: // further snippets of a document that the caller has found in this view
 		doc, err = v.Document(coll.ID, in.Document)
-	case out.Found.Document != nil:
+	case out.Found.Document != nil: // send the first snippets along, which usually saves an RPC
 		doc = out.Found.Document
 		in.Limit = min(doc.SnippetCount, firstSnippets)
 	}
@@ -240,7 +251,7 @@ func (r *remoteShard) release(n *command.Member, id uint64) {
 	pending := &r.released
 	pending.mu.Lock()
 	defer pending.mu.Unlock()
-	if pending.waiting == nil {
+	if pending.waiting == nil { // no sendReleases is waiting to take this id along
 		pending.waiting = map[*command.Member][]uint64{}
 		r.client.run(r.sendReleases)
 	}

@@ -20,7 +20,8 @@ type MigrationStep struct {
 	// Stage yields commands that the target must apply first: the chunks of a large document, or idempotency keys. It
 	// reads the source's view, which must still be open.
 	Stage iter.Seq2[*Command, error]
-	// Here, in the target, and Away, in the source, form a cross-shard transaction whose commit record is in the target.
+	// Here, in the target, and Away, in the source, form a cross-shard transaction whose commit record is in the
+	// target.
 	// They are nil if the step consists of Stage alone.
 	Here, Away *Mutation
 	// Documents and Bytes count what the step moves.
