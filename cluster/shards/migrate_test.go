@@ -222,7 +222,8 @@ func TestAStaleCatalogNeverGivesAPartialList(t *testing.T) {
 	all = append(all, startNode(t, "c", all...))
 	awaitBalanced(t, all)
 	blocked := late.shards.o.File + ".tmp"
-	must(t, os.Mkdir(blocked, 0o700)) // keeps the node from storing a new copy
+	// A directory that is not empty, in place of the temporary file, keeps the node from storing a new copy.
+	must(t, os.MkdirAll(blocked+"/inner", 0o700))
 	list := func(owner snippet.Owner, timeout time.Duration) (int, error) {
 		late.shards.catalog.stored.Store(before)
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
@@ -259,7 +260,7 @@ func TestAStaleCatalogNeverGivesAPartialList(t *testing.T) {
 	if failed == 0 {
 		t.Error("no documents are in the new shard")
 	}
-	must(t, os.Remove(blocked))
+	must(t, os.RemoveAll(blocked))
 	if n, err := list(snippet.Owner{}, 10*time.Second); n != stableDocuments || err != nil {
 		t.Errorf("with a new catalog: %d documents, %v", n, err)
 	}
