@@ -48,6 +48,8 @@ type DB struct {
 	vectors *vectorcache.Cache
 	filters *docindex.Indexes
 	hitRows *rowcache.Cache
+	// searchPermits is that of Shared.
+	searchPermits SearchQueue
 	// batches keeps the buffers of destroyed batches for reuse.
 	batches sync.Pool
 	closing sync.Once
@@ -93,6 +95,7 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 	if o.ReadOnly {
 		return db, nil
 	}
+	db.searchPermits = s.searchPermits
 	db.vectors = vectorcache.New(vectorDB{db}, db.vectorOptions())
 	if db.words, err = db.openWords(); err != nil {
 		n.close()

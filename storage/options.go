@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/internal/searchqueue"
 )
 
 // Profile is a set of RocksDB options for a size of machine.
@@ -81,7 +83,14 @@ type Options struct {
 	ReadOnly bool
 	// CloseTimeout bounds how long Close waits for pinned views; 0 is 30 s.
 	CloseTimeout time.Duration
+	// NewSearchQueue makes a queue that lets permits searches run at once, and up to reserve more for owners who
+	// hold few permits. NewShared calls it for the queue of all searches, and Open for that of the searches that scan
+	// the stored vectors. With nil, searches wait in the order of their arrival, and there is no reserve.
+	NewSearchQueue func(permits, reserve int) SearchQueue
 }
+
+// SearchQueue is a semaphore that decides which of the waiting searches runs next.
+type SearchQueue = searchqueue.Queue
 
 // DefaultOptions returns the options of the profile "default".
 func DefaultOptions() Options { return Options{Profile: Default} }

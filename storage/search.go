@@ -76,7 +76,7 @@ func (db *DB) begin(ctx context.Context, coll string, q *snippet.Search) (search
 }
 
 func (db *DB) searchSources() search.Sources {
-	return search.Sources{Database: searchDB{db}, Text: db.words, Vectors: db.vectors}
+	return search.Sources{Database: searchDB{db}, Text: db.words, Vectors: db.vectors, Permits: db.searchPermits}
 }
 
 // searchDB is a database as a search sees it.

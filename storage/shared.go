@@ -1,13 +1,19 @@
 package storage
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/snipdb/snipdb/storage/internal/searchqueue"
+)
 
 // Shared is what the databases of one process share: the block cache, the limit on all
-// memtables, and the rate limit of background work. Close it after the last database was
-// opened, before or after that database is closed.
+// memtables, the rate limit of background work, and the queue of searches. Close it after
+// the last database was opened, before or after that database is closed.
 type Shared struct {
 	mu sync.Mutex // held while n is used or freed
 	n  *nativeShared
+	// searchPermits is nil without Options.NewSearchQueue. Package search then uses its own.
+	searchPermits SearchQueue
 }
 
 // minShardBytes is the minimum size of a shard of the block cache. Each has its own lock
@@ -31,7 +37,11 @@ func NewShared(o Options) (*Shared, error) {
 	n := newNativeShared(cache, bits,
 		int64(r.value("write_buffer_manager_bytes", -1).num), int64(r.value("rate_limiter_bytes_per_sec", -1).num))
 	n.count()
-	return &Shared{n: n}, nil
+	s := &Shared{n: n}
+	if o.NewSearchQueue != nil {
+		s.searchPermits = searchqueue.Ranking.New(o.NewSearchQueue)
+	}
+	return s, nil
 }
 
 // Close frees the shared parts. It may be called again.

@@ -24,6 +24,7 @@ func (db *DB) vectorOptions() vectorcache.Options {
 		Dir:        db.dir,
 		SpareBytes: func() (int64, error) { return db.opts.spareBytes(db.dir) },
 		OutOfSpace: OutOfSpace,
+		NewQueue:   db.opts.NewSearchQueue,
 		Log:        db.log.With("component", "storage"),
 	}
 }

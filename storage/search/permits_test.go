@@ -5,22 +5,31 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-func TestAnOwnersSearchesLeaveCPUTimeForOthers(t *testing.T) {
-	busy := fair.DocumentOwner("user", "busy")
-	for permits.TryAcquire(busy, 1) {
-		defer permits.Release(busy, 1)
+// busyQueue is a queue in which the owner "busy" waits for ever, and no other owner waits.
+type busyQueue struct{ held int }
+
+func (q *busyQueue) Acquire(ctx context.Context, owners []snippet.Owner) (string, error) {
+	if owners[0].ID == "busy" {
+		<-ctx.Done()
+		return "", ctx.Err()
 	}
-	before, _ := permits.Load()
+	q.held++
+	return owners[0].ID, nil
+}
+
+func (q *busyQueue) Release(string) { q.held-- }
+
+func TestASearchWaitsForAPermitOfItsOwner(t *testing.T) {
+	permits := &busyQueue{}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // a search that has to wait fails
 	for id, want := range map[string]error{"busy": context.Canceled, "other": nil} {
 		q := &snippet.Search{Owners: []snippet.Owner{{Type: "user", ID: id}}}
-		x := &searcher{ctx: ctx, q: q, coll: &snippet.Collection{}}
+		x := &searcher{sources: Sources{Permits: permits}, ctx: ctx, q: q, coll: &snippet.Collection{}}
 		if _, err := x.run(); !errors.Is(err, want) {
 			t.Errorf("the search of %s: %v, want %v", id, err, want)
 		}
@@ -29,8 +38,8 @@ func TestAnOwnersSearchesLeaveCPUTimeForOthers(t *testing.T) {
 			t.Errorf("the search of %s in one of several shards: %v, want %v", id, err, want)
 		}
 	}
-	if after, _ := permits.Load(); after != before {
-		t.Errorf("%d places are held, want %d", after, before)
+	if permits.held != 0 {
+		t.Errorf("%d permits are still held", permits.held)
 	}
 }
 
@@ -43,21 +52,17 @@ func (selectsNothing) Select(context.Context, uint32, *snippet.Selector, bool) (
 
 // Typos and speakers need the filter before the search ranks, and resolving it may take a scan of all documents.
 func TestAScanForAFilterWaitsForAPermit(t *testing.T) {
-	busy := fair.DocumentOwner("user", "busy")
-	for permits.TryAcquire(busy, 1) {
-		defer permits.Release(busy, 1)
-	}
-	before, _ := permits.Load()
+	permits := &busyQueue{}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for id, want := range map[string]error{"busy": context.Canceled, "other": nil} {
 		q := &snippet.Search{Owners: []snippet.Owner{{Type: "user", ID: id}}, CreatedSince: new(int64(1))}
-		x := &searcher{ctx: ctx, q: q, coll: &snippet.Collection{}, view: selectsNothing{}}
+		x := &searcher{sources: Sources{Permits: permits}, ctx: ctx, q: q, coll: &snippet.Collection{}, view: selectsNothing{}}
 		if err := x.resolve(true); !errors.Is(err, want) {
 			t.Errorf("the scan of %s: %v, want %v", id, err, want)
 		}
 	}
-	if after, _ := permits.Load(); after != before {
-		t.Errorf("%d places are held, want %d", after, before)
+	if permits.held != 0 {
+		t.Errorf("%d permits are still held", permits.held)
 	}
 }

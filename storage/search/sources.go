@@ -7,6 +7,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/snipdb/snipdb/storage/internal/searchqueue"
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -17,6 +18,9 @@ type Sources struct {
 	Database Database
 	Text     *textindex.Indexes
 	Vectors  *vectorcache.Cache
+	// Permits is the queue in which searches wait before they rank. With nil, all searches of the process wait in one
+	// queue, in the order of their arrival.
+	Permits searchqueue.Queue
 }
 
 // Database is what is searched.

@@ -289,7 +289,7 @@ func (x *searcher) readSelected(top *rank.Top) error {
 // scanStored offers all stored vectors of the searched owners to top.
 func (x *searcher) scanStored(top *rank.Top) error {
 	x.permit.release() // these scans have a queue of their own, in which they must not hold up other searches
-	end, err := x.sources.Vectors.BeginDatabaseScan(x.ctx, x.owner())
+	end, err := x.sources.Vectors.BeginDatabaseScan(x.ctx, x.q.Owners)
 	if err != nil {
 		return err
 	}

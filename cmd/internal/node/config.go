@@ -422,6 +422,7 @@ func (c *Config) storageOptions() storage.Options {
 	options.MemorySource = c.sources["memory"]
 	options.VectorBytes = cmp.Or(int64(c.VectorMemory), int64(c.memoryLimit()/vectorShare))
 	options.VectorSource = c.sources["vector-memory"]
+	options.NewSearchQueue = newSearchQueue
 	options.Overrides = map[string]string{}
 	options.OverrideSource = map[string]string{}
 	for _, option := range c.RocksDBOptions {

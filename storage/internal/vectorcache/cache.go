@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/storage/internal/searchqueue"
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -60,7 +60,7 @@ type Cache struct {
 	filesDisabled bool
 
 	// databaseScan admits one search at a time that reads all stored vectors, and training one index build.
-	databaseScan *fair.Semaphore
+	databaseScan searchqueue.Queue
 	training     chan struct{}
 }
 
@@ -101,7 +101,7 @@ func New(db Database, o Options) *Cache {
 		seen:         map[uint32]bool{},
 		unstored:     map[uint32]*unstoredChanges{},
 		files:        map[string]int64{},
-		databaseScan: fair.NewSemaphore(fair.Limits{Capacity: 1}),
+		databaseScan: searchqueue.DatabaseScans.New(o.NewQueue),
 		training:     make(chan struct{}, 1),
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
@@ -376,10 +376,11 @@ func (c *Cache) Stats() Stats {
 }
 
 // BeginDatabaseScan waits until no other search reads all stored vectors, so that such searches leave CPU time for
-// the others. Owners take turns. The caller calls end afterwards.
-func (c *Cache) BeginDatabaseScan(ctx context.Context, o fair.Owner) (end func(), err error) {
-	if err := c.databaseScan.Acquire(ctx, o, 1); err != nil {
+// the others. owners are those of the query. The caller calls end afterwards.
+func (c *Cache) BeginDatabaseScan(ctx context.Context, owners []snippet.Owner) (end func(), err error) {
+	holder, err := c.databaseScan.Acquire(ctx, owners)
+	if err != nil {
 		return nil, err
 	}
-	return func() { c.databaseScan.Release(o, 1) }, nil
+	return func() { c.databaseScan.Release(holder) }, nil
 }

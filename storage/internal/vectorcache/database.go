@@ -17,6 +17,7 @@ import (
 	"iter"
 	"log/slog"
 
+	"github.com/snipdb/snipdb/storage/internal/searchqueue"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -83,7 +84,9 @@ type Options struct {
 	SpareBytes func() (int64, error)
 	// OutOfSpace reports whether a write of the database waits for disk space.
 	OutOfSpace func() bool
-	Log        *slog.Logger
+	// NewQueue makes the queue of BeginDatabaseScan. With nil, that is a searchqueue.FIFO.
+	NewQueue func(permits, reserve int) searchqueue.Queue
+	Log      *slog.Logger
 	// ApproximateFrom is the number of vectors from which a search may be approximate; 0 means
 	// snippet.MinApproximateVectors.
 	ApproximateFrom int

@@ -55,11 +55,12 @@ var mayImport = map[string][]string{
 	"storage/internal/portable":  {},
 	"storage/internal/textindex": {"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/portable"},
 
-	"storage/internal/vectorcache": {"cluster/fair", "storage/snippet", "storage/internal/vector"},
+	"storage/internal/vectorcache": {"storage/snippet", "storage/internal/vector", "storage/internal/searchqueue"},
+	"storage/internal/searchqueue": {"storage/snippet"},
 	"storage/internal/docindex":    {"storage/snippet", "storage/internal/bitset"},
 	"storage/internal/rowcache":    {},
 	"storage/search": {
-		"cluster/fair",
+		"storage/internal/searchqueue",
 		"storage/snippet", "storage/text", "storage/rank", "storage/internal/textindex", "storage/internal/vector",
 		"storage/internal/vectorcache", "storage/internal/bitset", "storage/internal/speaker",
 	},
@@ -67,7 +68,7 @@ var mayImport = map[string][]string{
 	"storage": {
 		"storage/snippet", "storage/failpoint", "storage/text", "storage/internal/textindex", "storage/search",
 		"storage/internal/vectorcache", "storage/internal/docindex", "storage/internal/rowcache",
-		"storage/requires-gcc-and-rocksdb-7.8", "storage/feed", "storage/atomicfile",
+		"storage/requires-gcc-and-rocksdb-7.8", "storage/feed", "storage/atomicfile", "storage/internal/searchqueue",
 	},
 	"storage/requires-gcc-and-rocksdb-7.8": {},
 
@@ -192,7 +193,7 @@ var mayImport = map[string][]string{
 		"fsm", "fsm/snapshot", "fsm/command",
 		"cluster", "cluster/shards", "cluster/certs", "cluster/contract", "cluster/embedder", "cluster/raftlog",
 		"cluster/admission", "httpapi", "httpapi/parser", "httpapi/wire",
-		"cluster/embedder/bert", "cluster/embedder/hub",
+		"cluster/embedder/bert", "cluster/embedder/hub", "cluster/fair",
 		"cmd/internal/backups", "cmd/internal/cgroup", "cmd/internal/datadir", "cmd/internal/settings",
 		"cmd/internal/purge",
 	},
@@ -298,6 +299,22 @@ func TestImportsFollowTheLayers(t *testing.T) {
 			rest, own := strings.CutPrefix(imported, module)
 			if own && !slices.Contains(allowed, rest) {
 				t.Errorf("%s may not import %s; see mayImport", name, rest)
+			}
+		}
+	}
+}
+
+// Storage is the lowest floor, whatever mayImport allows. What it needs from above, it declares as an interface, which
+// cmd/internal/node hands in.
+func TestStorageImportsFromNoOtherTopLevelFolder(t *testing.T) {
+	inStorage := func(path string) bool { return strings.HasPrefix(path+"/", module+"storage/") }
+	for path, p := range packages(t) {
+		if !inStorage(path) {
+			continue
+		}
+		for _, imported := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
+			if strings.HasPrefix(imported, module) && !inStorage(imported) {
+				t.Errorf("%s and its tests may not import %s, which is outside storage", path, imported)
 			}
 		}
 	}
