@@ -31,6 +31,9 @@ const (
 	// MinApproximateVectors is the number of vectors in a shard from which they are searched approximately. An exact
 	// search of fewer takes a few milliseconds at most.
 	MinApproximateVectors = 100_000
+	// VectorLoadTenths is how many tenths of its memory for vectors a node fills with stored vectors and their
+	// indexes. The rest stays free for new vectors.
+	VectorLoadTenths = 9
 	// MaxModelBytes bounds the name of an embedding model.
 	MaxModelBytes = 128
 	// MaxBatch bounds the operations of one atomic batch.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Verdict is the result of a check.
@@ -420,7 +421,7 @@ func vectorMemory(node string, values map[string]float64) (checks []Check) {
 				fmt.Sprintf("%s of the collection %s are only on disk", bytesText(uint64(values[name])), collection))
 		}
 	}
-	const loadedShare = 0.9 // a node keeps the rest of the limit free for new vectors
+	const loadedShare = snippet.VectorLoadTenths / 10.0 // a node keeps the rest of the limit free for new vectors
 	advice := fmt.Sprintf("Searches in it are slower, and exact if the approximate index doesn't fit. "+
 		"Raise the nodes' --vector-memory to at least %.0fMiB.", math.Ceil(needed/loadedShare/(1<<20)))
 	for _, text := range found {

@@ -17,7 +17,7 @@ import (
 const minResidency = time.Minute
 
 // loadLimit is how much of the memory loads and index builds may fill. The rest is for new vectors.
-func (c *Cache) loadLimit() int64 { return c.opts.LimitBytes / 10 * 9 }
+func (c *Cache) loadLimit() int64 { return c.opts.LimitBytes / 10 * snippet.VectorLoadTenths }
 
 // shrink frees memory until the rest is within the limit.
 func (c *Cache) shrink() {

@@ -156,7 +156,7 @@ var mayImport = map[string][]string{
 	"cmd/internal/notices":  {},
 	"cmd/internal/settings": {},
 	"cmd/internal/bench":    {"httpapi/client", "httpapi/wire", "storage/snippet"},
-	"cmd/internal/doctor":   {"cmd/internal/cgroup", "httpapi/wire"},
+	"cmd/internal/doctor":   {"cmd/internal/cgroup", "httpapi/wire", "storage/snippet"},
 	"httpapi/importer":      {"httpapi/wire", "storage/snippet"},
 	"cmd/internal/period":   {"httpapi/wire"},
 	"cmd/internal/remote":   {"httpapi/client", "httpapi/wire", "storage/snippet"},
